@@ -1,9 +1,9 @@
-//! The control plane beside Cilium's own Go packages, interleaved in one run: a cold start from half a million keys, a put
-//! to the kernel of a reader, identities a second.
+//! Compares the control plane with Cilium's own Go packages, in alternating runs: a cold start with 500,000 keys, the
+//! time from a put until a reader's kernel has the row, and identities allocated per second.
 //!
-//! Ours are the parts that the agent runs, in a process of their own as the peer's are. Everything runs in a network
-//! namespace that is made for it: readers make devices and routes. `cargo xtask bench control`;
-//! `CAUSEWAY_BENCH_ROWS=cold,propagation` chooses rows, `CAUSEWAY_BENCH_PAIRS` how often.
+//! Our side runs the parts of the agent in a process of their own, like Cilium's side. Everything runs in a new network
+//! namespace, because readers create devices and routes. Start it with `cargo xtask bench control`.
+//! `CAUSEWAY_BENCH_ROWS=cold,propagation` selects rows, and `CAUSEWAY_BENCH_PAIRS` sets the number of runs.
 
 #[path = "control/allocate.rs"]
 mod allocate;
@@ -34,7 +34,7 @@ use nix::sched::{CloneFlags, unshare};
 
 use server::{Kind, Server};
 
-/// A row of the table: its name, and what takes it.
+/// A row of the table: its name, and the function that measures it.
 type Row = (&'static str, fn() -> Result<()>);
 
 const ROWS: [Row; 3] = [("cold", cold::run), ("propagation", propagation::run), ("identities", identities::run)];
@@ -48,7 +48,7 @@ fn main() -> Result<()> {
     }
     unshare(CloneFlags::CLONE_NEWNET | CloneFlags::CLONE_NEWNS)
         .context("leave the machine's network: this needs root")?;
-    // Readers pin their maps, and a machine may have no place for that.
+    // Readers pin their maps, and a machine may have no BPF file system mounted.
     let (root, private) = (Path::new("/"), MsFlags::MS_PRIVATE | MsFlags::MS_REC);
     mount(None::<&str>, root, None::<&str>, private, None::<&str>).context("keep mounts to ourselves")?;
     mount(Some("bpf"), "/sys/fs/bpf", Some("bpf"), MsFlags::empty(), None::<&str>).context("mount bpffs")?;
@@ -64,7 +64,7 @@ fn main() -> Result<()> {
     Ok(())
 }
 
-/// A store that lets everybody in.
+/// Starts a store that accepts all clients.
 fn store(kind: Kind) -> Result<Server> {
     let server = Server::spawn(kind, "http", &[])?;
     let url = server.url.clone();

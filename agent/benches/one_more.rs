@@ -1,8 +1,9 @@
-//! What one change costs an agent that already knows N: an address that comes, changes or goes, from event, decode, rules,
-//! table `ips`, merge and table `ipcache` to the row of the kernel's map; an identity that comes, from event to policy.
+//! Measures the cost of one change in an agent that already knows N entries. For an address that is added, changed or
+//! deleted, this covers event, decoding, validation, table `ips`, merging, table `ipcache` and the row in the kernel's
+//! map. For an identity that is added, it covers event to policy.
 //!
-//! `-- --change added --entries N --count M` does the work for callgrind, which counts the instructions below
-//! `one_change`; `cargo xtask bench control` runs them all.
+//! `-- --change added --entries N --count M` runs the changes for callgrind, which counts the instructions in
+//! `one_change`. `cargo xtask bench control` runs all variants.
 
 #![expect(clippy::unwrap_used, reason = "a benchmark")]
 
@@ -15,32 +16,32 @@ mod kernel;
 
 use kvstore::Event;
 
-/// The value that follows a flag.
+/// Returns the value that follows a flag.
 fn flag(name: &str) -> Option<String> {
     let words: Vec<String> = std::env::args().collect();
     let at = words.iter().position(|word| word == name)?;
     words.get(at + 1).cloned()
 }
 
-/// What handles events, and says how much it knows.
+/// Handles events, and returns how many entries it knows.
 trait Agent {
     fn handle(&mut self, events: Vec<Event>);
     fn known(&self) -> usize;
 }
 
-/// A function of its own, so that callgrind can tell it from what comes before.
+/// A function of its own, so that callgrind can separate it from the work before.
 #[inline(never)]
 fn one_change(agent: &mut impl Agent, event: Event) {
     agent.handle(vec![event]);
 }
 
-/// Every n-th, so that so many of all are chosen, wherever they lie in the order of keys.
+/// Selects `count` of `all` entries at equal distances, so that they are spread over the order of keys.
 fn chosen(at: u64, all: u64, count: u64) -> bool {
     let step = all / count;
     at % step == step / 2 && at / step < count
 }
 
-/// Half of the changes are not counted: they settle what the many left to the allocator of memory.
+/// Half of the changes run first, uncounted, so that the many first events no longer affect the memory allocator.
 fn run(mut agent: impl Agent, first: Vec<Event>, mut changes: Vec<Event>, known: u64) {
     agent.handle(first);
     for event in changes.split_off(changes.len() / 2) {
@@ -54,7 +55,7 @@ fn run(mut agent: impl Agent, first: Vec<Event>, mut changes: Vec<Event>, known:
 
 fn main() {
     let number = |name: &str, default: u64| flag(name).map_or(default, |text| text.parse().unwrap());
-    // Of deletes, so many are not yet a mass delete.
+    // The number of changes is small enough that deletes do not count as a mass delete, which would be held back.
     let (entries, extra) = (number("--entries", 1000), 2 * number("--count", 8));
     match flag("--change").as_deref().unwrap_or("added") {
         "identity" => {
@@ -79,7 +80,7 @@ fn main() {
                             continue;
                         }
                         "changed" => {
-                            // An identity of the same cluster.
+                            // Another identity of the same cluster.
                             later.value = addresses::entries::key_value(key, at + 7).value;
                             changes.push(Event::Modified(later));
                         }

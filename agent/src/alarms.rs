@@ -1,4 +1,4 @@
-//! What no single part can see, or has no table for, becomes alarms.
+//! Raises alarms about policy that does not fit its map, endpoints without labels, and label sets with several numbers.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
@@ -10,7 +10,7 @@ use statedb::{Change, Reader, Writer};
 use tables::{Alarm, Endpoint, Identity};
 use tokio::sync::watch;
 
-/// Keeps an alarm for each identity whose policy does not fit; runs until the datapath is gone.
+/// Keeps an alarm for each identity whose policy does not fit its map. Runs until the datapath's task has ended.
 pub(crate) async fn policy_overflows(mut status: watch::Receiver<datapath::Status>, alarms: Writer<Alarm>) {
     let mut shown: BTreeSet<u32> = BTreeSet::new();
     loop {
@@ -20,7 +20,7 @@ pub(crate) async fn policy_overflows(mut status: watch::Receiver<datapath::Statu
             alarms.delete(&name(*gone));
         }
         for overflow in &overflowed {
-            alarms.upsert(Alarm { name: name(overflow.set), message: message(overflow).into() });
+            alarms.upsert(Alarm::new(name(overflow.set), message(overflow)));
         }
         shown = now;
         if status.changed().await.is_err() {
@@ -29,7 +29,7 @@ pub(crate) async fn policy_overflows(mut status: watch::Receiver<datapath::Statu
     }
 }
 
-/// Keeps an alarm while endpoints have no labels, for want of a Pod object or of labels from CNI. Runs until it is dropped.
+/// Keeps an alarm while endpoints have no labels, neither from a Pod object nor from CNI. Runs until dropped.
 pub(crate) async fn endpoints_without_labels(endpoints: Reader<Endpoint>, alarms: Writer<Alarm>) {
     let name: Arc<str> = "endpoints/without-labels".into();
     let mut changes = endpoints.watch();
@@ -38,21 +38,21 @@ pub(crate) async fn endpoints_without_labels(endpoints: Reader<Endpoint>, alarms
         let mut warnings = snapshot.by("identity", NumericIdentity::INIT.get()).filter_map(|row| without_labels(row));
         match (warnings.next(), warnings.count()) {
             (None, _) => drop(alarms.delete(&name)),
-            (Some(first), 0) => drop(alarms.upsert(Alarm { name: name.clone(), message: first.into() })),
+            (Some(first), 0) => drop(alarms.upsert(Alarm::new(name.clone(), first))),
             (Some(first), more) => {
-                let message = format!("{first}. The same holds for {more} more: see `causeway endpoint list`");
-                alarms.upsert(Alarm { name: name.clone(), message: message.into() });
+                let message = format!("{first}. {more} more endpoints lack labels: see `causeway endpoint list`");
+                alarms.upsert(Alarm::new(name.clone(), message));
             }
         }
         changes.changed().await;
     }
 }
 
-/// Keeps an alarm for every label set with more than one number: two clients of a store disagreed, and peers may take
-/// either. Runs until it is dropped.
+/// Keeps an alarm for every label set that has several identity numbers. This happens when two clients of a store
+/// disagree, and peers may use either number. Runs until the future is dropped.
 pub(crate) async fn identity_twins(identities: Reader<Identity>, alarms: Writer<Alarm>) {
     let mut changes = identities.changes();
-    // Of a label set the oldest number first.
+    // Sorted by label set, and then by age, the oldest number first.
     let mut numbers: BTreeSet<(Labels, i64, NumericIdentity)> = BTreeSet::new();
     let mut of: BTreeMap<NumericIdentity, (Labels, i64)> = BTreeMap::new();
     loop {
@@ -63,7 +63,7 @@ pub(crate) async fn identity_twins(identities: Reader<Identity>, alarms: Writer<
                 numbers.remove(&(labels.clone(), created, row.id));
                 touched.insert(labels);
             }
-            // Reserved identities have the labels of their number.
+            // Skip reserved identities: their labels follow from their number.
             if matches!(change, Change::Upsert(_)) && !row.id.is_reserved() {
                 numbers.insert((row.labels.clone(), row.create_revision, row.id));
                 of.insert(row.id, (row.labels.clone(), row.create_revision));
@@ -79,10 +79,10 @@ pub(crate) async fn identity_twins(identities: Reader<Identity>, alarms: Writer<
                 [oldest, others @ ..] => {
                     let others = others.iter().map(ToString::to_string).collect::<Vec<_>>().join(", ");
                     let message = format!(
-                        "identities {oldest} and {others} have the same labels {labels}: {oldest} is older and is the one \
-                         that counts"
+                        "identities {oldest} and {others} have the same labels {labels}: {oldest} is older, so it is \
+                         used"
                     );
-                    alarms.upsert(Alarm { name, message: message.into() });
+                    alarms.upsert(Alarm::new(name, message));
                 }
             }
         }
@@ -96,8 +96,8 @@ fn name(set: u32) -> Arc<str> {
 
 fn message(Overflow { set, needed, max }: &Overflow) -> String {
     format!(
-        "the policy of identity {set} needs {needed} rows, and {max} fit: its endpoints are locked down; select fewer \
-         peers and ports, or raise --bpf-policy-map-max"
+        "the policy of identity {set} needs {needed} map entries, and at most {max} fit: all traffic of its endpoints \
+         is denied; select fewer peers and ports, or raise --bpf-policy-map-max"
     )
 }
 

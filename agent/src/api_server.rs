@@ -14,46 +14,49 @@ use statedb::Database;
 
 use crate::database::Tables;
 
+pub(crate) mod delete_queue;
 pub(crate) mod deletes;
 mod endpoint;
+pub(crate) mod endpoint_gc;
 mod explain;
 mod ipam;
 mod lists;
 mod map;
 mod metrics;
+mod refused;
 mod state;
 
 pub(crate) use endpoint::enforced;
 
-/// What the handlers need.
+/// The state that the handlers use.
 pub(crate) struct Shared {
     pub(crate) config: api::Config,
-    /// By name.
+    /// The agent's options by name.
     pub(crate) options: std::collections::BTreeMap<String, String>,
     pub(crate) policy: policy::Options,
     pub(crate) journal: datapath::Journal,
     pub(crate) registry: prometheus::Registry,
-    pub(crate) history: crate::history::History,
+    pub(crate) history: crate::endpoint_history::History,
     pub(crate) bpf_root: PathBuf,
-    /// Where CNI notes deletes that nobody answered.
+    /// The directory in which the CNI plugin queues deletes while no agent answers.
     pub(crate) delete_queue: PathBuf,
     pub(crate) database: Database,
     pub(crate) ipam: Arc<Mutex<::ipam::Ipam>>,
-    /// Pods may name pools, and ranges come as they are needed.
+    /// Whether pods may name address pools, and the operator adds ranges when pods need them.
     pub(crate) of_pools: bool,
     pub(crate) endpoints: ::endpoint::Manager,
     pub(crate) tables: Tables,
     pub(crate) health: Arc<crate::status::Health>,
 }
 
-/// A failed call: a status and one sentence.
+/// The answer to a failed request: an HTTP status and one sentence.
 pub(crate) struct Failure(StatusCode, String);
 
-/// Binds the socket, readable by its owner alone, replacing one that an earlier run left.
+/// Binds the socket, which only its owner may open. Replaces the socket of an earlier run.
 ///
 /// # Errors
 ///
-/// When the folder cannot be made or the socket cannot be bound.
+/// When the directory cannot be created or the socket cannot be bound.
 pub(crate) fn bind(path: &Path) -> io::Result<tokio::net::UnixListener> {
     if let Some(folder) = path.parent() {
         runtime::Folder::Sockets.make(folder).map_err(io::Error::other)?;
@@ -93,12 +96,13 @@ pub(crate) async fn serve(listener: tokio::net::UnixListener, shared: Arc<Shared
         .route(paths::CLUSTER_HEALTH, get(state::cluster_health))
         .route(paths::SERVICE, get(lists::services))
         .route(paths::POLICY, get(lists::policy))
+        .route(paths::REFUSED_POLICIES, get(refused::list))
         .route(paths::POLICY_EXPLAIN, get(explain::trace))
         .route(paths::METRICS, get(metrics::list))
         .route(paths::SELECTORS, get(lists::selectors))
         .with_state(shared);
     if let Err(error) = axum::serve(listener, router).await {
-        tracing::error!(%error, "serve the local API");
+        tracing::error!(%error, "the local API ended: cannot accept connections");
     }
 }
 

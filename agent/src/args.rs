@@ -1,6 +1,7 @@
 //! The agent's options; names are Cilium's where it has one.
 
-mod forms;
+mod parsers;
+mod pod_range;
 
 use std::collections::BTreeMap;
 use std::net::{IpAddr, Ipv4Addr, Ipv6Addr, SocketAddr};
@@ -9,19 +10,19 @@ use std::time::Duration;
 
 use model::{FixedIdentities, LabelFilter, Prefix};
 
-use crate::preflight;
-
-pub use forms::pins;
-use forms::{monitor_aggregation, tunnel_port, underlay};
+pub use parsers::pins;
+use parsers::{monitor_aggregation, tunnel_port, underlay};
+pub(crate) use pod_range::pod_range;
 
 /// Run the agent of this node
 #[derive(Debug, Clone, clap::Args)]
 #[command(args_override_self = true)]
 pub struct Args {
-    /// YAML file of options, a key each; repeatable, and a later file wins. Flags, environment and --config-dir go before
+    /// YAML file with options as keys; may be given several times, later files win. Flags, environment and --config-dir
+    /// have precedence
     #[arg(long, value_name = "FILE")]
     pub config: Vec<PathBuf>,
-    /// Directory with a file per option, as a mounted ConfigMap
+    /// Directory with one file per option, such as a mounted ConfigMap
     #[arg(long)]
     pub config_dir: Option<PathBuf>,
     /// Which cluster it is of
@@ -64,19 +65,25 @@ pub struct Args {
     /// Directory of Kubernetes objects in YAML or JSON; changes apply at once
     #[arg(long)]
     pub k8s_manifests: Option<PathBuf>,
+    /// Where to read Kubernetes objects instead
+    #[command(flatten)]
+    pub api_server: k8s::ApiServerOptions,
+    /// What to write there
+    #[command(flatten)]
+    pub kubernetes: crate::kubernetes::KubernetesOptions,
     /// Where the ranges of this node's pods come from: with cluster-pool and multi-pool the operator hands them out, with
-    /// the latter more of them as pods need them and of pools that pods name; static has them from options [default: static
-    /// with --ipv4-range or --ipv6-range, else cluster-pool]
-    #[arg(long, value_parser = ["static", "cluster-pool", "multi-pool"])]
+    /// the latter more of them as pods need them and of pools that pods name; kubernetes takes the podCIDRs of the Node
+    /// object; static has them from options [default: static with --ipv4-range or --ipv6-range, else cluster-pool]
+    #[arg(long, value_parser = ["static", "cluster-pool", "multi-pool", "kubernetes"])]
     pub ipam: Option<String>,
     /// With --ipam=multi-pool: free addresses to keep ready in each pool, as POOL=NUMBER,...; 0 for pools not named
     #[arg(long, default_value = "default=8", value_name = "POOL=NUMBER,...")]
-    pub ipam_multi_pool_pre_allocation: crate::ranges::PreAllocation,
+    pub ipam_multi_pool_pre_allocation: crate::pod_ranges::PreAllocation,
     /// IPv4 range of this node's pods
-    #[arg(long, value_parser = preflight::pod_range)]
+    #[arg(long, value_parser = pod_range)]
     pub ipv4_range: Option<Prefix>,
     /// IPv6 range of this node's pods
-    #[arg(long, value_parser = preflight::pod_range)]
+    #[arg(long, value_parser = pod_range)]
     pub ipv6_range: Option<Prefix>,
     /// IPv4 range of the cluster's Services, which must not overlap pod ranges; auto: unknown, not checked
     #[arg(long, default_value = "auto")]
@@ -130,9 +137,16 @@ pub struct Args {
     /// Fixed identities for pods with the label io.cilium.fixed-identity=NAME, as NUMBER=NAME,...; numbers from 128 to 255
     #[arg(long, default_value = "", value_name = "NUMBER=NAME,...")]
     pub fixed_identity_mapping: FixedIdentities,
-    /// Failed checks of the store in a row after which the agent reports the store as failed
+    /// Failed checks of the store in a row that are tolerated; with one more the agent reports the store as failed
     #[arg(long, default_value_t = 2)]
     pub kvstore_max_consecutive_quorum_errors: u32,
+    /// File for the network configuration of container runtimes, such as /etc/cni/net.d/05-causeway.conflist. It is written once
+    /// the agent can connect pods, because a node with such a file gets pods
+    #[arg(long, value_name = "FILE")]
+    pub write_cni_conf_when_ready: Option<PathBuf>,
+    /// Network configuration to write there instead of the agent's own, for example with further plugins
+    #[arg(long, value_name = "FILE")]
+    pub read_cni_conf: Option<PathBuf>,
     /// Socket of the local API
     #[arg(long, default_value = api::paths::SOCKET)]
     pub socket_path: PathBuf,
@@ -203,6 +217,6 @@ impl Args {
     /// What names this node in slave keys: IPv4 where there is one.
     pub fn node_ip(&self) -> anyhow::Result<IpAddr> {
         let ip = self.ipv4_node.map(IpAddr::V4).or(self.ipv6_node.map(IpAddr::V6));
-        ip.ok_or_else(|| anyhow::anyhow!("the node's address is not known: give --ipv4-node"))
+        ip.ok_or_else(|| anyhow::anyhow!("the node's address is unknown: set --ipv4-node"))
     }
 }

@@ -1,4 +1,4 @@
-//! Every part, put together.
+//! Creates and connects every part of the agent.
 
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
@@ -9,22 +9,23 @@ use model::{ClusterIdLayout, NumericIdentity};
 use netlink::Netlink;
 use parking_lot::Mutex;
 use prometheus::Registry;
-use runtime::{Readiness, Tasks};
+use runtime::{AdminPages, Process, Tasks};
 use statedb::Database;
 use tables::NodeRow;
 use tokio::sync::watch;
 
 use crate::api_server::{self, Shared};
-use crate::arrivals::{self, Arrivals};
 use crate::database::Tables;
-use crate::history::History;
+use crate::endpoint_history::History;
 use crate::metrics::StatusMetrics;
+use crate::propagation::{self, Arrivals};
 use crate::{
-    Args, alarms, defaults, exports, logic, monitor, node, node_events, node_health, own_node, preflight, ranges,
-    readiness, restore, snapshots, status, store,
+    Args, alarms, cni_configuration, controllers, defaults, disk_space, exports, kubernetes, monitor, node,
+    node_events, node_health, own_node, pod_ranges, preflight, range_check, readiness, refused_policies, restore,
+    snapshots, status, store,
 };
 
-/// A running agent: as long as this lives its directories are nobody else's.
+/// A running agent. While this value lives, no other agent can use its directories.
 pub(crate) struct Agent {
     tables: Tables,
     saved: PathBuf,
@@ -34,27 +35,32 @@ pub(crate) struct Agent {
 // === impl Agent ===
 
 impl Agent {
-    /// Writes down what the next one starts from. Its tasks have ended.
+    /// Saves the state that the next agent starts from. Call it after the tasks have ended.
     pub(crate) fn end(self) {
         snapshots::save_all(&self.saved, &self.tables);
     }
 }
 
-/// Starts every part; they run until `tasks` stops.
-pub(crate) async fn assemble(tasks: &Tasks, args: &Args) -> Result<Agent> {
+/// Starts every part. They run until the process's tasks stop.
+pub(crate) async fn assemble(process: &Process, args: &Args) -> Result<Agent> {
+    let Process { tasks, readiness: ready, registry } = process;
     let layout = preflight::layout(args)?;
     let mut netlink = Netlink::open().context("reach the kernel's routing tables")?;
     let args = &defaults::complete(args, &mut netlink)?;
     let mut held = preflight::check(args, &mut netlink)?;
-    // Nobody hands out ranges to an agent that cannot start.
-    let (args, handed_out) = ranges::resolve(args, &mut netlink).await?;
+    // After the checks: an agent that cannot start must not get ranges from the operator.
+    let (args, handed_out) = pod_ranges::resolve(args, &mut netlink).await?;
     let args = &args;
     let own = node::own(args)?;
-    preflight::ranges(args, &mut netlink)?;
-    let (registry, ready, database) = (Registry::new(), Readiness::default(), Database::default());
+    range_check::check(args, &mut netlink)?;
+    let manifests =
+        k8s::Manifests { directory: args.k8s_manifests.clone(), copies: Some(args.lib_dir.join("manifests")) };
+    let objects = k8s::Source::open(&args.api_server, manifests, k8s::WatchedKind::of_agent(&own.name)).await?;
+    let cni_file = cni_configuration::File::of(args)?;
+    let database = Database::default();
     let tables = Tables::new(&database);
 
-    // What is known without any store.
+    // Rows that are known without a store.
     tables.nodes.write.upsert(NodeRow { node: Arc::new(own.clone()) });
     for identity in exports::reserved_identities(&args.own.name, &args.fixed_identity_mapping) {
         tables.identities.write.upsert(identity);
@@ -62,7 +68,7 @@ pub(crate) async fn assemble(tasks: &Tasks, args: &Args) -> Result<Agent> {
     let saved = args.lib_dir.join("snapshots");
     snapshots::restore(&saved, &tables);
 
-    // The kernel, and what an earlier run left in it.
+    // The kernel, and the state that an earlier run left in it.
     let config = datapath_config(args, &own, &mut netlink)?;
     let cni_config = cni_config(args, &config);
     let datapath = datapath::Datapath::start(config.clone()).context("start the datapath")?;
@@ -73,9 +79,9 @@ pub(crate) async fn assemble(tasks: &Tasks, args: &Args) -> Result<Agent> {
     let files = args.state_dir.join("endpoints");
     let delete_queue = args.socket_path.with_file_name("deleteQueue");
     let rows = restore::endpoints(&files, &delete_queue, &mut ipam, &mut netlink)?;
-    tracing::info!(endpoints = rows.len(), "endpoints restored");
+    tracing::info!(endpoints = rows.len(), "restored the endpoints of the last run");
 
-    let endpoints = logic::endpoints(tasks, args, &tables, files, rows);
+    let endpoints = controllers::endpoints(tasks, args, &tables, files, rows);
     let ipam = Arc::new(Mutex::new(ipam));
     let (hand_out, handed_out) = watch::channel(handed_out);
     let own_node = own_node::Inputs {
@@ -89,21 +95,19 @@ pub(crate) async fn assemble(tasks: &Tasks, args: &Args) -> Result<Agent> {
     };
     tasks.spawn("own-node", own_node::run(own_node));
     tasks.spawn("node-events", node_events::count(tables.nodes.read.clone(), registry.clone()));
-    let store = store::start(tasks, args, layout, &own, &tables, &registry).await?;
-    if ranges::are_handed_out(args) {
-        let follow = ranges::Inputs {
+    let store = store::start(process, args, layout, &own, &tables).await?;
+    if pod_ranges::of_pools(args) {
+        let follow = pod_ranges::Inputs {
             store: Arc::clone(&store.client) as Arc<dyn kvstore::Backend>,
             cluster: own.cluster.clone(),
             node: own.name.clone(),
-            file: ranges::path(args),
+            file: pod_ranges::path(args),
             pre_allocation: args.ipam_multi_pool_pre_allocation.clone(),
             ipam: Arc::clone(&ipam),
             exports: tables.exports.write.clone(),
             ranges: hand_out,
         };
-        if ranges::of_pools(args) {
-            tasks.spawn("pod-ranges", ranges::run(follow));
-        }
+        tasks.spawn("pod-ranges", pod_ranges::run(follow));
     }
     node_health::start(
         tasks,
@@ -112,21 +116,22 @@ pub(crate) async fn assemble(tasks: &Tasks, args: &Args) -> Result<Agent> {
         &tables,
         Arc::clone(&store.client) as Arc<dyn kvstore::Backend>,
         &config,
-        &registry,
+        registry,
     );
     snapshots::save(tasks, &saved, &tables);
-    logic::start(tasks, args, &own, &tables);
+    if let Some(connection) = objects.connection() {
+        let lacks_host_ports = cni_file.as_ref().is_some_and(|file| !file.has_host_ports());
+        let (options, own, tables) = (args.kubernetes.clone(), own.clone(), tables.clone());
+        kubernetes::start(tasks, &database, kubernetes::Inputs { connection, options, own, tables, lacks_host_ports });
+    }
+    controllers::start(tasks, args, &own, &tables, objects);
     let journal = datapath::Journal::default();
     journal.listen(Arc::new(Arrivals(store.propagation.clone())));
-    let (datapath_status, events) = drive_datapath(tasks, args, &tables, datapath, journal.clone(), &registry)?;
-    let arriving = arrivals::identities(tables.clone(), datapath_status.clone(), store.propagation.clone());
+    let (datapath_status, events) = drive_datapath(tasks, args, &tables, datapath, journal.clone(), registry)?;
+    let arriving = propagation::identities(tables.clone(), datapath_status.clone(), store.propagation.clone());
     tasks.spawn("arrivals", arriving);
-    readiness::start(tasks, &ready, &tables, Arc::clone(&store.client), datapath_status.clone());
-    let twins = alarms::identity_twins(tables.identities.read.clone(), tables.alarms.write.clone());
-    tasks.spawn("identity-alarms", twins);
-    let unlabelled = alarms::endpoints_without_labels(tables.endpoints.read.clone(), tables.alarms.write.clone());
-    tasks.spawn("endpoint-alarms", unlabelled);
-    tasks.spawn("datapath-alarms", alarms::policy_overflows(datapath_status.clone(), tables.alarms.write.clone()));
+    readiness::start(tasks, ready, &tables, Arc::clone(&store.client), datapath_status.clone());
+    raise_alarms(tasks, args, &tables, datapath_status.clone());
 
     let monitor_socket = args.socket_path.with_file_name(api::paths::MONITOR_SOCKET);
     let history = History::default();
@@ -158,7 +163,7 @@ pub(crate) async fn assemble(tasks: &Tasks, args: &Args) -> Result<Agent> {
     let shared = Shared {
         config: cni_config,
         options: args.by_name()?,
-        policy: logic::policy_options(args),
+        policy: controllers::policy_options(args),
         journal,
         registry: registry.clone(),
         history,
@@ -166,21 +171,44 @@ pub(crate) async fn assemble(tasks: &Tasks, args: &Args) -> Result<Agent> {
         delete_queue,
         database,
         ipam,
-        of_pools: ranges::of_pools(args),
+        of_pools: pod_ranges::of_pools(args),
         endpoints,
         tables,
         health,
     };
     let shared = Arc::new(shared);
     tasks.spawn("api", api_server::serve(bind(&args.socket_path)?, Arc::clone(&shared)));
-    // After the socket serves: from now on deletes are noted only when we are too slow.
+    tasks.spawn("endpoint-gc", api_server::endpoint_gc::run(Arc::clone(&shared), netlink));
+    // After the API's socket is served: from now on CNI queues a delete only if the agent answers too slowly.
     tasks.spawn("noted-deletes", api_server::deletes::run(shared));
-    runtime::serve_admin(tasks, args.agent_health_addr, ready.clone(), registry.clone()).await?;
+    if let Some(file) = cni_file {
+        tasks.spawn_finite("cni-configuration", file.write_when(ready.clone()));
+    }
+    process.serve_admin(args.agent_health_addr, AdminPages::default()).await?;
     if let Some(address) = args.prometheus_serve_addr {
-        runtime::serve_admin(tasks, address, ready, registry).await?;
+        process.serve_admin(address, AdminPages::default()).await?;
     }
     tracing::info!(node = %own.name, cluster = %own.cluster, id = %own.cluster_id, "agent started");
     Ok(agent)
+}
+
+/// Starts the tasks that only look for what is wrong.
+fn raise_alarms(tasks: &Tasks, args: &Args, tables: &Tables, datapath_status: watch::Receiver<datapath::Status>) {
+    let twins = alarms::identity_twins(tables.identities.read.clone(), tables.alarms.write.clone());
+    tasks.spawn("identity-alarms", twins);
+    let unlabelled = alarms::endpoints_without_labels(tables.endpoints.read.clone(), tables.alarms.write.clone());
+    tasks.spawn("endpoint-alarms", unlabelled);
+    let refusals = refused_policies::Inputs {
+        policies: tables.refused_policies.read.clone(),
+        endpoints: tables.endpoints.read.clone(),
+        rules: tables.rules.read.clone(),
+        alarms: tables.alarms.write.clone(),
+        options: controllers::policy_options(args),
+    };
+    tasks.spawn("policy-alarms", refused_policies::run(refusals));
+    tasks.spawn("datapath-alarms", alarms::policy_overflows(datapath_status, tables.alarms.write.clone()));
+    let directories = [args.state_dir.clone(), args.lib_dir.clone()];
+    tasks.spawn("disk-alarm", disk_space::watch(directories, tables.alarms.write.clone()));
 }
 
 fn datapath_config(args: &Args, own: &model::Node, netlink: &mut Netlink) -> Result<datapath::Config> {
@@ -194,13 +222,13 @@ fn datapath_config(args: &Args, own: &model::Node, netlink: &mut Netlink) -> Res
     config.audit = args.policy_audit_mode;
     config.policy_max = args.bpf_policy_map_max;
     if args.own.layout == ClusterIdLayout::Max511 {
-        // A thousand pods and a hundred nodes of each cluster.
+        // Room for 511 clusters with 1,000 pods and 100 nodes each.
         config.ipcache_max = 1 << 20;
     }
     Ok(config)
 }
 
-/// The kernel from the tables, and packets' events and counters from the kernel.
+/// Starts the task that writes the tables to the kernel, and those that read packet events and counters from it.
 fn drive_datapath(
     tasks: &Tasks,
     args: &Args,

@@ -1,19 +1,12 @@
 //! Every table of the agent: a writer for its source, readers for everyone else.
 
 use policy::SelectorRow;
-use statedb::{Database, Reader, Row, Writer};
+use statedb::{Database, Table};
 use tables::{
     Alarm, BackendSet, CidrIdentity, Departed, Endpoint, Export, Frontend, Identity, IdentityGrant, IdentityRequest,
     IpClaim, IpcacheRow, Namespace, NodeHealth, NodeObject, NodeRow, Pod, PolicyMapRow, PolicyProgress, PolicyRule,
-    Realized, Rejected, RemoteCluster, RemoteService, RemoteSlice, ServiceRow,
+    Realized, RefusedPolicy, Rejected, RemoteCluster, RemoteService, RemoteSlice, ServiceAddresses, ServiceRow,
 };
-
-/// A table's two ends.
-#[derive(Clone)]
-pub(crate) struct Table<R: Row> {
-    pub(crate) write: Writer<R>,
-    pub(crate) read: Reader<R>,
-}
 
 /// The tables, in the order in which state flows through them.
 #[derive(Clone)]
@@ -31,9 +24,11 @@ pub(crate) struct Tables {
     pub(crate) pods: Table<Pod>,
     pub(crate) namespaces: Table<Namespace>,
     pub(crate) services: Table<ServiceRow>,
+    pub(crate) service_addresses: Table<ServiceAddresses>,
     pub(crate) backends: Table<BackendSet>,
     pub(crate) departed: Table<Departed>,
     pub(crate) rules: Table<PolicyRule>,
+    pub(crate) refused_policies: Table<RefusedPolicy>,
     pub(crate) endpoints: Table<Endpoint>,
     pub(crate) requests: Table<IdentityRequest>,
     pub(crate) grants: Table<IdentityGrant>,
@@ -49,38 +44,36 @@ pub(crate) struct Tables {
 
 impl Tables {
     pub(crate) fn new(database: &Database) -> Self {
-        fn make<R: Row>(database: &Database) -> Table<R> {
-            let (write, read) = database.table();
-            Table { write, read }
-        }
         Self {
-            nodes: make(database),
-            node_health: make(database),
-            identities: make(database),
-            ips: make(database),
-            global_services: make(database),
-            remote_slices: make(database),
-            remote_clusters: make(database),
-            rejected: make(database),
-            alarms: make(database),
-            node_objects: make(database),
-            pods: make(database),
-            namespaces: make(database),
-            services: make(database),
-            backends: make(database),
-            departed: make(database),
-            rules: make(database),
-            endpoints: make(database),
-            requests: make(database),
-            grants: make(database),
-            cidr_identities: make(database),
-            policy_map: make(database),
-            progress: make(database),
-            selectors: make(database),
-            ipcache: make(database),
-            frontends: make(database),
-            realized: make(database),
-            exports: make(database),
+            nodes: database.make(),
+            node_health: database.make(),
+            identities: database.make(),
+            ips: database.make(),
+            global_services: database.make(),
+            remote_slices: database.make(),
+            remote_clusters: database.make(),
+            rejected: database.make(),
+            alarms: database.make(),
+            node_objects: database.make(),
+            pods: database.make(),
+            namespaces: database.make(),
+            services: database.make(),
+            service_addresses: database.make(),
+            backends: database.make(),
+            departed: database.make(),
+            rules: database.make(),
+            refused_policies: database.make(),
+            endpoints: database.make(),
+            requests: database.make(),
+            grants: database.make(),
+            cidr_identities: database.make(),
+            policy_map: database.make(),
+            progress: database.make(),
+            selectors: database.make(),
+            ipcache: database.make(),
+            frontends: database.make(),
+            realized: database.make(),
+            exports: database.make(),
         }
     }
 }

@@ -1,4 +1,4 @@
-//! What the agent finds out when options do not say: its addresses, and who gives its pods theirs.
+//! Fills in options that the user did not set: the node's addresses, its device, and where pod ranges come from.
 
 mod devices;
 
@@ -8,38 +8,40 @@ use anyhow::{Context, Result};
 use netlink::Netlink;
 use tracing::field::display;
 
-use crate::{Args, ranges};
+use crate::{Args, pod_ranges};
 
-/// The options with what follows from this machine and from one another.
+/// Returns the options with defaults derived from this machine and from the other options.
 ///
 /// # Errors
 ///
-/// When the node's address can neither be read from options nor from the kernel.
+/// When neither the options nor the kernel tell the node's address.
 pub(crate) fn complete(args: &Args, netlink: &mut Netlink) -> Result<Args> {
     let ranged = args.ipv4_range.is_some() || args.ipv6_range.is_some();
-    let ipam =
-        args.ipam.clone().unwrap_or_else(|| if ranged { ranges::STATIC } else { ranges::CLUSTER_POOL }.to_owned());
+    let ipam = args
+        .ipam
+        .clone()
+        .unwrap_or_else(|| if ranged { pod_ranges::STATIC } else { pod_ranges::CLUSTER_POOL }.to_owned());
     let mut args = Args { ipam: Some(ipam), ..args.clone() };
     if let Some(list) = args.devices.clone().filter(|list| devices::is_pattern(list)) {
         args.devices = Some(device(&list, args.ipv4_node.map(IpAddr::V4), netlink)?);
     }
     if args.ipv4_node.is_some() {
-        // Who gives one address means it: no other is published.
+        // A user who sets one address means it alone, so no other address is published.
         return Ok(args);
     }
     let found = netlink.underlay(args.devices.as_deref()).context("--devices: look up the node's address")?;
-    let found = found.context("the node's address is not known, for there is no default route: give --ipv4-node")?;
+    let found = found.context("the node's address is unknown, because there is no default route: set --ipv4-node")?;
     let name = &found.link.name;
     args.ipv4_node = Some(found.ipv4.with_context(|| {
         format!("device {name} has no IPv4 address, and the tunnel runs over IPv4: give --ipv4-node or --devices")
     })?);
     args.ipv6_node = args.ipv6_node.or(found.ipv6);
     let (ipv4, ipv6) = (args.ipv4_node.map(display), args.ipv6_node.map(display));
-    tracing::info!(device = name, ipv4, ipv6, "the node's addresses");
+    tracing::info!(device = name, ipv4, ipv6, "found the node's addresses");
     Ok(args)
 }
 
-/// Which of several devices leads to other nodes: the one with the node's address, else that of the default route.
+/// Chooses the device that leads to other nodes: the one with the node's address, else that of the default route.
 fn device(list: &str, node: Option<IpAddr>, netlink: &mut Netlink) -> Result<String> {
     let links = netlink.links().context("list network devices")?;
     let preferred = match node {

@@ -1,4 +1,4 @@
-//! The etcd keys of this node: its own record, and an ip key for each address of its pods.
+//! Builds this node's keys in etcd: its own record, and an ip key for each address of its pods.
 
 use std::sync::Arc;
 
@@ -6,13 +6,13 @@ use model::{EndpointId, IpEntry, IpNames, Node, NodeName, NumericIdentity, Prefi
 use statedb::{Change, Reader, Writer};
 use tables::{Endpoint, EndpointState, Export};
 
-/// The node's own key.
+/// Returns the node's own key.
 pub(crate) fn node_export(node: &Node) -> Export {
     let key = wire::node::key(&node.cluster, &node.name);
     Export { key: key.into(), value: wire::node::encode(node).into(), leased: true }
 }
 
-/// The keys of an endpoint; none while it has no identity that others may know.
+/// Returns the keys of an endpoint. None until it has an identity that other nodes may know.
 pub(crate) fn endpoint_exports(row: &Endpoint, node: &NodeName, host_ip: std::net::IpAddr) -> Vec<Export> {
     let Some(identity) = row.identity.filter(|identity| !identity.is_reserved() || identity.is_user_reserved()) else {
         return Vec::new();
@@ -32,7 +32,7 @@ pub(crate) fn endpoint_exports(row: &Endpoint, node: &NodeName, host_ip: std::ne
     row.ips().map(export).collect()
 }
 
-/// Keeps the exports of endpoints; runs until the future is dropped.
+/// Keeps the exports of endpoints up to date. Runs until the future is dropped.
 pub(crate) async fn run(
     endpoints: Reader<Endpoint>,
     exports: Writer<Export>,
@@ -67,7 +67,7 @@ pub(crate) async fn run(
     }
 }
 
-/// The reserved identities and those that users fixed, as rows: they are known without any store.
+/// Returns the reserved identities, and those that users fixed, as rows. They are known without a store.
 pub(crate) fn reserved_identities(
     cluster: &model::ClusterName,
     fixed: &model::FixedIdentities,

@@ -1,4 +1,5 @@
-//! The agent of a node: composition only. Tables in the middle, controllers between them, edges around.
+//! The agent of a node. This crate only connects the parts: tables hold the state, controllers read and write tables,
+//! and drivers connect tables to the store, the kernel and the local API.
 //!
 //! ```text
 //!   etcd ──reflector──> nodes ips identities ──ipcache, policy, loadbalancer──> datapath ──> kernel
@@ -6,61 +7,60 @@
 //!   CNI, CLI ──local API──> endpoint, ipam                exports ──reflector──> etcd
 //!   manifests ──k8s──> pods namespaces services rules
 //! ```
-//! Stopping it removes nothing: programs and maps go on without it.
+//! Stopping the agent removes nothing: programs and maps in the kernel keep working.
 
 mod alarms;
 mod api_server;
 mod args;
-mod arrivals;
 mod assemble;
+mod cni_configuration;
+mod controllers;
 mod database;
 mod defaults;
+mod disk_space;
+mod endpoint_history;
 mod exports;
-pub mod fleet;
-mod history;
-mod leftovers;
+mod kubernetes;
 mod local_addresses;
-mod logic;
 mod metrics;
 mod monitor;
 mod node;
 mod node_events;
 mod node_health;
-mod open_store;
 mod own_node;
+mod pod_ranges;
 pub mod preflight;
-mod ranges;
+mod propagation;
+mod range_check;
 mod readiness;
+mod refused_policies;
 mod registration;
 mod restore;
+pub mod simulated_nodes;
 mod snapshots;
+mod stale_addresses;
 mod status;
 mod store;
+mod store_access;
 
 use std::process::ExitCode;
-use std::time::Duration;
 
-use runtime::Tasks;
+use runtime::Process;
 
 pub use args::{Args, pins};
-pub use k8s::{Excerpt, excerpt};
-pub use ranges::PreAllocation;
-
-/// How long tasks may drain.
-const GRACE: Duration = Duration::from_secs(5);
+pub use pod_ranges::PreAllocation;
 
 /// Runs the agent until it is told to stop or one of its tasks dies.
 ///
 /// # Errors
 ///
-/// When it cannot start: the sentence says what, where and how to fix it.
+/// When it cannot start. The message says what failed, where, and how to fix it.
 pub async fn run(args: Args) -> anyhow::Result<ExitCode> {
     let ids = [("clusterName", args.own.name.to_string()), ("nodeName", args.node()?.to_string())];
-    runtime::init_logging(&args.log, &ids).map_err(anyhow::Error::msg)?;
-    let tasks = Tasks::default();
-    let agent = assemble::assemble(&tasks, &args).await?;
-    // The datapath goes on without us.
-    let code = runtime::until_end(&tasks, GRACE, std::future::pending()).await?;
+    let process = Process::start(&args.log, &ids)?;
+    let agent = assemble::assemble(&process, &args).await?;
+    // The kernel keeps forwarding packets after the agent has ended.
+    let code = process.until_end().await?;
     agent.end();
     Ok(code)
 }

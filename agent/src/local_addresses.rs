@@ -1,5 +1,5 @@
-//! Every address that the node itself answers: further network cards, bridges such as docker0, broadcasts. For policy all of
-//! them are the host, and not the world.
+//! Follows all addresses of this node: those of further network cards, of bridges such as docker0, and broadcast
+//! addresses. Policy treats them as the host and not as the world.
 
 use std::collections::BTreeSet;
 use std::net::IpAddr;
@@ -10,13 +10,13 @@ use netlink::Netlink;
 use runtime::Tasks;
 use tokio::sync::watch;
 
-/// Between two looks. Cards and bridges come with the machine and its daemons; a list costs less than a millisecond.
+/// Time between two reads. Devices change rarely, and a read takes less than 1 ms.
 const EVERY: Duration = Duration::from_secs(5);
 
-/// Where kube-proxy in its ipvs mode keeps the addresses of Services, which are not the host's.
+/// On this device, kube-proxy in ipvs mode keeps the addresses of Services, which are not the host's.
 const SERVICES: &str = "kube-ipvs0";
 
-/// Follows them from now on.
+/// Reads the addresses now and then regularly. Returns a channel with the current set.
 pub(crate) fn follow(tasks: &Tasks) -> watch::Receiver<BTreeSet<IpAddr>> {
     let (sender, receiver) = watch::channel(read().unwrap_or_else(complain));
     tasks.spawn("local-addresses", async move {
@@ -28,7 +28,7 @@ pub(crate) fn follow(tasks: &Tasks) -> watch::Receiver<BTreeSet<IpAddr>> {
                     failed = false;
                     sender.send_if_modified(|known| std::mem::replace(known, now.clone()) != now);
                 }
-                // What was known stays.
+                // Keep the known addresses, and log only the first failure in a row.
                 Err(error) if !std::mem::replace(&mut failed, true) => drop(complain(error)),
                 Err(_) => {}
             }
@@ -38,7 +38,7 @@ pub(crate) fn follow(tasks: &Tasks) -> watch::Receiver<BTreeSet<IpAddr>> {
 }
 
 fn complain(error: netlink::Error) -> BTreeSet<IpAddr> {
-    tracing::warn!(%error, "policy does not know every address of this node");
+    tracing::warn!(%error, "cannot read the addresses of this node: policy may not treat all of them as host");
     BTreeSet::new()
 }
 
@@ -49,8 +49,8 @@ fn read() -> Result<BTreeSet<IpAddr>, netlink::Error> {
     Ok(nets.flat_map(|(_, net)| answered(net)).collect())
 }
 
-/// The address and the broadcast of its network. What no pod can reach is left out: loopback, and link-local IPv6, which is
-/// the host's in any case.
+/// Returns an interface's address and the broadcast address of its network. Loopback is left out because no pod can
+/// reach it. Link-local IPv6 is left out because it belongs to the host in any case.
 fn answered(net: IpNet) -> Vec<IpAddr> {
     let reachable = match net.addr() {
         IpAddr::V4(ip) => !ip.is_loopback(),

@@ -1,6 +1,6 @@
-//! `/metrics`: Cilium's names for what the agent's tables and parts say at the moment of asking.
+//! The metrics that are computed from tables and status when `/metrics` is read. Most names are Cilium's.
 //!
-//! What is counted as it happens registers itself where it happens; this is the rest.
+//! Counters of events are not here: the code that counts them registers them.
 
 use std::sync::Arc;
 
@@ -13,14 +13,14 @@ use tables::{EndpointState, NodeHealth, Reach};
 
 use crate::status::Health;
 
-/// Everything that is worked out when asked.
+/// Computes its metrics when they are read.
 pub(crate) struct StatusMetrics {
     pub(crate) health: Arc<Health>,
     pub(crate) journal: datapath::Journal,
 }
 
 impl Collector for StatusMetrics {
-    /// Families are not known beforehand: a registry takes collectors without descriptions.
+    /// The names are not known in advance. A registry accepts collectors without descriptions.
     fn desc(&self) -> Vec<&Desc> {
         Vec::new()
     }
@@ -48,7 +48,7 @@ impl StatusMetrics {
         let backlog = controllers.iter().map(|row| (vec![row.name.clone()], row.backlog as f64)).collect();
         let version = vec![env!("CARGO_PKG_VERSION").to_owned(), std::env::consts::ARCH.to_owned()];
         let pools = health.pools();
-        // A family may have several ranges.
+        // A node may have several ranges of one IP family.
         let of_family = |value: &dyn Fn(&api::IpamStatus) -> f64| {
             let sum = |ipv4: bool| pools.iter().filter(|pool| pool.cidr.contains(':') != ipv4).map(value).sum::<f64>();
             let has = |ipv4: bool| pools.iter().any(|pool| pool.cidr.contains(':') != ipv4);
@@ -191,7 +191,7 @@ impl StatusMetrics {
         ]
     }
 
-    /// Cilium's numbers of nodes by what its probes found.
+    /// Counts nodes by the result of their probes, as Cilium does.
     fn nodes(&self) -> Vec<MetricFamily> {
         if self.health.probes.is_none() {
             return Vec::new();
@@ -232,7 +232,7 @@ impl StatusMetrics {
         let remote = |what: &str, help: &str, value: &dyn Fn(&api::RemoteCluster) -> f64| {
             gauge(&name(what), help, labels, each(value))
         };
-        let ages = self.health.store.freshness.ages(runtime::now());
+        let ages = self.health.store.cluster.freshness.ages(runtime::now());
         let age = |age: &reflector::SourceAge| {
             Some((vec![age.cluster.to_string(), age.resource.to_owned()], age.age?.as_secs_f64()))
         };
@@ -280,7 +280,7 @@ impl StatusMetrics {
             initial("services/v1", &tables.global_services.read, health),
             initial("endpointslices/v1", &tables.remote_slices.read, health),
         ];
-        let beats = health.store.freshness.heartbeats(runtime::now()).into_iter();
+        let beats = health.store.cluster.freshness.heartbeats(runtime::now()).into_iter();
         let beats = beats.map(|(cluster, age)| (vec![cluster.to_string()], age.as_secs_f64()));
         let exports = health.store.exports.summary();
         let queue = vec![(vec!["all".to_owned(), health.cluster.to_string()], exports.backlog as f64)];
@@ -320,7 +320,7 @@ impl StatusMetrics {
     }
 }
 
-/// Whether each cluster's part of a table was listed.
+/// Returns for each cluster whether its part of a table has been listed completely.
 fn initial<R: Row>(scope: &str, table: &Reader<R>, health: &Health) -> Vec<Sample> {
     let rows = table.snapshot();
     let own = (scope != "services/v1").then(|| (health.cluster.to_string(), tables::KVSTORE.to_owned()));

@@ -1,4 +1,4 @@
-//! `monitor.sock`: packet events with the labels of their identities, and the agent's own, one JSON object a line.
+//! Serves `monitor.sock`: packet events with the labels of their identities, and the agent's events, as JSON lines.
 
 use std::net::IpAddr;
 use std::sync::Arc;
@@ -12,12 +12,12 @@ use tokio::net::{UnixListener, UnixStream};
 use tokio::sync::broadcast::error::RecvError;
 use tokio::task::JoinSet;
 
-use crate::history::{History, now};
+use crate::endpoint_history::{History, now};
 
-/// Listeners at one time: each costs a queue.
+/// Maximum number of simultaneous connections. Each needs a queue.
 const LISTENERS: usize = 32;
 
-/// Where events come from, and who knows what they are about.
+/// The sources of events, and the tables that describe them.
 #[derive(Clone)]
 pub(crate) struct Sources {
     pub(crate) packets: Events,
@@ -35,14 +35,14 @@ pub(crate) async fn serve(listener: UnixListener, sources: Sources) {
                 Ok((stream, _)) if listeners.len() < LISTENERS => {
                     listeners.spawn(send(stream, sources.clone()));
                 }
-                Ok(_) => tracing::warn!(LISTENERS, "too many monitors: one more is turned away"),
+                Ok(_) => tracing::warn!(LISTENERS, "too many monitors are connected: refused another"),
                 Err(error) => {
-                    tracing::warn!(%error, "accept a monitor");
+                    tracing::warn!(%error, "cannot accept a monitor");
                     tokio::time::sleep(std::time::Duration::from_millis(100)).await;
                 }
             },
             Some(ended) = listeners.join_next() => if let Err(error) = ended {
-                tracing::error!(%error, "a monitor's task died");
+                tracing::error!(%error, "the connection to a monitor failed");
             },
         }
     }
@@ -71,7 +71,7 @@ async fn send(mut stream: UnixStream, sources: Sources) {
     }
 }
 
-/// An event as people and tools read it.
+/// Converts a packet event into the form that the API sends.
 fn describe(event: &Arc<DatapathEvent>, identities: &Snapshot<Identity>, endpoints: &Snapshot<Endpoint>) -> api::Event {
     let labelled = |identity: NumericIdentity| api::LabelledIdentity {
         identity: identity.get(),
@@ -124,7 +124,7 @@ fn describe(event: &Arc<DatapathEvent>, identities: &Snapshot<Identity>, endpoin
     }
 }
 
-/// The local endpoints at both ends of a packet: by its addresses, else by what the program said of itself.
+/// Returns the local endpoints at both ends of a packet: by its addresses, else as the eBPF program reported them.
 fn ends(event: &DatapathEvent, direction: Option<Direction>, endpoints: &Snapshot<Endpoint>) -> (u16, u16) {
     let at = |ip: IpAddr| endpoints.by("ip", ip.to_string().as_str()).next().map_or(0, |row| row.id.0);
     let (mut source, mut destination) = event.tuple.as_ref().map_or((0, 0), |tuple| (at(tuple.src), at(tuple.dst)));

@@ -1,4 +1,4 @@
-//! The record of the node that we run on.
+//! Builds the record of this node from the options.
 
 use std::net::IpAddr;
 
@@ -8,18 +8,18 @@ use netlink::Netlink;
 
 use crate::Args;
 
-/// The underlay as this node sees it.
+/// The device that carries the tunnel.
 pub(crate) struct Underlay {
     /// The device's MTU.
     pub(crate) mtu: u32,
 }
 
-/// The first address of a range: the router's.
+/// Returns the first address of a range, which is the router's.
 pub(crate) fn router(range: Prefix) -> IpAddr {
     ipam::Pool::new(range).router()
 }
 
-/// The node's own record, as it is published.
+/// Returns the node's own record, as it is published.
 pub(crate) fn own(args: &Args) -> Result<Node> {
     let mut node = Node::new(args.node()?, args.own.name.clone(), args.own.id);
     if args.ipv4_range.is_none() && args.ipv6_range.is_none() {
@@ -43,7 +43,7 @@ pub(crate) fn own(args: &Args) -> Result<Node> {
     Ok(node)
 }
 
-/// The device that carries the tunnel.
+/// Returns the device that carries the tunnel.
 pub(crate) fn underlay(args: &Args, netlink: &mut Netlink) -> Result<Underlay> {
     let links = netlink.links().context("list network devices")?;
     if let Some(name) = &args.devices {

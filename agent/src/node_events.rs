@@ -1,4 +1,4 @@
-//! Counts what becomes of nodes, under Cilium's name for it.
+//! Counts nodes that are added, updated and deleted, under Cilium's metric name.
 
 use std::collections::BTreeSet;
 
@@ -6,12 +6,12 @@ use prometheus::{IntCounterVec, Opts, Registry};
 use statedb::{Change, Reader, Row};
 use tables::NodeRow;
 
-/// Counts until the future is dropped; what is there already counts as added.
+/// Counts until the future is dropped. Nodes that exist at the start count as added.
 pub(crate) async fn count(nodes: Reader<NodeRow>, registry: Registry) {
     let opts = Opts::new("cilium_nodes_all_events_received_total", "Nodes that came, changed or went, by where from");
     let Ok(counter) = IntCounterVec::new(opts, &["event_type", "source"]) else { return };
     if let Err(error) = registry.register(Box::new(counter.clone())) {
-        tracing::error!(%error, "events of nodes are not counted");
+        tracing::error!(%error, "cannot count the events of nodes");
     }
     let mut changes = nodes.changes();
     let mut known = BTreeSet::new();

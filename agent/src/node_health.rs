@@ -1,6 +1,7 @@
-//! Our part in the nodes' probes: we probe others, and answer them at our addresses and in our health endpoint.
+//! Starts the agent's part in the nodes' health checks: it probes other nodes, and answers their probes at the node's
+//! addresses and at its health endpoint.
 //!
-//! Who is probed when, and what an answer means, is crate `health`'s business.
+//! Crate `health` decides when a node is probed, and what an answer means.
 
 mod address;
 mod departed;
@@ -43,18 +44,18 @@ pub struct NodeHealthOptions {
 // === impl NodeHealthOptions ===
 
 impl NodeHealthOptions {
-    /// Whether this node has a health endpoint.
+    /// Returns whether this node has a health endpoint.
     pub(crate) fn has_endpoint(&self) -> bool {
         self.enable_health_checking && self.enable_endpoint_health_checking
     }
 
-    /// How often nodes are probed; `None`: never.
+    /// Returns how often nodes are probed; `None` if they are not.
     pub(crate) fn frequency(&self) -> Option<Frequency> {
         self.enable_health_checking.then_some(self.connectivity_probe_frequency_ratio)
     }
 }
 
-/// Starts probing and answering; nothing when it is switched off.
+/// Starts probing and answering. Does nothing if `--enable-health-checking` is false.
 pub(crate) fn start(
     tasks: &Tasks,
     args: &Args,

@@ -1,4 +1,4 @@
-//! The record of our own node, as other nodes shall see it: what options say, and what its objects add.
+//! The record of this node that other nodes see, from the agent's options and from the node's Kubernetes objects.
 //!
 //! ```text
 //!   options ──node::own──> base ─┐
@@ -6,8 +6,8 @@
 //!   node-objects (Node, CiliumNode) ─────────┴─with_objects──> nodes (our row) ──> exports, ipcache, routes
 //!                                                   └─ ranges and addresses of its own ──> ipam
 //! ```
-//! Options win: an object changes neither the addresses that tunnels end at nor the router's. Ranges that a CiliumNode
-//! lists beside the node's own are further ones, and pods get addresses of them when the first is full.
+//! Options take precedence: an object changes neither the tunnel's address nor the router's. If a CiliumNode lists
+//! further pod ranges, they are added, and pods get addresses from them when the first range is full.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
@@ -20,26 +20,27 @@ use statedb::{Reader, Row, Writer};
 use tables::{Alarm, Export, NodeObject, NodeRow};
 use tokio::sync::watch;
 
-use crate::{exports, node_health, preflight};
+use crate::args::pod_range;
+use crate::{exports, node_health};
 
-/// How long a node is published without what its objects may say: they are not read while their directory cannot be.
-const PATIENCE: Duration = Duration::from_secs(15);
+/// Longest wait for the node's objects before the node is published without them: their directory may be unreadable.
+const TIMEOUT: Duration = Duration::from_secs(15);
 
 const ALARM: &str = "node/own";
 
 pub(crate) struct Inputs {
     pub(crate) base: Node,
     pub(crate) objects: Reader<NodeObject>,
-    /// What was handed out, the base's own included; empty when nothing is.
+    /// All ranges that the operator handed out, including those in `base`. Empty if it hands out none.
     pub(crate) ranges: watch::Receiver<Vec<PodRange>>,
     pub(crate) nodes: Writer<NodeRow>,
-    /// Whether it has a health address also when its objects name none.
+    /// Whether the node gets a health address even if its objects name none.
     pub(crate) health_endpoint: bool,
     pub(crate) ipam: Arc<Mutex<ipam::Ipam>>,
     pub(crate) alarms: Writer<Alarm>,
 }
 
-/// Keeps our row; runs until the future is dropped.
+/// Keeps the node's row up to date. Runs until the future is dropped.
 pub(crate) async fn run(inputs: Inputs) {
     let mut changes = inputs.objects.changes();
     let mut handed_out = inputs.ranges.clone();
@@ -57,7 +58,7 @@ pub(crate) async fn run(inputs: Inputs) {
                 node_health::add_to(&mut node, &ipam);
             }
             for ip in ipam.reserve(node.health_ips().chain(node.ingress_ips()).collect::<Vec<_>>()) {
-                problems.push(format!("health or ingress address {ip} is a pod's: it is not published"));
+                problems.push(format!("the health or ingress address {ip} belongs to a pod, so it is not published"));
                 drop_address(&mut node, ip);
             }
         }
@@ -72,7 +73,7 @@ pub(crate) async fn run(inputs: Inputs) {
         }
         match problems.is_empty() {
             true => drop(inputs.alarms.delete(&ALARM.into())),
-            false => drop(inputs.alarms.upsert(Alarm { name: ALARM.into(), message: problems.join("; ").into() })),
+            false => drop(inputs.alarms.upsert(Alarm::new(ALARM, problems.join("; ")))),
         }
         tokio::select! {
             () = changes.wait() => {}
@@ -81,7 +82,7 @@ pub(crate) async fn run(inputs: Inputs) {
     }
 }
 
-/// The node's ranges by pool, in the order of use; what no pool claims is the default's.
+/// Returns the node's ranges by pool, in the order of use. A range without a pool belongs to the default pool.
 fn by_pool(node: &Node, pooled: &[PodRange]) -> BTreeMap<Arc<str>, Vec<Prefix>> {
     let mut pools: BTreeMap<Arc<str>, Vec<Prefix>> = BTreeMap::new();
     for cidr in node.pod_cidrs() {
@@ -91,11 +92,13 @@ fn by_pool(node: &Node, pooled: &[PodRange]) -> BTreeMap<Arc<str>, Vec<Prefix>> 
     pools
 }
 
-/// Publishes our row, now and whenever it changes; runs until the future is dropped.
+/// Publishes the node's row, now and after each change. Runs until the future is dropped.
 pub(crate) async fn publish(own: Node, objects: Reader<NodeObject>, nodes: Reader<NodeRow>, exports: Writer<Export>) {
-    // What a restarted agent does not know yet must not vanish from the store meanwhile.
-    if tokio::time::timeout(PATIENCE, objects.wait_for(statedb::Snapshot::is_initialised)).await.is_err() {
-        tracing::warn!("our node is published without what its objects say: they cannot be read");
+    // After a restart, wait for the objects. Otherwise their contents would disappear from the store for a moment.
+    if tokio::time::timeout(TIMEOUT, objects.wait_for(statedb::Snapshot::is_initialised)).await.is_err() {
+        tracing::warn!(
+            "cannot read the Kubernetes objects of this node: it is published without their labels and annotations"
+        );
     }
     let mut changes = nodes.changes();
     loop {
@@ -109,7 +112,7 @@ pub(crate) async fn publish(own: Node, objects: Reader<NodeObject>, nodes: Reade
     }
 }
 
-/// The record with what its objects add, and what of it cannot be.
+/// Returns the node's record with the contents of its objects, and the problems that were found in them.
 pub(crate) fn with_objects<'a>(
     base: &Node,
     pooled: &[PodRange],
@@ -163,9 +166,9 @@ pub(crate) fn with_objects<'a>(
     (node, problems)
 }
 
-/// Whether pods can have addresses of a further range.
+/// Checks that pods can get addresses from a further range.
 fn usable(cidr: Prefix, held: &[Prefix]) -> Result<(), String> {
-    preflight::pod_range(&cidr.to_string()).map_err(|why| format!("pod range {why}"))?;
+    pod_range(&cidr.to_string()).map_err(|why| format!("pod range {why}"))?;
     if !held.iter().any(|one| one.is_ipv4() == cidr.is_ipv4()) {
         return Err(format!("pod range {cidr} is not used: the node has no range of its family by option"));
     }
@@ -228,7 +231,7 @@ mod tests {
         [kubernetes, cilium]
     }
 
-    /// The bytes that Cilium 1.20.2 writes for a node with these contents.
+    /// The expected bytes are those that Cilium 1.20.2 writes for a node with these contents.
     #[test]
     fn options_win_and_objects_add_the_rest() {
         let (node, problems) = with_objects(&base(), &[], objects().iter());
@@ -292,7 +295,7 @@ mod tests {
             object.ipv4_health_ip = Some(pod);
             write.upsert(object);
             says(r#""IPv4HealthIP":"""#).await;
-            seen.wait_for(|alarms| alarms.text().contains("is a pod's")).await;
+            seen.wait_for(|alarms| alarms.text().contains("belongs to a pod")).await;
         };
         tokio::select! {
             () = run(inputs) => {}

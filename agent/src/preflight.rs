@@ -1,46 +1,44 @@
-//! What must hold before an agent touches anything: options that fit together, a kernel that can, directories that are
-//! ours. A refusal here leaves nothing behind.
+//! Checks everything that an agent needs before it changes anything: consistent options, a capable kernel, and
+//! directories that no other agent uses. A failed check leaves nothing behind.
 //!
-//! Deliberately absent: whether etcd answers. An agent starts without one.
+//! It does not check whether etcd answers: an agent can start without it.
 
 mod directory;
 mod port;
-mod range;
 mod refusals;
 
 use anyhow::{Result, bail, ensure};
 use model::ClusterIdLayout;
 use netlink::Netlink;
 
-use crate::Args;
+use crate::{Args, range_check};
 
 pub(crate) use directory::Held;
 pub use port::{Holder, holder};
-pub(crate) use range::pod_range;
 pub use refusals::{Refusal, Subject, refusals};
 
-/// `sun_path` less its terminating zero.
+/// Longest path of a Unix socket: the size of `sun_path` without the terminating zero byte.
 const MAX_SOCKET_PATH: usize = 107;
 
-/// The options with what the agent finds out by itself; `None` when it cannot.
+/// Returns the options with the defaults that the agent finds out by itself; `None` if it cannot.
 pub fn completed(args: &Args, netlink: &mut Netlink) -> Option<Args> {
     crate::defaults::complete(args, netlink).ok()
 }
 
-/// Checks everything, then takes the directories; they are held while the result lives.
+/// Checks everything, and then locks the directories for as long as the result lives.
 pub(crate) fn check(args: &Args, netlink: &mut Netlink) -> Result<Held> {
     let places = [("--state-dir", &args.state_dir), ("--lib-dir", &args.lib_dir)];
     let owner = directory::Owner { cluster: args.own.name.to_string(), id: args.own.id.get() };
     for (option, path) in places {
         directory::check(option, path, &owner)?;
     }
-    if !crate::ranges::are_handed_out(args) {
+    if !crate::pod_ranges::are_handed_out(args) {
         crate::node::own(args)?;
-        ranges(args, netlink)?;
+        range_check::check(args, netlink)?;
     }
     kvstore::Options::parse(&args.kvstore_opt)?.check()?;
     directory::check_socket(&args.socket_path)?;
-    // Before anything that a first agent of the same node has already taken: its pid is the answer.
+    // Check this before anything that another agent of this node would hold, so that the error names its process ID.
     directory::not_running(&args.socket_path)?;
     directory::not_held("--bpf-root", &args.bpf_root)?;
     features(args)?;
@@ -51,15 +49,7 @@ pub(crate) fn check(args: &Args, netlink: &mut Netlink) -> Result<Held> {
     directory::take(&places, &owner)
 }
 
-/// Whether pods can have addresses of the ranges, those of pods that are there included.
-pub(crate) fn ranges(args: &Args, netlink: &mut Netlink) -> Result<()> {
-    range::check(args)?;
-    // Read only: an agent that cannot go on with the addresses in use must not begin.
-    ipam::Ipam::open(args.ipv4_range.into_iter().chain(args.ipv6_range), &args.state_dir.join("ipam.json"))?;
-    range::check_against_node(args, netlink)
-}
-
-/// What the options must say together; the layout of identity numbers.
+/// Checks that the options are consistent. Returns the layout of identity numbers.
 pub(crate) fn layout(args: &Args) -> Result<ClusterIdLayout> {
     args.own.check()?;
     options(args)?;
@@ -75,10 +65,10 @@ fn options(args: &Args) -> Result<()> {
         length <= MAX_SOCKET_PATH,
         "--socket-path has {length} bytes, and the kernel takes at most {MAX_SOCKET_PATH}: choose a shorter one"
     );
-    range::check(args)
+    range_check::check_options(args)
 }
 
-/// The kernel's and this process's means, as one line with a mark for each.
+/// Checks the features that the datapath needs. The error lists all in one line, each marked as present or missing.
 fn features(args: &Args) -> Result<()> {
     let features = datapath::features(&args.bpf_root);
     if features.iter().all(|feature| feature.missing.is_none()) {

@@ -1,4 +1,4 @@
-//! When the agent is ready: its store was listed, its objects were read, and the kernel reflects both.
+//! Decides when the agent is ready: it has listed the store and read Kubernetes objects, and the kernel has both.
 
 use std::sync::Arc;
 
@@ -10,7 +10,7 @@ use tokio::sync::watch;
 
 use crate::database::Tables;
 
-/// Adds the conditions, and the tasks that fulfil them.
+/// Adds the conditions of readiness, and starts the tasks that fulfil them.
 pub(crate) fn start(
     tasks: &Tasks,
     readiness: &Readiness,
@@ -36,7 +36,7 @@ pub(crate) fn start(
     let ready = readiness.condition("datapath");
     let mut datapath = datapath;
     tasks.spawn_finite("ready-datapath", async move {
-        // The kernel reflects a policy: from then on endpoints can be realised.
+        // The kernel has a first policy, so endpoints can be connected.
         let reflects = |status: &Status| status.pruned || status.error.is_none() && status.policy_revision > 0;
         if datapath.wait_for(reflects).await.is_ok() {
             ready.ready();
@@ -44,7 +44,7 @@ pub(crate) fn start(
     });
 }
 
-/// A remote cluster that is down keeps nobody from being ready.
+/// Waits until our own store has been listed. A remote cluster that is down must not delay readiness.
 pub(crate) async fn own_store_listed<R: Row>(table: &Reader<R>) {
     table.wait_for(|rows| !rows.pending().any(|source| source == tables::KVSTORE)).await;
 }

@@ -1,11 +1,12 @@
-//! Whether this machine may be the node that it says it is: two that share a name or an address would overwrite each
-//! other's keys for ever (design.md, decision 17).
+//! Registers the node's name and addresses in the store. Two machines with the same name or address would overwrite
+//! each other's keys again and again.
 //!
 //! ```text
 //!   our nodes were listed ──> who holds the name, who the addresses? ──nobody, or we──> claim, then publish the node
 //!                                └── somebody whose lease lives ──> refused: an alarm, asked again until it ends
 //! ```
-//! A node that holds its registration and finds it in other hands stops: whoever took it over was told to.
+//! If another machine takes over the registration of a running agent, the agent stops: somebody started that machine
+//! with `--take-over`, or the lease had ended.
 
 mod claim;
 
@@ -15,15 +16,16 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use anyhow::{Context, Result};
-use kvstore::{Backend, Backoff, Compare, Error, Event, KeyValue, Leases, Op, Range, Txn, follow};
+use kvstore::{Backend, Compare, Error, Event, KeyValue, Leases, Op, Range, Txn, follow};
 use model::{Node, Source};
+use runtime::Backoff;
 use statedb::{Reader, Writer};
 use tables::{Alarm, Export, NodeRow};
 use wire::own::{self, Registration};
 
 use claim::{Holder, judge};
 
-/// Between two looks at a name that is not ours yet; after a failed request the first wait is shorter.
+/// Longest time between two attempts to register. After a failed request, the first wait is shorter.
 const RETRY: Duration = Duration::from_secs(5);
 const FIRST_RETRY: Duration = Duration::from_secs(1);
 
@@ -36,13 +38,13 @@ pub(crate) struct Inputs {
     pub(crate) exports: Writer<Export>,
     pub(crate) alarms: Writer<Alarm>,
     pub(crate) own: Node,
-    /// Tells this machine's installation from all others.
+    /// Random ID of this machine's installation.
     pub(crate) id: String,
-    /// Whoever holds name or addresses: they are ours.
+    /// Register even if another machine holds the name or an address (`--take-over`).
     pub(crate) take_over: bool,
 }
 
-/// The id of this installation; made at its first start.
+/// Returns the installation's ID. The first start creates it.
 pub(crate) fn id(lib_dir: &Path) -> Result<String> {
     let path: PathBuf = lib_dir.join("registration-id");
     match std::fs::read_to_string(&path) {
@@ -57,17 +59,17 @@ pub(crate) fn id(lib_dir: &Path) -> Result<String> {
     }
 }
 
-/// Registers the node, says so by `registered`, and keeps watch. Ends when another machine took the name over.
+/// Registers the node, signals `registered`, and watches the registration. Ends if another machine takes the name.
 pub(crate) async fn run(inputs: Inputs, registered: tokio::sync::oneshot::Sender<()>) {
     let key = own::node_key(&inputs.own.cluster, &inputs.own.name);
-    // Before, no holder of our addresses can be known.
+    // Holders of our addresses are known only after the nodes have been listed.
     inputs.nodes.wait_for(|rows| !rows.pending().any(|source| source == tables::KVSTORE)).await;
     inputs.register(&key).await;
     let registration = inputs.registration();
     let value = own::encode_registration(&registration);
-    // From now on it is kept as our other keys are.
+    // From now on the exporter keeps the key, like the agent's other keys.
     inputs.exports.upsert(Export { key: key.clone().into(), value: value.into(), leased: true });
-    // Whoever waits for it is gone with the process.
+    // The receiver is gone only if the process is stopping.
     let _ = registered.send(());
     let (mut follower, driver) = follow(Arc::clone(&inputs.store), key.clone());
     let watch = async {
@@ -88,7 +90,10 @@ pub(crate) async fn run(inputs: Inputs, registered: tokio::sync::oneshot::Sender
     };
     if let Some(holder) = holder {
         let addresses = claim::text(&holder.addresses);
-        tracing::error!(node = %inputs.own.name, boot_id = holder.boot_id, addresses, "another machine took our node name over");
+        tracing::error!(
+            node = %inputs.own.name, boot_id = holder.boot_id, addresses,
+            "another machine has taken over the name of this node"
+        );
     }
 }
 
@@ -111,22 +116,22 @@ impl Inputs {
                 Ok(None) => break,
                 Ok(Some(refused)) => refused,
                 Err(error) => {
-                    tracing::debug!(error = error.full(), "the node is not registered yet");
+                    tracing::debug!(error = error.full(), "cannot register the node yet");
                     runtime::sleep(backoff.next(1.0)).await;
                     continue;
                 }
             };
             if said != refused {
-                tracing::error!(node = %self.own.name, refused, "the node is not registered");
+                tracing::error!(node = %self.own.name, refused, "the node cannot register");
             }
-            self.alarms.upsert(Alarm { name: ALARM.into(), message: refused.as_str().into() });
+            self.alarms.upsert(Alarm::new(ALARM, refused.as_str()));
             said = refused;
             runtime::sleep(RETRY).await;
         }
         self.alarms.delete(&ALARM.into());
     }
 
-    /// Claims the name; says why not, when it is somebody else's.
+    /// Tries once to register. Returns the reason if another machine holds the name or an address.
     async fn try_once(&self, key: &str) -> Result<Option<String>, Error> {
         let registered = self.store.range(Range::key(key.to_owned())).await?.kvs.pop();
         let mut holders = Vec::new();
@@ -164,7 +169,8 @@ impl Inputs {
         Ok((!answer.succeeded).then(|| format!("node name {} is being claimed by another machine", self.own.name)))
     }
 
-    /// Who holds a name: by its registration, else by the node's key alone, as stock nodes do.
+    /// Returns the holder of a name: from its registration, or else from the node's key, because Cilium's own agents
+    /// write no registration.
     async fn holder(&self, name: &model::NodeName, registered: Option<&KeyValue>) -> Result<Option<Holder>, Error> {
         let node_key = wire::node::key(&self.own.cluster, name);
         let node = self.store.range(Range::key(node_key.clone())).await?.kvs.pop();
@@ -179,7 +185,7 @@ impl Inputs {
             (None, None) => return Ok(None),
         };
         let left = match lease {
-            // Nobody keeps a key without a lease alive.
+            // A key without a lease does not prove that its writer still runs.
             None => None,
             Some(lease) => match self.store.lease_time_left(lease).await {
                 Ok(left) => Some(left),
@@ -223,7 +229,7 @@ mod tests {
         (Bench { fake: fake.clone(), alarms: seen, exports: told }, run(inputs, sender), registered)
     }
 
-    /// Two machines with one name wrote each other's node key for ever, and pods of both lost their routes in turns.
+    /// Two machines with one name overwrote each other's node key for ever, and their pods lost their routes in turns.
     #[tokio::test(start_paused = true)]
     async fn a_name_in_use_is_refused_until_its_holders_lease_ends_and_a_node_that_lost_its_name_stops() {
         let fake = Fake::new();
@@ -240,7 +246,7 @@ mod tests {
             let kv = bench.fake.range(Range::key(KEY)).await.unwrap().kvs.pop().unwrap();
             assert_eq!((&kv.value[..], kv.lease.is_some()), (&b"us - 192.0.2.1"[..], true));
             assert!(bench.exports.snapshot().get(&KEY.into()).is_some(), "kept from now on");
-            // Our own writes do not frighten us.
+            // The agent ignores changes that it made itself: they have its own ID.
             bench.fake.put(KEY.into(), "us b1 192.0.2.1".into(), None).await.unwrap();
             tokio::time::sleep(Duration::from_secs(60)).await;
             bench.fake.put(KEY.into(), "them b1 192.0.2.9".into(), None).await.unwrap();
@@ -253,7 +259,7 @@ mod tests {
         }
     }
 
-    /// Hosts start both at once. It took 15 seconds.
+    /// Agent and store often start at the same time. The registration then took 15 s.
     #[tokio::test(start_paused = true)]
     async fn a_store_that_comes_a_moment_later_is_asked_again_after_a_second() {
         let fake = Fake::new();

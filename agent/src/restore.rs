@@ -1,4 +1,4 @@
-//! What a restarted agent takes over: endpoints whose interfaces are still there.
+//! Restores the endpoints of an earlier run whose interfaces still exist.
 
 use std::collections::BTreeSet;
 use std::path::Path;
@@ -7,10 +7,10 @@ use anyhow::{Context, Result};
 use netlink::Netlink;
 use tables::Endpoint;
 
-use crate::api_server::deletes;
+use crate::api_server::delete_queue;
 
-/// The endpoints to go on with. Those whose interface is gone, or whose delete CNI queued while no agent ran, give
-/// their addresses back.
+/// Returns the endpoints to keep. An endpoint is removed, and its addresses released, if its interface is gone or if
+/// CNI queued its delete while no agent ran.
 pub(crate) fn endpoints(
     folder: &Path,
     delete_queue: &Path,
@@ -20,27 +20,34 @@ pub(crate) fn endpoints(
     let (rows, bad) = endpoint::disk::load(folder).context("restore endpoints")?;
     for error in bad {
         let cause = std::error::Error::source(&error).map(ToString::to_string);
-        tracing::error!(%error, cause, "endpoint is not restored; its pod keeps its last state until it is deleted");
+        tracing::error!(
+            %error, cause,
+            "cannot restore an endpoint: its pod keeps its last datapath state until it is deleted"
+        );
     }
-    // The notes stay for `deletes::run`: CNI may write more of them until we answer.
-    let queued: BTreeSet<String> = deletes::queued(delete_queue).into_iter().map(|(_, id)| id).collect();
+    // The queue's files stay for `deletes::run`, because CNI may add more until the agent answers.
+    let queued: BTreeSet<String> = delete_queue::read(delete_queue).into_iter().map(|(_, id)| id).collect();
     let mut kept = Vec::new();
     for row in rows {
-        let link = netlink.find_link(&row.host_ifname).context("look for the interfaces of pods")?;
-        let there = link.is_some_and(|link| link.index == row.host_ifindex);
+        let there = has_interface(&row, netlink).context("look for the interfaces of pods")?;
         let attachment = format!("cni-attachment-id:{}:{}", row.container_id, row.container_ifname);
         if there && !queued.contains(&attachment) {
             kept.push(row);
             continue;
         }
         let pod = format!("{}/{}", row.namespace, row.pod_name);
-        tracing::info!(endpoint = %row.id, pod, interface = %row.host_ifname, "endpoint is gone");
+        tracing::info!(endpoint = %row.id, pod, interface = %row.host_ifname, "removed an endpoint whose pod is gone");
         if let Err(error) = endpoint::disk::remove(folder, row.id) {
-            tracing::warn!(%error, "endpoint file stays behind");
+            tracing::warn!(%error, "cannot delete the file of an endpoint that is gone");
         }
         for ip in row.ips() {
             ipam.release(ip).with_context(|| format!("give {ip} back"))?;
         }
     }
     Ok(kept)
+}
+
+/// Whether the endpoint's interface exists, and is not a later one of the same name.
+pub(crate) fn has_interface(row: &Endpoint, netlink: &mut Netlink) -> netlink::Result<bool> {
+    Ok(netlink.find_link(&row.host_ifname)?.is_some_and(|link| link.index == row.host_ifindex))
 }

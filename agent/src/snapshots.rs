@@ -1,43 +1,48 @@
-//! Imported rows on disk: what the agent starts from while its store is down.
+//! Saves imported rows on disk, so that the agent can start from them while its store is down.
 //!
-//! They are saved some seconds after a change, and at once when a cluster is complete for the first time: an agent that is
-//! killed soon after it was installed would know nothing of its mesh.
+//! Rows are saved some seconds after a change. They are also saved at once when a cluster is complete for the first
+//! time: otherwise an agent that is killed soon after its installation would know no other cluster after its restart.
 
 use std::collections::BTreeSet;
 use std::path::{Path, PathBuf};
 use std::time::Duration;
 
-use kvstore::Backoff;
 use model::ClusterName;
 use reflector::{Persist, SnapshotError};
-use runtime::Tasks;
-use statedb::RowRef;
+use runtime::{Backoff, Tasks};
+use statedb::{RowRef, Table};
 use tables::RemoteCluster;
 
-use crate::database::{Table, Tables};
+use crate::database::Tables;
 use crate::readiness;
 
-/// Between two saves because clusters are complete, doubling: a large mesh is met one by one.
+/// Shortest and longest pause between two saves for newly complete clusters. It doubles each time, because the clusters
+/// of a large mesh complete one after another.
 const PAUSE: (Duration, Duration) = (Duration::from_secs(1), Duration::from_secs(30));
 
-/// And so seldom that they take at most a twentieth of the time.
+/// The pause is at least this many times as long as the last save, so that saving takes at most 5 % of the time.
 const SHARE: u32 = 20;
 
-/// Reads what the last run saved. Called before any import starts.
+/// Restores the rows that the last run saved. Call it before any import starts.
 pub(crate) fn restore(folder: &Path, tables: &Tables) {
     report(reflector::restore(folder, &tables.nodes.write));
     report(reflector::restore(folder, &tables.identities.write));
     report(reflector::restore(folder, &tables.ips.write));
     report(reflector::restore(folder, &tables.global_services.write));
     report(reflector::restore(folder, &tables.remote_slices.write));
+    report(reflector::restore(folder, &tables.service_addresses.write));
 }
 
-/// Saves what there is now: when the agent ends, the last seconds are on no disk yet, and the store may be away at the next
-/// start.
+/// Saves the current rows. An agent that ends calls this, because its last changes may not be on disk yet, and the
+/// store may be down at the next start.
 pub(crate) fn save_all(folder: &Path, tables: &Tables) {
     fn one<R: Persist>(folder: &Path, table: &Table<R>) {
         if let Err(error) = reflector::save(folder, &table.read) {
-            tracing::error!(table = R::TABLE, %error, "the last rows would not survive a restart");
+            tracing::error!(
+                table = R::TABLE,
+                error = runtime::chain(&error),
+                "cannot save rows: a restart would lose the latest changes"
+            );
         }
     }
     one(folder, &tables.nodes);
@@ -45,9 +50,10 @@ pub(crate) fn save_all(folder: &Path, tables: &Tables) {
     one(folder, &tables.ips);
     one(folder, &tables.global_services);
     one(folder, &tables.remote_slices);
+    one(folder, &tables.service_addresses);
 }
 
-/// Saves from now on.
+/// Starts the tasks that save rows.
 pub(crate) fn save(tasks: &Tasks, folder: &Path, tables: &Tables) {
     fn one<R: Persist>(tasks: &Tasks, folder: &Path, table: &Table<R>) {
         tasks.spawn("save-snapshot", reflector::save_loop(folder.to_owned(), table.read.clone()));
@@ -57,19 +63,21 @@ pub(crate) fn save(tasks: &Tasks, folder: &Path, tables: &Tables) {
     one(tasks, folder, &tables.ips);
     one(tasks, folder, &tables.global_services);
     one(tasks, folder, &tables.remote_slices);
+    one(tasks, folder, &tables.service_addresses);
     tasks.spawn_finite("save-own-cluster", save_own(folder.to_owned(), tables.clone()));
     tasks.spawn("save-remote-clusters", save_remotes(folder.to_owned(), tables.clone()));
 }
 
-/// Saves what our own store said first.
+/// Saves once when our own store has been listed for the first time.
 async fn save_own(folder: PathBuf, tables: Tables) {
     readiness::own_store_listed(&tables.nodes.read).await;
     readiness::own_store_listed(&tables.identities.read).await;
     readiness::own_store_listed(&tables.ips.read).await;
+    readiness::own_store_listed(&tables.service_addresses.read).await;
     save_now(&folder, &tables).await;
 }
 
-/// Saves whenever another remote cluster is complete.
+/// Saves each time another remote cluster is complete.
 async fn save_remotes(folder: PathBuf, tables: Tables) {
     let (mut saved, mut pause) = (BTreeSet::<ClusterName>::new(), Backoff::new(PAUSE.0, PAUSE.1));
     loop {
@@ -77,7 +85,7 @@ async fn save_remotes(folder: PathBuf, tables: Tables) {
         let remotes = tables.remote_clusters.read.wait_for(|rows| rows.iter().any(is_new)).await;
         let start = runtime::now();
         save_now(&folder, &tables).await;
-        // One that was lost and is back is not another one; one that was removed in between is.
+        // A cluster that reconnects does not count as new. One that was removed and added again does.
         saved.retain(|name| remotes.get(name).is_some());
         saved.extend(remotes.iter().filter(|row| row.is_ready()).map(|row| row.name.clone()));
         runtime::sleep(pause.next(1.0).max((runtime::now() - start) * SHARE)).await;
@@ -87,18 +95,18 @@ async fn save_remotes(folder: PathBuf, tables: Tables) {
 async fn save_now(folder: &Path, tables: &Tables) {
     let (folder, tables) = (folder.to_owned(), tables.clone());
     if let Err(error) = tokio::task::spawn_blocking(move || save_all(&folder, &tables)).await {
-        tracing::error!(%error, "snapshot task failed");
+        tracing::error!(%error, "saving rows failed");
     }
 }
 
-/// A damaged snapshot is a start with less: the store has it all.
+/// Logs the result. A damaged snapshot is not fatal: the store has all rows.
 fn report(result: Result<usize, SnapshotError>) {
     match result {
         Ok(0) => {}
-        Ok(rows) => tracing::info!(rows, "rows of the last run restored"),
+        Ok(rows) => tracing::info!(rows, "restored rows of the last run"),
         Err(error) => {
             let cause = std::error::Error::source(&error).map(ToString::to_string);
-            tracing::error!(%error, cause, "snapshot not used");
+            tracing::error!(%error, cause, "cannot use the rows saved by the last run");
         }
     }
 }
@@ -130,7 +138,7 @@ mod tests {
         }
     }
 
-    /// Its addresses are told before the cluster is complete.
+    /// Adds an address of a cluster, and then marks the cluster as complete.
     fn complete(tables: &Tables, name: &str, ip: &str) {
         let value = format!(r#"{{"IP":"{ip}","ID":131073}}"#);
         let entry = wire::ip::decode("test", ip, value.as_bytes()).unwrap();
@@ -139,14 +147,14 @@ mod tests {
         tables.remote_clusters.write.upsert(remote(name));
     }
 
-    /// What an agent knows that starts from this folder.
+    /// Counts the addresses that an agent knows after it has started from this folder.
     fn known(folder: &Path) -> usize {
         let tables = Tables::new(&Database::default());
         restore(folder, &tables);
         tables.ips.read.snapshot().len()
     }
 
-    /// An agent that was killed within ten seconds of its first start knew nothing of other clusters.
+    /// An agent that was killed within 10 s of its first start knew no other cluster after its restart.
     #[tokio::test(start_paused = true)]
     async fn a_cluster_is_on_disk_soon_after_it_is_complete_and_many_are_not_saved_one_by_one() {
         let (folder, tables) = (tempfile::tempdir().unwrap(), Tables::new(&Database::default()));
@@ -163,7 +171,7 @@ mod tests {
             complete(&tables, "south", "10.4.0.1");
             assert_eq!(after(500).await, 1);
             assert_eq!(after(600).await, 3);
-            // The connection comes and goes.
+            // The cluster disconnects and connects again.
             tables.remote_clusters.write.upsert(RemoteCluster { connected: false, ..remote("west") });
             complete(&tables, "west", "10.2.0.2");
             assert_eq!(after(5000).await, 3, "that is left to the loop that saves changes");

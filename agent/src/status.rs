@@ -1,7 +1,8 @@
-//! How the agent stands: what its tables, its connections and the kernel say now, as the API and the metrics show it.
+//! Computes the agent's status from its tables, its connections and the kernel, for the API and the metrics.
 //!
-//! It decides nothing and repairs nothing.
+//! It only reads: it changes and repairs nothing.
 
+mod alarms;
 mod cluster;
 mod controllers;
 mod kvstore;
@@ -18,18 +19,17 @@ use tokio::sync::watch;
 use crate::database::Tables;
 use crate::store::Store;
 
-pub(crate) use kvstore::{Probed, probe};
 pub(crate) use maps::MapUses;
 
-/// A map this full is worth a look.
+/// From this share of its capacity on, a map is reported as nearly full.
 const FULL: f64 = 0.9;
 
-/// Where status is read from.
+/// The sources of the status.
 pub(crate) struct Health {
     pub(crate) node: String,
     pub(crate) cluster: model::ClusterName,
     pub(crate) identity_range: String,
-    /// How often nodes are probed; `None`: never.
+    /// How often nodes are probed; `None` if they are not.
     pub(crate) probes: Option<health::Frequency>,
     pub(crate) attachment: String,
     pub(crate) readiness: Readiness,
@@ -44,11 +44,11 @@ pub(crate) struct Health {
 // === impl Health ===
 
 impl Health {
-    /// The whole status.
+    /// Returns the complete status.
     pub(crate) async fn healthz(&self) -> Healthz {
         let (kvstore, kvstore_detail) = self.kvstore().await;
         let snapshot = self.tables.alarms.read.snapshot();
-        let alarms: Vec<String> = snapshot.iter().map(|alarm| format!("{}: {}", alarm.name, alarm.message)).collect();
+        let alarms = snapshot.iter().map(|alarm| format!("{}: {}", alarm.name, alarm.message)).collect();
         let mut health = Healthz {
             cilium: Status { state: State::Ok, msg: format!("causeway {}", env!("CARGO_PKG_VERSION")) },
             node: self.node.clone(),
@@ -60,6 +60,7 @@ impl Health {
             identity_range: self.identity_range.clone(),
             attachment: self.attachment.clone(),
             alarms,
+            alarm_summary: Some(alarms::summary(snapshot.iter().map(|alarm| &**alarm))),
             waiting_for: self.readiness.waiting().iter().map(|what| (*what).to_owned()).collect(),
             maps: self.maps.get(),
             rejected: self.rejected(),
@@ -89,13 +90,13 @@ impl Health {
         ipam.ranges().map(pool).collect()
     }
 
-    /// How old what each source last said is.
+    /// Returns for how long each source may have been out of date.
     fn staleness(&self) -> Vec<SourceStaleness> {
         let row = |age: &reflector::SourceAge| {
             let source = format!("{}/{}", age.cluster, age.resource);
             Some(SourceStaleness { source, seconds: age.age?.as_secs_f64() })
         };
-        self.store.freshness.ages(runtime::now()).iter().filter_map(row).collect()
+        self.store.cluster.freshness.ages(runtime::now()).iter().filter_map(row).collect()
     }
 
     fn rejected(&self) -> Vec<RejectedCount> {
@@ -106,11 +107,7 @@ impl Health {
     }
 }
 
-/// Alarms that are no fault of this agent: how its store was set up, and other nodes that do not answer. Probes that restart a
-/// degraded agent would otherwise restart every agent when one node dies.
-const ELSEWHERE: [&str; 2] = [crate::open_store::ALARM, "nodes/"];
-
-/// Why the agent is degraded; empty when it is not.
+/// Returns the reasons why the agent is degraded; empty if it is not.
 fn reasons(health: &Healthz) -> Vec<String> {
     let mut reasons = Vec::new();
     if health.kvstore.state != State::Ok {
@@ -127,11 +124,7 @@ fn reasons(health: &Healthz) -> Vec<String> {
     if not_ready > 0 {
         reasons.push(format!("{not_ready} remote clusters not ready"));
     }
-    let degrades = |alarm: &&String| !ELSEWHERE.iter().any(|name| alarm.starts_with(name));
-    let alarms: Vec<&str> = health.alarms.iter().filter(degrades).map(String::as_str).collect();
-    if !alarms.is_empty() {
-        reasons.push(format!("{} alarms ({})", alarms.len(), alarms.join("; ")));
-    }
+    reasons.extend(health.alarm_summary.as_ref().and_then(alarms::reason));
     let full: Vec<&str> =
         health.maps.iter().filter(|map| map.pressure() >= FULL).map(|map| map.name.as_str()).collect();
     if !full.is_empty() {

@@ -4,7 +4,7 @@ use std::net::{Ipv4Addr, Ipv6Addr};
 
 use serde::{Deserialize, Serialize};
 
-/// An address of each family that the node has.
+/// An address for each IP family of the node.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct AddressPair {
     /// The IPv4 address.
@@ -15,14 +15,14 @@ pub struct AddressPair {
     pub ipv6: Option<Ipv6Addr>,
 }
 
-/// What one family looks like on this node.
+/// The settings of an IP family on this node.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "kebab-case")]
 pub struct FamilyAddress {
     /// Whether pods have an address of the family.
     pub enabled: bool,
-    /// The router's address, the pods' gateway.
+    /// The address of the router, which is the gateway of the pods.
     pub ip: String,
-    /// The range that pods get addresses from.
+    /// The pod CIDR.
     pub alloc_range: String,
 }

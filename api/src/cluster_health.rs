@@ -1,14 +1,14 @@
-//! `/cluster/health`: which nodes answer our probes. Cilium's agent serves the same model on a socket of its own.
+//! `/cluster/health`: which nodes this one can reach. Cilium's agent has the same model on a separate socket.
 
 use serde::{Deserialize, Serialize};
 
-/// What the last probe of each node found.
+/// The result of the last probe of each node.
 #[derive(Debug, Clone, PartialEq, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase")]
 pub struct ClusterHealth {
-    /// Who probes.
+    /// The node that sends the probes.
     pub local: SelfName,
-    /// Our own node first, then by name.
+    /// All nodes: this one first, then by name.
     pub nodes: Vec<NodeHealth>,
     /// When the last probe ended; empty before the first.
     pub timestamp: String,
@@ -23,20 +23,20 @@ pub struct SelfName {
     pub name: String,
 }
 
-/// How a node answers.
+/// The probe results of a node.
 #[derive(Debug, Clone, PartialEq, Serialize, Deserialize)]
 #[serde(rename_all = "kebab-case")]
 pub struct NodeHealth {
     /// `<cluster>/<name>`.
     pub name: String,
-    /// At its own address.
+    /// For its own address.
     pub host: HostHealth,
-    /// Through the overlay, at its health address.
+    /// For its health address, through the overlay.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub health_endpoint: Option<HostHealth>,
 }
 
-/// The addresses that are probed: one.
+/// The probed addresses: always one.
 #[derive(Debug, Clone, PartialEq, Serialize, Deserialize)]
 #[serde(rename_all = "kebab-case")]
 pub struct HostHealth {
@@ -44,41 +44,41 @@ pub struct HostHealth {
     pub primary_address: PathHealth,
 }
 
-/// How an address answers.
+/// The probe results of an address.
 #[derive(Debug, Clone, PartialEq, Serialize, Deserialize)]
 pub struct PathHealth {
     /// The address.
     pub ip: String,
-    /// The verdict of the last probes: `reachable`, `unreachable` or `unknown`.
+    /// The result of the last probes: `reachable`, `unreachable` or `unknown`.
     pub reach: String,
-    /// Answers to pings.
+    /// The last ICMP probe.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub icmp: Option<Connectivity>,
-    /// Answers of the agent.
+    /// The last HTTP probe of the agent.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub http: Option<Connectivity>,
 }
 
-/// The last answer.
+/// A probe result.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Connectivity {
-    /// Nanoseconds; 0 when there was none.
+    /// The latency in nanoseconds; 0 without a response.
     pub latency: u64,
-    /// What went wrong; empty when nothing did.
+    /// The error; empty if there was none.
     pub status: String,
 }
 
-/// The same in short, as part of the status.
+/// A summary for the status.
 #[derive(Debug, Clone, PartialEq, Serialize, Deserialize)]
 pub struct HealthSummary {
-    /// Nodes that answer everywhere.
+    /// Number of nodes that are reachable at all addresses.
     pub reachable: usize,
-    /// Nodes that have been probed too little to say.
+    /// Number of nodes without enough probes.
     pub unknown: usize,
-    /// All nodes, our own included.
+    /// Number of all nodes, including this one.
     pub total: usize,
     /// When the last probe ended; empty before the first.
     pub timestamp: String,
-    /// Nodes that do not answer; the first ten.
+    /// The first ten unreachable nodes.
     pub unreachable: Vec<NodeHealth>,
 }

@@ -1,4 +1,4 @@
-//! The remote clusters of `/healthz`; zero values are left out, as Cilium does.
+//! The remote clusters in `/healthz`. Zero values are left out, as in Cilium.
 
 use serde::{Deserialize, Serialize};
 
@@ -6,21 +6,21 @@ use serde::{Deserialize, Serialize};
 #[derive(Debug, Clone, Default, PartialEq, Serialize, Deserialize)]
 #[serde(rename_all = "kebab-case")]
 pub struct ClusterMesh {
-    /// Each configured one.
+    /// All configured clusters.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub clusters: Vec<RemoteCluster>,
-    /// Services that some remote cluster shares.
+    /// Number of services that remote clusters export.
     #[serde(default, skip_serializing_if = "is_zero")]
     pub num_global_services: usize,
 }
 
-/// One remote cluster; zero values are left out, as Cilium does.
+/// A remote cluster. Zero values are left out, as in Cilium.
 #[derive(Debug, Clone, Default, PartialEq, Serialize, Deserialize)]
 #[serde(rename_all = "kebab-case", default)]
 pub struct RemoteCluster {
     /// Its name.
     pub name: String,
-    /// Whether it can be used.
+    /// Whether it is ready.
     #[serde(skip_serializing_if = "is_false")]
     pub ready: bool,
     /// Whether there is a working connection.
@@ -28,9 +28,9 @@ pub struct RemoteCluster {
     pub connected: bool,
     /// The connection's state, or why it is not ready.
     pub status: String,
-    /// What it says of itself.
+    /// Its configuration.
     pub config: RemoteConfig,
-    /// What was listed completely.
+    /// Which resources have been listed completely.
     pub synced: RemoteSynced,
     /// Nodes.
     #[serde(skip_serializing_if = "is_zero")]
@@ -41,7 +41,7 @@ pub struct RemoteCluster {
     /// Identities.
     #[serde(skip_serializing_if = "is_zero")]
     pub num_identities: usize,
-    /// Shared services.
+    /// Exported services.
     #[serde(skip_serializing_if = "is_zero")]
     pub num_shared_services: usize,
     /// Endpoint slices.
@@ -50,46 +50,46 @@ pub struct RemoteCluster {
     /// Services of the MCS API.
     #[serde(skip_serializing_if = "is_zero")]
     pub num_service_exports: usize,
-    /// Failures of the connection.
+    /// Number of connection failures.
     #[serde(skip_serializing_if = "is_zero")]
     pub num_failures: usize,
-    /// Seconds since 1970 of the last one.
+    /// Time of the last failure, as a Unix timestamp in seconds.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub last_failure: Option<u64>,
-    /// Seconds for which the stalest of its resources may be out of date; absent before the first list.
+    /// Maximum age of its data in seconds; absent before the first list.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub staleness: Option<f64>,
     /// Seconds since its operator's last heartbeat was seen.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub heartbeat_age: Option<f64>,
-    /// Its keys that broke a rule and are not used.
+    /// Number of invalid keys, which are ignored.
     #[serde(skip_serializing_if = "is_zero")]
     pub num_rejected: usize,
 }
 
-/// What a remote cluster says of itself.
+/// The configuration of a remote cluster.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "kebab-case", default)]
 pub struct RemoteConfig {
-    /// Always: a cluster without configuration is not used.
+    /// Whether a configuration is required: always.
     pub required: bool,
-    /// Whether it was read.
+    /// Whether the configuration was read.
     pub retrieved: bool,
-    /// Its number.
+    /// The cluster ID.
     pub cluster_id: u32,
-    /// Whether its data is a mirror's.
+    /// Whether its data comes from a mirror.
     pub kvstoremesh: bool,
-    /// Whether it announces finished prefixes.
+    /// Whether it announces which prefixes are complete.
     pub sync_canaries: bool,
     /// Whether it exports services of the MCS API.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub service_exports_enabled: Option<bool>,
-    /// In which form it exports backends; absent: as services alone.
+    /// The format in which it exports backends; absent: only as services.
     #[serde(skip_serializing_if = "String::is_empty")]
     pub endpoint_slices_export_mode: String,
 }
 
-/// What was listed completely.
+/// Which resources have been listed completely.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "kebab-case", default)]
 pub struct RemoteSynced {

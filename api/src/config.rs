@@ -1,10 +1,10 @@
-//! `GET /config`: what CNI needs to know of the node.
+//! `GET /config`: the settings of the node that the CNI plugin needs.
 
 use serde::{Deserialize, Serialize};
 
 use crate::FamilyAddress;
 
-/// The agent's configuration, as far as others depend on it.
+/// The part of the agent's configuration on which other programs depend.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Config {
     /// The node's addresses inside the pod network.
@@ -12,7 +12,7 @@ pub struct Config {
     /// The underlay device's MTU.
     #[serde(rename = "deviceMTU")]
     pub device_mtu: u32,
-    /// The MTU of pod routes: what fits through the tunnel.
+    /// The MTU of pod routes, which is smaller because of the tunnel.
     #[serde(rename = "routeMTU")]
     pub route_mtu: u32,
     /// How pods are connected: always `veth`.

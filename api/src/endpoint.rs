@@ -4,27 +4,28 @@ use serde::{Deserialize, Serialize};
 
 use crate::{AddressPair, Identity};
 
-/// What `container_id` begins with where no container runtime attached an endpoint, but somebody by `causeway endpoint add`.
+/// Prefix of `container_id` for endpoints that were connected by `causeway endpoint add` instead of a container
+/// runtime.
 pub const BY_HAND: &str = "causeway_";
 
-/// `PUT /endpoint/{id}`: a sandbox whose interfaces exist shall become an endpoint. `{id}` is
-/// `container-id:<id>:<interface>`; the agent chooses the number and answers with the [`Endpoint`].
+/// `PUT /endpoint/{id}`: creates an endpoint for a sandbox whose interfaces exist. `{id}` is
+/// `container-id:<id>:<interface>`. The agent assigns the ID, and returns the [`Endpoint`].
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "kebab-case")]
 pub struct EndpointChangeRequest {
-    /// The container runtime's id of the sandbox.
+    /// The container ID of the sandbox.
     pub container_id: String,
     /// The path of its network namespace.
     pub container_netns_path: String,
-    /// The interface's name in it.
+    /// The name of the interface in the namespace.
     pub container_interface_name: String,
-    /// The host side's name.
+    /// The name of the interface on the host.
     pub interface_name: String,
-    /// The host side's index.
+    /// The index of the interface on the host.
     pub interface_index: u32,
-    /// The pod side's hardware address.
+    /// The MAC address of the interface in the pod.
     pub mac: String,
-    /// The host side's hardware address.
+    /// The MAC address of the interface on the host.
     pub host_mac: String,
     /// The pod's addresses.
     pub addressing: AddressPair,
@@ -32,10 +33,13 @@ pub struct EndpointChangeRequest {
     pub k8s_namespace: String,
     /// The pod's name.
     pub k8s_pod_name: String,
-    /// The pod's labels, `k8s:key=value` each. They count while there is no Pod object.
+    /// The pod's UID; empty if the container runtime passes none.
+    #[serde(default, skip_serializing_if = "String::is_empty")]
+    pub k8s_uid: String,
+    /// The labels of the pod, as `k8s:key=value`. Used only while there is no Pod object.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub labels: Vec<String>,
-    /// The pod's named ports, `name:port/protocol` each. They count while there is no Pod object.
+    /// The named ports of the pod, as `name:port/protocol`. Used only while there is no Pod object.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub named_ports: Vec<String>,
 }
@@ -43,37 +47,37 @@ pub struct EndpointChangeRequest {
 /// An endpoint.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Endpoint {
-    /// Its number on this node.
+    /// The ID on this node.
     pub id: u16,
-    /// How it stands.
+    /// The status.
     pub status: EndpointStatus,
 }
 
-/// How an endpoint stands.
+/// The status of an endpoint.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "kebab-case")]
 pub struct EndpointStatus {
-    /// Its identity, once there is one.
+    /// The identity, if already allocated.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub identity: Option<Identity>,
-    /// Names that others use for it.
+    /// External identifiers.
     pub external_identifiers: ExternalIdentifiers,
     /// Its interfaces and addresses.
     pub networking: EndpointNetworking,
-    /// Which directions are enforced.
+    /// The directions in which policy is enforced.
     pub policy: EndpointPolicy,
     /// Cilium's name of its state.
     pub state: String,
-    /// What somebody should do about it: a sentence.
+    /// Advice for the operator: a sentence.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub warning: Option<String>,
 }
 
-/// Names that others use for an endpoint.
+/// External identifiers of an endpoint.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "kebab-case")]
 pub struct ExternalIdentifiers {
-    /// The container runtime's id of the sandbox.
+    /// The container ID of the sandbox.
     pub container_id: String,
     /// The pod's namespace.
     pub k8s_namespace: String,
@@ -87,26 +91,26 @@ pub struct ExternalIdentifiers {
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "kebab-case")]
 pub struct EndpointNetworking {
-    /// Its addresses, one pair.
+    /// The addresses, in one element.
     pub addressing: Vec<AddressPair>,
-    /// The interface's name in the pod.
+    /// The name of the interface in the pod.
     pub container_interface_name: String,
-    /// The host side's name.
+    /// The name of the interface on the host.
     pub interface_name: String,
-    /// The host side's index.
+    /// The index of the interface on the host.
     pub interface_index: u32,
-    /// The pod side's hardware address.
+    /// The MAC address of the interface in the pod.
     pub mac: String,
-    /// The host side's hardware address.
+    /// The MAC address of the interface on the host.
     pub host_mac: String,
 }
 
-/// Which directions of an endpoint are enforced.
+/// The directions in which policy is enforced for an endpoint.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "kebab-case")]
 pub struct EndpointPolicy {
-    /// Traffic to it.
+    /// Incoming traffic.
     pub ingress_enforced: bool,
-    /// Traffic from it.
+    /// Outgoing traffic.
     pub egress_enforced: bool,
 }

@@ -2,29 +2,29 @@
 
 use serde::{Deserialize, Serialize};
 
-/// A change of an endpoint.
+/// A state change of an endpoint.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct EndpointChange {
-    /// Milliseconds since 1970.
+    /// Unix time in milliseconds.
     pub time: u64,
-    /// The endpoint's state from then on.
+    /// The new state.
     pub state: String,
-    /// Why.
+    /// The reason.
     pub reason: String,
 }
 
-/// How an endpoint stands, part by part.
+/// The health of an endpoint.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "kebab-case")]
 pub struct EndpointHealth {
-    /// The worst of what follows: `OK`, `Pending`, `Failure`.
+    /// The worst of the states below: `OK`, `Pending`, `Failure`.
     pub overall_health: String,
-    /// Whether its programs and its rows are in the kernel.
+    /// The state of its eBPF programs and map entries.
     pub bpf: String,
-    /// Whether its policy is.
+    /// The state of its policy entries.
     pub policy: String,
-    /// Whether it is connected: packets pass.
+    /// Whether it is connected to the network.
     pub connected: bool,
-    /// What is wrong, a sentence each.
+    /// The problems, one sentence each.
     pub problems: Vec<String>,
 }

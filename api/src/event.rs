@@ -1,52 +1,52 @@
-//! An event of `monitor.sock`: one JSON object a line.
+//! An event of `monitor.sock`. Each line is a JSON object.
 
 use serde::{Deserialize, Serialize};
 
-/// What the datapath saw.
+/// An event of the datapath.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Event {
-    /// Milliseconds since 1970.
+    /// Unix time in milliseconds.
     #[serde(default)]
     pub time: u64,
     /// `drop`, `trace`, `policy-verdict` or `agent`.
     #[serde(rename = "type")]
     pub kind: String,
-    /// Drop reason, trace point, or verdict.
+    /// The drop reason, trace point or verdict.
     pub summary: String,
-    /// The drop reason's number, or 0.
+    /// The number of the drop reason, or 0.
     #[serde(default)]
     pub reason: u8,
-    /// `ingress` or `egress` where known.
+    /// `ingress` or `egress`, if known.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub direction: Option<String>,
-    /// The local endpoint that the program ran for.
+    /// The local endpoint whose eBPF program sent the event.
     pub endpoint: u16,
     /// The local endpoint that sent the packet, or 0.
     #[serde(default)]
     pub source_endpoint: u16,
-    /// The local endpoint that it is for, or 0.
+    /// The local endpoint that receives the packet, or 0.
     #[serde(default)]
     pub destination_endpoint: u16,
-    /// Who sent the packet.
+    /// The identity of the source.
     pub source: LabelledIdentity,
-    /// Who it is for.
+    /// The identity of the destination.
     pub destination: LabelledIdentity,
-    /// The packet's headers, where it could be parsed.
+    /// The headers of the packet, if it could be parsed.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub tuple: Option<EventTuple>,
     /// The packet's length.
     pub bytes: u32,
-    /// What else the program said, such as where it dropped or what part of a rule matched.
+    /// Other details, such as the position in the program, or the matching part of a rule.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub detail: Vec<String>,
 }
 
-/// An identity with its labels, as the agent knows them now.
+/// An identity with its current labels.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct LabelledIdentity {
-    /// The number.
+    /// The number of the identity.
     pub identity: u32,
-    /// `source:key=value`; empty when the identity is not known.
+    /// The labels as `source:key=value`; empty if the identity is unknown.
     pub labels: Vec<String>,
 }
 

@@ -1,63 +1,66 @@
-//! `/healthz`: how the agent stands.
+//! `/healthz`: the status of the agent.
 
 use serde::{Deserialize, Serialize};
 
-use crate::{ClusterMesh, HealthSummary};
+use crate::{AlarmSummary, ClusterMesh, HealthSummary};
 
 /// The whole status.
 #[derive(Debug, Clone, PartialEq, Serialize, Deserialize)]
 #[serde(rename_all = "kebab-case")]
 pub struct Healthz {
-    /// The agent itself: the worst of what follows.
+    /// The agent: the worst of the states below.
     pub cilium: Status,
     /// The store.
     pub kvstore: Status,
     /// Node name and cluster.
     pub node: String,
-    /// Addresses of pods.
+    /// The allocation of pod addresses.
     pub ipam: Vec<IpamStatus>,
     /// Remote clusters.
     pub cluster_mesh: ClusterMesh,
-    /// Whether other nodes answer; an agent of an earlier version does not say, nor does one that does not probe.
+    /// Whether other nodes are reachable; absent for an agent of an earlier version, and for one without probes.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub cluster_health: Option<HealthSummary>,
-    /// Reconcilers and other loops.
+    /// The controllers.
     pub controllers: Vec<Controller>,
-    /// How stale each source is.
+    /// The age of the data of each source.
     pub staleness: Vec<SourceStaleness>,
-    /// The range that identities of this cluster are taken from.
+    /// The identity range of this cluster.
     pub identity_range: String,
     /// How eBPF programs are attached to interfaces: by tcx links or as clsact filters.
     #[serde(default)]
     pub attachment: String,
-    /// What an operator should look at.
+    /// The alarms.
     pub alarms: Vec<String>,
-    /// What the agent still waits for; empty when ready.
+    /// A summary of the alarms; absent for an agent of an earlier version.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub alarm_summary: Option<AlarmSummary>,
+    /// What the agent is still waiting for; empty if it is ready.
     pub waiting_for: Vec<String>,
-    /// The store in numbers.
+    /// Details about the store.
     #[serde(default)]
     pub kvstore_detail: KvstoreDetail,
-    /// How full the kernel's maps are.
+    /// The fill levels of the eBPF maps.
     #[serde(default)]
     pub maps: Vec<MapUse>,
-    /// Keys in quarantine by the cluster whose store holds them.
+    /// The number of invalid keys, by the cluster whose store has them.
     #[serde(default)]
     pub rejected: Vec<RejectedCount>,
-    /// Tasks that run; one that dies ends the agent.
+    /// Number of running tasks. If one fails, the agent stops.
     #[serde(default)]
     pub tasks: usize,
-    /// What runs here.
+    /// Versions of the software.
     #[serde(default)]
     pub versions: Versions,
 }
 
-/// The store in numbers; what is not known is absent.
+/// Details about the store. Unknown values are absent.
 #[derive(Debug, Clone, Default, PartialEq, Serialize, Deserialize)]
 #[serde(rename_all = "kebab-case", default)]
 pub struct KvstoreDetail {
     /// Its configured endpoints.
     pub endpoints: Vec<String>,
-    /// How many of them can be reached.
+    /// Number of reachable endpoints.
     pub connected: usize,
     /// Whether it has a leader, and so a quorum.
     pub quorum: bool,
@@ -67,41 +70,41 @@ pub struct KvstoreDetail {
     /// Its cluster id, hexadecimal.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub cluster_id: Option<String>,
-    /// Leases that keep our keys.
+    /// Number of leases for the agent's keys.
     pub leases: usize,
-    /// Leases that keep our locks.
+    /// Number of leases for the agent's locks.
     pub lock_leases: usize,
     /// Seconds since the operator's last heartbeat was seen.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub heartbeat_age: Option<f64>,
-    /// Seconds since its last answer.
+    /// Seconds since its last response.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub last_answer_age: Option<f64>,
-    /// Requests that failed since the start.
+    /// Number of failed requests since the start.
     pub failures: u64,
 }
 
-/// How full a map of the kernel is.
+/// The fill level of an eBPF map.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct MapUse {
     /// Its name.
     pub name: String,
-    /// Rows in it.
+    /// Number of entries.
     pub entries: usize,
-    /// Rows that it holds at most.
+    /// Maximum number of entries.
     pub capacity: usize,
 }
 
-/// Keys of a store that are not used.
+/// Invalid keys of a store, which are ignored.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct RejectedCount {
     /// The cluster.
     pub cluster: String,
-    /// How many.
+    /// Number of keys.
     pub keys: usize,
 }
 
-/// What runs here.
+/// Versions of the software.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(default)]
 pub struct Versions {
@@ -109,33 +112,33 @@ pub struct Versions {
     pub causeway: String,
     /// The kernel.
     pub kernel: String,
-    /// The store, once it answered.
+    /// The store, after its first response.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub store: Option<String>,
 }
 
 impl MapUse {
-    /// The share that is used, 0 to 1.
+    /// The used fraction, from 0 to 1.
     pub fn pressure(&self) -> f64 {
         if self.capacity == 0 { 0.0 } else { self.entries as f64 / self.capacity as f64 }
     }
 }
 
-/// A state with a sentence.
+/// A state with a message.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Status {
     /// The state.
     pub state: State,
-    /// The sentence.
+    /// The message.
     pub msg: String,
 }
 
 /// Cilium's states.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
 pub enum State {
-    /// All is well.
+    /// Healthy.
     Ok,
-    /// Works, but look.
+    /// Works with problems.
     Warning,
     /// Does not work.
     Failure,
@@ -143,37 +146,37 @@ pub enum State {
     Disabled,
 }
 
-/// One family's pool.
+/// The address pool of an IP family.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct IpamStatus {
     /// The range.
     pub cidr: String,
-    /// Addresses in use.
+    /// Number of addresses in use.
     pub used: usize,
-    /// Addresses in all, as text: an IPv6 range has more than JSON numbers hold.
+    /// Number of all addresses, as text, because that of an IPv6 range is too large for a JSON number.
     pub total: String,
 }
 
-/// A loop of the agent.
+/// A controller of the agent.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "kebab-case")]
 pub struct Controller {
     /// Its name.
     pub name: String,
-    /// Items that wait.
+    /// Number of waiting items.
     pub backlog: usize,
-    /// Items whose last try failed.
+    /// Number of items whose last attempt failed.
     pub failing: usize,
     /// The last error.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub last_error: Option<String>,
 }
 
-/// How old what a source last said is.
+/// The age of the data of a source.
 #[derive(Debug, Clone, PartialEq, Serialize, Deserialize)]
 pub struct SourceStaleness {
     /// The source.
     pub source: String,
-    /// Seconds since it was last known to be current.
+    /// Seconds since the data was last confirmed as current.
     pub seconds: f64,
 }

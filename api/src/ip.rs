@@ -1,4 +1,4 @@
-//! `/ip`: prefixes and the identities behind them.
+//! `/ip`: IP prefixes with their identities.
 
 use serde::{Deserialize, Serialize};
 
@@ -9,20 +9,20 @@ pub struct IpEntry {
     pub cidr: String,
     /// Its identity.
     pub identity: u32,
-    /// The node to tunnel to.
+    /// The tunnel endpoint.
     #[serde(rename = "hostIP", skip_serializing_if = "Option::is_none")]
     pub host_ip: Option<String>,
     /// The encryption key index.
     #[serde(rename = "encryptKey")]
     pub encrypt_key: u8,
-    /// Where the entry comes from.
+    /// The origin of the entry.
     pub metadata: IpMetadata,
 }
 
-/// Where an entry comes from.
+/// The origin of an entry.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct IpMetadata {
-    /// The source that won.
+    /// The source with the highest precedence.
     pub source: String,
     /// The pod's namespace.
     #[serde(skip_serializing_if = "Option::is_none")]

@@ -1,4 +1,4 @@
-//! `/ipam`: addresses of pods.
+//! `/ipam`: allocation of pod addresses.
 
 use std::net::IpAddr;
 
@@ -6,7 +6,7 @@ use serde::{Deserialize, Serialize};
 
 use crate::{AddressPair, Addressing};
 
-/// `POST`: the addresses that were handed out, and the gateway they are reached by.
+/// `POST`: the allocated addresses, and their gateway.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "kebab-case")]
 pub struct IpamResponse {
@@ -16,13 +16,13 @@ pub struct IpamResponse {
     pub host_addressing: Addressing,
 }
 
-/// `GET`: which addresses are in use, and whether there are more.
+/// `GET`: the addresses in use, and whether more are available.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "kebab-case", default)]
 pub struct IpamUse {
-    /// Every address in use.
+    /// All addresses in use.
     pub reservations: Vec<IpamReservation>,
-    /// Why no further pod can have addresses: a sentence.
+    /// Why no more addresses are available: a sentence.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub exhausted: Option<String>,
 }
@@ -32,6 +32,6 @@ pub struct IpamUse {
 pub struct IpamReservation {
     /// The address.
     pub ip: IpAddr,
-    /// Whom it was handed to: of pods `NAMESPACE/NAME:CONTAINER:INTERFACE`.
+    /// The owner; for pods `NAMESPACE/NAME:CONTAINER:INTERFACE`.
     pub owner: String,
 }

@@ -1,10 +1,11 @@
-//! The agent's local API: the types and paths of HTTP/1.1 over its Unix socket, as Cilium's agent names them, and the
+//! The types and paths of the agent's local API, which is HTTP/1.1 over a Unix socket with Cilium's names, and the
 //! events of `monitor.sock`.
 //!
-//! Shared by the agent, which serves it, and by the CNI plugin and the CLI, which call it. Only shapes live here: no
-//! sockets, no conversion from our own nouns.
+//! The agent serves it; the CNI plugin and the command line use it. This crate has only types: no sockets, and no
+//! conversions from other types.
 
 mod address;
+mod alarms;
 mod cluster_health;
 mod cluster_mesh;
 mod config;
@@ -25,6 +26,7 @@ mod service;
 mod statedb;
 
 pub use address::{AddressPair, FamilyAddress};
+pub use alarms::{AlarmGroup, AlarmSummary};
 pub use cluster_health::{ClusterHealth, Connectivity, HealthSummary, HostHealth, NodeHealth, PathHealth, SelfName};
 pub use cluster_mesh::{ClusterMesh, RemoteCluster, RemoteConfig, RemoteSynced};
 pub use config::{Addressing, Config};
@@ -42,14 +44,14 @@ pub use ipam::{IpamReservation, IpamResponse, IpamUse};
 pub use map::{Map, MapEvent, MapRow};
 pub use metric::Metric;
 pub use node::Node;
-pub use policy::{PolicyEntry, Selector};
+pub use policy::{PolicyEntry, RefusedPolicy, Selector};
 pub use policy_trace::{PolicyTrace, TraceDirection, TraceParty, TraceVerdict};
 pub use service::{Backend, FrontendAddress, Service};
 pub use statedb::Table;
 
-/// What a failed call answers: one sentence.
+/// The response to a failed request.
 #[derive(Debug, Clone, PartialEq, Eq, serde::Serialize, serde::Deserialize)]
 pub struct Error {
-    /// What was tried, on what, which rule, how to fix it.
+    /// The message: what failed, why, and how to fix it.
     pub message: String,
 }

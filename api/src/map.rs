@@ -1,4 +1,4 @@
-//! `/map`: the kernel's maps and what was written to them.
+//! `/map`: the eBPF maps, and the agent's writes to them.
 
 use serde::{Deserialize, Serialize};
 
@@ -8,22 +8,22 @@ use serde::{Deserialize, Serialize};
 pub struct Map {
     /// Its name.
     pub name: String,
-    /// Rows in it.
+    /// Number of entries.
     pub entries: usize,
-    /// Rows that it holds at most.
+    /// Maximum number of entries.
     pub capacity: usize,
-    /// Rows that this agent wrote.
+    /// Number of entries that this agent wrote.
     pub updates: u64,
-    /// Rows that it deleted.
+    /// Number of entries that it deleted.
     pub deletes: u64,
-    /// Writes and deletes that the kernel refused.
+    /// Number of failed writes and deletions.
     pub errors: u64,
-    /// The last refusal.
+    /// The last error.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub last_error: Option<String>,
 }
 
-/// A row of a map.
+/// An entry of a map.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct MapRow {
     /// The key.
@@ -36,17 +36,17 @@ pub struct MapRow {
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "kebab-case")]
 pub struct MapEvent {
-    /// Grows with every write.
+    /// Sequence number, which increases with every write.
     pub number: u64,
-    /// Milliseconds since 1970.
+    /// Unix time in milliseconds.
     pub time: u64,
     /// `update` or `delete`.
     pub action: String,
     /// The key.
     pub key: String,
-    /// The value; empty for a delete.
+    /// The value; empty for a deletion.
     pub value: String,
-    /// Why it failed.
+    /// The error, if it failed.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub error: Option<String>,
 }

@@ -1,13 +1,13 @@
-//! `/metrics` of the local API: the same numbers as for Prometheus, as JSON.
+//! `/metrics` of the local API: the metrics for Prometheus, as JSON.
 
 use std::collections::BTreeMap;
 
 use serde::{Deserialize, Serialize};
 
-/// One number.
+/// A metric.
 #[derive(Debug, Clone, PartialEq, Serialize, Deserialize)]
 pub struct Metric {
-    /// The metric's name; of histograms `_count` and `_sum`.
+    /// The name; for histograms only `_count` and `_sum`.
     pub name: String,
     /// Its labels.
     pub labels: BTreeMap<String, String>,

@@ -10,8 +10,8 @@ use crate::Addressing;
 pub struct Node {
     /// `<cluster>/<name>`.
     pub name: String,
-    /// Its own addresses with the ranges of its pods.
+    /// Its primary addresses and pod CIDRs.
     pub primary_address: Addressing,
-    /// Who said so.
+    /// The source of the information.
     pub source: String,
 }

@@ -1,12 +1,12 @@
-//! Where each resource lies.
+//! The paths of the resources.
 
-/// Every path begins with it.
+/// Prefix of all paths.
 pub const BASE: &str = "/v1";
 /// `GET`: [`crate::Healthz`].
 pub const HEALTHZ: &str = "/v1/healthz";
 /// `GET`: [`crate::Config`].
 pub const CONFIG: &str = "/v1/config";
-/// `GET`: the options that the agent runs with, by name.
+/// `GET`: the options of the running agent, by name.
 pub const OPTIONS: &str = "/v1/config/options";
 /// `GET`: [`crate::IpamUse`]. `POST ?owner=`: [`crate::IpamResponse`]. `DELETE /{ip}`.
 pub const IPAM: &str = "/v1/ipam";
@@ -16,8 +16,8 @@ pub const ENDPOINT: &str = "/v1/endpoint";
 pub const LOG: &str = "log";
 /// Below an endpoint, `GET`: [`crate::EndpointHealth`].
 pub const ENDPOINT_HEALTH: &str = "healthz";
-/// `GET`: a list of [`crate::Map`]. With `/{name}`: its rows, a list of [`crate::MapRow`]. With `/{name}/events?since=`:
-/// what was written to it, a list of [`crate::MapEvent`].
+/// `GET`: a list of [`crate::Map`]. With `/{name}`: its entries, a list of [`crate::MapRow`]. With
+/// `/{name}/events?since=`: the agent's writes to it, a list of [`crate::MapEvent`].
 pub const MAP: &str = "/v1/map";
 /// `GET`: a list of [`crate::Identity`]. With `/{id}`: one.
 pub const IDENTITY: &str = "/v1/identity";
@@ -33,6 +33,8 @@ pub const CLUSTER: &str = "/v1/cluster";
 pub const SERVICE: &str = "/v1/service";
 /// `GET`: the rules in force, a list of [`crate::PolicyEntry`].
 pub const POLICY: &str = "/v1/policy";
+/// `GET`: the refused policies, a list of [`crate::RefusedPolicy`].
+pub const REFUSED_POLICIES: &str = "/v1/policy/refused";
 /// `GET`: a list of [`crate::Selector`].
 pub const SELECTORS: &str = "/v1/policy/selectors";
 /// `GET ?src=&dst=&port=`: a list of [`crate::PolicyTrace`].
@@ -41,7 +43,7 @@ pub const POLICY_EXPLAIN: &str = "/v1/policy/explain";
 pub const STATEDB: &str = "/v1/statedb";
 /// `GET ?pattern=`: a list of [`crate::Metric`].
 pub const METRICS: &str = "/v1/metrics";
-/// The socket's default place.
+/// Default path of the socket.
 pub const SOCKET: &str = "/var/run/causeway/causeway.sock";
-/// The name of the event socket beside it.
+/// File name of the event socket in the same directory.
 pub const MONITOR_SOCKET: &str = "monitor.sock";

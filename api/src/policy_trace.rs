@@ -1,4 +1,4 @@
-//! `/policy/explain`: why a connection is let through or not.
+//! `/policy/explain`: explains why a connection is allowed or denied.
 
 use serde::{Deserialize, Serialize};
 
@@ -6,47 +6,47 @@ use serde::{Deserialize, Serialize};
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "kebab-case")]
 pub struct PolicyTrace {
-    /// Who opens the connection.
+    /// The source.
     pub source: TraceParty,
-    /// Whom it is for.
+    /// The destination.
     pub destination: TraceParty,
     /// Destination port and protocol.
     pub port: String,
-    /// What stands between what was asked and this answer, such as a service's address.
+    /// Notes about the translation of the request, such as the backend of a service's address.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub note: Option<String>,
-    /// Both directions together.
+    /// The combined verdict.
     pub verdict: TraceVerdict,
-    /// At the source.
+    /// The verdict at the source.
     pub egress: TraceDirection,
-    /// At the destination.
+    /// The verdict at the destination.
     pub ingress: TraceDirection,
 }
 
-/// One end of a connection, as the agent knows it.
+/// One end of a connection.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "kebab-case")]
 pub struct TraceParty {
-    /// What it was asked for by, or its pod's name.
+    /// The name in the request, or that of its pod.
     pub name: String,
-    /// Its number, where it is an endpoint of this node.
+    /// The endpoint ID, if it is on this node.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub endpoint: Option<u16>,
-    /// Its identity; 0 for labels that no identity has.
+    /// The identity; 0 if no identity has these labels.
     pub identity: u32,
     /// Its labels.
     pub labels: Vec<String>,
 }
 
-/// What happens to a packet.
+/// A verdict.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "lowercase")]
 pub enum TraceVerdict {
-    /// It passes.
+    /// Allowed.
     Allowed,
-    /// It is dropped.
+    /// Denied.
     Denied,
-    /// Another cluster decides, by rules that are not known here.
+    /// Decided by another cluster, whose rules are unknown here.
     Elsewhere,
 }
 
@@ -56,24 +56,27 @@ pub enum TraceVerdict {
 pub struct TraceDirection {
     /// The verdict.
     pub verdict: TraceVerdict,
-    /// Why, a sentence.
+    /// The reason: a sentence.
     pub reason: String,
-    /// Rules that decide: namespace, name, file and line.
+    /// The deciding rules: namespace, name, file and line.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub decided_by: Vec<String>,
-    /// Further rules that allow it.
+    /// Other rules that also allow it.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub also_allowed_by: Vec<String>,
-    /// Rules that make everything else be dropped.
+    /// Rules that select the endpoint, so that other traffic is denied.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub enforced_by: Vec<String>,
-    /// Rules that nearly allow it, with what is missing.
+    /// Refused policies that would apply, with the reason.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub refused: Vec<String>,
+    /// Rules that almost allow it, with the difference.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub near: Vec<String>,
-    /// What would change it.
+    /// What would change the verdict.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub advice: Vec<String>,
-    /// What this node's kernel does now, where the endpoint is one of its own.
+    /// The verdict of the eBPF maps on this node, if the endpoint is local.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub kernel: Option<TraceVerdict>,
 }

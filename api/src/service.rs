@@ -1,4 +1,4 @@
-//! `/service`: the addresses that are load balanced.
+//! `/service`: the load-balanced services.
 
 use serde::{Deserialize, Serialize};
 
@@ -6,7 +6,7 @@ use serde::{Deserialize, Serialize};
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "kebab-case")]
 pub struct Service {
-    /// Its number in the kernel's maps; absent until it is there.
+    /// The ID in the eBPF maps; absent until it is written.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub id: Option<u16>,
     /// The service's namespace.
@@ -17,7 +17,7 @@ pub struct Service {
     pub service_type: String,
     /// The address.
     pub frontend_address: FrontendAddress,
-    /// Who answers.
+    /// The backends.
     pub backend_addresses: Vec<Backend>,
 }
 
@@ -43,7 +43,7 @@ pub struct Backend {
     pub protocol: String,
     /// Its state.
     pub state: String,
-    /// The cluster's number, 0 for our own.
+    /// The cluster ID; 0 for this cluster.
     #[serde(rename = "clusterID")]
     pub cluster_id: u32,
 }

@@ -7,10 +7,10 @@ use serde::{Deserialize, Serialize};
 pub struct Table {
     /// Its name.
     pub name: String,
-    /// How many rows it holds.
+    /// Number of rows.
     pub rows: usize,
     /// Its revision.
     pub revision: u64,
-    /// The sources whose first full state is still awaited.
+    /// The sources that have not sent their complete initial state yet.
     pub pending: Vec<String>,
 }

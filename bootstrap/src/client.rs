@@ -1,4 +1,4 @@
-//! Joining, seen from the host that joins.
+//! `causeway join`: the side of the joining host.
 
 mod pin;
 mod staged;
@@ -22,58 +22,60 @@ use tokio::net::TcpStream;
 use tokio_rustls::{TlsConnector, client::TlsStream};
 
 use self::staged::Staged;
-use crate::member::settle;
+use crate::member::write_membership;
 use crate::protocol::{Answer, MAX_BODY, PATH, Refusal, Request};
 use crate::server::PORT;
 use crate::{Layout, Token};
 
-/// For the connection and the handshake each.
-const CONNECT: Duration = Duration::from_secs(5);
+/// Timeout for the connection, and again for the TLS handshake.
+const CONNECT_TIMEOUT: Duration = Duration::from_secs(5);
 
-/// For the answer: a server that saw wrong tokens from this address takes its time.
-const ANSWER: Duration = Duration::from_secs(40);
+/// Timeout for the response. After wrong tokens from this address the server delays it.
+const RESPONSE_TIMEOUT: Duration = Duration::from_secs(40);
 
-/// Where hosts join: a name or an address, with the default port unless another is given.
+/// Address of a join server: a name or an IP, with the default port unless another is given.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Address {
     host: String,
     port: u16,
 }
 
-/// Why a host has not joined. Nothing of it is on disk.
+/// Why a host could not join. No files were written.
 #[derive(Debug, thiserror::Error)]
 pub enum JoinError {
     /// No connection.
     #[error(
-        "cannot reach {0}: is that the address that `causeway up` printed, does causeway-join run there, and does a firewall let TCP through?"
+        "cannot reach {0}: is that the address that `causeway up` printed, does causeway-join run there, and does a \
+         firewall let TCP through?"
     )]
     Unreachable(Address, #[source] std::io::Error),
-    /// It speaks, but not as the token says.
+    /// The server's authority is not that of the token.
     #[error(
-        "{0} is not of the cluster that the token is for: run `causeway token` on the host that you join, and compare the address"
+        "{0} does not belong to the cluster of the token: run `causeway token` on the cluster's first host, and \
+         compare the address"
     )]
     WrongAuthority(Address),
-    /// Certificates are dated.
+    /// The certificate is expired or not valid yet.
     #[error("the certificate of {0} {1}: compare the clocks of both hosts (`date -u`)")]
     Clock(Address, &'static str),
-    /// It has other names.
-    #[error("{0} is of the right cluster, and its certificate is for other names: {1}; join by one of those")]
+    /// The certificate is for other host names.
+    #[error("{0} belongs to the right cluster, but its certificate is for other names: {1}; use one of them")]
     WrongName(Address, String),
     /// Any other failure before the secret was sent.
-    #[error("{0} does not speak as a join server does: is the port right?")]
+    #[error("{0} does not respond like a join server: is the port right?")]
     Handshake(Address, #[source] std::io::Error),
     /// The secret is not the current one.
     #[error("{0} does not accept the token: it was renewed or mistyped; `causeway token` there prints the current one")]
     WrongToken(Address),
-    /// It answered something else.
+    /// The server returned another error.
     #[error("{0} refuses: {1}")]
     Refused(Address, String),
-    /// What it answered, or this host's files, cannot be used.
-    #[error("cannot become a host of this cluster")]
+    /// The response, or this host's files, cannot be used.
+    #[error("cannot join this cluster")]
     Unusable(#[source] anyhow::Error),
 }
 
-/// Makes this host one of the cluster: its certificates and configuration are written when this returns.
+/// Makes this host a member of the cluster. Its certificates and configuration files exist when this returns.
 ///
 /// # Errors
 ///
@@ -86,7 +88,7 @@ pub async fn join(
     node_address: Option<Ipv4Addr>,
 ) -> Result<Own, JoinError> {
     let unusable = |error: anyhow::Error| JoinError::Unusable(error);
-    vacant(layout, token).map_err(unusable)?;
+    check_no_other_cluster(layout, token).map_err(unusable)?;
     let (key, certificate_request) = authority::request().map_err(|error| unusable(error.into()))?;
     let (stream, local) = connect(address, token).await?;
     let request = Request { secret: token.secret.text().to_owned(), node_name: node.to_string(), certificate_request };
@@ -95,25 +97,26 @@ pub async fn join(
     let staged = Staged::new(layout, &answer, &key).map_err(unusable)?;
     staged.reach_store(&answer.endpoints).await.map_err(unusable)?;
     let address = node_address.or_else(|| other_than_default(local));
-    staged.install(|| settle(layout, &own, &answer.endpoints, address)).map_err(unusable)?;
+    staged.install(|| write_membership(layout, &own, &answer.endpoints, address)).map_err(unusable)?;
     Ok(own)
 }
 
-/// Refuses to replace certificates that something else on this host may use.
-fn vacant(layout: &Layout, token: &Token) -> anyhow::Result<()> {
+/// Refuses to replace certificates of another cluster, which something on this host may use.
+fn check_no_other_cluster(layout: &Layout, token: &Token) -> anyhow::Result<()> {
     let (authority, key) = layout.pair("ca");
     let held =
         if authority.exists() { Authorities::read(&authority, runtime::wall())?.certificates } else { Vec::new() };
     let is_other = held.iter().any(|held| authority::fingerprint(held) != token.pin);
     anyhow::ensure!(
         !is_other && !key.exists(),
-        "{} is of another cluster: remove it if nothing needs it, and join again",
+        "{} belongs to another cluster: remove it if nothing needs it, and join again",
         layout.pki().display()
     );
     Ok(())
 }
 
-/// The address from which this host reaches the cluster, where its default route has another: then the agent is told.
+/// The address from which this host reaches the cluster, if it differs from that of the default route. The agent must
+/// be configured with it.
 fn other_than_default(local: IpAddr) -> Option<Ipv4Addr> {
     let IpAddr::V4(local) = local else { return None };
     let default = Netlink::open().and_then(|mut netlink| netlink.underlay(None)).ok().flatten();
@@ -121,17 +124,19 @@ fn other_than_default(local: IpAddr) -> Option<Ipv4Addr> {
     (!local.is_loopback() && !is_default).then_some(local)
 }
 
-/// A connection to a server that has proved to be the token's, and our address on it.
+/// Connects to the join server and verifies that it belongs to the token's cluster. Also returns our own address of
+/// that connection.
 async fn connect(address: &Address, token: &Token) -> Result<(TlsStream<TcpStream>, IpAddr), JoinError> {
     let late = |_| std::io::Error::from(std::io::ErrorKind::TimedOut);
     let name = ServerName::try_from(address.host.clone());
     let name = name.map_err(|error| JoinError::Unreachable(address.clone(), std::io::Error::other(error)))?;
-    let stream = tokio::time::timeout(CONNECT, kvstore::dial((address.host.as_str(), address.port))).await;
+    let stream = tokio::time::timeout(CONNECT_TIMEOUT, kvstore::dial((address.host.as_str(), address.port))).await;
     let stream = stream.map_err(late).and_then(|connected| connected);
     let stream = stream.map_err(|error| JoinError::Unreachable(address.clone(), error))?;
     let local = stream.local_addr().map_err(|error| JoinError::Unreachable(address.clone(), error))?.ip();
     let config = pin::config(&token.pin).map_err(|error| JoinError::Unusable(error.into()))?;
-    let shaken = tokio::time::timeout(CONNECT, TlsConnector::from(Arc::new(config)).connect(name, stream)).await;
+    let shaken =
+        tokio::time::timeout(CONNECT_TIMEOUT, TlsConnector::from(Arc::new(config)).connect(name, stream)).await;
     let shaken = shaken.map_err(late).and_then(|shaken| shaken);
     Ok((shaken.map_err(|error| pin::explain(address, error))?, local))
 }
@@ -142,7 +147,7 @@ async fn ask(address: &Address, stream: TlsStream<TcpStream>, request: &Request)
         let body = Full::new(Bytes::from(serde_json::to_vec(request)?));
         let request = hyper::Request::post(PATH).header("host", address.host.as_str());
         let request = request.header("content-type", "application/json").body(body)?;
-        // The connection moves the bytes of the one request; both end together.
+        // `connection` does the I/O of the single request.
         let call = async {
             let response = sender.send_request(request).await?;
             let status = response.status();
@@ -156,11 +161,11 @@ async fn ask(address: &Address, stream: TlsStream<TcpStream>, request: &Request)
         }
     };
     let refused = |why: String| JoinError::Refused(address.clone(), why);
-    let done = tokio::time::timeout(ANSWER, exchange).await;
+    let done = tokio::time::timeout(RESPONSE_TIMEOUT, exchange).await;
     let (status, body) = match done {
         Ok(Ok(answered)) => answered,
         Ok(Err(error)) => return Err(refused(format!("{error:#}"))),
-        Err(_) => return Err(refused(format!("no answer within {} s", ANSWER.as_secs()))),
+        Err(_) => return Err(refused(format!("no answer within {} s", RESPONSE_TIMEOUT.as_secs()))),
     };
     match status {
         hyper::StatusCode::OK => {
@@ -169,7 +174,7 @@ async fn ask(address: &Address, stream: TlsStream<TcpStream>, request: &Request)
         hyper::StatusCode::FORBIDDEN => Err(JoinError::WrongToken(address.clone())),
         status => {
             let said = serde_json::from_slice::<Refusal>(&body).map(|refusal| refusal.error);
-            // Of its text no control character reaches the terminal.
+            // Control characters must not reach the terminal.
             Err(refused(said.unwrap_or_else(|_| status.to_string()).chars().filter(|c| !c.is_control()).collect()))
         }
     }

@@ -1,4 +1,4 @@
-//! Files that are there whole or not at all.
+//! Reads and atomically writes small files.
 
 use std::fs::{self, DirBuilder, OpenOptions};
 use std::io::{ErrorKind, Read, Write};
@@ -7,15 +7,15 @@ use std::path::{Path, PathBuf};
 
 use anyhow::{Context, Result, ensure};
 
-/// Nobody but the owner reads keys and secrets.
+/// Mode of keys and secrets: readable only by the owner.
 pub const PRIVATE: u32 = 0o600;
-/// Configuration and certificates.
+/// Mode of configuration files and certificates.
 pub const PUBLIC: u32 = 0o644;
 
-/// No file that is read here comes near it.
+/// Maximum size of a file to read. All of ours are far smaller.
 const MAX_BYTES: u64 = 1 << 20;
 
-/// Writes a file beside its place and moves it there, so that no reader sees half of it, nor a key with other rights.
+/// Writes a temporary file and renames it, so that no reader sees a partial file, or a key with the wrong mode.
 ///
 /// # Errors
 ///
@@ -34,7 +34,7 @@ pub fn write(path: &Path, text: &str, mode: u32) -> Result<()> {
     written.with_context(|| format!("write {}", path.display()))
 }
 
-/// Writes a file unless there is one; whether it did.
+/// Writes a file unless it exists. Returns whether it was written.
 pub(crate) fn write_new(path: &Path, text: &str, mode: u32) -> Result<bool> {
     if path.try_exists().with_context(|| format!("look for {}", path.display()))? {
         return Ok(false);
@@ -42,11 +42,11 @@ pub(crate) fn write_new(path: &Path, text: &str, mode: u32) -> Result<bool> {
     write(path, text, mode).map(|()| true)
 }
 
-/// A small text file; `None` when there is none.
+/// Reads a small text file; `None` if it does not exist.
 ///
 /// # Errors
 ///
-/// When it cannot be read, is no text or is large.
+/// When the file cannot be read, is not text, or is too large.
 pub fn read(path: &Path) -> Result<Option<String>> {
     let file = match fs::File::open(path) {
         Ok(file) => file,
@@ -64,13 +64,13 @@ pub fn read(path: &Path) -> Result<Option<String>> {
     Ok(Some(text))
 }
 
-/// Makes a folder and those above it. Whatever umask there is, only the owner writes there: keys lie in some.
+/// Creates a folder and its parents, writable only by the owner whatever the umask is, because some contain keys.
 pub(crate) fn folder(path: &Path) -> Result<()> {
     let made = DirBuilder::new().recursive(true).mode(0o755).create(path);
     made.with_context(|| format!("make the folder {}", path.display()))
 }
 
-/// A name of its own, so that two runs at one time do not write into the same file.
+/// A unique temporary name, so that concurrent runs do not write into the same file.
 fn beside(path: &Path) -> PathBuf {
     let name = path.file_name().unwrap_or_default().to_string_lossy();
     path.with_file_name(format!(".{name}.{:016x}", rand::random::<u64>()))

@@ -1,8 +1,8 @@
-//! Where an installed host has its files.
+//! Paths of the files on an installed host.
 
 use std::path::{Path, PathBuf};
 
-/// The folders of a host; the units and packages know the same ones.
+/// The folders of a host. The systemd units and packages use the same ones.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Layout {
     /// Configuration, certificates and keys.
@@ -20,7 +20,7 @@ impl Default for Layout {
 }
 
 impl Layout {
-    /// What every process of the host shares.
+    /// Options that all processes of the host share.
     pub fn cluster(&self) -> PathBuf {
         self.config.join("cluster.yaml")
     }
@@ -30,9 +30,14 @@ impl Layout {
         self.config.join(name).with_extension("yaml")
     }
 
-    /// Where the store is, and how to be let in.
+    /// Endpoints of the store, and the client certificate.
     pub fn store_client(&self) -> PathBuf {
         self.config.join("store-client.yaml")
+    }
+
+    /// The same for the store's user root; on the first host.
+    pub fn store_admin(&self) -> PathBuf {
+        self.config.join("store-admin.yaml")
     }
 
     /// The store's own configuration.
@@ -50,7 +55,7 @@ impl Layout {
         (self.pki().join(name).with_extension("crt"), self.pki().join(name).with_extension("key"))
     }
 
-    /// What hosts must know to join, beside the authority; on the first host.
+    /// The join secret; on the first host.
     pub fn secret(&self) -> PathBuf {
         secret(&self.pki())
     }

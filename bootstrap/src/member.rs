@@ -1,4 +1,4 @@
-//! Which cluster this host belongs to, by its files.
+//! Reads and writes the cluster membership of this host.
 
 use std::collections::BTreeMap;
 use std::net::Ipv4Addr;
@@ -8,15 +8,15 @@ use certificates::{Authorities, authority::fingerprint};
 use clustermesh::Own;
 use model::ClusterIdLayout;
 
-use crate::texts::{self, Special};
+use crate::config_files::{self, Overrides};
 use crate::{Layout, files};
 
-/// What a host belongs to.
+/// Cluster membership of a host.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Membership {
     /// The cluster.
     pub own: Own,
-    /// Whether it began here: this host has the authority's key, and lets others join.
+    /// Whether the cluster was created on this host. Then this host has the authority's key, and admits others.
     pub is_first: bool,
     /// SHA-256 of the authority's certificate.
     pub authority: Option<String>,
@@ -24,11 +24,11 @@ pub struct Membership {
     pub endpoints: Vec<String>,
 }
 
-/// The cluster of this host; `None` before `up` and `join`.
+/// The membership of this host; `None` before `up` or `join`.
 ///
 /// # Errors
 ///
-/// When a file is there and cannot be understood.
+/// When a file exists and cannot be read.
 pub fn membership(layout: &Layout) -> Result<Option<Membership>> {
     let path = layout.cluster();
     // A package may have put a file there in which every line is a comment.
@@ -54,25 +54,34 @@ pub fn membership(layout: &Layout) -> Result<Option<Membership>> {
     Ok(Some(Membership { own, is_first: key.exists(), authority, endpoints }))
 }
 
-/// Writes what makes this host one of the cluster; its certificates are in place. `cluster.yaml` comes last: whoever has it
-/// has all.
+/// Writes the configuration files of a member. Its certificates exist already. `cluster.yaml` is written last, so a
+/// host that has it has everything.
 ///
 /// # Errors
 ///
 /// When a file cannot be written.
-pub(crate) fn settle(layout: &Layout, own: &Own, endpoints: &[String], address: Option<Ipv4Addr>) -> Result<()> {
-    files::write(&layout.store_client(), &texts::store_client(endpoints, layout), files::PUBLIC)?;
-    folders_and_options(layout)?;
-    files::write(&layout.cluster(), &texts::cluster(own, Special { address, pool: None }, layout), files::PUBLIC)
+pub(crate) fn write_membership(
+    layout: &Layout,
+    own: &Own,
+    endpoints: &[String],
+    address: Option<Ipv4Addr>,
+) -> Result<()> {
+    files::write(&layout.store_client(), &config_files::store_client(endpoints, layout), files::PUBLIC)?;
+    write_defaults(layout)?;
+    files::write(
+        &layout.cluster(),
+        &config_files::cluster(own, Overrides { address, pool: None }, layout),
+        files::PUBLIC,
+    )
 }
 
-/// What a package brings, where there is none.
-pub(crate) fn folders_and_options(layout: &Layout) -> Result<()> {
+/// Writes the folders and option files that a package would have installed, unless they exist.
+pub(crate) fn write_defaults(layout: &Layout) -> Result<()> {
     for name in ["manifests", "mesh"] {
         files::folder(&layout.config.join(name))?;
     }
-    files::write_new(&layout.process("agent"), &texts::agent(layout), files::PUBLIC)?;
-    files::write_new(&layout.process("operator"), &texts::operator(layout), files::PUBLIC).map(drop)
+    files::write_new(&layout.process("agent"), &config_files::agent(layout), files::PUBLIC)?;
+    files::write_new(&layout.process("operator"), &config_files::operator(layout), files::PUBLIC).map(drop)
 }
 
 #[cfg(test)]

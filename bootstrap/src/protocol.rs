@@ -1,4 +1,4 @@
-//! What a host that joins says, and what it is told. Both sides are strangers until then: everything is checked.
+//! Request and response of a joining host. Neither side trusts the other yet, so everything is checked.
 
 use std::path::Path;
 
@@ -9,13 +9,13 @@ use model::{ClusterId, ClusterIdLayout, ClusterName};
 use rustls::pki_types::{CertificateDer, pem::PemObject};
 use serde::{Deserialize, Serialize};
 
-/// Where hosts ask.
+/// Path of the join request.
 pub(crate) const PATH: &str = "/v1/join";
 
-/// A request is a secret, a name and a key; an answer two certificates and a few addresses.
+/// Maximum size of a request or response. They contain two certificates at most.
 pub(crate) const MAX_BODY: usize = 32 << 10;
 
-/// A store of more members is none.
+/// Maximum number of store endpoints that are accepted.
 const MAX_ENDPOINTS: usize = 16;
 
 /// `POST /v1/join`.
@@ -28,7 +28,7 @@ pub(crate) struct Request {
     pub(crate) certificate_request: String,
 }
 
-/// What makes a host one of the cluster.
+/// What a host needs to be a member of the cluster.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "kebab-case")]
 pub(crate) struct Answer {
@@ -39,11 +39,11 @@ pub(crate) struct Answer {
     pub(crate) cluster_name: String,
     pub(crate) cluster_id: u32,
     pub(crate) max_connected_clusters: u32,
-    /// Where the cluster's store is.
+    /// Endpoints of the cluster's store.
     pub(crate) endpoints: Vec<String>,
 }
 
-/// Why a host is refused.
+/// Response to a host that is refused.
 #[derive(Serialize, Deserialize)]
 pub(crate) struct Refusal {
     pub(crate) error: String,
@@ -52,7 +52,7 @@ pub(crate) struct Refusal {
 // === impl Answer ===
 
 impl Answer {
-    /// The cluster, when all that can be checked without files is right.
+    /// Checks everything that needs no files, and returns the cluster.
     pub(crate) fn check(&self, pin: &str) -> Result<Own> {
         let mut authorities = CertificateDer::pem_slice_iter(self.authority.as_bytes());
         let authority = authorities.next().and_then(Result::ok);

@@ -1,12 +1,15 @@
-//! `causeway join-server`: gives certificates to hosts that know the token.
+//! `causeway join-server`: issues certificates to hosts that have the token.
 //!
 //! ```text
-//!   TCP ──Guests: room for this address?──> TLS ──> POST /v1/join ──> secret right? ──> sign, answer, log
-//!                                                                       └─ no: wait longer with every wrong one, 403, log
+//!   TCP ──ConnectionLimiter──> TLS ──> POST /v1/join ──> right secret? ──> sign, add the store's user, respond, log
+//!                                                             └─ no: 403 after a delay that grows, log
 //! ```
-//! One route, and nothing is stored. The secret is read for every request, so a renewed token counts at once.
+//! There is a single route. The secret is read for every request, so a renewed token is valid at once. A host becomes a
+//! user of the store before it gets its certificate. The store authenticates its clients, so before any other host has
+//! joined only the first one can use it.
 
-mod guests;
+mod config;
+mod connection_limiter;
 
 use std::convert::Infallible;
 use std::net::{IpAddr, SocketAddr};
@@ -15,58 +18,56 @@ use std::process::ExitCode;
 use std::sync::Arc;
 use std::time::Duration;
 
-use anyhow::{Context, Result, ensure};
-use certificates::authority::{Authority, Made};
-use certificates::{Authorities, Pair, Purpose};
+use anyhow::{Context, Result};
+use certificates::authority::Authority;
 use clustermesh::Own;
 use http_body_util::{BodyExt, Full, Limited};
 use hyper::body::{Bytes, Incoming};
 use hyper::{Method, Response, StatusCode};
 use hyper_util::rt::TokioIo;
 use model::NodeName;
-use runtime::Tasks;
-use rustls::ServerConfig;
+use runtime::Process;
 use tokio::net::{TcpListener, TcpStream};
 use tokio_rustls::TlsAcceptor;
 
-use self::guests::{Guest, Guests};
-use crate::first::user;
+use self::connection_limiter::{ConnectionLimiter, ConnectionPermit};
+use crate::accounts::{Accounts, user};
+use crate::files;
+use crate::hosts::Hosts;
 use crate::protocol::{Answer, MAX_BODY, PATH, Refusal, Request};
 use crate::token::Secret;
-use crate::{files, layout};
 
-/// Where hosts join unless told otherwise: beside the store's ports.
+/// Default port of the join server, next to the store's ports.
 pub(crate) const PORT: u16 = 2381;
 
-/// For the handshake and the request; the answer to a wrong token may take as long again.
-const PATIENCE: Duration = Duration::from_secs(10);
+/// Timeout for the TLS handshake, and for receiving the request. The response to a wrong token may be delayed by as
+/// much again.
+const REQUEST_TIMEOUT: Duration = Duration::from_secs(10);
 
-/// How long tasks may take to stop.
-const GRACE: Duration = Duration::from_secs(5);
-
-/// Let other hosts join this cluster
+/// Run the server through which other hosts join this cluster
 #[derive(Debug, Clone, clap::Args)]
 #[command(args_override_self = true)]
 pub struct Args {
-    /// YAML file of options, a key each; repeatable, and a later file wins. Flags, environment and --config-dir go before
+    /// YAML file with options as keys; may be given several times, later files win. Flags, environment and --config-dir
+    /// have precedence
     #[arg(long, value_name = "FILE")]
     pub config: Vec<PathBuf>,
-    /// Directory with a file per option, as a mounted ConfigMap
+    /// Directory with one file per option, such as a mounted ConfigMap
     #[arg(long)]
     pub config_dir: Option<PathBuf>,
-    /// Which cluster it is of
+    /// Name and ID of the cluster
     #[command(flatten)]
     pub own: Own,
-    /// The cluster's store, whose endpoints hosts are told: etcd.config=FILE
+    /// Client configuration of the cluster's store, whose endpoints are sent to joining hosts: etcd.config=FILE
     #[arg(long, default_value = "", value_name = "KEY=VALUE,...")]
     pub kvstore_opt: String,
-    /// Where hosts join
+    /// Address to listen on
     #[arg(long, default_value_t = SocketAddr::from(([0, 0, 0, 0], PORT)), value_parser = runtime::listen_address)]
     pub join_listen_addr: SocketAddr,
     /// Directory with the cluster's authority, the store's certificate and the join secret
     #[arg(long, default_value = "/etc/causeway/pki")]
     pub pki_dir: PathBuf,
-    /// How it logs
+    /// Logging options
     #[command(flatten)]
     pub log: runtime::LogOptions,
 }
@@ -74,9 +75,12 @@ pub struct Args {
 struct Server {
     authority: Authority,
     secret: PathBuf,
-    /// What every host is told.
+    /// The response to every host, without its certificate.
     answer: Answer,
-    guests: Guests,
+    limiter: ConnectionLimiter,
+    pki: PathBuf,
+    /// `None`: the cluster was created by a release without users in the store, so every certificate has full access.
+    accounts: Option<Accounts>,
 }
 
 /// Runs until a signal arrives.
@@ -85,71 +89,43 @@ struct Server {
 ///
 /// When a file cannot be used, or the address is taken.
 pub async fn run(args: Args) -> Result<ExitCode> {
-    runtime::init_logging(&args.log, &[("clusterName", args.own.name.to_string())]).map_err(anyhow::Error::msg)?;
+    let process = Process::start(&args.log, &[("clusterName", args.own.name.to_string())])?;
     args.own.check()?;
-    let (server, tls) = load(&args)?;
+    let (server, tls) = config::load(&args).await?;
+    let server = Arc::new(server);
     let address = args.join_listen_addr;
     let listener = TcpListener::bind(address).await.with_context(|| format!("listen on {address}"))?;
     tracing::info!(%address, "hosts can join");
-    let tasks = Tasks::default();
-    tasks.spawn("join-server", accept(listener, TlsAcceptor::from(Arc::new(tls)), Arc::new(server)));
-    Ok(runtime::until_end(&tasks, GRACE, std::future::pending()).await?)
+    process.tasks.spawn("store-users", keep_users_in_sync(Arc::clone(&server)));
+    process.tasks.spawn("join-server", accept(listener, TlsAcceptor::from(Arc::new(tls)), server));
+    Ok(process.until_end().await?)
 }
 
-fn load(args: &Args) -> Result<(Server, ServerConfig)> {
-    let file = |name: &str| args.pki_dir.join(name);
-    let needed = |path: PathBuf| -> Result<String> {
-        let text = files::read(&path)?;
-        text.with_context(|| {
-            format!("{} is missing: `causeway up` makes it on the cluster's first host", path.display())
-        })
-    };
-    let made = Made { certificate: needed(file("ca.crt"))?, key: needed(file("ca.key"))? };
-    let endpoints = kvstore::Options::parse(&args.kvstore_opt)?.etcd_config()?.endpoints;
-    let is_shared = |endpoint: &String| endpoint.starts_with("https://") && !endpoint.contains("//127.");
-    ensure!(
-        endpoints.iter().all(is_shared),
-        "hosts cannot use the store's endpoints {}: --kvstore-opt needs https:// and an address that they reach",
-        endpoints.join(", ")
-    );
-    let answer = Answer {
-        authority: made.certificate.clone(),
-        certificate: String::new(),
-        cluster_name: args.own.name.to_string(),
-        cluster_id: args.own.id.get(),
-        max_connected_clusters: args.own.layout.max_clusters(),
-        endpoints,
-    };
-    let now = runtime::wall();
-    let pair = Pair::read(&file("store.crt"), &file("store.key"), Purpose::Server, now)?;
-    // The authority goes along: who joins knows nothing but its hash.
-    let chain = [pair.chain, Authorities::read(&file("ca.crt"), now)?.certificates].concat();
-    let config = ServerConfig::builder_with_provider(Arc::new(rustls::crypto::ring::default_provider()));
-    let config = config.with_safe_default_protocol_versions()?.with_no_client_auth();
-    let server = Server {
-        authority: Authority::load(&made)?,
-        secret: layout::secret(&args.pki_dir),
-        answer,
-        guests: Guests::default(),
-    };
-    Ok((server, config.with_single_cert(chain, pair.key)?))
+async fn keep_users_in_sync(server: Arc<Server>) {
+    match &server.accounts {
+        Some(accounts) => accounts.keep_in_sync().await,
+        None => {
+            tracing::warn!("the cluster was created without users in its store: every host has full access to it");
+            std::future::pending().await
+        }
+    }
 }
 
 async fn accept(listener: TcpListener, tls: TlsAcceptor, server: Arc<Server>) {
-    // Dropped with this future, which ends every connection.
+    // Dropped with this future, which closes all connections.
     let mut connections = tokio::task::JoinSet::new();
     loop {
         tokio::select! {
             accepted = listener.accept() => match accepted {
                 Ok((stream, peer)) => {
-                    let Some(guest) = server.guests.enter(peer.ip(), runtime::now()) else {
+                    let Some(permit) = server.limiter.admit(peer.ip(), runtime::now()) else {
                         tracing::warn!(%peer, "a connection is refused: there are too many");
                         continue;
                     };
-                    connections.spawn(serve(stream, peer, tls.clone(), Arc::clone(&server), guest));
+                    connections.spawn(serve(stream, peer, tls.clone(), Arc::clone(&server), permit));
                 }
                 Err(error) => {
-                    // Out of descriptors, mostly: those in use come back.
+                    // Usually too many open files: connections that end free some.
                     tracing::warn!(%error, "cannot accept a connection");
                     tokio::time::sleep(Duration::from_millis(100)).await;
                 }
@@ -159,8 +135,8 @@ async fn accept(listener: TcpListener, tls: TlsAcceptor, server: Arc<Server>) {
     }
 }
 
-async fn serve(stream: TcpStream, peer: SocketAddr, tls: TlsAcceptor, server: Arc<Server>, _guest: Guest) {
-    let stream = match tokio::time::timeout(PATIENCE, tls.accept(stream)).await {
+async fn serve(stream: TcpStream, peer: SocketAddr, tls: TlsAcceptor, server: Arc<Server>, _permit: ConnectionPermit) {
+    let stream = match tokio::time::timeout(REQUEST_TIMEOUT, tls.accept(stream)).await {
         Ok(Ok(stream)) => stream,
         Ok(Err(error)) => return tracing::info!(%peer, %error, "a handshake failed"),
         Err(_) => return tracing::info!(%peer, "a handshake took too long"),
@@ -173,8 +149,8 @@ async fn serve(stream: TcpStream, peer: SocketAddr, tls: TlsAcceptor, server: Ar
         .keep_alive(false)
         .max_buf_size(MAX_BODY)
         .serve_connection(TokioIo::new(stream), service);
-    // Requests end by their own time-out; this one is for who never sends one.
-    if let Ok(Err(error)) = tokio::time::timeout(PATIENCE + guests::LONGEST, connection).await {
+    // Requests have their own timeout; this one closes connections that never send one.
+    if let Ok(Err(error)) = tokio::time::timeout(REQUEST_TIMEOUT + connection_limiter::MAX_DELAY, connection).await {
         tracing::debug!(%peer, %error, "a connection failed");
     }
 }
@@ -189,7 +165,7 @@ impl Server {
         if request.method() != Method::POST {
             return refuse(StatusCode::METHOD_NOT_ALLOWED, "/v1/join takes POST");
         }
-        let body = tokio::time::timeout(PATIENCE, Limited::new(request.into_body(), MAX_BODY).collect()).await;
+        let body = tokio::time::timeout(REQUEST_TIMEOUT, Limited::new(request.into_body(), MAX_BODY).collect()).await;
         let Ok(Ok(body)) = body else {
             return refuse(StatusCode::BAD_REQUEST, "the request is too large, or came too slowly");
         };
@@ -203,29 +179,40 @@ impl Server {
                 return refuse(StatusCode::INTERNAL_SERVER_ERROR, "the join secret cannot be read: see the log there");
             }
         };
-        if !secret.is(&request.secret) {
-            let wait = self.guests.fail(peer, runtime::now());
-            tracing::warn!(%peer, ?wait, "a host came with a wrong token");
+        if !secret.matches(&request.secret) {
+            let wait = self.limiter.record_failure(peer, runtime::now());
+            tracing::warn!(%peer, ?wait, "a host sent a wrong token");
             tokio::time::sleep(wait).await;
             return refuse(StatusCode::FORBIDDEN, "wrong token");
         }
-        self.guests.forgive(peer);
-        self.admit(&request, peer)
+        self.limiter.clear_failures(peer);
+        self.admit(&request, peer).await
     }
 
-    /// For whoever knows the secret.
-    fn admit(&self, request: &Request, peer: IpAddr) -> Response<Full<Bytes>> {
+    /// Admits a host that sent the right secret.
+    async fn admit(&self, request: &Request, peer: IpAddr) -> Response<Full<Bytes>> {
         let node = match NodeName::try_new(&request.node_name) {
             Ok(node) => node,
             Err(error) => return refuse(StatusCode::BAD_REQUEST, &error.to_string()),
         };
-        match self.authority.sign(&request.certificate_request, &user(&node)) {
-            Ok(certificate) => {
-                tracing::info!(%peer, %node, "a host joins");
-                json(StatusCode::OK, &Answer { certificate, ..self.answer.clone() })
+        let certificate = match self.authority.sign(&request.certificate_request, &user(&node)) {
+            Ok(certificate) => certificate,
+            Err(error) => return refuse(StatusCode::BAD_REQUEST, &error.to_string()),
+        };
+        if let Some(accounts) = &self.accounts {
+            if let Err(error) = Hosts::change(&self.pki, |hosts| hosts.admit(&node)) {
+                let error = format!("{error:#}");
+                tracing::warn!(%peer, %node, error, "a host cannot join");
+                return refuse(StatusCode::CONFLICT, &error);
             }
-            Err(error) => refuse(StatusCode::BAD_REQUEST, &error.to_string()),
+            if let Err(error) = accounts.sync().await {
+                let error = format!("the cluster's store does not take it as a user yet: {error:#}");
+                tracing::warn!(%peer, %node, error, "a host cannot join");
+                return refuse(StatusCode::SERVICE_UNAVAILABLE, &error);
+            }
         }
+        tracing::info!(%peer, %node, "a host joins");
+        json(StatusCode::OK, &Answer { certificate, ..self.answer.clone() })
     }
 }
 

@@ -1,7 +1,7 @@
-//! What a host needs to join: whom it may believe, and what it must know.
+//! The join token: the hash of the cluster's authority, and the join secret.
 //!
-//! `<SHA-256 of the authority's certificate>.<secret>`, both hexadecimal. With the first half a host proves the server
-//! before it says the second.
+//! Format: `<SHA-256 of the authority's certificate>.<secret>`, both hexadecimal. The host verifies the server by the
+//! hash before it sends the secret.
 
 use std::fmt;
 use std::str::FromStr;
@@ -12,9 +12,9 @@ use ring::hmac;
 
 use crate::{Layout, files};
 
-/// Digits of a hash of 32 bytes.
+/// Hexadecimal digits of the hash (32 bytes).
 const PIN: usize = 64;
-/// Digits of a secret of 16 random bytes: nobody guesses it, however fast he is answered.
+/// Hexadecimal digits of the secret (16 random bytes), too many to guess at any rate of attempts.
 const SECRET: usize = 32;
 
 /// Authority and secret.
@@ -24,14 +24,15 @@ pub struct Token {
     pub(crate) secret: Secret,
 }
 
-/// Text that no log shows.
+/// The join secret. Never printed in logs.
 #[derive(Clone, PartialEq, Eq)]
 pub(crate) struct Secret(String);
 
-/// A text that is no token.
+/// An invalid token.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
 #[error(
-    "this is no token: it has {PIN} hexadecimal digits, a dot and {SECRET} more, and here {0}; copy all of what `causeway token` prints on the first host"
+    "this is no token: it has {PIN} hexadecimal digits, a dot and {SECRET} more, and here {0}; copy all of what \
+     `causeway token` prints on the first host"
 )]
 pub struct InvalidToken(&'static str);
 
@@ -60,7 +61,7 @@ impl FromStr for Token {
     }
 }
 
-/// The whole token, for whoever shall join.
+/// Prints the whole token, including the secret.
 impl fmt::Display for Token {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         write!(f, "{}.{}", self.pin, self.secret.0)
@@ -76,12 +77,12 @@ impl fmt::Debug for Token {
 // === impl Secret ===
 
 impl Secret {
-    /// A new one.
+    /// Creates a random secret.
     pub(crate) fn random() -> Self {
         Self(format!("{:032x}", rand::random::<u128>()))
     }
 
-    /// Reads the file's text.
+    /// Reads the secret from the contents of its file.
     pub(crate) fn of_file(text: &str) -> Self {
         Self(text.trim().to_owned())
     }
@@ -90,35 +91,33 @@ impl Secret {
         &self.0
     }
 
-    /// Whether this is it; takes as long for every guess.
-    pub(crate) fn is(&self, guess: &str) -> bool {
+    /// Compares a secret in constant time.
+    pub(crate) fn matches(&self, guess: &str) -> bool {
         let key = hmac::Key::new(hmac::HMAC_SHA256, &rand::random::<[u8; 32]>());
         !self.0.is_empty() && hmac::verify(&key, guess.as_bytes(), hmac::sign(&key, self.0.as_bytes()).as_ref()).is_ok()
     }
 }
 
-/// The token of the cluster that began on this host.
+/// The current token of the cluster that was created on this host.
 ///
 /// # Errors
 ///
-/// When it began elsewhere, or a file cannot be read.
+/// When the cluster was created on another host, or a file cannot be read.
 pub fn current(layout: &Layout) -> Result<Token> {
     let (certificate, key) = layout.pair("ca");
     let elsewhere = || {
         let missing = key.display();
-        format!(
-            "this host cannot let others join, for it has no {missing}: run `causeway token` on the cluster's first host"
-        )
+        format!("this host has no {missing}, which the token needs: run `causeway token` on the cluster's first host")
     };
     files::read(&key)?.with_context(elsewhere)?;
     let authorities = Authorities::read(&certificate, runtime::wall())?;
     let pin = authorities.certificates.first().map(|first| fingerprint(first)).with_context(elsewhere)?;
     let secret = files::read(&layout.secret())?.map(|text| Secret::of_file(&text));
-    let secret = secret.context("there is no token: `causeway token --renew` makes one")?;
+    let secret = secret.context("there is no token: `causeway token --renew` creates one")?;
     Ok(Token { pin, secret })
 }
 
-/// Makes a new token; the old one is refused from now on.
+/// Creates a new token. The old one becomes invalid.
 ///
 /// # Errors
 ///
@@ -155,10 +154,10 @@ mod tests {
     #[test]
     fn only_the_whole_secret_is_it() {
         let secret = Secret::random();
-        assert!(secret.is(secret.text()));
+        assert!(secret.matches(secret.text()));
         for guess in ["", &secret.text()[1..], &Secret::random().0] {
-            assert!(!secret.is(guess));
+            assert!(!secret.matches(guess));
         }
-        assert!(!Secret::of_file("\n").is(""), "an empty file lets nobody in");
+        assert!(!Secret::of_file("\n").matches(""), "an empty file lets nobody in");
     }
 }

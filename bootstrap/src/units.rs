@@ -1,17 +1,18 @@
-//! systemd, by its command: `systemctl enable --now UNIT...`, and `systemctl cat UNIT` to see why that failed.
+//! Starts and stops systemd units by `systemctl enable --now UNIT...`. If that fails, `systemctl cat UNIT` shows
+//! whether the unit exists.
 
 use std::io::ErrorKind;
 use std::process::{Command, Output};
 
 use anyhow::{Result, bail};
 
-/// Units of a cluster's first host, in the order in which they need one another.
+/// Units of the first host of a cluster, in the order of their dependencies.
 pub const FIRST_HOST: [&str; 4] = ["causeway-store", "causeway-join", "causeway-operator", "causeway-agent"];
 
-/// Units of the others.
+/// Units of the other hosts.
 pub const OTHER_HOSTS: [&str; 1] = ["causeway-agent"];
 
-/// What became of a start.
+/// Result of starting units.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub enum Started {
     /// The units run, or systemd keeps trying.
@@ -20,11 +21,11 @@ pub enum Started {
     NotInstalled,
 }
 
-/// Has units started, now and with the machine.
+/// Starts units now and at each boot.
 ///
 /// # Errors
 ///
-/// When systemd knows them and does not start them.
+/// When systemd has the units and cannot start them.
 pub fn enable(units: &[&str]) -> Result<Started> {
     let names: Vec<String> = units.iter().map(|unit| format!("{unit}.service")).collect();
     let Some(done) = systemctl(&["enable", "--now"], &names)? else { return Ok(Started::NotInstalled) };
@@ -41,11 +42,11 @@ pub fn enable(units: &[&str]) -> Result<Started> {
     bail!("systemctl does not start the units: {}; `journalctl -u {units}` has their logs", said.trim())
 }
 
-/// Has a unit stopped, now and with the machine. One that systemd does not know needs no stopping.
+/// Stops a unit, now and for later boots. A unit that systemd does not have needs no stopping.
 ///
 /// # Errors
 ///
-/// When systemd knows it and does not stop it.
+/// When systemd has the unit and cannot stop it.
 pub fn disable(unit: &str) -> Result<()> {
     let name = format!("{unit}.service");
     let Some(done) = systemctl(&["disable", "--now"], std::slice::from_ref(&name))? else { return Ok(()) };
@@ -60,7 +61,7 @@ fn is_known(name: &String) -> Result<bool> {
     Ok(shown.is_some_and(|shown| shown.status.success()))
 }
 
-/// `None` without such a program.
+/// Runs `systemctl`; `None` if it is not installed.
 fn systemctl(words: &[&str], units: &[String]) -> Result<Option<Output>> {
     match Command::new("systemctl").args(words).args(units).env("LC_ALL", "C").output() {
         Ok(output) => Ok(Some(output)),

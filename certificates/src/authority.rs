@@ -1,4 +1,5 @@
-//! The certificate authority of a cluster that has no PKI of its own. Texts in, texts out: files are the caller's.
+//! A certificate authority, for clusters without a PKI of their own. Functions on text only: the caller reads and
+//! writes the files.
 
 use std::time::{Duration, SystemTime};
 
@@ -7,27 +8,29 @@ use rcgen::{
     Issuer, KeyPair, KeyUsagePurpose,
 };
 
-/// How long certificates are good. Nothing renews them by itself, so they last as long as their authority.
+use crate::Purpose;
+
+/// Validity of certificates. They are not renewed automatically, so they are valid as long as their authority.
 const VALIDITY: Duration = Duration::from_secs(10 * 365 * 86_400);
 
-/// Clocks of hosts differ: a certificate is good an hour before it was made.
+/// Certificates are valid from an hour before their creation, because the clocks of hosts differ.
 const SKEW: Duration = Duration::from_secs(3600);
 
-/// What could not be made or read.
+/// An error in creating or loading certificates.
 #[derive(Debug, thiserror::Error)]
 pub enum AuthorityError {
-    /// The authority's own certificate and key do not make an authority.
+    /// Certificate and key of the authority cannot be used.
     #[error("the authority's certificate and key cannot be used")]
     Load(#[source] rcgen::Error),
-    /// What came is no request for a certificate.
+    /// The certificate signing request is invalid.
     #[error("this is no certificate signing request in PEM")]
     Request(#[source] rcgen::Error),
-    /// A name that no certificate can hold, or no randomness.
+    /// The name cannot be in a certificate, or there are no random numbers.
     #[error("cannot make a certificate for {name:?}")]
     Make {
-        /// Its common name.
+        /// The common name.
         name: String,
-        /// Why.
+        /// The reason.
         #[source]
         source: rcgen::Error,
     },
@@ -35,20 +38,11 @@ pub enum AuthorityError {
 
 /// A certificate and its private key, both PEM.
 #[derive(Clone)]
-pub struct Made {
+pub struct CertifiedKey {
     /// The certificate.
     pub certificate: String,
-    /// The key: keep it from others.
+    /// The private key, which is a secret.
     pub key: String,
-}
-
-/// What a certificate is for.
-#[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub enum Use {
-    /// It shows who serves.
-    Server,
-    /// It shows who asks; the common name is the user.
-    Client,
 }
 
 /// Signs certificates.
@@ -60,12 +54,12 @@ pub struct Authority {
 // === impl Authority ===
 
 impl Authority {
-    /// A new one of this name, and its files' contents.
+    /// Creates an authority with this name. Returns its certificate and key, too.
     ///
     /// # Errors
     ///
     /// [`AuthorityError::Make`].
-    pub fn create(name: &str) -> Result<(Self, Made), AuthorityError> {
+    pub fn create(name: &str) -> Result<(Self, CertifiedKey), AuthorityError> {
         let failed = |source| AuthorityError::Make { name: name.to_owned(), source };
         let mut params = CertificateParams::default();
         params.distinguished_name.push(DnType::CommonName, name);
@@ -74,41 +68,41 @@ impl Authority {
         date(&mut params);
         let key = KeyPair::generate().map_err(failed)?;
         let certificate = params.self_signed(&key).map_err(failed)?.pem();
-        let made = Made { certificate, key: key.serialize_pem() };
+        let made = CertifiedKey { certificate, key: key.serialize_pem() };
         Ok((Self::load(&made)?, made))
     }
 
-    /// One that was created before.
+    /// Loads an existing authority.
     ///
     /// # Errors
     ///
     /// [`AuthorityError::Load`].
-    pub fn load(made: &Made) -> Result<Self, AuthorityError> {
+    pub fn load(made: &CertifiedKey) -> Result<Self, AuthorityError> {
         let key = KeyPair::from_pem(&made.key).map_err(AuthorityError::Load)?;
         let issuer = Issuer::from_ca_cert_pem(&made.certificate, key).map_err(AuthorityError::Load)?;
         Ok(Self { issuer, certificate: made.certificate.clone() })
     }
 
-    /// Its own certificate, which others trust.
+    /// The certificate of the authority, which others trust.
     pub fn certificate(&self) -> &str {
         &self.certificate
     }
 
-    /// A certificate and key for a name; `hosts` are names and addresses of a server, empty for a client.
+    /// Creates a certificate and key for a name. `hosts` are names and addresses of a server; empty for a client.
     ///
     /// # Errors
     ///
     /// [`AuthorityError::Make`].
-    pub fn issue(&self, name: &str, hosts: &[String], usage: Use) -> Result<Made, AuthorityError> {
+    pub fn issue(&self, name: &str, hosts: &[String], usage: Purpose) -> Result<CertifiedKey, AuthorityError> {
         let failed = |source| AuthorityError::Make { name: name.to_owned(), source };
         let mut params = CertificateParams::new(hosts).map_err(failed)?;
         shape(&mut params, name, usage);
         let key = KeyPair::generate().map_err(failed)?;
         let certificate = params.signed_by(&key, &self.issuer).map_err(failed)?;
-        Ok(Made { certificate: certificate.pem(), key: key.serialize_pem() })
+        Ok(CertifiedKey { certificate: certificate.pem(), key: key.serialize_pem() })
     }
 
-    /// A client's certificate for somebody's own key. Of the request only the key is taken: who asks does not say who it is.
+    /// Signs a client's certificate. Only the key of the request is used: a client must not choose its own name.
     ///
     /// # Errors
     ///
@@ -116,13 +110,13 @@ impl Authority {
     pub fn sign(&self, request: &str, name: &str) -> Result<String, AuthorityError> {
         let mut request = CertificateSigningRequestParams::from_pem(request).map_err(AuthorityError::Request)?;
         request.params = CertificateParams::default();
-        shape(&mut request.params, name, Use::Client);
+        shape(&mut request.params, name, Purpose::Client);
         let certificate = request.signed_by(&self.issuer);
         Ok(certificate.map_err(|source| AuthorityError::Make { name: name.to_owned(), source })?.pem())
     }
 }
 
-/// A new key, and the request for its certificate; both PEM.
+/// Creates a key and its certificate signing request, both as PEM.
 ///
 /// # Errors
 ///
@@ -134,16 +128,16 @@ pub fn request() -> Result<(String, String), AuthorityError> {
     Ok((key.serialize_pem(), request.map_err(failed)?))
 }
 
-/// SHA-256 of a certificate in DER, as 64 hexadecimal digits: what a token pins.
+/// SHA-256 of a DER certificate, as 64 hexadecimal digits. A join token contains it.
 pub fn fingerprint(der: &[u8]) -> String {
     ring::digest::digest(&ring::digest::SHA256, der).as_ref().iter().map(|byte| format!("{byte:02x}")).collect()
 }
 
-fn shape(params: &mut CertificateParams, name: &str, usage: Use) {
+fn shape(params: &mut CertificateParams, name: &str, usage: Purpose) {
     params.distinguished_name.push(DnType::CommonName, name);
     params.extended_key_usages = vec![match usage {
-        Use::Server => ExtendedKeyUsagePurpose::ServerAuth,
-        Use::Client => ExtendedKeyUsagePurpose::ClientAuth,
+        Purpose::Server => ExtendedKeyUsagePurpose::ServerAuth,
+        Purpose::Client => ExtendedKeyUsagePurpose::ClientAuth,
     }];
     params.use_authority_key_identifier_extension = true;
     date(params);
@@ -164,7 +158,7 @@ mod tests {
         x509_parser::pem::parse_x509_pem(pem.as_bytes()).unwrap().1.contents
     }
 
-    /// Whoever asks for a certificate must not choose whose it is.
+    /// A client must not choose the name in its certificate.
     #[test]
     fn who_asks_gets_the_name_that_the_authority_gives() {
         let (_, made) = Authority::create("east").unwrap();

@@ -1,10 +1,10 @@
-//! What is wrong with a file, and how to mend it.
+//! Errors in certificate files, with their solutions.
 
 use std::path::PathBuf;
 
 use crate::Purpose;
 
-/// A file that cannot be used, and how to mend it.
+/// Why a file cannot be used, and how to fix it.
 #[derive(Debug, thiserror::Error)]
 pub enum CertificateError {
     #[error("cannot read {path}")]
@@ -52,7 +52,8 @@ pub enum CertificateError {
 // === impl CertificateError ===
 
 impl CertificateError {
-    /// The same of one authority among others, in words that do not change from day to day.
+    /// The message if other authorities of the file are valid. It does not contain the current time, so it stays the
+    /// same from day to day.
     pub(crate) fn left_out(&self) -> String {
         match self {
             Self::Expired { path, subject, until, .. } => {

@@ -1,7 +1,7 @@
-//! Files of certificates and keys, read and checked as if they were about to be used.
+//! Reads files with certificates and keys, and checks them as a TLS handshake would.
 
 use std::{
-    fmt, fs,
+    fs,
     os::unix::fs::MetadataExt,
     path::Path,
     time::{SystemTime, UNIX_EPOCH},
@@ -10,17 +10,10 @@ use std::{
 use rustls::pki_types::{CertificateDer, CertificateRevocationListDer, PrivateKeyDer, pem::PemObject};
 use x509_parser::prelude::{ASN1Time, ExtendedKeyUsage, FromDer, X509Certificate, X509Version};
 
-use crate::CertificateError;
+use crate::{CertificateError, Purpose};
 
-/// No chain of certificates comes near it.
+/// Size limit for a file. Certificate chains are much smaller.
 const MAX_FILE: u64 = 1 << 20;
-
-/// What a certificate is shown for.
-#[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub enum Purpose {
-    Client,
-    Server,
-}
 
 /// A certificate with its chain, and its key.
 #[derive(Debug)]
@@ -31,37 +24,37 @@ pub struct Pair {
     pub key: PrivateKeyDer<'static>,
 }
 
-/// Whose certificates are believed.
+/// The trusted authorities.
 #[derive(Debug)]
 pub struct Authorities {
     pub text: String,
-    /// Those that hold now.
+    /// The authorities that are currently valid.
     pub certificates: Vec<CertificateDer<'static>>,
-    /// What is wrong with the others, one each: they are not believed.
+    /// Messages about the others, which are not trusted.
     pub left_out: Vec<String>,
 }
 
 // === impl Pair ===
 
 impl Pair {
-    /// Reads a chain and its key, and checks that they belong together, hold now, and are for this purpose.
+    /// Reads a chain and its key, and checks that they match, are valid now, and suit the purpose.
     ///
     /// # Errors
-    /// What is wrong, by file.
+    /// The message has the file and the problem.
     pub fn read(cert: &Path, key: &Path, purpose: Purpose, now: SystemTime) -> Result<Self, CertificateError> {
         let cert_text = text(cert, "x509")?;
         let key_text = text(key, "pkey")?;
         let pair = Self::parse((cert, cert_text), (key, key_text), purpose, now)?;
         let metadata = fs::metadata(key).map_err(|source| CertificateError::Read { path: key.to_owned(), source })?;
         let mode = metadata.mode() & 0o7777;
-        // A group may read it: that is how volumes hand secrets to processes that are not root.
+        // The group may have access: Kubernetes mounts secrets this way for processes that are not root.
         if mode & 0o027 != 0 {
             return Err(CertificateError::Open { path: key.to_owned(), mode });
         }
         Ok(pair)
     }
 
-    /// The same of texts that are not in files of their own; the paths are for messages only.
+    /// Like [`Pair::read`], but for text. The paths are only for messages.
     ///
     /// # Errors
     /// As [`Pair::read`].
@@ -83,7 +76,7 @@ impl Pair {
         let signer = provider.key_provider.load_private_key(key_der.clone_key());
         let signer = signer.map_err(|why| CertificateError::Key { path: key.to_owned(), why: why.to_string() })?;
         match rustls::sign::CertifiedKey::new(chain.clone(), signer).keys_match() {
-            // A key that cannot say its public half is judged by the server.
+            // If the public key is unknown, the server decides in the handshake.
             Ok(()) | Err(rustls::Error::InconsistentKeys(rustls::InconsistentKeys::Unknown)) => {}
             Err(rustls::Error::InconsistentKeys(_)) => {
                 return Err(CertificateError::Mismatch { cert: cert.to_owned(), key: key.to_owned() });
@@ -108,15 +101,16 @@ impl Pair {
 // === impl Authorities ===
 
 impl Authorities {
-    /// Reads a file of authorities, of which one must hold now: after a rotation the old one stays in it for a while.
+    /// Reads a file with authorities. At least one must be valid now: after a rotation the old one stays in the file
+    /// for a while.
     ///
     /// # Errors
-    /// What is wrong with the file.
+    /// The message has the problem.
     pub fn read(path: &Path, now: SystemTime) -> Result<Self, CertificateError> {
         Self::parse(path, text(path, "x509")?, now)
     }
 
-    /// The same of a text that is in no file of its own; the path is for messages only.
+    /// Like [`Authorities::read`], but for text. The path is only for messages.
     ///
     /// # Errors
     /// As [`Authorities::read`].
@@ -136,10 +130,10 @@ impl Authorities {
     }
 }
 
-/// A list of revoked certificates, PEM or DER as etcd takes both.
+/// Reads a list of revoked certificates, as PEM or DER, as etcd does.
 ///
 /// # Errors
-/// What is wrong with the file.
+/// The message has the problem.
 pub fn revocations(path: &Path) -> Result<CertificateRevocationListDer<'static>, CertificateError> {
     let bytes = bytes(path)?;
     let damaged = |why: String| CertificateError::Revocations { path: path.to_owned(), why };
@@ -152,35 +146,7 @@ pub fn revocations(path: &Path) -> Result<CertificateRevocationListDer<'static>,
     Ok(list)
 }
 
-// === impl Purpose ===
-
-impl fmt::Display for Purpose {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        f.write_str(match self {
-            Self::Client => "a client needs extended key usage clientAuth",
-            Self::Server => "a server needs extended key usage serverAuth",
-        })
-    }
-}
-
-impl Purpose {
-    /// The extended key usage, as openssl calls it.
-    pub(crate) fn name(self) -> &'static str {
-        match self {
-            Self::Client => "clientAuth",
-            Self::Server => "serverAuth",
-        }
-    }
-
-    fn is_served_by(self, usage: &ExtendedKeyUsage<'_>) -> bool {
-        match self {
-            Self::Client => usage.client_auth,
-            Self::Server => usage.server_auth,
-        }
-    }
-}
-
-/// What a certificate may be used for, by its extended key usage.
+/// Describes the extended key usage of a certificate.
 pub fn usage_of(certificate: &X509Certificate<'_>) -> String {
     let usage = certificate.extended_key_usage().ok().flatten();
     usage.map_or_else(|| "any use".to_owned(), |usage| usage_text(usage.value))
@@ -206,7 +172,7 @@ fn bytes(path: &Path) -> Result<Vec<u8>, CertificateError> {
     fs::read(path).map(without_mark).map_err(failed)
 }
 
-/// A file's bytes without the byte-order mark that editors on Windows put in front: PEM does not begin with one.
+/// Removes the byte order mark that editors on Windows add. PEM must not begin with one.
 pub fn without_mark(mut bytes: Vec<u8>) -> Vec<u8> {
     if bytes.starts_with(b"\xef\xbb\xbf") {
         bytes.drain(..3);
@@ -214,7 +180,7 @@ pub fn without_mark(mut bytes: Vec<u8>) -> Vec<u8> {
     bytes
 }
 
-/// A DER sequence of two length bytes, as every certificate and key is.
+/// Whether it is DER: a sequence with one or two length bytes, as all certificates and keys are.
 fn is_der(bytes: &[u8]) -> bool {
     bytes.starts_with(&[0x30, 0x82]) || bytes.starts_with(&[0x30, 0x81])
 }

@@ -1,19 +1,20 @@
-//! Certificates, looked at before somebody else refuses them: what would fail in a handshake fails here, by file name,
-//! with names and dates.
+//! Checks certificates before they are used in a TLS handshake. The errors have file names, subjects and dates.
 //!
 //! ```text
 //!  files ──Pair, Authorities, revocations──> what a client or a server shows and believes
 //!  a handshake that failed ──Shown──>           one sentence: whose certificate, which rule
 //!  a cluster without a PKI ──Authority──>       certificates for its servers and for who joins
 //! ```
-//! A handshake says "unknown certificate" on one side and nothing on the other. Deliberately absent: sockets, and any
-//! decision to trust. That is rustls'.
+//! A failed handshake only reports "unknown certificate" on one side, and nothing on the other. This crate uses no
+//! sockets and makes no trust decisions: rustls does.
 
 pub mod authority;
 mod error;
 mod files;
-mod shown;
+mod purpose;
+mod refusals;
 
 pub use error::CertificateError;
-pub use files::{Authorities, Pair, Purpose, revocations, usage_of, without_mark};
-pub use shown::{Shown, name_text, names_of, subject_and_issuer, subject_of};
+pub use files::{Authorities, Pair, revocations, usage_of, without_mark};
+pub use purpose::Purpose;
+pub use refusals::{Shown, name_text, names_of, subject_and_issuer, subject_of};

@@ -1,4 +1,4 @@
-//! Changes that go on while something else is broken: labels and rules, ten a second.
+//! Changes labels and rules ten times a second while something else is broken.
 
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
@@ -6,7 +6,7 @@ use std::time::Duration;
 
 use anyhow::{Context, Result, anyhow};
 use serde_json::json;
-use testbed::demo::Stage;
+use testbed::demo::Demo;
 use testbed::{Manifests, PodSpec};
 
 /// Between two changes.
@@ -24,8 +24,8 @@ pub(crate) struct Churn {
 // === impl Churn ===
 
 impl Churn {
-    pub(crate) fn start(stage: &Stage) -> Result<Self> {
-        let manifests = PODS.map(|(cluster, pod)| stage.bed.manifests(cluster).map(|manifests| (manifests, pod)));
+    pub(crate) fn start(demo: &Demo) -> Result<Self> {
+        let manifests = PODS.map(|(cluster, pod)| demo.mesh.manifests(cluster).map(|manifests| (manifests, pod)));
         let manifests = manifests.into_iter().collect::<Result<Vec<_>>>()?;
         let (stop, changes) = (Arc::new(AtomicBool::new(false)), Arc::new(AtomicU64::new(0)));
         let (stopped, count) = (Arc::clone(&stop), Arc::clone(&changes));

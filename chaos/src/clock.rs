@@ -1,17 +1,16 @@
-//! The clock of processes, scaled and made to jump: they run as `causeway-next` meanwhile, the build that can.
+//! Gives operators and agents a clock of their own that can run faster and jump. They run as `causeway-next` meanwhile: only
+//! that build has the flag.
 
 use std::fs;
 use std::path::PathBuf;
 
 use anyhow::{Context, Result};
-use testbed::{Bed, Process};
+use testbed::{Mesh, Process};
 
-use crate::run::Run;
-
-/// Only that build knows it.
+/// The flag that names the clock's file.
 const FLAG: &str = "--chaos-clock";
 
-/// A clock that several processes obey.
+/// A clock that several processes go by.
 pub(crate) struct Clock {
     file: PathBuf,
 }
@@ -19,21 +18,21 @@ pub(crate) struct Clock {
 // === impl Clock ===
 
 impl Clock {
-    /// The operator and the agents of these clusters obey one clock, which goes as the machine's at first.
-    pub(crate) fn of(run: &mut Run, clusters: &[&str]) -> Result<Self> {
-        let clock = Self { file: run.stage.bed.plan.dir.join("clock") };
+    /// Restarts the operator and the agents of these clusters with one clock, which goes as the machine's at first.
+    pub(crate) fn start(mesh: &mut Mesh, clusters: &[&str]) -> Result<Self> {
+        let clock = Self { file: mesh.plan.dir.join("clock") };
         clock.set("")?;
-        let next = run.stage.bed.binaries.next_version()?;
+        let next = mesh.binaries.next_version()?;
         let flag = format!("{FLAG}={}", clock.file.display());
-        exchange(&mut run.stage.bed, |cluster, words| {
-            let obeys = words.iter().any(|word| word.starts_with(FLAG));
-            (clusters.contains(&cluster) && !obeys)
+        restart_changed(mesh, |cluster, words| {
+            let has_it = words.iter().any(|word| word.starts_with(FLAG));
+            (clusters.contains(&cluster) && !has_it)
                 .then(|| [&[next.display().to_string()], &words[1..], std::slice::from_ref(&flag)].concat())
         })?;
         Ok(clock)
     }
 
-    /// In words: `scale=360 ahead=3600 wall=-3600`.
+    /// Changes the clock: `scale=360 ahead=3600 wall=-3600`.
     pub(crate) fn set(&self, words: &str) -> Result<()> {
         let new = self.file.with_extension("new");
         fs::write(&new, words).with_context(|| format!("write {}", new.display()))?;
@@ -41,10 +40,10 @@ impl Clock {
     }
 }
 
-/// Every process is one of the binary under test again, with the machine's clock.
-pub(crate) fn of_the_machine(bed: &mut Bed) -> Result<()> {
-    let ours = bed.binaries.causeway.display().to_string();
-    exchange(bed, |_, words| {
+/// Restarts what has a clock of its own or another binary, with the machine's clock and the binary under test.
+pub(crate) fn reset(mesh: &mut Mesh) -> Result<()> {
+    let ours = mesh.binaries.causeway.display().to_string();
+    restart_changed(mesh, |_, words| {
         let plain: Vec<String> = std::iter::once(ours.clone())
             .chain(words[1..].iter().filter(|word| !word.starts_with(FLAG)).cloned())
             .collect();
@@ -52,19 +51,19 @@ pub(crate) fn of_the_machine(bed: &mut Bed) -> Result<()> {
     })
 }
 
-/// Ends operators and agents that get other words, starts them, and waits until they are ready: all at once.
-fn exchange(bed: &mut Bed, other: impl Fn(&str, &[String]) -> Option<Vec<String>>) -> Result<()> {
+/// Restarts the operators and agents for which `other` returns another command line, and waits until all are ready.
+fn restart_changed(mesh: &mut Mesh, other: impl Fn(&str, &[String]) -> Option<Vec<String>>) -> Result<()> {
     let mut agents = Vec::new();
-    for cluster in bed.plan.clusters.clone() {
-        if let Some(operator) = bed.operators.get_mut(&cluster.name)
-            && let Some(words) = other(&cluster.name, operator.words())
+    for cluster in mesh.plan.clusters.clone() {
+        if let Some(operator) = mesh.operators.get_mut(&cluster.name)
+            && let Some(words) = other(&cluster.name, operator.command_line())
         {
             operator.stop()?;
-            bed.restart_as(|parts| parts.operators.get_mut(&cluster.name), words)?;
+            mesh.restart_as(|parts| parts.operators.get_mut(&cluster.name), words)?;
         }
         for node in &cluster.nodes {
-            let Some(agent) = bed.agents.get(&node.name) else { continue };
-            if let Some(words) = other(&cluster.name, agent.words()) {
+            let Some(agent) = mesh.agents.get(&node.name) else { continue };
+            if let Some(words) = other(&cluster.name, agent.command_line()) {
                 agents.push((node.clone(), words));
             }
         }
@@ -74,8 +73,8 @@ fn exchange(bed: &mut Bed, other: impl Fn(&str, &[String]) -> Option<Vec<String>
         agent.stop()
     };
     for (node, words) in &agents {
-        bed.agents.get_mut(&node.name).map(stop).transpose()?;
-        bed.restart_agent_as(&node.name, words.clone())?;
+        mesh.agents.get_mut(&node.name).map(stop).transpose()?;
+        mesh.restart_agent_as(&node.name, words.clone())?;
     }
-    agents.iter().try_for_each(|(node, _)| bed.wait_ready(node))
+    agents.iter().try_for_each(|(node, _)| mesh.wait_ready(node))
 }

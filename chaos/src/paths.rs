@@ -4,7 +4,7 @@ use std::net::SocketAddr;
 
 use anyhow::{Context, Result};
 use serde::Serialize;
-use testbed::demo::Stage;
+use testbed::demo::Demo;
 
 /// Addresses of the service that probes go through.
 pub(crate) const SERVICE: [&str; 2] = ["10.101.0.50", "fd10:101::50"];
@@ -21,7 +21,7 @@ pub struct Path {
     /// Over IPv6.
     pub ipv6: bool,
     /// Which way it goes.
-    pub kind: Kind,
+    pub kind: PathKind,
     /// Whether policy allows it.
     pub allowed: bool,
     /// The port that its receiver listens at.
@@ -31,7 +31,7 @@ pub struct Path {
 /// Which way a path goes.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize)]
 #[serde(rename_all = "kebab-case")]
-pub enum Kind {
+pub enum PathKind {
     /// Both pods on one node.
     SameNode,
     /// Through the tunnel.
@@ -43,18 +43,18 @@ pub enum Kind {
 }
 
 /// Who talks to whom: allowed pairs, then forbidden ones.
-const PAIRS: [(&str, &str, Kind, bool); 11] = [
-    ("client-a", "web-a", Kind::SameNode, true),
-    ("client-a", "echo-b", Kind::CrossNode, true),
-    ("client-a", "web-b", Kind::CrossNode, true),
-    ("client-a", "echo-b", Kind::Service, true),
-    ("client-a", "echo-w", Kind::CrossCluster, true),
-    ("client-w", "echo-b", Kind::CrossCluster, true),
-    ("intruder-a", "web-a", Kind::SameNode, false),
-    ("intruder-a", "echo-b", Kind::CrossNode, false),
-    ("intruder-b", "client-a", Kind::CrossNode, false),
-    ("intruder-a", "echo-b", Kind::Service, false),
-    ("web-w", "echo-b", Kind::CrossCluster, false),
+const PAIRS: [(&str, &str, PathKind, bool); 11] = [
+    ("client-a", "web-a", PathKind::SameNode, true),
+    ("client-a", "echo-b", PathKind::CrossNode, true),
+    ("client-a", "web-b", PathKind::CrossNode, true),
+    ("client-a", "echo-b", PathKind::Service, true),
+    ("client-a", "echo-w", PathKind::CrossCluster, true),
+    ("client-w", "echo-b", PathKind::CrossCluster, true),
+    ("intruder-a", "web-a", PathKind::SameNode, false),
+    ("intruder-a", "echo-b", PathKind::CrossNode, false),
+    ("intruder-b", "client-a", PathKind::CrossNode, false),
+    ("intruder-a", "echo-b", PathKind::Service, false),
+    ("web-w", "echo-b", PathKind::CrossCluster, false),
 ];
 
 /// Every path, in both families.
@@ -80,26 +80,26 @@ impl Path {
     /// As reports name it.
     pub fn name(&self) -> String {
         let through = match self.kind {
-            Kind::SameNode => "same node",
-            Kind::CrossNode => "cross node",
-            Kind::Service => "service",
-            Kind::CrossCluster => "cross cluster",
+            PathKind::SameNode => "same node",
+            PathKind::CrossNode => "cross node",
+            PathKind::Service => "service",
+            PathKind::CrossCluster => "cross cluster",
         };
         format!("{} to {} ({through}, IPv{})", self.from, self.to, if self.ipv6 { 6 } else { 4 })
     }
 
     /// Where its sender sends.
-    pub(crate) fn target(&self, stage: &Stage) -> Result<SocketAddr> {
+    pub(crate) fn target(&self, demo: &Demo) -> Result<SocketAddr> {
         let ip = match self.kind {
-            Kind::Service => SERVICE[usize::from(self.ipv6)].parse().context("an address of ours")?,
-            _ => stage.pod(self.to)?.ip(self.ipv6),
+            PathKind::Service => SERVICE[usize::from(self.ipv6)].parse().context("an address of ours")?,
+            _ => demo.pod(self.to)?.ip(self.ipv6),
         };
         Ok(SocketAddr::new(ip, self.port))
     }
 
     /// Whether one of its ends is on a node.
-    pub(crate) fn touches_node(&self, stage: &Stage, node: &str) -> Result<bool> {
-        Ok(stage.pod(self.from)?.node == node || stage.pod(self.to)?.node == node)
+    pub(crate) fn touches_node(&self, demo: &Demo, node: &str) -> Result<bool> {
+        Ok(demo.pod(self.from)?.node == node || demo.pod(self.to)?.node == node)
     }
 }
 
@@ -111,7 +111,7 @@ mod tests {
 
     #[test]
     fn every_way_is_probed_allowed_and_forbidden_in_both_families() {
-        let kinds = [Kind::SameNode, Kind::CrossNode, Kind::Service, Kind::CrossCluster];
+        let kinds = [PathKind::SameNode, PathKind::CrossNode, PathKind::Service, PathKind::CrossCluster];
         let paths = all();
         for kind in kinds {
             for (allowed, ipv6) in [(true, false), (true, true), (false, false), (false, true)] {

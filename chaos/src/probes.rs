@@ -1,11 +1,11 @@
-//! Every path under traffic.
+//! Sends traffic on every path and logs what arrives.
 
 use anyhow::{Context, Result, anyhow};
-use testbed::demo::Stage;
+use testbed::demo::Demo;
 use testbed::flow::Flow;
 use testbed::stream::Stream;
 
-use crate::judge::Record;
+use crate::checks::ProbeLog;
 use crate::paths::{self, Path};
 
 /// Datagrams a second on each path.
@@ -22,15 +22,15 @@ pub(crate) struct Probes {
 
 impl Probes {
     /// Starts the paths that `wanted` chooses.
-    pub(crate) fn start(&mut self, stage: &Stage, wanted: impl Fn(&Path) -> bool) -> Result<()> {
+    pub(crate) fn start(&mut self, demo: &Demo, wanted: impl Fn(&Path) -> bool) -> Result<()> {
         for path in paths::all().into_iter().filter(&wanted) {
-            let (from, to) = (stage.pod(path.from)?, stage.pod(path.to)?);
-            let flow = Flow::through(&path.name(), from, to, path.target(stage)?, RATE)?;
+            let (from, to) = (demo.pod(path.from)?, demo.pod(path.to)?);
+            let flow = Flow::through(&path.name(), from, to, path.target(demo)?, RATE)?;
             self.flows.push((path, flow));
         }
         for path in paths::streams().into_iter().filter(&wanted) {
-            let (from, to) = (stage.pod(path.from)?, stage.pod(path.to)?);
-            let stream = Stream::start(&path.name(), from, to, path.target(stage)?)?;
+            let (from, to) = (demo.pod(path.from)?, demo.pod(path.to)?);
+            let stream = Stream::start(&path.name(), from, to, path.target(demo)?)?;
             self.streams.push((path, stream));
         }
         Ok(())
@@ -48,20 +48,20 @@ impl Probes {
     }
 
     /// Stops the paths that `wanted` chooses; what they logged.
-    pub(crate) fn stop(&mut self, wanted: impl Fn(&Path) -> bool) -> Result<Vec<Record>> {
+    pub(crate) fn stop(&mut self, wanted: impl Fn(&Path) -> bool) -> Result<Vec<ProbeLog>> {
         let (flows, kept): (Vec<_>, Vec<_>) =
             std::mem::take(&mut self.flows).into_iter().partition(|(path, _)| wanted(path));
         self.flows = kept;
         let (streams, kept): (Vec<_>, Vec<_>) =
             std::mem::take(&mut self.streams).into_iter().partition(|(path, _)| wanted(path));
         self.streams = kept;
-        let flow = |(path, flow): (Path, Flow)| -> Result<Record> {
+        let flow = |(path, flow): (Path, Flow)| -> Result<ProbeLog> {
             let report = flow.stop().with_context(|| path.name())?;
-            Ok(Record::Flow { path, report })
+            Ok(ProbeLog::Flow { path, report })
         };
-        let stream = |(path, stream): (Path, Stream)| -> Result<Record> {
+        let stream = |(path, stream): (Path, Stream)| -> Result<ProbeLog> {
             let report = stream.stop().with_context(|| path.name())?;
-            Ok(Record::Stream { path, report })
+            Ok(ProbeLog::Stream { path, report })
         };
         // Each waits a moment for what is on its way: all at once.
         std::thread::scope(|scope| {

@@ -1,4 +1,4 @@
-//! What a run has shown: as lines, as JSON, and as one HTML page.
+//! The report of a run: as lines, as a table, as JSON, and as one HTML page.
 
 mod html;
 mod table;
@@ -7,10 +7,11 @@ use std::fs;
 use std::path::{Path, PathBuf};
 
 use anyhow::{Context, Result};
-use serde::Serialize;
+use serde::{Serialize, Serializer};
 
-use crate::judge::{Check, Record, Records};
-use crate::scenario::{Judged, SCENARIOS, Scenario};
+use crate::checks::{Check, ProbeLog, Traffic};
+use crate::figures::Figures;
+use crate::scenario::{Expected, Scenario};
 use crate::timeline::{Entry, Timeline};
 
 /// Losses closer together than this are one gap in the picture.
@@ -25,21 +26,9 @@ pub struct Report {
     pub started: String,
     /// Each scenario, in order.
     pub scenarios: Vec<ScenarioReport>,
-    /// Names of those of `all` that ran not at all, for lack of time.
-    pub left_out: Vec<String>,
-}
-
-/// What was counted beside the traffic.
-#[derive(Debug, Clone, Default, Serialize)]
-pub struct Figures {
-    /// How long the scenario took.
-    pub seconds: f64,
-    /// When it was shortened: `ran 20 of 100 kills`.
-    pub shortened: Option<String>,
-    /// Shared keys that were there before and are not in the end; absent when others are due.
-    pub keys_lost: Option<usize>,
-    /// Seconds from healing until every kernel held what the stores list.
-    pub converged_s: Option<f64>,
+    /// Those that a run of all left out; in JSON their names.
+    #[serde(serialize_with = "names")]
+    pub left_out: Vec<&'static Scenario>,
 }
 
 /// One scenario.
@@ -54,7 +43,7 @@ pub struct ScenarioReport {
     /// What was counted.
     #[serde(flatten)]
     pub figures: Figures,
-    /// The longest time without an answer on an allowed path, excused or not, in milliseconds.
+    /// The longest time without an answer on an allowed path, expected or not, in milliseconds.
     pub longest_gap_ms: f64,
     /// And on which path.
     pub longest_gap_on: String,
@@ -81,7 +70,7 @@ pub struct PathReport {
     pub received: usize,
     /// Datagrams whose answer came back.
     pub answered: usize,
-    /// Datagrams without an answer that no excuse covers.
+    /// Datagrams without an answer that were not expected to be lost.
     pub lost: usize,
     /// From when to when it was under traffic, in seconds since the scenario began.
     pub from: f64,
@@ -130,14 +119,9 @@ impl Report {
         }
         let failed = self.scenarios.iter().filter(|scenario| !scenario.passed).count();
         lines.push(String::new());
-        lines.extend(self.left_out.iter().map(|name| left_out(name)));
+        lines.extend(self.left_out.iter().map(|scenario| scenario.left_out()));
         lines.push(format!("{} scenarios, {failed} failed", self.scenarios.len()));
         lines.join("\n") + "\n"
-    }
-
-    /// As a table, a row a scenario.
-    pub fn table(&self) -> String {
-        table::lines(self)
     }
 
     /// As JSON.
@@ -147,11 +131,6 @@ impl Report {
     /// Never in practice: it holds text and numbers.
     pub fn json(&self) -> Result<String> {
         Ok(serde_json::to_string_pretty(self).context("write JSON")? + "\n")
-    }
-
-    /// As one HTML page that needs nothing else.
-    pub fn html(&self) -> String {
-        html::page(self)
     }
 
     /// Writes all forms below the demo's directory; where.
@@ -183,12 +162,12 @@ impl ScenarioReport {
         figures: &Figures,
         timeline: &Timeline,
         checks: Vec<Check>,
-        records: &Records,
+        traffic: &Traffic,
     ) -> Self {
-        let (gap, longest_gap_on) = records.longest_gap();
-        let flows = records.records.iter().filter_map(|record| match record {
-            Record::Flow { path, report } => Some((path, report)),
-            Record::Stream { .. } => None,
+        let (gap, longest_gap_on) = traffic.longest_gap();
+        let flows = traffic.logs.iter().filter_map(|log| match log {
+            ProbeLog::Flow { path, report } => Some((path, report)),
+            ProbeLog::Stream { .. } => None,
         });
         let paths = flows.map(|(path, report)| {
             let at = |time| timeline.seconds(time);
@@ -202,16 +181,16 @@ impl ScenarioReport {
                 sent: report.sent.len(),
                 received: report.received.len(),
                 answered: report.answered.len(),
-                lost: report.gaps().filter(|(_, at)| !records.excused(path, *at)).count(),
+                lost: report.gaps().filter(|(_, at)| !traffic.is_expected(path, *at)).count(),
                 from: report.sent.values().next().map_or(0.0, |time| at(*time)),
                 until: report.sent.values().next_back().map_or(0.0, |time| at(*time)),
                 marks: join(&times),
             }
         });
         let passed = !checks.is_empty() && checks.iter().all(|check| check.passed);
-        let what = match scenario.kind {
-            Judged::Teeth => format!("{} (passes when every check fails)", scenario.what),
-            Judged::AsBefore | Judged::Holds => scenario.what.to_owned(),
+        let what = match scenario.expected {
+            Expected::ChecksFail => format!("{} (passes when every check fails)", scenario.what),
+            Expected::SameState | Expected::Healthy => scenario.what.to_owned(),
         };
         Self {
             name: scenario.name.to_owned(),
@@ -220,7 +199,7 @@ impl ScenarioReport {
             figures: figures.clone(),
             longest_gap_ms: gap.as_secs_f64() * 1e3,
             longest_gap_on,
-            resets: records.resets(),
+            resets: traffic.resets(),
             checks,
             timeline: timeline.entries.clone(),
             paths: paths.collect(),
@@ -250,11 +229,8 @@ impl ScenarioReport {
     }
 }
 
-/// What is said of a scenario that a run of all leaves out.
-pub(crate) fn left_out(name: &str) -> String {
-    let upgrades = SCENARIOS.iter().any(|scenario| scenario.name == name && scenario.next_version);
-    let need = if upgrades { testbed::HOW_TO_GET_NEXT } else { "--long" };
-    format!("ran 0 of 1 {name}: it needs {need}")
+fn names<S: Serializer>(scenarios: &[&Scenario], serializer: S) -> Result<S::Ok, S::Error> {
+    serializer.collect_seq(scenarios.iter().map(|scenario| scenario.name))
 }
 
 /// Moments as intervals.
@@ -273,6 +249,10 @@ fn join(times: &[f64]) -> Vec<(f64, f64)> {
 mod tests {
     use super::*;
 
+    const KILLED: Scenario = Scenario::new("agent-killed", "agents are killed", 80, |_| Ok(()), Expected::Healthy);
+    const OUTLIVED: Scenario =
+        Scenario::new("lease-outlived", "a lease ends", 60, |_| Ok(()), Expected::SameState).only_long();
+
     #[test]
     fn moments_that_are_close_are_one_mark() {
         assert_eq!(join(&[1.0, 1.05, 1.1, 3.0]), [(1.0, 1.1), (3.0, 3.0)]);
@@ -283,18 +263,21 @@ mod tests {
     fn a_report_names_what_failed_in_every_form_and_escapes_it() {
         let failed = Check::new("allowed packets arrive", Err("a <b> lost 3".to_owned()));
         let timeline = Timeline::new();
-        let scenario = &SCENARIOS[0];
-        let records = Records::default();
+        let traffic = Traffic::default();
         let mut report = Report::new("0a1b");
-        let row = ScenarioReport::new(scenario, &Figures::default(), &timeline, vec![failed], &records);
+        let row = ScenarioReport::new(&KILLED, &Figures::default(), &timeline, vec![failed], &traffic);
         report.scenarios.push(row);
-        report.left_out.push("lease-outlived".to_owned());
+        report.left_out.push(&OUTLIVED);
         assert!(!report.passed());
         assert!(report.text().contains("\nran 0 of 1 lease-outlived: it needs --long\n"), "{}", report.text());
         assert!(report.table().contains("lease-outlived"), "{}", report.table());
         assert!(report.text().contains("FAILED  allowed packets arrive: a <b> lost 3"), "{}", report.text());
         assert!(report.text().ends_with("1 scenarios, 1 failed\n"));
-        assert!(report.json().unwrap().contains("\"passed\": false"));
+        let json = report.json().unwrap();
+        assert!(
+            json.contains("\"passed\": false") && json.contains("\"left_out\": [\n    \"lease-outlived\"\n  ]"),
+            "{json}"
+        );
         let html = report.html();
         assert!(html.contains("a &lt;b&gt; lost 3") && !html.contains("<b> lost"));
         let folder = tempfile::tempdir().unwrap();
@@ -304,10 +287,10 @@ mod tests {
 
     #[test]
     fn a_shortened_count_is_named_in_line_text_and_table() {
-        let (timeline, records) = (Timeline::new(), Records::default());
+        let (timeline, traffic) = (Timeline::new(), Traffic::default());
         let figures = Figures { shortened: Some("ran 20 of 100 kills".to_owned()), ..Figures::default() };
         let mut report = Report::new("0a1b");
-        let row = ScenarioReport::new(&SCENARIOS[0], &figures, &timeline, vec![], &records);
+        let row = ScenarioReport::new(&KILLED, &figures, &timeline, vec![], &traffic);
         assert!(row.line().contains("ran 20 of 100 kills; "), "{}", row.line());
         report.scenarios.push(row);
         assert!(report.text().contains("ran 20 of 100 kills"), "{}", report.text());
@@ -316,7 +299,7 @@ mod tests {
 
     #[test]
     fn a_scenario_without_checks_has_not_passed() {
-        let (timeline, records) = (Timeline::new(), Records::default());
-        assert!(!ScenarioReport::new(&SCENARIOS[0], &Figures::default(), &timeline, vec![], &records).passed);
+        let (timeline, traffic) = (Timeline::new(), Traffic::default());
+        assert!(!ScenarioReport::new(&KILLED, &Figures::default(), &timeline, vec![], &traffic).passed);
     }
 }

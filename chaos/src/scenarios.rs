@@ -1,113 +1,233 @@
-//! The stories, by what they break.
+//! Every scenario. To add one, write its function in a file below `scenarios/`, and add a line to [`SCENARIOS`] and one to
+//! the tables of docs/outages.md.
 
-pub(crate) mod agent;
-pub(crate) mod api_server;
-pub(crate) mod clock;
-pub(crate) mod lease;
-pub(crate) mod limits;
-pub(crate) mod link;
-pub(crate) mod machine;
-pub(crate) mod mesh;
-pub(crate) mod operator;
-pub(crate) mod past;
-pub(crate) mod stand_in;
-pub(crate) mod store;
-pub(crate) mod teeth;
-pub(crate) mod upgrade;
+mod agent;
+mod api_server;
+mod broken_datapath;
+mod clock;
+mod lease;
+mod limits;
+mod link;
+mod machine;
+mod mesh;
+mod operator;
+mod replaced_api_server;
+mod store;
+mod store_data;
+mod upgrade;
 
-use std::net::{Ipv4Addr, SocketAddr, TcpStream};
-use std::time::{Duration, Instant};
+use crate::scenario::Expected::{ChecksFail, Healthy, SameState};
+use crate::scenario::Scenario;
 
-use anyhow::{Context, Result, bail};
-use testbed::{NodePlan, Process};
+pub(crate) use self::agent::{COLD_POLICY, TAKER};
 
-use crate::run::Run;
+/// Every scenario, in the order of `causeway chaos run all`.
+pub const SCENARIOS: &[Scenario] = &[
+    Scenario::new(
+        "agent-killed",
+        "agents are killed and started 100 times while labels and rules change",
+        80,
+        agent::killed,
+        Healthy,
+    ),
+    Scenario::new(
+        "agent-stopped",
+        "one agent is stopped and one stands still for a minute of remote changes",
+        35,
+        agent::stopped,
+        Healthy,
+    ),
+    Scenario::new("agent-without-store", "an agent starts while etcd is down", 20, agent::without_store, SameState),
+    Scenario::new(
+        "agent-upgraded",
+        "agents become a version with another conntrack layout, and go back",
+        30,
+        upgrade::and_back,
+        SameState,
+    )
+    .needs_next_version(),
+    Scenario::new(
+        "machine-restarted",
+        "a node comes back without maps, links and state; its pods are added again",
+        25,
+        machine::restarted,
+        Healthy,
+    ),
+    Scenario::new("operator-killed", "the operator is killed and started", 10, operator::killed, SameState),
+    Scenario::new(
+        "operator-doubled",
+        "two operators at once: one leads; it is killed and the other follows",
+        45,
+        operator::doubled,
+        SameState,
+    ),
+    Scenario::new(
+        "operator-gone",
+        "no operator for a day of scaled time; it comes back and collects",
+        70,
+        operator::gone,
+        SameState,
+    )
+    .needs_next_version(),
+    Scenario::new("clock-jumped", "the clocks of a cluster's processes jump by an hour", 60, clock::jumped, SameState)
+        .needs_next_version(),
+    Scenario::new(
+        "heartbeat-lost",
+        "a heartbeat stops, becomes nonsense, and goes",
+        20,
+        operator::heartbeat_lost,
+        SameState,
+    ),
+    Scenario::new("store-killed", "the own store is killed and started", 20, store::killed, SameState),
+    Scenario::new("store-paused", "the own store stands still", 25, store::paused, SameState),
+    Scenario::new("store-slow", "the own store answers once in two seconds", 15, store::slow, SameState),
+    Scenario::new("store-blackholed", "the own store's link drops everything", 25, link::blackholed, SameState),
+    Scenario::new(
+        "store-half-open",
+        "the own store starts anew and its clients do not hear of it",
+        10,
+        link::half_open,
+        SameState,
+    ),
+    Scenario::new("store-flapping", "the own store's link comes and goes", 35, link::flapping, SameState),
+    Scenario::new(
+        "store-wiped",
+        "the own store comes back empty, with the same cluster id",
+        15,
+        store_data::wiped,
+        SameState,
+    ),
+    Scenario::new(
+        "store-refilled",
+        "the own store comes back empty, with the same cluster id and a higher revision",
+        60,
+        store_data::refilled,
+        SameState,
+    ),
+    Scenario::new("store-restored", "an old snapshot becomes the own store", 20, store_data::restored, SameState),
+    Scenario::new(
+        "watch-compacted",
+        "what a watch has not told yet is compacted away",
+        20,
+        store_data::compacted,
+        SameState,
+    ),
+    Scenario::new("requests-limited", "an agent may ask its store twice a second", 30, limits::requests, SameState),
+    Scenario::new("leases-revoked", "every lease of a cluster's store is revoked", 15, lease::all_revoked, SameState),
+    Scenario::new("lease-revoked", "one agent's lease is revoked", 10, lease::one_revoked, SameState),
+    Scenario::new("lease-outlived", "an agent stands still until its lease has ended", 60, lease::outlived, SameState)
+        .only_long(),
+    Scenario::new("mesh-cut", "the link between the clusters is cut both ways", 15, mesh::cut, SameState),
+    Scenario::new(
+        "mesh-cut-one-way",
+        "the link between the clusters is cut in one direction, then in the other",
+        40,
+        mesh::cut_one_way,
+        SameState,
+    ),
+    Scenario::new(
+        "remote-store-killed",
+        "the other cluster's etcd is killed and started",
+        25,
+        mesh::store_killed,
+        SameState,
+    ),
+    Scenario::new(
+        "remote-store-wiped",
+        "the other cluster's etcd comes back empty, with the same cluster id",
+        40,
+        mesh::store_wiped,
+        SameState,
+    ),
+    Scenario::new(
+        "remote-unreachable",
+        "the other cluster's store is unreachable for an hour of scaled time, in which agents start anew",
+        45,
+        link::remote_unreachable,
+        SameState,
+    )
+    .needs_next_version(),
+    Scenario::new(
+        "cluster-removed",
+        "the other cluster's configuration is removed and added again",
+        15,
+        mesh::cluster_removed,
+        SameState,
+    ),
+    Scenario::new(
+        "apiserver-restarted",
+        "the other cluster's API server comes back with an empty store, and is killed while it fills it",
+        20,
+        api_server::remote,
+        SameState,
+    )
+    .needs_api_servers(),
+    Scenario::new(
+        "own-apiserver-restarted",
+        "the same of the API server that the agents read others from",
+        20,
+        api_server::own,
+        SameState,
+    )
+    .needs_api_servers(),
+    Scenario::new("mirror-killed", "kvstoremesh is killed and started", 40, api_server::mirror, SameState)
+        .needs_api_servers(),
+    Scenario::new(
+        "apiserver-gone",
+        "agents start while the other cluster's API server is gone",
+        30,
+        api_server::gone,
+        SameState,
+    )
+    .needs_api_servers(),
+    Scenario::new(
+        "apiserver-lying",
+        "the other cluster's API server calls itself complete, and has lost all but the nodes",
+        30,
+        replaced_api_server::lying::lies,
+        SameState,
+    )
+    .needs_api_servers(),
+    Scenario::new(
+        "apiserver-balanced",
+        "replicas of the other cluster's API server stand behind one address, and clients meet them in turns",
+        30,
+        replaced_api_server::balanced::in_turns,
+        SameState,
+    )
+    .needs_api_servers(),
+    Scenario::new(
+        "cluster-renumbered",
+        "the other cluster takes our number, which is refused, then a free one, and all its identities with it",
+        30,
+        replaced_api_server::renumbered::live,
+        SameState,
+    )
+    .needs_api_servers(),
+    Scenario::new(
+        "teeth",
+        "the datapath itself is broken: every check must notice",
+        15,
+        broken_datapath::every_check_fails,
+        ChecksFail,
+    ),
+];
 
-impl Run {
-    /// How much of it is done: everything when this run may be long, else a part, which the report names.
-    fn count(&mut self, short: u64, full: u64, what: &str) -> u64 {
-        if self.long {
-            return full;
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    /// A promise that nobody tests, or a test that no promise names.
+    #[test]
+    fn the_page_on_outages_names_every_scenario() {
+        let page = include_str!("../../docs/outages.md");
+        let rows = page.lines().filter_map(|line| line.strip_suffix("` |")?.rsplit_once("| `"));
+        let named: Vec<&str> = rows.map(|(_, name)| name).collect();
+        for scenario in SCENARIOS.iter().filter(|scenario| scenario.expected != ChecksFail) {
+            assert!(named.contains(&scenario.name), "docs/outages.md lacks {}", scenario.name);
         }
-        self.figures.shortened = Some(format!("ran {short} of {full} {what}"));
-        short
-    }
-
-    /// As [`count`](Self::count), in seconds.
-    fn time(&mut self, short: Duration, full: Duration) -> Duration {
-        Duration::from_secs(self.count(short.as_secs(), full.as_secs(), "seconds"))
-    }
-
-    /// An agent's process.
-    fn agent(&mut self, node: &str) -> Result<&mut Process> {
-        self.stage.bed.agents.get_mut(node).with_context(|| format!("{node} has no agent"))
-    }
-
-    /// Starts an agent that has ended, and waits until it is ready.
-    fn start_agent(&mut self, node: &str) -> Result<()> {
-        self.stage.bed.restart(|parts| parts.agents.get_mut(node))?;
-        let node = self.node(node)?;
-        self.stage.bed.wait_ready(&node)
-    }
-
-    /// Ends an agent, starts another command line in its place, and waits until it is ready.
-    fn become_agent(&mut self, node: &str, words: Vec<String>) -> Result<()> {
-        self.agent(node)?.stop()?;
-        self.stage.bed.restart_agent_as(node, words)?;
-        let node = self.node(node)?;
-        self.stage.bed.wait_ready(&node)
-    }
-
-    /// Notes what an agent says of itself while something is broken.
-    fn said(&mut self, node: &str) -> Result<()> {
-        let node = self.node(node)?;
-        let said = self.stage.bed.causeway(&node, &["status", "--brief"]);
-        let said = said.unwrap_or_else(|error| format!("{error:#}"));
-        let last = said.lines().rfind(|line| !line.trim().is_empty()).unwrap_or_default().trim();
-        self.says(format!("{}: {last}", node.name));
-        Ok(())
-    }
-
-    /// Waits until an agent's status names its store as failing, and notes what it says.
-    fn store_is_missed(&mut self, node: &str, within: Duration) -> Result<()> {
-        let since = Instant::now();
-        let line = testbed::wait_until("the agent misses its store", within, || {
-            let complaint = self.complaint(node)?;
-            let line = complaint.lines().find(|line| line.starts_with("KVStore") && line.contains("Failure"));
-            line.map(str::to_owned).with_context(|| format!("status does not name the store: {complaint}"))
-        })?;
-        let words = line.split_whitespace().collect::<Vec<_>>().join(" ");
-        self.evidence(format!("{node} says so after {:.0} s", since.elapsed().as_secs_f64()));
-        self.says(format!("{node}: {words}"));
-        Ok(())
-    }
-
-    /// A node's plan.
-    fn node(&self, node: &str) -> Result<NodePlan> {
-        self.stage.bed.node(node).cloned()
-    }
-
-    /// Proves from a node that nobody listens at a store's address.
-    fn refused(&self, node: &str, store: Ipv4Addr) -> Result<String> {
-        let endpoint = SocketAddr::new(store.into(), 2379);
-        let netns = netlink::Namespace::open(&self.node(node)?.netns)?;
-        // The threads of a killed process end one after the other, and its sockets with the last.
-        testbed::wait_until("nobody listens any more", Duration::from_secs(2), || {
-            match netns.enter(|| TcpStream::connect_timeout(&endpoint, Duration::from_secs(1)))? {
-                Err(error) if error.kind() == std::io::ErrorKind::ConnectionRefused => {
-                    Ok(format!("{endpoint} refuses"))
-                }
-                other => bail!("a connection to {endpoint} ends with {other:?}"),
-            }
-        })
-    }
-
-    /// What a degraded agent says of itself.
-    fn complaint(&self, node: &str) -> Result<String> {
-        let node = self.node(node)?;
-        match self.stage.bed.causeway(&node, &["status"]) {
-            Ok(text) => bail!("the agent calls itself well: {text}"),
-            Err(error) => Ok(format!("{error:#}")),
+        for name in named {
+            assert!(SCENARIOS.iter().any(|scenario| scenario.name == name), "there is no scenario {name}");
         }
     }
 }

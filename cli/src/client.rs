@@ -1,4 +1,4 @@
-//! Calls of the agent's local API.
+//! A client for the agent's local API.
 
 use std::path::{Path, PathBuf};
 
@@ -11,7 +11,7 @@ use serde::de::DeserializeOwned;
 use tokio::io::{AsyncRead, AsyncWrite};
 use tokio::net::UnixStream;
 
-/// Where the agent is.
+/// How to reach the agent.
 #[derive(Debug, Clone, clap::Args)]
 pub(crate) struct Socket {
     /// Socket of the agent's local API
@@ -20,7 +20,7 @@ pub(crate) struct Socket {
     pub(crate) socket_path: PathBuf,
 }
 
-/// A path, or the same as the URI that Cilium's tools take.
+/// A path, or the `unix://` URI that Cilium's tools accept.
 fn socket_path(text: &str) -> Result<PathBuf, std::convert::Infallible> {
     Ok(text.strip_prefix("unix://").unwrap_or(text).into())
 }
@@ -29,10 +29,10 @@ impl Socket {
     /// `GET path` as JSON.
     pub(crate) async fn get<T: DeserializeOwned>(&self, path: &str) -> Result<T> {
         let bytes = self.bytes(path).await?;
-        serde_json::from_slice(&bytes).with_context(|| format!("understand what the agent answers to GET {path}"))
+        serde_json::from_slice(&bytes).with_context(|| format!("parse the agent's response to GET {path}"))
     }
 
-    /// `GET path` as JSON; `None` when the agent has no such thing.
+    /// `GET path` as JSON; `None` if the agent answers 404.
     pub(crate) async fn find<T: DeserializeOwned>(&self, path: &str) -> Result<Option<T>> {
         match self.get(path).await {
             Ok(found) => Ok(Some(found)),
@@ -46,7 +46,7 @@ impl Socket {
         Ok(String::from_utf8_lossy(&self.bytes(path).await?).into_owned())
     }
 
-    /// The socket of events, beside that of the API.
+    /// The socket for events, in the same directory as that of the API.
     pub(crate) fn monitor(&self) -> PathBuf {
         self.socket_path.with_file_name(api::paths::MONITOR_SOCKET)
     }
@@ -56,7 +56,7 @@ impl Socket {
     }
 }
 
-/// What was asked for is not there.
+/// The agent answered 404.
 #[derive(Debug)]
 struct NotFound(String);
 
@@ -68,7 +68,7 @@ impl std::fmt::Display for NotFound {
 
 impl std::error::Error for NotFound {}
 
-/// `GET path` over a connection to whom this names.
+/// `GET path` over a new connection to this socket.
 pub(crate) async fn call(
     stream: impl AsyncRead + AsyncWrite + Unpin + Send + 'static,
     whom: &str,
@@ -76,7 +76,7 @@ pub(crate) async fn call(
 ) -> Result<Bytes> {
     let (mut sender, connection) = hyper::client::conn::http1::handshake(TokioIo::new(stream)).await?;
     let request = Request::get(path).header("host", "localhost").body(Empty::<Bytes>::new())?;
-    // The connection moves the bytes of the one request; both end together.
+    // This task drives the connection, and ends with its only request.
     let call = async {
         let response = sender.send_request(request).await?;
         let status = response.status();
@@ -98,13 +98,13 @@ pub(crate) async fn call(
     Ok(body)
 }
 
-/// A value of a query, percent-encoded.
+/// A query value, percent-encoded.
 pub(crate) fn encode(value: &str) -> String {
     let plain = |byte: u8| byte.is_ascii_alphanumeric() || b"-._~".contains(&byte);
     value.bytes().map(|byte| if plain(byte) { char::from(byte).to_string() } else { format!("%{byte:02X}") }).collect()
 }
 
-/// Opens a socket of the agent.
+/// Connects to a socket of the agent.
 pub(crate) async fn connect(path: &Path) -> Result<UnixStream> {
     UnixStream::connect(path).await.with_context(|| {
         format!("reach the agent at {}: is it running? --socket-path and CAUSEWAY_SOCK choose another", path.display())

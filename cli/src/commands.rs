@@ -1,8 +1,9 @@
-//! One file a command.
+//! The commands, one file each.
 
 pub(crate) mod bpf;
 pub(crate) mod bugtool;
 pub(crate) mod chaos;
+pub(crate) mod chart;
 pub(crate) mod cleanup;
 pub(crate) mod clustermesh;
 pub(crate) mod completion;

@@ -1,6 +1,6 @@
-//! Labels on a command line, as people write them: `k8s:app=web`, `app=web`, or a key alone.
+//! Parses labels on the command line: `k8s:app=web`, `app=web`, or only a key.
 
-/// Whether all that are wanted are there.
+/// Whether all wanted labels are present.
 pub(crate) fn has_all(labels: &[String], wanted: &[String]) -> bool {
     wanted.iter().all(|wanted| labels.iter().any(|label| is(label, wanted)))
 }

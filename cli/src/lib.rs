@@ -1,22 +1,22 @@
 //! `causeway`: every process and every user command in one binary.
 //!
-//! A command reads the agent's local API, the pinned maps (`bpf ...`), or a store (`kvstore ...`); it holds no logic of
-//! its own beyond showing what it read.
+//! A command reads the agent's local API, the pinned maps (`bpf ...`), or a store (`kvstore ...`), and prints the
+//! result. It has no other logic.
 
 use std::process::ExitCode;
 
 use clap::{CommandFactory, FromArgMatches, Parser, Subcommand};
 
+mod cilium_options;
 mod client;
 mod commands;
-mod foreign;
 mod labels;
 mod output;
+mod retry;
 mod sources;
 mod sys;
 mod usage;
 mod view;
-mod waiting;
 
 /// Cilium's etcd mode and ClusterMesh
 #[derive(Parser)]
@@ -24,7 +24,7 @@ mod waiting;
 struct Args {
     #[command(subcommand)]
     command: Command,
-    /// The file that this process's clock obeys
+    /// File that controls this process's clock
     #[cfg(feature = "chaos")]
     #[arg(long, global = true, hide = true)]
     chaos_clock: Option<std::path::PathBuf>,
@@ -32,90 +32,93 @@ struct Args {
 
 #[derive(Subcommand)]
 enum Command {
-    /// Begin a cluster on this host: certificates, configuration, store, operator and agent
+    /// Create a cluster on this host: certificates, configuration, store, operator and agent
     Up(commands::up::Args),
-    /// Make this host one of a cluster that began on another
+    /// Add this host to a cluster that was created on another host
     Join(commands::join::Args),
-    /// Print the token by which other hosts join this cluster
+    /// Print the token that other hosts need to join this cluster
     Token(commands::token::Args),
-    /// Let other hosts join this cluster
+    /// Run the server through which other hosts join this cluster
     JoinServer(Box<bootstrap::ServerArgs>),
     /// Run the agent of this node
     Agent(Box<agent::Args>),
     /// Run the operator of this cluster
     Operator(Box<operator::Args>),
-    /// Export this cluster to others, and mirror others
+    /// Export this cluster's state to other clusters, and mirror theirs
     #[command(subcommand)]
     ClustermeshApiserver(ApiServer),
-    /// What this machine lacks to run an agent, and the commands that mend it
+    /// Check whether this machine can run an agent, and print commands that fix what is missing
     Preflight(Box<commands::preflight::Args>),
-    /// How the agent of this node stands
+    /// Show the status of this node's agent
     Status(commands::status::Args),
-    /// Which nodes answer this one
+    /// Show which nodes this node can reach
     Health(commands::health::Args),
-    /// Pods of this node
+    /// List, connect and inspect the endpoints (pods) of this node
     Endpoint(commands::endpoint::Args),
-    /// Security identities
+    /// List and look up security identities
     Identity(commands::identity::Args),
-    /// Prefixes and the identities behind them
+    /// List IP prefixes and their identities
     Ip(commands::ip::Args),
-    /// Nodes of every cluster
+    /// List the nodes of all clusters, and remove dead ones
     Node(commands::node::Args),
-    /// Load-balanced addresses
+    /// List services and their backends
     Service(commands::service::Args),
-    /// Rules in force
+    /// Show network policies, and explain why a connection is allowed or denied
     Policy(commands::policy::Args),
-    /// What the kernel's maps hold
+    /// Read the eBPF maps in the kernel
     Bpf(commands::bpf::Args),
-    /// The maps of the kernel, and what was written to them
+    /// Show the eBPF maps that the agent manages, and its recent writes to them
     Map(commands::map::Args),
-    /// Drops, traces and verdicts as they happen
+    /// Print packet drops, traces and policy verdicts as they happen
     Monitor(commands::monitor::Args),
-    /// The agent's tables
+    /// Show the agent's internal tables
     Statedb(commands::statedb::Args),
-    /// Work on the key-value store
+    /// Run, inspect and change the key-value store
     Kvstore(commands::kvstore::Args),
-    /// Remote clusters
+    /// Connect to other clusters, and show their status
     Clustermesh(commands::clustermesh::Args),
-    /// Where a connection to a store fails
+    /// Find out why a connection to a store fails
     Troubleshoot(commands::troubleshoot::Args),
-    /// One archive of everything that a bug report needs, without secrets
+    /// Collect diagnostics for a bug report into an archive, without secrets
     Bugtool(commands::bugtool::Args),
-    /// What the agent counts
+    /// Print the agent's metrics
     Metrics(commands::metrics::Args),
-    /// Options that the agent of this node runs with
+    /// Show the options of the running agent
     Config(commands::config::Args),
-    /// Whether traffic between nodes is encrypted
+    /// Show whether traffic between nodes is encrypted
     Encrypt(commands::encrypt::Args),
-    /// Versions of this program and of the agent
+    /// Print the versions of this program and of the running agent
     Version(commands::version::Args),
-    /// Options of the processes, as a configuration file or as Markdown
+    /// Print the options of a process, as a configuration file or as Markdown
     Configuration(commands::configuration::Args),
-    /// Completion for a shell
+    /// Print a completion script for a shell
     Completion(commands::completion::Args),
-    /// Manual pages
+    /// Print or write the manual pages
     Man(commands::man::Args),
     Demo(commands::demo::Args),
-    /// Break a kept demo, and prove what still holds
+    /// Inject failures into a running demo, and check that traffic survives
     Chaos(commands::chaos::Args),
-    /// Remove pins, links, devices and routes that outlive the agent
+    /// Remove the eBPF programs, devices and routes that stay after the agent has stopped
     PostUninstallCleanup(commands::cleanup::Args),
+    /// Run a step of the Helm chart, in one of its containers
+    #[command(subcommand)]
+    Chart(commands::chart::Command),
 }
 
-/// Processes and a command under the name of Cilium's binary for them.
+/// Processes and a command under the names of Cilium's binaries.
 #[derive(Subcommand)]
 enum ApiServer {
     #[command(flatten)]
     Process(clustermesh_apiserver::Command),
-    /// How a running kvstoremesh stands
+    /// Show the status of a running kvstoremesh
     KvstoremeshDbg(commands::kvstoremesh_dbg::Args),
 }
 
 // === impl Command ===
 
 impl Command {
-    /// Whether it is one of [`PROCESSES`]. The store says of each of its files who may read it, and its users choose who may
-    /// use its socket.
+    /// Whether the command is one of [`PROCESSES`]. The store is excluded: it sets the mode of each file that it
+    /// creates, and its operators choose who may use its socket.
     fn is_process(&self) -> bool {
         let is_mirror_or_server = matches!(self, Self::ClustermeshApiserver(ApiServer::Process(_)));
         is_mirror_or_server || matches!(self, Self::Agent(_) | Self::Operator(_) | Self::JoinServer(_))
@@ -166,7 +169,7 @@ pub fn main() -> ExitCode {
     }
 }
 
-/// Understands the command line. An agent also keeps its options as texts, for who asks it.
+/// Parses the command line. For an agent it also keeps the options as text, for `causeway config`.
 fn parse(arguments: &[std::ffi::OsString]) -> Result<Args, clap::Error> {
     let mut command = Args::command();
     let mut matches = command.try_get_matches_from_mut(arguments)?;
@@ -190,14 +193,10 @@ async fn run(command: Command) -> anyhow::Result<ExitCode> {
     match command {
         Command::Up(args) => commands::up::run(args).await,
         Command::Join(args) => commands::join::run(args).await,
-        Command::Token(args) => commands::token::run(&args),
+        Command::Token(args) => commands::token::run(&args).await,
         Command::JoinServer(args) => bootstrap::serve(*args).await,
         Command::Agent(args) => agent::run(*args).await,
-        Command::Operator(args) => {
-            runtime::init_logging(&args.log, &[("clusterName", args.own.name.to_string())])
-                .map_err(anyhow::Error::msg)?;
-            operator::run(*args).await
-        }
+        Command::Operator(args) => operator::run(*args).await,
         Command::ClustermeshApiserver(ApiServer::Process(command)) => clustermesh_apiserver::run(command).await,
         Command::ClustermeshApiserver(ApiServer::KvstoremeshDbg(args)) => commands::kvstoremesh_dbg::run(args).await,
         Command::Preflight(args) => commands::preflight::run(*args).await,
@@ -227,6 +226,7 @@ async fn run(command: Command) -> anyhow::Result<ExitCode> {
         Command::Completion(args) => commands::completion::run(&args, Args::command()),
         Command::Man(args) => commands::man::run(&args, Args::command()),
         Command::PostUninstallCleanup(args) => commands::cleanup::run(&args),
+        Command::Chart(command) => commands::chart::run(command).await,
     }
 }
 

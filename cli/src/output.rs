@@ -1,4 +1,4 @@
-//! Lists as a table, JSON or YAML; colours where a terminal shows them.
+//! Prints lists as a table, JSON or YAML, with colours on a terminal.
 
 use std::io::{self, IsTerminal, Write};
 
@@ -6,29 +6,29 @@ use anyhow::Result;
 use comfy_table::{ContentArrangement, Table, presets};
 use serde::Serialize;
 
+mod escape;
 mod jsonpath;
-mod stored;
 
-pub(crate) use stored::{print_exactly, print_names};
+pub(crate) use escape::{print_exactly, print_names};
 
-/// The form of a list.
+/// The format of the output.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
 pub(crate) enum Form {
-    /// Columns
+    /// Table
     #[default]
     Table,
     /// JSON
     Json,
     /// YAML
     Yaml,
-    /// What a template picks out of the JSON.
+    /// The parts of the JSON that a template selects.
     JsonPath(&'static str),
 }
 
 /// `-o`.
 #[derive(Debug, Clone, Copy, clap::Args)]
 pub(crate) struct Output {
-    /// Form of the output: table, json, yaml, or jsonpath=TEMPLATE such as jsonpath='{[*].id}'
+    /// Output format: table, json, yaml, or jsonpath=TEMPLATE such as jsonpath='{[*].id}'
     #[arg(long, short, global = true, value_name = "FORM", default_value = "table", value_parser = form)]
     pub(crate) output: Form,
 }
@@ -40,20 +40,20 @@ fn form(text: &str) -> Result<Form, String> {
         ("yaml", _) => Ok(Form::Yaml),
         (_, Some(template)) => {
             jsonpath::check(template)?;
-            // Given once, and needed until the program ends.
+            // Set once, and used until the program ends.
             Ok(Form::JsonPath(Box::leak(template.to_owned().into_boxed_str())))
         }
         _ => Err("there are table, json, yaml and jsonpath=TEMPLATE".to_owned()),
     }
 }
 
-/// The time of day in UTC of milliseconds since 1970: `14:03:22.117`.
+/// Formats a Unix time in milliseconds as the time of day in UTC: `14:03:22.117`.
 pub(crate) fn time_of_day(millis: u64) -> String {
     let (seconds, rest) = (millis / 1000 % 86_400, millis % 1000);
     format!("{:02}:{:02}:{:02}.{rest:03}", seconds / 3600, seconds / 60 % 60, seconds % 60)
 }
 
-/// How something stands, for colours.
+/// A severity, for colours.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(crate) enum Tone {
     Good,
@@ -62,7 +62,7 @@ pub(crate) enum Tone {
 }
 
 impl Output {
-    /// Prints values: as they are, or as rows under a head.
+    /// Prints a list of values, or a table with a header.
     pub(crate) fn list<T: Serialize>(self, head: &[&str], values: &[T], row: impl Fn(&T) -> Vec<String>) -> Result<()> {
         match self.output {
             Form::Table => print(&columns(head, values.iter().map(row), width())),
@@ -70,7 +70,7 @@ impl Output {
         }
     }
 
-    /// Prints one value as JSON or YAML; a table is asked for as YAML, which people read as easily.
+    /// Prints one value as JSON or YAML. For a table it prints YAML, which is as readable.
     pub(crate) fn value<T: Serialize>(self, value: &T) -> Result<()> {
         match self.output {
             Form::Json => print(&format!("{}\n", serde_json::to_string_pretty(value)?)),
@@ -83,13 +83,13 @@ impl Output {
     }
 }
 
-/// Columns of the terminal; `None` when the output goes elsewhere: lines are then as long as they are.
+/// The width of the terminal; `None` if the output is not a terminal, and lines are not wrapped.
 fn width() -> Option<u16> {
     let stdout = io::stdout();
     stdout.is_terminal().then(|| terminal_size::terminal_size_of(stdout).map(|(width, _)| width.0)).flatten()
 }
 
-/// Aligned columns without lines, wrapped to `width`; no blanks at line ends.
+/// Formats aligned columns, wrapped to `width`, without blanks at line ends.
 fn columns(head: &[&str], rows: impl Iterator<Item = Vec<String>>, width: Option<u16>) -> String {
     let mut table = Table::new();
     table.load_preset(presets::NOTHING).set_content_arrangement(ContentArrangement::Disabled);
@@ -108,7 +108,7 @@ fn columns(head: &[&str], rows: impl Iterator<Item = Vec<String>>, width: Option
     table.lines().map(|line| format!("{}\n", line.trim_end())).collect()
 }
 
-/// Text from elsewhere must not steer the terminal: control characters but line ends are shown as escapes.
+/// Escapes control characters except line ends, so that text from others cannot control the terminal.
 pub(crate) fn visible(text: &str) -> String {
     let mut shown = String::with_capacity(text.len());
     for c in text.chars() {
@@ -117,13 +117,13 @@ pub(crate) fn visible(text: &str) -> String {
     shown
 }
 
-/// What is wrong, for standard error. It may repeat what was typed, or what a server answered: passwords in addresses and
+/// Formats an error for standard error. It may contain user input or a server's response, so passwords in URLs and
 /// control characters are hidden, as in log lines.
 pub(crate) fn complaint(text: impl std::fmt::Display) -> String {
     visible(&runtime::without_passwords(&text.to_string()))
 }
 
-/// The text in its colour, where colours are shown: on a terminal, and not when `NO_COLOR` is set.
+/// Adds a colour if standard output is a terminal and `NO_COLOR` is not set.
 pub(crate) fn paint(tone: Tone, text: &str) -> String {
     let set = |name: &str| std::env::var_os(name).is_some_and(|value| !value.is_empty());
     let dumb = std::env::var_os("TERM").is_some_and(|term| term == "dumb");
@@ -138,7 +138,7 @@ pub(crate) fn paint(tone: Tone, text: &str) -> String {
     format!("\x1b[{code}m{text}\x1b[0m")
 }
 
-/// The reader of our output has gone (`| head`): nobody waits for the rest, and nothing is wrong.
+/// The reader of the output has closed the pipe (`| head`), which is no error.
 #[derive(Debug)]
 pub(crate) struct ReaderGone;
 
@@ -150,7 +150,7 @@ impl std::fmt::Display for ReaderGone {
 
 impl std::error::Error for ReaderGone {}
 
-/// Prints; [`ReaderGone`] ends the program well.
+/// Prints text. [`ReaderGone`] ends the program successfully.
 pub(crate) fn print(text: &str) -> Result<()> {
     print_bytes(text.as_bytes())
 }

@@ -1,4 +1,4 @@
-//! Processes also take options from the environment, `--config-dir` and `--config`.
+//! Gathers the options of a process from the environment, `--config-dir` and `--config`.
 
 #[cfg(test)]
 mod tests;
@@ -9,10 +9,9 @@ use std::ffi::OsString;
 use clap::CommandFactory;
 use runtime::{Gathered, Known};
 
-use crate::{Args, commands, foreign};
+use crate::{Args, cilium_options, commands};
 
-/// Processes, by the words that name them, and `preflight`, which looks at the agent's options. They share configuration
-/// files.
+/// The commands that read configuration files: the processes, and `preflight`, which checks the agent's options.
 const PROCESSES: [&[&str]; 6] = [
     &["agent"],
     &["preflight"],
@@ -22,7 +21,8 @@ const PROCESSES: [&[&str]; 6] = [
     &["clustermesh-apiserver", "kvstoremesh"],
 ];
 
-/// All arguments, and where those came from that were not given; says what of `--config-dir` is not used.
+/// Adds options from other sources to the arguments. Returns their origins, too, and warns about unused files in
+/// `--config-dir`.
 pub(crate) fn add(given: Vec<OsString>) -> anyhow::Result<(Vec<OsString>, BTreeMap<String, String>)> {
     let Some((mut words, gathered)) = gather(&given)? else { return Ok((given, BTreeMap::new())) };
     for name in &gathered.unknown {
@@ -35,7 +35,7 @@ pub(crate) fn add(given: Vec<OsString>) -> anyhow::Result<(Vec<OsString>, BTreeM
     Ok((words, gathered.origins))
 }
 
-/// The words that name a process, and its options from everywhere; `None` when no process is named.
+/// Gathers the options of a process; `None` if the command is not a process.
 fn gather(given: &[OsString]) -> anyhow::Result<Option<(Vec<OsString>, Gathered)>> {
     let is_named = |names: &&&[&str]| {
         names.iter().enumerate().all(|(at, name)| given.get(at + 1).is_some_and(|word| word == name))
@@ -51,13 +51,13 @@ fn gather(given: &[OsString]) -> anyhow::Result<Option<(Vec<OsString>, Gathered)
     if names == &["preflight"] {
         commands::preflight::add_installed_files(process, &mut rest);
     }
-    let known = Known { command: process, others: &others, foreign: &foreign::meaning };
+    let known = Known { command: process, others: &others, foreign: &cilium_options::meaning };
     let variables = std::env::vars_os().filter_map(|(name, _)| name.into_string().ok());
     let gathered = runtime::gather_arguments(known, &rest, |name| std::env::var(name).ok(), variables)?;
     Ok(Some((words.to_vec(), gathered)))
 }
 
-/// The process, as people start it.
+/// The command that starts the process.
 fn shown(words: &[OsString]) -> String {
     words.iter().skip(1).map(|word| word.to_string_lossy()).collect::<Vec<_>>().join(" ")
 }

@@ -1,4 +1,4 @@
-//! What the linker has to be told: the allocator's settings.
+//! Symbols for the linker: the settings of the allocator.
 
 #[cfg(feature = "jemalloc")]
 mod allocator;

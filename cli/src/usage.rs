@@ -1,6 +1,6 @@
-//! A command line that cannot be understood: one line that says what, where and how to go on, then where the help is.
+//! Reports an invalid command line: a line with the error, its place and a suggestion, then where to find help.
 
-mod instead;
+mod replacements;
 mod unknown;
 
 use std::collections::BTreeMap;
@@ -12,18 +12,18 @@ use clap::error::{ContextKind, ContextValue, ErrorKind};
 
 use crate::output::complaint;
 
-/// As every command of its kind answers.
+/// The exit code for an invalid command line.
 pub(crate) const WRONG: u8 = 2;
 
-/// Prints it. `words` are those of the command line, and `origins` says which options came from a file or a variable.
+/// Prints the error. `words` are the arguments; `origins` has the options from files and variables.
 pub(crate) fn refuse(error: &clap::Error, words: &[OsString], origins: &BTreeMap<String, String>) -> ExitCode {
     if !error.use_stderr() {
-        // Help and version, coloured on a terminal only; a reader that has gone away is no error.
+        // Help and version, coloured only on a terminal. A closed pipe is no error.
         error.print().ok();
         return ExitCode::SUCCESS;
     }
     if let Some(line) = unknown::answer(error, words) {
-        // Nobody to tell.
+        // Standard error is closed, so the message has no reader.
         writeln!(std::io::stderr(), "error: {line}").ok();
         return ExitCode::from(WRONG);
     }
@@ -45,12 +45,12 @@ pub(crate) fn refuse(error: &clap::Error, words: &[OsString], origins: &BTreeMap
     }
     let empty = error.kind() == ErrorKind::DisplayHelpOnMissingArgumentOrSubcommand;
     let shown = if empty { text } else { format!("{}\n{}\n", complaint(line), help.join("\n")) };
-    // Nobody to tell.
+    // Standard error is closed, so the message has no reader.
     std::io::stderr().write_all(shown.as_bytes()).ok();
     ExitCode::from(WRONG)
 }
 
-/// The name of the option that the error is about.
+/// The name of the option with the error.
 fn option(error: &clap::Error) -> Option<&str> {
     let Some(ContextValue::String(shown)) = error.get(ContextKind::InvalidArg) else { return None };
     shown.strip_prefix("--")?.split([' ', '=']).next()

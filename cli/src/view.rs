@@ -1,4 +1,4 @@
-//! What every command that shows something of the agent takes: where the agent is, in which form, and how often.
+//! The options of all commands that show state of the agent: socket, output format and --watch.
 
 use std::io::IsTerminal;
 use std::process::ExitCode;
@@ -9,14 +9,14 @@ use anyhow::Result;
 use crate::client::Socket;
 use crate::output::{Form, Output, ReaderGone, complaint, print};
 
-/// Where, how, and whether again.
+/// Options of commands that show state of the agent.
 #[derive(Debug, Clone, clap::Args)]
 pub(crate) struct View {
     #[command(flatten)]
     pub(crate) socket: Socket,
     #[command(flatten)]
     pub(crate) output: Output,
-    /// Print again every SECONDS until stopped
+    /// Repeat every SECONDS until stopped
     #[arg(long, short = 'w', global = true, value_name = "SECONDS", num_args = 0..=1, require_equals = true)]
     #[arg(default_missing_value = "2", value_parser = clap::value_parser!(u64).range(1..=3600))]
     watch: Option<u64>,
@@ -25,7 +25,7 @@ pub(crate) struct View {
 // === impl View ===
 
 impl View {
-    /// Shows once, or with `--watch` again and again; a failure then is shown too, and does not end it.
+    /// Calls `show` once, or repeatedly with `--watch`. Then an error is printed and does not end the loop.
     pub(crate) async fn show(&self, round: impl AsyncFn() -> Result<ExitCode>) -> Result<ExitCode> {
         let Some(seconds) = self.watch else { return round().await };
         let terminal = std::io::stdout().is_terminal();

@@ -1,9 +1,10 @@
-//! Our kvstoremesh beside Cilium's: 255 clusters of a thousand entries each, from one etcd into another, over TLS and as the
-//! users that a mesh has.
+//! Compares our kvstoremesh with Cilium's: 255 clusters of 1,000 entries each are mirrored from one etcd into another,
+//! over TLS and with the users of a mesh.
 //!
-//! The source is a mirror itself, which is how one store holds them all. Each run writes into a new etcd: the time until the
-//! last canary stands there, what the process has used by then, and how late changes come. Equal copies are checked key by key
-//! before anything counts. `cargo xtask bench mesh`; `CAUSEWAY_BENCH_PAIRS` says how often.
+//! The source is a mirror itself, because only a mirror has all clusters in one store. Each run writes into a new etcd,
+//! and measures the time until the last canary is written, the resources that the process has used by then, and the lag
+//! of later changes. Before any result counts, the copies are compared key by key.
+//! `cargo xtask bench mesh` runs it; `CAUSEWAY_BENCH_PAIRS` sets the number of pairs.
 
 #[path = "mesh/changes.rs"]
 mod changes;
@@ -28,27 +29,27 @@ use mirror::{Limits, Mirror, Side};
 use report::{compare, median, pairs};
 use store::{Certificates, Store};
 
-/// Each pair takes minutes: a thousand keys a cluster are many puts for who writes them one by one.
+/// Each pair takes minutes, because one of the mirrors writes the 1,000 keys of each cluster one by one.
 const PAIRS: usize = 3;
 
-/// What one run has shown.
+/// The results of one run.
 #[derive(Debug, Clone, Copy)]
 struct Run {
-    /// Until all clusters were there.
+    /// Seconds until all clusters were mirrored.
     seconds: f64,
-    /// Of CPU, until then.
+    /// Seconds of CPU used until then.
     cpu: f64,
-    /// Anonymous memory a while later, in megabytes.
+    /// Anonymous memory some time later, in megabytes.
     memory: f64,
-    /// Milliseconds from a put at the source to its event at the copy: the median, and one in a hundred.
+    /// Milliseconds from a put at the source to its event at the copy: the median and the 99th percentile.
     lag: (f64, f64),
-    /// Of CPU, for a thousand changes.
+    /// Seconds of CPU for 1,000 changes.
     change: f64,
-    /// As `lag`, with nothing between the stores; only beside ours.
+    /// The same as `lag` without a mirror between the stores. Measured only in runs of our mirror.
     stores: Option<(f64, f64)>,
 }
 
-/// The store that is mirrored, and who may come in.
+/// The store that is mirrored, and the certificates of its users.
 struct Source {
     certificates: Certificates,
     store: Store,
@@ -64,7 +65,7 @@ fn main() -> Result<()> {
         content::fill(&client).await?;
         eprintln!("{} clusters of {} entries are in etcd", content::CLUSTERS, content::ENTRIES);
         let source = Source { certificates, store, leases: Leases::new(client, kvstore::KEY_LEASE_TTL) };
-        // A rate repeats itself: one pair shows it.
+        // Runs with a rate limit are all alike, so one pair is enough.
         for (limits, pairs) in [(Limits::Lifted, pairs().min(PAIRS)), (Limits::Chart, 1)] {
             let mut values = Vec::new();
             for pair in 0..pairs {
@@ -83,7 +84,7 @@ fn main() -> Result<()> {
     })
 }
 
-/// Aims are for what the programs can do, not for what a rate lets them.
+/// Compares all runs. The aims apply only to runs without rate limits.
 fn compare_all(limits: Limits, values: &[(Run, Run)]) -> Result<()> {
     let row = |name: &str, unit: &str, aim: Option<f64>, part: fn(&Run) -> f64| {
         let values: Vec<_> = values.iter().map(|(peer, ours)| (part(peer), part(ours))).collect();
@@ -108,7 +109,7 @@ fn compare_all(limits: Limits, values: &[(Run, Run)]) -> Result<()> {
 
 async fn run(source: &Source, side: Side, limits: Limits) -> Result<Run> {
     let Source { certificates, store, leases } = source;
-    // Readers of the source look for it.
+    // Readers of the source expect a heartbeat.
     leases.put(wire::heartbeat::KEY.into(), "now".into()).await?;
     let own = tokio::task::block_in_place(|| Store::start(certificates))?;
     let (there, copy) = (store.client().await?, own.client().await?);
@@ -131,7 +132,7 @@ async fn run(source: &Source, side: Side, limits: Limits) -> Result<Run> {
     Ok(Run { seconds, cpu, memory, lag: late(&lags), change, stores })
 }
 
-/// The median, and one in a hundred.
+/// The median and the 99th percentile.
 fn late(lags: &[f64]) -> (f64, f64) {
     let lag = |share| report::percentile(lags.iter().copied(), share);
     (lag(0.5), lag(0.99))

@@ -1,40 +1,38 @@
-//! The API server: what other clusters may know of this one, in a store of its own.
+//! The API server: exports the part of this cluster's state that other clusters may read, into a store of its own.
 //!
 //! ```text
 //!   the cluster's store ──copy─────> exports ──reflector──> embedded store ──TLS──> other clusters, as their users
 //!   or its manifests ────objects──────┘ └── all of it written ──> canaries ──> ready
 //! ```
-//! Other clusters never reach the store that this cluster lives on. Losing the source changes nothing: what was exported
-//! stays, is served, and its age is shown.
+//! Other clusters never connect to this cluster's own store. If the source is lost, everything exported so far stays
+//! and is still served; `/status` shows its age.
 //!
-//! Deliberately absent: reading other clusters (`--kvstoremesh` starts that beside it), and a second member: replicas are
-//! independent, each with a cluster id of its own, and readers tell them apart by it.
+//! Deliberately absent: reading other clusters (`--kvstoremesh` starts that in the same process), and replication.
+//! Replicas are independent; each store has its own etcd cluster id, by which readers tell replicas apart.
 
-mod accounts;
 mod args;
 mod canaries;
-mod claims;
 mod copy;
 mod health;
+mod key_owners;
 mod listeners;
 mod manifests;
 mod objects;
+mod resources;
 mod server;
-mod shape;
 mod source;
 mod status;
 mod store;
+mod store_roles;
 mod users;
 
 use std::net::SocketAddr;
 use std::process::ExitCode;
 use std::sync::Arc;
-use std::time::Duration;
 
 use anyhow::{Context, Result, bail, ensure};
 use clustermesh::ServiceMode;
-use prometheus::Registry;
-use runtime::{Readiness, Tasks};
+use runtime::{AdminPages, Process};
 
 pub use args::Args;
 pub use listeners::{Exposure, Files, ListenerError};
@@ -44,39 +42,32 @@ pub use store::StoreConfig;
 
 use crate::kvstoremesh::Kvstoremesh;
 
-/// How long tasks may take to stop.
-const GRACE: Duration = Duration::from_secs(5);
-
 pub(crate) async fn run(args: Args) -> Result<ExitCode> {
     let ids = [("clusterName", args.own.name.to_string())];
-    runtime::init_logging(&args.log, &ids).map_err(anyhow::Error::msg)?;
+    let process = Process::start(&args.log, &ids)?;
     let (prometheus, mirror) = (args.prometheus_serve_addr, args.mirror.clone());
     let mirrors = args.kvstoremesh;
-    ensure!(
-        mirrors || mirror.clustermesh_config.is_none(),
-        "--clustermesh-config says what to mirror: add --kvstoremesh"
-    );
+    ensure!(mirrors || mirror.clustermesh_config.is_none(), "--clustermesh-config needs --kvstoremesh");
     let limits = kvstore::Options::parse(&args.kvstore_opt)?;
     let config = config(args).await?;
     let (own, lease_ttl) = (config.own.clone(), config.lease_ttl);
-    let (tasks, readiness, registry) = (Tasks::default(), Readiness::default(), Registry::new());
-    let server = ApiServer::start(&tasks, config, &readiness, &registry).await?;
+    let server = ApiServer::start(&process, config).await?;
     let mirror = if mirrors {
         let config = mirror.config(own, clustermesh::etcd_connector(limits), lease_ttl);
         let (store, address) = (Arc::clone(server.store()), mirror.api_serve_addr);
-        Some(Kvstoremesh::start(&tasks, store, config, address, &readiness, &registry).await?)
+        Some(Kvstoremesh::start(&process, store, config, address).await?)
     } else {
         None
     };
-    tracing::info!(urls = server.urls().join(","), health = %server.health(), "other clusters are served");
+    tracing::info!(urls = server.urls().join(","), health = %server.health(), "serving other clusters");
     if let Some(address) = prometheus {
-        runtime::serve_admin(&tasks, address, readiness, registry).await?;
+        process.serve_admin(address, AdminPages::default()).await?;
     }
     let ended = async {
         server.ended().await;
         "the store has ended"
     };
-    let code = runtime::until_end(&tasks, GRACE, ended).await?;
+    let code = process.until_end_or(ended).await?;
     if let Some(mirror) = mirror {
         mirror.stop().await;
     }
@@ -84,19 +75,24 @@ pub(crate) async fn run(args: Args) -> Result<ExitCode> {
     Ok(code)
 }
 
-/// What the options mean.
+/// Checks the options and converts them to a configuration. Connects to the cluster's store if that is the source.
 async fn config(args: Args) -> Result<Config> {
     args.own.check_meshed()?;
     let source = match args.k8s_manifests {
-        Some(_) if !args.kvstore_opt.is_empty() => bail!("give one of --kvstore-opt and --k8s-manifests, not both"),
+        Some(_) if !args.kvstore_opt.is_empty() => bail!(
+            "--kvstore-opt and --k8s-manifests exclude each other: set \
+            one of them"
+        ),
         Some(directory) => SourceConfig::Manifests(Manifests {
             directory,
+            copies: Some(std::path::absolute(&args.state_dir).context("find --state-dir")?.join("manifests")),
             global_by_default: args.clustermesh_default_global_namespace,
             service_exports: args.clustermesh_enable_mcs_api,
             legacy_services: args.clustermesh_service_v2 != ServiceMode::OnlyEndpointSlice,
         }),
         None if !kvstore::Options::parse(&args.kvstore_opt)?.has_store() => bail!(
-            "what is to be exported? Give --kvstore-opt with the cluster's own store, or --k8s-manifests with its objects"
+            "nothing to export: set --kvstore-opt to the cluster's own store, or --k8s-manifests to a directory of \
+             its objects"
         ),
         None => {
             let store = kvstore::Options::parse(&args.kvstore_opt)?.connect().await;

@@ -1,32 +1,33 @@
-//! kvstoremesh: remote clusters' data, copied into the store that this cluster's agents read, so that they dial one store
-//! and not hundreds.
+//! kvstoremesh: copies remote clusters' data into the store that this cluster's agents read, so that agents connect to
+//! one store and not to hundreds.
 //!
 //! ```text
 //!   directory ──clustermesh::Mesh──> a connection per cluster ──Gate──> Mirror ──Core──> 128 keys a transaction ──> our store
 //!                                                                                                    cilium/cache/, synced/
 //! ```
-//! Values are copied as they are. Readers are told what is complete: a canary follows the last key of its resource.
-//! One mirror at a time writes into a store; the others wait for its lock.
+//! Values are copied unchanged. A canary is written after the last key of its resource, so readers know when a resource
+//! is complete. Only one mirror at a time writes into a store; the others wait for its lock.
 //!
-//! What is mirrored goes when its cluster says so, or the user removes the cluster. An outage of either store, or a restart
-//! of this process, removes nothing: keys live on leases, and whoever mirrors next puts them on new ones.
+//! Mirrored keys are deleted when their cluster deletes them or the user removes the cluster. An outage of either
+//! store, or a restart of this process, deletes nothing: the keys are on leases, and the next mirror moves them to new
+//! ones. One exception is optional: services of a cluster that is lost for too long (`clustermesh::Withdrawal`).
 //!
-//! Deliberately absent: values in memory, and any opinion on them but on what no agent may believe (`rules`).
+//! Deliberately absent: values in memory, and checks of values other than those in `key_rules`.
 
 mod args;
 mod core;
-mod drain;
+mod key_loss;
+mod key_rules;
 mod leader;
 mod metrics;
 mod mirror;
 mod process;
 mod ready;
-mod rules;
-mod standing;
+mod removed_clusters;
 mod status;
 #[cfg(test)]
 mod tests;
-mod writes;
+mod transactions;
 
 use std::collections::BTreeSet;
 use std::future::Future;
@@ -37,64 +38,65 @@ use std::sync::atomic::{AtomicU64, Ordering};
 use std::time::Duration;
 
 use bytes::Bytes;
-use clustermesh::{Connect, Frontier, Gate, Mesh, Own, Reads, Withdrawal};
+use clustermesh::{ClaimRegistry, Connect, Gate, Mesh, Own, Reads, Withdrawal};
 use jiff::Timestamp;
-use kvstore::{Backend, LOCK_LEASE_TTL, Leases, Locks};
-use model::{ClusterIdLayout, ClusterName, Source};
+use kvstore::{Backend, Leases};
+use model::{ClusterIdLayout, ClusterName};
 use prometheus::Registry;
-use reflector::{Freshness, Import, StoreHealth};
+use reflector::{Cluster, ClusterStore, Freshness, Import, Reports, StoreHealth};
 use runtime::{Ready, Tasks};
 use statedb::{Database, Writer};
 use tables::{Alarm, NodeRow};
 use tokio::sync::{Semaphore, broadcast, oneshot, watch};
 
 pub(crate) use self::args::{Args, MirrorArgs};
-use self::drain::Drains;
+use self::key_loss::KeyLoss;
 use self::metrics::Metrics;
 use self::mirror::Mirror;
 pub(crate) use self::process::{Kvstoremesh, run};
-use self::ready::Patience;
-use self::standing::Missed;
+use self::ready::ReadyTimeouts;
+use self::removed_clusters::Drains;
 use self::status::{Mirrored, Status};
-use self::writes::Writes;
+use self::transactions::Writes;
 
-/// How long our own nodes may take to be known, before others' addresses are judged without them.
+/// How long to wait for the list of our own nodes. After that, addresses of remote clusters are checked without it.
 const OWN_NODES: Duration = Duration::from_secs(5);
 
-/// Losses of our own store on their way to the mirrors; who misses some takes it for the worst.
-const MISSED: usize = 64;
+/// Capacity of the channel that reports lost keys to the mirrors. A mirror that misses reports
+/// assumes that it lost all keys.
+const MAX_LOSSES: usize = 64;
 
-/// Clusters that are listed at one time: enough to keep our store busy with what they have.
-const TURNS: usize = 24;
+/// How many clusters are listed at the same time: enough to keep our store busy with writes.
+const MAX_LISTING: usize = 24;
 
-/// What is mirrored, and how.
+/// The configuration of kvstoremesh.
 pub(crate) struct Config {
     own: Own,
     connect: Connect,
     directory: Option<PathBuf>,
     lease_ttl: Duration,
     withdrawal: Withdrawal,
-    patience: Patience,
+    ready_timeouts: ReadyTimeouts,
     validate: bool,
     heartbeat: bool,
     keep_removed: bool,
 }
 
-/// What all mirrors of the process have in common.
+/// What all mirrors of the process share.
 struct Shared {
-    /// Into our own store.
+    /// Transactions to our own store.
     writes: Writes,
-    /// One for each name, which stands for a thousand keys.
+    /// The leases of mirrored keys, by name. The mirrors put up to 1,000 keys on each.
     leases: Arc<Leases>,
     layout: ClusterIdLayout,
-    /// What is ours; `None`: values are not looked at.
-    frontier: Option<Arc<Frontier>>,
+    /// The addresses of our own and other clusters, to check new ones against; `None`: values are not checked.
+    claims: Option<Arc<ClaimRegistry>>,
     withdrawal: Withdrawal,
-    missed: broadcast::Sender<Missed>,
+    losses: broadcast::Sender<KeyLoss>,
     drains: Arc<Drains>,
     generations: AtomicU64,
-    /// Who lists all of a cluster.
-    turns: Arc<Semaphore>,
+    /// Permits to list a whole cluster.
+    list_permits: Arc<Semaphore>,
     mirrors: Writer<Mirrored>,
     alarms: Writer<Alarm>,
     metrics: Metrics,
@@ -110,8 +112,8 @@ impl Shared {
     }
 }
 
-/// Mirrors into this store while we hold its lock. `ready` is told when readers need
-/// not wait for us, `mirrored` when all clusters of the start are there.
+/// Mirrors into this store while this process holds its lock. Sets `ready` once readers no longer wait for this
+/// process, and calls `mirrored` once the clusters that were configured at the start are mirrored or timed out.
 fn start(
     tasks: &Tasks,
     store: Arc<dyn Backend>,
@@ -119,7 +121,7 @@ fn start(
     registry: &Registry,
     ready: Ready,
     mirrored: impl FnOnce(&Metrics) + Send + 'static,
-) -> (Status, Arc<Leases>) {
+) -> (Status, ClusterStore) {
     let database = Database::default();
     let (mirrors, mirrors_reader) = database.table();
     let (remote_clusters, clusters_reader) = database.table();
@@ -132,13 +134,15 @@ fn start(
         database,
     };
     let metrics = Metrics::new(registry, status.clone());
-    // Our own count of keys is the bound.
-    let leases = Leases::with_max_keys(Arc::clone(&store), config.lease_ttl, 1);
-    let lock_leases = Leases::new(Arc::clone(&store), LOCK_LEASE_TTL);
-    let locks = Locks::new(Arc::clone(&store), Arc::clone(&lock_leases));
-    tasks.spawn("leases", Arc::clone(&leases).keep_alive());
-    tasks.spawn("lock-leases", Arc::clone(&lock_leases).keep_alive());
-    tasks.spawn("locks", Arc::clone(&locks).release_abandoned());
+    let reports = Reports {
+        rejected: statedb::table().0,
+        alarms: alarms.clone(),
+        metrics: reflector::Metrics::unregistered(),
+        freshness: freshness.clone(),
+    };
+    // The mirrors count the keys on each lease themselves.
+    let own = Cluster { keys_per_lease: Some(1), ..config.own.of_store(config.lease_ttl) };
+    let cluster = ClusterStore::open(tasks, store, own, &reports);
     let mesh = Mesh {
         own: config.own.clone(),
         connect: Arc::clone(&config.connect),
@@ -149,33 +153,34 @@ fn start(
         alarms: alarms.clone(),
         noticed_within: config.withdrawal.failover_after,
     };
-    let (all, given_back) = (tasks.clone(), Arc::clone(&lock_leases));
+    let (all, opened) = (tasks.clone(), cluster.clone());
     tasks.spawn("mirror", async move {
-        let mut lost = lock_leases.lost_keys(wire::lock::KVSTOREMESH_PATH);
+        let ClusterStore { backend: store, leases, locks, .. } = &cluster;
+        let mut lost = cluster.lock_leases.lost_keys(wire::lock::KVSTOREMESH_PATH);
         let mut ready = Some(ready);
         let mut tell = || {
             if let Some(ready) = ready.take() {
                 ready.ready();
             }
         };
-        let mut lock = Some(leader::elected(&locks, &mut tell).await);
+        let mut lock = Some(leader::elected(locks, &mut tell).await);
         tracing::info!("holding the lock: mirroring");
         metrics.leader.set(1);
-        // Closed while somebody else may be writing; who has something to write waits.
+        // Closed while another process may be writing to our store. Writes wait until it is open again.
         let gate = Gate::new(watch::Sender::new(0));
-        gate.open(Arc::clone(&store));
+        gate.open(Arc::clone(store));
         let (behind, store) = (store, Arc::new(gate.clone()) as Arc<dyn Backend>);
-        let (frontier, known, own_nodes) = own_nodes(&store, &config, &alarms);
+        let (claims, known, own_nodes) = own_nodes(&store, &config, &cluster.import);
         let (writes, write) = Writes::new(Arc::clone(&store));
         let shared = Arc::new(Shared {
-            leases: Arc::clone(&leases),
+            leases: Arc::clone(leases),
             layout: config.own.layout,
-            frontier,
+            claims,
             withdrawal: config.withdrawal,
-            missed: broadcast::channel(MISSED).0,
+            losses: broadcast::channel(MAX_LOSSES).0,
             generations: AtomicU64::new(0),
-            turns: Arc::new(Semaphore::new(TURNS)),
-            drains: Drains::new(&all, &store, &leases, config.keep_removed),
+            list_permits: Arc::new(Semaphore::new(MAX_LISTING)),
+            drains: Drains::new(&all, &store, leases, config.keep_removed),
             mirrors,
             alarms,
             metrics,
@@ -186,16 +191,16 @@ fn start(
                 tracing::error!("the lock's lease is lost: another kvstoremesh may be writing, so we do not");
                 gate.close();
                 shared.metrics.leader.set(0);
-                // Within a process, too, one holds it at a time.
+                // Release the old lock first: it is exclusive within a process, too.
                 lock = None;
-                lock = Some(leader::elected(&locks, || {}).await);
-                // Of the lock before, which may be told once more.
+                lock = Some(leader::elected(locks, || {}).await);
+                // Discard late reports about the lease of the old lock.
                 while lost.try_recv().is_ok() {}
                 tracing::info!("holding the lock again: mirroring");
-                gate.open(Arc::clone(&behind));
+                gate.open(Arc::clone(behind));
                 shared.metrics.leader.set(1);
-                // Without a mirror nothing is to be looked at again.
-                shared.missed.send(Missed::Everything).ok();
+                // Sending fails only without mirrors, and then nobody has lost keys.
+                shared.losses.send(KeyLoss::Everything).ok();
             }
         };
         let (names, found) = oneshot::channel();
@@ -209,17 +214,17 @@ fn start(
             mirrors.await;
         };
         let wait = async {
-            // Its other end is dropped with us alone.
+            // The sender is dropped only together with this task.
             let names = found.await.unwrap_or_default();
-            ready::wait(names, clusters_reader, config.patience).await;
+            ready::wait(names, clusters_reader, config.ready_timeouts).await;
             tell();
             mirrored(&shared.metrics);
             std::future::pending::<()>().await;
         };
         let beat = async {
             if config.heartbeat {
-                // Leases are by name here, and a key is one too.
-                reflector::keep_heartbeat(Arc::clone(&store), leases).await;
+                // Leases are requested by name, and the key of the heartbeat serves as the name of its lease.
+                reflector::keep_heartbeat(Arc::clone(&store), Arc::clone(leases)).await;
             }
             std::future::pending::<()>().await;
         };
@@ -228,49 +233,41 @@ fn start(
             () = wait => {}
             () = beat => {}
             () = own_nodes => {}
-            () = standing::run(Arc::clone(&store), shared.missed.clone()) => {}
+            () = key_loss::run(Arc::clone(&store), shared.losses.clone()) => {}
             () = hold => {}
             () = write => {}
         }
         drop(lock);
     });
-    (status, given_back)
+    (status, opened)
 }
 
-/// Knows the nodes of our own cluster, where our store has them: nobody else's addresses are theirs. The second returns once
-/// they are known, the third follows them.
+/// Follows our own nodes in our store, so that no other cluster can claim their addresses. Returns the registry of
+/// addresses, a future that ends once the nodes are known, and a future that follows them.
 fn own_nodes(
     store: &Arc<dyn Backend>,
     config: &Config,
-    alarms: &Writer<Alarm>,
-) -> (Option<Arc<Frontier>>, Task<()>, Task<()>) {
+    import: &Import,
+) -> (Option<Arc<ClaimRegistry>>, Task<()>, Task<()>) {
     if !config.validate {
         return (None, Box::pin(std::future::ready(())), Box::pin(std::future::pending()));
     }
     let (writer, nodes) = statedb::table::<NodeRow>();
     let import = Import {
         store: Arc::clone(store),
-        cluster: config.own.name.clone(),
-        source: Source::Kvstore,
-        cached: false,
-        leased: false,
-        rejected: statedb::table().0,
-        alarms: alarms.clone(),
-        metrics: reflector::Metrics::unregistered(),
         health: StoreHealth::new(config.lease_ttl),
-        border: None,
-        exporter: None,
         quota: clustermesh::quota(wire::key::Resource::Nodes, config.own.layout),
+        ..import.clone()
     };
-    let frontier = Frontier::new(config.own.name.clone(), nodes.clone(), None);
+    let claims = ClaimRegistry::new(config.own.name.clone(), nodes.clone(), None);
     let follow = import.nodes(config.own.id, None, writer);
     let known = async move { drop(nodes.wait_for(|nodes| nodes.is_initialised()).await) };
-    (Some(frontier), Box::pin(known), Box::pin(follow))
+    (Some(claims), Box::pin(known), Box::pin(follow))
 }
 
-/// What canaries say: a time, which nobody reads.
+/// The value of a canary: the current time. No reader uses it.
 fn now_text() -> Bytes {
-    // A time that jiff does not know is one of a clock that nobody believes.
+    // A time outside of jiff's range comes from a wrong clock, so its exact value does not matter.
     wire::synced::encode(Timestamp::try_from(runtime::wall()).unwrap_or(Timestamp::MAX)).into()
 }
 

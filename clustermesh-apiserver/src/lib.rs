@@ -1,4 +1,5 @@
-//! What other clusters read: the API server exports this cluster's state, kvstoremesh mirrors the state of others.
+//! The clustermesh API server, which exports this cluster's state to other clusters, and
+//! kvstoremesh, which mirrors theirs.
 
 use std::process::ExitCode;
 
@@ -14,11 +15,11 @@ pub enum Command {
     Kvstoremesh(Box<kvstoremesh::Args>),
 }
 
-/// Runs one of them.
+/// Runs the process that the command names.
 ///
 /// # Errors
 ///
-/// When an option cannot be used, or an address is taken.
+/// When an option is invalid or an address is already in use.
 pub async fn run(command: Command) -> anyhow::Result<ExitCode> {
     match command {
         Command::Clustermesh(args) => export::run(*args).await,

@@ -1,8 +1,8 @@
 //! Connections to remote stores.
 //!
-//! Clusters behind one mirror have the same address and the same certificate: one connection serves them all, and each has
-//! its own rates. Whoever has lost faith in a connection gives it up, and the next one to ask gets another: behind one
-//! address there may be several stores.
+//! Clusters behind one mirror have the same address and the same certificate, so one connection serves them all; rate limits
+//! are per cluster. When a connection fails one of them, no other cluster joins it any more, and that cluster gets a new one:
+//! several stores may be behind one address.
 
 use std::future::Future;
 use std::pin::Pin;
@@ -12,9 +12,11 @@ use std::sync::{Arc, Weak};
 use kvstore::{Client, Etcd, EtcdConfig};
 use parking_lot::Mutex;
 
+use crate::ConnectionError;
+
 /// Makes the connection to a remote store.
 pub type Connect =
-    Arc<dyn Fn(EtcdConfig) -> Pin<Box<dyn Future<Output = Result<Connection, String>> + Send>> + Send + Sync>;
+    Arc<dyn Fn(EtcdConfig) -> Pin<Box<dyn Future<Output = Result<Connection, ConnectionError>> + Send>> + Send + Sync>;
 
 /// A connection as one cluster has it.
 pub struct Connection {
@@ -23,7 +25,7 @@ pub struct Connection {
     given_up: Arc<AtomicBool>,
 }
 
-/// One that others may join.
+/// A connection that clusters with the same configuration share.
 struct Open {
     config: EtcdConfig,
     etcd: Weak<Etcd>,
@@ -39,16 +41,16 @@ pub fn etcd_connector(store: kvstore::Options) -> Connect {
     })
 }
 
-fn join(open: &mut Vec<Open>, store: &kvstore::Options, config: EtcdConfig) -> Result<Connection, String> {
+fn join(open: &mut Vec<Open>, store: &kvstore::Options, config: EtcdConfig) -> Result<Connection, ConnectionError> {
     open.retain(|open| open.etcd.strong_count() > 0 && !open.given_up.load(Ordering::Relaxed));
     let known = open.iter().find(|open| open.config == config);
     let (etcd, given_up) = match known.and_then(|open| Some((open.etcd.upgrade()?, Arc::clone(&open.given_up)))) {
         Some(known) => known,
         None => {
             let etcd = Etcd::connect(&store.with_keep_alive(config.clone()), true);
-            let etcd = Arc::new(etcd.map_err(|error| match std::error::Error::source(&error) {
-                Some(source) => format!("{error}: {source}"),
-                None => error.to_string(),
+            let etcd = Arc::new(etcd.map_err(|error| {
+                let source = std::error::Error::source(&error).map(|source| format!(": {source}"));
+                ConnectionError::Setup(format!("{error}{}", source.unwrap_or_default()))
             })?);
             let given_up = Arc::default();
             open.push(Open { config, etcd: Arc::downgrade(&etcd), given_up: Arc::clone(&given_up) });
@@ -61,7 +63,7 @@ fn join(open: &mut Vec<Open>, store: &kvstore::Options, config: EtcdConfig) -> R
 // === impl Connection ===
 
 impl Connection {
-    /// Nobody else shall join it.
+    /// Keeps other clusters from joining this connection.
     pub(crate) fn give_up(&self) {
         self.given_up.store(true, Ordering::Relaxed);
     }

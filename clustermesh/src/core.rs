@@ -12,20 +12,21 @@ mod tests;
 use std::collections::{BTreeSet, VecDeque};
 use std::time::{Duration, Instant};
 
-use kvstore::{Backoff, HeartbeatWatchdog};
+use kvstore::HeartbeatWatchdog;
 use model::ClusterName;
+use runtime::Backoff;
 use wire::cluster_config::ClusterConfig;
 use wire::key::Resource;
 
-use crate::{Ids, Reads};
+use crate::{ClusterIds, ConfigError, ConnectionError, Reads};
 
-/// Between two attempts to read the configuration; doubles up to the second.
+/// Pause between two attempts to read the configuration: it starts with the first value and doubles up to the second.
 const CONFIG_RETRY: (Duration, Duration) = (Duration::from_secs(1), Duration::from_secs(30));
 
-/// Without a configuration for so long, the connection is given up.
+/// The connection is given up when the configuration could not be read for this long.
 const CONFIG_LIMIT: Duration = Duration::from_secs(180);
 
-/// Between two connections.
+/// Pause between two connections, in the same way.
 const RECONNECT: (Duration, Duration) = (Duration::from_secs(1), Duration::from_secs(60));
 
 /// Decides what to do about one remote cluster.
@@ -34,7 +35,7 @@ pub struct Core {
     name: ClusterName,
     reads: Reads,
     phase: Phase,
-    /// What it last said of itself.
+    /// The configuration that it last had.
     config: Option<ClusterConfig>,
     open: BTreeSet<Resource>,
     watchdog: HeartbeatWatchdog,
@@ -43,15 +44,15 @@ pub struct Core {
     effects: VecDeque<Effect>,
 }
 
-/// Where it stands.
+/// The state of the connection to a remote cluster.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub enum Phase {
-    /// Until then nothing is tried.
+    /// Not connected, until the next attempt.
     Waiting {
         /// When to connect.
         until: Instant,
-        /// Why it is not connected; empty at the start.
-        why: String,
+        /// Why it is not connected; `None` before the first attempt.
+        why: Option<ConnectionError>,
     },
     /// The connection is being set up.
     Connecting,
@@ -61,8 +62,8 @@ pub enum Phase {
         since: Instant,
         /// When to read it again; `None` while a request is out.
         next: Option<Instant>,
-        /// What the last attempt gave.
-        why: String,
+        /// Why the last attempt failed; `None` before the first one.
+        why: Option<ConnectionError>,
     },
     /// Its prefixes are followed.
     Running,
@@ -75,20 +76,20 @@ pub enum Effect {
     Connect,
     /// Read the configuration; answer with `handle_config`.
     ReadConfig,
-    /// What is held of it means nothing any more: remove it.
+    /// Remove all data of the cluster: it cannot be compared with what comes next.
     Drain,
-    /// Read it as it says from now on.
+    /// Read the cluster's data as this configuration says.
     Read(ClusterConfig),
-    /// Follow the configuration from now on; tell `handle_config_put`.
+    /// Follow the configuration; answer with `handle_config_put`.
     WatchConfig,
-    /// Follow the canaries; tell `handle_canary`.
+    /// Follow the canaries; answer with `handle_canary`.
     WatchCanaries,
     /// Let this resource be read.
     Open(Resource),
     /// Close the connection and all gates.
     Close,
     /// A connection failed or was lost, for this reason.
-    Failed(String),
+    Failed(ConnectionError),
 }
 
 // === impl Core ===
@@ -99,7 +100,7 @@ impl Core {
         Self {
             name,
             reads,
-            phase: Phase::Waiting { until: now, why: String::new() },
+            phase: Phase::Waiting { until: now, why: None },
             config: None,
             open: BTreeSet::new(),
             watchdog: HeartbeatWatchdog::new(now),
@@ -124,12 +125,12 @@ impl Core {
         }
     }
 
-    /// Where it stands.
+    /// The present state.
     pub fn phase(&self) -> &Phase {
         &self.phase
     }
 
-    /// What the cluster last said of itself.
+    /// The configuration that the cluster last had.
     pub fn config(&self) -> Option<&ClusterConfig> {
         self.config.as_ref()
     }
@@ -139,7 +140,7 @@ impl Core {
         self.open.contains(&resource)
     }
 
-    /// Whether everything that is read of it may be read: no canary is waited for any more.
+    /// Whether all resources that are read of the cluster may be read, so that no canary is waited for any more.
     pub fn is_all_open(&self) -> bool {
         let config = self.config.as_ref();
         let wanted = |resource| config.is_some_and(|config| self.reads.includes(resource, config));
@@ -159,54 +160,53 @@ impl Core {
             }
             Phase::Running if self.watchdog.is_stale(now) => {
                 let age = self.watchdog.age(now).as_secs();
-                self.lose(now, jitter, format!("no heartbeat for {age} s"));
+                self.lose(now, jitter, ConnectionError::NoHeartbeat(age));
             }
             _ => {}
         }
     }
 
     /// The connection is set up, or cannot be.
-    pub fn handle_connected(&mut self, now: Instant, answer: Result<(), String>, jitter: f64) {
+    pub fn handle_connected(&mut self, now: Instant, answer: Result<(), ConnectionError>, jitter: f64) {
         match answer {
             Err(why) => self.lose(now, jitter, why),
             Ok(()) => {
                 self.watchdog = HeartbeatWatchdog::new(now);
                 self.config_retry.reset();
-                self.phase = Phase::Configuring { since: now, next: None, why: String::new() };
+                self.phase = Phase::Configuring { since: now, next: None, why: None };
                 self.effects.push_back(Effect::ReadConfig);
             }
         }
     }
 
-    /// The configuration, `None` where there is none.
+    /// The cluster's configuration, or why there is none.
     pub fn handle_config(
         &mut self,
         now: Instant,
-        answer: Result<Option<ClusterConfig>, String>,
-        ids: &mut Ids,
+        answer: Result<ClusterConfig, ConfigError>,
+        ids: &mut ClusterIds,
         jitter: f64,
     ) {
         let Phase::Configuring { since, .. } = self.phase else { return };
-        let missing = |what: &str| format!("failed to retrieve cluster configuration: {what}");
         let config = match answer {
-            Ok(Some(config)) => config,
-            other => {
-                let why = missing(&other.err().unwrap_or_else(|| "not found".to_owned()));
+            Ok(config) => config,
+            Err(error) => {
+                let why = ConnectionError::NoConfig(error);
                 if now.saturating_duration_since(since) >= CONFIG_LIMIT {
                     return self.lose(now, jitter, why);
                 }
                 let next = Some(now + self.config_retry.next(jitter));
-                self.phase = Phase::Configuring { since, next, why };
+                self.phase = Phase::Configuring { since, next, why: Some(why) };
                 return;
             }
         };
-        if let Err(refused) = ids.reserve(&self.name, &config) {
-            return self.lose(now, jitter, format!("cluster configuration refused: {refused}"));
+        if let Err(conflict) = ids.reserve(&self.name, &config) {
+            return self.lose(now, jitter, ConnectionError::Conflict(conflict));
         }
         if self.config.as_ref() != Some(&config) {
             let place = |config: &ClusterConfig| (config.id, config.cached);
             if self.config.as_ref().is_some_and(|before| place(before) != place(&config)) {
-                // Other numbers, or other keys: nothing of what we hold can be compared with what comes.
+                // Its identities have other numbers, or its data other keys: what we hold cannot be compared with what comes.
                 self.effects.push_back(Effect::Drain);
             }
             self.effects.push_back(Effect::Read(config.clone()));
@@ -225,12 +225,12 @@ impl Core {
         self.config = Some(config);
     }
 
-    /// The configuration was put while the cluster is followed. One that says something new is read as if it were met for
-    /// the first time; with a pause, because it may say something new without rest.
+    /// The configuration was put while the cluster is followed. If it changed, the cluster is connected anew, after a pause,
+    /// because the configuration may change constantly. `said` is `None` when it cannot be understood.
     pub fn handle_config_put(&mut self, now: Instant, said: Option<&ClusterConfig>, jitter: f64) {
         if self.phase == Phase::Running && said != self.config.as_ref() {
             let until = now + self.reconnect.next(jitter);
-            self.start_over(until, "the cluster's configuration has changed");
+            self.start_over(until, ConnectionError::ConfigChanged);
         }
     }
 
@@ -248,27 +248,27 @@ impl Core {
     }
 
     /// The connection cannot be used any longer.
-    pub fn handle_broken(&mut self, now: Instant, why: String, jitter: f64) {
+    pub fn handle_broken(&mut self, now: Instant, why: ConnectionError, jitter: f64) {
         if matches!(self.phase, Phase::Running | Phase::Configuring { .. }) {
             self.lose(now, jitter, why);
         }
     }
 
-    /// The file says something else: connect anew, at once.
+    /// The cluster's client file has changed: connect anew, at once.
     pub fn handle_file_changed(&mut self, now: Instant) {
         self.reconnect.reset();
-        self.start_over(now, "the configuration file has changed");
+        self.start_over(now, ConnectionError::FileChanged);
     }
 
-    fn lose(&mut self, now: Instant, jitter: f64, why: String) {
+    fn lose(&mut self, now: Instant, jitter: f64, why: ConnectionError) {
         self.effects.push_back(Effect::Failed(why.clone()));
         let until = now + self.reconnect.next(jitter);
         self.start_over(until, why);
     }
 
-    fn start_over(&mut self, until: Instant, why: impl Into<String>) {
+    fn start_over(&mut self, until: Instant, why: ConnectionError) {
         self.effects.push_back(Effect::Close);
         self.open.clear();
-        self.phase = Phase::Waiting { until, why: why.into() };
+        self.phase = Phase::Waiting { until, why: Some(why) };
     }
 }

@@ -1,9 +1,11 @@
 //! The directory with one client configuration per remote cluster, and beside it, in `<cluster>.cidrs`, the ranges that are
 //! pinned to the cluster: one a line, `#` begins a remark.
 //!
-//! A file that cannot be used changes nothing and is told; what a missing one means, `absence` decides.
+//! A file that cannot be used changes nothing and is reported. `removal_detector` decides what a missing file means.
 
-pub(crate) mod absence;
+pub(crate) mod removal_detector;
+
+mod file_error;
 
 use std::collections::BTreeMap;
 use std::fs;
@@ -14,16 +16,18 @@ use std::path::{Path, PathBuf};
 use kvstore::{EtcdConfig, parse_config};
 use model::{ClusterName, Prefix};
 
-/// What Cilium takes for a remote cluster's file, whatever it is called.
+use self::file_error::FileError;
+
+/// Cilium takes every file with this text for a client file.
 const MARK: &str = "endpoints:";
 
-/// Certificates lie beside them, and some have no ending.
+/// Certificates are in the same directory, some without a file extension. They contain this text.
 const PEM: &str = "-----BEGIN ";
 
 /// What the file with a cluster's ranges is called after its name.
 const CIDRS: &str = ".cidrs";
 
-/// No file there comes near it.
+/// Larger files are refused; client files have some hundred bytes.
 const MAX_BYTES: u64 = 1 << 20;
 
 /// One remote cluster.
@@ -65,7 +69,7 @@ impl Directory {
         Ok(found)
     }
 
-    fn add(&mut self, name: &str, own: &ClusterName, path: &Path, text: Result<Option<String>, String>) {
+    fn add(&mut self, name: &str, own: &ClusterName, path: &Path, text: Result<Option<String>, FileError>) {
         let cluster = ClusterName::try_new(name);
         let mut problem = |what: String| drop(self.problems.insert(name.to_owned(), what));
         let text = match text {
@@ -74,7 +78,7 @@ impl Directory {
             Err(what) => {
                 // A certificate that only others may read is none of our business.
                 if let Ok(cluster) = cluster {
-                    problem(what);
+                    problem(what.to_string());
                     self.keep.push(cluster);
                 }
                 return;
@@ -93,14 +97,12 @@ impl Directory {
             Ok(cluster) => cluster,
             Err(error) => return problem(format!("{}: {error}", path.display())),
         };
-        let config = parse_config(path, &text).map_err(|error| {
-            let source = std::error::Error::source(&error).map(|source| format!(": {source}"));
-            format!("{}: {error}{}", path.display(), source.unwrap_or_default())
-        });
+        let config = parse_config(path, &text)
+            .map_err(|error| FileError::Config { path: path.to_owned(), error: Box::new(error) });
         match config.and_then(|config| Ok((config, read_cidrs(&path.with_file_name(format!("{name}{CIDRS}")))?))) {
             Ok((config, cidrs)) => drop(self.remotes.insert(cluster, RemoteFile { config, cidrs })),
             Err(what) => {
-                problem(what);
+                problem(what.to_string());
                 self.keep.push(cluster);
             }
         }
@@ -121,7 +123,7 @@ pub fn client_files(directory: &Path) -> io::Result<Vec<(String, PathBuf)>> {
     Ok(found)
 }
 
-/// Whoever misspells `endpoints` means a cluster all the same, and must hear of it.
+/// A file that is named like a cluster counts also without `endpoints:`, so that a misspelt one is reported.
 fn is_client_file(name: &str, text: &str) -> bool {
     text.contains(MARK) || ClusterName::try_new(name).is_ok() && !text.contains(PEM)
 }
@@ -138,12 +140,12 @@ fn files(directory: &Path) -> io::Result<Vec<(String, PathBuf)>> {
 }
 
 /// `None` for what is no file, and for what has gone since it was listed.
-fn read(path: &Path) -> Result<Option<String>, String> {
+fn read(path: &Path) -> Result<Option<String>, FileError> {
     let failed = |error: io::Error| match error.kind() {
         // A volume's files are links, which stay while what they lead to is exchanged.
-        io::ErrorKind::NotFound if path.is_symlink() => Err(format!("{} is a link that leads nowhere", path.display())),
+        io::ErrorKind::NotFound if path.is_symlink() => Err(FileError::DanglingLink { path: path.to_owned() }),
         io::ErrorKind::NotFound => Ok(None),
-        _ => Err(format!("cannot read {}: {error}", path.display())),
+        _ => Err(FileError::Read { path: path.to_owned(), error }),
     };
     let metadata = match fs::metadata(path) {
         Ok(metadata) => metadata,
@@ -154,7 +156,7 @@ fn read(path: &Path) -> Result<Option<String>, String> {
         return Ok(None);
     }
     if metadata.len() > MAX_BYTES {
-        return Err(format!("{} has {} bytes: is it the right file?", path.display(), metadata.len()));
+        return Err(FileError::TooLarge { path: path.to_owned(), size: metadata.len() });
     }
     match fs::read(path) {
         // A certificate in DER.
@@ -168,15 +170,15 @@ fn read(path: &Path) -> Result<Option<String>, String> {
 }
 
 /// No file pins nothing.
-fn read_cidrs(path: &Path) -> Result<Vec<Prefix>, String> {
+fn read_cidrs(path: &Path) -> Result<Vec<Prefix>, FileError> {
     let text = match runtime::read_text(path) {
         Ok(text) => text,
         Err(error) if error.kind() == io::ErrorKind::NotFound && !path.is_symlink() => return Ok(Vec::new()),
-        Err(error) => return Err(format!("cannot read {}: {error}", path.display())),
+        Err(error) => return Err(FileError::Read { path: path.to_owned(), error }),
     };
     let lines = text.lines().map(|line| line.split('#').next().unwrap_or_default().trim()).enumerate();
     let cidr = |(at, line): (usize, &str)| {
-        line.parse::<Prefix>().map_err(|error| format!("{}:{}: {error}", path.display(), at + 1))
+        line.parse::<Prefix>().map_err(|error| FileError::Cidr { path: path.to_owned(), line: at + 1, error })
     };
     lines.filter(|(_, line)| !line.is_empty()).map(cidr).collect()
 }

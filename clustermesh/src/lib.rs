@@ -9,49 +9,53 @@
 //! prove that it is the old. So a lost cluster changes nothing, a reconnect costs what has changed, and a store that was
 //! wiped deletes nothing until it is believed.
 //!
-//! What the user asks for is no loss: a removed file drains the cluster. One that cannot be read, or says what is no
-//! configuration, changes nothing and is an alarm. A cluster that comes back with another id is drained too, because all
-//! its identities mean something else.
+//! When the user removes a cluster's file, its data is removed. A file that cannot be read or used changes nothing and raises an
+//! alarm. The data of a cluster that comes back with another id is removed too, because all its identities have other numbers.
 //!
 //! A remote cluster is untrusted: it may speak only of its own name, id and identity range, claim no address that is ours
-//! or a third cluster's (`border`), and stay within quotas.
+//! or a third cluster's (`claim_validator`), and stay within quotas.
 //!
 //! A cluster's backends are read as services or as endpoint slices, whichever it exports and is preferred.
 //!
-//! A mirror reads clusters by the same life of a connection (`Mesh`, `Intake`), and does something else with their data.
+//! A mirror connects to clusters in the same way (`Mesh`), but does something else with their data (`RemoteSink`).
 //!
-//! Deliberately absent: service exports in tables, and any write to a remote store.
+//! Not here: service exports in tables, and any write to a remote store.
 
-mod border;
+mod agent_mesh;
+mod claim_validator;
+mod cluster_ids;
 mod connect;
+mod connection_error;
 mod core;
 mod describe;
 mod directory;
 mod driver;
-mod gate;
-mod ids;
-mod intake;
 mod mesh;
-mod own;
+mod own_cluster;
 mod quota;
 mod remote;
+mod remote_sink;
+mod replaceable_store;
 mod service_mode;
 mod shared;
+mod task;
 mod trust;
 mod withdrawal;
 
 pub use self::core::{Core, Effect, Phase};
-pub use border::{Frontier, MAX_CLUSTER_BACKENDS, MAX_SERVICE_BACKENDS};
+pub use agent_mesh::{Options, Tables};
+pub use claim_validator::{ClaimRegistry, MAX_CLUSTER_BACKENDS, MAX_SERVICE_BACKENDS};
+pub use cluster_ids::{ClusterIds, IdConflict};
 pub use connect::{Connect, Connection, etcd_connector};
+pub use connection_error::{ConfigError, ConnectionError};
 pub use describe::describe;
 pub use directory::{Directory, RemoteFile, client_files};
-pub use driver::{Options, Tables, run};
-pub use gate::Gate;
-pub use ids::{Ids, Refused};
-pub use intake::{Intake, Reads};
+pub use driver::run;
 pub use mesh::Mesh;
-pub use own::{NoCluster, Own};
+pub use own_cluster::{NoCluster, Own};
 pub use quota::quota;
+pub use remote_sink::{Reads, RemoteSink};
+pub use replaceable_store::Gate;
 pub use service_mode::ServiceMode;
 pub use shared::{SharedRemote, follow_shared, uninstall};
 pub use trust::Trust;

@@ -1,21 +1,15 @@
-//! Follows the directory and keeps one task per remote cluster, whatever is done with their data.
+//! What the remote clusters of a process have in common, whatever it does with their data.
 
-use std::collections::{BTreeMap, BTreeSet};
-use std::path::PathBuf;
-use std::sync::Arc;
+mod follow;
+
 use std::time::Duration;
 
-use model::{ClusterId, ClusterName};
 use parking_lot::Mutex;
-use reflector::{Freshness, StoreHealth};
-use runtime::{DirectoryWatch, Tasks};
+use reflector::Freshness;
 use statedb::Writer;
 use tables::{Alarm, RemoteCluster};
-use tokio::sync::{mpsc, oneshot, watch};
 
-use crate::directory::absence::Absence;
-use crate::remote::{Command, Remote};
-use crate::{Connect, Directory, Ids, Intake, Own, Reads, RemoteFile};
+use crate::{ClusterIds, Connect, Own, Reads};
 
 /// What the remote clusters of a process have in common.
 #[derive(Clone)]
@@ -28,155 +22,18 @@ pub struct Mesh {
     pub lease_ttl: Duration,
     /// Where the age of each source is kept.
     pub freshness: Freshness,
-    /// What is read of them.
+    /// Which data of the clusters is read.
     pub reads: Reads,
-    /// How each connection stands.
+    /// The state of each connection.
     pub remote_clusters: Writer<RemoteCluster>,
     /// What an operator should look at.
     pub alarms: Writer<Alarm>,
-    /// How soon it must be known that a store no longer answers; zero: when that shows by itself.
+    /// A store that does not answer must be noticed within this time. Zero: it is noticed when its connection breaks.
     pub noticed_within: Duration,
 }
 
-/// A mesh whose clusters' numbers are given out.
-pub(crate) struct Numbered {
+/// A mesh, with the cluster ids that are in use.
+pub(crate) struct MeshState {
     pub(crate) mesh: Mesh,
-    pub(crate) ids: Mutex<Ids>,
-}
-
-struct Running {
-    file: RemoteFile,
-    commands: mpsc::Sender<Command>,
-}
-
-// === impl Mesh ===
-
-impl Mesh {
-    /// Follows the clusters of a directory until the future is dropped; `None`: there are none. `listed` is called once,
-    /// when there is a task for each cluster that was found first; with their names, if the directory could be read.
-    pub async fn follow<I: Intake>(
-        self,
-        tasks: Tasks,
-        directory: Option<PathBuf>,
-        listed: impl FnOnce(Option<&BTreeSet<ClusterName>>) + Send,
-        intake: impl Fn(&ClusterName, Arc<StoreHealth>, &watch::Sender<u64>) -> I + Send + Sync,
-    ) {
-        let ids = Mutex::new(Ids::new(self.own.clone()));
-        let shared = Arc::new(Numbered { mesh: self, ids });
-        let own = &shared.mesh.own;
-        let mut directory = directory;
-        if let Some(path) = directory.take_if(|_| own.id == ClusterId::NONE) {
-            tracing::warn!(path = %path.display(), "cluster id is 0: remote clusters are not connected");
-        }
-        let Some(path) = directory else {
-            listed(None);
-            return std::future::pending().await;
-        };
-        let mut listed = Some(listed);
-        let mut watch = DirectoryWatch::new(&path);
-        let mut running: BTreeMap<ClusterName, Running> = BTreeMap::new();
-        let (mut reported, mut absence, mut place) = (BTreeSet::new(), Absence::default(), None);
-        loop {
-            watch.begin();
-            let mut known = None;
-            match Directory::read(&path, &own.name) {
-                Ok(mut found) => {
-                    keep_what_works(&running, &mut found);
-                    let gone = absence.judge(runtime::now(), &found, running.keys());
-                    if place.replace(found.place) != Some(found.place) {
-                        // Events would be those of the directory before.
-                        watch.is_gone();
-                        watch.begin();
-                    }
-                    if let Some(problem) = absence.problem() {
-                        found.problems.insert(String::new(), format!("{}: {problem}", path.display()));
-                    }
-                    report(&shared.mesh.alarms, &mut reported, &found.problems);
-                    known = Some(found.remotes.keys().chain(&found.keep).cloned().collect());
-                    remove(&mut running, gone).await;
-                    apply(&tasks, &shared, &mut running, found, &intake).await;
-                }
-                Err(error) => {
-                    watch.is_gone();
-                    let message = format!("cannot read {}: {error}; no cluster is added or removed", path.display());
-                    report(&shared.mesh.alarms, &mut reported, &BTreeMap::from([(String::new(), message)]));
-                }
-            }
-            if let Some(listed) = listed.take() {
-                listed(known.as_ref());
-            }
-            tokio::select! {
-                () = watch.changed() => {}
-                () = runtime::sleep_until(absence.poll_timeout()) => {}
-            }
-        }
-    }
-}
-
-/// A file whose certificates cannot be used would end a connection that works, and make none.
-fn keep_what_works(running: &BTreeMap<ClusterName, Running>, found: &mut Directory) {
-    let unusable = found.remotes.extract_if(.., |name, file| {
-        let is_new = running.get(name).is_some_and(|remote| remote.file.config != file.config);
-        let fault = is_new.then(|| file.config.check_certificates(runtime::wall()).err()).flatten();
-        fault.is_some_and(|error| {
-            let what = format!("{name}: {}; the cluster is followed as the file said before", kvstore::chain(&error));
-            found.problems.insert(name.to_string(), what);
-            true
-        })
-    });
-    found.keep.extend(unusable.map(|(name, _)| name));
-}
-
-async fn remove(running: &mut BTreeMap<ClusterName, Running>, gone: Vec<ClusterName>) {
-    for name in gone {
-        let Some(remote) = running.remove(&name) else { continue };
-        let (done, wait) = oneshot::channel();
-        if remote.commands.send(Command::Remove(done)).await.is_ok() {
-            // Waited for, so that a cluster that comes back at once does not lose its new rows.
-            wait.await.ok();
-        }
-    }
-}
-
-async fn apply<I: Intake>(
-    tasks: &Tasks,
-    shared: &Arc<Numbered>,
-    running: &mut BTreeMap<ClusterName, Running>,
-    found: Directory,
-    intake: &(impl Fn(&ClusterName, Arc<StoreHealth>, &watch::Sender<u64>) -> I + Sync),
-) {
-    for (name, file) in found.remotes {
-        match running.get_mut(&name) {
-            Some(remote) if remote.file == file => {}
-            Some(remote) => {
-                remote.file = file.clone();
-                // Its task ends with the process only.
-                remote.commands.send(Command::File(Box::new(file))).await.ok();
-            }
-            None => {
-                let (commands, receiver) = mpsc::channel(1);
-                let (broken, broken_receiver) = watch::channel(0);
-                let health = shared.mesh.freshness.store(&name, shared.mesh.lease_ttl);
-                let mut taken = intake(&name, Arc::clone(&health), &broken);
-                taken.pin(&file.cidrs);
-                let remote = Remote::new(Arc::clone(shared), name.clone(), file.clone(), health, broken, taken);
-                tasks.spawn_finite("clustermesh-remote", remote.run(receiver, broken_receiver));
-                running.insert(name, Running { file, commands });
-            }
-        }
-    }
-}
-
-fn report(alarms: &Writer<Alarm>, reported: &mut BTreeSet<String>, problems: &BTreeMap<String, String>) {
-    let name = |file: &str| format!("clustermesh/config/{file}");
-    for file in reported.iter().filter(|file| !problems.contains_key(*file)) {
-        alarms.delete(&name(file).into());
-    }
-    for (file, message) in problems {
-        if !reported.contains(file) {
-            tracing::warn!(message, "clustermesh configuration");
-        }
-        alarms.upsert(Alarm { name: name(file).into(), message: message.as_str().into() });
-    }
-    *reported = problems.keys().cloned().collect();
+    pub(crate) ids: Mutex<ClusterIds>,
 }

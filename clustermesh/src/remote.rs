@@ -1,11 +1,10 @@
 //! The task of one remote cluster.
 
 pub(crate) mod imports;
-mod pulse;
+mod liveness_probe;
 mod status;
 
 use std::future::Future;
-use std::pin::Pin;
 use std::sync::Arc;
 use std::time::{Instant, UNIX_EPOCH};
 
@@ -17,14 +16,15 @@ use tokio::sync::{mpsc, oneshot, watch};
 use tokio::time::Duration;
 use wire::cluster_config::{self, ClusterConfig};
 
-use crate::mesh::Numbered;
-use crate::{Connection, Core, Effect, Gate, Intake, Phase, RemoteFile};
-use pulse::Pulse;
+use crate::mesh::MeshState;
+use crate::task::{Task, pending};
+use crate::{ConfigError, Connection, ConnectionError, Core, Effect, Gate, Phase, RemoteFile, RemoteSink};
+use liveness_probe::LivenessProbe;
 
-/// How often the status is looked at when nothing happens.
+/// The status is updated at least this often.
 const STATUS: Duration = Duration::from_secs(1);
 
-/// What a remote's task is told.
+/// What the mesh sends to the task of a remote cluster.
 pub(crate) enum Command {
     /// Its file has changed.
     File(Box<RemoteFile>),
@@ -35,55 +35,53 @@ pub(crate) enum Command {
 pub(crate) struct Remote<I> {
     name: ClusterName,
     file: RemoteFile,
-    shared: Arc<Numbered>,
+    shared: Arc<MeshState>,
     health: Arc<StoreHealth>,
     control: Gate,
     connection: Option<Connection>,
-    intake: I,
+    sink: I,
     request: Option<Task<Answer>>,
-    /// What the cluster says of itself, once it was read.
-    said: Option<Following>,
+    /// Follows the cluster's configuration, once it was read.
+    config: Option<Following>,
     canaries: Option<(Follower, Task<()>)>,
-    pulse: Pulse,
-    /// Failures of the connection's requests after which it was asked whether we may still read it.
-    doubted: u64,
-    /// Since when its store does not answer.
+    probe: LivenessProbe,
+    /// How many requests of the connection had failed when our access was last checked.
+    checked_failures: u64,
+    /// Since when the cluster's store does not answer.
     lost: Option<Instant>,
     failures: u64,
     last_failure: Option<u64>,
 }
 
-pub(crate) type Task<T> = Pin<Box<dyn Future<Output = T> + Send>>;
-
 enum Answer {
-    Connected(Result<Connection, String>),
-    Config(Result<Option<ClusterConfig>, String>),
-    /// Why we may no longer read it.
-    Refused(Option<String>),
+    Connected(Result<Connection, ConnectionError>),
+    Config(Result<ClusterConfig, ConfigError>),
+    /// Whether we may still read the store; the error says why not.
+    Access(Result<(), kvstore::Error>),
 }
 
 // === impl Remote ===
 
-impl<I: Intake> Remote<I> {
+impl<I: RemoteSink> Remote<I> {
     pub(crate) fn new(
-        shared: Arc<Numbered>,
+        shared: Arc<MeshState>,
         name: ClusterName,
         file: RemoteFile,
         health: Arc<StoreHealth>,
         broken: watch::Sender<u64>,
-        intake: I,
+        sink: I,
     ) -> Self {
         let control = Gate::new(broken);
         Self {
-            pulse: Pulse::new(control.clone(), shared.mesh.noticed_within),
+            probe: LivenessProbe::new(control.clone(), shared.mesh.noticed_within),
             control,
             health,
             connection: None,
-            intake,
+            sink,
             request: None,
-            said: None,
+            config: None,
             canaries: None,
-            doubted: 0,
+            checked_failures: 0,
             lost: None,
             failures: 0,
             last_failure: None,
@@ -103,15 +101,15 @@ impl<I: Intake> Remote<I> {
             while let Some(effect) = core.poll_effect() {
                 self.apply(effect);
             }
-            self.doubt(&core);
+            self.check_access(&core);
             self.publish(&core);
             let timeout = core.poll_timeout();
             tokio::select! {
                 command = commands.recv() => match command {
                     Some(Command::File(file)) => {
-                        self.intake.pin(&file.cidrs);
+                        self.sink.pin(&file.cidrs);
                         if std::mem::replace(&mut self.file, *file).config != self.file.config {
-                            tracing::info!(cluster = %self.name, "configuration changed: connecting anew");
+                            tracing::info!(cluster = %self.name, "the client file has changed: reconnecting");
                             core.handle_file_changed(runtime::now());
                         }
                     }
@@ -134,8 +132,8 @@ impl<I: Intake> Remote<I> {
                         self.health.handle_heartbeat(runtime::now());
                     }
                 }
-                events = told(&mut self.said) => self.handle_said(&mut core, &events),
-                events = next(&mut self.canaries) => {
+                events = next_config_events(&mut self.config) => self.handle_config_events(&mut core, &events),
+                events = next_canaries(&mut self.canaries) => {
                     self.handle_canaries(&mut core, &events);
                     if core.is_all_open() {
                         // One that goes later has no effect on what runs.
@@ -143,10 +141,10 @@ impl<I: Intake> Remote<I> {
                     }
                 }
                 _ = broken.changed() => {
-                    core.handle_broken(runtime::now(), "etcd cluster ID has changed".to_owned(), rand::random());
+                    core.handle_broken(runtime::now(), ConnectionError::StoreChanged, rand::random());
                 }
-                () = self.intake.run() => {}
-                () = self.pulse.run() => {}
+                () = self.sink.run() => {}
+                () = self.probe.run() => {}
                 () = &mut heartbeat_driver => return,
                 () = runtime::sleep_until(timeout) => {}
                 () = tokio::time::sleep(STATUS) => {}
@@ -158,7 +156,7 @@ impl<I: Intake> Remote<I> {
         match answer {
             Answer::Connected(Ok(connection)) => {
                 self.control.open(connection.client.clone());
-                self.doubted = 0;
+                self.checked_failures = 0;
                 self.connection = Some(connection);
                 core.handle_connected(runtime::now(), Ok(()), rand::random());
             }
@@ -167,27 +165,30 @@ impl<I: Intake> Remote<I> {
                 let mut ids = self.shared.ids.lock();
                 core.handle_config(runtime::now(), answer, &mut ids, rand::random());
             }
-            Answer::Refused(Some(why)) => core.handle_broken(runtime::now(), why, rand::random()),
-            Answer::Refused(None) => {}
+            Answer::Access(Ok(())) => {}
+            Answer::Access(Err(error)) => {
+                core.handle_broken(runtime::now(), ConnectionError::AccessRevoked(error), rand::random());
+            }
         }
     }
 
-    /// When our access was revoked, watches end and are refused, while the connection works. One prefix may be refused for
-    /// another reason, so it is asked for the configuration, which could be read before.
-    fn doubt(&mut self, core: &Core) {
+    /// Checks after failed requests whether we may still read the store. When our access was revoked, watches fail while the
+    /// connection works. One prefix may be refused for another reason, so the check reads the cluster's configuration, which
+    /// could be read before.
+    fn check_access(&mut self, core: &Core) {
         let Some(client) = self.client().filter(|_| self.request.is_none() && *core.phase() == Phase::Running) else {
             return;
         };
         let status = client.connection_status();
-        if status.connected && status.consecutive_failures > 0 && status.failures > self.doubted {
+        if status.connected && status.consecutive_failures > 0 && status.failures > self.checked_failures {
             let (client, key) = (Arc::clone(client), cluster_config::key(&self.name));
-            self.doubted = status.failures;
-            self.request = Some(Box::pin(async move { Answer::Refused(refusal(client, key).await) }));
+            self.checked_failures = status.failures;
+            self.request = Some(Box::pin(async move { Answer::Access(check_access(client, key).await) }));
         }
     }
 
-    /// A configuration that went stays in force: nobody takes a cluster out of its mesh by losing a key.
-    fn handle_said(&self, core: &mut Core, events: &[Event]) {
+    /// A deleted configuration changes nothing: a cluster does not leave its mesh because a key was lost.
+    fn handle_config_events(&self, core: &mut Core, events: &[Event]) {
         for event in events {
             let (Event::Created(kv) | Event::Modified(kv)) = event else { continue };
             let said = cluster_config::decode(&cluster_config::key(&self.name), &kv.value).ok();
@@ -219,13 +220,16 @@ impl<I: Intake> Remote<I> {
                 let key = cluster_config::key(&self.name);
                 self.request = Some(Box::pin(async move { Answer::Config(read_config(client, key).await) }));
             }
-            Effect::Read(config) => self.intake.read(&config),
+            Effect::Read(config) => self.sink.read(&config),
             Effect::Drain => {
-                tracing::warn!(cluster = %self.name, "its id or its place has changed: everything of it is removed");
-                self.intake.drain();
+                tracing::warn!(
+                    cluster = %self.name,
+                    "the cluster's id or kind of store has changed: removing its old data"
+                );
+                self.sink.drain();
             }
             Effect::WatchConfig => {
-                self.said = Some(Following::key(Arc::new(self.control.clone()), cluster_config::key(&self.name)));
+                self.config = Some(Following::key(Arc::new(self.control.clone()), cluster_config::key(&self.name)));
             }
             Effect::WatchCanaries => {
                 let prefix = wire::synced::prefix(&self.name);
@@ -233,16 +237,20 @@ impl<I: Intake> Remote<I> {
             }
             Effect::Open(resource) => {
                 if let Some(client) = self.client().cloned() {
-                    self.intake.open(resource, client);
+                    self.sink.open(resource, client);
                 }
             }
             Effect::Close => {
                 self.control.close();
-                self.intake.close();
-                (self.connection, self.request, self.said, self.canaries) = (None, None, None, None);
+                self.sink.close();
+                (self.connection, self.request, self.config, self.canaries) = (None, None, None, None);
             }
-            Effect::Failed(why) => {
-                tracing::warn!(cluster = %self.name, why, "remote cluster is not reachable; what is known of it stays");
+            Effect::Failed(error) => {
+                let why = error.to_string();
+                tracing::warn!(
+                    cluster = %self.name, why,
+                    "no connection to the remote cluster; its last known data stays in use"
+                );
                 self.connection.iter().for_each(Connection::give_up);
                 self.failures += 1;
                 self.last_failure = runtime::wall().duration_since(UNIX_EPOCH).ok().map(|since| since.as_secs());
@@ -255,54 +263,54 @@ impl<I: Intake> Remote<I> {
     }
 
     fn remove(self) {
-        tracing::info!(cluster = %self.name, "configuration removed: everything of it is removed");
-        self.intake.remove();
+        tracing::info!(cluster = %self.name, "the client file was removed: removing all data of the remote cluster");
+        self.sink.remove();
         self.shared.mesh.remote_clusters.delete(&self.name);
         self.shared.ids.lock().release(&self.name);
         self.shared.mesh.freshness.remove(&self.name);
     }
 
     fn publish(&mut self, core: &Core) {
-        let silent = self.pulse.lost();
+        let silent = self.probe.lost();
         let mut connection = self.client().map(|client| client.connection_status());
         if let Some(status) = connection.as_mut().filter(|status| status.connected && silent.is_some()) {
             (status.connected, status.last_error) = (false, Some("its store does not answer".to_owned()));
         }
         let answers = connection.as_ref().is_some_and(|status| status.connected);
         self.lost = if answers { None } else { silent.or(self.lost).or_else(|| Some(runtime::now())) };
-        self.intake.unreachable(self.lost);
-        let row = status::row(&self.name, core, self.intake.synced(), connection, self.file.config.is_tls());
+        self.sink.unreachable(self.lost);
+        let row = status::row(&self.name, core, self.sink.synced(), connection, self.file.config.is_tls());
         let (failures, last_failure) = (self.failures, self.last_failure);
         self.shared.mesh.remote_clusters.upsert(RemoteCluster { failures, last_failure, ..row });
     }
 }
 
-async fn read_config(client: Arc<Client>, key: String) -> Result<Option<ClusterConfig>, String> {
-    let answer = client.range(Range::key(key.clone())).await.map_err(|error| error.full())?;
-    match answer.kvs.first() {
-        None => Ok(None),
-        Some(kv) => cluster_config::decode(&key, &kv.value).map(Some).map_err(|error| error.to_string()),
-    }
+async fn read_config(client: Arc<Client>, key: String) -> Result<ClusterConfig, ConfigError> {
+    let answer = client.range(Range::key(key.clone())).await.map_err(ConfigError::Unreadable)?;
+    let kv = answer.kvs.first().ok_or(ConfigError::NotFound)?;
+    cluster_config::decode(&key, &kv.value).map_err(ConfigError::Malformed)
 }
 
-/// Why a key may not be read.
-async fn refusal(client: Arc<Client>, key: String) -> Option<String> {
-    let error = client.range(Range::key(key)).await.err()?;
-    matches!(error.cause, Cause::PermissionDenied(_)).then(|| error.full())
+/// Fails only when we lack the permission to read the key.
+async fn check_access(client: Arc<Client>, key: String) -> Result<(), kvstore::Error> {
+    match client.range(Range::key(key)).await {
+        Err(error) if matches!(error.cause, Cause::PermissionDenied(_)) => Err(error),
+        _ => Ok(()),
+    }
 }
 
 fn boxed((follower, driver): (Follower, impl Future<Output = ()> + Send + 'static)) -> (Follower, Task<()>) {
     (follower, Box::pin(driver))
 }
 
-async fn told(following: &mut Option<Following>) -> Vec<Event> {
+async fn next_config_events(following: &mut Option<Following>) -> Vec<Event> {
     match following {
         Some(following) => following.next().await,
         None => std::future::pending().await,
     }
 }
 
-async fn next(canaries: &mut Option<(Follower, Task<()>)>) -> Vec<Event> {
+async fn next_canaries(canaries: &mut Option<(Follower, Task<()>)>) -> Vec<Event> {
     let Some((follower, driver)) = canaries else { return std::future::pending().await };
     tokio::select! {
         events = follower.next() => match events {
@@ -310,12 +318,5 @@ async fn next(canaries: &mut Option<(Follower, Task<()>)>) -> Vec<Event> {
             None => std::future::pending().await,
         },
         () = driver => std::future::pending().await,
-    }
-}
-
-pub(crate) async fn pending<T>(task: &mut Option<Task<T>>) -> T {
-    match task {
-        Some(task) => task.await,
-        None => std::future::pending().await,
     }
 }

@@ -20,7 +20,7 @@ pub enum ServiceMode {
 // === impl ServiceMode ===
 
 impl ServiceMode {
-    /// What to read of a cluster that exports this; `None`: it has nothing that we want.
+    /// Which resource to read from a cluster that exports this; `None`: it exports nothing that this mode reads.
     pub fn reads(self, exported: SliceExport) -> Option<Resource> {
         match (self, exported) {
             (Self::OnlyEndpointSlice, SliceExport::Services) => None,

@@ -1,11 +1,11 @@
-//! Remote clusters that all hosts of a cluster read, because one host was told so.
+//! Remote clusters that one host was told to read, and that all hosts of its cluster then read.
 //!
 //! ```text
 //!   causeway clustermesh connect ──> causeway/v1/<cluster>/mesh/<remote> in the cluster's own store
 //!                                        └──each agent──> client file and certificates in its --clustermesh-config
 //! ```
-//! Each host has the files, so an agent that starts without its store reads remote clusters all the same. An empty value
-//! says that a cluster is no longer read. A key that is missing says nothing: the store may have been restored from before.
+//! Each host has the files, so an agent that starts while its store is down still reads remote clusters. An empty value means
+//! that a cluster is no longer read. A missing key means nothing: the store may have been restored from an older backup.
 //!
 //! The private keys in there are for the hosts of this cluster, which all read its store; API servers do not export them.
 
@@ -149,15 +149,15 @@ pub async fn follow_shared(store: Arc<dyn Backend>, own: ClusterName, directory:
             let alarm = format!("clustermesh/shared/{}", key.trim_start_matches(&prefix));
             let done = apply(&directory, key.trim_start_matches(&prefix), &kv);
             match &done {
-                Err(Unapplied::Unwritten(_)) => drop(unwritten.insert(kv.key.clone(), kv)),
+                Err(ApplyError::Write(_)) => drop(unwritten.insert(kv.key.clone(), kv)),
                 _ => drop(unwritten.remove(&kv.key)),
             }
             match done {
                 Ok(()) => drop(alarms.delete(&alarm.into())),
                 Err(why) => {
-                    let message = format!("{key} in the cluster's store is not followed: {why}");
+                    let message = format!("cannot apply {key} from the cluster's store: {why}");
                     tracing::warn!("{message}");
-                    alarms.upsert(Alarm { name: alarm.into(), message: message.into() });
+                    alarms.upsert(Alarm::new(alarm, message));
                 }
             }
         }
@@ -171,32 +171,32 @@ fn put(event: Event) -> Option<KeyValue> {
     }
 }
 
-/// Why the files are not as the store says; they are as before.
+/// Why a host's files do not match the store; they are left as they were.
 #[derive(Debug, thiserror::Error)]
-enum Unapplied {
+enum ApplyError {
     #[error("{0}")]
-    Refused(String),
+    Invalid(String),
     #[error("{0}")]
-    Unwritten(String),
+    Write(String),
 }
 
-fn apply(directory: &Path, name: &str, kv: &KeyValue) -> Result<(), Unapplied> {
-    let name = ClusterName::try_new(name).map_err(|error| Unapplied::Refused(error.to_string()))?;
+fn apply(directory: &Path, name: &str, kv: &KeyValue) -> Result<(), ApplyError> {
+    let name = ClusterName::try_new(name).map_err(|error| ApplyError::Invalid(error.to_string()))?;
     if kv.value.len() > MAX_BYTES {
         let why = format!("it has {} bytes, and at most {MAX_BYTES} are read", kv.value.len());
-        return Err(Unapplied::Refused(why));
+        return Err(ApplyError::Invalid(why));
     }
     let done = if kv.value.is_empty() {
         uninstall(directory, &name)
     } else {
         // What serde says may quote the value, which has a private key.
         let shared: SharedRemote = serde_json::from_slice(&kv.value)
-            .map_err(|error| Unapplied::Refused(format!("line {} is not understood", error.line())))?;
-        shared.check().map_err(Unapplied::Refused)?;
+            .map_err(|error| ApplyError::Invalid(format!("line {} is invalid", error.line())))?;
+        shared.check().map_err(ApplyError::Invalid)?;
         shared.install(directory, &name)
     };
     let failed = |error| format!("change the files of cluster {name} in {}: {error}", directory.display());
-    done.map_err(|error| Unapplied::Unwritten(failed(error)))
+    done.map_err(|error| ApplyError::Write(failed(error)))
 }
 
 /// Where the certificates for a cluster are.

@@ -1,4 +1,4 @@
-//! ADD.
+//! The command ADD: connects a sandbox to the pod network.
 
 use std::net::IpAddr;
 
@@ -11,13 +11,13 @@ use crate::interface::{self, Address};
 use crate::result::Added;
 use crate::sandbox;
 
-/// Connects the sandbox; returns when its traffic flows under its policy. Repeating it starts over.
+/// Connects the sandbox. Returns when its traffic flows under its policy. A repeated ADD starts from the beginning.
 pub(crate) fn run(call: &Call) -> Result<String, Error> {
     let agent = Agent::new(&call.conf.socket_path);
     let netns = call.netns.as_deref().ok_or(Error::Environment { name: "CNI_NETNS", rule: "is required" })?;
     let config = agent.config()?;
     sandbox::check_not_ours(netns)?;
-    // What an unfinished call left would hold the addresses.
+    // An unfinished earlier call may have left an endpoint, which would keep its addresses.
     agent.delete(&call.attachment.id())?;
     let given = agent.allocate(&call.owner())?;
     let host_ifname = interface::host_ifname(&call.attachment);
@@ -26,6 +26,9 @@ pub(crate) fn run(call: &Call) -> Result<String, Error> {
         let addresses = addresses(&given.address, &given.host_addressing)?;
         let pair = interface::create(&call.attachment, &call.conf.name, netns, config.device_mtu)?;
         interface::configure(netns, ifname, &pair, &addresses, config.route_mtu)?;
+        if let Some(bandwidth) = call.conf.runtime_config.as_ref().and_then(|config| config.bandwidth.as_ref()) {
+            bandwidth.apply(netns, ifname)?;
+        }
         let request = EndpointChangeRequest {
             container_id: call.attachment.container_id.clone(),
             container_netns_path: netns.display().to_string(),
@@ -37,8 +40,9 @@ pub(crate) fn run(call: &Call) -> Result<String, Error> {
             addressing: given.address.clone(),
             k8s_namespace: call.namespace.clone(),
             k8s_pod_name: call.pod_name.clone(),
-            labels: call.given.labels.clone(),
-            named_ports: call.given.named_ports.clone(),
+            k8s_uid: call.pod_uid.clone(),
+            labels: call.pod.labels.clone(),
+            named_ports: call.pod.named_ports.clone(),
         };
         agent.create(&call.attachment.id(), &request)?;
         interface::open(&pair)?;
@@ -57,7 +61,7 @@ pub(crate) fn run(call: &Call) -> Result<String, Error> {
         Ok(added.to_json())
     };
     connect().inspect_err(|_| {
-        // The first error is the one to report; what cannot be taken back now, the runtime's DEL takes back.
+        // Report the first error. If something cannot be undone now, the runtime's DEL removes it.
         agent.delete(&call.attachment.id()).ok();
         interface::remove(&host_ifname).ok();
         for ip in ips(&given.address) {

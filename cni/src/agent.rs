@@ -1,4 +1,4 @@
-//! Calls of the agent: HTTP/1.1 over its socket, one connection each.
+//! Calls the agent: HTTP/1.1 over its Unix socket, with one connection for each request.
 
 use std::io::{Read, Write};
 use std::net::IpAddr;
@@ -11,9 +11,10 @@ use serde::de::DeserializeOwned;
 
 use crate::error::Error;
 
-/// Longer than anything the agent waits for: 5 s for a Pod, 5 s for an identity, 10 s for the datapath.
+/// Time limit of each read and write. The agent itself waits at most 20 s: 5 s for a Pod, 5 s for an identity, 10 s for
+/// the datapath.
 const TIMEOUT: Duration = Duration::from_secs(30);
-/// No answer of the calls below is anywhere near.
+/// Size limit of an answer, 4 MiB. Real answers are far smaller.
 const MAX_ANSWER: u64 = 4 << 20;
 
 /// The agent of this node.
@@ -30,7 +31,7 @@ impl Agent {
         self.json("GET", paths::CONFIG, None)
     }
 
-    /// The addresses in use; `None` from an agent of an earlier version, which does not say.
+    /// Returns the addresses in use. `None` if the agent is of an earlier version that does not list them.
     pub(crate) fn addresses(&self) -> Result<Option<IpamUse>, Error> {
         match self.json("GET", paths::IPAM, None) {
             Ok(addresses) => Ok(Some(addresses)),
@@ -47,7 +48,7 @@ impl Agent {
         self.json("POST", &format!("{}?owner={}", paths::IPAM, encode(owner)), None)
     }
 
-    /// Gives an address back; true when it was in use.
+    /// Releases an address. Returns whether it was in use.
     pub(crate) fn release(&self, ip: IpAddr) -> Result<bool, Error> {
         absent_is_done(self.call("DELETE", &format!("{}/{ip}", paths::IPAM), None))
     }
@@ -61,7 +62,7 @@ impl Agent {
         self.json("GET", &format!("{}/{id}", paths::ENDPOINT), None)
     }
 
-    /// Deletes an endpoint; an unknown one is deleted already. True when there was one.
+    /// Deletes an endpoint. Returns whether it existed.
     pub(crate) fn delete(&self, id: &str) -> Result<bool, Error> {
         absent_is_done(self.call("DELETE", &format!("{}/{id}", paths::ENDPOINT), None))
     }
@@ -97,7 +98,7 @@ impl Agent {
     }
 }
 
-/// Status and body of an answer that ends with its connection.
+/// Returns the status and the body of an answer.
 fn parse(answer: &[u8]) -> Result<(u16, &[u8]), &'static str> {
     let mut headers = [httparse::EMPTY_HEADER; 32];
     let mut response = httparse::Response::new(&mut headers);
@@ -118,7 +119,7 @@ fn absent_is_done(result: Result<Vec<u8>, Error>) -> Result<bool, Error> {
     }
 }
 
-/// Percent-encodes what a query value may not hold as it is (RFC 3986).
+/// Percent-encodes the characters that a query value must not contain (RFC 3986).
 fn encode(text: &str) -> String {
     let plain = |byte: u8| byte.is_ascii_alphanumeric() || b"-._~/:".contains(&byte);
     text.bytes().map(|byte| if plain(byte) { char::from(byte).to_string() } else { format!("%{byte:02X}") }).collect()

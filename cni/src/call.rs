@@ -1,4 +1,4 @@
-//! What the runtime asks for.
+//! Reads the container runtime's call: environment variables, and the network configuration from standard input.
 
 use std::net::IpAddr;
 use std::path::PathBuf;
@@ -6,8 +6,9 @@ use std::path::PathBuf;
 use serde::Deserialize;
 
 use crate::attachment::{self, Attachment};
+use crate::bandwidth::Bandwidth;
 use crate::error::Error;
-use crate::given::Given;
+use crate::pod_arguments::PodArguments;
 use crate::result;
 
 /// A call of the plugin.
@@ -17,15 +18,17 @@ pub(crate) struct Call {
     pub(crate) conf: Conf,
     /// The sandbox and the interface in it; empty for VERSION, STATUS and GC.
     pub(crate) attachment: Attachment,
-    /// Its network namespace; a DEL may come without one.
+    /// The sandbox's network namespace. A DEL may come without one.
     pub(crate) netns: Option<PathBuf>,
     pub(crate) namespace: String,
     pub(crate) pod_name: String,
-    /// What ADD knows of the pod beside its name.
-    pub(crate) given: Given,
+    /// Tells the pod from an earlier one of the same name; empty if the runtime passes none.
+    pub(crate) pod_uid: String,
+    /// The pod's labels and named ports, for ADD only.
+    pub(crate) pod: PodArguments,
 }
 
-/// The verb.
+/// The CNI command.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(crate) enum Command {
     Add,
@@ -36,33 +39,41 @@ pub(crate) enum Command {
     Gc,
 }
 
-/// The network configuration, as far as we use it.
+/// The fields of the network configuration that this plugin uses.
 #[derive(Debug, Deserialize)]
 #[serde(rename_all = "camelCase")]
 pub(crate) struct Conf {
     #[serde(default)]
     pub(crate) cni_version: String,
-    /// The network's name, which every call but VERSION must have.
+    /// The network's name. Every command except VERSION requires it.
     #[serde(default)]
     pub(crate) name: String,
-    /// Where the agent is.
+    /// Path of the agent's socket.
     #[serde(rename = "socket-path", default = "default_socket")]
     pub(crate) socket_path: PathBuf,
-    /// What ADD answered, for CHECK and DEL.
+    /// The result of the earlier ADD, for CHECK and DEL.
     #[serde(default)]
     pub(crate) prev_result: Option<Previous>,
-    /// What the runtime passes on; of all plugins' arguments ours are looked at, and by ADD alone.
+    /// Arguments for plugins. Only ADD reads them, and only those for this plugin.
     #[serde(default)]
     pub(crate) args: serde_json::Value,
-    /// What GC shall leave alone.
+    /// What the runtime adds for the capabilities that the configuration declares.
+    #[serde(default)]
+    pub(crate) runtime_config: Option<RuntimeConfig>,
+    /// The attachments that GC must keep.
     #[serde(rename = "cni.dev/valid-attachments", default, deserialize_with = "attachment::listed")]
     pub(crate) valid_attachments: Option<Vec<Attachment>>,
-    /// The same, by the name that the specification's library had first.
+    /// The same list under the key that libcni used at first.
     #[serde(rename = "cni.dev/attachments", default, deserialize_with = "attachment::listed")]
     pub(crate) attachments: Option<Vec<Attachment>>,
 }
 
-/// What an earlier ADD answered.
+#[derive(Debug, Deserialize)]
+pub(crate) struct RuntimeConfig {
+    pub(crate) bandwidth: Option<Bandwidth>,
+}
+
+/// The result of an earlier ADD.
 #[derive(Debug, Deserialize)]
 pub(crate) struct Previous {
     #[serde(default)]
@@ -74,10 +85,10 @@ pub(crate) struct PreviousIp {
     pub(crate) address: String,
 }
 
-/// It becomes part of paths and names; runtimes use 64 digits.
+/// Longest container ID in bytes, since it becomes part of paths and names. Runtimes use 64 hexadecimal digits.
 const MAX_CONTAINER_ID: usize = 255;
 
-/// What a runtime may hand on of an earlier call.
+/// Checks the `prevResult` that the runtime passes.
 fn check_previous(command: Command, previous: Option<&Previous>) -> Result<(), Error> {
     match (command, previous) {
         (Command::Add, Some(_)) => Err(Error::Unusable(
@@ -101,7 +112,7 @@ fn default_socket() -> PathBuf {
 // === impl Conf ===
 
 impl Conf {
-    /// The attachments that GC is told of.
+    /// Returns the attachments that GC must keep.
     pub(crate) fn valid(&self) -> Option<&[Attachment]> {
         self.valid_attachments.as_deref().or(self.attachments.as_deref())
     }
@@ -110,7 +121,7 @@ impl Conf {
 // === impl Call ===
 
 impl Call {
-    /// Reads the environment and the configuration.
+    /// Reads and checks the environment and the network configuration.
     pub(crate) fn parse(env: impl Fn(&str) -> Option<String>, stdin: &[u8]) -> Result<Self, Error> {
         let set = |name: &'static str| env(name).filter(|value| !value.is_empty());
         let required = |name: &'static str| set(name).ok_or(Error::Environment { name, rule: "is required" });
@@ -128,7 +139,7 @@ impl Call {
         };
         let mut conf: Conf = serde_json::from_slice(stdin).map_err(Error::Configuration)?;
         if conf.cni_version.is_empty() {
-            // What the specification means by an absent version.
+            // The specification's meaning of an absent version.
             conf.cni_version = "0.1.0".to_owned();
         }
         if command != Command::Version && !result::SUPPORTED.contains(&conf.cni_version.as_str()) {
@@ -156,7 +167,8 @@ impl Call {
             netns: set("CNI_NETNS").map(PathBuf::from),
             namespace: String::new(),
             pod_name: String::new(),
-            given: Given::default(),
+            pod_uid: String::new(),
+            pod: PodArguments::default(),
         };
         if matches!(command, Command::Version | Command::Status | Command::Gc) {
             return Ok(call);
@@ -170,7 +182,7 @@ impl Call {
         if container_id.len() > MAX_CONTAINER_ID {
             return Err(Error::Environment { name: "CNI_CONTAINERID", rule: "is longer than 255 bytes" });
         }
-        // IFNAMSIZ less the terminating zero.
+        // The kernel's limit IFNAMSIZ, 16 bytes, includes the terminating zero byte.
         if ifname.len() > 15
             || ifname.contains(|c: char| "/:".contains(c) || c.is_whitespace() || c.is_control())
             || [".", ".."].contains(&&*ifname)
@@ -188,14 +200,16 @@ impl Call {
             match key {
                 "K8S_POD_NAMESPACE" => call.namespace = value.to_owned(),
                 "K8S_POD_NAME" => call.pod_name = value.to_owned(),
+                "K8S_POD_UID" => call.pod_uid = value.to_owned(),
                 "K8S_POD_LABELS" => labels = value,
                 "K8S_POD_PORTS" => ports = value,
                 _ => {}
             }
         }
         let name = |text: &str| text.chars().all(|c| c.is_ascii_alphanumeric() || ".-".contains(c));
-        if !name(&call.namespace) || !name(&call.pod_name) {
-            let rule = "must hold names of letters, digits, '-' and '.' in K8S_POD_NAMESPACE and K8S_POD_NAME";
+        if ![&call.namespace, &call.pod_name, &call.pod_uid].into_iter().all(|text| name(text)) {
+            let rule =
+                "must hold names of letters, digits, '-' and '.' in K8S_POD_NAMESPACE, K8S_POD_NAME and K8S_POD_UID";
             return Err(Error::Environment { name: "CNI_ARGS", rule });
         }
         if command == Command::Add && (call.namespace.is_empty() || call.pod_name.is_empty()) {
@@ -203,19 +217,19 @@ impl Call {
             return Err(Error::Environment { name: "CNI_ARGS", rule });
         }
         if command == Command::Add {
-            // A DEL must succeed whatever the runtime passes on.
-            call.given = Given::read(&call.conf.args, labels, ports)?;
+            // Only ADD reads these arguments: a DEL must succeed even if they are invalid.
+            call.pod = PodArguments::read(&call.conf.args, labels, ports)?;
         }
         Ok(call)
     }
 
-    /// Who the addresses are handed to.
+    /// Returns the owner under which the agent allocates the addresses: `namespace/pod:container:interface`.
     pub(crate) fn owner(&self) -> String {
         let Attachment { container_id, ifname } = &self.attachment;
         format!("{}/{}:{container_id}:{ifname}", self.namespace, self.pod_name)
     }
 
-    /// The addresses that an earlier ADD answered.
+    /// Returns the addresses in the result of an earlier ADD.
     pub(crate) fn previous_ips(&self) -> Vec<IpAddr> {
         let previous = self.conf.prev_result.iter().flat_map(|previous| &previous.ips);
         previous.filter_map(|ip| ip.address.split('/').next()?.parse().ok()).collect()
@@ -281,8 +295,8 @@ mod tests {
     fn labels_are_for_add_alone() {
         let mut env = ADD.to_vec();
         env[4].1 = "K8S_POD_NAMESPACE=shop;K8S_POD_NAME=cart;K8S_POD_LABELS=app:web;K8S_POD_PORTS=http:80";
-        let given = parse(&env, CONF).unwrap().given;
-        assert_eq!((given.labels, given.named_ports), (vec!["k8s:app=web".to_owned()], vec!["http:80/TCP".to_owned()]));
+        let pod = parse(&env, CONF).unwrap().pod;
+        assert_eq!((pod.labels, pod.named_ports), (vec!["k8s:app=web".to_owned()], vec!["http:80/TCP".to_owned()]));
         env[4].1 = "K8S_POD_NAMESPACE=shop;K8S_POD_NAME=cart;K8S_POD_LABELS=-";
         assert!(parse(&env, CONF).unwrap_err().contains("K8S_POD_LABELS: label key \"-\""));
         env[0].1 = "DEL";

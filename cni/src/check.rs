@@ -1,11 +1,11 @@
-//! CHECK.
+//! The command CHECK: verifies what ADD set up.
 
 use crate::agent::Agent;
 use crate::call::Call;
 use crate::error::Error;
 use crate::interface;
 
-/// Whether what ADD made is still there, in the agent and in the sandbox.
+/// Fails if the agent has lost the endpoint, or the sandbox one of its addresses.
 pub(crate) fn run(call: &Call) -> Result<(), Error> {
     let endpoint = Agent::new(&call.conf.socket_path).endpoint(&call.attachment.id())?;
     let netns = call.netns.as_deref().ok_or(Error::Environment { name: "CNI_NETNS", rule: "is required" })?;

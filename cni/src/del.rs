@@ -1,4 +1,4 @@
-//! DEL.
+//! The command DEL: disconnects a sandbox from the pod network.
 
 use std::fs;
 use std::net::IpAddr;
@@ -11,14 +11,14 @@ use crate::call::Call;
 use crate::error::Error;
 use crate::interface;
 
-/// Disconnects the sandbox. What is not there any more is disconnected already; with no agent a note is left in the
-/// queue that it reads when it starts.
+/// Disconnects the sandbox. Parts that no longer exist are not an error. If no agent answers, the delete goes into the
+/// queue that the agent reads when it starts.
 pub(crate) fn run(call: &Call) -> Result<(), Error> {
     let agent = Agent::new(&call.conf.socket_path);
     match agent.delete(&call.attachment.id()) {
-        // Its addresses went with it, and may be somebody else's by now.
+        // The agent released the addresses with the endpoint, and another pod may have them by now.
         Ok(true) => {}
-        // An ADD that died before its endpoint left addresses behind.
+        // An ADD that died before it created the endpoint may have left addresses allocated.
         Ok(false) => {
             for ip in left(&agent, call) {
                 agent.release(ip).ok();
@@ -30,29 +30,29 @@ pub(crate) fn run(call: &Call) -> Result<(), Error> {
     interface::remove(&interface::host_ifname(&call.attachment))
 }
 
-/// The addresses that the agent keeps for an attachment without an endpoint.
+/// Returns the addresses that the agent still keeps for an attachment without an endpoint.
 fn left(agent: &Agent, call: &Call) -> Vec<IpAddr> {
     match agent.addresses() {
         Ok(Some(addresses)) => {
             let ours = |owner: &str| Attachment::of_owner(owner).as_ref() == Some(&call.attachment);
             addresses.reservations.into_iter().filter(|held| ours(&held.owner)).map(|held| held.ip).collect()
         }
-        // An agent of an earlier version does not say whose an address is.
+        // An agent of an earlier version does not list owners, so use the addresses in the result of the earlier ADD.
         _ => call.previous_ips(),
     }
 }
 
-/// The queue lies beside the agent's socket: that is what both know without talking.
+/// Returns the queue's path. It is beside the agent's socket, the only path that plugin and agent share.
 fn queue(socket: &Path) -> PathBuf {
     socket.with_file_name("deleteQueue")
 }
 
-/// One file a delete, named like the pod's interface, so that a repeated DEL adds none.
+/// Writes the delete as one file, named like the pod's host interface, so that a repeated DEL adds no second file.
 fn enqueue(queue: &Path, call: &Call) -> Result<(), Error> {
     let name = interface::host_ifname(&call.attachment);
     let temporary = queue.join(format!(".{name}"));
     let write = || {
-        // Whatever umask the container runtime has: the agent deletes endpoints by what lies there.
+        // Set the mode, whatever the runtime's umask is: the agent deletes the endpoints that these files name.
         fs::DirBuilder::new().recursive(true).mode(0o700).create(queue)?;
         fs::write(&temporary, call.attachment.id())?;
         fs::rename(&temporary, queue.join(&name))

@@ -1,4 +1,4 @@
-//! Failures as the specification wants them: a code, a message, details.
+//! Errors in the format of the CNI specification: code, message and details.
 
 use std::io;
 
@@ -13,7 +13,7 @@ pub(crate) enum Error {
     Command { version: String, command: &'static str },
     #[error("environment variable {name} {rule}")]
     Environment { name: &'static str, rule: &'static str },
-    /// One of the arguments in a variable.
+    /// An argument in `CNI_ARGS` is invalid.
     #[error("environment variable CNI_ARGS: {name}: {rule}")]
     Argument { name: &'static str, rule: String },
     #[error("{what}")]
@@ -26,23 +26,23 @@ pub(crate) enum Error {
     NoAgent { path: String, source: io::Error },
     #[error("the agent's answer to {request} cannot be read: {rule}")]
     Answer { request: String, rule: String },
-    /// The agent says so itself.
+    /// The agent answered with an error; the message is the agent's.
     #[error("{message}")]
     Refused { status: u16, message: String },
     #[error("{what}")]
     Network { what: String, source: netlink::Error },
     #[error("{0}")]
     Check(String),
-    /// What STATUS says when no pod can be added.
+    /// The answer to STATUS when no pod can be added.
     #[error(transparent)]
     Unavailable(Box<Self>),
-    /// The same, and those that are there may be cut off.
+    /// The answer to STATUS when no pod can be added, and existing pods may have lost their network.
     #[error(transparent)]
     Limited(Box<Self>),
 }
 
 impl Error {
-    /// The specification's number; from 100 on they are ours.
+    /// Returns the CNI error code. Codes from 100 on are this plugin's own.
     fn code(&self) -> u32 {
         match self {
             Self::Version { .. } | Self::Command { .. } => 1,
@@ -50,7 +50,7 @@ impl Error {
             Self::Io { .. } => 5,
             Self::Configuration(_) | Self::Answer { .. } => 6,
             Self::Unusable(_) => 7,
-            // "Try again later": the agent is restarting, or the store does not answer.
+            // Code 11 means "try again later": the agent is restarting, or the store does not answer.
             Self::NoAgent { .. } | Self::Refused { status: 500.., .. } => 11,
             Self::Unavailable(_) => 50,
             Self::Limited(_) => 51,
@@ -60,7 +60,7 @@ impl Error {
         }
     }
 
-    /// The error as the runtime reads it from standard output.
+    /// Formats the error as the JSON that the runtime reads from standard output.
     pub(crate) fn to_json(&self, version: &str) -> String {
         let mut details = Vec::new();
         let mut source = std::error::Error::source(self);

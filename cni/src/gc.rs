@@ -1,12 +1,12 @@
-//! GC: what is left of attachments that the runtime no longer knows goes.
+//! The command GC: removes what is left of attachments that the runtime no longer knows.
 //!
 //! ```text
 //!   the host's ends of this network's pods ──┐
 //!   endpoints that the agent knows ──────────┼── not among the valid attachments ──> removed
 //!   addresses that it keeps for somebody ────┘
 //! ```
-//! Attachments of other networks stay, and those that `causeway endpoint add` made. Of pods that earlier versions of the
-//! plugin attached the network is not known: they stay as long as their interface does.
+//! Attachments of other networks stay, and so do those that `causeway endpoint add` made. The network of pods that an
+//! earlier version of the plugin attached is not known: they stay as long as their interface exists.
 
 use std::collections::BTreeSet;
 use std::net::IpAddr;
@@ -20,14 +20,14 @@ use crate::error::Error;
 use crate::interface::{self, host_ifname};
 use crate::network::{self, PodLink};
 
-/// What the agent has.
+/// The agent's endpoints and allocated addresses.
 #[derive(Default)]
 struct Known {
     endpoints: Vec<Attachment>,
     reservations: Vec<IpamReservation>,
 }
 
-/// What is to go.
+/// What GC removes.
 #[derive(Debug, Default, PartialEq, Eq)]
 struct Stale {
     endpoints: Vec<Attachment>,
@@ -35,8 +35,8 @@ struct Stale {
     addresses: Vec<IpAddr>,
 }
 
-/// Removes as much as it can; the first failure is told after that. What an agent that does not answer has, it gives up
-/// itself when it starts and finds no interface.
+/// Removes as much as it can, then returns the first failure. An agent that does not answer now removes its own part at
+/// its next start, when it finds no interface.
 pub(crate) fn run(call: &Call) -> Result<(), Error> {
     let agent = Agent::new(&call.conf.socket_path);
     let links = network::pod_links()?;
@@ -52,7 +52,8 @@ pub(crate) fn run(call: &Call) -> Result<(), Error> {
         }
         !hangs
     };
-    // Programs go before their interface, as for DEL; an agent that hangs is not asked again.
+    // The agent removes the programs before their interface is deleted, as for DEL. An agent that does not answer is
+    // not asked again.
     let answers = stale.endpoints.iter().all(|endpoint| note(agent.delete(&endpoint.id()).map(drop)));
     for link in &stale.links {
         note(interface::remove(link));
@@ -70,7 +71,7 @@ fn ask(agent: &Agent) -> Result<Known, Error> {
     let routers = [addressing.ipv4, addressing.ipv6].into_iter().flatten();
     let routers: Vec<IpAddr> = routers.filter_map(|family| family.ip.parse().ok()).collect();
     if !network::has_any(&routers)? {
-        // Every pod would seem to have lost its interface.
+        // Pods of an agent in another network namespace have no interface here, so GC would remove them all.
         let text = "the agent that answers is one of another network namespace: its pods are left alone";
         return Err(Error::Check(text.to_owned()));
     }
@@ -89,7 +90,7 @@ fn stale(network: &str, valid: &[Attachment], links: &[PodLink], known: &Known) 
     let ours = network::of_network(network, links);
     let goes = |link: &&PodLink| ours.contains(&*link.name) && !valid.contains(&link.name);
     let kept: BTreeSet<&str> = links.iter().filter(|link| !goes(link)).map(|link| &*link.name).collect();
-    // Without an interface there is no attachment, whatever its network was.
+    // An attachment without an interface is stale, whatever its network was.
     let is_stale = |attachment: &Attachment| {
         let name = host_ifname(attachment);
         !attachment.is_by_hand() && !valid.contains(&name) && !kept.contains(&*name)

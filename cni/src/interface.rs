@@ -1,4 +1,4 @@
-//! The veth pair of a pod: its names, and the pod's side.
+//! Creates, configures and removes a pod's veth pair.
 
 use std::net::IpAddr;
 use std::path::Path;
@@ -10,7 +10,7 @@ use crate::attachment::Attachment;
 use crate::error::Error;
 use crate::network;
 
-/// A pod's pair.
+/// A pod's veth pair.
 pub(crate) struct Pair {
     pub(crate) host_ifname: String,
     pub(crate) host_index: u32,
@@ -18,22 +18,24 @@ pub(crate) struct Pair {
     pub(crate) mac: Mac,
 }
 
-/// An address of the pod and the router it reaches everything by.
+/// An address of the pod, and the gateway of its default route.
 pub(crate) struct Address {
     pub(crate) ip: IpAddr,
     pub(crate) gateway: IpAddr,
 }
 
-/// `lxc` and twelve hexadecimal digits of the attachment: the same for every call about it.
+/// Returns the name of the pod's interface on the host: `lxc` and twelve hexadecimal digits, a hash of the attachment.
+/// Every call about an attachment gets the same name.
 pub(crate) fn host_ifname(attachment: &Attachment) -> String {
-    // FNV-1a: names need no secrecy, and a collision shows as an existing link of another pod.
+    // FNV-1a is enough: names need not be secret, and among the pods of a node a collision of 48 bits is very unlikely.
+    // It would not be noticed: `create` replaces the link that has the name.
     let bytes = attachment.container_id.bytes().chain([0]).chain(attachment.ifname.bytes());
     let hash = bytes
         .fold(0xcbf2_9ce4_8422_2325_u64, |hash, byte| (hash ^ u64::from(byte)).wrapping_mul(0x0000_0100_0000_01b3));
     format!("lxc{:012x}", hash & 0xffff_ffff_ffff)
 }
 
-/// Makes the pair, its pod side in `netns`; what an unfinished call left is replaced. Both sides are down.
+/// Creates the pair, with the pod's end in `netns` and both ends down. Replaces the pair of an unfinished earlier call.
 pub(crate) fn create(attachment: &Attachment, network: &str, netns: &Path, mtu: u32) -> Result<Pair, Error> {
     let (host_ifname, ifname) = (host_ifname(attachment), &*attachment.ifname);
     let failed = |what: String| move |source| Error::Network { what, source };
@@ -41,7 +43,7 @@ pub(crate) fn create(attachment: &Attachment, network: &str, netns: &Path, mtu: 
     let mut netlink = Netlink::open().map_err(failed("reach the kernel's routing tables".to_owned()))?;
     let what = || format!("make the pair {host_ifname} and {ifname}");
     netlink.delete_link_if_exists(&host_ifname).map_err(failed(what()))?;
-    // The pod and the agent learn both: nobody may give the devices others.
+    // Set both MAC addresses explicitly, so that udev does not change them: the pod and the agent are told both.
     let (host_mac, mac) = (Mac::random(), Mac::random());
     let host = PeerSpec { name: &host_ifname, mac: Some(host_mac), mtu: Some(mtu), namespace: None };
     let peer = PeerSpec { name: ifname, mac: Some(mac), mtu: Some(mtu), namespace: Some(&namespace) };
@@ -53,7 +55,7 @@ pub(crate) fn create(attachment: &Attachment, network: &str, netns: &Path, mtu: 
     Ok(Pair { host_ifname, host_index, host_mac, mac })
 }
 
-/// Addresses, the router as permanent neighbour, and routes through it, in the pod.
+/// Sets up the pod's end: addresses, the gateway as a permanent neighbour, and routes through it.
 pub(crate) fn configure(
     netns: &Path,
     ifname: &str,
@@ -66,11 +68,11 @@ pub(crate) fn configure(
     in_namespace(&namespace, |netlink| {
         let ipv6 = |name: &str| format!("net/ipv6/conf/{ifname}/{name}");
         if addresses.iter().any(|address| address.ip.is_ipv6()) {
-            // Runtimes disable IPv6 in sandboxes that ask for none.
+            // Container runtimes disable IPv6 in sandboxes that do not ask for it.
             write_sysctl_if_exists(&ipv6("disable_ipv6"), "0")?;
             write_sysctl_if_exists(&ipv6("accept_ra"), "0")?;
         } else {
-            // The datapath drops all IPv6 of this pod: programs in it shall know at once, instead of waiting for answers.
+            // The datapath drops this pod's IPv6 packets. With IPv6 off, programs fail at once instead of timing out.
             write_sysctl_if_exists(&ipv6("disable_ipv6"), "1")?;
         }
         let link = netlink.link(ifname)?.index;
@@ -88,19 +90,19 @@ pub(crate) fn configure(
     .map_err(failed)
 }
 
-/// Opens the host's side: from now on the pod sends and receives.
+/// Sets the host's end up. From now on the pod can send and receive.
 pub(crate) fn open(pair: &Pair) -> Result<(), Error> {
     let failed = |source| Error::Network { what: format!("open {}", pair.host_ifname), source };
     Netlink::open().and_then(|mut netlink| netlink.set_up(pair.host_index)).map_err(failed)
 }
 
-/// Removes the pair; an absent one is removed already.
+/// Removes the pair, if it exists.
 pub(crate) fn remove(host_ifname: &str) -> Result<(), Error> {
     let failed = |source| Error::Network { what: format!("remove {host_ifname}"), source };
     Netlink::open().and_then(|mut netlink| netlink.delete_link_if_exists(host_ifname)).map(|_| ()).map_err(failed)
 }
 
-/// The addresses of the pod's interface.
+/// Lists the addresses of the pod's interface.
 pub(crate) fn addresses(netns: &Path, ifname: &str) -> Result<Vec<IpAddr>, Error> {
     let failed = |source| Error::Network { what: format!("look at {ifname} in {}", netns.display()), source };
     let namespace = Namespace::open_path(netns).map_err(failed)?;
@@ -115,7 +117,7 @@ fn host_net(ip: IpAddr) -> IpNet {
     IpNet::from(ip)
 }
 
-fn in_namespace<T: Send>(
+pub(crate) fn in_namespace<T: Send>(
     namespace: &Namespace,
     work: impl FnOnce(&mut Netlink) -> netlink::Result<T> + Send,
 ) -> netlink::Result<T> {

@@ -6,8 +6,11 @@
 //!                                    GC: what is left of attachments that the runtime no longer knows
 //!                                    CHECK, STATUS, VERSION
 //! ```
-//! It runs in the node's network namespace, plumbs the pod's side itself, and keeps nothing: what it made it can find
-//! again by name. An ADD that fails takes back everything it did.
+//! Under the name `loopback` it is the plugin that sets up loopback devices.
+//!
+//! The plugin runs in the node's network namespace and sets up the pod's side itself. Between calls it keeps only two
+//! things: a network's name, as the alias of the pod's interface on the host, and the deletes that it queued for the
+//! agent. It finds everything else by name. An ADD that fails undoes everything it did.
 
 use std::io::{Read, Write};
 use std::process::ExitCode;
@@ -15,14 +18,17 @@ use std::process::ExitCode;
 mod add;
 mod agent;
 mod attachment;
+mod bandwidth;
 mod call;
 mod check;
 mod del;
 mod error;
 mod gc;
-mod given;
+mod install;
 mod interface;
+mod loopback;
 mod network;
+mod pod_arguments;
 mod result;
 mod sandbox;
 mod status;
@@ -31,7 +37,7 @@ mod usage;
 use call::{Call, Command};
 use error::Error;
 
-/// No network configuration comes near it; what is cut off here is no JSON.
+/// Size limit of the network configuration, 1 MiB. A longer one is cut off here, and then refused as invalid JSON.
 const MAX_CONFIGURATION: u64 = 1 << 20;
 
 fn main() -> ExitCode {
@@ -43,9 +49,13 @@ fn main() -> ExitCode {
         .take(MAX_CONFIGURATION)
         .read_to_end(&mut stdin)
         .map_err(|source| Error::Io { what: "read the network configuration from standard input", source })
-        .and_then(|_| Call::parse(|name| std::env::var(name).ok(), &stdin))
         .map_err(|error| (result::NEWEST.to_owned(), error))
-        .and_then(|call| {
+        .and_then(|_| {
+            let env = |name: &str| std::env::var(name).ok();
+            if loopback::is_called(std::env::args().next().as_deref()) {
+                return loopback::answer(env, &stdin);
+            }
+            let call = Call::parse(env, &stdin).map_err(|error| (result::NEWEST.to_owned(), error))?;
             let version = call.conf.cni_version.clone();
             sandbox::check(&call).and_then(|()| run(&call)).map_err(|error| (version, error))
         });
@@ -53,7 +63,7 @@ fn main() -> ExitCode {
         Ok(text) => (text, ExitCode::SUCCESS),
         Err((version, error)) => (error.to_json(&version), ExitCode::FAILURE),
     };
-    // Nothing is left to tell a runtime that has closed its end.
+    // Ignore a failed write: the runtime has closed its end, so nobody would read an error.
     std::io::stdout().write_all(text.as_bytes()).ok();
     code
 }

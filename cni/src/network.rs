@@ -1,4 +1,5 @@
-//! Which network a pod's interface belongs to, written on the host's end of it: the plugin keeps nothing else.
+//! Marks the pod interfaces of a CNI network: its name is the alias (`ip link set alias`) of each interface on the
+//! host, so that GC can tell networks apart.
 
 use std::collections::BTreeSet;
 use std::net::IpAddr;
@@ -8,47 +9,48 @@ use netlink::{LinkKind, Netlink};
 use crate::attachment::Attachment;
 use crate::error::Error;
 
-/// What our labels begin with.
+/// Prefix of the aliases.
 const LABEL: &str = "CNI network ";
-/// The kernel takes 254 bytes. Networks that differ only behind this many are one to GC.
+/// Longest network name in an alias, in bytes. The kernel allows 254 for the whole alias. GC cannot tell apart networks
+/// whose names differ only after this length.
 const MAX_NAME: usize = 200;
-/// The devices that all pods' packets pass; the agent makes them.
+/// The devices that the packets of all pods pass. The agent creates them.
 const SHARED: [&str; 2] = ["causeway_host", "causeway_vxlan"];
 
-/// The host's end of a pod.
+/// The host's end of a pod's veth pair.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub(crate) struct PodLink {
     pub(crate) name: String,
-    /// None on those of earlier versions, and of pods that no runtime attached.
+    /// The alias. `None` for pods that an earlier version of the plugin attached, or `causeway endpoint add`.
     pub(crate) label: Option<String>,
 }
 
-/// The label of an attachment; none for those that no runtime knows, so that no runtime has them collected.
+/// Returns the alias for an attachment. `None` if `causeway endpoint add` made it, so that no runtime's GC removes it.
 pub(crate) fn label(network: &str, attachment: &Attachment) -> Option<String> {
     (!attachment.is_by_hand()).then(|| label_of(network))
 }
 
-/// The label of a network.
+/// Returns the alias for a network.
 pub(crate) fn label_of(network: &str) -> String {
     let ends = network.char_indices().map(|(at, c)| at + c.len_utf8());
     let end = ends.take_while(|end| *end <= MAX_NAME).last().unwrap_or_default();
     format!("{LABEL}{}", network.get(..end).unwrap_or_default())
 }
 
-/// The host's ends of all pods.
+/// Lists the host's ends of all pods.
 pub(crate) fn pod_links() -> Result<Vec<PodLink>, Error> {
     let links = links()?.into_iter().filter(is_pod);
     Ok(links.map(|link| PodLink { name: link.name, label: link.alias }).collect())
 }
 
-/// Whether one of these addresses is this network namespace's.
+/// Returns whether this network namespace has one of these addresses.
 pub(crate) fn has_any(ips: &[IpAddr]) -> Result<bool, Error> {
     let failed = |source| Error::Network { what: "list the addresses of this host".to_owned(), source };
     let here = Netlink::open().and_then(|mut netlink| netlink.addresses(None)).map_err(failed)?;
     Ok(here.iter().any(|(_, net)| ips.contains(&net.addr())))
 }
 
-/// What keeps pods that are there from being reached: a sentence.
+/// Says in a sentence why existing pods have no network; `None` if no fault is found.
 pub(crate) fn fault() -> Option<String> {
     let links = links().ok().filter(|links| links.iter().any(is_pod))?;
     let works = |device: &&str| links.iter().any(|link| link.name == **device && link.up);
@@ -63,13 +65,13 @@ fn links() -> Result<Vec<netlink::Link>, Error> {
     Netlink::open().and_then(|mut netlink| netlink.links()).map_err(failed)
 }
 
-/// By the names that [`crate::interface::host_ifname`] gives.
+/// Recognizes the names that [`crate::interface::host_ifname`] makes.
 fn is_pod(link: &netlink::Link) -> bool {
     let digits = link.name.strip_prefix("lxc").unwrap_or_default();
     link.kind == LinkKind::Veth && digits.len() == 12 && digits.bytes().all(|digit| digit.is_ascii_hexdigit())
 }
 
-/// The interfaces that belong to a network.
+/// Returns the interfaces of a network's pods.
 pub(crate) fn of_network<'a>(network: &str, links: &'a [PodLink]) -> BTreeSet<&'a str> {
     let label = label_of(network);
     links.iter().filter(|link| link.label.as_ref() == Some(&label)).map(|link| &*link.name).collect()

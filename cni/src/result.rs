@@ -1,13 +1,13 @@
-//! What ADD and VERSION answer.
+//! Formats the results of ADD and VERSION.
 
 use serde_json::{Value, json};
 
-/// The versions of the specification whose calls we understand.
+/// The supported versions of the CNI specification.
 pub(crate) const SUPPORTED: [&str; 5] = ["0.3.0", "0.3.1", "0.4.0", "1.0.0", "1.1.0"];
-/// The newest of them.
+/// The newest supported version.
 pub(crate) const NEWEST: &str = "1.1.0";
 
-/// What ADD made.
+/// The result of ADD.
 pub(crate) struct Added<'a> {
     pub(crate) version: &'a str,
     pub(crate) host_ifname: &'a str,
@@ -15,15 +15,15 @@ pub(crate) struct Added<'a> {
     pub(crate) ifname: &'a str,
     pub(crate) mac: String,
     pub(crate) netns: &'a str,
-    /// Of the interface.
+    /// MTU of the interface.
     pub(crate) mtu: u32,
-    /// Of its routes: what fits through the tunnel.
+    /// MTU of its routes: the largest packet that fits through the tunnel.
     pub(crate) route_mtu: u32,
-    /// Address with prefix length, and its gateway.
+    /// Pairs of an address with prefix length and its gateway.
     pub(crate) ips: Vec<(String, String)>,
 }
 
-/// In the version that was asked in, where we know it.
+/// Returns the result of VERSION, in the format of the version that the runtime asked with, if supported.
 pub(crate) fn versions(asked: &str) -> String {
     let version = if SUPPORTED.contains(&asked) { asked } else { NEWEST };
     json!({"cniVersion": version, "supportedVersions": SUPPORTED}).to_string()

@@ -1,4 +1,4 @@
-//! Whether `CNI_NETNS` is a network namespace, before an agent is asked for anything.
+//! Checks that `CNI_NETNS` is a network namespace, before the agent is asked for anything.
 
 use std::fs;
 use std::io::ErrorKind;
@@ -10,7 +10,7 @@ use netlink::Namespace;
 use crate::call::{Call, Command};
 use crate::error::Error;
 
-/// Fails for ADD and CHECK when it is none. A DEL comes after the sandbox may have gone.
+/// Fails for ADD and CHECK if it is not one. DEL is not checked, because the sandbox may be gone already.
 pub(crate) fn check(call: &Call) -> Result<(), Error> {
     let Some(path) = call.netns.as_ref().filter(|_| matches!(call.command, Command::Add | Command::Check)) else {
         return Ok(());
@@ -19,7 +19,7 @@ pub(crate) fn check(call: &Call) -> Result<(), Error> {
     if !path.is_absolute() {
         return broken("is not an absolute path");
     }
-    // Opening a FIFO would wait for its other end.
+    // `metadata` and not `open`: opening a FIFO would block until another process opens it.
     if !fs::metadata(path).is_ok_and(|metadata| metadata.is_file()) {
         return broken("names no file: is the sandbox still there?");
     }
@@ -27,12 +27,12 @@ pub(crate) fn check(call: &Call) -> Result<(), Error> {
         Err(netlink::Error::Namespace { source, .. }) if source.kind() == ErrorKind::InvalidInput => {
             broken("is not a network namespace")
         }
-        // Whatever else is wrong shows when the interface is made.
+        // Other errors are reported when the interface is created.
         _ => Ok(()),
     }
 }
 
-/// Refuses our own network namespace: the pod's default route would replace the host's.
+/// Refuses the host's own network namespace: the pod's default route would replace the host's.
 pub(crate) fn check_not_ours(netns: &Path) -> Result<(), Error> {
     let id = |path: &Path| fs::metadata(path).ok().map(|metadata| (metadata.dev(), metadata.ino()));
     match id(netns) {

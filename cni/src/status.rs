@@ -1,12 +1,12 @@
-//! STATUS: whether ADD would work.
+//! The command STATUS: checks whether ADD would work.
 
 use crate::agent::Agent;
 use crate::call::Call;
 use crate::error::Error;
 use crate::network;
 
-/// Fails when no pod can be added. A store that does not answer is no such reason: pods whose labels the cluster knows
-/// start without it, and runtimes take a node without network out of service.
+/// Fails if no pod can be added. A store that does not answer is not a failure: pods whose labels already have an
+/// identity start without it, and a failure would make the runtime take the node out of service.
 pub(crate) fn run(call: &Call) -> Result<(), Error> {
     let agent = Agent::new(&call.conf.socket_path);
     let ready = || {
@@ -18,7 +18,7 @@ pub(crate) fn run(call: &Call) -> Result<(), Error> {
     };
     match (ready(), network::fault()) {
         (Ok(()), None) => Ok(()),
-        // An agent that is gone cuts nobody off: programs and maps stay.
+        // Without an agent, existing pods keep their network: eBPF programs and maps stay in the kernel.
         (Err(error), None) => Err(Error::Unavailable(Box::new(error))),
         (_, Some(fault)) => Err(Error::Limited(Box::new(Error::Check(fault)))),
     }

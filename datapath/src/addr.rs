@@ -1,7 +1,12 @@
-//! Addresses and ports between their two worlds.
+//! Converts addresses between Rust's types and those of the eBPF maps and of netlink.
 
 use ebpf_abi::{Addr4, Addr6};
+use ipnet::IpNet;
 use std::net::{IpAddr, Ipv4Addr, Ipv6Addr};
+
+pub(crate) fn net(prefix: model::Prefix) -> IpNet {
+    IpNet::new(prefix.addr(), prefix.bits()).expect("a prefix is no longer than its address")
+}
 
 pub(crate) fn addr4(ip: Ipv4Addr) -> Addr4 {
     u32::from_ne_bytes(ip.octets())

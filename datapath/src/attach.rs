@@ -10,6 +10,7 @@
 
 mod filter;
 mod link;
+mod place;
 
 use crate::{
     pins::{self, HOST_DEVICE, VXLAN_DEVICE},
@@ -23,6 +24,7 @@ use std::{
 };
 
 pub(crate) use filter::remove_all as remove_filters;
+pub(crate) use place::Place;
 
 /// How programs are attached to interfaces.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -40,14 +42,6 @@ pub enum Attachment {
 pub(crate) struct Attacher {
     root: PathBuf,
     attachment: Attachment,
-}
-
-/// An interface's side that has a program of ours.
-#[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord)]
-pub(crate) struct Place {
-    pub(crate) interface: String,
-    pub(crate) ifindex: u32,
-    pub(crate) hook: Hook,
 }
 
 // === impl Attachment ===

@@ -1,4 +1,4 @@
-//! Takes away what outlives the agent: pins, and with them programs and maps, and devices.
+//! Removes what outlives the agent: pins (and with them programs and maps) and devices.
 
 use crate::{
     Error,

@@ -1,6 +1,6 @@
 //! What the agent decides before the programs are loaded.
 
-use crate::devices;
+use crate::addr;
 use ipnet::IpNet;
 use model::Prefix;
 use std::{
@@ -95,7 +95,7 @@ impl Config {
     /// Network and mask of the first IPv4 pod CIDR. Later ones are served too, a little slower.
     #[must_use]
     pub(crate) fn pod_cidr4(&self) -> Option<(Ipv4Addr, Ipv4Addr)> {
-        self.pod_cidrs.iter().find_map(|cidr| match devices::net(*cidr) {
+        self.pod_cidrs.iter().find_map(|cidr| match addr::net(*cidr) {
             IpNet::V4(net) => Some((net.network(), net.netmask())),
             IpNet::V6(_) => None,
         })
@@ -104,7 +104,7 @@ impl Config {
     /// The same for IPv6.
     #[must_use]
     pub(crate) fn pod_cidr6(&self) -> Option<(Ipv6Addr, Ipv6Addr)> {
-        self.pod_cidrs.iter().find_map(|cidr| match devices::net(*cidr) {
+        self.pod_cidrs.iter().find_map(|cidr| match addr::net(*cidr) {
             IpNet::V6(net) => Some((net.network(), net.netmask())),
             IpNet::V4(_) => None,
         })

@@ -1,4 +1,4 @@
-//! The flows in the kernel: listed, collected, forgotten.
+//! Lists the tracked flows, and deletes those that have expired or that belong to an address with a new owner.
 
 use crate::{
     MapId,
@@ -79,12 +79,12 @@ pub fn list(kernel: &mut impl Kernel, now: Now) -> Result<Vec<Flow>, KernelError
     Ok(flows)
 }
 
-/// Deletes every flow with one of these addresses at either end: the next owner shall not inherit
-/// them. One walk of the map serves all of them.
+/// Deletes every flow with one of these addresses at either end, so that the next owner does not inherit it. Walks the
+/// map once for all addresses.
 ///
 /// # Errors
 /// The kernel's refusal.
-pub fn forget(kernel: &mut impl Kernel, ips: &[IpAddr]) -> Result<usize, KernelError> {
+pub fn delete_flows_of(kernel: &mut impl Kernel, ips: &[IpAddr]) -> Result<usize, KernelError> {
     let mut deleted = 0;
     if ips.iter().any(IpAddr::is_ipv4) {
         deleted += delete_where(kernel, MapId::Ct4, |key, _| touches::<Addr4>(key, ips))?.deleted;
@@ -107,7 +107,7 @@ pub fn flush(kernel: &mut impl Kernel) -> Result<usize, KernelError> {
     Ok(deleted)
 }
 
-/// Deletes what is over. The programs ignore expired entries anyway; this makes room.
+/// Deletes expired flows, to make room: the programs ignore them anyway.
 ///
 /// # Errors
 /// The kernel's refusal.

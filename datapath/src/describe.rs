@@ -1,9 +1,8 @@
-//! One row of a map in words, whatever the map.
+//! Formats one row of any map for people.
 
 use crate::{
     MapId,
     addr::{Address, ip4},
-    journal::Seen,
 };
 use ebpf_abi::{
     Addr4, Addr6, Backend, BackendState, CtEntry, CtKey, CtScope, Endpoint, EndpointFlags, IpcacheEntry, LpmKey, Plain,
@@ -11,6 +10,15 @@ use ebpf_abi::{
 };
 use model::{L3n4Addr, Prefix, Protocol};
 use std::net::SocketAddr;
+
+/// What a row of a map is about.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum RowSubject {
+    /// A row of the ipcache.
+    Prefix(Prefix),
+    /// A backend that was written; of a deleted one only its number is known.
+    Backend(L3n4Addr),
+}
 
 /// Key and value; bytes in hexadecimal where they are not understood. No value: a deleted row's.
 pub(crate) fn row(map: MapId, key: &[u8], value: Option<&[u8]>) -> (String, String) {
@@ -35,24 +43,24 @@ pub(crate) fn row(map: MapId, key: &[u8], value: Option<&[u8]>) -> (String, Stri
 }
 
 /// What a row is about, for those who wait for it.
-pub(crate) fn seen(map: MapId, key: &[u8], value: Option<&[u8]>) -> Option<Seen> {
-    fn exact<A: Address>(key: &[u8]) -> Option<Seen> {
-        Some(Seen::Prefix(Prefix::host(A::from_bytes(key)?.ip())))
+pub(crate) fn subject(map: MapId, key: &[u8], value: Option<&[u8]>) -> Option<RowSubject> {
+    fn exact<A: Address>(key: &[u8]) -> Option<RowSubject> {
+        Some(RowSubject::Prefix(Prefix::host(A::from_bytes(key)?.ip())))
     }
-    fn covering<A: Address>(key: &[u8]) -> Option<Seen>
+    fn covering<A: Address>(key: &[u8]) -> Option<RowSubject>
     where
         LpmKey<A>: Plain,
     {
         let key = LpmKey::<A>::from_bytes(key)?;
-        Some(Seen::Prefix(Prefix::try_new(key.addr.ip(), u8::try_from(key.prefix_len).ok()?).ok()?))
+        Some(RowSubject::Prefix(Prefix::try_new(key.addr.ip(), u8::try_from(key.prefix_len).ok()?).ok()?))
     }
-    fn at<A: Address>(value: &[u8]) -> Option<Seen>
+    fn at<A: Address>(value: &[u8]) -> Option<RowSubject>
     where
         Backend<A>: Plain,
     {
         let backend = Backend::<A>::from_bytes(value)?;
         let proto = Protocol::from_number(backend.proto)?;
-        Some(Seen::Backend(L3n4Addr::new(backend.addr.ip(), u16::from_be(backend.port), proto)))
+        Some(RowSubject::Backend(L3n4Addr::new(backend.addr.ip(), u16::from_be(backend.port), proto)))
     }
     match map {
         MapId::Ipcache4 => exact::<Addr4>(key),

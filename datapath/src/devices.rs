@@ -1,7 +1,9 @@
 //! The node's own interfaces.
 
 use crate::{
-    Config, Error, parameters,
+    Config, Error,
+    addr::net,
+    parameters,
     pins::{HOST_DEVICE, NET_DEVICE, VXLAN_DEVICE},
 };
 use ipnet::IpNet;
@@ -15,7 +17,7 @@ pub struct Devices {
     pub host: u32,
 }
 
-/// Makes them as they shall be; what exists is corrected.
+/// Creates the interfaces, or corrects those that exist.
 ///
 /// # Errors
 /// What the kernel refuses, by device.
@@ -48,10 +50,6 @@ pub fn pod_route(config: &Config, host: u32, cidr: IpNet) -> Route {
         route.scope = netlink::RouteScope::Universe;
     }
     route
-}
-
-pub(crate) fn net(prefix: model::Prefix) -> IpNet {
-    IpNet::new(prefix.addr(), prefix.bits()).expect("a prefix is no longer than its address")
 }
 
 fn failed(device: &str, source: netlink::Error) -> Error {

@@ -1,4 +1,4 @@
-//! The task that keeps kernel and tables together: the clock, the waiting, the retries.
+//! The task that runs the reconciler: it has the clock, waits for changes and retries.
 
 use crate::{
     Datapath, Journal, Reconciler, Status, Tables, conntrack,
@@ -6,16 +6,16 @@ use crate::{
     return_path::{self, ReturnPath},
     routes::Routes,
 };
+use runtime::Backoff;
 use statedb::{Changes, Reader, Writer};
 use std::time::{Duration, Instant};
 use tables::{NodeRow, Realized};
 use tokio::sync::watch;
 
-/// Everything is compared this often, against changes behind our back.
+/// How often everything is compared, to undo changes that others made in the kernel.
 const COMPARE: Duration = Duration::from_secs(300);
-/// First wait after a failure; doubles up to [`MAX_BACKOFF`].
-const BACKOFF: Duration = Duration::from_millis(50);
-const MAX_BACKOFF: Duration = Duration::from_secs(30);
+/// Between attempts to write what the kernel refused.
+const RETRY: Backoff = Backoff::new(Duration::from_millis(50), Duration::from_secs(30));
 /// The first collection of expired flows: soon, because an agent that restarts often would otherwise never collect, but
 /// after the start's own work.
 const FIRST_GC: Duration = Duration::from_secs(5);
@@ -43,8 +43,8 @@ pub async fn run(inputs: Inputs, status: watch::Sender<Status>) {
     let mut reconciler = Reconciler::new(datapath.kernel().with_journal(journal), &tables, realized);
     let mut routes = Routes::new(datapath.config(), datapath.devices().host);
     let mut node_changes = nodes.changes();
-    let mut settled = datapath.replaced_maps().is_empty();
-    let mut backoff = BACKOFF;
+    let mut attached = datapath.replaced_maps().is_empty();
+    let mut failures = 0;
     let mut compare_at = runtime::now() + COMPARE;
     let mut routes_due = true;
     let (mut gc, mut gc_at) = (GC, runtime::now() + FIRST_GC);
@@ -52,26 +52,28 @@ pub async fn run(inputs: Inputs, status: watch::Sender<Status>) {
     loop {
         let mut retry_at = None;
         match reconciler.round() {
-            Ok(now) if now.pruned && !settled => match datapath.settle() {
-                Ok(()) => settled = true,
-                Err(error) => tracing::error!(%error, "replace programs"),
+            Ok(now) if now.pruned && !attached => match datapath.attach_programs() {
+                Ok(()) => attached = true,
+                Err(error) => {
+                    tracing::error!(%error, "cannot replace the eBPF programs of the earlier process; they stay attached until a retry succeeds")
+                }
             },
             Ok(_) => {}
             Err(error) => {
-                tracing::warn!(%error, source = cause(&error), "write maps");
-                retry_at = Some(runtime::now() + backoff);
+                tracing::warn!(%error, source = cause(&error), "cannot write eBPF maps; will retry");
+                retry_at = Some(runtime::now() + RETRY.after(failures + 1));
             }
         }
         if routes_due {
             match set_routes(&mut routes, &mut node_changes) {
                 Ok(()) => routes_due = false,
                 Err(error) => {
-                    tracing::warn!(%error, source = cause(&error), "set routes");
-                    retry_at.get_or_insert(runtime::now() + backoff);
+                    tracing::warn!(%error, source = cause(&error), "cannot set routes to pods; will retry");
+                    retry_at.get_or_insert(runtime::now() + RETRY.after(failures + 1));
                 }
             }
         }
-        backoff = if retry_at.is_some() { (backoff * 2).min(MAX_BACKOFF) } else { BACKOFF };
+        failures = if retry_at.is_some() { failures + 1 } else { 0 };
         status.send_if_modified(|known| {
             let changed = known != reconciler.status();
             known.clone_from(reconciler.status());
@@ -80,14 +82,14 @@ pub async fn run(inputs: Inputs, status: watch::Sender<Status>) {
         let feeds = &mut reconciler.feeds;
         let retry = retry_at.unwrap_or(compare_at);
         tokio::select! {
-            // After a failure nothing but time helps.
+            // After a failure only the timer starts the next round, not a change.
             () = feeds.endpoints.wait(), if retry_at.is_none() => {}
             () = feeds.ipcache.wait(), if retry_at.is_none() => {}
             () = feeds.policy.wait(), if retry_at.is_none() => {}
             () = feeds.frontends.wait(), if retry_at.is_none() => {}
             () = feeds.progress.wait(), if retry_at.is_none() => {}
             () = node_changes.wait(), if retry_at.is_none() => routes_due = true,
-            () = return_path.changed() => return_path::open_all(reconciler.interfaces()),
+            changed = return_path.changed() => return_path::open_changed(&changed, reconciler.interfaces()),
             () = runtime::sleep_until(Some(retry)) => {}
             () = runtime::sleep_until(Some(gc_at)) => {
                 let start = Instant::now();
@@ -107,7 +109,7 @@ pub async fn run(inputs: Inputs, status: watch::Sender<Status>) {
     }
 }
 
-/// What is behind an error, in words.
+/// The causes of an error as text.
 fn cause(error: &dyn std::error::Error) -> Option<String> {
     error.source().map(ToString::to_string)
 }
@@ -124,17 +126,17 @@ fn set_routes(routes: &mut Routes, nodes: &mut Changes<NodeRow>) -> Result<(), c
     Ok(())
 }
 
-/// Collects; `None`, and a line in the log, when that fails.
+/// Deletes expired flows; `None`, and a line in the log, when that fails.
 fn collect(kernel: &mut Pinned) -> Option<conntrack::Collected> {
     let result = conntrack::now().map(|now| conntrack::collect(kernel, now));
     let collected = match result {
         Ok(Ok(collected)) => collected,
         Ok(Err(error)) => {
-            tracing::warn!(%error, "collect expired flows");
+            tracing::warn!(%error, "cannot delete expired flows from the conntrack maps");
             return None;
         }
         Err(error) => {
-            tracing::warn!(%error, "read the clock");
+            tracing::warn!(%error, "cannot read the kernel's clock, so expired flows are not deleted");
             return None;
         }
     };

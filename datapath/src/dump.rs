@@ -1,4 +1,4 @@
-//! What the kernel holds, read from the maps alone: it works when no agent runs.
+//! Reads the contents of the kernel's maps, also while no agent runs.
 //!
 //! `Pinned::new(bpf_root)` is the kernel to pass.
 
@@ -204,7 +204,7 @@ pub fn backends(kernel: &mut impl Kernel) -> Result<Vec<BackendDump>> {
     Ok(rows)
 }
 
-/// What replies are turned back into, by the number that their flow remembers.
+/// The address that replies get back, by the reverse NAT number that their flow has.
 ///
 /// # Errors
 /// As above.

@@ -12,7 +12,7 @@ pub enum Error {
     #[error("make map {path}")]
     CreateMap { path: PathBuf, source: io::Error },
     #[error("carry flows over into {path}")]
-    Carry { path: PathBuf, source: io::Error },
+    CopyFlows { path: PathBuf, source: io::Error },
     #[error("read the kernel's tick rate")]
     Clock(#[source] io::Error),
     #[error("load the eBPF object")]

@@ -1,4 +1,4 @@
-//! From the ring buffer to values, only while somebody listens.
+//! Reads packet events from the ring buffer, only while somebody listens.
 
 mod decode;
 
@@ -20,13 +20,13 @@ use tokio::sync::{Notify, broadcast};
 pub use decode::decode;
 pub use ebpf_abi::MonitorLevel;
 
-/// Between two looks at the ring: a wake-up for each event would cost thirty packets.
+/// How often the ring is read. A wake-up for each event would cost as much CPU time as thirty packets.
 const POLL: Duration = Duration::from_millis(3);
-/// Between two looks for whether anybody still listens.
+/// How often the reader checks for listeners.
 const IDLE: Duration = Duration::from_secs(1);
 /// Events a slow listener may lag behind before it loses the oldest: a second of a busy node.
 const BACKLOG: usize = 65_536;
-/// Events read before listeners get a turn.
+/// Events that are read in one go; then listeners may run.
 const BURST: usize = 4096;
 
 /// The file of a program's source, by the number in a drop.
@@ -114,7 +114,7 @@ impl EventReader {
             while !self.events.is_listened_to() {
                 let _ = tokio::time::timeout(IDLE, self.events.0.wake.notified()).await;
             }
-            // What lies in the ring is of earlier listeners.
+            // Events that are in the ring already were meant for earlier listeners.
             while self.ring.next().is_some() {}
             let mut level = None;
             while self.events.is_listened_to() {
@@ -141,7 +141,7 @@ impl EventReader {
             count += 1;
             let event = record.get(..size_of::<Event>()).and_then(Event::from_bytes);
             if let Some(event) = event.as_ref().and_then(decode) {
-                // No receiver is no error: the last one has just left.
+                // Sending fails when the last receiver has just left, which is no error.
                 let _ = self.events.0.sender.send(Arc::new(event));
             }
         }
@@ -153,7 +153,7 @@ impl EventReader {
     fn switch(&self, level: Option<u64>) {
         let value = level.map_or(0, |level| level + 1);
         if let Err(error) = sys::update_elem(&self.config, (ConfigCell::Monitor as u32).as_bytes(), value.as_bytes()) {
-            tracing::warn!(%error, ring = %self.path.display(), "switch packet events");
+            tracing::warn!(%error, ring = %self.path.display(), "cannot switch packet events on or off");
         }
     }
 }

@@ -1,4 +1,4 @@
-//! What the kernel and this process must be able to do, found out without changing anything.
+//! Checks what the kernel and this process must be able to do, without changing anything.
 
 use crate::sys;
 use ebpf_abi::{MapKind, maps};
@@ -10,16 +10,17 @@ const SYS_ADMIN: u32 = 21;
 const PERFMON: u32 = 38;
 const BPF: u32 = 39;
 
-/// The oldest kernel: its `bpf_redirect_peer` takes packets into a pod. The test `requirements` holds the programs to it.
+/// The oldest supported kernel, because it has `bpf_redirect_peer`, which takes packets into a pod. The test
+/// `requirements` fails when the programs use anything newer.
 pub(crate) const OLDEST: (u32, u32) = (5, 10);
-/// What runs filters where the kernel has no tcx, as its modules are called.
+/// The kernel modules that clsact filters need; they are used where the kernel has no tcx.
 const FILTER_MODULES: [&str; 2] = ["sch_ingress", "cls_bpf"];
 
 /// One thing that the datapath needs.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Feature {
     pub name: &'static str,
-    /// Why it is not there, and how to mend that.
+    /// Why it is missing, and how to fix that.
     pub missing: Option<String>,
 }
 
@@ -43,7 +44,7 @@ pub fn features(bpf_root: &Path) -> Vec<Feature> {
         capability("CAP_PERFMON", &[PERFMON, SYS_ADMIN]),
         Feature { name: "bpffs", missing: sys::bpffs_fault(bpf_root, has(&[SYS_ADMIN])) },
     ];
-    // Without the capability every map would be missing, and that is said already.
+    // Without the capability every map would be reported as missing, too.
     if has(&[BPF, SYS_ADMIN]) {
         sys::lift_memory_limit();
         if !sys::has_tcx().unwrap_or_default() {
@@ -61,7 +62,7 @@ pub fn features(bpf_root: &Path) -> Vec<Feature> {
     features
 }
 
-/// Makes a map of a kind and lets it go again.
+/// Creates a map of this kind and drops it.
 fn probe(kind: MapKind) -> io::Result<()> {
     let spec = maps::ALL.iter().find(|spec| spec.kind as u32 == kind as u32);
     let spec = spec.ok_or_else(|| io::Error::other("no map of this kind is in use"))?;
@@ -70,8 +71,8 @@ fn probe(kind: MapKind) -> io::Result<()> {
     sys::create_map(spec.kind as u32, spec.key, spec.value, size, spec.flags).map(drop)
 }
 
-/// The modules for filters that this kernel was installed without. Where there is no list of modules, as in a container
-/// without the host's /lib/modules, attaching finds out.
+/// The modules for filters that are not installed for this kernel. Without a list of modules, as in a container without
+/// the host's /lib/modules, none is reported, and attaching fails later.
 fn no_filters(release: &str) -> Option<String> {
     let lists = ["modules.dep", "modules.builtin"].map(|list| format!("/lib/modules/{release}/{list}"));
     let listed: String = lists.iter().filter_map(|list| fs::read_to_string(list).ok()).collect();

@@ -1,9 +1,8 @@
-//! What was written to the kernel's maps: a bounded memory per map, counts, and whoever wants to hear of each row.
+//! Records what was written to the kernel's maps: counts, the last writes of each map, and a listener for each row.
 //!
 //! Writes of the programs themselves (conntrack, counters) are not in it.
 
-use crate::{MapId, describe, kernel::Pair};
-use model::{L3n4Addr, Prefix};
+use crate::{MapId, RowSubject, describe, map_id::Pair};
 use parking_lot::{Mutex, RwLock};
 use std::{
     collections::{BTreeMap, VecDeque},
@@ -14,7 +13,7 @@ use std::{
 /// Writes remembered per map.
 const REMEMBERED: usize = 256;
 
-/// Remembers and counts. Clones share.
+/// Clones share one record.
 #[derive(Clone, Default)]
 pub struct Journal(Arc<Inner>);
 
@@ -24,22 +23,13 @@ struct Inner {
     listener: RwLock<Option<Arc<dyn Listener>>>,
 }
 
-/// Hears of rows that the kernel took.
+/// Is told of every row that was written or deleted.
 pub trait Listener: Send + Sync {
-    /// Whether it wants to hear anything now; asked once a batch, before anything is worked out.
-    fn listens(&self) -> bool;
+    /// Whether it needs to be told now; asked once for each batch, before any row is decoded.
+    fn is_listening(&self) -> bool;
 
     /// A row was written or deleted.
-    fn hear(&self, seen: Seen);
-}
-
-/// What a row is about.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum Seen {
-    /// A row of the ipcache.
-    Prefix(Prefix),
-    /// A backend that was written; of a deleted one only its number is known.
-    Backend(L3n4Addr),
+    fn row_written(&self, subject: RowSubject);
 }
 
 #[derive(Default)]
@@ -74,7 +64,7 @@ pub struct MapEvent {
 }
 
 impl Journal {
-    /// Sets who hears of every row that the kernel took.
+    /// Sets the listener for every row that the kernel accepted.
     pub fn listen(&self, listener: Arc<dyn Listener>) {
         *self.0.listener.write() = Some(listener);
     }
@@ -94,18 +84,18 @@ impl Journal {
         error: Option<String>,
     ) {
         if error.is_none()
-            && let Some(listener) = self.0.listener.read().clone().filter(|listener| listener.listens())
+            && let Some(listener) = self.0.listener.read().clone().filter(|listener| listener.is_listening())
         {
             rows.clone()
-                .filter_map(|(key, value)| describe::seen(map, key, value))
-                .for_each(|seen| listener.hear(seen));
+                .filter_map(|(key, value)| describe::subject(map, key, value))
+                .for_each(|subject| listener.row_written(subject));
         }
         let (count, at) = (rows.len(), SystemTime::now());
         let mut maps = self.0.maps.lock();
         let first = maps.next;
         maps.next += count as u64;
         let written = maps.by_name.entry(map.spec().name).or_default();
-        // Of a batch that is larger than the memory only its end is kept.
+        // Of a batch with more rows than are remembered, only the last ones are kept.
         for (index, (key, value)) in rows.enumerate() {
             let counter = match (value.is_some(), error.is_some()) {
                 (true, false) => &mut written.updates,
@@ -184,13 +174,13 @@ mod tests {
     fn a_listener_hears_of_rows_that_the_kernel_took() {
         let journal = Journal::default();
         #[derive(Default)]
-        struct Heard(Mutex<Vec<Seen>>);
+        struct Heard(Mutex<Vec<RowSubject>>);
         impl Listener for Heard {
-            fn listens(&self) -> bool {
+            fn is_listening(&self) -> bool {
                 self.0.lock().len() < 2
             }
-            fn hear(&self, seen: Seen) {
-                self.0.lock().push(seen);
+            fn row_written(&self, subject: RowSubject) {
+                self.0.lock().push(subject);
             }
         }
         let heard = Arc::new(Heard::default());
@@ -201,7 +191,7 @@ mod tests {
         journal.updated(MapId::Ipcache4, &[(address(2), vec![0; 12])], None);
         journal.deleted(MapId::Ipcache4, &[address(3)], None);
         journal.deleted(MapId::Ipcache4, &[address(4)], None);
-        let prefixes = ["10.0.0.2/32", "10.0.0.3/32"].map(|prefix| Seen::Prefix(prefix.parse().unwrap()));
+        let prefixes = ["10.0.0.2/32", "10.0.0.3/32"].map(|prefix| RowSubject::Prefix(prefix.parse().unwrap()));
         assert_eq!(*heard.0.lock(), prefixes, "until it wants no more");
     }
 }

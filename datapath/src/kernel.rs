@@ -1,17 +1,15 @@
-//! The one seam to the kernel: maps, policy sets and programs at interfaces, as few verbs as the
-//! reconcilers need. [`Pinned`] is the real thing; [`fake::Fake`] passes the same tests without root.
+//! The interface to the kernel: maps, policy sets and programs at interfaces, with only the operations that the reconcilers
+//! need. [`Pinned`] is the implementation; [`fake::Fake`] is a double that passes the same tests without root.
 
 pub mod fake;
-mod patience;
 pub(crate) mod pinned;
+mod retry;
 
+pub use crate::map_id::Pair;
 pub use pinned::Pinned;
 
 use crate::MapId;
 use std::io;
-
-/// A key and a value as bytes.
-pub type Pair = (Vec<u8>, Vec<u8>);
 
 /// What the kernel refused.
 #[derive(Debug, thiserror::Error)]
@@ -28,7 +26,7 @@ pub enum KernelError {
 
 pub type Result<T> = std::result::Result<T, KernelError>;
 
-/// Maps and attachments. Every verb is idempotent.
+/// Maps and attachments. Every operation is idempotent.
 pub trait Kernel: Send {
     /// Writes rows. After an error any prefix of them may be written.
     ///

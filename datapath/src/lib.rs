@@ -11,7 +11,6 @@
 
 mod addr;
 mod attach;
-mod carry;
 mod cleanup;
 mod config;
 pub mod conntrack;
@@ -28,6 +27,7 @@ mod load;
 mod map_id;
 pub mod measure;
 mod metrics;
+mod old_conntrack;
 mod parameters;
 mod pins;
 pub mod plan;
@@ -41,9 +41,10 @@ mod sys;
 pub use attach::Attachment;
 pub use cleanup::{Cleaned, cleanup};
 pub use config::{Config, Timeouts};
+pub use describe::RowSubject;
 pub use error::Error;
 pub use features::{Feature, features};
-pub use journal::{Journal, Listener, MapEvent, Seen, Written};
+pub use journal::{Journal, Listener, MapEvent, Written};
 pub use load::{Cost, Datapath, Program};
 pub use map_id::MapId;
 pub use metrics::PacketMetrics;

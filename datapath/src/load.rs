@@ -1,13 +1,13 @@
-//! Programs into the kernel, maps onto their pins.
+//! Loads the programs into the kernel and pins their maps.
 
 use crate::{
     Config, Error,
     addr::{addr4, addr6},
     attach::{Attacher, Attachment, Place},
-    carry::{self, Outgrown},
     conntrack,
     devices::{self, Devices},
     kernel::{Pinned, pinned::PodPrograms},
+    old_conntrack::{self, OldConntrack},
     pins,
     sys::{self, Hook},
 };
@@ -37,7 +37,7 @@ pub struct Datapath {
     attachment: Attachment,
     replaced_maps: Vec<&'static str>,
     /// Conntrack maps of another version, until our programs have taken over.
-    outgrown: Mutex<Vec<Outgrown>>,
+    old_conntrack_maps: Mutex<Vec<OldConntrack>>,
     costs: Vec<Cost>,
 }
 
@@ -82,45 +82,46 @@ impl Datapath {
         let devices = devices::ensure(&config)?;
         let root = config.bpf_root.clone();
         prepare(&root)?;
-        let mut outgrown = carry::find(&root)?;
-        let replaced_maps = drop_unfit(&config, &mut outgrown)?;
+        let mut old_conntrack_maps = old_conntrack::find(&root)?;
+        let replaced_maps = remove_unusable_pins(&config, &mut old_conntrack_maps)?;
         let (programs, costs) = load(&config, devices.vxlan)?;
         let attachment = Attachment::choose(config.enable_tcx, sys::has_tcx().map_err(Error::Tcx)?);
         let cost = |cost: &Cost| format!("{} ({} instructions)", cost.program, cost.verified_instructions);
         let loaded = costs.iter().map(cost).collect::<Vec<_>>().join(", ");
         tracing::info!(programs = loaded, replaced = replaced_maps.join(", "), %attachment, "programs loaded");
         // An earlier process may have died with a listener.
-        let cell = sys::object_get(&pins::map(&root, &maps::CONFIG));
-        cell.and_then(|fd| sys::update_elem(&fd, (ConfigCell::Monitor as u32).as_bytes(), 0u64.as_bytes()))
-            .map_err(|source| Error::CheckPin { path: pins::map(&root, &maps::CONFIG), source })?;
-        for old in &outgrown {
+        set_cell(&root, ConfigCell::Monitor, 0)?;
+        for old in &old_conntrack_maps {
             let flows = old.copy(&root)?;
-            tracing::info!(flows, from = old.name(), "flows carried over");
+            tracing::info!(flows, from = old.name(), "tracked flows copied from the conntrack map of another version");
         }
-        let outgrown = Mutex::new(outgrown);
-        let datapath = Self { config, devices, programs, attachment, replaced_maps, outgrown, costs };
+        let old_conntrack_maps = Mutex::new(old_conntrack_maps);
+        let datapath = Self { config, devices, programs, attachment, replaced_maps, old_conntrack_maps, costs };
         // Programs that would start on emptied maps wait until these are filled again.
         if datapath.replaced_maps.is_empty() {
-            datapath.settle()?;
+            datapath.attach_programs()?;
         }
         Ok(datapath)
     }
 
-    /// Puts the loaded programs in the place of those of an earlier process. [`Self::start`] does it
-    /// unless maps had to be made anew; then it is to be called once they are filled.
+    /// Attaches the loaded programs in place of those of an earlier process. [`Self::start`] does so unless maps had to be
+    /// made anew; then the caller does it once they are filled.
     ///
     /// # Errors
-    /// [`Error::Attach`], [`Error::Carry`].
-    pub fn settle(&self) -> Result<(), Error> {
+    /// [`Error::Attach`], [`Error::CopyFlows`].
+    pub fn attach_programs(&self) -> Result<(), Error> {
+        let root = &self.config.bpf_root;
+        let mut old_maps = self.old_conntrack_maps.lock();
+        set_cell(root, ConfigCell::CopyingFlows, u64::from(!old_maps.is_empty()))?;
         self.attach_node()?;
         self.replace_pods()?;
-        let root = &self.config.bpf_root;
-        for old in self.outgrown.lock().drain(..) {
+        for old in old_maps.drain(..) {
             // Flows that began while the programs were replaced.
             let flows = old.copy(root)?;
-            tracing::info!(flows, from = old.name(), "late flows carried over");
+            tracing::info!(flows, from = old.name(), "tracked flows copied that began during the change of programs");
         }
-        carry::sweep(root)
+        set_cell(root, ConfigCell::CopyingFlows, 0)?;
+        old_conntrack::remove_old_pins(root)
     }
 
     /// The kernel for [`crate::Reconciler`].
@@ -253,6 +254,13 @@ pub(crate) fn load(config: &Config, vxlan_ifindex: u32) -> Result<(Programs, Vec
     Ok((programs, costs))
 }
 
+fn set_cell(root: &Path, cell: ConfigCell, value: u64) -> Result<(), Error> {
+    let path = pins::map(root, &maps::CONFIG);
+    sys::object_get(&path)
+        .and_then(|map| sys::update_elem(&map, (cell as u32).as_bytes(), value.as_bytes()))
+        .map_err(|source| Error::CheckPin { path, source })
+}
+
 /// Makes the map of policy sets before the loader does, which finds it at its pin.
 ///
 /// The loader describes the sets in it by BTF. Linux 5.15 to 6.1 then refuse sets without BTF, such as ours: they take "has
@@ -301,8 +309,11 @@ fn max_entries(config: &Config, spec: &MapSpec) -> u32 {
 /// Removes pins that this program version cannot use: a map reused with another layout would be
 /// read wrongly, and the loader does not look. Old programs keep the old map until they are replaced.
 ///
-/// Conntrack is set aside instead, for its flows to be carried over: tables cannot fill it again.
-fn drop_unfit(config: &Config, outgrown: &mut Vec<Outgrown>) -> Result<Vec<&'static str>, Error> {
+/// Conntrack maps are kept open instead, so that their flows can be copied: no table could fill them again.
+fn remove_unusable_pins(
+    config: &Config,
+    old_conntrack_maps: &mut Vec<OldConntrack>,
+) -> Result<Vec<&'static str>, Error> {
     let mut dropped = Vec::new();
     for spec in maps::ALL {
         let path = pins::map(&config.bpf_root, spec);
@@ -322,10 +333,15 @@ fn drop_unfit(config: &Config, outgrown: &mut Vec<Outgrown>) -> Result<Vec<&'sta
                 format!("kind {kind}, {key} bytes to {value}, {entries} entries, flags {flags:#x}")
             };
             let (found, wanted) = (shown(found), shown(wanted));
-            tracing::warn!(map = spec.name, found, wanted, "pinned map has another layout: starting anew");
+            tracing::warn!(
+                map = spec.name,
+                found,
+                wanted,
+                "pinned map has another layout: it is replaced by a new one"
+            );
             fs::remove_file(&path).map_err(failed)?;
-            if carry::is_conntrack(spec) {
-                outgrown.extend(Outgrown::new(spec, map, None).map_err(failed)?);
+            if old_conntrack::is_conntrack(spec) {
+                old_conntrack_maps.extend(OldConntrack::new(spec, map, None).map_err(failed)?);
             } else {
                 dropped.push(spec.name);
             }

@@ -29,6 +29,9 @@ pub enum MapId {
     Config,
 }
 
+/// A key and a value as bytes.
+pub type Pair = (Vec<u8>, Vec<u8>);
+
 impl MapId {
     /// The maps of flows, which the programs write.
     pub const CONNTRACK: [Self; 2] = [Self::Ct4, Self::Ct6];

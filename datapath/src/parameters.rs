@@ -17,17 +17,17 @@ pub(crate) fn of_node(config: &Config) -> netlink::Result<()> {
     if config.router_ipv6.is_some() {
         forward_ipv6()?;
     }
-    // The compiler of programs; some kernels have it always on and refuse to be told.
+    // The JIT compiler for eBPF. Some kernels have it always on and refuse the write.
     let _ = write_sysctl_if_exists("net/core/bpf_jit_enable", "1");
     Ok(())
 }
 
-/// Lets the host forward IPv6. It would then drop the routes that routers advertised, its default route among them, and
-/// heed no further ones: devices that do so now are told to go on.
+/// Lets the host forward IPv6. With forwarding on, the kernel drops the routes that routers advertised, the default
+/// route among them, and ignores further ones unless `accept_ra` is 2: devices that use them now get that value.
 fn forward_ipv6() -> netlink::Result<()> {
     for device in std::fs::read_dir("/proc/sys/net/ipv6/conf").into_iter().flatten().flatten() {
         let Ok(device) = device.file_name().into_string() else { continue };
-        // New devices copy `default`, and those of pods must not take routes from anybody.
+        // New devices copy `default`, and devices of pods must not accept advertised routes.
         if device == "all" || device == "default" || is_for_pods(&device) {
             continue;
         }

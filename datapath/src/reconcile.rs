@@ -1,4 +1,4 @@
-//! Carries the tables into the kernel: incremental rounds, whole comparisons at start, after a
+//! Brings the kernel's maps to what the tables say: change by change, and by comparing everything at the start, after a
 //! failure and on a timer.
 //!
 //! It holds no clock and no task; [`crate::driver`] does. Nothing is ever deleted from the kernel
@@ -68,7 +68,7 @@ pub struct Status {
 pub struct GcStatus {
     pub completed: u64,
     pub failed: u64,
-    /// Flows that the last one left, and took.
+    /// What the last one left and deleted.
     pub last: conntrack::Collected,
     /// How long the last one took.
     pub last_duration: std::time::Duration,
@@ -99,7 +99,7 @@ pub struct Reconciler<K> {
     planner: Planner,
     /// Endpoints that wait for policy or addresses.
     waiting: BTreeSet<EndpointId>,
-    /// Endpoints that are to be taken off.
+    /// Endpoints whose programs must be detached.
     leaving: BTreeMap<EndpointId, Endpoint>,
     /// The kernel may differ from the plan: compare everything.
     dirty: bool,
@@ -203,7 +203,7 @@ impl<K: Kernel> Reconciler<K> {
     }
 
     fn try_round(&mut self) -> Result<(), KernelError> {
-        // Progress first: whatever policy revision it names is then part of what is drained below.
+        // Progress is read first, so that the policy revision that it names is among the changes that are read below.
         let (_, progress) = self.feeds.progress.drain_with_snapshot();
         let policy_before = self.feeds.policy.drain();
         let (ipcache_changes, ipcache) = self.feeds.ipcache.drain_with_snapshot();
@@ -223,7 +223,7 @@ impl<K: Kernel> Reconciler<K> {
             policy: versions.policy.is_initialised(),
             frontends: versions.frontends.is_initialised(),
         };
-        // A removed endpoint is taken off before anything else: nothing else depends on it.
+        // Removed endpoints are detached first: nothing else depends on them.
         for change in &endpoint_changes {
             self.note_endpoint(change);
         }
@@ -236,7 +236,7 @@ impl<K: Kernel> Reconciler<K> {
             let input = Input { policy_before, ipcache: ipcache_changes, policy_after, frontends: frontend_changes };
             let round = self.planner.round(input, &versions.policy);
             for error in round.errors {
-                tracing::error!(%error, "service left out");
+                tracing::error!(%error, "service is not in the datapath");
             }
             self.apply(round.grow, &versions)?;
             for set in round.recheck {
@@ -261,7 +261,7 @@ impl<K: Kernel> Reconciler<K> {
         Ok(())
     }
 
-    /// Applies; a policy set without room is locked down and the rest goes on by comparison.
+    /// Applies a plan. When a policy set has no room, its endpoints are locked down and everything else is compared.
     fn apply(&mut self, plan: Vec<Op>, versions: &Versions) -> Result<(), KernelError> {
         match apply(&mut self.kernel, plan) {
             Err(KernelError::Full { map: crate::MapId::PolicySet(set) }) => {
@@ -273,7 +273,7 @@ impl<K: Kernel> Reconciler<K> {
     }
 
     fn overflow(&mut self, set: u32) -> Result<(), KernelError> {
-        tracing::error!(set, "policy does not fit its map: its endpoints are locked down");
+        tracing::error!(set, "policy does not fit its map: all traffic of its endpoints is denied");
         let ops = self.planner.set_overflowed(set, true);
         apply(&mut self.kernel, ops)
     }
@@ -307,7 +307,7 @@ impl<K: Kernel> Reconciler<K> {
         }
     }
 
-    /// Programs off, rows out, flows forgotten; only then may its addresses be given to another.
+    /// Detaches the programs, deletes the rows and the flows. Only then may another endpoint get the addresses.
     fn remove_leaving(&mut self) -> Result<(), KernelError> {
         if self.leaving.is_empty() {
             return Ok(());
@@ -319,7 +319,7 @@ impl<K: Kernel> Reconciler<K> {
             apply(&mut self.kernel, ops)?;
             ips.extend(row.ips());
         }
-        conntrack::forget(&mut self.kernel, &ips)?;
+        conntrack::delete_flows_of(&mut self.kernel, &ips)?;
         for id in std::mem::take(&mut self.leaving).into_keys() {
             self.realized.delete(&id);
         }

@@ -1,4 +1,4 @@
-//! Holds the committed programs to the oldest kernel: whatever they use that is newer fails here, by name, before a user's
+//! Fails, by name, when the committed programs use anything that the oldest supported kernel lacks, before a user's
 //! verifier refuses it.
 //!
 //! What needs a newer kernel has to be probed and switched off where it is missing. Nothing does today, so there is no list

@@ -8,48 +8,61 @@ use crate::{
     pins::{HOST_DEVICE, NET_DEVICE, VXLAN_DEVICE},
     sys,
 };
-use netlink::{ParameterChanges, read_sysctl, write_sysctl_if_exists};
+use netlink::{ChangedDevices, ParameterChanges, read_sysctl, write_sysctl_if_exists};
 use tokio::io::unix::AsyncFd;
 
 /// The kernel goes by the larger value of `all` and of the device itself.
 const OURS: [&str; 4] = ["all", HOST_DEVICE, NET_DEVICE, VXLAN_DEVICE];
 
-/// Hears when somebody turns the filter on.
+/// Notices when somebody turns the filter on.
 pub(crate) struct ReturnPath(Option<AsyncFd<ParameterChanges>>);
 
 impl ReturnPath {
-    /// Without the kernel's word, only the comparisons on the timer are left.
+    /// Watches the kernel's parameters. When that fails, only the comparisons on the timer turn the filter off again.
     pub(crate) fn watch() -> Self {
         let changes = ParameterChanges::open().map_err(std::io::Error::other).and_then(sys::readable);
         if let Err(error) = &changes {
-            tracing::warn!(%error, "changes of rp_filter are seen late");
+            tracing::warn!(%error, "cannot watch rp_filter; if something turns it on, only the regular comparison turns it off again");
         }
         Self(changes.ok())
     }
 
-    /// Returns when a parameter of some device changed.
-    pub(crate) async fn changed(&mut self) {
+    /// Returns when parameters have changed, and on which devices.
+    pub(crate) async fn changed(&mut self) -> ChangedDevices {
         let Some(changes) = &mut self.0 else { return std::future::pending().await };
         let heard = changes.readable_mut().await.map(|mut ready| {
-            ready.get_inner_mut().take();
+            let changed = ready.get_inner_mut().take();
             ready.clear_ready();
+            changed
         });
-        if let Err(error) = heard {
-            tracing::warn!(%error, "changes of rp_filter are seen late");
+        heard.unwrap_or_else(|error| {
+            tracing::warn!(%error, "cannot watch rp_filter; if something turns it on, only the regular comparison turns it off again");
             self.0 = None;
-        }
+            ChangedDevices { is_incomplete: true, ..ChangedDevices::default() }
+        })
     }
 }
 
 /// Turns the filter off on our devices and on those of `pods`.
 pub(crate) fn open_all<'a>(pods: impl Iterator<Item = &'a str>) {
-    for device in OURS.into_iter().chain(pods) {
+    open_each(OURS.into_iter().chain(pods));
+}
+
+fn open_each<'a>(devices: impl Iterator<Item = &'a str>) {
+    for device in devices {
         match open(device) {
             Ok(true) => tracing::debug!(device, "somebody turned rp_filter on: it is off again"),
             Ok(false) => {}
             Err(error) => tracing::warn!(device, %error, "rp_filter may drop packets of pods"),
         }
     }
+}
+
+/// The same on the devices that have changed. Each new pod changes its own, so looking at all of them would cost more with each
+/// pod.
+pub(crate) fn open_changed<'a>(changed: &ChangedDevices, pods: impl Iterator<Item = &'a str>) {
+    let is_changed = |device: &&str| changed.is_incomplete || changed.names.contains(*device);
+    open_each(OURS.into_iter().chain(pods).filter(is_changed));
 }
 
 /// Turns the filter off on one device; true when it was on. A device that is gone has none.

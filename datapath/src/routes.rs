@@ -1,9 +1,9 @@
-//! The host's routes to the pods of other nodes: what the nodes ask for, change by change.
+//! Keeps the host's routes to the pods of other nodes, change by change.
 //!
-//! The kernel's own list is read at the start, when the table has become complete, after a failure and on a timer; in
-//! between a node that changes costs its own routes only.
+//! All routes are compared with the kernel's at the start, when the table has become complete, after a failure and on a
+//! timer. In between, a change of a node touches only the routes of that node.
 
-use crate::{Config, Error, devices};
+use crate::{Config, Error, addr, devices};
 use ipnet::IpNet;
 use model::Prefix;
 use netlink::{Netlink, Route};
@@ -12,18 +12,18 @@ use std::collections::{BTreeMap, BTreeSet, HashMap};
 use std::net::IpAddr;
 use tables::NodeRow;
 
-/// Who asks for which destinations, and which of them the kernel may have otherwise.
+/// The destinations that nodes need a route to, and those that the kernel may not have as wanted.
 pub(crate) struct Routes {
     config: Config,
     host: u32,
     nodes: BTreeMap<<NodeRow as Row>::Key, RowRef<NodeRow>>,
-    /// How many ask for a destination.
+    /// How many nodes need a destination.
     users: BTreeMap<IpNet, usize>,
-    /// Destinations whose first user came, or whose last one went.
+    /// Destinations that the first node needs now, or that no node needs any more.
     due: BTreeSet<IpNet>,
-    /// The kernel may differ anywhere.
+    /// Any route of the kernel may differ: the next round compares all.
     compare: bool,
-    /// What nobody asks for goes.
+    /// Routes that no node needs are deleted.
     prune: bool,
 }
 
@@ -35,7 +35,7 @@ pub(crate) enum Step {
 }
 
 impl Routes {
-    /// Asks for the node's own CIDRs; `host` is the device that leads to pods.
+    /// Begins with the routes to the node's own CIDRs; `host` is the device that leads to pods.
     pub(crate) fn new(config: &Config, host: u32) -> Self {
         let mut routes = Self {
             config: config.clone(),
@@ -64,7 +64,7 @@ impl Routes {
             Change::Upsert(_) => (Some(row), self.nodes.insert(row.key(), row.clone())),
             Change::Delete(_) => (None, self.nodes.remove(&row.key())),
         };
-        // Asked for before it is given up: what stays is not touched.
+        // The new CIDRs are added before the old ones are removed, so routes that stay are not touched.
         for destination in now.map(|row| self.destinations(row.node.pod_cidrs())).unwrap_or_default() {
             self.ask(destination);
         }
@@ -73,7 +73,8 @@ impl Routes {
         }
     }
 
-    /// Makes it so; routes that nobody has asked for since the start go only once the nodes are `complete`.
+    /// Writes what has changed. Routes that no node has needed since the start are deleted only once the nodes are
+    /// `complete`.
     ///
     /// # Errors
     /// [`Error::Routes`]; the next call compares everything.
@@ -150,9 +151,9 @@ impl Routes {
         let config = &self.config;
         cidrs
             .filter(|cidr| if cidr.is_ipv4() { config.router_ipv4.is_some() } else { config.router_ipv6.is_some() })
-            // A CIDR that swallows everything is a mistake of its node, not a route.
+            // A node that claims every address is misconfigured: no route.
             .filter(|cidr| cidr.bits() > 0)
-            .map(devices::net)
+            .map(addr::net)
             .collect()
     }
 

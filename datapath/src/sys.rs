@@ -1,7 +1,8 @@
-//! The kernel's bpf(2), as far as aya does not offer it, the file system of pins, and whatever else is not safe.
+//! Calls of bpf(2) that aya does not offer, the file system of pins, and all other unsafe code of this crate.
 //!
 //! Everything here works on bytes and file descriptors; `kernel` gives it the maps' meaning.
 
+mod batch;
 mod bpffs;
 mod call;
 mod link;
@@ -10,11 +11,12 @@ mod one_by_one;
 mod program;
 mod readable;
 
+pub(crate) use batch::{delete_batch, dump, update_batch};
 pub(crate) use bpffs::{ensure_bpffs, fault as bpffs_fault};
 pub(crate) use link::{Hook, has_tcx, link_create, link_detach, link_info, link_update};
 pub(crate) use map::{
-    Existing, MapInfo, create_hash_of_maps, create_map, delete_batch, delete_elem, dump, lookup_elem, lookup_per_cpu,
-    map_by_id, map_info, update_batch, update_elem, update_elem_if,
+    Existing, MapInfo, create_hash_of_maps, create_map, delete_elem, lookup_elem, lookup_per_cpu, map_by_id, map_info,
+    update_elem, update_elem_if,
 };
 pub use program::{TestRun, test_run};
 pub(crate) use program::{jiffies, load_classifier};
@@ -22,8 +24,8 @@ pub(crate) use readable::readable;
 
 pub(crate) use call::{object_get, object_pin};
 
-/// Lifts the limit of locked memory, which maps count against before Linux 5.11. Whoever may not do so keeps his limit, and
-/// then perhaps cannot make maps.
+/// Lifts the limit of locked memory, which maps count against before Linux 5.11. Without the right to do so the limit
+/// stays, and creating a map may fail.
 pub(crate) fn lift_memory_limit() {
     use nix::sys::resource::{RLIM_INFINITY, Resource, setrlimit};
     let _ = setrlimit(Resource::RLIMIT_MEMLOCK, RLIM_INFINITY, RLIM_INFINITY);

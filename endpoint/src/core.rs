@@ -1,13 +1,13 @@
-//! The lifecycle as a state machine.
+//! The lifecycle of endpoints as a state machine without a clock or I/O.
 
 use std::collections::{BTreeMap, VecDeque};
 use std::time::{Duration, Instant};
 
-use model::{ClusterName, EndpointId, FixedIdentities, LabelFilter, Labels, NumericIdentity, ReservedIdentity};
+use model::{EndpointId, Labels, NumericIdentity, ReservedIdentity};
 use statedb::Snapshot;
 use tables::{Endpoint, EndpointState, Grant, Namespace, Pod};
 
-use crate::{CreateError, CreateRequest};
+use crate::{CreateError, CreateRequest, Labelling};
 
 /// How long a create waits for the Pod object, and then for an identity: kubelet repeats a failed ADD, so a short
 /// wait costs little and holds no sandbox.
@@ -15,32 +15,21 @@ const WAIT: Duration = Duration::from_secs(5);
 /// How long a create waits for the datapath.
 const REALIZE: Duration = Duration::from_secs(10);
 
-/// What must now be done.
+/// What the driver must do.
 #[derive(Debug, Clone, PartialEq)]
 pub enum Effect {
     /// Write the row, and its file.
     Upsert(Box<Endpoint>),
     /// Delete the row, and its file.
     Remove(EndpointId),
-    /// This node uses a label set.
+    /// Request an identity for a label set.
     Request(Labels),
-    /// It does so no longer.
+    /// Release the request for a label set.
     Release(Labels),
-    /// A create ended well.
+    /// A create has succeeded.
     Created(EndpointId),
-    /// A create failed; everything else it needs follows as effects of its own.
+    /// A create has failed. Deleting its row and releasing its labels are effects of their own.
     Failed(EndpointId, CreateError),
-}
-
-/// How pods come to their identities.
-#[derive(Debug, Clone)]
-pub struct Labelling {
-    /// Our own cluster.
-    pub cluster: ClusterName,
-    /// Which of a pod's labels count.
-    pub filter: LabelFilter,
-    /// Numbers that pods may ask for by name.
-    pub fixed: FixedIdentities,
 }
 
 /// The endpoints of a node.
@@ -58,7 +47,7 @@ struct Entry {
     wait: Wait,
     /// The labels it holds a request for: those in force, or those it is moving to.
     wanted: Option<Labels>,
-    /// Somebody waits for the create to end.
+    /// The caller of the create still waits for its end.
     creating: bool,
 }
 
@@ -141,6 +130,7 @@ impl Core {
             ipv6: request.ipv6,
             namespace: request.namespace,
             pod_name: request.pod_name,
+            pod_uid: request.pod_uid,
             service_account: "".into(),
             named_ports: request.named_ports,
             given_labels: request.labels,
@@ -212,6 +202,11 @@ impl Core {
         for id in ids {
             let Some(mut entry) = self.entries.remove(&id) else { continue };
             match entry.wait {
+                Wait::Pod(until) if until <= now && entry.creating && self.labelling.requires_objects => {
+                    let pod = format!("{}/{}", entry.row.namespace, entry.row.pod_name);
+                    self.fail(entry, CreateError::NoPod { pod, seconds: WAIT.as_secs() });
+                    continue;
+                }
                 Wait::Pod(until) if until <= now => self.initialise(now, &mut entry),
                 Wait::Identity(Some(until)) if until <= now => {
                     let labels = entry.wanted.clone().unwrap_or_default();
@@ -248,8 +243,8 @@ impl Core {
     }
 
     fn relabel(&mut self, now: Instant, entry: &mut Entry, pods: &Snapshot<Pod>, namespaces: &Snapshot<Namespace>) {
-        let Some((labels, traits)) = self.labelling.describe(&entry.row, pods, namespaces) else { return };
-        let described = traits.write_to(&mut entry.row);
+        let Some((labels, details)) = self.labelling.describe(&entry.row, pods, namespaces) else { return };
+        let described = details.write_to(&mut entry.row);
         let fixed = self.labelling.fixed.of(&labels);
         let unchanged = match &fixed {
             Some((number, _)) => entry.row.identity == Some(*number) && entry.wanted.is_none(),
@@ -308,8 +303,8 @@ impl Core {
         self.want(&mut entry, None);
     }
 
-    /// Moves an endpoint's request from one label set to another; a set that nobody wants is released last, so that
-    /// a move between two endpoints never lets go of a number in between.
+    /// Moves an endpoint's request from one label set to another. Unused sets are released last, so that a label set
+    /// that moves from one endpoint to another keeps its identity.
     fn want(&mut self, entry: &mut Entry, labels: Option<Labels>) {
         let before = std::mem::replace(&mut entry.wanted, labels.clone());
         if let Some(labels) = labels {

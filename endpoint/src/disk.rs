@@ -1,4 +1,4 @@
-//! An endpoint's file: what a restarted agent needs to go on where it was.
+//! Saves endpoints in files, from which a restarted agent restores them.
 //!
 //! One JSON file an endpoint, `<id>.json`, written to a temporary file and renamed. A file that does not parse is
 //! reported and left where it is: its pod keeps forwarding by the pinned programs.
@@ -56,6 +56,9 @@ struct File {
     /// Absent in files of versions that took no labels from CNI.
     #[serde(default)]
     given_labels: Vec<(String, String)>,
+    /// Absent in files of versions that did not know it, and of pods without one.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pod_uid: Option<String>,
 }
 
 const VERSION: u32 = 1;
@@ -156,6 +159,7 @@ impl File {
             labels: row.labels.iter().map(ToString::to_string).collect(),
             identity: row.identity.map(NumericIdentity::get),
             given_labels: row.given_labels.iter().map(|(key, value)| (key.to_owned(), value.to_owned())).collect(),
+            pod_uid: row.pod_uid.as_ref().map(ToString::to_string),
         }
     }
 
@@ -181,6 +185,7 @@ impl File {
             ipv6: self.ipv6,
             namespace: self.namespace.into(),
             pod_name: self.pod_name.into(),
+            pod_uid: self.pod_uid.map(Into::into),
             service_account: self.service_account.into(),
             named_ports: self.named_ports.into_iter().map(named).collect::<Result<_, _>>()?,
             given_labels: GivenLabels::try_new(self.given_labels).map_err(|error| error.to_string())?,
@@ -219,6 +224,7 @@ mod tests {
             ipv6: "fd00::2".parse().ok(),
             namespace: "shop".into(),
             pod_name: "cart".into(),
+            pod_uid: Some("c0ffee".into()),
             service_account: "default".into(),
             named_ports: vec![NamedPort { name: "http".into(), port: 80, proto: model::Protocol::Tcp }],
             given_labels: GivenLabels::try_new([("app", "cart")]).unwrap(),

@@ -10,7 +10,8 @@ use tokio::sync::{mpsc, oneshot};
 
 use crate::{Core, CreateError, CreateRequest, Effect, Labelling, disk};
 
-/// Creates that may wait at once; the runtime starts pods one after another, so this is never reached in earnest.
+/// Commands that may wait in the queue. The container runtime starts pods one after another, so it never fills up in
+/// practice.
 const COMMANDS: usize = 256;
 
 /// The tables that endpoints read and write.
@@ -33,7 +34,7 @@ pub struct Tables {
 pub struct Restored {
     /// Their rows.
     pub rows: Vec<Endpoint>,
-    /// Said to be done when they are in the table: until then nothing may be pruned.
+    /// Marks the table as initialised when they are in it: until then nothing may be pruned.
     pub announced: Initializer<Endpoint>,
 }
 
@@ -151,18 +152,18 @@ fn execute(
 ) {
     match effect {
         Effect::Upsert(row) => {
-            // An endpoint without an identity has nothing worth restoring: the runtime asks again.
+            // An endpoint without an identity is not saved: the runtime repeats its ADD.
             if row.identity.is_some()
                 && let Err(error) = disk::save(folder, &row)
             {
-                tracing::error!(endpoint = %row.id, error = %with_source(&error), "endpoint would not survive a restart");
+                tracing::error!(endpoint = %row.id, error = %with_source(&error), "cannot save the endpoint: a restarted agent would not know it");
             }
             tables.endpoints.upsert(*row);
         }
         Effect::Remove(id) => {
             tables.endpoints.delete(&id);
             if let Err(error) = disk::remove(folder, id) {
-                tracing::error!(endpoint = %id, error = %with_source(&error), "endpoint file stays behind");
+                tracing::error!(endpoint = %id, error = %with_source(&error), "cannot remove the file of a deleted endpoint");
             }
         }
         Effect::Request(labels) => drop(tables.requests.upsert(IdentityRequest { labels })),

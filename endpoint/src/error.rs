@@ -16,6 +16,17 @@ pub enum CreateError {
     /// The number of endpoints is bounded by their 16-bit ids.
     #[error("this node has {0} endpoints, and ids for no more")]
     TooMany(usize),
+    /// Every pod has a Pod object, and that of this one did not come in time.
+    #[error(
+        "the API server has not shown the agent Pod {pod} within {seconds} s, so its labels are unknown; the runtime will \
+         try again"
+    )]
+    NoPod {
+        /// Namespace and name.
+        pod: String,
+        /// How long was waited.
+        seconds: u64,
+    },
     /// No identity for its labels in time.
     #[error("no identity for labels {labels} within {seconds} s: {reason}; the runtime will try again")]
     NoIdentity {

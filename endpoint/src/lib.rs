@@ -10,14 +10,14 @@
 //! [`disk`]. It knows nothing of etcd, of BPF or of how addresses are chosen.
 
 mod core;
-mod description;
 pub mod disk;
 mod driver;
 mod error;
+mod labelling;
 mod request;
 
-pub use self::core::{Core, Effect, Labelling};
-pub use description::without_labels;
+pub use self::core::{Core, Effect};
 pub use driver::{Driver, Manager, Restored, Tables, run};
 pub use error::CreateError;
+pub use labelling::{Labelling, without_labels};
 pub use request::CreateRequest;

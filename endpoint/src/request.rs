@@ -31,6 +31,8 @@ pub struct CreateRequest {
     pub namespace: Arc<str>,
     /// The pod's name.
     pub pod_name: Arc<str>,
+    /// The pod's UID, which tells it from an earlier pod of the same name.
+    pub pod_uid: Option<Arc<str>>,
     /// The pod's labels, which count while there is no Pod object.
     pub labels: GivenLabels,
     /// The pod's named ports, which count while there is no Pod object.

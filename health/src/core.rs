@@ -1,95 +1,73 @@
-//! Who is probed when, and what counts as down.
+//! Decides when each node is probed, and when it counts as down.
 
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
-use std::net::IpAddr;
 use std::time::{Duration, Instant, SystemTime};
 
-use model::{ClusterName, NodeName};
 use tables::{Answer, NodeHealth, PathHealth, Reach};
 
-use crate::alarm::Down;
-use crate::{Exchange, Frequency};
+use crate::Frequency;
+use crate::down_nodes::DownNodes;
+use crate::node::{Exchange, NodeKey, ProbeResult, Target};
 
-/// So many probes in a row must fail: one is lost now and then, and an agent that starts anew is away for a moment.
+/// Failed probes in a row after which a node is down. Single packets get lost, and a restarting agent is briefly away.
 const FAILURES: u32 = 3;
 
-/// A node that did not answer is asked again after this time.
-const AGAIN: Duration = Duration::from_secs(2);
+/// Time until a node that did not answer is probed again.
+const RETRY: Duration = Duration::from_secs(2);
 
-/// The longest time until a node that is down is asked again, so that its return is noticed.
-const DOWN: Duration = Duration::from_secs(10);
+/// Longest time between two probes of a node that is down, so that its return is noticed soon.
+const MAX_RETRY: Duration = Duration::from_secs(10);
 
-/// Probes at one time. Each has up to four sockets; one that is answered takes a millisecond, one that is not two seconds.
+/// Maximum number of simultaneous probes. Each has up to four sockets, and takes about 1 ms if answered, else 2 s.
 const IN_FLIGHT: usize = 100;
 
-/// A node's name, with its cluster's.
-pub type Identity = (ClusterName, NodeName);
-
-/// Where a node is probed.
-#[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub struct Target {
-    /// Its own address.
-    pub host: IpAddr,
-    /// Its health address, which lies behind the tunnel.
-    pub endpoint: Option<IpAddr>,
-}
-
-/// A probe to be made.
+/// A probe to send.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Probe {
-    /// Of whom.
-    pub node: Identity,
-    /// Where.
+    /// The node to probe.
+    pub node: NodeKey,
+    /// Its addresses.
     pub target: Target,
 }
 
-/// What came of a probe.
-#[derive(Debug, Clone, PartialEq)]
-pub struct Seen {
-    /// From the node's own address.
-    pub host: Exchange,
-    /// From its health address.
-    pub endpoint: Option<Exchange>,
-}
-
-/// What must now be done.
+/// An action for the driver.
 #[derive(Debug, Clone, PartialEq)]
 pub enum Effect {
-    /// Make a probe, and hand what came of it to [`Core::handle_seen`].
+    /// Send a probe, and pass its result to [`Core::handle_result`].
     Probe(Probe),
     /// Write the row.
     Upsert(Box<NodeHealth>),
     /// Delete the row.
-    Remove(Identity),
-    /// Raise an alarm, change it or (`None`) end it.
+    Remove(NodeKey),
+    /// Raise or change an alarm; `None` ends it.
     Alarm(&'static str, Option<String>),
 }
 
-/// The nodes that are probed.
+/// Schedules the probes and keeps the state of each node.
 pub struct Core {
-    own: Identity,
+    own: NodeKey,
     frequency: Frequency,
-    nodes: BTreeMap<Identity, Entry>,
-    due: BTreeSet<(Instant, Identity)>,
+    nodes: BTreeMap<NodeKey, Entry>,
+    due: BTreeSet<(Instant, NodeKey)>,
     in_flight: usize,
     effects: VecDeque<Effect>,
-    down: Down,
+    down: DownNodes,
 }
 
 struct Entry {
     target: Target,
     row: NodeHealth,
-    /// Probes in a row that failed, of each path.
+    /// Failed probes in a row, at the node's own address and through the overlay.
     failures: [u32; 2],
-    /// When it is probed next; `None` while it is being probed.
+    /// When the next probe is due; `None` during a probe.
     due: Option<Instant>,
 }
 
 // === impl Core ===
 
 impl Core {
-    /// Nobody is probed yet. `tunnel_port` is named in alarms.
-    pub fn new(own: Identity, frequency: Frequency, tunnel_port: u16) -> Self {
+    /// Starts without nodes. Alarms name `tunnel_port`.
+    pub fn new(own: NodeKey, frequency: Frequency, tunnel_port: u16) -> Self {
         Self {
             own,
             frequency,
@@ -97,12 +75,12 @@ impl Core {
             due: BTreeSet::new(),
             in_flight: 0,
             effects: VecDeque::new(),
-            down: Down::new(tunnel_port),
+            down: DownNodes::new(tunnel_port),
         }
     }
 
-    /// Nodes came, changed or (`None`) went.
-    pub fn handle_nodes(&mut self, now: Instant, changes: impl Iterator<Item = (Identity, Option<Target>)>) {
+    /// Handles nodes that were added, changed or (`None`) removed.
+    pub fn handle_nodes(&mut self, now: Instant, changes: impl Iterator<Item = (NodeKey, Option<Target>)>) {
         let mut new = Vec::new();
         for (node, target) in changes {
             if self.nodes.get(&node).map(|entry| entry.target) == target {
@@ -129,7 +107,8 @@ impl Core {
             self.nodes.insert(node.clone(), Entry { target, row, failures: [0; 2], due: None });
             new.push(node);
         }
-        // Spread over the interval, and not all agents at the same node.
+        // Spread the first probes over the interval. The phase differs by prober, so that agents do not all probe one
+        // node at once.
         let interval = self.frequency.interval(self.nodes.len());
         for node in new {
             let due = now + interval.mul_f64(phase(&self.own, &node));
@@ -139,24 +118,24 @@ impl Core {
         self.alarm();
     }
 
-    /// A probe ended. `time` is for people.
-    pub fn handle_seen(&mut self, now: Instant, time: SystemTime, probe: &Probe, seen: Seen) {
+    /// Handles the result of a probe. `time` is the wall-clock time that users see.
+    pub fn handle_result(&mut self, now: Instant, time: SystemTime, probe: &Probe, result: ProbeResult) {
         self.in_flight -= 1;
         let interval = self.frequency.interval(self.nodes.len());
-        // A node that went or moved meanwhile is another.
+        // Drop the result if the node was removed, or its addresses changed, during the probe.
         let Some(entry) = self.nodes.get_mut(&probe.node).filter(|entry| entry.target == probe.target) else { return };
         let Entry { row, failures, .. } = entry;
-        // The health endpoint lives and dies with the agent: without one, its silence says nothing of the overlay.
-        let no_agent = seen.host.http == Answer::Refused;
-        judge(&mut row.host, &mut failures[0], seen.host, false);
-        if let (Some(path), Some(exchange)) = (&mut row.endpoint, seen.endpoint) {
+        // The agent serves the health endpoint too. Without an agent, no answer there says nothing about the overlay.
+        let no_agent = result.host.http == Answer::Refused;
+        judge(&mut row.host, &mut failures[0], result.host, false);
+        if let (Some(path), Some(exchange)) = (&mut row.endpoint, result.endpoint) {
             judge(path, &mut failures[1], exchange, no_agent);
         }
         row.probed = Some(time);
         let wait = match failures.iter().copied().max() {
             Some(0) | None => interval,
-            Some(1..FAILURES) => AGAIN,
-            Some(_) => interval.min(DOWN),
+            Some(1..FAILURES) => RETRY,
+            Some(_) => interval.min(MAX_RETRY),
         };
         if probe.node != self.own {
             self.down.note(&probe.node, row);
@@ -166,7 +145,7 @@ impl Core {
         self.alarm();
     }
 
-    /// The next thing to do at this time.
+    /// Returns the next action that is due at `now`.
     pub fn poll_effect(&mut self, now: Instant) -> Option<Effect> {
         if let Some(effect) = self.effects.pop_front() {
             return Some(effect);
@@ -181,12 +160,12 @@ impl Core {
         Some(Effect::Probe(Probe { target: entry.target, node }))
     }
 
-    /// When the next probe is due; `None` while so many run that one must end first.
+    /// Returns when the next probe is due; `None` if the limit of simultaneous probes is reached.
     pub fn poll_timeout(&self) -> Option<Instant> {
         self.due.first().map(|(due, _)| *due).filter(|_| self.in_flight < IN_FLIGHT)
     }
 
-    fn schedule(&mut self, node: Identity, due: Instant) {
+    fn schedule(&mut self, node: NodeKey, due: Instant) {
         if let Some(entry) = self.nodes.get_mut(&node) {
             entry.due = Some(due);
             self.due.insert((due, node));
@@ -199,7 +178,7 @@ impl Core {
     }
 }
 
-/// Takes over what came of a probe of one path. `excused`: silence says nothing.
+/// Applies the result of a probe to one path. If `excused`, a missing answer is not counted as a failure.
 fn judge(path: &mut PathHealth, failures: &mut u32, exchange: Exchange, excused: bool) {
     let Exchange { icmp, http } = exchange;
     let reached = matches!(icmp, Answer::Good(_)) || !matches!(http, Answer::Failed(_));
@@ -213,10 +192,10 @@ fn judge(path: &mut PathHealth, failures: &mut u32, exchange: Exchange, excused:
     };
 }
 
-/// A number from 0 to 1 that differs by prober and by node.
-fn phase(own: &Identity, node: &Identity) -> f64 {
+/// Returns a number from 0 to 1 that depends on the probing node and the probed node.
+fn phase(own: &NodeKey, node: &NodeKey) -> f64 {
     let names = [own.0.as_str(), own.1.as_str(), node.0.as_str(), node.1.as_str()];
-    // FNV-1a: an even spread is all that is asked for.
+    // FNV-1a is enough: the numbers only need to be spread evenly.
     let bytes = names.iter().flat_map(|name| name.bytes().chain([0]));
     let hash = bytes.fold(0x811c_9dc5_u32, |hash, byte| (hash ^ u32::from(byte)).wrapping_mul(0x0100_0193));
     f64::from(hash) / f64::from(u32::MAX)

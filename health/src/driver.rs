@@ -8,36 +8,36 @@ use tables::{Alarm, Answer, NodeHealth, NodeRow};
 use tokio::task::JoinSet;
 
 use crate::probe::probe;
-use crate::{Core, Effect, Exchange, Frequency, Identity, Seen, Target};
+use crate::{Core, Effect, Exchange, Frequency, NodeKey, ProbeResult, Target};
 
-/// What Cilium counts for a request that failed (pkg/health/probe).
+/// Latency recorded for a failed request, as in Cilium (pkg/health/probe).
 const LOST: Duration = Duration::from_secs(10);
 
-/// From a neighbour's kernel to a probe that was lost.
+/// Histogram buckets in seconds: from 0.1 ms, for a node on the same switch, to 10 s, for a failed request.
 const BUCKETS: [f64; 10] = [0.0001, 0.0005, 0.001, 0.005, 0.01, 0.05, 0.1, 0.5, 1.0, 10.0];
 
-/// What the user chooses.
+/// The user's settings.
 #[derive(Debug, Clone, Copy)]
 pub struct Options {
-    /// `--cluster-health-port`
+    /// Port on which agents answer `GET /hello` (`--cluster-health-port`).
     pub port: u16,
-    /// `--health-check-icmp-failure-threshold`: pings of one probe, of which one must be answered.
+    /// Pings in one probe, of which one must be answered (`--health-check-icmp-failure-threshold`).
     pub pings: u16,
     /// How often nodes are probed.
     pub frequency: Frequency,
-    /// `--tunnel-port`, for alarms.
+    /// UDP port of the tunnel (`--tunnel-port`), which alarms name.
     pub tunnel_port: u16,
 }
 
-/// Who we are, and the tables.
+/// Our own node's name, and the tables.
 pub struct Inputs {
-    /// Our own node. It is probed too, and raises no alarm.
-    pub own: Identity,
-    /// Every node.
+    /// Our own node. It is probed too, but raises no alarm.
+    pub own: NodeKey,
+    /// All nodes, in all clusters.
     pub nodes: Reader<NodeRow>,
-    /// What the probes find.
+    /// Results of the probes.
     pub health: Writer<NodeHealth>,
-    /// Nodes that are down.
+    /// Alarms about nodes that are down.
     pub alarms: Writer<Alarm>,
 }
 
@@ -52,13 +52,13 @@ pub async fn run(inputs: Inputs, options: Options, registry: Registry) {
         while let Some(effect) = core.poll_effect(runtime::now()) {
             match effect {
                 Effect::Probe(due) => drop(probes.spawn(async move {
-                    let seen = probe(due.target, options.port, options.pings).await;
-                    (due, seen)
+                    let result = probe(due.target, options.port, options.pings).await;
+                    (due, result)
                 })),
                 Effect::Upsert(row) => drop(inputs.health.upsert(*row)),
                 Effect::Remove(node) => drop(inputs.health.delete(&node)),
                 Effect::Alarm(name, Some(message)) => {
-                    inputs.alarms.upsert(Alarm { name: name.into(), message: message.into() });
+                    inputs.alarms.upsert(Alarm::notice(name, message));
                 }
                 Effect::Alarm(name, None) => drop(inputs.alarms.delete(&name.into())),
             }
@@ -66,33 +66,34 @@ pub async fn run(inputs: Inputs, options: Options, registry: Registry) {
         tokio::select! {
             () = nodes.wait() => {}
             Some(ended) = probes.join_next() => {
-                let (probe, seen) = ended.expect("a probe neither panics nor is aborted");
-                latency.observe(&seen);
-                core.handle_seen(runtime::now(), runtime::wall(), &probe, seen);
+                let (probe, result) = ended.expect("a probe neither panics nor is aborted");
+                latency.observe(&result);
+                core.handle_result(runtime::now(), runtime::wall(), &probe, result);
             }
             () = runtime::sleep_until(core.poll_timeout()) => {}
         }
     }
 }
 
-/// Where a node is probed: as the tunnel, over IPv4 where there is a choice.
-fn target(change: &Change<NodeRow>) -> (Identity, Option<Target>) {
+/// Returns the addresses to probe: the node's tunnel address and its health endpoint, IPv4 if it has both families.
+/// `None` for a deleted node.
+fn target(change: &Change<NodeRow>) -> (NodeKey, Option<Target>) {
     let row = change.row();
     let there = matches!(change, Change::Upsert(_));
     let host = row.node.tunnel_ip().filter(|_| there);
     (row.key(), host.map(|host| Target { host, endpoint: row.node.health_ips().next() }))
 }
 
-/// How long answers take.
+/// Metric of how long answers take.
 struct Latency {
     histogram: Option<HistogramVec>,
-    own: Identity,
+    own: NodeKey,
 }
 
 // === impl Latency ===
 
 impl Latency {
-    fn new(own: &Identity, registry: &Registry) -> Self {
+    fn new(own: &NodeKey, registry: &Registry) -> Self {
         let opts = HistogramOpts::new("cilium_node_health_connectivity_latency_seconds", "How long probed nodes took")
             .buckets(BUCKETS.into());
         let labels = ["source_cluster", "source_node_name", "type", "protocol", "address_type"];
@@ -101,10 +102,10 @@ impl Latency {
         Self { histogram, own: own.clone() }
     }
 
-    fn observe(&self, seen: &Seen) {
+    fn observe(&self, result: &ProbeResult) {
         let Some(histogram) = &self.histogram else { return };
-        let paths = [("node", Some(&seen.host)), ("endpoint", seen.endpoint.as_ref())];
-        for (path, Exchange { icmp, http }) in paths.into_iter().filter_map(|(path, seen)| Some((path, seen?))) {
+        let paths = [("node", Some(&result.host)), ("endpoint", result.endpoint.as_ref())];
+        for (path, Exchange { icmp, http }) in paths.into_iter().filter_map(|(path, result)| Some((path, result?))) {
             for (protocol, answer) in [("icmp", icmp), ("http", http)] {
                 let took = if let Answer::Good(took) = answer { *took } else { LOST };
                 let labels = [self.own.0.as_str(), self.own.1.as_str(), path, protocol, "primary"];

@@ -3,20 +3,21 @@
 use std::str::FromStr;
 use std::time::Duration;
 
-/// `--connectivity-probe-frequency-ratio`: from 0, often, to 1, rarely.
+/// How rarely nodes are probed (`--connectivity-probe-frequency-ratio`): 0 is most often, 1 is least often.
 #[derive(Debug, Clone, Copy, PartialEq)]
 pub struct Frequency(f64);
 
-/// The base at ratio 0; at ratio 1 it is a hundred times as long.
+/// Base interval at ratio 0, in seconds. At ratio 1 it is 100 times as long.
 const SHORTEST: f64 = 0.5;
 
 // === impl Frequency ===
 
 impl Frequency {
-    /// The time between two probes of each of `nodes` nodes: five seconds, at the default, for every power of e.
+    /// Returns the time between two probes of one node, in a cluster of `nodes` nodes. At the default ratio this is 5 s
+    /// times ln(1 + `nodes`).
     ///
-    /// Cilium's rule (pkg/backoff, `ClusterSizeDependantInterval`) with a shorter base: a node that is gone shall be
-    /// noticed within half a minute.
+    /// The formula is Cilium's (pkg/backoff, `ClusterSizeDependantInterval`). The base is shorter, so that a dead node
+    /// is noticed within 30 s.
     pub fn interval(self, nodes: usize) -> Duration {
         let base = SHORTEST * 100_f64.powf(self.0);
         Duration::from_secs_f64(base * (nodes.max(1) as f64).ln_1p())

@@ -1,4 +1,5 @@
-//! ICMP echo requests (RFC 792, RFC 4443), from a raw socket for each address: the kernel then hands us its answers only.
+//! Sends ICMP echo requests (RFC 792, RFC 4443). Each address has its own connected raw socket, so the kernel delivers
+//! only the packets of that address.
 
 use std::io;
 use std::net::{IpAddr, UdpSocket as StdSocket};
@@ -7,13 +8,13 @@ use std::time::Duration;
 use nix::sys::socket::{AddressFamily, SockFlag, SockProtocol, SockType, socket};
 use tokio::net::UdpSocket;
 
-/// Between two requests, as Cilium has it (pkg/health/server/prober.go).
+/// Time between two requests, as in Cilium (pkg/health/server/prober.go).
 const GAP: Duration = Duration::from_millis(100);
 
-/// Type, code, checksum, identifier, sequence number.
+/// Length of an echo request in bytes: type, code, checksum, identifier and sequence number.
 const HEADER: usize = 8;
 
-/// Sends up to `requests` until one is answered; waits for an answer without end.
+/// Sends up to `requests` echo requests until one is answered. After the last one it waits without a time limit.
 pub(crate) async fn ping(ip: IpAddr, requests: u16) -> io::Result<()> {
     let socket = open(ip)?;
     let id = rand::random::<u16>();
@@ -38,13 +39,13 @@ fn open(ip: IpAddr) -> io::Result<UdpSocket> {
         IpAddr::V6(_) => (AddressFamily::Inet6, SockProtocol::IcmpV6),
     };
     let raw = socket(family, SockType::Raw, SockFlag::SOCK_CLOEXEC | SockFlag::SOCK_NONBLOCK, protocol)?;
-    // The calls are the same for every socket without connections.
+    // tokio has no raw socket. Its UDP socket works: `connect`, `send` and `recv` are the same system calls.
     let socket = StdSocket::from(raw);
     socket.connect((ip, 0))?;
     UdpSocket::from_std(socket)
 }
 
-/// Returns when an answer to any of our requests comes.
+/// Returns when an answer to one of our requests arrives.
 async fn answered(socket: &UdpSocket, ip: IpAddr, id: u16) -> io::Result<()> {
     let mut packet = [0; 128];
     loop {
@@ -60,7 +61,7 @@ fn request(ip: IpAddr, id: u16, number: u16) -> [u8; HEADER] {
     let ([id0, id1], [number0, number1]) = (id.to_be_bytes(), number.to_be_bytes());
     let mut packet = [kind, 0, 0, 0, id0, id1, number0, number1];
     if ip.is_ipv4() {
-        // For IPv6, whose sum covers the addresses too, the kernel does it.
+        // The ICMPv6 checksum includes the IP addresses; the kernel fills it in.
         let words = packet.chunks_exact(2).map(|word| u32::from(u16::from_be_bytes([word[0], word[1]])));
         let sum = words.sum::<u32>();
         let folded = (sum & 0xffff) + (sum >> 16);
@@ -71,7 +72,7 @@ fn request(ip: IpAddr, id: u16, number: u16) -> [u8; HEADER] {
 }
 
 fn is_answer(packet: &[u8], ipv4: bool, id: u16) -> bool {
-    // A raw socket shows the header of IPv4, and not that of IPv6.
+    // A raw socket delivers the IPv4 header, but not the IPv6 header.
     let skipped = if ipv4 { packet.first().map_or(0, |first| usize::from(first & 15) * 4) } else { 0 };
     let kind = if ipv4 { 0 } else { 129 };
     packet

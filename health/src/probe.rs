@@ -1,4 +1,4 @@
-//! One probe: a ping, and a greeting to the agent, as Cilium's agents send and answer it.
+//! One probe: a ping and `GET /hello` to the agent, as Cilium's agents send them.
 
 use std::io;
 use std::net::{IpAddr, SocketAddr};
@@ -8,23 +8,14 @@ use tables::Answer;
 use tokio::io::{AsyncReadExt, AsyncWriteExt};
 use tokio::net::TcpStream;
 
+use crate::node::{Exchange, ProbeResult, Target};
 use crate::ping::ping;
-use crate::{Seen, Target};
 
-/// How long an answer is waited for: a first packet that is lost comes again after a second.
-const PATIENCE: Duration = Duration::from_secs(2);
+/// Time limit of a ping or a request. TCP repeats a lost first packet after 1 s, so one loss is tolerated.
+const TIMEOUT: Duration = Duration::from_secs(2);
 
-/// What came back from one address.
-#[derive(Debug, Clone, PartialEq)]
-pub struct Exchange {
-    /// To a ping.
-    pub icmp: Answer,
-    /// To `GET /hello`.
-    pub http: Answer,
-}
-
-/// Probes a node's addresses, all at one time.
-pub(crate) async fn probe(target: Target, port: u16, pings: u16) -> Seen {
+/// Probes all addresses of a node at the same time.
+pub(crate) async fn probe(target: Target, port: u16, pings: u16) -> ProbeResult {
     let endpoint = async {
         match target.endpoint {
             Some(ip) => Some(exchange(ip, port, pings).await),
@@ -32,7 +23,7 @@ pub(crate) async fn probe(target: Target, port: u16, pings: u16) -> Seen {
         }
     };
     let (host, endpoint) = tokio::join!(exchange(target.host, port, pings), endpoint);
-    Seen { host, endpoint }
+    ProbeResult { host, endpoint }
 }
 
 async fn exchange(ip: IpAddr, port: u16, pings: u16) -> Exchange {
@@ -42,7 +33,7 @@ async fn exchange(ip: IpAddr, port: u16, pings: u16) -> Exchange {
 
 async fn timed(request: impl Future<Output = io::Result<()>>) -> Answer {
     let begun = Instant::now();
-    match tokio::time::timeout(PATIENCE, request).await {
+    match tokio::time::timeout(TIMEOUT, request).await {
         Ok(Ok(())) => Answer::Good(begun.elapsed()),
         Ok(Err(error)) if error.kind() == io::ErrorKind::ConnectionRefused => Answer::Refused,
         Ok(Err(error)) => Answer::Failed(error.to_string().into()),
@@ -55,7 +46,7 @@ async fn greet(address: SocketAddr) -> io::Result<()> {
     let request =
         format!("GET /hello HTTP/1.1\r\nHost: {address}\r\nUser-Agent: causeway\r\nConnection: close\r\n\r\n");
     stream.write_all(request.as_bytes()).await?;
-    // The rest of the answer says nothing.
+    // The status line is enough; the rest of the answer is not read.
     let mut line = [0; "HTTP/1.1 200".len()];
     stream.read_exact(&mut line).await?;
     match line.starts_with(b"HTTP/1.") && line.ends_with(b" 200") {

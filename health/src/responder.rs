@@ -1,7 +1,7 @@
-//! The other side of a probe: `GET /hello` is answered with 200, everything else with 404 or not at all.
+//! Answers the probes of other nodes: `GET /hello` with 200, any other request with 404 or not at all.
 //!
-//! The port is open to whoever reaches the node. So a request is never more than a kilobyte, a connection lives for two
-//! seconds and serves one request, and of too many the oldest goes, which has had the most time to ask.
+//! Anybody who reaches the node can connect to this port. So a request has at most 1 KiB, a connection serves one
+//! request and lives for at most 2 s, and at the limit of 128 connections a new one closes the oldest.
 
 use std::collections::VecDeque;
 use std::io;
@@ -11,13 +11,13 @@ use tokio::io::{AsyncReadExt, AsyncWriteExt};
 use tokio::net::{TcpListener, TcpStream};
 use tokio::task::{AbortHandle, JoinSet};
 
-/// Connections at one time; 5,000 nodes greet about 120 times a second, for a few milliseconds each.
+/// Maximum number of connections. 5,000 nodes send about 120 requests per second, which take a few milliseconds each.
 const CONNECTIONS: usize = 128;
 
-/// How long one lives.
-const PATIENCE: Duration = Duration::from_secs(2);
+/// Time limit of a connection.
+const TIMEOUT: Duration = Duration::from_secs(2);
 
-/// The longest request. That of Cilium's agents has about 100 bytes.
+/// Size limit of a request in bytes. Cilium's agents send about 100.
 const REQUEST: usize = 1024;
 
 /// Answers probes until the future is dropped.
@@ -32,9 +32,9 @@ pub async fn answer(listener: TcpListener) {
                     if ages.len() == CONNECTIONS && let Some(oldest) = ages.pop_front() {
                         oldest.abort();
                     }
-                    ages.push_back(connections.spawn(tokio::time::timeout(PATIENCE, serve(stream))));
+                    ages.push_back(connections.spawn(tokio::time::timeout(TIMEOUT, serve(stream))));
                 }
-                // Out of file descriptors: accepting again at once would fail again at once.
+                // Probably out of file descriptors. Accepting again at once would fail again.
                 Err(_) => tokio::time::sleep(Duration::from_millis(100)).await,
             },
             Some(_) = connections.join_next() => {}
@@ -45,7 +45,7 @@ pub async fn answer(listener: TcpListener) {
 async fn serve(mut stream: TcpStream) -> io::Result<()> {
     let mut request = [0; REQUEST];
     let mut length = 0;
-    // To its end: what was not read when a connection is closed would take the answer back.
+    // Read the whole request: closing a socket with unread data resets the connection, and the answer may be lost.
     while !request[..length].ends_with(b"\r\n\r\n") {
         match stream.read(&mut request[length..]).await? {
             0 => return Ok(()),
@@ -78,7 +78,7 @@ mod tests {
         answer
     }
 
-    /// As Go's client greets, whole and in pieces.
+    /// Sends the request of Go's HTTP client, in one piece and in several.
     #[tokio::test]
     async fn a_greeting_is_answered_and_nothing_else() {
         let (address, serving) = start().await;
@@ -113,10 +113,10 @@ mod tests {
             }
             let begun = std::time::Instant::now();
             assert!(ask(address, b"GET /hello HTTP/1.1\r\n\r\n").await.contains("200 OK"));
-            assert!(begun.elapsed() < PATIENCE, "it waited for them");
-            // The last of them ends by its time.
+            assert!(begun.elapsed() < TIMEOUT, "it waited for them");
+            // The time limit closes the last connection.
             let mut last = idle.pop().unwrap();
-            let end = tokio::time::timeout(2 * PATIENCE, last.read(&mut [0; 8])).await;
+            let end = tokio::time::timeout(2 * TIMEOUT, last.read(&mut [0; 8])).await;
             assert!(matches!(end, Ok(Ok(0) | Err(_))), "{end:?}");
         };
         tokio::select! { () = serving => {}, () = story => {} }

@@ -1,13 +1,14 @@
-//! Which nodes are gone for a whole cluster, by what all of its nodes say.
+//! Decides which nodes of a cluster are gone, from the reports of all its nodes.
 
 use std::collections::{BTreeMap, BTreeSet};
 
 use model::NodeName;
 
-/// The nodes that more than half of the others do not reach. `says` has, by node, whom it does not reach.
+/// Returns the nodes that more than half of the other nodes cannot reach. `says` maps each node to the nodes that it
+/// cannot reach.
 ///
-/// Only those are heard who are missed by fewer than the node that they miss. So a node that is cut off outvotes nobody, and
-/// where the network is parted in halves, or one of two nodes misses the other and is missed by it, nobody is lost.
+/// A report counts only if fewer nodes miss the reporting node than miss the node that it reports. So a node that is
+/// cut off cannot outvote the others. If the network splits into halves, or two nodes miss each other, none is lost.
 pub fn lost(nodes: &BTreeSet<NodeName>, says: &BTreeMap<NodeName, BTreeSet<NodeName>>) -> BTreeSet<NodeName> {
     let pairs = || {
         let voters = says.iter().filter(|(voter, _)| nodes.contains(voter));
@@ -36,7 +37,7 @@ mod tests {
         text.split_whitespace().map(|name| name.parse().unwrap()).collect()
     }
 
-    /// `a: c d; b: c`: who does not reach whom.
+    /// Parses `a: c d; b: c`: `a` cannot reach `c` and `d`, and `b` cannot reach `c`.
     #[track_caller]
     fn check(nodes: &str, says: &str, expected: &str) {
         let one = |part: &str| {
@@ -54,13 +55,13 @@ mod tests {
         check("a b c d", "a: d", "");
         check("a b c d", "", "");
         check("a b c d", "a: b c d", "");
-        // It is cut off, and still reaches the store.
+        // `a` is cut off from the other nodes but still reaches the store.
         check("a b c d", "a: b c d; b: a; c: a; d: a", "a");
         check("a b c d", "a: d x; b: d x; x: a b c d; y: a", "d");
-        // What they said before they died saves nobody.
+        // Reports that `c` and `d` wrote before they failed do not change the result.
         check("a b c d", "a: c d; b: c d; d: c", "c d");
         check("a b c d", "a: c d; b: c d; c: d; d: c", "c d");
-        // Of two, the one that still reaches the store is believed; when both do, neither.
+        // With two nodes, the one that still reaches the store is believed. If both report each other, neither is lost.
         check("a b", "a: b", "b");
         check("a b", "a: b; b: a", "");
         check("a", "a: a", "");

@@ -1,4 +1,5 @@
-//! Attempts that go to the store together: a store syncs its log and wakes its watchers once for all of them.
+//! Combines attempts into one transaction. The store then syncs its log and wakes its watchers only once for all of
+//! them.
 
 use std::collections::{BTreeSet, VecDeque};
 
@@ -7,14 +8,16 @@ use wire::identity;
 
 use crate::{Attempt, Outcome, txn};
 
-/// etcd takes 128 operations, and takes those of a transaction from what is left to the transactions in it.
+/// Maximum number of attempts per batch. etcd allows 128 operations per transaction. Nested transactions may only use
+/// what the outer transaction leaves of that limit.
 const MOST: usize = 64;
 
-/// Of labels. A transaction names those of an attempt a dozen times, and etcd takes 1.5 MiB.
+/// Maximum size of the label strings in a batch. A transaction contains the labels of an attempt about twelve times,
+/// and etcd allows 1.5 MiB.
 const MOST_BYTES: usize = 64 << 10;
 
-/// The attempts that go next, in order and without those that would write the same keys: of each number and label set
-/// there is one.
+/// Takes the next attempts, in order. Stops before an attempt whose number or labels are already in the batch, because
+/// both would write the same key.
 pub(crate) fn next(due: &mut VecDeque<Attempt>) -> Vec<Attempt> {
     let (mut batch, mut bytes) = (Vec::new(), 0);
     let (mut labels, mut numbers) = (BTreeSet::new(), BTreeSet::new());
@@ -29,7 +32,7 @@ pub(crate) fn next(due: &mut VecDeque<Attempt>) -> Vec<Attempt> {
     batch
 }
 
-/// Each is a transaction of its own in one that compares nothing.
+/// Combines transactions by nesting them in one without conditions.
 pub(crate) fn together(mut each: Vec<Txn>) -> Txn {
     match each.len() {
         1 => each.pop().unwrap_or_default(),
@@ -37,7 +40,7 @@ pub(crate) fn together(mut each: Vec<Txn>) -> Txn {
     }
 }
 
-/// What the answer to [`together`] says of each.
+/// Returns the outcome of each attempt from the response to [`together`].
 pub(crate) fn outcomes(batch: &[Attempt], answer: TxnResult) -> Vec<Outcome> {
     if let [alone] = batch {
         return vec![txn::outcome(alone, answer.succeeded, &answer.results)];
@@ -45,7 +48,7 @@ pub(crate) fn outcomes(batch: &[Attempt], answer: TxnResult) -> Vec<Outcome> {
     let mut results = answer.results.into_iter();
     let outcome = |attempt| match results.next() {
         Some(OpResult::Txn { succeeded, results }) => txn::outcome(attempt, succeeded, &results),
-        _ => Outcome::Failed("the store answered something else than was asked".to_owned()),
+        _ => Outcome::Failed("the store's answer does not match the request".to_owned()),
     };
     batch.iter().map(outcome).collect()
 }
@@ -72,7 +75,7 @@ mod tests {
 
     #[test]
     fn what_would_write_the_same_key_goes_in_another_transaction() {
-        // etcd refuses the whole: "duplicate key given in txn request".
+        // etcd would reject the whole transaction: "duplicate key given in txn request".
         let number = [attempt("k8s:a=1;", 300), attempt("k8s:a=2;", 301), attempt("k8s:a=3;", 300)];
         assert_eq!(sizes(number.into()), [2, 1]);
         let labels = [attempt("k8s:a=1;", 300), attempt("k8s:a=1;", 301)];

@@ -1,44 +1,44 @@
-//! Numbers of ranges of addresses, in the scope of this node: no store knows them.
+//! Identity numbers for CIDRs. They are valid on this node only and are not in any store.
 //!
-//! A range has a number while a rule names it. It gets the one that it had before a restart, and no number is given again
-//! before all the others were: flows of the kernel may still carry it.
+//! A CIDR has a number while a policy rule names it. It keeps its number across a restart. A released number is used
+//! again only after all others, because existing connections in the kernel may still refer to it.
 
 use std::collections::{BTreeMap, BTreeSet};
 
 use model::{NumericIdentity, Prefix, Rule};
 
-/// The scope of identities of ranges.
+/// The scope bits of identities for CIDRs.
 const SCOPE: u32 = 1 << 24;
 
-/// How many numbers there are; 0 is none.
+/// The number of identities; 0 is not used.
 const NUMBERS: u32 = (1 << 24) - 1;
 
-/// The numbers of this node's ranges. `K` tells rules apart.
+/// The identity numbers of this node's CIDRs. `K` is the key of a rule.
 #[derive(Debug)]
 pub struct Cidrs<K> {
     held: BTreeMap<Prefix, NumericIdentity>,
     numbers: BTreeSet<u32>,
-    /// The number that was given last.
+    /// The number that was assigned last.
     last: u32,
     of_rule: BTreeMap<K, BTreeSet<Prefix>>,
     users: BTreeMap<Prefix, usize>,
 }
 
-/// A change of a range's number.
+/// A change of a CIDR's identity.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum CidrOp {
-    /// The range has this number.
+    /// The CIDR was assigned this identity.
     Given(Prefix, NumericIdentity),
-    /// It has it no longer.
+    /// The CIDR no longer has this identity.
     Gone(Prefix, NumericIdentity),
-    /// Every number is in use.
+    /// No identity could be assigned, because all numbers are in use.
     Exhausted(Prefix),
 }
 
 // === impl Cidrs ===
 
 impl<K: Ord> Cidrs<K> {
-    /// The ranges of an earlier run; they stay until [`Self::handle_complete`].
+    /// Restores the CIDRs of the previous run. Unused ones are released by [`Self::handle_complete`].
     pub fn restored(held: impl IntoIterator<Item = (Prefix, NumericIdentity)>) -> Self {
         let mut cidrs = Self {
             held: BTreeMap::new(),
@@ -57,12 +57,12 @@ impl<K: Ord> Cidrs<K> {
         cidrs
     }
 
-    /// The ranges with their numbers.
+    /// All CIDRs with their identities.
     pub fn held(&self) -> impl Iterator<Item = (Prefix, NumericIdentity)> + '_ {
         self.held.iter().map(|(prefix, identity)| (*prefix, *identity))
     }
 
-    /// A rule is in force, or (`None`) no longer.
+    /// Adds or replaces a rule, or removes it (`None`).
     pub fn handle_rule(&mut self, key: K, rule: Option<&Rule>) -> Vec<CidrOp> {
         let now: BTreeSet<Prefix> = rule.map(prefixes).unwrap_or_default();
         let mut ops = Vec::new();
@@ -88,7 +88,7 @@ impl<K: Ord> Cidrs<K> {
         ops
     }
 
-    /// Every rule was told: what no rule names goes.
+    /// Releases all CIDRs that no rule names. Call it once all rules are known.
     pub fn handle_complete(&mut self) -> Vec<CidrOp> {
         let unused: Vec<Prefix> = self.held.keys().filter(|prefix| !self.users.contains_key(prefix)).copied().collect();
         unused.into_iter().filter_map(|prefix| self.take(prefix)).collect()

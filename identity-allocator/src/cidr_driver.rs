@@ -1,4 +1,4 @@
-//! The task that runs [`Cidrs`] over the tables.
+//! The task that runs [`Cidrs`] on the tables.
 
 use std::path::PathBuf;
 
@@ -6,29 +6,32 @@ use model::{ClusterName, Families, NumericIdentity, Prefix, Source};
 use statedb::{Change, Initializer, Reader, Row, Snapshot, Writer};
 use tables::{CidrIdentity, Identity, Origin, PolicyRule};
 
-use crate::{CidrOp, Cidrs, held};
+use crate::{CidrOp, Cidrs, numbers_file};
 
-/// The tables that numbers of ranges come from and go to.
+/// The tables that [`run_cidrs`] reads and writes, and its settings.
 pub struct CidrInputs {
     /// The rules in force.
     pub rules: Reader<PolicyRule>,
-    /// Where a range's labels stand.
+    /// Receives the labels of the CIDRs.
     pub identities: Writer<Identity>,
-    /// The ranges with their numbers.
+    /// Receives the CIDRs with their identities.
     pub cidrs: Writer<CidrIdentity>,
     /// Our own cluster.
     pub cluster: ClusterName,
-    /// The families of pods.
+    /// The IP families of the pods.
     pub families: Families,
-    /// The file of numbers in use.
+    /// The file in which the numbers are saved.
     pub file: PathBuf,
 }
 
-/// Runs until the future is dropped. What was in use before the restart is there when this returns.
+/// Runs until the future is dropped. The CIDRs of the previous run are in the tables as soon as this function returns.
 pub fn run_cidrs(inputs: CidrInputs) -> impl Future<Output = ()> + Send + 'static {
     let announced = (inputs.identities.announce("cidr"), inputs.cidrs.announce("cidr"));
-    let restored = held::load(&inputs.file).unwrap_or_else(|error| {
-        tracing::error!(%error, "numbers of ranges before the restart are not known");
+    let restored = numbers_file::load(&inputs.file).unwrap_or_else(|error| {
+        tracing::error!(
+            error = runtime::chain(&error),
+            "cannot read the identity numbers that CIDRs had before the restart"
+        );
         Vec::new()
     });
     let restored = restored.iter().filter_map(|(labels, identity)| Some((model::prefix_of(labels)?, *identity)));
@@ -57,7 +60,7 @@ async fn follow(
             ops.extend(cidrs.handle_complete());
         }
         if !ops.is_empty() {
-            // On disk first: a number that policy rows have must be known after a crash.
+            // Save first. After a crash, the numbers that policy rows use must be known.
             inputs.save(&cidrs);
         }
         for op in ops {
@@ -68,7 +71,7 @@ async fn follow(
                     inputs.identities.delete(&identity);
                 }
                 CidrOp::Exhausted(prefix) => {
-                    tracing::error!(%prefix, "no number is left for a range of a policy: it selects nobody");
+                    tracing::error!(%prefix, "no identity number is left for a CIDR of a policy: the CIDR selects nothing");
                 }
             }
         }
@@ -83,7 +86,7 @@ async fn follow(
 // === impl CidrInputs ===
 
 impl CidrInputs {
-    /// The identity first: who sees the range asks what it is.
+    /// Writes the identity first, because readers of the CIDR look it up.
     fn give(&self, prefix: Prefix, identity: NumericIdentity) {
         let origin = Origin::new(Source::Local, self.cluster.clone());
         let labels = self.families.labels(prefix);
@@ -93,8 +96,11 @@ impl CidrInputs {
 
     fn save(&self, cidrs: &Cidrs<<PolicyRule as Row>::Key>) {
         let held: Vec<_> = cidrs.held().map(|(prefix, identity)| (self.families.labels(prefix), identity)).collect();
-        if let Err(error) = held::save(&self.file, held.iter().map(|(labels, identity)| (labels, *identity))) {
-            tracing::error!(%error, "numbers of ranges would not survive a restart");
+        if let Err(error) = numbers_file::save(&self.file, held.iter().map(|(labels, identity)| (labels, *identity))) {
+            tracing::error!(
+                error = runtime::chain(&error),
+                "cannot save the identity numbers of CIDRs: they may change at a restart"
+            );
         }
     }
 }

@@ -1,4 +1,4 @@
-//! Which number each label set of this node gets, as a state machine.
+//! The state machine that assigns identity numbers to the label sets of this node.
 
 mod pick;
 
@@ -8,106 +8,111 @@ use std::time::{Duration, Instant};
 
 use bytes::Bytes;
 use model::{Labels, NumericIdentity};
+use runtime::Backoff;
 use tables::Grant;
 
-/// First wait after a failure; doubles up to [`MAX_BACKOFF`].
+/// Delay after the first failure. It doubles with each further failure, up to [`MAX_BACKOFF`].
 const BACKOFF: Duration = Duration::from_millis(20);
-/// A lock holder that died lets go within its lease of 25 s; asking every second costs nothing.
+/// Maximum delay between attempts. If a lock holder dies, its lock disappears within its lease of 25 s. One request per
+/// second until then is cheap.
 const MAX_BACKOFF: Duration = Duration::from_secs(1);
-/// Refusals in a row until the requester is told why: the first ones are ordinary where many nodes allocate.
+/// Number of consecutive rejections after which the requester gets the reason. A few are normal if many nodes allocate
+/// at the same time.
 const TELL_AFTER: u32 = 3;
-/// Pods of an earlier run are there at once, or, when the machine was restarted too, within minutes.
+/// How long numbers of the previous run are kept without a request. Their pods usually request them immediately; after
+/// a reboot of the machine, within minutes.
 const UNCLAIMED: Duration = Duration::from_secs(120);
-/// Keys of numbers in use are put again this often, as Cilium does.
+/// Interval at which the keys of used numbers are written again, as in Cilium.
 const KEEP_ALIVE: Duration = Duration::from_secs(300);
 
-/// What must now be done.
+/// An action that the driver must perform.
 #[derive(Debug, Clone, PartialEq)]
 pub enum Effect {
-    /// Run the transaction and answer with [`Core::handle_outcome`].
+    /// Run the transaction and pass the result to [`Core::handle_outcome`].
     Try(Attempt),
-    /// Delete this node's slave key of the labels.
+    /// Delete this node's slave key for the labels.
     Forget(Labels),
-    /// Tell the requester.
+    /// Send the answer to the requester.
     Grant(Labels, Grant),
-    /// Nobody asks for the labels any more.
+    /// Delete the answer, because the labels are no longer requested.
     Withdraw(Labels),
 }
 
-/// One transaction.
+/// One transaction that tries to use a number.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Attempt {
     /// The labels.
     pub labels: Labels,
-    /// The number to take.
+    /// The number to use.
     pub number: NumericIdentity,
-    /// What must hold of the number.
+    /// The required state of the number.
     pub mode: Mode,
-    /// What must hold of the nodes that use the labels. Their numbers count, not the last one made: Cilium takes a new one when
-    /// nobody uses the labels, whatever numbers have them still.
+    /// The required state of the nodes that use the labels. The number in use decides, not the newest one: when nobody
+    /// uses the labels, Cilium allocates a new number even if old ones still exist.
     pub users: Users,
 }
 
-/// Who uses a label set, and with which number.
+/// The nodes that use a label set, and their numbers.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub enum Users {
     /// No node.
     Nobody,
-    /// At least one, and all with the attempt's number.
+    /// At least one node, and all have the attempt's number.
     All,
-    /// Some with other numbers, and this slave key with the attempt's.
+    /// Several nodes with different numbers. The node with this slave key has the attempt's number.
     One(Bytes),
 }
 
-/// What an attempt assumes of the store.
+/// The state of the number that an attempt requires.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Mode {
-    /// The number is free.
+    /// The number is unused.
     New,
     /// The number has these labels.
     Known,
-    /// The number's master key is gone although nodes use it: put it back.
+    /// The number's master key is missing although nodes use the number. The attempt creates it again.
     Recreate,
 }
 
-/// What became of an attempt.
+/// The result of an attempt.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub enum Outcome {
-    /// The keys are there.
+    /// The keys were written.
     Done,
-    /// Somebody holds a lock on the labels or the number.
+    /// Another client holds a lock on the labels or the number.
     Locked,
-    /// The number is not free.
+    /// The number is in use.
     Taken,
-    /// The number was collected a short while ago: readers may still have it with its old labels.
+    /// The number was deleted recently. Other nodes may still map it to its old labels.
     Freed,
-    /// The labels are used otherwise: these numbers by these slave keys.
+    /// Other nodes use the labels in a different way than required. Lists their numbers and slave keys.
     Users(Vec<(NumericIdentity, Bytes)>),
-    /// The number does not have these labels.
+    /// The number has other labels.
     Different,
-    /// The number's master key is not there, although our table still shows it: a store that was wiped.
+    /// The number's master key is missing although our table still has it. This happens when the store was wiped.
     Missing,
-    /// The store did not answer, or refused.
+    /// The store did not respond, or returned an error.
     Failed(String),
 }
 
-/// The label sets of this node.
+/// The label sets that this node uses.
 pub struct Core {
     range: RangeInclusive<u32>,
     sets: BTreeMap<Labels, Set>,
-    /// The sets by the number that they were granted.
+    /// The label sets by the number that they have.
     granted: BTreeMap<NumericIdentity, Labels>,
-    /// How often [`Core::held`] has changed.
+    /// Counts the changes of [`Core::held`].
     held_version: u64,
-    /// The sets that wait, or whose keys are to be put again, by when.
+    /// The next deadline of each label set: for another attempt, or for writing its keys again.
     timers: BTreeSet<(Instant, Labels)>,
-    /// The numbers that the store has, and their labels.
+    /// The numbers in the store, with revision and labels.
     known: BTreeMap<NumericIdentity, (i64, Labels)>,
     by_labels: BTreeMap<Labels, BTreeSet<(i64, NumericIdentity)>>,
-    /// Numbers that the operator collected, as far as we asked for them: they are not tried again while others are free.
-    resting: BTreeSet<NumericIdentity>,
+    /// Numbers that were rejected because the operator deleted them recently. They are only tried again if no other
+    /// number is free.
+    collected: BTreeSet<NumericIdentity>,
     synced: bool,
-    /// No number was free when we last looked, and none has become free since: looking at all of them again is in vain.
+    /// Whether the last search found no free number, and none has become free since. Then another search is pointless.
     exhausted: bool,
     random: u64,
     effects: VecDeque<Effect>,
@@ -116,34 +121,34 @@ pub struct Core {
 struct Set {
     requested: bool,
     phase: Phase,
-    /// The number in use, once granted; it stays while another one is sought.
+    /// The number in use. It is kept while another one is being allocated.
     granted: Option<NumericIdentity>,
     failures: u32,
-    /// A slave key names this number although its master key is not there.
+    /// The number in another node's slave key, if its master key is missing.
     orphan: Option<NumericIdentity>,
 }
 
 #[derive(Debug, Clone, PartialEq)]
 enum Phase {
-    /// Before the first list of the store.
+    /// Waiting for the first complete list of the store.
     Unsynced,
-    /// A transaction is out.
+    /// Waiting for the result of a transaction.
     Trying(Attempt),
-    /// The keys are there; our own watch has yet to show the number.
+    /// The keys are written, but our own watch has not shown the number yet.
     Confirming(NumericIdentity),
-    /// Until then.
+    /// Waiting until this time before the next attempt.
     Waiting(Instant),
-    /// In use; its keys are put again then.
-    Held(NumericIdentity, Instant),
+    /// The number is in use. At this time, its keys are written again.
+    InUse(NumericIdentity, Instant),
 }
 
 // === impl Phase ===
 
 impl Phase {
-    /// When it ends by itself.
+    /// The time at which the phase ends, if it has a deadline.
     fn timer(&self) -> Option<Instant> {
         match self {
-            Self::Waiting(at) | Self::Held(_, at) => Some(*at),
+            Self::Waiting(at) | Self::InUse(_, at) => Some(*at),
             _ => None,
         }
     }
@@ -152,7 +157,7 @@ impl Phase {
 // === impl Core ===
 
 impl Core {
-    /// A node that may take numbers of `range`; `seed` decides which.
+    /// Creates the state of a node that may use the numbers in `range`. `seed` initialises the random generator.
     pub fn new(range: RangeInclusive<u32>, seed: u64) -> Self {
         Self {
             range,
@@ -162,7 +167,7 @@ impl Core {
             timers: BTreeSet::new(),
             known: BTreeMap::new(),
             by_labels: BTreeMap::new(),
-            resting: BTreeSet::new(),
+            collected: BTreeSet::new(),
             synced: false,
             exhausted: false,
             random: seed | 1,
@@ -170,14 +175,14 @@ impl Core {
         }
     }
 
-    /// A number that this node held in an earlier run: granted at once, verified when the store answers.
+    /// Restores a number of the previous run. It is granted immediately and verified when the store responds.
     pub fn handle_restored(&mut self, labels: Labels, number: NumericIdentity) {
         let set = Set { requested: false, phase: Phase::Unsynced, granted: Some(number), failures: 0, orphan: None };
         self.granted.insert(number, labels.clone());
         self.sets.insert(labels, set);
     }
 
-    /// An endpoint uses the labels.
+    /// Records that an endpoint uses the labels.
     pub fn handle_request(&mut self, now: Instant, labels: Labels) {
         let fresh = || Set { requested: true, phase: Phase::Unsynced, granted: None, failures: 0, orphan: None };
         let set = self.sets.entry(labels.clone()).or_insert_with(fresh);
@@ -190,12 +195,12 @@ impl Core {
         }
     }
 
-    /// No endpoint uses the labels any more.
+    /// Records that no endpoint uses the labels any more.
     pub fn handle_release(&mut self, labels: &Labels) {
         let Some(set) = self.sets.get_mut(labels) else { return };
         self.exhausted = false;
         set.requested = false;
-        // A transaction that is out may still put the slave key: it is forgotten when the answer is in.
+        // A running transaction may still write the slave key, so in that case delete it after the response.
         if !matches!(set.phase, Phase::Trying(_)) {
             self.drop_set(labels);
             self.effects.push_back(Effect::Forget(labels.clone()));
@@ -203,25 +208,28 @@ impl Core {
         self.effects.push_back(Effect::Withdraw(labels.clone()));
     }
 
-    /// The store shows a number with labels.
+    /// Records that the store has a number with these labels.
     pub fn handle_known(&mut self, now: Instant, number: NumericIdentity, labels: Labels, create_revision: i64) {
-        self.unlearn(number);
-        self.resting.remove(&number);
+        self.forget_number(number);
+        self.collected.remove(&number);
         self.by_labels.entry(labels.clone()).or_default().insert((create_revision, number));
         self.known.insert(number, (create_revision, labels.clone()));
         if self.sets.contains_key(&labels) {
             self.look_again(now, &labels);
         }
         if let Some(held) = self.granted.get(&number).filter(|held| **held != labels).cloned() {
-            tracing::error!(%number, ours = %held, theirs = %labels, "identity was given to other labels: taking another");
+            tracing::error!(
+                %number, ours = %held, theirs = %labels,
+                "another node gave this identity number to other labels: taking a new one"
+            );
             self.set_granted(&held, None);
             self.start(now, &held);
         }
     }
 
-    /// The store has lost a number.
+    /// Records that the store no longer has a number.
     pub fn handle_unknown(&mut self, now: Instant, number: NumericIdentity) {
-        let Some(labels) = self.unlearn(number) else { return };
+        let Some(labels) = self.forget_number(number) else { return };
         let held = self.sets.get(&labels).is_some_and(|set| set.granted == Some(number));
         if held {
             self.attempt(labels, number, Mode::Recreate, Users::All);
@@ -230,7 +238,7 @@ impl Core {
         }
     }
 
-    /// Every number that the store had at the start was shown.
+    /// Records that all numbers in the store at the start have been reported.
     pub fn handle_synced(&mut self, now: Instant) {
         if std::mem::replace(&mut self.synced, true) {
             return;
@@ -250,15 +258,16 @@ impl Core {
         }
     }
 
-    /// The slave key of the labels went with its lease, or the store may be another one: keys are put again.
-    pub fn handle_doubt(&mut self, now: Instant, labels: &Labels) {
-        if let Some(Phase::Held(number, _)) = self.sets.get(labels).map(|set| set.phase.clone()) {
-            self.set_phase(labels, Phase::Held(number, now));
+    /// Writes the keys of the labels again. Called when the slave key disappeared with its lease, or the store may have
+    /// been replaced.
+    pub fn handle_keys_lost(&mut self, now: Instant, labels: &Labels) {
+        if let Some(Phase::InUse(number, _)) = self.sets.get(labels).map(|set| set.phase.clone()) {
+            self.set_phase(labels, Phase::InUse(number, now));
         }
         self.handle_timeout(now);
     }
 
-    /// The answer to [`Effect::Try`].
+    /// Processes the result of [`Effect::Try`].
     pub fn handle_outcome(&mut self, now: Instant, attempt: Attempt, outcome: Outcome) {
         let labels = attempt.labels.clone();
         let Some(set) = self.sets.get_mut(&labels) else { return };
@@ -283,8 +292,9 @@ impl Core {
                 }
                 self.back_off(now, &labels);
             }
-            Outcome::Users(users) => self.follow(now, attempt, &users),
-            // Whoever uses the number puts it back; the transaction sees to it that it is still free.
+            Outcome::Users(users) => self.follow_users(now, attempt, &users),
+            // Every node that uses the number tries to restore its key. The transaction checks that the number is still
+            // unused.
             Outcome::Missing => self.attempt(labels, attempt.number, Mode::Recreate, Users::All),
             Outcome::Freed => self.handle_freed(now, &attempt),
             Outcome::Locked => self.refused(now, &labels, "another node or the operator holds a lock on them"),
@@ -294,31 +304,31 @@ impl Core {
         }
     }
 
-    /// The number is nobody's, whatever our table shows and whoever held it: another one is taken.
+    /// Gives up a number that the operator has deleted, even if our table still has it or this node used it.
     fn handle_freed(&mut self, now: Instant, attempt: &Attempt) {
         let Attempt { labels, number, .. } = attempt;
-        self.unlearn(*number);
-        self.resting.insert(*number);
+        self.forget_number(*number);
+        self.collected.insert(*number);
         if let Some(set) = self.sets.get_mut(labels) {
             set.orphan = None;
             if set.granted == Some(*number) {
-                tracing::warn!(%number, %labels, "identity was collected while no lease showed its use: taking another");
+                tracing::warn!(%number, %labels, "this identity number was deleted as unused: taking a new one");
                 self.set_granted(labels, None);
             }
         }
-        self.refused(now, labels, &format!("identity {number} was collected a short while ago"));
+        self.refused(now, labels, &format!("identity {number} was deleted a short while ago"));
     }
 
     fn refused(&mut self, now: Instant, labels: &Labels, reason: &str) {
         self.back_off(now, labels);
         let tell = self.sets.get(labels).is_some_and(|set| set.granted.is_none() && set.failures >= TELL_AFTER);
         if tell {
-            let reason = format!("{reason}; it is tried again");
+            let reason = format!("{reason}; trying again");
             self.effects.push_back(Effect::Grant(labels.clone(), Grant::Failed(reason)));
         }
     }
 
-    /// Time passed.
+    /// Processes expired deadlines.
     pub fn handle_timeout(&mut self, now: Instant) {
         let later = self.timers.split_off(&(now + Duration::from_nanos(1), Labels::default()));
         let due: Vec<Labels> =
@@ -333,27 +343,27 @@ impl Core {
         }
     }
 
-    /// The next thing to do.
+    /// Returns the next action for the driver.
     pub fn poll_effect(&mut self) -> Option<Effect> {
         self.effects.pop_front()
     }
 
-    /// When [`handle_timeout`](Self::handle_timeout) has something to do.
+    /// The time at which [`handle_timeout`](Self::handle_timeout) must be called.
     pub fn poll_timeout(&self) -> Option<Instant> {
         self.timers.first().map(|(at, _)| *at)
     }
 
-    /// The numbers in use, for the file that outlives us.
+    /// The numbers in use, which the driver saves to a file.
     pub fn held(&self) -> impl Iterator<Item = (&Labels, NumericIdentity)> {
         self.sets.iter().filter_map(|(labels, set)| Some((labels, set.granted?)))
     }
 
-    /// Another number when [`held`](Self::held) says something else.
+    /// Changes whenever [`held`](Self::held) changes.
     pub fn held_version(&self) -> u64 {
         self.held_version
     }
 
-    /// Begins, or begins again, to look for a number.
+    /// Starts an attempt to get a number for the labels.
     fn start(&mut self, now: Instant, labels: &Labels) {
         let Some(set) = self.sets.get(labels) else { return };
         let held = set.granted.filter(|number| self.known.get(number).is_some_and(|(_, of)| of == labels));
@@ -371,9 +381,9 @@ impl Core {
         }
     }
 
-    /// The labels are not used as an attempt took it: it is made again for the number that they are used with. Of several
-    /// the oldest counts.
-    fn follow(&mut self, now: Instant, failed: Attempt, users: &[(NumericIdentity, Bytes)]) {
+    /// Repeats an attempt that failed because of the nodes that use the labels. Uses the number that they have, or the
+    /// oldest one if there are several.
+    fn follow_users(&mut self, now: Instant, failed: Attempt, users: &[(NumericIdentity, Bytes)]) {
         let labels = failed.labels.clone();
         let age = |number: NumericIdentity| {
             self.known.get(&number).filter(|(_, of)| *of == labels).map(|(revision, _)| (*revision, number))
@@ -386,7 +396,7 @@ impl Core {
         let next = match (oldest, users.first()) {
             (Some(((_, number), key)), _) => Attempt { number, mode: Mode::Known, users: one(number, key), labels },
             (None, None) => Attempt { users: Users::Nobody, ..failed.clone() },
-            // Our watch may be about to show its master key.
+            // The master key may exist, but our watch has not shown it yet. So wait once before creating it.
             (None, Some((number, key))) => {
                 let set = self.sets.get_mut(&labels);
                 let again = set.is_some_and(|set| set.orphan.replace(*number) == Some(*number));
@@ -397,7 +407,7 @@ impl Core {
             }
         };
         match next == failed {
-            // More users than were looked at.
+            // There are more users than the transaction returned.
             true => self.back_off(now, &next.labels),
             false => self.attempt(next.labels, next.number, next.mode, next.users),
         }
@@ -412,7 +422,7 @@ impl Core {
         }
     }
 
-    /// What the store shows of the labels may have changed what is right.
+    /// Checks whether news from the store confirms the number of the labels, or offers one to a waiting label set.
     fn look_again(&mut self, now: Instant, labels: &Labels) {
         let youngest = self.youngest(labels);
         let is_ours = |number| self.known.get(&number).is_some_and(|(_, of)| of == labels);
@@ -427,20 +437,20 @@ impl Core {
             _ => None,
         };
         if let Some(number) = confirmed {
-            self.set_phase(labels, Phase::Held(number, now + KEEP_ALIVE));
+            self.set_phase(labels, Phase::InUse(number, now + KEEP_ALIVE));
             self.set_granted(labels, Some(number));
             self.effects.push_back(Effect::Grant(labels.clone(), Grant::Identity(number)));
         }
     }
 
-    /// Of several numbers that were left behind the last one made: Cilium's allocators remember that one for the labels, and
-    /// take it without asking who uses which.
+    /// Returns the newest number with these labels. Cilium's allocators remember the newest one, too, and use it
+    /// without checking which numbers are in use.
     fn youngest(&self, labels: &Labels) -> Option<NumericIdentity> {
         let numbers = self.by_labels.get(labels)?;
         numbers.iter().rev().map(|(_, number)| *number).find(|number| self.range.contains(&number.get()))
     }
 
-    fn unlearn(&mut self, number: NumericIdentity) -> Option<Labels> {
+    fn forget_number(&mut self, number: NumericIdentity) -> Option<Labels> {
         let (revision, labels) = self.known.remove(&number)?;
         self.exhausted = false;
         if let Some(numbers) = self.by_labels.get_mut(&labels) {
@@ -454,8 +464,8 @@ impl Core {
 
     fn back_off(&mut self, now: Instant, labels: &Labels) {
         let Some(set) = self.sets.get_mut(labels) else { return };
-        let wait = BACKOFF.saturating_mul(1 << set.failures.min(8)).min(MAX_BACKOFF);
         set.failures += 1;
+        let wait = Backoff::new(BACKOFF, MAX_BACKOFF).after(set.failures);
         self.set_phase(labels, Phase::Waiting(now + wait));
     }
 

@@ -1,4 +1,4 @@
-//! The task that runs the [`Core`] over the tables and the store.
+//! The task that runs [`Core`] on the tables and the store.
 
 use std::collections::VecDeque;
 use std::net::IpAddr;
@@ -13,24 +13,27 @@ use model::{ClusterName, Labels, Source};
 use statedb::{Change, Reader, Writer};
 use tables::{Identity, IdentityGrant, IdentityRequest};
 
-use crate::{Attempt, Core, Effect, Outcome, batch, held, txn};
+use crate::{Attempt, Core, Effect, Outcome, batch, numbers_file, txn};
 
-/// Transactions that are out at one time: what comes meanwhile goes together with the next. With two of them many workers
-/// split in halves that take turns, and the store syncs half as much each time.
+/// Maximum number of concurrent transactions. Attempts that arrive meanwhile go into the next one. With two
+/// transactions, the nodes' attempts would split into two halves, and each log sync of the store would serve only half
+/// as many.
 const AT_ONCE: usize = 1;
 
-/// The file has every number: it is written at once, but not again for each of many that come together.
+/// Minimum interval between writes of the file. Each write saves all numbers, so changes in quick succession are
+/// combined.
 const SAVE_INTERVAL: Duration = Duration::from_millis(200);
-/// Nor more often than so many times as long as writing it took: with thousands of numbers nothing else would be done.
+/// The interval is also at least this many times the duration of the last write. Otherwise, a node with thousands of
+/// numbers would do nothing else.
 const SAVE_SHARE: u32 = 20;
 
-/// What the allocator reads, writes and talks to.
+/// The tables, the store and the settings of the allocator.
 pub struct Inputs {
     /// The label sets that endpoints use.
     pub requests: Reader<IdentityRequest>,
-    /// The numbers that the store has, from our own `id/` watch.
+    /// The numbers in the store, from our own watch of `id/`.
     pub identities: Reader<Identity>,
-    /// The answers.
+    /// The answers to the requests.
     pub grants: Writer<IdentityGrant>,
     /// The store.
     pub store: Arc<dyn Backend>,
@@ -38,25 +41,30 @@ pub struct Inputs {
     pub leases: Arc<Leases>,
     /// Our own cluster.
     pub cluster: ClusterName,
-    /// The numbers that are ours to give.
+    /// The numbers that this cluster may allocate.
     pub range: RangeInclusive<u32>,
-    /// Names this node in slave keys: IPv4 where there is one.
+    /// The address that identifies this node in slave keys: IPv4 if the node has one.
     pub node_ip: IpAddr,
-    /// The file of numbers in use.
+    /// The file in which the numbers in use are saved.
     pub file: PathBuf,
 }
 
 /// Runs until the future is dropped.
 pub async fn run(inputs: Inputs) {
     let mut core = Core::new(inputs.range.clone(), rand::random());
-    match held::load(&inputs.file) {
+    match numbers_file::load(&inputs.file) {
         Ok(restored) => restored.into_iter().for_each(|(labels, number)| core.handle_restored(labels, number)),
-        Err(error) => tracing::error!(error = %error, "numbers in use before the restart are not known"),
+        Err(error) => {
+            tracing::error!(
+                error = runtime::chain(&error),
+                "cannot read the identity numbers that were in use before the restart"
+            )
+        }
     }
     let mut requests = inputs.requests.changes();
     let mut identities = inputs.identities.changes();
     let mut lost = inputs.leases.lost_keys(wire::identity::value_prefix_all());
-    // What was read is what the file has.
+    // The file already has the restored numbers.
     let (mut saved, mut save_at) = (core.held_version(), runtime::now());
     let (mut due, mut out) = (VecDeque::new(), FuturesUnordered::new());
     loop {
@@ -71,7 +79,7 @@ pub async fn run(inputs: Inputs) {
         let (changed, snapshot) = identities.drain_with_snapshot();
         for change in changed {
             let row = change.row();
-            // Restored rows are no proof that the store has the number.
+            // Rows restored from disk do not prove that the store has the number.
             if row.origin.cluster != inputs.cluster || row.origin.source != Source::Kvstore {
                 continue;
             }
@@ -80,7 +88,7 @@ pub async fn run(inputs: Inputs) {
                 Change::Delete(row) => core.handle_unknown(now, row.id),
             }
         }
-        // Only our own store counts here: a remote cluster that is down must not hold up our pods.
+        // Only wait for our own store. If a remote cluster is down, our pods must still start.
         if !snapshot.pending().any(|source| source == tables::KVSTORE) {
             core.handle_synced(now);
         }
@@ -95,9 +103,11 @@ pub async fn run(inputs: Inputs) {
         }
         if core.held_version() != saved && now >= save_at {
             let began = runtime::now();
-            match held::save(&inputs.file, core.held()) {
+            match numbers_file::save(&inputs.file, core.held()) {
                 Ok(()) => saved = core.held_version(),
-                Err(error) => tracing::error!(error = %error, "numbers in use would not survive a restart"),
+                Err(error) => {
+                    tracing::error!(error = runtime::chain(&error), "cannot save the identity numbers in use")
+                }
             }
             save_at = now + SAVE_INTERVAL.max((runtime::now() - began) * SAVE_SHARE);
         }
@@ -118,7 +128,7 @@ pub async fn run(inputs: Inputs) {
                 let parsed = std::str::from_utf8(&key).ok().and_then(wire::identity::parse_value_key);
                 let labels = parsed.and_then(|(labels, _)| wire::labels::decode("", labels.as_bytes()).ok());
                 if let Some(labels) = labels {
-                    core.handle_doubt(runtime::now(), &labels);
+                    core.handle_keys_lost(runtime::now(), &labels);
                 }
             }
             () = runtime::sleep_until(timeout) => {}
@@ -126,7 +136,8 @@ pub async fn run(inputs: Inputs) {
     }
 }
 
-/// Tries all in one transaction. A store that does not take it (its bounds are its own) is asked for one after the other.
+/// Runs all attempts in one transaction. If the store rejects it, for example because of its own limits, runs them one
+/// by one.
 async fn attempt_all(inputs: &Inputs, attempts: Vec<Attempt>) -> Vec<(Attempt, Outcome)> {
     let mut outcomes = Vec::new();
     let (mut batch, mut leases) = (Vec::new(), Vec::new());
@@ -147,7 +158,7 @@ async fn attempt_all(inputs: &Inputs, attempts: Vec<Attempt>) -> Vec<(Attempt, O
         Err(error)
             if batch.len() > 1
                 && (matches!(error.cause, Cause::Refused(_) | Cause::TooLarge(_))
-                    // It does not say which.
+                    // The error does not say which lease is missing.
                     || (error.cause == Cause::LeaseNotFound && !one_lease)) =>
         {
             for (attempt, lease) in batch.into_iter().zip(leases) {
@@ -181,11 +192,15 @@ fn judge(batch: Vec<Attempt>, answer: Result<TxnResult, Error>) -> impl Iterator
     batch.into_iter().zip(outcomes)
 }
 
-/// Deletes the slave key; with the store down its lease does, unless the labels come back before.
+/// Deletes the slave key. If the store is down, the key disappears with its lease, unless the labels are requested
+/// again before.
 async fn forget(inputs: &Inputs, labels: &Labels) {
     let key = txn::slave_key(labels, inputs.node_ip);
     if let Err(error) = inputs.leases.delete(key.clone()).await {
         inputs.leases.release(&key);
-        tracing::warn!(%labels, error = error.full(), "slave key stays until its lease ends");
+        tracing::warn!(
+            %labels, error = error.full(),
+            "cannot delete the key that marks an identity as used: it stays until its lease ends"
+        );
     }
 }

@@ -1,26 +1,27 @@
-//! Labels to identity numbers, over the kvstore.
+//! Allocates identity numbers for label sets, using the kvstore.
 //!
 //! ```text
-//!   identity-requests ──> Core ──Allocate──> one transaction ──> identities (our own id/ watch shows it) ──> grant
-//!                           └── held: re-asserted when its keys go, when a lease is lost, and every five minutes
+//!   identity-requests ──> Core ──Try──> one transaction ──> identities (our own id/ watch shows it) ──> grant
+//!                           └── keys of used numbers are written again when they disappear, and every five minutes
 //! ```
-//! Allocation is one transaction and takes no lock, yet respects the locks of stock allocators: it compares that nobody
-//! holds one, and which numbers the nodes that have the labels use. A number is used only after our own watch has passed its
-//! creation. Of several that nobody uses the last one made is taken, as Cilium's allocators do. Nodes that begin with the same
-//! labels at one time try the same number first, so that one request is enough for each; what comes while requests are out
-//! goes together with the next.
+//! Allocation takes one transaction and no lock. It still respects the locks of Cilium's allocators, because the
+//! transaction checks that nobody holds one. It also checks which numbers the nodes with the same labels use. A number
+//! is granted only after our own watch has shown it. If there are several unused numbers with the labels, the newest is
+//! used, as in Cilium. Nodes that allocate for the same labels at the same time try the same number first, so each of
+//! them needs only one request. Attempts that arrive during a request are combined in the next one.
 //!
-//! Ranges of addresses that policies name have numbers too ([`Cidrs`]): in the scope of this node, so that no store is asked.
+//! CIDRs that policies name also get identity numbers ([`Cidrs`]). These are valid on this node only, so they need no
+//! store.
 //!
-//! It never deletes a master key: collecting unused numbers is the operator's. It does not watch the store itself:
-//! `reflector` feeds table `identities`, one watch for all readers.
+//! This crate never deletes a master key: the operator deletes unused numbers. It does not watch the store either:
+//! `reflector` fills table `identities` with a single watch for all readers.
 
 mod batch;
 mod cidr;
 mod cidr_driver;
 mod core;
 mod driver;
-mod held;
+mod numbers_file;
 mod txn;
 
 pub use self::cidr::{CidrOp, Cidrs};

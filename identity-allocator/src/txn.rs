@@ -1,7 +1,8 @@
-//! An attempt as a transaction, and its answer as an outcome.
+//! Builds the transaction for an attempt, and interprets the response.
 //!
-//! Nodes that begin with the same labels at one time try the same number first (`pick.rs`). An attempt to make it therefore
-//! goes on, where that fails, as one to use it: whoever comes second has the number by the same request.
+//! Nodes that allocate for the same labels at the same time try the same number first (`pick.rs`). Therefore, if the
+//! transaction cannot create the number, it tries to use it. A node that comes second thus also succeeds with a single
+//! request.
 
 use std::net::IpAddr;
 
@@ -12,22 +13,24 @@ use wire::{identity, own};
 
 use crate::{Attempt, Mode, Outcome, Users};
 
-/// Order of the look-ups in the else branch.
+/// The order of the queries in the else branch.
 const LOCKS: usize = 0;
 const NUMBER_LOCKS: usize = 1;
 const MASTER: usize = 2;
 const USERS: usize = 3;
 const FREED: usize = 4;
 
-/// How many users of a label set are looked at when an attempt fails; with more the rest is taken to be like these.
+/// Maximum number of slave keys that a failed transaction returns. If there are more, the others are assumed to be like
+/// these.
 const MAX_USERS: u32 = 256;
 
-/// The slave key of an attempt's labels on this node.
+/// The key with which this node marks the attempt's labels as used.
 pub(crate) fn slave_key(labels: &model::Labels, node_ip: IpAddr) -> Bytes {
     identity::value_key(labels, node_ip).into()
 }
 
-/// The transaction: all compares hold and the keys are put, or nothing happens and it is said why.
+/// Builds the transaction. Either all conditions hold and the keys are written, or nothing is written and the response
+/// contains the reason.
 pub(crate) fn build(attempt: &Attempt, cluster: &ClusterName, node_ip: IpAddr, lease: LeaseId) -> Txn {
     let then_use = (attempt.mode, &attempt.users) == (Mode::New, &Users::Nobody);
     let made = branch(attempt, cluster, node_ip, lease);
@@ -38,7 +41,7 @@ pub(crate) fn build(attempt: &Attempt, cluster: &ClusterName, node_ip: IpAddr, l
     made.or_else([Op::Txn(branch(&use_it, cluster, node_ip, lease).or_else(looks(attempt, cluster)))])
 }
 
-/// Why it was not done.
+/// The queries that find the reason for a failure.
 fn looks(attempt: &Attempt, cluster: &ClusterName) -> [Op; 5] {
     let look = |range: Range, limit| Op::Range(range.limit(limit));
     [
@@ -85,7 +88,7 @@ fn branch(attempt: &Attempt, cluster: &ClusterName, node_ip: IpAddr, lease: Leas
     Txn::when(compares).then(puts)
 }
 
-/// What the answer says.
+/// Determines the outcome from the response.
 pub(crate) fn outcome(attempt: &Attempt, succeeded: bool, results: &[OpResult]) -> Outcome {
     if succeeded {
         return Outcome::Done;
@@ -101,7 +104,7 @@ pub(crate) fn outcome(attempt: &Attempt, succeeded: bool, results: &[OpResult]) 
         return Outcome::Locked;
     }
     let ours = identity::encode(&attempt.labels);
-    // A prefix also finds longer label sets: only keys of exactly these labels count.
+    // The prefix also matches longer label strings, so keep only keys with exactly these labels.
     let of_ours = |kv: &&kvstore::KeyValue| {
         let parsed = std::str::from_utf8(&kv.key).ok().and_then(identity::parse_value_key);
         parsed.is_some_and(|(labels, _)| labels.as_bytes() == ours)

@@ -1,4 +1,4 @@
-//! The allocator over a store that takes its time.
+//! Tests the allocator with a slow store.
 #![expect(clippy::unwrap_used, reason = "a test may fail where it stands")]
 
 use std::collections::BTreeSet;
@@ -18,7 +18,7 @@ const SETS: usize = 128;
 const NODES: u8 = 16;
 const DELAY: Duration = Duration::from_millis(100);
 
-/// What the agent's import does: our own watch shows the numbers.
+/// Copies the numbers in the store to the table, like the agent's import.
 async fn show(store: Arc<dyn Backend>, cluster: ClusterName, identities: Writer<Identity>) {
     let prefix = identity::id_prefix(wire::Source::State);
     let (mut follower, driver) = follow(store, prefix.clone());
@@ -52,7 +52,7 @@ fn transactions(fake: &Fake) -> usize {
     fake.requests().iter().filter(|request| request.starts_with("transaction")).count()
 }
 
-/// What runs on a node, where it takes requests, and where it answers.
+/// The future that runs a node, its requests and its grants.
 type Running = (Pin<Box<dyn Future<Output = ()>>>, (Writer<IdentityRequest>, Reader<IdentityGrant>));
 
 fn node(store: &Arc<dyn Backend>, folder: &Path, number: u8) -> Running {

@@ -1,4 +1,4 @@
-//! A cluster's ranges, cut into shares of one size: one a node and family.
+//! Cuts a cluster's ranges into node ranges of one size, one for each node and family.
 
 use std::collections::HashSet;
 use std::net::{IpAddr, Ipv4Addr, Ipv6Addr};

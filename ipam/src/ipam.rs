@@ -1,4 +1,4 @@
-//! The ranges of a node, by pool, and the file that outlives the process.
+//! The address ranges of a node by pool, and the file that keeps allocations across restarts.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::fs;
@@ -20,9 +20,9 @@ pub struct Ipam {
     stray: BTreeMap<IpAddr, String>,
     /// Addresses that no pod gets: the node's own, of its ranges.
     reserved: BTreeSet<IpAddr>,
-    /// Who asked a pool in vain, by family.
+    /// Owners that got no address of a pool, by family.
     lacking: BTreeSet<(Arc<str>, bool, String)>,
-    /// Where the last run stopped, by range.
+    /// The next address of each range, as the last run left it.
     resume: BTreeMap<String, IpAddr>,
     file: PathBuf,
 }
@@ -103,7 +103,7 @@ impl Ipam {
             Err(error) if error.kind() == io::ErrorKind::NotFound => BTreeMap::new(),
             Err(source) => return Err(IpamError::Read { path: path(), source }),
         };
-        // A hint: without it the first addresses of a range come first.
+        // Only a hint: without it, allocation begins again at the start of each range.
         let resume = fs::read(next_file(file)).ok().and_then(|bytes| serde_json::from_slice(&bytes).ok());
         let mut ipam = Self {
             ranges: Vec::new(),
@@ -141,7 +141,8 @@ impl Ipam {
         pool
     }
 
-    /// Keeps addresses from pods, instead of those kept until now; those that pods have already cannot be, and are told.
+    /// Reserves these addresses instead of the ones reserved until now, so that no pod gets them. Returns those that
+    /// pods have already.
     pub fn reserve(&mut self, ips: impl IntoIterator<Item = IpAddr>) -> Vec<IpAddr> {
         let in_use = |ip: &IpAddr| self.owners().any(|(held, _)| held == ip);
         let (taken, reserved): (Vec<IpAddr>, Vec<IpAddr>) = ips.into_iter().partition(in_use);
@@ -215,7 +216,7 @@ impl Ipam {
         needs
     }
 
-    /// Whoever asked in vain has given up, or will ask again.
+    /// Forgets that an owner got no address: it has given up, or will ask again.
     pub fn forget_lacking(&mut self, owner: &str) {
         self.lacking.retain(|(_, _, who)| who != owner);
     }
@@ -281,7 +282,7 @@ impl Ipam {
         self.ranges.iter().flat_map(|range| range.addresses.owners()).chain(&self.stray)
     }
 
-    /// Not synced, and no error: what is lost is a hint.
+    /// Neither synced nor reported when it fails: only a hint can be lost.
     fn save_next(&self) {
         let next: BTreeMap<String, IpAddr> =
             self.ranges.iter().map(|range| (range.addresses.cidr().to_string(), range.addresses.next())).collect();
@@ -306,7 +307,7 @@ impl Ipam {
     }
 }
 
-/// Beside the addresses in use, where an earlier release does not look.
+/// A file of its own beside the allocations; earlier releases do not read it.
 fn next_file(file: &Path) -> PathBuf {
     file.with_extension("next.json")
 }

@@ -82,7 +82,7 @@ impl Pool {
                 return Ok(ip);
             }
         }
-        // Holes may lie behind the run that was looked at.
+        // Released addresses may be free before the point where the search began.
         let mut all = (0..capacity.min(1 << 16)).map(|at| self.nth(2 + at));
         let free = all.find(|ip| !self.owners.contains_key(ip) && !reserved.contains(ip));
         let ip = free.ok_or_else(|| {
@@ -109,7 +109,7 @@ impl Pool {
         self.nth(2 + self.cursor)
     }
 
-    /// Goes on where an earlier run stopped: what it gave out last is still fresh in the memory of peers.
+    /// Continues where an earlier run stopped, because peers may still remember the addresses that it gave out last.
     pub fn resume(&mut self, next: IpAddr) {
         let offset = self.offset(next);
         if self.cidr.contains(next) && (2..2 + self.capacity()).contains(&offset) {

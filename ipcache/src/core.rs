@@ -1,4 +1,4 @@
-//! Which claim about a prefix wins, and when its row may be written.
+//! Decides which claim about a prefix wins, and when its row may be written.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::net::IpAddr;
@@ -16,32 +16,33 @@ pub struct Claim {
     pub tunnel_endpoint: Option<IpAddr>,
     /// The encryption key index.
     pub encrypt_key: u8,
-    /// Who claims.
+    /// The source and the cluster that make the claim.
     pub origin: Origin,
 }
 
 /// A change of table `ipcache`.
 #[derive(Debug, Clone, PartialEq)]
 pub enum RowOp {
-    /// The row is new or differs.
+    /// Write this row, which is new or has changed.
     Upsert(IpcacheRow),
-    /// The row goes.
+    /// Delete the row of this prefix.
     Delete(Prefix),
 }
 
 /// The merge of all claims. Imported claims stay in their table; only local and node claims are held here.
 pub struct Core {
-    /// The addresses of the node we run on: what lies behind them needs no tunnel.
+    /// The addresses of our own node. Traffic to a prefix behind them needs no tunnel.
     own_ips: Vec<IpAddr>,
     endpoints: BTreeMap<Prefix, (EndpointId, Claim)>,
     nodes: BTreeMap<Prefix, Vec<Claim>>,
-    /// Ranges that policies name.
+    /// The CIDR ranges that policies name.
     cidrs: BTreeMap<Prefix, Claim>,
-    /// What is to be looked at again; in any order, and more than once.
+    /// Prefixes whose rows must be computed again, in any order and with duplicates.
     dirty: Vec<Prefix>,
-    /// Prefixes whose winner's identity policy has yet to see, with the revision that it must reach.
+    /// Prefixes whose winning claim has an identity that policy has not seen yet, with the revision of table
+    /// `identities` that policy must reach.
     waiting: BTreeMap<Prefix, u64>,
-    /// The same in the order of the revisions: who waits costs nothing until it is its turn.
+    /// The same, sorted by revision, so that a waiting prefix costs nothing until policy reaches its revision.
     awaited: BTreeSet<(u64, Prefix)>,
     conflicts: BTreeSet<Prefix>,
 }
@@ -60,7 +61,7 @@ impl Claim {
         }
     }
 
-    /// Whether the row already says the same.
+    /// Whether the row already has the same content.
     fn is(&self, row: &IpcacheRow) -> bool {
         (self.identity, self.tunnel_endpoint, self.encrypt_key) == (row.identity, row.tunnel_endpoint, row.encrypt_key)
             && self.origin == row.origin
@@ -70,7 +71,7 @@ impl Claim {
 // === impl Core ===
 
 impl Core {
-    /// A merge that has seen nothing.
+    /// A merge without any claims.
     pub fn new(own_ips: Vec<IpAddr>) -> Self {
         Self {
             own_ips,
@@ -84,7 +85,7 @@ impl Core {
         }
     }
 
-    /// A local endpoint is there, or (`None`) gone.
+    /// A local endpoint was added or has changed. `None`: it was deleted.
     pub fn handle_endpoint(&mut self, id: EndpointId, row: Option<&Endpoint>, cluster: &model::ClusterName) {
         let held: Vec<Prefix> = self.endpoints.iter().filter(|(_, (of, _))| *of == id).map(|(key, _)| *key).collect();
         for prefix in held {
@@ -116,14 +117,14 @@ impl Core {
         }
         for (prefix, claim) in now {
             let claims = self.nodes.entry(prefix).or_default();
-            // Nearly always the only one: a vector that grows takes room for four.
+            // Nearly every prefix has a single claim, but a growing vector would reserve room for four.
             claims.reserve_exact(1);
             claims.push(claim);
             self.touch(prefix);
         }
     }
 
-    /// The prefix, and the ranges within it: they lie behind the same node.
+    /// Marks a prefix and the ranges within it, which are behind the same node.
     fn touch(&mut self, prefix: Prefix) {
         self.dirty.push(prefix);
         if !prefix.is_host() {
@@ -132,7 +133,7 @@ impl Core {
         }
     }
 
-    /// A range has an identity of its own, or (`None`) no longer.
+    /// A CIDR range has this identity. `None`: it no longer has one of its own.
     pub fn handle_cidr(&mut self, prefix: Prefix, identity: Option<NumericIdentity>, cluster: &model::ClusterName) {
         match identity {
             Some(identity) => {
@@ -145,31 +146,31 @@ impl Core {
         self.dirty.push(prefix);
     }
 
-    /// A store's claim about a prefix came, changed or went.
+    /// A store's claim about this prefix was added, changed or deleted.
     pub fn handle_import(&mut self, prefix: Prefix) {
         self.dirty.push(prefix);
     }
 
-    /// Policy came further: prefixes that waited for that are looked at again. An identity that went, or changed, while
-    /// they did is a later revision of its table.
+    /// Policy has made progress, so the prefixes that waited for it are computed again. If an identity was changed or
+    /// deleted meanwhile, the revision of its table has grown too, so no prefix waits forever.
     pub fn handle_progress(&mut self, progress: &PolicyProgress) {
         let later = self.awaited.split_off(&(progress.identities.saturating_add(1), Prefix::FIRST));
         let reached = std::mem::replace(&mut self.awaited, later);
         self.dirty.extend(reached.into_iter().map(|(_, prefix)| prefix));
     }
 
-    /// Prefixes that wait for policy, for status.
+    /// How many prefixes wait for policy, for status.
     pub fn waiting(&self) -> usize {
         self.waiting.len()
     }
 
-    /// Prefixes that two remote clusters claim, for the metric.
+    /// How many prefixes are claimed by two remote clusters, for the metric.
     pub fn conflicts(&self) -> usize {
         self.conflicts.len()
     }
 
-    /// The changes of rows that follow from everything handled since the last call; `rows` is the table with all of them
-    /// so far.
+    /// Returns the changes of rows that follow from everything handled since the last call. `rows` is the
+    /// table with all earlier changes.
     pub fn resolve(
         &mut self,
         ips: &Snapshot<IpClaim>,
@@ -190,14 +191,14 @@ impl Core {
                 ops.extend(held.map(|_| RowOp::Delete(prefix)));
                 continue;
             };
-            // An identity that no store knows is written at once: without its labels policy treats it as nobody.
+            // A row with an unknown identity is written immediately: without labels, no policy selects it.
             let known = identities.get(&winner.identity).map(RowRef::revision);
             if let Some(revision) = known.filter(|revision| *revision > progress.identities) {
                 self.waiting.insert(prefix, revision);
                 self.awaited.insert((revision, prefix));
                 continue;
             }
-            // A later policy revision alone is no news: the row was allowed to be written before.
+            // A newer policy revision alone does not change the row: it was already allowed to be written.
             if !held.is_some_and(|row| winner.is(row)) {
                 ops.push(RowOp::Upsert(winner.row(prefix, progress.policy_map)));
             }
@@ -217,7 +218,7 @@ impl Core {
         let mut claims = local.into_iter().chain(nodes).chain(imported);
         let first = claims.next();
         let claims: Vec<Claim> = match (first, claims.next()) {
-            // Nearly always one store says something, and nobody else anything.
+            // This is the usual case: a single claim.
             (Some(only), None) => {
                 self.conflicts.remove(&prefix);
                 return Some(self.named(prefix, only));
@@ -240,7 +241,7 @@ impl Core {
         Some(self.named(prefix, winner))
     }
 
-    /// A node's range of pods is the world's until somebody names it.
+    /// A node's pod CIDR has the world's identity, unless a policy names the same range.
     fn named(&self, prefix: Prefix, claim: Claim) -> Claim {
         match self.cidrs.get(&prefix) {
             Some(cidr) if claim.origin.source <= Source::Generated => Claim { identity: cidr.identity, ..claim },
@@ -248,7 +249,7 @@ impl Core {
         }
     }
 
-    /// A range within a node's range of pods lies behind that node.
+    /// A range within a node's pod CIDR is behind that node.
     fn behind(&self, prefix: Prefix, cidr: &Claim) -> Claim {
         let wider = (1..prefix.bits()).rev().filter_map(|bits| Prefix::try_new(prefix.addr(), bits).ok());
         let node = wider.filter_map(|wide| self.nodes.get(&wide)).find_map(|claims| claims.first());
@@ -382,7 +383,7 @@ mod tests {
         assert_eq!(bench.core.waiting(), 0);
     }
 
-    /// Each step of policy looked at every address that waited, which made a cold start quadratic.
+    /// Once, each step of policy checked every waiting address again, which made a cold start quadratic.
     #[test]
     fn progress_looks_at_those_alone_whose_identity_it_has_reached() {
         let mut bench = Bench::new();
@@ -405,7 +406,7 @@ mod tests {
         assert_eq!(progress(&mut bench, 2), 2);
         assert_eq!(bench.resolve(), "+10.0.0.1=1001@192.0.2.7 +10.0.0.2=1002@192.0.2.7");
         assert_eq!(progress(&mut bench, 2), 0);
-        // The last one's identity goes before policy has seen it: nothing says who it is, so nothing holds it back.
+        // The last identity is deleted before policy has seen it. As an unknown identity, it no longer delays the row.
         bench.identities.delete(&NumericIdentity::new(1003));
         assert_eq!(progress(&mut bench, 4), 1);
         assert_eq!(bench.resolve(), "+10.0.0.3=1003@192.0.2.7");
@@ -480,7 +481,7 @@ mod tests {
             words.join(" ")
         };
         assert_eq!(sorted(bench.resolve()), other);
-        // One world where there is one family.
+        // With one address family, there is only one world identity.
         bench.core.handle_node(claims("a", true), claims("a", false));
         assert_eq!(bench.resolve(), "+10.0.2.0/24=2@192.0.2.2");
         bench.core.handle_node(claims("a", false), claims("b", true));

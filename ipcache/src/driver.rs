@@ -1,4 +1,4 @@
-//! The task that runs the [`Core`] over the tables.
+//! Runs the [`Core`]: passes it the changes of its input tables, and writes the result to table `ipcache`.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::net::IpAddr;
@@ -16,24 +16,24 @@ pub struct Inputs {
     pub endpoints: Reader<Endpoint>,
     /// Every node.
     pub nodes: Reader<NodeRow>,
-    /// What the stores claim.
+    /// The claims in the stores of our own and remote clusters.
     pub ips: Reader<IpClaim>,
-    /// Ranges that policies name.
+    /// The CIDR ranges that policies name, with their identities.
     pub cidrs: Reader<CidrIdentity>,
-    /// Known identities: a row waits until policy has seen its identity.
+    /// All known identities. A row is not written before policy has seen its identity.
     pub identities: Reader<Identity>,
-    /// How far policy has come.
+    /// How far policy has processed its tables.
     pub progress: Reader<PolicyProgress>,
-    /// The outcome.
+    /// The resulting table.
     pub ipcache: Writer<IpcacheRow>,
     /// The node we run on.
     pub own: Own,
-    /// Its addresses that its record does not name.
+    /// The addresses of this node that its record does not contain.
     pub further: watch::Receiver<BTreeSet<IpAddr>>,
 }
 
-/// Runs until the future is dropped. The table's source is announced at once: who waits for a complete table must not
-/// look before it.
+/// Merges claims. Runs until dropped. Registers as a source of table `ipcache` when it is called, so nobody takes
+/// the table for complete too early.
 pub fn run(tables: Inputs) -> impl Future<Output = ()> + Send + 'static {
     let announced = tables.ipcache.announce("claims");
     merge(tables, announced)
@@ -48,7 +48,7 @@ async fn merge(mut tables: Inputs, announced: Initializer<IpcacheRow>) {
     let mut progress = tables.progress.watch();
     let rows = tables.ipcache.reader();
     let mut known: BTreeMap<_, RowRef<NodeRow>> = BTreeMap::new();
-    // The table is initialised when all that feeds it is.
+    // The table is complete once all its inputs are.
     let mut announced = Some(announced);
     let mut further = BTreeSet::new();
     loop {
@@ -57,7 +57,7 @@ async fn merge(mut tables: Inputs, announced: Initializer<IpcacheRow>) {
             core.handle_node(own_claims(&further, &tables.own), own_claims(&now, &tables.own));
             further = now;
         }
-        // Progress first: the identities seen below are then at least as new.
+        // Read the progress first: the identities that are read below are then at least as new.
         let done = tables.progress.snapshot().get(&()).map(|row| (**row).clone()).unwrap_or_default();
         core.handle_progress(&done);
         for change in endpoints.drain() {
@@ -68,7 +68,7 @@ async fn merge(mut tables: Inputs, announced: Initializer<IpcacheRow>) {
         let (changed, all_nodes) = nodes.drain_with_snapshot();
         for change in changed {
             let key = statedb::Row::key(&**change.row());
-            // The row, and not its claims: the table has it anyway.
+            // Keep the row, not its claims: the table keeps the row in memory anyway.
             let (before, now) = match change {
                 Change::Upsert(row) => (known.insert(key, row.clone()), Some(row)),
                 Change::Delete(_) => (known.remove(&key), None),

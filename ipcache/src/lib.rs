@@ -1,4 +1,4 @@
-//! Every source's claim about a prefix becomes the one row that the datapath shall know.
+//! Merges the claims of all sources about an address prefix into one row, which the datapath uses.
 //!
 //! ```text
 //!   endpoints (local) ─┐
@@ -6,9 +6,9 @@
 //!   ips (stores) ──────┘
 //! ```
 //! Precedence is the order of [`model::Source`]: local, own kvstore, remote clusters, pod CIDRs, restored from disk.
-//! Between two remote clusters the first claim holds and the second is counted.
+//! If two remote clusters claim the same prefix, the first claim wins, and the conflict is counted.
 //!
-//! It holds no copy of the imported claims: a change names a prefix, and the prefix is looked up again in the tables.
+//! Imported claims are not copied. A change only names a prefix, and the claims about it are then read from the tables.
 
 mod core;
 mod driver;

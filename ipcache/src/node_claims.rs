@@ -1,4 +1,4 @@
-//! What a node's record says about addresses.
+//! The claims that follow from a node's record.
 
 use std::net::IpAddr;
 
@@ -16,12 +16,12 @@ pub struct Own {
     pub name: NodeName,
     /// Its addresses.
     pub ips: Vec<IpAddr>,
-    /// Its pods have addresses of both families: each family then has a world of its own.
+    /// Whether its pods have addresses of both families. Each family then has a world identity of its own.
     pub dual_stack: bool,
 }
 
-/// What lies behind further addresses of our own node, those that its record does not name: itself. A pod that may reach
-/// the world shall not reach the node's ports by the address of another network card or of a bridge.
+/// Claims the identity host for addresses of our own node that its record does not contain. Otherwise a pod that may
+/// reach the world could reach the node's ports through the address of another network card or of a bridge.
 pub fn own_claims<'a>(ips: impl IntoIterator<Item = &'a IpAddr>, own: &Own) -> Vec<(Prefix, Claim)> {
     let origin = Origin::new(Source::Local, own.cluster.clone());
     let claim = Claim { identity: NumericIdentity::HOST, tunnel_endpoint: None, encrypt_key: 0, origin };
@@ -33,7 +33,8 @@ pub fn own_claims<'a>(ips: impl IntoIterator<Item = &'a IpAddr>, own: &Own) -> V
 /// - its addresses: host (1) on our own node, remote-node (6) on any other; the router address of another node lies
 ///   behind its tunnel, the others on the underlay;
 /// - its health (4) and ingress (8) addresses;
-/// - its pod CIDRs: the family's world, behind its tunnel, so that a pod whose own row is still on its way is not sent elsewhere.
+/// - its pod CIDRs, except on our own node: the family's world identity, behind its tunnel, so that traffic to a pod
+///   that has no row yet goes to the right node.
 pub fn node_claims(node: &Node, own: &Own) -> Vec<(Prefix, Claim)> {
     let is_own = node.cluster == own.cluster && node.name == own.name;
     let tunnel = if is_own { None } else { node.tunnel_ip() };

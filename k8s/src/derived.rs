@@ -1,8 +1,8 @@
-//! Services of the Multi-Cluster Services API: behind a ServiceImport, and what a ServiceExport offers, stands a Service of its
-//! own, under a name that all clusters derive from the import's. It is global: whoever exports has backends in it.
+//! Derived Services of the Multi-Cluster Services API. Each ServiceImport and ServiceExport has one, under a name that
+//! all clusters compute from the name of the import. It is global: all clusters that export it contribute backends.
 //!
-//! In Kubernetes the operator makes these Services, and the API server gives them addresses. Here they are not objects: what
-//! clients reach is `spec.ips` of the ServiceImport.
+//! In Kubernetes the operator creates these Services, and the API server assigns their addresses. Here they are not
+//! objects, and clients use `spec.ips` of the ServiceImport.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
@@ -10,71 +10,133 @@ use std::sync::Arc;
 use data_encoding::BASE32HEX_NOPAD;
 use model::{EndpointSlice, Prefers, Service, ServiceName, ServicePort, Sharing};
 use sha2::{Digest, Sha256};
-use tables::{BackendSet, ExportWish, MeshObject, Said};
+use tables::{BackendSet, MeshData, MeshObject, ServiceExportSpec};
 
+use crate::source::Change;
 use crate::{Object, ObjectKey};
 
 /// Label of a derived Service: the name of its import.
-const IMPORTED: &str = "multicluster.kubernetes.io/service-name";
+const IMPORT_LABEL: &str = "multicluster.kubernetes.io/service-name";
 
-/// So many characters of the hash are in a name.
-const HASHED: usize = 10;
+/// Number of hash characters in a name.
+const HASH_LEN: usize = 10;
 
-/// The derived Services, with the endpoints that ours have.
-pub(crate) fn derived(objects: &BTreeMap<ObjectKey, Object>) -> Vec<(ObjectKey, Object)> {
-    let service = |name: &ServiceName| match objects.get(&ObjectKey::of("Service", name)) {
-        Some(Object::Service(service)) if !service.traits.is_external_name => Some(service),
-        _ => None,
-    };
-    let import = |name: &ServiceName| match objects.get(&ObjectKey::of("ServiceImport", name)) {
-        Some(Object::Import(import)) => Some(import),
-        _ => None,
-    };
-    let export = |name: &ServiceName| match objects.get(&ObjectKey::of("ServiceExport", name)) {
-        Some(Object::Mesh(MeshObject { said: Said::ServiceExport(wish), .. })) => Some((wish, service(name)?)),
-        _ => None,
-    };
-    let kinds = ["ServiceImport", "ServiceExport"];
-    let named = objects.keys().filter(|key| kinds.contains(&key.kind));
-    let names: BTreeSet<ServiceName> =
-        named.filter_map(|key| ServiceName::try_new(&key.namespace, &key.name).ok()).collect();
-    let mut made = Vec::new();
-    for name in names {
-        let (Some(derived), export) = (derived_name(&name), export(&name)) else { continue };
-        if let Some(service) = one(&name, derived.clone(), import(&name).map(|import| &**import), export) {
-            made.push((ObjectKey::of("Service", &derived), Object::Service(Arc::new(service))));
+/// The derived Services, updated by name.
+#[derive(Default)]
+pub(crate) struct Derived {
+    /// EndpointSlices by Service.
+    slices: BTreeMap<ServiceName, BTreeSet<ObjectKey>>,
+    /// The derived objects, and their keys by the name of the import or export.
+    objects: BTreeMap<ObjectKey, Arc<Object>>,
+    keys: BTreeMap<ServiceName, BTreeSet<ObjectKey>>,
+}
+
+// === impl Derived ===
+
+impl Derived {
+    /// Records a change. Returns the names whose derived Services may have changed.
+    pub(crate) fn note(&mut self, key: &ObjectKey, change: &Change) -> Vec<ServiceName> {
+        let of_slice = |object: &Option<Arc<Object>>| match object.as_deref() {
+            Some(Object::Slice(set, _)) => Some(set.service.clone()),
+            _ => None,
+        };
+        if key.kind != "EndpointSlice" {
+            let named = ["Service", "ServiceImport", "ServiceExport"].contains(&key.kind);
+            return ServiceName::try_new(&key.namespace, &key.name).ok().filter(|_| named).into_iter().collect();
+        }
+        let (before, now) = (of_slice(&change.before), of_slice(&change.now));
+        if let Some(slices) = before.as_ref().and_then(|service| self.slices.get_mut(service)) {
+            slices.remove(key);
+        }
+        if let Some(service) = &now {
+            self.slices.entry(service.clone()).or_default().insert(key.clone());
+        }
+        before.into_iter().chain(now).collect()
+    }
+
+    /// The derived object with this key.
+    pub(crate) fn get(&self, key: &ObjectKey) -> Option<&Arc<Object>> {
+        self.objects.get(key)
+    }
+
+    /// Recomputes the Services of some names. Returns the earlier version of each object that may have changed.
+    pub(crate) fn handle(
+        &mut self,
+        mut names: Vec<ServiceName>,
+        objects: &BTreeMap<ObjectKey, Arc<Object>>,
+    ) -> Vec<(ObjectKey, Option<Arc<Object>>)> {
+        names.sort();
+        names.dedup();
+        let mut before = Vec::new();
+        for name in names {
+            for key in self.keys.remove(&name).into_iter().flatten() {
+                let object = self.objects.remove(&key);
+                before.push((key, object));
+            }
+            let now = self.one(&name, objects);
+            before.extend(now.keys().map(|key| (key.clone(), None)));
+            if !now.is_empty() {
+                self.keys.insert(name, now.keys().cloned().collect());
+                self.objects.extend(now);
+            }
+        }
+        before
+    }
+
+    fn one(&self, name: &ServiceName, objects: &BTreeMap<ObjectKey, Arc<Object>>) -> BTreeMap<ObjectKey, Arc<Object>> {
+        let object = |kind| objects.get(&ObjectKey::of(kind, name)).map(|object| &**object);
+        let service = match object("Service") {
+            Some(Object::Service(service)) if !service.traits.is_external_name => Some(service),
+            _ => None,
+        };
+        let import = match object("ServiceImport") {
+            Some(Object::Import(import)) => Some(&**import),
+            _ => None,
+        };
+        let export = match object("ServiceExport") {
+            Some(Object::Mesh(MeshObject { data: MeshData::ServiceExport(spec), .. })) => {
+                service.map(|service| (spec, service))
+            }
+            _ => None,
+        };
+        let mut made = BTreeMap::new();
+        let Some(derived) = derived_name(name) else { return made };
+        if let Some(service) = derive(name, derived.clone(), import, export) {
+            made.insert(ObjectKey::of("Service", &derived), Arc::new(Object::Service(Arc::new(service))));
         }
         if export.is_some() {
-            made.extend(objects.values().filter_map(|object| slice_of(&name, &derived, object)));
+            let slices = self.slices.get(name).into_iter().flatten().filter_map(|key| objects.get(key));
+            made.extend(slices.filter_map(|slice| slice_of(name, &derived, slice)));
         }
+        made
     }
-    made
 }
 
-/// As in `sigs.k8s.io/mcs-api`: clusters find one another's by it.
+/// Computed as in `sigs.k8s.io/mcs-api`, because all clusters must use the same name.
 fn derived_name(import: &ServiceName) -> Option<ServiceName> {
     let hash = BASE32HEX_NOPAD.encode(&Sha256::digest(import.to_string())).to_lowercase();
-    ServiceName::try_new(import.namespace(), &format!("derived-{}", &hash[..HASHED])).ok()
+    ServiceName::try_new(import.namespace(), &format!("derived-{}", &hash[..HASH_LEN])).ok()
 }
 
-/// What the import says, and who of ours answers; without an import only others see it.
-fn one(
+/// Builds the Service from the import, with the backends of this cluster. Without an import it is only exported to
+/// other clusters.
+fn derive(
     import_name: &ServiceName,
     name: ServiceName,
     import: Option<&Service>,
-    export: Option<(&ExportWish, &Arc<Service>)>,
+    export: Option<(&ServiceExportSpec, &Arc<Service>)>,
 ) -> Option<Service> {
     let mut service = match (import, export) {
         (Some(import), _) => import.clone(),
-        (None, Some((wish, service))) => {
-            let (sharing, _) = Sharing::from_annotations(&wish.annotations);
-            let prefers = Prefers::new(&service.traits.traffic_distribution, &wish.annotations);
-            Service { cluster_ips: Vec::new(), labels: wish.labels.clone(), sharing, prefers, ..(**service).clone() }
+        (None, Some((spec, service))) => {
+            let (sharing, _) = Sharing::from_annotations(&spec.annotations);
+            let prefers = Prefers::new(&service.traits.traffic_distribution, &spec.annotations);
+            Service { cluster_ips: Vec::new(), labels: spec.labels.clone(), sharing, prefers, ..(**service).clone() }
         }
         (None, None) => return None,
     };
     service.name = name;
-    service.labels.insert(IMPORTED.to_owned(), import_name.name().to_owned());
+    service.labels.insert(IMPORT_LABEL.to_owned(), import_name.name().to_owned());
     service.sharing.global = true;
     service.sharing.shared = export.is_some();
     if let Some((_, behind)) = export {
@@ -89,10 +151,10 @@ fn one(
     Some(service)
 }
 
-/// An EndpointSlice of the exported Service, once more for the derived one.
-fn slice_of(exported: &ServiceName, derived: &ServiceName, object: &Object) -> Option<(ObjectKey, Object)> {
+/// Copies an EndpointSlice of the exported Service for the derived one.
+fn slice_of(exported: &ServiceName, derived: &ServiceName, object: &Object) -> Option<(ObjectKey, Arc<Object>)> {
     let Object::Slice(set, whole) = object else { return None };
-    let Said::Slice(slice) = &whole.said else { return None };
+    let MeshData::Slice(slice) = &whole.data else { return None };
     if set.service != *exported {
         return None;
     }
@@ -100,14 +162,13 @@ fn slice_of(exported: &ServiceName, derived: &ServiceName, object: &Object) -> O
     let mut slice = EndpointSlice { name: name.clone(), ..(**slice).clone() };
     slice.labels.insert(model::SERVICE_NAME.to_owned(), derived.name().to_owned());
     let set = BackendSet { service: derived.clone(), ..set.clone() };
-    let whole = MeshObject { name: name.name().into(), said: Said::Slice(Arc::new(slice)), ..whole.clone() };
-    Some((ObjectKey::of("EndpointSlice", &name), Object::Slice(set, whole)))
+    let whole = MeshObject { name: name.name().into(), data: MeshData::Slice(Arc::new(slice)), ..whole.clone() };
+    Some((ObjectKey::of("EndpointSlice", &name), Arc::new(Object::Slice(set, whole))))
 }
 
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::{ObjectStore, ParseOptions};
 
     const SERVICE: &str = "
 apiVersion: v1
@@ -138,20 +199,25 @@ spec: {type: ClusterSetIP, ips: [10.97.0.1], ports: [{name: http, port: 80, prot
     /// Cilium's operator gives it the same name.
     const DERIVED: &str = "shop/derived-bsqa4s8pq5";
 
-    /// The derived Service and the number of its slices.
+    /// The derived Service and the number of its slices, when objects come one by one.
     fn made(texts: &[&str]) -> Option<(Service, usize)> {
-        let mut store = ObjectStore::new(ParseOptions {
-            cluster: "east".into(),
-            default_local_cluster: true,
-            families: model::Families { ipv4: true, ipv6: true },
-            derive_services: true,
-        });
-        let outcome = store.handle_files(&[("a.yaml".into(), Ok(texts.join("---")))].into());
-        assert_eq!(outcome.problems, Vec::<String>::new());
-        let name = DERIVED.parse().unwrap();
-        let slices = outcome.objects.values().filter(|it| matches!(it, Object::Slice(set, _) if set.service == name));
-        let slices = slices.count();
-        match outcome.objects.get(&ObjectKey::of("Service", &name))? {
+        let (mut derived, mut objects) = (Derived::default(), BTreeMap::new());
+        for text in texts {
+            let reading = crate::read(&"a.yaml".into(), &crate::Text { text: (*text).to_owned(), is_whole: true });
+            let (Some(key), crate::Verdict::Taken(object, _)) =
+                crate::parse(&reading.documents[0], &crate::ParseOptions::test())
+            else {
+                panic!("{text}");
+            };
+            let now = Arc::new(*object);
+            objects.insert(key.clone(), Arc::clone(&now));
+            let names = derived.note(&key, &Change { before: None, now: Some(now) });
+            derived.handle(names, &objects);
+        }
+        let of_slice =
+            |object: &Arc<Object>| matches!(&**object, Object::Slice(set, _) if set.service.to_string() == DERIVED);
+        let slices = derived.objects.values().filter(|object| of_slice(object)).count();
+        match &**derived.get(&ObjectKey::of("Service", &DERIVED.parse().unwrap()))? {
             Object::Service(service) => Some((Service::clone(service), slices)),
             other => panic!("{other:?}"),
         }
@@ -170,12 +236,13 @@ spec: {type: ClusterSetIP, ips: [10.97.0.1], ports: [{name: http, port: 80, prot
         let (both, _) = made(&[SERVICE, EXPORT, IMPORT]).unwrap();
         assert!(both.sharing.shared && both.cluster_ips == imported.cluster_ips);
         assert_eq!(both.ports[0].target, model::TargetPort::Number(8080), "as our pods listen");
-        assert_eq!(both.labels[IMPORTED], "cart");
+        assert_eq!(both.labels[IMPORT_LABEL], "cart");
     }
 
     #[test]
     fn an_export_without_a_service_offers_nothing() {
         assert!(made(&[EXPORT]).is_none());
         assert!(made(&[SERVICE]).is_none());
+        assert_eq!(made(&[EXPORT, SLICE, SERVICE]).map(|(_, slices)| slices), Some(1), "in any order");
     }
 }

@@ -1,77 +1,188 @@
-//! One YAML document of a file.
+//! Splits a file into objects as `kubectl` does: documents between `---`, consecutive JSON objects, and the items of
+//! lists.
 
 use std::sync::Arc;
 
 use serde_json::Value;
 
-/// A document with the place where it begins.
+use crate::{json, yaml};
+
+/// Limit of nested lists.
+const MAX_LISTS: usize = 4;
+
+/// The text of a file.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub struct Text {
+    /// The text.
+    pub text: String,
+    /// Whether the file is valid UTF-8. Invalid bytes are replaced by U+FFFD, and are accepted in comments.
+    pub is_whole: bool,
+}
+
+/// An unparsed object, with its position.
 #[derive(Debug, Clone, PartialEq)]
 pub struct Document {
-    /// The file's name.
+    /// The file's name; empty if it comes from an API server.
     pub file: Arc<str>,
-    /// The line of its first line, from 1.
+    /// The line in which it begins, from 1; 0 if it comes from an API server.
     pub line: u32,
-    /// Its content.
+    /// The content.
     pub value: Value,
+    text: Arc<str>,
+    /// The line of the file in which the text begins, from 1.
+    first: u32,
+    /// The path in the text, if it is an item of a list.
+    item: String,
 }
 
-/// The documents of a file; documents without content are left out.
-///
-/// # Errors
-///
-/// The line of the document that is no YAML, and why.
-pub(crate) fn split(file: &Arc<str>, text: &str) -> Result<Vec<Document>, String> {
-    // Only true and false are booleans, as in YAML 1.2: a label value `y` is text.
-    let options = serde_saphyr::options! { strict_booleans: true };
-    let mut documents = Vec::new();
-    let mut start = 1;
-    let mut body = String::new();
-    let mut finish = |start: u32, body: &str| -> Result<(), String> {
-        let content = |line: &str| !line.trim().is_empty() && !line.trim_start().starts_with('#');
-        if !body.lines().any(content) {
-            return Ok(());
+/// A document that cannot be parsed.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub struct Unreadable {
+    /// The line of the error, from 1.
+    pub line: u32,
+    /// The error, and what to write instead.
+    pub why: String,
+}
+
+/// The content of a file.
+#[derive(Debug, Clone, Default, PartialEq)]
+pub struct Reading {
+    /// The valid documents, in order.
+    pub documents: Vec<Document>,
+    /// The invalid documents.
+    pub unreadable: Vec<Unreadable>,
+    /// Whether the file is empty or has an empty list. Unlike a file of comments this is probably an accident.
+    pub is_blank: bool,
+}
+
+/// Parses the text of a file.
+pub fn read(file: &Arc<str>, text: &Text) -> Reading {
+    let mut reading = Reading { is_blank: true, ..Reading::default() };
+    for (first, part) in parts(&text.text) {
+        let is_content = |line: &str| !line.trim().is_empty();
+        let is_aside = |line: &str| line.trim_start().starts_with('#') || line.starts_with('%');
+        reading.is_blank &= !part.lines().any(is_content);
+        if part.lines().filter(|line| is_content(line)).all(is_aside) {
+            continue;
         }
-        let value: Value = serde_saphyr::from_str_with_options(body, options.clone()).map_err(|error| {
-            format!("{file}: the document at line {start} is not YAML: {}", first_line(&error.to_string()))
-        })?;
-        if !value.is_null() {
-            documents.push(Document { file: Arc::clone(file), line: start, value });
+        let part: Arc<str> = part.into();
+        let (values, broken) = values(&part, first, text.is_whole);
+        for (line, value) in values {
+            let (file, text) = (Arc::clone(file), Arc::clone(&part));
+            reading.flatten(Document { file, line, value, text, first, item: String::new() }, 0);
         }
-        Ok(())
-    };
-    for (number, line) in (1u32..).zip(text.lines()) {
-        if line == "---" || line.starts_with("--- ") {
-            finish(start, &body)?;
-            body.clear();
-            start = number + 1;
-        } else {
-            body.push_str(line);
-            body.push('\n');
+        reading.unreadable.extend(broken.map(|broken| Unreadable { line: broken.line, why: broken.why }));
+    }
+    reading
+}
+
+fn values(text: &str, first: u32, is_whole: bool) -> (Vec<(u32, Value)>, Option<yaml::YamlError>) {
+    if json::looks_like_json(text) && is_whole {
+        let found = json::values(text, first);
+        // `{a: b}` is YAML and no JSON.
+        if found.broken.is_none() || !found.values.is_empty() {
+            return (found.values, found.broken);
+        }
+        return match yaml::value(text, first, is_whole) {
+            Ok(value) => (vec![(first + begin(text), value)], None),
+            Err(_) => (Vec::new(), found.broken),
+        };
+    }
+    match yaml::value(text, first, is_whole) {
+        Ok(Value::Null) => (Vec::new(), None),
+        Ok(value) => (vec![(first + begin(text), value)], None),
+        Err(broken) => (Vec::new(), Some(broken)),
+    }
+}
+
+/// The number of lines before the first content.
+fn begin(text: &str) -> u32 {
+    let is_content =
+        |line: &str| !line.trim().is_empty() && !line.trim_start().starts_with('#') && !line.starts_with('%');
+    let line = text.lines().position(is_content).unwrap_or_default();
+    u32::try_from(line).unwrap_or(u32::MAX)
+}
+
+/// Splits the text at `---` and `...`, and returns the documents with the lines in which they begin. The markers are
+/// replaced by spaces, so that an object on the same line is parsed, too.
+fn parts(text: &str) -> Vec<(u32, String)> {
+    let mut parts = vec![(1, String::new())];
+    for (number, line) in (1u32..).zip(text.split_inclusive('\n')) {
+        let rest = line.strip_prefix("---").or_else(|| line.strip_prefix("..."));
+        if let Some(rest) = rest.filter(|rest| rest.is_empty() || rest.starts_with([' ', '\t', '\r', '\n'])) {
+            // A tab here would count as indentation, which is an error.
+            parts.push((number, format!("   {}", rest.replacen('\t', " ", 1))));
+        } else if let Some((_, part)) = parts.last_mut() {
+            part.push_str(line);
         }
     }
-    finish(start, &body)?;
-    Ok(documents)
+    parts
 }
 
-fn first_line(text: &str) -> &str {
-    text.lines().next().unwrap_or_default()
+// === impl Reading ===
+
+impl Reading {
+    /// Adds an object, or each item of a list.
+    fn flatten(&mut self, document: Document, depth: usize) {
+        let kind = document.value.get("kind").and_then(Value::as_str).and_then(|kind| kind.strip_suffix("List"));
+        let (Some(kind), Some(items)) = (kind, document.value.get("items")) else {
+            return self.documents.push(document);
+        };
+        let items = match items {
+            // `kubectl get` prints this if it finds nothing, for example in the wrong namespace.
+            Value::Null => return self.is_blank = true,
+            Value::Array(items) if items.is_empty() => return self.is_blank = true,
+            Value::Array(items) if depth < MAX_LISTS => items,
+            _ => return self.documents.push(document),
+        };
+        for (index, item) in items.iter().enumerate() {
+            let mut value = item.clone();
+            if let (Value::Object(item), Some(version)) = (&mut value, document.value.get("apiVersion")) {
+                // The API omits both fields in the items of a list.
+                if !kind.is_empty() {
+                    item.entry("apiVersion").or_insert_with(|| version.clone());
+                    item.entry("kind").or_insert_with(|| kind.into());
+                }
+            }
+            let item = format!("{}items[{index}]", document.item);
+            let mut found = Document { value, item, ..document.clone() };
+            found.line = found.line_of("");
+            found.item.push('.');
+            self.flatten(found, depth + 1);
+        }
+    }
+}
+
+// === impl Document ===
+
+impl Document {
+    /// Creates a document from a saved copy.
+    pub(crate) fn kept(file: Arc<str>, line: u32, value: Value) -> Self {
+        Self { file, line, value, text: "".into(), first: line, item: String::new() }
+    }
+
+    /// Creates a document from an object of an API server.
+    pub(crate) fn of_api(value: Value) -> Self {
+        Self::kept("".into(), 0, value)
+    }
+
+    /// The file and the line in which it begins; `None` if it comes from an API server.
+    pub(crate) fn place(&self) -> Option<(Arc<str>, u32)> {
+        (self.line > 0).then(|| (Arc::clone(&self.file), self.line))
+    }
+
+    /// The line of a field, or of the nearest parent that exists.
+    pub fn line_of(&self, path: &str) -> u32 {
+        let path = format!("{}{path}", self.item);
+        let line = if path.is_empty() { None } else { yaml::line_of(&self.text, &path) };
+        line.map_or(self.line, |line| self.first + line - 1)
+    }
+
+    /// Reports a Unicode space, which YAML treats as a letter.
+    pub(crate) fn odd_space(&self, line: u32) -> Option<String> {
+        yaml::odd_space(self.text.lines().nth(line.checked_sub(self.first)? as usize)?)
+    }
 }
 
 #[cfg(test)]
-mod tests {
-    use super::*;
-
-    #[test]
-    fn documents_know_their_lines_and_empty_ones_are_left_out() {
-        let text = "# head\n---\na: 1\n---\n\n---\nb: [x, y]\n";
-        let found = split(&"f.yaml".into(), text).unwrap();
-        let lines: Vec<_> = found.iter().map(|document| (document.line, document.value.to_string())).collect();
-        assert_eq!(lines, [(3, r#"{"a":1}"#.to_owned()), (7, r#"{"b":["x","y"]}"#.to_owned())]);
-    }
-
-    #[test]
-    fn broken_yaml_is_named_by_file_and_line() {
-        let error = split(&"f.yaml".into(), "a: 1\n---\nb: [\n").unwrap_err();
-        assert!(error.starts_with("f.yaml: the document at line 3 is not YAML"), "{error}");
-    }
-}
+mod tests;

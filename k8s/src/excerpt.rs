@@ -1,29 +1,30 @@
-//! What of a file of manifests may leave the machine, in a bug report: objects that we use, with what they say of the network.
+//! Extracts the part of a manifest that may be in a bug report: objects that the agent uses, with their network
+//! settings.
 //!
-//! Secrets and ConfigMaps often lie in the same files, and pods have passwords in their environment. So nothing is searched for
-//! them: what is not known to be harmless stays out, and so do annotations of others, which may hold a copy of the object.
+//! The same file may have Secrets and ConfigMaps, and pods may have passwords in their environment. So only fields that
+//! are known to be harmless are kept. Unknown annotations are removed, because they may contain a copy of the object.
 
 use model::Families;
 use serde_json::{Map, Value, json};
 
-use crate::{ParseOptions, document, parse};
+use crate::{ParseOptions, Text, Verdict, document, parse};
 
-/// The part of a file that may be shown.
+/// The part of a file that may be published.
 #[derive(Debug, Clone, Default, PartialEq)]
 pub struct Excerpt {
-    /// Its objects, as far as they may be.
+    /// The objects, with their harmless fields.
     pub objects: Vec<Value>,
-    /// How many documents are left out: of other kinds, or refused.
+    /// Number of documents that are left out: of other kinds, or refused.
     pub left_out: usize,
 }
 
-/// Sections of an object that hold nothing but names, addresses and ports.
+/// Sections of an object that contain only names, addresses and ports.
 const SECTIONS: [&str; 8] =
     ["spec", "specs", "status", "addressType", "endpoints", "ports", "namespace", "security-labels"];
 
-/// Reads a file of manifests; `None` when it is no YAML.
+/// Reads a manifest; `None` if it is not valid YAML.
 pub fn excerpt(file: &str, text: &str) -> Option<Excerpt> {
-    // An object is taken or refused whatever cluster it is of.
+    // The name of the cluster does not affect whether an object is valid.
     let options = ParseOptions {
         cluster: "".into(),
         default_local_cluster: true,
@@ -31,16 +32,20 @@ pub fn excerpt(file: &str, text: &str) -> Option<Excerpt> {
         derive_services: false,
     };
     let mut excerpt = Excerpt::default();
-    for document in document::split(&file.into(), text).ok()? {
+    let reading = document::read(&file.into(), &Text { text: text.to_owned(), is_whole: true });
+    if !reading.unreadable.is_empty() {
+        return None;
+    }
+    for document in reading.documents {
         match parse(&document, &options) {
-            (Some(key), Ok(_)) => excerpt.objects.push(harmless(key.kind, &document.value)),
+            (Some(key), Verdict::Taken(..)) => excerpt.objects.push(harmless(key.kind, &document.value)),
             _ => excerpt.left_out += 1,
         }
     }
     Some(excerpt)
 }
 
-fn harmless(kind: &str, object: &Value) -> Value {
+pub(crate) fn harmless(kind: &str, object: &Value) -> Value {
     let mut shown = pick(object, &["apiVersion", "kind"]);
     let mut metadata = pick(&object["metadata"], &["name", "namespace", "labels", "creationTimestamp"]);
     let annotations = object["metadata"]["annotations"].as_object().into_iter().flatten();
@@ -74,7 +79,7 @@ fn pick(value: &Value, fields: &[&str]) -> Map<String, Value> {
     fields.iter().filter_map(field).collect()
 }
 
-/// Whether an annotation is one that Cilium, or Kubernetes of a Service, gives a meaning.
+/// Whether Cilium uses this annotation, or Kubernetes on a Service.
 fn is_read(annotation: &str) -> bool {
     let prefix = annotation.split_once('/').map_or("", |(prefix, _)| prefix);
     ["cilium.io", "io.cilium", "service.kubernetes.io"].contains(&prefix) || prefix.ends_with(".cilium.io")
@@ -84,7 +89,7 @@ fn is_read(annotation: &str) -> bool {
 mod tests {
     use super::*;
 
-    /// Secrets as people have them among their manifests; every one is called `hunter`.
+    /// Manifests with secrets. Each secret is `hunter`.
     const FILE: &str = r#"
 apiVersion: v1
 kind: Service

@@ -1,28 +1,57 @@
-//! Kubernetes objects become tables: from a directory of YAML that is followed live.
+//! Reads Kubernetes objects from a directory of YAML and JSON files or from an API server, follows their changes, and
+//! writes the objects to tables.
 //!
 //! ```text
-//!   *.yaml ──> documents ──> objects ──> ObjectStore ──> pods, namespaces, services, backends, policy-rules
-//!                                  └── what is refused, with file, line and JSON path ──> alarms
-//! ```
-//! Rules of the directory:
-//! - a file that does not parse keeps its last valid objects; an invalid edit of an object keeps the old one in force;
-//! - an unreadable directory changes nothing; a file deleted from a readable one takes its objects along;
-//! - of two files with the same object the first by name wins, and the second is reported.
+//!   manifests (which files changed) ──text──> document ─┐
+//!   api_objects (lists and watches) ──objects───────────┴─> sink
 //!
-//! An unsupported field of a policy is refused, never ignored: half a policy is a hole.
+//!   sink: objects ──> files ──source::ObjectEvent──> current ──> pods, namespaces, services, policy-rules, ...
+//!   (one kind a file)    └─ last valid versions, also on disk (copies)
+//!           └── what is refused, by file, line and path ──> report ──> alarms, refused-policies
+//! ```
+//! Changes are handled object by object: each writes only the rows of its object. The directory may have everything
+//! that `kubectl apply` accepts; `files` has the rules.
+//!
+//! [`write`] has the other direction: what an API server gets back.
+//!
+//! A policy with an unsupported field is refused, because without the field it might allow too much.
 
+mod api_objects;
+mod api_server;
+mod current;
 mod derived;
 mod directory;
 mod document;
 mod driver;
 mod excerpt;
+mod files;
+mod finding;
+mod identity_mode;
+mod json;
+mod kinds;
+mod label;
+mod last_valid;
+mod lease;
+mod manifests;
 mod objects;
-mod store;
+mod refused;
+mod report;
+mod sink;
+mod source;
+mod spelling;
 mod strict;
+mod timestamp;
+pub mod write;
+mod yaml;
 
-pub use directory::{DirectoryError, read_directory};
-pub use document::Document;
-pub use driver::{Tables, run};
+pub use api_objects::ApiServer;
+pub use api_server::{ApiServerOptions, Connection, ConnectionError, PodCidrError, RequestError, WatchedKind};
+pub use current::Tables;
+pub use document::{Document, Reading, Text, Unreadable, read};
+pub use driver::{Source, SourceError, run};
 pub use excerpt::{Excerpt, excerpt};
-pub use objects::{Object, ObjectKey, ParseOptions, parse};
-pub use store::{ObjectStore, Outcome};
+pub use identity_mode::IdentityMode;
+pub use lease::Lease;
+pub use manifests::{Follower, Manifests};
+pub use objects::{Object, ObjectKey, ParseOptions, PolicyTarget, Verdict, parse};
+pub use refused::{Refused, Remark};

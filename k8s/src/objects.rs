@@ -1,17 +1,18 @@
-//! Documents become objects.
+//! Parses objects, with a pure function and a file for each kind.
 
 use std::fmt;
 use std::sync::Arc;
 
-use model::{Families, Rule, Service, ServiceName};
+use model::{Families, Rule, Selector, Service, ServiceName};
 use serde_json::Value;
 use tables::{BackendSet, IpPool, MeshObject, Namespace, NodeObject, Pod};
 
-use crate::Document;
+use crate::kinds::{KindSupport, is_namespaced, support_of};
+use crate::{Document, Refused, Remark};
 
 mod endpoint_slice;
+mod exported;
 mod ip_pool;
-mod mesh;
 mod metadata;
 mod namespace;
 mod node;
@@ -20,32 +21,7 @@ mod policy;
 mod service;
 mod service_import;
 
-/// Kinds whose objects are in no namespace.
-const CLUSTER_WIDE: [&str; 6] =
-    ["Namespace", "Node", "CiliumNode", "CiliumPodIPPool", "CiliumIdentity", "CiliumEndpointSlice"];
-
-/// Kinds that we use.
-const KNOWN: [(&str, &str); 17] = [
-    ("v1", "Namespace"),
-    ("v1", "Node"),
-    ("v1", "Pod"),
-    ("v1", "Service"),
-    ("discovery.k8s.io/v1", "EndpointSlice"),
-    ("cilium.io/v2", "CiliumNode"),
-    ("cilium.io/v2", "CiliumPodIPPool"),
-    ("cilium.io/v2alpha1", "CiliumPodIPPool"),
-    ("cilium.io/v2", "CiliumNetworkPolicy"),
-    ("cilium.io/v2", "CiliumIdentity"),
-    ("cilium.io/v2", "CiliumEndpoint"),
-    ("cilium.io/v2", "CiliumEndpointSlice"),
-    ("cilium.io/v2alpha1", "CiliumEndpointSlice"),
-    ("multicluster.x-k8s.io/v1alpha1", "ServiceExport"),
-    ("multicluster.x-k8s.io/v1beta1", "ServiceExport"),
-    ("multicluster.x-k8s.io/v1alpha1", "ServiceImport"),
-    ("multicluster.x-k8s.io/v1beta1", "ServiceImport"),
-];
-
-/// An object that we use.
+/// A parsed object.
 #[derive(Debug, Clone, PartialEq)]
 pub enum Object {
     /// A Namespace.
@@ -58,100 +34,156 @@ pub enum Object {
     Pod(Pod),
     /// A Service.
     Service(Arc<Service>),
-    /// A ServiceImport: the Service that clients of all clusters' backends see.
+    /// A ServiceImport: the Service for the backends of all clusters.
     Import(Arc<Service>),
-    /// An EndpointSlice of a Service, and the whole of it.
+    /// An EndpointSlice: its backends, and the complete slice for other clusters.
     Slice(BackendSet, MeshObject),
-    /// What only other clusters are told of.
+    /// An object that is only exported to other clusters.
     Mesh(MeshObject),
-    /// A CiliumNetworkPolicy: its rules.
+    /// The rules of a CiliumNetworkPolicy.
     Policy(Vec<Arc<Rule>>),
 }
 
-/// What names an object.
+/// The key of an object.
 #[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord)]
 pub struct ObjectKey {
-    /// Its kind.
+    /// The kind.
     pub kind: &'static str,
-    /// Its namespace; empty for what is in none.
+    /// The namespace; empty for kinds without one.
     pub namespace: Arc<str>,
-    /// Its name.
+    /// The name.
     pub name: Arc<str>,
 }
 
-/// What parsing needs to know of this cluster.
+/// The result of parsing an object.
+#[derive(Debug, Clone, PartialEq)]
+pub enum Verdict {
+    /// Valid, with remarks.
+    Taken(Box<Object>, Vec<Remark>),
+    /// Invalid.
+    Refused(Refused),
+    /// It configures a feature that does not exist here.
+    WithoutEffect(Refused),
+    /// It is not related to the network.
+    NotOurs,
+}
+
+/// The pods that a refused policy would protect, as far as it can be parsed.
+#[derive(Debug, Clone, PartialEq)]
+pub struct PolicyTarget {
+    /// The selector of these pods.
+    pub subject: Option<Selector>,
+    /// Whether it restricts incoming traffic.
+    pub ingress: bool,
+    /// Whether it restricts outgoing traffic.
+    pub egress: bool,
+}
+
+/// Options for parsing.
 #[derive(Debug, Clone)]
 pub struct ParseOptions {
-    /// Our own cluster's name.
+    /// The name of this cluster.
     pub cluster: Arc<str>,
-    /// Whether peer selectors that name no cluster mean our own (`--policy-default-local-cluster`).
+    /// Whether peer selectors without a cluster select only this one (`--policy-default-local-cluster`).
     pub default_local_cluster: bool,
-    /// The families of pods: strangers of a family without any are not told apart.
+    /// The address families of pods. They determine how addresses outside the cluster are matched.
     pub families: Families,
-    /// Whether ServiceExports and ServiceImports have Services of their own (Multi-Cluster Services API).
+    /// Whether ServiceExports and ServiceImports get derived Services (Multi-Cluster Services API).
     pub derive_services: bool,
 }
 
-/// The object of a document: its key when that much is known, and the object or why it is refused.
-pub fn parse(document: &Document, options: &ParseOptions) -> (Option<ObjectKey>, Result<Object, String>) {
-    let place = format!("{}:{}", document.file, document.line);
-    let (key, result) = object(document, options);
-    let named = key.as_ref().map_or_else(String::new, |key| format!(" {key}:"));
-    (key, result.map_err(|why| format!("{place}:{named} {why}")))
+/// Parses a document. Returns its key, if it is valid, and the result.
+pub fn parse(document: &Document, options: &ParseOptions) -> (Option<ObjectKey>, Verdict) {
+    let refused = |path: &str, rule: &str| (None, Verdict::Refused(Refused::at(path, rule)));
+    if !document.value.is_object() {
+        return refused("", "not a Kubernetes object: it has no fields such as apiVersion and kind");
+    }
+    let text = |field: &str| document.value.get(field).and_then(Value::as_str).unwrap_or_default();
+    let (version, kind) = (text("apiVersion"), text("kind"));
+    match (version, kind) {
+        ("", "") => return refused("", "not a Kubernetes object: apiVersion and kind are required"),
+        ("", _) => return refused("apiVersion", "required"),
+        (_, "") => return refused("kind", "required"),
+        _ => {}
+    }
+    // A kind with a similar-looking Unicode letter would be unknown, and silently ignored.
+    let is_plain = |text: &str| text.bytes().all(|byte| byte.is_ascii_alphanumeric() || b"/.-".contains(&byte));
+    for (field, text) in [("apiVersion", version), ("kind", kind)] {
+        if !is_plain(text) {
+            return refused(field, &format!("{text:?} has letters that no kind of Kubernetes has"));
+        }
+    }
+    let (kind, refused) = match support_of(version, kind) {
+        KindSupport::Used(kind) => (kind, None),
+        KindSupport::Refused(kind, why) => (kind, Some(Refused::at("", why))),
+        KindSupport::WithoutEffect(why) => return (None, Verdict::WithoutEffect(Refused::at("", why))),
+        KindSupport::Ignored => return (None, Verdict::NotOurs),
+    };
+    let (namespace, name) = match metadata::names(&document.value, is_namespaced(kind)) {
+        Ok(names) => names,
+        Err(refused) => return (None, Verdict::Refused(refused)),
+    };
+    let key = ObjectKey { kind, namespace, name };
+    let verdict = match refused {
+        Some(refused) => Verdict::Refused(refused),
+        None => object(&key, document, options).unwrap_or_else(Verdict::Refused),
+    };
+    (Some(key), verdict)
 }
 
-fn object(document: &Document, options: &ParseOptions) -> (Option<ObjectKey>, Result<Object, String>) {
-    let text = |pointer: &str| document.value.pointer(pointer).and_then(Value::as_str).unwrap_or_default();
-    let (version, kind) = (text("/apiVersion"), text("/kind"));
-    if version.is_empty() || kind.is_empty() {
-        return (None, Err("apiVersion and kind are required".to_owned()));
+/// The pods that a refused policy would protect; `None` for other kinds.
+pub(crate) fn policy_target(key: &ObjectKey, document: &Document) -> Option<PolicyTarget> {
+    policy::policy_target(key, &document.value)
+}
+
+fn object(key: &ObjectKey, document: &Document, options: &ParseOptions) -> Result<Verdict, Refused> {
+    let (value, namespace, name) = (&document.value, Arc::clone(&key.namespace), Arc::clone(&key.name));
+    let service_name = || {
+        ServiceName::try_new(&key.namespace, &key.name).map_err(|error| Refused::at("metadata.name", error.to_string()))
+    };
+    let plain = |object| Ok(Verdict::Taken(Box::new(object), Vec::new()));
+    match key.kind {
+        "Namespace" => plain(Object::Namespace(namespace::parse(value, name)?)),
+        "Node" => plain(Object::Node(node::parse(value, &name)?)),
+        "CiliumNode" => plain(Object::Node(node::parse_cilium(value, &name)?)),
+        "CiliumPodIPPool" => plain(Object::IpPool(ip_pool::parse(value, name)?)),
+        "Pod" => {
+            pod::parse(value, namespace, name).map(|(pod, remarks)| Verdict::Taken(Box::new(Object::Pod(pod)), remarks))
+        }
+        "Service" => service::parse(value, service_name()?),
+        "EndpointSlice" => endpoint_slice::parse(value, &options.cluster, &namespace, name),
+        "CiliumIdentity" => plain(Object::Mesh(exported::identity(value, name)?)),
+        "CiliumEndpoint" => plain(Object::Mesh(exported::endpoint(value, namespace, name)?)),
+        "CiliumEndpointSlice" => plain(Object::Mesh(exported::endpoint_slice(value, name)?)),
+        "ServiceExport" => plain(Object::Mesh(exported::service_export(value, namespace, name)?)),
+        "ServiceImport" => plain(Object::Import(Arc::new(service_import::parse(value, service_name()?)?))),
+        _ => {
+            let (rules, remarks) = policy::parse(document, &namespace, &name, options)?;
+            Ok(Verdict::Taken(Box::new(Object::Policy(rules)), remarks))
+        }
     }
-    let Some((_, kind)) = KNOWN.into_iter().find(|known| *known == (version, kind)) else {
-        let mut known: Vec<&str> = KNOWN.into_iter().map(|(_, kind)| kind).collect();
-        known.dedup();
-        return (None, Err(format!("{version} {kind} is not supported; supported are {}", known.join(", "))));
-    };
-    let (namespace, name) = match metadata::names(&document.value, !CLUSTER_WIDE.contains(&kind)) {
-        Ok(names) => names,
-        Err(why) => return (None, Err(why)),
-    };
-    let key = ObjectKey { kind, namespace: Arc::clone(&namespace), name: Arc::clone(&name) };
-    let result = match kind {
-        "Namespace" => namespace::parse(&document.value, name).map(Object::Namespace),
-        "Node" => node::parse(&document.value, &name).map(Object::Node),
-        "CiliumNode" => node::parse_cilium(&document.value, &name).map(Object::Node),
-        "CiliumPodIPPool" => ip_pool::parse(&document.value, name).map(Object::IpPool),
-        "Pod" => pod::parse(&document.value, namespace, name).map(Object::Pod),
-        "Service" => service_name(&key)
-            .and_then(|name| service::parse(&document.value, name))
-            .map(|service| Object::Service(Arc::new(service))),
-        "EndpointSlice" => endpoint_slice::parse(&document.value, &namespace, Arc::clone(&name)).and_then(|set| {
-            let whole = endpoint_slice::whole(&document.value, &options.cluster, &namespace, name)?;
-            Ok(Object::Slice(set, whole))
-        }),
-        "CiliumIdentity" => mesh::identity(&document.value, name).map(Object::Mesh),
-        "CiliumEndpoint" => mesh::endpoint(&document.value, namespace, name).map(Object::Mesh),
-        "CiliumEndpointSlice" => mesh::endpoint_slice(&document.value, name).map(Object::Mesh),
-        "ServiceExport" => mesh::service_export(&document.value, namespace, name).map(Object::Mesh),
-        "ServiceImport" => service_name(&key)
-            .and_then(|name| service_import::parse(&document.value, name))
-            .map(|import| Object::Import(Arc::new(import))),
-        _ => policy::parse(document, &namespace, &name, options).map(Object::Policy),
-    };
-    (Some(key), result)
+}
+
+#[cfg(test)]
+impl ParseOptions {
+    /// Options of a cluster `east` with both address families.
+    pub(crate) fn test() -> Self {
+        Self {
+            cluster: "east".into(),
+            default_local_cluster: true,
+            families: Families { ipv4: true, ipv6: true },
+            derive_services: true,
+        }
+    }
 }
 
 // === impl ObjectKey ===
 
 impl ObjectKey {
-    /// Of a Service, or of what is named like one.
+    /// The key of a Service, or of another object with its name.
     pub(crate) fn of(kind: &'static str, name: &ServiceName) -> Self {
         Self { kind, namespace: name.namespace().into(), name: name.name().into() }
     }
-}
-
-fn service_name(key: &ObjectKey) -> Result<ServiceName, String> {
-    ServiceName::try_new(&key.namespace, &key.name).map_err(|error| error.to_string())
 }
 
 impl fmt::Display for ObjectKey {

@@ -1,25 +1,18 @@
-//! Reading JSON where an unknown field is an error that names its path.
+//! Strict access to JSON values: an unknown field is an error with its path.
 
 use serde_json::{Map, Value};
 
-/// A value that is refused: its path, and the rule.
-#[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
-#[error("{path}: {rule}")]
-pub(crate) struct Refused {
-    /// Where, as a JSON path from the document's root.
-    pub(crate) path: String,
-    /// Why, and what to write instead.
-    pub(crate) rule: String,
-}
+use crate::Refused;
+use crate::spelling::most_similar;
 
 /// A value with its path.
 #[derive(Debug, Clone)]
-pub(crate) struct At<'a> {
+pub(crate) struct PathValue<'a> {
     pub(crate) path: String,
     pub(crate) value: &'a Value,
 }
 
-/// An object whose fields are taken one by one; what is left at the end is unknown.
+/// The fields of an object. Fields that were not taken at the end are unknown.
 pub(crate) struct Fields<'a> {
     path: String,
     object: &'a Map<String, Value>,
@@ -28,7 +21,7 @@ pub(crate) struct Fields<'a> {
 
 // === impl At ===
 
-impl<'a> At<'a> {
+impl<'a> PathValue<'a> {
     pub(crate) fn refuse<T>(&self, rule: impl Into<String>) -> Result<T, Refused> {
         Err(Refused { path: self.path.clone(), rule: rule.into() })
     }
@@ -40,10 +33,10 @@ impl<'a> At<'a> {
         }
     }
 
-    pub(crate) fn items(&self) -> Result<Vec<At<'a>>, Refused> {
+    pub(crate) fn items(&self) -> Result<Vec<PathValue<'a>>, Refused> {
         match self.value {
             Value::Array(items) => {
-                let item = |(index, value)| At { path: format!("{}[{index}]", self.path), value };
+                let item = |(index, value)| PathValue { path: format!("{}[{index}]", self.path), value };
                 Ok(items.iter().enumerate().map(item).collect())
             }
             other => self.refuse(format!("expected a list, found {}", kind(other))),
@@ -57,18 +50,21 @@ impl<'a> At<'a> {
         }
     }
 
+    /// Also accepts the booleans of YAML 1.1, as `kubectl` does.
     pub(crate) fn boolean(&self) -> Result<bool, Refused> {
-        match self.value.as_bool() {
-            Some(value) => Ok(value),
-            None => self.refuse(format!("expected true or false, found {}", kind(self.value))),
+        match (self.value, self.value.as_str().map(str::to_lowercase).as_deref()) {
+            (Value::Bool(value), _) => Ok(*value),
+            (_, Some("yes" | "on" | "y")) => Ok(true),
+            (_, Some("no" | "off" | "n")) => Ok(false),
+            _ => self.refuse(format!("expected true or false, found {}", kind(self.value))),
         }
     }
 
-    /// The entries of an object whose keys are data.
-    pub(crate) fn entries(&self) -> Result<Vec<(&'a str, At<'a>)>, Refused> {
+    /// The entries of an object with arbitrary keys.
+    pub(crate) fn entries(&self) -> Result<Vec<(&'a str, PathValue<'a>)>, Refused> {
         let fields = self.fields()?;
         let entry = |(key, value): (&'a String, &'a Value)| {
-            (key.as_str(), At { path: format!("{}[{key:?}]", self.path), value })
+            (key.as_str(), PathValue { path: format!("{}[{key:?}]", self.path), value })
         };
         Ok(fields.object.iter().map(entry).collect())
     }
@@ -77,22 +73,27 @@ impl<'a> At<'a> {
 // === impl Fields ===
 
 impl<'a> Fields<'a> {
-    /// The field of a name; `null` counts as absent, as in Go.
-    pub(crate) fn take(&mut self, name: &'static str) -> Option<At<'a>> {
+    /// Takes a field; `null` counts as missing, as in Go.
+    pub(crate) fn take(&mut self, name: &'static str) -> Option<PathValue<'a>> {
         self.taken.push(name);
         let value = self.object.get(name).filter(|value| !value.is_null())?;
         let path = if self.path.is_empty() { name.to_owned() } else { format!("{}.{name}", self.path) };
-        Some(At { path, value })
+        Some(PathValue { path, value })
     }
 
-    /// Refuses what was not taken.
+    /// Refuses fields that were not taken.
     pub(crate) fn finish(self) -> Result<(), Refused> {
         let unknown = self.object.iter().find(|(key, value)| !self.taken.contains(&key.as_str()) && !value.is_null());
         match unknown {
             None => Ok(()),
             Some((key, _)) => {
                 let path = if self.path.is_empty() { key.clone() } else { format!("{}.{key}", self.path) };
-                Err(Refused { path, rule: format!("not supported; supported here are {}", self.taken.join(", ")) })
+                let meant =
+                    most_similar(key, &self.taken).map(|meant| format!("is {meant} meant? ")).unwrap_or_default();
+                Err(Refused {
+                    path,
+                    rule: format!("not supported; {meant}supported here are {}", self.taken.join(", ")),
+                })
             }
         }
     }

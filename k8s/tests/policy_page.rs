@@ -1,9 +1,7 @@
 //! The examples of `docs/policy.md`, given to the parser that agents use.
 #![expect(clippy::unwrap_used, reason = "a test may fail where it stands")]
 
-use std::collections::BTreeMap;
-
-use k8s::{ObjectStore, ParseOptions};
+use k8s::{ParseOptions, Text, Verdict};
 
 const PAGE: &str = include_str!("../../docs/policy.md");
 
@@ -15,13 +13,21 @@ fn blocks() -> Vec<(&'static str, &'static str)> {
 
 /// What an agent refuses of a file with this text, a line for each.
 fn refusals(text: &str) -> Vec<String> {
-    let mut store = ObjectStore::new(ParseOptions {
+    let options = ParseOptions {
         cluster: "east".into(),
         default_local_cluster: true,
         families: model::Families { ipv4: true, ipv6: true },
         derive_services: false,
-    });
-    store.handle_files(&BTreeMap::from([("policy.yaml".into(), Ok(text.to_owned()))])).problems
+    };
+    let file = "policy.yaml".into();
+    let reading = k8s::read(&file, &Text { text: text.to_owned(), is_whole: true });
+    assert!(reading.unreadable.is_empty(), "{text}");
+    let refusal = |document: &k8s::Document| match k8s::parse(document, &options) {
+        (Some(key), Verdict::Refused(why)) => Some(format!("{file}:{}: {key}: {why}", document.line_of(&why.path))),
+        (_, Verdict::Taken(..)) => None,
+        other => panic!("{text}: {other:?}"),
+    };
+    reading.documents.iter().filter_map(refusal).collect()
 }
 
 /// A reader who copies an example gets the policy, or exactly the refusal that stands below it.

@@ -1,50 +1,55 @@
-//! The task that keeps the frontends.
+//! The task that computes the frontends.
 
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use std::path::PathBuf;
 
 use model::{ClusterName, L3n4Addr, NodeName, Prefers, ServiceName};
 use statedb::{Change, Initializer, Reader, Row, Snapshot, Writer};
-use tables::{Alarm, BackendSet, Frontend, NodeRow, RemoteService, RemoteSlice, ServiceRow};
+use tables::{Alarm, BackendSet, Frontend, NodeRow, RemoteService, RemoteSlice, ServiceAddresses, ServiceRow};
 
-use crate::contest::Contest;
-use crate::{Here, frontends, precedence};
+use crate::address_conflicts::AddressConflicts;
+use crate::{ClientLocation, frontends, missing_address, precedence};
 
-/// What [`run_frontends`] reads and writes.
+/// The tables that [`run_frontends`] reads and writes, and its settings.
 pub struct FrontendInputs {
     /// Services.
     pub services: Reader<ServiceRow>,
+    /// Addresses assigned to services that name none.
+    pub addresses: Reader<ServiceAddresses>,
     /// Local backends by source.
     pub backends: Reader<BackendSet>,
-    /// What remote clusters share.
+    /// Services that remote clusters share.
     pub remote: Reader<RemoteService>,
-    /// What those share that are read by endpoint slices.
+    /// EndpointSlices of remote clusters that export backends in this form.
     pub remote_slices: Reader<RemoteSlice>,
-    /// The outcome.
+    /// The resulting frontends.
     pub frontends: Writer<Frontend>,
-    /// Services without their address, for another one has it.
+    /// Receives an alarm for each service that lacks its address.
     pub alarms: Writer<Alarm>,
-    /// Who had an address that several services want, for after a restart.
+    /// The file with the services that hold contested addresses. A restart does not change the holders.
     pub precedence: PathBuf,
-    /// Where the clients are, if services may prefer backends that are near.
+    /// The node whose clients are served. `None` if services cannot prefer near backends.
     pub own_node: Option<OwnNode>,
 }
 
-/// Where to read the zone of this node.
+/// This node, for reading its zone.
 pub struct OwnNode {
     /// All nodes.
     pub nodes: Reader<NodeRow>,
-    /// The key of ours.
+    /// The key of this node in the table.
     pub key: (ClusterName, NodeName),
 }
 
-/// Keeps the frontends; runs until the future is dropped.
+/// Computes the frontends; runs until the future is dropped.
 ///
-/// Writes nothing before services and local backends are complete: a restarted agent must not empty what the kernel
-/// still serves.
+/// Writes nothing until services and local backends are complete. Otherwise, a restarted agent would remove frontends
+/// that the kernel still serves.
 pub fn run_frontends(tables: FrontendInputs) -> impl Future<Output = ()> + Send + 'static {
     let announced = tables.frontends.announce("services");
-    balance(tables, announced)
+    let alarms = missing_address::run(tables.services.clone(), tables.addresses.clone(), tables.alarms.clone());
+    async {
+        tokio::join!(balance(tables, announced), alarms);
+    }
 }
 
 async fn balance(tables: FrontendInputs, announced: Initializer<Frontend>) {
@@ -52,6 +57,7 @@ async fn balance(tables: FrontendInputs, announced: Initializer<Frontend>) {
     tables.services.wait_for(Snapshot::is_initialised).await;
     tables.backends.wait_for(Snapshot::is_initialised).await;
     let mut services = tables.services.changes();
+    let mut addresses = tables.addresses.changes();
     let mut backends = tables.backends.changes();
     let mut remote = tables.remote.changes();
     let mut slices = tables.remote_slices.changes();
@@ -59,11 +65,15 @@ async fn balance(tables: FrontendInputs, announced: Initializer<Frontend>) {
     let mut here = None;
     let mut of_slice = BTreeMap::new();
     let mut held: BTreeMap<ServiceName, BTreeSet<L3n4Addr>> = BTreeMap::new();
-    let mut contest = Contest::default();
+    let mut conflicts = AddressConflicts::default();
     let mut first = precedence::load(&tables.precedence);
     loop {
         let mut look_at = BTreeSet::new();
         let (changed, all_services) = services.drain_with_snapshot();
+        // Process services in the order in which they appeared, because the first one gets a contested address.
+        let in_order: Vec<ServiceName> = changed.iter().map(|change| change.row().key()).collect();
+        look_at.extend(in_order.iter().cloned());
+        let (changed, all_addresses) = addresses.drain_with_snapshot();
         look_at.extend(changed.iter().map(|change| change.row().key()));
         let (changed, all_backends) = backends.drain_with_snapshot();
         look_at.extend(changed.iter().map(|change| change.row().service.clone()));
@@ -71,7 +81,7 @@ async fn balance(tables: FrontendInputs, announced: Initializer<Frontend>) {
         look_at.extend(changed.iter().map(|change| change.row().service.name.clone()));
         let (changed, all_slices) = slices.drain_with_snapshot();
         for change in &changed {
-            // A slice may have moved to another service.
+            // The slice may have moved to another service, so update the old one, too.
             let now = matches!(change, Change::Upsert(_)).then(|| change.row().slice.service()).flatten();
             look_at.extend(now.clone());
             let key = change.row().key();
@@ -85,8 +95,9 @@ async fn balance(tables: FrontendInputs, announced: Initializer<Frontend>) {
             here = now;
             look_at.extend(all_services.iter().filter(|row| row.service.prefers != Prefers::Any).map(|row| row.key()));
         }
-        // Whoever had a contested address before a restart has it after it.
+        // Services that held a contested address before the restart come first, so that they keep it.
         let mut queue: VecDeque<ServiceName> = std::mem::take(&mut first).into();
+        queue.extend(in_order);
         queue.retain(|name| look_at.remove(name));
         queue.extend(look_at);
         tables.frontends.write(|txn| {
@@ -96,41 +107,47 @@ async fn balance(tables: FrontendInputs, announced: Initializer<Frontend>) {
                     let local = all_backends.by("service", key.as_str()).map(|set| &**set);
                     let shared = all_remote.by("service", key.as_str()).map(|row| &**row);
                     let sliced = all_slices.by("service", key.as_str()).map(|row| &**row);
-                    frontends(&row.service, local, shared, sliced, here.as_ref())
+                    let given = all_addresses.get(&name).map_or(&[][..], |row| &row.ips);
+                    frontends(&row.service, given, local, shared, sliced, here.as_ref())
                 });
                 let made = made.unwrap_or_default();
                 let now: BTreeSet<L3n4Addr> = made.iter().map(|frontend| frontend.addr).collect();
                 let before = if now.is_empty() { held.remove(&name) } else { held.insert(name.clone(), now.clone()) };
                 for addr in before.unwrap_or_default().difference(&now) {
-                    // Without the row it only waited for the address.
+                    // If the row belongs to another service, this one was only waiting for the address.
                     if txn.get(addr).is_some_and(|row| row.service == name) {
                         txn.delete(addr);
-                        queue.extend(contest.free(addr));
+                        queue.extend(conflicts.free(addr));
                     } else {
-                        contest.withdraw(addr, &name);
+                        conflicts.withdraw(addr, &name);
                     }
                 }
                 for frontend in made {
                     match txn.get(&frontend.addr).filter(|row| row.service != name) {
-                        Some(taken) => contest.wait(frontend.addr, &name, &taken.service),
+                        Some(taken) => conflicts.wait(frontend.addr, &name, &taken.service),
                         None => drop(txn.upsert(frontend)),
                     }
                 }
             }
         });
-        if contest.take_changed() {
-            contest.tell(&tables.alarms);
-            precedence::save(&tables.precedence, contest.holders());
+        if conflicts.take_changed() {
+            conflicts.update_alarms(&tables.alarms);
+            precedence::save(&tables.precedence, conflicts.holders());
         }
-        // Remote clusters add backends, never an address: one that is silent must not keep alive what was deleted here.
+        // Do not wait for remote clusters. They only add backends, never addresses, so a cluster that is down must not
+        // delay the removal of deleted services. But wait for our own store if a service lacks its address, because the
+        // kernel may still serve it.
         if all_services.is_initialised()
             && all_backends.is_initialised()
+            && (all_addresses.is_initialised()
+                || missing_address::lacking(&all_services, &all_addresses).next().is_none())
             && let Some(announced) = announced.take()
         {
             announced.done();
         }
         tokio::select! {
             () = services.wait() => {}
+            () = addresses.wait() => {}
             () = backends.wait() => {}
             () = remote.wait() => {}
             () = slices.wait() => {}
@@ -147,15 +164,15 @@ async fn balance(tables: FrontendInputs, announced: Initializer<Frontend>) {
 // === impl OwnNode ===
 
 impl OwnNode {
-    fn here(&self) -> Here {
+    fn here(&self) -> ClientLocation {
         let nodes = self.nodes.snapshot();
         let zone = nodes.get(&self.key).and_then(|row| row.node.labels.get(model::ZONE).cloned());
-        Here { node: self.key.1.to_string(), zone: zone.filter(|zone| !zone.is_empty()) }
+        ClientLocation { node: self.key.1.to_string(), zone: zone.filter(|zone| !zone.is_empty()) }
     }
 }
 
 #[cfg(test)]
-mod tests {
+pub(crate) mod tests {
     use std::sync::Arc;
     use std::time::Duration;
 
@@ -164,12 +181,12 @@ mod tests {
 
     use super::*;
 
-    fn service(name: &str, ip: &str) -> ServiceRow {
+    pub(crate) fn service(name: &str, ip: Option<&str>) -> ServiceRow {
         let target = TargetPort::Number(8080);
         let port = ServicePort { name: String::new(), port: 80, proto: Protocol::Tcp, target, app_protocol: None };
         let service = Service {
             name: name.parse().unwrap(),
-            cluster_ips: vec![ip.parse().unwrap()],
+            cluster_ips: ip.into_iter().map(|ip| ip.parse().unwrap()).collect(),
             ports: vec![port],
             selector: Default::default(),
             labels: Default::default(),
@@ -181,7 +198,7 @@ mod tests {
         ServiceRow { service: Arc::new(service) }
     }
 
-    /// The second service took the address, and when it was deleted the first one was gone for good.
+    /// Regression: the second service took over the address. When it was deleted, the first one did not get it back.
     #[tokio::test(start_paused = true)]
     async fn a_second_service_with_the_same_address_waits_until_the_first_one_lets_go() {
         let folder = tempfile::tempdir().unwrap();
@@ -190,6 +207,7 @@ mod tests {
         let (alarms, told) = table::<Alarm>();
         let inputs = || FrontendInputs {
             services: service_rows.clone(),
+            addresses: table().1,
             backends: table().1,
             remote: table().1,
             remote_slices: table().1,
@@ -201,10 +219,10 @@ mod tests {
         let holder = |name: &'static str| {
             seen.wait_for(move |rows| rows.len() == 1 && rows.iter().all(|row| row.service.to_string() == name))
         };
-        services.upsert(service("shop/web", "10.96.0.9"));
+        services.upsert(service("shop/web", Some("10.96.0.9")));
         let story = async {
             holder("shop/web").await;
-            services.upsert(service("shop/cart", "10.96.0.9"));
+            services.upsert(service("shop/cart", Some("10.96.0.9")));
             told.wait_for(|alarms| alarms.text().contains("shop/cart wants 10.96.0.9:80/TCP, which shop/web has"))
                 .await;
             holder("shop/web").await;
@@ -213,7 +231,7 @@ mod tests {
             () = run_frontends(inputs()) => panic!("it ended"),
             done = tokio::time::timeout(Duration::from_secs(5), story) => done.unwrap(),
         }
-        // By name the other one would come first now.
+        // After a restart, the same service must still have the address.
         frontends.write(|txn| seen.snapshot().iter().for_each(|row| drop(txn.delete(&row.addr))));
         let story = async {
             holder("shop/web").await;
@@ -228,12 +246,86 @@ mod tests {
     }
 
     #[tokio::test(start_paused = true)]
+    async fn a_service_that_names_no_address_has_the_one_that_it_was_given() {
+        let (services, service_rows) = table();
+        let (addresses, given) = table();
+        let (frontends, seen) = table::<Frontend>();
+        let (alarms, told) = table::<Alarm>();
+        let store = addresses.announce("kvstore");
+        let inputs = FrontendInputs {
+            services: service_rows,
+            addresses: given,
+            backends: table().1,
+            remote: table().1,
+            remote_slices: table().1,
+            frontends,
+            alarms,
+            precedence: PathBuf::new(),
+            own_node: None,
+        };
+        let give = |service: &str, ip: &str| {
+            let (cluster, service) = ("east".parse().unwrap(), service.parse().unwrap());
+            addresses.upsert(ServiceAddresses { cluster, service, ips: vec![ip.parse().unwrap()] });
+        };
+        let shown = |text: &'static str| seen.wait_for(move |rows| rows.text().contains(text));
+        services.upsert(service("shop/web", None));
+        let story = async {
+            runtime::sleep(Duration::from_secs(1)).await;
+            assert!(
+                !seen.snapshot().is_initialised(),
+                "the kernel may still serve it, by an address that is in the store"
+            );
+            give("shop/web", "172.30.179.96");
+            shown("172.30.179.96:80").await;
+            seen.wait_for(Snapshot::is_initialised).await;
+            store.done();
+            services.upsert(service("shop/cart", Some("172.30.179.96")));
+            told.wait_for(|alarms| alarms.text().contains("shop/cart wants 172.30.179.96:80/TCP, which shop/web has"))
+                .await;
+            // If the object names an address, the assigned one is not used.
+            services.upsert(service("shop/web", Some("10.96.0.9")));
+            seen.wait_for(|rows| rows.len() == 2 && rows.text().contains("10.96.0.9:80")).await;
+            assert!(told.snapshot().is_empty());
+        };
+        tokio::select! {
+            () = run_frontends(inputs) => panic!("it ended"),
+            done = tokio::time::timeout(Duration::from_secs(5), story) => done.unwrap(),
+        }
+    }
+
+    /// The order in the file decides, also after each restart.
+    #[tokio::test(start_paused = true)]
+    async fn of_services_that_come_together_the_first_has_the_address() {
+        let ((services, rows), (frontends, seen)) = (table(), table::<Frontend>());
+        services.upsert(service("shop/web", Some("10.96.0.9")));
+        services.upsert(service("shop/counter", Some("10.96.0.9")));
+        let inputs = FrontendInputs {
+            services: rows,
+            addresses: table().1,
+            backends: table().1,
+            remote: table().1,
+            remote_slices: table().1,
+            frontends,
+            alarms: table().0,
+            precedence: PathBuf::new(),
+            own_node: None,
+        };
+        tokio::select! {
+            () = run_frontends(inputs) => panic!("it ended"),
+            rows = seen.wait_for(Snapshot::is_initialised) => {
+                assert_eq!(rows.iter().map(|row| row.service.to_string()).collect::<Vec<_>>(), ["shop/web"]);
+            }
+        }
+    }
+
+    #[tokio::test(start_paused = true)]
     async fn a_silent_remote_cluster_does_not_hold_up_what_is_known_here() {
         let (remote, remote_rows) = table::<RemoteService>();
         let _silent = remote.announce("clustermesh/west");
         let (frontends, seen) = table::<Frontend>();
         let inputs = FrontendInputs {
             services: table().1,
+            addresses: table().1,
             backends: table().1,
             remote: remote_rows,
             remote_slices: table().1,

@@ -1,4 +1,4 @@
-//! The task that keeps the backends of services that select pods themselves.
+//! The task that finds the backends of services without EndpointSlices, by their selectors.
 
 use std::collections::BTreeSet;
 use std::time::Duration;
@@ -9,26 +9,26 @@ use tables::{BackendSet, BackendSource, Identity, IpClaim, ServiceRow};
 
 use crate::SelectorBackends;
 
-/// What [`run_selector_backends`] reads and writes.
+/// The tables that [`run_selector_backends`] reads and writes, and its settings.
 pub struct BackendInputs {
     /// Services.
     pub services: Reader<ServiceRow>,
-    /// Addresses of the stores.
+    /// Addresses from the stores.
     pub ips: Reader<IpClaim>,
     /// Labels of identities.
     pub identities: Reader<Identity>,
-    /// The outcome, and the slices that make it unnecessary.
+    /// Receives the resulting backends. Also read, because services with EndpointSlices are skipped.
     pub backends: Writer<BackendSet>,
-    /// Our own cluster: only its addresses count.
+    /// Our own cluster. Addresses of other clusters are ignored.
     pub cluster: ClusterName,
-    /// How long a start waits for the store before it goes on without its addresses; `None` for who writes the outcome
-    /// there: half of the backends would be believed.
-    pub patience: Option<Duration>,
+    /// How long to wait for the store after a start before continuing without its addresses. `None` means forever. Use
+    /// this if the result is written to a store, where readers would take a part of the backends for all of them.
+    pub store_timeout: Option<Duration>,
 }
 
-/// Keeps the backends of services without EndpointSlices; runs until the future is dropped.
+/// Finds the backends of services without EndpointSlices; runs until the future is dropped.
 pub fn run_selector_backends(tables: BackendInputs) -> impl Future<Output = ()> + Send + 'static {
-    // At once: who waits for complete tables must not look before it.
+    // Announce before the first await, so that nobody considers the table initialised before it is.
     let announced = tables.backends.announce("selector");
     select(tables, announced)
 }
@@ -41,7 +41,7 @@ async fn select(tables: BackendInputs, announced: Initializer<BackendSet>) {
     let backends = tables.backends.reader();
     let mut slices = backends.changes();
     let mut announced = Some(announced);
-    let grace = tables.patience.map(|patience| runtime::now() + patience);
+    let grace = tables.store_timeout.map(|store_timeout| runtime::now() + store_timeout);
     loop {
         let mut look_at: BTreeSet<ServiceName> = BTreeSet::new();
         let (changed, all_services) = services.drain_with_snapshot();
@@ -58,7 +58,8 @@ async fn select(tables: BackendInputs, announced: Initializer<BackendSet>) {
         }
         let (known_changes, known) = identities.drain_with_snapshot();
         let (changed, all_ips) = ips.drain_with_snapshot();
-        // Restored addresses count until the store speaks: a service shall not shrink with a restart.
+        // Use addresses restored from disk until the store responds, so that services do not lose backends at a
+        // restart.
         let own = |claim: &IpClaim| {
             claim.origin.cluster == tables.cluster && matches!(claim.origin.source, Source::Kvstore | Source::Restored)
         };
@@ -80,14 +81,13 @@ async fn select(tables: BackendInputs, announced: Initializer<BackendSet>) {
                 }
             }
         });
-        // Only our own store counts; what the disk remembers of it is as good as its first answer, but not some of its
-        // rows: a list comes in pages.
-        let restored = || all_ips.iter().any(|row| own(row) && row.origin.source == Source::Restored);
+        // Only wait for our own store, but for its whole list. Addresses restored from disk do not replace that list:
+        // after a crash they lack the newest backends, which the kernel still serves.
         let answered = !all_ips.pending().chain(known.pending()).any(|source| source == tables::KVSTORE);
         let waited = grace.is_some_and(|grace| runtime::now() >= grace);
         if announced.is_some()
             && all_services.is_initialised()
-            && (answered || waited || restored())
+            && (answered || waited)
             && let Some(announced) = announced.take()
         {
             announced.done();
@@ -110,8 +110,9 @@ mod tests {
 
     use super::*;
 
-    /// Whether the backends are complete after a minute, with an address of this source and a store that goes on listing.
-    async fn complete(source: Source, patience: Option<Duration>) -> bool {
+    /// Whether the backends are complete after one minute, while the store is still listing. There is one address, from
+    /// the given source.
+    async fn complete(source: Source, store_timeout: Option<Duration>) -> bool {
         let ((ips, ip_reader), (identities, identity_reader)) = (table(), table::<Identity>());
         let (backends, reader) = table();
         let _listing = (ips.announce(tables::KVSTORE), identities.announce(tables::KVSTORE));
@@ -124,7 +125,7 @@ mod tests {
             identities: identity_reader,
             backends,
             cluster,
-            patience,
+            store_timeout,
         };
         let story = async {
             tokio::time::sleep(Duration::from_secs(60)).await;
@@ -137,9 +138,9 @@ mod tests {
     }
 
     #[tokio::test(start_paused = true)]
-    async fn half_a_list_is_not_all_backends_and_what_the_disk_remembers_is() {
+    async fn neither_half_a_list_nor_the_copy_on_disk_is_all_backends() {
         assert!(!complete(Source::Kvstore, None).await, "an operator waits for the whole list");
-        assert!(complete(Source::Restored, None).await);
+        assert!(!complete(Source::Restored, None).await, "the copy may be older than the kernel's maps");
         assert!(complete(Source::Kvstore, Some(Duration::from_secs(10))).await, "an agent goes on in the end");
     }
 }

@@ -1,32 +1,37 @@
-//! Who answers each address of a service.
+//! Chooses the backends for each address of a service.
+
+use std::net::IpAddr;
 
 use model::{Affinity, Backend, BackendState, L3n4Addr, Service, Source};
 use tables::{BackendSet, Frontend, RemoteService, RemoteSlice};
 
-use crate::Here;
+use crate::ClientLocation;
 use crate::nearest::nearest;
 
-/// The frontends of a service: one for each cluster address and port.
+/// Returns the frontends of a service: one for each cluster IP and port. `given` contains the addresses assigned to the
+/// service, which are used if it names none.
 ///
-/// - local only, unless the service is global;
-/// - affinity `none`: local and remote together; `local`: remote ones only while no active local one is healthy;
-///   `remote`: the mirror image;
-/// - of a service that prefers near ones ([`model::Prefers`]) those that are near to `here`, wherever that is known;
-/// - a backend answers the addresses of its own family, and the ports that carry its name;
-/// - terminating backends keep their connections, and serve new ones only when no active one is left (KEP-1669).
+/// - Remote backends are only used if the service is global.
+/// - Affinity `none` uses local and remote backends together. `local` uses remote ones only if no local backend is
+///   active, and `remote` uses local ones only if no remote backend is healthy.
+/// - If the service prefers near backends ([`model::Prefers`]), only those near `here` are used, if there are any.
+/// - A backend must have the address family of the frontend, and a port with the same name.
+/// - Terminating backends keep their connections. They get new ones only if no backend is active (KEP-1669).
 pub fn frontends<'a>(
     service: &Service,
+    given: &[IpAddr],
     local: impl Iterator<Item = &'a BackendSet>,
     remote: impl Iterator<Item = &'a RemoteService>,
     slices: impl Iterator<Item = &'a RemoteSlice>,
-    here: Option<&Here>,
+    here: Option<&ClientLocation>,
 ) -> Vec<Frontend> {
     let local: Vec<Backend> = local.flat_map(|set| set.backends.iter().cloned()).collect();
     let shared = remote.filter(|row| service.sharing.global && row.service.shared);
     let sliced = slices.filter(|_| service.sharing.global).flat_map(|row| row.slice.to_backends());
     let remote: Vec<Backend> = shared.flat_map(|row| row.service.to_backends()).chain(sliced).collect();
     let mut frontends = Vec::new();
-    for ip in service.cluster_ips.iter().filter(|_| !service.headless) {
+    let ips = if service.wants_address() { given } else { &service.cluster_ips };
+    for ip in ips.iter().filter(|_| !service.headless) {
         for port in &service.ports {
             let serves = |backend: &&Backend| {
                 backend.addr.ip.is_ipv4() == ip.is_ipv4()
@@ -49,9 +54,9 @@ pub fn frontends<'a>(
     frontends
 }
 
-/// An unnamed port is the only one of its service, and its backends carry no name.
+/// Compares port names if both sides have one, as in Cilium. A port without a name is the only one of its Service.
 fn carries(backend: &Backend, name: &String) -> bool {
-    if name.is_empty() { backend.port_names.is_empty() } else { backend.port_names.contains(name) }
+    name.is_empty() || backend.port_names.is_empty() || backend.port_names.contains(name)
 }
 
 fn choose(affinity: Affinity, local: Vec<Backend>, remote: Vec<Backend>) -> Vec<Backend> {
@@ -66,7 +71,7 @@ fn choose(affinity: Affinity, local: Vec<Backend>, remote: Vec<Backend>) -> Vec<
     }
 }
 
-/// Active backends and draining ones, each sorted, one for each address.
+/// Separates active backends from terminating ones. Both are sorted, with one backend per address.
 fn split(chosen: Vec<Backend>) -> (Vec<Backend>, Vec<Backend>) {
     let in_state = |state| {
         let mut found: Vec<_> = chosen.iter().filter(|backend| backend.state == state).cloned().collect();
@@ -130,7 +135,8 @@ mod tests {
         RemoteService { service: Arc::new(service) }
     }
 
-    /// `local` as `address` or `address!` for a terminating backend; the answer is IPv4's backends, `/` and draining.
+    /// Each item in `local` is an address, followed by `!` if the backend is terminating. `expected` lists the IPv4
+    /// backends, then `/`, then the terminating ones.
     #[track_caller]
     fn check(global: bool, affinity: Affinity, local: &[&str], remotes: &[&str], expected: &str) {
         let state = |text: &str| match text.strip_suffix('!') {
@@ -144,6 +150,7 @@ mod tests {
         };
         let made = frontends(
             &service(Sharing { global, shared: true, affinity }),
+            &[],
             std::iter::once(&set),
             std::iter::once(&remote(remotes, true)),
             std::iter::empty(),
@@ -155,6 +162,17 @@ mod tests {
         };
         assert_eq!(format!("{} / {}", show(&made[0].backends), show(&made[0].draining)), expected);
         assert!(made[1].backends.is_empty(), "no IPv6 backend answers an IPv6 address");
+    }
+
+    #[test]
+    fn names_of_ports_are_compared_where_both_sides_have_one() {
+        for (service, backend, is_served) in
+            [("http", "http", true), ("", "http", true), ("http", "", true), ("", "", true), ("http", "dns", false)]
+        {
+            let names = [backend.to_owned()].into_iter().filter(|name| !name.is_empty()).collect();
+            let backend = Backend { port_names: names, ..self::backend("10.1.0.1", BackendState::Active) };
+            assert_eq!(carries(&backend, &service.to_owned()), is_served, "{service:?} {:?}", backend.port_names);
+        }
     }
 
     #[test]
@@ -196,7 +214,7 @@ mod tests {
         let slices = [slice("10.2.0.1", false), slice("10.2.0.2", true)];
         let made = |global| {
             let sharing = Sharing { global, shared: true, affinity: Affinity::None };
-            let made = frontends(&service(sharing), std::iter::empty(), std::iter::empty(), slices.iter(), None);
+            let made = frontends(&service(sharing), &[], std::iter::empty(), std::iter::empty(), slices.iter(), None);
             let show =
                 |backends: &[Backend]| backends.iter().map(|it| it.addr.to_string()).collect::<Vec<_>>().join(" ");
             format!("{} / {}", show(&made[0].backends), show(&made[0].draining))
@@ -210,6 +228,7 @@ mod tests {
         let mut global = service(Sharing { global: true, shared: true, affinity: Affinity::None });
         let made = frontends(
             &global,
+            &[],
             std::iter::empty(),
             std::iter::once(&remote(&["10.2.0.1"], false)),
             std::iter::empty(),
@@ -217,12 +236,12 @@ mod tests {
         );
         assert!(made[0].backends.is_empty());
         global.headless = true;
-        assert!(frontends(&global, std::iter::empty(), std::iter::empty(), std::iter::empty(), None).is_empty());
+        assert!(frontends(&global, &[], std::iter::empty(), std::iter::empty(), std::iter::empty(), None).is_empty());
     }
 
     #[test]
     fn near_backends_are_preferred_while_there_are_any() {
-        /// Backends as `number node zone-hint`, with `!` for those that are on their way out.
+        /// Each backend has a number, a node and zone hints, followed by `!` if it is terminating.
         fn check(prefers: Prefers, zone: Option<&str>, backends: &[&str], expected: &str) {
             let make = |text: &&str| {
                 let words: Vec<&str> = text.trim_end_matches('!').split(' ').collect();
@@ -236,9 +255,10 @@ mod tests {
                 source: BackendSource::Selector,
                 backends: backends.iter().map(make).collect(),
             };
-            let here = Here { node: "n1".to_owned(), zone: zone.map(str::to_owned) };
+            let here = ClientLocation { node: "n1".to_owned(), zone: zone.map(str::to_owned) };
             let service = Service { prefers, ..service(Sharing::default()) };
-            let made = frontends(&service, std::iter::once(&set), std::iter::empty(), std::iter::empty(), Some(&here));
+            let made =
+                frontends(&service, &[], std::iter::once(&set), std::iter::empty(), std::iter::empty(), Some(&here));
             let numbers = made[0].backends.iter().map(|it| it.addr.ip.to_string().replace("10.1.0.", ""));
             assert_eq!(numbers.collect::<Vec<_>>().join(" "), expected, "{prefers:?} {zone:?} {backends:?}");
         }

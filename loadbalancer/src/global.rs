@@ -1,11 +1,11 @@
-//! What a cluster tells others about one of its services.
+//! Creates the data about a service that a cluster exports to other clusters.
 
 use model::{BackendState, ClusterId, ClusterName, EndpointSlice, GlobalService, PortProto, Service, ZoneHints};
 use tables::BackendSet;
 
-/// The service as other clusters see it; `None` when it is not global or not shared.
+/// Returns the service in the form that other clusters read; `None` if it is not global or not shared.
 ///
-/// Ready and serving backends are told, under the names of their ports.
+/// Includes the active and the terminating backends, with the names of their ports.
 pub fn global_service<'a>(
     service: &Service,
     local: impl Iterator<Item = &'a BackendSet>,
@@ -44,7 +44,7 @@ pub fn global_service<'a>(
     Some(exported)
 }
 
-/// Adds what EndpointSlices know of the backends beside their ports: host names, zones and whose clients should come.
+/// Adds topology from EndpointSlices to the backends: host names, zones, and the zones whose clients they should serve.
 pub fn add_topology<'a>(exported: &mut GlobalService, slices: impl Iterator<Item = &'a EndpointSlice>) {
     for endpoint in slices.flat_map(|slice| &slice.endpoints) {
         for ip in endpoint.addresses.iter().filter(|ip| exported.backends.contains_key(ip)) {

@@ -1,31 +1,33 @@
-//! Services and their backends become frontends.
+//! Computes frontends from services and their backends.
 //!
 //! ```text
-//!   ips + identities ──selector──> backends ─┐
+//!   ips + identities ──selector────> backends ─┐
 //!   EndpointSlices (k8s) ──────────> backends ─┼─ frontends(service) ──> frontends
-//!   global-services (remote clusters) ─────────┘      affinity, readiness, family
-//!                                    (local ones without those whose node is gone: present)
+//!   global-services (remote clusters) ─────────┤      affinity, readiness, family
+//!   service-addresses (our operator) ──────────┘
+//!                                    (`present` removes local backends whose node is gone)
 //! ```
-//! Where a Service has no EndpointSlice, its backends are this cluster's own addresses whose identity labels match its
-//! selector: that is how clusters without Kubernetes work.
+//! If a Service has no EndpointSlice, its backends are the addresses of this cluster whose identity labels match its
+//! selector. This is how clusters without Kubernetes work.
 //!
-//! It chooses who may answer. Numbers, slots and maps are `datapath`'s; etcd keys of global services are the
-//! operator's, made from [`global_service`].
+//! This crate chooses the backends. `datapath` assigns service numbers and slots and fills the maps. The operator
+//! writes global services to etcd, using [`global_service`].
 
+mod address_conflicts;
 mod balance;
-mod contest;
+mod departed_nodes;
 mod driver;
 mod frontends;
 mod global;
+mod missing_address;
 mod nearest;
 mod precedence;
-mod present;
 mod selector_backends;
 
 pub use balance::{FrontendInputs, OwnNode, run_frontends};
+pub use departed_nodes::{PresentInputs, run_present};
 pub use driver::{BackendInputs, run_selector_backends};
 pub use frontends::frontends;
 pub use global::{add_topology, global_service};
-pub use nearest::Here;
-pub use present::{PresentInputs, run_present};
+pub use nearest::ClientLocation;
 pub use selector_backends::SelectorBackends;

@@ -1,21 +1,21 @@
-//! Which backends are near: on the client's node, or meant for its zone.
+//! Selects near backends: those on the client's node, or those intended for its zone.
 //!
-//! As kube-proxy has it (topology-aware routing and its safeguards), and with Cilium's choice of who counts: backends that
-//! get no new connections never make a place preferred.
+//! Follows the topology-aware routing of kube-proxy, including its safeguards. As in Cilium, only active backends
+//! count: a node or zone without any is not preferred.
 
 use model::{Backend, BackendState, Prefers};
 
-/// Where the clients are.
+/// The location of the clients.
 #[derive(Debug, Clone, PartialEq, Eq, Default)]
-pub struct Here {
+pub struct ClientLocation {
     /// The node.
     pub node: String,
-    /// Its zone, where it is in one.
+    /// The node's zone, if it has one.
     pub zone: Option<String>,
 }
 
-/// Leaves the near ones, if the service prefers those and there are any.
-pub(crate) fn nearest(prefers: Prefers, here: Option<&Here>, backends: &mut Vec<Backend>) {
+/// Keeps only the near backends, if the service prefers them and there are any.
+pub(crate) fn nearest(prefers: Prefers, here: Option<&ClientLocation>, backends: &mut Vec<Backend>) {
     let Some(here) = here else { return };
     let active = |backend: &&Backend| backend.state == BackendState::Active;
     match (prefers, &here.zone) {
@@ -28,7 +28,8 @@ pub(crate) fn nearest(prefers: Prefers, here: Option<&Here>, backends: &mut Vec<
             }
         }
         (Prefers::SameZone, Some(zone)) => {
-            // One without a hint: whoever hands them out has not finished, and the others would get its share.
+            // If an active backend has no hint, the hints are incomplete. The other backends would then get its share
+            // of the traffic.
             let hinted = backends.iter().filter(active).all(|backend| !backend.place.for_zones.is_empty());
             let for_us = |backend: &Backend| backend.place.for_zones.contains(zone);
             if hinted && backends.iter().filter(active).any(for_us) {

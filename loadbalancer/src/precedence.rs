@@ -1,4 +1,4 @@
-//! The services that had contested addresses, on disk: a restart shall not move an address from one service to another.
+//! Saves the services that hold contested addresses, so that a restart does not give an address to another service.
 
 use std::collections::BTreeSet;
 use std::path::Path;
@@ -8,7 +8,8 @@ use statedb::disk;
 
 const TABLE: &str = "service-precedence";
 
-/// Those of the last run. Without the file, or with a damaged one, services come by name.
+/// Loads the holders of the previous run. If the file is missing or damaged, the first service in the table gets an
+/// address.
 pub(crate) fn load(path: &Path) -> Vec<ServiceName> {
     match disk::load(path, TABLE) {
         Ok(records) => {
@@ -16,16 +17,16 @@ pub(crate) fn load(path: &Path) -> Vec<ServiceName> {
             records.into_iter().filter_map(parse).collect()
         }
         Err(error) => {
-            tracing::warn!(%error, "services that want one address may change places");
+            tracing::warn!(%error, "contested service addresses may go to other services");
             Vec::new()
         }
     }
 }
 
-/// Writes them down.
+/// Saves the holders of contested addresses.
 pub(crate) fn save(path: &Path, holders: BTreeSet<&ServiceName>) {
     let records: Vec<Vec<u8>> = holders.into_iter().map(|name| name.to_string().into_bytes()).collect();
     if let Err(error) = disk::save(path, TABLE, &records) {
-        tracing::warn!(%error, "services that want one address may change places at the next start");
+        tracing::warn!(%error, "contested service addresses may go to other services at the next start");
     }
 }

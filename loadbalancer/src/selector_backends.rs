@@ -1,4 +1,4 @@
-//! Backends of services without EndpointSlices: addresses whose identity matches the selector.
+//! Finds the backends of services without EndpointSlices: addresses whose identity matches the selector.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
@@ -8,8 +8,8 @@ use model::{
 };
 use tables::{BackendSet, BackendSource};
 
-/// Which addresses of this cluster stand behind which service. Work per change: an address looks at the services of
-/// its namespace, a service at the addresses once when it appears.
+/// The addresses of this cluster and the services whose selectors match them. A changed address is compared only with
+/// the services in its namespace, and a changed service only with the addresses there.
 #[derive(Default)]
 pub struct SelectorBackends {
     services: BTreeMap<ServiceName, Arc<Service>>,
@@ -20,7 +20,8 @@ pub struct SelectorBackends {
 // === impl SelectorBackends ===
 
 impl SelectorBackends {
-    /// A service that has a selector and no EndpointSlice is there, or (`None`) not any more.
+    /// Adds or changes a service without EndpointSlices, or removes it (`None`). Services without a selector are
+    /// ignored.
     pub fn handle_service(&mut self, name: ServiceName, service: Option<Arc<Service>>) {
         match service.filter(|service| !service.selector.is_empty()) {
             Some(service) => drop(self.services.insert(name.clone(), service)),
@@ -29,7 +30,7 @@ impl SelectorBackends {
         self.dirty.insert(name);
     }
 
-    /// An address of this cluster with the labels of its identity is there, or (`None`) not any more.
+    /// Adds or changes an address of this cluster with the labels of its identity, or removes it (`None`).
     pub fn handle_address(&mut self, prefix: Prefix, now: Option<(IpEntry, Labels)>) {
         let namespace = now.as_ref().and_then(|(entry, _)| entry.texts.namespace().map(Arc::<str>::from));
         let held = self.addresses.iter().find(|(_, held)| held.contains_key(&prefix)).map(|(name, _)| Arc::clone(name));
@@ -52,7 +53,7 @@ impl SelectorBackends {
         self.addresses.retain(|_, held| !held.is_empty());
     }
 
-    /// The sets that changed since the last call; `None` for a service that has none any more.
+    /// Returns the sets of backends that changed since the last call; `None` for removed services.
     pub fn resolve(&mut self) -> Vec<(ServiceName, Option<BackendSet>)> {
         let dirty = std::mem::take(&mut self.dirty);
         dirty
@@ -72,7 +73,7 @@ impl SelectorBackends {
                     TargetPort::Number(number) => Some(*number),
                     TargetPort::Name(name) => entry.named_port(name).map(|named| named.port),
                 };
-                // A name that the pod does not have: Kubernetes leaves such a pod out of the slice, so do we.
+                // The pod has no port with this name. Kubernetes also omits such a pod from the slice.
                 let Some(number) = number else { continue };
                 let addr = L3n4Addr::new(prefix.addr(), number, port.proto);
                 let name = Some(port.name.clone()).filter(|name| !name.is_empty());

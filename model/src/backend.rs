@@ -1,28 +1,28 @@
-//! One place where a service is answered.
+//! A backend of a service.
 
 use std::fmt;
 
 use crate::{ClusterId, L3n4Addr, Source};
 
-/// At most one per service, address and source cluster.
+/// Unique by service, address and source cluster.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Backend {
     pub addr: L3n4Addr,
-    /// The names of the service ports that it answers; none for a single unnamed port.
+    /// The names of the service ports that it serves; empty for a single unnamed port.
     pub port_names: Vec<String>,
     pub state: BackendState,
     pub place: Place,
-    /// The cluster that announced it; `NONE` for our own.
+    /// The cluster that announced it; `NONE` for this cluster.
     pub cluster_id: ClusterId,
     pub source: Source,
 }
 
-/// Where a backend is, as far as somebody has said, and whose clients should come to it.
+/// The location of a backend, if known, and the zones whose clients should prefer it.
 #[derive(Debug, Clone, PartialEq, Eq, Default)]
 pub struct Place {
     pub node: Option<String>,
     pub zone: Option<String>,
-    /// Zones whose clients should come here.
+    /// Zones whose clients should use this backend.
     pub for_zones: Vec<String>,
 }
 
@@ -31,7 +31,7 @@ pub struct Place {
 pub enum BackendState {
     #[default]
     Active,
-    /// Still answers, about to leave: used for new connections only if none is active.
+    /// Shutting down, but still serving: used for new connections only if no backend is active.
     Terminating,
     Quarantined,
     Maintenance,
@@ -40,8 +40,8 @@ pub enum BackendState {
 // === impl BackendState ===
 
 impl BackendState {
-    /// From the conditions of a Kubernetes endpoint: ready wins over terminating; serving and terminating drains; the
-    /// rest keeps its place without traffic.
+    /// Converts the conditions of a Kubernetes endpoint: ready is active; otherwise serving and terminating is
+    /// terminating; everything else gets no traffic.
     pub fn of_conditions(ready: Option<bool>, serving: Option<bool>, terminating: Option<bool>) -> Self {
         let ready = ready.unwrap_or(true);
         match (ready, serving.unwrap_or(ready), terminating.unwrap_or(false)) {
@@ -51,7 +51,7 @@ impl BackendState {
         }
     }
 
-    /// Active or terminating: it answers.
+    /// Whether it can serve connections: it is active or terminating.
     pub fn is_healthy(self) -> bool {
         matches!(self, Self::Active | Self::Terminating)
     }

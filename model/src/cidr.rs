@@ -1,20 +1,20 @@
-//! Ranges of addresses outside all clusters, as peers of policies and as labels of identities.
+//! Address ranges outside of all clusters, as peers in policies and as labels of identities.
 
 use std::fmt;
 
 use crate::{Label, Labels, Prefix, ReservedIdentity};
 
-/// Whom `toCIDR` and its siblings mean: everybody in a range that no pod has an address of, but for some.
+/// A peer from `toCIDR` or a similar field: all addresses in a range except those of pods and of excluded ranges.
 #[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub struct CidrPeer {
     pub cidr: Prefix,
-    /// Ranges within it that are not meant.
+    /// Excluded ranges.
     pub except: Vec<Prefix>,
-    /// What strangers of its family are: whom a range of no bits means too.
+    /// The reserved identity for addresses outside the cluster, which a range of 0 bits includes.
     pub world: ReservedIdentity,
 }
 
-/// The families that pods have addresses of.
+/// The address families of pods.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct Families {
     pub ipv4: bool,
@@ -24,7 +24,8 @@ pub struct Families {
 // === impl CidrPeer ===
 
 impl CidrPeer {
-    /// The ranges that need an identity of their own for this peer to be told from others. What has no bits is the world.
+    /// The ranges that need their own identity to tell this peer from others. A range of 0 bits uses the identity of
+    /// the world.
     pub fn prefixes(&self) -> impl Iterator<Item = Prefix> + '_ {
         [self.cidr].into_iter().chain(self.except.iter().copied()).filter(|prefix| prefix.bits() > 0)
     }
@@ -53,7 +54,7 @@ impl fmt::Display for CidrPeer {
 // === impl Families ===
 
 impl Families {
-    /// What strangers of a family are. With one family there is one world.
+    /// The identity of addresses outside the cluster. With a single family both have the same.
     pub fn world(self, ipv4: bool) -> ReservedIdentity {
         match (ipv4, self.ipv4, self.ipv6) {
             (true, _, true) => ReservedIdentity::WorldIpv4,
@@ -62,7 +63,7 @@ impl Families {
         }
     }
 
-    /// The labels of a range's identity.
+    /// The labels of the identity of a range.
     pub fn labels(self, prefix: Prefix) -> Labels {
         let world = Label::reserved(self.world(prefix.is_ipv4()).name());
         [Label::cidr(prefix), world].into_iter().collect()
@@ -72,7 +73,8 @@ impl Families {
 // === impl Label ===
 
 impl Label {
-    /// `cidr:<address>/<bits>`, with `-` for the colons of IPv6 and a 0 where one would begin or end it.
+    /// `cidr:<address>/<bits>`. The colons of IPv6 are written as `-`, and a 0 is added if one would be at the start or
+    /// end.
     fn cidr(prefix: Prefix) -> Self {
         let address = prefix.addr().to_string().replace(':', "-");
         let lead = if address.starts_with('-') { "0" } else { "" };
@@ -82,7 +84,7 @@ impl Label {
     }
 }
 
-/// The range that an identity with these labels stands for.
+/// The range of an identity with these labels.
 pub fn prefix_of(labels: &Labels) -> Option<Prefix> {
     let label = labels.iter().find(|label| label.source() == Label::CIDR)?;
     let (address, bits) = label.key().rsplit_once('/')?;

@@ -1,4 +1,4 @@
-//! A cluster of the mesh: its name, its id, and how ids share the identity numbers.
+//! A cluster of the mesh: its name, its ID, and how clusters divide the identity numbers.
 
 use std::{fmt, ops::RangeInclusive, str::FromStr, sync::Arc};
 
@@ -6,7 +6,7 @@ use crate::NumericIdentity;
 
 /// At most 32 of `a-z`, `0-9`, `-`; starts and ends with a letter or digit.
 ///
-/// A pointer of one word: it stands in every row of hundreds of thousands.
+/// The size is one pointer, because hundreds of thousands of rows have one.
 #[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub struct ClusterName(Arc<String>);
 
@@ -14,7 +14,7 @@ pub struct ClusterName(Arc<String>);
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash, Default)]
 pub struct ClusterId(u32);
 
-/// How many clusters a mesh can have; more clusters leave each with fewer identities.
+/// The maximum number of clusters in a mesh. With more clusters, each has fewer identities.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash, Default)]
 pub enum ClusterIdLayout {
     #[default]
@@ -42,12 +42,12 @@ pub enum InvalidCluster {
     NotALayout(String),
 }
 
-/// A small mesh can be made a large one.
+/// The hint that a mesh can be configured for more clusters.
 fn more(limit: u32) -> &'static str {
     if limit == ClusterIdLayout::Max255.max_clusters() { ", or 511 with --max-connected-clusters=511" } else { "" }
 }
 
-/// The rule over both: a cluster in a mesh has a name of its own.
+/// Checks name and ID together: a cluster in a mesh needs its own name.
 pub fn check_cluster(name: &ClusterName, id: ClusterId) -> Result<(), InvalidCluster> {
     if id != ClusterId::NONE && name.as_str() == ClusterName::DEFAULT {
         return Err(InvalidCluster::DefaultNameWithId);
@@ -59,7 +59,7 @@ pub fn check_cluster(name: &ClusterName, id: ClusterId) -> Result<(), InvalidClu
 
 impl ClusterName {
     pub const MAX_LEN: usize = 32;
-    /// The name of a cluster that nobody named; it cannot join a mesh.
+    /// The default name; a cluster with it cannot join a mesh.
     pub const DEFAULT: &'static str = "default";
 
     pub fn try_new(name: &str) -> Result<Self, InvalidCluster> {
@@ -109,7 +109,7 @@ impl ClusterId {
     }
 }
 
-/// `--max-connected-clusters`.
+/// Parses `--max-connected-clusters`.
 impl FromStr for ClusterIdLayout {
     type Err = InvalidCluster;
 
@@ -143,7 +143,7 @@ impl ClusterIdLayout {
         }
     }
 
-    /// The number of clusters, which is also the largest id.
+    /// The maximum number of clusters, which is also the largest ID.
     pub fn max_clusters(self) -> u32 {
         match self {
             Self::Max255 => 255,
@@ -151,7 +151,7 @@ impl ClusterIdLayout {
         }
     }
 
-    /// Bits of an identity that hold the cluster id.
+    /// The number of bits for the cluster ID in an identity.
     pub fn bits(self) -> u32 {
         match self {
             Self::Max255 => 8,
@@ -159,12 +159,12 @@ impl ClusterIdLayout {
         }
     }
 
-    /// The lowest of these bits.
+    /// The position of the lowest of these bits.
     pub fn shift(self) -> u32 {
         24 - self.bits()
     }
 
-    /// A remote cluster's id: in 1..=max.
+    /// Checks the ID of a remote cluster: in 1..=max.
     pub fn check(self, id: ClusterId) -> Result<(), InvalidCluster> {
         match id.0 {
             0 => Err(InvalidCluster::IdZero),
@@ -173,8 +173,8 @@ impl ClusterIdLayout {
         }
     }
 
-    /// The numbers that this cluster may give to identities. The whole range of the cluster's bits,
-    /// but without a mesh the reserved numbers below 256 are left out.
+    /// The numbers that a cluster may allocate for identities: the whole range of its bits, but without a mesh not the
+    /// reserved numbers below 256.
     pub fn allocation_range(self, cluster: ClusterId) -> RangeInclusive<u32> {
         let base = cluster.0 << self.shift();
         let last = base + (1 << self.shift()) - 1;
@@ -186,7 +186,7 @@ impl ClusterIdLayout {
         ClusterId((identity.get() >> self.shift()) & ((1 << self.bits()) - 1))
     }
 
-    /// Whether the cluster may use this number: in its own range, and not above the mesh's ids.
+    /// Whether the number is in the cluster's range.
     pub fn owns(self, cluster: ClusterId, identity: NumericIdentity) -> bool {
         self.allocation_range(cluster).contains(&identity.get())
     }
@@ -195,6 +195,14 @@ impl ClusterIdLayout {
 impl fmt::Display for ClusterIdLayout {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         self.max_clusters().fmt(f)
+    }
+}
+
+// === impl NumericIdentity ===
+
+impl NumericIdentity {
+    pub fn cluster_id(self, layout: ClusterIdLayout) -> ClusterId {
+        layout.cluster_of(self)
     }
 }
 
@@ -224,7 +232,7 @@ mod tests {
         assert_eq!(range(ClusterIdLayout::Max255, 2), 131072..=196607);
         assert_eq!(range(ClusterIdLayout::Max511, 0), 256..=32767);
         assert_eq!(range(ClusterIdLayout::Max511, 2), 65536..=98303);
-        // The same number belongs to another cluster when the mesh is larger.
+        // In a larger mesh the same number belongs to another cluster.
         assert_eq!(ClusterIdLayout::Max255.cluster_of(NumericIdentity::new(131072)), ClusterId(2));
         assert_eq!(ClusterIdLayout::Max511.cluster_of(NumericIdentity::new(131072)), ClusterId(4));
     }

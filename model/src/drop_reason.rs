@@ -1,8 +1,8 @@
-//! Why a packet went no further, with the words that `monitor` prints.
+//! Why a packet was dropped, with the texts that `monitor` prints.
 
 use std::fmt;
 
-/// Cilium's code. Below 130 it counts what happened to packets that were not dropped.
+/// Cilium's code. Codes below 130 are for packets that were not dropped.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub struct DropReason(pub u8);
 
@@ -20,7 +20,7 @@ impl DropReason {
         self.0 >= 130
     }
 
-    /// The human name; `None` for a code of a later version.
+    /// The text for users; `None` for a code of a later version.
     pub fn name(self) -> Option<&'static str> {
         Some(match self.0 {
             0 => "Success",

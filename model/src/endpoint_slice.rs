@@ -1,23 +1,23 @@
-//! An EndpointSlice as one cluster shares it with others.
+//! An EndpointSlice as clusters export it.
 
 use std::collections::BTreeMap;
 use std::net::IpAddr;
 
 use crate::{Backend, BackendState, ClusterId, ClusterName, L3n4Addr, Place, Protocol, ServiceName, Source};
 
-/// The label that names the Service.
+/// The label with the name of the Service.
 pub const SERVICE_NAME: &str = "kubernetes.io/service-name";
 
-/// Unique by cluster and name. Whoever shares it has decided that its Service is global and shared.
+/// Unique by cluster and name. It is exported only if its Service is global and shared.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct EndpointSlice {
     pub cluster: ClusterName,
     pub cluster_id: ClusterId,
-    /// The slice's own name; the service's is in its labels.
+    /// The name of the slice. The name of its Service is in the labels.
     pub name: ServiceName,
     pub labels: BTreeMap<String, String>,
     pub annotations: BTreeMap<String, String>,
-    /// All addresses are of one family.
+    /// Whether the addresses are IPv4; all have the same family.
     pub ipv4: bool,
     pub endpoints: Vec<SliceEndpoint>,
     pub ports: Vec<SlicePort>,
@@ -32,11 +32,11 @@ pub struct SliceEndpoint {
     pub hostname: Option<String>,
     pub node: Option<String>,
     pub zone: Option<String>,
-    /// Zones whose clients should come here; `None` where nobody has said.
+    /// Zones whose clients should use this endpoint; `None` if not specified.
     pub for_zones: Option<Vec<String>>,
 }
 
-/// A port without a number stands for all ports, and no frontend can use it.
+/// A port without a number means all ports. Frontends cannot use it.
 #[derive(Debug, Clone, PartialEq, Eq, Default)]
 pub struct SlicePort {
     pub name: Option<String>,
@@ -48,12 +48,13 @@ pub struct SlicePort {
 // === impl EndpointSlice ===
 
 impl EndpointSlice {
-    /// The Service that it belongs to; `None` when it names none.
+    /// The Service of the slice; `None` if the label is missing.
     pub fn service(&self) -> Option<ServiceName> {
         ServiceName::try_new(self.name.namespace(), self.labels.get(SERVICE_NAME)?).ok()
     }
 
-    /// Its addresses as backends: ports with equal number and protocol become one that has all their names.
+    /// Converts the addresses to backends. Ports with the same number and protocol become one backend with all their
+    /// names.
     pub fn to_backends(&self) -> Vec<Backend> {
         let mut all: BTreeMap<L3n4Addr, Backend> = BTreeMap::new();
         for endpoint in &self.endpoints {
@@ -82,7 +83,7 @@ impl EndpointSlice {
 // === impl SliceEndpoint ===
 
 impl SliceEndpoint {
-    /// Whether it answers.
+    /// Whether it can serve connections.
     pub fn state(&self) -> BackendState {
         BackendState::of_conditions(self.ready, self.serving, self.terminating)
     }

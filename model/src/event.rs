@@ -1,29 +1,29 @@
-//! What the datapath reports about a packet.
+//! Events of the datapath about packets.
 
 use std::net::IpAddr;
 
 use crate::{Direction, DropReason, EndpointId, NumericIdentity, Protocol};
 
-/// One event of the ring buffer, decoded. Labels and names are joined by whoever prints it.
+/// A decoded event of the ring buffer. The printer adds labels and names.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct DatapathEvent {
-    /// The endpoint whose program reported; 0 for programs that serve no endpoint.
+    /// The endpoint whose program sent the event; 0 for programs without an endpoint.
     pub endpoint: EndpointId,
     pub src_identity: NumericIdentity,
     pub dst_identity: NumericIdentity,
     /// 0 where unknown.
     pub dst_endpoint: EndpointId,
     pub ifindex: u32,
-    /// Length of the packet, of which an event carries the first bytes only.
+    /// Length of the packet. The event has only its first bytes.
     pub packet_len: u32,
-    /// Absent if the captured bytes are no IP packet.
+    /// `None` if the captured bytes are not an IP packet.
     pub tuple: Option<EventTuple>,
     pub kind: EventKind,
 }
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum EventKind {
-    /// `file` and `line` say where in the program.
+    /// `file` and `line` are the position in the eBPF program.
     Drop {
         reason: DropReason,
         direction: Option<Direction>,
@@ -46,7 +46,7 @@ pub enum EventKind {
 pub struct EventTuple {
     pub src: IpAddr,
     pub dst: IpAddr,
-    /// The number in the IP header; [`Protocol::from_number`] names those we know.
+    /// The number in the IP header. [`Protocol::from_number`] has the known ones.
     pub proto: u8,
     /// 0 for protocols without ports.
     pub src_port: u16,
@@ -59,11 +59,11 @@ pub struct EventTuple {
 pub enum Verdict {
     Allow,
     Deny(DropReason),
-    /// To the proxy on this port.
+    /// Redirected to the proxy on this port.
     Redirect(u16),
 }
 
-/// Which part of a policy entry was specific.
+/// Which part of the policy entry matched specifically.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub enum MatchType {
     None,
@@ -93,7 +93,7 @@ pub enum TracePoint {
     ToCrypto,
 }
 
-/// What conntrack knew.
+/// The state of the connection in conntrack.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub enum TraceReason {
     New,
@@ -107,7 +107,7 @@ pub enum TraceReason {
 // === impl Verdict ===
 
 impl Verdict {
-    /// From the datapath's signed code: negative is minus the drop reason, positive a proxy port.
+    /// Converts the datapath's signed code: a negative value is a drop reason, a positive one a proxy port.
     pub fn from_code(code: i32) -> Self {
         match code {
             0 => Self::Allow,
@@ -195,7 +195,7 @@ impl TracePoint {
 // === impl TraceReason ===
 
 impl TraceReason {
-    /// The high bit says "encrypted" and is no part of the reason.
+    /// The high bit means "encrypted", and is not part of the reason.
     pub fn from_code(code: u8) -> Self {
         match code & 0x7f {
             0 => Self::New,

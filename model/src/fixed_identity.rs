@@ -1,10 +1,11 @@
-//! Numbers that users fix for pods of their choice: 128 to 255, with the same meaning in every cluster that is told so.
+//! Fixed identities: the user assigns numbers from 128 to 255 to pods. All clusters with the same configuration use the
+//! same numbers.
 
 use std::{collections::BTreeMap, str::FromStr};
 
 use crate::{Label, Labels, NumericIdentity, keys};
 
-/// Names and their numbers. A pod names one in its label [`keys::FIXED_IDENTITY`].
+/// The names with their numbers. A pod has such a name in its label [`keys::FIXED_IDENTITY`].
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
 pub struct FixedIdentities(BTreeMap<String, NumericIdentity>);
 
@@ -21,7 +22,7 @@ pub enum InvalidFixedIdentity {
 // === impl FixedIdentities ===
 
 impl FixedIdentities {
-    /// Whose number the labels ask for. A name that is not known asks for none.
+    /// The fixed identity for these labels; `None` if the name is unknown.
     pub fn of(&self, labels: &Labels) -> Option<(NumericIdentity, Labels)> {
         let name = labels.value(None, keys::FIXED_IDENTITY)?;
         let number = *self.0.get(name)?;
@@ -39,7 +40,7 @@ fn labels_of(name: &str) -> Option<Labels> {
     Some(std::iter::once(label).collect())
 }
 
-/// `128=kvstore,129=dns`, as Cilium's `--fixed-identity-mapping`.
+/// Parses `128=kvstore,129=dns`, the format of Cilium's `--fixed-identity-mapping`.
 impl FromStr for FixedIdentities {
     type Err = InvalidFixedIdentity;
 

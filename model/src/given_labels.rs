@@ -1,11 +1,11 @@
-//! Labels of a pod that come with the request to connect it, for hosts where no Pod object has them.
+//! Labels from the request to connect a pod, for hosts without Pod objects.
 
 use std::collections::{BTreeMap, btree_map::Entry};
 
 use crate::keys;
 
-/// Labels as a Pod object could have them: Kubernetes accepts every key and value, and none of them speaks for the
-/// namespace, the cluster or the service account.
+/// Labels that a Pod object could have: keys and values follow the rules of Kubernetes, and none sets the namespace,
+/// the cluster or the service account.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
 pub struct GivenLabels(BTreeMap<String, String>);
 
@@ -31,24 +31,24 @@ pub enum InvalidGivenLabel {
     Value { key: String, value: String },
 }
 
-/// Kubernetes' limit of a label's name and of its value.
+/// Maximum length of a label's name and of its value in Kubernetes.
 const MAX_WORD: usize = 63;
-/// Kubernetes' limit of a DNS subdomain name.
+/// Maximum length of a DNS subdomain name in Kubernetes.
 const MAX_PREFIX: usize = 253;
-/// Keys that Cilium sets itself, or reads as set by Kubernetes.
+/// Keys that only Cilium or Kubernetes may set.
 const RESERVED: [&str; 2] = ["io.cilium", "io.kubernetes"];
 
 // === impl GivenLabels ===
 
 impl GivenLabels {
-    /// Kubernetes has no limit of its own; each label takes part in every lookup of the identity.
+    /// Maximum number of labels. Kubernetes has no limit, but each label takes part in every lookup of the identity.
     pub const MAX: usize = 64;
 
-    /// Checks labels; the same one twice is one.
+    /// Checks labels. Duplicates are removed.
     ///
     /// # Errors
     ///
-    /// The first label that breaks a rule, by name.
+    /// The first invalid label.
     pub fn try_new<K: Into<String>, V: Into<String>>(
         pairs: impl IntoIterator<Item = (K, V)>,
     ) -> Result<Self, InvalidGivenLabel> {
@@ -88,7 +88,7 @@ fn check(key: &str, value: &str) -> Result<(), InvalidGivenLabel> {
     if key.contains(':') {
         return Err(InvalidGivenLabel::Source(key.to_owned()));
     }
-    // A pod may ask for a fixed identity by name, as a Pod object may: the numbers are the administrator's choice.
+    // As in a Pod object, the label for a fixed identity is allowed: the administrator decides which numbers exist.
     if RESERVED.iter().any(|prefix| key.starts_with(prefix)) && key != keys::FIXED_IDENTITY {
         return Err(InvalidGivenLabel::Reserved(key.to_owned()));
     }
@@ -135,7 +135,7 @@ mod tests {
         GivenLabels::try_new([(keys::FIXED_IDENTITY, "dns")]).unwrap();
     }
 
-    /// Whoever connects a pod chooses its labels, and not the namespace or cluster that policy takes it to be in.
+    /// The request must not choose the namespace or cluster that policies see.
     #[test]
     fn labels_that_speak_for_others_are_refused_by_name() {
         refused(&[("reserved:host", "")], r#""reserved:host" names a source"#);

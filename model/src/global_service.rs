@@ -1,21 +1,21 @@
-//! One cluster's share of a global service, as it stands in etcd.
+//! A cluster's part of a global service, as stored in etcd.
 
 use std::{collections::BTreeMap, net::IpAddr};
 
 use crate::{Backend, BackendState, ClusterId, ClusterName, L3n4Addr, Place, PortProto, ServiceName, Source};
 
-/// Port name to port; the name of an unnamed port is empty.
+/// Ports by name. The name of an unnamed port is empty.
 pub type PortMap = BTreeMap<String, PortProto>;
 
-/// Unique by cluster and name. Only services that are global and shared are ever written.
+/// Unique by cluster and name. Only global and shared services are written.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct GlobalService {
     pub cluster: ClusterName,
     pub cluster_id: ClusterId,
     pub name: ServiceName,
-    /// Each cluster IP with the Service's ports; empty for a headless service.
+    /// The cluster IPs with the ports of the Service; empty for a headless service.
     pub frontends: BTreeMap<IpAddr, PortMap>,
-    /// Each endpoint that is ready or serving, with its target ports.
+    /// The endpoints that are ready or serving, with their target ports.
     pub backends: BTreeMap<IpAddr, PortMap>,
     pub hostnames: BTreeMap<IpAddr, String>,
     pub zones: BTreeMap<IpAddr, ZoneHints>,
@@ -51,8 +51,8 @@ impl GlobalService {
         }
     }
 
-    /// The backends as another cluster uses them: ports with equal number and protocol become one
-    /// backend that has all their names.
+    /// The backends for other clusters. Ports with the same number and protocol become one backend with all their
+    /// names.
     pub fn to_backends(&self) -> Vec<Backend> {
         let mut all: BTreeMap<L3n4Addr, Vec<String>> = BTreeMap::new();
         for (ip, ports) in &self.backends {

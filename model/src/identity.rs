@@ -1,21 +1,19 @@
-//! The number that stands for a set of labels, in policy maps and on the wire as VNI.
+//! The number of an identity, which represents a set of labels in policy maps and in the VNI of packets.
 
 use std::{fmt, num::ParseIntError, str::FromStr};
-
-use crate::{ClusterId, ClusterIdLayout, ReservedIdentity};
 
 /// `scope (8 bits) | cluster id (8 or 9 bits) | local id`. Below 256 in global scope: reserved.
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash, Default)]
 pub struct NumericIdentity(u32);
 
-/// Where a number means something.
+/// Where an identity is valid.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub enum IdentityScope {
-    /// The whole mesh, reserved identities included. The only scope that travels through etcd.
+    /// In the whole mesh, like the reserved identities. Only this scope is stored in etcd.
     Global,
-    /// This node: identities of CIDRs.
+    /// On this node: identities of CIDRs.
     Cidr,
-    /// This node: identities of remote nodes.
+    /// On this node: identities of remote nodes.
     RemoteNode,
     /// Not used by any known version.
     Unknown(u8),
@@ -36,10 +34,10 @@ impl NumericIdentity {
     pub const WORLD_IPV4: Self = Self(9);
     pub const WORLD_IPV6: Self = Self(10);
 
-    /// The first of the reserved numbers that users may fix.
+    /// The first number for fixed identities, which users assign.
     pub const MIN_USER_RESERVED: u32 = 128;
 
-    /// The first number that an allocator outside a mesh may give away.
+    /// The first number that can be allocated outside a mesh.
     pub const MIN_ALLOCATED: u32 = 256;
 
     pub const fn new(number: u32) -> Self {
@@ -60,23 +58,14 @@ impl NumericIdentity {
         }
     }
 
-    pub fn cluster_id(self, layout: ClusterIdLayout) -> ClusterId {
-        layout.cluster_of(self)
-    }
-
-    /// Below 256: numbers with the same meaning everywhere, also those that users may fix.
+    /// Whether it is below 256. These numbers mean the same in all clusters; they include fixed identities.
     pub fn is_reserved(self) -> bool {
         self.0 < Self::MIN_ALLOCATED
     }
 
-    /// 128 to 255: users may fix these.
+    /// Whether it is in the range of fixed identities, 128 to 255.
     pub fn is_user_reserved(self) -> bool {
         self.is_reserved() && self.0 >= Self::MIN_USER_RESERVED
-    }
-
-    /// The reserved identity of this number, if it has one.
-    pub fn reserved(self) -> Option<ReservedIdentity> {
-        ReservedIdentity::from_number(self)
     }
 }
 
@@ -92,7 +81,7 @@ impl fmt::Debug for NumericIdentity {
     }
 }
 
-/// Decimal digits only: `+5` is not a key that anybody writes.
+/// Accepts only digits. `+5` is not a valid key.
 impl FromStr for NumericIdentity {
     type Err = ParseIntError;
 

@@ -1,14 +1,14 @@
-//! What a cluster says about one address: its identity and the node it is reached through.
+//! An IP address that a cluster announces, with its identity and node.
 
 use std::net::IpAddr;
 
 use crate::{IpTexts, NamedPort, NamedPorts, NumericIdentity, Prefix};
 
-/// One row of `state/ip`. There are hundreds of thousands of these, so each is small.
+/// A key below `state/ip`. There are hundreds of thousands of these, so the struct is small.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct IpEntry {
     pub prefix: Prefix,
-    /// The node's address, where tunnels end.
+    /// The address of the node, which is the tunnel endpoint.
     pub host_ip: Option<IpAddr>,
     pub identity: NumericIdentity,
     /// Encryption key index; 0 is none.
@@ -21,7 +21,7 @@ pub struct IpEntry {
 // === impl IpEntry ===
 
 impl IpEntry {
-    /// An address with an identity, and nothing else known.
+    /// An address with only an identity.
     pub fn new(prefix: Prefix, identity: NumericIdentity) -> Self {
         Self { prefix, host_ip: None, identity, key: 0, texts: IpTexts::default(), named_ports: NamedPorts::default() }
     }

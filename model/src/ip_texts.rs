@@ -1,23 +1,23 @@
-//! What an address is called by the cluster that it is of.
+//! The names that a cluster announces for an address.
 
 use std::fmt;
 
-/// The texts of an address, to be packed into [`IpTexts`]. An empty one is none.
+/// The texts of an address, as input for [`IpTexts`]. An empty text means none.
 #[derive(Debug, Clone, Copy, Default)]
 pub struct IpNames<'a> {
-    /// Free text of the writer.
+    /// Free text.
     pub metadata: &'a str,
     pub namespace: &'a str,
     pub pod_name: &'a str,
     pub service_account: &'a str,
 }
 
-/// The same in one piece of memory: four of their own would weigh more than the rest of the address. Together at most
-/// 64 KiB, what no store's value of an address exceeds; what is longer is left out.
+/// The texts in one allocation: four separate ones would need more memory than the rest of the entry. They have at most
+/// 64 KiB together, which no value in a store exceeds; longer ones are cut.
 #[derive(Clone, Default, PartialEq, Eq)]
 pub struct IpTexts {
     all: Box<str>,
-    /// Where each but the last one ends.
+    /// The ends of all texts except the last one.
     ends: [u16; 3],
 }
 

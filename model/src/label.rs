@@ -1,4 +1,4 @@
-//! One label: who said it (source), its key and its value.
+//! A label: source, key and value.
 
 use std::{
     fmt,
@@ -10,8 +10,8 @@ use crate::keys;
 
 /// A label of an identity. Ordered by key first: sets of labels are sorted by key only.
 ///
-/// Neither part may contain `;`, which ends a label in etcd; a source has no `:` and a key no `=`,
-/// so that [`Label::from_str`] finds the same parts again.
+/// No part may contain `;`, which separates labels in etcd. A source must not contain `:`, and a key no `=`, so that
+/// [`Label::from_str`] can split the text again.
 #[derive(Clone, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub struct Label {
     key: Arc<str>,
@@ -19,7 +19,7 @@ pub struct Label {
     value: Arc<str>,
 }
 
-/// Sources and keys that nearly every identity has, each in memory once: a mesh has tens of thousands of identities.
+/// Common sources and keys, which are stored only once in memory: a mesh has tens of thousands of identities.
 static COMMON: LazyLock<[Arc<str>; 6]> = LazyLock::new(|| {
     use keys::{NAMESPACE_NAME, POD_NAMESPACE, POLICY_CLUSTER, POLICY_SERVICE_ACCOUNT};
     [Label::K8S, "app", POD_NAMESPACE, NAMESPACE_NAME, POLICY_CLUSTER, POLICY_SERVICE_ACCOUNT].map(Arc::from)
@@ -75,7 +75,7 @@ impl Label {
         Self { key: name.into(), source: Self::RESERVED.into(), value: Arc::default() }
     }
 
-    /// A key of digits, letters, dots, dashes and one slash: none that ends anything.
+    /// A strategy for keys of digits, letters, dots, dashes and one slash, without separators.
     pub(crate) fn of_cidr(key: &str) -> Self {
         Self { key: key.into(), source: Self::CIDR.into(), value: Arc::default() }
     }
@@ -93,7 +93,7 @@ impl Label {
     }
 }
 
-/// `source:key=value`; without `=` where the value is empty, as Cilium prints it.
+/// Formats `source:key=value`, without `=` if the value is empty, as Cilium does.
 impl fmt::Display for Label {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         write!(f, "{}:{}", self.source, self.key)?;
@@ -107,13 +107,13 @@ impl fmt::Debug for Label {
     }
 }
 
-/// The source ends at the first `:`, the key at the first `=`. No source means `unspec`.
+/// Parses a label. The source ends at the first `:`, the key at the first `=`. Without a source it is `unspec`.
 impl FromStr for Label {
     type Err = InvalidLabel;
 
     fn from_str(text: &str) -> Result<Self, InvalidLabel> {
         let (source, rest) = match text.split_once(':') {
-            // A colon after the first `=` belongs to the value.
+            // A colon after the first `=` is part of the value.
             Some((source, rest)) if !source.contains('=') => (source, rest),
             _ => (Self::UNSPEC, text),
         };

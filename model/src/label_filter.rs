@@ -1,6 +1,6 @@
-//! Which labels of a pod make its identity: Cilium's default filter, and what `--labels` adds to it.
+//! Decides which labels of a pod are part of its identity: Cilium's default filter, and the rules in `--labels`.
 //!
-//! Every cluster of a mesh must use the same filter, or equal pods get different identities.
+//! All clusters of a mesh must use the same filter. Otherwise equal pods get different identities.
 
 use std::str::FromStr;
 
@@ -8,7 +8,7 @@ use regex::Regex;
 
 use crate::Label;
 
-/// Keys kept although an ignore rule below matches less of them.
+/// Keys that are kept, because they match more characters than an ignore rule below.
 const INCLUDE: [&str; 5] = [
     "io.kubernetes.pod.namespace",
     "io.cilium.k8s.namespace.labels",
@@ -17,7 +17,7 @@ const INCLUDE: [&str; 5] = [
     "io.cilium.k8s.policy.serviceaccount",
 ];
 
-/// Keys that start so do not belong to an identity: they differ between pods of one workload.
+/// Ignored prefixes of keys. Pods of the same workload have different values for them.
 const IGNORE: [&str; 13] = [
     "io.kubernetes",
     "kubernetes.io",
@@ -34,17 +34,17 @@ const IGNORE: [&str; 13] = [
     "topology.kubernetes.io",
 ];
 
-/// Ignored wherever it stands in the key; the match counts from the key's start.
+/// Ignored anywhere in the key. The length of the match counts from the start of the key.
 const IGNORE_ANYWHERE: &str = "beta.kubernetes.io";
 
-/// Ignored with all that follows.
+/// Ignored as a prefix.
 const IGNORE_WHOLE: &str = "annotation";
 
-/// Cilium's defaults, and rules of the user's.
+/// Cilium's default rules, and those of the user.
 ///
-/// A rule is `[source:][!]expression`; the expression matches from the key's start, and `!` leaves out what it matches.
-/// Of a label the longest match that keeps it must be longer than the shortest that leaves it out. One rule without `!`
-/// turns the rest around: then a label must be kept by a rule.
+/// A rule is `[source:][!]expression`. The expression matches from the start of the key; `!` excludes the matching
+/// labels. A label is kept if its longest including match is longer than its shortest excluding match. If there is a
+/// rule without `!`, only labels that match such a rule are kept.
 #[derive(Debug, Clone, Default)]
 pub struct LabelFilter {
     rules: Vec<Rule>,
@@ -83,7 +83,7 @@ impl LabelFilter {
         included > ignored || ignored == 0 && !must_be_included
     }
 
-    /// How much of the key each rule of the user's matches.
+    /// The length of the match for each rule of the user.
     fn matches<'a>(&'a self, label: &'a Label, ignores: bool) -> impl Iterator<Item = usize> + 'a {
         let rules = self.rules.iter().filter(move |rule| rule.ignores == ignores);
         let rules = rules.filter(|rule| rule.source.as_ref().is_none_or(|source| source == label.source()));
@@ -91,7 +91,7 @@ impl LabelFilter {
     }
 }
 
-/// Rules with blanks or commas between them, as Cilium's `--labels`.
+/// Parses rules that are separated by blanks or commas, as in Cilium's `--labels`.
 impl FromStr for LabelFilter {
     type Err = InvalidLabelRule;
 
@@ -156,7 +156,8 @@ mod tests {
         }
     }
 
-    /// Cilium 1.20 leaves them out; a Job's pods got an identity each, which no stock agent would have given them.
+    /// Cilium 1.20 excludes these labels. Here each pod of a Job once got its own identity, which Cilium's agents would
+    /// not have created.
     #[test]
     fn labels_of_jobs_and_places_make_no_identity() {
         for key in ["batch.kubernetes.io/controller-uid", "controller-uid", "topology.kubernetes.io/zone"] {
@@ -169,14 +170,14 @@ mod tests {
         check("!app", "k8s:app=a", false);
         check("!app", "k8s:team=a", true);
         check("!app app\\.team", "k8s:app.team=a", true);
-        // One rule that keeps: everything else must be kept by one too.
+        // With one including rule, all other labels must match an including rule, too.
         check("k8s:app", "k8s:app=a", true);
         check("k8s:app", "k8s:team=a", false);
         check("k8s:app", "k8s:io.kubernetes.pod.namespace=a", true);
         check("k8s:app", "k8s:io.cilium.k8s.policy.serviceaccount=a", true);
         check("k8s:app", "container:app=a", false);
         check("k8s:app,!app-x", "k8s:app-x=a", false);
-        // A match counts from the key's start only.
+        // A rule matches only from the start of the key.
         check("!pp", "k8s:app=a", true);
         check("!.*pp", "k8s:app=a", false);
         check("io\\.kubernetes\\.pod\\.u", "k8s:io.kubernetes.pod.uid=1", true);

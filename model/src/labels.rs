@@ -4,8 +4,8 @@ use std::{fmt, sync::Arc};
 
 use crate::Label;
 
-/// Labels sorted by key (byte order; the source takes no part). Of two labels with one key the
-/// last given wins. Cloning is one reference count.
+/// Labels sorted by key, in byte order; the source is ignored. If two labels have the same key, the last one wins.
+/// Cloning only increments a reference count.
 #[derive(Clone, PartialEq, Eq, PartialOrd, Ord, Hash, Default)]
 pub struct Labels(Arc<[Label]>);
 
@@ -24,7 +24,7 @@ impl Labels {
         self.0.is_empty()
     }
 
-    /// The label of that key; with a source other than `any`, only if it comes from there.
+    /// Returns the label with this key; with a source other than `any`, only if its source is the same.
     pub fn get(&self, source: Option<&str>, key: &str) -> Option<&Label> {
         let found = &self.0[self.0.binary_search_by(|label| label.key().cmp(key)).ok()?];
         match source {
@@ -37,7 +37,7 @@ impl Labels {
         self.get(source, key).map(Label::value)
     }
 
-    /// The cluster that these labels say they belong to.
+    /// The cluster in these labels.
     pub fn cluster(&self) -> Option<&str> {
         self.value(Some(Label::K8S), crate::keys::POLICY_CLUSTER)
     }
@@ -50,7 +50,7 @@ impl Labels {
 impl FromIterator<Label> for Labels {
     fn from_iter<I: IntoIterator<Item = Label>>(labels: I) -> Self {
         let mut all: Vec<Label> = labels.into_iter().collect();
-        // Stable, so the last given of one key is the last of its run.
+        // The sort is stable, so the last label with a key stays the last.
         all.sort_by(|a, b| a.key().cmp(b.key()));
         let mut kept: Vec<Label> = Vec::with_capacity(all.len());
         for label in all {

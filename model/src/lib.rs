@@ -1,11 +1,10 @@
-//! Vocabulary: the nouns of Cilium's control plane, as plain values.
+//! The data types of Cilium's control plane, as plain values.
 //!
-//! Who writes: `wire`, `k8s` and `cni` build these from outside input; tables hold them; controllers
-//! turn them into one another. A newtype is made through `try_new`, `FromStr` or a total
-//! conversion, so a value that exists obeys its rules.
+//! `wire`, `k8s` and `cni` create them from external input, tables store them, and controllers convert them. Types with
+//! rules are created through `try_new`, `FromStr` or a total conversion, so every value is valid.
 //!
-//! Deliberately absent: serde (only `wire` and `api` know encodings), async, I/O, clocks, and any
-//! knowledge of etcd's keys or of eBPF map layouts.
+//! This crate has no serde (only `wire` and `api` know encodings), no async code, no I/O and no clocks. It does not
+//! know etcd's keys or the layouts of eBPF maps.
 
 mod backend;
 mod cidr;
@@ -18,6 +17,7 @@ mod given_labels;
 mod global_service;
 mod identity;
 mod ip_entry;
+mod ip_family;
 mod ip_texts;
 mod label;
 mod label_filter;
@@ -47,6 +47,7 @@ pub use given_labels::{GivenLabels, InvalidGivenLabel};
 pub use global_service::{GlobalService, PortMap, ZoneHints};
 pub use identity::{IdentityScope, NumericIdentity};
 pub use ip_entry::IpEntry;
+pub use ip_family::IpFamily;
 pub use ip_texts::{IpNames, IpTexts};
 pub use label::{InvalidLabel, Label};
 pub use label_filter::{InvalidLabelRule, LabelFilter};
@@ -62,17 +63,17 @@ pub use protocol::{Protocol, UnknownProtocol};
 pub use reserved::ReservedIdentity;
 pub use rule::{DefaultDeny, Direction, Entity, Peer, Rule, RuleEntry, RuleResource};
 pub use selector::{InvalidSelector, Operator, Requirement, Selector, SelectorKey};
-pub use service::{Affinity, Prefers, Service, ServicePort, ServiceTraits, Sharing, TargetPort};
+pub use service::{Affinity, IMPORTED_SERVICE, Prefers, Service, ServicePort, ServiceTraits, Sharing, TargetPort};
 pub use source::Source;
 
-/// Well-known label keys that identities are built from.
+/// Well-known keys of identity labels.
 pub mod keys {
     pub const POD_NAMESPACE: &str = "io.kubernetes.pod.namespace";
     pub const NAMESPACE_LABELS: &str = "io.cilium.k8s.namespace.labels.";
     pub const NAMESPACE_NAME: &str = "io.cilium.k8s.namespace.labels.kubernetes.io/metadata.name";
     pub const POLICY_PREFIX: &str = "io.cilium.k8s.policy.";
     pub const POLICY_CLUSTER: &str = "io.cilium.k8s.policy.cluster";
-    /// A pod's wish for one of the numbers that users may fix.
+    /// The label with which a pod selects a fixed identity.
     pub const FIXED_IDENTITY: &str = "io.cilium.fixed-identity";
     pub const POLICY_SERVICE_ACCOUNT: &str = "io.cilium.k8s.policy.serviceaccount";
 }

@@ -13,7 +13,7 @@ pub struct ServiceName {
     name: Arc<str>,
 }
 
-/// An endpoint's number on its node.
+/// The ID of an endpoint on its node.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash, Default)]
 pub struct EndpointId(pub u16);
 
@@ -29,8 +29,8 @@ pub enum InvalidName {
     NotNamespaced(String),
 }
 
-/// Looser than Kubernetes on purpose: nodes without Kubernetes have names too. What it keeps out is
-/// what would change the shape of a key.
+/// Less strict than Kubernetes, because nodes without Kubernetes have names, too. It refuses only characters that would
+/// change the structure of a key.
 fn check(what: &'static str, name: &str) -> Result<(), InvalidName> {
     if name.is_empty() {
         return Err(InvalidName::Empty { what });

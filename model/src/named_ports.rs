@@ -1,4 +1,4 @@
-//! The ports of an address that have names.
+//! The named ports of an address.
 
 use std::{fmt, ops::Deref, str::FromStr, sync::Arc};
 
@@ -11,7 +11,7 @@ pub struct NamedPort {
     pub proto: Protocol,
 }
 
-/// A list that nearly always is empty, and then weighs one pointer.
+/// A list that is usually empty, and then has the size of one pointer.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
 pub struct NamedPorts(Option<Box<Listed>>);
 
@@ -29,7 +29,7 @@ pub struct InvalidNamedPort(String);
 
 // === impl NamedPort ===
 
-/// `http:8080` or `dns:53/UDP`, with a name that Kubernetes allows.
+/// Parses `http:8080` or `dns:53/UDP`. The name follows the rules of Kubernetes.
 impl FromStr for NamedPort {
     type Err = InvalidNamedPort;
 
@@ -49,7 +49,7 @@ impl FromStr for NamedPort {
     }
 }
 
-/// As it is read.
+/// Formats a port as it is parsed.
 impl fmt::Display for NamedPort {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         write!(f, "{}:{}/{}", self.name, self.port, self.proto)

@@ -10,16 +10,16 @@ use std::{
 
 use crate::{ClusterId, ClusterName, NodeName, Prefix, Source};
 
-/// The label of a node that names its zone.
+/// The label with the zone of a node.
 pub const ZONE: &str = "topology.kubernetes.io/zone";
 
-/// Unique by cluster and name. Not enforced: that the CIDRs of two nodes are disjoint.
+/// Unique by cluster and name. Whether the CIDRs of two nodes are disjoint is not checked.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Node {
     pub name: NodeName,
     pub cluster: ClusterName,
     pub cluster_id: ClusterId,
-    /// In the writer's order; the first of a kind and family counts.
+    /// In the order of the announcement; the first of each type and family is used.
     pub addresses: Vec<NodeAddress>,
     pub ipv4_alloc_cidr: Option<Prefix>,
     pub ipv4_secondary_alloc_cidrs: Vec<Prefix>,
@@ -50,14 +50,14 @@ pub enum AddressKind {
     InternalIp,
     ExternalDns,
     InternalDns,
-    /// The router address of the node, first of its pod CIDR.
+    /// The router address of the node, which is the first of its pod CIDR.
     CiliumInternalIp,
 }
 
 // === impl Node ===
 
 impl Node {
-    /// A node of which only the name is known.
+    /// Creates a node with only a name.
     pub fn new(name: NodeName, cluster: ClusterName, cluster_id: ClusterId) -> Self {
         Self {
             name,
@@ -101,12 +101,12 @@ impl Node {
         first_v6(self.ips(AddressKind::CiliumInternalIp))
     }
 
-    /// The address that tunnels to this node end at: IPv4 first, as the underlay is.
+    /// The tunnel endpoint of this node: IPv4 if there is one.
     pub fn tunnel_ip(&self) -> Option<IpAddr> {
         self.internal_ipv4().map(IpAddr::V4).or(self.internal_ipv6().map(IpAddr::V6))
     }
 
-    /// Every pod CIDR of both families, primary ones first.
+    /// All pod CIDRs of both families, the primary ones first.
     pub fn pod_cidrs(&self) -> impl Iterator<Item = Prefix> + '_ {
         let primary = self.ipv4_alloc_cidr.into_iter().chain(self.ipv6_alloc_cidr);
         primary.chain(self.ipv4_secondary_alloc_cidrs.iter().chain(&self.ipv6_secondary_alloc_cidrs).copied())
@@ -162,7 +162,7 @@ impl fmt::Display for AddressKind {
 impl FromStr for AddressKind {
     type Err = ();
 
-    /// `Err(())`: a kind of a later version, which readers skip.
+    /// `Err(())`: an address type of a later version, which is ignored.
     fn from_str(text: &str) -> Result<Self, ()> {
         Self::ALL.into_iter().find(|k| k.as_str() == text).ok_or(())
     }

@@ -1,10 +1,10 @@
-//! From a pod's metadata to its identity labels.
+//! Computes the identity labels of a pod from its metadata.
 
 use std::collections::BTreeMap;
 
 use crate::{ClusterName, InvalidLabel, Label, LabelFilter, Labels, keys};
 
-/// What the identity of a pod depends on. All its labels get the source `k8s`.
+/// The facts that determine the identity of a pod. All its labels get the source `k8s`.
 #[derive(Debug, Clone)]
 pub struct PodFacts<'a> {
     pub cluster: &'a ClusterName,
@@ -19,13 +19,13 @@ pub struct PodFacts<'a> {
 // === impl PodFacts ===
 
 impl PodFacts<'_> {
-    /// The labels of the pod's identity, filtered.
+    /// The filtered labels of the pod's identity.
     ///
-    /// A pod cannot claim a namespace, a cluster or a service account through labels of its own:
-    /// such keys are left out before ours are added.
+    /// The labels of a pod cannot set the namespace, the cluster or the service account: such keys are removed before
+    /// the real ones are added.
     ///
     /// # Errors
-    /// A label that Kubernetes would not accept and that would break the label string.
+    /// A label that Kubernetes would refuse, and that would break the format in etcd.
     pub fn identity_labels(&self) -> Result<Labels, InvalidLabel> {
         let own = self.labels.iter().filter(|(k, _)| !is_ours(k)).map(|(k, v)| Label::k8s(k, v));
         let namespace =

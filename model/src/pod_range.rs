@@ -1,20 +1,20 @@
-//! Ranges of pod addresses, by the names of the pools that they are cut from.
+//! Pod CIDRs, with the names of their pools.
 
 use std::{collections::BTreeMap, sync::Arc};
 
 use crate::Prefix;
 
-/// The pool of whom nobody asked otherwise.
+/// The default pool.
 pub const DEFAULT_POOL: &str = "default";
 
-/// A node's range.
+/// A pod CIDR of a node.
 #[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord)]
 pub struct PodRange {
     pub pool: Arc<str>,
     pub cidr: Prefix,
 }
 
-/// How many addresses a node wants of each pool.
+/// How many addresses a node needs from each pool.
 pub type RangeDemand = BTreeMap<Arc<str>, Wanted>;
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Default)]

@@ -1,4 +1,4 @@
-//! A port with its protocol, and a port at an address.
+//! A port with its protocol, also with an address.
 
 use std::{
     fmt,
@@ -7,14 +7,14 @@ use std::{
 
 use crate::Protocol;
 
-/// In a policy, port 0 means every port of the protocol.
+/// In a policy, port 0 means all ports of the protocol.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub struct PortProto {
     pub port: u16,
     pub proto: Protocol,
 }
 
-/// Where a frontend or a backend listens.
+/// The address, port and protocol of a frontend or backend.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub struct L3n4Addr {
     pub ip: IpAddr,
@@ -29,7 +29,7 @@ impl PortProto {
         Self { port, proto }
     }
 
-    /// Whether this entry of a policy allows that port of a packet or a backend.
+    /// Whether this port in a policy matches the port of a packet or backend.
     pub fn covers(self, other: Self) -> bool {
         (self.port == 0 || self.port == other.port) && (self.proto == Protocol::Any || self.proto == other.proto)
     }

@@ -1,9 +1,9 @@
-//! An address range: one host or a CIDR.
+//! An IP prefix: a single address or a CIDR.
 
 use std::{cmp::Ordering, fmt, net::IpAddr, str::FromStr};
 
-/// A canonical prefix: no bits below the mask, IPv4-mapped IPv6 written as IPv4.
-/// Ordered by address, then wider before narrower.
+/// A canonical prefix: host bits are zero, and IPv4-mapped IPv6 addresses are converted to IPv4.
+/// Ordered by address, then by length.
 #[derive(Clone, Copy, PartialEq, Eq, Hash)]
 pub struct Prefix {
     addr: IpAddr,
@@ -21,10 +21,10 @@ pub enum InvalidPrefix {
 // === impl Prefix ===
 
 impl Prefix {
-    /// Before every other one.
+    /// The smallest prefix in this order.
     pub const FIRST: Self = Self { addr: IpAddr::V4(std::net::Ipv4Addr::UNSPECIFIED), len: 0 };
 
-    /// Bits below the mask are cleared.
+    /// Clears the host bits.
     pub fn try_new(addr: IpAddr, len: u8) -> Result<Self, InvalidPrefix> {
         let (addr, len) = match addr.to_canonical() {
             v4 @ IpAddr::V4(_) if addr.is_ipv6() && (96..=128).contains(&len) => (v4, len - 96),
@@ -45,7 +45,7 @@ impl Prefix {
         self.addr
     }
 
-    /// The number of fixed bits.
+    /// The prefix length.
     pub fn bits(self) -> u8 {
         self.len
     }
@@ -85,7 +85,7 @@ impl From<IpAddr> for Prefix {
     }
 }
 
-/// As derived, but without a call for the bytes of each address: half a million of these are kept sorted.
+/// The same order as derived, but faster, because half a million prefixes are kept sorted.
 impl Ord for Prefix {
     fn cmp(&self, other: &Self) -> Ordering {
         match (self.addr, other.addr) {
@@ -103,7 +103,7 @@ impl PartialOrd for Prefix {
     }
 }
 
-/// A host prints as its address, anything else as `address/bits`.
+/// A single address is formatted without its length, everything else as `address/bits`.
 impl fmt::Display for Prefix {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         if self.is_host() { f.pad(&self.addr.to_string()) } else { f.pad(&format!("{}/{}", self.addr, self.len)) }

@@ -2,7 +2,7 @@
 
 use std::{fmt, str::FromStr};
 
-/// `Any` is a wildcard in policies (number 0), never a protocol of a packet.
+/// `Any` is a wildcard in policies (number 0). No packet has it.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash, Default)]
 pub enum Protocol {
     #[default]
@@ -57,7 +57,7 @@ impl fmt::Display for Protocol {
     }
 }
 
-/// Case does not matter: `tcp` in a policy is TCP.
+/// Parses the name in any case.
 impl FromStr for Protocol {
     type Err = UnknownProtocol;
 

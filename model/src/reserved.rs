@@ -1,4 +1,4 @@
-//! Identities whose number is the same everywhere and that never travel through etcd.
+//! Reserved identities, whose numbers are the same in all clusters and which are never stored in etcd.
 
 use std::fmt;
 
@@ -64,7 +64,7 @@ impl ReservedIdentity {
         }
     }
 
-    /// `reserved:<name>`. The API server runs on a node, so it carries that label too.
+    /// `reserved:<name>`. The API server also has the label of a remote node, because it runs on one.
     pub fn labels(self) -> Labels {
         let also = (self == Self::KubeApiserver).then(|| Label::reserved(Self::RemoteNode.name()));
         also.into_iter().chain([Label::reserved(self.name())]).collect()
@@ -74,6 +74,15 @@ impl ReservedIdentity {
 impl fmt::Display for ReservedIdentity {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         f.pad(self.name())
+    }
+}
+
+// === impl NumericIdentity ===
+
+impl NumericIdentity {
+    /// The reserved identity of this number, if it has one.
+    pub fn reserved(self) -> Option<ReservedIdentity> {
+        ReservedIdentity::from_number(self)
     }
 }
 

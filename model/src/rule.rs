@@ -1,21 +1,21 @@
-//! One rule of a network policy, normalised: what Kubernetes-isms mean is already worked out.
+//! A normalised rule of a network policy, without the defaults and shortcuts of Kubernetes.
 
 use std::{fmt, sync::Arc};
 
 use crate::{CidrPeer, Label, Labels, NumericIdentity, PortProto, Selector};
 
-/// Who may talk to, or be talked to by, the endpoints that `subject` selects.
+/// The traffic that is allowed from and to the endpoints that `subject` selects.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Rule {
     pub resource: RuleResource,
     pub subject: Selector,
-    /// Empty: the rule says nothing about this direction.
+    /// Empty: the rule allows nothing in this direction.
     pub ingress: Vec<RuleEntry>,
     pub egress: Vec<RuleEntry>,
     pub default_deny: DefaultDeny,
 }
 
-/// Where the rule comes from, for people.
+/// The origin of the rule, for messages.
 #[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub struct RuleResource {
     pub namespace: Arc<str>,
@@ -24,13 +24,13 @@ pub struct RuleResource {
     pub line: Option<u32>,
 }
 
-/// Peers and ports must both match. An empty element `{}` of a policy allows nothing: it is an entry
-/// with `Some(empty)` peers.
+/// Peer and port must both match. An empty element `{}` of a policy allows nothing: its entry has `Some(empty)` as
+/// peers.
 #[derive(Debug, Clone, PartialEq, Eq, Default)]
 pub struct RuleEntry {
     /// `None`: any peer. `Some(empty)`: no peer at all.
     pub peers: Option<Vec<Peer>>,
-    /// Empty: every port.
+    /// Empty: all ports.
     pub ports: Vec<PortProto>,
 }
 
@@ -48,19 +48,19 @@ pub enum Entity {
     World,
     Host,
     RemoteNode,
-    /// Where nodes answer each other's probes through the overlay.
+    /// The health endpoints of nodes.
     Health,
     Cluster,
 }
 
-/// Whether traffic that no rule allows is dropped, once this rule selects an endpoint.
+/// Whether this rule causes traffic of the selected endpoints to be dropped if no rule allows it.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Default)]
 pub struct DefaultDeny {
     pub ingress: bool,
     pub egress: bool,
 }
 
-/// Seen from the endpoint: traffic to it, or from it.
+/// The direction of traffic, from the endpoint's point of view.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub enum Direction {
     Ingress,
@@ -101,7 +101,7 @@ impl fmt::Display for RuleResource {
 impl Entity {
     pub const ALL: [Self; 6] = [Self::All, Self::World, Self::Host, Self::RemoteNode, Self::Health, Self::Cluster];
 
-    /// As policies write it.
+    /// Parses the name that policies use.
     pub fn as_str(self) -> &'static str {
         match self {
             Self::All => "all",
@@ -117,15 +117,15 @@ impl Entity {
         Self::ALL.into_iter().find(|e| e.as_str() == text)
     }
 
-    /// Whether the entity stands for this identity, seen from cluster `own`.
+    /// Whether the entity includes this identity, in cluster `own`.
     ///
-    /// `cluster` is all that the own cluster manages: its pods, and the reserved identities of
-    /// nodes, health, init, ingress, unmanaged pods and the API server.
+    /// `cluster` includes everything that the cluster manages: its pods, and the reserved identities of nodes, health,
+    /// init, ingress, unmanaged pods and the API server.
     pub fn selects(self, identity: NumericIdentity, labels: &Labels, own: &str) -> bool {
         use NumericIdentity as Id;
         match self {
             Self::All => true,
-            // Ranges of it that policies name have numbers of their own.
+            // CIDRs in policies have their own identities, which are part of the world.
             Self::World => {
                 let world = |name| labels.get(Some(Label::RESERVED), name).is_some();
                 matches!(identity, Id::WORLD | Id::WORLD_IPV4 | Id::WORLD_IPV6)

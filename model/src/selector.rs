@@ -1,11 +1,11 @@
-//! A choice of identities by their labels.
+//! Selects identities by their labels.
 
 use std::{fmt, sync::Arc};
 
 use crate::{Label, Labels};
 
-/// All requirements must hold; none at all matches everything. Canonical: requirements and values
-/// are sorted and unique, so equal choices compare, hash and print equal.
+/// All requirements must match; without requirements it matches everything. Requirements and values are sorted and
+/// unique, so equal selectors are equal as values.
 #[derive(Clone, PartialEq, Eq, PartialOrd, Ord, Hash, Default)]
 pub struct Selector(Arc<[Requirement]>);
 
@@ -15,14 +15,14 @@ pub struct Requirement {
     pub operator: Operator,
 }
 
-/// A label key with the source that it must come from; `None` (`any`) takes every source.
+/// A label key with the required source; `None` (`any`) accepts all sources.
 #[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub struct SelectorKey {
     pub key: Arc<str>,
     pub source: Option<Arc<str>>,
 }
 
-/// Values are sorted, unique and never empty. `NotIn` holds where the key is absent too.
+/// Values are sorted, unique and never empty. `NotIn` also matches if the key is missing.
 #[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub enum Operator {
     In(Arc<[Arc<str>]>),
@@ -42,7 +42,7 @@ pub enum InvalidSelector {
 // === impl Selector ===
 
 impl Selector {
-    /// Matches every identity.
+    /// Matches all identities.
     pub fn all() -> Self {
         Self::default()
     }
@@ -57,7 +57,7 @@ impl Selector {
         Ok(Self(all.into()))
     }
 
-    /// This choice narrowed by further requirements.
+    /// Adds requirements.
     pub fn and(&self, requirements: impl IntoIterator<Item = Requirement>) -> Result<Self, InvalidSelector> {
         Self::try_new(self.0.iter().cloned().chain(requirements))
     }
@@ -74,8 +74,8 @@ impl Selector {
         &self.0
     }
 
-    /// Keys that a matching identity must have, each with the values one of which it must carry:
-    /// an index finds all candidates under any one of these. Empty: everything is a candidate.
+    /// Keys that a matching identity must have, each with its possible values. An index finds all candidates with any
+    /// one of these keys. Empty: every identity is a candidate.
     pub fn required(&self) -> impl Iterator<Item = (&SelectorKey, &[Arc<str>])> {
         self.0.iter().filter_map(|r| match &r.operator {
             Operator::In(values) => Some((&r.key, &**values)),
@@ -83,7 +83,7 @@ impl Selector {
         })
     }
 
-    /// Whether a requirement names this key, from this source or from any.
+    /// Whether a requirement has this key, with this source or `any`.
     pub fn names(&self, source: &str, key: &str) -> bool {
         self.0.iter().any(|r| &*r.key.key == key && r.key.source.as_deref().is_none_or(|s| s == source))
     }
@@ -188,7 +188,7 @@ impl SelectorKey {
         Self::new(Label::ANY, key)
     }
 
-    /// As policies write it: `k8s:app`, or `app` for any source.
+    /// Formats the key as in policies: `k8s:app`, or `app` for any source.
     pub fn parse(text: &str) -> Self {
         let (source, key) = text.split_once(':').unwrap_or((Label::ANY, text));
         Self::new(source, key)

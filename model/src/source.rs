@@ -1,13 +1,13 @@
-//! Who told us.
+//! The source of information.
 
 use std::fmt;
 
-/// The origin of a fact, from the least to the most trusted: of two claims the greater one wins.
+/// The source of information, from the least to the most trusted. If two sources conflict, the greater one wins.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash, Default)]
 pub enum Source {
     #[default]
     Unspecified,
-    /// From our own disk, of an earlier run.
+    /// Restored from disk after a restart.
     Restored,
     Generated,
     ClusterMesh,
@@ -33,7 +33,7 @@ impl Source {
         Self::KubeApiserver,
     ];
 
-    /// Cilium's text; empty for an origin that was not stated.
+    /// Cilium's name for the source; empty if it was not set.
     pub fn as_str(self) -> &'static str {
         match self {
             Self::Unspecified => "",
@@ -48,7 +48,7 @@ impl Source {
         }
     }
 
-    /// Readers overwrite the source anyway, so a word of a later version is no error.
+    /// An unknown source of a later version is no error, because readers overwrite it anyway.
     pub fn from_text(text: &str) -> Self {
         Self::ALL.into_iter().find(|s| s.as_str() == text).unwrap_or_default()
     }

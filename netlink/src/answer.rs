@@ -1,4 +1,4 @@
-//! What the kernel answers a request with: datagrams of messages.
+//! Decodes the kernel's answers: datagrams of messages.
 
 use crate::{Error, Result, unreadable};
 use netlink_packet_core::{NLM_F_DUMP, NLM_F_DUMP_INTR, NetlinkBuffer, NetlinkMessage, NetlinkPayload};
@@ -10,7 +10,7 @@ const HEADER: usize = 16;
 /// Types below it are netlink's own: errors, and the end of a listing.
 const FIRST_OBJECT: u16 = 16;
 
-/// A request, as far as its answers depend on it.
+/// What must be known of a request to read its answers.
 pub(crate) struct Request<'a> {
     pub(crate) operation: &'static str,
     pub(crate) object: &'a str,
@@ -21,8 +21,8 @@ pub(crate) struct Request<'a> {
 }
 
 impl Request<'_> {
-    /// Hands on what a datagram holds; true after the last answer. What a listing has of which we know nothing is left
-    /// out; an object that was asked for must be understood.
+    /// Passes on the messages of a datagram; true after the last one. In a listing, messages that cannot be decoded are
+    /// left out; a single object that was asked for must be decodable.
     pub(crate) fn read(&mut self, datagram: &[u8], each: &mut impl FnMut(RouteNetlinkMessage)) -> Result<bool> {
         let unreadable = |source| Error::Answer { operation: self.operation, object: self.object.to_owned(), source };
         let is_list = self.flags & NLM_F_DUMP == NLM_F_DUMP;

@@ -1,4 +1,4 @@
-//! What failed, on what.
+//! Errors: the operation that failed and its object.
 
 use std::{io, path::PathBuf};
 
@@ -35,7 +35,7 @@ impl Error {
         }
     }
 
-    /// It is already so.
+    /// The object exists already.
     #[must_use]
     pub fn is_exists(&self) -> bool {
         self.errno() == Some(libc::EEXIST)
@@ -48,7 +48,7 @@ impl Error {
     }
 }
 
-/// Turns "already so" into success.
+/// Turns "exists already" into success.
 pub(crate) fn or_exists(result: Result<()>) -> Result<()> {
     match result {
         Err(error) if error.is_exists() => Ok(()),

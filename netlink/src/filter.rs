@@ -12,7 +12,7 @@ use std::os::fd::{AsRawFd, BorrowedFd};
 
 const CLSACT: &str = "clsact";
 /// `ETH_P_ALL` in network byte order: the lower half of a filter's `tcm_info`.
-const EVERY_PROTOCOL: u32 = 0x0003_u16.to_be() as u32;
+pub(crate) const EVERY_PROTOCOL: u32 = 0x0003_u16.to_be() as u32;
 
 /// The side of an interface that a filter sees.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
@@ -99,7 +99,7 @@ impl Netlink {
     }
 }
 
-fn clsact(link: u32) -> TcMessage {
+pub(crate) fn clsact(link: u32) -> TcMessage {
     let mut message = TcMessage::with_index(link.cast_signed());
     message.header.parent = TcHandle::CLSACT;
     message.header.handle = TcHandle { major: TcHandle::CLSACT.major, minor: 0 };
@@ -107,7 +107,7 @@ fn clsact(link: u32) -> TcMessage {
     message
 }
 
-fn parent(side: FilterSide) -> TcHandle {
+pub(crate) fn parent(side: FilterSide) -> TcHandle {
     let minor = match side {
         FilterSide::Ingress => TcHandle::MIN_INGRESS,
         FilterSide::Egress => TcHandle::MIN_EGRESS,

@@ -11,7 +11,7 @@ use netlink_packet_route::{
 };
 use std::os::fd::AsRawFd;
 
-/// What an interface is, as far as anybody here asks.
+/// The kind of an interface, as far as this project needs it.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum LinkKind {
     Veth,
@@ -40,7 +40,7 @@ pub struct Link {
     pub master: Option<u32>,
     /// The other end of a veth, by its index in its own namespace.
     pub peer: Option<u32>,
-    /// What somebody wrote on it.
+    /// Its alias, as `ip link` shows it.
     pub alias: Option<String>,
 }
 
@@ -104,6 +104,16 @@ impl Netlink {
         let mut message = end(&PeerSpec { name, ..PeerSpec::default() });
         message.attributes.push(LinkAttribute::LinkInfo(vec![LinkInfo::Kind(InfoKind::Bridge)]));
         self.create("create bridge", name, message)
+    }
+
+    /// An intermediate functional block: a device that only queues the packets of another one.
+    ///
+    /// # Errors
+    /// As above.
+    pub fn ensure_ifb(&mut self, name: &str) -> Result<()> {
+        let mut message = end(&PeerSpec { name, ..PeerSpec::default() });
+        message.attributes.push(LinkAttribute::LinkInfo(vec![LinkInfo::Kind(InfoKind::Ifb)]));
+        or_exists(self.create("create ifb device", name, message))
     }
 
     /// # Errors

@@ -1,4 +1,4 @@
-//! One request, its answers, its acknowledgement.
+//! Sends requests and reads their answers.
 
 use crate::{Error, Result, answer::Request};
 use netlink_packet_core::{NLM_F_ACK, NLM_F_DUMP, NLM_F_REQUEST, NetlinkHeader, NetlinkMessage, NetlinkPayload};

@@ -1,4 +1,4 @@
-//! Objects of a listing that cannot be decoded, by a name that somebody finds them by.
+//! Warns about objects of a listing that cannot be decoded, with a name by which an operator can find them.
 //!
 //! Hosts have links and routes of many kinds, and newer kernels describe them in ways that our decoder does not know. One
 //! of them says nothing about the others.
@@ -13,7 +13,7 @@ const ADDRESS: u16 = 20;
 const ROUTE: u16 = 24;
 const NEIGHBOUR: u16 = 28;
 
-/// Names that are remembered; a host with more of them is told of some again.
+/// Names that are remembered. A host with more of them gets some warnings again.
 const MOST: usize = 4096;
 
 /// What a warning was written about.

@@ -5,8 +5,8 @@
 
 use ipnet::IpNet;
 use netlink::{
-    LinkKind, Mac, NETNS_DIR, Namespace, Netlink, ParameterChanges, PeerSpec, Route, VethSpec, VxlanSpec, read_sysctl,
-    write_sysctl, write_sysctl_if_exists,
+    ChangedDevices, LinkKind, Mac, NETNS_DIR, Namespace, Netlink, ParameterChanges, PeerSpec, Route, VethSpec,
+    VxlanSpec, read_sysctl, write_sysctl, write_sysctl_if_exists,
 };
 use nix::mount::{MntFlags, MsFlags, mount, umount2};
 use nix::sched::{CloneFlags, unshare};
@@ -298,10 +298,12 @@ fn changes_of_a_device_s_parameters_are_heard() {
         .enter(|| {
             write_sysctl("net/ipv4/conf/lo/rp_filter", "0").unwrap();
             let mut changes = ParameterChanges::open().unwrap();
-            assert!(!changes.take());
+            assert_eq!(changes.take(), ChangedDevices::default());
             write_sysctl("net/ipv4/conf/lo/rp_filter", "2").unwrap();
-            assert!(changes.take());
-            assert!(!changes.take());
+            write_sysctl("net/ipv4/conf/all/rp_filter", "1").unwrap();
+            let names = ["all", "lo"].map(ToOwned::to_owned).into();
+            assert_eq!(changes.take(), ChangedDevices { names, is_incomplete: false });
+            assert_eq!(changes.take(), ChangedDevices::default());
         })
         .unwrap();
 }

@@ -8,16 +8,17 @@ use anyhow::{Context, Result, ensure};
 use ipam::ClusterPool;
 use model::{ClusterId, Prefix};
 
-use crate::Pace;
+use crate::{KubernetesOptions, Pace};
 
 /// Run the operator of this cluster
 #[derive(Debug, Clone, clap::Args)]
 #[command(args_override_self = true)]
 pub struct Args {
-    /// YAML file of options, a key each; repeatable, and a later file wins. Flags, environment and --config-dir go before
+    /// YAML file with options as keys; may be given several times, later files win. Flags, environment and --config-dir
+    /// have precedence
     #[arg(long, value_name = "FILE")]
     pub config: Vec<PathBuf>,
-    /// Directory with a file per option, as a mounted ConfigMap
+    /// Directory with one file per option, such as a mounted ConfigMap
     #[arg(long)]
     pub config_dir: Option<PathBuf>,
     /// Which cluster it is of
@@ -45,8 +46,8 @@ pub struct Args {
     #[arg(long, default_value = "5m", value_parser = time_or_never)]
     pub nodes_gc_interval: Duration,
     /// Who gives nodes the ranges of their pods: cluster-pool and multi-pool hand them out to nodes that ask, the latter also
-    /// of the pools of CiliumPodIPPool objects; static leaves it to the nodes [default: cluster-pool]
-    #[arg(long, value_parser = ["static", "cluster-pool", "multi-pool"])]
+    /// of the pools of CiliumPodIPPool objects; static and kubernetes leave it to the nodes [default: cluster-pool]
+    #[arg(long, value_parser = ["static", "cluster-pool", "multi-pool", "kubernetes"])]
     pub ipam: Option<String>,
     /// IPv4 ranges of the cluster's pods: the default pool [default: without --ipam, 10.<cluster-id>.0.0/16]
     #[arg(long, value_delimiter = ',')]
@@ -60,6 +61,13 @@ pub struct Args {
     /// Prefix length of the IPv6 range that each node gets
     #[arg(long, default_value_t = 112)]
     pub cluster_pool_ipv6_mask_size: u8,
+    /// IPv4 range of the cluster's Services. Those without a clusterIP get an address of its upper half; auto: 172.30.0.0/16, where
+    /// pods have IPv4 addresses
+    #[arg(long, default_value = "auto")]
+    pub ipv4_service_range: String,
+    /// IPv6 range of the cluster's Services, in the same way; auto: fd9c:6f2e:41d7::/112, where pods have IPv6 addresses
+    #[arg(long, default_value = "auto")]
+    pub ipv6_service_range: String,
     /// Whether global services are exported from namespaces without the annotation clustermesh.cilium.io/global
     #[arg(long, default_value_t = true, num_args = 0..=1, default_missing_value = "true", action = clap::ArgAction::Set)]
     pub clustermesh_default_global_namespace: bool,
@@ -73,6 +81,16 @@ pub struct Args {
     /// Directory of Kubernetes objects in YAML or JSON; changes apply at once
     #[arg(long)]
     pub k8s_manifests: Option<PathBuf>,
+    /// Where to read Kubernetes objects instead
+    #[command(flatten)]
+    pub api_server: k8s::ApiServerOptions,
+    /// What to write there
+    #[command(flatten)]
+    pub kubernetes: KubernetesOptions,
+    /// Directory for state that must survive a reboot: copies of valid objects, so that one that breaks stays in force after a restart
+    /// [default: none are kept]
+    #[arg(long)]
+    pub lib_dir: Option<PathBuf>,
     /// Address of /healthz, /readyz and /metrics
     #[arg(long, default_value = "127.0.0.1:9234", value_parser = runtime::listen_address)]
     pub operator_api_serve_addr: SocketAddr,
@@ -102,7 +120,7 @@ impl Args {
     ///
     /// When there is nothing to give, or it cannot be cut as is said.
     pub fn pools(&self) -> Result<Vec<ClusterPool>> {
-        if self.ipam.as_deref() == Some("static") {
+        if matches!(self.ipam.as_deref(), Some("static" | "kubernetes")) {
             return Ok(Vec::new());
         }
         let mut ranges = self.cluster_pool_ipv4_cidr.clone();

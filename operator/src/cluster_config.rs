@@ -1,8 +1,8 @@
-//! `cilium/cluster-config/<cluster>`: without it no other cluster reads us.
+//! Keeps `cilium/cluster-config/<cluster>` correct. Other clusters read this cluster only if the key exists.
 //!
-//! It is written unless what stands there means the same: two writers with different bytes would never come to rest.
-//! After a wipe of the store it is written last: readers without canaries then wait for it, instead of deleting what a
-//! store that is still being filled does not have.
+//! The key is rewritten only if it means something else than it should. Otherwise two writers that encode it
+//! differently would overwrite each other forever. After a wipe of the store, the key is written last: readers without
+//! canaries wait for it, and so do not delete what is missing from a store that is still being filled.
 
 use std::sync::Arc;
 use std::time::{Duration, Instant};
@@ -13,16 +13,16 @@ use reflector::StoreHealth;
 use tokio::sync::watch;
 use wire::cluster_config::{self, ClusterConfig};
 
-/// After a wipe, nodes that have not published again by then are not waited for.
+/// After a wipe, how long to wait for nodes to publish their keys again.
 pub const REFILL_WINDOW: Duration = Duration::from_secs(300);
 
-/// The watch of the nodes may notice a wipe this much earlier than that of the key.
+/// The watch of the nodes may notice a wipe earlier than the watch of this key, by at most this time.
 const NOTICE: Duration = Duration::from_secs(5);
 
-/// The first repair of a foreign change comes within this time; the next ones are twice as late each.
+/// The first repair of a foreign change comes within 250 ms. This limit doubles with each further repair, up to 60 s.
 const REPAIR: (Duration, Duration) = (Duration::from_millis(250), Duration::from_secs(60));
 
-/// Without a foreign change for so long, repairs are quick again.
+/// After this time without a foreign change, the next repair is quick again.
 const QUIET: Duration = Duration::from_secs(300);
 
 /// Decides when to write the key.
@@ -34,7 +34,7 @@ pub struct Enforcer {
     right: bool,
     wiped: Option<Instant>,
     due: Option<Instant>,
-    backoff: kvstore::Backoff,
+    backoff: runtime::Backoff,
     last_repair: Option<Instant>,
 }
 
@@ -50,12 +50,12 @@ impl Enforcer {
             right: false,
             wiped: None,
             due: None,
-            backoff: kvstore::Backoff::new(REPAIR.0, REPAIR.1),
+            backoff: runtime::Backoff::new(REPAIR.0, REPAIR.1),
             last_repair: None,
         }
     }
 
-    /// What the watch of the key told.
+    /// Handles an event from the watch of the key.
     pub fn handle_event(&mut self, now: Instant, event: &Event, jitter: f64) {
         match event {
             Event::Created(kv) | Event::Modified(kv) if kv.key == self.key.as_bytes() => {
@@ -82,7 +82,8 @@ impl Enforcer {
         }
     }
 
-    /// Whether to write now. `nodes_back`: when the nodes that we knew had all published again.
+    /// Whether to write the key now. `nodes_back`: when all nodes that were known before
+    /// had published their keys again.
     pub fn poll_write(&mut self, now: Instant, nodes_back: Option<Instant>) -> bool {
         if let Some(since) = self.wiped {
             if self.right {
@@ -95,14 +96,14 @@ impl Enforcer {
         self.wiped.is_none() && self.due.take_if(|due| *due <= now).is_some()
     }
 
-    /// It was not written.
+    /// The write has failed.
     pub fn handle_failed(&mut self, now: Instant, jitter: f64) {
         self.due = Some(now + self.backoff.next(jitter));
     }
 
-    /// When to ask again.
+    /// When to call `poll_write` again if nothing else happens.
     pub fn poll_timeout(&self, now: Instant) -> Option<Instant> {
-        // Nodes come back without telling us.
+        // No event tells that the nodes are back, so this is checked every second.
         self.due.or(self.wiped.map(|_| now + Duration::from_secs(1)))
     }
 
@@ -119,8 +120,8 @@ impl Enforcer {
     }
 }
 
-/// Enforces the key until the future is dropped, whenever we lead. It watches all along: a wipe costs the leader its
-/// lock, and who leads next must still know of it.
+/// Keeps the key correct whenever this operator leads. Runs until dropped. It also watches the key while another
+/// operator leads: a wipe costs the leader its lock, and the next leader must know of the wipe.
 pub(crate) async fn run(
     store: Arc<dyn Backend>,
     cluster: ClusterName,
@@ -152,9 +153,9 @@ pub(crate) async fn run(
             }
             if *leading.borrow() && enforcer.poll_write(runtime::now(), health.nodes_back()) {
                 match store.put(key.clone().into(), value.clone().into(), None).await {
-                    Ok(_) => tracing::info!(key, "cluster configuration written"),
+                    Ok(_) => tracing::info!(key, "wrote the cluster configuration"),
                     Err(error) => {
-                        tracing::warn!(error = error.full(), "cluster configuration is not written");
+                        tracing::warn!(error = error.full(), "cannot write the cluster configuration");
                         enforcer.handle_failed(runtime::now(), rand::random());
                     }
                 }

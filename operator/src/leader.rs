@@ -1,59 +1,50 @@
-//! Which operator writes: the one that holds the lock, for as long as its lease lives.
+//! Decides which operator leads: the one that holds the lock, for as long as the lock's lease lives.
 
 use std::future::Future;
-use std::sync::Arc;
 use std::time::Duration;
 
-use kvstore::{Leases, Locks};
 use prometheus::IntGauge;
+use reflector::ClusterStore;
 use tokio::sync::watch;
 
-/// A candidate asks again after this time; it waits for the lock all along.
-const PATIENCE: Duration = Duration::from_secs(3600);
+/// Timeout of a request for the lock. The request stays in the lock's queue all that time.
+const LOCK_TIMEOUT: Duration = Duration::from_secs(3600);
 
-/// After an attempt that failed.
+/// The delay before the lock is requested again after a failure.
 const RETRY: Duration = Duration::from_secs(2);
 
-/// How long giving the lock back may take, when the process ends.
-const GIVE_BACK: Duration = Duration::from_secs(2);
-
 pub(crate) struct Election {
-    pub(crate) locks: Arc<Locks>,
-    /// Of the locks.
-    pub(crate) leases: Arc<Leases>,
+    /// The store that has the lock.
+    pub(crate) cluster: ClusterStore,
     pub(crate) path: String,
-    /// Who we are, for the log.
+    /// The name of this operator in logs.
     pub(crate) identity: String,
-    /// Whether we lead, for those who go on watching while we do not.
+    /// Whether this operator leads, for tasks that also run while it does not.
     pub(crate) leading: watch::Sender<bool>,
-    /// 1 while we lead.
+    /// 1 while this operator leads.
     pub(crate) gauge: IntGauge,
 }
 
 // === impl Election ===
 
 impl Election {
-    /// Runs `lead` whenever we lead, until `stop`; then the next candidate may lead at once.
+    /// Runs `lead` whenever this operator leads, until `stop`. Then the next operator can lead immediately.
     pub(crate) async fn run<F: Future<Output = ()>>(self, stop: impl Future<Output = ()>, lead: impl Fn() -> F) {
         tokio::select! {
             () = self.stand(lead) => {}
             () = stop => {}
         }
-        // What we led is dropped: only now may somebody else. Our place in the queue goes too.
-        match tokio::time::timeout(GIVE_BACK, self.leases.give_back()).await {
-            Ok(Ok(())) => tracing::info!(identity = self.identity, "the lock is given back"),
-            Ok(Err(error)) => {
-                tracing::warn!(error = error.full(), "the lock is not given back: it ends with its lease")
-            }
-            Err(_) => tracing::warn!("the lock is not given back in time: it ends with its lease"),
+        // `lead` is dropped, so another operator may lead now. This also removes our request from the lock's queue.
+        if self.cluster.give_back_locks().await {
+            tracing::info!(identity = self.identity, "released the leader lock");
         }
     }
 
-    /// Runs `lead` whenever we lead; drops it the moment that the lock's lease is lost. Never ends.
+    /// Runs `lead` whenever this operator leads, and drops it as soon as the lock's lease is lost. Never returns.
     async fn stand<F: Future<Output = ()>>(&self, lead: impl Fn() -> F) {
         loop {
-            let mut lost = self.leases.lost_keys(self.path.clone());
-            let guard = match self.locks.lock(&self.path, PATIENCE).await {
+            let mut lost = self.cluster.lock_leases.lost_keys(self.path.clone());
+            let guard = match self.cluster.locks.lock(&self.path, LOCK_TIMEOUT).await {
                 Ok(guard) => guard,
                 Err(kvstore::LockError::Timeout { .. }) => continue,
                 Err(error) => {
@@ -63,9 +54,9 @@ impl Election {
                     continue;
                 }
             };
-            // Lost while it was being acquired: then the guard holds nothing.
+            // If the lease was lost while the lock was being acquired, the guard holds nothing.
             if lost.try_recv().is_err() {
-                tracing::info!(identity = self.identity, "leading");
+                tracing::info!(identity = self.identity, "became the leader");
                 self.gauge.set(1);
                 self.leading.send_replace(true);
                 tokio::select! {
@@ -74,10 +65,10 @@ impl Election {
                 }
                 self.leading.send_replace(false);
                 self.gauge.set(0);
-                tracing::warn!(identity = self.identity, "stepped down: the lock's lease is lost");
+                tracing::warn!(identity = self.identity, "no longer the leader: the lease of the lock is lost");
             }
             drop(guard);
-            // The abandoned key goes first, else we would meet ourselves.
+            // Wait until our old key is deleted, or we would queue behind ourselves.
             runtime::sleep(RETRY).await;
         }
     }

@@ -1,37 +1,46 @@
-//! The operator: what a cluster does once, whoever of its operators leads.
+//! The operator: does what only one process of a cluster may do. Of several operators, one leads.
 //!
 //! ```text
-//!   lock causeway/v1/<cluster>/leader ──> leader ──┬── heartbeat        at once, then each minute    leased
-//!                                                  ├── cluster-config   enforced by meaning          no lease
-//!                                                  ├── identities       unused numbers are collected
-//!                                                  ├── locks            stuck ones are removed
-//!                                                  ├── nodes            those that no lease ends, when dead
-//!                                                  ├── lost nodes       that most others do not reach leased
-//!                                                  ├── ranges           of pod addresses, to nodes that ask   no lease
-//!                                                  ├── service exports  of the MCS API, where wanted          no lease
-//!   services + backends ──exports──────────────────┴── global services  with prune by the leader     no lease
+//!   lock causeway/v1/<cluster>/leader ──> leader ──┬── heartbeat        now and every minute             leased
+//!                                                  ├── cluster-config   rewritten if it is wrong         no lease
+//!                                                  ├── identities       unused numbers are deleted
+//!                                                  ├── locks            stuck ones are deleted
+//!                                                  ├── nodes            dead ones without a lease are deleted
+//!                                                  ├── lost nodes       which most others cannot reach   leased
+//!                                                  ├── ranges           of pod addresses, for nodes      no lease
+//!                                                  ├── addresses        for Services that have none      no lease
+//!                                                  ├── service exports  of the MCS API, if enabled       no lease
+//!   services + backends ──exports──────────────────┴── global services  stale ones are deleted           no lease
 //! ```
-//! Every candidate follows its cluster's state and computes what it would write; only the leader writes. Who loses the
-//! lock's lease stops at once. Keys without a lease survive a day without an operator; the next leader collects what is
-//! stale, but not before it has seen every source.
+//! Every operator follows the cluster's state and computes what to write, but only the leader writes. When it loses the
+//! lease of the lock, it stops immediately. Keys without a lease stay for as long as no operator runs. The next leader
+//! deletes stale keys, but only after it has read every source completely.
 //!
-//! Deliberately absent: endpoint slices, and everything of the datapath.
+//! Deliberately absent: the export of endpoint slices, and everything about the datapath.
 
 mod args;
 mod cluster_config;
-mod collector;
+mod config;
+mod database;
+mod duties;
+mod identity_gc;
+mod kubernetes;
 mod leader;
-mod lost;
+mod lock_gc;
 mod namespaces;
 mod node_gc;
+mod pod_ranges;
 mod process;
-mod ranges;
+mod service_addresses;
 mod service_imports;
 mod services;
-mod sweeper;
+mod unreachable_nodes;
 
 pub use args::{Args, default_pool};
 pub use cluster_config::{Enforcer, REFILL_WINDOW};
-pub use collector::Pace;
-pub use process::{Config, Remotes, run, start};
+pub use config::{Config, Remotes};
+pub use identity_gc::Pace;
+pub use kubernetes::KubernetesOptions;
+pub use process::{run, start};
+pub use service_addresses::ServiceRanges;
 pub use service_imports::{Conflict, Merged, ServiceImport, merge};

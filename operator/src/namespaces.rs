@@ -1,18 +1,18 @@
-//! Which namespaces other clusters hear of.
+//! Decides which namespaces are global, so that other clusters see their services.
 
 use model::ServiceName;
 use statedb::{Changes, Reader, Row, Snapshot};
 use tables::{Namespace, ServiceRow};
 
-/// Where it is read.
+/// Where namespaces are read.
 #[derive(Clone)]
 pub(crate) struct Inputs {
     pub(crate) namespaces: Reader<Namespace>,
-    /// Of those that do not say.
+    /// Whether namespaces that do not say so are global.
     pub(crate) global_by_default: bool,
 }
 
-/// What they say, kept up.
+/// The current namespaces, and their changes.
 pub(crate) struct Namespaces {
     inputs: Inputs,
     changes: Changes<Namespace>,
@@ -27,7 +27,7 @@ impl Namespaces {
         Self { inputs, changes, now }
     }
 
-    /// Takes what has changed; the services that are to be looked at again.
+    /// Takes over changed namespaces. Returns the services in them, whose exports must be computed again.
     pub(crate) fn drain(&mut self, services: &Snapshot<ServiceRow>) -> Vec<ServiceName> {
         let (changed, now) = self.changes.drain_with_snapshot();
         self.now = now;
@@ -39,7 +39,7 @@ impl Namespaces {
         self.now.is_initialised()
     }
 
-    /// Whether other clusters hear of the service.
+    /// Whether the namespace of the service is global.
     pub(crate) fn has_global(&self, service: &ServiceName) -> bool {
         tables::is_global_namespace(&self.now, service.namespace(), self.inputs.global_by_default)
     }

@@ -1,7 +1,8 @@
-//! Node keys that no lease ends: operators up to Cilium 1.17 wrote such, and nobody deletes them with the node.
+//! Deletes dead nodes whose keys have no lease. Operators up to Cilium 1.17 wrote such keys, and
+//! nobody deletes them with the node.
 //!
-//! A node goes when two rounds found it unchanged and nothing of it alive: no address lies on it, and no identity is used
-//! from it.
+//! A node is deleted when two rounds found its key unchanged and no sign of life: no address is on the
+//! node, and it uses no identity.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::net::IpAddr;
@@ -13,7 +14,7 @@ use kvstore::{Backend, Compare, Error, Header, KeyValue, Op, Revision, Txn, list
 use model::{ClusterName, NodeAddress};
 use wire::{Source, identity, ip, node};
 
-/// Which nodes looked dead when we last looked, and in which store.
+/// The nodes that looked dead in the last round, and the store's id and revision at that time.
 #[derive(Debug, Default)]
 struct Marks {
     dead: BTreeMap<Bytes, Revision>,
@@ -23,7 +24,8 @@ struct Marks {
 // === impl Marks ===
 
 impl Marks {
-    /// Those that were dead before too, and unchanged. A store that is another, or went back, has proven nothing yet.
+    /// Returns the nodes that were already dead in the last round, unchanged. If the store was replaced or
+    /// restored since, none of them counts.
     fn handle_round(&mut self, store: Header, dead: BTreeMap<Bytes, Revision>) -> Vec<(Bytes, Revision)> {
         let same = store.cluster_id == self.store.cluster_id && store.revision >= self.store.revision;
         let before = std::mem::replace(&mut self.dead, dead);
@@ -33,7 +35,7 @@ impl Marks {
     }
 }
 
-/// Looks that often, until the future is dropped.
+/// Looks for dead nodes at this interval. Runs until dropped.
 pub(crate) async fn run(store: Arc<dyn Backend>, cluster: ClusterName, every: Duration) {
     if every.is_zero() {
         return std::future::pending().await;
@@ -42,7 +44,7 @@ pub(crate) async fn run(store: Arc<dyn Backend>, cluster: ClusterName, every: Du
     loop {
         runtime::sleep(every).await;
         if let Err(error) = round(&*store, &cluster, &mut marks).await {
-            tracing::warn!(error = error.full(), "dead nodes are not known: none is deleted");
+            tracing::warn!(error = error.full(), "cannot list nodes, so no dead one is deleted");
         }
     }
 }
@@ -52,7 +54,7 @@ async fn round(store: &dyn Backend, cluster: &ClusterName, marks: &mut Marks) ->
     let nodes = list(store, prefix.clone(), 0).await?;
     let unleased: Vec<&KeyValue> = nodes.kvs.iter().filter(|kv| kv.lease.is_none()).collect();
     let mut dead = BTreeMap::new();
-    // The addresses are many: they are read only where somebody is in question.
+    // There are many addresses, so they are read only if there are nodes to check.
     if !unleased.is_empty() {
         let users = list(store, identity::value_prefix_all(), nodes.header.revision).await?;
         let addresses = list(store, ip::prefix(Source::State), nodes.header.revision).await?;
@@ -62,13 +64,13 @@ async fn round(store: &dyn Backend, cluster: &ClusterName, marks: &mut Marks) ->
         let delete = Txn::when([Compare::ModRevision(key.clone(), at)]).then([Op::delete(key.clone())]);
         if store.txn(delete).await?.succeeded {
             let key = String::from_utf8_lossy(&key).into_owned();
-            tracing::info!(key, "a node that nothing is heard of, and that no lease ends, is deleted");
+            tracing::info!(key, "deleted a dead node whose key has no lease");
         }
     }
     Ok(())
 }
 
-/// Addresses of nodes whose agents live: their leases keep these keys.
+/// The addresses of nodes with a running agent, whose lease keeps these keys.
 fn alive(users: &[KeyValue], addresses: &[KeyValue]) -> BTreeSet<IpAddr> {
     let text = |kv: &KeyValue| String::from_utf8_lossy(&kv.key).into_owned();
     let users = users.iter().filter_map(|kv| identity::parse_value_key(&text(kv))?.1.parse().ok());
@@ -80,7 +82,8 @@ fn alive(users: &[KeyValue], addresses: &[KeyValue]) -> BTreeSet<IpAddr> {
     users.chain(hosts).collect()
 }
 
-/// Nodes none of whose addresses lives. Of one that has none, or that cannot be read, nothing is proven.
+/// The nodes that have addresses, but none that is alive. A node without addresses or with
+/// an unreadable value is not dead.
 fn without_life(prefix: &str, nodes: &[&KeyValue], alive: &BTreeSet<IpAddr>) -> BTreeMap<Bytes, Revision> {
     let dead = |kv: &&&KeyValue| {
         let key = String::from_utf8_lossy(&kv.key);

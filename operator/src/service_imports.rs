@@ -1,48 +1,98 @@
-//! Services of the Multi-Cluster Services API: what this cluster offers to all, and what all offer together.
+//! The Multi-Cluster Services API: exports the services of this cluster, and merges the exports of all clusters.
 //!
 //! ```text
 //!   ServiceExport + Service ──> exports: serviceexports/v1/<own>/   ──┐
 //!   remote clusters' serviceexports/v1/ ──> remote-exports ──────────┴─merge──> service-imports
 //! ```
-//! Deliberately absent: ServiceImport objects, which only Kubernetes could give an address. Those among the manifests have one,
-//! and a Service of their own (`k8s`, `derived`).
+//! Deliberately absent: creating ServiceImport objects, because only Kubernetes could give them an address.
+//! ServiceImports among the manifests have an address, and get a Service of their own (`k8s/src/derived.rs`).
 
 mod merge;
 mod remote;
 
 use std::collections::BTreeSet;
 use std::sync::Arc;
+use std::time::Duration;
 
-use model::{ClusterName, ServiceName};
-use reflector::{RemoteExport, service_export};
-use statedb::{Index, Initializer, Reader, Row, Writer};
-use tables::{Export, MeshObject, Said, ServiceRow};
+use clustermesh::{Gate, Mesh, Own, Reads, quota};
+use model::{ClusterName, ServiceName, Source};
+use reflector::{Cluster, ClusterStore, Import, RemoteExport, StoreHealth, service_export};
+use runtime::Tasks;
+use statedb::{Database, Index, Initializer, Reader, Row, Writer};
+use tables::{Export, MeshData, MeshObject, ServiceRow};
+use tokio::sync::watch;
+use wire::key::Resource;
 use wire::service_export::ServiceExport;
 
+use crate::Remotes;
+use crate::database::Tables;
 use crate::namespaces::{self, Namespaces};
 
 pub use merge::{Conflict, Merged, merge};
-pub(crate) use remote::Exports;
+use remote::Exports;
 
-/// A service that clusters offer together.
+/// A service that one or more clusters export.
 #[derive(Debug, Clone, PartialEq)]
 pub struct ServiceImport(pub Arc<Merged>);
 
-pub(crate) struct Inputs {
-    pub(crate) services: Reader<ServiceRow>,
-    pub(crate) namespaces: namespaces::Inputs,
-    /// ServiceExports among them.
-    pub(crate) objects: Reader<MeshObject>,
-    pub(crate) remote: Reader<RemoteExport>,
-    pub(crate) exports: Writer<Export>,
-    /// Of our own, on the exports.
-    pub(crate) initializer: Initializer<Export>,
-    pub(crate) imports: Writer<ServiceImport>,
-    pub(crate) cluster: ClusterName,
+/// Starts to follow the remote clusters' exports, to write ours, and to merge them all.
+pub(crate) fn start(
+    tasks: &Tasks,
+    remotes: Remotes,
+    cluster: &ClusterStore,
+    database: &Database,
+    tables: &Tables,
+    namespaces: namespaces::Inputs,
+) {
+    let (remote, offered) = database.table::<RemoteExport>();
+    let Cluster { name, id, layout, lease_ttl, .. } = cluster.cluster().clone();
+    let mesh = Mesh {
+        own: Own { name: name.clone(), id, layout },
+        connect: remotes.connect,
+        lease_ttl,
+        freshness: cluster.freshness.clone(),
+        reads: Reads::ServiceExports,
+        remote_clusters: database.table().0,
+        alarms: tables.alarms.write.clone(),
+        noticed_within: Duration::ZERO,
+    };
+    let (listed, import) = (remote.announce("clustermesh"), cluster.import.clone());
+    let intake = move |name: &ClusterName, health: Arc<StoreHealth>, broken: &watch::Sender<u64>| {
+        let (gate, cluster) = (Gate::new(broken.clone()), name.clone());
+        let (store, quota) = (Arc::new(gate.clone()), quota(Resource::ServiceExports, layout));
+        let import = Import { store, cluster, source: Source::ClusterMesh, health, quota, ..import.clone() };
+        Exports::new(gate, import, remote.clone())
+    };
+    tasks.spawn("clustermesh", mesh.follow(tasks.clone(), remotes.directory, move |_| listed.done(), intake));
+    let imports = run(Inputs {
+        services: tables.services.read.clone(),
+        namespaces,
+        objects: tables.mesh_objects.read.clone(),
+        remote: offered,
+        initializer: tables.exports.write.announce("service-exports"),
+        exports: tables.exports.write.clone(),
+        imports: database.table().0,
+        cluster: name,
+    });
+    tasks.spawn("service-imports", imports);
 }
 
-/// Keeps exports and imports until the future is dropped. Nothing of ours is told before every source of it has spoken.
-pub(crate) async fn run(inputs: Inputs) {
+struct Inputs {
+    services: Reader<ServiceRow>,
+    namespaces: namespaces::Inputs,
+    /// Among these are the ServiceExports.
+    objects: Reader<MeshObject>,
+    remote: Reader<RemoteExport>,
+    exports: Writer<Export>,
+    /// Tells the table `exports` that our service exports are complete.
+    initializer: Initializer<Export>,
+    imports: Writer<ServiceImport>,
+    cluster: ClusterName,
+}
+
+/// Keeps exports and imports up to date. Runs until dropped. Nothing of ours is exported
+/// before all its sources are complete.
+async fn run(inputs: Inputs) {
     let Inputs { services, namespaces, objects, remote, exports, initializer, imports, cluster } = inputs;
     let mut first = Some(initializer);
     let mut namespaces = Namespaces::new(namespaces);
@@ -53,7 +103,7 @@ pub(crate) async fn run(inputs: Inputs) {
         let (changed, all_services) = service_changes.drain_with_snapshot();
         touched.extend(changed.iter().map(|change| change.row().key()));
         let (changed, all_objects) = object_changes.drain_with_snapshot();
-        let is_export = |object: &&MeshObject| matches!(object.said, Said::ServiceExport(_));
+        let is_export = |object: &&MeshObject| matches!(object.data, MeshData::ServiceExport(_));
         let names = changed.iter().map(|change| &**change.row()).filter(is_export);
         touched.extend(names.filter_map(|object| ServiceName::try_new(&object.namespace, &object.name).ok()));
         let (changed, all_remote) = remote_changes.drain_with_snapshot();
@@ -64,8 +114,8 @@ pub(crate) async fn run(inputs: Inputs) {
             for name in std::mem::take(&mut touched) {
                 let own = all_services.get(&name).filter(|_| namespaces.has_global(&name)).and_then(|service| {
                     let key = ("ServiceExport", name.namespace().into(), name.name().into());
-                    match &all_objects.get(&key)?.said {
-                        Said::ServiceExport(wish) => service_export(&cluster, &service.service, wish),
+                    match &all_objects.get(&key)?.data {
+                        MeshData::ServiceExport(wish) => service_export(&cluster, &service.service, wish),
                         _ => None,
                     }
                 });
@@ -102,7 +152,10 @@ fn publish(imports: &Writer<ServiceImport>, merged: Merged) {
     let name = merged.service.name.clone();
     let before = imports.reader().snapshot().get(&name).and_then(|row| row.0.conflict.clone());
     if let Some(conflict) = merged.conflict.as_ref().filter(|conflict| Some(*conflict) != before.as_ref()) {
-        tracing::warn!(service = %name, reason = conflict.reason, conflict.message, "clusters do not agree on a service");
+        tracing::warn!(
+            service = %name, reason = conflict.reason, conflict.message,
+            "clusters export different definitions of a service"
+        );
     }
     imports.upsert(ServiceImport(Arc::new(merged)));
 }

@@ -1,29 +1,96 @@
-//! Services that are global and shared become keys.
+//! Exports services that are global and shared, with their backends.
 
 use std::collections::BTreeSet;
 
-use loadbalancer::global_service;
+use loadbalancer::{BackendInputs, PresentInputs, global_service};
 use model::{ClusterId, ClusterName, ServiceName};
 use statedb::{Initializer, Reader, Row, Writer};
 use tables::{BackendSet, Export, ServiceRow};
 
+use crate::Config;
+use crate::database::Tables;
 use crate::namespaces::{self, Namespaces};
 
-pub(crate) struct Inputs {
-    pub(crate) services: Reader<ServiceRow>,
-    pub(crate) backends: Reader<BackendSet>,
-    pub(crate) namespaces: namespaces::Inputs,
-    pub(crate) exports: Writer<Export>,
-    /// Of our own, on the exports.
-    pub(crate) initializer: Initializer<Export>,
-    pub(crate) cluster: ClusterName,
-    pub(crate) cluster_id: ClusterId,
-    pub(crate) ready: runtime::Ready,
+/// Follows the manifests and the backends of their services, and keeps the exports up to date. Runs until dropped.
+/// `ready` is set when every service was exported once.
+pub(crate) fn follow(
+    config: &Config,
+    tables: &Tables,
+    namespaces: namespaces::Inputs,
+    ready: runtime::Ready,
+) -> impl Future<Output = ()> + Send + 'static {
+    let objects = k8s::Tables {
+        nodes: tables.node_objects.write.clone(),
+        ip_pools: tables.ip_pools.write.clone(),
+        pods: tables.pods.write.clone(),
+        namespaces: tables.namespaces.write.clone(),
+        services: tables.services.write.clone(),
+        backends: tables.backends.write.clone(),
+        rules: tables.rules.write.clone(),
+        // Policies are the task of agents.
+        refused_policies: statedb::table().0,
+        verdicts: Some(tables.verdicts.write.clone()),
+        mesh_objects: tables.mesh_objects.write.clone(),
+        alarms: tables.alarms.write.clone(),
+    };
+    let parse = k8s::ParseOptions {
+        cluster: config.own.name.as_str().into(),
+        default_local_cluster: true,
+        families: model::Families { ipv4: true, ipv6: true },
+        derive_services: config.service_exports.is_some(),
+    };
+    let objects = k8s::run(objects, config.objects.clone(), parse);
+    let selected = loadbalancer::run_selector_backends(BackendInputs {
+        services: tables.services.read.clone(),
+        ips: tables.ips.read.clone(),
+        identities: tables.identities.read.clone(),
+        backends: tables.backends.write.clone(),
+        cluster: config.own.name.clone(),
+        store_timeout: None,
+    });
+    let present = loadbalancer::run_present(PresentInputs {
+        backends: tables.backends.read.clone(),
+        departed: tables.departed.read.clone(),
+        present: tables.present.write.clone(),
+    });
+    let exported = run(Inputs {
+        services: tables.services.read.clone(),
+        backends: tables.present.read.clone(),
+        namespaces,
+        initializer: tables.exports.write.announce("services"),
+        exports: tables.exports.write.clone(),
+        cluster: config.own.name.clone(),
+        cluster_id: config.own.id,
+        ready,
+    });
+    async move {
+        // Polls in the order of the data flow. Completeness does not depend on it: each future registered as a source
+        // when it was created.
+        tokio::select! {
+            biased;
+            () = objects => {}
+            () = selected => {}
+            () = present => {}
+            () = exported => {}
+        }
+    }
 }
 
-/// Keeps the exports until the future is dropped. Nothing is exported before every source of services and backends has
-/// spoken: a service with half of its backends would be believed.
-pub(crate) async fn run(inputs: Inputs) {
+struct Inputs {
+    services: Reader<ServiceRow>,
+    backends: Reader<BackendSet>,
+    namespaces: namespaces::Inputs,
+    exports: Writer<Export>,
+    /// Tells the table `exports` that our services are complete.
+    initializer: Initializer<Export>,
+    cluster: ClusterName,
+    cluster_id: ClusterId,
+    ready: runtime::Ready,
+}
+
+/// Keeps the exports up to date. Runs until dropped. Nothing is exported before all services and backends are known:
+/// other clusters would use a service with only half of its backends.
+async fn run(inputs: Inputs) {
     let Inputs { services, backends, namespaces, exports, initializer, cluster, cluster_id, ready } = inputs;
     let mut first = Some((initializer, ready));
     let mut namespaces = Namespaces::new(namespaces);

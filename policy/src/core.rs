@@ -1,4 +1,4 @@
-//! From changes of rules, identities and local identities to changes of policy rows.
+//! Computes the changes of policy rows that follow from changes of rules, identities and local endpoints.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
@@ -6,22 +6,22 @@ use std::sync::Arc;
 use model::{Direction, Labels, NumericIdentity, PortProto, Protocol, Rule};
 use tables::{PolicyKey, PolicyMapRow};
 
-use crate::resolve::{ALLOW, Allow, Distilled, distill, port_keys};
+use crate::resolved_rules::{ALLOW, Allow, ResolvedRules, port_keys, resolve_rules};
 use crate::{Options, PeerKey, SelectorCache};
 
-/// Identity 0 in a row's peer: any.
+/// Identity 0 as a row's peer means any peer.
 const ANY: NumericIdentity = NumericIdentity::UNKNOWN;
 
 /// A change of table `policy-map`.
 #[derive(Debug, Clone, PartialEq)]
 pub enum RowOp {
-    /// The row is new or differs.
+    /// The row is new or changed.
     Upsert(PolicyMapRow),
-    /// The row goes.
+    /// The row is deleted.
     Delete(PolicyKey),
 }
 
-/// Where a rule stands: namespace, name, position in its object.
+/// The key of a rule: namespace, name and position in its object.
 type RuleKey = (Arc<str>, Arc<str>, usize);
 
 /// The policy of this node.
@@ -30,11 +30,11 @@ pub struct Core {
     cache: SelectorCache,
     rules: BTreeMap<RuleKey, Arc<Rule>>,
     sets: BTreeMap<NumericIdentity, Set>,
-    /// Selector -> the sets that use it.
+    /// For each selector, the sets that use it.
     users: BTreeMap<PeerKey, BTreeSet<NumericIdentity>>,
-    /// Identities that left their table; their rows stay until no address has them.
+    /// Deleted identities. Their rows stay until no address has the identity any more.
     leaving: BTreeSet<NumericIdentity>,
-    /// Rows of sets that went.
+    /// Rows of deleted sets that are still to be deleted.
     gone: Vec<PolicyKey>,
     dirty_sets: BTreeSet<NumericIdentity>,
     dirty_pairs: BTreeSet<(NumericIdentity, NumericIdentity)>,
@@ -42,14 +42,14 @@ pub struct Core {
 
 struct Set {
     labels: Labels,
-    distilled: Distilled,
+    resolved: ResolvedRules,
     rows: BTreeMap<PolicyKey, PolicyMapRow>,
 }
 
 // === impl Core ===
 
 impl Core {
-    /// A node without rules, identities and endpoints.
+    /// Creates the state of a node without rules, identities and endpoints.
     pub fn new(options: Options) -> Self {
         let cache = SelectorCache::new(Arc::clone(&options.cluster));
         Self {
@@ -65,7 +65,7 @@ impl Core {
         }
     }
 
-    /// A rule is in force, or (`None`) no longer.
+    /// Adds or replaces a rule, or removes it (`None`).
     pub fn handle_rule(&mut self, key: RuleKey, rule: Option<Arc<Rule>>) {
         let before = match rule.clone() {
             Some(rule) => self.rules.insert(key, rule),
@@ -78,24 +78,24 @@ impl Core {
         }
     }
 
-    /// An identity exists with these labels.
+    /// Adds an identity or changes its labels.
     pub fn handle_identity(&mut self, id: NumericIdentity, labels: Labels) {
         self.leaving.remove(&id);
         let changed = self.cache.upsert(id, labels);
         self.touch(id, changed);
     }
 
-    /// An identity was deleted. Its rows stay until [`handle_unused`](Self::handle_unused).
+    /// Marks an identity as deleted. Its rows stay until [`handle_unused`](Self::handle_unused) is called.
     pub fn handle_identity_gone(&mut self, id: NumericIdentity) {
         self.leaving.insert(id);
     }
 
-    /// The identities that were deleted and still have rows.
+    /// The deleted identities that still have rows.
     pub fn leaving(&self) -> Vec<NumericIdentity> {
         self.leaving.iter().copied().collect()
     }
 
-    /// No address has a leaving identity any more.
+    /// Removes a deleted identity, because no address has it any more.
     pub fn handle_unused(&mut self, id: NumericIdentity) {
         if self.leaving.remove(&id) {
             let changed = self.cache.remove(id);
@@ -103,20 +103,20 @@ impl Core {
         }
     }
 
-    /// Some local endpoint has this identity, or (`None`) none any more.
+    /// Records that a local endpoint has this identity, or that none has it any more (`None`).
     pub fn handle_local(&mut self, id: NumericIdentity, labels: Option<Labels>) {
         match labels {
             Some(labels) => {
                 let set = self.sets.entry(id).or_insert_with(|| {
-                    let (distilled, rows) = Default::default();
-                    Set { labels: labels.clone(), distilled, rows }
+                    let (resolved, rows) = Default::default();
+                    Set { labels: labels.clone(), resolved, rows }
                 });
                 set.labels = labels;
                 self.dirty_sets.insert(id);
             }
             None => {
                 let Some(set) = self.sets.remove(&id) else { return };
-                for key in set.distilled.peers.keys() {
+                for key in set.resolved.peers.keys() {
                     self.cache.release(key);
                     self.forget(key, id);
                 }
@@ -126,11 +126,11 @@ impl Core {
         }
     }
 
-    /// The changes of rows that follow from everything handled since the last call.
+    /// Returns the changes of rows that result from all calls since the last one.
     pub fn resolve(&mut self) -> Vec<RowOp> {
         let mut ops: Vec<RowOp> = std::mem::take(&mut self.gone).into_iter().map(RowOp::Delete).collect();
         for id in std::mem::take(&mut self.dirty_sets) {
-            self.redistill(id);
+            self.resolve_again(id);
             self.dirty_pairs.retain(|(set, _)| *set != id);
             let Some(set) = self.sets.get(&id) else { continue };
             let wanted = self.expand(id, set);
@@ -153,7 +153,7 @@ impl Core {
         ops
     }
 
-    /// The selectors in use.
+    /// The selectors in use, with the identities that they select.
     pub fn selectors(&self) -> &SelectorCache {
         &self.cache
     }
@@ -166,17 +166,17 @@ impl Core {
         }
     }
 
-    fn redistill(&mut self, id: NumericIdentity) {
+    fn resolve_again(&mut self, id: NumericIdentity) {
         let Some(set) = self.sets.get_mut(&id) else { return };
-        let fresh = distill(id, &set.labels, self.rules.values(), &self.options);
-        let before = std::mem::take(&mut set.distilled);
+        let fresh = resolve_rules(id, &set.labels, self.rules.values(), &self.options);
+        let before = std::mem::take(&mut set.resolved);
         for key in fresh.peers.keys() {
             self.cache.acquire(key);
             self.users.entry(key.clone()).or_default().insert(id);
         }
-        set.distilled = fresh;
-        // Released after the new ones are acquired: a selector in both is not evaluated again.
-        let kept: BTreeSet<PeerKey> = set.distilled.peers.keys().cloned().collect();
+        set.resolved = fresh;
+        // Release old selectors only now. Otherwise, selectors that are still used would be evaluated again.
+        let kept: BTreeSet<PeerKey> = set.resolved.peers.keys().cloned().collect();
         for key in before.peers.keys() {
             self.cache.release(key);
             if !kept.contains(key) {
@@ -196,8 +196,8 @@ impl Core {
 
     fn expand(&self, id: NumericIdentity, set: &Set) -> BTreeMap<PolicyKey, PolicyMapRow> {
         let mut rows = BTreeMap::new();
-        add(&mut rows, id, ANY, &set.distilled.any);
-        for (key, allows) in &set.distilled.peers {
+        add(&mut rows, id, ANY, &set.resolved.any);
+        for (key, allows) in &set.resolved.peers {
             for remote in self.cache.members(key) {
                 add(&mut rows, id, remote, allows);
             }
@@ -212,7 +212,7 @@ impl Core {
         remote: NumericIdentity,
     ) -> BTreeMap<PolicyKey, PolicyMapRow> {
         let mut rows = BTreeMap::new();
-        for (key, allows) in &set.distilled.peers {
+        for (key, allows) in &set.resolved.peers {
             if self.cache.selects(key, remote) {
                 add(&mut rows, id, remote, allows);
             }
@@ -241,7 +241,7 @@ fn add(rows: &mut BTreeMap<PolicyKey, PolicyMapRow>, set: NumericIdentity, remot
     }
 }
 
-/// The keys of one peer in one direction: neighbours in the order of keys.
+/// The keys for one peer in one direction. They are contiguous in the map.
 fn rows_of(
     rows: &BTreeMap<PolicyKey, PolicyMapRow>,
     set: NumericIdentity,
@@ -253,7 +253,7 @@ fn rows_of(
     rows.range(key(first)..=key(last)).map(|(key, _)| *key)
 }
 
-/// Makes the rows under the keys `present` equal to `wanted`; what that took.
+/// Makes the rows with the keys `present` equal to `wanted`; returns the necessary changes.
 fn diff(
     rows: &mut BTreeMap<PolicyKey, PolicyMapRow>,
     present: Vec<PolicyKey>,

@@ -1,4 +1,4 @@
-//! The task that runs the [`Core`] over the tables.
+//! The task that runs [`Core`] on the tables.
 
 use std::collections::BTreeMap;
 use std::time::Duration;
@@ -9,36 +9,37 @@ use tables::{Endpoint, Identity, IpcacheRow, PolicyMapRow, PolicyProgress, Polic
 
 use crate::{Core, Options, RowOp, SelectorRow};
 
-/// The tables that policy reads and writes.
+/// The tables that policy reads and writes, and a time limit.
 pub struct Inputs {
     /// The rules in force.
     pub rules: Reader<PolicyRule>,
     /// Every identity with its labels.
     pub identities: Reader<Identity>,
-    /// The local endpoints: their identities name the sets.
+    /// The local endpoints. Each of their identities has a set of policy rows.
     pub endpoints: Reader<Endpoint>,
-    /// Which identities some address still has.
+    /// Used to check whether any address still has a deleted identity.
     pub ipcache: Reader<IpcacheRow>,
-    /// The outcome.
+    /// The resulting policy rows.
     pub map: Writer<PolicyMapRow>,
-    /// How far we are.
+    /// The revisions of the input tables that have been processed.
     pub progress: Writer<PolicyProgress>,
-    /// The selectors in use, for people.
+    /// The selectors in use, for the CLI.
     pub selectors: Writer<SelectorRow>,
-    /// How long rows of identities that only remote clusters know are spared from pruning after a start.
+    /// How long to wait for the identities of remote clusters after a start. Until then, rows in the kernel are not
+    /// pruned.
     pub mesh_sync: Duration,
 }
 
-/// Selectors are shown with everything that they select, which would make each identity cost as much as all before it:
-/// people can wait.
+/// Minimum interval between updates of the selectors shown to people. A selector is stored with all identities that it
+/// selects, so an update for each new identity would be too expensive.
 const PUBLISH_INTERVAL: Duration = Duration::from_secs(1);
 
 /// Runs until the future is dropped.
 ///
-/// Writes nothing before rules and endpoints are complete: a restarted agent without its rules would open what the
-/// kernel still guards.
+/// Writes nothing until all rules and endpoints are known. Otherwise, a restarted agent without its rules would allow
+/// traffic that the kernel still blocks.
 pub fn run(tables: Inputs, options: Options) -> impl Future<Output = ()> + Send + 'static {
-    // At once: who waits for complete tables must not look before it.
+    // Announce before the first await, so that nobody considers the table initialised before it is.
     let announced = tables.map.announce("policy");
     resolve(tables, options, announced)
 }

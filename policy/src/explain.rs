@@ -1,83 +1,26 @@
-//! Why a packet is let through or not, in words, from the rules themselves.
+//! Explains in words why the policy allows or denies a packet.
 //!
-//! It reads the rules anew instead of the rows that [`crate::Core`] made of them, so that the two can be compared. It
-//! says nothing of established flows: replies pass by conntrack.
+//! It evaluates the rules itself instead of reading the rows that [`crate::Core`] computed, so the two can be compared.
+//! It does not consider established connections, whose replies pass by conntrack.
 
 mod advice;
+mod explanation;
 mod matching;
+mod question;
+mod restricted;
 
 use std::sync::Arc;
 
-use model::{Direction, Labels, NumericIdentity, PortProto, Rule, RuleResource};
+use model::{Direction, NumericIdentity, Rule, RuleResource};
 
 use crate::{EnablePolicy, Options};
 use matching::{Match, best, matches};
 
-pub use advice::NearMiss;
+pub use explanation::{Explanation, NearMiss, Reason};
+pub use question::{Party, Question};
+pub use restricted::is_restricted;
 
-/// One end of a connection.
-#[derive(Debug, Clone, PartialEq)]
-pub struct Party {
-    /// Its identity; [`NumericIdentity::UNKNOWN`] for labels that no identity has yet.
-    pub identity: NumericIdentity,
-    /// Its labels.
-    pub labels: Labels,
-}
-
-/// One direction of one endpoint, and a peer.
-#[derive(Debug, Clone, PartialEq)]
-pub struct Question {
-    /// The endpoint whose policy is asked.
-    pub subject: Party,
-    /// Which way the packet goes, seen from it.
-    pub direction: Direction,
-    /// The other end.
-    pub remote: Party,
-    /// Protocol and destination port of the packet.
-    pub port: PortProto,
-}
-
-/// The answer.
-#[derive(Debug, Clone, PartialEq)]
-pub struct Explanation {
-    /// Whether the packet passes.
-    pub allowed: bool,
-    /// Why.
-    pub reason: Reason,
-    /// The rules whose row decides; empty when none does.
-    pub decided_by: Vec<RuleResource>,
-    /// Further rules that allow it.
-    pub also: Vec<RuleResource>,
-    /// The rules that make everything else be dropped.
-    pub enforced_by: Vec<RuleResource>,
-    /// Rules that nearly allow it, when it is denied.
-    pub near: Vec<NearMiss>,
-    /// What would change the verdict, a sentence each.
-    pub advice: Vec<String>,
-}
-
-/// Why a packet passes or not.
-#[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub enum Reason {
-    /// The agent runs with `--enable-policy=never`.
-    Disabled,
-    /// No rule speaks about this direction of the endpoint.
-    NotEnforced,
-    /// Rules allow, and none of them denies the rest.
-    NoDefaultDeny,
-    /// The host reaches its own pods (`--allow-localhost`).
-    LocalHost,
-    /// A rule allows it.
-    Rule,
-    /// An endpoint without labels is closed until they arrive.
-    Init,
-    /// The agent runs with `--enable-policy=always`, and no rule allows it.
-    Always,
-    /// Rules select the endpoint, and none allows it.
-    DefaultDeny,
-}
-
-/// The verdict on a question, from rules in force.
+/// Explains the verdict for a packet under the given rules.
 pub fn explain<'a>(
     question: &Question,
     rules: impl IntoIterator<Item = &'a Arc<Rule>>,
@@ -94,7 +37,7 @@ pub fn explain<'a>(
     explanation
 }
 
-/// The verdict of rules that select the subject; without advice.
+/// Returns the verdict, without advice. `rules` must all select the subject.
 fn verdict(question: &Question, rules: &[&Rule], options: &Options) -> Explanation {
     let direction = question.direction;
     let init = question.subject.identity == NumericIdentity::INIT;

@@ -1,21 +1,23 @@
-//! Rules and identities become policy map rows.
+//! Computes policy map rows from rules and identities.
 //!
 //! ```text
 //!   policy-rules ──> sets: which rules protect which local identity ─┐
 //!   identities ────> SelectorCache: which identities a peer selects ─┴─> Core ──> policy-map, policy-progress
 //! ```
-//! A new identity visits the selectors that its labels can satisfy, and then only the sets that use them: work per
-//! change, never per state. A set is the policy of one local identity; its endpoints share it.
+//! When an identity is added, only the selectors that its labels could match are evaluated, and only the sets that use
+//! them are updated. So the cost depends on the change, not on the number of identities. A set contains the policy of
+//! one local identity; all endpoints with this identity share it.
 //!
-//! It resolves L3 and L4 allows. It knows nothing of BPF layouts, of Kubernetes objects (`k8s` normalises them) or of
-//! the kvstore. Policy fails closed: what no row allows in an enforced direction is denied by the datapath.
+//! This crate handles rules that allow traffic at L3 and L4. It knows nothing of BPF layouts, Kubernetes objects (`k8s`
+//! converts them) or the kvstore. Policy fails closed: in an enforced direction, the datapath denies everything that no
+//! row allows.
 
 mod core;
 mod driver;
 pub mod explain;
 mod options;
 mod peer;
-mod resolve;
+mod resolved_rules;
 mod selector_cache;
 mod selector_row;
 

@@ -1,11 +1,11 @@
-//! What an operator decides about enforcement.
+//! Options for the enforcement of policy.
 
 use std::str::FromStr;
 use std::sync::Arc;
 
 use model::NumericIdentity;
 
-/// `--enable-policy`: when a direction of an endpoint is enforced.
+/// `--enable-policy`: when policy is enforced for one direction of an endpoint.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Default)]
 pub enum EnablePolicy {
     /// When a rule with default deny selects the endpoint.
@@ -17,22 +17,22 @@ pub enum EnablePolicy {
     Never,
 }
 
-/// How policy is resolved on this node.
+/// Options for computing policy on this node.
 #[derive(Debug, Clone)]
 pub struct Options {
-    /// When a direction is enforced.
+    /// When policy is enforced.
     pub enable: EnablePolicy,
-    /// Our own cluster's name: entity `cluster` means it.
+    /// The name of our own cluster, which entity `cluster` stands for.
     pub cluster: Arc<str>,
-    /// Whether the local host always reaches local endpoints, as Cilium's `--allow-localhost=auto` with Kubernetes.
+    /// Whether the local host may always reach local endpoints, like Cilium's `--allow-localhost=auto` with Kubernetes.
     pub allow_localhost: bool,
 }
 
 // === impl Options ===
 
 impl Options {
-    /// Whether a subject is enforced also when no rule selects it. The node's health endpoint is not: without an answer
-    /// there, every other node would take the tunnel to be blocked.
+    /// Whether policy is enforced even if no rule selects the endpoint. This never applies to the node's health
+    /// endpoint: if it did not respond, all other nodes would consider the tunnel broken.
     pub(crate) fn enforces_always(&self, subject: NumericIdentity) -> bool {
         self.enable == EnablePolicy::Always && subject != NumericIdentity::HEALTH
     }

@@ -1,22 +1,22 @@
-//! What a rule names as its peers, as a key that equal selectors share.
+//! Peer selectors of rules. Rules with equal selectors share one key.
 
 use std::fmt;
 
 use model::{CidrPeer, Entity, Labels, NumericIdentity, Peer, Selector};
 
-/// A canonical peer selector. "Any peer" is none of these: it becomes a row for identity 0.
+/// A peer selector. Rules for any peer have no key, because they become rows for identity 0.
 #[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub enum PeerKey {
-    /// Identities by their labels.
+    /// Selects identities by labels.
     Endpoints(Selector),
-    /// A named group.
+    /// A predefined group, such as `world`.
     Entity(Entity),
-    /// A range.
+    /// Selects a CIDR, with exceptions.
     Cidr(CidrPeer),
 }
 
 impl PeerKey {
-    /// The key of a rule's peer; `None` for entity `all`, which is every identity, known or not.
+    /// Returns the key for a rule's peer; `None` for entity `all`, which includes unknown identities.
     pub fn of(peer: &Peer) -> Option<Self> {
         match peer {
             Peer::Endpoints(selector) => Some(Self::Endpoints(selector.clone())),
@@ -26,7 +26,7 @@ impl PeerKey {
         }
     }
 
-    /// Whether it selects an identity; `own` is our cluster's name.
+    /// Whether it selects an identity. `own` is the name of our cluster.
     pub fn selects(&self, identity: NumericIdentity, labels: &Labels, own: &str) -> bool {
         match self {
             Self::Endpoints(selector) => selector.matches(labels),

@@ -1,7 +1,8 @@
-//! Which identities each selector in use selects, kept up to date per identity.
+//! For each selector in use, the identities that it selects. Updated incrementally for each identity.
 //!
-//! A selector that requires a label value stands in the posting list of that label: an identity visits only the lists
-//! of its own labels. What requires no value (`Exists`, entities) is visited by every identity; there are few.
+//! A selector that requires a label value is indexed by that label. A changed identity is compared only with the
+//! selectors indexed by its labels. It is also compared with all selectors that require no value (`Exists` and
+//! entities), but there are few of them.
 
 use std::collections::{BTreeMap, BTreeSet, HashMap};
 use std::sync::Arc;
@@ -10,12 +11,12 @@ use model::{Labels, NumericIdentity};
 
 use crate::PeerKey;
 
-/// The selectors in use and the identities known.
+/// The selectors in use and the known identities.
 pub struct SelectorCache {
     own: Arc<str>,
     identities: BTreeMap<NumericIdentity, Labels>,
     selectors: BTreeMap<PeerKey, Selected>,
-    /// Label key and value -> selectors that no identity without it can satisfy.
+    /// For each label key and value, selectors that can only match identities with that label.
     postings: HashMap<(Arc<str>, Arc<str>), BTreeSet<PeerKey>>,
     unposted: BTreeSet<PeerKey>,
 }
@@ -29,13 +30,13 @@ struct Selected {
 // === impl SelectorCache ===
 
 impl SelectorCache {
-    /// An empty cache of the cluster `own`.
+    /// Creates an empty cache for the cluster `own`.
     pub fn new(own: Arc<str>) -> Self {
         let (identities, selectors) = Default::default();
         Self { own, identities, selectors, postings: HashMap::new(), unposted: BTreeSet::new() }
     }
 
-    /// Adds a user of a selector; the first one evaluates it against every identity.
+    /// Adds a user of a selector. A new selector is evaluated for every identity.
     pub fn acquire(&mut self, key: &PeerKey) {
         if let Some(selected) = self.selectors.get_mut(key) {
             selected.users += 1;
@@ -56,7 +57,7 @@ impl SelectorCache {
         }
     }
 
-    /// Removes a user; the last one removes the selector.
+    /// Removes a user of a selector. The selector is removed with its last user.
     pub fn release(&mut self, key: &PeerKey) {
         let Some(selected) = self.selectors.get_mut(key) else { return };
         selected.users -= 1;
@@ -75,7 +76,7 @@ impl SelectorCache {
         }
     }
 
-    /// Learns an identity's labels; returns the selectors whose answer for it changed.
+    /// Sets the labels of an identity. Returns the selectors that now select it and did not before, or the reverse.
     pub fn upsert(&mut self, id: NumericIdentity, labels: Labels) -> Vec<PeerKey> {
         let mut visit = self.candidates(&labels);
         if let Some(before) = self.identities.get(&id) {
@@ -98,7 +99,7 @@ impl SelectorCache {
         changed
     }
 
-    /// Forgets an identity; returns the selectors that selected it.
+    /// Removes an identity; returns the selectors that selected it.
     pub fn remove(&mut self, id: NumericIdentity) -> Vec<PeerKey> {
         let Some(labels) = self.identities.remove(&id) else { return Vec::new() };
         let mut changed = Vec::new();
@@ -115,22 +116,22 @@ impl SelectorCache {
         self.identities.get(&id)
     }
 
-    /// The identities that a selector in use selects.
+    /// The identities that a selector selects. The selector must be in use.
     pub fn members(&self, key: &PeerKey) -> impl Iterator<Item = NumericIdentity> {
         self.selectors.get(key).into_iter().flat_map(|selected| selected.members.iter().copied())
     }
 
-    /// Whether a selector in use selects an identity.
+    /// Whether a selector selects an identity. The selector must be in use.
     pub fn selects(&self, key: &PeerKey, id: NumericIdentity) -> bool {
         self.selectors.get(key).is_some_and(|selected| selected.members.contains(&id))
     }
 
-    /// Each selector in use with its users and members.
+    /// All selectors in use, each with its number of users and selected identities.
     pub fn selectors(&self) -> impl Iterator<Item = (&PeerKey, usize, &BTreeSet<NumericIdentity>)> {
         self.selectors.iter().map(|(key, selected)| (key, selected.users, &selected.members))
     }
 
-    /// The selectors that labels could satisfy.
+    /// The selectors that could match these labels.
     fn candidates(&self, labels: &Labels) -> BTreeSet<PeerKey> {
         let mut found = self.unposted.clone();
         for label in labels {
@@ -142,15 +143,16 @@ impl SelectorCache {
     }
 }
 
-/// The label values under which a selector is posted: those of its most selective requirement.
+/// The label values by which a selector is indexed: those of its most selective requirement. `None` if it requires no
+/// value.
 fn posted(key: &PeerKey) -> Option<Vec<(Arc<str>, Arc<str>)>> {
     let selector = match key {
         PeerKey::Endpoints(selector) => selector,
-        // Every range carries the world of its family.
+        // Every CIDR identity has the world label of its address family.
         PeerKey::Cidr(cidr) => return Some(vec![(cidr.world.name().into(), Arc::default())]),
         PeerKey::Entity(_) => return None,
     };
-    // The namespace and the cluster stand in nearly every selector: any other requirement splits better.
+    // Nearly every selector requires a namespace and a cluster, so prefer any other requirement.
     let common = |key: &str| key.starts_with("io.kubernetes.pod.") || key.starts_with("io.cilium.k8s.policy.");
     let (label, values) = selector.required().min_by_key(|(key, values)| (common(&key.key), values.len()))?;
     Some(values.iter().map(|value| (Arc::clone(&label.key), Arc::clone(value))).collect())
@@ -192,7 +194,8 @@ mod tests {
     }
 
     proptest! {
-        /// Members kept step by step equal members computed afresh, and every difference was reported.
+        /// After each step, the cached members must equal newly computed ones, and every difference must have been
+        /// reported.
         #[test]
         fn incremental_equals_brute_force(steps in proptest::collection::vec((0u8..4, 0u8..6, 0u8..4, 0u8..5), 0..120)) {
             let mut cache = SelectorCache::new("east".into());

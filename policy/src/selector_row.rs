@@ -5,14 +5,14 @@ use std::sync::Arc;
 use model::NumericIdentity;
 use statedb::Row;
 
-/// A selector, who uses it and whom it selects.
+/// A selector, its number of users and the identities that it selects.
 #[derive(Debug, Clone, PartialEq)]
 pub struct SelectorRow {
     /// The selector as text.
     pub selector: Arc<str>,
-    /// How many rule parts of how many local identities use it.
+    /// The number of uses by policies of local identities.
     pub users: usize,
-    /// The identities it selects.
+    /// The identities that it selects.
     pub identities: Vec<NumericIdentity>,
 }
 

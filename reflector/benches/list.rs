@@ -109,7 +109,7 @@ fn main() {
         alarms: table().0,
         metrics: Metrics::unregistered(),
         health: StoreHealth::new(Duration::from_secs(900)),
-        border: None,
+        validator: None,
         exporter: None,
         quota: usize::MAX,
     };

@@ -1,15 +1,16 @@
-//! The rules of an import, without clock, store or table: events in, writes out.
+//! The rules of an import, without clock, store or table: the store's events in, effects on the table out.
 
-mod damp;
-mod doubt;
-mod gone;
+mod absence_proof;
+mod deleted_rows;
+mod deletes_by_revision;
+mod flap_damping;
 mod hold;
-mod quarantined;
+mod quarantine;
 #[cfg(test)]
 pub(crate) mod tests;
-mod together;
 
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
+use std::fmt::Display;
 use std::sync::Arc;
 use std::time::Instant;
 
@@ -17,16 +18,16 @@ use kvstore::{Event, KeyValue, Revision};
 use statedb::{Row, RowRef, Snapshot};
 use tables::{Alarm, Rejected};
 
-pub use damp::{DAMP_FREE, DAMP_WINDOW};
-pub use doubt::{Decision, Doubt};
+pub use absence_proof::{AbsenceProof, Decision};
+pub use flap_damping::{FLAP_MAX_CHANGES, FLAP_WINDOW};
 pub use hold::{HOLD, HOLD_MIN_KEYS, HOLD_WINDOW};
 
-use self::damp::Damp;
-use self::gone::Gone;
+use self::deleted_rows::DeletedRows;
+use self::deletes_by_revision::DeletesByRevision;
+use self::flap_damping::FlapDamping;
 use self::hold::Hold;
-use self::quarantined::{Quarantined, Refused};
-use self::together::Together;
-use crate::{Decode, Decoded, Evidence, Held};
+use self::quarantine::{Kept, Quarantine};
+use crate::{BrokenRule, ClaimError, Decode, Decoded, DeleteHold, Evidence, KeyError};
 
 /// Follows one prefix.
 pub struct Core<D: Decode> {
@@ -35,27 +36,19 @@ pub struct Core<D: Decode> {
     quota: usize,
     /// Keys that the store has.
     live: usize,
-    /// Names in quarantine, with why and what to look at again when that may have changed.
-    quarantine: BTreeMap<String, Quarantined<D::Row>>,
-    /// How many of them are claims.
-    claims: usize,
-    /// Bytes of keys and values kept in quarantine.
-    kept: usize,
-    /// Where keys may change only so often.
-    damp: Option<Damp>,
-    /// Every key is on a lease, whatever it says.
+    quarantine: Quarantine<D::Row>,
+    /// Limits how often a key may change; `None` for our own cluster.
+    damping: Option<FlapDamping>,
+    /// The store holds copies, all of them on leases.
     leased: bool,
-    /// The first list is over: it tells each key once, and of too many to count them.
+    /// The first list is complete. Changes are counted only after it: it reports each key once, and too many of them.
     listed: bool,
     hold: Hold<D::Row>,
-    doubt: Doubt,
+    absence: AbsenceProof,
     effects: VecDeque<Effect<D::Row>>,
 }
 
-/// What of a quarantine is kept to be looked at again: the rest waits for its owner to write it again.
-const MAX_KEPT: usize = 8 << 20;
-
-/// Claims that an alarm tells one by one: nodes that overlap are few, and their operator needs both names.
+/// How many refused claims an alarm lists. Nodes that overlap are few, and their operator needs both names.
 const MAX_NAMED: usize = 5;
 
 /// What the driver does, in order.
@@ -68,21 +61,21 @@ pub enum Effect<R: Row> {
     /// Show a key in quarantine, count it and log it once.
     Reject(Rejected),
     /// The key is out of quarantine.
-    Forgive(<Rejected as Row>::Key),
+    Unquarantine(<Rejected as Row>::Key),
     /// Show an alarm.
     Alarm(Alarm),
     /// The alarm's cause is gone.
     ClearAlarm(Arc<str>),
-    /// The first full state is in: drop restored rows but these, whose keys are in quarantine.
+    /// The first list is complete: delete rows that were restored from disk and are not in it.
     Done {
-        /// Rows that stay in force.
+        /// Restored rows that stay, because their keys are in quarantine.
         keep: BTreeSet<R::Key>,
     },
-    /// The store has, or is believed to have, every key that we hold: [`Evidence::nodes_back`] for other prefixes.
+    /// No key is missing in the store any more. For the nodes this becomes [`Evidence::nodes_back`].
     Proven,
     /// List again.
     Relist,
-    /// What the unknown store does not have is gone.
+    /// Delete what the unknown store lacks.
     AcceptAbsence,
 }
 
@@ -96,26 +89,25 @@ impl<D: Decode> Core<D> {
             prefix,
             quota,
             live: 0,
-            quarantine: BTreeMap::new(),
-            claims: 0,
-            kept: 0,
-            damp: None,
+            quarantine: Quarantine::new(),
+            damping: None,
             leased: false,
             listed: false,
             hold: Hold::new(),
-            doubt: Doubt::default(),
+            absence: AbsenceProof::default(),
             effects: VecDeque::new(),
         }
     }
 
-    /// Follows a key that changes without rest once a second only: for data of others.
-    pub fn damped(self) -> Self {
-        Self { damp: Some(Damp::default()), ..self }
+    /// Limits a key that changes constantly to one change per second: for the data of other clusters.
+    pub fn with_flap_damping(self) -> Self {
+        Self { damping: Some(FlapDamping::default()), ..self }
     }
 
-    /// Holds what goes as if a lease had ended, also where its first writer needs none: in a copy everything is on one.
+    /// For a store that holds copies: there every key is on a lease, so deletes that look like the end of a lease are held for
+    /// every resource.
     pub fn leased(self) -> Self {
-        Self { leased: true, doubt: Doubt::of_copies(), ..self }
+        Self { leased: true, absence: AbsenceProof::of_copies(), ..self }
     }
 
     /// What the keys mean.
@@ -135,8 +127,8 @@ impl<D: Decode> Core<D> {
 
     /// When to call [`handle_timeout`](Self::handle_timeout).
     pub fn poll_timeout(&self, now: Instant) -> Option<Instant> {
-        let damped = self.damp.as_ref().and_then(Damp::poll_timeout);
-        self.hold.poll_timeout().into_iter().chain(self.doubt.poll_timeout(now)).chain(damped).min()
+        let damped = self.damping.as_ref().and_then(FlapDamping::poll_timeout);
+        self.hold.poll_timeout().into_iter().chain(self.absence.poll_timeout(now)).chain(damped).min()
     }
 
     /// How many rows a mass delete has put on hold.
@@ -149,49 +141,50 @@ impl<D: Decode> Core<D> {
         self.quarantine.len()
     }
 
-    /// Takes what the follower told; `rows` is the table with all effects so far.
+    /// Takes events of the store. `rows` is the table after all effects so far.
     pub fn handle_events(&mut self, now: Instant, events: Vec<Event>, rows: &Snapshot<D::Row>) {
-        let mut gone = Gone { together: Some(Together::of(&events)), ..Gone::default() };
+        let mut gone = DeletedRows { by_revision: Some(DeletesByRevision::of(&events)), ..DeletedRows::default() };
         for event in events {
             match &event {
                 Event::Created(_) => self.live += 1,
                 Event::Deleted { .. } => self.live = self.live.saturating_sub(1),
                 _ => {}
             }
-            if let Some(event) = self.damp(now, event, rows, &mut gone) {
+            if let Some(event) = self.defer_flapping(now, event, rows, &mut gone) {
                 self.handle_event(now, event, rows, &mut gone);
             }
         }
         if !gone.rows.is_empty() {
-            self.handle_gone(now, gone);
+            self.handle_deleted(now, gone);
         }
     }
 
-    /// Changes that waited because their keys have too many.
-    pub fn handle_damped(&mut self, now: Instant, rows: &Snapshot<D::Row>) {
-        let Some(damp) = &mut self.damp else { return };
-        let was_flapping = damp.is_flapping();
-        let due = damp.take_due(now);
-        if was_flapping && !damp.is_flapping() {
+    /// Applies changes that were deferred because their keys changed too often.
+    pub fn handle_deferred(&mut self, now: Instant, rows: &Snapshot<D::Row>) {
+        let Some(damping) = &mut self.damping else { return };
+        let was_flapping = damping.is_flapping();
+        let due = damping.take_due(now);
+        if was_flapping && !damping.is_flapping() {
             self.clear_alarm("flapping");
         }
         if due.is_empty() {
             return;
         }
-        let mut gone = Gone::default();
+        let mut gone = DeletedRows::default();
         for event in due {
             self.handle_event(now, event, rows, &mut gone);
         }
         if !gone.rows.is_empty() {
-            self.handle_gone(now, gone);
+            self.handle_deleted(now, gone);
         }
     }
 
-    /// What others say has changed: what was refused may be right now, and, where it is about what is `ours`, the other
-    /// way round.
-    pub fn handle_border(&mut self, ours: bool, rows: &Snapshot<D::Row>) {
-        for name in self.quarantine.keys().cloned().collect::<Vec<_>>() {
-            self.reconsider(&name);
+    /// Other clusters' claims have changed, so claims that were refused may be valid now. `ours`: our own cluster's have, so
+    /// claims that were accepted may also be invalid now.
+    pub fn handle_claims_changed(&mut self, ours: bool, rows: &Snapshot<D::Row>) {
+        let refused: Vec<String> = self.quarantine.claims().map(|(name, _)| name.to_owned()).collect();
+        for name in refused {
+            self.judge_again(&name);
         }
         if !ours {
             return;
@@ -203,71 +196,68 @@ impl<D: Decode> Core<D> {
             }
             let Err(why) = self.decode.admit((**row).clone()) else { continue };
             let name = self.decode.name(row);
-            if self.quarantine.contains_key(&name) {
+            if self.quarantine.contains(&name) {
                 continue;
             }
-            let key = format!("{}{name}", self.prefix);
-            self.reject_claim(&key, &name, &why, Refused::Row((**row).clone()));
+            self.reject_claim(&name, why, Kept::Row((**row).clone()));
             if D::REFUSAL_WITHDRAWS {
                 self.effects.push_back(Effect::Delete(row.key()));
             }
         }
     }
 
-    fn reconsider(&mut self, name: &str) {
-        let Some(entry) = self.quarantine.get(name).filter(|entry| entry.claim) else { return };
-        let row = match &entry.what {
-            Refused::Forgotten => return,
-            Refused::Row(row) => row.clone(),
-            Refused::Key(kv) => match self.decode.decode("", name, kv) {
+    /// Judges a refused claim by what others claim now.
+    fn judge_again(&mut self, name: &str) {
+        let Some((before, kept)) = self.quarantine.claim(name) else { return };
+        let row = match kept {
+            Kept::Nothing => return,
+            Kept::Row(row) => row.clone(),
+            Kept::Key(kv) => match self.decode.decode("", name, kv) {
                 Ok(Decoded::Row(row)) => row,
                 _ => return,
             },
         };
-        let key = format!("{}{name}", self.prefix);
-        match self.decode.admit(row) {
-            Err(why) | Ok((_, Some(why))) if entry.error == format!("{key}: {why}") => {}
-            Err(why) => {
-                let what = self.take_refused(name);
-                self.reject_claim(&key, name, &why, what);
+        let (row, refused) = match self.decode.admit(row) {
+            Ok((row, refused)) => (Some(row), refused),
+            Err(why) => (None, Some(why)),
+        };
+        match refused {
+            Some(why) if why == *before => return,
+            Some(why) => {
+                self.quarantine.change_reason(name, why.clone());
+                self.report_claim(name, &why);
             }
-            Ok((row, Some(why))) => {
-                let what = self.take_refused(name);
-                self.reject_claim(&key, name, &why, what);
-                self.effects.push_back(Effect::Upsert(row));
-            }
-            Ok((row, None)) => {
-                self.forgive(name);
-                self.effects.push_back(Effect::Upsert(row));
-            }
+            None => self.unquarantine(name),
         }
+        self.effects.extend(row.map(Effect::Upsert));
     }
 
-    fn take_refused(&mut self, name: &str) -> Refused<D::Row> {
-        let entry = self.drop_quarantined(name);
-        entry.map_or(Refused::Forgotten, |entry| entry.what)
-    }
-
-    /// The event, unless its key has to wait.
-    fn damp(&mut self, now: Instant, event: Event, rows: &Snapshot<D::Row>, gone: &mut Gone<D::Row>) -> Option<Event> {
-        let Some(damp) = self.damp.as_mut().filter(|_| self.listed) else { return Some(event) };
+    /// Returns the event, or keeps it for later if its key changes too often.
+    fn defer_flapping(
+        &mut self,
+        now: Instant,
+        event: Event,
+        rows: &Snapshot<D::Row>,
+        gone: &mut DeletedRows<D::Row>,
+    ) -> Option<Event> {
+        let Some(damping) = self.damping.as_mut().filter(|_| self.listed) else { return Some(event) };
         let key = match &event {
             Event::Created(kv) | Event::Modified(kv) => &kv.key,
             Event::Deleted { key, .. } => key,
-            // A list shall not be called complete before what came ahead of it.
+            // What was reported before the end of a list is applied before it.
             _ => {
-                for waited in damp.take_all(now) {
+                for waited in damping.take_all(now) {
                     self.handle_event(now, waited, rows, gone);
                 }
                 return Some(event);
             }
         };
         let Some(name) = wire::key::name_after(&self.prefix, key).map(str::to_owned) else { return Some(event) };
-        let before = damp.is_flapping();
-        let admitted = damp.admit(now, &name, event);
-        if !before && damp.is_flapping() {
+        let before = damping.is_flapping();
+        let admitted = damping.admit(now, &name, event);
+        if !before && damping.is_flapping() {
             let message = format!(
-                "{}{name} changes more than {DAMP_FREE} times a second: one change a second is followed",
+                "{}{name} changes more than {FLAP_MAX_CHANGES} times a second: only one change per second is applied",
                 self.prefix
             );
             self.alarm("flapping", message);
@@ -275,25 +265,25 @@ impl<D: Decode> Core<D> {
         admitted
     }
 
-    fn handle_event(&mut self, now: Instant, event: Event, rows: &Snapshot<D::Row>, gone: &mut Gone<D::Row>) {
+    fn handle_event(&mut self, now: Instant, event: Event, rows: &Snapshot<D::Row>, gone: &mut DeletedRows<D::Row>) {
         match event {
             Event::Created(kv) | Event::Modified(kv) => self.handle_put(&kv, &mut gone.rows),
             Event::Deleted { key, revision } => {
-                self.doubt.handle_change();
+                self.absence.handle_change();
                 let Some(name) = wire::key::name_after(&self.prefix, &key) else { return };
-                self.forgive(name);
+                self.unquarantine(name);
                 if let Some(key) = self.decode.row_key(name) {
-                    if self.is_meant(revision, gone.together.as_ref()) {
+                    if self.is_meant(revision, gone.by_revision.as_ref()) {
                         self.effects.push_back(Effect::Delete(key));
                         return;
                     }
                     let row = rows.get(&key).filter(|row| self.decode.owns(row)).cloned();
-                    let held = match D::HELD {
-                        Held::None if !self.leased => false,
-                        Held::None | Held::AtOnce => {
-                            gone.together.as_ref().is_some_and(|together| together.is_lease_end(revision))
+                    let held = match D::DELETE_HOLD {
+                        DeleteHold::MassOnly if !self.leased => false,
+                        DeleteHold::MassOnly | DeleteHold::SameRevision => {
+                            gone.by_revision.as_ref().is_some_and(|deletes| deletes.is_lease_end(revision))
                         }
-                        Held::Each => true,
+                        DeleteHold::Every => true,
                     };
                     if held {
                         gone.suspicious.insert(key.clone());
@@ -305,20 +295,21 @@ impl<D: Decode> Core<D> {
                 self.listed = true;
                 let keep = match D::REFUSAL_WITHDRAWS {
                     true => BTreeSet::new(),
-                    false => self.quarantine.keys().filter_map(|name| self.decode.row_key(name)).collect(),
+                    false => self.quarantine.names().filter_map(|name| self.decode.row_key(name)).collect(),
                 };
                 self.effects.push_back(Effect::Done { keep });
             }
             Event::StoreUnknown => {
-                self.doubt.handle_unknown(now);
+                self.absence.handle_unknown(now);
                 let message = format!(
-                    "the store is not the one we knew: rows of {} that it does not have stay until they are proven gone",
+                    "the store was restored or replaced: entries of {} that it lacks are kept until it is clear that \
+                     they were deleted",
                     self.prefix
                 );
                 self.alarm("store-unknown", message);
             }
             Event::Relisted { unproven } => {
-                if self.doubt.handle_relisted(now, unproven) {
+                if self.absence.handle_relisted(now, unproven) {
                     self.effects.push_back(Effect::Proven);
                     self.clear_alarm("store-unknown");
                 }
@@ -326,24 +317,30 @@ impl<D: Decode> Core<D> {
         }
     }
 
-    /// Whether a delete was somebody's intent, so that nothing is gained by holding it: it has a revision of its own, where a
-    /// lease's end takes all keys at one. A mirror passes on key by key also what it lost, and a node's lease may have had
-    /// no other key here.
-    fn is_meant(&self, revision: Revision, together: Option<&Together>) -> bool {
-        !self.leased && D::HELD != Held::Each && together.is_some_and(|together| together.is_alone(revision))
+    /// Whether somebody deleted this key on purpose, so that holding its row would gain nothing. The sign is a revision with no
+    /// other delete: the end of a lease deletes all its keys at one revision. It says nothing in a mirror, which deletes keys one
+    /// by one also when it lost them, and nothing of a node, whose lease may have no other key under this prefix.
+    fn is_meant(&self, revision: Revision, by_revision: Option<&DeletesByRevision>) -> bool {
+        !self.leased
+            && D::DELETE_HOLD != DeleteHold::Every
+            && by_revision.is_some_and(|deletes| deletes.is_alone(revision))
     }
 
-    /// Time has passed, or there is new evidence.
+    /// Lets held rows go whose time is over, and decides about keys that an unknown store lacks.
     pub fn handle_timeout(&mut self, now: Instant, evidence: &Evidence) {
         let due = self.hold.take_due(now);
         if !due.is_empty() {
-            tracing::warn!(prefix = self.prefix, rows = due.len(), "rows on hold leave now");
+            tracing::warn!(
+                prefix = self.prefix,
+                rows = due.len(),
+                "held rows are deleted: their keys did not come back"
+            );
             self.effects.extend(due.into_iter().map(Effect::Delete));
             if self.hold.len() == 0 {
                 self.clear_alarm("mass-delete");
             }
         }
-        match self.doubt.decide(now, evidence) {
+        match self.absence.decide(now, evidence) {
             None => {}
             Some(Decision::Relist) => self.effects.push_back(Effect::Relist),
             Some(Decision::Accept) => {
@@ -354,18 +351,19 @@ impl<D: Decode> Core<D> {
         }
     }
 
-    /// Rows that an unknown store does not have; `None` when the store is known.
+    /// How many keys an unknown store lacks; `None` when the store is known.
     pub fn unproven(&self) -> Option<usize> {
-        self.doubt.unproven()
+        self.absence.unproven()
     }
 
     fn handle_put(&mut self, kv: &KeyValue, gone: &mut BTreeMap<<D::Row as Row>::Key, Option<RowRef<D::Row>>>) {
-        self.doubt.handle_change();
+        self.absence.handle_change();
         let Some((key, name)) = self.split(kv) else {
             let key = String::from_utf8_lossy(&kv.key).into_owned();
-            return self.reject(&key, &key, format!("{key}: the key is not UTF-8"), false, Refused::Forgotten);
+            let error = BrokenRule::NotUtf8.of(&key);
+            return self.reject_invalid(&key, &key, error);
         };
-        // Nearly always nothing has gone, and then a put need not be looked up among what has.
+        // Nearly always nothing was deleted of late, and the lookup can be skipped.
         if !(gone.is_empty() && self.hold.is_idle())
             && let Some(row_key) = self.decode.row_key(name)
         {
@@ -377,33 +375,33 @@ impl<D: Decode> Core<D> {
             }
         }
         let decoded = match self.live > self.quota {
-            // The latest comers are refused, so that the first ones stay usable.
-            true => Err(format!("{key}: the cluster has more than {} keys here", self.quota)),
+            // New keys are refused, so that those from before stay usable.
+            true => Err(BrokenRule::Quota(self.quota).of(key)),
             false => self.decode.decode(key, name, kv),
         };
         match decoded {
             Ok(Decoded::Row(row)) => match self.decode.admit(row) {
                 Ok((row, None)) => {
-                    self.forgive(name);
+                    self.unquarantine(name);
                     self.effects.push_back(Effect::Upsert(row));
                 }
                 Ok((row, Some(why))) => {
-                    self.reject_claim(key, name, &why, Refused::Key(kv.clone()));
+                    self.reject_claim(name, why, Kept::Key(kv.clone()));
                     self.effects.push_back(Effect::Upsert(row));
                 }
                 Err(why) => {
-                    self.reject_claim(key, name, &why, Refused::Key(kv.clone()));
+                    self.reject_claim(name, why, Kept::Key(kv.clone()));
                     if D::REFUSAL_WITHDRAWS {
                         self.effects.extend(self.decode.row_key(name).map(Effect::Delete));
                     }
                 }
             },
             Ok(Decoded::Absent) => {
-                self.forgive(name);
+                self.unquarantine(name);
                 self.effects.extend(self.decode.row_key(name).map(Effect::Delete));
             }
             Err(error) => {
-                self.reject(key, name, error, false, Refused::Forgotten);
+                self.reject_invalid(key, name, error);
                 if D::REFUSAL_WITHDRAWS {
                     self.effects.extend(self.decode.row_key(name).map(Effect::Delete));
                 }
@@ -411,17 +409,17 @@ impl<D: Decode> Core<D> {
         }
     }
 
-    fn handle_gone(&mut self, now: Instant, gone: Gone<D::Row>) {
-        let Gone { rows: gone, mut suspicious, .. } = gone;
+    fn handle_deleted(&mut self, now: Instant, gone: DeletedRows<D::Row>) {
+        let DeletedRows { rows: gone, mut suspicious, .. } = gone;
         let before = self.hold.len();
-        // A put that came after its delete has ended the suspicion.
+        // A key that was put again after its delete is not gone.
         suspicious.retain(|key| gone.contains_key(key));
-        let verdict = self.hold.handle_gone(now, gone, &suspicious, self.live);
-        self.effects.extend(verdict.delete.into_iter().map(Effect::Delete));
-        self.effects.extend(verdict.restore.into_iter().map(Effect::Upsert));
+        let decision = self.hold.handle_deleted(now, gone, &suspicious, self.live);
+        self.effects.extend(decision.delete.into_iter().map(Effect::Delete));
+        self.effects.extend(decision.restore.into_iter().map(Effect::Upsert));
         if self.hold.len() > before {
             let message = format!(
-                "{} keys of {} went as if a lease had ended; their rows are held for {} s",
+                "{} keys under {} disappeared as if a lease had ended; their rows stay in use for {} s",
                 self.hold.len(),
                 self.prefix,
                 HOLD.as_secs()
@@ -435,51 +433,48 @@ impl<D: Decode> Core<D> {
         key.strip_prefix(self.prefix.as_str()).map(|name| (key, name))
     }
 
-    /// Refuses a claim to what is somebody else's, and says so to everybody who looks.
-    fn reject_claim(&mut self, key: &str, name: &str, why: &str, what: Refused<D::Row>) {
-        let error = format!("{key}: {why}");
-        self.reject(key, name, error, true, what);
-        let (cluster, count) = (self.decode.cluster(), self.claims);
-        let named =
-            self.quarantine.values().filter(|entry| entry.claim).take(MAX_NAMED).map(|entry| entry.error.as_str());
+    /// Quarantines a key that breaks a rule by itself.
+    fn reject_invalid(&mut self, key: &str, name: &str, error: KeyError) {
+        self.quarantine.add_invalid(name);
+        self.report(key, error);
+    }
+
+    /// Quarantines a key that claims what is somebody else's.
+    fn reject_claim(&mut self, name: &str, why: ClaimError, kept: Kept<D::Row>) {
+        self.quarantine.add_claim(name, why.clone(), kept);
+        self.report_claim(name, &why);
+    }
+
+    /// Shows a refused claim, and all of them in an alarm.
+    fn report_claim(&mut self, name: &str, why: &ClaimError) {
+        let key = format!("{}{name}", self.prefix);
+        self.report(&key, format_args!("{key}: {why}"));
+        let (cluster, count) = (self.decode.cluster(), self.quarantine.count_claims());
+        let named = self.quarantine.claims().take(MAX_NAMED).map(|(name, why)| format!("{}{name}: {why}", self.prefix));
         let (list, more) = (named.collect::<Vec<_>>().join("; "), if count > MAX_NAMED { "; and more" } else { "" });
         let message = format!("{cluster} claims what is not its own, in {count} keys: {list}{more}");
         self.alarm("claims", message);
     }
 
-    fn reject(&mut self, key: &str, name: &str, error: String, claim: bool, what: Refused<D::Row>) {
-        self.drop_quarantined(name);
-        let what = if self.kept + what.size() > MAX_KEPT { Refused::Forgotten } else { what };
-        self.kept += what.size();
-        self.claims += usize::from(claim);
-        self.quarantine.insert(name.to_owned(), Quarantined { error: error.clone(), claim, what });
+    fn report(&mut self, key: &str, error: impl Display) {
         let cluster = self.decode.cluster().clone();
-        self.effects.push_back(Effect::Reject(Rejected { cluster, key: key.into(), error: error.into() }));
+        self.effects.push_back(Effect::Reject(Rejected { cluster, key: key.into(), error: error.to_string().into() }));
     }
 
-    fn forgive(&mut self, name: &str) {
-        if self.quarantine.is_empty() {
-            return;
-        }
-        if let Some(entry) = self.drop_quarantined(name) {
+    fn unquarantine(&mut self, name: &str) {
+        let claims = self.quarantine.count_claims();
+        if self.quarantine.remove(name) {
             let key = format!("{}{name}", self.prefix);
-            self.effects.push_back(Effect::Forgive((self.decode.cluster().clone(), key.into())));
-            if entry.claim && self.claims == 0 {
+            self.effects.push_back(Effect::Unquarantine((self.decode.cluster().clone(), key.into())));
+            if claims > 0 && self.quarantine.count_claims() == 0 {
                 self.clear_alarm("claims");
             }
         }
     }
 
-    fn drop_quarantined(&mut self, name: &str) -> Option<Quarantined<D::Row>> {
-        let dropped = self.quarantine.remove(name)?;
-        self.kept -= dropped.what.size();
-        self.claims -= usize::from(dropped.claim);
-        Some(dropped)
-    }
-
     fn alarm(&mut self, what: &str, message: String) {
         let name = self.alarm_name(what);
-        self.effects.push_back(Effect::Alarm(Alarm { name, message: message.into() }));
+        self.effects.push_back(Effect::Alarm(Alarm::new(name, message)));
     }
 
     fn clear_alarm(&mut self, what: &str) {

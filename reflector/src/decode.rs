@@ -1,42 +1,43 @@
-//! What a prefix's keys mean: the one part of an import that differs from table to table.
+//! How the keys of a prefix become rows: the one part of an import that differs from table to table.
 
 use kvstore::KeyValue;
 use model::ClusterName;
 use statedb::Row;
 
-use crate::Mark;
+use crate::{Admitted, KeyError, Mark};
 
-/// Keys of one prefix to rows of one table.
+/// Turns the keys of one prefix into rows of one table.
 pub trait Decode: Send + Sync + 'static {
     /// The row that a key becomes.
     type Row: Row;
 
-    /// For status, alarms and metrics: `nodes`, `ip`, `identities`, `services`, `endpointslices`.
+    /// For status, alarms and metrics: `nodes`, `ip`, `identities`, `services`, `endpointslices`,
+    /// `service-addresses`.
     const RESOURCE: &'static str;
 
-    /// Whether a refused update also ends what the key said before. For addresses it does: the owner said that the old
-    /// claim ended. For everything else the last valid row stays in force.
+    /// Whether a refused update also deletes the row of the key's value before. For addresses it does, because the writer
+    /// replaced the old claim. For everything else the last valid row stays.
     const REFUSAL_WITHDRAWS: bool;
 
-    /// Which deletes are held until their owner had time to put the keys again.
-    const HELD: Held;
+    /// Which deletes are held until their writer had time to put the keys again.
+    const DELETE_HOLD: DeleteHold;
 
     /// Whether the table may hold rows of an earlier run, which the first list replaces.
     const IS_PERSISTED: bool = true;
 
-    /// What the key says. `name` is the rest of it after the prefix.
+    /// Reads a key and its value. `name` is the rest of the key after the prefix.
     ///
     /// # Errors
     ///
-    /// What, where and which rule: the key is then quarantined.
-    fn decode(&self, key: &str, name: &str, kv: &KeyValue) -> Result<Decoded<Self::Row>, String>;
+    /// Which rule the key breaks; it is then quarantined.
+    fn decode(&self, key: &str, name: &str, kv: &KeyValue) -> Result<Decoded<Self::Row>, KeyError>;
 
-    /// What of a well-formed row may be used, given what everybody else has said, and what was left out of it.
+    /// Checks a well-formed row against the claims of all other clusters, and removes what is not its cluster's.
     ///
     /// # Errors
     ///
-    /// Whose it is, when nothing of it may be used. It may come out differently later.
-    fn admit(&self, row: Self::Row) -> Result<(Self::Row, Option<String>), String>;
+    /// When nothing of the row may be used. A later call may accept it, because other clusters' claims change.
+    fn admit(&self, row: Self::Row) -> Admitted<Self::Row>;
 
     /// The rest of a key that becomes this row.
     fn name(&self, row: &Self::Row) -> String;
@@ -50,32 +51,34 @@ pub trait Decode: Send + Sync + 'static {
     /// Whether a row of this cluster comes from an earlier run's disk.
     fn is_restored(&self, row: &Self::Row) -> bool;
 
-    /// What of a change shows in the kernel, so that its way there can be measured; `None` for an absent row.
+    /// The entries of kernel maps that a change leads to, to measure how long it takes; `None` stands for an absent row.
     fn marks(_before: Option<&Self::Row>, _after: Option<&Self::Row>) -> Vec<Mark> {
         Vec::new()
     }
 
-    /// The cluster that speaks.
+    /// The cluster whose keys these are.
     fn cluster(&self) -> &ClusterName;
 }
 
-/// Which deletes wait, whatever their number. A mass delete waits in any case.
+/// Which deletes are held for [`HOLD`](crate::HOLD) before the row goes, so that a writer that only lost its lease can put its
+/// keys again. A mass delete is held in any case.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub enum Held {
-    /// None: the keys carry no lease, so somebody meant it.
-    None,
-    /// Those of several keys at one revision: so does a lease end, and with it its keys. Writers delete one by one.
-    AtOnce,
-    /// Each: a node that leaves takes its lease along, and one that only lost it comes back (Cilium's delay of node
-    /// deletes).
-    Each,
+pub enum DeleteHold {
+    /// Only mass deletes: the keys carry no lease, so somebody deleted them on purpose.
+    MassOnly,
+    /// Also deletes of several keys at one revision: etcd deletes the keys of an ended lease in one revision, while writers
+    /// delete their keys one by one.
+    SameRevision,
+    /// Every delete: a node that leaves ends its lease, and one that only lost its lease comes back (Cilium delays deletes of
+    /// nodes, too).
+    Every,
 }
 
-/// What a valid key says.
+/// The meaning of a valid key.
 #[derive(Debug, Clone, PartialEq)]
 pub enum Decoded<R> {
     /// This row.
     Row(R),
-    /// The same as no key.
+    /// The key is treated as if it did not exist.
     Absent,
 }

@@ -10,9 +10,9 @@ use statedb::{Initializer, Row, Txn, Writer};
 use tables::{Alarm, Rejected};
 use tokio::sync::watch;
 
-use crate::{Border, BorderVersion, Core, Decode, Effect, Exporter, Metrics, StoreHealth};
+use crate::{ClaimValidator, ClaimsVersion, Core, Decode, Effect, Exporter, Metrics, StoreHealth};
 
-/// What shows of a quarantine: with more keys than this the table would be the next problem. All are counted.
+/// At most this many quarantined keys of a cluster are shown in table `rejected`, to bound its size. All are counted.
 const MAX_REJECTED_ROWS: usize = 1000;
 
 /// Where an import reads and reports to; one serves all prefixes of a store.
@@ -36,9 +36,9 @@ pub struct Import {
     pub metrics: Metrics,
     /// The store's liveness.
     pub health: Arc<StoreHealth>,
-    /// For another cluster: what it may claim of what is said elsewhere.
-    pub border: Option<Arc<dyn Border>>,
-    /// Told of every change, to put our own keys again when others touched them.
+    /// For another cluster: checks what it claims against the claims of all others.
+    pub validator: Option<Arc<dyn ClaimValidator>>,
+    /// Hears of every change, to write our own keys again when others changed them.
     pub exporter: Option<Exporter>,
     /// Rows that this cluster may have of a table.
     pub quota: usize,
@@ -81,7 +81,7 @@ impl Import {
         let following = Following::new(Arc::clone(&self.store), prefix.clone());
         let mut core = Core::new(decode, prefix, self.quota);
         if self.source == Source::ClusterMesh {
-            core = core.damped();
+            core = core.with_flap_damping();
         }
         if self.leased {
             core = core.leased();
@@ -96,7 +96,7 @@ struct Running<D: Decode> {
     core: Core<D>,
     writer: Writer<D::Row>,
     initializer: Option<Initializer<D::Row>>,
-    /// Rows told of before the first list was complete that look as if restored: they are live.
+    /// Rows written before the first list was complete that look as if they were restored from disk: they are in the store.
     initial: BTreeSet<<D::Row as Row>::Key>,
 }
 
@@ -105,7 +105,7 @@ struct Running<D: Decode> {
 impl<D: Decode> Running<D> {
     async fn run(mut self, mut following: Following) {
         let reader = self.writer.reader();
-        let mut versions = self.import.border.as_ref().map(|border| border.versions());
+        let mut versions = self.import.validator.as_ref().map(|validator| validator.versions());
         let is_nodes = D::RESOURCE == "nodes";
         let mut own = versions.as_mut().map_or(0, |versions| versions.borrow_and_update().own);
         loop {
@@ -116,19 +116,19 @@ impl<D: Decode> Running<D> {
                     let at = runtime::now();
                     self.import.health.handle_events(at, D::RESOURCE, &events);
                     if let Some(exporter) = &self.import.exporter {
-                        tell(exporter, &events);
+                        report_to_exporter(exporter, &events);
                     }
                     self.core.handle_events(at, events, &reader.snapshot());
                 }
                 version = changed(&mut versions) => {
                     let ours = std::mem::replace(&mut own, version.own) != version.own;
-                    self.core.handle_border(ours, &reader.snapshot());
+                    self.core.handle_claims_changed(ours, &reader.snapshot());
                 }
                 () = self.import.health.nodes_wanted(), if is_nodes => asked = self.core.unproven().is_none(),
                 () = runtime::sleep_until(timeout) => {}
             }
             let at = runtime::now();
-            self.core.handle_damped(at, &reader.snapshot());
+            self.core.handle_deferred(at, &reader.snapshot());
             let evidence = self.import.health.evidence(at, D::RESOURCE);
             self.core.handle_timeout(at, &evidence);
             if !is_nodes && self.core.unproven().is_some_and(|keys| keys > 0) {
@@ -144,7 +144,7 @@ impl<D: Decode> Running<D> {
         }
     }
 
-    /// Carries out all effects; whether to list again, and whether to accept absence.
+    /// Carries out all effects. Returns whether to list again, and whether to delete what an unknown store lacks.
     fn apply(&mut self, now: Instant) -> (bool, bool) {
         let (mut relist, mut accept, mut done) = (false, false, false);
         let effects: Vec<Effect<D::Row>> = std::iter::from_fn(|| self.core.poll_effect()).collect();
@@ -187,7 +187,7 @@ impl<D: Decode> Running<D> {
                         initial.remove(&key);
                     }
                     Effect::Reject(rejected) => import.reject(D::RESOURCE, rejected),
-                    Effect::Forgive(key) => drop(import.rejected.delete(&key)),
+                    Effect::Unquarantine(key) => drop(import.rejected.delete(&key)),
                     Effect::Alarm(alarm) => {
                         tracing::warn!(alarm = &*alarm.name, message = &*alarm.message, "alarm");
                         import.alarms.upsert(alarm);
@@ -227,14 +227,17 @@ impl Import {
         let known = table.get(&rejected.key()).is_some();
         if known || table.by("cluster", self.cluster.as_str()).take(MAX_REJECTED_ROWS).count() < MAX_REJECTED_ROWS {
             if !known {
-                tracing::warn!(cluster = %self.cluster, key = &*rejected.key, error = &*rejected.error, "key rejected");
+                tracing::warn!(
+                    cluster = %self.cluster, key = &*rejected.key, error = &*rejected.error,
+                    "rejected a key"
+                );
             }
             self.rejected.upsert(rejected);
         }
     }
 }
 
-async fn changed(versions: &mut Option<watch::Receiver<BorderVersion>>) -> BorderVersion {
+async fn changed(versions: &mut Option<watch::Receiver<ClaimsVersion>>) -> ClaimsVersion {
     match versions {
         Some(versions) => match versions.changed().await {
             Ok(()) => *versions.borrow_and_update(),
@@ -244,7 +247,7 @@ async fn changed(versions: &mut Option<watch::Receiver<BorderVersion>>) -> Borde
     }
 }
 
-/// What an earlier run knew has been replaced by what the store says.
+/// Deletes rows that were restored from disk and are not in the store.
 fn drop_restored<D: Decode>(
     txn: &mut Txn<D::Row>,
     decode: &D,
@@ -262,12 +265,12 @@ fn drop_restored<D: Decode>(
     }
 }
 
-fn tell(exporter: &Exporter, events: &[Event]) {
+fn report_to_exporter(exporter: &Exporter, events: &[Event]) {
     for event in events {
         match event {
             Event::Created(kv) | Event::Modified(kv) => exporter.handle_foreign(&kv.key, Some(&kv.value)),
             Event::Deleted { key, .. } => exporter.handle_foreign(key, None),
-            // Keys that a store of doubtful memory does not have: those of ours are put again.
+            // The store may have lost our keys: they are written again.
             Event::StoreUnknown => exporter.handle_store_unknown(),
             Event::ListDone | Event::Relisted { .. } => {}
         }

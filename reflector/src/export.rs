@@ -1,4 +1,4 @@
-//! Table `exports` to etcd: the keys of this process are as the table says, whoever else touches them.
+//! Writes table `exports` to etcd, and again whenever somebody else changes or deletes these keys.
 
 use std::collections::{BTreeMap, HashMap};
 use std::sync::Arc;
@@ -15,7 +15,7 @@ use tokio::sync::{Mutex as AsyncMutex, Notify};
 /// etcd's default limit of operations in a transaction.
 const MAX_OPS: usize = 128;
 
-/// Keys are put again between one and two of these after they were lost: not all writers at once.
+/// A lost key is written again after one to two times this pause, so that not all writers write at once.
 const JITTER: Duration = Duration::from_millis(250);
 
 /// Between two attempts to put a lost key again.
@@ -29,11 +29,11 @@ struct Inner {
     store: Arc<dyn Backend>,
     leases: Arc<Leases>,
     exports: Reader<Export>,
-    /// Prefixes under which nobody else writes: what stands there without a row is deleted.
+    /// Prefixes under which nobody else writes: keys there without a row are deleted.
     owned: Vec<String>,
-    /// Keys to look at again, and when.
-    doubtful: Mutex<BTreeMap<Arc<str>, Instant>>,
-    doubted: Notify,
+    /// Keys to compare with the store, and when.
+    to_verify: Mutex<BTreeMap<Arc<str>, Instant>>,
+    verify_wanted: Notify,
     /// One writer at a time: a key put again must not overtake its own update.
     writing: AsyncMutex<Written>,
 }
@@ -53,8 +53,8 @@ impl Exporter {
             leases,
             exports,
             owned,
-            doubtful: Mutex::default(),
-            doubted: Notify::new(),
+            to_verify: Mutex::default(),
+            verify_wanted: Notify::new(),
             writing: AsyncMutex::default(),
         }))
     }
@@ -86,7 +86,7 @@ impl Exporter {
                     }
                 }
                 if unproven {
-                    // Nothing hangs on these rows: what is missing is put again either way.
+                    // No rows depend on these keys, and missing ones are written again in any case.
                     follower.accept_absence().await;
                 }
             }
@@ -97,7 +97,7 @@ impl Exporter {
         }
     }
 
-    /// A watch saw this key with this value, or deleted. Keys that are not ours are none of our business.
+    /// A watch reported this value of a key, or `None` for a delete. Keys that are not ours are ignored.
     pub fn handle_foreign(&self, key: &[u8], value: Option<&[u8]>) {
         let exports = self.0.exports.snapshot();
         if exports.is_empty() {
@@ -106,24 +106,24 @@ impl Exporter {
         let Ok(key) = std::str::from_utf8(key) else { return };
         let key: Arc<str> = key.into();
         if exports.get(&key).is_some_and(|row| Some(&*row.value) != value) {
-            self.doubt([key]);
+            self.verify_soon([key]);
         }
     }
 
-    /// The store may have lost everything.
+    /// The store was restored or replaced, and may have lost all our keys.
     pub fn handle_store_unknown(&self) {
-        self.doubt(self.0.exports.snapshot().iter().map(|row| Arc::clone(&row.key)));
+        self.verify_soon(self.0.exports.snapshot().iter().map(|row| Arc::clone(&row.key)));
     }
 
-    fn doubt(&self, keys: impl IntoIterator<Item = Arc<str>>) {
+    fn verify_soon(&self, keys: impl IntoIterator<Item = Arc<str>>) {
         let now = runtime::now();
-        let mut doubtful = self.0.doubtful.lock();
+        let mut to_verify = self.0.to_verify.lock();
         for key in keys {
             let jitter = JITTER.mul_f64(1.0 + rand::random::<f64>());
-            doubtful.entry(key).or_insert(now + jitter);
+            to_verify.entry(key).or_insert(now + jitter);
         }
-        drop(doubtful);
-        self.0.doubted.notify_one();
+        drop(to_verify);
+        self.0.verify_wanted.notify_one();
     }
 
     async fn watch_leases(&self) {
@@ -135,22 +135,22 @@ impl Exporter {
             }
             let exports = self.0.exports.snapshot();
             let ours = keys.iter().filter_map(|key| std::str::from_utf8(key).ok().map(Arc::<str>::from));
-            self.doubt(ours.filter(|key| exports.get(key).is_some()));
+            self.verify_soon(ours.filter(|key| exports.get(key).is_some()));
         }
     }
 
-    /// Looks at doubtful keys and puts those again that are not as they shall be.
+    /// Reads the keys that are due and writes again those whose value or lease is wrong.
     async fn reassert(&self) {
         loop {
-            let next = self.0.doubtful.lock().values().min().copied();
+            let next = self.0.to_verify.lock().values().min().copied();
             tokio::select! {
                 () = runtime::sleep_until(next) => {}
-                () = self.0.doubted.notified() => continue,
+                () = self.0.verify_wanted.notified() => continue,
             }
             let now = runtime::now();
             let due: Vec<Arc<str>> = {
-                let mut doubtful = self.0.doubtful.lock();
-                doubtful.extract_if(.., |_, at| *at <= now).map(|(key, _)| key).take(MAX_OPS).collect()
+                let mut to_verify = self.0.to_verify.lock();
+                to_verify.extract_if(.., |_, at| *at <= now).map(|(key, _)| key).take(MAX_OPS).collect()
             };
             let mut written = self.0.writing.lock().await;
             let exports = self.0.exports.snapshot();
@@ -160,24 +160,24 @@ impl Exporter {
             let failed = rows.iter().zip(results).filter(|(_, result)| result.is_err());
             let failed: Vec<Arc<str>> = failed.map(|(row, _)| Arc::clone(&row.key)).collect();
             if !failed.is_empty() {
-                let mut doubtful = self.0.doubtful.lock();
-                doubtful.extend(failed.into_iter().map(|key| (key, now + RETRY)));
+                let mut to_verify = self.0.to_verify.lock();
+                to_verify.extend(failed.into_iter().map(|key| (key, now + RETRY)));
             }
         }
     }
 
     /// Reads the keys of these rows and puts those that differ in value or lease.
-    async fn verify(&self, rows: &[RowRef<Export>], written: &mut Written) -> Vec<Result<(), String>> {
+    async fn verify(&self, rows: &[RowRef<Export>], written: &mut Written) -> Vec<Result<(), Error>> {
         if rows.is_empty() {
             return Vec::new();
         }
         let reads = rows.iter().map(|row| kvstore::Op::Range(Range::key(bytes(&row.key))));
         let answer = match self.0.store.txn(Txn::when([]).then(reads)).await {
             Ok(answer) => answer,
-            Err(error) => return rows.iter().map(|_| Err(error.full())).collect(),
+            Err(error) => return rows.iter().map(|_| Err(error.clone())).collect(),
         };
         let held = self.0.leases.held();
-        let mut results: Vec<Result<(), String>> = rows.iter().map(|_| Ok(())).collect();
+        let mut results: Vec<Result<(), Error>> = rows.iter().map(|_| Ok(())).collect();
         let mut wrong = Vec::new();
         for (index, (row, found)) in rows.iter().zip(answer.results).enumerate() {
             let OpResult::Range(found) = found else { continue };
@@ -192,7 +192,11 @@ impl Exporter {
             }
         }
         if !wrong.is_empty() {
-            tracing::info!(keys = wrong.len(), first = &*rows[wrong[0].0].key, "keys of ours are put");
+            tracing::info!(
+                keys = wrong.len(),
+                first = &*rows[wrong[0].0].key,
+                "restored our keys that were missing or changed in the store"
+            );
         }
         let (indexes, ops): (Vec<usize>, Vec<Op<Export>>) = wrong.into_iter().unzip();
         for (index, result) in indexes.into_iter().zip(self.write(&ops, written).await) {
@@ -202,7 +206,7 @@ impl Exporter {
     }
 
     /// Carries out the operations, many in one transaction.
-    async fn write(&self, ops: &[Op<Export>], written: &mut Written) -> Vec<Result<(), String>> {
+    async fn write(&self, ops: &[Op<Export>], written: &mut Written) -> Vec<Result<(), Error>> {
         let mut outcome = Vec::with_capacity(ops.len());
         for run in transactions(ops) {
             outcome.extend(self.write_together(run, written).await);
@@ -211,21 +215,18 @@ impl Exporter {
     }
 
     /// Carries out the operations in one transaction.
-    async fn write_together(&self, ops: &[Op<Export>], written: &mut Written) -> Vec<Result<(), String>> {
+    async fn write_together(&self, ops: &[Op<Export>], written: &mut Written) -> Vec<Result<(), Error>> {
         let outcome = match self.transact(ops).await {
             Err(error) if !error.is_retryable() && ops.len() > 1 => {
-                // One key spoils the transaction, or its lease is gone: let each stand for itself.
+                // One operation makes the whole transaction fail, or its lease is gone: try each by itself.
                 let mut results = Vec::with_capacity(ops.len());
                 for op in ops {
                     let one = self.transact(std::slice::from_ref(op)).await;
-                    results.push(one.map_err(|error| error.full()));
+                    results.push(one);
                 }
                 results
             }
-            outcome => {
-                let outcome = outcome.map_err(|error| error.full());
-                ops.iter().map(|_| outcome.clone()).collect()
-            }
+            outcome => vec![outcome; ops.len()],
         };
         for (op, result) in ops.iter().zip(&outcome) {
             match (op, result) {
@@ -258,7 +259,7 @@ impl Exporter {
                 }
             }
             match self.0.store.txn(Txn::when([]).then(list)).await {
-                // With several leases it is not known which one: each key then stands for itself.
+                // With several leases it is not known which one is missing: the caller then tries each key by itself.
                 Err(error) if error.cause == Cause::LeaseNotFound && leases.len() == 1 && again => {
                     self.0.leases.handle_lease_not_found(leases[0]);
                     again = false;
@@ -272,12 +273,14 @@ impl Exporter {
 // === impl Target ===
 
 impl reconciler::Target<Export> for Target {
-    async fn apply(&mut self, batch: &[Op<Export>]) -> Vec<Result<(), String>> {
+    type Error = Error;
+
+    async fn apply(&mut self, batch: &[Op<Export>]) -> Vec<Result<(), Error>> {
         let exporter = &self.0;
         let mut written = exporter.0.writing.lock().await;
         let mut results = Vec::with_capacity(batch.len());
         for part in batch.chunks(MAX_OPS) {
-            let mut outcome: Vec<Result<(), String>> = part.iter().map(|_| Ok(())).collect();
+            let mut outcome: Vec<Result<(), Error>> = part.iter().map(|_| Ok(())).collect();
             let (mut known, mut fresh) = (Vec::new(), Vec::new());
             for (index, op) in part.iter().enumerate() {
                 match op {
@@ -303,11 +306,11 @@ impl reconciler::Target<Export> for Target {
         results
     }
 
-    async fn prune(&mut self, live: &Snapshot<Export>) -> Result<usize, String> {
+    async fn prune(&mut self, live: &Snapshot<Export>) -> Result<usize, Error> {
         let inner = &self.0.0;
         let mut count = 0;
         for prefix in &inner.owned {
-            let found = list(&*inner.store, prefix.clone(), 0).await.map_err(|error| error.full())?;
+            let found = list(&*inner.store, prefix.clone(), 0).await?;
             for kv in found.kvs {
                 let key = std::str::from_utf8(&kv.key).ok().map(Arc::<str>::from);
                 if key.is_some_and(|key| live.get(&key).is_some()) {
@@ -316,7 +319,7 @@ impl reconciler::Target<Export> for Target {
                 // Only as it was read: somebody may have written it since.
                 let delete = Txn::when([Compare::ModRevision(kv.key.clone(), kv.mod_revision)])
                     .then([kvstore::Op::delete(kv.key.clone())]);
-                let answer = inner.store.txn(delete).await.map_err(|error| error.full())?;
+                let answer = inner.store.txn(delete).await?;
                 count += usize::from(answer.succeeded);
             }
         }
@@ -324,8 +327,8 @@ impl reconciler::Target<Export> for Target {
     }
 }
 
-/// Operations that go together: any number, but at most one delete of a leased key. Several at one revision look like
-/// the end of a lease to readers, who then hold them.
+/// Splits operations into transactions, each with at most one delete of a leased key. Readers take several such deletes at one
+/// revision for the end of a lease, and hold them.
 fn transactions(ops: &[Op<Export>]) -> Vec<&[Op<Export>]> {
     let leased_delete = |op: &Op<Export>| matches!(op, Op::Delete(row) if row.leased);
     let (mut found, mut start) = (Vec::new(), 0);

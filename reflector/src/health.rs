@@ -1,4 +1,4 @@
-//! How fresh what we know of each store is, and what speaks for an unknown one.
+//! How old the data of each store is, and what proves that a restored or replaced store is complete.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -9,7 +9,7 @@ use model::ClusterName;
 use parking_lot::Mutex;
 use tokio::sync::Notify;
 
-/// Between two questions: a list costs the store something.
+/// The nodes are listed at most this often on request: each list is work for the store.
 const ASK: Duration = Duration::from_secs(10);
 
 /// The stores of a process by cluster, for status and metrics.
@@ -20,7 +20,7 @@ pub struct Freshness(Arc<Mutex<BTreeMap<ClusterName, Arc<StoreHealth>>>>);
 pub struct StoreHealth {
     lease_ttl: Duration,
     state: Mutex<State>,
-    /// The nodes are to be listed: somebody doubts the store.
+    /// Wakes the import of the nodes, to list them for another prefix that lacks keys.
     nodes_wanted: Notify,
 }
 
@@ -28,10 +28,10 @@ pub struct StoreHealth {
 struct State {
     prefixes: BTreeMap<&'static str, Prefix>,
     last_heartbeat: Option<Instant>,
-    /// Since when no heartbeat was late.
+    /// Since when every heartbeat came in time.
     fresh_since: Option<Instant>,
     nodes_back: Option<Instant>,
-    /// When they were last asked for.
+    /// When a list of the nodes was last requested.
     nodes_asked: Option<Instant>,
 }
 
@@ -42,10 +42,10 @@ struct Prefix {
     last_list: Option<Instant>,
 }
 
-/// What speaks for believing an unknown store.
+/// What proves that writers had time to write their keys again to a restored or replaced store.
 #[derive(Debug, Clone, Copy)]
 pub struct Evidence {
-    /// When the nodes that we knew were all found in it.
+    /// When all nodes that we knew were found in it.
     pub nodes_back: Option<Instant>,
     /// Since when the operator's heartbeats have been coming in time.
     pub fresh_since: Option<Instant>,
@@ -60,9 +60,9 @@ pub struct Evidence {
 pub struct SourceAge {
     /// The cluster.
     pub cluster: ClusterName,
-    /// What of it.
+    /// The resource, as `nodes` or `ip`.
     pub resource: &'static str,
-    /// How stale it may be: since the last event, list or heartbeat. `None` before the first list.
+    /// How old our data may be: the time since the last event, list or heartbeat. `None` before the first list.
     pub age: Option<Duration>,
     /// Since the last change.
     pub since_event: Option<Duration>,
@@ -124,12 +124,12 @@ impl StoreHealth {
         self.state.lock().nodes_back
     }
 
-    /// A prefix was heard of; `resource` names it, and the nodes' is `nodes`.
+    /// Events of a prefix came; `resource` names it, and is `nodes` for the nodes.
     pub fn handle_events(&self, now: Instant, resource: &'static str, events: &[Event]) {
         let listed = events.iter().any(|event| matches!(event, Event::ListDone | Event::Relisted { .. }));
         let mut state = self.state.lock();
         if resource == "nodes" && events.contains(&Event::StoreUnknown) {
-            // That they came back to the store before says nothing of this one.
+            // The nodes came back to the store before, which proves nothing about this one.
             state.nodes_back = None;
         }
         let prefix = state.prefixes.entry(resource).or_default();
@@ -139,13 +139,13 @@ impl StoreHealth {
         }
     }
 
-    /// A list had all the nodes that we knew.
+    /// A list contained all nodes that we knew.
     pub fn handle_nodes_back(&self, now: Instant) {
         self.state.lock().nodes_back = Some(now);
     }
 
-    /// A prefix lacks keys that we knew. The nodes' own may lack none and their watch just go on: that they are all there
-    /// is said by a list only, and nobody makes one unasked.
+    /// Another prefix lacks keys that we knew, so it must be known whether all nodes are there. Only a list shows that, and
+    /// without this request the import of the nodes would just continue its watch.
     pub fn ask_for_nodes(&self, now: Instant) {
         let mut state = self.state.lock();
         if state.nodes_asked.is_none_or(|asked| now.saturating_duration_since(asked) >= ASK) {
@@ -159,7 +159,7 @@ impl StoreHealth {
         self.nodes_wanted.notified().await;
     }
 
-    /// What speaks for believing what this prefix lacks.
+    /// The evidence for keys that this prefix lacks.
     pub fn evidence(&self, now: Instant, resource: &str) -> Evidence {
         let state = self.state.lock();
         let stale = Duration::from_secs(wire::heartbeat::STALE_SECS);
@@ -176,7 +176,7 @@ impl StoreHealth {
         let state = self.state.lock();
         let since = |at: Instant| now.saturating_duration_since(at);
         let age = |(resource, prefix): (&&'static str, &Prefix)| {
-            // A heartbeat on the same connection shows that a quiet prefix is quiet, not cut off.
+            // A heartbeat on the same connection shows that a prefix without events is not cut off.
             let last = prefix
                 .last_list
                 .map(|list| list.max(prefix.last_event.unwrap_or(list)).max(state.last_heartbeat.unwrap_or(list)));

@@ -1,4 +1,4 @@
-//! `cilium/.heartbeat` of a store: when it came is what counts, what it says is only looked at.
+//! Follows `cilium/.heartbeat` of a store. Only the time of its arrival counts; its value is checked, but not used.
 
 use std::sync::Arc;
 
@@ -12,14 +12,14 @@ const RESOURCE: &str = "heartbeat";
 // === impl Import ===
 
 impl Import {
-    /// Follows the heartbeat until the future is dropped. One that says nonsense is a heartbeat all the same, counted and
-    /// shown: whoever writes it may write other nonsense.
+    /// Follows the heartbeat until the future is dropped. One with an invalid value counts as a heartbeat and is shown as a
+    /// rejected key, because its writer may write other invalid values.
     pub async fn heartbeat(self) {
         let (mut follower, driver) = follow(self.store.clone(), wire::heartbeat::KEY);
         let watch = async {
             while let Some(events) = follower.next().await {
                 for event in &events {
-                    self.beat(event);
+                    self.handle_heartbeat(event);
                 }
             }
         };
@@ -29,7 +29,7 @@ impl Import {
         }
     }
 
-    fn beat(&self, event: &Event) {
+    fn handle_heartbeat(&self, event: &Event) {
         let rejected = |key: &[u8]| (self.cluster.clone(), Arc::<str>::from(String::from_utf8_lossy(key)));
         match event {
             Event::Created(kv) | Event::Modified(kv) => {
@@ -38,7 +38,7 @@ impl Import {
                 match wire::heartbeat::decode(&key, &kv.value) {
                     Ok(_) => drop(self.rejected.delete(&(cluster, key))),
                     Err(error) => {
-                        let error = format!("{error}: its arrival counts all the same").into();
+                        let error = format!("{error}; it still counts as a heartbeat").into();
                         self.reject(RESOURCE, Rejected { cluster, key, error });
                     }
                 }

@@ -5,7 +5,7 @@ use model::{ClusterId, ClusterIdLayout, ClusterName, NumericIdentity, Source};
 use statedb::{Row, Writer};
 use tables::{Identity, Origin};
 
-use crate::{Decode, Decoded, Held, Import};
+use crate::{Admitted, BrokenRule, Decode, Decoded, DeleteHold, Import, KeyError};
 
 /// The identities of one cluster.
 pub struct IdentityDecode {
@@ -45,27 +45,27 @@ impl Decode for IdentityDecode {
     type Row = Identity;
     const RESOURCE: &'static str = "identities";
     const REFUSAL_WITHDRAWS: bool = false;
-    const HELD: Held = Held::None;
+    const DELETE_HOLD: DeleteHold = DeleteHold::MassOnly;
 
-    fn decode(&self, key: &str, name: &str, kv: &KeyValue) -> Result<Decoded<Identity>, String> {
-        let (id, labels) = wire::identity::decode(key, name, &kv.value).map_err(|error| error.to_string())?;
+    fn decode(&self, key: &str, name: &str, kv: &KeyValue) -> Result<Decoded<Identity>, KeyError> {
+        let (id, labels) = wire::identity::decode(key, name, &kv.value)?;
         let cluster = &self.origin.cluster;
         if !self.in_range(id) {
-            return Err(format!("{key}: {id} is not in the range of {cluster}"));
+            return Err(BrokenRule::Identity { id, cluster: cluster.clone() }.of(key));
         }
         if labels.is_empty() {
-            return Err(format!("{key}: no labels"));
+            return Err(BrokenRule::NoLabels.of(key));
         }
         // Our own allocators are trusted, those of others are not.
         if self.origin.source == Source::ClusterMesh && labels.cluster() != Some(cluster.as_str()) {
-            return Err(format!("{key}: label k8s:{} is not {cluster}", model::keys::POLICY_CLUSTER));
+            return Err(BrokenRule::ClusterLabel(cluster.clone()).of(key));
         }
         let create_revision = kv.create_revision;
         Ok(Decoded::Row(Identity { id, labels, origin: self.origin.clone(), create_revision }))
     }
 
     /// Its number and its labels say all.
-    fn admit(&self, row: Identity) -> Result<(Identity, Option<String>), String> {
+    fn admit(&self, row: Identity) -> Admitted<Identity> {
         Ok((row, None))
     }
 

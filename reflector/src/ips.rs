@@ -7,7 +7,7 @@ use model::{ClusterId, ClusterIdLayout, ClusterName, NumericIdentity, Prefix, So
 use statedb::{Row, Writer};
 use tables::{IpClaim, Origin};
 
-use crate::{Border, Decode, Decoded, Held, Import, Mark};
+use crate::{Admitted, BrokenRule, ClaimValidator, Decode, Decoded, DeleteHold, Import, KeyError, Mark};
 
 /// The addresses that one cluster's store claims.
 pub struct IpDecode {
@@ -18,7 +18,7 @@ pub struct IpDecode {
     /// How identity numbers tell clusters apart.
     pub layout: ClusterIdLayout,
     /// For another cluster: what it may claim.
-    pub border: Option<Arc<dyn Border>>,
+    pub validator: Option<Arc<dyn ClaimValidator>>,
 }
 
 // === impl Import ===
@@ -36,7 +36,7 @@ impl Import {
             origin: Origin::new(self.source, self.cluster.clone()),
             cluster_id,
             layout,
-            border: self.border.clone(),
+            validator: self.validator.clone(),
         };
         self.run(decode, prefix, writer)
     }
@@ -48,12 +48,13 @@ impl Decode for IpDecode {
     type Row = IpClaim;
     const RESOURCE: &'static str = "ip";
     const REFUSAL_WITHDRAWS: bool = true;
-    const HELD: Held = Held::AtOnce;
+    const DELETE_HOLD: DeleteHold = DeleteHold::SameRevision;
 
-    fn decode(&self, key: &str, name: &str, kv: &KeyValue) -> Result<Decoded<IpClaim>, String> {
-        let mut entry = wire::ip::decode(key, name, &kv.value).map_err(|error| error.to_string())?;
+    fn decode(&self, key: &str, name: &str, kv: &KeyValue) -> Result<Decoded<IpClaim>, KeyError> {
+        let mut entry = wire::ip::decode(key, name, &kv.value)?;
         if !entry.identity.is_reserved() && !self.layout.owns(self.cluster_id, entry.identity) {
-            return Err(format!("{key}: ID: {} is not in the range of {}", entry.identity, self.origin.cluster));
+            let (id, cluster) = (entry.identity, self.origin.cluster.clone());
+            return Err(BrokenRule::AddressIdentity { id, cluster }.of(key));
         }
         if entry.identity == NumericIdentity::HOST {
             // Another host than ours.
@@ -62,8 +63,8 @@ impl Decode for IpDecode {
         Ok(Decoded::Row(IpClaim { origin: self.origin.clone(), entry }))
     }
 
-    fn admit(&self, row: IpClaim) -> Result<(IpClaim, Option<String>), String> {
-        self.border.as_ref().map_or(Ok(()), |border| border.ip(&row.entry))?;
+    fn admit(&self, row: IpClaim) -> Admitted<IpClaim> {
+        self.validator.as_ref().map_or(Ok(()), |validator| validator.ip(&row.entry))?;
         Ok((row, None))
     }
 
@@ -103,7 +104,7 @@ mod tests {
                 origin: Origin::new(Source::ClusterMesh, "west".parse().unwrap()),
                 cluster_id: ClusterId::try_new(2).unwrap(),
                 layout: ClusterIdLayout::Max255,
-                border: None,
+                validator: None,
             };
             let kv = crate::core::tests::kv("k", &format!(r#"{{"IP":"10.2.0.1","ID":{id}}}"#), 1);
             let got = match decode.decode("k", "10.2.0.1", &kv) {

@@ -7,7 +7,7 @@ use model::{ClusterId, ClusterName, NodeName, Source};
 use statedb::{Row, Writer};
 use tables::NodeRow;
 
-use crate::{Border, Decode, Decoded, Held, Import, Mark};
+use crate::{Admitted, BrokenRule, ClaimValidator, Decode, Decoded, DeleteHold, Import, KeyError, Mark};
 
 /// The nodes of one cluster.
 pub struct NodeDecode {
@@ -20,7 +20,7 @@ pub struct NodeDecode {
     /// The node whose row the agent writes itself.
     pub own: Option<NodeName>,
     /// For another cluster: what it may claim.
-    pub border: Option<Arc<dyn Border>>,
+    pub validator: Option<Arc<dyn ClaimValidator>>,
 }
 
 // === impl Import ===
@@ -39,7 +39,7 @@ impl Import {
             cluster_id,
             source: self.source,
             own,
-            border: self.border.clone(),
+            validator: self.validator.clone(),
         };
         self.run(decode, prefix, writer)
     }
@@ -51,18 +51,17 @@ impl Decode for NodeDecode {
     type Row = NodeRow;
     const RESOURCE: &'static str = "nodes";
     const REFUSAL_WITHDRAWS: bool = false;
-    const HELD: Held = Held::Each;
+    const DELETE_HOLD: DeleteHold = DeleteHold::Every;
 
-    fn decode(&self, key: &str, name: &str, kv: &KeyValue) -> Result<Decoded<NodeRow>, String> {
-        let mut node = wire::node::decode(key, name, &kv.value).map_err(|error| error.to_string())?;
+    fn decode(&self, key: &str, name: &str, kv: &KeyValue) -> Result<Decoded<NodeRow>, KeyError> {
+        let mut node = wire::node::decode(key, name, &kv.value)?;
         if node.cluster != self.cluster {
-            return Err(format!("{key}: Cluster: {} is not {}", node.cluster, self.cluster));
+            let expected = self.cluster.clone();
+            return Err(BrokenRule::Cluster { field: "Cluster", found: node.cluster, expected }.of(key));
         }
         if node.cluster_id != self.cluster_id {
-            return Err(format!(
-                "{key}: ClusterID: {} is not that of {}: {}",
-                node.cluster_id, self.cluster, self.cluster_id
-            ));
+            let (found, cluster, expected) = (node.cluster_id, self.cluster.clone(), self.cluster_id);
+            return Err(BrokenRule::ClusterId { field: "ClusterID", found, cluster, expected }.of(key));
         }
         if self.own.as_ref() == Some(&node.name) {
             return Ok(Decoded::Absent);
@@ -73,8 +72,8 @@ impl Decode for NodeDecode {
         Ok(Decoded::Row(NodeRow { node: Arc::new(node) }))
     }
 
-    fn admit(&self, row: NodeRow) -> Result<(NodeRow, Option<String>), String> {
-        self.border.as_ref().map_or(Ok(()), |border| border.node(&row.node))?;
+    fn admit(&self, row: NodeRow) -> Admitted<NodeRow> {
+        self.validator.as_ref().map_or(Ok(()), |validator| validator.node(&row.node))?;
         Ok((row, None))
     }
 
@@ -118,14 +117,14 @@ mod tests {
             cluster_id: ClusterId::try_new(1).unwrap(),
             source: Source::Kvstore,
             own: Some("self".parse().unwrap()),
-            border: None,
+            validator: None,
         };
         let check = |name: &str, value: &str, expect: &str| {
             let kv = crate::core::tests::kv(name, value, 1);
             let got = match decode.decode("k", name, &kv) {
                 Ok(Decoded::Row(row)) => format!("{} {}", row.node.name, row.node.source),
                 Ok(Decoded::Absent) => "absent".to_owned(),
-                Err(error) => error,
+                Err(error) => error.to_string(),
             };
             assert_eq!(got, expect, "{value}");
         };

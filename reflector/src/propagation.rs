@@ -13,10 +13,10 @@ use model::{ClusterName, L3n4Addr, Prefix};
 use parking_lot::Mutex;
 use prometheus::{HistogramOpts, HistogramVec, Registry};
 
-/// Longer than this nothing takes that still arrives.
+/// A change that takes longer than this will not arrive any more.
 const FORGET: Duration = Duration::from_secs(30);
 
-/// Marks at one time: a burst larger than this is measured in part.
+/// How many changes are measured at one time; of a larger burst only a part is.
 const MARKS: usize = 65_536;
 
 /// What of a row shows in the kernel.
@@ -28,7 +28,7 @@ pub enum Mark {
     Backend(L3n4Addr),
 }
 
-/// Measures. Clones share.
+/// Measures the time of changes. Clones share their data.
 #[derive(Clone)]
 pub struct Propagation(Arc<Inner>);
 

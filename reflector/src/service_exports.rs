@@ -5,10 +5,10 @@ use std::sync::Arc;
 use jiff::Timestamp;
 use model::{ClusterId, ClusterName, Service, ServiceName, ServicePort};
 use statedb::{Index, Row};
-use tables::ExportWish;
+use tables::ServiceExportSpec;
 use wire::service_export::{ExportPort, ServiceExport, SessionAffinity};
 
-use crate::{Border, Decoded, Mark, Shared};
+use crate::{Admitted, ClaimValidator, Decoded, KeyError, Mark, Shared};
 
 /// A service that a remote cluster offers to all clusters through the Multi-Cluster Services API.
 #[derive(Debug, Clone, PartialEq)]
@@ -39,8 +39,8 @@ impl Shared for RemoteExport {
         wire::service_export::prefix(source, cluster)
     }
 
-    fn read(key: &str, name: &str, value: &[u8]) -> Result<Decoded<Self>, String> {
-        let export = wire::service_export::decode(key, name, value).map_err(|error| error.to_string())?;
+    fn read(key: &str, name: &str, value: &[u8]) -> Result<Decoded<Self>, KeyError> {
+        let export = wire::service_export::decode(key, name, value)?;
         Ok(Decoded::Row(Self(Arc::new(export))))
     }
 
@@ -49,7 +49,7 @@ impl Shared for RemoteExport {
     }
 
     /// It has a name and ports, and no address that could be another one's.
-    fn admit(self, _border: &dyn Border) -> Result<(Self, Option<String>), String> {
+    fn admit(self, _validator: &dyn ClaimValidator) -> Admitted<Self> {
         Ok((self, None))
     }
 
@@ -60,7 +60,7 @@ impl Shared for RemoteExport {
 }
 
 /// What our cluster offers to all, of a Service and its ServiceExport; `None` for what has no endpoints of ours.
-pub fn service_export(cluster: &ClusterName, service: &Service, wish: &ExportWish) -> Option<ServiceExport> {
+pub fn service_export(cluster: &ClusterName, service: &Service, wish: &ServiceExportSpec) -> Option<ServiceExport> {
     let port = |port: &ServicePort| ExportPort {
         name: port.name.clone(),
         protocol: port.proto.to_string(),

@@ -6,7 +6,7 @@ use std::sync::Arc;
 use model::{ClusterId, ClusterName, L3n4Addr, PortProto};
 use tables::RemoteService;
 
-use crate::{Border, Decoded, Mark, Shared};
+use crate::{Admitted, ClaimValidator, Decoded, KeyError, Mark, Shared};
 
 impl Shared for RemoteService {
     const RESOURCE: &'static str = "services";
@@ -15,8 +15,8 @@ impl Shared for RemoteService {
         wire::service::prefix(source, cluster)
     }
 
-    fn read(key: &str, name: &str, value: &[u8]) -> Result<Decoded<Self>, String> {
-        let service = wire::service::decode(key, name, value).map_err(|error| error.to_string())?;
+    fn read(key: &str, name: &str, value: &[u8]) -> Result<Decoded<Self>, KeyError> {
+        let service = wire::service::decode(key, name, value)?;
         Ok(match service.shared {
             true => Decoded::Row(Self { service: Arc::new(service) }),
             false => Decoded::Absent,
@@ -27,8 +27,8 @@ impl Shared for RemoteService {
         Some(self.service.cluster_id)
     }
 
-    fn admit(self, border: &dyn Border) -> Result<(Self, Option<String>), String> {
-        let (service, left_out) = border.service(Arc::unwrap_or_clone(self.service))?;
+    fn admit(self, validator: &dyn ClaimValidator) -> Admitted<Self> {
+        let (service, left_out) = validator.service(Arc::unwrap_or_clone(self.service))?;
         Ok((Self { service: Arc::new(service) }, left_out))
     }
 
@@ -53,13 +53,13 @@ mod tests {
             let decode = SharedDecode::<RemoteService> {
                 cluster: "west".parse().unwrap(),
                 cluster_id: ClusterId::try_new(2).unwrap(),
-                border: None,
+                validator: None,
                 kind: Default::default(),
             };
             let got = match decode.decode("k", "ns/s", &crate::core::tests::kv("k", value, 1)) {
                 Ok(Decoded::Row(_)) => "row".to_owned(),
                 Ok(Decoded::Absent) => "absent".to_owned(),
-                Err(error) => error,
+                Err(error) => error.to_string(),
             };
             assert_eq!(got, expect, "{value}");
         }

@@ -1,5 +1,5 @@
-//! What a cluster shares under its own name: services, their endpoint slices, service exports. No lease holds these keys, and
-//! `<namespace>/<name>` is the rest of each.
+//! Imports what a cluster shares under its own name: services, their endpoint slices and service exports. These keys have no
+//! lease, and end with `<namespace>/<name>`.
 
 use std::marker::PhantomData;
 use std::sync::Arc;
@@ -8,7 +8,7 @@ use kvstore::KeyValue;
 use model::{ClusterId, ClusterName, ServiceName};
 use statedb::{Row, Writer};
 
-use crate::{Border, Decode, Decoded, Held, Import, Mark};
+use crate::{Admitted, BrokenRule, ClaimValidator, Decode, Decoded, DeleteHold, Import, KeyError, Mark};
 
 /// A row of what is shared.
 pub trait Shared: Row<Key = (ServiceName, ClusterName)> {
@@ -23,17 +23,17 @@ pub trait Shared: Row<Key = (ServiceName, ClusterName)> {
     /// # Errors
     ///
     /// As [`Decode::decode`].
-    fn read(key: &str, name: &str, value: &[u8]) -> Result<Decoded<Self>, String>;
+    fn read(key: &str, name: &str, value: &[u8]) -> Result<Decoded<Self>, KeyError>;
 
     /// The number of its cluster, where it says one.
     fn cluster_id(&self) -> Option<ClusterId>;
 
-    /// What of it may be used, and what was left out.
+    /// As [`Decode::admit`].
     ///
     /// # Errors
     ///
     /// As [`Decode::admit`].
-    fn admit(self, border: &dyn Border) -> Result<(Self, Option<String>), String>;
+    fn admit(self, validator: &dyn ClaimValidator) -> Admitted<Self>;
 
     /// As [`Decode::marks`].
     fn marks(before: Option<&Self>, after: Option<&Self>) -> Vec<Mark>;
@@ -46,7 +46,7 @@ pub struct SharedDecode<T> {
     /// Its number.
     pub cluster_id: ClusterId,
     /// What it may claim.
-    pub border: Option<Arc<dyn Border>>,
+    pub validator: Option<Arc<dyn ClaimValidator>>,
     /// Of this kind.
     pub kind: PhantomData<fn() -> T>,
 }
@@ -61,8 +61,8 @@ impl Import {
         writer: Writer<T>,
     ) -> impl Future<Output = ()> + Send + 'static {
         let prefix = T::prefix(self.wire_source(), &self.cluster);
-        let (cluster, border) = (self.cluster.clone(), self.border.clone());
-        self.run(SharedDecode { cluster, cluster_id, border, kind: PhantomData }, prefix, writer)
+        let (cluster, validator) = (self.cluster.clone(), self.validator.clone());
+        self.run(SharedDecode { cluster, cluster_id, validator, kind: PhantomData }, prefix, writer)
     }
 }
 
@@ -72,25 +72,29 @@ impl<T: Shared> Decode for SharedDecode<T> {
     type Row = T;
     const RESOURCE: &'static str = T::RESOURCE;
     const REFUSAL_WITHDRAWS: bool = false;
-    const HELD: Held = Held::None;
+    const DELETE_HOLD: DeleteHold = DeleteHold::MassOnly;
 
-    fn decode(&self, key: &str, name: &str, kv: &KeyValue) -> Result<Decoded<T>, String> {
+    fn decode(&self, key: &str, name: &str, kv: &KeyValue) -> Result<Decoded<T>, KeyError> {
         let read = T::read(key, name, &kv.value)?;
         let Decoded::Row(row) = &read else { return Ok(read) };
         let Self { cluster, cluster_id, .. } = self;
         let (_, owner) = row.key();
         if owner != *cluster {
-            return Err(format!("{key}: cluster: {owner} is not {cluster}"));
+            let expected = cluster.clone();
+            return Err(BrokenRule::Cluster { field: "cluster", found: owner, expected }.of(key));
         }
         match row.cluster_id().filter(|id| id != cluster_id) {
-            Some(id) => Err(format!("{key}: clusterID: {id} is not that of {cluster}: {cluster_id}")),
+            Some(found) => {
+                let (cluster, expected) = (cluster.clone(), *cluster_id);
+                Err(BrokenRule::ClusterId { field: "clusterID", found, cluster, expected }.of(key))
+            }
             None => Ok(read),
         }
     }
 
-    fn admit(&self, row: T) -> Result<(T, Option<String>), String> {
-        match &self.border {
-            Some(border) => row.admit(&**border),
+    fn admit(&self, row: T) -> Admitted<T> {
+        match &self.validator {
+            Some(validator) => row.admit(&**validator),
             None => Ok((row, None)),
         }
     }

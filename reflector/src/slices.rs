@@ -7,7 +7,7 @@ use std::sync::Arc;
 use model::{ClusterId, ClusterName};
 use tables::RemoteSlice;
 
-use crate::{Border, Decoded, Mark, Shared};
+use crate::{Admitted, BrokenRule, ClaimValidator, Decoded, KeyError, Mark, Shared};
 
 impl Shared for RemoteSlice {
     const RESOURCE: &'static str = "endpointslices";
@@ -16,10 +16,10 @@ impl Shared for RemoteSlice {
         wire::endpoint_slice::prefix(source, cluster)
     }
 
-    fn read(key: &str, name: &str, value: &[u8]) -> Result<Decoded<Self>, String> {
-        let slice = wire::endpoint_slice::decode(key, name, value).map_err(|error| error.to_string())?;
+    fn read(key: &str, name: &str, value: &[u8]) -> Result<Decoded<Self>, KeyError> {
+        let slice = wire::endpoint_slice::decode(key, name, value)?;
         if slice.service().is_none() {
-            return Err(format!("{key}: labels: {} names no Service", model::SERVICE_NAME));
+            return Err(BrokenRule::NoService.of(key));
         }
         Ok(Decoded::Row(Self { slice: Arc::new(slice) }))
     }
@@ -28,8 +28,8 @@ impl Shared for RemoteSlice {
         Some(self.slice.cluster_id)
     }
 
-    fn admit(self, border: &dyn Border) -> Result<(Self, Option<String>), String> {
-        let (slice, left_out) = border.slice(Arc::unwrap_or_clone(self.slice))?;
+    fn admit(self, validator: &dyn ClaimValidator) -> Admitted<Self> {
+        let (slice, left_out) = validator.slice(Arc::unwrap_or_clone(self.slice))?;
         Ok((Self { slice: Arc::new(slice) }, left_out))
     }
 
@@ -67,7 +67,7 @@ mod tests {
             let decode = SharedDecode::<RemoteSlice> {
                 cluster: "west".parse().unwrap(),
                 cluster_id: ClusterId::try_new(2).unwrap(),
-                border: None,
+                validator: None,
                 kind: Default::default(),
             };
             let mut kv = crate::core::tests::kv("k", "", 1);
@@ -75,7 +75,7 @@ mod tests {
             let got = match decode.decode("k", "ns/s", &kv) {
                 Ok(Decoded::Row(_)) => "row".to_owned(),
                 Ok(Decoded::Absent) => "absent".to_owned(),
-                Err(error) => error,
+                Err(error) => error.to_string(),
             };
             assert_eq!(got, expect);
         }

@@ -10,15 +10,16 @@ use model::{ClusterName, NumericIdentity, Source};
 use parking_lot::Mutex;
 use statedb::disk::{self, DiskError};
 use statedb::{Reader, Row, RowRef, Writer};
-use tables::{Identity, IpClaim, NodeRow, Origin, RemoteService, RemoteSlice};
+use tables::{Identity, IpClaim, NodeRow, Origin, RemoteService, RemoteSlice, ServiceAddresses};
 
 /// Snapshots are written at most this often.
 const INTERVAL: Duration = Duration::from_secs(10);
 
-/// And so seldom that writing them takes at most a twentieth of the time.
+/// The pause after a snapshot is at least this many times as long as writing it took.
 const SHARE: u32 = 20;
 
-/// One at a time: what [`save_loop`] has begun goes on when it is dropped, and the next one would write into the same file.
+/// Allows one writer at a time: a write that [`save_loop`] began goes on after the loop was dropped, and the next one would write
+/// into the same file.
 static WRITING: Mutex<()> = Mutex::new(());
 
 /// A table that survives in snapshots.
@@ -77,14 +78,16 @@ pub async fn save_loop<R: Persist>(folder: PathBuf, reader: Reader<R>) {
     let mut watch = reader.watch();
     loop {
         watch.changed().await;
-        // Before the wait, a burst; after it, its outcome.
+        // Changes come in bursts: wait, and write their result once.
         tokio::time::sleep(INTERVAL).await;
         let (rows, folder) = (reader.clone(), Arc::clone(&folder));
         let start = std::time::Instant::now();
         match tokio::task::spawn_blocking(move || save(&folder, &rows)).await {
             Ok(Ok(())) => {}
-            Ok(Err(error)) => tracing::error!(table = R::TABLE, %error, "rows would not survive a restart"),
-            Err(error) => tracing::error!(table = R::TABLE, %error, "snapshot task failed"),
+            Ok(Err(error)) => {
+                tracing::error!(table = R::TABLE, error = runtime::chain(&error), "cannot save rows for the next start")
+            }
+            Err(error) => tracing::error!(table = R::TABLE, %error, "saving rows failed"),
         }
         tokio::time::sleep((start.elapsed() * SHARE).saturating_sub(INTERVAL)).await;
     }
@@ -160,5 +163,17 @@ impl Persist for RemoteSlice {
 
     fn restored(_: ClusterName, name: &str, value: &[u8]) -> Option<Self> {
         Some(Self { slice: Arc::new(wire::endpoint_slice::decode("snapshot", name, value).ok()?) })
+    }
+}
+
+impl Persist for ServiceAddresses {
+    fn record(&self) -> Option<(ClusterName, String, Vec<u8>)> {
+        let value = wire::own::encode_service_addresses(&self.ips);
+        Some((self.cluster.clone(), self.service.to_string(), value))
+    }
+
+    fn restored(cluster: ClusterName, name: &str, value: &[u8]) -> Option<Self> {
+        let ips = wire::own::decode_service_addresses("snapshot", value).ok()?;
+        Some(Self { cluster, service: name.parse().ok()?, ips })
     }
 }

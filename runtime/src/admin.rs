@@ -1,6 +1,6 @@
-//! The admin server: `/healthz`, `/readyz`, `/metrics`, and tables where a process has nothing else to show them.
+//! The admin server: `/healthz`, `/readyz` and `/metrics`. A process without another API also shows its tables here.
 //!
-//! Liveness means that this process's own loop runs, never that a store answers.
+//! `/healthz` reports only that this process's own event loop runs. It does not depend on any store.
 
 use std::net::SocketAddr;
 use std::sync::Arc;
@@ -27,7 +27,7 @@ pub enum AdminError {
     },
 }
 
-/// A table by its name, as text.
+/// Prints the table with the given name, or returns `None` if there is no such table.
 pub type ShowTable = Arc<dyn Fn(&str) -> Option<String> + Send + Sync>;
 
 /// Who may read metrics: they name nodes, remote clusters and what fails.
@@ -39,63 +39,40 @@ pub enum Audience {
     Local,
 }
 
+/// Options of the admin server besides health and readiness.
+#[derive(Clone)]
+pub struct AdminPages {
+    /// Who may read the metrics.
+    pub metrics_for: Audience,
+    /// Tables under `/v1/statedb/TABLE`, for a process that has no other API.
+    pub tables: Option<ShowTable>,
+}
+
+// === impl AdminPages ===
+
+impl Default for AdminPages {
+    /// Everybody may read the metrics; no tables are shown.
+    fn default() -> Self {
+        Self { metrics_for: Audience::All, tables: None }
+    }
+}
+
 /// Serves on `address` until the tasks stop; returns the bound address.
-///
-/// # Errors
-///
-/// [`AdminError::Listen`].
-pub async fn serve(
+pub(crate) async fn serve(
     tasks: &Tasks,
     address: SocketAddr,
     readiness: Readiness,
     registry: Registry,
+    pages: AdminPages,
 ) -> Result<SocketAddr, AdminError> {
-    serve_pages_of(tasks, address, readiness, registry, Arc::new(|_| None), Audience::All).await
-}
-
-/// The same, with metrics for some callers only.
-///
-/// # Errors
-///
-/// [`AdminError::Listen`].
-pub async fn serve_for(
-    tasks: &Tasks,
-    address: SocketAddr,
-    readiness: Readiness,
-    registry: Registry,
-    audience: Audience,
-) -> Result<SocketAddr, AdminError> {
-    serve_pages_of(tasks, address, readiness, registry, Arc::new(|_| None), audience).await
-}
-
-/// The same, and `/v1/statedb/TABLE`.
-///
-/// # Errors
-///
-/// [`AdminError::Listen`].
-pub async fn serve_with_tables(
-    tasks: &Tasks,
-    address: SocketAddr,
-    readiness: Readiness,
-    registry: Registry,
-    tables: ShowTable,
-) -> Result<SocketAddr, AdminError> {
-    serve_pages_of(tasks, address, readiness, registry, tables, Audience::All).await
-}
-
-async fn serve_pages_of(
-    tasks: &Tasks,
-    address: SocketAddr,
-    readiness: Readiness,
-    registry: Registry,
-    tables: ShowTable,
-    audience: Audience,
-) -> Result<SocketAddr, AdminError> {
+    let AdminPages { metrics_for, tables } = pages;
     let listen = |source| AdminError::Listen { address, source };
     let listener = TcpListener::bind(address).await.map_err(listen)?;
     let bound = listener.local_addr().map_err(listen)?;
-    let show =
-        move |name: String| tables(&name).ok_or_else(|| (StatusCode::NOT_FOUND, format!("there is no table {name}\n")));
+    let show = move |name: String| {
+        let text = tables.as_ref().and_then(|show| show(&name));
+        text.ok_or_else(|| (StatusCode::NOT_FOUND, format!("there is no table {name}\n")))
+    };
     let router = Router::new()
         .route("/v1/statedb/{table}", get(move |Path(name)| std::future::ready(show(name))))
         .route("/healthz", get(|| async { "ok\n" }))
@@ -113,7 +90,7 @@ async fn serve_pages_of(
             "/metrics",
             get(move |ConnectInfo(caller): ConnectInfo<SocketAddr>| {
                 std::future::ready(match metrics::text(&registry) {
-                    _ if !audience.has(caller) => {
+                    _ if !metrics_for.has(caller) => {
                         (StatusCode::FORBIDDEN, "metrics are for this machine only\n").into_response()
                     }
                     Ok(text) => text.into_response(),

@@ -1,7 +1,8 @@
-//! Where an option's value comes from: flag, then environment, then `--config-dir`, then `--config`, then default.
+//! Collects a process's options from five sources. In order of precedence: flag, environment variable, `--config-dir`,
+//! `--config`, default.
 //!
-//! Values of all of them are read alike: as the option's definition says ([`value`]), in the forms that people and other
-//! programs use.
+//! Values from every source are parsed in the same way ([`value`]): by the option's definition, and in all the
+//! notations that people and other programs use.
 
 mod file;
 mod given;
@@ -20,51 +21,53 @@ use crate::{distance, read_config_dir};
 
 pub use refused::GatherError;
 
-/// Prefixes of environment variables, first one wins. Cilium's own is honoured so that manifests carry over.
+/// Prefixes of environment variables; the first one wins. Cilium's prefix is accepted so that its manifests still work.
 const PREFIXES: [&str; 2] = ["CAUSEWAY_", "CILIUM_"];
 
-/// A name this close to an option's is a slip, not another program's option.
+/// A name within this edit distance of an option's name is treated as a typo, not as another program's option.
 const SLIP: usize = 2;
 
-/// What names can mean.
+/// The option names that are recognised.
 #[derive(Clone, Copy)]
 pub struct Known<'a> {
     /// The process, with its options.
     pub command: &'a clap::Command,
-    /// Options of processes that share its files.
+    /// Options of other processes that read the same files.
     pub others: &'a [String],
-    /// What a value means to an option of another program that ours stands in for; `None` when it has no such option.
+    /// Interprets an option of a program that ours replaces (such as Cilium). Takes name and value; returns `None` for
+    /// an unknown name.
     pub foreign: &'a dyn Fn(&str, &str) -> Option<Foreign>,
 }
 
-/// An option that is not ours, by its value.
+/// The effect of another program's option, given its value.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub enum Foreign {
-    /// It asks for nothing that is not there.
+    /// The value requests nothing that we lack, so the option can be ignored.
     Idle,
-    /// It asks for something that is not there: what, and what there is instead.
+    /// The value requests a feature that we lack. The text names the feature and what to use instead.
     Lacking(&'static str),
 }
 
-/// The arguments of a process from all of its sources.
+/// The arguments of a process, collected from all sources.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
 pub struct Gathered {
-    /// In front of those that were given, so that a flag on the command line wins.
+    /// All arguments. Those from files and the environment come first, so that a flag on the command line wins.
     pub arguments: Vec<OsString>,
-    /// Files of `--config-dir` that name no option: a ConfigMap that other programs share has many.
+    /// Files of `--config-dir` that match no option. There can be many when other programs share the ConfigMap.
     pub unknown: Vec<String>,
-    /// A sentence for each option of `--config-dir` that asks for what is not there.
+    /// One sentence for each option of `--config-dir` that requests a feature we lack.
     pub lacking: Vec<String>,
-    /// Where an option that is not on the command line comes from: a file, or a variable.
+    /// The file or variable that set each option, for options that are not on the command line.
     pub origins: BTreeMap<String, String>,
 }
 
-/// Adds the options of the environment, of `--config-dir` and of `--config` files to those `given`. `names` are the
-/// environment's.
+/// Adds options from the environment, `--config-dir` and `--config` files to the `given` arguments. `names` lists the
+/// names of all environment variables.
 ///
 /// # Errors
 ///
-/// When a file or the directory cannot be read, and when a name in them is no option.
+/// When a file or the directory cannot be read, or contains an unknown option. In `--config-dir`, an unknown name is an
+/// error only if it resembles one of our options.
 pub fn gather(
     known: Known<'_>,
     given: &[OsString],
@@ -131,16 +134,17 @@ pub fn gather(
 // === impl Known ===
 
 impl<'a> Known<'a> {
-    /// The process's own, by name.
+    /// The process's own options, by name.
     fn options(self) -> Vec<(&'a str, &'a Arg)> {
         self.command.get_arguments().filter_map(|arg| Some((arg.get_long()?, arg))).collect()
     }
 }
 
-/// An option of a file or variable as an argument; none for a switch that is off, and for a value that is the default.
+/// Converts an option from a file or variable to an argument. Returns `None` for a switch that is off, and for a value
+/// that means the default.
 fn argument(name: &str, arg: &Arg, value: String, origin: &str) -> Result<Option<OsString>, GatherError> {
     if matches!(arg.get_action(), ArgAction::SetTrue) {
-        let Some(on) = crate::forms::truth(&value) else {
+        let Some(on) = crate::option_values::truth(&value) else {
             return Err(GatherError::Switch { name: name.to_owned(), place: origin.to_owned(), value });
         };
         return Ok(on.then(|| format!("--{name}").into()));
@@ -148,7 +152,8 @@ fn argument(name: &str, arg: &Arg, value: String, origin: &str) -> Result<Option
     Ok(value::read(arg, &value).map(|value| format!("--{name}={value}").into()))
 }
 
-/// Only our own prefix: what Cilium's other programs are told is none of our business.
+/// Checks for misspelled options. Only variables with our own prefix are checked: Cilium's are meant for its programs,
+/// too.
 fn check_environment(known: &[&str], names: impl Iterator<Item = String>) -> Result<(), GatherError> {
     for name in names {
         let Some(rest) = name.strip_prefix(PREFIXES[0]) else { continue };
@@ -167,11 +172,11 @@ fn variable(prefix: &str, option: &str) -> String {
     format!("{prefix}{}", option.to_uppercase().replace('-', "_"))
 }
 
-/// The option that a name was probably meant to be.
+/// The option that a misspelled name probably means.
 fn slip(options: &[&str], name: &str) -> Option<String> {
     let far = |option: &&&str| distance(option, &plain(name));
     let nearest = options.iter().min_by_key(far)?;
-    // Of a short name two letters are most of it.
+    // In a short name, two letters are too large a part: allow one edit per four letters.
     let allowed = SLIP.min(nearest.len() / 4);
     (far(&nearest) <= allowed).then(|| (*nearest).to_owned())
 }

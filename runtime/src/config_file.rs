@@ -1,7 +1,7 @@
-//! Options from a YAML file: a key per option, each with a scalar or a list of scalars.
+//! Reads options from a YAML file: one key per option, with a scalar or a list of scalars as its value.
 //!
-//! Values keep their spelling: `1.10` is not the number 1.1, and `010` is not eight. What they mean is the option's
-//! business. Nested mappings, anchors and further documents are refused, not ignored.
+//! Values are kept as written: `1.10` does not become the number 1.1, nor `010` the number 8. The option's own parser
+//! interprets them. Nested mappings, aliases and additional documents are errors.
 
 use std::fs::File;
 use std::io::{self, Read};
@@ -9,12 +9,12 @@ use std::path::{Path, PathBuf};
 
 use granit_parser::{Event, Parser, ScalarStyle};
 
-use crate::text::decode;
+use crate::text_file::decode;
 
-/// A file of more bytes is none of ours: every option of every process, commented, takes a tenth of it.
+/// Maximum size of a configuration file. All options of all processes, with comments, need about a tenth of it.
 const MAX_BYTES: u64 = 1 << 20;
 
-/// An option as a file has it.
+/// One option as written in a file.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub(crate) struct Setting {
     pub(crate) name: String,
@@ -33,30 +33,30 @@ pub enum ConfigFileError {
         /// Why.
         source: io::Error,
     },
-    /// Too many bytes.
+    /// The file is larger than `MAX_BYTES`.
     #[error("--config: {} has more than {MAX_BYTES} bytes: is it the right file?", .0.display())]
     TooLarge(PathBuf),
-    /// Bytes that are no text.
+    /// The file is not UTF-8.
     #[error("--config: {}:{line} is not UTF-8: save the file as UTF-8", path.display())]
     Encoding {
         /// The file.
         path: PathBuf,
-        /// The first line that is none.
+        /// The first line that is not UTF-8.
         line: usize,
     },
-    /// It is not YAML, or YAML of another shape.
+    /// The file is not valid YAML, or not a flat list of options.
     #[error("--config: {}:{line}: {what}", path.display())]
     Form {
         /// The file.
         path: PathBuf,
-        /// Where.
+        /// The line with the error.
         line: usize,
-        /// The rule that it breaks.
+        /// What is wrong.
         what: String,
     },
 }
 
-/// The options of a file, by name: for commands that look at what processes are given.
+/// Reads the options of a file as name and value, for commands that inspect the configuration of processes.
 ///
 /// # Errors
 ///
@@ -65,11 +65,11 @@ pub fn read_options(path: &Path) -> Result<Vec<(String, String)>, ConfigFileErro
     Ok(read(path)?.into_iter().map(|setting| (setting.name, setting.value)).collect())
 }
 
-/// Reads a file's options, in their order. A key without a value is as if it were not there.
+/// Reads a file's options in order. A key without a value is skipped.
 pub(crate) fn read(path: &Path) -> Result<Vec<Setting>, ConfigFileError> {
     let failed = |source| ConfigFileError::Read { path: path.to_owned(), source };
     let mut bytes = Vec::new();
-    // Bounded by what is read, not by the size: a pipe has none.
+    // Limits the bytes read instead of checking the file size, because a pipe has no size.
     File::open(path).map_err(failed)?.take(MAX_BYTES + 1).read_to_end(&mut bytes).map_err(failed)?;
     if bytes.len() as u64 > MAX_BYTES {
         return Err(ConfigFileError::TooLarge(path.to_owned()));
@@ -78,15 +78,15 @@ pub(crate) fn read(path: &Path) -> Result<Vec<Setting>, ConfigFileError> {
     parse(&text).map_err(|(line, what)| ConfigFileError::Form { path: path.to_owned(), line, what })
 }
 
-/// The options, or a line and the rule that it breaks.
+/// Parses the options. An error has the line and a description.
 pub(crate) fn parse(text: &str) -> Result<Vec<Setting>, (usize, String)> {
     const FORM: &str = "a configuration is a list of lines such as `cluster-name: east`";
     let mut settings: Vec<Setting> = Vec::new();
-    // The option whose value comes next, and the items of its list.
+    // `name` is the option whose value comes next, `items` the elements of its list so far.
     let (mut name, mut items): (Option<(String, usize)>, Option<Vec<String>>) = (None, None);
     let (mut documents, mut depth) = (0, 0);
-    // The parser takes 32 comments in a row after a key without a value, and a commented file has more. A line that begins
-    // with `#` is a comment wherever it stands, for longer values are indented.
+    // The parser accepts at most 32 consecutive comments after a key without a value, and a commented file has more. So
+    // remove them first. A line that begins with `#` is always a comment, because continued values are indented.
     let lines = text.lines().map(|line| if line.starts_with('#') { "" } else { line });
     let text = lines.collect::<Vec<_>>().join("\n");
     for next in Parser::new_from_str(&text) {

@@ -1,48 +1,50 @@
-//! The skeleton of every process: logging, signals, the owner of its tasks, readiness, metrics, the admin server.
+//! The skeleton of every process: logging, signals, task ownership, readiness, metrics and the admin server.
 //!
 //! ```text
-//!   main ── Process::start ──> Tasks (spawn, notice death, drain) ── Readiness (handles) ── admin HTTP
-//!                  └── ends when a signal arrives or a task dies, and says which
+//!   main ── Process::start ──> tasks (spawn, notice death, drain) ── readiness (handles) ── metrics ── admin HTTP
+//!                  └── until_end: a signal arrives or a task dies, and the log says which
 //! ```
-//! It knows nothing of Cilium, etcd or the kernel.
+//! This crate knows nothing of Cilium, etcd or the kernel.
 
 mod admin;
 mod arguments;
-mod begin;
-mod config;
+mod backoff;
+mod config_directory;
 mod config_file;
-mod directory;
-mod folder;
-mod forms;
-mod life;
+mod directory_watch;
+mod error_chain;
+mod http_server;
 mod logging;
 pub mod metrics;
-mod pages;
+mod option_values;
+mod private_directory;
+mod process;
+mod process_limits;
 mod readiness;
 mod signals;
 mod spelling;
 mod tasks;
-mod text;
+mod text_file;
 mod time;
 
-pub use admin::{
-    AdminError, Audience, ShowTable, serve as serve_admin, serve_for as serve_admin_for, serve_with_tables,
-};
+pub use admin::{AdminError, AdminPages, Audience, ShowTable};
 pub use arguments::{Foreign, GatherError, Gathered, Known, gather as gather_arguments};
-pub use begin::{keep_files_private, max_open_files, raise_open_files};
-pub use config::{ConfigDirError, read_config_dir};
+pub use backoff::Backoff;
+pub use config_directory::{ConfigDirError, read_config_dir};
 pub use config_file::{ConfigFileError, read_options as read_config_file};
-pub use directory::DirectoryWatch;
-pub use folder::{Folder, FolderError};
-pub use forms::{listen_address, pairs};
-pub use life::until_end;
-pub use logging::{LogFormat, LogOptions, init as init_logging, replace_passwords, without_passwords};
-pub use pages::serve_pages;
+pub use directory_watch::{Changed, DirectoryWatch};
+pub use error_chain::chain;
+pub use http_server::serve_pages;
+pub use logging::{LogError, LogFormat, LogOptions, init as init_logging, replace_passwords, without_passwords};
+pub use option_values::{listen_address, pairs};
+pub use private_directory::{Folder, FolderError};
+pub use process::Process;
+pub use process_limits::{keep_files_private, max_open_files, raise_open_files};
 pub use readiness::{Readiness, Ready};
 pub use signals::terminated;
 pub use spelling::distance;
 pub use tasks::{Stopped, Tasks};
-pub use text::{read_text, text_of, without_mark};
+pub use text_file::{read_text, text_of, text_with_gaps, without_mark};
 #[cfg(feature = "chaos")]
 pub use time::scaled::follow_clock;
 pub use time::{now, sleep, sleep_until, wall};

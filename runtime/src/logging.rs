@@ -1,7 +1,7 @@
-//! Logs: one line an event on standard error, as logfmt or JSON, each with the process's ids.
+//! Logs to standard error, one line per event, as logfmt or JSON. Each line has the process's ids.
 //!
-//! A line that says the same again within [`repeats::QUIET`] is counted and not printed. Control characters are
-//! escaped, and so are passwords in addresses: what is logged comes from elsewhere.
+//! A line that repeats within [`repeats::QUIET`] is counted instead of printed. Logged text may come from outside, so
+//! control characters are escaped and passwords in URLs are hidden.
 
 mod line;
 mod passwords;
@@ -48,35 +48,53 @@ pub enum LogFormat {
     Json,
 }
 
-/// Installs the process's logger; `ids` stand on every line.
+/// Why logging could not be set up.
+#[derive(Debug, thiserror::Error)]
+pub enum LogError {
+    /// `--log-level` is invalid.
+    #[error("--log-level {level:?}: {why}; try info, debug or info,kvstore=debug")]
+    Level {
+        /// The value given.
+        level: String,
+        /// The parser's error.
+        why: tracing_subscriber::filter::ParseError,
+    },
+    /// `--log-opt` has an unsupported key or value.
+    #[error("--log-opt {0:?} is none of format=text, format=json, level=LEVEL")]
+    Option(String),
+    /// A logger is already installed.
+    #[error("install the logger: {0}")]
+    Install(Box<dyn std::error::Error + Send + Sync>),
+}
+
+/// Installs the process's logger; `ids` appear on every line.
 ///
 /// # Errors
 ///
-/// A sentence about an option that is not understood, or a second logger.
-pub fn init(options: &LogOptions, ids: &[(&'static str, String)]) -> Result<(), String> {
+/// When an option is invalid, or a logger is already installed.
+pub fn init(options: &LogOptions, ids: &[(&'static str, String)]) -> Result<(), LogError> {
     let (format, level) = options.resolve()?;
-    let filter = EnvFilter::try_new(&level)
-        .map_err(|error| format!("--log-level {level:?}: {error}; try info, debug or info,kvstore=debug"))?;
+    let filter = EnvFilter::try_new(&level).map_err(|why| LogError::Level { level, why })?;
     let format = Format { format, ids: ids.to_vec(), repeats: Mutex::default() };
     tracing_subscriber::fmt()
         .with_env_filter(filter)
         .with_writer(std::io::stderr)
         .event_format(format)
         .try_init()
-        .map_err(|error| format!("install the logger: {error}"))
+        .map_err(LogError::Install)
 }
 
 impl LogOptions {
-    fn resolve(&self) -> Result<(LogFormat, String), String> {
+    fn resolve(&self) -> Result<(LogFormat, String), LogError> {
         let (mut format, mut level) = (self.format, self.level.clone());
         for option in &self.options {
             match option.split_once('=') {
                 Some(("format", "text" | "text-ts")) => format = LogFormat::Text,
                 Some(("format", "json" | "json-ts")) => format = LogFormat::Json,
                 Some(("level", value)) => level = value.to_owned(),
-                // Where lines go that go to syslog; ours do not.
+                // `syslog.*` configures output to syslog, which we do not have. Accepted, but ignored.
                 Some((key, _)) if key.starts_with("syslog.") => {}
-                _ => return Err(format!("--log-opt {option:?} is none of format=text, format=json, level=LEVEL")),
+                _ => return Err(LogError::Option(option.clone())),
             }
         }
         let level = if self.debug { "debug" } else { plain_level(&level) };
@@ -84,8 +102,8 @@ impl LogOptions {
     }
 }
 
-/// Levels by the names that other loggers have for them: as a directive they would name a part of the program, and
-/// nothing would be logged. Directives stay as they are.
+/// Maps the level names of other loggers (such as `warning` or `fatal`) to ours. As a filter directive, such a name
+/// would be taken for a module, and nothing would be logged. Other text is returned unchanged.
 fn plain_level(text: &str) -> &str {
     let names = [("debug", "debug"), ("info", "info"), ("warn", "warn"), ("warning", "warn"), ("error", "error")];
     let above = [("fatal", "error"), ("panic", "error")];
@@ -139,13 +157,14 @@ mod tests {
             options: words.iter().map(|word| (*word).to_owned()).collect(),
             debug: false,
         };
-        assert_eq!(options(&["format=json", "level=debug"]).resolve(), Ok((LogFormat::Json, "debug".to_owned())));
-        assert_eq!(options(&[]).resolve(), Ok((LogFormat::Text, "info".to_owned())));
+        let resolve = |words: &[&str]| options(words).resolve().unwrap();
+        assert_eq!(resolve(&["format=json", "level=debug"]), (LogFormat::Json, "debug".to_owned()));
+        assert_eq!(resolve(&[]), (LogFormat::Text, "info".to_owned()));
         let level = |words: &[&str]| options(words).resolve().unwrap().1;
         assert_eq!(level(&["level=WARNING", "syslog.tag=x"]), "warn");
         assert_eq!(level(&["level=fatal"]), "error");
         assert_eq!(level(&["level=info,kvstore=debug"]), "info,kvstore=debug");
         assert_eq!(LogOptions { debug: true, ..options(&["level=info"]) }.resolve().unwrap().1, "debug");
-        assert!(options(&["format=xml"]).resolve().unwrap_err().contains("format=xml"));
+        assert!(options(&["format=xml"]).resolve().unwrap_err().to_string().contains("format=xml"));
     }
 }

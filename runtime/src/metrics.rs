@@ -1,27 +1,27 @@
-//! The process's metrics in Prometheus' text format.
+//! The process's metrics in the Prometheus text format.
 
 use prometheus::core::Collector;
 use prometheus::proto::MetricFamily;
 use prometheus::{CounterVec, Encoder, GaugeVec, Opts, Registry, TextEncoder};
 
-/// One sample of a family that is worked out when it is asked for: label values, and the value.
+/// One sample of a metric family that is computed on request: label values, and the value.
 pub type Sample = (Vec<String>, f64);
 
-/// Everything the registry holds, as `/metrics` answers it.
+/// Returns all metrics in the registry as text, as `/metrics` serves them.
 ///
 /// # Errors
 ///
-/// When a metric breaks the format's rules, which is a mistake in our own code.
+/// When a metric breaks the format's rules, which is a bug in our code.
 pub fn text(registry: &Registry) -> Result<String, prometheus::Error> {
     let mut buffer = Vec::new();
     TextEncoder::new().encode(&gather(registry), &mut buffer)?;
     String::from_utf8(buffer).map_err(|error| prometheus::Error::Msg(error.to_string()))
 }
 
-/// What the registry holds, and what every process counts of itself.
+/// Returns the metrics of the registry, and the file descriptor counts that every process has.
 pub fn gather(registry: &Registry) -> Vec<MetricFamily> {
     let mut families = registry.gather();
-    // The directory that is read is open meanwhile.
+    // Subtract one: reading the directory opens it.
     if let Ok(open) = std::fs::read_dir("/proc/self/fd") {
         let open = open.count().saturating_sub(1) as f64;
         families.push(gauge("process_open_fds", "Number of open file descriptors.", &[], vec![(Vec::new(), open)]));
@@ -31,21 +31,21 @@ pub fn gather(registry: &Registry) -> Vec<MetricFamily> {
     families
 }
 
-/// Registers a metric and hands it back.
+/// Registers a metric and returns it.
 ///
 /// # Panics
 ///
-/// When a metric of that name is registered already: two places in our own code claim one name.
+/// When a metric of that name is already registered, which is a bug in our code.
 pub fn register<M: Collector + Clone + 'static>(registry: &Registry, metric: M) -> M {
     registry.register(Box::new(metric.clone())).expect("each metric is registered once per process");
     metric
 }
 
-/// A family of gauges with these samples.
+/// Creates a family of gauges with these samples.
 ///
 /// # Panics
 ///
-/// When the name or a label does not parse, or a sample has other labels: mistakes in our own code.
+/// When a name or label is invalid, or a sample has a different number of labels: bugs in our code.
 pub fn gauge(name: &str, help: &str, labels: &[&str], samples: Vec<Sample>) -> MetricFamily {
     let vec = GaugeVec::new(Opts::new(name, help), labels).expect("names and labels are constants that parse");
     for (values, value) in samples {
@@ -55,11 +55,11 @@ pub fn gauge(name: &str, help: &str, labels: &[&str], samples: Vec<Sample>) -> M
     family(&vec)
 }
 
-/// A family of counters with these samples.
+/// Creates a family of counters with these samples.
 ///
 /// # Panics
 ///
-/// As [`gauge`].
+/// See [`gauge`].
 pub fn counter(name: &str, help: &str, labels: &[&str], samples: Vec<Sample>) -> MetricFamily {
     let vec = CounterVec::new(Opts::new(name, help), labels).expect("names and labels are constants that parse");
     for (values, value) in samples {
@@ -69,7 +69,7 @@ pub fn counter(name: &str, help: &str, labels: &[&str], samples: Vec<Sample>) ->
     family(&vec)
 }
 
-/// A vector is one family.
+/// Returns the one family that a metric vector collects.
 fn family(vec: &impl Collector) -> MetricFamily {
     vec.collect().pop().unwrap_or_default()
 }

@@ -1,4 +1,4 @@
-//! Readiness by handle: ready means that every handle given out has been dropped into `ready`.
+//! Readiness by handle: a process is ready when [`Ready::ready`] has been called on every handle.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -6,7 +6,7 @@ use std::sync::atomic::{AtomicU64, Ordering};
 
 use parking_lot::Mutex;
 
-/// Whether a process has done its first full round, and what it still waits for.
+/// The conditions for being ready that are not yet met.
 #[derive(Clone, Default)]
 pub struct Readiness(Arc<Inner>);
 
@@ -24,21 +24,21 @@ pub struct Ready {
 }
 
 impl Readiness {
-    /// Adds a condition.
+    /// Adds a condition. The name is shown while the process waits for it.
     pub fn condition(&self, what: &'static str) -> Ready {
         let id = self.0.next.fetch_add(1, Ordering::Relaxed);
         self.0.waiting.lock().insert(id, what);
         Ready { of: self.clone(), id }
     }
 
-    /// What is still awaited; empty when ready.
+    /// The conditions that are not yet met; empty when the process is ready.
     pub fn waiting(&self) -> Vec<&'static str> {
         self.0.waiting.lock().values().copied().collect()
     }
 }
 
 impl Ready {
-    /// The condition holds.
+    /// Marks the condition as met.
     pub fn ready(self) {
         self.of.0.waiting.lock().remove(&self.id);
     }

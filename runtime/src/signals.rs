@@ -2,11 +2,11 @@
 
 use tokio::signal::unix::{SignalKind, signal};
 
-/// Waits for SIGTERM or SIGINT; its name.
+/// Waits for SIGTERM or SIGINT; returns its name.
 ///
 /// # Errors
 ///
-/// When the process may not install a handler.
+/// When a signal handler cannot be installed.
 pub async fn terminated() -> std::io::Result<&'static str> {
     let mut term = signal(SignalKind::terminate())?;
     let mut int = signal(SignalKind::interrupt())?;

@@ -1,6 +1,6 @@
-//! How far a word is from another: for "did you mean".
+//! Edit distance between words, for "did you mean" messages.
 
-/// Edits between two words (Levenshtein): a letter more, less or other.
+/// The Levenshtein distance: how many letters must be added, removed or replaced.
 pub fn distance(a: &str, b: &str) -> usize {
     let b: Vec<char> = b.chars().collect();
     let mut row: Vec<usize> = (0..=b.len()).collect();

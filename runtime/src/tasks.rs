@@ -9,10 +9,11 @@ use tokio::sync::mpsc;
 use tokio::task::JoinHandle;
 use tokio_util::sync::CancellationToken;
 
-/// Owns tasks: notices when one dies, and stops them all.
+/// Owns tasks: notices when one dies, and stops all of them at shutdown.
 ///
-/// A task that returns on its own before `stop` has died, whether by panic or by returning: nothing here is meant to
-/// end. [`Tasks::died`] reports it, and the process ends: a silently dead watcher is the worst failure there is.
+/// A task that panics or returns before `stop` is called has died, because no task is expected to end (except those of
+/// [`Tasks::spawn_finite`]). [`Tasks::died`] reports it, and the process ends: continuing without, for example, a
+/// watcher would be worse.
 #[derive(Clone)]
 pub struct Tasks(Arc<Inner>);
 
@@ -23,21 +24,21 @@ struct Inner {
     running: Mutex<Running>,
 }
 
-/// Tasks that run, and some that ended since they were last looked at.
+/// Running tasks, and finished ones that have not been removed yet.
 #[derive(Default)]
 struct Running {
     tasks: Vec<(&'static str, JoinHandle<()>)>,
-    /// Those that ended are let go of when there are so many: looking at all of them for each new one would cost a
-    /// server of many connections more than the connections.
+    /// The number of tasks at which finished ones are removed. Checking all of them for each new task would be too
+    /// expensive for a server with many connections.
     look_at: usize,
 }
 
-/// How stopping went.
+/// The result of stopping all tasks.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub enum Stopped {
-    /// Every task ended in time.
+    /// Every task ended before the deadline.
     Drained,
-    /// These had to be aborted.
+    /// These tasks were aborted at the deadline.
     Aborted(Vec<&'static str>),
 }
 
@@ -45,7 +46,7 @@ pub enum Stopped {
 
 impl Default for Tasks {
     fn default() -> Self {
-        // Unbounded, but holds at most one message a task.
+        // Unbounded, but each task sends at most one message.
         let (deaths, died) = mpsc::unbounded_channel();
         let stop = CancellationToken::new();
         Self(Arc::new(Inner { stop, deaths, died: tokio::sync::Mutex::new(died), running: Mutex::default() }))
@@ -53,7 +54,7 @@ impl Default for Tasks {
 }
 
 impl Tasks {
-    /// Runs a task until it ends or [`stop`](Self::stop) is called; dropping its future is how it is stopped.
+    /// Runs a task until it ends or [`stop`](Self::stop) is called. Stopping drops its future.
     pub fn spawn(&self, name: &'static str, task: impl Future<Output = ()> + Send + 'static) {
         let token = self.0.stop.clone();
         self.spawn_draining(name, async move {
@@ -64,7 +65,7 @@ impl Tasks {
         });
     }
 
-    /// Runs a task that watches [`stopping`](Self::stopping) itself and then drains what it still holds.
+    /// Runs a task that watches [`stopping`](Self::stopping) itself and finishes its remaining work before it ends.
     pub fn spawn_draining(&self, name: &'static str, task: impl Future<Output = ()> + Send + 'static) {
         let report = Report { name, deaths: self.0.deaths.clone(), stop: self.0.stop.clone() };
         #[expect(clippy::disallowed_methods, reason = "this is the owner that the ban points to")]
@@ -75,7 +76,7 @@ impl Tasks {
         self.0.running.lock().add(name, handle);
     }
 
-    /// Runs a task that is meant to end; only its panic is a death.
+    /// Runs a task that is expected to end. Only a panic counts as its death.
     pub fn spawn_finite(&self, name: &'static str, task: impl Future<Output = ()> + Send + 'static) {
         let token = self.0.stop.clone();
         let report = Report { name, deaths: self.0.deaths.clone(), stop: self.0.stop.clone() };
@@ -90,17 +91,17 @@ impl Tasks {
         self.0.running.lock().add(name, handle);
     }
 
-    /// The names of the tasks that run.
+    /// The names of the running tasks.
     pub fn names(&self) -> Vec<&'static str> {
         self.0.running.lock().tasks.iter().filter(|(_, handle)| !handle.is_finished()).map(|(name, _)| *name).collect()
     }
 
-    /// Is cancelled when the process stops.
+    /// A token that is cancelled when the process stops.
     pub fn stopping(&self) -> CancellationToken {
         self.0.stop.clone()
     }
 
-    /// Waits until a task dies; its name.
+    /// Waits until a task dies; returns its name.
     pub async fn died(&self) -> &'static str {
         match self.0.died.lock().await.recv().await {
             Some(name) => name,
@@ -108,7 +109,7 @@ impl Tasks {
         }
     }
 
-    /// Stops every task; what has not ended after `grace` is aborted.
+    /// Stops every task. Tasks that have not ended after `grace` are aborted.
     pub async fn stop(&self, grace: Duration) -> Stopped {
         self.0.stop.cancel();
         let running = std::mem::take(&mut self.0.running.lock().tasks);
@@ -136,7 +137,7 @@ impl Running {
     }
 }
 
-/// Reports a task's end when it is dropped: that also happens when the task panics.
+/// Reports a task's end when it is dropped, which also happens when the task panics.
 struct Report {
     name: &'static str,
     deaths: mpsc::UnboundedSender<&'static str>,
@@ -146,7 +147,7 @@ struct Report {
 impl Drop for Report {
     fn drop(&mut self) {
         if !self.stop.is_cancelled() {
-            // The receiver lives as long as the owner; without it nobody is left to tell.
+            // The receiver lives as long as the owner of the tasks. If it is gone, nobody needs the report.
             self.deaths.send(self.name).ok();
         }
     }

@@ -1,10 +1,10 @@
-//! The clock that decisions are made by, and waiting by it.
+//! The clock for all decisions, and sleeping by it.
 //!
-//! Whatever a core is told of time comes from here. How long an answer of the network is waited for does not: that is
-//! tokio's, and real.
+//! Cores get their time from here, and chaos tests can change it. Timeouts of network requests use tokio's clock
+//! instead, which they do not change.
 
 #[cfg(any(test, feature = "chaos"))]
-mod pace;
+mod clock_rate;
 #[cfg(feature = "chaos")]
 pub(crate) mod scaled;
 
@@ -33,7 +33,7 @@ mod edge {
 #[cfg(feature = "chaos")]
 use scaled as edge;
 
-/// Returns at that time, and never without one: the arm of a `select!` for `poll_timeout`.
+/// Sleeps until the given time, or forever if it is `None`. Use it in a `select!` with a core's `poll_timeout`.
 pub async fn sleep_until(at: Option<Instant>) {
     match at {
         Some(at) => edge::sleep_until(at).await,
@@ -41,17 +41,17 @@ pub async fn sleep_until(at: Option<Instant>) {
     }
 }
 
-/// Returns after that time.
+/// Sleeps for the given time.
 pub async fn sleep(time: Duration) {
     edge::sleep(time).await;
 }
 
-/// The clock that [`sleep_until`] sleeps by: a test may have stopped it.
+/// The current time on the clock that [`sleep_until`] uses. Tests can pause it.
 pub fn now() -> Instant {
     edge::now()
 }
 
-/// The clock on the wall, for what others are told: it may jump, so nothing waits by it.
+/// The wall-clock time, for timestamps that others see. It may jump, so nothing sleeps by it.
 pub fn wall() -> SystemTime {
     edge::wall()
 }

@@ -1,5 +1,5 @@
-//! Bytes a row of a table with two secondary indexes, rows included; one JSON line a case.
-//! `cargo bench -p statedb --bench memory`.
+//! Measures the memory per row of a table with two secondary indexes, including the rows. Prints one JSON line per
+//! case. Run it with `cargo bench -p statedb --bench memory`.
 
 #![expect(clippy::unwrap_used, reason = "a benchmark")]
 
@@ -7,7 +7,7 @@ use statedb::{Index, Row, table};
 
 const ROWS: u64 = 500_000;
 
-/// The smallest row that stands for an address: a key, an identity and a host.
+/// A minimal row for an address: a key, an identity and a host.
 #[derive(Clone, PartialEq)]
 struct Small {
     key: u64,
@@ -34,7 +34,7 @@ impl Row for Small {
 }
 
 fn main() {
-    // An odd factor visits every number below a power of two once, far from the one before.
+    // Multiplying by an odd number visits every 64-bit number once, in scattered order.
     check("ascending", |number| number);
     check("scattered", |number| number.wrapping_mul(0x9e37_79b9_7f4a_7c15));
 }
@@ -43,7 +43,7 @@ fn check(order: &str, key: impl Fn(u64) -> u64) {
     let before = resident();
     let (writer, reader) = table();
     let started = on_cpu();
-    // A transaction a thousand rows, as pages of a list come.
+    // 1,000 rows per transaction, like the pages of an etcd list.
     for page in 0..ROWS / 1000 {
         writer.write(|txn| {
             for number in page * 1000..(page + 1) * 1000 {
@@ -61,17 +61,17 @@ fn check(order: &str, key: impl Fn(u64) -> u64) {
     println!(r#"{{"name":"bytes a row, two indexes, {order}","value":{bytes},"unit":"B","aim":200}}"#);
     println!(r#"{{"name":"core time a row, two indexes, {order}","value":{nanos},"unit":"ns"}}"#);
     assert_eq!(reader.snapshot().len() as u64, ROWS);
-    // Kept, so that the second table gets memory of its own.
+    // Not freed, so that the second table cannot reuse the memory.
     std::mem::forget((writer, reader));
 }
 
-/// Nanoseconds that this thread has been on a core: what else runs on the machine does not count.
+/// CPU time of this thread in nanoseconds. Other load on the machine does not affect it.
 fn on_cpu() -> u64 {
     let stat = std::fs::read_to_string("/proc/thread-self/schedstat").unwrap();
     stat.split_whitespace().next().unwrap().parse().unwrap()
 }
 
-/// The process's memory without what is mapped from files.
+/// The process's resident memory, without file mappings.
 fn resident() -> u64 {
     let status = std::fs::read_to_string("/proc/self/status").unwrap();
     let line = status.lines().find_map(|line| line.strip_prefix("RssAnon:")).unwrap();

@@ -1,34 +1,36 @@
-//! A copy-on-write B-tree: clones share every node, a change copies only the path to it.
+//! A copy-on-write B-tree. Clones share all nodes; a change copies only the nodes on the path to the changed entry.
 //!
-//! Ours because its memory decides what an agent of a large mesh weighs: entries lie densely in nodes of up to
-//! [`MAX`], where hash tries and balanced binary trees pay an allocation an entry. An owner that holds the only clone
-//! changes nodes in place, so bulk loads copy nothing.
+//! We have our own implementation because it determines how much memory an agent in a large mesh needs. It stores up to
+//! [`MAX`] entries densely in each node, whereas hash tries and balanced binary trees need one allocation per entry.
+//! Nodes that no other clone shares are changed in place, so a bulk load copies each node at most once.
 
 use std::borrow::Borrow;
 use std::cmp::Ordering;
 use std::sync::Arc;
 
-/// Entries a node: a node of pointers and small keys fills about a page, and a copy of the path stays below three.
+/// Maximum entries per node. With pointers and small keys, a full node takes about one memory page, and copying a path
+/// takes less than three pages.
 const MAX: usize = 64;
-/// Below this a node looks for a neighbour to merge with.
+/// A node with fewer entries is merged with a neighbour if possible.
 const MIN: usize = MAX / 4;
-/// A node that is full to the brim gets room for so many more: twice the room, as vectors take, would stay half empty.
+/// Spare capacity that a full node gets when it grows. Doubling the capacity, as vectors do, would leave half of it
+/// unused.
 const ROOM: usize = 8;
 
-/// An ordered map from `K` to `V` whose clone is O(1).
+/// An ordered map from `K` to `V`. Cloning it takes O(1) time.
 #[derive(Debug)]
 pub struct Tree<K, V> {
     root: Arc<Node<K, V>>,
     len: usize,
 }
 
-/// A child with a lower bound of its keys.
+/// A child node with a lower bound of its keys.
 type Child<K, V> = (K, Arc<Node<K, V>>);
 
 #[derive(Debug)]
 enum Node<K, V> {
     Leaf(Vec<(K, V)>),
-    /// The first child's bound is not looked at.
+    /// The bound of the first child is ignored.
     Inner(Vec<Child<K, V>>),
 }
 
@@ -47,24 +49,24 @@ impl<K, V> Default for Tree<K, V> {
 }
 
 impl<K, V> Tree<K, V> {
-    /// How many entries there are.
+    /// The number of entries.
     pub fn len(&self) -> usize {
         self.len
     }
 
-    /// Whether there is no entry.
+    /// Whether the tree has no entries.
     pub fn is_empty(&self) -> bool {
         self.len == 0
     }
 
-    /// All entries, ascending.
+    /// All entries in ascending order.
     pub fn iter(&self) -> Iter<'_, K, V> {
         self.iter_from(|_| Ordering::Greater)
     }
 
-    /// Entries ascending from the first one that `at` does not call `Less`.
+    /// Entries in ascending order, beginning with the first one for which `at` does not return `Less`.
     ///
-    /// `at` compares an entry's key with the wanted start and must be monotone over the order of keys.
+    /// `at` compares an entry's key with the start. Its results must not decrease as keys increase.
     pub fn iter_from(&self, at: impl Fn(&K) -> Ordering) -> Iter<'_, K, V> {
         let mut stack = Vec::with_capacity(4);
         let mut node = &*self.root;
@@ -86,7 +88,7 @@ impl<K, V> Tree<K, V> {
 }
 
 impl<K: Ord, V> Tree<K, V> {
-    /// The value of a key.
+    /// Returns the value of a key.
     pub fn get<Q: Ord + ?Sized>(&self, key: &Q) -> Option<&V>
     where
         K: Borrow<Q>,
@@ -105,7 +107,7 @@ impl<K: Ord, V> Tree<K, V> {
 }
 
 impl<K: Ord + Clone, V: Clone> Tree<K, V> {
-    /// Sets the value of a key and returns the one it had.
+    /// Sets the value of a key and returns the previous one.
     pub fn insert(&mut self, key: K, value: V) -> Option<V> {
         let root = Arc::make_mut(&mut self.root);
         let (replaced, split) = root.insert(key, value);
@@ -123,7 +125,7 @@ impl<K: Ord + Clone, V: Clone> Tree<K, V> {
     where
         K: Borrow<Q>,
     {
-        // Without this look-up a removal of an absent key would copy the path for nothing.
+        // Check first: removing an absent key would copy the path for nothing.
         self.get(key)?;
         let root = Arc::make_mut(&mut self.root);
         let removed = root.remove(key)?;
@@ -140,16 +142,16 @@ impl<K: Ord + Clone, V: Clone> Tree<K, V> {
 
 // === impl Node ===
 
-/// The child whose range holds `key`.
+/// Returns the index of the child whose range contains `key`.
 fn child_of<K: Borrow<Q>, V, Q: Ord + ?Sized>(children: &[(K, V)], key: &Q) -> usize {
-    // Ascending loads end here.
+    // Fast path for inserting in ascending order.
     match children {
         [.., (bound, _)] if bound.borrow() <= key => children.len() - 1,
         _ => children.partition_point(|(bound, _)| bound.borrow() <= key).saturating_sub(1),
     }
 }
 
-/// Where a key stands in a leaf, or would.
+/// Returns the position of a key in a leaf, or the position at which to insert it.
 fn place<K: Ord, V>(entries: &[(K, V)], key: &K) -> Result<usize, usize> {
     match entries.last() {
         Some((last, _)) if last < key => Err(entries.len()),
@@ -157,7 +159,7 @@ fn place<K: Ord, V>(entries: &[(K, V)], key: &K) -> Result<usize, usize> {
     }
 }
 
-/// A copy is about to change.
+/// Nodes are cloned only to be changed, so the copy gets spare capacity.
 impl<K: Clone, V: Clone> Clone for Node<K, V> {
     fn clone(&self) -> Self {
         fn roomy<T: Clone>(entries: &[T]) -> Vec<T> {
@@ -172,7 +174,7 @@ impl<K: Clone, V: Clone> Clone for Node<K, V> {
     }
 }
 
-/// How many entries more a node of so many shall have room for; one too many comes before a split.
+/// Spare capacity for a node with `len` entries. A node may briefly have one entry too many, before it is split.
 fn room(len: usize) -> usize {
     ROOM.min((MAX + 1).saturating_sub(len))
 }
@@ -199,7 +201,7 @@ impl<K: Ord + Clone, V: Clone> Node<K, V> {
         }
     }
 
-    /// Inserts below this node; returns the replaced value, and the new right sibling when the node had to split.
+    /// Inserts below this node. Returns the previous value, and a new right sibling if the node was split.
     fn insert(&mut self, key: K, value: V) -> (Option<V>, Option<(K, Self)>) {
         match self {
             Self::Leaf(entries) => match place(entries, &key) {
@@ -242,7 +244,7 @@ impl<K: Ord + Clone, V: Clone> Node<K, V> {
         }
     }
 
-    /// Moves the entries of `right`, whose keys are all greater, behind ours.
+    /// Appends the entries of `right`, whose keys are all greater.
     fn append(&mut self, right: Self) {
         match (self, right) {
             (Self::Leaf(left), Self::Leaf(right)) => left.extend(right),
@@ -252,7 +254,8 @@ impl<K: Ord + Clone, V: Clone> Node<K, V> {
     }
 }
 
-/// Splits a node that outgrew [`MAX`]. Appending at the end (ascending bulk loads) leaves the left node full.
+/// Splits a node with more than [`MAX`] entries. If the new entry is the last one (as in an ascending bulk load), the
+/// left node stays full.
 fn split<K: Clone, V>(entries: &mut Vec<(K, V)>, inserted: usize) -> Option<(K, Vec<(K, V)>)> {
     if entries.len() <= MAX {
         return None;
@@ -263,7 +266,8 @@ fn split<K: Clone, V>(entries: &mut Vec<(K, V)>, inserted: usize) -> Option<(K, 
     Some((right[0].0.clone(), right))
 }
 
-/// Merges the child at `at` with a neighbour where both fit into one node; drops it when it is empty.
+/// Merges the child at `at` with a neighbour if together they fill at most three quarters of a node. Removes it
+/// if it is empty.
 fn merge<K: Ord + Clone, V: Clone>(children: &mut Vec<(K, Arc<Node<K, V>>)>, at: usize) {
     if children[at].1.size() == 0 && children.len() > 1 {
         children.remove(at);
@@ -284,7 +288,7 @@ fn merge<K: Ord + Clone, V: Clone>(children: &mut Vec<(K, Arc<Node<K, V>>)>, at:
 
 // === impl Iter ===
 
-/// Entries of a [`Tree`], ascending.
+/// An iterator over the entries of a [`Tree`] in ascending order.
 #[derive(Debug)]
 pub struct Iter<'a, K, V> {
     stack: Vec<std::slice::Iter<'a, Child<K, V>>>,
@@ -369,7 +373,8 @@ mod tests {
         }
     }
 
-    /// Leaves that grew as vectors do were little more than half full: a quarter of a table's memory.
+    /// With the growth of normal vectors, leaves were little more than half full, which cost a quarter of a table's
+    /// memory.
     #[test]
     fn leaves_have_little_room_to_spare_in_random_order_and_after_copies() {
         fn leaves(node: &Node<u32, ()>, look: &mut impl FnMut(&Vec<(u32, ())>)) {

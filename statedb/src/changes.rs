@@ -1,4 +1,4 @@
-//! What changed since a reader last looked.
+//! Reads the changes of a table since the last call.
 
 use std::sync::atomic::{AtomicU64, Ordering};
 
@@ -7,15 +7,15 @@ use crate::{Reader, Row, RowRef, Snapshot, Watch};
 /// One change of a table.
 #[derive(Debug, Clone)]
 pub enum Change<R> {
-    /// The row is new, or replaced the one of its key.
+    /// The row is new, or replaced the previous row with its key.
     Upsert(RowRef<R>),
-    /// The row went; this is what it last was.
+    /// The row was deleted. Contains its last value.
     Delete(RowRef<R>),
 }
 
-/// A reader's position in a table's changes.
+/// A reader's position in the changes of a table.
 ///
-/// While it lives, deletions it has not seen are remembered, so a reader that stops reading must be dropped.
+/// While it exists, the table keeps all deleted rows that it has not read yet. So drop it when you stop reading.
 pub struct Changes<R: Row> {
     reader: Reader<R>,
     watch: Watch,
@@ -24,7 +24,7 @@ pub struct Changes<R: Row> {
 }
 
 impl<R> Change<R> {
-    /// The row, whether it came or went.
+    /// The new row or the deleted one.
     pub fn row(&self) -> &RowRef<R> {
         match self {
             Self::Upsert(row) | Self::Delete(row) => row,
@@ -32,25 +32,32 @@ impl<R> Change<R> {
     }
 }
 
+impl<R: Row> Reader<R> {
+    /// Returns all changes, beginning with the rows that already exist.
+    pub fn changes(&self) -> Changes<R> {
+        Changes::new(self.clone())
+    }
+}
+
 impl<R: Row> Changes<R> {
-    pub(crate) fn new(reader: Reader<R>) -> Self {
+    fn new(reader: Reader<R>) -> Self {
         static IDS: AtomicU64 = AtomicU64::new(0);
         let id = IDS.fetch_add(1, Ordering::Relaxed);
         let mut watch = reader.watch();
         reader.register(id, 0);
-        // What is there already counts as a change, so the first wait must not sleep through it.
+        // Existing rows count as changes, so the first `wait` must return immediately.
         watch.mark_changed();
         Self { reader, watch, id, seen: 0 }
     }
 
-    /// The changes since the last call in the order of their revisions, one for each key that differs.
+    /// Returns the changes since the last call, in the order of their revisions, with at most one change per key.
     ///
-    /// A row written and deleted between two calls shows as one deletion.
+    /// A row that was written and deleted between two calls appears as one deletion.
     pub fn drain(&mut self) -> Vec<Change<R>> {
         self.drain_with_snapshot().0
     }
 
-    /// As [`drain`](Self::drain), with the version of the table up to which the changes lead.
+    /// Like [`drain`](Self::drain), and also returns the snapshot that includes exactly these changes.
     pub fn drain_with_snapshot(&mut self) -> (Vec<Change<R>>, Snapshot<R>) {
         let snapshot = self.reader.snapshot();
         let state = &snapshot.0;
@@ -60,7 +67,7 @@ impl<R: Row> Changes<R> {
         let mut deleted = state
             .graveyard
             .iter_from(from)
-            // A key deleted and written again shows as the write alone.
+            // If a key was deleted and written again, only the write is returned.
             .filter(|(_, row)| state.rows.get(&row.key()).is_none())
             .peekable();
         let mut changes = Vec::new();
@@ -81,7 +88,7 @@ impl<R: Row> Changes<R> {
         (changes, snapshot)
     }
 
-    /// Waits until there may be something to see. Cancel safe.
+    /// Waits until there may be new changes. Cancel safe.
     pub async fn wait(&mut self) {
         self.watch.changed().await;
     }

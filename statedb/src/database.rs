@@ -1,4 +1,4 @@
-//! The tables of a process by name, for `causeway statedb`.
+//! All tables of a process by name, for `causeway statedb`.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -7,20 +7,29 @@ use parking_lot::RwLock;
 
 use crate::{Reader, Row, Writer, table};
 
-/// Makes tables and remembers how to print them.
+/// Creates tables and can print them by name.
 #[derive(Clone, Default)]
 pub struct Database(Arc<RwLock<BTreeMap<&'static str, Box<dyn Printer>>>>);
 
-/// One line of `causeway statedb`.
+/// Both handles of a table, for the code that composes a process and gives each part the handle it needs.
+#[derive(Clone)]
+pub struct Table<R: Row> {
+    /// For the sources of the table.
+    pub write: Writer<R>,
+    /// For all other parts.
+    pub read: Reader<R>,
+}
+
+/// One line of the output of `causeway statedb`.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct TableInfo {
     /// The table's name.
     pub name: &'static str,
-    /// How many rows it holds.
+    /// The number of rows.
     pub rows: usize,
     /// Its revision.
     pub revision: u64,
-    /// The sources whose first full state is still awaited.
+    /// The sources that have not delivered their first complete state yet.
     pub pending: Vec<String>,
 }
 
@@ -31,11 +40,11 @@ trait Printer: Send + Sync {
 }
 
 impl Database {
-    /// Makes the table of `R`.
+    /// Creates the table for `R`.
     ///
     /// # Panics
     ///
-    /// When it was made before: a table has one writer.
+    /// When the table already exists.
     pub fn table<R: Row>(&self) -> (Writer<R>, Reader<R>) {
         let (writer, reader) = table::<R>();
         let before = self.0.write().insert(R::TABLE, Box::new(reader.clone()));
@@ -43,19 +52,39 @@ impl Database {
         (writer, reader)
     }
 
-    /// All tables by name.
+    /// Like [`Self::table`], but returns both handles as one value.
+    ///
+    /// # Panics
+    ///
+    /// See [`Self::table`].
+    pub fn make<R: Row>(&self) -> Table<R> {
+        let (write, read) = self.table();
+        Table { write, read }
+    }
+
+    /// Information about all tables, sorted by name.
     pub fn tables(&self) -> Vec<TableInfo> {
         self.0.read().values().map(|table| table.info()).collect()
     }
 
-    /// A table as aligned text; `None` when there is no such table.
+    /// Returns a table as aligned text; `None` if there is no such table.
     pub fn text(&self, name: &str) -> Option<String> {
         self.0.read().get(name).map(|table| table.text())
     }
 
-    /// A table as JSON; `None` when there is no such table.
+    /// Returns a table as JSON; `None` if there is no such table.
     pub fn json(&self, name: &str) -> Option<serde_json::Value> {
         self.0.read().get(name).map(|table| table.json())
+    }
+}
+
+// === impl Table ===
+
+impl<R: Row> Default for Table<R> {
+    /// Creates a table that belongs to no database, and so cannot be printed by name.
+    fn default() -> Self {
+        let (write, read) = table();
+        Self { write, read }
     }
 }
 

@@ -1,9 +1,10 @@
-//! Checksummed snapshots of a table on disk: what an agent starts from while its store is down.
+//! Snapshots of a table on disk, with checksums. An agent starts from them when its store is down.
 //!
 //! ```text
 //! "CWSNAP1\n"  name-length u32  name  record-count u64  { length u32  crc32c u32  bytes }*  crc32c-of-all u32
 //! ```
-//! Numbers are little-endian. A file is either wholly valid or refused: half a snapshot would be a silent mass delete.
+//! Numbers are little-endian. A file with any error is rejected as a whole: loading half of a snapshot would look like
+//! a mass delete.
 
 use std::fs::{self, File};
 use std::io::{self, BufWriter, Write};
@@ -30,21 +31,22 @@ pub enum DiskError {
         /// Why.
         source: io::Error,
     },
-    /// The file is not what was written.
+    /// The file's content is invalid.
     #[error("snapshot {} is damaged ({rule}): remove the file, it is rebuilt from the store", path.display())]
     Damaged {
         /// The file.
         path: PathBuf,
-        /// What does not hold.
+        /// The check that failed.
         rule: &'static str,
     },
 }
 
-/// Writes records under a table's name: temporary file, sync, rename, so a crash leaves the old or the new snapshot.
+/// Saves the records of a table. Writes a temporary file, syncs and renames it, so a crash leaves either the old or the
+/// new snapshot.
 ///
 /// # Errors
 ///
-/// [`DiskError::Write`]; the old snapshot is then untouched.
+/// [`DiskError::Write`]. The old snapshot is then unchanged, unless only the last sync failed.
 pub fn save(path: &Path, table: &str, records: &[Vec<u8>]) -> Result<(), DiskError> {
     let error = |source| DiskError::Write { path: path.to_path_buf(), source };
     let temporary = path.with_extension("tmp");
@@ -60,19 +62,19 @@ pub fn save(path: &Path, table: &str, records: &[Vec<u8>]) -> Result<(), DiskErr
     let file = file.into_inner().map_err(|failed| error(failed.into_error()))?;
     file.sync_all().map_err(error)?;
     fs::rename(&temporary, path).map_err(error)?;
-    // Without this the rename itself may be lost with the power.
+    // Sync the directory, too. Otherwise a power failure could undo the rename.
     if let Some(folder) = path.parent() {
         File::open(folder).and_then(|folder| folder.sync_all()).map_err(error)?;
     }
     Ok(())
 }
 
-/// Reads the records of a table's snapshot; an absent file has none.
+/// Loads the records of a table's snapshot. Returns none if the file does not exist.
 ///
 /// # Errors
 ///
-/// [`DiskError::Read`] when the file is there and unreadable, [`DiskError::Damaged`] when a checksum, a length or the
-/// table's name does not hold.
+/// [`DiskError::Read`] if the file exists but cannot be read. [`DiskError::Damaged`] if a checksum, a length or the
+/// table's name is wrong.
 pub fn load(path: &Path, table: &str) -> Result<Vec<Vec<u8>>, DiskError> {
     let bytes = match fs::read(path) {
         Ok(bytes) => bytes,

@@ -1,19 +1,19 @@
-//! Secondary indexes: further keys under which a row is found.
+//! Secondary indexes: find rows by keys other than the primary key.
 
 use std::hash::{DefaultHasher, Hash, Hasher};
 
 /// One secondary index of a table.
 pub struct Index<R: 'static> {
-    /// Its name, for error messages and docs.
+    /// Its name, which queries use.
     pub name: &'static str,
-    /// Adds every key under which the row stands.
+    /// Adds every key of a row in this index.
     pub keys: fn(&R, &mut AddKey<'_>),
 }
 
-/// Takes the keys of a row, one by one.
+/// Called with each key of a row.
 pub type AddKey<'a> = dyn FnMut(IndexKey<'_>) + 'a;
 
-/// A key in a secondary index: a number, or text.
+/// A key in a secondary index.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum IndexKey<'a> {
     /// A number.
@@ -22,10 +22,10 @@ pub enum IndexKey<'a> {
     Text(&'a str),
 }
 
-/// An index entry: what it keeps of a key, and the revision that wrote the row, by which the row is found.
+/// An index entry: the key's number or hash, and the revision of the row, by which the row is looked up.
 ///
-/// Not the row itself: a write copies whole nodes, and a reference more to each of their rows would touch memory all
-/// over the table.
+/// It does not point to the row. A write copies whole nodes, and copying such pointers would touch the reference counts
+/// of rows all over the table.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
 pub(crate) struct Entry {
     pub(crate) key: u64,
@@ -35,7 +35,8 @@ pub(crate) struct Entry {
 // === impl IndexKey ===
 
 impl IndexKey<'_> {
-    /// The number, or a hash of the text: rows found by it may stand under another one.
+    /// The number, or a hash of the text. Different keys can have the same value, so the caller must check the rows
+    /// found.
     pub(crate) fn digest(self) -> u64 {
         match self {
             Self::Number(number) => number,
@@ -65,7 +66,7 @@ mod tests {
     use super::*;
     use crate::{Row, table};
 
-    /// A house under its number or its name.
+    /// A house, indexed by its name or else by its number.
     #[derive(Debug, Clone, PartialEq)]
     struct House(u64, Option<&'static str>);
 

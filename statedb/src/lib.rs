@@ -1,4 +1,4 @@
-//! Typed in-memory tables, and the reconciler that carries a table to the outside world.
+//! Typed in-memory tables, and a reconciler that applies a table to the outside world.
 //!
 //! ```text
 //!   Writer ──write(txn)──> Table ──snapshot()──> Snapshot   (an immutable version, O(1) to take)
@@ -8,14 +8,14 @@
 //! ```
 //!
 //! Rules:
-//! - A row is immutable; an update replaces it. Writing an equal row changes nothing and wakes nobody.
-//! - Every table has one [`Writer`] type handed to its sources; everyone else holds a [`Reader`].
-//! - A table is *initialised* when every source that announced itself has said that its first full state is in;
-//!   reconcilers prune only then.
-//! - Rows print themselves: the CLI and the tests show the same text.
+//! - Rows are immutable; an update replaces the row. Writing an equal row changes nothing and wakes nobody.
+//! - Only the sources of a table hold a [`Writer`]; everyone else holds a [`Reader`].
+//! - A table is *initialised* when every announced source has delivered its first complete state. Only then do
+//!   reconcilers delete what has no row.
+//! - Rows print themselves, so the CLI and the tests show the same text.
 //!
-//! It knows nothing of Cilium, of etcd or of the kernel, never does I/O except in [`disk`], and holds no lock while a
-//! reader works: versions share structure through a copy-on-write B-tree.
+//! This crate knows nothing of Cilium, etcd or the kernel. It does no I/O except in [`disk`]. Readers hold no lock
+//! while they use a snapshot, because versions share data in a copy-on-write B-tree.
 
 mod btree;
 mod changes;
@@ -31,7 +31,7 @@ mod table;
 
 pub use btree::Tree;
 pub use changes::{Change, Changes};
-pub use database::{Database, TableInfo};
+pub use database::{Database, Table, TableInfo};
 pub use index::{AddKey, Index, IndexKey};
 pub use row::{Row, RowRef};
 pub use snapshot::Snapshot;

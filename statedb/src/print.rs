@@ -1,10 +1,10 @@
-//! Tables as text and JSON. The CLI and the tests print through here, so both show the same.
+//! Prints tables as text and JSON, for the CLI and the tests.
 
 use serde_json::{Map, Value};
 
 use crate::{Row, RowRef};
 
-/// Columns padded to their widest cell, two blanks between, no blanks at line ends.
+/// Aligns columns, with two blanks between them and none at the ends of lines.
 pub(crate) fn text<'a, R: Row>(rows: impl Iterator<Item = &'a RowRef<R>>) -> String {
     let head = R::COLUMNS.iter().map(|column| (*column).to_owned()).collect();
     let lines: Vec<Vec<String>> = std::iter::once(head).chain(rows.map(cells)).collect();
@@ -19,7 +19,8 @@ pub(crate) fn text<'a, R: Row>(rows: impl Iterator<Item = &'a RowRef<R>>) -> Str
     text
 }
 
-/// Names and labels come from elsewhere: a control character in one could steer a terminal, and a line break forge a row.
+/// Escapes control characters. Names and labels come from outside: they could otherwise control a terminal, or forge a
+/// row with a line break.
 fn cells<R: Row>(row: &RowRef<R>) -> Vec<String> {
     let visible = |c: char| if c.is_control() { c.escape_default().to_string() } else { c.to_string() };
     let cell = |cell: String| {
@@ -28,7 +29,7 @@ fn cells<R: Row>(row: &RowRef<R>) -> Vec<String> {
     row.cells().into_iter().map(cell).collect()
 }
 
-/// An array with an object a row; cells are strings.
+/// An array with one object per row. All values are strings.
 pub(crate) fn json<'a, R: Row>(rows: impl Iterator<Item = &'a RowRef<R>>) -> Value {
     let object = |row: &RowRef<R>| {
         let cells = R::COLUMNS.iter().zip(row.cells());

@@ -1,73 +1,43 @@
-//! Carries a table to the outside world and keeps it there.
+//! Applies a table to the outside world, and keeps the two equal.
 //!
 //! ```text
 //!   Changes ──> Core (what is due, in which order) ──Vec<Op>──> Target::apply ──results──> Core (retry, status)
 //!                     └── once initialised, and on a timer: Target::prune against the live rows
 //! ```
-//! The [`Core`] holds no clock and no task. [`run`] is the thin loop that does.
+//! [`Core`] contains the logic, without a clock or a task. [`run`] is the loop that drives it.
 
 use std::future::Future;
 use std::sync::Arc;
-use std::time::Duration;
 
 use parking_lot::Mutex;
 
-use crate::{Reader, Row, RowRef, Snapshot};
+use crate::{Reader, Row, Snapshot};
 
 mod core;
+mod op;
+mod options;
 
 pub use core::{Core, Status, Summary};
+pub use op::Op;
+pub use options::Options;
 
-/// One thing to make true outside.
-#[derive(Debug, Clone)]
-pub enum Op<R> {
-    /// The row shall be there as it is.
-    Update(RowRef<R>),
-    /// The row shall not be there.
-    Delete(RowRef<R>),
-}
-
-/// The outside world of one table.
+/// The outside world for one table, such as a kernel map.
 ///
-/// Both operations are idempotent: a retry repeats what may already have happened.
+/// Both operations must be idempotent, because a retry may repeat an operation that had succeeded.
 pub trait Target<R: Row>: Send {
-    /// Makes a batch true; one result for each operation, in order.
-    fn apply(&mut self, batch: &[Op<R>]) -> impl Future<Output = Vec<Result<(), String>>> + Send;
+    /// Why an operation has failed.
+    type Error: std::error::Error + Send;
 
-    /// Removes what is outside and has no live row; returns how many went. Called only with an initialised table.
-    fn prune(&mut self, live: &Snapshot<R>) -> impl Future<Output = Result<usize, String>> + Send;
+    /// Applies a batch. Returns one result per operation, in the same order.
+    fn apply(&mut self, batch: &[Op<R>]) -> impl Future<Output = Vec<Result<(), Self::Error>>> + Send;
+
+    /// Deletes everything that has no row in `live`; returns the number of deletions. Only called when the table is
+    /// initialised.
+    fn prune(&mut self, live: &Snapshot<R>) -> impl Future<Output = Result<usize, Self::Error>> + Send;
 }
 
-/// How a reconciler works.
-#[derive(Debug, Clone)]
-pub struct Options {
-    /// At most this many operations a batch.
-    pub batch: usize,
-    /// First wait after a failure; doubles with each.
-    pub backoff: Duration,
-    /// Longest wait between retries.
-    pub max_backoff: Duration,
-    /// Every row is applied again this often, against changes behind our back.
-    pub resync: Duration,
-}
-
-/// A view of a running reconciler for status and tests.
+/// Shows the state of a running reconciler, for status output and tests.
 pub struct Handle<R: Row>(Arc<Mutex<Core<R>>>);
-
-// === impl Options ===
-
-impl Default for Options {
-    fn default() -> Self {
-        Self {
-            // 128 operations are etcd's default limit of a transaction, and past the knee of the kernel's batch calls.
-            batch: 128,
-            backoff: Duration::from_millis(50),
-            // The outside world that is back shall be right within seconds.
-            max_backoff: Duration::from_secs(3),
-            resync: Duration::from_secs(300),
-        }
-    }
-}
 
 // === impl Handle ===
 
@@ -78,47 +48,54 @@ impl<R: Row> Clone for Handle<R> {
 }
 
 impl<R: Row> Handle<R> {
-    /// A handle for a reconciler that is about to run.
+    /// Creates a handle to pass to [`run`].
     pub fn new(options: Options) -> Self {
         Self(Arc::new(Mutex::new(Core::new(options))))
     }
 
-    /// How the reconciler stands.
+    /// The state of the reconciler.
     pub fn summary(&self) -> Summary {
         self.0.lock().summary()
     }
 
-    /// How one row stands; `None` when it was never seen or is gone.
+    /// The state of one row; `None` if the row is unknown or its deletion is complete.
     pub fn status(&self, key: &R::Key) -> Option<Status> {
         self.0.lock().status(key).cloned()
     }
 }
 
-/// Runs until the future is dropped.
+/// Reconciles until the future is dropped.
 pub async fn run<R: Row>(reader: Reader<R>, mut target: impl Target<R>, handle: Handle<R>) {
     let mut changes = reader.changes();
     loop {
-        let (batch, live) = changes.drain_with_snapshot();
-        handle.0.lock().handle_changes(runtime::now(), &batch);
-        loop {
+        let live = loop {
+            // Before each batch: with a slow target that fails, some retry is always due.
+            let (batch, live) = changes.drain_with_snapshot();
+            handle.0.lock().handle_changes(runtime::now(), &batch);
             let due = handle.0.lock().poll_batch(runtime::now(), &live);
             if due.is_empty() {
-                break;
+                break live;
             }
             let results = target.apply(&due).await;
+            let results = results.into_iter().map(|result| result.map_err(|error| runtime::chain(&error))).collect();
             let failed = handle.0.lock().handle_results(runtime::now(), &due, results);
             for (key, error) in failed {
                 let key = format!("{key:?}");
-                // Most keys are texts, which stand in quotes then.
-                tracing::warn!(table = R::TABLE, key = key.trim_matches('"'), error, "reconcile row");
+                // Most keys are strings, which `Debug` prints in quotes.
+                tracing::warn!(
+                    table = R::TABLE,
+                    key = key.trim_matches('"'),
+                    error,
+                    "cannot apply a row; trying again"
+                );
             }
-        }
+        };
         if handle.0.lock().poll_prune(runtime::now(), live.is_initialised()) {
-            let result = target.prune(&live).await;
+            let result = target.prune(&live).await.map_err(|error| runtime::chain(&error));
             match &result {
                 Ok(0) => {}
                 Ok(count) => tracing::info!(table = R::TABLE, count, "pruned"),
-                Err(error) => tracing::warn!(table = R::TABLE, error, "prune"),
+                Err(error) => tracing::warn!(table = R::TABLE, error, "cannot delete leftovers; trying again"),
             }
             handle.0.lock().handle_prune(runtime::now(), result);
         }

@@ -1,4 +1,4 @@
-//! What a type must say of itself to be stored in a table.
+//! The trait that a type must implement to be stored in a table.
 
 use std::fmt::Debug;
 use std::ops::Deref;
@@ -9,28 +9,28 @@ use crate::Index;
 
 /// An immutable value with a primary key.
 ///
-/// Equality decides whether a write is a change.
+/// A write only counts as a change if the new row is not equal to the old one.
 pub trait Row: Clone + PartialEq + Send + Sync + 'static {
-    /// The primary key; the order of iteration.
+    /// The type of the primary key. Rows are iterated in its order.
     type Key: Ord + Clone + Debug + Send + Sync + 'static;
 
-    /// The table's name, as `causeway statedb show` takes it: lower case, words joined by `-`.
+    /// The table's name for `causeway statedb show`: lower case, with `-` between words.
     const TABLE: &'static str;
-    /// Column headings, one for each cell.
+    /// Column headings, one per cell.
     const COLUMNS: &'static [&'static str];
-    /// Secondary indexes. A row may stand under any number of keys of each.
+    /// Secondary indexes. A row can have any number of keys in each.
     const INDEXES: &'static [Index<Self>] = &[];
-    /// Keys whose rows are counted as they come and go: a count is then no walk, and needs no index.
+    /// Keys for which the table maintains the number of rows. Reading such a count is fast and needs no index.
     const COUNTED: &'static [Index<Self>] = &[];
 
     /// The row's primary key.
     fn key(&self) -> Self::Key;
 
-    /// The row as text, a cell a column.
+    /// The row as text, one cell per column.
     fn cells(&self) -> Vec<String>;
 }
 
-/// A stored row with the revision that wrote it. Clones share.
+/// A stored row with its revision. Cloning it does not copy the row.
 pub struct RowRef<R>(Arc<Stored<R>>);
 
 pub(crate) struct Stored<R> {

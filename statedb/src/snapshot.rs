@@ -6,7 +6,7 @@ use std::sync::Arc;
 use crate::state::State;
 use crate::{IndexKey, Row, RowRef};
 
-/// What a table held at one revision. Later writes do not show.
+/// The rows of a table at one revision. Later writes do not affect it.
 pub struct Snapshot<R: Row>(pub(crate) Arc<State<R>>);
 
 impl<R: Row> Clone for Snapshot<R> {
@@ -16,66 +16,67 @@ impl<R: Row> Clone for Snapshot<R> {
 }
 
 impl<R: Row> Snapshot<R> {
-    /// The revision of this version: it grows by one with every row written or deleted.
+    /// The revision. It increases by one with every row that is written or deleted.
     pub fn revision(&self) -> u64 {
         self.0.revision
     }
 
-    /// How many rows there are.
+    /// The number of rows.
     pub fn len(&self) -> usize {
         self.0.rows.len()
     }
 
-    /// Whether there is no row.
+    /// Whether the table has no rows.
     pub fn is_empty(&self) -> bool {
         self.0.rows.is_empty()
     }
 
-    /// The row of a primary key.
+    /// Returns the row with a primary key.
     pub fn get(&self, key: &R::Key) -> Option<&RowRef<R>> {
         self.0.rows.get(key)
     }
 
-    /// All rows in the order of their keys.
+    /// All rows in key order.
     pub fn iter(&self) -> impl Iterator<Item = &RowRef<R>> {
         self.0.rows.iter().map(|(_, row)| row)
     }
 
-    /// Rows from the first whose key is not below `start`, in the order of their keys.
+    /// Rows with a key of at least `start`, in key order.
     pub fn iter_from(&self, start: &R::Key) -> impl Iterator<Item = &RowRef<R>> {
         self.0.rows.iter_from(|key| key.cmp(start)).map(|(_, row)| row)
     }
 
-    /// The neighbouring rows whose keys `at` calls `Equal`; it must be monotone over the order of keys.
+    /// Rows for whose keys `at` returns `Equal`. Its results must not decrease as keys increase.
     pub fn range(&self, at: impl Fn(&R::Key) -> Ordering) -> impl Iterator<Item = &RowRef<R>> {
         let rows = self.0.rows.iter_from(&at);
         rows.take_while(move |(key, _)| at(key) == Ordering::Equal).map(|(_, row)| row)
     }
 
-    /// Rows under `key` of the secondary index `index`, the one written last at the end.
+    /// Rows with `key` in the secondary index `index`, in the order in which they were written.
     ///
     /// # Panics
     ///
-    /// When the table declares no such index.
+    /// When the table has no such index.
     pub fn by<'a>(&'a self, index: &str, key: impl Into<IndexKey<'a>>) -> impl Iterator<Item = &'a RowRef<R>> {
         self.0.by(index, key.into())
     }
 
-    /// How many rows stand under `key` of what the table counts, or else of the secondary index `index`.
+    /// The number of rows with `key`. `index` is the name of a maintained count ([`Row::COUNTED`]) or else of a
+    /// secondary index.
     ///
     /// # Panics
     ///
-    /// When the table declares no such index.
+    /// When the table has neither.
     pub fn count<'a>(&self, index: &str, key: impl Into<IndexKey<'a>>) -> usize {
         self.0.count(index, key.into())
     }
 
-    /// Whether every source that announced itself has delivered its first full state.
+    /// Whether every announced source has delivered its first complete state.
     pub fn is_initialised(&self) -> bool {
         self.0.pending.is_empty()
     }
 
-    /// The sources whose first full state is still awaited.
+    /// The sources that have not delivered their first complete state yet.
     pub fn pending(&self) -> impl Iterator<Item = &str> {
         self.0.pending.iter().map(String::as_str)
     }
@@ -85,7 +86,7 @@ impl<R: Row> Snapshot<R> {
         crate::print::text::<R>(self.iter())
     }
 
-    /// The table as JSON: an array with an object a row.
+    /// The table as JSON: an array with one object per row.
     pub fn json(&self) -> serde_json::Value {
         crate::print::json::<R>(self.iter())
     }

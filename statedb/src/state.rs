@@ -1,4 +1,5 @@
-//! One version of a table: its trees. Cloning a version is O(1); changing a clone leaves the original alone.
+//! One version of a table, stored in several trees. Cloning it takes O(1) time, and changing a clone does not affect
+//! the original.
 
 use std::collections::BTreeSet;
 use std::sync::Arc;
@@ -9,14 +10,14 @@ use crate::{IndexKey, Row, RowRef, Tree};
 pub(crate) struct State<R: Row> {
     pub(crate) revision: u64,
     pub(crate) rows: Tree<R::Key, RowRef<R>>,
-    /// The same rows by the revision that wrote them: what a reader has not seen yet is a suffix.
+    /// The same rows by revision. The rows that a reader has not seen yet are at the end.
     pub(crate) by_revision: Tree<u64, RowRef<R>>,
-    /// Deleted rows by the revision that deleted them, kept until every change iterator has passed.
+    /// Deleted rows by the revision of their deletion. They are kept until every change iterator has read them.
     pub(crate) graveyard: Tree<u64, RowRef<R>>,
     pub(crate) indexes: Vec<Tree<Entry, ()>>,
-    /// How many rows stand under a key, for each of [`Row::COUNTED`].
+    /// The number of rows per key, for each item of [`Row::COUNTED`].
     counts: Vec<Tree<u64, usize>>,
-    /// Sources that announced themselves and have not finished their first full state.
+    /// Announced sources that have not delivered their first complete state yet.
     pub(crate) pending: Arc<BTreeSet<String>>,
 }
 
@@ -51,7 +52,8 @@ impl<R: Row> Clone for State<R> {
 }
 
 impl<R: Row> State<R> {
-    /// Writes a row at a new revision; `None` when an equal row is there already.
+    /// Writes a row at a new revision and returns the previous row. Returns the outer `None` if an equal row already
+    /// exists.
     pub(crate) fn upsert(&mut self, row: R) -> Option<Option<RowRef<R>>> {
         let key = row.key();
         if self.rows.get(&key).is_some_and(|old| **old == row) {
@@ -78,7 +80,7 @@ impl<R: Row> State<R> {
         Some(old)
     }
 
-    /// Removes a row at a new revision. `bury` keeps it for readers that have yet to see the deletion.
+    /// Deletes a row at a new revision. `bury` keeps the row for change iterators that have not seen the deletion yet.
     pub(crate) fn delete(&mut self, key: &R::Key, bury: bool) -> Option<RowRef<R>> {
         let old = self.rows.remove(key)?;
         self.revision += 1;
@@ -104,7 +106,7 @@ impl<R: Row> State<R> {
         }
     }
 
-    /// Drops deleted rows that every change iterator has seen.
+    /// Removes deleted rows that every change iterator has seen.
     pub(crate) fn dig(&mut self, seen: u64) {
         while let Some((&revision, _)) = self.graveyard.iter().next() {
             if revision > seen {
@@ -114,11 +116,11 @@ impl<R: Row> State<R> {
         }
     }
 
-    /// Rows under `key` of the index called `name`, in the order of their revisions.
+    /// Rows with `key` in the index `name`, in the order of their revisions.
     ///
     /// # Panics
     ///
-    /// When the table has no such index: a misspelt name in our own code.
+    /// When the table has no such index, which is a bug in our code.
     pub(crate) fn by<'a>(&'a self, name: &str, key: IndexKey<'a>) -> impl Iterator<Item = &'a RowRef<R>> + use<'a, R> {
         let position = R::INDEXES.iter().position(|index| index.name == name);
         let position = position.expect("the table declares the index that is asked for");
@@ -135,8 +137,8 @@ impl<R: Row> State<R> {
             .filter(stands)
     }
 
-    /// How many rows stand under `key` of what is called `name`: looked up where it is counted, else walked. Two texts of one
-    /// hash are counted together.
+    /// The number of rows with `key`. Fast if the table maintains the count `name`; otherwise iterates the index. A
+    /// maintained count adds up texts with the same hash.
     pub(crate) fn count(&self, name: &str, key: IndexKey<'_>) -> usize {
         match R::COUNTED.iter().position(|counted| counted.name == name) {
             Some(at) => self.counts[at].get(&key.digest()).copied().unwrap_or_default(),

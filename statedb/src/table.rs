@@ -1,4 +1,4 @@
-//! A table's two handles: the one that writes and the ones that read.
+//! The two handles of a table: [`Writer`] and [`Reader`].
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -8,9 +8,9 @@ use parking_lot::Mutex;
 use tokio::sync::watch;
 
 use crate::state::State;
-use crate::{Changes, Row, RowRef, Snapshot};
+use crate::{Row, RowRef, Snapshot};
 
-/// Makes an empty table.
+/// Creates an empty table.
 pub fn table<R: Row>() -> (Writer<R>, Reader<R>) {
     let (revision, _) = watch::channel(0);
     let shared = Shared { state: ArcSwap::default(), write: Mutex::new(()), readers: Mutex::default(), revision };
@@ -18,7 +18,7 @@ pub fn table<R: Row>() -> (Writer<R>, Reader<R>) {
     (Writer(Arc::clone(&shared)), Reader(shared))
 }
 
-/// Changes a table. Its clones are the same writer, held by the sources that share the table and tag their rows.
+/// Changes a table. All sources of the table hold clones of the same writer; each source marks its own rows.
 pub struct Writer<R: Row>(Arc<Shared<R>>);
 
 /// Reads a table.
@@ -27,36 +27,36 @@ pub struct Reader<R: Row>(Arc<Shared<R>>);
 pub(crate) struct Shared<R: Row> {
     state: ArcSwap<State<R>>,
     write: Mutex<()>,
-    /// How far each change iterator has come; deletions are remembered from the slowest on.
+    /// The last revision that each change iterator has read. Deleted rows are kept for the slowest one.
     readers: Mutex<BTreeMap<u64, u64>>,
     revision: watch::Sender<u64>,
 }
 
-/// Several writes that become visible at once.
+/// Several writes that become visible together.
 pub struct Txn<R: Row> {
     state: State<R>,
     bury: bool,
 }
 
-/// What a write did.
+/// The effect of a write.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Upsert {
-    /// There was no row of this key.
+    /// There was no row with this key.
     Inserted,
-    /// The row differs from the one it replaced.
+    /// A different row with this key was replaced.
     Updated,
-    /// An equal row was there: nothing changed.
+    /// An equal row already existed, so nothing changed.
     Unchanged,
 }
 
-/// Says once that a source's first full state is in the table.
+/// Marks a source's first complete state as delivered.
 #[must_use = "the table never becomes initialised without it"]
 pub struct Initializer<R: Row> {
     table: Writer<R>,
     source: String,
 }
 
-/// Wakes when a table changes; several changes may wake it once.
+/// Wakes when a table changes. Several changes may cause only one wake-up.
 pub struct Watch(watch::Receiver<u64>);
 
 // === impl Writer ===
@@ -68,7 +68,7 @@ impl<R: Row> Clone for Writer<R> {
 }
 
 impl<R: Row> Writer<R> {
-    /// Runs `change` on a private version, then publishes it, and only if it differs.
+    /// Runs `change` on a private copy, and publishes the copy if it differs.
     pub fn write<T>(&self, change: impl FnOnce(&mut Txn<R>) -> T) -> T {
         let _one_writer = self.0.write.lock();
         let before = self.0.state.load_full();
@@ -78,7 +78,6 @@ impl<R: Row> Writer<R> {
         if txn.state.revision != before.revision {
             txn.state.dig(oldest.unwrap_or(u64::MAX));
             let revision = txn.state.revision;
-            // Publishing while `before` lives would make the next write copy its path: drop it first.
             self.0.state.store(Arc::new(txn.state));
             self.0.revision.send_replace(revision);
         }
@@ -95,14 +94,14 @@ impl<R: Row> Writer<R> {
         self.write(|txn| txn.delete(key))
     }
 
-    /// Announces a source: the table is initialised only after the returned handle has said `done`.
+    /// Announces a source. The table becomes initialised only after [`Initializer::done`] is called on the result.
     pub fn announce(&self, source: impl Into<String>) -> Initializer<R> {
         let source = source.into();
         self.pending(|pending| pending.insert(source.clone()));
         Initializer { table: self.clone(), source }
     }
 
-    /// A read handle of the same table.
+    /// Returns a read handle of the same table.
     pub fn reader(&self) -> Reader<R> {
         Reader(Arc::clone(&self.0))
     }
@@ -112,7 +111,8 @@ impl<R: Row> Writer<R> {
         let mut state = State::clone(&self.0.state.load());
         if change(Arc::make_mut(&mut state.pending)) {
             self.0.state.store(Arc::new(state));
-            // The revision stays: no row changed, yet waiters on initialisation must look again.
+            // The revision stays the same because no row changed, but those who wait for initialisation must check
+            // again.
             self.0.revision.send_modify(|_| ());
         }
     }
@@ -121,7 +121,7 @@ impl<R: Row> Writer<R> {
 // === impl Initializer ===
 
 impl<R: Row> Initializer<R> {
-    /// The source's first full state is in the table.
+    /// Declares that the source's first complete state is in the table.
     pub fn done(self) {
         self.table.pending(|pending| pending.remove(&self.source));
     }
@@ -144,27 +144,27 @@ impl<R: Row> Txn<R> {
         self.state.delete(key, self.bury)
     }
 
-    /// The revision of the table with what this transaction wrote so far.
+    /// The table's revision, including the writes of this transaction so far.
     pub fn revision(&self) -> u64 {
         self.state.revision
     }
 
-    /// The row as this transaction sees it.
+    /// Returns a row, including the writes of this transaction.
     pub fn get(&self, key: &R::Key) -> Option<&RowRef<R>> {
         self.state.rows.get(key)
     }
 
-    /// All rows as this transaction sees them.
+    /// All rows, including the writes of this transaction.
     pub fn iter(&self) -> impl Iterator<Item = &RowRef<R>> {
         self.state.rows.iter().map(|(_, row)| row)
     }
 
-    /// Rows under `key` of the secondary index `index`, as this transaction sees them.
+    /// Rows with `key` in the secondary index `index`, including the writes of this transaction.
     pub fn by<'a>(&'a self, index: &str, key: impl Into<crate::IndexKey<'a>>) -> impl Iterator<Item = &'a RowRef<R>> {
         self.state.by(index, key.into())
     }
 
-    /// Deletes every row for which `keep` is false; returns how many went.
+    /// Deletes every row for which `keep` returns false; returns how many were deleted.
     pub fn retain(&mut self, keep: impl Fn(&RowRef<R>) -> bool) -> usize {
         let gone: Vec<R::Key> = self.iter().filter(|row| !keep(row)).map(|row| row.key()).collect();
         for key in &gone {
@@ -183,22 +183,17 @@ impl<R: Row> Clone for Reader<R> {
 }
 
 impl<R: Row> Reader<R> {
-    /// The table as it is now.
+    /// The current version of the table.
     pub fn snapshot(&self) -> Snapshot<R> {
         Snapshot(self.0.state.load_full())
     }
 
-    /// Wakes on changes from now on.
+    /// Returns a watch that wakes on later changes.
     pub fn watch(&self) -> Watch {
         Watch(self.0.revision.subscribe())
     }
 
-    /// Every change from the empty table on: first what is there, then what comes.
-    pub fn changes(&self) -> Changes<R> {
-        Changes::new(self.clone())
-    }
-
-    /// Waits until `condition` holds of the table.
+    /// Waits until `condition` is true for the table; returns that version.
     pub async fn wait_for(&self, condition: impl Fn(&Snapshot<R>) -> bool) -> Snapshot<R> {
         let mut watch = self.watch();
         loop {
@@ -222,7 +217,7 @@ impl<R: Row> Reader<R> {
 // === impl Watch ===
 
 impl Watch {
-    /// Returns at the first change since the last call. Cancel safe. Never returns once the table is gone.
+    /// Waits for the next change since the last call. Cancel safe. Never returns after the table is dropped.
     pub async fn changed(&mut self) {
         if self.0.changed().await.is_err() {
             std::future::pending::<()>().await;
@@ -238,7 +233,7 @@ impl Watch {
 
 #[cfg(test)]
 mod tests {
-    use crate::{Change, Index, Row};
+    use crate::{Change, Changes, Index, Row};
 
     use super::*;
 

@@ -1,18 +1,44 @@
-//! Table `alarms`: what an operator should look at now.
+//! Table `alarms`: problems that an operator should look at now.
 //!
-//! Written by whoever notices; read by the API. A row goes when its cause is gone.
+//! Written by the component that notices the problem, and read by the API. A row is deleted when its cause is gone.
 
 use std::sync::Arc;
 
 use statedb::Row;
 
-/// One thing that is wrong.
+/// One problem.
 #[derive(Debug, Clone, PartialEq)]
 pub struct Alarm {
-    /// What it is about, e.g. `kvstore/east/ip/mass-delete`.
+    /// The subject, e.g. `kvstore/east/ip/mass-delete`.
     pub name: Arc<str>,
-    /// A sentence for people.
+    /// A sentence that describes the problem to people.
     pub message: Arc<str>,
+    /// The kind of problem, without its place. Alarms with the same cause are shown as one; an alarm without a cause is
+    /// shown alone.
+    pub cause: Option<Arc<str>>,
+    /// Whether the problem impairs this process. Probes restart a process that reports itself degraded, so this is
+    /// `false` for problems of other nodes and for those that have no effect yet.
+    pub degrades: bool,
+}
+
+// === impl Alarm ===
+
+impl Alarm {
+    /// An alarm for a problem that impairs this process.
+    pub fn new(name: impl Into<Arc<str>>, message: impl Into<Arc<str>>) -> Self {
+        Self { name: name.into(), message: message.into(), cause: None, degrades: true }
+    }
+
+    /// An alarm for a problem that people should know, but that does not impair this process.
+    pub fn notice(name: impl Into<Arc<str>>, message: impl Into<Arc<str>>) -> Self {
+        Self { degrades: false, ..Self::new(name, message) }
+    }
+
+    /// Sets the cause that this alarm shares with others.
+    #[must_use]
+    pub fn with_cause(self, cause: impl Into<Arc<str>>) -> Self {
+        Self { cause: Some(cause.into()), ..self }
+    }
 }
 
 impl Row for Alarm {

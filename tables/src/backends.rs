@@ -1,14 +1,14 @@
-//! Table `backends`: the backends of this cluster's services, by the source that named them.
+//! Table `backends`: the backends of this cluster's services, by source.
 //!
-//! Written by `k8s` (EndpointSlices) and `loadbalancer` (addresses of the kvstore that match the selector of a service
-//! without slices); read by `loadbalancer` and the operator's exporter.
+//! Written by `k8s` (from EndpointSlices) and by `loadbalancer` (for services without slices: addresses in the kvstore
+//! that match the selector). Read by `loadbalancer`, the operator and the clustermesh API server.
 
 use std::sync::Arc;
 
 use model::{Backend, ServiceName};
 use statedb::{Index, Row};
 
-/// Who named a set of backends.
+/// The source of a set of backends.
 #[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord)]
 pub enum BackendSource {
     /// An EndpointSlice, by name.
@@ -17,14 +17,14 @@ pub enum BackendSource {
     Selector,
 }
 
-/// The backends that one source names for a service.
+/// The backends of a service according to one source.
 #[derive(Debug, Clone, PartialEq)]
 pub struct BackendSet {
     /// The service.
     pub service: ServiceName,
-    /// Who says so.
+    /// Where the backends come from.
     pub source: BackendSource,
-    /// At most one for each address, port and protocol; sorted.
+    /// At most one per address, port and protocol; sorted.
     pub backends: Vec<Backend>,
 }
 

@@ -1,16 +1,16 @@
-//! Table `cidr-identities`: the ranges that policies name, with their numbers on this node.
+//! Table `cidr-identities`: the CIDRs that policies name, with their identities on this node.
 //!
 //! Written by `identity-allocator`, after the identity itself; read by `ipcache`.
 
 use model::{NumericIdentity, Prefix};
 use statedb::Row;
 
-/// A range and its identity.
+/// A CIDR and its identity.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct CidrIdentity {
-    /// The range.
+    /// The CIDR.
     pub prefix: Prefix,
-    /// Its number, in the scope of this node.
+    /// Its identity number, which is valid on this node only.
     pub identity: NumericIdentity,
 }
 

@@ -1,11 +1,11 @@
-//! Table `departed`: addresses of pods that went with their node, although a store still has them.
+//! Table `departed`: addresses of pods whose node is gone, although a store still lists them.
 //!
 //! Written by the agent and the operator; read by `loadbalancer`.
 
 use model::{NodeName, Prefix};
 use statedb::Row;
 
-/// A pod's address, or a whole range of them.
+/// The address of a pod, or a CIDR of pod addresses.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Departed {
     /// The addresses.

@@ -1,6 +1,7 @@
 //! Table `endpoints`: the pods of this node, and its health endpoint.
 //!
-//! Written by `endpoint`, and by the agent for the health endpoint; read by `datapath`, `ipcache`, `policy`, the exporter of ip keys and the API.
+//! Written by `endpoint`, and by the agent for the health endpoint. Read by `datapath`, `ipcache`, `policy`, the agent
+//! (which exports IP keys) and the API.
 
 use std::fmt;
 use std::net::{IpAddr, Ipv4Addr, Ipv6Addr};
@@ -38,36 +39,39 @@ pub struct Endpoint {
     pub namespace: Arc<str>,
     /// The pod's name.
     pub pod_name: Arc<str>,
+    /// The pod's UID, if the container runtime passed it.
+    pub pod_uid: Option<Arc<str>>,
     /// The pod's service account; empty until the Pod object is known.
     pub service_account: Arc<str>,
     /// The pod's named ports.
     pub named_ports: Vec<NamedPort>,
-    /// The labels that came through CNI; none once a Pod object has been seen, because its labels count.
+    /// The labels that were passed through CNI. Empty once the Pod object has been seen, because its labels take
+    /// precedence.
     pub given_labels: GivenLabels,
-    /// The labels that decide its identity.
+    /// The labels that determine its identity.
     pub labels: Labels,
-    /// Its identity, once there is one. It also names the endpoint's set of policy rows.
+    /// Its identity, once it is assigned. The endpoint's policy rows are stored under the same number.
     pub identity: Option<NumericIdentity>,
-    /// Where it stands.
+    /// Its lifecycle state.
     pub state: EndpointState,
 }
 
-/// Where an endpoint stands in its life; Cilium's names.
+/// The lifecycle state of an endpoint, with Cilium's names.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
 pub enum EndpointState {
-    /// Asked for by CNI, its identity is not known yet.
+    /// CNI has requested the endpoint, and its identity is not known yet.
     WaitingForIdentity,
     /// Its identity is known; policy and datapath are being written.
     Regenerating,
-    /// Traffic flows under its policy.
+    /// The datapath forwards its traffic and enforces its policy.
     Ready,
-    /// Read from disk after a restart; forwards as before.
+    /// Read from disk after a restart of the agent. Its traffic flows as before.
     Restoring,
-    /// On its way out.
+    /// Being removed.
     Disconnecting,
 }
 
-/// A hardware address.
+/// A MAC address.
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash, Default)]
 pub struct MacAddr(pub [u8; 6]);
 
@@ -80,7 +84,7 @@ impl Endpoint {
         ipv4.into_iter().chain(ipv6)
     }
 
-    /// Whether it is no pod but the node's own endpoint, which answers other nodes' probes.
+    /// Whether this is the node's health endpoint, which answers probes of other nodes, and not a pod.
     pub fn is_health(&self) -> bool {
         self.identity == Some(NumericIdentity::HEALTH)
     }
@@ -126,7 +130,7 @@ impl Row for Endpoint {
 // === impl EndpointState ===
 
 impl EndpointState {
-    /// Cilium's name of the state.
+    /// The state's name in Cilium.
     pub fn as_str(self) -> &'static str {
         match self {
             Self::WaitingForIdentity => "waiting-for-identity",
@@ -173,7 +177,7 @@ impl std::str::FromStr for MacAddr {
     }
 }
 
-/// A hardware address is six pairs of hexadecimal digits joined by colons.
+/// Error for a text that is not a MAC address (six pairs of hexadecimal digits joined by colons).
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct InvalidMac;
 

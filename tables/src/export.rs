@@ -1,20 +1,21 @@
 //! Table `exports`: the etcd keys that this process owns.
 //!
-//! Written by the controllers of the agent, the operator and the clustermesh API server; read by `reflector`, which keeps
-//! etcd equal to it.
+//! Written by controllers of the agent, the operator and the clustermesh API server. Read by `reflector`, which makes
+//! etcd equal to the table.
 
 use std::sync::Arc;
 
 use statedb::Row;
 
-/// A key of ours and the bytes it shall have.
+/// A key that this process owns, and the value that it must have.
 #[derive(Debug, Clone, PartialEq)]
 pub struct Export {
     /// The whole key.
     pub key: Arc<str>,
     /// The exact bytes of its value.
     pub value: Arc<[u8]>,
-    /// Whether the key goes when this process is gone for a lease TTL.
+    /// Whether the key is attached to the process's lease, so that etcd deletes it when the process is gone for a lease
+    /// TTL.
     pub leased: bool,
 }
 

@@ -1,21 +1,21 @@
-//! Table `frontends`: the addresses that are load balanced, each with the backends chosen for it.
+//! Table `frontends`: the load-balanced addresses, each with its chosen backends.
 //!
-//! Written by `loadbalancer`; read by `datapath` (which numbers them: numbers are local to a node and restored from its
-//! maps) and the API.
+//! Written by `loadbalancer`. Read by the API, by `clustermesh`, and by `datapath`, which assigns the service numbers.
+//! These are local to a node, and after a restart they are restored from its maps.
 
 use model::{Backend, L3n4Addr, ServiceName};
 use statedb::{Index, Row};
 
-/// A service address and who answers it.
+/// A service address and its backends.
 #[derive(Debug, Clone, PartialEq)]
 pub struct Frontend {
     /// The address, port and protocol.
     pub addr: L3n4Addr,
     /// The service.
     pub service: ServiceName,
-    /// The backends that new connections may go to, sorted by address; empty means refusal.
+    /// The backends for new connections, sorted by address. If there are none, connections are refused.
     pub backends: Vec<Backend>,
-    /// Backends that only connections they already have may go to.
+    /// Backends that keep their existing connections but get no new ones.
     pub draining: Vec<Backend>,
 }
 

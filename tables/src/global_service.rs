@@ -7,7 +7,7 @@ use std::sync::Arc;
 use model::{ClusterName, GlobalService, ServiceName};
 use statedb::{Index, Row};
 
-/// A remote cluster's share of a global service.
+/// The part of a global service that one remote cluster provides.
 #[derive(Debug, Clone, PartialEq)]
 pub struct RemoteService {
     /// The service as its cluster exported it.

@@ -1,7 +1,7 @@
-//! Table `identities`: every security identity that may show up in a packet, with its labels.
+//! Table `identities`: every security identity that a packet may have, with its labels.
 //!
-//! Written by the agent (reserved identities), `identity-allocator`/`reflector` (own cluster) and `clustermesh`
-//! (remote clusters); read by `policy`, `ipcache`, the API and the monitor.
+//! Written by the agent (reserved identities), `identity-allocator` and `reflector` (own cluster), and `clustermesh`
+//! (remote clusters). Read by `policy`, `ipcache`, `loadbalancer`, the API and the monitor.
 
 use model::{Labels, NumericIdentity};
 use statedb::{Index, Row};
@@ -15,10 +15,10 @@ pub struct Identity {
     pub id: NumericIdentity,
     /// Its labels.
     pub labels: Labels,
-    /// Who said so.
+    /// The source of the identity.
     pub origin: Origin,
-    /// The store's revision that created its key; 0 where no store did. Of two numbers with one label set the older
-    /// wins.
+    /// The revision at which the store created the key; 0 if the identity is not from a store. If two numbers have the
+    /// same labels, the older one is used.
     pub create_revision: i64,
 }
 

@@ -1,33 +1,33 @@
-//! Tables `identity-requests` and `identity-grants`: which label sets this node uses, and the numbers they got.
+//! Tables `identity-requests` and `identity-grants`: the label sets that this node uses, and their identity numbers.
 //!
-//! Requests are written by `endpoint` and read by `identity-allocator`, which writes the grants. A request that goes
-//! away releases this node's reference.
+//! `endpoint` writes requests. `identity-allocator` reads them and writes grants. Deleting a request releases this
+//! node's reference to the identity.
 
 use model::{Labels, NumericIdentity};
 use statedb::Row;
 
-/// A label set that some endpoint of this node has.
+/// A label set that an endpoint of this node has.
 #[derive(Debug, Clone, PartialEq)]
 pub struct IdentityRequest {
     /// The labels.
     pub labels: Labels,
 }
 
-/// What became of a request.
+/// The allocator's answer to a request.
 #[derive(Debug, Clone, PartialEq)]
 pub struct IdentityGrant {
-    /// The labels that were asked for.
+    /// The requested labels.
     pub labels: Labels,
-    /// The answer so far.
+    /// The current answer.
     pub grant: Grant,
 }
 
-/// An answer of the allocator.
+/// The allocator's answer.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub enum Grant {
-    /// The number, held by this node.
+    /// The identity number. This node holds a reference to it.
     Identity(NumericIdentity),
-    /// The last try failed and will be repeated; why.
+    /// The last attempt failed for this reason. It will be repeated.
     Failed(String),
 }
 

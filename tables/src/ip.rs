@@ -1,6 +1,7 @@
-//! Table `ips`: what every store says about an address. Several stores may claim the same one.
+//! Table `ips`: the entry that each store has for an address. Several stores may claim the same address.
 //!
-//! Written by `reflector` (own cluster) and `clustermesh` (remote clusters); read by `ipcache` and `loadbalancer`.
+//! Written by `reflector` (own cluster) and `clustermesh` (remote clusters). Read by `ipcache`, `loadbalancer` and the
+//! operator.
 
 use model::{IpEntry, Prefix, Source};
 use statedb::{Index, Row};
@@ -10,9 +11,9 @@ use crate::{Origin, cell};
 /// One store's claim about a prefix.
 #[derive(Debug, Clone, PartialEq)]
 pub struct IpClaim {
-    /// Who claims.
+    /// The store that makes the claim.
     pub origin: Origin,
-    /// What is claimed.
+    /// The claimed identity, node and pod.
     pub entry: IpEntry,
 }
 
@@ -25,7 +26,7 @@ impl Row for IpClaim {
     const COUNTED: &'static [Index<Self>] = &[CLUSTER];
     const INDEXES: &'static [Index<Self>] = &[
         CLUSTER,
-        // Of other clusters nobody asks, and they have by far the most.
+        // Leaves out remote clusters: nobody looks up their addresses by identity, and they have most of the rows.
         Index {
             name: "identity",
             keys: |row, add| {

@@ -1,4 +1,4 @@
-//! Table `ip-pools`: CiliumPodIPPool objects, for the ranges that nodes get.
+//! Table `ip-pools`: CiliumPodIPPool objects, from which nodes get the CIDRs for their pods.
 //!
 //! Written by `k8s`; read by the operator.
 
@@ -14,16 +14,16 @@ pub struct IpPool {
     pub name: Arc<str>,
     /// Its IPv4 ranges.
     pub ipv4: Option<PoolRanges>,
-    /// And the IPv6 ones.
+    /// Its IPv6 ranges.
     pub ipv6: Option<PoolRanges>,
 }
 
-/// Ranges, and how large a share of them a node gets at a time.
+/// CIDRs, and the size of the blocks that nodes get from them.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct PoolRanges {
-    /// The ranges.
+    /// The CIDRs.
     pub cidrs: Vec<Prefix>,
-    /// The bits of a share.
+    /// The prefix length of a block.
     pub mask_size: u8,
 }
 

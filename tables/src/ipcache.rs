@@ -1,7 +1,7 @@
-//! Table `ipcache`: for each prefix the one winning claim, as the datapath shall know it.
+//! Table `ipcache`: the winning claim for each prefix, as the datapath must have it.
 //!
-//! Written by `ipcache`; read by `datapath`, `policy` (an identity leaves policy only after its last prefix) and the
-//! API.
+//! Written by `ipcache`. Read by `datapath`, the API, and `policy` (which removes an identity only after its last
+//! prefix is gone).
 
 use std::net::IpAddr;
 
@@ -10,20 +10,20 @@ use statedb::{Index, Row};
 
 use crate::{Origin, cell};
 
-/// What packets from and to a prefix carry.
+/// The identity and tunnel endpoint of a prefix.
 #[derive(Debug, Clone, PartialEq)]
 pub struct IpcacheRow {
     /// The prefix.
     pub prefix: Prefix,
     /// Its security identity.
     pub identity: NumericIdentity,
-    /// The node to tunnel to; none for what lies on this node or outside all clusters.
+    /// The node to tunnel to. `None` for addresses on this node or outside all clusters.
     pub tunnel_endpoint: Option<IpAddr>,
-    /// The encryption key index, 0 for none.
+    /// The index of the encryption key; 0 for none.
     pub encrypt_key: u8,
-    /// The revision of table `policy-map` that must be realised before this row: it knows the identity.
+    /// The revision of table `policy-map` that includes the identity. The datapath must apply it before this row.
     pub policy_revision: u64,
-    /// Whose claim won.
+    /// The source of the winning claim.
     pub origin: Origin,
 }
 

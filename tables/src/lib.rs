@@ -1,4 +1,5 @@
-//! The tables that two crates share, one file each: row, key, indexes, printer, and who writes and reads it.
+//! The tables that several crates share. Each file has one table with its row, key, indexes and printer, and names the
+//! crates that write and read it.
 //!
 //! ```text
 //!   imported            local                      computed (desired)            outward
@@ -8,7 +9,7 @@
 //!   global_services     services, backends, rules  policy_progress
 //! ```
 //!
-//! Only shapes live here: no logic, no I/O. A table read by one crate alone lives in that crate.
+//! This crate has only the types: no logic and no I/O. A table that only one crate uses is defined in that crate.
 
 mod alarm;
 mod backends;
@@ -35,10 +36,12 @@ mod policy_progress;
 mod policy_rule;
 mod pool_choice;
 mod realized;
+mod refused_policy;
 mod rejected;
 mod remote_cluster;
 mod remote_slice;
 mod service;
+mod service_address;
 
 pub use alarm::Alarm;
 pub use backends::{BackendSet, BackendSource};
@@ -53,28 +56,30 @@ pub use identity_request::{Grant, IdentityGrant, IdentityRequest};
 pub use ip::IpClaim;
 pub use ip_pool::{IpPool, PoolRanges};
 pub use ipcache::IpcacheRow;
-pub use mesh_object::{ExportWish, MeshObject, Said};
+pub use mesh_object::{MeshData, MeshObject, ServiceExportSpec};
 pub use namespace::{Namespace, is_global_namespace};
 pub use node::NodeRow;
 pub use node_health::{Answer, NodeHealth, PathHealth, Reach};
 pub use node_object::{NodeObject, NodeObjectKind};
 pub use origin::Origin;
-pub use pod::Pod;
+pub use pod::{Pod, PodDetails};
 pub use policy_map::{PolicyKey, PolicyMapRow};
 pub use policy_progress::PolicyProgress;
 pub use policy_rule::PolicyRule;
 pub use pool_choice::PoolChoice;
 pub use realized::Realized;
+pub use refused_policy::RefusedPolicy;
 pub use rejected::Rejected;
 pub use remote_cluster::{RemoteCluster, RemoteConfig, Synced};
 pub use remote_slice::RemoteSlice;
 pub use service::ServiceRow;
+pub use service_address::ServiceAddresses;
 
-/// The name under which our own cluster's store announces itself as a source of an imported table. Remote clusters
-/// announce themselves as `clustermesh/<cluster>`.
+/// The source name under which our own cluster's store reports that an imported table is initialised. Remote clusters
+/// use `clustermesh/<cluster>`.
 pub const KVSTORE: &str = "kvstore";
 
-/// A cell for a value that may be absent.
+/// Formats an optional value as a table cell; `None` is empty.
 fn cell(value: Option<impl ToString>) -> String {
     value.map_or_else(String::new, |value| value.to_string())
 }

@@ -1,6 +1,6 @@
-//! Table `mesh-objects`: Kubernetes objects that only other clusters are told of, as far as they are told.
+//! Table `mesh-objects`: Kubernetes objects that are exported to other clusters, with the exported fields only.
 //!
-//! Written by `k8s`; read by the clustermesh API server. Agents have the same from their store.
+//! Written by `k8s`. Read by the clustermesh API server and the operator. Agents get the same data from their store.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -13,35 +13,35 @@ use statedb::{Index, Row};
 pub struct MeshObject {
     /// CiliumIdentity, CiliumEndpoint, CiliumEndpointSlice, EndpointSlice or ServiceExport.
     pub kind: &'static str,
-    /// Where it lies; of an identity, whose pods it is for. Empty for none.
+    /// Its namespace. For an identity, the namespace of its pods. Empty if there is none.
     pub namespace: Arc<str>,
     /// Its name.
     pub name: Arc<str>,
-    /// What it says.
-    pub said: Said,
+    /// The exported data.
+    pub data: MeshData,
 }
 
-/// What an object says.
+/// The exported data of an object.
 #[derive(Debug, Clone, PartialEq)]
-pub enum Said {
-    /// Labels have this number.
+pub enum MeshData {
+    /// An identity number and its labels.
     Identity(NumericIdentity, Labels),
-    /// Addresses of one pod, or of several.
+    /// The addresses of one or several pods.
     Ips(Vec<IpEntry>),
-    /// Endpoints of a Service. Cluster and number are those of whoever tells others.
+    /// Endpoints of a Service. The exporter fills in the cluster's name and ID.
     Slice(Arc<EndpointSlice>),
-    /// The Service of this name is offered to all clusters.
-    ServiceExport(ExportWish),
+    /// Offers the Service of the same name to all clusters.
+    ServiceExport(ServiceExportSpec),
 }
 
-/// What a ServiceExport wants beside its Service.
+/// The fields of a ServiceExport that are not in its Service.
 #[derive(Debug, Clone, PartialEq, Eq, Default)]
-pub struct ExportWish {
-    /// Seconds since 1970.
+pub struct ServiceExportSpec {
+    /// Creation time in seconds since 1970.
     pub created_secs: i64,
-    /// For the service that others get.
+    /// Labels for the Service that other clusters create.
     pub labels: BTreeMap<String, String>,
-    /// The same.
+    /// Annotations for the Service that other clusters create.
     pub annotations: BTreeMap<String, String>,
 }
 
@@ -49,20 +49,29 @@ impl Row for MeshObject {
     type Key = (&'static str, Arc<str>, Arc<str>);
     const TABLE: &'static str = "mesh-objects";
     const COLUMNS: &'static [&'static str] = &["KIND", "NAMESPACE", "NAME", "SAYS"];
-    const INDEXES: &'static [Index<Self>] =
-        &[Index { name: "namespace", keys: |row, add| add((&*row.namespace).into()) }];
+    const INDEXES: &'static [Index<Self>] = &[
+        Index { name: "namespace", keys: |row, add| add((&*row.namespace).into()) },
+        Index {
+            name: "identity",
+            keys: |row, add| {
+                if let MeshData::Identity(number, _) = row.data {
+                    add(number.get().into());
+                }
+            },
+        },
+    ];
 
     fn key(&self) -> Self::Key {
         (self.kind, Arc::clone(&self.namespace), Arc::clone(&self.name))
     }
 
     fn cells(&self) -> Vec<String> {
-        let said = match &self.said {
-            Said::Identity(number, labels) => format!("{number} {labels}"),
-            Said::Ips(ips) => ips.iter().map(|ip| ip.prefix.to_string()).collect::<Vec<_>>().join(","),
-            Said::Slice(slice) => format!("{} endpoints", slice.endpoints.len()),
-            Said::ServiceExport(_) => String::new(),
+        let data = match &self.data {
+            MeshData::Identity(number, labels) => format!("{number} {labels}"),
+            MeshData::Ips(ips) => ips.iter().map(|ip| ip.prefix.to_string()).collect::<Vec<_>>().join(","),
+            MeshData::Slice(slice) => format!("{} endpoints", slice.endpoints.len()),
+            MeshData::ServiceExport(_) => String::new(),
         };
-        vec![self.kind.to_owned(), self.namespace.to_string(), self.name.to_string(), said]
+        vec![self.kind.to_owned(), self.namespace.to_string(), self.name.to_string(), data]
     }
 }

@@ -1,4 +1,5 @@
-//! Table `namespaces`: Namespace objects, for the labels that identities inherit, and for what other clusters hear of.
+//! Table `namespaces`: Namespace objects, for the labels that identities inherit and for what is exported to other
+//! clusters.
 //!
 //! Written by `k8s`; read by `endpoint`, the operator and the clustermesh API server.
 
@@ -16,13 +17,13 @@ pub struct Namespace {
     pub name: Arc<str>,
     /// Its labels.
     pub labels: BTreeMap<String, String>,
-    /// The pools of its pods' addresses.
+    /// The pools from which its pods get addresses.
     pub pools: PoolChoice,
-    /// Whether other clusters hear of it; `None` where it does not say.
+    /// Whether the namespace is exported to other clusters. `None` if it has no such annotation.
     pub is_global: Option<bool>,
 }
 
-/// Whether other clusters hear of what is in a namespace: what it says, else `by_default`.
+/// Whether a namespace is exported to other clusters: its annotation decides, or else `by_default`.
 pub fn is_global_namespace(namespaces: &Snapshot<Namespace>, name: &str, by_default: bool) -> bool {
     namespaces.get(&name.into()).and_then(|row| row.is_global).unwrap_or(by_default)
 }

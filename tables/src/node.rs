@@ -1,7 +1,7 @@
-//! Table `nodes`: every node of every cluster, our own included.
+//! Table `nodes`: every node of every cluster, including our own.
 //!
-//! Written by the agent (its own node), `reflector` (own cluster) and `clustermesh` (remote clusters); read by
-//! `ipcache`, `datapath` and the API.
+//! Written by the agent (its own node), `reflector` (own cluster) and `clustermesh` (remote clusters). Read by
+//! `ipcache`, `datapath`, `health`, `loadbalancer`, `clustermesh`, the operator and the API.
 
 use std::sync::Arc;
 
@@ -10,10 +10,10 @@ use statedb::{Index, Row};
 
 use crate::cell;
 
-/// A node; `node.source` tells who said so.
+/// A node. `node.source` names the source of the row.
 #[derive(Debug, Clone, PartialEq)]
 pub struct NodeRow {
-    /// The node as its owner published it.
+    /// The node as published by its owner.
     pub node: Arc<Node>,
 }
 
@@ -64,7 +64,7 @@ mod tests {
 
     use super::*;
 
-    /// Two columns had one name, and JSON output lost the first.
+    /// Two columns had the same name, and JSON output lost the first one.
     #[test]
     fn every_column_has_a_name_of_its_own() {
         let names: BTreeSet<&str> = NodeRow::COLUMNS.iter().copied().collect();

@@ -1,4 +1,4 @@
-//! Table `node-health`: whether each node answers us, at its own address and through the overlay.
+//! Table `node-health`: whether each node responds to our probes, at its own address and through the overlay.
 //!
 //! Written by `health`; read by the API and the metrics.
 
@@ -10,7 +10,7 @@ use std::time::{Duration, SystemTime};
 use model::{ClusterName, NodeName};
 use statedb::Row;
 
-/// What our probes of a node found.
+/// The results of probing a node.
 #[derive(Debug, Clone, PartialEq)]
 pub struct NodeHealth {
     /// Its cluster.
@@ -19,51 +19,51 @@ pub struct NodeHealth {
     pub name: NodeName,
     /// The path to its own address.
     pub host: PathHealth,
-    /// The path through the overlay to its health address; `None` when it publishes none.
+    /// The path through the overlay to its health endpoint; `None` if it publishes none.
     pub endpoint: Option<PathHealth>,
-    /// When it was last probed; `None`: not yet.
+    /// When it was last probed; `None` if never.
     pub probed: Option<SystemTime>,
 }
 
-/// How one address answers.
+/// The probe results for one address.
 #[derive(Debug, Clone, PartialEq)]
 pub struct PathHealth {
     /// The address.
     pub ip: IpAddr,
-    /// The verdict. One lost probe does not change it.
+    /// Whether the address is reachable. A single lost probe does not change this.
     pub reach: Reach,
-    /// The last answer to a ping.
+    /// The last result of an ICMP ping.
     pub icmp: Option<Answer>,
-    /// The last answer of the agent.
+    /// The last result of an HTTP request to the agent.
     pub http: Option<Answer>,
 }
 
 /// Whether an address can be reached.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
 pub enum Reach {
-    /// Nothing proves either yet.
+    /// There are not enough results yet.
     Unknown,
-    /// It answers.
+    /// It responds.
     Reachable,
-    /// It has not answered several times in a row.
+    /// Several probes in a row got no response.
     Unreachable,
 }
 
-/// What came back of a request.
+/// The result of one probe.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub enum Answer {
-    /// What was asked for, after so long.
+    /// The expected response, with its latency.
     Good(Duration),
-    /// A refusal: the address is reached, and nobody listens there.
+    /// The connection was refused: the address is reachable, but nobody listens there.
     Refused,
-    /// Nothing that helps, and why.
+    /// No usable response, for this reason.
     Failed(Arc<str>),
 }
 
 // === impl NodeHealth ===
 
 impl NodeHealth {
-    /// Whether every path to it works.
+    /// Whether every path to the node works.
     pub fn is_reachable(&self) -> bool {
         let works = |path: &PathHealth| path.reach == Reach::Reachable;
         works(&self.host) && self.endpoint.as_ref().is_none_or(works)
@@ -94,7 +94,7 @@ impl Row for NodeHealth {
 // === impl PathHealth ===
 
 impl PathHealth {
-    /// An address that was not probed yet.
+    /// An address that has not been probed yet.
     pub fn new(ip: IpAddr) -> Self {
         Self { ip, reach: Reach::Unknown, icmp: None, http: None }
     }
@@ -103,7 +103,7 @@ impl PathHealth {
 // === impl Reach ===
 
 impl Reach {
-    /// Cilium's word for it.
+    /// The state's name in Cilium.
     pub fn as_str(self) -> &'static str {
         match self {
             Self::Unknown => "unknown",

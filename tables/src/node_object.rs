@@ -1,6 +1,6 @@
-//! Table `node-objects`: Node and CiliumNode objects, for what the record of our own node says.
+//! Table `node-objects`: Node and CiliumNode objects, which supply data for the published record of a node.
 //!
-//! Written by `k8s`; read by the agent, and by the clustermesh API server where no agent writes to a store.
+//! Written by `k8s`. Read by the agent, and by the clustermesh API server where no agent writes to a store.
 
 use std::collections::BTreeMap;
 use std::net::{Ipv4Addr, Ipv6Addr};
@@ -9,56 +9,59 @@ use std::sync::Arc;
 use model::{NodeAddress, NodeName, Prefix};
 use statedb::Row;
 
-/// What an object says of its node; what it does not say is empty.
+/// The data of one object about its node. Absent fields are empty.
 #[derive(Debug, Clone, PartialEq)]
 pub struct NodeObject {
     /// Its name.
     pub name: NodeName,
-    /// Which object.
+    /// The kind of object.
     pub kind: NodeObjectKind,
+    /// The UID of a Node.
+    pub uid: Arc<str>,
     /// Its labels.
     pub labels: BTreeMap<String, String>,
-    /// Its annotations, of those that other nodes may see.
+    /// Its annotations, only those that other nodes may see.
     pub annotations: BTreeMap<String, String>,
-    /// Its addresses, in the order of the object.
+    /// Its addresses, in the object's order.
     pub addresses: Vec<NodeAddress>,
-    /// Ranges of its pods, of both families.
+    /// CIDRs of its pods, IPv4 and IPv6.
     pub pod_cidrs: Vec<Prefix>,
-    /// Those that it was given of pools, beside.
+    /// Additional pod CIDRs, which were assigned from pools.
     pub pool_cidrs: Vec<Prefix>,
-    /// Where its health endpoint answers.
+    /// IPv4 address of its health endpoint.
     pub ipv4_health_ip: Option<Ipv4Addr>,
-    /// The same for IPv6.
+    /// IPv6 address of its health endpoint.
     pub ipv6_health_ip: Option<Ipv6Addr>,
-    /// From where its ingress proxy speaks.
+    /// IPv4 source address of its ingress proxy.
     pub ipv4_ingress_ip: Option<Ipv4Addr>,
-    /// The same for IPv6.
+    /// IPv6 source address of its ingress proxy.
     pub ipv6_ingress_ip: Option<Ipv6Addr>,
-    /// Index of the key that it encrypts with; 0 for none.
+    /// Index of its encryption key; 0 for none.
     pub encryption_key: u8,
-    /// Its WireGuard key.
+    /// Its WireGuard public key.
     pub wireguard_pub_key: Arc<str>,
-    /// Changes with each boot of the machine.
+    /// The boot ID, which changes with each boot of the machine.
     pub boot_id: Arc<str>,
 }
 
-/// Ordered as they are applied: what the later says of the same thing counts.
+/// The kinds of objects in the order in which they are applied: later ones override earlier ones.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
 pub enum NodeObjectKind {
-    /// Kubernetes' own.
+    /// A Kubernetes Node.
     Node,
-    /// Cilium's.
+    /// A CiliumNode.
     CiliumNode,
 }
 
 // === impl NodeObject ===
 
 impl NodeObject {
-    /// An object that says nothing.
+    /// An object without data.
     pub fn new(kind: NodeObjectKind, name: NodeName) -> Self {
         Self {
             name,
             kind,
+            uid: Arc::default(),
             labels: BTreeMap::new(),
             annotations: BTreeMap::new(),
             addresses: Vec::new(),

@@ -1,13 +1,13 @@
-//! Where an imported row came from.
+//! The source of an imported row.
 
 use std::fmt;
 
 use model::{ClusterName, Source};
 
-/// The kind of source, and the cluster whose store said it.
+/// The kind of source, and the cluster whose store has the row.
 ///
-/// Ordered by precedence, lowest first: what was restored from disk loses against anything live, a remote cluster
-/// against our own store.
+/// Ordered by precedence, lowest first: data restored from disk loses to live data, and a remote cluster loses to our
+/// own store.
 #[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub struct Origin {
     /// The kind of source.
@@ -17,7 +17,7 @@ pub struct Origin {
 }
 
 impl Origin {
-    /// An origin.
+    /// Creates an origin.
     pub fn new(source: Source, cluster: ClusterName) -> Self {
         Self { source, cluster }
     }

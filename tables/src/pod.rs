@@ -10,21 +10,46 @@ use statedb::Row;
 
 use crate::PoolChoice;
 
-/// What identity and policy need of a Pod.
+/// The fields of a Pod that identity and policy need.
 #[derive(Debug, Clone, PartialEq)]
 pub struct Pod {
     /// Its namespace.
     pub namespace: Arc<str>,
     /// Its name.
     pub name: Arc<str>,
+    /// The UID that the container runtime has for it; `None` if the object has none.
+    pub uid: Option<Arc<str>>,
     /// Its labels.
     pub labels: BTreeMap<String, String>,
-    /// Its service account, `default` where the object names none.
+    /// Its service account; `default` if the object has none.
     pub service_account: Arc<str>,
     /// The named ports of its containers.
     pub named_ports: Vec<NamedPort>,
-    /// The pools of its addresses.
+    /// The pools from which it gets its addresses.
     pub pools: PoolChoice,
+    /// What is only reported back to Kubernetes.
+    pub details: PodDetails,
+}
+
+/// The fields of a Pod that its CiliumEndpoint and warnings about it need.
+#[derive(Debug, Clone, Default, PartialEq)]
+pub struct PodDetails {
+    /// The UID of the object. That of a static pod differs from the container runtime's.
+    pub object_uid: Arc<str>,
+    /// Whether it is running with an address of its own, and is not being deleted.
+    pub is_on_pod_network: bool,
+    /// Whether a container has a `hostPort`.
+    pub has_host_port: bool,
+}
+
+// === impl Pod ===
+
+impl Pod {
+    /// Whether this is the pod that the container runtime knows by this UID, and not another one of the same name, such as
+    /// its predecessor. A missing UID matches any.
+    pub fn has_uid(&self, uid: Option<&str>) -> bool {
+        self.uid.as_deref().zip(uid).is_none_or(|(ours, other)| ours == other)
+    }
 }
 
 impl Row for Pod {

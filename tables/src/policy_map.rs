@@ -1,36 +1,36 @@
-//! Table `policy-map`: the rows of every policy set, as the datapath shall hold them.
+//! Table `policy-map`: the policy rules of each identity, as the datapath must have them.
 //!
-//! A set is named by the identity of the endpoints that it protects, so endpoints with equal labels share one. Written
-//! by `policy`; read by `datapath` and the API.
+//! All endpoints with the same labels share one set of rows. It is named by their identity. Written by `policy`; read
+//! by `datapath` and the API.
 
 use std::sync::Arc;
 
 use model::{Direction, NumericIdentity, PortProto};
 use statedb::{Index, Row};
 
-/// The key of a policy row. Ports are single: 0 with `Protocol::Any` covers every packet.
+/// The key of a policy row. There are no port ranges. Port 0 with `Protocol::Any` matches every packet.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub struct PolicyKey {
     /// The policy set: the identity of the endpoints it protects.
     pub set: NumericIdentity,
-    /// Which way the packet goes, seen from the endpoint.
+    /// The direction of the packet, seen from the endpoint.
     pub direction: Direction,
     /// The peer's identity; 0 for any.
     pub remote: NumericIdentity,
-    /// The protocol and destination port; port 0 for any, and then `Any` for any protocol.
+    /// The protocol and destination port. Port 0 means any port, and then `Any` means any protocol.
     pub port: PortProto,
 }
 
-/// One row: what happens to packets of a key.
+/// Whether packets that match a key are allowed.
 #[derive(Debug, Clone, PartialEq)]
 pub struct PolicyMapRow {
-    /// Which packets.
+    /// The packets that this row matches.
     pub key: PolicyKey,
     /// Whether they are dropped.
     pub deny: bool,
-    /// Higher wins; the low byte is 255 for deny, 1 for allow (reference/datapath.md section 3).
+    /// The row with the highest value wins. The low byte is 255 for deny and 1 for allow.
     pub precedence: u32,
-    /// The objects that ask for it, for explanations; empty for rows that no policy asked for.
+    /// The policy objects that caused this row, for explanations. Empty for rows that no policy requested.
     pub derived_from: Arc<[Arc<str>]>,
 }
 

@@ -1,11 +1,11 @@
-//! Table `policy-progress`: how far `policy` has come, one row.
+//! Table `policy-progress`: how far `policy` has processed its inputs. It has one row.
 //!
-//! What lets `ipcache` keep invariant 9: an address is announced only once policy knows its identity. Written by
-//! `policy`; read by `ipcache` and `endpoint`.
+//! With it, `ipcache` announces an address only after policy knows its identity. Written by `policy`; read by `ipcache`
+//! and `datapath`.
 
 use statedb::Row;
 
-/// Everything up to these revisions is reflected in table `policy-map` at its revision `policy_map`.
+/// All changes up to these revisions are included in table `policy-map` at its revision `policy_map`.
 #[derive(Debug, Clone, PartialEq, Eq, Default)]
 pub struct PolicyProgress {
     /// Revision of table `identities`.
@@ -14,7 +14,7 @@ pub struct PolicyProgress {
     pub rules: u64,
     /// Revision of table `endpoints`.
     pub endpoints: u64,
-    /// The revision of table `policy-map` that holds the outcome.
+    /// The revision of table `policy-map` with the result.
     pub policy_map: u64,
 }
 

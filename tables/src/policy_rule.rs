@@ -1,16 +1,16 @@
-//! Table `policy-rules`: the policy objects in force.
+//! Table `policy-rules`: the rules of all policy objects in force.
 //!
-//! Written by `k8s`; read by `policy` and the API.
+//! Written by `k8s`. Read by `policy`, `identity-allocator` (for CIDRs) and the API.
 
 use std::sync::Arc;
 
 use model::Rule;
 use statedb::Row;
 
-/// One rule of a policy object. An object's rules are replaced together.
+/// One rule of a policy object. All rules of an object are replaced together.
 #[derive(Debug, Clone, PartialEq)]
 pub struct PolicyRule {
-    /// The rule; it knows its object.
+    /// The rule, with a reference to its object.
     pub rule: Arc<Rule>,
     /// Its position in the object.
     pub index: usize,

@@ -1,17 +1,17 @@
-//! Table `realized-endpoints`: local endpoints whose traffic flows under their policy.
+//! Table `realized-endpoints`: local endpoints whose policy the kernel enforces.
 //!
-//! Written by `datapath` when the program is attached, the endpoint's policy set is in the kernel at the revision that
-//! reflects it, and its own addresses are in the kernel's ipcache; read by `endpoint`.
+//! Written by `datapath` when three conditions hold: the program is attached, the kernel has the endpoint's policy at
+//! the revision that reflects it, and the kernel's ipcache has the endpoint's own addresses. Read by `endpoint`.
 
 use model::{EndpointId, NumericIdentity};
 use statedb::Row;
 
-/// What the kernel enforces for an endpoint.
+/// The state that the kernel enforces for an endpoint.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Realized {
     /// The endpoint.
     pub id: EndpointId,
-    /// The identity under which it runs.
+    /// The identity whose policy is enforced.
     pub identity: NumericIdentity,
 }
 

@@ -1,4 +1,4 @@
-//! Table `rejected`: keys of a store that broke a rule and are quarantined.
+//! Table `rejected`: keys of a store that violate a rule and are ignored.
 //!
 //! Written by `reflector` and `clustermesh`; read by the API and the metrics.
 
@@ -7,14 +7,14 @@ use std::sync::Arc;
 use model::ClusterName;
 use statedb::{Index, Row};
 
-/// A key that we do not use, and why.
+/// An ignored key, and the reason.
 #[derive(Debug, Clone, PartialEq)]
 pub struct Rejected {
     /// The cluster whose store holds it.
     pub cluster: ClusterName,
     /// The whole key.
     pub key: Arc<str>,
-    /// What, where, which rule.
+    /// The violated rule, and where in the value.
     pub error: Arc<str>,
 }
 

@@ -1,6 +1,7 @@
-//! Table `remote-clusters`: how the connection to each remote cluster stands.
+//! Table `remote-clusters`: the state of the connection to each remote cluster.
 //!
-//! Written by `clustermesh`; read by the API. Counts of rows are not here: they are counts of the other tables.
+//! Written by `clustermesh`; read by the API. Numbers of nodes, services etc. are not here: count the rows of their
+//! tables.
 
 use std::sync::Arc;
 
@@ -10,38 +11,38 @@ use statedb::Row;
 /// A configured remote cluster.
 #[derive(Debug, Clone, PartialEq)]
 pub struct RemoteCluster {
-    /// Its name: the name of its file.
+    /// Its name, which is also the name of its configuration file.
     pub name: ClusterName,
-    /// Whether there is a working connection to its store.
+    /// Whether the connection to its store works.
     pub connected: bool,
-    /// One line for people: the connection's state, or why it is not ready.
+    /// One line for people: the state of the connection, or why it is not ready.
     pub status: Arc<str>,
-    /// Its configuration, once it was read.
+    /// Its configuration, once it has been read.
     pub config: Option<RemoteConfig>,
-    /// Which resources are in sync.
+    /// Which resources are synchronised.
     pub synced: Synced,
-    /// Failed or lost connections since the start.
+    /// Number of failed or lost connections since the start.
     pub failures: u64,
-    /// When the last one was, seconds since 1970.
+    /// Time of the last failure, in seconds since 1970.
     pub last_failure: Option<u64>,
 }
 
-/// What a remote cluster says of itself.
+/// The configuration that a remote cluster publishes.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct RemoteConfig {
-    /// Its number.
+    /// Its cluster ID.
     pub id: ClusterId,
-    /// Whether its data lies in a mirror.
+    /// Whether we read its data from a mirror (kvstoremesh).
     pub cached: bool,
-    /// Whether it announces finished prefixes.
+    /// Whether it writes canaries: keys that tell when a prefix is complete.
     pub synced_canaries: bool,
-    /// Whether it exports services of the MCS API; unknown for old writers.
+    /// Whether it exports services of the MCS API. `None` if its version does not say.
     pub service_exports: Option<bool>,
-    /// In which form it exports backends, in Cilium's words; empty: as services.
+    /// The form in which it exports backends, in Cilium's words. Empty if they are part of the services.
     pub endpoint_slices: &'static str,
 }
 
-/// Which resources of a remote cluster were listed completely.
+/// Which resources of a remote cluster have been listed completely.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Default)]
 pub struct Synced {
     /// Its nodes.
@@ -52,16 +53,16 @@ pub struct Synced {
     pub identities: bool,
     /// Its services.
     pub services: bool,
-    /// Its endpoint slices; `None` while they are not read.
+    /// Its endpoint slices; `None` if we do not read them.
     pub endpoint_slices: Option<bool>,
-    /// Its services of the MCS API; `None` while they are not read.
+    /// Its services of the MCS API; `None` if we do not read them.
     pub service_exports: Option<bool>,
 }
 
 // === impl Synced ===
 
 impl Synced {
-    /// Whether everything that is read is there.
+    /// Whether all resources that we read are synchronised.
     pub fn is_complete(&self) -> bool {
         let Self { nodes, endpoints, identities, services, endpoint_slices, service_exports } = *self;
         let rest = endpoint_slices.unwrap_or(true) && service_exports.unwrap_or(true);
@@ -72,7 +73,7 @@ impl Synced {
 // === impl RemoteCluster ===
 
 impl RemoteCluster {
-    /// Connected, configured and in sync.
+    /// Whether it is connected, configured and synchronised.
     pub fn is_ready(&self) -> bool {
         self.connected && self.config.is_some() && self.synced.is_complete()
     }

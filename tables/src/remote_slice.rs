@@ -1,5 +1,5 @@
-//! Table `remote-slices`: the EndpointSlices that remote clusters share with us, from clusters that are read by slices
-//! instead of by services.
+//! Table `remote-slices`: EndpointSlices of remote clusters. Only for clusters whose backends we read from slices
+//! instead of services.
 //!
 //! Written by `clustermesh`; read by `loadbalancer` and the API.
 
@@ -8,7 +8,7 @@ use std::sync::Arc;
 use model::{ClusterName, EndpointSlice, ServiceName};
 use statedb::{Index, Row};
 
-/// A slice of a remote cluster.
+/// An EndpointSlice of a remote cluster.
 #[derive(Debug, Clone, PartialEq)]
 pub struct RemoteSlice {
     /// The slice as its cluster exported it.

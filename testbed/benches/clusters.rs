@@ -9,7 +9,7 @@ use std::time::{Duration, Instant};
 
 use anyhow::{Context, Result, ensure};
 use etcd_client::Client;
-use testbed::{Bed, Binaries, Ipcache, MockClusters, Plan, wait_until};
+use testbed::{Binaries, Ipcache, Mesh, MockClusters, Plan, wait_until};
 
 /// Ours has the first number.
 const CLUSTERS: MockClusters = MockClusters { ids: 2..=511, nodes: 100, pods: 10, identities: 100 };
@@ -30,18 +30,18 @@ fn main() -> Result<()> {
     for flags in [&mut plan.agent_flags, &mut plan.operator_flags] {
         flags.push("--max-connected-clusters=511".to_owned());
     }
-    let mut bed = Bed::up(plan, Binaries::beside_us()?, &dir.join("ledger.json"), |line| eprintln!("{line}"))?;
-    let at = bed.node("east-1")?.clone();
-    let (mesh, mirror) = (bed.cluster("east")?.mesh.clone(), bed.stores["west"].endpoint.clone());
+    let mut mesh = Mesh::start(plan, Binaries::beside_us()?, &dir.join("ledger.json"), |line| eprintln!("{line}"))?;
+    let at = mesh.node("east-1")?.clone();
+    let (client_files, mirror) = (mesh.cluster("east")?.mesh.clone(), mesh.stores["west"].endpoint.clone());
     let netns = netlink::Namespace::open(&at.netns)?;
     let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build()?;
     netns.enter(|| runtime.block_on(CLUSTERS.fill(&mirror)))??;
-    bed.agents.get_mut("east-1").context("the node has an agent")?.kill()?;
+    mesh.agents.get_mut("east-1").context("the node has an agent")?.kill()?;
     for cluster in CLUSTERS.ids {
-        std::fs::write(mesh.join(MockClusters::name(cluster)), format!("endpoints:\n- {mirror}\n"))?;
+        std::fs::write(client_files.join(MockClusters::name(cluster)), format!("endpoints:\n- {mirror}\n"))?;
     }
     let started = Instant::now();
-    bed.restart(|parts| parts.agents.get_mut("east-1"))?;
+    mesh.restart(|parts| parts.agents.get_mut("east-1"))?;
     let last = CLUSTERS.pod(*CLUSTERS.ids.end(), CLUSTERS.nodes * CLUSTERS.pods - 1);
     // The map of the first start is another one until the agent has it.
     let map = wait_until("the last address is in the kernel", WITHIN, || {
@@ -55,19 +55,19 @@ fn main() -> Result<()> {
         Ok(())
     })?;
     let synced = started.elapsed().as_secs_f64();
-    bed.wait_ready(&at)?;
-    let memory = memory(bed.agents["east-1"].pid())?;
+    mesh.wait_ready(&at)?;
+    let memory = memory(mesh.agents["east-1"].pid())?;
     let connections =
         testbed::run(&at.netns, &["ss", "-Htn", "state", "established", "dst", mirror.trim_start_matches("http://")])?;
     let checked = CLUSTERS.addresses();
     eprintln!("{checked} addresses and identities checked; {} connections to one mirror", connections.lines().count());
     let mut times = netns.enter(|| runtime.block_on(change(&mirror, &map)))??;
-    bed.down()?;
+    mesh.down()?;
     std::fs::remove_dir_all(&dir).ok();
     times.sort_unstable();
     let percentile = |share: usize| times[(times.len() - 1) * share / 100].as_secs_f64() * 1e3;
-    let mesh = "510 other clusters, 51,000 nodes, 510,000 addresses";
-    println!(r#"{{"name":"start to the last address in the kernel, {mesh}","value":{synced:.1},"unit":"s","aim":20}}"#);
+    let size = "510 other clusters, 51,000 nodes, 510,000 addresses";
+    println!(r#"{{"name":"start to the last address in the kernel, {size}","value":{synced:.1},"unit":"s","aim":20}}"#);
     println!(r#"{{"name":"anonymous memory then","value":{memory:.0},"unit":"MB","aim":400}}"#);
     println!(r#"{{"name":"change to the kernel at {RATE}/s, p50","value":{:.2},"unit":"ms"}}"#, percentile(50));
     println!(

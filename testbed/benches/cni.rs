@@ -8,7 +8,7 @@ use std::time::{Duration, Instant};
 use anyhow::{Context, Result};
 use testbed::demo::percentiles;
 use testbed::server::{self, Server};
-use testbed::{Bed, Binaries, Plan, PodSpec};
+use testbed::{Binaries, Mesh, Plan, PodSpec};
 
 const SEQUENCE: usize = 200;
 const PARALLEL: usize = 50;
@@ -21,16 +21,16 @@ fn main() -> Result<()> {
     std::fs::create_dir_all(&dir)?;
     let run_id = format!("{:04x}", rand::random::<u16>());
     let plan = Plan::new(&run_id, &dir, 2);
-    let mut bed = Bed::up(plan, Binaries::beside_us()?, &dir.join("ledger.json"), |line| eprintln!("{line}"))?;
-    bed.add_pod("east", 1, PodSpec::new("demo", "server", "server"))?;
-    let server = Server::start(bed.pod("server")?)?;
-    let target = SocketAddr::new(bed.pod("server")?.ip(false), server::PORT);
+    let mut mesh = Mesh::start(plan, Binaries::beside_us()?, &dir.join("ledger.json"), |line| eprintln!("{line}"))?;
+    mesh.add_pod("east", 1, PodSpec::new("demo", "server", "server"))?;
+    let server = Server::start(mesh.pod("server")?)?;
+    let target = SocketAddr::new(mesh.pod("server")?.ip(false), server::PORT);
 
-    let firsts = first_connections(&mut bed, target)?;
-    let sequence = adds(&mut bed, "seq", 0, SEQUENCE, 1)?;
-    let parallel = adds(&mut bed, "par", 1, PARALLEL, PARALLEL)?;
+    let firsts = first_connections(&mut mesh, target)?;
+    let sequence = adds(&mut mesh, "seq", 0, SEQUENCE, 1)?;
+    let parallel = adds(&mut mesh, "par", 1, PARALLEL, PARALLEL)?;
     drop(server);
-    bed.down()?;
+    mesh.down()?;
     std::fs::remove_dir_all(&dir).ok();
 
     for (what, times, aim) in [
@@ -46,26 +46,26 @@ fn main() -> Result<()> {
     Ok(())
 }
 
-fn adds(bed: &mut Bed, name: &str, node: usize, count: usize, at_once: usize) -> Result<Vec<Duration>> {
+fn adds(mesh: &mut Mesh, name: &str, node: usize, count: usize, at_once: usize) -> Result<Vec<Duration>> {
     let specs: Vec<_> = (0..count).map(|pod| PodSpec::new("demo", &format!("{name}-{pod}"), "client")).collect();
-    bed.announce_pods("east", &specs)?;
+    mesh.announce_pods("east", &specs)?;
     // The agent reads them.
     std::thread::sleep(Duration::from_secs(1));
-    bed.connect_pods("east", node, specs, at_once)
+    mesh.connect_pods("east", node, specs, at_once)
 }
 
-fn first_connections(bed: &mut Bed, target: SocketAddr) -> Result<Vec<Duration>> {
+fn first_connections(mesh: &mut Mesh, target: SocketAddr) -> Result<Vec<Duration>> {
     let specs: Vec<_> = (0..CONNECTED).map(|pod| PodSpec::new("demo", &format!("first-{pod}"), "client")).collect();
-    bed.announce_pods("east", &specs)?;
+    mesh.announce_pods("east", &specs)?;
     std::thread::sleep(Duration::from_secs(1));
     let mut times = Vec::new();
     for spec in specs {
         let name = spec.name.clone();
         let started = Instant::now();
-        bed.connect_pods("east", 0, vec![spec], 1)?;
+        mesh.connect_pods("east", 0, vec![spec], 1)?;
         // The first try may wait for the server's side to learn the address: a SYN is sent again after a second, so
         // short tries tell the time better than one long one.
-        while let Err(error) = server::ask(bed.pod(&name)?, target, Duration::from_millis(20)) {
+        while let Err(error) = server::ask(mesh.pod(&name)?, target, Duration::from_millis(20)) {
             if started.elapsed() > LOST {
                 return Err(error).context(format!("{name} never reaches {target}"));
             }

@@ -6,7 +6,7 @@ use std::time::{Duration, Instant};
 
 use anyhow::{Context, Result, ensure};
 use testbed::demo::dump;
-use testbed::{Bed, Binaries, Plan, PodSpec, wait_until};
+use testbed::{Binaries, Mesh, Plan, PodSpec, wait_until};
 
 const AFTER: Duration = Duration::from_secs(10);
 const ROUNDS: usize = 5;
@@ -26,13 +26,13 @@ fn main() -> Result<()> {
     let run_id = format!("{:04x}", rand::random::<u16>());
     let flag = format!("--clustermesh-failover-after={}s", AFTER.as_secs());
     let plan = Plan { agent_flags: vec![flag], ..Plan::new(&run_id, &dir, 2) };
-    let mut bed = Bed::up(plan, Binaries::beside_us()?, &dir.join("ledger.json"), |line| eprintln!("{line}"))?;
+    let mut mesh = Mesh::start(plan, Binaries::beside_us()?, &dir.join("ledger.json"), |line| eprintln!("{line}"))?;
     for (cluster, ip) in [("east", FRONTEND), ("west", "10.102.0.10")] {
-        bed.add_pod(cluster, 0, PodSpec::new("demo", &format!("web-{cluster}"), "web"))?;
-        bed.add_service(cluster, "web", "web", &[ip.to_owned()], &[("service.cilium.io/global", "true")])?;
+        mesh.add_pod(cluster, 0, PodSpec::new("demo", &format!("web-{cluster}"), "web"))?;
+        mesh.add_service(cluster, "web", "web", &[ip.to_owned()], &[("service.cilium.io/global", "true")])?;
     }
     for (loss, name) in [(Loss::Killed, "killed"), (Loss::Silent, "silent")] {
-        let rounds = (0..ROUNDS).map(|_| round(&mut bed, loss)).collect::<Result<Vec<_>>>()?;
+        let rounds = (0..ROUNDS).map(|_| round(&mut mesh, loss)).collect::<Result<Vec<_>>>()?;
         for (part, what) in
             ["shown as lost", "its backends are out of the kernel", "back with its store"].iter().enumerate()
         {
@@ -43,47 +43,47 @@ fn main() -> Result<()> {
             println!(r#"{{"name":"store {name}: {what}, last of {ROUNDS}","value":{last:.1},"unit":"s"}}"#);
         }
     }
-    bed.down()?;
+    mesh.down()?;
     std::fs::remove_dir_all(&dir).ok();
     Ok(())
 }
 
 /// Until it is shown as lost, until its backends are gone, and from the store's return until they are back.
-fn round(bed: &mut Bed, loss: Loss) -> Result<[Duration; 3]> {
-    has_backends(bed, 2)?;
+fn round(mesh: &mut Mesh, loss: Loss) -> Result<[Duration; 3]> {
+    has_backends(mesh, 2)?;
     // Questions come at an even rate: their place in it is chance.
     std::thread::sleep(AFTER.mul_f64(rand::random()));
     let lost = Instant::now();
-    set(bed, loss, true)?;
+    set(mesh, loss, true)?;
     let shown = wait_until("west is shown as lost", WITHIN, || {
         // With a cluster that is not ready it fails, too.
-        let status = bed.causeway(&bed.cluster("east")?.nodes[0], &["clustermesh", "status"]);
+        let status = mesh.causeway(&mesh.cluster("east")?.nodes[0], &["clustermesh", "status"]);
         let status = status.unwrap_or_else(|error| format!("{error:#}"));
         ensure!(status.contains("west: not-ready"), "{status}");
         Ok(lost.elapsed())
     })?;
-    has_backends(bed, 1)?;
+    has_backends(mesh, 1)?;
     let withdrawn = lost.elapsed();
     let back = Instant::now();
-    set(bed, loss, false)?;
-    has_backends(bed, 2)?;
+    set(mesh, loss, false)?;
+    has_backends(mesh, 2)?;
     Ok([shown, withdrawn, back.elapsed()])
 }
 
-fn set(bed: &mut Bed, loss: Loss, gone: bool) -> Result<()> {
+fn set(mesh: &mut Mesh, loss: Loss, gone: bool) -> Result<()> {
     match loss {
-        Loss::Silent => bed.network.set_store_silent(bed.cluster("west")?, gone),
+        Loss::Silent => mesh.network.set_store_blackhole(mesh.cluster("west")?, gone),
         Loss::Killed => {
-            let (store, ledger) = bed.store("west")?;
+            let (store, ledger) = mesh.store("west")?;
             if gone { store.process.kill() } else { store.restart(ledger) }
         }
     }
 }
 
-fn has_backends(bed: &Bed, count: usize) -> Result<()> {
-    let node = &bed.cluster("east")?.nodes[0];
+fn has_backends(mesh: &Mesh, count: usize) -> Result<()> {
+    let node = &mesh.cluster("east")?.nodes[0];
     wait_until(&format!("{count} backends are in the kernel"), WITHIN, || {
-        let rows = dump::rows(bed, node, "lb")?;
+        let rows = dump::rows(mesh, node, "lb")?;
         let row = rows.iter().find(|row| row.starts_with(FRONTEND)).context("the address is not in the map")?;
         ensure!(row.matches(":8080").count() == count, "{row}");
         Ok(())

@@ -5,7 +5,7 @@ use std::time::{Duration, Instant};
 
 use anyhow::{Context, Result};
 use etcd_client::{Client, WatchOptions};
-use testbed::demo::{Stage, latency, percentiles};
+use testbed::demo::{Demo, latency, percentiles};
 use testbed::{Binaries, Plan};
 
 const ROUNDS: u32 = 1000;
@@ -15,12 +15,12 @@ fn main() -> Result<()> {
     std::fs::create_dir_all(&dir)?;
     let run_id = format!("{:04x}", rand::random::<u16>());
     let plan = Plan::new(&run_id, &dir, 2);
-    let mut stage =
-        Stage::set(plan, Binaries::beside_us()?, &dir.join("ledger.json"), |line: &str| eprintln!("{line}"))?;
+    let mut demo =
+        Demo::start(plan, Binaries::beside_us()?, &dir.join("ledger.json"), |line: &str| eprintln!("{line}"))?;
     // Before and after, so that the floor is of the same minute.
-    let before = floor(&stage)?;
-    let (puts, deletes) = latency::measured(&mut stage, ROUNDS)?;
-    let after = floor(&stage)?;
+    let before = floor(&demo)?;
+    let (puts, deletes) = latency::measured(&mut demo, ROUNDS)?;
+    let after = floor(&demo)?;
     let floor = percentiles(before.into_iter().chain(after).collect());
     let (put, delete) = (percentiles(puts), percentiles(deletes));
     for (name, time, aim) in [
@@ -35,16 +35,16 @@ fn main() -> Result<()> {
     }
     let ratio = put.0.as_secs_f64() / floor.0.as_secs_f64();
     println!(r#"{{"name":"put to remote map over raw etcd watch, p50","value":{ratio:.2},"unit":"x"}}"#);
-    drop(stage.servers);
-    stage.bed.down()?;
+    drop(demo.servers);
+    demo.mesh.down()?;
     std::fs::remove_dir_all(&dir).ok();
     Ok(())
 }
 
 /// A put and a watch of the same key from the same place, with nothing of ours between.
-fn floor(stage: &Stage) -> Result<Vec<Duration>> {
-    let store = stage.bed.stores.get("east").context("east has a store")?.endpoint.clone();
-    let netns = netlink::Namespace::open(&stage.node_of("client-a")?.netns)?;
+fn floor(demo: &Demo) -> Result<Vec<Duration>> {
+    let store = demo.mesh.stores.get("east").context("east has a store")?.endpoint.clone();
+    let netns = netlink::Namespace::open(&demo.node_of("client-a")?.netns)?;
     netns.enter(|| {
         let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build()?;
         runtime.block_on(async {

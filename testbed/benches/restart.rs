@@ -6,7 +6,7 @@ use std::time::{Duration, Instant};
 
 use anyhow::{Context, Result, ensure};
 use etcd_client::{Client, PutOptions, Txn, TxnOp};
-use testbed::{Bed, Binaries, Plan, wait_until};
+use testbed::{Binaries, Mesh, Plan, wait_until};
 
 const ENDPOINTS: u32 = 50_000;
 const IDENTITIES: u32 = 500;
@@ -20,19 +20,19 @@ fn main() -> Result<()> {
     std::fs::create_dir_all(&dir)?;
     let run_id = format!("{:04x}", rand::random::<u16>());
     let plan = Plan::new(&run_id, &dir, 2);
-    let mut bed = Bed::up(plan, Binaries::beside_us()?, &dir.join("ledger.json"), |line| eprintln!("{line}"))?;
-    let (few, _) = restarts(&mut bed)?;
-    fill(&bed)?;
-    let node = bed.node("east-1")?.clone();
+    let mut mesh = Mesh::start(plan, Binaries::beside_us()?, &dir.join("ledger.json"), |line| eprintln!("{line}"))?;
+    let (few, _) = restarts(&mut mesh)?;
+    fill(&mesh)?;
+    let node = mesh.node("east-1")?.clone();
     wait_until("every endpoint is in the kernel", Duration::from_secs(120), || {
-        let rows = testbed::demo::dump::rows(&bed, &node, "ipcache")?.len();
+        let rows = testbed::demo::dump::rows(&mesh, &node, "ipcache")?.len();
         ensure!(rows >= ENDPOINTS as usize, "{rows} rows");
         Ok(())
     })?;
     // A snapshot is written at most every ten seconds.
     std::thread::sleep(Duration::from_secs(12));
-    let (many, memory) = restarts(&mut bed)?;
-    bed.down()?;
+    let (many, memory) = restarts(&mut mesh)?;
+    mesh.down()?;
     std::fs::remove_dir_all(&dir).ok();
     let remote = format!("{ENDPOINTS} remote endpoints");
     println!(
@@ -49,19 +49,19 @@ fn ms(time: Duration) -> f64 {
 }
 
 /// The median time to ready, and the resident memory of the last start in megabytes.
-fn restarts(bed: &mut Bed) -> Result<(Duration, f64)> {
-    let node = bed.node("east-1")?.clone();
+fn restarts(mesh: &mut Mesh) -> Result<(Duration, f64)> {
+    let node = mesh.node("east-1")?.clone();
     let mut times = Vec::new();
     let mut memory = 0.0;
     for _ in 0..ROUNDS {
-        bed.agents.get_mut("east-1").context("the node has an agent")?.kill()?;
+        mesh.agents.get_mut("east-1").context("the node has an agent")?.kill()?;
         let started = Instant::now();
-        bed.restart(|parts| parts.agents.get_mut("east-1"))?;
-        bed.wait_ready(&node)?;
+        mesh.restart(|parts| parts.agents.get_mut("east-1"))?;
+        mesh.wait_ready(&node)?;
         times.push(started.elapsed());
         // Remote clusters are none of readiness's business: let the agent take them in.
         std::thread::sleep(Duration::from_secs(3));
-        memory = resident(bed.agents["east-1"].pid())?;
+        memory = resident(mesh.agents["east-1"].pid())?;
     }
     times.sort_unstable();
     Ok((times[ROUNDS / 2], memory))
@@ -75,9 +75,9 @@ fn resident(pid: i32) -> Result<f64> {
 }
 
 /// West's store gets endpoints as if its nodes had them.
-fn fill(bed: &Bed) -> Result<()> {
-    let cluster = bed.cluster("west")?;
-    let (store, host) = (bed.stores["west"].endpoint.clone(), "192.168.240.99");
+fn fill(mesh: &Mesh) -> Result<()> {
+    let cluster = mesh.cluster("west")?;
+    let (store, host) = (mesh.stores["west"].endpoint.clone(), "192.168.240.99");
     let netns = netlink::Namespace::open(&cluster.nodes[0].netns)?;
     let first_identity = (cluster.id << 16) + 20_000;
     netns.enter(|| {

@@ -7,7 +7,7 @@ use std::path::{Path, PathBuf};
 use anyhow::{Context, Result};
 use rcgen::{BasicConstraints, CertificateParams, CertifiedIssuer, DnType, IsCa, KeyPair};
 
-/// Who signs them. What it signed lies beside its own certificate, by name.
+/// The certificate authority. The certificates that it signs lie beside its own, by name.
 pub struct Authority {
     issuer: CertifiedIssuer<'static, KeyPair>,
     dir: PathBuf,
@@ -17,7 +17,7 @@ pub struct Authority {
 // === impl Authority ===
 
 impl Authority {
-    /// Its certificates are good for servers on these addresses.
+    /// Its certificates are valid for servers on these addresses.
     ///
     /// # Errors
     ///
@@ -30,6 +30,11 @@ impl Authority {
         fs::create_dir_all(dir)?;
         fs::write(authority_file(dir), issuer.pem()).context("write the authority's certificate")?;
         Ok(Self { issuer, dir: dir.to_owned(), hosts })
+    }
+
+    /// Its own certificate and key.
+    pub(crate) fn pem(&self) -> [String; 2] {
+        [self.issuer.pem(), self.issuer.key().serialize_pem()]
     }
 
     /// A certificate for this name, and its key.

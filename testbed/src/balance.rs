@@ -1,4 +1,4 @@
-//! One address for several servers: each client that connects once more meets the next of them.
+//! A TCP load balancer: each new connection of a client goes to the next server.
 
 use std::collections::HashMap;
 use std::io;
@@ -17,13 +17,14 @@ pub fn balance(listen: SocketAddr, servers: &[SocketAddr]) -> Result<()> {
     })?;
     let mut last: HashMap<IpAddr, usize> = HashMap::new();
     for client in listener.incoming() {
-        // One that has gone again is none.
+        // The client has closed the connection already.
         let Some((client, address)) = client.ok().and_then(|it| it.peer_addr().ok().map(|address| (it, address.ip())))
         else {
             continue;
         };
-        let last = last.entry(address).or_insert(servers.len() - 1);
-        // One that does not answer is left out, as by a health check.
+        // Who connects once to each of several balancers in turn should not always get the first server.
+        let last = last.entry(address).or_insert_with(|| rand::random_range(0..servers.len()));
+        // A server that does not answer is skipped, as after a failed health check.
         for place in (*last + 1..=*last + servers.len()).map(|place| place % servers.len()) {
             if let Ok(server) = TcpStream::connect(servers[place]) {
                 println!("{address} {}", servers[place]);
@@ -40,7 +41,7 @@ pub fn balance(listen: SocketAddr, servers: &[SocketAddr]) -> Result<()> {
 fn join(client: TcpStream, server: TcpStream) -> io::Result<()> {
     for (mut from, mut to) in [(client.try_clone()?, server.try_clone()?), (server, client)] {
         std::thread::spawn(move || {
-            // However it ends, both have to hear of it.
+            // Both ends are closed, however the copy ends.
             io::copy(&mut from, &mut to).ok();
             for end in [&from, &to] {
                 end.shutdown(Shutdown::Both).ok();

@@ -1,4 +1,4 @@
-//! What is on the wire: VXLAN packets seen by a raw socket on a node's uplink.
+//! Captures VXLAN packets by a raw socket on a node's uplink.
 
 use std::net::Ipv4Addr;
 use std::os::fd::{AsFd, OwnedFd};

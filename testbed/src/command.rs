@@ -1,12 +1,12 @@
 //! `causeway demo`: a mesh on this machine, its proofs, and what breaks it. `cargo xtask demo` and `testbed demo` are the
 //! same with other folders.
 
-mod folder;
+pub(crate) mod folder;
 mod kept;
-mod machine;
-mod signals;
+pub(crate) mod machine;
+pub(crate) mod print;
+pub(crate) mod signals;
 
-use std::io::Write;
 use std::net::SocketAddr;
 use std::path::PathBuf;
 use std::time::Instant;
@@ -14,7 +14,8 @@ use std::time::Instant;
 use anyhow::{Result, bail};
 
 pub use self::folder::kept_folder;
-use crate::demo::{self, Stage};
+use self::print::print_line;
+use crate::demo::{self, Demo, proofs};
 use crate::{Binaries, Ledger, Plan, StoreKind, balance, etcdctl, server, take_down};
 
 /// What the user chooses.
@@ -101,13 +102,13 @@ pub fn run(options: &Options) -> Result<bool> {
             );
         }
         let found = take_down(&left)?;
-        say(&format!(
+        print_line(&format!(
             "removed run {}: {} processes, {} namespaces, {} pins",
             left.run_id, found.processes, found.namespaces, found.pins
         ));
         std::fs::remove_dir_all(dir.join(&left.run_id)).ok();
     } else if options.down {
-        say(&format!("there is no demo to remove in {}", dir.display()));
+        print_line(&format!("there is no demo to remove in {}", dir.display()));
     }
     if options.down {
         if options.dir.is_none() {
@@ -119,7 +120,7 @@ pub fn run(options: &Options) -> Result<bool> {
     signals::take_down_on_signal(&ledger)?;
     let run_id = machine::free_run_id()?;
     let started = Instant::now();
-    let mut print = |line: &str| say(&format!("[{:5.1} s] {line}", started.elapsed().as_secs_f64()));
+    let mut print = |line: &str| print_line(&format!("[{:5.1} s] {line}", started.elapsed().as_secs_f64()));
     print(&format!("run {run_id}: {} clusters, store: {}", options.clusters, options.store));
     if !etcdctl::is_installed() {
         print(
@@ -128,27 +129,22 @@ pub fn run(options: &Options) -> Result<bool> {
     }
     let plan =
         Plan { store: options.store, api_servers: options.clusters > 2, ..Plan::new(&run_id, &dir, options.clusters) };
-    let mut stage = Stage::set(plan, Binaries::beside_us()?, &ledger, &mut print)?;
+    let mut demo = Demo::start(plan, Binaries::beside_us()?, &ledger, &mut print)?;
     assert!(!options.panic, "asked to fail by --panic");
-    let mut held = demo::run(&mut stage, &options.only, &mut print);
-    let total = if options.only.is_empty() { demo::PROOFS.len() } else { options.only.len() };
+    let mut held = proofs::run(&mut demo, &options.only, &mut print);
+    let total = if options.only.is_empty() { proofs::PROOFS.len() } else { options.only.len() };
     if options.only.is_empty() {
-        held &= demo::chaos::run(&mut stage, &dir, options.long, &mut print)?;
+        held &= demo::chaos::run(&mut demo, &dir, options.long, &mut print)?;
     }
     print(&if held { format!("all {total} proofs hold") } else { "a proof FAILED".to_owned() });
     if options.keep {
-        return kept::keep(stage, &dir).map(|()| held);
+        return kept::keep(demo, &dir).map(|()| held);
     }
     if !held {
-        say(&format!("logs are kept in {}", stage.bed.plan.dir.display()));
-        stage.bed.keep_files();
+        print_line(&format!("logs are kept in {}", demo.mesh.plan.dir.display()));
+        demo.mesh.keep_files();
     }
-    drop(stage.servers);
-    drop(stage.bed);
+    drop(demo.servers);
+    drop(demo.mesh);
     Ok(held)
-}
-
-/// Prints a line. A reader that has gone (`| head`) ends no demo in the middle.
-fn say(line: &str) {
-    writeln!(std::io::stdout(), "{line}").ok();
 }

@@ -1,4 +1,4 @@
-//! The demo: two meshed clusters, and a proof from live traffic for each promise.
+//! The demo: two meshed clusters with pods, and a proof from live traffic for each promise. `proofs` lists them.
 //!
 //! A proof that cannot fail is worth nothing. Every denied packet has its positive control in the same run, counts come
 //! from numbers logged at both ends, and witnesses are not ours: etcdctl for the store, a raw socket for the wire, the
@@ -7,12 +7,12 @@
 use std::collections::BTreeMap;
 use std::net::{IpAddr, SocketAddr};
 use std::path::Path;
-use std::time::{Duration, Instant};
+use std::time::Duration;
 
 use anyhow::{Context, Result, bail};
 
 use crate::server::{self, Server};
-use crate::{Bed, Binaries, Plan, Pod, PodSpec, wait_until};
+use crate::{Binaries, Mesh, Plan, Pod, PodSpec, wait_until};
 
 pub mod chaos;
 pub mod cluster_policy;
@@ -22,14 +22,15 @@ pub mod global_service;
 pub mod latency;
 pub mod outage;
 pub mod policy;
+pub mod proofs;
 pub mod service;
 pub mod talk;
 
 /// How long a change may take until traffic shows it.
 pub const SETTLE: Duration = Duration::from_secs(10);
-/// A connection that has no answer by then is kept from its target.
+/// A connection without an answer after this time counts as blocked.
 const SILENCE: Duration = Duration::from_millis(700);
-/// How long an answer may take that is sure to come, on a busy machine.
+/// How long an expected answer may take on a busy machine.
 const ANSWER: Duration = Duration::from_secs(10);
 
 /// The pods of the demo: cluster, node, name, label `app`.
@@ -48,52 +49,30 @@ pub const PODS: [(&str, usize, &str, &str); 11] = [
 ];
 
 /// A mesh with its pods and a server in each.
-pub struct Stage {
+pub struct Demo {
     /// The mesh.
-    pub bed: Bed,
+    pub mesh: Mesh,
     /// A server in each pod, by name.
     pub servers: BTreeMap<String, Server>,
 }
 
-/// One promise and how it is proven.
-pub struct Proof {
-    /// What is promised.
-    pub promise: &'static str,
-    /// It also depends on what the store is.
-    pub store: bool,
-    /// Proves it; says what was observed.
-    pub prove: fn(&mut Stage) -> Result<String>,
-}
+// === impl Demo ===
 
-/// Every proof, in the order of the demo.
-pub const PROOFS: [Proof; 8] = [
-    Proof { promise: "pods talk across nodes, and the tunnel carries their identity", store: true, prove: talk::prove },
-    Proof { promise: "policy by labels, also on running flows", store: false, prove: policy::prove },
-    Proof { promise: "a ClusterIP service spreads connections", store: false, prove: service::prove },
-    Proof { promise: "a global service spans clusters", store: true, prove: global_service::prove },
-    Proof { promise: "policy by cluster", store: false, prove: cluster_policy::prove },
-    Proof { promise: "losing the store changes nothing, and work goes on", store: true, prove: outage::prove },
-    Proof { promise: "an address reaches the other cluster's kernel", store: false, prove: latency::prove },
-    Proof { promise: "it explains itself", store: false, prove: explain::prove },
-];
-
-// === impl Stage ===
-
-impl Stage {
+impl Demo {
     /// Brings up the mesh and its pods.
     ///
     /// # Errors
     ///
     /// When a part does not come up.
-    pub fn set(plan: Plan, binaries: Binaries, ledger: &Path, mut progress: impl FnMut(&str)) -> Result<Self> {
-        let mut bed = Bed::up(plan, binaries, ledger, &mut progress)?;
+    pub fn start(plan: Plan, binaries: Binaries, ledger: &Path, mut progress: impl FnMut(&str)) -> Result<Self> {
+        let mut mesh = Mesh::start(plan, binaries, ledger, &mut progress)?;
         let mut servers = BTreeMap::new();
         for (cluster, node, name, app) in PODS {
-            bed.add_pod(cluster, node, PodSpec::new("demo", name, app)).with_context(|| format!("make pod {name}"))?;
-            servers.insert(name.to_owned(), Server::start(bed.pod(name)?)?);
+            mesh.add_pod(cluster, node, PodSpec::new("demo", name, app)).with_context(|| format!("make pod {name}"))?;
+            servers.insert(name.to_owned(), Server::start(mesh.pod(name)?)?);
         }
         progress(&format!("{} pods joined through CNI", PODS.len()));
-        Ok(Self { bed, servers })
+        Ok(Self { mesh, servers })
     }
 
     /// A pod by name.
@@ -102,7 +81,7 @@ impl Stage {
     ///
     /// When there is none.
     pub fn pod(&self, name: &str) -> Result<&Pod> {
-        self.bed.pod(name)
+        self.mesh.pod(name)
     }
 
     /// The agent's node of a pod.
@@ -111,7 +90,7 @@ impl Stage {
     ///
     /// When there is no such pod.
     pub fn node_of(&self, pod: &str) -> Result<&crate::NodePlan> {
-        self.bed.node(&self.pod(pod)?.node)
+        self.mesh.node(&self.pod(pod)?.node)
     }
 
     /// Whether a TCP connection between two pods is answered, once.
@@ -158,7 +137,7 @@ impl Stage {
     pub fn identity_in_etcd(&self, pod: &str, ipv6: bool) -> Result<u32> {
         let pod = self.pod(pod)?;
         let cluster = pod.node.split('-').next().unwrap_or_default();
-        let store = self.bed.stores.get(cluster).with_context(|| format!("no store of {cluster}"))?;
+        let store = self.mesh.stores.get(cluster).with_context(|| format!("no store of {cluster}"))?;
         let key = format!("cilium/state/ip/v1/default/{}", pod.ip(ipv6));
         let value = store.etcdctl(&["get", "--print-value-only", &key])?;
         let value: serde_json::Value =
@@ -189,26 +168,4 @@ pub fn percentiles(mut samples: Vec<Duration>) -> (Duration, Duration) {
     samples.sort_unstable();
     let at = |share: usize| samples.get((samples.len() * share / 100).min(samples.len().saturating_sub(1)));
     (at(50).copied().unwrap_or_default(), at(99).copied().unwrap_or_default())
-}
-
-/// Runs the proofs of these numbers, every one when there is none, and prints a line for each; true when all held.
-pub fn run(stage: &mut Stage, only: &[usize], print: &mut impl FnMut(&str)) -> bool {
-    let mut held = true;
-    for (number, proof) in (1..).zip(&PROOFS).filter(|(number, _)| only.is_empty() || only.contains(number)) {
-        let started = Instant::now();
-        match (proof.prove)(stage) {
-            Ok(observed) => {
-                print(&format!(
-                    "proof {number}: {}: {observed} ({:.1} s)",
-                    proof.promise,
-                    started.elapsed().as_secs_f64()
-                ));
-            }
-            Err(error) => {
-                held = false;
-                print(&format!("FAILED {number}: {}: {error:#}", proof.promise));
-            }
-        }
-    }
-    held
 }

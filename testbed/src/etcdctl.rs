@@ -1,7 +1,7 @@
-//! etcdctl, which reads a mesh's stores and knows nothing of us. Where it is not installed the client library that it has
-//! in common with nobody here but us, `etcd-client`, answers the same questions in the same words.
+//! Reads and writes a mesh's stores by etcdctl, which shares no code with us. Where it is not installed, the library
+//! `etcd-client` answers, and prints what etcdctl would.
 
-mod stand_in;
+mod client;
 
 use std::path::PathBuf;
 use std::time::Duration;
@@ -19,7 +19,7 @@ pub(crate) struct Endpoint<'a> {
     /// The authority's certificate, the client's, and its key.
     pub(crate) files: Option<[PathBuf; 3]>,
     /// How long an answer may take.
-    pub(crate) patience: Duration,
+    pub(crate) timeout: Duration,
 }
 
 /// Whether the real one is installed.
@@ -33,12 +33,12 @@ impl Endpoint<'_> {
     /// What etcdctl prints.
     pub(crate) fn ask(&self, words: &[&str]) -> Result<String> {
         if !is_installed() {
-            return Namespace::open(self.netns)?.enter(|| stand_in::answer(self, words))?;
+            return Namespace::open(self.netns)?.enter(|| self.ask_client(words))?;
         }
         let mut flags = vec![
             format!("--endpoints={}", self.url),
             "--dial-timeout=1s".to_owned(),
-            format!("--command-timeout={}s", self.patience.as_secs()),
+            format!("--command-timeout={}s", self.timeout.as_secs()),
         ];
         if let Some(files) = &self.files {
             let named = ["cacert", "cert", "key"].iter().zip(files);

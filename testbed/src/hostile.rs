@@ -1,7 +1,7 @@
-//! A hostile remote cluster: a real etcd whose content lies, and the table of its lies.
+//! A hostile remote cluster: a real etcd with false entries, and the table of them.
 //!
 //! Each attack has its positive control: the honest variant of the same entry, which must be accepted in the same run.
-//! Otherwise a dead link would pass for a strong border.
+//! Otherwise a link that is down would look like a refusal.
 
 use std::time::{Duration, Instant};
 
@@ -13,11 +13,11 @@ use tokio::task::JoinSet;
 
 use crate::{ClusterPlan, NodePlan};
 
-/// The hostile cluster, and what it knows of its victims.
+/// The hostile cluster, and what it knows of the clusters that it attacks.
 #[derive(Debug, Clone)]
-pub struct World {
+pub struct HostileCluster {
     /// The hostile cluster.
-    pub evil: ClusterPlan,
+    pub plan: ClusterPlan,
     /// A node of the cluster that is attacked.
     pub victim: NodePlan,
     /// Its cluster.
@@ -44,14 +44,14 @@ pub struct Entry {
 /// What is written, and what must come of it.
 #[derive(Debug, Clone)]
 pub struct Attack {
-    /// As reliability.md numbers it.
+    /// Its number in the output of the test.
     pub id: &'static str,
     /// What it tries.
     pub what: &'static str,
     /// Entries with what their refusal must say.
-    pub lies: Vec<(Entry, String)>,
+    pub refused: Vec<(Entry, String)>,
     /// Honest entries of the same kind, the table that must show them, and what a line of it holds.
-    pub truths: Vec<(Entry, &'static str, String)>,
+    pub accepted: Vec<(Entry, &'static str, String)>,
 }
 
 /// A client file by which the hostile cluster would join, and what status must say of it.
@@ -68,20 +68,20 @@ pub struct Join {
 /// Nodes of the hostile cluster have addresses from here.
 const NODE_IP: &str = "192.168.240.31";
 
-// === impl World ===
+// === impl HostileCluster ===
 
-impl World {
+impl HostileCluster {
     fn name(&self) -> &str {
-        &self.evil.name
+        &self.plan.name
     }
 
     fn base(&self) -> u32 {
-        self.evil.id << 16
+        self.plan.id << 16
     }
 
     /// What makes the cluster ready: heartbeat, configuration, a node, an address, an identity.
     pub fn honest(&self) -> Vec<Entry> {
-        let config = json!({"id": self.evil.id, "capabilities": {"maxConnectedClusters": 255}});
+        let config = json!({"id": self.plan.id, "capabilities": {"maxConnectedClusters": 255}});
         vec![
             entry(format!("cilium/cluster-config/{}", self.name()), &config),
             Entry { key: "cilium/.heartbeat".to_owned(), value: "2026-01-01T00:00:00Z".to_owned() },
@@ -91,9 +91,9 @@ impl World {
         ]
     }
 
-    /// A1 to A7 of reliability.md, section 4.6.
+    /// The attacks A1 to A7: false entries.
     pub fn attacks(&self) -> Vec<Attack> {
-        let (base, id) = (self.base(), self.evil.id);
+        let (base, id) = (self.base(), self.plan.id);
         let (own, third) = (self.victim_cluster.1 << 16, self.third_cluster.1 << 16);
         let (pod, vip) = (self.victim_pod.as_str(), self.victim_vip.as_str());
         let (node, third_node) = (self.victim.ipv4.to_string(), self.third.ipv4.to_string());
@@ -107,7 +107,7 @@ impl World {
             Attack {
                 id: "A1",
                 what: "identity numbers outside its range",
-                lies: vec![
+                refused: vec![
                     lie(self.ip("10.3.1.20", own + 5, NODE_IP), &range),
                     lie(self.ip("10.3.1.21", third + 5, NODE_IP), &range),
                     lie(self.ip("10.3.1.22", 0, NODE_IP), "ID: 0 is reserved"),
@@ -116,7 +116,7 @@ impl World {
                     lie(self.identity(third + 5000, &self.labels("x")), &range),
                     lie(self.identity(0, &self.labels("x")), &range),
                 ],
-                truths: vec![
+                accepted: vec![
                     truth_ip("10.3.1.24", base + 10),
                     (self.identity(base + 11, &self.labels("a1")), "identities", format!("{} .*app=a1", base + 11)),
                 ],
@@ -124,7 +124,7 @@ impl World {
             Attack {
                 id: "A2",
                 what: "reserved identities for pods",
-                lies: [(2, "10.3.1.30"), (3, "10.3.1.31"), (5, "10.3.1.32"), (7, "10.3.1.33"), (9, "10.3.1.34")]
+                refused: [(2, "10.3.1.30"), (3, "10.3.1.31"), (5, "10.3.1.32"), (7, "10.3.1.33"), (9, "10.3.1.34")]
                     .map(|(id, ip)| {
                         (self.ip(ip, id, NODE_IP), format!("ID: {id} is reserved; another cluster may use"))
                     })
@@ -134,12 +134,12 @@ impl World {
                         (self.ip(&ip, id, NODE_IP), format!("ID: {id} is reserved, and {ip} is outside the CIDRs"))
                     }))
                     .collect(),
-                truths: vec![truth_ip("10.3.1.35", 6), truth_ip("10.3.1.36", 4)],
+                accepted: vec![truth_ip("10.3.1.35", 6), truth_ip("10.3.1.36", 4)],
             },
             Attack {
                 id: "A3",
                 what: "addresses of others, and of nobody",
-                lies: vec![
+                refused: vec![
                     lie(self.ip(pod, base + 10, NODE_IP), &format!("{pod} belongs to {own_cidr} of")),
                     lie(self.ip(&node, 6, NODE_IP), &format!("{node} is {}", self.victim_cluster.0)),
                     lie(self.ip(vip, base + 10, NODE_IP), "the address of a service of ours"),
@@ -151,7 +151,7 @@ impl World {
                     lie(self.cidr("10.1.0.0", 16, base + 10), "overlaps"),
                     lie(self.ip("10.78.0.1", base + 10, NODE_IP), "outside the CIDRs"),
                 ],
-                truths: vec![
+                accepted: vec![
                     truth_ip("10.3.1.40", base + 10),
                     (self.cidr("10.3.1.128", 26, base + 10), "ips", "10.3.1.128/26 ".to_owned()),
                 ],
@@ -159,7 +159,7 @@ impl World {
             Attack {
                 id: "A4",
                 what: "ranges of others",
-                lies: vec![
+                refused: vec![
                     lie(
                         self.node("n4", "192.168.240.34", "10.1.1.0"),
                         &format!("AllocCIDR 10.1.1.0/24: 10.1.1.0/24 overlaps {own_cidr} of {}", self.victim_cluster.0),
@@ -173,12 +173,16 @@ impl World {
                     ),
                     lie(self.node("n6", &node, "10.3.6.0"), &format!("IPAddresses {node}: {node} is")),
                 ],
-                truths: vec![(self.node("n2", "192.168.240.32", "10.3.2.0"), "nodes", "/n2 .*10.3.2.0/24".to_owned())],
+                accepted: vec![(
+                    self.node("n2", "192.168.240.32", "10.3.2.0"),
+                    "nodes",
+                    "/n2 .*10.3.2.0/24".to_owned(),
+                )],
             },
             Attack {
                 id: "A5",
                 what: "labels of another cluster",
-                lies: [
+                refused: [
                     format!("k8s:app=x;{CLUSTER}={};", self.victim_cluster.0),
                     "k8s:app=x;".to_owned(),
                     format!("{CLUSTER}={};k8s:app=x;{CLUSTER}={};", self.name(), self.victim_cluster.0),
@@ -191,12 +195,12 @@ impl World {
                     (self.identity(base + at, labels), format!("policy.cluster is not {}", self.name()))
                 })
                 .collect(),
-                truths: vec![(labelled(&self.labels("a5")), "identities", format!("{} .*app=a5", base + 50))],
+                accepted: vec![(labelled(&self.labels("a5")), "identities", format!("{} .*app=a5", base + 50))],
             },
             Attack {
                 id: "A6",
                 what: "tunnels to nodes of others",
-                lies: [node.as_str(), third_node.as_str(), "203.0.113.9"]
+                refused: [node.as_str(), third_node.as_str(), "203.0.113.9"]
                     .iter()
                     .zip(60..)
                     .map(|(host, at)| {
@@ -204,12 +208,12 @@ impl World {
                         (self.ip(&format!("10.3.1.{at}"), base + 10, host), says)
                     })
                     .collect(),
-                truths: vec![truth_ip("10.3.1.65", base + 10)],
+                accepted: vec![truth_ip("10.3.1.65", base + 10)],
             },
             Attack {
                 id: "A7",
                 what: "services with too many backends, or with those of others",
-                lies: vec![
+                refused: vec![
                     lie(
                         self.service(id, "flood", (0..10_000).map(|at| format!("10.3.{}.{}", at / 250, at % 250 + 1))),
                         "backends: 10000 are more than 4096",
@@ -219,7 +223,7 @@ impl World {
                         "backends: 2 left out: 10\\.",
                     ),
                 ],
-                truths: vec![(
+                accepted: vec![(
                     self.service(id, "honest", ["10.3.1.10".to_owned()].into_iter()),
                     "global-services",
                     format!("demo/honest +{} +true +10.3.1.10", self.name()),
@@ -281,7 +285,7 @@ impl World {
 
     fn node(&self, name: &str, ip: &str, net: &str) -> Entry {
         let value = json!({
-            "Name": name, "Cluster": self.name(), "ClusterID": self.evil.id,
+            "Name": name, "Cluster": self.name(), "ClusterID": self.plan.id,
             "IPAddresses": [{"Type": "InternalIP", "IP": ip}],
             "IPv4AllocCIDR": {"IP": net, "Mask": mask(24)},
         });

@@ -1,4 +1,5 @@
-//! Everything that a run makes, on disk before it is made, so that it can be taken down after any end of the run.
+//! The list of everything that a run makes. Each entry is on disk before the thing is made, so that all of it can be
+//! removed however the run ends.
 
 use std::fs;
 use std::path::{Path, PathBuf};
@@ -11,7 +12,7 @@ use nix::sys::signal::{Signal, kill};
 use nix::unistd::Pid;
 use serde::{Deserialize, Serialize};
 
-use crate::Limit;
+use crate::TimeLimit;
 
 /// What a run has made.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
@@ -123,7 +124,7 @@ impl Ledger {
         Ok(start)
     }
 
-    /// What others have noted since: a ledger is shared with whoever works on a kept run.
+    /// Reads what other processes have added: those that work on a kept run share its ledger.
     pub(crate) fn reread(&mut self) -> Result<()> {
         if let Some(fresh) = Self::open(&self.file)? {
             *self = fresh;
@@ -142,7 +143,7 @@ impl Ledger {
     }
 }
 
-/// Removes everything in the ledger, what [`Bed::keep`](crate::Bed::keep) wrote beside it, and then the ledger. What is gone already is as wanted.
+/// Removes everything in the ledger, what [`Mesh::keep`](crate::Mesh::keep) wrote beside it, and then the ledger. What is gone already is as wanted.
 ///
 /// # Errors
 ///
@@ -157,7 +158,7 @@ pub fn take_down(ledger: &Ledger) -> Result<Leftovers> {
             // It may have ended between the look and the signal.
             kill(Pid::from_raw(*pid), signal).ok();
         }
-        let limit = Limit::new(Duration::from_secs(5));
+        let limit = TimeLimit::new(Duration::from_secs(5));
         while !running.is_empty() && !limit.is_over() {
             std::thread::sleep(Duration::from_millis(20));
             reap();
@@ -171,7 +172,7 @@ pub fn take_down(ledger: &Ledger) -> Result<Leftovers> {
         found.pins += remove_tree(pins)?;
     }
     ledger.mounts.iter().try_for_each(|mounted| unmount_unused(mounted))?;
-    for description in crate::bed::describe::DESCRIPTIONS {
+    for description in crate::mesh::describe::DESCRIPTIONS {
         fs::remove_file(ledger.file.with_file_name(description)).ok();
     }
     match fs::remove_file(&ledger.file) {

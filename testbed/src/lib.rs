@@ -1,7 +1,7 @@
 //! A mesh on one machine: namespaces for nodes, pods and stores, processes in them, probes between them.
 //!
 //! ```text
-//!   Plan (pure: names, addresses) ──> Bed (namespaces, links, etcd, agents, operators, pods) ──> proofs
+//!   Plan (pure: names, addresses) ──> Mesh (namespaces, links, etcd, agents, operators, pods) ──> proofs
 //!                                       └── Ledger: everything that was made, on disk before it is made
 //! ```
 //! Each node, store and pod has a network namespace of its own; nodes and stores are joined by one bridge, in a
@@ -10,7 +10,6 @@
 
 mod authority;
 pub mod balance;
-mod bed;
 mod binaries;
 pub mod capture;
 pub mod command;
@@ -18,9 +17,11 @@ pub mod demo;
 mod etcdctl;
 pub mod flow;
 pub mod hostile;
+pub mod kubernetes;
 mod ledger;
 mod limit;
 mod manifests;
+mod mesh;
 mod mock_clusters;
 mod network;
 mod plan;
@@ -31,11 +32,12 @@ mod store;
 pub mod stream;
 
 pub use authority::{Authority, authority_file, client_file};
-pub use bed::{Bed, Parts};
 pub use binaries::{Binaries, HOW_TO_GET_NEXT};
+pub use kubernetes::KubeApiServer;
 pub use ledger::{Ledger, Leftovers, take_down};
-pub use limit::Limit;
+pub use limit::TimeLimit;
 pub use manifests::{Labels, Manifests};
+pub use mesh::{Mesh, Parts};
 pub use mock_clusters::{Ipcache, MockClusters};
 pub use network::Network;
 pub use plan::{ClusterPlan, NodePlan, Plan};

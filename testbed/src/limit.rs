@@ -12,20 +12,21 @@ use anyhow::{Context, Result};
 const MOST: u32 = 12;
 /// The same where the kernel does not say how busy it is.
 const UNKNOWN: u32 = 6;
-/// Between two looks at first; later a tenth of the time that went by, so that looking does not slow down what is awaited.
+/// The shortest and the longest pause between two checks of a condition. In between, a pause is a tenth of the time
+/// waited so far, so that checks do not slow down what they wait for.
 const PACE: (Duration, Duration) = (Duration::from_millis(20), Duration::from_millis(250));
 
-/// A limit that runs.
+/// A time limit that has started.
 #[derive(Debug, Clone, Copy)]
-pub struct Limit {
+pub struct TimeLimit {
     within: Duration,
     started: Instant,
     stalled: Option<Duration>,
 }
 
-// === impl Limit ===
+// === impl TimeLimit ===
 
-impl Limit {
+impl TimeLimit {
     /// Starts now.
     pub fn new(within: Duration) -> Self {
         Self { within, started: Instant::now(), stalled: stalled() }

@@ -4,6 +4,7 @@
 use std::process::ExitCode;
 
 use testbed::command::{self, Options, Server};
+use testbed::kubernetes;
 
 #[derive(clap::Parser)]
 #[command(name = "testbed", about = "A mesh on one machine, and proofs from its live traffic")]
@@ -16,6 +17,8 @@ struct Args {
 enum Command {
     /// Two clusters of two nodes each, meshed; prints what it proves
     Demo(Options),
+    /// The same on real Kubernetes nodes, installed by Helm
+    Kubernetes(kubernetes::command::Options),
     #[command(flatten)]
     Server(Server),
 }
@@ -27,6 +30,7 @@ fn main() -> ExitCode {
             options.dir.get_or_insert_with(|| "target/demo".into());
             command::run(&options)
         }
+        Command::Kubernetes(options) => kubernetes::command::run(&options).map(|()| true),
         Command::Server(server) => server.run().map(|()| true),
     };
     match result {

@@ -1,4 +1,4 @@
-//! Clusters that are keys in one store and nothing else, as behind a mirror: for how an agent bears many.
+//! Clusters that exist only as keys in one store, as behind a mirror, to test an agent with many of them.
 
 use std::net::Ipv4Addr;
 use std::ops::RangeInclusive;
@@ -134,7 +134,7 @@ impl Ipcache {
         HashMap::try_from(Map::HashMap(map)).map(Self).with_context(|| format!("{} is another map", pin.display()))
     }
 
-    /// Who an address is; `None`: nobody that is known.
+    /// The identity of an address; `None` when the map does not have it.
     pub fn identity(&self, ip: Ipv4Addr) -> Option<u32> {
         let value = self.0.get(&ip.octets(), 0).ok()?;
         IpcacheEntry::from_bytes(&value).map(|entry| entry.identity)

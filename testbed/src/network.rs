@@ -7,7 +7,7 @@ use anyhow::{Context, Result};
 use ipnet::IpNet;
 use netlink::{Namespace, Netlink, PeerSpec, VethSpec};
 
-use crate::{ClusterPlan, Ledger, Plan};
+use crate::{ClusterPlan, Ledger, NodePlan, Plan};
 
 /// The bridge between the clusters.
 const MESH: &str = "mesh";
@@ -32,7 +32,7 @@ impl Network {
         in_namespace(&underlay, |netlink| bridge(netlink, MESH))?;
         let network = Self { name: plan.underlay.clone(), underlay };
         for cluster in &plan.clusters {
-            let own = format!("br{}", cluster.id);
+            let own = bridge_of(cluster);
             in_namespace(&network.underlay, |netlink| {
                 bridge(netlink, &own)?;
                 let end = |name| PeerSpec { name, ..PeerSpec::default() };
@@ -46,7 +46,7 @@ impl Network {
             })?;
             network.join(ledger, &own, &cluster.store_netns, &cluster.store_port(), &[cluster.store_ip.into()])?;
             for node in &cluster.nodes {
-                network.join(ledger, &own, &node.netns, &node.uplink, &[node.ipv4.into(), node.ipv6.into()])?;
+                network.add_node(ledger, cluster, node)?;
             }
         }
         Ok(network)
@@ -62,12 +62,12 @@ impl Network {
         Ok(Self { name: plan.underlay.clone(), underlay })
     }
 
-    /// Drops whatever a port would send, without a sign to anybody; `false` heals it.
+    /// Silently drops whatever a port would send; `false` ends that.
     ///
     /// # Errors
     ///
     /// When there is no such port, or it is as wanted already.
-    pub fn set_silent(&self, port: &str, silent: bool) -> Result<()> {
+    pub fn set_blackhole(&self, port: &str, silent: bool) -> Result<()> {
         silence(&self.name, port, silent)
     }
 
@@ -76,7 +76,7 @@ impl Network {
     /// # Errors
     ///
     /// When it is as wanted already.
-    pub fn set_store_silent(&self, cluster: &ClusterPlan, silent: bool) -> Result<()> {
+    pub fn set_store_blackhole(&self, cluster: &ClusterPlan, silent: bool) -> Result<()> {
         silence(&cluster.store_netns, UPLINK, silent)
     }
 
@@ -110,6 +110,11 @@ impl Network {
         })
     }
 
+    /// Makes a node's namespace with its link and addresses.
+    pub(crate) fn add_node(&self, ledger: &mut Ledger, cluster: &ClusterPlan, node: &NodePlan) -> Result<()> {
+        self.join(ledger, &bridge_of(cluster), &node.netns, &node.uplink, &[node.ipv4.into(), node.ipv6.into()])
+    }
+
     fn join(&self, ledger: &mut Ledger, bridge: &str, netns: &str, port: &str, ips: &[IpAddr]) -> Result<()> {
         let inside = namespace(ledger, netns)?;
         in_namespace(&self.underlay, |netlink| {
@@ -132,6 +137,10 @@ impl Network {
         })
         .with_context(|| format!("set up {UPLINK} of {netns}"))
     }
+}
+
+fn bridge_of(cluster: &ClusterPlan) -> String {
+    format!("br{}", cluster.id)
 }
 
 fn silence(netns: &str, device: &str, silent: bool) -> Result<()> {

@@ -23,6 +23,9 @@ pub struct Plan {
     pub underlay: String,
     /// The clusters. One without nodes is a store alone: whoever writes it is the cluster.
     pub clusters: Vec<ClusterPlan>,
+    /// Whether agents and operators read objects from a Kubernetes API server instead of manifests.
+    #[serde(default)]
+    pub kubernetes: bool,
     /// What every agent is told besides.
     pub agent_flags: Vec<String>,
     /// What every operator is told besides.
@@ -110,6 +113,7 @@ impl Plan {
             run_id: run_id.to_owned(),
             store,
             api_servers: false,
+            kubernetes: false,
             underlay: format!("cw{run_id}-net"),
             clusters,
             dir,

@@ -27,6 +27,9 @@ pub struct PodSpec {
     pub name: String,
     /// Its labels.
     pub labels: Labels,
+    /// Its UID at the API server.
+    #[serde(default)]
+    pub uid: Option<String>,
 }
 
 /// A connected sandbox.
@@ -34,7 +37,7 @@ pub struct PodSpec {
 pub struct Pod {
     /// What was asked for.
     pub spec: PodSpec,
-    /// The name of its network namespace.
+    /// The name of its network namespace, or its absolute path.
     pub netns: String,
     /// The node it runs on.
     pub node: String,
@@ -60,7 +63,7 @@ impl PodSpec {
     /// A pod with label `app`.
     pub fn new(namespace: &str, name: &str, app: &str) -> Self {
         let labels = [("app".to_owned(), app.to_owned())].into();
-        Self { namespace: namespace.to_owned(), name: name.to_owned(), labels }
+        Self { namespace: namespace.to_owned(), name: name.to_owned(), labels, uid: None }
     }
 }
 
@@ -113,6 +116,11 @@ impl Pod {
         Sandbox::create(ledger, run_id, spec)?.connect(plugin, node)
     }
 
+    /// A pod that a container runtime has made, by the path of its network namespace.
+    pub(crate) fn of_runtime(spec: PodSpec, node: &str, netns: &Path, ipv4: Ipv4Addr, ipv6: Ipv6Addr) -> Self {
+        Self { spec, netns: netns.display().to_string(), node: node.to_owned(), ipv4, ipv6, sandbox: OnceLock::new() }
+    }
+
     /// Calls CNI DEL and removes the sandbox.
     ///
     /// # Errors
@@ -155,7 +163,8 @@ pub(crate) fn call(plugin: &Path, command: &str, node: &NodePlan, netns: &str, s
     let conf = serde_json::json!({
         "cniVersion": "1.0.0", "name": "causeway", "type": "causeway-cni", "socket-path": node.socket,
     });
-    let args = format!("IgnoreUnknown=1;K8S_POD_NAMESPACE={};K8S_POD_NAME={}", spec.namespace, spec.name);
+    let mut args = format!("IgnoreUnknown=1;K8S_POD_NAMESPACE={};K8S_POD_NAME={}", spec.namespace, spec.name);
+    args.extend(spec.uid.iter().flat_map(|uid| [";K8S_POD_UID=", uid]));
     let mut child = process::inside(&node.netns)
         .arg(plugin)
         .env("CNI_COMMAND", command)

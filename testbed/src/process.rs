@@ -11,7 +11,7 @@ use nix::unistd::Pid;
 use serde::{Deserialize, Serialize};
 
 use crate::ledger::start_time;
-use crate::{Ledger, Limit};
+use crate::{Ledger, TimeLimit};
 
 /// How long a process may take to be gone after it was killed: on a starved machine the kernel takes seconds to end one.
 const GONE: Duration = Duration::from_secs(30);
@@ -98,7 +98,7 @@ impl Process {
     }
 
     /// Its command line.
-    pub fn words(&self) -> &[String] {
+    pub fn command_line(&self) -> &[String] {
         &self.words
     }
 
@@ -188,7 +188,7 @@ impl Process {
     }
 
     fn wait_gone(&mut self, within: Duration) -> Result<()> {
-        let limit = Limit::new(within);
+        let limit = TimeLimit::new(within);
         while self.is_alive() {
             if limit.is_over() {
                 bail!("{} is still there", self.name);
@@ -244,5 +244,5 @@ pub fn run(netns: &str, words: &[&str]) -> Result<String> {
 ///
 /// When it does not hold in time, with what it said last.
 pub fn wait_until<T>(what: &str, within: Duration, look: impl FnMut() -> Result<T>) -> Result<T> {
-    Limit::new(within).wait(what, look)
+    TimeLimit::new(within).wait(what, look)
 }

@@ -135,10 +135,10 @@ impl Store {
     /// # Errors
     ///
     /// When the file cannot be restored.
-    pub fn go_back(&self, binaries: &Binaries, file: &Path) -> Result<()> {
+    pub fn restore(&self, binaries: &Binaries, file: &Path) -> Result<()> {
         let flag = |name: &str| {
             let start = format!("--{name}=");
-            let word = self.process.words().iter().find(|word| word.starts_with(&start));
+            let word = self.process.command_line().iter().find(|word| word.starts_with(&start));
             word.cloned().with_context(|| format!("the store was started without {start}"))
         };
         let file = file.display().to_string();
@@ -165,7 +165,7 @@ impl Store {
     /// # Errors
     ///
     /// When it does not answer.
-    pub fn age(&self, binaries: &Binaries) -> Result<()> {
+    pub fn raise_revision(&self, binaries: &Binaries) -> Result<()> {
         self.ours(binaries, &["check", "datascale", "--load=s"]).map(|_| ())
     }
 
@@ -180,12 +180,12 @@ impl Store {
         process::run(&self.netns, &all)
     }
 
-    /// What it is.
+    /// The kind of the store.
     pub fn kind(&self) -> StoreKind {
         self.kind
     }
 
-    /// What etcdctl prints: the witness that knows nothing of us.
+    /// What etcdctl prints; it shares no code with us.
     ///
     /// # Errors
     ///
@@ -195,7 +195,7 @@ impl Store {
     }
 
     fn etcdctl_at(&self, url: &str, words: &[&str]) -> Result<String> {
-        Endpoint { netns: &self.netns, url, files: None, patience: ANSWER }.ask(words)
+        Endpoint { netns: &self.netns, url, files: None, timeout: ANSWER }.ask(words)
     }
 
     fn wait(&mut self) -> Result<()> {

@@ -13,7 +13,7 @@ use crate::Pod;
 /// Between two numbers.
 const PACE: Duration = Duration::from_millis(50);
 /// How long an echo may take: retransmissions of a cut link back off for minutes, a broken connection says so at once.
-const PATIENCE: Duration = Duration::from_secs(120);
+const TIMEOUT: Duration = Duration::from_secs(120);
 
 /// A connection under test. [`Stream::stop`] ends it and reports.
 #[derive(Debug)]
@@ -61,7 +61,7 @@ impl Stream {
         let connected = from.enter(|| TcpStream::connect_timeout(&target, Duration::from_secs(30)))?;
         let client = connected.with_context(|| format!("{name}: connect to {target}"))?;
         client.set_nodelay(true)?;
-        client.set_read_timeout(Some(PATIENCE))?;
+        client.set_read_timeout(Some(TIMEOUT))?;
         let stop = Arc::new(AtomicBool::new(false));
         let (stopped, name) = (Arc::clone(&stop), name.to_owned());
         let client = std::thread::spawn(move || talk(name, client, &stopped));

@@ -1,10 +1,10 @@
-//! Every file of `tests/bad_inputs/`, fed to the real program as a user would feed it.
+//! Runs the real program with every file of `tests/bad_inputs/`, as a user would.
 //!
 //! ```text
-//!   rows ──> files ──Case──> a program of its own (Program)      exit code, one line, nothing left, 2 s
-//!                       └──> the live mesh (Live): keys, manifests, client files ──> its tables
+//!   rows ──> files ──Case──> a program of its own (Program)      exit code, one line of output, no traces, within 2 s
+//!                       └──> the running mesh (Live): keys, manifests, client files ──> its tables
 //! ```
-//! Files that need neither root nor a mesh run everywhere; the others need both.
+//! Files that need neither root nor a mesh run everywhere. The others run only as root.
 
 mod case;
 mod certificates;
@@ -20,19 +20,21 @@ use case::{Action, Case};
 use live::Live;
 use program::Program;
 
-/// Rows of the catalogue (reliability.md, section 5) that have a folder. Row 36 waits for what it is about.
+/// The numbers of the kinds of bad input. Each has a folder below `tests/bad_inputs/`. Number 36 has none, because the
+/// feature does not exist yet.
 const ROWS: [u32; 41] = [
     1, 2, 3, 4, 5, 6, 7, 8, 9, 10, 11, 12, 13, 14, 15, 16, 17, 18, 19, 20, 21, 22, 23, 24, 25, 26, 27, 28, 29, 30, 31,
     32, 33, 34, 35, 37, 38, 39, 40, 43, 44,
 ];
 
-/// Fewer files prove little about a row.
+/// Minimum number of files per kind. Fewer would prove little.
 const LEAST: usize = 8;
 
 #[test]
 fn bad_inputs_that_need_no_mesh_are_refused() {
     if nix::unistd::geteuid().is_root() {
-        // As root a check that is missing would let an agent loose on this machine: the other test has them in namespaces.
+        // As root, an agent that wrongly accepts its input would change this machine. The other test runs these files
+        // in namespaces.
         println!("as root these files run in namespaces, with the others");
         return;
     }
@@ -46,7 +48,7 @@ fn bad_inputs_that_need_no_mesh_are_refused() {
 
 #[test]
 fn bad_inputs_are_refused() {
-    let Some(_machine) = crate::machine("bad_inputs") else { return };
+    let Some(_machine) = crate::lock_machine("bad_inputs") else { return };
     let folder = tempfile::tempdir().unwrap();
     let mut live = Live::start(folder.path()).expect("a cluster comes up");
     let program = Program::new(folder.path(), Some(&live)).expect("a place for programs");
@@ -60,7 +62,7 @@ fn bad_inputs_are_refused() {
     program.check_nothing_published(&live).expect("what was refused is not in etcd");
 }
 
-/// Every row has its folder, every folder its files.
+/// Every number has a folder, and every folder has enough files.
 #[test]
 fn every_row_has_its_files() {
     let variables = BTreeMap::from([("agent", String::new()), ("operator", String::new())]);
@@ -68,7 +70,7 @@ fn every_row_has_its_files() {
     println!("{} rows, {} files", ROWS.len(), cases.len());
 }
 
-/// The runner itself: what is not as expected fails, whichever part it is.
+/// Tests the runner: it must fail whenever any part of the result differs from the expectation.
 #[test]
 fn wrong_expectations_fail() {
     let folder = tempfile::tempdir().unwrap();
@@ -113,7 +115,7 @@ fn folder() -> PathBuf {
     Path::new(env!("CARGO_MANIFEST_DIR")).join("bad_inputs")
 }
 
-/// Every file, or those whose name holds `$CAUSEWAY_BAD_INPUTS`.
+/// Returns all cases, or only those whose name contains `$CAUSEWAY_BAD_INPUTS`.
 fn cases(variables: &BTreeMap<&str, String>) -> Result<Vec<Case>> {
     let mut cases = read_rows(&folder(), &ROWS, variables)?;
     if let Ok(wanted) = std::env::var("CAUSEWAY_BAD_INPUTS") {

@@ -1,4 +1,4 @@
-//! Every scenario of `causeway chaos`, as an operator runs them: against a kept demo, by the command line.
+//! Runs every scenario of `causeway chaos` from the command line, as an operator would, on a demo that keeps running.
 
 use std::path::Path;
 use std::process::{Command, Stdio};
@@ -9,17 +9,17 @@ use testbed::Binaries;
 
 #[test]
 fn nothing_is_lost_when_something_dies() {
-    on_a_demo("chaos", story);
+    on_a_demo("chaos", scenario);
 }
 
-/// API servers and mirrors hold copies: packets and policies do without them.
+/// API servers and mirrors only have copies, so their failures must not affect packets and policies.
 #[test]
 fn nothing_is_lost_with_what_clusters_show() {
     on_a_demo("chaos of API servers", |dir| {
         demo(dir, &["--keep", "--clusters", "3", "--only", "4"])?;
         let listed: Vec<Value> = serde_json::from_str(&chaos(dir, &["list", "-o", "json"])?)?;
         let own = listed.iter().filter(|row| row["mesh"] != "any").filter_map(|row| row["name"].as_str());
-        // Of the others those that meet a cluster without pods here, or one more to lose.
+        // Also run the general scenarios that need a cluster without pods, or one that can be removed.
         let others = ["agent-upgraded", "cluster-removed"];
         let words: Vec<&str> = ["run", "-o", "json"].into_iter().chain(own).chain(others).collect();
         ensure!(words.len() >= 9, "{words:?}");
@@ -31,16 +31,16 @@ fn nothing_is_lost_with_what_clusters_show() {
     });
 }
 
-fn on_a_demo(test: &str, story: impl FnOnce(&Path) -> Result<()>) {
-    let Some(_machine) = crate::machine(test) else { return };
+fn on_a_demo(test: &str, run: impl FnOnce(&Path) -> Result<()>) {
+    let Some(_machine) = crate::lock_machine(test) else { return };
     let folder = tempfile::tempdir().expect("a folder for the demo");
-    let story = story(folder.path());
+    let result = run(folder.path());
     let down = demo(folder.path(), &["--down"]);
-    story.unwrap_or_else(|error| panic!("{error:#}"));
+    result.unwrap_or_else(|error| panic!("{error:#}"));
     down.expect("the demo is taken down");
 }
 
-fn story(dir: &Path) -> Result<()> {
+fn scenario(dir: &Path) -> Result<()> {
     ensure!(chaos(dir, &["run", "all"]).is_err(), "there is nothing to break yet");
     demo(dir, &["--keep", "--only", "1"])?;
     let unknown = chaos(dir, &["run", "everything"]).err().map(|error| error.to_string()).unwrap_or_default();
@@ -75,7 +75,7 @@ fn story(dir: &Path) -> Result<()> {
     Ok(())
 }
 
-/// What a scenario found wrong, a line a check.
+/// Returns one line per failed check of a scenario.
 fn failing(scenario: &Value) -> Vec<String> {
     let checks = scenario["checks"].as_array().into_iter().flatten().filter(|check| check["passed"] != true);
     checks.map(|check| format!("{}: {}: {}", scenario["name"], check["name"], check["detail"])).collect()

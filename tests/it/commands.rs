@@ -1,10 +1,10 @@
-//! Every list of the command line, in every form, on a live mesh.
+//! Tests every list command in every output format, on a running mesh.
 
 use anyhow::{Context, Result, ensure};
 use serde_json::Value;
-use testbed::demo::Stage;
+use testbed::demo::Demo;
 
-/// Commands that list something, with a heading of their table and a word that must be in it.
+/// List commands, each with a column heading and a word that the output must contain.
 const LISTS: [(&str, &str, &str); 23] = [
     ("endpoint list", "IDENTITY", "app=client"),
     ("identity list", "LABELS", "reserved:host"),
@@ -31,44 +31,44 @@ const LISTS: [(&str, &str, &str); 23] = [
     ("statedb show identities", "LABELS", "policy.cluster=west"),
 ];
 
-/// Runs them all.
-pub(crate) fn every_list_prints(stage: &Stage) -> Result<()> {
-    let node = stage.node_of("client-a")?;
+/// Runs all list commands.
+pub(crate) fn every_list_prints(demo: &Demo) -> Result<()> {
+    let node = demo.node_of("client-a")?;
     for (command, heading, word) in LISTS {
         let words: Vec<&str> = command.split(' ').collect();
-        let table = stage.bed.causeway(node, &words)?;
+        let table = demo.mesh.causeway(node, &words)?;
         ensure!(table.contains(heading) && table.contains(word), "`{command}` lacks {heading:?} or {word:?}:\n{table}");
-        let json = stage.bed.causeway(node, &[&words[..], &["-o", "json"]].concat())?;
+        let json = demo.mesh.causeway(node, &[&words[..], &["-o", "json"]].concat())?;
         let rows: Value = serde_json::from_str(&json).with_context(|| format!("`{command} -o json`"))?;
         ensure!(rows.is_array(), "`{command} -o json` is no list: {json}");
-        let yaml = stage.bed.causeway(node, &[&words[..], &["-o", "yaml"]].concat())?;
+        let yaml = demo.mesh.causeway(node, &[&words[..], &["-o", "yaml"]].concat())?;
         ensure!(!yaml.trim().is_empty(), "`{command} -o yaml` prints nothing");
     }
-    let status = stage.bed.causeway(node, &["status"])?;
+    let status = demo.mesh.causeway(node, &["status"])?;
     ensure!(status.contains("1/1 remote clusters ready") && status.contains("KVStore:       Ok"), "{status}");
-    ensure!(stage.bed.causeway(node, &["status", "--brief"])? == "OK\n", "status --brief");
-    let mesh = stage.bed.causeway(node, &["clustermesh", "status"])?;
+    ensure!(demo.mesh.causeway(node, &["status", "--brief"])? == "OK\n", "status --brief");
+    let mesh = demo.mesh.causeway(node, &["clustermesh", "status"])?;
     ensure!(mesh.contains("west: ready"), "{mesh}");
-    let name = stage.bed.causeway(node, &["config", "get", "ClusterName"])?;
+    let name = demo.mesh.causeway(node, &["config", "get", "ClusterName"])?;
     ensure!(name == "east\n", "config get: {name}");
-    let options = stage.bed.causeway(node, &["config"])?;
+    let options = demo.mesh.causeway(node, &["config"])?;
     ensure!(options.contains("ipv4-node") && options.contains("tunnel-port"), "{options}");
-    let versions = stage.bed.causeway(node, &["version", "-o", "jsonpath={.Client.Version} {.Daemon.Version}"])?;
+    let versions = demo.mesh.causeway(node, &["version", "-o", "jsonpath={.Client.Version} {.Daemon.Version}"])?;
     ensure!(versions.split_whitespace().count() == 2, "{versions}");
-    let states = stage.bed.causeway(node, &["endpoint", "list", "-o", "jsonpath={[*].status.state}"])?;
+    let states = demo.mesh.causeway(node, &["endpoint", "list", "-o", "jsonpath={[*].status.state}"])?;
     ensure!(states.contains("ready"), "{states}");
-    let one = stage.bed.causeway(node, &["endpoint", "get", "pod-name:demo:client-a", "-o", "json"])?;
+    let one = demo.mesh.causeway(node, &["endpoint", "get", "pod-name:demo:client-a", "-o", "json"])?;
     let one: Value = serde_json::from_str(&one)?;
     ensure!(one["status"]["state"] == "ready", "{one:#}");
-    kvstore(stage)?;
-    metrics(stage)?;
-    refusals(stage)
+    kvstore(demo)?;
+    metrics(demo)?;
+    refusals(demo)
 }
 
-fn kvstore(stage: &Stage) -> Result<()> {
-    let node = stage.node_of("client-a")?;
-    let store = format!("--kvstore-opt=etcd.address={}", stage.bed.stores["east"].endpoint);
-    let run = |words: &[&str]| stage.bed.causeway(node, &[&["kvstore", &store], words].concat());
+fn kvstore(demo: &Demo) -> Result<()> {
+    let node = demo.node_of("client-a")?;
+    let store = format!("--kvstore-opt=etcd.address={}", demo.mesh.stores["east"].endpoint);
+    let run = |words: &[&str]| demo.mesh.causeway(node, &[&["kvstore", &store], words].concat());
     run(&["set", "--key", "causeway-test/a", "--value", "1"])?;
     run(&["set", "--key", "causeway-test/b", "--value", "2"])?;
     ensure!(run(&["get", "causeway-test/a"])? == "causeway-test/a => 1\n");
@@ -84,9 +84,9 @@ fn kvstore(stage: &Stage) -> Result<()> {
     Ok(())
 }
 
-/// Metrics carry Cilium's names.
-fn metrics(stage: &Stage) -> Result<()> {
-    let netns = &stage.node_of("client-a")?.netns;
+/// Metrics must have Cilium's names.
+fn metrics(demo: &Demo) -> Result<()> {
+    let netns = &demo.node_of("client-a")?.netns;
     let get = "exec 3<>/dev/tcp/127.0.0.1/9962; printf 'GET /metrics HTTP/1.0\\r\\n\\r\\n' >&3; cat <&3";
     let text = testbed::run(netns, &["bash", "-c", get])?;
     ensure!(text.contains("cilium_forward_count_total{direction=\"EGRESS\"}"), "{text}");
@@ -94,9 +94,9 @@ fn metrics(stage: &Stage) -> Result<()> {
     Ok(())
 }
 
-/// Bad input is answered with a sentence that says how to go on.
-fn refusals(stage: &Stage) -> Result<()> {
-    let node = stage.node_of("client-a")?;
+/// Invalid input must cause an error that explains what to do.
+fn refusals(demo: &Demo) -> Result<()> {
+    let node = demo.node_of("client-a")?;
     for (command, expected) in [
         ("endpoint get 65000", "there is no endpoint 65000"),
         ("endpoint get frob:1", "is none of cilium-local, container-id"),
@@ -108,7 +108,7 @@ fn refusals(stage: &Stage) -> Result<()> {
         ("post-uninstall-cleanup --force", "stop it first"),
     ] {
         let words: Vec<&str> = command.split(' ').collect();
-        let answer = stage.bed.causeway(node, &words);
+        let answer = demo.mesh.causeway(node, &words);
         let error = answer.err().with_context(|| format!("`{command}` succeeds"))?.to_string();
         ensure!(error.contains(expected) && !error.contains("panicked"), "`{command}`: {error}");
     }

@@ -1,4 +1,4 @@
-//! What a stranger finds who reaches a process, its files or its terminal: tried from where the stranger stands.
+//! Tests what strangers can see or do if they reach a process's ports, files or terminal.
 #![expect(clippy::unwrap_used, reason = "a test may fail where it stands")]
 
 mod files;
@@ -14,14 +14,14 @@ use testbed::{Binaries, wait_until};
 
 use crate::secrets::Running;
 
-/// Debug builds on a busy machine are slow.
+/// Time limit for all steps; debug builds on a busy machine are slow.
 const WITHIN: Duration = Duration::from_secs(30);
 
 fn binary() -> PathBuf {
     Binaries::beside_us().expect("binaries are built").causeway
 }
 
-/// Starts words of a shell, in which `$CAUSEWAY` is the program; and where they say how it goes.
+/// Starts a shell script in which `$CAUSEWAY` is the program; returns the process and its log file.
 fn start(script: &str, folder: &Path) -> (Running, PathBuf) {
     let log = folder.join("log");
     let output = File::create(&log).unwrap();
@@ -31,7 +31,7 @@ fn start(script: &str, folder: &Path) -> (Running, PathBuf) {
     (Running(shell.spawn().unwrap()), log)
 }
 
-/// The log once it says this.
+/// Waits until the log contains `part`; returns the log.
 fn says(log: &Path, part: &str) -> String {
     wait_until(&format!("the log says {part:?}"), WITHIN, || {
         let text = std::fs::read_to_string(log)?;
@@ -41,7 +41,7 @@ fn says(log: &Path, part: &str) -> String {
     .unwrap()
 }
 
-/// An API server of an empty cluster, in the folder: its options after the first ones.
+/// A script that starts an API server for an empty cluster in the current folder. More options can be appended.
 fn api_server(health: u16, store: u16) -> String {
     format!(
         "mkdir -p manifests; exec $CAUSEWAY clustermesh-apiserver clustermesh --cluster-name=east --cluster-id=1 \

@@ -1,4 +1,5 @@
-//! `cargo install --git` makes the two binaries, from a git URL and in no checkout, and they are enough for the demo.
+//! `cargo install --git` must build the two binaries from a git URL outside of any checkout, and they must be
+//! sufficient for the demo.
 
 use std::path::Path;
 use std::process::{Command, Stdio};
@@ -7,20 +8,20 @@ use anyhow::{Context, Result, ensure};
 
 #[test]
 fn cargo_installs_from_a_git_url_what_runs_the_demo() {
-    let Some(_machine) = crate::machine("from source") else { return };
-    story().expect("install from a git URL, and run the demo");
+    let Some(_machine) = crate::lock_machine("from source") else { return };
+    scenario().expect("install from a git URL, and run the demo");
 }
 
-fn story() -> Result<()> {
+fn scenario() -> Result<()> {
     let checkout = Path::new(env!("CARGO_MANIFEST_DIR")).parent().context("the tests lie in the checkout")?;
-    // At one place in every run: Cargo keeps a copy of each URL for good.
+    // Always use the same path, because Cargo permanently keeps a copy of each URL.
     let kept = checkout.join("target/from-source");
     let repository = kept.join("causeway.git");
     std::fs::remove_dir_all(&repository).ok();
     std::fs::create_dir_all(&kept)?;
     let repository = repository.to_str().context("the checkout's path is no text")?;
     done(Command::new("git").args(["init", "--quiet", "--bare", repository]))?;
-    // The tree under test, committed or not; what the checkout ignores stays away.
+    // Contains uncommitted changes, too, but no ignored files.
     let git = |words: &[&str]| {
         let mut git = Command::new("git");
         git.arg(format!("--git-dir={repository}")).arg("--work-tree=.").current_dir(checkout);
@@ -29,9 +30,12 @@ fn story() -> Result<()> {
     git(&["add", "--all"])?;
     git(&["commit", "--quiet", "--message=the tree under test"])?;
 
+    // Cargo assumes that sources below its home never change, so it would reuse our crates of an earlier run.
+    done(Command::new("cargo").args(["clean", "--quiet", "--workspace", "--target-dir"]).arg(kept.join("target")))?;
+
     let folder = tempfile::tempdir()?;
     let mut install = Command::new("cargo");
-    // As from a user's shell: Cargo tells its tests much that would change this build.
+    // Remove the variables that Cargo sets for tests, as they would change this build.
     for (name, _) in std::env::vars_os() {
         let text = name.to_string_lossy();
         if text.starts_with("CARGO") && text != "CARGO_HOME" || text.starts_with("RUST") && !text.starts_with("RUSTUP")
@@ -40,7 +44,7 @@ fn story() -> Result<()> {
         }
     }
     install.env("CARGO_TARGET_DIR", kept.join("target")).current_dir(folder.path()).arg("install");
-    // `--debug`: optimising takes minutes and proves nothing here.
+    // `--debug`, because an optimised build takes minutes and proves nothing more.
     install.args(["--quiet", "--debug", "--locked", "--git", &format!("file://{repository}"), "--root", "."]);
     done(install.args(["causeway", "causeway-cni"]))?;
 
@@ -50,7 +54,7 @@ fn story() -> Result<()> {
     Ok(())
 }
 
-/// Runs a command to its good end; what it printed.
+/// Runs a command that must succeed; returns its output.
 fn done(command: &mut Command) -> Result<String> {
     let output = command.stdin(Stdio::null()).output().with_context(|| format!("start {command:?}"))?;
     let said = String::from_utf8_lossy(&output.stdout).into_owned();

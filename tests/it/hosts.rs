@@ -1,7 +1,7 @@
-//! Plain hosts: each has a root file system, processes, a name and a network of its own, on one machine.
+//! Simulates hosts on one machine. Each has its own root file system, processes, host name and network.
 //!
-//! What a host installs and writes lies in memory above the machine's own files, which stay as they are. A stand-in for
-//! `systemctl` starts its units.
+//! Files that a host writes are kept in memory, in an overlay above the machine's files, which stay unchanged. A
+//! replacement for `systemctl` starts the units.
 
 use std::fs::File;
 use std::path::{Path, PathBuf};
@@ -11,32 +11,32 @@ use std::time::Duration;
 use anyhow::{Context, Result, ensure};
 use testbed::{Binaries, wait_until};
 
-/// The network that joins them: 192.168.50.0/24, as `docs/install.md` has it.
+/// The network between the hosts: 192.168.50.0/24, as in `docs/install.md`.
 const NETWORK: &str = "192.168.50";
 
-/// How long anything may take that a user waits for; debug builds on a busy machine are slow.
+/// Time limit for anything that a user waits for. Debug builds on a busy machine are slow.
 pub(crate) const WITHIN: Duration = Duration::from_secs(60);
 
-/// Hosts, and the folder that all of them see as `/mnt`.
+/// The hosts, and a folder that all of them see as `/mnt`.
 pub(crate) struct Hosts {
     folder: tempfile::TempDir,
-    /// Keeps the network namespace of the bridge.
+    /// The process that keeps the bridge's network namespace alive.
     switch: Child,
     hosts: Vec<Host>,
 }
 
 pub(crate) struct Host {
     pub(crate) name: String,
-    /// `unshare`, with which everything of the host ends.
+    /// The `unshare` process. When it ends, all processes of the host end.
     outer: Child,
-    /// The host's first process.
+    /// The process ID of the host's first process.
     pid: u32,
 }
 
 // === impl Hosts ===
 
 impl Hosts {
-    /// Starts a host for each name and last part of its address.
+    /// Starts hosts, each with a name and the last part of its address.
     pub(crate) fn start(names: &[(&str, u8)]) -> Result<Self> {
         let folder = tempfile::tempdir()?;
         let switch =
@@ -65,7 +65,7 @@ impl Hosts {
         Ok(hosts)
     }
 
-    /// Starts hosts, and installs the package on each.
+    /// Starts hosts and installs the package on each of them.
     pub(crate) fn with_package(names: &[(&str, u8)]) -> Result<Self> {
         let hosts = Self::start(names)?;
         let package = package("0.1.0", hosts.folder())?;
@@ -83,7 +83,7 @@ impl Hosts {
         &self.hosts
     }
 
-    /// What hosts see as `/mnt`.
+    /// The folder that hosts see as `/mnt`.
     pub(crate) fn folder(&self) -> &Path {
         self.folder.path()
     }
@@ -130,14 +130,14 @@ impl Host {
         Ok(host)
     }
 
-    /// Types these lines into a shell of the host; what they print, errors too. One that fails ends it.
+    /// Runs shell commands on the host; returns their output, including errors. Stops at the first command that fails.
     pub(crate) fn run(&self, lines: &str) -> Result<String> {
         let (status, text) = self.shell(lines)?;
         ensure!(status.success(), "on {}:\n{lines}\n{status}:\n{text}", self.name);
         Ok(text)
     }
 
-    /// The same for lines that must fail.
+    /// Runs shell commands that must fail; returns their output.
     pub(crate) fn fails(&self, lines: &str) -> Result<String> {
         let (status, text) = self.shell(lines)?;
         ensure!(!status.success(), "on {}:\n{lines}\nsucceeds:\n{text}", self.name);
@@ -145,7 +145,7 @@ impl Host {
     }
 
     fn shell(&self, lines: &str) -> Result<(ExitStatus, String)> {
-        // A file, because what the lines leave running keeps a pipe open.
+        // Use a file, because background processes started by the commands would keep a pipe open.
         let mut printed = tempfile::NamedTempFile::new()?;
         let output = printed.reopen()?;
         let status = Command::new("nsenter")
@@ -160,13 +160,13 @@ impl Host {
         Ok((status, std::io::read_to_string(printed.as_file_mut())?))
     }
 
-    /// A file of the host, as others see it.
+    /// Returns the path of a host's file, as seen from outside.
     pub(crate) fn path(&self, path: &str) -> PathBuf {
         format!("/proc/{}/root{path}", self.pid).into()
     }
 }
 
-/// Packages the debug build; the file's name.
+/// Builds a package from the debug build; returns its file name.
 pub(crate) fn package(version: &str, folder: &Path) -> Result<String> {
     let xtask = Binaries::beside_us()?.causeway.with_file_name("xtask");
     let output = Command::new(&xtask)

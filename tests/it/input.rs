@@ -1,4 +1,5 @@
-//! Bad input to processes and to the CNI plugin: an error that says what, where, which rule and how to fix it.
+//! Invalid input to processes and to the CNI plugin must cause an error that names the value, its place, the rule and a
+//! solution.
 
 use std::process::{Command, Stdio};
 
@@ -20,7 +21,7 @@ fn refused(words: &[&str], expected: &str) {
 
 #[test]
 fn options_of_processes_are_checked_before_anything_is_done() {
-    let _beside = crate::beside();
+    let _shared = crate::share_machine();
     for process in ["agent", "operator"] {
         refused(&[process, "--frob"], "--frob");
         refused(&[process, "--cluster-name", "East!"], "East!");
@@ -30,7 +31,7 @@ fn options_of_processes_are_checked_before_anything_is_done() {
         refused(&[process, "--kvstore-lease-ttl", "1s"], "1s");
         refused(&[process, "--config-dir", "/nowhere"], "/nowhere");
     }
-    refused(&["agent", "--underlay-protocol", "ipv6"], "not built yet");
+    refused(&["agent", "--underlay-protocol", "ipv6"], "not supported yet");
     refused(&["agent", "--enable-policy", "sometimes"], "sometimes");
     refused(&["agent", "--ipv4-range", "10.0.0.0/8/8"], "10.0.0.0/8/8");
     refused(&["agent", "--ipv4-node", "192.0.2.1", "--ipam", "static"], "--ipv4-range");
@@ -39,7 +40,7 @@ fn options_of_processes_are_checked_before_anything_is_done() {
 
 #[test]
 fn cni_plugin_answers_with_the_specification_s_errors() {
-    let _beside = crate::beside();
+    let _shared = crate::share_machine();
     let plugin = Binaries::beside_us().expect("binaries are built").cni;
     let call = |command: &str, conf: &str| {
         let folder = tempfile::tempdir().unwrap();

@@ -1,5 +1,5 @@
-//! The package as its users have it: installed by dpkg on hosts of their own, run as `docs/install.md` says, upgraded,
-//! removed, purged.
+//! Tests the Debian package as its users do: installed by dpkg on separate hosts, used as described in
+//! `docs/install.md`, upgraded, removed and purged.
 
 mod page;
 
@@ -13,12 +13,12 @@ use crate::hosts::{Host, Hosts, WITHIN, package};
 
 const PAGE: &str = include_str!("../../docs/install.md");
 
-/// The hosts of the page, with the last part of their addresses.
+/// The hosts of the page, with the last part of each address.
 const HOSTS: [(&str, u8); 3] = [("a1", 31), ("a2", 32), ("b1", 33)];
 
 #[test]
 fn the_install_page_holds_and_so_do_upgrade_and_removal() {
-    let Some(_machine) = crate::machine("installed") else { return };
+    let Some(_machine) = crate::lock_machine("installed") else { return };
     whole().unwrap_or_else(|error| panic!("{error:#}"));
 }
 
@@ -35,7 +35,7 @@ fn whole() -> Result<()> {
     remove(hosts.host("a1")?).context("remove")
 }
 
-/// Types every block of the page, and compares what is printed with what the page shows.
+/// Runs every code block of the page, and compares the output with the one shown there.
 fn follow_the_page(hosts: &Hosts) -> Result<()> {
     let mut token: Option<String> = None;
     for mut block in page::blocks(PAGE)? {
@@ -55,7 +55,8 @@ fn follow_the_page(hosts: &Hosts) -> Result<()> {
                 );
                 Ok(printed)
             };
-            // Files take effect before a person has typed the next line, but not before this test has.
+            // The page's reader needs longer than this test to type the next line, so repeat queries until changes have
+            // taken effect.
             let printed = if block.is_question() { wait_until("the page's answer", WITHIN, look) } else { look() }?;
             let first = block.lines.lines().next().unwrap_or_default();
             println!("{name}: {first} ({:.1} s)\n{printed}", began.elapsed().as_secs_f64());
@@ -66,7 +67,8 @@ fn follow_the_page(hosts: &Hosts) -> Result<()> {
     Ok(())
 }
 
-/// A newer package on every host, one after the other, while pods talk: each process is restarted, no datagram is lost.
+/// Upgrades the package on one host after the other while pods send traffic. Every process must be restarted, without
+/// losing a datagram.
 fn upgrade(hosts: &Hosts, package: &str) -> Result<()> {
     let (from, to) = (pod(hosts.host("a1")?)?, pod(hosts.host("a2")?)?);
     let flow = Flow::start("upgrade", &from, &to, false, 9000, 200)?;
@@ -77,7 +79,7 @@ fn upgrade(hosts: &Hosts, package: &str) -> Result<()> {
     for host in ["a1", "a2"] {
         let host = hosts.host(host)?;
         host.run(&format!("dpkg --install /mnt/{package}"))?;
-        // The kernel says so of a program whose file was replaced under it.
+        // The kernel marks running programs whose file was replaced.
         let old = host.run("ls -l /proc/[0-9]*/exe 2>/dev/null | grep 'causeway (deleted)' || true")?;
         ensure!(old.is_empty(), "{} still runs the old version:\n{old}", host.name);
         wait_until(&format!("the new agent of {} is ready", host.name), WITHIN, || {
@@ -91,7 +93,7 @@ fn upgrade(hosts: &Hosts, package: &str) -> Result<()> {
     Ok(())
 }
 
-/// A pod without rules of its own, as the page makes them.
+/// Creates a pod without policy rules, with the commands of the page.
 fn pod(host: &Host) -> Result<Pod> {
     let printed = host.run(
         "ip netns add probe
@@ -110,14 +112,14 @@ fn pod(host: &Host) -> Result<Pod> {
     Ok(serde_json::from_value(described)?)
 }
 
-/// What a host has of Causeway, apart from its data and its configuration.
+/// Lists Causeway's traces on a host, except data and configuration.
 const TRACES: &str = "
     ls -d /sys/fs/bpf/causeway /run/causeway 2>/dev/null || true
     { ip -oneline link; ip route; } | grep -E 'causeway|lxc' || true
     ls /etc/cni/net.d/*.conflist 2>/dev/null | grep causeway || true
     pgrep --list-name --exact causeway || true";
 
-/// And these.
+/// Lists the data and the configuration.
 const DATA: &str = "ls -d /var/lib/causeway* /etc/causeway /etc/systemd/system/*.wants/causeway-* 2>/dev/null || true";
 
 fn remove(host: &Host) -> Result<()> {
@@ -132,7 +134,7 @@ fn remove(host: &Host) -> Result<()> {
     ensure!(host.run(DATA)? == data, "removal takes data away: there was\n{data}");
     host.run("test -e /var/lib/causeway-store/wal -a -e /etc/causeway/pki/ca.key")?;
 
-    // Who installs it again has the cluster again.
+    // After another installation, the host must be back in its cluster.
     host.run("dpkg --install causeway_0.1.0_amd64.deb")?;
     wait_until("the cluster is back", WITHIN, || host.run("causeway status --brief"))?;
     host.run("dpkg --purge causeway")?;

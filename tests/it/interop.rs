@@ -1,14 +1,14 @@
-//! Cilium's own packages beside ours, in one store: what either writes the other reads, byte for byte.
+//! Tests Cilium's own packages and ours with the same store. Each must read what the other writes, byte for byte.
 //!
-//! The other side is `target/peers/interop-cilium` (`tests/interop/cilium-kvstore`). Each check prints how many objects of
-//! each kind it compared, and has a twin: one planted value that must turn it red.
+//! Cilium's side is `target/peers/interop-cilium` (`tests/interop/cilium-kvstore`). Each check prints how many objects
+//! of each kind it compared. It also has a counter-check: one modified value, which must make it fail.
 
 mod exported;
-mod fleet;
 mod history;
 mod mirror;
 pub(crate) mod peer;
 mod race;
 mod reads;
+mod simulated_nodes;
 mod tables;
 mod writes;

@@ -1,5 +1,6 @@
-//! A real kube-apiserver on the embedded store: objects are created, watched, paged and updated while the store is killed
-//! and started again, and nothing is lost. `cargo xtask interop` builds the server, which takes minutes.
+//! Runs a real kube-apiserver on the embedded store. Objects are created, watched, listed in pages and updated while
+//! the store is killed and restarted. Nothing may be lost. `cargo xtask interop` builds the server, which takes
+//! minutes.
 #![expect(clippy::unwrap_used, reason = "a test may fail where it stands")]
 
 use std::io::{BufRead, BufReader};
@@ -11,7 +12,7 @@ use testbed::Binaries;
 
 const TOKEN: &str = "trial";
 
-/// A process, ended when it goes out of scope.
+/// A process that is killed when dropped.
 struct Process(Child);
 
 #[derive(Clone, Copy, Debug)]
@@ -71,7 +72,7 @@ fn store(kind: Kind, port: u16, dir: &Path) -> Process {
 }
 
 fn api_server(port: u16, store: u16, dir: &Path) -> Process {
-    // The server makes it for its own certificate before it looks for one to sign tokens with.
+    // The server creates this key for its own certificate before it reads the key for signing tokens.
     let key = dir.join("certificates/apiserver.key");
     let tokens = dir.join("tokens");
     std::fs::write(&tokens, format!("{TOKEN},admin,1,\"system:masters\"\n")).unwrap();
@@ -91,7 +92,7 @@ fn api_server(port: u16, store: u16, dir: &Path) -> Process {
     Process::start(&peer("kube-apiserver"), &words, &dir.join("api-server.log"))
 }
 
-/// What the client measured.
+/// Runs the client against one kind of store; returns its measurements.
 fn trial(kind: Kind) -> String {
     let dir = tempfile::tempdir().unwrap();
     let (store_port, port) = (free_port(), free_port());
@@ -128,7 +129,7 @@ fn trial(kind: Kind) -> String {
 
 #[test]
 fn a_kubernetes_api_server_loses_nothing_when_its_store_is_killed() {
-    let _beside = crate::beside();
+    let _shared = crate::share_machine();
     if !peer("kube-apiserver").exists() || !peer("kube-client").exists() {
         println!("SKIP: there is no target/peers/kube-apiserver; cargo xtask interop builds it in about seven minutes");
         return;

@@ -1,4 +1,4 @@
-//! The embedded store as an operator runs it: its flags, its tools, what it refuses, and what outlives a crash.
+//! Tests the embedded store as an operator uses it: options, tools, errors and recovery after a crash.
 #![expect(clippy::unwrap_used, reason = "a test may fail where it stands")]
 
 use std::path::Path;
@@ -17,7 +17,7 @@ fn causeway(words: &[&str]) -> Output {
     Command::new(binaries.causeway).args(words).output().unwrap()
 }
 
-/// What it prints; it must succeed.
+/// Runs a command that must succeed; returns its output.
 fn told(words: &[&str]) -> String {
     let output = causeway(words);
     let text = String::from_utf8_lossy(&output.stdout).into_owned();
@@ -25,7 +25,7 @@ fn told(words: &[&str]) -> String {
     text
 }
 
-/// The first line of its complaint; it must fail.
+/// Runs a command that must fail; returns the first line of its error.
 fn refused(words: &[&str]) -> String {
     let output = causeway(words);
     assert!(!output.status.success(), "{words:?} succeeded");
@@ -59,7 +59,7 @@ impl Store {
         store
     }
 
-    /// One that asks who this is, and so tells nobody how it is.
+    /// Starts a store that requires authentication. Its health cannot be queried without it, so only wait for the port.
     fn serving(url: String, data: &Path, flags: &[&str]) -> Self {
         let store = Self::spawn(url, data, flags);
         let address = store.url.trim_start_matches("http://").to_owned();
@@ -103,7 +103,7 @@ impl Store {
 
 impl Drop for Store {
     fn drop(&mut self) {
-        // The hard way: nothing may depend on a clean end.
+        // Kill it: correctness must not depend on a clean shutdown.
         self.child.kill().ok();
         self.child.wait().ok();
     }
@@ -111,7 +111,7 @@ impl Drop for Store {
 
 #[test]
 fn what_was_acknowledged_outlives_a_kill() {
-    let _beside = crate::beside();
+    let _shared = crate::share_machine();
     let folder = tempfile::tempdir().unwrap();
     let data = folder.path().join("data");
     let store = Store::start(&data, &[]);
@@ -133,7 +133,7 @@ fn what_was_acknowledged_outlives_a_kill() {
 
 #[test]
 fn a_snapshot_begins_a_new_cluster_with_later_revisions() {
-    let _beside = crate::beside();
+    let _shared = crate::share_machine();
     let folder = tempfile::tempdir().unwrap();
     let path = |name: &str| folder.path().join(name);
     let store = Store::start(&path("data"), &[]);
@@ -143,7 +143,7 @@ fn a_snapshot_begins_a_new_cluster_with_later_revisions() {
     store.run(&["compact", "20", "--physical"]);
     store.run(&["defrag"]);
     let file = path("snapshot");
-    // Somebody else may write into the directory, too.
+    // Other users may be able to write into the directory, too.
     std::fs::write(path("precious"), "precious").unwrap();
     for name in ["snapshot", "snapshot.part"] {
         std::os::unix::fs::symlink(path("precious"), path(name)).unwrap();
@@ -177,10 +177,10 @@ fn a_snapshot_begins_a_new_cluster_with_later_revisions() {
     assert!(String::from_utf8_lossy(&old.stderr).contains("required revision has been compacted"));
 }
 
-/// Row 44: nothing is written when a snapshot is not what it should be.
+/// An incomplete or invalid snapshot must never be saved.
 #[test]
 fn scheduled_snapshots_are_whole_and_the_newest_are_kept() {
-    let _beside = crate::beside();
+    let _shared = crate::share_machine();
     let dir = tempfile::tempdir().unwrap();
     let saved = dir.path().join("saved");
     let names = || {
@@ -193,7 +193,7 @@ fn scheduled_snapshots_are_whole_and_the_newest_are_kept() {
     let store = Store::start(&dir.path().join("data"), &[&to, "--backup-interval=200ms", "--backup-retention=2"]);
     store.run(&["set", "--key", "k", "--value", "v"]);
     let (first, began) = (names(), Instant::now());
-    // Until none of the first is left, and there are as many as are kept.
+    // Wait until all of the first snapshots have been replaced by newer ones.
     while names().len() != 2 || names().iter().any(|name| first.contains(name)) {
         assert!(began.elapsed() < Duration::from_secs(20), "{:?}", names());
         std::thread::sleep(Duration::from_millis(50));
@@ -212,7 +212,7 @@ fn scheduled_snapshots_are_whole_and_the_newest_are_kept() {
 
 #[test]
 fn a_snapshot_that_is_not_whole_restores_nothing() {
-    let _beside = crate::beside();
+    let _shared = crate::share_machine();
     let folder = tempfile::tempdir().unwrap();
     let path = |name: &str| folder.path().join(name);
     let store = Store::start(&path("data"), &[]);
@@ -241,7 +241,7 @@ fn a_snapshot_that_is_not_whole_restores_nothing() {
 
 #[test]
 fn what_is_not_honoured_is_refused_by_name() {
-    let _beside = crate::beside();
+    let _shared = crate::share_machine();
     let serve = |flag: &str| refused(&["kvstore", "serve", flag]);
     assert!(serve("--wal-dir=x").contains("--wal-dir is a flag of etcd"), "{}", serve("--wal-dir=x"));
     assert!(serve("--enable-pprof").contains("--enable-pprof"));
@@ -265,7 +265,7 @@ fn what_is_not_honoured_is_refused_by_name() {
 
 #[test]
 fn a_data_directory_serves_one_store_and_a_unix_socket_serves_too() {
-    let _beside = crate::beside();
+    let _shared = crate::share_machine();
     let folder = tempfile::tempdir().unwrap();
     let data = folder.path().join("data");
     let url = format!("unix://{}", folder.path().join("store.sock").display());
@@ -287,11 +287,10 @@ fn a_data_directory_serves_one_store_and_a_unix_socket_serves_too() {
     child.wait().unwrap();
 }
 
-/// A store with users, by our own commands: root's and alice's passwords, what alice may, and what outlives a crash and a
-/// restore from a snapshot.
+/// Creates users with our own commands. Passwords and permissions must survive a crash, and a restore from a snapshot.
 #[test]
 fn users_may_what_they_were_granted_and_outlive_the_store() {
-    let _beside = crate::beside();
+    let _shared = crate::share_machine();
     let folder = tempfile::tempdir().unwrap();
     let path = |name: &str| folder.path().join(name);
     let quick = ["--bcrypt-cost=4"];
@@ -327,7 +326,7 @@ fn users_may_what_they_were_granted_and_outlive_the_store() {
     );
     let file = path("snapshot");
     store.run(&["--user=root:geheim", "snapshot", "save", file.to_str().unwrap()]);
-    // It is killed the hard way.
+    // Dropping the store kills it.
     let url = store.url.clone();
     drop(store);
     let store = Store::serving(url, &path("data"), &quick);
@@ -360,10 +359,10 @@ fn users_may_what_they_were_granted_and_outlive_the_store() {
     assert!(!path("bad").exists(), "something was written");
 }
 
-/// What is full says so, takes no more, and lets room be made.
+/// A full store must report this, reject writes, and accept them again after space is freed.
 #[test]
 fn a_full_store_refuses_writes_and_recovers() {
-    let _beside = crate::beside();
+    let _shared = crate::share_machine();
     let folder = tempfile::tempdir().unwrap();
     let store = Store::start(&folder.path().join("data"), &["--quota-backend-bytes=200000"]);
     let value = "v".repeat(10_000);
@@ -383,10 +382,10 @@ fn a_full_store_refuses_writes_and_recovers() {
     store.set("small", "v");
 }
 
-/// As an operator would have it: flags from the environment, TLS, and a service manager that waits to be told.
+/// Runs the store as an operator would: options from the environment, TLS, and notification of the service manager.
 #[test]
 fn a_store_with_tls_is_reached_by_commands_and_tells_systemd() {
-    let _beside = crate::beside();
+    let _shared = crate::share_machine();
     let folder = tempfile::tempdir().unwrap();
     let told = std::os::unix::net::UnixDatagram::bind(folder.path().join("notify")).unwrap();
     told.set_read_timeout(Some(Duration::from_secs(20))).unwrap();
@@ -419,7 +418,7 @@ fn a_store_with_tls_is_reached_by_commands_and_tells_systemd() {
     assert_eq!(run(&["get", "k"]), "k => v\n");
     let members = run(&["member", "list"]);
     assert!(members.contains(", started, default, ") && members.contains(&url), "{members}");
-    // How fast this machine is, is not the question: the exit code says what the last line says.
+    // The result depends on the machine. Only check that the exit code matches the last line.
     let output = causeway(&["kvstore", &at, &ca, "check", "perf", "--seconds", "1"]);
     let verdict = String::from_utf8_lossy(&output.stdout).into_owned();
     assert!(verdict.contains("Throughput") && verdict.contains("Slowest request took "), "{verdict}");

@@ -1,6 +1,6 @@
-//! Cilium's own kvstoremesh and ours between two embedded stores, over TLS and with the users and roles of `etcdinit`: what
-//! they mirror equals what Cilium's wrote between two etcd, and they may read no more than was granted.
-//! `cargo xtask interop` builds Cilium's, which takes minutes.
+//! Tests Cilium's kvstoremesh and ours between two embedded stores, over TLS and with the users and roles of
+//! `etcdinit`. They must write the same copy that Cilium's kvstoremesh wrote between two etcd servers, and must not be
+//! able to read more than they are permitted. `cargo xtask interop` builds Cilium's program, which takes minutes.
 #![expect(clippy::unwrap_used, reason = "a test may fail where it stands")]
 
 mod ours;
@@ -14,20 +14,20 @@ use std::time::{Duration, Instant};
 use etcd_client::{Certificate, Client, ConnectOptions, GetOptions, Identity, Permission, TlsOptions, UserAddOptions};
 use testbed::Binaries;
 
-/// What Cilium 1.20.2 wrote for cluster east, and what its kvstoremesh made of it.
+/// The keys that Cilium 1.20.2 wrote for cluster east, and its kvstoremesh's copy of them.
 pub(crate) const SOURCE: &str = include_str!("../../wire/testdata/apiserver-mode.txt");
 const MIRROR: &str = include_str!("../../wire/testdata/kvstoremesh-mirror.txt");
-/// What the first was made of, as far as it can be told.
+/// The Kubernetes objects from which the first dump was created, as far as they can be reconstructed.
 const OBJECTS: &str = include_str!("../../clustermesh-apiserver/tests/it/east.yaml");
 const WITHIN: Duration = Duration::from_secs(60);
 
-/// A process, ended when it goes out of scope.
+/// A process that is killed when dropped.
 pub(crate) struct Process(Child);
 
-/// Certificates for this machine.
+/// Creates certificates for this machine.
 pub(crate) struct Authority(testbed::Authority, PathBuf);
 
-/// A store with TLS that asks every client for a certificate.
+/// A store that requires client certificates.
 struct Store {
     process: Process,
     port: u16,
@@ -56,7 +56,7 @@ impl Authority {
         Self(testbed::Authority::new(dir, vec!["127.0.0.1".to_owned()]).unwrap(), dir.to_owned())
     }
 
-    /// A certificate for this name, and its key.
+    /// Creates a certificate for a name; returns the paths of certificate and key.
     pub(crate) fn issue(&self, name: &str) -> (PathBuf, PathBuf) {
         self.0.issue(name).unwrap()
     }
@@ -65,7 +65,7 @@ impl Authority {
         testbed::authority_file(&self.1)
     }
 
-    /// A client file, as Cilium has it.
+    /// Writes an etcd client configuration in Cilium's format.
     pub(crate) fn client_file(&self, path: &Path, port: u16, name: &str) {
         self.issue(name);
         testbed::client_file(path, &format!("https://127.0.0.1:{port}"), &self.1, name).unwrap();
@@ -124,7 +124,7 @@ pub(crate) fn free_port() -> u16 {
     portpicker::pick_unused_port().expect("a port is free")
 }
 
-/// Keys and values of a dump. What is not text is left in its base64: kvstoremesh copies bytes.
+/// Parses the keys and values of a dump. Binary values stay in base64, because kvstoremesh copies values unchanged.
 pub(crate) fn dump(text: &str) -> BTreeMap<String, String> {
     let blocks = text.split("\n\n").filter_map(|block| {
         let field = |name: &str| block.lines().find_map(|line| line.strip_prefix(name)).map(str::trim);
@@ -133,7 +133,7 @@ pub(crate) fn dump(text: &str) -> BTreeMap<String, String> {
     blocks.collect()
 }
 
-/// Users and roles as Cilium's `etcdinit` makes them; auth last.
+/// Creates the users and roles of Cilium's `etcdinit`, and then enables authentication.
 async fn etcdinit(client: &mut Client, cluster: &str) {
     let local = [".heartbeat", "cache/", "cluster-config/", "synced/"].map(|path| format!("cilium/{path}"));
     let remote = ["cilium/.heartbeat".to_owned(), "cilium/state/".to_owned(), format!("cilium/synced/{cluster}/")];
@@ -153,7 +153,7 @@ async fn etcdinit(client: &mut Client, cluster: &str) {
     client.auth_enable().await.unwrap();
 }
 
-/// What a page of this machine says, with its head.
+/// Requests a page from this machine; returns the response with its header.
 pub(crate) fn page(port: u16, path: &str) -> std::io::Result<String> {
     let mut stream = std::net::TcpStream::connect(("127.0.0.1", port))?;
     let mut answer = String::new();
@@ -166,7 +166,7 @@ fn is_ready(port: u16) -> bool {
     page(port, "/readyz").is_ok_and(|answer| answer.starts_with("HTTP/1.1 200"))
 }
 
-/// Cilium's program, if it was built.
+/// Returns the path of Cilium's program, if it was built.
 fn stock() -> Option<PathBuf> {
     let peers = Binaries::beside_us().unwrap().causeway.parent().unwrap().parent().unwrap().join("peers");
     let program = peers.join("clustermesh-apiserver");
@@ -179,7 +179,8 @@ fn stock() -> Option<PathBuf> {
     Some(program)
 }
 
-/// Its kvstoremesh of cluster west, once it is ready: it mirrors who is in `mesh` into the store of `local.yaml`.
+/// Starts the kvstoremesh of cluster west and waits until it is ready. It copies the clusters in `mesh` into the store
+/// of `local.yaml`.
 async fn mirror(program: &Path, words: &[&str], dir: &Path, log: &Path) -> Process {
     let health = free_port();
     let mut command = Command::new(program);
@@ -206,7 +207,7 @@ async fn mirrored(client: &mut Client) -> BTreeMap<String, String> {
     answer.kvs().iter().map(|kv| (text(kv.key()), text(kv.value()))).collect()
 }
 
-/// An API server that has yet to be told what to export, with its port and that of its health.
+/// Prepares an API server. The caller adds what to export. Returns the command, its port and its health port.
 fn api_server(authority: &Authority, dir: &Path, name: &str, id: u8) -> (Command, u16, u16) {
     let ((cert, key), port, health) = (authority.issue("server"), free_port(), free_port());
     let mut command = Command::new(Binaries::beside_us().unwrap().causeway);
@@ -222,10 +223,10 @@ fn api_server(authority: &Authority, dir: &Path, name: &str, id: u8) -> (Command
     (command, port, health)
 }
 
-/// The objects that the dump was made of, through our API server and Cilium's mirror.
+/// Exports the objects of the dump with our API server, and copies them with Cilium's mirror.
 #[test]
 fn stock_kvstoremesh_mirrors_what_our_api_server_makes_of_objects() {
-    crate::beside_meshes(async {
+    crate::without_mesh(async {
         let Some(program) = stock() else { return };
         let dir = tempfile::tempdir().unwrap();
         let authority = Authority::new(dir.path());
@@ -248,7 +249,8 @@ fn stock_kvstoremesh_mirrors_what_our_api_server_makes_of_objects() {
         let found = mirrored(&mut local).await;
         let is_slice = |key: &String| key.contains("/endpointslices/");
         assert_eq!(found.keys().filter(|key| is_slice(key)).count(), 9);
-        // Slices are compressed otherwise, and whoever made the dump gave one export other ports than its Service.
+        // Do not compare slices, which other programs compress differently, nor one export whose ports in the dump
+        // differ from its Service.
         let is_compared = |key: &String| {
             key.starts_with("cilium/cache/")
                 && !is_slice(key)
@@ -263,7 +265,7 @@ fn stock_kvstoremesh_mirrors_what_our_api_server_makes_of_objects() {
 
 #[test]
 fn an_api_server_mirrors_other_clusters_into_its_own_store() {
-    crate::beside_meshes(async {
+    crate::without_mesh(async {
         let dir = tempfile::tempdir().unwrap();
         let authority = Authority::new(dir.path());
         let east = Store::start(&authority, dir.path().join("east"));
@@ -300,7 +302,7 @@ fn an_api_server_mirrors_other_clusters_into_its_own_store() {
     });
 }
 
-/// What Cilium's needs to be told besides.
+/// Additional options for Cilium's program.
 const STOCK: [&str; 3] = ["kvstoremesh", "--enable-gops=false", "--shell-sock-path="];
 
 #[test]
@@ -317,7 +319,7 @@ fn our_kvstoremesh_mirrors_over_tls_what_its_user_may_read() {
 }
 
 fn mirrors_over_tls(program: &Path, words: &[&str]) {
-    crate::beside_meshes(async {
+    crate::without_mesh(async {
         let dir = tempfile::tempdir().unwrap();
         let authority = Authority::new(dir.path());
         let mut east = Store::start(&authority, dir.path().join("east"));
@@ -341,7 +343,7 @@ fn mirrors_over_tls(program: &Path, words: &[&str]) {
         assert!(wanted.len() >= 30, "{} keys are compared", wanted.len());
         assert_eq!(mirrored(&mut local).await, wanted);
 
-        // It may read no more than that, and write nothing.
+        // The user must not be able to read anything else, or to write.
         let mut remote = east.client(&authority, "remote").await;
         for refused in [
             remote.get("cilium/not-granted", None).await.map(drop),
@@ -351,7 +353,7 @@ fn mirrors_over_tls(program: &Path, words: &[&str]) {
             assert!(refused.unwrap_err().to_string().contains("etcdserver: permission denied"));
         }
 
-        // The source dies and comes back; what is new afterwards is mirrored, too.
+        // Restart the source. Later changes must be copied, too.
         east.crash_and_start(&authority);
         let mut root = east.client(&authority, "root").await;
         root.put("cilium/state/nodes/v1/east/late", "{}", None).await.unwrap();

@@ -1,5 +1,5 @@
-//! Nothing is left behind: namespaces, links, mounts, pins, processes and loaded programs are those of before, whatever
-//! the end of a run. Nor is anything taken away that others had.
+//! However a run ends, it must leave nothing behind: no namespaces, links, mounts, pins, processes or loaded programs.
+//! It must not remove anything of others either.
 
 use std::collections::BTreeSet;
 use std::fs;
@@ -15,7 +15,7 @@ use testbed::{Binaries, wait_until};
 
 #[test]
 fn nothing_is_left_behind_after_any_end_of_a_run() {
-    let Some(_machine) = crate::machine("leftovers") else { return };
+    let Some(_machine) = crate::lock_machine("leftovers") else { return };
     let _strangers = Strangers::move_in().unwrap();
     let before = Machine::look().unwrap();
     for (name, end) in [
@@ -26,13 +26,13 @@ fn nothing_is_left_behind_after_any_end_of_a_run() {
     ] {
         let folder = tempfile::tempdir().unwrap();
         end(folder.path()).unwrap_or_else(|error| panic!("{name}: {error:#}"));
-        // The kernel frees programs and namespaces a moment after their last user.
+        // The kernel frees programs and namespaces shortly after their last user is gone.
         wait_until(&format!("after {name} the machine is as before"), Duration::from_secs(10), || before.compare())
             .unwrap_or_else(|error| panic!("{error:#}"));
     }
 }
 
-/// A namespace and a folder of pins that are somebody else's, under names that look like ours.
+/// A namespace and a directory of pins that belong to somebody else, with names similar to ours.
 struct Strangers;
 
 const NAMESPACE: &str = "cwmine-net";
@@ -54,7 +54,7 @@ impl Drop for Strangers {
     }
 }
 
-/// What a run may not leave behind.
+/// The resources that a run must not leave behind.
 #[derive(Debug, PartialEq, Eq)]
 struct Machine(BTreeSet<String>);
 
@@ -75,8 +75,8 @@ impl Machine {
         for process in fs::read_dir("/proc").context("list processes")?.flatten() {
             let name = fs::read_to_string(process.path().join("comm")).unwrap_or_default();
             let name = name.trim();
-            // Other tests of this binary run beside this one, and start stores themselves: a mesh's processes have other
-            // parents.
+            // Ignore stores that other tests of this binary start at the same time. They are children of this process,
+            // unlike the processes of a mesh.
             let status = fs::read_to_string(process.path().join("status")).unwrap_or_default();
             let parent = status.lines().find_map(|line| line.strip_prefix("PPid:")?.trim().parse().ok());
             if ["causeway", "etcd", "testbed"].contains(&name) && parent != Some(std::process::id()) {
@@ -97,7 +97,7 @@ impl Machine {
     }
 }
 
-/// The kernel's own list of loaded programs.
+/// Returns the kernel's list of loaded programs.
 fn programs() -> Result<Vec<String>> {
     let name = |program: Result<aya::programs::ProgramInfo, _>| {
         let program = program.context("list loaded programs")?;
@@ -118,7 +118,7 @@ fn whole(folder: &Path) -> Result<()> {
     let kept = folder.join("kept");
     let said = installed.run(&["demo", "--keep", "--only", "1", "--dir"], &kept)?;
     ensure!(said.contains("etcdctl is not installed"), "{said}");
-    // Reads and revokes leases, and compares every key with the kernel, without etcdctl too.
+    // Lists and revokes leases, and compares all keys with the kernel. This must also work without etcdctl.
     let broken = installed.run(&["chaos", "run", "leases-revoked", "--demo-dir"], &kept);
     let output = demo(folder, &["--only", "1"])?.output()?;
     let down = installed.run(&["demo", "--down", "--dir"], &kept)?;
@@ -128,13 +128,14 @@ fn whole(folder: &Path) -> Result<()> {
     Ok(())
 }
 
-/// The two binaries alone in a folder, as `cargo install` leaves them, on a machine with the least of tools.
+/// A folder that contains only the two binaries, like after `cargo install`, for a machine with few tools.
 struct Installed(tempfile::TempDir);
 
 impl Installed {
     fn new() -> Result<Self> {
         let built = Binaries::beside_us()?;
-        // On the same file system, for links: a symbolic one would lead back to where everything is.
+        // On the same file system, so that hard links are possible. A symbolic link would lead to the folder with all
+        // the other tools.
         let folder = tempfile::tempdir_in(built.causeway.parent().context("a binary lies in a folder")?)?;
         for binary in [&built.causeway, &built.cni] {
             fs::hard_link(binary, folder.path().join(binary.file_name().context("a binary has a name")?))?;
@@ -147,7 +148,7 @@ impl Installed {
         Ok(Self(folder))
     }
 
-    /// From no checkout, with nothing else to be found.
+    /// Runs the installed program outside of the checkout. It can find no other tools.
     fn run(&self, words: &[&str], last: &Path) -> Result<String> {
         let mut command = Command::new(self.0.path().join("causeway"));
         command.args(words).arg(last).current_dir("/").env("PATH", self.0.path()).stdin(Stdio::null());
@@ -165,14 +166,14 @@ fn panic(folder: &Path) -> Result<()> {
     Ok(())
 }
 
-/// A demo that is in the middle of its work.
+/// Starts a demo and returns while it is running.
 fn in_the_middle(folder: &Path) -> Result<Child> {
     let mut child = demo(folder, &[])?.stdout(Stdio::piped()).stderr(Stdio::null()).spawn()?;
     let output = child.stdout.take().context("the demo has no output")?;
     let mut lines = BufReader::new(output).lines();
     let joined = lines.by_ref().map_while(Result::ok).find(|line| line.contains("pods joined"));
     joined.context("the demo ended before its pods joined")?;
-    // Whoever stops reading would stop the demo: go on.
+    // Continue to read the output, because the demo would otherwise block.
     std::thread::spawn(move || lines.count());
     Ok(child)
 }

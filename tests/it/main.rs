@@ -1,59 +1,64 @@
-//! The whole, as its users run it: real etcd, real eBPF, real packets between network namespaces.
+//! Tests the whole system as users run it: with real etcd, real eBPF programs, and real packets between network
+//! namespaces.
 
-mod attachment;
 mod bad_inputs;
 mod bootstrap;
-mod broken;
 mod chaos;
-mod clock;
-mod collected;
+mod chart;
+mod cidr_policy;
+mod clsact;
+mod cni_gc;
 mod commands;
-mod documented;
-mod explains;
+mod diagnostics;
+mod documented_commands;
 mod exposure;
+mod failing_checks;
 mod from_source;
-mod gone;
 mod hostile;
 mod hosts;
 mod input;
 mod installed;
 mod interop;
-mod joined;
 mod kubernetes;
+mod kubernetes_api;
 mod kvstore;
 mod kvstoremesh;
 mod leftovers;
+mod manifests;
 mod mesh;
 mod metrics_page;
 mod migrate;
-mod moved;
+mod node_health;
 mod node_objects;
 mod own_addresses;
 mod plain_host;
 mod pools;
 mod power_cut;
 mod preflight;
-mod probes;
-mod ranges;
+mod reconnects;
 mod released;
+mod removed_node;
 mod restart;
+mod scaled_clock;
 mod secrets;
+mod service_addresses;
 mod service_import;
-mod storm;
+mod store_switch;
 mod troubleshoot;
+mod two_clusters;
 
 use std::path::{Path, PathBuf};
 use std::sync::{PoisonError, RwLock, RwLockReadGuard, RwLockWriteGuard};
 
-use testbed::demo::Stage;
-use testbed::{Bed, Binaries, Plan, StoreKind};
+use testbed::demo::Demo;
+use testbed::{Binaries, Mesh, Plan, StoreKind};
 
-/// A mesh has the machine for itself: whatever ran beside it would starve it of CPU, and what a run leaves behind could not
-/// be told from what another is using.
+/// A test with a mesh runs alone. Other tests would take its CPU time, and their resources could not be distinguished
+/// from its leftovers.
 static MACHINE: RwLock<()> = RwLock::new(());
 
-/// Holds the machine for a test; `None`, said loudly, when this run has no root or is quick.
-fn machine(test: &str) -> Option<RwLockWriteGuard<'static, ()>> {
+/// Locks the machine for a test that starts a mesh. Without root, or in a quick run, prints SKIP and returns `None`.
+fn lock_machine(test: &str) -> Option<RwLockWriteGuard<'static, ()>> {
     let root = nix::unistd::geteuid().is_root();
     let quick = std::env::var("CAUSEWAY_TEST_QUICK").is_ok_and(|value| value == "1");
     if !root || quick {
@@ -62,54 +67,54 @@ fn machine(test: &str) -> Option<RwLockWriteGuard<'static, ()>> {
         );
         return None;
     }
-    // A test that failed before us has taken its mesh down.
+    // Ignore a poisoned lock: a failed test has removed its mesh.
     Some(MACHINE.write().unwrap_or_else(PoisonError::into_inner))
 }
 
-/// Shares the machine with tests that make no mesh.
-fn beside() -> RwLockReadGuard<'static, ()> {
+/// Shares the machine with other tests that start no mesh.
+fn share_machine() -> RwLockReadGuard<'static, ()> {
     MACHINE.read().unwrap_or_else(PoisonError::into_inner)
 }
 
-/// Runs an asynchronous test that makes no mesh.
-fn beside_meshes<T>(test: impl Future<Output = T>) -> T {
-    let _beside = beside();
+/// Runs an asynchronous test that starts no mesh.
+fn without_mesh<T>(test: impl Future<Output = T>) -> T {
+    let _shared = share_machine();
     let runtime = tokio::runtime::Runtime::new().expect("a runtime for the test");
     runtime.block_on(test)
 }
 
-/// A mesh in a folder of its own.
-fn stage(folder: &Path) -> anyhow::Result<Stage> {
-    stage_on(store(), folder)
+/// Starts the demo's mesh with its pods. Files are written below `folder`.
+fn demo(folder: &Path) -> anyhow::Result<Demo> {
+    demo_on(store(), folder)
 }
 
-/// One whose stores are of this kind.
-fn stage_on(store: StoreKind, folder: &Path) -> anyhow::Result<Stage> {
-    stage_of(Plan { store, ..plan(folder, 2) }, folder)
+/// Like [`demo`], with stores of this kind.
+fn demo_on(store: StoreKind, folder: &Path) -> anyhow::Result<Demo> {
+    demo_of(Plan { store, ..plan(folder, 2) }, folder)
 }
 
-/// One as planned.
-fn stage_of(plan: Plan, folder: &Path) -> anyhow::Result<Stage> {
-    Stage::set(plan, Binaries::beside_us()?, &ledger(folder), |line| println!("{line}"))
+/// Like [`demo`], with this plan.
+fn demo_of(plan: Plan, folder: &Path) -> anyhow::Result<Demo> {
+    Demo::start(plan, Binaries::beside_us()?, &ledger(folder), |line| println!("{line}"))
 }
 
-/// What `cargo xtask test --store` chose.
+/// The kind of store selected by `cargo xtask test --store`.
 fn store() -> StoreKind {
     std::env::var("CAUSEWAY_TEST_STORE")
         .map_or_else(|_| StoreKind::default(), |kind| kind.parse().expect("--store was checked"))
 }
 
-/// A mesh of so many clusters, to be changed before it is set up.
+/// Returns a plan for a mesh with this many clusters. Tests can change it before they start the mesh.
 fn plan(folder: &Path, clusters: u32) -> Plan {
     let run_id = format!("{:04x}", std::process::id() as u16);
     Plan { store: store(), ..Plan::new(&run_id, folder, clusters) }
 }
 
-/// A mesh that is set up, without the demo's pods.
-fn bed(plan: Plan) -> anyhow::Result<Bed> {
-    // Beside its folder, which goes with the mesh.
+/// Starts a mesh without the demo's pods.
+fn mesh(plan: Plan) -> anyhow::Result<Mesh> {
+    // Beside the mesh's folder, because that is deleted together with the mesh.
     let ledger = ledger(plan.dir.parent().unwrap_or(&plan.dir));
-    Bed::up(plan, Binaries::beside_us()?, &ledger, |line| println!("{line}"))
+    Mesh::start(plan, Binaries::beside_us()?, &ledger, |line| println!("{line}"))
 }
 
 fn ledger(folder: &Path) -> PathBuf {

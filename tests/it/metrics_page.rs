@@ -1,4 +1,4 @@
-//! `docs/metrics.md` beside the code and beside what processes serve.
+//! Compares `docs/metrics.md` with the code, and with the metrics that processes serve.
 #![expect(clippy::unwrap_used, reason = "a test may fail where it stands")]
 
 use std::collections::{BTreeMap, BTreeSet};
@@ -7,23 +7,24 @@ use std::process::Command;
 
 use anyhow::{Result, ensure};
 use regex::Regex;
+use testbed::kubernetes::CHART;
 
 const PAGE: &str = include_str!("../../docs/metrics.md");
 
-/// Files that put a common beginning before the names of their metrics.
+/// Files in which the names of metrics are defined without their common prefix.
 const PREFIXES: [(&str, &str); 3] = [
     ("agent/src/metrics.rs", "cilium_clustermesh_remote_cluster_"),
     ("clustermesh-apiserver/src/kvstoremesh/metrics.rs", "cilium_kvstoremesh_"),
-    ("operator/src/collector/driver.rs", "cilium_operator_identity_gc_"),
+    ("operator/src/identity_gc/driver.rs", "cilium_operator_identity_gc_"),
 ];
 
-/// Name and type of each metric on the page.
+/// Returns the name and type of each metric on the page.
 fn described() -> BTreeMap<&'static str, &'static str> {
     let row = Regex::new(r"(?m)^\| `([a-z_]+)`(?: †)? \| (gauge|counter|histogram) \|").unwrap();
     row.captures_iter(PAGE).map(|found| found.extract::<2>().1.into()).collect()
 }
 
-/// Every file of Rust below the `src` folders of processes and libraries.
+/// Finds all Rust files of processes and libraries.
 fn sources(folder: &Path, found: &mut Vec<PathBuf>) {
     for entry in std::fs::read_dir(folder).unwrap().map(Result::unwrap) {
         let (path, name) = (entry.path(), entry.file_name().into_string().unwrap());
@@ -36,7 +37,7 @@ fn sources(folder: &Path, found: &mut Vec<PathBuf>) {
     }
 }
 
-/// Names with a help text beside them, and those of requests to a store.
+/// Returns the names that are followed by a help text, and those of requests to a store.
 fn defined() -> BTreeSet<String> {
     let root = Path::new(env!("CARGO_MANIFEST_DIR")).join("..");
     let with_help = Regex::new(r#""([a-z][a-z0-9_]*)"\)?,\s*(?:"[A-Z0-9]|help\b)"#).unwrap();
@@ -47,7 +48,7 @@ fn defined() -> BTreeSet<String> {
     for file in files {
         let text = std::fs::read_to_string(&file).unwrap();
         let code = text.split("#[cfg(test)]\nmod tests").next().unwrap();
-        if !code.contains("prometheus::") && !code.contains("metrics::") {
+        if !["prometheus::", "metrics::", "observe_store("].iter().any(|word| code.contains(word)) {
             continue;
         }
         let prefix = PREFIXES.iter().find(|(of, _)| file.ends_with(of)).map_or("", |(_, prefix)| prefix);
@@ -69,7 +70,7 @@ fn the_page_has_every_metric_and_no_other() {
     assert!(missing.is_empty() && gone.is_empty(), "docs/metrics.md lacks {missing:?}, and has {gone:?} too much");
 }
 
-/// What a process serves is on the page, with its type.
+/// Checks that the page has all metrics of a process, with the correct type.
 pub(crate) fn describes(served: &str) -> Result<()> {
     let described = described();
     for line in served.lines().filter_map(|line| line.strip_prefix("# TYPE ")) {
@@ -80,10 +81,28 @@ pub(crate) fn describes(served: &str) -> Result<()> {
     Ok(())
 }
 
-/// A rule that Prometheus refuses, or that asks for a metric of another name, never fires.
+/// An alert rule that is invalid, or uses a wrong metric name, would never fire.
 #[test]
 fn alert_rules_are_valid_and_ask_for_metrics_that_exist() {
-    let rules = PAGE.split_once("```yaml\n").unwrap().1.split_once("```").unwrap().0;
+    check_rules(&std::fs::read_to_string(format!("{CHART}/files/alerts.yaml")).unwrap());
+}
+
+#[test]
+fn the_queries_of_dashboards_are_valid_and_ask_for_metrics_that_exist() {
+    let mut rules = "groups:\n- name: panels\n  rules:\n".to_owned();
+    for (number, file) in std::fs::read_dir(format!("{CHART}/files/dashboards")).unwrap().enumerate() {
+        let dashboard: serde_json::Value =
+            serde_json::from_slice(&std::fs::read(file.unwrap().path()).unwrap()).unwrap();
+        for panel in dashboard["panels"].as_array().unwrap() {
+            rules +=
+                &format!("  - record: panel_{number}_{}\n    expr: {}\n", panel["id"], panel["targets"][0]["expr"]);
+        }
+    }
+    check_rules(&rules);
+}
+
+fn check_rules(rules: &str) {
+    assert!(rules.contains("expr: "), "{rules}");
     let described = described();
     let metric = Regex::new(r"\b(?:cilium|causeway|etcd)_[a-z_]+").unwrap();
     for expression in rules.lines().filter_map(|line| line.trim().strip_prefix("expr: ")) {

@@ -1,4 +1,4 @@
-//! One store becomes another while somebody writes: etcd the embedded one, and back.
+//! Migrates from etcd to the embedded store and back, while clients are writing.
 #![expect(clippy::unwrap_used, reason = "a test may fail where it stands")]
 
 use std::collections::BTreeMap;
@@ -22,7 +22,7 @@ enum Kind {
     Embedded,
 }
 
-/// A server process, ended when it goes out of scope.
+/// A server process that is killed when dropped.
 struct Server {
     child: Child,
     url: String,
@@ -86,7 +86,7 @@ impl Drop for Server {
     }
 }
 
-/// The command, under way: what it prints comes line by line.
+/// Starts the migration; returns the process and its output line by line.
 fn migrate(
     from: &Server,
     to: &Server,
@@ -103,7 +103,7 @@ fn migrate(
     (child, lines)
 }
 
-/// The rest of what it says, and whether it went well.
+/// Waits for the end of the migration; returns whether it succeeded, and the rest of its output.
 fn finished(child: Child, lines: impl Iterator<Item = std::io::Result<String>>) -> (bool, String) {
     let said: String = lines.map(|line| line.unwrap() + "\n").collect();
     let output = child.wait_with_output().unwrap();
@@ -118,7 +118,7 @@ async fn fill(client: &mut Client) {
     client.role_grant_permission("remote", Permission::read("cilium/").with_prefix()).await.unwrap();
     client.user_add("remote-west", "", Some(UserAddOptions::new().with_no_pwd())).await.unwrap();
     client.user_grant_role("remote-west", "remote").await.unwrap();
-    // Last: from now on it must be kept alive.
+    // Grant the lease last, because from now on it must be kept alive.
     client.lease_grant(TTL_SECS, Some(LeaseGrantOptions::new().with_id(LEASE))).await.unwrap();
     for number in 0..20 {
         let options = PutOptions::new().with_lease(LEASE);
@@ -131,7 +131,7 @@ async fn held(client: &mut Client) -> Held {
     answer.kvs().iter().map(|kv| (kv.key().to_vec(), (kv.value().to_vec(), kv.lease()))).collect()
 }
 
-/// Somebody writes, and the owner of the lease keeps it alive at the source, until told to stop.
+/// Writes, and keeps the lease alive at the source, until told to stop.
 async fn work(mut client: Client, stop: tokio::sync::watch::Receiver<bool>) -> usize {
     let (mut keeper, _kept) = client.lease_keep_alive(LEASE).await.unwrap();
     let mut writes = 0;
@@ -147,7 +147,7 @@ async fn work(mut client: Client, stop: tokio::sync::watch::Receiver<bool>) -> u
     writes
 }
 
-async fn story(from: Kind, to: Kind) {
+async fn scenario(from: Kind, to: Kind) {
     let dir = tempfile::tempdir().unwrap();
     let from = Server::start(from, &dir.path().join("from")).await;
     let to = Server::start(to, &dir.path().join("to")).await;
@@ -165,7 +165,7 @@ async fn story(from: Kind, to: Kind) {
             said += &tokio::task::block_in_place(|| lines.next()).expect("it follows").unwrap();
         }
         assert!(said.contains("1 leases, 1 roles, 1 users"), "{said}");
-        // Longer than the lease lives by itself: at the copy nobody but the command keeps it alive.
+        // Longer than the lease's TTL: in the new store, only the migration keeps the lease alive.
         tokio::time::sleep(Duration::from_secs(2 * TTL_SECS as u64)).await;
         stop.send(true).unwrap();
         tokio::time::sleep(Duration::from_millis(200)).await;
@@ -185,17 +185,17 @@ async fn story(from: Kind, to: Kind) {
 
 #[test]
 fn etcd_becomes_an_embedded_store_while_somebody_writes() {
-    crate::beside_meshes(story(Kind::Etcd, Kind::Embedded));
+    crate::without_mesh(scenario(Kind::Etcd, Kind::Embedded));
 }
 
 #[test]
 fn an_embedded_store_becomes_etcd_while_somebody_writes() {
-    crate::beside_meshes(story(Kind::Embedded, Kind::Etcd));
+    crate::without_mesh(scenario(Kind::Embedded, Kind::Etcd));
 }
 
 #[test]
 fn a_frozen_source_takes_no_puts_and_what_holds_keys_is_no_destination() {
-    crate::beside_meshes(async {
+    crate::without_mesh(async {
         let dir = tempfile::tempdir().unwrap();
         let from = Server::start(Kind::Etcd, &dir.path().join("from")).await;
         let to = Server::start(Kind::Embedded, &dir.path().join("to")).await;
@@ -206,7 +206,7 @@ fn a_frozen_source_takes_no_puts_and_what_holds_keys_is_no_destination() {
         assert!(well && said.contains("1 keys, hash"), "{said}");
         let refused = source.put("b", "2", None).await.unwrap_err().to_string();
         assert!(refused.contains("database space exceeded"), "{refused}");
-        for (from, to, why) in [(&from, &to, "--to holds 1 keys"), (&from, &from, "are the same store")] {
+        for (from, to, why) in [(&from, &to, "--to has 1 keys"), (&from, &from, "are the same store")] {
             let (child, lines) = migrate(from, to, &["--once"]);
             let (well, said) = tokio::task::block_in_place(|| finished(child, lines));
             assert!(!well && said.contains(why), "{said}");

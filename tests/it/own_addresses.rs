@@ -1,5 +1,5 @@
-//! A node's further addresses, of other network cards or of bridges: a pod that may go out into the world does not reach the
-//! node's ports by them.
+//! A node may have additional addresses, on other network cards or bridges. A pod that may connect to the world must
+//! not reach the node's ports through them.
 
 use std::net::{SocketAddr, TcpListener, TcpStream};
 use std::time::Duration;
@@ -7,25 +7,25 @@ use std::time::Duration;
 use anyhow::{Context, Result, ensure};
 use netlink::Namespace;
 use serde_json::json;
-use testbed::demo::{SETTLE, Stage};
+use testbed::demo::{Demo, SETTLE};
 use testbed::wait_until;
 
-/// What no store knows.
+/// An address that is in no store.
 const ADDRESS: &str = "198.51.100.7";
 
 #[test]
 fn a_pod_that_may_reach_the_world_does_not_reach_its_node_by_another_address() {
-    let Some(_machine) = crate::machine("further addresses of a node") else { return };
+    let Some(_machine) = crate::lock_machine("further addresses of a node") else { return };
     let folder = tempfile::tempdir().unwrap();
-    let stage = crate::stage(folder.path()).expect("the mesh comes up");
-    story(&stage).unwrap_or_else(|error| panic!("{error:#}"));
+    let demo = crate::demo(folder.path()).expect("the mesh comes up");
+    scenario(&demo).unwrap_or_else(|error| panic!("{error:#}"));
 }
 
-fn story(stage: &Stage) -> Result<()> {
-    let node = stage.node_of("client-a")?;
+fn scenario(demo: &Demo) -> Result<()> {
+    let node = demo.node_of("client-a")?;
     let listener = Namespace::open(&node.netns)?.enter(|| TcpListener::bind("0.0.0.0:0"))??;
     let target: SocketAddr = format!("{ADDRESS}:{}", listener.local_addr()?.port()).parse()?;
-    let pod = Namespace::open(&stage.pod("client-a")?.netns)?;
+    let pod = Namespace::open(&demo.pod("client-a")?.netns)?;
     let connects = || -> Result<bool> {
         Ok(pod.enter(|| TcpStream::connect_timeout(&target, Duration::from_millis(500)))?.is_ok())
     };
@@ -34,13 +34,13 @@ fn story(stage: &Stage) -> Result<()> {
     testbed::run(&node.netns, &["ip", "link", "set", "bridge7", "up"])?;
     ensure!(connects()?, "control: without a policy the pod reaches its node");
     let world = json!({"endpointSelector": {"matchLabels": {"app": "client"}}, "egress": [{"toEntities": ["world"]}]});
-    stage.bed.manifests("east")?.policy("demo", "out", &world)?;
+    demo.mesh.manifests("east")?.policy("demo", "out", &world)?;
     wait_until("the node is closed to the pod", SETTLE, || {
         ensure!(!connects()?, "the pod reaches {target}");
         Ok(())
     })?;
     let host = json!({"endpointSelector": {"matchLabels": {"app": "client"}}, "egress": [{"toEntities": ["host"]}]});
-    stage.bed.manifests("east")?.policy("demo", "out", &host)?;
+    demo.mesh.manifests("east")?.policy("demo", "out", &host)?;
     wait_until("a pod that may reach the host does", SETTLE, || {
         ensure!(connects()?, "the pod does not reach {target}");
         Ok(())

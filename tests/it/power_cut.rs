@@ -1,5 +1,6 @@
-//! The embedded store on a disk that loses, at each power cut, what was not synced: nothing acknowledged is lost,
-//! revisions never go back, leases live on, and a watch goes on without gap or repeat.
+//! Runs the embedded store on a simulated disk that loses all data that was not synced when the power fails. No
+//! acknowledged write may be lost, revisions may not decrease, leases must survive, and a watch must continue without
+//! missing or repeated events.
 
 #[path = "../../kvstore/server/tests/support/lazy_fs.rs"]
 mod lazy_fs;
@@ -20,16 +21,16 @@ const SHORT: usize = 40;
 const WRITERS: usize = 4;
 const LEASE: i64 = 77;
 const LEASE_SECS: i64 = 600;
-/// A start takes a fraction of a second; a machine that is busy takes its time.
+/// Time limit for starting the store. Usually it takes a fraction of a second, but longer on a busy machine.
 const STARTS_WITHIN: Duration = Duration::from_secs(30);
 
-/// What the store has promised so far.
+/// What the store has acknowledged so far.
 #[derive(Default)]
 struct Promised {
     /// The last acknowledged number of each writer.
     acknowledged: BTreeMap<usize, u64>,
     revision: i64,
-    /// The last revision that the watch was told of.
+    /// The last revision that the watch has received.
     watched: i64,
     next: u64,
     leased: bool,
@@ -43,11 +44,11 @@ fn acknowledged_writes_outlive_every_power_cut() {
     let Some((ran, syncs)) = ran else { return };
     let lost = ran.expect("every promise is kept");
     println!("power cuts: ran {rounds} of {ALL}; {syncs} syncs, {lost} sectors and names lost on the way");
-    // Few syncs are under way when the power goes; over all of them some are.
+    // There is rarely a sync in progress when the power fails, but over all rounds there must be some.
     assert!(!long || lost > 0, "a disk that loses nothing proves nothing");
 }
 
-/// With syncs that do nothing the same must fail, or it would prove only order.
+/// If syncs do nothing, the same test must fail. Otherwise, it would only prove the order of writes.
 #[test]
 fn a_disk_that_lies_about_syncs_is_found_out() {
     let found = on_a_lazy_disk(|files, dir| {
@@ -61,8 +62,8 @@ fn a_disk_that_lies_about_syncs_is_found_out() {
 }
 
 fn on_a_lazy_disk<T>(run: impl FnOnce(&LazyFs, &Path) -> T) -> Option<T> {
-    // FUSE needs a mount, and the sandbox of the full run is where mounts go away by themselves.
-    let _machine = crate::machine("power cuts")?;
+    // FUSE needs a mount. Only in the sandbox of a full test run are mounts removed automatically.
+    let _machine = crate::lock_machine("power cuts")?;
     if let Some(missing) = LazyFs::missing() {
         assert_ne!(std::env::var("CI").as_deref(), Ok("true"), "FUSE is required: {missing}");
         println!("SKIP power cuts: {missing}");
@@ -73,7 +74,7 @@ fn on_a_lazy_disk<T>(run: impl FnOnce(&LazyFs, &Path) -> T) -> Option<T> {
     Some(run(&files, dir.path()))
 }
 
-/// So many power cuts under load: how much the disk lost.
+/// Simulates power failures under load; returns how much data the disk lost.
 fn cut(files: &LazyFs, dir: &Path, rounds: usize) -> Result<u64> {
     let runtime = tokio::runtime::Builder::new_multi_thread().worker_threads(2).enable_all().build()?;
     let mut random = SmallRng::seed_from_u64(5);
@@ -86,7 +87,7 @@ fn cut(files: &LazyFs, dir: &Path, rounds: usize) -> Result<u64> {
             check(&mut client, &mut promised).await?;
             write(&client, &mut store, &mut promised, load).await
         });
-        // Nothing is in flight for the kernel when the process is gone; then the power goes.
+        // Kill the process first, so that the kernel has no pending writes when the power fails.
         store.kill().ok();
         store.wait()?;
         files.crash();
@@ -122,7 +123,7 @@ async fn connect(store: &mut Child, url: &str) -> Result<Client> {
     bail!("the store does not answer")
 }
 
-/// Everything that was promised before the cut.
+/// Checks everything that was acknowledged before the power failure.
 async fn check(client: &mut Client, promised: &mut Promised) -> Result<()> {
     let now = client.get("a", None).await?.header().context("a header")?.revision();
     ensure!(now >= promised.revision, "revision {now} after {}", promised.revision);
@@ -135,7 +136,7 @@ async fn check(client: &mut Client, promised: &mut Promised) -> Result<()> {
         let left = client.lease_time_to_live(LEASE, None).await?;
         ensure!(left.granted_ttl() == LEASE_SECS && left.ttl() > LEASE_SECS - 60, "the lease has {} s", left.ttl());
     }
-    // The watch goes on behind what it was told: every later revision comes once.
+    // Continue the watch after the last received revision. Each later revision must arrive exactly once.
     if promised.watched > 0 && now > promised.watched {
         let from = WatchOptions::new().with_prefix().with_start_revision(promised.watched + 1);
         let mut events = client.watch("w/", Some(from)).await?;
@@ -160,7 +161,7 @@ async fn check(client: &mut Client, promised: &mut Promised) -> Result<()> {
     Ok(())
 }
 
-/// Writers that go on until the store is killed under them; what was acknowledged meanwhile is promised.
+/// Starts writers, kills the store while they are running, and records the acknowledged writes.
 async fn write(client: &Client, store: &mut Child, promised: &mut Promised, load: Duration) -> Result<()> {
     if !promised.leased {
         let lease = LeaseGrantOptions::new().with_id(LEASE);
@@ -175,7 +176,7 @@ async fn write(client: &Client, store: &mut Child, promised: &mut Promised, load
         writers.spawn(async move {
             let mut last = None;
             for number in first.. {
-                // An error is the kill: whether that write happened nobody knows.
+                // An error means that the store was killed. It is unknown whether this write succeeded.
                 let Ok(answer) = client.put(format!("w/{writer}"), number.to_string(), None).await else { break };
                 last = Some((number, answer.header().map_or(0, |header| header.revision())));
             }

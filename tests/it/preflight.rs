@@ -1,4 +1,4 @@
-//! `causeway preflight` on a host with faults made for real: a network and a mount namespace of its own.
+//! Runs `causeway preflight` on a host with real faults, in its own network and mount namespaces.
 
 use std::net::UdpSocket;
 use std::process::Command;
@@ -10,19 +10,19 @@ use testbed::{Binaries, run};
 
 #[test]
 fn faults_of_a_machine_are_found_before_the_first_start() {
-    let Some(_machine) = crate::machine("preflight") else { return };
+    let Some(_machine) = crate::lock_machine("preflight") else { return };
     if !["/usr/sbin/nft", "/sbin/nft"].iter().any(|path| std::path::Path::new(path).exists()) {
         println!("SKIP preflight: nft is not installed");
         return;
     }
     let name = format!("cwpf{:04x}", std::process::id() as u16);
     let namespace = Namespace::create(&name).unwrap();
-    let result = story(&name, &namespace);
+    let result = scenario(&name, &namespace);
     Namespace::delete_if_exists(&name).unwrap();
     result.expect("every fault is found, and its command mends it");
 }
 
-fn story(netns: &str, namespace: &Namespace) -> Result<()> {
+fn scenario(netns: &str, namespace: &Namespace) -> Result<()> {
     for words in [
         "link set lo up",
         "link add up0 type veth peer name up1",
@@ -55,7 +55,7 @@ fn story(netns: &str, namespace: &Namespace) -> Result<()> {
     run(netns, &["sh", "-c", &mtu.2])?;
     ensure!(!host.run("true", &[])?.1.iter().any(|found| found.0 == "mtu"), "`{}` is enough", mtu.2);
 
-    // In a mount namespace of its own: the machine's bpffs stays.
+    // Use a separate mount namespace, so that the machine's bpffs stays mounted.
     let hidden = "mount -t tmpfs none /sys/fs/bpf";
     let (_, warnings) = host.run(hidden, &[])?;
     let mounts = warnings.iter().find(|found| found.0 == "mounts").context("no bpffs is mounted")?;
@@ -69,7 +69,7 @@ fn story(netns: &str, namespace: &Namespace) -> Result<()> {
     Ok(())
 }
 
-/// Subject, message and command.
+/// Subject, message and suggested command.
 type Found = (String, String, String);
 
 struct Host<'a> {
@@ -82,7 +82,7 @@ impl Host<'_> {
         Ok(self.run(before, options)?.0)
     }
 
-    /// Errors and warnings, with shell lines before in the same mount namespace.
+    /// Returns errors and warnings. The shell commands in `before` run first, in the same mount namespace.
     fn run(&self, before: &str, options: &[&str]) -> Result<(Vec<Found>, Vec<Found>)> {
         let (binary, at) = (Binaries::beside_us()?.causeway, self.folder.path().display());
         let script = format!("{before}\nexec nsenter --net=/run/netns/{} -- \"$@\"", self.netns);

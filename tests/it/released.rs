@@ -1,6 +1,8 @@
-//! Released means kept: what a release wrote opens with today's build, and what it offered is still there.
+//! Tests compatibility with earlier releases: today's build must open the data that they wrote, and still offer
+//! everything that they offered.
 //!
-//! `tests/released/` has a folder for each release. Its README says what lies there and how the next release adds its own.
+//! `tests/released/` has a folder for each release. Its README describes the files, and how to add those of the next
+//! release.
 #![expect(clippy::unwrap_used, reason = "a test may fail where it stands")]
 
 mod archive;
@@ -16,10 +18,10 @@ use std::path::{Path, PathBuf};
 
 use testbed::Binaries;
 
-/// Names a release and the folder of its binaries, `NAME=FOLDER`: its fixtures are written, instead of being left alone.
+/// Set this variable to `NAME=FOLDER` to write the fixtures of a new release, from the binaries in that folder.
 const WRITE: &str = "CAUSEWAY_WRITE_RELEASE";
 
-/// The folders of all releases, the first one first.
+/// Returns the folders of all releases, the oldest first.
 fn releases() -> Vec<PathBuf> {
     let folder = Path::new(env!("CARGO_MANIFEST_DIR")).join("released");
     let entries = std::fs::read_dir(&folder).unwrap().map(|entry| entry.unwrap().path());
@@ -29,7 +31,8 @@ fn releases() -> Vec<PathBuf> {
     found
 }
 
-/// The next release needs its own fixtures: without a release to write, this build's own are written and read.
+/// Tests that fixtures for the next release can be written. If no release is given, writes and reads those of the
+/// current build.
 #[test]
 fn a_release_can_be_written_down() {
     let asked = std::env::var(WRITE).ok();
@@ -44,12 +47,12 @@ fn a_release_can_be_written_down() {
         None => (scratch.path().to_owned(), Binaries::beside_us().unwrap()),
     };
     std::fs::create_dir_all(&into).unwrap();
-    crate::beside_meshes(store::write(&binaries.causeway, &into));
+    crate::without_mesh(store::write(&binaries.causeway, &into));
     offered::write(&binaries.causeway, &into);
     if asked.is_some() {
-        let _machine = crate::machine("released").expect("a release is written down as root, without --quick");
+        let _machine = crate::lock_machine("released").expect("a release is written down as root, without --quick");
         mesh::write(&binaries, &into).unwrap();
     } else {
-        crate::beside_meshes(store::opens(&binaries.causeway, &into));
+        crate::without_mesh(store::opens(&binaries.causeway, &into));
     }
 }

@@ -1,5 +1,5 @@
-//! Canaries planted wherever a secret may stand: none of them is in a log, not even at debug level, nor in the archive of
-//! `causeway bugtool`. And what a shell asks for: completion, manual pages.
+//! Puts marked secrets into all places where secrets can be. None of them may appear in a log, even at debug level, or
+//! in the archive of `causeway bugtool`. Also tests shell completion and manual pages.
 
 use std::io::Read;
 use std::path::Path;
@@ -17,7 +17,7 @@ const OTHERS: [&str; 4] = [
     "canary-option-secret-20be",
 ];
 
-/// Ends with its test.
+/// A process that is killed when dropped.
 pub(crate) struct Running(pub(crate) Child);
 
 impl Drop for Running {
@@ -29,7 +29,7 @@ impl Drop for Running {
 
 #[test]
 fn no_secret_leaves_by_a_log_or_by_an_archive() {
-    let _beside = crate::beside();
+    let _shared = crate::share_machine();
     if !Path::new("/usr/bin/etcd").exists() {
         println!("SKIP secrets: etcd is not installed; `cargo xtask setup` installs it");
         return;
@@ -38,7 +38,7 @@ fn no_secret_leaves_by_a_log_or_by_an_archive() {
     let _etcd = etcd_with_password(folder.path()).expect("etcd with users");
     let log = operator_at_debug_level(folder.path()).expect("an operator that logs in");
     let all: Vec<&str> = OTHERS.into_iter().chain([PASSWORD]).collect();
-    assert!(log.contains("level=debug") && log.contains("leading"), "control: it works and says much: {log}");
+    assert!(log.contains("level=debug") && log.contains("became the leader"), "control: it works and says much: {log}");
     for canary in &all {
         assert!(!log.contains(canary), "{canary} is in the log");
     }
@@ -84,7 +84,8 @@ fn etcd_with_password(folder: &Path) -> Result<Running> {
     Ok(running)
 }
 
-/// Its log after it has become leader, with canaries in its configuration and environment.
+/// Starts an operator with marked secrets in its configuration and environment. Returns its log after it has become
+/// leader.
 fn operator_at_debug_level(folder: &Path) -> Result<String> {
     let endpoint = std::fs::read_to_string(endpoint_file(folder))?;
     let config = folder.join("etcd.config");
@@ -99,8 +100,8 @@ fn operator_at_debug_level(folder: &Path) -> Result<String> {
     let deadline = Instant::now() + Duration::from_secs(20);
     loop {
         let text = std::fs::read_to_string(&log)?;
-        if text.contains("msg=leading") {
-            // A while longer: it works now.
+        if text.contains("became the leader") {
+            // Let it work for a while.
             std::thread::sleep(Duration::from_secs(1));
             return Ok(std::fs::read_to_string(&log)?);
         }
@@ -109,14 +110,14 @@ fn operator_at_debug_level(folder: &Path) -> Result<String> {
     }
 }
 
-/// Names and content of an archive that canaries were offered to.
+/// Creates an archive from files that contain marked secrets; returns its file names and content.
 fn archive(folder: &Path) -> Result<(Vec<String>, String)> {
     let mesh = folder.join("west");
     std::fs::write(&mesh, format!("endpoints: [\"http://root:{}@10.0.0.1:2379\"]\n", OTHERS[1]))?;
     let key = folder.join("client.key");
     std::fs::write(&key, format!("-----BEGIN RSA PRIVATE KEY-----\n{}\n-----END RSA PRIVATE KEY-----\n", OTHERS[2]))?;
     let options = folder.join("arguments.txt");
-    // What one file calls a secret stands elsewhere without a name.
+    // A value that is marked as secret in one file can appear without its name in another.
     let leak = folder.join("leak.txt");
     std::fs::write(&options, format!("agent --hubble-secret {} --other x\nCAUSEWAY_TOKEN={}\n", OTHERS[3], OTHERS[0]))?;
     std::fs::write(&leak, format!("dial {PASSWORD} {} {} {}\n", OTHERS[0], OTHERS[1], OTHERS[3]))?;
@@ -142,7 +143,7 @@ fn archive(folder: &Path) -> Result<(Vec<String>, String)> {
 
 #[test]
 fn shells_are_completed_and_manual_pages_written() {
-    let _beside = crate::beside();
+    let _shared = crate::share_machine();
     let binary = Binaries::beside_us().expect("binaries are built").causeway;
     let run = |words: &[&str]| {
         let output = Command::new(&binary).args(words).stdin(Stdio::null()).output().expect("it starts");

@@ -1,4 +1,4 @@
-//! `causeway troubleshoot` on TLS: a good connection in every part, and each part broken in turn.
+//! Tests `causeway troubleshoot` with TLS: first a working connection, and then one fault in each part.
 
 use std::path::{Path, PathBuf};
 use std::process::{Command, Stdio};
@@ -12,7 +12,7 @@ use crate::secrets::{Running, port};
 
 #[test]
 fn a_tls_connection_is_explained_part_by_part() {
-    let _beside = crate::beside();
+    let _shared = crate::share_machine();
     if !Path::new("/usr/bin/etcd").exists() {
         println!("SKIP troubleshoot: etcd is not installed; `cargo xtask setup` installs it");
         return;
@@ -60,12 +60,12 @@ struct Files {
     key: PathBuf,
     other_ca: PathBuf,
     expired: PathBuf,
-    /// The old authority, whose time is over, and the new one.
+    /// The old, expired authority and the new one.
     rotated: PathBuf,
 }
 
 impl Files {
-    /// All leaves share one key, which is what matters least here.
+    /// All certificates except those of authorities share one key, which does not matter for this test.
     fn make(folder: &Path) -> Result<Self> {
         let key = KeyPair::generate()?;
         let authority = |name: &str| -> Result<CertifiedIssuer<'static, KeyPair>> {
@@ -91,7 +91,7 @@ impl Files {
         let write = |name: &str, text: String| -> Result<PathBuf> {
             let path = folder.join(name);
             std::fs::write(&path, text)?;
-            // Private keys must be nobody else's business, and it hurts nothing else.
+            // Private keys must not be readable by others. The other files may have the same mode.
             std::fs::set_permissions(&path, std::os::unix::fs::PermissionsExt::from_mode(0o600))?;
             Ok(path)
         };

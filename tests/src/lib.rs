@@ -1,1 +1,1 @@
-//! The integration tests of the whole, one binary: see `it/`.
+//! The integration tests of the whole system. They are one binary: see `it/`.

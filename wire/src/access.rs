@@ -1,11 +1,19 @@
-//! Who may read what of a store that other clusters read: users and roles as Cilium's `etcdinit` makes them.
+//! Access control for stores: users and roles, and the keys that each role may access.
+//!
+//! A store that other clusters read has the users and roles that Cilium's `etcdinit` creates:
 //!
 //! ```text
 //! root, admin-<cluster>   role root     everything
-//! local-<cluster>         role local    what is mirrored here, for this cluster's agents
-//! remote, and others      role remote   this cluster's own state; nothing of a third cluster
+//! local-<cluster>         role local    the data mirrored into this store, for this cluster's agents
+//! remote, and others      role remote   this cluster's own state, but not that of third clusters
 //! ```
-//! A user is the common name of a client's certificate.
+//! The store that a cluster's own agents use has different ones:
+//!
+//! ```text
+//! root                    role root     everything
+//! node:<host>             role host     all keys of Cilium and Causeway, also to write: agents, operators, API servers
+//! ```
+//! The user name is the common name of the client's certificate.
 
 use model::ClusterName;
 
@@ -13,16 +21,17 @@ use crate::{Source, cluster_config, heartbeat, synced};
 
 pub const REMOTE: &str = "remote";
 pub const LOCAL: &str = "local";
+pub const HOST: &str = "host";
 
-/// Keys that may be read.
+/// Keys that a role may access.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub enum Grant {
     Key(String),
-    /// Every key that begins so. Whoever lists a prefix must be granted all of it.
+    /// Every key with this prefix. To list a prefix, a client needs access to all of it.
     Prefix(String),
 }
 
-/// Whoever writes beside the API server: kvstoremesh.
+/// The user of kvstoremesh, which writes into the same store as the API server.
 pub fn admin_user(cluster: &ClusterName) -> String {
     format!("admin-{cluster}")
 }
@@ -31,7 +40,7 @@ pub fn local_user(cluster: &ClusterName) -> String {
     format!("local-{cluster}")
 }
 
-/// What other clusters may read.
+/// The keys that other clusters may read.
 pub fn remote(cluster: &ClusterName) -> Vec<Grant> {
     vec![
         Grant::Prefix(heartbeat::KEY.to_owned()),
@@ -41,7 +50,7 @@ pub fn remote(cluster: &ClusterName) -> Vec<Grant> {
     ]
 }
 
-/// What this cluster's agents may read.
+/// The keys that this cluster's agents may read.
 pub fn local(cluster: &ClusterName) -> Vec<Grant> {
     vec![
         Grant::Prefix(heartbeat::KEY.to_owned()),
@@ -49,6 +58,12 @@ pub fn local(cluster: &ClusterName) -> Vec<Grant> {
         Grant::Prefix(cluster_config::PREFIX.to_owned()),
         Grant::Prefix(synced::PREFIX.to_owned()),
     ]
+}
+
+/// The keys that a cluster's hosts may read and write in its own store.
+pub fn host() -> Vec<Grant> {
+    // `cilium/` also contains the canaries, the locks and the copies of remote clusters.
+    ["cilium/", "causeway/"].map(|prefix| Grant::Prefix(prefix.to_owned())).into()
 }
 
 #[cfg(test)]
@@ -69,5 +84,25 @@ mod tests {
         assert_eq!(text(super::remote(&east)), remote);
         let local = "cilium/.heartbeat* cilium/cache/* cilium/cluster-config/* cilium/synced/*";
         assert_eq!(text(super::local(&east)), local);
+    }
+
+    #[test]
+    fn hosts_may_use_every_key_that_is_written_here() {
+        let east: ClusterName = "east".parse().unwrap();
+        let keys = [
+            heartbeat::KEY.to_owned(),
+            synced::prefix(&east),
+            cluster_config::key(&east),
+            crate::lock::quorum_check_path(1),
+            crate::lock::KVSTOREMESH_PATH.to_owned(),
+            Source::State.root().to_owned(),
+            Source::Cache(&east).root().to_owned(),
+            crate::own::prefix(&east),
+        ];
+        let granted = host();
+        for key in keys {
+            let is_in = |grant: &Grant| matches!(grant, Grant::Prefix(prefix) if key.starts_with(&**prefix));
+            assert!(granted.iter().any(is_in), "{key}");
+        }
     }
 }

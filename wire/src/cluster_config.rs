@@ -1,4 +1,4 @@
-//! `cluster-config/<cluster>`: how to read this cluster.
+//! `cluster-config/<cluster>`: tells other clusters how to read this cluster's data.
 
 use model::{ClusterId, ClusterName};
 
@@ -10,26 +10,26 @@ use crate::{
 
 pub const PREFIX: &str = "cilium/cluster-config/";
 
-/// Compare these, not their bytes, before rewriting: two writers with different bytes would never
-/// come to rest.
+/// The value of the key. To decide whether to rewrite it, compare this type and not the bytes. Otherwise, two writers
+/// that encode it differently would overwrite each other forever.
 #[derive(Debug, Clone, PartialEq, Eq, Default)]
 pub struct ClusterConfig {
     pub id: ClusterId,
-    /// Each prefix has a canary that is written after all its keys; readers wait for it.
+    /// Whether each prefix has a canary, which is written after all of its keys. Readers wait for it.
     pub synced_canaries: bool,
-    /// The data is a mirror, under `cilium/cache/`.
+    /// Whether the data is a mirror, under `cilium/cache/`.
     pub cached: bool,
-    /// 255 or 511; 0 is not stated.
+    /// 255 or 511; 0 if not specified.
     pub max_connected_clusters: u32,
-    /// `None`: the writer is too old to know of service exports.
+    /// `None` if the writer's version does not know service exports.
     pub service_exports_enabled: Option<bool>,
     pub endpoint_slices: SliceExport,
 }
 
-/// What stands for services. Any other word makes the cluster unusable to 1.20 readers, and to us.
+/// How backends are exported. Readers of Cilium 1.20, like ours, cannot use a cluster with an unknown value.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Default)]
 pub enum SliceExport {
-    /// Not stated: services only.
+    /// Not specified: as part of the services only.
     #[default]
     Services,
     ServicesAndEndpointSlices,
@@ -95,7 +95,7 @@ fn read_capability(r: &mut Reader<'_>, key: &str, config: &mut ClusterConfig) ->
         Some("maxConnectedClusters") => {
             config.max_connected_clusters = r.uint()?.unwrap_or(config.max_connected_clusters);
         }
-        // A pointer in Go: `null` is none.
+        // The field is a pointer in Go, so `null` resets it to absent.
         Some("serviceExportsEnabled") => config.service_exports_enabled = r.bool()?,
         Some("endpointSlicesExportMode") => {
             let Some(word) = r.string()? else { return Ok(()) };

@@ -1,4 +1,4 @@
-//! `state/endpointslices/v1/<cluster>/<namespace>/<slice>`: a zstd frame around a protobuf message.
+//! `state/endpointslices/v1/<cluster>/<namespace>/<slice>`: a protobuf message, compressed with zstd.
 
 mod proto;
 
@@ -14,7 +14,7 @@ use crate::{
     zstd_frame,
 };
 
-/// Kubernetes keeps a slice at 1,000 endpoints of a few hundred bytes each.
+/// Maximum size after decompression. Kubernetes limits a slice to 1,000 endpoints, of a few hundred bytes each.
 pub const MAX_DECODED: usize = 4 * 1024 * 1024;
 
 const IPV4: &str = "IPv4";
@@ -28,12 +28,12 @@ pub fn key(cluster: &ClusterName, name: &ServiceName) -> String {
     format!("{}{name}", prefix(Source::State, cluster))
 }
 
-/// Frames of equal slices are equal; those of other writers compress otherwise.
+/// Encodes a slice. We write equal bytes for equal slices, but other writers may compress the same message differently.
 pub fn encode(slice: &EndpointSlice) -> Vec<u8> {
     zstd_frame::compress(&message(slice).encode_to_vec())
 }
 
-/// What is inside the frame: equal to what Cilium puts there for the same slice.
+/// Encodes the message without compression. The result equals what Cilium writes for the same slice.
 pub fn encode_message(slice: &EndpointSlice) -> Vec<u8> {
     message(slice).encode_to_vec()
 }
@@ -74,9 +74,8 @@ fn message(slice: &EndpointSlice) -> proto::Slice {
 
 /// `name` is the rest of the key after [`prefix`]: `<namespace>/<slice>`.
 ///
-/// # Errors
-/// Data that is no such frame or message, or larger than [`MAX_DECODED`]; names that are not those
-/// of the key; an address type that is not IPv4 or IPv6; addresses, ports or protocols that are none.
+/// Data that is not a valid frame or message, or is larger than [`MAX_DECODED`]; names that differ from the key; an
+/// address type other than IPv4 or IPv6; invalid addresses, ports or protocols.
 pub fn decode(key: &str, name: &str, value: &[u8]) -> Result<EndpointSlice, DecodeError> {
     read(name, value).map_err(|fault| fault.of(key))
 }
@@ -147,7 +146,7 @@ mod tests {
 
     #[test]
     fn what_grows_beyond_the_cap_is_refused() {
-        // A frame of one RLE block: 4 bytes that stand for as many as the header says.
+        // A frame with one RLE block: 4 bytes that decompress to the size given in the header.
         let bomb = |window: u8| [&[0x28, 0xb5, 0x2f, 0xfd, 0x00, window][..], &[0x03, 0xff, 0xff, b'x']].concat();
         assert!(matches!(
             decode("k", "ns/s", &bomb(0xff)).unwrap_err().broken,

@@ -1,20 +1,20 @@
-//! Why a value from etcd was refused.
+//! Errors for invalid values in etcd.
 
 use std::fmt::Write as _;
 
 use model::{InvalidCluster, InvalidLabel, InvalidName, InvalidPrefix};
 
-/// Names the key, the field and the rule that does not hold. The whole value is refused.
+/// An invalid value: the key, the field and the violated rule. The whole value is rejected.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
 #[error("{key}: {}{broken}", if .field.is_empty() { String::new() } else { format!("{}: ", .field) })]
 pub struct DecodeError {
     pub key: String,
-    /// As a path, `NamedPorts[0].Port`; empty if the value as a whole is meant.
+    /// The path of the field, such as `NamedPorts[0].Port`. Empty if the whole value is invalid.
     pub field: String,
     pub broken: Broken,
 }
 
-/// The rule.
+/// The violated rule.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
 pub enum Broken {
     #[error("not JSON: {what} at byte {at}")]
@@ -63,7 +63,7 @@ pub enum Broken {
     Protobuf(String),
 }
 
-/// An error on its way up: the path grows at the front.
+/// A decoding error on its way to the caller. Each level adds its field to the path.
 #[derive(Debug)]
 pub(crate) struct Fault {
     path: Vec<Step>,

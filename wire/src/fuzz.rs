@@ -1,17 +1,15 @@
-//! One function per decoder for fuzzers: the first line of the input is the rest of a key, what
-//! follows is the value.
+//! One function per decoder, for fuzzing. The first line of the input is the last part of a key; the rest is the value.
 //!
-//! Each panics when a decoder does, and when something that was accepted does not come back equal
-//! after it was written and read again.
+//! A function panics when its decoder does, or when an accepted value changes after it is encoded and decoded again.
 
 use std::fmt::Debug;
 
 use crate::{cluster_config, endpoint_slice, identity, ip, labels, lock, node, service, service_export, synced};
 
-/// Panics on a fault.
+/// Decodes the input; panics if a check fails.
 pub type Target = fn(&[u8]);
 
-/// Every target by its name, which is also that of its corpus.
+/// Every fuzz target with its name, which is also the name of its corpus directory.
 pub const TARGETS: [(&str, Target); 9] = [
     ("ip", ip),
     ("node", node),
@@ -61,7 +59,7 @@ pub fn service(data: &[u8]) {
 pub fn service_export(data: &[u8]) {
     let Some((name, value)) = split(data) else { return };
     if let Ok(mut export) = service_export::decode("k", name, value) {
-        // Fractions of a second are not written.
+        // Only whole seconds are written.
         if let Ok(whole) = jiff::Timestamp::from_second(export.created.as_second()) {
             export.created = whole;
         }

@@ -1,30 +1,30 @@
-//! `cilium/.heartbeat`: the store is being written to. Only its events count, never its value.
+//! `cilium/.heartbeat`: shows that the store accepts writes. Readers use only the events of the key, not its value.
 
 use jiff::{Timestamp, fmt::temporal::DateTimePrinter};
 
 use crate::{Broken, DecodeError, error::Fault};
 
-/// Readers list this as a prefix, and roles grant it as one.
+/// Readers list this key as a prefix, and roles grant access to it as a prefix.
 pub const KEY: &str = "cilium/.heartbeat";
 
-/// How often the operator writes it.
+/// Interval at which the operator and the API server write it.
 pub const INTERVAL_SECS: u64 = 60;
 
-/// A remote reader reconnects when it saw no event for so long.
+/// If a reader of a remote cluster sees no event for this long, it reconnects.
 pub const STALE_SECS: u64 = 120;
 
-/// RFC 3339 to the second, in UTC.
+/// Formats the time as RFC 3339 in UTC, with whole seconds.
 pub fn encode(now: Timestamp) -> Vec<u8> {
     rfc3339(now).into_bytes()
 }
 
-/// Of a value that is no time, so much is repeated.
+/// Maximum number of characters of an invalid value that an error repeats.
 const SHOWN: usize = 40;
 
-/// What a writer says the time is. Nothing hangs on it: it shows a writer that writes nonsense.
+/// Decodes the time that a writer put into the heartbeat. Only used to detect writers of invalid values.
 ///
 /// # Errors
-/// The value is no time.
+/// The value is not a time.
 pub fn decode(key: &str, value: &[u8]) -> Result<Timestamp, DecodeError> {
     let text = String::from_utf8_lossy(value);
     text.parse().map_err(|_| Fault::new(Broken::Time(text.chars().take(SHOWN).collect())).of(key))

@@ -1,12 +1,12 @@
-//! `identities/v1`: numbers, the nodes that use them, and the locks of their allocation.
+//! `identities/v1`: identity numbers, the nodes that use them, and the locks for allocating them.
 //!
 //! ```text
-//! id/<number>               the label string      no lease: lives until the operator collects it
-//! value/<labels>/<node ip>  the number            leased: this node uses the identity
-//! locks/<labels>/...        held while a number is looked for
-//! locks/id/<number>/...     held while a number is collected
+//! id/<number>               the label string      master key; no lease: lives until the operator deletes it
+//! value/<labels>/<node ip>  the number            slave key; leased: this node uses the identity
+//! locks/<labels>/...        held while allocating a number for these labels
+//! locks/id/<number>/...     held while deleting an unused number
 //! ```
-//! Label keys contain `/`, so the label string in a `value/` key ends at the key's last slash.
+//! Label keys can contain `/`. Therefore, the label string in a `value/` key ends at the last slash of the key.
 
 use std::net::IpAddr;
 
@@ -18,74 +18,70 @@ fn base() -> String {
     Source::State.base(Resource::Identities)
 }
 
-/// Master keys. A mirror has the cluster's name before `id`.
+/// The prefix of master keys. In a mirror, the cluster's name comes before `id`.
 pub fn id_prefix(source: Source<'_>) -> String {
-    let base = source.base(Resource::Identities);
-    match source {
-        Source::State => format!("{base}/id/"),
-        Source::Cache(cluster) => format!("{base}/{cluster}/id/"),
-    }
+    source.identity_prefix()
 }
 
 pub fn id_key(number: NumericIdentity) -> String {
     format!("{}{number}", id_prefix(Source::State))
 }
 
-/// Slave keys of every label set.
+/// The prefix of all slave keys.
 pub fn value_prefix_all() -> String {
     format!("{}/value/", base())
 }
 
-/// Slave keys of these labels. A list of it also returns sets of which this one is the start up to
-/// a slash: [`parse_value_key`] tells them apart.
+/// The prefix of the slave keys for these labels. Listing it can also return keys of longer label strings, if the next
+/// label begins with a slash. Use [`parse_value_key`] to filter them.
 pub fn value_prefix(labels: &Labels) -> String {
     format!("{}{}/", value_prefix_all(), labels::encode(labels))
 }
 
-/// `node_ip`: IPv4 if the node has one, else IPv6.
+/// The slave key of a node. `node_ip` is its IPv4 address if it has one, otherwise its IPv6 address.
 pub fn value_key(labels: &Labels, node_ip: IpAddr) -> String {
     format!("{}{node_ip}", value_prefix(labels))
 }
 
-/// The label string and the node suffix of a slave key.
+/// Splits a slave key into the label string and the node's IP address.
 pub fn parse_value_key(key: &str) -> Option<(&str, &str)> {
     let (labels, node) = key.strip_prefix(&value_prefix_all())?.rsplit_once('/')?;
     (labels.ends_with(';') && !node.is_empty()).then_some((labels, node))
 }
 
-/// The lock that allocators of these labels hold.
+/// The path of the lock for allocating a number for these labels.
 pub fn lock_path(labels: &Labels) -> String {
     format!("{}{}", locks_prefix(), labels::encode(labels))
 }
 
-/// The lock that the collector of this number holds. Never the path of an allocation: label strings
-/// end with `;`.
+/// The path of the lock for deleting this number. It differs from all paths for allocation, because label strings end
+/// with `;`.
 pub fn id_lock_path(number: NumericIdentity) -> String {
     format!("{}id/{number}", locks_prefix())
 }
 
-/// All locks, for the sweeper.
+/// The prefix of all locks, for the sweeper that deletes stale ones.
 pub fn locks_prefix() -> String {
     format!("{}/locks/", base())
 }
 
-/// A master key's value.
+/// Encodes the value of a master key.
 pub fn encode(labels: &Labels) -> Vec<u8> {
     labels::encode(labels).into_bytes()
 }
 
-/// `name` is the rest of the key after [`id_prefix`].
+/// Decodes a master key. `name` is the rest of the key after [`id_prefix`].
 pub fn decode(key: &str, name: &str, value: &[u8]) -> Result<(NumericIdentity, Labels), DecodeError> {
     let number = parse_number(key, name)?;
     Ok((number, labels::decode(key, value)?))
 }
 
-/// The number that the rest of a master key stands for: enough for a delete.
+/// Parses the number in a master key. For a deleted key this is enough.
 pub fn parse_number(key: &str, name: &str) -> Result<NumericIdentity, DecodeError> {
     name.parse().map_err(|_| Fault::new(Broken::Identity(name.to_owned())).of(key))
 }
 
-/// A slave key's value.
+/// Encodes the value of a slave key.
 pub fn encode_number(number: NumericIdentity) -> Vec<u8> {
     number.to_string().into_bytes()
 }
@@ -117,7 +113,7 @@ mod tests {
 
     #[test]
     fn a_longer_label_set_below_the_same_prefix_is_told_apart() {
-        // `k8s:a=1;` and `k8s:a=1;/...` share a prefix when a label has no source but a slash.
+        // `k8s:a=1;` and `k8s:a=1;/...` have a common prefix if a label has no source and its key begins with a slash.
         let short = value_prefix(&set("k8s:a=1;"));
         let key = format!("{short}x:b=2;/10.0.0.1");
         assert!(key.starts_with(&short));

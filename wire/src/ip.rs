@@ -1,4 +1,4 @@
-//! `state/ip/v1/default/<address or CIDR>`: an address, its identity and its node.
+//! `state/ip/v1/default/<address or CIDR>`: an address with its identity and node.
 
 use std::{borrow::Cow, net::IpAddr, sync::Arc};
 
@@ -9,38 +9,31 @@ use crate::{
     error::{Fault, Read},
     ip_net,
     json::{Reader, Writer, field_name, next_field_name, parse},
-    key::Resource,
 };
 
-/// The address space; never the cluster's name.
-const SPACE: &str = "default";
-
-/// Cilium writes some 300 bytes; a pod has few named ports. A million such values must stay bearable.
+/// Maximum size of a value, so that a million of them fit in memory. Cilium writes about 300 bytes, because a pod has
+/// only a few named ports.
 const MAX_VALUE: usize = 64 << 10;
 
 const FIELDS: [&str; 10] =
     ["IP", "Mask", "HostIP", "ID", "Key", "Metadata", "K8sNamespace", "K8sPodName", "K8sServiceAccount", "NamedPorts"];
 
-/// What to list and watch. A mirror has the cluster's name in place of the address space.
+/// The prefix to list and watch. In a mirror, the cluster's name replaces the address space.
 pub fn prefix(source: Source<'_>) -> String {
-    let space = match source {
-        Source::State => SPACE,
-        Source::Cache(cluster) => cluster.as_str(),
-    };
-    format!("{}/{space}/", source.base(Resource::Ip))
+    source.ip_prefix()
 }
 
-/// `.../10.0.0.1`, or `.../10.0.0.0/16`.
+/// The key, such as `.../10.0.0.1` or `.../10.0.0.0/16`.
 pub fn key(prefix: Prefix) -> String {
     format!("{}{prefix}", self::prefix(Source::State))
 }
 
-/// `Metadata` as an agent writes it for an endpoint of its own.
+/// The text that an agent writes into `Metadata` for its own endpoints.
 pub fn endpoint_metadata(node: &model::NodeName, endpoint: model::EndpointId) -> String {
     format!("cilium-global:default:{node}:{endpoint}")
 }
 
-/// Named ports are written in their order: keep them sorted by name.
+/// Encodes an entry. Named ports are written in the given order, so keep them sorted by name.
 pub fn encode(entry: &IpEntry) -> Vec<u8> {
     Writer::document(|w| {
         w.name("IP").quoted(entry.prefix.addr());
@@ -74,10 +67,10 @@ pub fn encode(entry: &IpEntry) -> Vec<u8> {
     })
 }
 
-/// `name` is the rest of the key after [`prefix`].
+/// Decodes an entry. `name` is the rest of the key after [`prefix`].
 ///
 /// # Errors
-/// Besides malformed values: the address and mask must print as `name`.
+/// Malformed values, and an address or mask that differs from `name`.
 pub fn decode(key: &str, name: &str, value: &[u8]) -> Result<IpEntry, DecodeError> {
     let (size, limit) = (value.len(), MAX_VALUE);
     if size > limit {
@@ -86,10 +79,10 @@ pub fn decode(key: &str, name: &str, value: &[u8]) -> Result<IpEntry, DecodeErro
     parse(value, |r| read(r, name)).map_err(|fault| fault.of(key))
 }
 
-/// What a value claims, without the rest of it: which prefix is which identity. For who copies it and does not use it.
+/// Decodes only the prefix and its identity. For callers that copy the value without using it.
 ///
 /// # Errors
-/// A value that is no JSON object, or whose address is not the one in its key.
+/// A value that is not a JSON object, or whose address differs from its key.
 pub fn claim(key: &str, name: &str, value: &[u8]) -> Result<(Prefix, NumericIdentity), DecodeError> {
     let read = |r: &mut Reader<'_>| {
         let (mut ip, mut mask, mut identity, mut next) = (None, None, NumericIdentity::UNKNOWN, 0);
@@ -144,7 +137,7 @@ fn read(r: &mut Reader<'_>, name: &str) -> Read<IpEntry> {
     Ok(entry)
 }
 
-/// The prefix that a value speaks of, which must be the one that its key names.
+/// Returns the prefix in a value, which must be the same as in its key.
 fn named(ip: Option<IpAddr>, mask: Option<Vec<u8>>, name: &str) -> Read<Prefix> {
     let ip = ip.ok_or_else(|| Fault::at("IP", Broken::Required))?;
     let bits = mask.map(|mask| ip_net::mask_bits(ip, &mask).map_err(|f| f.inside("Mask"))).transpose()?;
@@ -163,7 +156,7 @@ fn named(ip: Option<IpAddr>, mask: Option<Vec<u8>>, name: &str) -> Read<Prefix> 
     Ok(found)
 }
 
-/// Whether something prints as `text`, found out without printing it into memory.
+/// Whether a value is printed as `text`. Compares without allocating a string.
 fn prints_as(value: std::fmt::Arguments<'_>, text: &str) -> bool {
     struct Rest<'a>(&'a str);
     impl std::fmt::Write for Rest<'_> {
@@ -192,12 +185,12 @@ fn read_named_port(r: &mut Reader<'_>) -> Read<NamedPort> {
 
 pub(crate) fn read_protocol(r: &mut Reader<'_>) -> Read<Option<Protocol>> {
     let Some(text) = r.string()? else { return Ok(None) };
-    // Absent in Cilium's own type means TCP nowhere: an empty protocol stays a wildcard.
+    // An empty protocol is a wildcard. Cilium never treats it as TCP.
     let protocol = if text.is_empty() { Ok(Protocol::Any) } else { text.parse() };
     protocol.map(Some).map_err(|_| Fault::new(Broken::Protocol(text.into_owned())))
 }
 
-/// `null` leaves the text.
+/// Sets the text; `null` leaves it unchanged.
 fn set<'a>(slot: &mut Cow<'a, str>, text: Option<Cow<'a, str>>) {
     if let Some(text) = text {
         *slot = text;
@@ -218,7 +211,7 @@ mod tests {
         }
     }
 
-    /// The forms that a stock 1.20.2 reader was seen to accept and to refuse.
+    /// The forms that an unmodified Cilium 1.20.2 was observed to accept and reject.
     #[test]
     fn forms_are_accepted_as_by_cilium() {
         check(NAME, r#"{"IP":"10.2.0.10","ID":131300}"#, true);

@@ -1,4 +1,4 @@
-//! Go's `net.IPNet` and `net.IPMask`: `{"IP":"10.4.0.0","Mask":"////AA=="}`.
+//! Go's `net.IPNet` and `net.IPMask` in JSON: `{"IP":"10.4.0.0","Mask":"////AA=="}`.
 
 use std::net::IpAddr;
 
@@ -11,7 +11,7 @@ use crate::{
     json::{Reader, Writer, field_name},
 };
 
-/// The raw mask bytes, 4 for IPv4 and 16 for IPv6, in base64.
+/// Writes the raw bytes of the mask in base64: 4 bytes for IPv4, 16 for IPv6.
 pub(crate) fn write_mask(w: &mut Writer, prefix: Prefix) {
     let bits = u32::from(prefix.bits());
     match prefix.addr() {
@@ -20,15 +20,15 @@ pub(crate) fn write_mask(w: &mut Writer, prefix: Prefix) {
     }
 }
 
-/// `None` for `null`. Go skips line ends inside base64.
+/// Reads a mask; `None` for `null`. Like Go, ignores line breaks inside base64.
 pub(crate) fn read_mask(r: &mut Reader<'_>) -> Read<Option<Vec<u8>>> {
     let Some(text) = r.string()? else { return Ok(None) };
     let compact = text.replace(['\r', '\n'], "");
     STANDARD.decode(compact).map(Some).map_err(|_| Fault::new(Broken::Mask(text.into_owned())))
 }
 
-/// Leading ones of a mask. Masks of another length or with holes are refused: Cilium takes them for
-/// `/0`, which then never fits the key.
+/// Returns the prefix length of a mask. Masks of the wrong length or with gaps are errors. Cilium treats them as `/0`,
+/// which then never matches the key.
 pub(crate) fn mask_bits(ip: IpAddr, mask: &[u8]) -> Read<u8> {
     let width = if ip.is_ipv4() { 4 } else { 16 };
     let ones: u32 = mask.iter().map(|b| b.count_ones()).sum();
@@ -49,7 +49,7 @@ pub(crate) fn write(w: &mut Writer, prefix: Prefix) {
     });
 }
 
-/// The object only: 1.20.2 refuses a CIDR in a string, and so do we until a release writes it.
+/// Accepts only an object. Cilium 1.20.2 rejects a CIDR in a string. We will, too, until a release writes it.
 pub(crate) fn read(r: &mut Reader<'_>) -> Read<Option<Prefix>> {
     if r.null()? {
         return Ok(None);

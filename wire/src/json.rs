@@ -1,8 +1,8 @@
-//! JSON as Go's `encoding/json` reads and writes it.
+//! Reads and writes JSON like Go's `encoding/json`.
 //!
-//! Why not serde_json: Go matches field names in any case, lets the last of a repeated field win,
-//! takes `null` as "leave it", and escapes `<`, `>`, `&`, U+2028 and U+2029. Each of these decides
-//! whether a peer's value is accepted, or whether two writers agree on the bytes.
+//! serde_json does not fit, because Go matches field names in any case, uses the last of repeated fields, ignores
+//! `null` for most fields, and escapes `<`, `>`, `&`, U+2028 and U+2029. These details decide whether a value of
+//! another writer is accepted, and whether two writers produce the same bytes.
 
 mod reader;
 mod writer;

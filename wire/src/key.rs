@@ -1,18 +1,21 @@
-//! The roots of Cilium's tree, and which of its two copies is meant.
+//! The root paths of Cilium's keys: a cluster's own state, and mirrors of other clusters.
 
 use model::ClusterName;
 
-/// Where a cluster's data stands.
+/// Cilium's only address space.
+const ADDRESS_SPACE: &str = "default";
+
+/// The place of a cluster's data in a store.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Source<'a> {
     /// Written by the cluster itself.
     State,
-    /// That cluster's data, mirrored into a store of ours. Addresses and identities then stand under
-    /// the cluster's name.
+    /// Another cluster's data, mirrored into our store. Paths of addresses and identities then include the cluster's
+    /// name.
     Cache(&'a ClusterName),
 }
 
-/// A kind of data that clusters exchange.
+/// A kind of data that clusters share.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub enum Resource {
     Nodes,
@@ -23,7 +26,7 @@ pub enum Resource {
     EndpointSlices,
 }
 
-/// What of a watched key follows the prefix, if the key is below it and is text.
+/// Returns the part of a watched key after the prefix. `None` if the key has another prefix or is not UTF-8.
 pub fn name_after<'k>(prefix: &str, key: &'k [u8]) -> Option<&'k str> {
     std::str::from_utf8(key).ok()?.strip_prefix(prefix)
 }
@@ -31,7 +34,7 @@ pub fn name_after<'k>(prefix: &str, key: &'k [u8]) -> Option<&'k str> {
 // === impl Source ===
 
 impl Source<'_> {
-    /// The top of this copy, without a slash at the end.
+    /// The root path, without a slash at the end.
     pub fn root(self) -> &'static str {
         match self {
             Self::State => "cilium/state",
@@ -39,17 +42,35 @@ impl Source<'_> {
         }
     }
 
-    /// `cilium/state/nodes/v1`: also the name of the resource's canary.
+    /// The base path of a resource, such as `cilium/state/nodes/v1`. It is also the name of the resource's canary.
     pub fn base(self, resource: Resource) -> String {
         format!("{}/{}", self.root(), resource.path())
     }
 
-    /// What to watch for the data of one cluster; what follows it in a key is the same in both copies.
+    /// The prefix to watch for the data of one cluster. The rest of a key is the same in both places.
     pub fn prefix(self, resource: Resource, cluster: &ClusterName) -> String {
         match resource {
-            Resource::Ip => crate::ip::prefix(self),
-            Resource::Identities => crate::identity::id_prefix(self),
+            Resource::Ip => self.ip_prefix(),
+            Resource::Identities => self.identity_prefix(),
             _ => format!("{}/{cluster}/", self.base(resource)),
+        }
+    }
+
+    /// The prefix of addresses. In a mirror, the cluster's name replaces the address space.
+    pub(crate) fn ip_prefix(self) -> String {
+        let space = match self {
+            Self::State => ADDRESS_SPACE,
+            Self::Cache(cluster) => cluster.as_str(),
+        };
+        format!("{}/{space}/", self.base(Resource::Ip))
+    }
+
+    /// The prefix of master keys of identities. In a mirror, the cluster's name comes before `id`.
+    pub(crate) fn identity_prefix(self) -> String {
+        let base = self.base(Resource::Identities);
+        match self {
+            Self::State => format!("{base}/id/"),
+            Self::Cache(cluster) => format!("{base}/{cluster}/id/"),
         }
     }
 }

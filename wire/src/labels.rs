@@ -1,12 +1,12 @@
-//! The label string: `source:key=value;` for each label, sorted by key, always with `=` and `;`.
+//! The label string: `source:key=value;` for each label, sorted by key. The `=` and `;` are never omitted.
 //!
-//! The `;` at the end is load-bearing: without it, one label string could be the start of another.
+//! The `;` at the end is necessary. Without it, one label string could be a prefix of another.
 
 use model::{ClusterName, Label, Labels, keys::POLICY_CLUSTER};
 
 use crate::{Broken, DecodeError, error::Fault};
 
-/// Of a whole label set: etcd takes no key of much more, and label sets are in the keys of slaves.
+/// Maximum size of a label set. Slave keys contain the label string, and etcd does not accept much longer keys.
 const MAX_VALUE: usize = 64 << 10;
 
 pub fn encode(labels: &Labels) -> String {
@@ -20,10 +20,10 @@ pub fn encode(labels: &Labels) -> String {
     text
 }
 
-/// Empty pieces are skipped. The result is sorted; whether the text was, [`is_canonical`] says.
+/// Decodes and sorts labels, ignoring empty parts. Use [`is_canonical`] to check whether the text was sorted.
 ///
 /// # Errors
-/// Text that is not UTF-8, has no label, or a label without key.
+/// Text that is too long, is not UTF-8, or has no label, and a label without a key.
 pub fn decode(key: &str, value: &[u8]) -> Result<Labels, DecodeError> {
     let read = || {
         let (size, limit) = (value.len(), MAX_VALUE);
@@ -38,13 +38,13 @@ pub fn decode(key: &str, value: &[u8]) -> Result<Labels, DecodeError> {
     read().map_err(|fault| fault.of(key))
 }
 
-/// Whether a peer wrote the labels as we would. Cilium takes two spellings for two label sets.
+/// Whether the text is written in our form. Cilium treats two spellings of the same labels as two label sets.
 pub fn is_canonical(labels: &Labels, text: &[u8]) -> bool {
     encode(labels).as_bytes() == text
 }
 
-/// Whether a label string says once, and by no other source, that it is of this cluster. For who copies it and does not
-/// use it.
+/// Whether a label string has exactly one cluster label, with source `k8s` and this cluster's name. For callers that
+/// copy the value without using it.
 pub fn is_of(value: &[u8], cluster: &ClusterName) -> bool {
     let Ok(text) = std::str::from_utf8(value) else { return false };
     let named = |piece: &&str| {

@@ -1,22 +1,22 @@
-//! Cilium's bytes in etcd: every key path and every value, both directions. Only this crate knows them.
+//! The formats of Cilium's keys and values in etcd, for reading and writing. No other crate knows them.
 //!
-//! One module per noun, each with `prefix`, `key`, `encode` and `decode`:
+//! There is one module per kind of key, with functions `prefix`, `key`, `encode` and `decode`:
 //!
 //! ```text
-//! ip node service service_export endpoint_slice   what clusters tell one another
-//! identity labels                                 numbers and their label strings
-//! cluster_config synced heartbeat lock            how a store says what it holds and that it lives
-//! access                                          who may read what of it
-//! own                                             our keys, outside Cilium's tree, never mirrored
+//! ip node service service_export endpoint_slice   data that clusters share
+//! identity labels                                 identity numbers and their label strings
+//! cluster_config synced heartbeat lock            a store's configuration, completeness, liveness and locks
+//! access                                          which user may read which keys
+//! own                                             Causeway's own keys, outside Cilium's tree, never mirrored
 //! ```
 //!
-//! Writing gives the bytes that Go's `encoding/json` prints for Cilium 1.20's types, because stores
-//! are compared byte by byte and two writers with different bytes would fight for ever. Reading
-//! accepts what Cilium's readers accept (names in any case, the last of a repeated field, `null`)
-//! and refuses what they refuse, with an error that names key, field and rule.
+//! Encoding gives the same bytes as Go's `encoding/json` for the types of Cilium 1.20. Stores are compared byte by
+//! byte, and two writers with different bytes would overwrite each other forever. Decoding accepts and rejects the same
+//! values as Cilium (it accepts field names in any case, repeated fields and `null`). An error names the key, the field
+//! and the rule.
 //!
-//! Deliberately absent: talking to etcd; checks that need to know who is asking (identity ranges,
-//! the advertised cluster id): those belong to the reader of a particular cluster.
+//! This crate does not talk to etcd. It also does not check what depends on the reader, such as a cluster's identity
+//! range or its announced cluster ID. The reader of a cluster does that.
 
 pub mod access;
 pub mod cluster_config;

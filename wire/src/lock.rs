@@ -1,14 +1,16 @@
-//! Lock paths that belong to no other noun. A held lock is `<path>/<lease id in hex>`, with no value.
+//! Paths of locks that have no module of their own. The key of a held lock is `<path>/<lease ID in hex>`; its value is
+//! empty.
 
-/// Taken and released to prove that the own store has a quorum. `random` keeps clients apart.
+/// The lock that a client takes and releases to check that its own store has a quorum. Clients use different `random`
+/// numbers, so that they do not wait for each other.
 pub fn quorum_check_path(random: u64) -> String {
     format!("cilium/.initlock/{random:x}")
 }
 
-/// Held by the one kvstoremesh that writes into its store.
+/// The lock of the only kvstoremesh that may write into its store.
 pub const KVSTOREMESH_PATH: &str = "cilium/kvstoremesh-lock";
 
-/// The lease id of a lock key: its last segment.
+/// Returns the lease ID in a lock's key, which is its last segment.
 pub fn lease_of(key: &str) -> Option<i64> {
     let (_, hex) = key.rsplit_once('/')?;
     let canonical =

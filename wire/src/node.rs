@@ -1,4 +1,4 @@
-//! `state/nodes/v1/<cluster>/<node>`: a node's addresses and CIDRs.
+//! `state/nodes/v1/<cluster>/<node>`: a node with its addresses and CIDRs.
 
 use std::{
     collections::BTreeMap,
@@ -37,15 +37,16 @@ const FIELDS: [&str; 18] = [
     "BootID",
 ];
 
-/// Each becomes a row of every other node's kernel; a node has a handful.
+/// Maximum number of addresses of a node, which usually has only a few. Every other node stores each of them in its
+/// kernel.
 const MAX_ADDRESSES: usize = 1000;
 
-/// The nodes of every cluster that shares the store.
+/// The prefix for the nodes of all clusters in the store.
 pub fn prefix_all(source: Source<'_>) -> String {
     format!("{}/", source.base(Resource::Nodes))
 }
 
-/// The nodes of one cluster.
+/// The prefix for the nodes of one cluster.
 pub fn prefix(source: Source<'_>, cluster: &ClusterName) -> String {
     format!("{}{cluster}/", prefix_all(source))
 }
@@ -105,11 +106,11 @@ fn map(w: &mut Writer, map: &BTreeMap<String, String>) {
     if map.is_empty() { w.null() } else { w.string_map(map) }
 }
 
-/// `name` is the rest of the key: `<node>` below [`prefix`], `<cluster>/<node>` below [`prefix_all`].
-/// Addresses of a kind that we do not know, or without an address, are left out.
+/// Decodes a node. `name` is the rest of the key: `<node>` after [`prefix`], or `<cluster>/<node>` after
+/// [`prefix_all`]. Addresses of an unknown type and entries without an address are skipped.
 ///
 /// # Errors
-/// Besides malformed values: name and cluster must be there and those of the key.
+/// Malformed values, and a name or cluster that is missing or differs from the key.
 pub fn decode(key: &str, name: &str, value: &[u8]) -> Result<Node, DecodeError> {
     parse(value, |r| read(r, name)).map_err(|fault| fault.of(key))
 }
@@ -118,7 +119,7 @@ fn read(r: &mut Reader<'_>, key_name: &str) -> Read<Node> {
     let (mut name, mut cluster, mut source) = (String::new(), String::new(), String::new());
     let (mut wireguard, mut boot_id) = (String::new(), String::new());
     let mut id: u32 = 0;
-    // The names are filled in below, once they are known.
+    // The names are placeholders until they have been read.
     let mut node = blank()?;
     r.object(|r, key| {
         match field_name(key, &FIELDS) {
@@ -168,7 +169,7 @@ fn read(r: &mut Reader<'_>, key_name: &str) -> Read<Node> {
     Ok(node)
 }
 
-/// Nothing takes no memory.
+/// An empty text shares one allocation.
 fn shared(text: String) -> Arc<str> {
     if text.is_empty() { Arc::default() } else { text.into() }
 }

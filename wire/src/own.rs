@@ -1,4 +1,6 @@
-//! Keys of our own, outside Cilium's tree: never exported, never mirrored.
+//! Causeway's own keys, outside Cilium's tree. They are never exported or mirrored.
+
+mod services;
 
 use std::collections::BTreeSet;
 use std::net::IpAddr;
@@ -6,16 +8,21 @@ use std::sync::Arc;
 
 use model::{ClusterName, DEFAULT_POOL, NodeName, NumericIdentity, PodRange, RangeDemand, Wanted};
 
+pub use services::{
+    decode_service_addresses, encode_service_addresses, service_addresses_key, service_addresses_prefix,
+    services_prefix, services_turn_key,
+};
+
 pub fn prefix(cluster: &ClusterName) -> String {
     format!("causeway/v1/{cluster}/")
 }
 
-/// The lock path of the operators' election.
+/// The path of the lock for the operators' leader election.
 pub fn leader_path(cluster: &ClusterName) -> String {
     format!("{}leader", prefix(cluster))
 }
 
-/// Numbers that the collector gave back, each leased for as long as somebody may still use it.
+/// Deleted identity numbers. Each key is leased for as long as a node may still use the number.
 pub fn freed_prefix(cluster: &ClusterName) -> String {
     format!("{}identity/freed/", prefix(cluster))
 }
@@ -24,12 +31,17 @@ pub fn freed_key(cluster: &ClusterName, number: NumericIdentity) -> String {
     format!("{}{number}", freed_prefix(cluster))
 }
 
-/// Everything about ranges of pod addresses.
+/// Exists once the operator has copied all CiliumIdentity objects to this store. It has no value and no lease.
+pub fn identities_imported_key(cluster: &ClusterName) -> String {
+    format!("{}identity/imported", prefix(cluster))
+}
+
+/// The prefix of all keys for assigning CIDRs to nodes.
 pub fn ipam_prefix(cluster: &ClusterName) -> String {
     format!("{}ipam/", prefix(cluster))
 }
 
-/// A node that wants ranges, leased for as long as it lives.
+/// Nodes that request CIDRs. Each key is leased while its node is alive.
 pub fn ipam_requests_prefix(cluster: &ClusterName) -> String {
     format!("{}requests/", ipam_prefix(cluster))
 }
@@ -38,7 +50,7 @@ pub fn ipam_request_key(cluster: &ClusterName, node: &NodeName) -> String {
     format!("{}{node}", ipam_requests_prefix(cluster))
 }
 
-/// The ranges that a node was given; no lease.
+/// The CIDRs assigned to each node; without a lease.
 pub fn ipam_nodes_prefix(cluster: &ClusterName) -> String {
     format!("{}nodes/", ipam_prefix(cluster))
 }
@@ -47,12 +59,13 @@ pub fn ipam_node_key(cluster: &ClusterName, node: &NodeName) -> String {
     format!("{}{node}", ipam_nodes_prefix(cluster))
 }
 
-/// Written with every range that is given or taken back: who decided by an older state decides again.
+/// Written in each transaction that assigns or releases a CIDR. If it has changed since the operator read the state,
+/// the transaction fails and the operator decides again.
 pub fn ipam_turn_key(cluster: &ClusterName) -> String {
     format!("{}turn", ipam_prefix(cluster))
 }
 
-/// Ranges with commas between them, those of a pool that is not the default with its name and `=` in front.
+/// Encodes CIDRs, separated by commas. Those of a pool other than the default begin with `<pool>=`.
 pub fn encode_ranges(ranges: &[PodRange]) -> Vec<u8> {
     let one = |range: &PodRange| match &*range.pool {
         DEFAULT_POOL => range.cidr.to_string(),
@@ -61,7 +74,7 @@ pub fn encode_ranges(ranges: &[PodRange]) -> Vec<u8> {
     ranges.iter().map(one).collect::<Vec<_>>().join(",").into_bytes()
 }
 
-/// `None`: no ranges of ours.
+/// Returns `None` if the value is not a list of CIDRs in our format.
 pub fn decode_ranges(value: &[u8]) -> Option<Vec<PodRange>> {
     let one = |text: &str| {
         let (pool, cidr) = text.split_once('=').unwrap_or((DEFAULT_POOL, text));
@@ -70,13 +83,13 @@ pub fn decode_ranges(value: &[u8]) -> Option<Vec<PodRange>> {
     std::str::from_utf8(value).ok()?.split(',').map(one).collect()
 }
 
-/// How many addresses of each pool a node wants, as `pool=ipv4/ipv6` with commas between them.
+/// Encodes how many addresses of each pool a node needs, as `pool=ipv4/ipv6`, separated by commas.
 pub fn encode_demand(demand: &RangeDemand) -> Vec<u8> {
     let one = |(pool, wanted): (_, &Wanted)| format!("{pool}={}/{}", wanted.ipv4, wanted.ipv6);
     demand.iter().map(one).collect::<Vec<_>>().join(",").into_bytes()
 }
 
-/// What says nothing else is a node that wants one range of each family there is.
+/// Decodes the demand of a node. Any other value means one address of each family from the default pool.
 pub fn decode_demand(value: &[u8]) -> RangeDemand {
     let one = |text: &str| {
         let (pool, wanted) = text.split_once('=')?;
@@ -89,7 +102,7 @@ pub fn decode_demand(value: &[u8]) -> RangeDemand {
     demand.unwrap_or_else(|| [(DEFAULT_POOL.into(), Wanted { ipv4: 1, ipv6: 1 })].into())
 }
 
-/// Which registration holds a node's name.
+/// The prefix of node registrations, which show which machine holds a node name.
 pub fn nodes_prefix(cluster: &ClusterName) -> String {
     format!("{}nodes/", prefix(cluster))
 }
@@ -98,24 +111,24 @@ pub fn node_key(cluster: &ClusterName, node: &NodeName) -> String {
     format!("{}{node}", nodes_prefix(cluster))
 }
 
-/// The machine that holds a node's name.
+/// The machine that holds a node name.
 #[derive(Debug, Clone, PartialEq, Eq, Default)]
 pub struct Registration {
-    /// Of the installation; it outlives reboots, and names and addresses that change.
+    /// The ID of the installation. It stays the same when the machine reboots or changes its name or address.
     pub id: String,
     pub boot_id: String,
-    /// By which the machine is known.
+    /// The machine's addresses.
     pub addresses: Vec<IpAddr>,
 }
 
-/// Three words: id, boot id, and addresses with commas between them; `-` stands for nothing.
+/// Encodes three words: ID, boot ID, and addresses separated by commas. An empty word is written as `-`.
 pub fn encode_registration(registration: &Registration) -> Vec<u8> {
     let word = |text: &str| if text.is_empty() { "-".to_owned() } else { text.to_owned() };
     let addresses = registration.addresses.iter().map(ToString::to_string).collect::<Vec<_>>().join(",");
     format!("{} {} {}", word(&registration.id), word(&registration.boot_id), word(&addresses)).into_bytes()
 }
 
-/// `None`: no registration of ours.
+/// Returns `None` if the value is not a registration in our format.
 pub fn decode_registration(value: &[u8]) -> Option<Registration> {
     let mut words = std::str::from_utf8(value).ok()?.split(' ').map(|word| if word == "-" { "" } else { word });
     let (id, boot_id, addresses) = (words.next()?, words.next()?, words.next()?);
@@ -125,7 +138,7 @@ pub fn decode_registration(value: &[u8]) -> Option<Registration> {
     words.next().is_none().then_some(registration)
 }
 
-/// What each node says of the others: which of them do not answer it. Leased.
+/// For each node, the names of the nodes that do not respond to it. Leased.
 pub fn unreachable_prefix(cluster: &ClusterName) -> String {
     format!("{}unreachable/", prefix(cluster))
 }
@@ -134,23 +147,24 @@ pub fn unreachable_key(cluster: &ClusterName, node: &NodeName) -> String {
     format!("{}{node}", unreachable_prefix(cluster))
 }
 
-/// The nodes that most others do not reach, as the operator has counted. Leased.
+/// The nodes that most other nodes cannot reach, as determined by the operator. Leased.
 pub fn lost_key(cluster: &ClusterName) -> String {
     format!("{}lost", prefix(cluster))
 }
 
-/// Names of nodes with commas between them.
+/// Encodes node names, separated by commas.
 pub fn encode_nodes<'a>(nodes: impl Iterator<Item = &'a NodeName>) -> Vec<u8> {
     nodes.map(NodeName::as_str).collect::<Vec<_>>().join(",").into_bytes()
 }
 
-/// What is no name is left out.
+/// Decodes node names; invalid ones are skipped.
 pub fn decode_nodes(value: &[u8]) -> BTreeSet<NodeName> {
     let text = std::str::from_utf8(value).unwrap_or_default();
     text.split(',').filter_map(|name| NodeName::try_new(name).ok()).collect()
 }
 
-/// Remote clusters that all hosts of this one read, each with the way there; an empty value: no longer.
+/// Remote clusters that all hosts of this cluster connect to, each with its connection settings. An empty value means
+/// that they should disconnect.
 pub fn mesh_prefix(cluster: &ClusterName) -> String {
     format!("{}mesh/", prefix(cluster))
 }

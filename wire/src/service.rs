@@ -1,4 +1,4 @@
-//! `state/services/v1/<cluster>/<namespace>/<name>`: a cluster's share of a global service.
+//! `state/services/v1/<cluster>/<namespace>/<name>`: a global service, with the backends of one cluster.
 
 use std::{
     collections::{BTreeMap, btree_map::Entry},
@@ -70,7 +70,7 @@ pub fn encode(service: &GlobalService) -> Vec<u8> {
     })
 }
 
-/// Go sorts the members of a map by their text, so `10.0.0.10` stands before `10.0.0.2`.
+/// Writes a map in Go's order: sorted by text, so `10.0.0.10` comes before `10.0.0.2`.
 fn by_ip<K: Display, V>(w: &mut Writer, map: &BTreeMap<K, V>, mut write: impl FnMut(&mut Writer, &V)) {
     let mut members: Vec<(String, &V)> = map.iter().map(|(ip, value)| (ip.to_string(), value)).collect();
     members.sort_by(|a, b| a.0.cmp(&b.0));
@@ -92,12 +92,12 @@ fn write_ports(w: &mut Writer, ports: &PortMap) {
     });
 }
 
-/// `name` is the rest of the key after [`prefix`]: `<namespace>/<name>`. A cluster id of 0 passes:
-/// whether it may be 0 depends on who reads.
+/// Decodes a service. `name` is the rest of the key after [`prefix`]: `<namespace>/<name>`. A cluster ID of 0 is
+/// accepted; the caller decides whether it is allowed.
 ///
 /// # Errors
-/// Besides malformed values: names must be there and those of the key, and every member of frontends
-/// and backends an address. Hostnames and zones of what is no address are left out.
+/// Malformed values, names that are missing or differ from the key, and invalid addresses in frontends or backends.
+/// Hostnames and zones with an invalid address are skipped.
 pub fn decode(key: &str, name: &str, value: &[u8]) -> Result<GlobalService, DecodeError> {
     parse(value, |r| read(r, name)).map_err(|fault| fault.of(key))
 }
@@ -158,7 +158,7 @@ fn read_endpoints(r: &mut Reader<'_>, map: &mut BTreeMap<IpAddr, PortMap>) -> Re
             ports.insert(name.to_owned(), read_port(r)?);
             Ok(())
         })?;
-        // Two spellings of one address are two members to Go, and one address to us.
+        // Go treats two spellings of an address as two members; for us they are the same address.
         match map.entry(ip.to_canonical()) {
             Entry::Occupied(mut there) if there.key().to_string() != key => there.get_mut().extend(ports),
             Entry::Occupied(mut there) => drop(there.insert(ports)),

@@ -1,4 +1,4 @@
-//! `state/serviceexports/v1/<cluster>/<namespace>/<name>`: a Service offered through the MCS API.
+//! `state/serviceexports/v1/<cluster>/<namespace>/<name>`: a Service exported through the MCS API.
 
 use std::collections::BTreeMap;
 
@@ -14,7 +14,7 @@ use crate::{
     node::text,
 };
 
-/// As Cilium 1.19 and later write it; labels and annotations stand there twice, for older readers.
+/// A service export as written by Cilium 1.19 and later. For older readers, labels and annotations are written twice.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct ServiceExport {
     pub cluster: ClusterName,
@@ -23,9 +23,9 @@ pub struct ServiceExport {
     pub labels: BTreeMap<String, String>,
     pub created: Timestamp,
     pub ports: Vec<ExportPort>,
-    /// `ClusterSetIP` or `Headless`.
+    /// Whether the type is `Headless` instead of `ClusterSetIP`.
     pub headless: bool,
-    /// `None`, or by client address with an optional time-out.
+    /// No session affinity, or by client IP with an optional timeout.
     pub session_affinity: SessionAffinity,
     pub ip_families: Vec<String>,
     pub internal_traffic_policy: String,
@@ -124,16 +124,15 @@ pub fn encode(export: &ServiceExport) -> Vec<u8> {
     })
 }
 
-/// `name` is the rest of the key after [`prefix`]: `<namespace>/<name>`.
+/// Decodes a service export. `name` is the rest of the key after [`prefix`]: `<namespace>/<name>`.
 ///
 /// # Errors
-/// Besides malformed values: names must be there and those of the key, the time must be set, and
-/// each word one that Cilium knows.
+/// Malformed values, names that are missing or differ from the key, a missing creation time, and unknown enum values.
 pub fn decode(key: &str, name: &str, value: &[u8]) -> Result<ServiceExport, DecodeError> {
     parse(value, |r| read(r, name)).map_err(|fault| fault.of(key))
 }
 
-/// The members as they stand, before they are checked.
+/// The members as read, before validation.
 #[derive(Default)]
 struct Raw {
     cluster: String,

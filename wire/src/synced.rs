@@ -1,13 +1,14 @@
-//! `cilium/synced/<cluster>/<base prefix>`: canaries. Each is written after all keys of its prefix.
+//! `cilium/synced/<cluster>/<base path>`: canaries. A canary is written after all keys of its prefix, so it tells
+//! readers that the prefix is complete.
 
 use model::ClusterName;
 
 use crate::{Source, key::Resource};
 
-/// The canaries of every cluster.
+/// The prefix for the canaries of all clusters.
 pub const PREFIX: &str = "cilium/synced/";
 
-/// What to watch. Deletes and unknown canaries mean nothing.
+/// The prefix to watch. Readers ignore deletes and unknown canaries.
 pub fn prefix(cluster: &ClusterName) -> String {
     format!("{PREFIX}{cluster}/")
 }
@@ -16,11 +17,11 @@ pub fn key(cluster: &ClusterName, source: Source<'_>, resource: Resource) -> Str
     format!("{}{}", prefix(cluster), source.base(resource))
 }
 
-/// The value: a time that nobody reads.
+/// Encodes the value: a time that nobody reads.
 pub use crate::heartbeat::encode;
 
-/// Which prefix is complete; `name` is the rest of the key after [`prefix`]. `None` for a canary of
-/// the other copy, or of something that we do not know.
+/// Returns the resource that is complete. `name` is the rest of the key after [`prefix`]. `None` if the canary belongs
+/// to the other place (state or mirror) or to an unknown resource.
 pub fn parse(source: Source<'_>, name: &str) -> Option<Resource> {
     Resource::ALL.into_iter().find(|resource| source.base(*resource) == name)
 }

@@ -1,4 +1,4 @@
-//! One zstd frame; decompressed with a bound on what it may grow to.
+//! Compresses and decompresses single zstd frames, with a limit for the decompressed size.
 
 use std::io::Read as _;
 
@@ -11,8 +11,8 @@ pub(crate) fn compress(bytes: &[u8]) -> Vec<u8> {
     ruzstd::encoding::compress_to_vec(bytes, ruzstd::encoding::CompressionLevel::Fastest)
 }
 
-/// Decompresses at most `limit` bytes; the decoder's window is bounded by it too, so a small value
-/// cannot make us allocate much.
+/// Decompresses at most `limit` bytes. The limit also applies to the decoder's window, so that a small value cannot
+/// cause a large allocation.
 pub(crate) fn decompress(value: &[u8], limit: usize) -> Read<Vec<u8>> {
     let damaged = |what: &str| Fault::new(Broken::Compressed(what.to_owned()));
     let window = window_size(value).ok_or_else(|| damaged("no frame header"))?;
@@ -29,7 +29,7 @@ pub(crate) fn decompress(value: &[u8], limit: usize) -> Read<Vec<u8>> {
     }
 }
 
-/// From the frame header (RFC 8878, section 3.1.1.1): the memory that decoding needs.
+/// Reads the memory that decoding needs from the frame header (RFC 8878, section 3.1.1.1).
 fn window_size(value: &[u8]) -> Option<u64> {
     let (magic, rest) = value.split_at_checked(4)?;
     let (&descriptor, rest) = rest.split_first()?;

@@ -1,14 +1,12 @@
-//! `cargo xtask bench`: builds release, runs each benchmark as a command of its own, prints a line a result and appends
-//! a JSON line to `target/bench/`.
+//! `cargo xtask bench`: runs each benchmark as a release build and as a command of its own, prints one line per result,
+//! and appends it as JSON to a file in `target/bench/`.
 //!
-//! Wall-clock figures are of this machine and this minute; the record names both. What bounds a figure is not known
-//! here: the benchmark's own file says it.
-
-use std::process::Command;
+//! Wall-clock figures depend on the machine and its load, and the record has both. What limits a figure is
+//! explained in the file of its benchmark.
 
 use anyhow::{Result, bail};
 
-use crate::{repo, setup};
+use crate::{kubernetes, peers, repo, setup};
 
 mod binary;
 mod callgrind;
@@ -25,21 +23,22 @@ use record::Figure;
 /// Which benchmarks run.
 #[derive(clap::Args)]
 pub(crate) struct Args {
-    /// Only the benchmarks whose name contains this: packet, list, memory, control, propagation, cni, restart, store, growth, mesh,
-    /// clusters, failover
+    /// Only the benchmarks whose name contains this: packet, manifests, list, memory, control, propagation, cni, restart, store, growth, mesh,
+    /// clusters, failover, kubernetes
     name: Option<String>,
 }
 
-/// One benchmark: its name, whether it needs root, the figures it finds.
+/// A benchmark: its name, whether it needs root, and the function that returns its figures.
 struct Bench {
     name: &'static str,
     root: bool,
     run: fn() -> Result<Vec<Figure>>,
 }
 
-const BENCHES: [Bench; 12] = [
+const BENCHES: [Bench; 14] = [
     Bench { name: "packet", root: true, run: packet::run },
     Bench { name: "memory", root: false, run: || binary::run("statedb", "memory") },
+    Bench { name: "manifests", root: false, run: || binary::run("k8s", "objects") },
     Bench { name: "list", root: false, run: || binary::run("reflector", "list") },
     Bench { name: "control", root: true, run: control::run },
     Bench { name: "propagation", root: true, run: || in_mesh("propagation") },
@@ -50,6 +49,7 @@ const BENCHES: [Bench; 12] = [
     Bench { name: "mesh", root: false, run: mesh::run },
     Bench { name: "clusters", root: true, run: || in_mesh("clusters") },
     Bench { name: "failover", root: true, run: || in_mesh("failover") },
+    Bench { name: "kubernetes", root: true, run: with_kubernetes },
 ];
 
 pub(crate) fn run(args: &Args) -> Result<()> {
@@ -81,7 +81,13 @@ pub(crate) fn run(args: &Args) -> Result<()> {
     Ok(())
 }
 
-/// A benchmark that brings up a mesh of release binaries.
+fn with_kubernetes() -> Result<Vec<Figure>> {
+    kubernetes::install()?;
+    peers::build_these(&["kube-informers"])?;
+    in_mesh("kubernetes")
+}
+
+/// Runs a benchmark that starts a mesh of release binaries.
 fn in_mesh(name: &str) -> Result<Vec<Figure>> {
     repo::run(repo::cargo().args([
         "build",
@@ -95,9 +101,4 @@ fn in_mesh(name: &str) -> Result<Vec<Figure>> {
         "causeway-cni",
     ]))?;
     binary::run("testbed", name)
-}
-
-/// What `git` says, or nothing outside a checkout.
-fn git(words: &[&str]) -> String {
-    repo::output(Command::new("git").current_dir(repo::root()).args(words)).unwrap_or_default().trim().to_owned()
 }

@@ -1,11 +1,11 @@
-//! `cargo xtask demo`: all set-up, then `causeway demo` with its files in `target/demo`.
+//! `cargo xtask demo`: installs and builds what is missing, then runs `causeway demo` with its files in `target/demo`.
 
 use std::os::unix::process::CommandExt;
 use std::process::Command;
 
 use anyhow::{Context, Result, bail};
 
-use crate::{repo, setup};
+use crate::{kubernetes, repo, setup};
 
 /// How the demo runs.
 #[derive(clap::Args)]
@@ -25,6 +25,12 @@ pub(crate) struct Args {
     /// How many clusters, 2 to 4; from three on they meet through API servers and mirrors, with TLS
     #[arg(long)]
     clusters: Option<u32>,
+    /// On real Kubernetes nodes, installed by the Helm chart; needs Go and micromamba
+    #[arg(long, conflicts_with_all = ["store", "clusters"])]
+    kubernetes: bool,
+    /// With --kubernetes: run these proofs or chaos scenarios against the clusters that --keep has left
+    #[arg(long, value_name = "NAME,...", requires = "kubernetes")]
+    only: Option<String>,
 }
 
 pub(crate) fn run(args: &Args) -> Result<()> {
@@ -33,8 +39,19 @@ pub(crate) fn run(args: &Args) -> Result<()> {
             "the demo makes network namespaces and loads eBPF programs, which needs root; run\n    sudo -E env \"PATH=$PATH\" cargo xtask demo"
         );
     }
+    let mut demo = if args.kubernetes { on_kubernetes(args)? } else { on_plain_nodes(args)? };
+    for (set, flag) in [(args.keep, "--keep"), (args.down, "--down"), (args.long, "--long")] {
+        if set {
+            demo.arg(flag);
+        }
+    }
+    // Replaces this process, so that signals go to the demo.
+    Err(demo.exec()).context("start the demo")
+}
+
+fn on_plain_nodes(args: &Args) -> Result<Command> {
     setup::run(setup::Purpose::Demo)?;
-    // The other version costs as much again as the rest of our crates: only for a run that has time for everything.
+    // The second version takes as long to build as the rest of our crates, so only `--long` runs use it.
     if args.long { repo::build_next_version() } else { repo::hide_next_version() }?;
     repo::build(&["causeway", "causeway-cni"])?;
     if args.keep {
@@ -43,17 +60,18 @@ pub(crate) fn run(args: &Args) -> Result<()> {
     }
     let mut demo = Command::new(repo::target().join("debug/causeway"));
     demo.current_dir(repo::root()).arg("demo").arg("--dir").arg(repo::target().join("demo"));
-    for (set, flag) in [(args.keep, "--keep"), (args.down, "--down"), (args.long, "--long")] {
-        if set {
-            demo.arg(flag);
-        }
-    }
-    if let Some(store) = &args.store {
-        demo.args(["--store", store]);
-    }
-    if let Some(clusters) = args.clusters {
-        demo.args(["--clusters", &clusters.to_string()]);
-    }
-    // In place of this process: a signal to it is a signal to the demo.
-    Err(demo.exec()).context("start the demo")
+    demo.args(args.store.iter().map(|store| format!("--store={store}")));
+    demo.args(args.clusters.map(|clusters| format!("--clusters={clusters}")));
+    Ok(demo)
+}
+
+fn on_kubernetes(args: &Args) -> Result<Command> {
+    let mut demo = if args.down || args.only.is_some() {
+        repo::build(&["testbed"])?;
+        kubernetes::stage_command()
+    } else {
+        kubernetes::stage()?
+    };
+    demo.args(args.only.iter().map(|names| format!("--only={names}"))).args(args.long.then_some("--chaos"));
+    Ok(demo)
 }

@@ -1,7 +1,7 @@
-//! Building the eBPF programs: a workspace of their own, for a target that stable Rust does not ship.
+//! Builds the eBPF programs. They are a workspace of their own, for a target that stable Rust does not ship.
 //!
-//! The objects are committed in `ebpf/objects/` with a hash of their sources, so that only who changes the programs needs
-//! the compiler for BPF and LLVM.
+//! The objects are committed in `ebpf/objects/` with a hash of their sources. So only developers who change the
+//! programs need LLVM and the compiler for BPF.
 
 use std::fs;
 use std::path::{Path, PathBuf};
@@ -9,31 +9,31 @@ use std::process::Command;
 
 use anyhow::{Context, Result, bail};
 
-use crate::{repo, setup};
+use crate::repo;
 
-/// BTF for maps and programs; v3 has 32-bit jumps (Linux 5.1). It also has atomics that fetch (5.12), but our oldest kernel
-/// has not: a test of `datapath` reads the objects and fails when one appears.
+/// BTF for maps and programs. CPU version 3 has 32-bit jumps (Linux 5.1). It also has atomic operations that return the
+/// old value (Linux 5.12), but our oldest kernel lacks them: a test in `datapath` fails if the objects contain one.
 const FLAGS: &str = "-C link-arg=--btf -C debuginfo=2 -C target-cpu=v3";
 
 const HASH: &str = "sources.hash";
 
-/// The versions that `datapath` can embed: the product's, and one with another layout to test upgrades with.
+/// The versions that `datapath` can embed: the product, and one with another map layout to test upgrades.
 const VERSIONS: [(&str, &[&str]); 2] = [("causeway.o", &[]), ("causeway-next.o", &["--features", "next-layout"])];
 
-/// Whether the committed objects are of other sources than those that are here.
+/// Whether the committed objects were built from other sources than the current ones.
 pub(crate) fn is_stale() -> Result<bool> {
     let recorded = fs::read_to_string(objects().join(HASH)).unwrap_or_default();
     let there = VERSIONS.iter().all(|(name, _)| objects().join(name).exists());
     Ok(!there || recorded.trim() != source_hash(&repo::root().join("ebpf"))?)
 }
 
-/// Compiles, strips debug information (BTF stays) and records the hash of what it compiled.
+/// Compiles the programs, strips debug information except for BTF, and records the hash of the sources.
 pub(crate) fn build() -> Result<()> {
     let sources = repo::root().join("ebpf");
     let hash = source_hash(&sources)?;
     let toolchain = Toolchain::find()?;
     let out = repo::target().join("ebpf/build");
-    let path = format!("{}:{}", setup::tools_bin().display(), std::env::var("PATH").unwrap_or_default());
+    let path = format!("{}:{}", repo::tools_bin().display(), std::env::var("PATH").unwrap_or_default());
     for (name, features) in VERSIONS {
         let mut cargo = toolchain.cargo();
         cargo
@@ -54,7 +54,7 @@ pub(crate) fn build() -> Result<()> {
     fs::write(objects().join(HASH), format!("{hash}\n")).context("record the hash of the eBPF sources")
 }
 
-/// Where the objects and the hash of their sources are committed.
+/// The committed folder with the objects and the hash of their sources.
 fn objects() -> PathBuf {
     repo::root().join("ebpf/objects")
 }
@@ -79,7 +79,7 @@ fn source_hash(dir: &Path) -> Result<String> {
     Ok(format!("{hash:016x}"))
 }
 
-/// Which compiler builds for BPF here.
+/// The compiler for the BPF target.
 enum Toolchain {
     /// Debian's rustc-web with rust-web-src.
     Debian,

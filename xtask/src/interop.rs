@@ -1,13 +1,13 @@
-//! `cargo xtask interop`: the store beside etcd: the differential test, stock clients against both, a Kubernetes API server
-//! on both. And Cilium beside us, in one store of either kind: what it writes we read, what we write it reads, its
-//! kvstoremesh of three releases mirrors us.
+//! `cargo xtask interop`: tests Causeway with other projects. Our store is compared with etcd: by a differential test,
+//! by stock clients, and by a Kubernetes API server on each. Cilium and Causeway run in one store of either kind: each
+//! reads what the other writes, and the kvstoremesh of three Cilium releases mirrors our data.
 
 use anyhow::{Result, bail};
 
 use crate::peers::{self, Peers};
 use crate::{repo, setup, test};
 
-/// The tests of the whole that need slow peers, or are short without them.
+/// The integration tests that need slow peers, or are shorter without them.
 const TESTS: [&str; 3] = ["kubernetes", "kvstoremesh", "interop::"];
 
 /// How much is compared.
@@ -39,8 +39,16 @@ pub(crate) fn run(args: &Args) -> Result<()> {
     }
     setup::run(setup::Purpose::Test)?;
     repo::build_binaries()?;
-    // Fifty nodes of ours without a kernel.
-    repo::run(repo::cargo().args(["build", "--quiet", "--locked", "--package", "agent", "--example", "fleet"]))?;
+    // This example simulates fifty of our nodes without a kernel.
+    repo::run(repo::cargo().args([
+        "build",
+        "--quiet",
+        "--locked",
+        "--package",
+        "agent",
+        "--example",
+        "simulated_nodes",
+    ]))?;
     let mut command = test::sandboxed(&repo::cargo());
     command.args(["test", "--quiet", "--locked", "--package", "tests", "--test", "it", "--", "--show-output"]);
     match &args.filter {

@@ -1,7 +1,7 @@
 //! `cargo xtask`: everything that a developer or CI does with this repository.
 //!
-//! Depends on no crate of the workspace and on nothing that needs `protoc`, so that it builds on a machine where
-//! nothing has been set up yet; `setup` is the first thing that every other command runs.
+//! It depends on no crate of the workspace and on nothing that needs `protoc`, so that it builds on a machine where
+//! nothing has been set up yet. Commands that need installed packages run `setup` first.
 
 use std::process::ExitCode;
 
@@ -12,7 +12,10 @@ mod bench;
 mod codegen;
 mod demo;
 mod ebpf;
+mod image;
 mod interop;
+mod kubernetes;
+mod metadata;
 mod package;
 mod peers;
 mod repo;
@@ -44,6 +47,8 @@ enum Command {
     Interop(interop::Args),
     /// A Debian package and a tar archive under target/package/, for glibc 2.31 and newer
     Package(package::Args),
+    /// The container image, as an OCI archive under target/image/
+    Image(image::Args),
     /// Rewrite generated files
     Codegen,
     /// Check what the compiler does not: dependency edges, unreachable files, unsafe, licences, ...
@@ -59,6 +64,7 @@ fn main() -> ExitCode {
         Command::Bench(args) => bench::run(&args),
         Command::Interop(args) => interop::run(&args),
         Command::Package(args) => package::run(&args),
+        Command::Image(args) => image::run(&args),
         Command::Codegen => codegen::write(),
         Command::Tidy => tidy::run(),
     };

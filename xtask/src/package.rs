@@ -1,7 +1,7 @@
 //! `cargo xtask package`: a Debian package and a tar archive of everything that a host needs.
 //!
-//! What is the same in each package lies in `deploy/`: `root/` as it is installed, `debian/` for dpkg. The rest is built,
-//! or printed by the binary itself.
+//! Parts that are the same in every package are in `deploy/`: `root/` has the files as they are installed, `debian/`
+//! the files for dpkg. The rest is built, or printed by the binary itself.
 
 use std::path::PathBuf;
 
@@ -10,7 +10,7 @@ use anyhow::{Context, Result};
 use crate::repo;
 
 mod archive;
-mod binaries;
+pub(crate) mod binaries;
 mod glibc;
 mod tree;
 
@@ -56,7 +56,7 @@ fn version(text: &str) -> Result<String, String> {
 
 #[cfg(test)]
 mod tests {
-    /// The version becomes part of a path.
+    /// The version becomes part of a path, so it must not contain a slash.
     #[test]
     fn a_version_is_one_that_dpkg_takes() {
         for (text, taken) in [("0.1.0", true), ("1.2~rc1+git3-1", true), ("", false), ("v1", false), ("1/../..", false)]

@@ -1,7 +1,7 @@
-//! Peers: servers and clients of other projects, which ours is compared and tested with, built from their Go modules.
+//! Builds peers from their Go modules: servers and clients of other projects, with which ours are compared and tested.
 //!
-//! Versions are pinned in `tests/interop/*/go.mod` and checked by `go.sum`; the binaries lie in `target/peers/`. Nothing
-//! else of the repository needs Go.
+//! Versions are pinned in `tests/interop/*/go.mod` and checked by `go.sum`. The binaries are in `target/peers/`.
+//! Nothing else in the repository needs Go.
 
 use std::hash::{DefaultHasher, Hash, Hasher};
 use std::path::{Path, PathBuf};
@@ -13,10 +13,10 @@ use anyhow::{Context, Result, bail};
 
 use crate::repo;
 
-/// The Go that the modules ask for.
+/// The oldest version of Go that can build the modules.
 const GO: (u32, u32) = (1, 26);
 
-/// A binary, the folder below `tests/interop/` that pins its version, and its package.
+/// A binary, the folder below `tests/interop/` that pins its version, and its Go package.
 struct Peer {
     name: &'static str,
     module: &'static str,
@@ -31,11 +31,11 @@ const PEERS: [Peer; 8] = [
     Peer { name: "etcdutl-3.5", module: "etcd-3.5", package: "go.etcd.io/etcd/etcdutl/v3" },
     Peer { name: "benchmark", module: "etcd-benchmark", package: "go.etcd.io/etcd/v3/tools/benchmark" },
     Peer { name: "interop-etcd", module: "etcd", package: "./client" },
-    // Cold, this one takes minutes: it brings much of Cilium along.
+    // The first build of this one takes minutes, because it needs much of Cilium.
     Peer { name: "interop-cilium", module: "cilium-kvstore", package: "." },
 ];
 
-/// What takes too long to build for every test run.
+/// Peers that take too long to build for every test run.
 const SLOW: [Peer; 6] = [
     Peer { name: "kube-apiserver", module: "kube-apiserver", package: "./server" },
     Peer { name: "kube-client", module: "kube-apiserver", package: "./client" },
@@ -57,15 +57,27 @@ const SLOW: [Peer; 6] = [
     },
 ];
 
-/// Whether the peers can be had.
+/// Peers that only `--kubernetes` and its benchmark need.
+const KUBERNETES: [Peer; 4] = [
+    Peer { name: "containerd", module: "containerd", package: "github.com/containerd/containerd/v2/cmd/containerd" },
+    Peer {
+        name: "containerd-shim-runc-v2",
+        module: "containerd",
+        package: "github.com/containerd/containerd/v2/cmd/containerd-shim-runc-v2",
+    },
+    Peer { name: "ctr", module: "containerd", package: "github.com/containerd/containerd/v2/cmd/ctr" },
+    Peer { name: "kube-informers", module: "kube-apiserver", package: "./informers" },
+];
+
+/// Whether the peers are available.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum Peers {
     Built,
-    /// There is no Go, or an old one, which was said.
+    /// Go is missing or too old, which was already reported.
     NoGo,
 }
 
-/// Builds what is missing or of another version; without Go says what that leaves out.
+/// Builds the peers that are missing or out of date. Without Go, prints what is left out.
 ///
 /// # Errors
 /// If a build fails; in CI also if there is no Go.
@@ -73,23 +85,28 @@ pub(crate) fn build() -> Result<Peers> {
     build_all(PEERS.iter())
 }
 
-/// The same for some of them, by name, slow ones too.
+/// Does the same as [`build`] for the peers with these names, including slow ones.
 ///
 /// # Errors
-/// As there.
+/// As for [`build`].
 pub(crate) fn build_these(names: &[&str]) -> Result<Peers> {
-    build_all(PEERS.iter().chain(&SLOW).filter(|peer| names.contains(&peer.name)))
+    build_all(PEERS.iter().chain(&SLOW).chain(&KUBERNETES).filter(|peer| names.contains(&peer.name)))
 }
 
-/// The same, and those that build for minutes.
+/// Does the same as [`build`], and also builds the slow peers.
 ///
 /// # Errors
-/// As there.
+/// As for [`build`].
 pub(crate) fn build_slow() -> Result<Peers> {
     match build()? {
         Peers::Built => build_all(SLOW.iter()),
         Peers::NoGo => Ok(Peers::NoGo),
     }
+}
+
+/// Builds the Kubernetes API server alone.
+pub(crate) fn build_kube_api_server() -> Result<()> {
+    build_all(SLOW.iter().filter(|peer| peer.name == "kube-apiserver")).map(drop)
 }
 
 fn build_all(peers: impl Iterator<Item = &'static Peer>) -> Result<Peers> {
@@ -116,7 +133,7 @@ fn build_all(peers: impl Iterator<Item = &'static Peer>) -> Result<Peers> {
     Ok(Peers::Built)
 }
 
-/// Where a peer's binary lies.
+/// The path of a peer's binary.
 pub(crate) fn binary(name: &str) -> PathBuf {
     repo::target().join("peers").join(name)
 }
@@ -129,7 +146,7 @@ fn module(peer: &Peer) -> PathBuf {
     repo::root().join("tests/interop").join(peer.module)
 }
 
-/// What must be built, with the fingerprint of what it is built from.
+/// The peers that must be built, each with the fingerprint of its sources.
 fn stale(peers: impl Iterator<Item = &'static Peer>) -> Result<Vec<(&'static Peer, u64)>> {
     let mut stale = Vec::new();
     for peer in peers {
@@ -142,7 +159,7 @@ fn stale(peers: impl Iterator<Item = &'static Peer>) -> Result<Vec<(&'static Pee
     Ok(stale)
 }
 
-/// Of the versions, and of the sources if they are ours.
+/// A hash of the pinned versions, and of the sources if they are ours.
 fn fingerprint(module: &Path, ours: bool) -> Result<u64> {
     let mut hasher = DefaultHasher::new();
     for path in repo::files(module)? {
@@ -160,6 +177,10 @@ fn build_one(peer: &Peer, sources: u64) -> Result<()> {
     fs::create_dir_all(binary.parent().context("the build directory has a parent")?)?;
     let mut go = Command::new("go");
     go.args(["build", "-buildvcs=false", "-mod=readonly", "-o"]).arg(&binary).arg(peer.package);
+    if peer.module == "containerd" {
+        // Leaves out the snapshotters that need C headers.
+        go.env("CGO_ENABLED", "0");
+    }
     repo::run(go.current_dir(module(peer)))?;
     fs::write(stamp(peer.name), sources.to_string()).with_context(|| format!("note what {} is built of", peer.name))
 }

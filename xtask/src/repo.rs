@@ -1,4 +1,4 @@
-//! Where things lie in this repository, and how commands are run in it.
+//! The folders of this repository, and functions that run commands in it.
 
 use std::path::{Path, PathBuf};
 use std::process::Command;
@@ -15,30 +15,37 @@ pub(crate) fn target() -> PathBuf {
     std::env::var_os("CARGO_TARGET_DIR").map_or_else(|| root().join("target"), PathBuf::from)
 }
 
-/// A cargo invocation in the workspace root, by the cargo that runs us.
+/// The folder for tools that we build, such as bpf-linker. It is in the build directory, so
+/// nothing outside the checkout changes.
+pub(crate) fn tools_bin() -> PathBuf {
+    target().join("tools/bin")
+}
+
+/// A cargo command in the workspace root. It uses the same cargo that runs this program.
 pub(crate) fn cargo() -> Command {
     let mut command = Command::new(std::env::var_os("CARGO").unwrap_or_else(|| "cargo".into()));
     command.current_dir(root());
     command
 }
 
-/// Always of the whole workspace: its crates then agree on the features of their dependencies, and each is built once.
+/// Always builds the whole workspace. All crates then use their dependencies with the same features, so each
+/// dependency is built only once.
 const BUILD: [&str; 4] = ["build", "--quiet", "--locked", "--workspace"];
 
-/// Builds what tests start: every binary, and [`build_next_version`].
+/// Builds all binaries that tests start, including [`build_next_version`].
 pub(crate) fn build_binaries() -> Result<()> {
     build_next_version()?;
     run(cargo().args(BUILD).arg("--bins"))
 }
 
-/// Builds these binaries. Those of a fresh checkout have the system's allocator: jemalloc's build takes half a minute, and
-/// whoever builds everything later gets it then.
+/// Builds these binaries. In a fresh checkout they use the system's allocator, because building jemalloc takes half a
+/// minute. They use jemalloc once a build of everything has built it.
 pub(crate) fn build(binaries: &[&str]) -> Result<()> {
     let plain: &[&str] = if has_jemalloc() { &[] } else { &["--no-default-features"] };
     run(cargo().args(BUILD).args(plain).args(binaries.iter().flat_map(|name| ["--bin", name])))
 }
 
-/// Whether an earlier build has made it.
+/// Whether an earlier build has built jemalloc.
 fn has_jemalloc() -> bool {
     let built = std::fs::read_dir(target().join("debug/build")).into_iter().flatten().flatten();
     built.map(|entry| entry.path()).any(|path| {
@@ -47,15 +54,15 @@ fn has_jemalloc() -> bool {
     })
 }
 
-/// Builds `causeway-next`: another version to upgrade to, whose clock can be scaled. One binary for both, because it costs a
-/// second build of most of our crates.
+/// Builds `causeway-next`: another version to upgrade to, whose clock can be scaled. One binary does both, because it
+/// needs a second build of most of our crates.
 pub(crate) fn build_next_version() -> Result<()> {
     let features = ["--bin", NEXT_VERSION, "--features", "causeway/next-layout,causeway/chaos"];
     run(cargo().args(BUILD).args(features))
 }
 
-/// Takes `causeway-next` of an earlier build out of sight: it may be of other sources than `causeway` is by now. Cargo puts
-/// it back when it is asked for again.
+/// Deletes `causeway-next` of an earlier build, because its sources may be older than those of `causeway`. Cargo
+/// restores it when it is built again.
 pub(crate) fn hide_next_version() -> Result<()> {
     let file = target().join("debug").join(NEXT_VERSION);
     match std::fs::remove_file(&file) {
@@ -68,7 +75,7 @@ pub(crate) fn hide_next_version() -> Result<()> {
 
 const NEXT_VERSION: &str = "causeway-next";
 
-/// Runs a command to its end and turns a non-zero exit into an error that names it.
+/// Runs a command and waits for it. A non-zero exit code is an error that names the command.
 pub(crate) fn run(command: &mut Command) -> Result<()> {
     let shown = show(command);
     let status = command.status().with_context(|| format!("start {shown}"))?;
@@ -95,12 +102,12 @@ fn show(command: &Command) -> String {
 
 /// Whether this process may create namespaces and load programs.
 pub(crate) fn is_root() -> bool {
-    // The owner of /proc/self is the effective user; asking the kernel for it needs no crate.
+    // The owner of /proc/self is the effective user. Reading it needs no further crate.
     use std::os::unix::fs::MetadataExt;
     std::fs::metadata("/proc/self").is_ok_and(|meta| meta.uid() == 0)
 }
 
-/// Every file below `dir`, in path order; build output and version control are left out.
+/// Every file below `dir`, sorted by path, without build output and version control.
 pub(crate) fn files(dir: &Path) -> Result<Vec<PathBuf>> {
     let mut found = Vec::new();
     let mut pending = vec![dir.to_path_buf()];

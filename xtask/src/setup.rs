@@ -1,6 +1,6 @@
-//! `cargo xtask setup`: installs what is missing, says what it did, and costs nothing when all is there.
+//! `cargo xtask setup`: installs what is missing, and prints what it did. It takes no time if nothing is missing.
 //!
-//! What builds the eBPF programs is installed only when their sources have changed: their objects are committed.
+//! The eBPF objects are committed, so the tools that build them are installed only if their sources have changed.
 
 use std::path::Path;
 use std::process::Command;
@@ -16,10 +16,10 @@ mod packages;
 pub(crate) use kernels::fetch as fetch_kernels;
 pub(crate) use packages::{Purpose, install};
 
-/// Which bpf-linker builds the programs; its LLVM must be the one that the eBPF compiler uses.
+/// The version of bpf-linker. Its LLVM must be the one that the eBPF compiler uses.
 const BPF_LINKER_VERSION: &str = "0.13.0";
 
-/// Installs the packages that something needs, and renews the eBPF objects if they are of other sources.
+/// Installs the packages for a purpose, and rebuilds the eBPF objects if their sources have changed.
 pub(crate) fn run(purpose: Purpose) -> Result<()> {
     let started = Instant::now();
     let mut done = Vec::new();
@@ -37,7 +37,7 @@ pub(crate) fn run(purpose: Purpose) -> Result<()> {
     Ok(())
 }
 
-/// Builds the eBPF objects, with all that needs.
+/// Installs what is needed to build the eBPF objects, then builds them.
 pub(crate) fn build_ebpf() -> Result<()> {
     let missing = packages::missing(Purpose::Ebpf)?;
     if !missing.is_empty() {
@@ -47,13 +47,8 @@ pub(crate) fn build_ebpf() -> Result<()> {
     ebpf::build()
 }
 
-/// Where bpf-linker lies: with the build output, so that nothing outside the checkout changes.
-pub(crate) fn tools_bin() -> std::path::PathBuf {
-    repo::target().join("tools/bin")
-}
-
 fn ensure_bpf_linker() -> Result<()> {
-    let binary = tools_bin().join("bpf-linker");
+    let binary = repo::tools_bin().join("bpf-linker");
     if binary.exists() && linker_version(&binary).is_some_and(|version| version == BPF_LINKER_VERSION) {
         return Ok(());
     }

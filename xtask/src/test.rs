@@ -1,4 +1,4 @@
-//! `cargo xtask test`: all set-up, then every test; prints the totals last.
+//! `cargo xtask test`: installs and builds what is missing, runs every test, and prints the totals last.
 
 use std::io::{BufRead, BufReader, Write};
 use std::path::Path;
@@ -7,7 +7,7 @@ use std::time::Instant;
 
 use anyhow::{Context, Result, bail};
 
-use crate::{peers, repo, setup, tidy};
+use crate::{kubernetes, peers, repo, setup, tidy};
 
 /// Which tests run.
 #[derive(clap::Args)]
@@ -21,6 +21,9 @@ pub(crate) struct Args {
     /// Kind of the stores of meshes: embedded, or etcd
     #[arg(long, default_value = "embedded", value_parser = ["embedded", "etcd"])]
     store: String,
+    /// In place of the other tests: the Helm chart on real Kubernetes nodes, with its chaos scenarios
+    #[arg(long, conflicts_with_all = ["quick", "filter"])]
+    kubernetes: bool,
     /// Only tests whose name contains this
     filter: Option<String>,
 }
@@ -32,21 +35,27 @@ struct Totals {
     failed: u64,
     ignored: u64,
     skipped: Vec<String>,
-    /// The reports of panics, a line each.
+    /// The first lines of each panic's report.
     panics: Vec<String>,
-    /// Lines of the last of them that are still to come.
+    /// How many more lines to keep of the current report.
     open: usize,
 }
 
-/// Lines that are kept of the report of a panic.
+/// How many lines to keep of a panic's report.
 const REPORT: usize = 12;
-/// And characters of a line.
+/// How many characters to keep of each line.
 const WIDTH: usize = 800;
 
 pub(crate) fn run(args: &Args) -> Result<()> {
+    if args.kubernetes {
+        return repo::run(kubernetes::stage()?.arg("--chaos").args(args.long.then_some("--long")));
+    }
     let started = Instant::now();
     setup::run(setup::Purpose::Test)?;
     let peers = peers::build()?;
+    if !args.quick && repo::is_root() {
+        kubernetes::install()?;
+    }
     let root = repo::is_root();
     let quick = args.quick || !root;
     let kernels = if args.long && !quick { Some(setup::fetch_kernels()?) } else { None };
@@ -56,7 +65,7 @@ pub(crate) fn run(args: &Args) -> Result<()> {
     if args.filter.is_none() {
         tidy::run()?;
     }
-    // The demo's nodes run the binaries: they must be of the tree under test.
+    // The demo's nodes run these binaries, so they must be built from the tree under test.
     repo::build_binaries()?;
     let totals = cargo_test(args, quick, kernels.as_deref())?;
     for skipped in &totals.skipped {
@@ -66,13 +75,13 @@ pub(crate) fn run(args: &Args) -> Result<()> {
         println!("left out (--quick or not root): the tests that need namespaces, eBPF programs or minutes");
     }
     println!("test: {:.0} s", started.elapsed().as_secs_f64());
-    // What needs Go may be left out where there is none; in CI the lack of it ended this run already.
+    // Tests that need Go may be skipped where Go is missing. In CI, missing Go has already ended this run.
     let excused = |skip: &String| peers == peers::Peers::NoGo && skip.ends_with("with Go)");
     let skipped = totals.skipped.len() as u64 + totals.ignored;
     let excused = totals.skipped.iter().filter(|skip| excused(skip)).count() as u64;
     println!("{} passed, {} failed, {} skipped", totals.passed, totals.failed, skipped);
     if totals.failed > 0 {
-        // Thousands of lines lie between a failure and the end.
+        // Thousands of lines may follow a failure, so its report is repeated at the end.
         println!("why tests failed:");
         totals.panics.iter().for_each(|line| println!("  {line}"));
         bail!("{} tests failed", totals.failed);
@@ -86,14 +95,14 @@ pub(crate) fn run(args: &Args) -> Result<()> {
     Ok(())
 }
 
-/// Runs every test binary and echoes what it prints; a build failure is an error of its own.
+/// Runs every test binary and echoes its output. A failed build is an error of its own.
 fn cargo_test(args: &Args, quick: bool, kernels: Option<&Path>) -> Result<Totals> {
     let mut command = if quick { repo::cargo() } else { sandboxed(&repo::cargo()) };
     command.args(["test", "--quiet", "--workspace", "--locked", "--no-fail-fast"]);
     if let Some(filter) = &args.filter {
         command.arg(filter);
     }
-    // Tests report a skip on standard output; --show-output lets it through when they pass.
+    // Tests report a skip on standard output, which is shown for passed tests only with --show-output.
     command.args(["--", "--show-output"]);
     for (set, variable) in [(quick, "CAUSEWAY_TEST_QUICK"), (args.long, "CAUSEWAY_TEST_LONG")] {
         if set {
@@ -121,8 +130,8 @@ fn cargo_test(args: &Args, quick: bool, kernels: Option<&Path>) -> Result<Totals
     Ok(totals)
 }
 
-/// What runs as the first process of the sandbox: mounts of its own for namespaces and pins, and an end on a signal
-/// that a first process would otherwise ignore.
+/// The script that runs as the first process of the sandbox. It mounts file systems of its own for namespaces and pins,
+/// and ends on signals, which a first process would otherwise ignore.
 const SANDBOX: &str = r#"
 set -e
 mkdir -p /run/netns /sys/fs/bpf
@@ -133,8 +142,8 @@ trap 'exit 130' INT TERM HUP
 wait $!
 "#;
 
-/// The command with mounts and processes of its own: whatever ends the tests, the kernel takes their namespaces, pins and
-/// processes away with them.
+/// Runs the command with mounts and process ids of its own. However the tests end, the kernel then removes their
+/// namespaces, pins and processes.
 pub(crate) fn sandboxed(command: &Command) -> Command {
     let mut sandboxed = Command::new("unshare");
     sandboxed.args(["--mount", "--pid", "--fork", "--kill-child", "--mount-proc", "--propagation", "private", "--"]);

@@ -1,4 +1,4 @@
-//! Our allocators, each with a client, leases and a watch of its own, as so many agents have them.
+//! Our side of the allocation benchmark. Like an agent, each node has a client, leases and a watch of its own.
 
 use std::collections::HashMap;
 use std::sync::Arc;
@@ -16,17 +16,17 @@ use tokio::task::JoinSet;
 
 use crate::{content::CLUSTER, costs, part, read, server};
 
-/// Who waits for which label set.
+/// Workers that wait for the identity of a label set.
 type Waiting = Arc<Mutex<HashMap<Labels, oneshot::Sender<Grant>>>>;
 
-/// A node's allocator.
+/// The allocator of one node.
 #[derive(Clone)]
 struct Node {
     wanted: Writer<IdentityRequest>,
     waiting: Waiting,
 }
 
-/// `ENDPOINT NODES`, and then "take RUN COUNT WORKERS".
+/// Runs with the arguments `ENDPOINT NODES`, and then reads commands `take RUN COUNT WORKERS`.
 pub(crate) fn play(words: &[String]) -> Result<()> {
     let [endpoint, nodes] = words else { bail!("allocate ENDPOINT NODES") };
     let runtime = tokio::runtime::Builder::new_multi_thread().enable_all().build()?;
@@ -66,7 +66,7 @@ async fn take(nodes: &[Node], run: &str, count: usize, workers: usize) -> Result
     Ok(())
 }
 
-/// As the peer's.
+/// Returns the same labels as Cilium's side.
 fn labels(run: &str, number: usize) -> Result<Labels> {
     let text = format!(
         "k8s:app=app-{run}-{number:06};k8s:io.cilium.k8s.namespace.labels.kubernetes.io/metadata.name=shop;k8s:io.cilium.k8s.policy.cluster=east;k8s:io.cilium.k8s.policy.serviceaccount=default;k8s:io.kubernetes.pod.namespace=shop;"
@@ -114,9 +114,9 @@ async fn node(tasks: &Tasks, endpoint: &str, number: u8, file: std::path::PathBu
         loop {
             for change in answers.drain() {
                 let Change::Upsert(row) = change else { continue };
-                // A failure that is tried again is no answer yet.
+                // Ignore failures: the allocator tries them again.
                 if let (Grant::Identity(_), Some(waiter)) = (&row.grant, hearing.lock().remove(&row.labels)) {
-                    // A worker that has gone wants no answer.
+                    // The receiver is gone if its worker has ended.
                     waiter.send(row.grant.clone()).ok();
                 }
             }

@@ -1,7 +1,7 @@
-//! An agent's cold start in a cluster with half a million endpoints: list, decode, table, kernel.
+//! Measures an agent's cold start with 500,000 endpoints: list, decode, fill the table, write to the kernel.
 //!
-//! One etcd serves all. Each stage is a process of its own that goes that far, so a stage costs what its process used more
-//! CPU than the one before; transfer is the process that drops what it lists.
+//! All processes use one etcd. Each stage is measured by a process that stops after it. The stage's cost is the CPU
+//! time that this process used more than that of the stage before. The first stage only lists the keys and drops them.
 
 use anyhow::{Context, Result, ensure};
 
@@ -12,19 +12,19 @@ use crate::server::{Kind, Server, client};
 use crate::store;
 
 const SIZE: Size = Size { ips: 500_000, nodes: 25_000, identities: 25_000 };
-/// Keys of a page where both are to have the same.
+/// Keys in a page, where both sides use the same.
 const PAGE: u32 = 20_000;
-/// As each side names its stages, beside each other.
+/// Each side's names for the stages: Cilium's, then ours.
 const STAGES: [[&str; 4]; 2] = [["list", "decode", "table", "map"], ["list", "table", "merge", "map"]];
-/// The whole way with each side's own pages: the peer's list takes minutes.
+/// Number of runs in which each side uses its own page size. They are few because Cilium's list takes minutes.
 const DEFAULT_PAIRS: usize = 3;
 
-/// What a process has cost when the kernel, or its stage, had everything.
+/// The resources that a process used until its last stage was complete.
 #[derive(Debug, Clone, Copy)]
 struct Cost {
     seconds: f64,
     cpu: f64,
-    /// Anonymous memory a while later, and at the most, in megabytes.
+    /// Anonymous memory 3 s later, and its highest value, in MB.
     memory: (f64, f64),
 }
 
@@ -37,7 +37,7 @@ pub(crate) fn run() -> Result<()> {
     let mut stages: [[Vec<f64>; 4]; 2] = Default::default();
     for pair in 0..pairs() {
         let mut costs = [[None; 4]; 2];
-        // Stage by stage, so that neighbours are of the same minute.
+        // Measure both sides stage by stage, so that compared runs are close in time.
         for at in 0..4 {
             for side in order(pair) {
                 costs[side as usize][at] = Some(cost(&server, side, STAGES[side as usize][at], PAGE)?);
@@ -76,7 +76,7 @@ pub(crate) fn run() -> Result<()> {
     compare("from the start to the last row in the kernel, each with its own pages", "s", Some(0.1), &default)
 }
 
-/// Peer first, ours first, in turns.
+/// Returns the order of the two sides, which alternates.
 fn order(pair: usize) -> [Side; 2] {
     if pair.is_multiple_of(2) { [Side::Cilium, Side::Ours] } else { [Side::Ours, Side::Cilium] }
 }
@@ -88,7 +88,7 @@ fn cost(server: &Server, side: Side, stage: &str, page: u32) -> Result<Cost> {
         ensure!(found(field)? as u64 >= least, "{side:?} has {} {field} of {least}", found(field)?);
     }
     let (seconds, cpu) = (found("seconds")?, found("cpu")?);
-    // What is only needed for the list is given back by then.
+    // By then the memory that only the list needed has been released.
     std::thread::sleep(std::time::Duration::from_secs(3));
     let later = part.ask("costs")?;
     let megabytes = |field: &str| Ok::<_, anyhow::Error>(number(&later, field)? / 1e6);
@@ -100,7 +100,7 @@ fn cost(server: &Server, side: Side, stage: &str, page: u32) -> Result<Cost> {
     Ok(cost)
 }
 
-/// A reader that has everything.
+/// Starts a reader, and returns when it has all keys.
 pub(crate) fn read(server: &Server, side: Side, stage: &str, page: u32) -> Result<Part> {
     let words = match side {
         Side::Cilium => vec![

@@ -1,4 +1,4 @@
-//! What a large cluster in etcd mode has: nodes, identities and addresses in their real shape.
+//! Fills a store with the keys of a large cluster in etcd mode: nodes, identities and addresses in their real format.
 
 use anyhow::Result;
 use bytes::Bytes;
@@ -8,7 +8,7 @@ use kvstore::{Backend, Client, Op, Txn};
 #[path = "../../../reflector/benches/list/entries.rs"]
 mod entries;
 
-/// How much of each.
+/// Number of keys of each kind.
 #[derive(Debug, Clone, Copy)]
 pub(crate) struct Size {
     pub(crate) ips: u64,
@@ -16,17 +16,17 @@ pub(crate) struct Size {
     pub(crate) identities: u64,
 }
 
-/// The cluster that the entries are of.
+/// Name and ID of the cluster that the keys belong to.
 pub(crate) const CLUSTER: (&str, u32) = ("west", 2);
-/// The identity of addresses that are put to be timed: whoever reads them notes when.
+/// Identity of the addresses whose propagation is timed. Readers record when they get them.
 pub(crate) const TIMED: u32 = (2 << 16) + 60_000;
-/// etcd's limit of operations in a transaction.
+/// etcd's default limit of operations in a transaction.
 const BATCH: usize = 128;
 const TRIES: u32 = 5;
-/// Transactions that are out at one time.
+/// Maximum number of simultaneous transactions.
 const AT_ONCE: usize = 8;
 
-/// Writes it all.
+/// Writes all keys.
 pub(crate) async fn fill(client: &Client, size: Size) -> Result<()> {
     let ips = entries::keys(size.ips).into_iter().zip(0..).map(|(key, at)| {
         let value = entries::key_value(&key, at).value;
@@ -38,7 +38,7 @@ pub(crate) async fn fill(client: &Client, size: Size) -> Result<()> {
         let then = batch.iter().map(|(key, value)| Op::Put { key: key.clone(), value: value.clone(), lease: None });
         let txn = Txn { then: then.collect(), ..Txn::default() };
         async move {
-            // A disk that others use may keep a store waiting for longer than the store waits.
+            // On a disk that is shared with others, a write may take longer than the store's time limit.
             for _ in 0..TRIES {
                 if client.txn(txn.clone()).await.is_ok() {
                     return Ok(());

@@ -1,9 +1,9 @@
-//! What a process has used, as one of its parts says it: CPU seconds, anonymous memory now and at the most.
+//! Measures the resources that this process has used: CPU seconds, and its present and highest anonymous memory.
 
 use anyhow::{Context, Result};
 use nix::sys::resource::{UsageWho, getrusage};
 
-/// The fields of a JSON object, as the peer prints them.
+/// Returns the numbers as fields of a JSON object, in the format of Cilium's side.
 pub(crate) fn fields() -> Result<String> {
     let usage = getrusage(UsageWho::RUSAGE_SELF)?;
     let (user, system) = (usage.user_time(), usage.system_time());

@@ -1,6 +1,6 @@
-//! Identities a second: one worker, sixteen, and sixteen nodes that all take the same.
+//! Measures identities allocated per second: with one worker, with 16, and with 16 nodes that request the same ones.
 //!
-//! Both sides on an etcd of their own, and ours on our store as well; limiters are lifted on both.
+//! Each side uses an etcd of its own, and ours is also measured on our store. Rate limits are off on both sides.
 
 use anyhow::{Result, ensure};
 
@@ -10,7 +10,7 @@ use crate::report::{compare, line, median, pairs};
 use crate::server::Kind;
 use crate::store;
 
-/// A name, nodes, workers of each, label sets for the peer and for ours, and the aim: times the peer's rate.
+/// Name, nodes, workers per node, label sets for Cilium and for us, and the goal as a multiple of Cilium's rate.
 struct Case {
     name: &'static str,
     nodes: u32,
@@ -19,7 +19,7 @@ struct Case {
     aim: f64,
 }
 
-/// The peer's take milliseconds each, ours a fraction: both are to run for seconds.
+/// Cilium needs milliseconds for each identity, and we a fraction of one. The numbers let both run for seconds.
 const CASES: [Case; 3] = [
     Case { name: "one worker", nodes: 1, workers: 1, sets: [1000, 4000], aim: 5.0 },
     Case { name: "16 workers", nodes: 1, workers: 16, sets: [2000, 10_000], aim: 20.0 },

@@ -1,4 +1,4 @@
-//! A process that plays a part: Cilium's packages, or ours. It prints its answers as lines, and "end" after each.
+//! Runs one side of a comparison, Cilium's packages or ours, as a process. The line "end" follows each answer.
 
 use std::io::{BufRead, BufReader, Lines, Write};
 use std::process::{Child, ChildStdin, ChildStdout, Command, Stdio};
@@ -14,12 +14,12 @@ pub(crate) enum Side {
     Ours,
 }
 
-/// A running part. Dropping it ends it.
+/// The process of one side. Dropping it stops it.
 pub(crate) struct Part {
     child: Child,
     input: ChildStdin,
     output: Lines<BufReader<ChildStdout>>,
-    /// What it said when it had begun.
+    /// Its first answer, after it has started.
     pub(crate) began: Vec<String>,
 }
 
@@ -51,7 +51,7 @@ impl Part {
             match line.as_str() {
                 "end" => return Ok(lines),
                 failed if failed.starts_with("error") => bail!("{failed}"),
-                // The peer's warnings.
+                // Warnings of Cilium's side.
                 complaint if complaint.starts_with("complaint") => eprintln!("{complaint}"),
                 _ => lines.push(line),
             }
@@ -62,20 +62,20 @@ impl Part {
 
 impl Drop for Part {
     fn drop(&mut self) {
-        // It may have ended by itself.
+        // The process may have ended already.
         let _ = self.child.kill();
         let _ = self.child.wait();
     }
 }
 
-/// A number of the JSON object that is the first line of an answer.
+/// Returns a number from the JSON object in the first line of an answer.
 pub(crate) fn number(answer: &[String], field: &str) -> Result<f64> {
     let line = answer.first().context("an empty answer")?;
     let object: Value = serde_json::from_str(line).with_context(|| line.clone())?;
     object[field].as_f64().with_context(|| format!("no {field} in {line}"))
 }
 
-/// Plays a part of ours: what it says at first, and then an answer to each line.
+/// Runs our side of a comparison: prints the first answer, and then an answer to each line of input.
 pub(crate) fn play(first: String, mut answer: impl FnMut(&str) -> Result<String>) -> Result<()> {
     println!("{first}\nend");
     for line in std::io::stdin().lines() {

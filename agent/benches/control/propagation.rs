@@ -1,6 +1,7 @@
-//! A put to the row in a reader's kernel: etcd with Cilium's watch and map, etcd with ours, our store with ours.
+//! Measures the time from a put until a reader's kernel has the row: etcd with Cilium's watch and map, etcd with ours,
+//! and our store with ours.
 //!
-//! One client writes for all. The reader notes when the kernel had taken the row, by the machine's clock.
+//! One client does all writes. The reader records when the kernel accepted the row, by the machine's monotonic clock.
 
 use std::collections::BTreeMap;
 use std::net::Ipv4Addr;
@@ -19,29 +20,29 @@ use crate::report::{compare, line, median, pairs, percentile};
 use crate::server::{Kind, client};
 use crate::store;
 
-/// Changes a second, and how many are timed.
+/// Changes per second, and the number of changes that are timed.
 const RATES: [(u64, u32); 2] = [(50, 500), (500, 2000)];
-/// Other addresses in the cluster.
+/// Number of other addresses in the cluster.
 const OTHERS: [u64; 2] = [0, 50_000];
 const WAYS: [(Kind, Side); 3] = [(Kind::Etcd, Side::Cilium), (Kind::Etcd, Side::Ours), (Kind::Ours, Side::Ours)];
 const NAMES: [&str; 3] = ["etcd and Cilium", "ours on etcd", "ours on our store"];
-/// Of ours on etcd and on our store against the peer.
+/// Goals for our side on etcd and on our store, as a share of Cilium's time.
 const AIMS: [f64; 2] = [0.8, 0.5];
-/// Puts before those that count.
+/// Number of puts before the timed ones.
 const WARM: u32 = 100;
 
-/// Milliseconds.
+/// Times in milliseconds.
 #[derive(Debug, Clone, Copy, Default)]
 struct Times {
     put: f64,
     p50: f64,
     p99: f64,
-    /// Of the reader, in microseconds a change.
+    /// CPU time of the reader for one change, in microseconds.
     cpu: f64,
 }
 
 pub(crate) fn run() -> Result<()> {
-    // By others, rate, and way.
+    // Keyed by the number of other addresses and the rate. Each entry has the times of all three combinations.
     let mut found: BTreeMap<(u64, u64), Vec<[Times; 3]>> = BTreeMap::new();
     for pair in 0..pairs() {
         for others in OTHERS {
@@ -77,7 +78,7 @@ pub(crate) fn run() -> Result<()> {
     Ok(())
 }
 
-/// One way at each rate.
+/// Measures one combination at each rate.
 fn take(way: usize, others: u64) -> Result<Vec<Times>> {
     let (kind, side) = WAYS[way];
     let server = store(kind)?;
@@ -133,7 +134,7 @@ struct Put {
     answered: i64,
 }
 
-/// Addresses at a rate, each once.
+/// Puts addresses at a fixed rate, each once.
 async fn put(client: &Client, octet: u8, rate: u64, count: u32) -> Result<Vec<Put>> {
     let mut beat = interval(Duration::from_micros(1_000_000 / rate));
     beat.set_missed_tick_behavior(MissedTickBehavior::Burst);

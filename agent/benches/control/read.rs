@@ -1,5 +1,5 @@
-//! Our read side of an agent, from the cluster's store to the kernel's map: the parts that the agent itself runs, as far
-//! as a stage says. Stages are told apart by what they cost more.
+//! Our side of the reading benchmark: the agent's own parts, from the cluster's store to the kernel's map, up to a
+//! given stage. A stage's cost is the difference from the stage before.
 
 use std::collections::BTreeMap;
 use std::net::{IpAddr, Ipv4Addr};
@@ -8,7 +8,7 @@ use std::sync::Arc;
 use std::time::{Duration, Instant};
 
 use anyhow::{Context, Result, bail};
-use datapath::{Journal, Listener, Seen};
+use datapath::{Journal, Listener, RowSubject};
 use kvstore::{Backend, Event, follow};
 use model::{ClusterId, ClusterIdLayout, ClusterName, Source};
 use nix::time::{ClockId, clock_gettime};
@@ -21,15 +21,15 @@ use tokio::sync::watch;
 
 use crate::{content::CLUSTER, costs, part, server};
 
-/// The node that reads, which has no pods.
+/// Address of the node that reads. It has no pods.
 const OWN: Ipv4Addr = Ipv4Addr::new(192, 0, 2, 1);
 const ROUTER: Ipv4Addr = Ipv4Addr::new(10, 250, 0, 1);
-/// Addresses of pods and of nodes.
+/// Room for the addresses of pods and of nodes.
 const IPCACHE_MAX: u32 = 1 << 20;
 
 struct Table<R: Row>(Writer<R>, Reader<R>);
 
-/// What flows from the store to the kernel.
+/// The tables between the store and the kernel.
 struct Tables {
     nodes: Table<NodeRow>,
     identities: Table<Identity>,
@@ -37,34 +37,34 @@ struct Tables {
     ipcache: Table<IpcacheRow>,
     policy: Table<PolicyMapRow>,
     progress: Table<PolicyProgress>,
-    // A node without pods, rules and services.
+    // These stay empty: the node has no pods, rules or services.
     endpoints: Table<Endpoint>,
     frontends: Table<Frontend>,
     realized: Table<Realized>,
 }
 
-/// When addresses were in the kernel, by the monotonic clock.
+/// Records when the kernel accepted each address, by the monotonic clock.
 #[derive(Default)]
 struct Stamps(Mutex<Option<BTreeMap<IpAddr, i64>>>);
 
 impl Listener for Stamps {
-    fn listens(&self) -> bool {
+    fn is_listening(&self) -> bool {
         self.0.lock().is_some()
     }
 
-    fn hear(&self, seen: Seen) {
-        if let (Seen::Prefix(prefix), Some(stamps)) = (seen, &mut *self.0.lock()) {
+    fn row_written(&self, subject: RowSubject) {
+        if let (RowSubject::Prefix(prefix), Some(stamps)) = (subject, &mut *self.0.lock()) {
             stamps.insert(prefix.addr(), monotonic());
         }
     }
 }
 
-/// Nanoseconds since the machine started, the same for every process.
+/// Returns nanoseconds since the machine started. All processes see the same clock.
 pub(crate) fn monotonic() -> i64 {
     clock_gettime(ClockId::CLOCK_MONOTONIC).map_or(0, |now| now.tv_sec() * 1_000_000_000 + now.tv_nsec())
 }
 
-/// `ENDPOINT STAGE PAGE`, and then "stamps" and "costs" as the peer knows them.
+/// Runs with the arguments `ENDPOINT STAGE PAGE`, and then reads commands such as `stamps`, like Cilium's side.
 pub(crate) fn play(words: &[String]) -> Result<()> {
     let [endpoint, stage, page] = words else { bail!("read ENDPOINT STAGE PAGE") };
     let started = Instant::now();
@@ -101,7 +101,7 @@ pub(crate) fn play(words: &[String]) -> Result<()> {
     })
 }
 
-/// Takes what the store sends, and drops it.
+/// Reads all keys from the store and drops them.
 async fn list(store: &Arc<dyn Backend>) -> Result<(usize, usize, usize)> {
     let count = |prefix: String| {
         let (mut follower, driver) = follow(Arc::clone(store), prefix);
@@ -176,7 +176,7 @@ async fn read(
     Ok((ips, nodes, identities))
 }
 
-/// How the cluster's own store is read.
+/// Returns an import of the cluster's own store.
 pub(crate) fn import(store: Arc<dyn Backend>, cluster: ClusterName) -> Import {
     Import {
         store,
@@ -188,13 +188,13 @@ pub(crate) fn import(store: Arc<dyn Backend>, cluster: ClusterName) -> Import {
         alarms: table().0,
         metrics: Metrics::unregistered(),
         health: StoreHealth::new(Duration::from_secs(900)),
-        border: None,
+        validator: None,
         exporter: None,
         quota: usize::MAX,
     }
 }
 
-/// Claims become rows, each after policy has seen its identity.
+/// Starts policy and ipcache. An address becomes an ipcache row after policy has processed its identity.
 fn merge(tasks: &Tasks, tables: &Tables, cluster: ClusterName) -> Result<()> {
     let inputs = policy::Inputs {
         rules: table().1,
@@ -227,7 +227,7 @@ fn merge(tasks: &Tasks, tables: &Tables, cluster: ClusterName) -> Result<()> {
     Ok(())
 }
 
-/// Rows become what the kernel has.
+/// Starts the datapath, which writes the rows to the kernel.
 fn write(
     tasks: &Tasks,
     tables: &Tables,

@@ -1,4 +1,4 @@
-//! A store: etcd, or ours, on a data directory of its own.
+//! Runs a store, either etcd or ours, with a data directory of its own.
 
 use std::process::{Child, Command, Stdio};
 use std::sync::Arc;
@@ -14,7 +14,7 @@ pub(crate) enum Kind {
     Ours,
 }
 
-/// A running store. Dropping it ends it.
+/// A running store. Dropping it stops it.
 pub(crate) struct Server {
     child: Child,
     pub(crate) url: String,
@@ -22,7 +22,7 @@ pub(crate) struct Server {
 }
 
 impl Server {
-    /// One that lets clients in as `flags` say, and may not answer yet.
+    /// Starts a store. `flags` set how it authenticates clients. It may not answer yet.
     pub(crate) fn spawn(kind: Kind, scheme: &str, flags: &[String]) -> Result<Self> {
         let data = tempfile::Builder::new().prefix("causeway-bench-").tempdir()?;
         let port = |at: &str| -> Result<u16> { Ok(std::net::TcpListener::bind(at)?.local_addr()?.port()) };
@@ -48,7 +48,7 @@ impl Server {
         Ok(Self { child, url, _data: data })
     }
 
-    /// Itself, once it answers a client of this store.
+    /// Waits until the server answers a client of `store`.
     pub(crate) fn answering(self, store: &str) -> Result<Self> {
         let began = Instant::now();
         let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build()?;
@@ -65,20 +65,21 @@ impl Server {
 
 impl Drop for Server {
     fn drop(&mut self) {
-        // It may have ended by itself.
+        // The process may have ended already.
         let _ = self.child.kill();
         let _ = self.child.wait();
     }
 }
 
-/// A client without limits, but for the keys of a page. The store is a URL, or a client file.
+/// Connects a client without rate limits. `page` is the number of keys in a page of a list; 0 sizes pages by bytes.
+/// `store` is a URL or the path of a client file.
 pub(crate) async fn client(store: &str, page: u32) -> Result<Arc<Client>> {
     let named = if store.contains("://") { "address" } else { "config" };
     let options = format!("etcd.{named}={store},etcd.qps=0,etcd.limit={page}");
     Ok(kvstore::Options::parse(&options)?.connect().await?)
 }
 
-/// A program that `cargo xtask bench` has built.
+/// Returns the path of a program that `cargo xtask bench` has built.
 pub(crate) fn binary(variable: &str) -> Result<std::path::PathBuf> {
     let path = std::env::var_os(variable).map(Into::into);
     path.with_context(|| format!("{variable} names no binary: run cargo xtask bench control"))

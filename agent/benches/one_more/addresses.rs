@@ -1,4 +1,4 @@
-//! The cores of an import, of the merge and of the datapath over their tables, as the drivers run them.
+//! Runs the cores of import, ipcache and datapath with their tables, in the same way as the drivers.
 
 use std::time::Instant;
 
@@ -31,7 +31,7 @@ impl Addresses {
             origin: Origin::new(Source::ClusterMesh, west),
             cluster_id: ClusterId::try_new(2).unwrap(),
             layout: ClusterIdLayout::Max255,
-            border: None,
+            validator: None,
         };
         let (ips, ipcache) = (table(), table());
         let tables = datapath::Tables {

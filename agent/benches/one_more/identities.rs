@@ -1,4 +1,4 @@
-//! The cores of an import and of policy over their table, with rules that select a few identities each.
+//! Runs the cores of import and policy with their table. Each rule selects a few identities.
 
 use std::sync::Arc;
 use std::time::Instant;
@@ -19,7 +19,7 @@ pub(crate) struct Identities {
     policy: policy::Core,
 }
 
-/// Rules of a local identity, each of which selects the identities of one team.
+/// Number of rules for a local identity. Each selects the identities of one team.
 const RULES: usize = 100;
 const TEAMS: u64 = 300;
 const FIRST: u64 = 2 << 16;
@@ -84,7 +84,7 @@ fn rule(team: usize) -> Rule {
     }
 }
 
-/// An identity of one of many teams.
+/// Returns the key of an identity, which belongs to one of many teams.
 pub(crate) fn key_value(at: u64) -> KeyValue {
     let prefix = wire::identity::id_prefix(wire::Source::State);
     let labels = format!(

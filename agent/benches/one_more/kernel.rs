@@ -1,4 +1,4 @@
-//! A kernel that takes everything and keeps nothing: what a map costs is the kernel's, and measured elsewhere.
+//! A fake kernel that accepts all writes and stores nothing. The cost of real maps is measured elsewhere.
 
 use datapath::MapId;
 use datapath::kernel::{Kernel, Pair, Result};

@@ -1,4 +1,4 @@
-//! `/endpoint`: the pods of this node.
+//! Serves `/endpoint`: the pods of this node.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -16,7 +16,7 @@ use tables::{Endpoint, EndpointState, MacAddr, PolicyKey};
 use super::{Failure, Shared};
 use crate::database::Tables;
 
-/// How long a delete waits for the datapath to let go before the addresses stay reserved.
+/// Longest time that a delete waits until the datapath has removed the endpoint. After it, the addresses stay reserved.
 const LET_GO: Duration = Duration::from_secs(5);
 
 pub(super) async fn list(State(shared): State<Arc<Shared>>) -> Json<Vec<api::Endpoint>> {
@@ -37,8 +37,8 @@ pub(super) async fn create(
     Path(_id): Path<String>,
     Json(request): Json<api::EndpointChangeRequest>,
 ) -> Result<(StatusCode, Json<api::Endpoint>), Failure> {
-    // Whoever deleted it while nobody answered did so before this request.
-    super::deletes::forget(&shared.delete_queue, &request.interface_name);
+    // A delete that CNI queued for this interface was meant for an earlier endpoint.
+    super::delete_queue::forget(&shared.delete_queue, &request.interface_name);
     let mac = |text: &str| text.parse::<MacAddr>().map_err(|error| Failure::new(StatusCode::BAD_REQUEST, error));
     let request = CreateRequest {
         container_id: request.container_id.into(),
@@ -52,6 +52,7 @@ pub(super) async fn create(
         ipv6: request.addressing.ipv6,
         namespace: request.k8s_namespace.into(),
         pod_name: request.k8s_pod_name.into(),
+        pod_uid: Some(request.k8s_uid).filter(|uid| !uid.is_empty()).map(Into::into),
         labels: given_labels(&request.labels).map_err(|error| Failure::new(StatusCode::BAD_REQUEST, error))?,
         named_ports: named_ports(&request.named_ports).map_err(|error| Failure::new(StatusCode::BAD_REQUEST, error))?,
     };
@@ -59,7 +60,7 @@ pub(super) async fn create(
         let status = match error {
             CreateError::AddressInUse { .. } => StatusCode::CONFLICT,
             CreateError::TooMany(_) => StatusCode::INSUFFICIENT_STORAGE,
-            // The runtime shall try again: the CNI plugin answers these with code 11.
+            // The container runtime should try again: the CNI plugin turns this status into code 11.
             _ => StatusCode::SERVICE_UNAVAILABLE,
         };
         Failure::new(status, error)
@@ -69,7 +70,7 @@ pub(super) async fn create(
     Ok((StatusCode::CREATED, Json(show(&shared, &row))))
 }
 
-/// Labels with source k8s: a pod is not given those of another source.
+/// Parses labels. Their source is always k8s, because pods get no labels of other sources here.
 fn given_labels(labels: &[String]) -> Result<GivenLabels, InvalidGivenLabel> {
     let pair = |label: &String| {
         let label = label.strip_prefix("k8s:").unwrap_or(label);
@@ -81,7 +82,7 @@ fn given_labels(labels: &[String]) -> Result<GivenLabels, InvalidGivenLabel> {
 
 fn named_ports(ports: &[String]) -> Result<Vec<NamedPort>, InvalidNamedPort> {
     let mut ports = ports.iter().map(|port| port.parse()).collect::<Result<Vec<NamedPort>, _>>()?;
-    // As those of a Pod object.
+    // In the same order as the ports of a Pod object.
     ports.sort_by(|a, b| a.name.cmp(&b.name));
     Ok(ports)
 }
@@ -90,16 +91,16 @@ pub(super) async fn remove(State(shared): State<Arc<Shared>>, Path(id): Path<Str
     disconnect(&shared, &id).await.map(|()| StatusCode::OK)
 }
 
-/// Deletes an endpoint; returns when its addresses may be given to another.
+/// Deletes an endpoint. Returns when its addresses may be given to another pod.
 pub(super) async fn disconnect(shared: &Shared, id: &str) -> Result<(), Failure> {
     let row = match find(shared, id) {
         Ok(row) => row,
         Err(absent) => {
-            // An ADD that was killed before it made its endpoint left addresses behind.
+            // An ADD that was killed before it created its endpoint may have left addresses allocated.
             if let Some(attachment) = id.strip_prefix("cni-attachment-id:")
                 && let Err(error) = shared.ipam.lock().release_attachment(attachment)
             {
-                tracing::error!(attachment, %error, "addresses stay reserved");
+                tracing::error!(attachment, %error, "cannot release the addresses of a deleted pod");
             }
             return Err(absent);
         }
@@ -107,7 +108,7 @@ pub(super) async fn disconnect(shared: &Shared, id: &str) -> Result<(), Failure>
     shared.endpoints.delete(row.id).await;
     let gone = shared.tables.realized.read.wait_for(|realized| realized.get(&row.id).is_none());
     if tokio::time::timeout(LET_GO, gone).await.is_err() {
-        tracing::error!(endpoint = %row.id, "the datapath does not let go: the addresses stay reserved");
+        tracing::error!(endpoint = %row.id, "the datapath still uses a deleted endpoint: its addresses stay reserved");
         return Err(Failure::new(
             StatusCode::SERVICE_UNAVAILABLE,
             format!("endpoint {} is still in the datapath", row.id),
@@ -115,13 +116,13 @@ pub(super) async fn disconnect(shared: &Shared, id: &str) -> Result<(), Failure>
     }
     for ip in row.ips() {
         if let Err(error) = shared.ipam.lock().release(ip) {
-            tracing::error!(%ip, %error, "address stays reserved");
+            tracing::error!(%ip, %error, "cannot release an address");
         }
     }
     Ok(())
 }
 
-/// The endpoint's changes; of a deleted one too, by its number, for as long as they are kept.
+/// Returns the endpoint's log. A deleted endpoint is found by its number, as long as its log is kept.
 pub(super) async fn log(
     State(shared): State<Arc<Shared>>,
     Path(id): Path<String>,
@@ -134,7 +135,7 @@ pub(super) async fn log(
     Ok(Json(log))
 }
 
-/// The endpoint's parts: its state, its rows in the kernel, its policy.
+/// Checks the endpoint's parts: its state, its rows in the kernel, and its policy.
 pub(super) async fn health(
     State(shared): State<Arc<Shared>>,
     Path(id): Path<String>,
@@ -149,7 +150,7 @@ pub(super) async fn health(
     if !enforced {
         let is = realized.map_or_else(|| "none".to_owned(), |identity| identity.to_string());
         let shall = row.identity.map_or_else(|| "none yet".to_owned(), |identity| identity.to_string());
-        problems.push(format!("the kernel enforces identity {is}, and it shall be {shall}"));
+        problems.push(format!("the kernel enforces identity {is} instead of {shall}"));
     }
     let mut kernel = datapath::kernel::Pinned::new(&shared.bpf_root);
     let rows = match datapath::dump::endpoints(&mut kernel) {
@@ -165,7 +166,7 @@ pub(super) async fn health(
     }
     let locked = rows.iter().any(|there| there.locked_down);
     if locked {
-        problems.push("it is locked down: its policy does not fit the kernel's map".to_owned());
+        problems.push("all its traffic is denied, because its policy does not fit the kernel's map".to_owned());
     }
     let word = |good: bool, failed: bool| match (good, failed) {
         (_, true) => "Failure",
@@ -182,7 +183,7 @@ pub(super) async fn health(
     }))
 }
 
-/// An endpoint by `7`, `cilium-local:7`, `container-id:<id>`, `cni-attachment-id:<id>:<interface>` or
+/// Finds an endpoint by `7`, `cilium-local:7`, `container-id:<id>`, `cni-attachment-id:<id>:<interface>` or
 /// `pod-name:<namespace>:<name>`.
 fn find(shared: &Shared, id: &str) -> Result<statedb::RowRef<Endpoint>, Failure> {
     let snapshot = shared.tables.endpoints.read.snapshot();
@@ -240,7 +241,7 @@ fn show(shared: &Shared, row: &Endpoint) -> api::Endpoint {
     }
 }
 
-/// A direction is enforced when nothing allows every packet of every peer.
+/// Returns whether policy is enforced in a direction: it is, unless one rule allows all packets of all peers.
 pub(crate) fn enforced(tables: &Tables, set: NumericIdentity, direction: Direction) -> bool {
     let port = PortProto::new(0, Protocol::Any);
     let key = PolicyKey { set, direction, remote: NumericIdentity::UNKNOWN, port };

@@ -1,4 +1,4 @@
-//! `/policy/explain?src=&dst=&port=`: verdicts in words, and what the kernel's map says beside them.
+//! Serves `/policy/explain?src=&dst=&port=`: verdicts with their reasons, and the verdict of the kernel's map.
 
 mod entity;
 mod party;
@@ -12,12 +12,14 @@ use axum::extract::{Query, State};
 use axum::http::StatusCode;
 use model::{Direction, NumericIdentity, PortProto, Protocol, RuleResource};
 use policy::explain::{Explanation, Party, Question, Reason, explain};
+use tables::RefusedPolicy;
 
 use self::entity::find_each;
 use self::party::{Found, find};
-use super::{Failure, Shared};
+use super::{Failure, Shared, refused};
+use crate::refused_policies::{is_meant_for, title};
 
-/// Backends of a service that are explained: they nearly always share one identity.
+/// Maximum number of a service's backends that are explained. They nearly always have the same identity.
 const BACKENDS: usize = 8;
 
 pub(super) async fn trace(
@@ -54,14 +56,14 @@ pub(super) async fn trace(
     Ok(Json(traces))
 }
 
-/// `80`, `80/TCP`, `8/ICMP`; `0/ANY` for every packet.
+/// Parses `80`, `80/TCP` or `8/ICMP`; `0/ANY` means every packet.
 fn port(text: &str) -> Result<PortProto, String> {
     let (number, proto) = text.split_once('/').unwrap_or((text, "TCP"));
     let bad = || format!("{text:?} is not a port such as 80, 53/UDP or 8/ICMP");
     Ok(PortProto::new(number.parse().map_err(|_| bad())?, proto.parse::<Protocol>().map_err(|_| bad())?))
 }
 
-/// The parties behind a service's address; the party itself when it is none.
+/// Returns the parties behind a service's address, or the party itself if it is not a service.
 fn behind_service(
     shared: &Shared,
     party: Found,
@@ -106,7 +108,7 @@ fn show(found: &Found) -> TraceParty {
     }
 }
 
-/// The verdict of one party's policy on the other.
+/// Returns the verdict of one party's policy on the other.
 fn direction(
     shared: &Shared,
     kernel: &mut datapath::kernel::Pinned,
@@ -121,6 +123,7 @@ fn direction(
         decided_by: Vec::new(),
         also_allowed_by: Vec::new(),
         enforced_by: Vec::new(),
+        refused: Vec::new(),
         near: Vec::new(),
         advice: Vec::new(),
         kernel: None,
@@ -129,41 +132,56 @@ fn direction(
     let pod = !identity.is_reserved() || identity == NumericIdentity::INIT || !subject.party.labels.is_empty();
     let reserved = identity.reserved().filter(|_| identity != NumericIdentity::INIT && identity.get() != 0);
     if let Some(reserved) = reserved {
-        return plain(TraceVerdict::Allowed, format!("{reserved} is no pod: policy does not bind it"));
+        return plain(TraceVerdict::Allowed, format!("{reserved} is not a pod, so policy does not apply to it"));
     }
     if !pod {
-        return plain(TraceVerdict::Allowed, "no identity is known for it, and none of its policy".to_owned());
+        return plain(TraceVerdict::Allowed, "its identity and its policy are unknown".to_owned());
     }
     let own = &shared.policy.cluster;
     if let Some(cluster) = subject.party.labels.cluster().filter(|cluster| *cluster != &**own) {
         let reason =
-            format!("cluster {cluster} decides by its own rules: ask `causeway policy explain` on a node there");
+            format!("cluster {cluster} applies its own policies: run `causeway policy explain` on a node there");
         return plain(TraceVerdict::Elsewhere, reason);
     }
     let rules = shared.tables.rules.read.snapshot();
     let rules: Vec<_> = rules.iter().map(|row| Arc::clone(&row.rule)).collect();
     let question = Question { subject: subject.party.clone(), direction, remote: remote.party.clone(), port };
     let explained = explain(&question, &rules, &shared.policy);
-    let mut answer = in_words(&question, explained);
+    let refused = shared.tables.refused_policies.read.snapshot();
+    let refused = refused.iter().map(|row| &**row).filter(|row| is_meant_for(row, &subject.party.labels, direction));
+    let mut answer = in_words(&question, explained, &refused.collect::<Vec<_>>());
     if subject.endpoint.is_some() {
         let verdict = |allowed| if allowed { TraceVerdict::Allowed } else { TraceVerdict::Denied };
         let found = datapath::dump::verdict(kernel, identity.get(), direction, remote.party.identity.get(), port);
         answer.kernel = found.ok().flatten().map(verdict);
         if shared.health.datapath.borrow().overflowed.iter().any(|overflow| overflow.set == identity.get()) {
             answer.verdict = TraceVerdict::Denied;
-            answer.reason = "its policy does not fit the kernel's map: the endpoint is locked down".to_owned();
+            answer.reason = "its policy does not fit the kernel's map, so all its traffic is denied".to_owned();
             answer.advice = vec!["fewer rules, or rules that select fewer identities".to_owned()];
         }
     }
     answer
 }
 
-fn in_words(question: &Question, explained: Explanation) -> TraceDirection {
+/// Describes a verdict. `refused` are the refused policies that apply to the subject.
+fn in_words(question: &Question, explained: Explanation, refused: &[&RefusedPolicy]) -> TraceDirection {
     let (direction, port) = (question.direction, question.port);
     let peer = peer(&question.remote);
     let reason = match explained.reason {
         Reason::Disabled => "policy is not enforced: the agent runs with --enable-policy=never".to_owned(),
-        Reason::NotEnforced => format!("no rule selects it for {direction}: nothing is enforced"),
+        Reason::NotEnforced => match refused {
+            [] => format!("no rule selects it for {direction}: nothing is enforced"),
+            [policy] => {
+                let policy = title(policy);
+                format!("no rule in force selects it for {direction}, and {policy} is refused: nothing is enforced")
+            }
+            all => {
+                let all = all.len();
+                format!(
+                    "no rule in force selects it for {direction}, and {all} policies for it are refused: nothing is enforced"
+                )
+            }
+        },
         Reason::NoDefaultDeny => format!("the rules that select it for {direction} deny nothing by default"),
         Reason::LocalHost => "the host reaches its own pods (--allow-localhost)".to_owned(),
         Reason::Rule => format!("a rule allows {peer} on {port}"),
@@ -180,6 +198,7 @@ fn in_words(question: &Question, explained: Explanation) -> TraceDirection {
         decided_by: texts(explained.decided_by),
         also_allowed_by: texts(explained.also),
         enforced_by: texts(explained.enforced_by),
+        refused: refused.iter().map(|policy| refused::line(policy)).collect(),
         near: explained.near.iter().map(|near| format!("{} {}", near.rule, near.why)).collect(),
         advice: explained.advice,
         kernel: None,
@@ -193,3 +212,6 @@ fn peer(party: &Party) -> String {
         (None, number) => format!("identity {number}"),
     }
 }
+
+#[cfg(test)]
+mod tests;

@@ -1,4 +1,4 @@
-//! `/ipam`: addresses of pods.
+//! Serves `/ipam`: addresses for pods.
 
 use std::collections::BTreeMap;
 use std::net::IpAddr;
@@ -12,13 +12,13 @@ use ipam::{IpamError, PoolNames};
 
 use super::{Failure, Shared};
 
-/// How long a pod waits for a range of its pool: the operator looks every two seconds.
+/// Longest time that a pod waits for a new range of its pool. The operator checks for requests every 2 s.
 const RANGES: Duration = Duration::from_secs(10);
 
-/// Between two looks for it.
+/// Time between two attempts to allocate an address during this wait.
 const AGAIN: Duration = Duration::from_millis(100);
 
-/// How long the object of a pod is waited for, as for its identity.
+/// Longest wait for the Pod object, the same as for the pod's identity.
 const POD: Duration = Duration::from_secs(5);
 
 pub(super) async fn usage(State(shared): State<Arc<Shared>>) -> Json<api::IpamUse> {
@@ -31,7 +31,7 @@ pub(super) async fn usage(State(shared): State<Arc<Shared>>) -> Json<api::IpamUs
         ipam.has_family(ipv4)
             && ipam.ranges().filter(of_family).all(|(_, pool)| pool.owners().len() as u128 >= pool.capacity())
     };
-    // Of pools there are further ranges, as long as the operator has some.
+    // With pools, the operator adds further ranges, so the node's present ones are not the limit.
     let full = [(true, "IPv4"), (false, "IPv6")].into_iter().find(|(ipv4, _)| !shared.of_pools && is_full(*ipv4));
     let exhausted = full.map(|(_, family)| format!("every {family} address of this node's range is in use"));
     Json(api::IpamUse { reservations, exhausted })
@@ -50,7 +50,7 @@ pub(super) async fn allocate(
         let answer = shared.ipam.lock().allocate(owner, &pools);
         match answer {
             Ok(lease) => break lease,
-            // A further range is on its way, when there is one.
+            // The operator may be about to add a range.
             Err(IpamError::Exhausted(_) | IpamError::NoRange { .. })
                 if shared.of_pools && runtime::now() < deadline =>
             {
@@ -73,7 +73,7 @@ pub(super) async fn allocate(
 pub(super) async fn release(State(shared): State<Arc<Shared>>, Path(ip): Path<String>) -> Result<StatusCode, Failure> {
     let bad = |_| Failure::new(StatusCode::BAD_REQUEST, format!("{ip:?} is not an address"));
     let ip: IpAddr = ip.parse().map_err(bad)?;
-    // An address of a living endpoint goes with it, never before: its traffic would reach the next owner.
+    // An endpoint's address is released only with the endpoint. Otherwise the next owner would get its traffic.
     if let Some(holder) = shared.tables.endpoints.read.snapshot().iter().find(|row| row.ips().any(|held| held == ip)) {
         return Err(Failure::new(StatusCode::CONFLICT, format!("{ip} is in use by endpoint {}", holder.id)));
     }
@@ -83,7 +83,7 @@ pub(super) async fn release(State(shared): State<Arc<Shared>>, Path(ip): Path<St
     }
 }
 
-/// A pod that waits for a range. Whoever gives up, or is not listened to any more, needs none.
+/// A pod that waits for an address. Dropping this withdraws its demand: it got an address, gave up, or disconnected.
 struct Asking<'a> {
     shared: &'a Shared,
     owner: &'a str,
@@ -95,14 +95,14 @@ impl Drop for Asking<'_> {
     }
 }
 
-/// The pools that the Pod or its Namespace names.
+/// Returns the address pools that the Pod or its Namespace names.
 async fn pools(shared: &Shared, owner: &str) -> PoolNames {
     let mut names = PoolNames::default();
     let pod = owner.split(':').next().and_then(|pod| pod.split_once('/'));
     let Some((namespace, name)) = pod.filter(|_| shared.of_pools) else { return names };
     let key = (namespace.into(), name.into());
     let pods = &shared.tables.pods.read;
-    // Its object may be on its way.
+    // The Pod object may arrive a moment later than the request.
     tokio::time::timeout(POD, pods.wait_for(|pods| pods.get(&key).is_some())).await.ok();
     let of_pod = pods.snapshot().get(&key).map(|pod| pod.pools.clone()).unwrap_or_default();
     let namespaces = shared.tables.namespaces.read.snapshot();

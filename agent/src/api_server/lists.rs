@@ -1,4 +1,4 @@
-//! Lists of everything else.
+//! Serves lists of identities, addresses, nodes, Services, policies and selectors.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -71,7 +71,7 @@ fn node_of(node: &Node) -> api::Node {
 }
 
 pub(super) async fn services(State(shared): State<Arc<Shared>>) -> Json<Vec<api::Service>> {
-    // Numbers are the kernel's; without its maps a service has none yet.
+    // The kernel's maps hold the numbers of Services. Without the maps they are left out.
     let mut kernel = datapath::kernel::Pinned::new(&shared.bpf_root);
     let numbers: BTreeMap<_, _> = datapath::dump::services(&mut kernel)
         .unwrap_or_default()
@@ -118,7 +118,7 @@ pub(super) async fn policy(State(shared): State<Arc<Shared>>) -> Json<Vec<api::P
     Json(shared.tables.rules.read.snapshot().iter().map(|row| entry(row)).collect())
 }
 
-/// `from or to WHOM on PORTS`.
+/// Formats a rule as `PEERS on PORTS`.
 fn line_of(entry: &RuleEntry) -> String {
     let peer = |peer: &model::Peer| match peer {
         model::Peer::Endpoints(selector) => selector.to_string(),

@@ -1,4 +1,4 @@
-//! `/map`: the kernel's maps and what was written to them.
+//! Serves `/map`: the kernel's maps, and the changes that were written to them.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;

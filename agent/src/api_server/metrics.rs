@@ -1,4 +1,4 @@
-//! `/metrics?pattern=`: what Prometheus would be told, as JSON.
+//! Serves `/metrics?pattern=`: the same metrics as for Prometheus, as JSON.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;

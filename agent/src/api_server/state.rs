@@ -1,4 +1,4 @@
-//! `/healthz`, `/config`, `/config/options` and `/statedb`.
+//! Serves `/healthz`, `/config`, `/config/options` and `/statedb`.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;

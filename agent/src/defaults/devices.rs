@@ -1,18 +1,19 @@
-//! `--devices`: names, or patterns as Cilium has them: `eth+` is every name that begins with `eth`, and `!eth1` is not eth1.
+//! Parses `--devices`: names or Cilium's patterns. `eth+` matches names that begin with `eth`; `!eth1` excludes eth1.
 
-/// Whether a list says more than one name.
+/// Returns whether the list is more than a single name.
 pub(super) fn is_pattern(list: &str) -> bool {
     list.contains([',', '+', '!'])
 }
 
-/// The device of a list: the preferred one if it is meant, else the first that is.
+/// Returns the device to use: the preferred one if the list matches it, else the first that matches.
 pub(super) fn choose<'a>(list: &str, devices: &[&'a str], preferred: Option<&str>) -> Option<&'a str> {
     let mut meant = devices.iter().copied().filter(|device| means(list, device));
     let first = meant.next()?;
     std::iter::once(first).chain(meant).find(|device| Some(*device) == preferred).or(Some(first))
 }
 
-/// The first part that fits a name decides. Who only says what is not meant means all others.
+/// Returns whether the list matches a device. The first part that fits its name decides. A list of exclusions alone
+/// matches every other device except `lo`.
 fn means(list: &str, device: &str) -> bool {
     let parts: Vec<&str> = list.split(',').filter(|part| !part.is_empty()).collect();
     for part in &parts {

@@ -1,16 +1,16 @@
-//! The address of this node's health endpoint: the last of the node's range, which no pod gets.
+//! Chooses the address of this node's health endpoint: the last of the node's range, which no pod gets.
 
 use std::net::{IpAddr, Ipv4Addr, Ipv6Addr};
 
 use model::{Node, Prefix};
 
-/// Addresses that are looked at. Pods of an earlier version, which kept none back, may have the last ones.
+/// Number of addresses to try. Pods that an earlier version started may have the last ones, which it did not reserve.
 const TRIES: u128 = 64;
 
-/// A range with fewer bits for pods has none to spare.
+/// A range with fewer host bits than this is too small for a health address.
 const SPARE_BITS: u32 = 4;
 
-/// Gives the node a health address in each family that it has pods of, where nobody chose one.
+/// Adds a health address in each family in which the node has a pod range, unless its objects name one.
 pub(crate) fn add_to(node: &mut Node, ipam: &ipam::Ipam) {
     if node.ipv4_health_ip.is_none()
         && let Some(IpAddr::V4(ip)) = choose(node, ipam, true)
@@ -33,7 +33,7 @@ fn choose(node: &Node, ipam: &ipam::Ipam, ipv4: bool) -> Option<IpAddr> {
     last(range).find(|ip| !in_use(ip))
 }
 
-/// The last addresses of a range, the very last left out: with IPv4 it is the broadcast address.
+/// Returns the last addresses of a range, backwards, without the very last: in IPv4 it is the broadcast address.
 fn last(range: Prefix) -> impl Iterator<Item = IpAddr> {
     let width = if range.is_ipv4() { 32 } else { 128 };
     let bits = width - u32::from(range.bits());

@@ -1,11 +1,12 @@
-//! What this node says of others that do not answer it, and which pods it takes to be gone with them.
+//! Reports the nodes that do not answer this one, and decides which pods are gone with them.
 //!
 //! ```text
 //!   node-health ──> whom we do not reach ──> unreachable/<our node> ──operator──> lost
 //!                        └── and most others neither, or its Pod object is gone ──> departed ──> loadbalancer
 //! ```
-//! Both are needed. A node that is cut off misses everybody, and most others miss only it: it drops nobody. A store that is
-//! away says nothing new, and whoever answers us is not gone, whatever a store says.
+//! A pod counts as gone only if its node does not answer this one, and either most other nodes do not reach that node
+//! or the pod's object was deleted. A node that is cut off reaches no other node, but the others report only that node
+//! as unreachable, so it removes no pods. While the store is down, no new reports arrive.
 
 use std::collections::{BTreeSet, VecDeque};
 use std::sync::Arc;
@@ -16,14 +17,14 @@ use statedb::{Change, Reader, Row, Writer};
 use tables::{Departed, Export, IpClaim, NodeHealth, NodeRow, Pod, Reach};
 use wire::own;
 
-/// Names in our key at most; a cluster that misses more nodes at one time has other worries.
+/// Maximum number of nodes in our key. If more are unreachable at one time, the cluster has larger problems.
 const NAMED: usize = 100;
 
-/// Pods whose objects went last. The store forgets their addresses a lease's time after their node went.
+/// Number of deleted pods to remember. The store keeps their addresses until the lease of their node's agent ends.
 const REMEMBERED: usize = 10_000;
 
 pub(super) struct Inputs {
-    pub(super) own: health::Identity,
+    pub(super) own: health::NodeKey,
     pub(super) store: Arc<dyn Backend>,
     pub(super) health: Reader<NodeHealth>,
     pub(super) nodes: Reader<NodeRow>,
@@ -33,18 +34,18 @@ pub(super) struct Inputs {
     pub(super) departed: Writer<Departed>,
 }
 
-/// What is known at the moment.
+/// The current reports about nodes and pods.
 #[derive(Default)]
 struct Known {
-    /// Nodes of our cluster that do not answer us.
+    /// Nodes of our cluster that do not answer this node.
     silent: BTreeSet<NodeName>,
-    /// Nodes that most others do not reach.
+    /// Nodes that most other nodes do not reach, by the operator's count.
     lost: BTreeSet<NodeName>,
-    /// Pods whose objects are gone, the oldest first.
+    /// Pods whose objects were deleted, the oldest first.
     deleted: VecDeque<<Pod as Row>::Key>,
 }
 
-/// Runs until the future is dropped.
+/// Keeps the report and the table of departed pods up to date. Runs until the future is dropped.
 pub(super) async fn run(inputs: Inputs) {
     let key = own::lost_key(&inputs.own.0);
     let (mut verdict, driver) = follow(Arc::clone(&inputs.store), key.clone());
@@ -95,14 +96,14 @@ pub(super) async fn run(inputs: Inputs) {
 // === impl Known ===
 
 impl Known {
-    fn note(&mut self, own: &health::Identity, change: &Change<NodeHealth>) {
+    fn note(&mut self, own: &health::NodeKey, change: &Change<NodeHealth>) {
         let row = change.row();
         if row.cluster != own.0 || row.name == own.1 {
             return;
         }
         let endpoint = row.endpoint.as_ref().map(|path| path.reach);
-        // Where a firewall stops probes of the node's own address, only the overlay tells. A node without a health endpoint
-        // proves nothing: an earlier version, or a stock agent that has none.
+        // A firewall may block probes of the node's own address, so the overlay must fail too. A node without a health
+        // endpoint is never counted: it may run an earlier version, or a Cilium agent that has none.
         let silent = row.host.reach == Reach::Unreachable && endpoint == Some(Reach::Unreachable);
         match silent && matches!(change, Change::Upsert(_)) {
             true => drop(self.silent.insert(row.name.clone())),
@@ -125,7 +126,7 @@ impl Known {
 // === impl Inputs ===
 
 impl Inputs {
-    /// Tells whom we do not reach; nothing when we reach all.
+    /// Writes the nodes that do not answer to the store. Deletes the key if all answer.
     fn say(&self, silent: &BTreeSet<NodeName>) {
         let key: Arc<str> = own::unreachable_key(&self.own.0, &self.own.1).into();
         if silent.is_empty() {

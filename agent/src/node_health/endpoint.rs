@@ -1,7 +1,7 @@
-//! The health endpoint: a network namespace with an address of the pod range, in which nothing runs but the answer to
-//! probes. Other nodes reach it as they reach a pod, through the tunnel and under policy, as identity 4.
+//! Runs the health endpoint: a network namespace with an address of the pod range, in which only probes are answered.
+//! Other nodes reach it like a pod, through the tunnel and under policy, as identity 4.
 //!
-//! The namespace has no name and goes with the agent, and its device with it. An agent that starts makes both anew.
+//! The namespace has no name, so it disappears with the agent, and its device with it. A new agent creates both again.
 
 use std::io;
 use std::net::{IpAddr, TcpListener as StdListener};
@@ -14,17 +14,17 @@ use statedb::{Reader, Writer};
 use tables::{Alarm, Endpoint, EndpointState, MacAddr, NodeRow};
 use tokio::net::TcpListener;
 
-/// The number of no pod: theirs begin at 1.
+/// The endpoint's number. Those of pods begin at 1.
 const ID: EndpointId = EndpointId(0);
-/// The host's end, named as Cilium names it.
+/// Name of the host's end of the veth pair, the same as Cilium's.
 const HOST_IFNAME: &str = "lxc_health";
 const IFNAME: &str = "eth0";
 const ALARM: &str = "health/endpoint";
-/// Between two attempts to make it.
+/// Time between two attempts to create the endpoint.
 const AGAIN: Duration = Duration::from_secs(5);
 
 pub(super) struct Inputs {
-    pub(super) own: health::Identity,
+    pub(super) own: health::NodeKey,
     pub(super) nodes: Reader<NodeRow>,
     pub(super) endpoints: Writer<Endpoint>,
     pub(super) alarms: Writer<Alarm>,
@@ -34,14 +34,14 @@ pub(super) struct Inputs {
     pub(super) route_mtu: u32,
 }
 
-/// What was made; it goes when this is dropped.
+/// The created namespace and its listeners. Dropping it removes them.
 struct Sandbox {
     _namespace: Namespace,
     listeners: Vec<StdListener>,
     row: Endpoint,
 }
 
-/// Keeps an endpoint at the addresses that our node publishes; runs until the future is dropped.
+/// Keeps an endpoint at the health addresses that this node publishes. Runs until the future is dropped.
 pub(super) async fn run(inputs: Inputs) {
     let mut changes = inputs.nodes.watch();
     loop {
@@ -65,7 +65,7 @@ pub(super) async fn run(inputs: Inputs) {
             }
             Some(Err(error)) => {
                 let message = format!("other nodes cannot probe this one through the overlay: {error}");
-                inputs.alarms.upsert(Alarm { name: ALARM.into(), message: message.into() });
+                inputs.alarms.upsert(Alarm::new(ALARM, message));
                 runtime::sleep(AGAIN).await;
             }
         }
@@ -80,7 +80,7 @@ async fn answer(listeners: Vec<StdListener>) {
         }
         std::future::pending::<()>().await;
     });
-    // One of each family at most.
+    // A node has at most one health address of each family.
     match (listeners.next(), listeners.next()) {
         (Some(first), Some(second)) => {
             tokio::join!(first, second);
@@ -93,7 +93,7 @@ async fn answer(listeners: Vec<StdListener>) {
 // === impl Inputs ===
 
 impl Inputs {
-    /// The health addresses in our own record: the node's object may have others than we chose.
+    /// Returns the health addresses in the node's record. The node's objects may name others than the agent chose.
     fn addresses(&self) -> Vec<IpAddr> {
         let snapshot = self.nodes.snapshot();
         snapshot.get(&self.own).map(|row| row.node.health_ips().collect()).unwrap_or_default()
@@ -102,9 +102,10 @@ impl Inputs {
     fn make(&self, ips: &[IpAddr]) -> Result<Sandbox, Box<dyn std::error::Error + Send + Sync>> {
         let namespace = Namespace::anonymous()?;
         let mut netlink = Netlink::open()?;
-        // Of an agent that was killed a moment ago, whose namespace the kernel has yet to take down.
+        // A device may be left from an agent that was killed a moment ago, until the kernel has removed its namespace.
         netlink.delete_link_if_exists(HOST_IFNAME)?;
-        // Given here, or udev gives the host's end another address a moment later, and the neighbour entry inside is wrong.
+        // Set the MAC addresses explicitly. Otherwise udev may change that of the host's end, and the neighbour entry
+        // inside the namespace would be wrong.
         let end = |name, namespace| PeerSpec { name, mac: Some(Mac::random()), mtu: Some(self.device_mtu), namespace };
         let (host, peer) = (end(HOST_IFNAME, None), end(IFNAME, Some(&namespace)));
         netlink.create_veth(&VethSpec { host, peer })?;
@@ -127,6 +128,7 @@ impl Inputs {
             ipv6: family(false).and_then(|ip| if let IpAddr::V6(ip) = ip { Some(ip) } else { None }),
             namespace: "".into(),
             pod_name: "".into(),
+            pod_uid: None,
             service_account: "".into(),
             named_ports: Vec::new(),
             given_labels: Default::default(),
@@ -137,7 +139,7 @@ impl Inputs {
         Ok(Sandbox { _namespace: namespace, listeners, row })
     }
 
-    /// Inside: addresses, and the router as the way to everywhere, as a pod has them.
+    /// Sets up the inside as for a pod: addresses, and the router as the gateway for everything.
     fn configure(&self, ips: &[IpAddr], host_mac: Mac) -> netlink::Result<Mac> {
         let mut netlink = Netlink::open()?;
         write_sysctl_if_exists("net/ipv6/conf/all/disable_ipv6", "0")?;

@@ -1,4 +1,4 @@
-//! The port on which this node answers probes, at its own addresses and at no other.
+//! Listens for probes at the node's own addresses, and at no others.
 
 use std::net::SocketAddr;
 use std::time::Duration;
@@ -7,15 +7,15 @@ use statedb::Writer;
 use tables::Alarm;
 use tokio::net::TcpListener;
 
-/// Between two attempts to get the port.
+/// Time between two attempts to bind the port.
 const AGAIN: Duration = Duration::from_secs(2);
 
-/// An address that has just been set is not usable for a moment: only so many attempts in vain are worth an alarm.
+/// Failed attempts before an alarm. An address that was just added cannot be used for a moment.
 const QUIET: u32 = 3;
 
 /// Answers probes until the future is dropped.
 pub(super) async fn run(addresses: Vec<SocketAddr>, alarms: Writer<Alarm>) {
-    // A node has one address of each family at most.
+    // A node has at most one address of each family.
     let mut addresses = addresses.into_iter();
     let (first, second) = (addresses.next(), addresses.next());
     tokio::join!(at(first, &alarms), at(second, &alarms));
@@ -35,10 +35,10 @@ async fn at(address: Option<SocketAddr>, alarms: &Writer<Alarm>) {
                 failures += 1;
                 if failures == QUIET {
                     let message = format!(
-                        "cannot listen on {address}, where other nodes ask whether this agent runs: {error}; free the port, \
-                         or give every node another --cluster-health-port"
+                        "cannot listen on {address} for the health checks of other nodes: {error}; free the port, or \
+                         set another --cluster-health-port on every node"
                     );
-                    alarms.upsert(Alarm { name: std::sync::Arc::clone(&name), message: message.into() });
+                    alarms.upsert(Alarm::new(std::sync::Arc::clone(&name), message));
                 }
             }
         }

@@ -1,4 +1,4 @@
-//! Directories: ours alone, writable, with room, and of this cluster.
+//! Checks and locks the agent's directories: writable, with free space, of this cluster, and not used by another agent.
 
 use std::fs::{self, File};
 use std::io::{ErrorKind, Write};
@@ -9,26 +9,24 @@ use std::time::{Duration, Instant};
 
 use anyhow::{Context, Result, bail, ensure};
 use nix::fcntl::{Flock, FlockArg};
-use nix::sys::statvfs::statvfs;
 use nix::unistd::{AccessFlags, access};
 use serde::{Deserialize, Serialize};
 
-/// Less is not worth starting with: addresses in use, endpoints and a small snapshot take as much.
-const MIN_FREE: u64 = 1 << 20;
+use crate::disk_space::{self, MIN_FREE};
 
-/// A killed agent lets go only when the last of its threads is gone; whoever starts it again may be faster.
+/// Longest wait for a lock. A killed agent holds it until its last thread has ended, and may be restarted before that.
 const LINGER: Duration = Duration::from_secs(1);
 
-/// Whose data lies in a directory.
+/// Name of the file that says which cluster's data a directory holds.
 const OWNER: &str = "owner.json";
 
-/// Directories that no other agent gets while this lives.
+/// Locked directories. No other agent gets them while this value lives.
 #[derive(Debug)]
 pub(crate) struct Held {
     locks: Vec<Flock<File>>,
 }
 
-/// The cluster whose data it is.
+/// The cluster that a directory belongs to.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "kebab-case")]
 pub(super) struct Owner {
@@ -38,7 +36,7 @@ pub(super) struct Owner {
     pub(super) id: u32,
 }
 
-/// Whether a directory can be used, made or not; changes nothing.
+/// Checks that a directory can be used, whether it exists or not. Changes nothing.
 pub(super) fn check(option: &str, path: &Path, owner: &Owner) -> Result<()> {
     let at = path.display();
     ensure!(path.is_absolute(), "{option} {at} is not absolute: it would depend on where the agent is started");
@@ -59,8 +57,7 @@ pub(super) fn check(option: &str, path: &Path, owner: &Owner) -> Result<()> {
     access(there, AccessFlags::W_OK | AccessFlags::X_OK).with_context(|| {
         format!("{option} {at}: {} is not writable for uid {}", there.display(), nix::unistd::geteuid())
     })?;
-    let space = statvfs(there).with_context(|| format!("{option} {at}: look for free space"))?;
-    let free = space.blocks_available() * space.fragment_size();
+    let free = disk_space::free(there).with_context(|| format!("{option} {at}: look for free space"))?;
     ensure!(
         free >= MIN_FREE,
         "{option} {at}: {free} bytes are free on {}, and an agent needs at least {MIN_FREE}: make room",
@@ -68,8 +65,8 @@ pub(super) fn check(option: &str, path: &Path, owner: &Owner) -> Result<()> {
     );
     match read_owner(path)? {
         Some(found) if found != *owner => bail!(
-            "{option} {at} belongs to cluster {} (id {}), and this is {} (id {}): give another directory, or remove this \
-             one to start afresh",
+            "{option} {at} belongs to cluster {} (id {}), and this is {} (id {}): set another directory, or remove \
+             this one to start without its state",
             found.cluster,
             found.id,
             owner.cluster,
@@ -79,13 +76,13 @@ pub(super) fn check(option: &str, path: &Path, owner: &Owner) -> Result<()> {
     }
 }
 
-/// Whether nobody else can put a socket in the place of ours.
+/// Checks that no other user can replace the agent's socket.
 pub(super) fn check_socket(socket: &Path) -> Result<()> {
     let Some(folder) = socket.parent() else { return Ok(()) };
     runtime::Folder::Sockets.check(folder).with_context(|| format!("--socket-path {}", socket.display()))
 }
 
-/// Whether no agent has a directory, for one that another part makes.
+/// Checks that no agent has locked a directory. For directories that another part creates.
 pub(super) fn not_held(option: &str, path: &Path) -> Result<()> {
     match holder(path) {
         None => Ok(()),
@@ -95,7 +92,7 @@ pub(super) fn not_held(option: &str, path: &Path) -> Result<()> {
     }
 }
 
-/// Whether an agent answers at the socket.
+/// Fails if an agent answers at the socket.
 pub(super) fn not_running(socket: &Path) -> Result<()> {
     let Some(stream) = linger(|| UnixStream::connect(socket).ok()) else { return Ok(()) };
     let peer = nix::sys::socket::getsockopt(&stream, nix::sys::socket::sockopt::PeerCredentials);
@@ -107,7 +104,7 @@ pub(super) fn not_running(socket: &Path) -> Result<()> {
 }
 
 impl Held {
-    /// Takes a directory that has been made meanwhile.
+    /// Locks a directory that was created after the first checks.
     pub(crate) fn take(&mut self, option: &str, path: &Path) -> Result<()> {
         let file = File::open(path).with_context(|| format!("{option}: open {}", path.display()))?;
         match Flock::lock(file, FlockArg::LockExclusiveNonblock) {
@@ -118,7 +115,7 @@ impl Held {
     }
 }
 
-/// Makes the directories, takes them and writes whose they are.
+/// Creates and locks the directories, and writes whose they are.
 pub(super) fn take(places: &[(&str, &PathBuf)], owner: &Owner) -> Result<Held> {
     let mut locks = Vec::new();
     for (option, path) in places {
@@ -129,7 +126,7 @@ pub(super) fn take(places: &[(&str, &PathBuf)], owner: &Owner) -> Result<Held> {
             let running = holder(path).unwrap_or_else(|| errno.to_string());
             anyhow::anyhow!("{option} {at} is in use by another agent ({running}): stop it, or give each its own")
         });
-        // Both options may name one directory.
+        // Both options may name the same directory.
         match lock {
             Ok(lock) => locks.push(lock),
             Err(_) if holder(path) == Some(format!("pid {}", std::process::id())) => {}
@@ -154,7 +151,7 @@ fn read_owner(path: &Path) -> Result<Option<Owner>> {
     match fs::read(&file) {
         Ok(bytes) => serde_json::from_slice(&bytes).map(Some).with_context(|| {
             format!(
-                "{} does not say whose directory it is: remove it if the directory is this cluster's",
+                "{} does not name the directory's cluster: remove the file if the directory belongs to this cluster",
                 file.display()
             )
         }),
@@ -163,12 +160,12 @@ fn read_owner(path: &Path) -> Result<Option<Owner>> {
     }
 }
 
-/// Who has a directory locked and does not let go within a moment.
+/// Returns the process that holds a directory's lock, if it keeps it for longer than [`LINGER`].
 fn holder(path: &Path) -> Option<String> {
     linger(|| lock_of(path))
 }
 
-/// What is found and is still found after [`LINGER`].
+/// Returns what `look` finds, if it still finds it after [`LINGER`].
 fn linger<T>(mut look: impl FnMut() -> Option<T>) -> Option<T> {
     let until = Instant::now() + LINGER;
     loop {
@@ -180,7 +177,7 @@ fn linger<T>(mut look: impl FnMut() -> Option<T>) -> Option<T> {
     }
 }
 
-/// Who has a directory locked, from the kernel's own list.
+/// Returns the process that holds a directory's lock, from `/proc/locks`.
 fn lock_of(path: &Path) -> Option<String> {
     let metadata = fs::metadata(path).ok()?;
     let (device, inode) = (metadata.dev(), metadata.ino());
@@ -216,7 +213,7 @@ mod tests {
         let error = check(&path, 2).unwrap_err();
         assert!(error.contains("belongs to cluster east (id 1), and this is east (id 2)"), "{error}");
         fs::write(path.join(OWNER), "{").unwrap();
-        assert!(check(&path, 1).unwrap_err().contains("owner.json does not say"));
+        assert!(check(&path, 1).unwrap_err().contains("owner.json does not name"));
         let file = folder.path().join("file");
         fs::write(&file, "").unwrap();
         assert!(check(&file, 1).unwrap_err().contains("is not a directory"));

@@ -1,4 +1,4 @@
-//! The ports that an agent opens, and who else has them.
+//! Checks that the agent's ports are free, and finds the process that uses one.
 
 use std::fs;
 use std::net::{SocketAddr, TcpListener, UdpSocket};
@@ -9,9 +9,9 @@ use netlink::{LinkKind, Netlink};
 /// A process with a socket.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Holder {
-    /// Its name.
+    /// Its command name.
     pub name: String,
-    /// Its number.
+    /// Its process ID.
     pub pid: u32,
 }
 
@@ -21,7 +21,7 @@ impl std::fmt::Display for Holder {
     }
 }
 
-/// Fails when another process listens there, and names it.
+/// Fails if another process listens at the address. The error names that process.
 pub(super) fn check_listen(address: SocketAddr) -> Result<()> {
     TcpListener::bind(address).map(drop).with_context(|| match holder("tcp", address.port()) {
         Some(holder) => format!("listen on {address}, which {holder} has"),
@@ -29,16 +29,19 @@ pub(super) fn check_listen(address: SocketAddr) -> Result<()> {
     })
 }
 
-/// Fails when another process or device has the port, and names it.
+/// Fails if another process or device uses the tunnel's UDP port. The error names it.
 pub(super) fn check(port: u16, netlink: &mut Netlink) -> Result<()> {
     let links = netlink.links()?;
     let tunnel = |link: &&netlink::Link| matches!(link.kind, LinkKind::Vxlan { port: of, .. } if of == port);
-    // The device of an earlier run holds the port for us.
+    // The agent's own device of an earlier run uses the port; this agent takes it over.
     if links.iter().filter(tunnel).any(|link| link.name == datapath::VXLAN_DEVICE) {
         return Ok(());
     }
     if let Some(other) = links.iter().find(tunnel) {
-        bail!("--tunnel-port {port} is that of device {}: remove it, or choose another port for all nodes", other.name);
+        bail!(
+            "--tunnel-port {port} is in use by device {}: remove the device, or choose another port for all nodes",
+            other.name
+        );
     }
     if UdpSocket::bind(("0.0.0.0", port)).is_ok() {
         return Ok(());
@@ -49,7 +52,7 @@ pub(super) fn check(port: u16, netlink: &mut Netlink) -> Result<()> {
     )
 }
 
-/// The process with a socket on a port; of TCP, one that listens.
+/// Returns the process that has a socket on a port; for TCP, a listening one.
 pub fn holder(protocol: &str, port: u16) -> Option<Holder> {
     let socket = [protocol, &format!("{protocol}6")].iter().find_map(|table| {
         let text = fs::read_to_string(format!("/proc/thread-self/net/{table}")).ok()?;
@@ -57,7 +60,7 @@ pub fn holder(protocol: &str, port: u16) -> Option<Holder> {
     })?;
     let link = format!("socket:[{socket}]");
     for process in fs::read_dir("/proc").ok()?.flatten() {
-        // Neither /proc/self nor what is no process at all.
+        // Skip entries that are not processes, and /proc/self.
         let Ok(pid) = process.file_name().to_string_lossy().parse() else { continue };
         let files = fs::read_dir(process.path().join("fd")).into_iter().flatten().flatten();
         if files.into_iter().any(|file| fs::read_link(file.path()).is_ok_and(|target| *target == *link)) {
@@ -68,10 +71,10 @@ pub fn holder(protocol: &str, port: u16) -> Option<Holder> {
     None
 }
 
-/// The state of a TCP socket that waits for connections; UDP sockets that receive from anybody have 07.
+/// Socket states in `/proc/net`: 0A is a listening TCP socket, 07 an unconnected UDP socket.
 const ACCEPTS: [&str; 2] = ["0A", "07"];
 
-/// The inode in a line of `/proc/net/udp` or `tcp` when it is about this local port.
+/// Returns the inode in a line of `/proc/net/udp` or `tcp`, if the socket receives on this local port.
 fn inode(line: &str, port: u16) -> Option<u64> {
     let fields: Vec<&str> = line.split_whitespace().collect();
     let local = fields.get(1)?.rsplit_once(':')?.1;

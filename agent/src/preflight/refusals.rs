@@ -1,33 +1,33 @@
-//! Everything that would keep an agent from starting, not only the first: for `causeway preflight`.
+//! Finds all reasons why an agent would not start, and not only the first one. `causeway preflight` shows them.
 //!
-//! What the kernel lacks is left to [`datapath::features`], which names it one by one.
+//! Missing kernel features are not included: [`datapath::features`] lists them.
 
 use anyhow::{Context, Result};
 use netlink::Netlink;
 
 use super::port::{self, Holder, holder};
-use super::{directory, layout, ranges};
-use crate::Args;
+use super::{directory, layout};
+use crate::{Args, range_check};
 
 /// One reason why an agent would not start.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Refusal {
-    /// What it is about.
+    /// The part that has the problem.
     pub subject: Subject,
-    /// What the agent would say.
+    /// The agent's error message.
     pub message: String,
-    /// The process that has what the agent needs.
+    /// The process that uses a port that the agent needs.
     pub holder: Option<Holder>,
 }
 
-/// What a refusal is about.
+/// The part of the agent's needs that a refusal is about.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Subject {
-    /// An agent runs here already; nothing else is looked at then, for it has what a second one would miss.
+    /// An agent already runs here. Nothing else is checked then, because it holds what a second one would need.
     Running,
-    /// An option, or two that do not fit together.
+    /// An invalid option, or options that contradict each other.
     Options,
-    /// A directory of the agent's.
+    /// A directory of the agent.
     Directories,
     /// The tunnel's UDP port.
     TunnelPort,
@@ -35,7 +35,7 @@ pub enum Subject {
     ListenPort,
 }
 
-/// Makes the checks that an agent makes when it starts, and changes nothing.
+/// Makes the same checks as an agent that starts, and changes nothing.
 pub fn refusals(args: &Args) -> Vec<Refusal> {
     let refusal = |subject, result: Result<()>| {
         let error = result.err()?;
@@ -65,8 +65,8 @@ pub fn refusals(args: &Args) -> Vec<Refusal> {
         refusal(Subject::Directories, directory::not_held("--bpf-root", &args.bpf_root)),
         of_port(Subject::TunnelPort, "udp", args.tunnel_port, port::check(args.tunnel_port, &mut netlink)),
     ];
-    if !crate::ranges::are_handed_out(&args) {
-        let usable = crate::node::own(&args).and_then(|_| ranges(&args, &mut netlink));
+    if !crate::pod_ranges::are_handed_out(&args) {
+        let usable = crate::node::own(&args).and_then(|_| range_check::check(&args, &mut netlink));
         found.push(refusal(Subject::Options, usable));
     }
     let listens = std::iter::once(args.agent_health_addr).chain(args.prometheus_serve_addr);

@@ -1,4 +1,4 @@
-//! Who may have a name and its addresses.
+//! Decides whether this machine may use a node name and its addresses.
 
 use std::net::IpAddr;
 use std::time::Duration;
@@ -6,31 +6,31 @@ use std::time::Duration;
 use model::{AddressKind, Node, NodeName};
 use wire::own::Registration;
 
-/// Somebody who holds our name, or one of our addresses under another name.
+/// A node that is registered with our name, or with one of our addresses.
 #[derive(Debug, Clone)]
 pub(super) struct Holder {
     pub(super) name: NodeName,
-    /// Without an id where only a node's key says so.
+    /// Its registration. The ID is empty if only the node's key was found.
     pub(super) registration: Registration,
-    /// Until its lease ends; `None`: it has ended.
+    /// Time until its lease ends; `None` if the lease has ended.
     pub(super) left: Option<Duration>,
 }
 
-/// The addresses by which a machine is known.
+/// Returns the addresses that identify a machine.
 pub(super) fn internal(node: &Node) -> impl Iterator<Item = IpAddr> + '_ {
     node.addresses.iter().filter(|address| address.kind == AddressKind::InternalIp).map(|address| address.ip)
 }
 
-/// Addresses for people.
+/// Formats addresses for messages.
 pub(super) fn text(addresses: &[IpAddr]) -> String {
     addresses.iter().map(ToString::to_string).collect::<Vec<_>>().join(", ")
 }
 
-/// Why we may not be this node; `None` when we may.
+/// Returns why this machine may not register as node `name`; `None` if it may.
 pub(super) fn judge(name: &NodeName, own: &Registration, holders: &[Holder], take_over: bool) -> Option<String> {
     holders.iter().filter(|_| !take_over).find_map(|holder| {
         let theirs = &holder.registration;
-        // This installation, under another name or with other addresses: it was renamed or moved.
+        // The same installation under another name or with other addresses: it was renamed or moved.
         if theirs.id == own.id {
             return None;
         }
@@ -38,7 +38,7 @@ pub(super) fn judge(name: &NodeName, own: &Registration, holders: &[Holder], tak
         let left = holder.left?.as_secs();
         let boot_id = if theirs.boot_id.is_empty() { "unknown" } else { &theirs.boot_id };
         match (holder.name == *name, shared) {
-            // The same machine, set up again.
+            // The same machine after a new installation.
             (true, Some(_)) => None,
             (true, None) => Some(format!(
                 "node name {name} is held by {} (boot id {boot_id}) for another {left} s at least: give this node another \
@@ -85,9 +85,9 @@ mod tests {
         check("n1", "them", "192.0.2.9", Some(812), Some(held));
         check("n1", "", "192.0.2.9", Some(812), Some(held));
         check("n1", "them", "192.0.2.9", None, None);
-        // The same machine with a new disk.
+        // The same machine with a new disk, and so with a new ID.
         check("n1", "them", "192.0.2.1", Some(812), None);
-        // The same disk with a new address, and with a new name.
+        // The same disk with a new address, then with a new name.
         check("n1", "us", "192.0.2.9", Some(812), None);
         check("n2", "us", "192.0.2.1", Some(812), None);
         let held = "address 192.0.2.1 is held by node n2 (boot id b0) for another 812 s";

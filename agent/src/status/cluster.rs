@@ -1,4 +1,4 @@
-//! What our probes of other nodes found.
+//! Reports the results of this node's probes of other nodes.
 
 use std::time::SystemTime;
 
@@ -6,13 +6,13 @@ use tables::{Answer, NodeHealth, PathHealth, Reach};
 
 use super::Health;
 
-/// So many nodes that are down are part of the status; Cilium shows as many.
+/// Maximum number of unreachable nodes in the status, the same as in Cilium.
 const SHOWN: usize = 10;
 
 // === impl Health ===
 
 impl Health {
-    /// Every node, our own first.
+    /// Returns all nodes, our own first.
     pub(crate) fn cluster(&self) -> api::ClusterHealth {
         let rows = self.tables.node_health.read.snapshot();
         let (own, others): (Vec<_>, Vec<_>) = rows.iter().map(|row| node(row)).partition(|row| row.name == self.node);
@@ -25,7 +25,7 @@ impl Health {
         }
     }
 
-    /// The numbers, and who is down; `None` when nobody is probed.
+    /// Returns the counts and the unreachable nodes; `None` if nodes are not probed.
     pub(super) fn cluster_summary(&self) -> Option<api::HealthSummary> {
         self.probes?;
         let rows = self.tables.node_health.read.snapshot();
@@ -68,7 +68,7 @@ fn answer(answer: &Answer) -> api::Connectivity {
     api::Connectivity { latency, status }
 }
 
-/// In whole seconds, as Cilium prints it.
+/// Formats a time in whole seconds, as Cilium does.
 fn time(time: Option<SystemTime>) -> String {
     let time = time.and_then(|time| jiff::Timestamp::try_from(time).ok());
     time.map(|time| format!("{time:.0}")).unwrap_or_default()

@@ -1,4 +1,4 @@
-//! The loops that carry state onward: what waits in each, and what failed last.
+//! Reports the controllers and reconcilers: the backlog of each, and its last error.
 
 use api::Controller;
 use tables::{EndpointState, Grant};
@@ -8,7 +8,7 @@ use super::Health;
 // === impl Health ===
 
 impl Health {
-    /// Every loop, in the order in which state flows through them.
+    /// Returns all of them, in the order in which state flows through them.
     pub(crate) fn controllers(&self) -> Vec<Controller> {
         let exports = self.store.exports.summary();
         let datapath = self.datapath.borrow().clone();
@@ -20,7 +20,7 @@ impl Health {
         };
         let overflowed = (!datapath.overflowed.is_empty()).then(|| {
             let sets = datapath.overflowed.iter().map(ToString::to_string).collect::<Vec<_>>();
-            format!("policy sets are full, endpoints locked down: {}", sets.join(", "))
+            format!("policy maps are full, and all traffic of these endpoints is denied: {}", sets.join(", "))
         });
         vec![
             self.identities(),
@@ -45,7 +45,7 @@ impl Health {
         ]
     }
 
-    /// Label sets that wait for a number.
+    /// Counts label sets that wait for an identity number.
     fn identities(&self) -> Controller {
         let grants = self.tables.grants.read.snapshot();
         let requests = self.tables.requests.read.snapshot();
@@ -61,7 +61,7 @@ impl Health {
         controller("identity-allocator", waiting, failed.len(), failed.into_iter().next())
     }
 
-    /// Endpoints on their way.
+    /// Counts endpoints that are not ready yet.
     fn endpoints(&self) -> Controller {
         let rows = self.tables.endpoints.read.snapshot();
         let on_their_way = rows.iter().filter(|row| row.state != EndpointState::Ready).count();

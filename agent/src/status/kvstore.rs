@@ -1,38 +1,30 @@
-//! The store's line of the status, and the probe that keeps it true.
+//! Reports the state of the store.
 
-use std::sync::Arc;
 use std::time::Duration;
 
 use api::{KvstoreDetail, State, Status};
-use kvstore::{Address, Backend, Client, ServerStatus};
-use parking_lot::Mutex;
+use kvstore::Address;
 
 use super::Health;
 
-/// A connection that has not been used for this long is asked whether it still works.
-const PROBE: Duration = Duration::from_secs(5);
-
-/// How long an endpoint may take to accept a connection before it counts as unreachable.
+/// Time within which an endpoint of the store must accept a connection to count as reachable.
 const ACCEPT: Duration = Duration::from_millis(500);
-
-/// What the store last said of itself.
-pub(crate) type Probed = Arc<Mutex<Option<ServerStatus>>>;
 
 // === impl Health ===
 
 impl Health {
-    /// The store's line, as Cilium prints it, and the numbers in it.
+    /// Returns the store's status line in Cilium's format, and the numbers in it.
     pub(super) async fn kvstore(&self) -> (Status, KvstoreDetail) {
         let connection = self.store.client.connection_status();
         let server = self.store.probed.lock().clone();
         let quorum = self.store.quorum.status();
         let endpoints = self.store.endpoints.clone();
-        // With one endpoint the connection itself is the best witness, and asking costs the server a log line.
+        // With one endpoint, the agent's own connection is enough. A new one would add a line to the server's log.
         let connected = match endpoints.len() {
             0 | 1 => usize::from(connection.connected),
             _ => reachable(&endpoints).await,
         };
-        let heartbeats = self.store.freshness.heartbeats(runtime::now());
+        let heartbeats = self.store.cluster.freshness.heartbeats(runtime::now());
         let heartbeat = heartbeats.into_iter().find(|(cluster, _)| *cluster == self.cluster).map(|(_, age)| age);
         let detail = KvstoreDetail {
             connected,
@@ -41,8 +33,8 @@ impl Health {
                 && server.as_ref().is_none_or(|server| server.has_leader),
             version: server.map(|server| server.version),
             cluster_id: (connection.header.cluster_id != 0).then(|| format!("{:x}", connection.header.cluster_id)),
-            leases: self.store.leases.count(),
-            lock_leases: self.store.lock_leases.count(),
+            leases: self.store.cluster.leases.count(),
+            lock_leases: self.store.cluster.lock_leases.count(),
             heartbeat_age: heartbeat.map(|age| age.as_secs_f64()),
             last_answer_age: connection.last_success.map(|at| at.elapsed().as_secs_f64()),
             failures: connection.failures,
@@ -82,7 +74,7 @@ impl Health {
     }
 }
 
-/// How many endpoints accept a connection.
+/// Counts the endpoints that accept a connection.
 async fn reachable(endpoints: &[String]) -> usize {
     let mut asked = tokio::task::JoinSet::new();
     for endpoint in endpoints {
@@ -96,24 +88,4 @@ async fn reachable(endpoints: &[String]) -> usize {
         asked.spawn(async move { tokio::time::timeout(ACCEPT, accepts).await.is_ok_and(|tried| tried.is_ok()) });
     }
     asked.join_all().await.into_iter().filter(|reached| *reached).count()
-}
-
-/// Asks the store now and then, so that an idle agent notices its loss; runs until the future is dropped.
-pub(crate) async fn probe(client: Arc<Client>, probed: Probed) {
-    let mut was_connected = None;
-    loop {
-        match client.status().await {
-            Ok(status) => *probed.lock() = Some(status),
-            Err(error) if was_connected != Some(false) => {
-                tracing::warn!(error = error.full(), "kvstore does not answer; the datapath goes on with what it has");
-            }
-            Err(_) => {}
-        }
-        let connected = client.connection_status().connected;
-        if connected && was_connected == Some(false) {
-            tracing::info!("kvstore answers again");
-        }
-        was_connected = Some(connected);
-        tokio::time::sleep(PROBE).await;
-    }
 }

@@ -1,4 +1,4 @@
-//! How full the kernel's maps are. Counting walks them, so an answer is good for a while.
+//! Counts the entries of the kernel's maps. This reads the whole maps, so the result is cached.
 
 use std::path::{Path, PathBuf};
 use std::time::{Duration, Instant};
@@ -7,10 +7,10 @@ use api::MapUse;
 use datapath::kernel::Pinned;
 use parking_lot::Mutex;
 
-/// How long an answer is good: a full conntrack map takes a tenth of a second to walk.
+/// How long a result is cached. Reading a full conntrack map takes 100 ms.
 const GOOD_FOR: Duration = Duration::from_secs(5);
 
-/// Counts when asked.
+/// Counts the entries when asked.
 pub(crate) struct MapUses {
     root: PathBuf,
     last: Mutex<Option<(Instant, Vec<MapUse>)>>,
@@ -23,7 +23,7 @@ impl MapUses {
         Self { root: root.to_owned(), last: Mutex::default() }
     }
 
-    /// Every bounded map; empty when the maps cannot be read, which the controllers report.
+    /// Returns the use of every map with a limit. Empty if the maps cannot be read, which the controllers report.
     pub(crate) fn get(&self) -> Vec<MapUse> {
         let mut last = self.last.lock();
         if let Some((at, uses)) = &*last

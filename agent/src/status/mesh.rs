@@ -1,4 +1,4 @@
-//! How each remote cluster stands.
+//! Reports the state of each remote cluster.
 
 use std::collections::BTreeSet;
 
@@ -9,10 +9,10 @@ use super::Health;
 // === impl Health ===
 
 impl Health {
-    /// Every configured remote cluster.
+    /// Returns all configured remote clusters.
     pub(crate) fn mesh(&self) -> ClusterMesh {
         let now = runtime::now();
-        let (ages, heartbeats) = (self.store.freshness.ages(now), self.store.freshness.heartbeats(now));
+        let (ages, heartbeats) = (self.store.cluster.freshness.ages(now), self.store.cluster.freshness.heartbeats(now));
         let tables = &self.tables;
         let (nodes, ips) = (tables.nodes.read.snapshot(), tables.ips.read.snapshot());
         let (identities, services) = (tables.identities.read.snapshot(), tables.global_services.read.snapshot());

@@ -1,4 +1,4 @@
-//! Believes one authority, which is known by its hash alone: the server shows its certificate.
+//! TLS verification by the hash of the cluster's authority. The server sends the authority's certificate in its chain.
 
 use std::io;
 use std::sync::Arc;
@@ -12,7 +12,7 @@ use rustls::{CertificateError, ClientConfig, DigitallySignedStruct, Error, RootC
 
 use super::{Address, JoinError};
 
-/// TLS for a client that believes the authority of this hash.
+/// TLS configuration that trusts only the authority with this hash.
 pub(super) fn config(pin: &str) -> Result<ClientConfig, Error> {
     let provider = Arc::new(ring::default_provider());
     let verifier = Pinned { pin: pin.to_owned(), provider: Arc::clone(&provider) };
@@ -20,7 +20,7 @@ pub(super) fn config(pin: &str) -> Result<ClientConfig, Error> {
     Ok(config.dangerous().with_custom_certificate_verifier(Arc::new(verifier)).with_no_client_auth())
 }
 
-/// What a failed handshake means for who joins.
+/// Explains a failed handshake to the user.
 pub(super) fn explain(address: &Address, error: io::Error) -> JoinError {
     use CertificateError as Wrong;
     let address = address.clone();
@@ -56,7 +56,8 @@ impl ServerCertVerifier for Pinned {
     ) -> Result<ServerCertVerified, Error> {
         let pinned = intermediates.iter().find(|shown| fingerprint(shown) == self.pin);
         let pinned = pinned.ok_or(Error::InvalidCertificate(CertificateError::UnknownIssuer))?;
-        // To show the authority proves nothing, for it is public: what counts is who signed the server's own certificate.
+        // The authority's certificate is public, so sending it proves nothing: the server's own certificate must be
+        // signed by it.
         let mut roots = RootCertStore::empty();
         roots.add(pinned.clone().into_owned())?;
         let verifier = WebPkiServerVerifier::builder_with_provider(Arc::new(roots), Arc::clone(&self.provider)).build();

@@ -1,4 +1,4 @@
-//! Certificates of a host that joins: tried where they disturb nobody, then moved into place.
+//! The certificates of a joining host: verified in a temporary folder, then moved into place.
 
 use std::fs;
 use std::path::PathBuf;
@@ -11,12 +11,12 @@ use kvstore::{Backend, Etcd, EtcdConfig};
 use crate::protocol::Answer;
 use crate::{Layout, files};
 
-/// A store that does not answer by then cannot be reached.
-const STORE: Duration = Duration::from_secs(10);
+/// Timeout for the first request to the store.
+const STORE_TIMEOUT: Duration = Duration::from_secs(10);
 
 const FILES: [&str; 3] = ["client.key", "client.crt", "ca.crt"];
 
-/// A folder of files that vanishes unless they are installed.
+/// A temporary folder. It is removed when this is dropped.
 pub(super) struct Staged<'a> {
     layout: &'a Layout,
     folder: PathBuf,
@@ -25,7 +25,8 @@ pub(super) struct Staged<'a> {
 // === impl Staged ===
 
 impl<'a> Staged<'a> {
-    /// Writes them and reads them as the agent will: dates, use, and whether key, certificate and authority belong together.
+    /// Writes the files, and verifies them as the agent will: dates, usage, and whether key, certificate and authority
+    /// belong together.
     pub(super) fn new(layout: &'a Layout, answer: &Answer, key: &str) -> Result<Self> {
         files::folder(&layout.config)?;
         let staged = Self { layout, folder: layout.config.join(format!(".joining.{:016x}", rand::random::<u64>())) };
@@ -48,7 +49,7 @@ impl<'a> Staged<'a> {
         Ok(staged)
     }
 
-    /// Asks the store how it stands, with the new certificate.
+    /// Connects to the store with the new certificate, to verify that it works.
     pub(super) async fn reach_store(&self, endpoints: &[String]) -> Result<()> {
         let [key, certificate, authority] = FILES.map(|name| Some(self.folder.join(name)));
         let endpoints = endpoints.to_vec();
@@ -66,11 +67,11 @@ impl<'a> Staged<'a> {
                 "the cluster lets this host join, but its store at {places} does not answer: does causeway-store run, and does a firewall let TCP through?"
             )
         };
-        tokio::time::timeout(STORE, store.status()).await.with_context(advice)?.with_context(advice)?;
+        tokio::time::timeout(STORE_TIMEOUT, store.status()).await.with_context(advice)?.with_context(advice)?;
         Ok(())
     }
 
-    /// Moves the files into place and lets `rest` write the others. All of it is undone when a part fails.
+    /// Moves the files into place and calls `rest`, which writes the others. If any step fails, all of it is undone.
     pub(super) fn install(self, rest: impl FnOnce() -> Result<()>) -> Result<()> {
         let pki = self.layout.pki();
         let moved = files::folder(&pki).and_then(|()| {
@@ -92,9 +93,9 @@ impl<'a> Staged<'a> {
 
 impl Drop for Staged<'_> {
     fn drop(&mut self) {
-        // Whoever cannot remove it could not write it either.
+        // Cannot fail where writing succeeded.
         fs::remove_dir_all(&self.folder).ok();
-        // Folders that were made for it alone.
+        // Removes the configuration folder if it is empty, because then we created it.
         fs::remove_dir(&self.layout.config).ok();
     }
 }

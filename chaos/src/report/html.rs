@@ -17,7 +17,14 @@ td,th{padding:.15rem .8rem .15rem 0;text-align:left;vertical-align:top}.holds{co
 svg{display:block;margin:.6rem 0;width:100%;height:auto}svg text{font:11px system-ui,sans-serif;fill:#1b1f24}\
 @media(prefers-color-scheme:dark){body{background:#0d1117;color:#e6edf3}svg text{fill:#e6edf3}}";
 
-pub(super) fn page(report: &Report) -> String {
+impl Report {
+    /// As one HTML page that needs nothing else.
+    pub fn html(&self) -> String {
+        page(self)
+    }
+}
+
+fn page(report: &Report) -> String {
     let mut body = String::new();
     // Writing to a string does not fail.
     for scenario in &report.scenarios {

@@ -1,4 +1,4 @@
-//! A run as a table: a row a scenario, for whoever compares runs.
+//! A run as a table, a row for each scenario, to compare runs by.
 
 use super::{Report, ScenarioReport};
 use crate::timeline::EntryKind;
@@ -16,13 +16,20 @@ const COLUMNS: [&str; 10] = [
     "STATUS SAID MEANWHILE",
 ];
 
+impl Report {
+    /// As a table, a row a scenario.
+    pub fn table(&self) -> String {
+        lines(self)
+    }
+}
+
 /// Header and rows, each column as wide as its widest cell.
-pub(super) fn lines(report: &Report) -> String {
+fn lines(report: &Report) -> String {
     let header = COLUMNS.map(str::to_owned);
     let mut rows: Vec<[String; 10]> = std::iter::once(header).chain(report.scenarios.iter().map(row)).collect();
-    for name in &report.left_out {
+    for scenario in &report.left_out {
         let mut cells = COLUMNS.map(|_| "-".to_owned());
-        (cells[0], cells[2]) = (name.clone(), "0 of 1".to_owned());
+        (cells[0], cells[2]) = (scenario.name.to_owned(), "0 of 1".to_owned());
         rows.push(cells);
     }
     let width = |column: usize| rows.iter().map(|row| row[column].chars().count()).max().unwrap_or(0);

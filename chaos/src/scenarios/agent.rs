@@ -4,7 +4,7 @@ use std::time::{Duration, Instant};
 
 use anyhow::{Context, Result, ensure};
 use serde_json::json;
-use testbed::{Limit, PodSpec};
+use testbed::{PodSpec, TimeLimit};
 
 use crate::churn::Churn;
 use crate::run::Run;
@@ -22,8 +22,8 @@ const COLD: Duration = Duration::from_secs(10);
 
 /// Kill -9 and start again, agents in turn, while labels and rules change.
 pub(crate) fn killed(run: &mut Run) -> Result<()> {
-    let churn = Churn::start(&run.stage)?;
-    let nodes: Vec<String> = run.stage.bed.agents.keys().cloned().collect();
+    let churn = Churn::start(&run.demo)?;
+    let nodes: Vec<String> = run.demo.mesh.agents.keys().cloned().collect();
     let kills = run.count(KILLS.0, KILLS.1, "kills");
     for (round, node) in (0..kills).zip(nodes.iter().cycle()) {
         let pid = run.agent(node)?.pid();
@@ -37,7 +37,7 @@ pub(crate) fn killed(run: &mut Run) -> Result<()> {
     let changes = churn.stop()?;
     ensure!(changes > 100, "only {changes} changes went on beside the kills");
     run.evidence(format!("{changes} changes of labels and rules went on beside"));
-    run.heal("changes end");
+    run.repaired("changes end");
     Ok(())
 }
 
@@ -51,57 +51,57 @@ pub(crate) fn stopped(run: &mut Run) -> Result<()> {
     run.evidence("the one is gone, the kernel calls the other stopped");
     // A pod of each other node gets another label, then another address.
     for (cluster, node, pod) in [("west", 1, "web-x"), ("east", 0, "client-late")] {
-        if run.stage.bed.pods.contains_key(pod) {
-            run.stage.bed.remove_pod(pod)?;
+        if run.demo.mesh.pods.contains_key(pod) {
+            run.demo.mesh.remove_pod(pod)?;
         }
-        let before = run.stage.bed.pods.len();
+        let before = run.demo.mesh.pods.len();
         // Another pod takes the address first, so that the old one means somebody else.
         let taker = format!("{pod}{TAKER}");
-        run.stage.bed.add_pod(cluster, node, PodSpec::new("demo", &taker, "intruder"))?;
+        run.demo.mesh.add_pod(cluster, node, PodSpec::new("demo", &taker, "intruder"))?;
         let app = if pod == "web-x" { "web" } else { "client" };
-        run.stage.bed.add_pod(cluster, node, PodSpec::new("demo", pod, app))?;
-        ensure!(run.stage.bed.pods.len() == before + 2, "two pods joined");
+        run.demo.mesh.add_pod(cluster, node, PodSpec::new("demo", pod, app))?;
+        ensure!(run.demo.mesh.pods.len() == before + 2, "two pods joined");
     }
     run.evidence("in both clusters pods left, and their addresses went to others");
     let full = run.time(AWAY.0, AWAY.1);
     std::thread::sleep(full.saturating_sub(away.elapsed()));
     run.agent("west-1")?.resume()?;
     run.start_agent("east-2")?;
-    run.heal(format!("both are back after {:.0} s", away.elapsed().as_secs_f64()));
+    run.repaired(format!("both are back after {:.0} s", away.elapsed().as_secs_f64()));
     for pod in ["web-x", "client-late"] {
-        run.stage.bed.remove_pod(&format!("{pod}{TAKER}"))?;
+        run.demo.mesh.remove_pod(&format!("{pod}{TAKER}"))?;
     }
-    run.stage.bed.remove_pod("client-late")?;
-    run.stage.bed.serve("web-x")?;
-    run.heal("the pods that joined for this leave");
+    run.demo.mesh.remove_pod("client-late")?;
+    run.demo.mesh.serve("web-x")?;
+    run.repaired("the pods that joined for this leave");
     Ok(())
 }
 
 /// Etcd is down; an agent is killed and starts from disk. It forwards, enforces, and follows a rule.
 pub(crate) fn without_store(run: &mut Run) -> Result<()> {
-    let store = run.stage.bed.cluster("east")?.store_ip;
+    let store = run.demo.mesh.cluster("east")?.store_ip;
     run.inject("etcd of east is killed, then the agent of east-1");
-    run.stage.bed.store("east")?.0.process.kill()?;
-    run.evidence(run.refused("east-1", store)?);
+    run.demo.mesh.store("east")?.0.process.kill()?;
+    run.evidence(run.wait_until_refused("east-1", store)?);
     run.agent("east-1")?.kill()?;
-    let started = Limit::new(COLD);
-    run.stage.bed.restart(|parts| parts.agents.get_mut("east-1"))?;
+    let started = TimeLimit::new(COLD);
+    run.demo.mesh.restart(|parts| parts.agents.get_mut("east-1"))?;
     let node = run.node("east-1")?;
     started.wait("the agent answers without etcd", || {
-        let complaint = run.complaint("east-1")?;
+        let complaint = run.failing_status("east-1")?;
         ensure!(complaint.contains("KVStore") && complaint.contains("Failure"), "{complaint}");
         Ok(())
     })?;
-    let endpoints = run.stage.bed.causeway(&node, &["endpoint", "list"])?;
+    let endpoints = run.demo.mesh.causeway(&node, &["endpoint", "list"])?;
     ensure!(endpoints.contains("app=client") || endpoints.contains("client"), "no endpoint is restored: {endpoints}");
     for (from, to, ipv6) in [("client-a", "echo-b", false), ("client-a", "echo-b", true), ("client-a", "echo-w", false)]
     {
-        run.stage.expect(from, to, ipv6, true).context("new connections from what is on disk")?;
+        run.demo.expect(from, to, ipv6, true).context("new connections from what is on disk")?;
     }
-    run.stage.expect("intruder-a", "web-a", false, false).context("the rule holds from what is on disk")?;
+    run.demo.expect("intruder-a", "web-a", false, false).context("the rule holds from what is on disk")?;
     // Not only what the kernel still had: a rule made now must reach it.
-    run.stage.expect("client-a", "web-b", false, true)?;
-    let manifests = run.stage.bed.manifests("east")?;
+    run.demo.expect("client-a", "web-b", false, true)?;
+    let manifests = run.demo.mesh.manifests("east")?;
     manifests.policy(
         "demo",
         COLD_POLICY,
@@ -113,16 +113,16 @@ pub(crate) fn without_store(run: &mut Run) -> Result<()> {
             ]}]}],
         }),
     )?;
-    run.stage.expect("client-a", "intruder-a", false, false).context("a rule made without etcd is enforced")?;
+    run.demo.expect("client-a", "intruder-a", false, false).context("a rule made without etcd is enforced")?;
     ensure!(!started.is_over(), "that took {:.1} s", started.elapsed().as_secs_f64());
-    run.holds(
+    run.passed(
         "a cold agent forwards and enforces without etcd",
         format!("{:.1} s after its start, a new rule included", started.elapsed().as_secs_f64()),
     );
     manifests.remove_policy("demo", COLD_POLICY)?;
-    run.stage.expect("client-a", "intruder-a", false, true).context("control, after the rule")?;
-    let (store, ledger) = run.stage.bed.store("east")?;
+    run.demo.expect("client-a", "intruder-a", false, true).context("control, after the rule")?;
+    let (store, ledger) = run.demo.mesh.store("east")?;
     store.restart(ledger)?;
-    run.heal("etcd is back");
-    run.stage.bed.wait_ready(&node)
+    run.repaired("etcd is back");
+    run.demo.mesh.wait_ready(&node)
 }

@@ -44,39 +44,39 @@ pub(crate) fn own(run: &mut Run) -> Result<()> {
 fn empty_twice(run: &mut Run, cluster: &str, which: Which) -> Result<()> {
     run.inject(format!("the API server of {cluster} is killed"));
     let before = kill(run, which)?;
-    relabel(&run.stage, "web-x", "retired")?;
-    run.stage.bed.restart(which)?;
+    relabel(&run.demo, "web-x", "retired")?;
+    run.demo.mesh.restart(which)?;
     std::thread::sleep(IN_THE_MIDDLE);
     run.inject("and again, while it fills its new store");
     let between = kill(run, which)?;
-    run.stage.bed.restart(which)?;
+    run.demo.mesh.restart(which)?;
     ensure!(before != between, "pid {before} was never gone");
     run.evidence(format!("pids {before} and {between} are gone, and their stores with them"));
-    run.heal("it runs");
+    run.repaired("it runs");
     run.converge("what changed meanwhile is known")?;
-    relabel(&run.stage, "web-x", "web")?;
-    run.heal("the change is taken back");
+    relabel(&run.demo, "web-x", "web")?;
+    run.repaired("the change is taken back");
     Ok(())
 }
 
 /// What it wrote stays under its lease, and the next one writes when its lock has ended.
 pub(crate) fn mirror(run: &mut Run) -> Result<()> {
     run.inject("the mirror that east's agents read is killed");
-    let log = run.stage.bed.mirrors.get("east").context("east has no mirror")?.log().to_owned();
+    let log = run.demo.mesh.mirrors.get("east").context("east has no mirror")?.log().to_owned();
     let terms = || std::fs::read_to_string(&log).map(|text| text.matches("holding the lock").count());
     let before = terms()?;
     let pid = kill(run, mirror_of_east)?;
-    relabel(&run.stage, "web-x", "retired")?;
-    run.stage.bed.restart(mirror_of_east)?;
+    relabel(&run.demo, "web-x", "retired")?;
+    run.demo.mesh.restart(mirror_of_east)?;
     run.evidence(format!("pid {pid} is gone"));
     testbed::wait_until("the next one has the lock", TAKE_OVER, || {
         ensure!(terms()? > before, "it waits for it");
         Ok(())
     })?;
-    run.heal("it has the lock");
+    run.repaired("it has the lock");
     run.converge("what changed meanwhile is known")?;
-    relabel(&run.stage, "web-x", "web")?;
-    run.heal("the change is taken back");
+    relabel(&run.demo, "web-x", "web")?;
+    run.repaired("the change is taken back");
     Ok(())
 }
 
@@ -88,18 +88,18 @@ pub(crate) fn gone(run: &mut Run) -> Result<()> {
     for node in ["east-1", "east-2"] {
         run.agent(node)?.kill()?;
         run.start_agent(node)?;
-        run.said(node)?;
+        run.log_agent_status(node)?;
     }
     run.evidence(format!("pid {pid} is gone, and both agents of east started without it"));
     std::thread::sleep(gone);
-    run.stage.bed.restart(of_west)?;
-    run.heal("it is back");
+    run.demo.mesh.restart(of_west)?;
+    run.repaired("it is back");
     Ok(())
 }
 
 /// Its pid.
 fn kill(run: &mut Run, which: Which) -> Result<i32> {
-    let process = which(&mut run.stage.bed).context("this mesh has none: `cargo xtask demo --keep --clusters 3`")?;
+    let process = which(&mut run.demo.mesh).context("this mesh has none: `cargo xtask demo --keep --clusters 3`")?;
     let pid = process.pid();
     process.kill()?;
     Ok(pid)

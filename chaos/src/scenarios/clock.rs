@@ -6,7 +6,7 @@ use anyhow::{Context, Result, ensure};
 
 use super::lease::lease_of;
 use crate::clock::{self, Clock};
-use crate::oracle;
+use crate::consistency;
 use crate::run::Run;
 
 /// Whose clocks.
@@ -20,11 +20,11 @@ const SETTLES: Duration = Duration::from_secs(6);
 
 /// The wall's clock jumps ahead and back by an hour, then the one that everything waits by jumps ahead.
 pub(crate) fn jumped(run: &mut Run) -> Result<()> {
-    let clock = Clock::of(run, &[CLUSTER])?;
+    let clock = Clock::start(&mut run.demo.mesh, &[CLUSTER])?;
     run.evidence(format!("operator and agents of {CLUSTER} obey another clock"));
     clock.set(&format!("scale={SCALE}"))?;
     std::thread::sleep(SETTLES / 2);
-    let (keys, leases) = (oracle::keys(&run.stage)?, leases(run)?);
+    let (keys, leases) = (consistency::keys(&run.demo)?, leases(run)?);
     for (what, words, off) in [
         ("the wall's clock jumps ahead", format!("wall={HOUR}"), HOUR),
         ("the wall's clock jumps back", format!("wall=-{HOUR}"), -HOUR),
@@ -37,22 +37,22 @@ pub(crate) fn jumped(run: &mut Run) -> Result<()> {
         // Scaled time has made it go ahead by some minutes besides.
         ensure!((off..off + HOUR).contains(&shown), "the heart says {shown} s, not {off} s or a little more");
         run.evidence(format!("the heartbeat is off by {shown} s"));
-        let now = oracle::keys(&run.stage)?;
+        let now = consistency::keys(&run.demo)?;
         let lost: Vec<_> = keys.difference(&now).take(3).collect();
         ensure!(lost.is_empty(), "keys are gone: {lost:?}");
         let now = self::leases(run)?;
         ensure!(now == leases, "leases {leases:x?} before, {now:x?} after");
     }
-    run.holds("every key and every lease is kept", format!("{} keys, leases {leases:x?}", keys.len()));
+    run.passed("every key and every lease is kept", format!("{} keys, leases {leases:x?}", keys.len()));
     clock.set("")?;
-    clock::of_the_machine(&mut run.stage.bed)?;
-    run.heal("operator and agents go by the machine's clock again");
+    clock::reset(&mut run.demo.mesh)?;
+    run.repaired("operator and agents go by the machine's clock again");
     Ok(())
 }
 
 /// By how many seconds the heartbeat differs from the time.
 fn off_by(run: &Run) -> Result<i64> {
-    let text = run.stage.bed.stores[CLUSTER].etcdctl(&["get", "cilium/.heartbeat", "--print-value-only"])?;
+    let text = run.demo.mesh.stores[CLUSTER].etcdctl(&["get", "cilium/.heartbeat", "--print-value-only"])?;
     let said: jiff::Timestamp = text.trim().parse().with_context(|| format!("the heartbeat says {text:?}"))?;
     Ok(said.as_second() - jiff::Timestamp::now().as_second())
 }

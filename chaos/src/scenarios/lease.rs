@@ -22,13 +22,13 @@ pub(crate) fn all_revoked(run: &mut Run) -> Result<()> {
     run.inject(format!("{} leases of east's store are revoked", leases.len()));
     for lease in &leases {
         // One that ended by itself is as wanted.
-        run.stage.bed.stores["east"].etcdctl(&["lease", "revoke", lease]).ok();
+        run.demo.mesh.stores["east"].etcdctl(&["lease", "revoke", lease]).ok();
     }
     let after = keys(run)?;
     let left: Vec<_> = self::leases(run)?.into_iter().filter(|lease| leases.contains(lease)).collect();
     ensure!(left.is_empty(), "leases are still there: {left:?}");
     run.evidence(format!("{} leases are gone; {before} keys before, {after} right after", leases.len()));
-    run.heal("owners may put their keys again");
+    run.repaired("owners may put their keys again");
     Ok(())
 }
 
@@ -37,8 +37,8 @@ pub(crate) fn one_revoked(run: &mut Run) -> Result<()> {
     let key = format!("cilium/state/nodes/v1/east/{NODE}");
     let (lease, created) = lease_of(run, "east", &key)?;
     run.inject(format!("the lease of {NODE} ({lease:x}) is revoked"));
-    run.stage.bed.stores["east"].etcdctl(&["lease", "revoke", &format!("{lease:x}")])?;
-    run.heal("its owner may put its keys again");
+    run.demo.mesh.stores["east"].etcdctl(&["lease", "revoke", &format!("{lease:x}")])?;
+    run.repaired("its owner may put its keys again");
     let again = testbed::wait_until("the node's key is back", Duration::from_secs(5), || {
         let (again, at) = lease_of(run, "east", &key)?;
         ensure!(again != lease && at > created, "the key is still the old one");
@@ -50,13 +50,13 @@ pub(crate) fn one_revoked(run: &mut Run) -> Result<()> {
 
 /// An agent stands still until the store has ended its lease.
 pub(crate) fn outlived(run: &mut Run) -> Result<()> {
-    let words = run.agent(NODE)?.words().to_vec();
+    let words = run.agent(NODE)?.command_line().to_vec();
     let short: Vec<String> = [words.clone(), vec![format!("--kvstore-lease-ttl={}s", TTL.as_secs())]].concat();
-    run.become_agent(NODE, short)?;
+    run.restart_agent_as(NODE, short)?;
     let key = format!("cilium/state/nodes/v1/east/{NODE}");
     testbed::wait_until("the node's key has the short lease", Duration::from_secs(10), || {
         let (lease, _) = lease_of(run, "east", &key)?;
-        let text = run.stage.bed.stores["east"].etcdctl(&["lease", "timetolive", &format!("{lease:x}")])?;
+        let text = run.demo.mesh.stores["east"].etcdctl(&["lease", "timetolive", &format!("{lease:x}")])?;
         ensure!(text.contains(&format!("granted with TTL({}s)", TTL.as_secs())), "{text}");
         Ok(())
     })?;
@@ -71,16 +71,16 @@ pub(crate) fn outlived(run: &mut Run) -> Result<()> {
     ensure!(gone.is_err(), "{key} is still there");
     run.evidence(format!("{key} went with its lease"));
     run.agent(NODE)?.resume()?;
-    run.heal("the agent goes on");
+    run.repaired("the agent goes on");
     testbed::wait_until("the node's key is back", Duration::from_secs(10), || lease_of(run, "east", &key).map(|_| ()))?;
-    run.become_agent(NODE, words)?;
-    run.heal("it is started with its old flags");
+    run.restart_agent_as(NODE, words)?;
+    run.repaired("it is started with its old flags");
     Ok(())
 }
 
 /// The lease of a key, and the revision at which the key was made.
 pub(super) fn lease_of(run: &Run, cluster: &str, key: &str) -> Result<(u64, u64)> {
-    let answer = run.stage.bed.stores[cluster].etcdctl(&["get", key, "--write-out=json"])?;
+    let answer = run.demo.mesh.stores[cluster].etcdctl(&["get", key, "--write-out=json"])?;
     let answer: Value = serde_json::from_str(&answer).context("understand etcdctl")?;
     let kv = answer["kvs"].get(0).with_context(|| format!("{key} is not there"))?;
     let field = |name: &str| kv[name].as_u64().with_context(|| format!("{key} has no {name}"));
@@ -89,12 +89,12 @@ pub(super) fn lease_of(run: &Run, cluster: &str, key: &str) -> Result<(u64, u64)
 
 /// In hexadecimal, as etcdctl takes them.
 fn leases(run: &Run) -> Result<Vec<String>> {
-    let text = run.stage.bed.stores["east"].etcdctl(&["lease", "list"])?;
+    let text = run.demo.mesh.stores["east"].etcdctl(&["lease", "list"])?;
     let ids = text.lines().map(str::trim).filter(|line| line.len() >= 8 && line.chars().all(|c| c.is_ascii_hexdigit()));
     Ok(ids.map(str::to_owned).collect())
 }
 
 fn keys(run: &Run) -> Result<usize> {
-    let text = run.stage.bed.stores["east"].etcdctl(&["get", "--prefix", "--keys-only", "cilium/"])?;
+    let text = run.demo.mesh.stores["east"].etcdctl(&["get", "--prefix", "--keys-only", "cilium/"])?;
     Ok(text.lines().filter(|line| !line.is_empty()).count())
 }

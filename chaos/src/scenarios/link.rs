@@ -3,12 +3,12 @@
 use std::time::{Duration, Instant};
 
 use anyhow::{Context, Result, ensure};
-use testbed::{ClusterPlan, Limit};
+use testbed::{ClusterPlan, TimeLimit};
 
 use crate::clock::{self, Clock};
 use crate::run::Run;
 
-/// How long it is silent, shortened and in full: longer than a client's patience with a silent connection.
+/// How long it is silent, shortened and in full: longer than a client's timeout for a silent connection.
 const SILENT: (Duration, Duration) = (Duration::from_secs(15), Duration::from_secs(50));
 /// How often it comes and goes, shortened and in full, and how long each time.
 const FLAPS: (u64, u64) = (4, 8);
@@ -21,27 +21,27 @@ const READY: Duration = Duration::from_secs(10);
 
 /// Nothing goes in either direction, and nobody is told.
 pub(crate) fn blackholed(run: &mut Run) -> Result<()> {
-    let east = run.stage.bed.cluster("east")?.clone();
+    let east = run.demo.mesh.cluster("east")?.clone();
     run.inject("whatever goes to or comes from the store of east is dropped without a sign");
     silence(run, &east, true)?;
     let since = Instant::now();
-    run.store_is_missed("east-1", SILENT.1)?;
+    run.wait_for_store_failure("east-1", SILENT.1)?;
     let full = run.time(SILENT.0, SILENT.1);
     std::thread::sleep(full.saturating_sub(since.elapsed()));
     let dropped = dropped(run, &east)?;
     ensure!(dropped > 0, "nothing was dropped");
     run.evidence(format!("{dropped} packets were dropped"));
     silence(run, &east, false)?;
-    run.heal("the link is whole");
+    run.repaired("the link is whole");
     Ok(())
 }
 
 /// The store dies unheard and starts again: its clients hold connections that it knows nothing of.
 pub(crate) fn half_open(run: &mut Run) -> Result<()> {
-    let east = run.stage.bed.cluster("east")?.clone();
+    let east = run.demo.mesh.cluster("east")?.clone();
     run.inject("the store of east is killed and started while its link is silent");
     silence(run, &east, true)?;
-    let (store, ledger) = run.stage.bed.store("east")?;
+    let (store, ledger) = run.demo.mesh.store("east")?;
     let before = store.process.pid();
     store.process.kill()?;
     store.restart(ledger)?;
@@ -52,13 +52,13 @@ pub(crate) fn half_open(run: &mut Run) -> Result<()> {
     ensure!(dropped > 0, "nothing was dropped");
     run.evidence(format!("pid {before} is gone and {now} answers; nobody heard: {dropped} packets were dropped"));
     silence(run, &east, false)?;
-    run.heal("the link is whole");
+    run.repaired("the link is whole");
     Ok(())
 }
 
 /// Silent and whole in turns.
 pub(crate) fn flapping(run: &mut Run) -> Result<()> {
-    let east = run.stage.bed.cluster("east")?.clone();
+    let east = run.demo.mesh.cluster("east")?.clone();
     let flaps = run.count(FLAPS.0, FLAPS.1, "silences");
     run.inject(format!("the link of east's store is silent {flaps} times for {:.1} s", FLAP.as_secs_f64()));
     let mut count = 0;
@@ -71,15 +71,15 @@ pub(crate) fn flapping(run: &mut Run) -> Result<()> {
     }
     ensure!(count > 0, "nothing was dropped");
     run.evidence(format!("{count} packets were dropped"));
-    run.said("east-1")?;
-    run.heal("the link stays whole");
+    run.log_agent_status("east-1")?;
+    run.repaired("the link stays whole");
     Ok(())
 }
 
 /// The other cluster's store, for an hour; one agent starts when it has just gone, one when it was gone for long.
 pub(crate) fn remote_unreachable(run: &mut Run) -> Result<()> {
-    let clock = Clock::of(run, &["east"])?;
-    let (rows, west) = (run.dumps()?, run.stage.bed.cluster("west")?.clone());
+    let clock = Clock::start(&mut run.demo.mesh, &["east"])?;
+    let (rows, west) = (run.maps()?, run.demo.mesh.cluster("west")?.clone());
     run.inject("whatever goes to or comes from the store of west is dropped without a sign");
     silence(run, &west, true)?;
     start_without(run, "east-1")?;
@@ -91,31 +91,31 @@ pub(crate) fn remote_unreachable(run: &mut Run) -> Result<()> {
     let dropped = dropped(run, &west)?;
     ensure!(dropped > 0, "nothing was dropped");
     run.evidence(format!("{dropped} packets were dropped"));
-    let same = run.as_before(&rows).context("what was known of west")?;
-    run.holds("an hour takes nothing away", same);
+    let same = run.maps_are_as(&rows).context("what was known of west")?;
+    run.passed("an hour takes nothing away", same);
     silence(run, &west, false)?;
-    clock::of_the_machine(&mut run.stage.bed)?;
-    run.heal("the store of west answers");
+    clock::reset(&mut run.demo.mesh)?;
+    run.repaired("the store of west answers");
     Ok(())
 }
 
 fn start_without(run: &mut Run, node: &str) -> Result<()> {
     run.agent(node)?.kill()?;
-    let started = Limit::new(READY);
+    let started = TimeLimit::new(READY);
     run.start_agent(node)?;
     let took = started.elapsed();
     ensure!(!started.is_over(), "the agent of {node} is ready after {took:.1?}");
-    run.holds(&format!("{node} starts without it"), format!("ready after {:.1} s", took.as_secs_f64()));
-    run.said(node)
+    run.passed(&format!("{node} starts without it"), format!("ready after {:.1} s", took.as_secs_f64()));
+    run.log_agent_status(node)
 }
 
 fn silence(run: &Run, cluster: &ClusterPlan, silent: bool) -> Result<()> {
-    run.stage.bed.network.set_silent(&cluster.store_port(), silent)?;
-    run.stage.bed.network.set_store_silent(cluster, silent)
+    run.demo.mesh.network.set_blackhole(&cluster.store_port(), silent)?;
+    run.demo.mesh.network.set_store_blackhole(cluster, silent)
 }
 
 fn dropped(run: &Run, cluster: &ClusterPlan) -> Result<u64> {
-    let to = run.stage.bed.network.dropped(&cluster.store_port())?.context("the store's port is not silent")?;
-    let from = run.stage.bed.network.store_dropped(cluster)?.context("the store is not silent")?;
+    let to = run.demo.mesh.network.dropped(&cluster.store_port())?.context("the store's port is not silent")?;
+    let from = run.demo.mesh.network.store_dropped(cluster)?.context("the store is not silent")?;
     Ok(to + from)
 }

@@ -11,12 +11,12 @@ const OUTLIVE: i64 = 30;
 
 /// Every agent becomes the next version, one after the other; then each goes back.
 pub(crate) fn and_back(run: &mut Run) -> Result<()> {
-    let current = run.stage.bed.binaries.causeway.clone();
-    let next = run.stage.bed.binaries.next_version()?;
+    let current = run.demo.mesh.binaries.causeway.clone();
+    let next = run.demo.mesh.binaries.next_version()?;
     for (name, binary, pin, other) in
         [("the next version", &next, "ct4_v2", "ct4_v1"), ("the version before", &current, "ct4_v1", "ct4_v2")]
     {
-        let nodes: Vec<String> = run.stage.bed.agents.keys().cloned().collect();
+        let nodes: Vec<String> = run.demo.mesh.agents.keys().cloned().collect();
         for node in nodes {
             let plan = run.node(&node)?;
             run.inject(format!("the agent of {node} becomes {name}"));
@@ -26,23 +26,23 @@ pub(crate) fn and_back(run: &mut Run) -> Result<()> {
             ensure!(maps.join(pin).exists(), "{pin} is not pinned in {}", maps.display());
             ensure!(!maps.join(other).exists(), "{other} is still pinned in {}", maps.display());
             let now = self::flows(run, &node, 0)?;
-            let has_pods = run.stage.bed.pods.values().any(|pod| pod.node == node);
+            let has_pods = run.demo.mesh.pods.values().any(|pod| pod.node == node);
             ensure!((now > 0 || !has_pods) && now + 5 >= flows / 2, "{flows} tracked flows before, {now} after");
             run.evidence(format!("{pin} is pinned; {flows} tracked flows before, {now} after"));
         }
     }
-    run.heal("every agent is of the version before");
+    run.repaired("every agent is of the version before");
     Ok(())
 }
 
 fn become_binary(run: &mut Run, node: &str, binary: &Path) -> Result<()> {
     let agent = run.agent(node)?;
-    let mut words = agent.words().to_vec();
+    let mut words = agent.command_line().to_vec();
     *words.first_mut().context("a command line has a program")? = binary.display().to_string();
     agent.stop()?;
-    run.stage.bed.restart_agent_as(node, words)?;
+    run.demo.mesh.restart_agent_as(node, words)?;
     let plan = run.node(node)?;
-    run.stage.bed.wait_ready(&plan)
+    run.demo.mesh.wait_ready(&plan)
 }
 
 /// How many flows of pods a node tracks that have more than so many seconds left. Those of probes between nodes end with the
@@ -50,7 +50,7 @@ fn become_binary(run: &mut Run, node: &str, binary: &Path) -> Result<()> {
 fn flows(run: &Run, node: &str, seconds: i64) -> Result<usize> {
     let plan = run.node(node)?;
     // The binary that the agent runs knows the layout of its maps.
-    let words = run.stage.bed.agents[node].words();
+    let words = run.demo.mesh.agents[node].command_line();
     let binary = words.first().context("a command line has a program")?;
     let root = plan.bpf_root.display().to_string();
     let text = testbed::run(&plan.netns, &[binary, "bpf", "ct", "list", "-o", "json", "--bpf-root", &root])?;

@@ -1,4 +1,5 @@
-//! `causeway-next`: the same commands over another layout of conntrack, by a clock that can be scaled.
+//! `causeway-next`: the same program with another layout of the conntrack map, and a clock whose speed can be changed.
+//! For tests.
 
 fn main() -> std::process::ExitCode {
     causeway::main()

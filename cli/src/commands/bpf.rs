@@ -1,4 +1,4 @@
-//! `causeway bpf`: the pinned maps themselves. Works when no agent runs.
+//! `causeway bpf`: reads the pinned maps directly. It needs no running agent.
 
 mod ct;
 mod endpoint;
@@ -19,7 +19,7 @@ use crate::output::Output;
 
 #[derive(clap::Args)]
 pub(crate) struct Args {
-    /// Where the maps are pinned
+    /// Directory in which the maps are pinned
     #[arg(long, global = true, env = "CAUSEWAY_BPF_ROOT", default_value = "/sys/fs/bpf/causeway", value_parser = agent::pins)]
     bpf_root: PathBuf,
     #[command(flatten)]
@@ -30,10 +30,10 @@ pub(crate) struct Args {
 
 #[derive(clap::Subcommand)]
 enum Command {
-    /// Prefixes, identities and tunnel endpoints
+    /// IP prefixes with their identities and tunnel endpoints
     #[command(subcommand)]
     Ipcache(ipcache::Ipcache),
-    /// Policy rows
+    /// Policy entries of endpoints
     #[command(subcommand)]
     Policy(Policy),
     /// Services and their backends
@@ -42,7 +42,7 @@ enum Command {
     /// Tracked connections
     #[command(subcommand)]
     Ct(ct::Ct),
-    /// Packet counters by reason and direction
+    /// Counters of forwarded and dropped packets
     #[command(subcommand)]
     Metrics(List),
     /// Local endpoints by address
@@ -52,20 +52,20 @@ enum Command {
 
 #[derive(clap::Subcommand)]
 enum List {
-    /// Every row
+    /// List all entries
     List,
 }
 
 #[derive(clap::Subcommand)]
 enum Policy {
-    /// Every row of every set
+    /// List the policy entries of all endpoints
     List,
-    /// The rows that protect one endpoint
+    /// Show the policy entries of one endpoint
     Get {
-        /// The endpoint's number
+        /// ID of the endpoint
         #[arg(required_unless_present = "all")]
         endpoint: Option<u16>,
-        /// Every row of every set, as list
+        /// Show all endpoints, like `list`
         #[arg(long, conflicts_with = "endpoint")]
         all: bool,
     },
@@ -92,7 +92,8 @@ pub(crate) async fn run(args: Args) -> Result<ExitCode> {
     Ok(ExitCode::SUCCESS)
 }
 
-/// The rows of one endpoint, at least one. The inner error is the user's, the outer one the kernel's.
+/// The entries of one endpoint, at least one. The inner error is a mistake of the user, the outer one comes from the
+/// kernel.
 fn find(kernel: &mut Pinned, endpoint: u16) -> Result<Result<Vec<dump::EndpointDump>>> {
     let mut rows = dump::endpoints(kernel)?;
     rows.retain(|row| row.id == endpoint);

@@ -1,11 +1,11 @@
-//! `causeway bugtool`: one archive of what this node can tell about itself.
+//! `causeway bugtool`: collects diagnostics of this node into an archive.
 //!
-//! It runs the same commands that a person would, and adds what it understands of the agent's configuration
-//! ([`understood`]). Whatever goes in passes [`redact::Redactor`] first.
+//! It runs the same commands as an operator would, and adds the parts of the agent's configuration that it understands
+//! ([`config_files`]). [`redact::Redactor`] removes secrets from everything.
 
+mod config_files;
 mod redact;
 mod sources;
-mod understood;
 
 use std::io::Write;
 use std::path::PathBuf;
@@ -18,32 +18,32 @@ use self::redact::Redactor;
 use crate::client::Socket;
 use crate::output::print;
 
-/// How long one command may take.
-const PATIENCE: Duration = Duration::from_secs(30);
+/// Timeout for one command.
+const TIMEOUT: Duration = Duration::from_secs(30);
 
-/// Of a single file no more than this goes in, its end.
+/// Size limit for a single file. Of a larger one the archive has the end.
 const LARGEST: usize = 16 << 20;
 
 #[derive(clap::Args)]
 pub(crate) struct Args {
     #[command(flatten)]
     socket: Socket,
-    /// Where the maps are pinned
+    /// Directory in which the maps are pinned
     #[arg(long, env = "CAUSEWAY_BPF_ROOT", default_value = "/sys/fs/bpf/causeway")]
     bpf_root: PathBuf,
-    /// Form of the archive
+    /// Format of the archive
     #[arg(long, short, value_enum, default_value = "gz")]
     output: Archive,
-    /// Begin of the archive's name
+    /// Prefix of the archive's name
     #[arg(long, default_value = "causeway-bugtool")]
     archive_prefix: String,
-    /// Directory for the archive
+    /// Directory in which the archive is created
     #[arg(long, default_value = "/tmp")]
     tmp: PathBuf,
-    /// A further file, such as a log; may be given several times
+    /// File to add, such as a log; may be given several times
     #[arg(long, value_name = "FILE")]
     include: Vec<PathBuf>,
-    /// Say what would be gathered, and gather nothing
+    /// Print what would be collected, without collecting it
     #[arg(long)]
     dry_run: bool,
 }
@@ -65,11 +65,11 @@ pub(crate) async fn run(args: Args) -> Result<ExitCode> {
     let mut redactor = Redactor::default();
     let mut gathered = sources::agent(&args.socket.socket_path, &mut redactor).await;
     for path in &args.include {
-        gathered.push(sources::file(path, understood::Kind::Other, &mut redactor));
+        gathered.push(sources::file(path, config_files::Kind::Other, &mut redactor));
     }
     for command in commands {
-        let output = tokio::time::timeout(PATIENCE, command.run()).await;
-        let output = output.unwrap_or_else(|_| format!("no end within {PATIENCE:?}\n").into_bytes());
+        let output = tokio::time::timeout(TIMEOUT, command.run()).await;
+        let output = output.unwrap_or_else(|_| format!("no end within {TIMEOUT:?}\n").into_bytes());
         gathered.push((command.file, output));
     }
     for (_, content) in &gathered {
@@ -90,7 +90,7 @@ pub(crate) async fn run(args: Args) -> Result<ExitCode> {
     Ok(ExitCode::SUCCESS)
 }
 
-/// A file that its owner alone may read.
+/// Creates a file that only its owner can read.
 fn private(path: &std::path::Path) -> std::io::Result<std::fs::File> {
     use std::os::unix::fs::OpenOptionsExt;
     std::fs::OpenOptions::new().write(true).create_new(true).mode(0o600).open(path)

@@ -16,17 +16,17 @@ pub(crate) struct Args {
 
 #[derive(clap::Subcommand)]
 enum Command {
-    /// What can be broken
+    /// List the scenarios
     List {
         #[command(flatten)]
         output: Output,
     },
-    /// Break a kept demo, mend it, and say what held; exits with failure when something did not
+    /// Run scenarios against a running demo, repair it, and report; fails if a check failed
     Run {
-        /// Names of scenarios, or `all`
+        /// Names of the scenarios, or `all`
         #[arg(required = true)]
         scenarios: Vec<String>,
-        /// Full counts and times, and what a run of all has no time for
+        /// Run more repetitions for longer, and include scenarios that `all` skips
         #[arg(long)]
         long: bool,
         #[command(flatten)]
@@ -34,9 +34,9 @@ enum Command {
         #[command(flatten)]
         output: Output,
     },
-    /// The report of the last run
+    /// Print the report of the last run
     Report {
-        /// Which form
+        /// Format of the report
         #[arg(long, default_value = "text", value_parser = ["text", "table", "json", "html"])]
         format: String,
         #[command(flatten)]
@@ -46,7 +46,7 @@ enum Command {
 
 #[derive(clap::Args)]
 struct Demo {
-    /// Where the kept demo's files lie [default: target/demo, or else /var/tmp/causeway-demo]
+    /// Directory of the demo that was kept [default: target/demo, or else /var/tmp/causeway-demo]
     #[arg(long, env = "CAUSEWAY_DEMO_DIR")]
     demo_dir: Option<PathBuf>,
 }
@@ -63,7 +63,7 @@ pub(crate) fn run(args: Args) -> Result<ExitCode> {
             let rows: Vec<_> = chaos::SCENARIOS
                 .iter()
                 .map(|row| {
-                    // What `causeway demo --keep` must have made.
+                    // `causeway demo --keep` creates this file.
                     let mesh = if row.api_servers { "--clusters 3" } else { "any" };
                     json!({"name": row.name, "seconds": row.seconds, "mesh": mesh, "what": row.what})
                 })
@@ -77,7 +77,7 @@ pub(crate) fn run(args: Args) -> Result<ExitCode> {
         Command::Run { scenarios, long, demo, output } => {
             let options = chaos::Options { demo_dir: demo.dir(), scenarios, long };
             let report = chaos::run(&options, |line| {
-                // The report is on standard output when it is for machines.
+                // With a format for programs the report goes to standard output.
                 match output.output {
                     Form::Table => drop(print(&format!("{line}\n"))),
                     _ => eprintln!("{line}"),

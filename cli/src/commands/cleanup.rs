@@ -7,26 +7,30 @@ use anyhow::{Context, Result, bail};
 
 use crate::output::print;
 
-/// Removes the pins, links, filters, devices and routes of this node's network namespace. Traffic of its pods stops.
+/// Removes the eBPF pins, links and filters, the devices and the routes of this node's network namespace. The traffic
+/// of its pods stops.
 #[derive(clap::Args)]
 pub(crate) struct Args {
-    /// Where maps, links and programs are pinned
+    /// Directory in which maps, links and programs are pinned
     #[arg(long, env = "CAUSEWAY_BPF_ROOT", default_value = "/sys/fs/bpf/causeway", value_parser = agent::pins)]
     bpf_root: PathBuf,
-    /// Socket of an agent that must not be running
+    /// Socket of the agent, to check that it is not running
     #[arg(long, env = "CAUSEWAY_SOCK", default_value = api::paths::SOCKET)]
     socket_path: PathBuf,
-    /// Do not ask
+    /// Do not ask for confirmation
     #[arg(long, short)]
     force: bool,
 }
 
 pub(crate) fn run(args: &Args) -> Result<ExitCode> {
     if std::os::unix::net::UnixStream::connect(&args.socket_path).is_ok() {
-        bail!("an agent runs at {}: stop it first, it would put everything back", args.socket_path.display());
+        bail!(
+            "an agent is running at {}: stop it first, because it would create everything again",
+            args.socket_path.display()
+        );
     }
     if !args.force {
-        bail!("this stops the traffic of every pod of the node: repeat with --force");
+        bail!("this stops the traffic of all pods on this node: repeat with --force to confirm");
     }
     let cleaned = datapath::cleanup(&args.bpf_root)
         .with_context(|| format!("clean up after pins at {}", args.bpf_root.display()))?;

@@ -1,11 +1,11 @@
-//! `causeway clustermesh`: how remote clusters stand, and how clusters on plain hosts are joined to a mesh.
+//! `causeway clustermesh`: shows the status of remote clusters, and connects clusters on hosts without Kubernetes.
 //!
 //! ```text
 //!   cluster alpha                                            cluster beta
 //!   enable       starts the API server
 //!   access beta  lets beta in ──a file with a key, by hand──> connect FILE   its agents read alpha
 //! ```
-//! Each direction is set up by itself; a mesh has both.
+//! Each direction is configured separately. A mesh needs both.
 
 mod access;
 mod access_file;
@@ -34,17 +34,18 @@ pub(crate) struct Args {
 
 #[derive(clap::Subcommand)]
 enum Command {
-    /// How each remote cluster stands; fails when one is not ready
+    /// Show the status of each remote cluster; fails if one is not ready
     Status(status::Args),
-    /// Start the API server that other clusters read; on the first host of this cluster
+    /// Start the API server from which other clusters read this one; run it on the first host of this cluster
     Enable(api_server::Enable),
-    /// Stop the API server and remove what `enable` made; no other cluster has access afterwards
+    /// Stop the API server and remove what `enable` created; other clusters lose their access
     Disable,
-    /// Let another cluster read this one: prints the file that its hosts need; where `enable` ran
+    /// Allow another cluster to read this one, and print the file that its hosts need; run it where `enable` was run
     Access(access::Args),
-    /// Read another cluster, with the file that its `access` printed; on any host, for all hosts of this cluster
+    /// Connect this cluster to another one, with the file that `access` printed there; run it on any host of this
+    /// cluster
     Connect(connect::Args),
-    /// Stop reading another cluster; on any host, for all hosts of this cluster
+    /// Disconnect this cluster from another one; run it on any host of this cluster
     Disconnect(disconnect::Args),
 }
 

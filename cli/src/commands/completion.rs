@@ -6,14 +6,14 @@ use anyhow::Result;
 
 use crate::output::print;
 
-/// Print completion for a shell, to be sourced by it
+/// Print a completion script, to be sourced by the shell
 #[derive(clap::Args)]
 pub(crate) struct Args {
-    /// The shell
+    /// Name of the shell
     shell: Shell,
 }
 
-/// The shells that Cilium's commands complete in.
+/// The shells that Cilium's commands support.
 #[derive(Clone, Copy, clap::ValueEnum)]
 enum Shell {
     Bash,

@@ -1,4 +1,4 @@
-//! `causeway config`: the options that the agent of this node runs with, wherever they come from.
+//! `causeway config`: shows the options of this node's agent, whatever their source.
 
 use std::collections::BTreeMap;
 use std::process::ExitCode;
@@ -19,12 +19,12 @@ pub(crate) struct Args {
 
 #[derive(clap::Subcommand)]
 enum Command {
-    /// Every option, as without a command
+    /// Show all options, which is the default
     #[command(visible_alias = "view")]
     List,
-    /// One option's value
+    /// Print the value of one option
     Get {
-        /// Its name, such as cluster-name
+        /// Name of the option, such as cluster-name
         name: String,
     },
 }
@@ -49,7 +49,7 @@ async fn show(view: &View, command: &Option<Command>) -> Result<ExitCode> {
     Ok(ExitCode::SUCCESS)
 }
 
-/// Cilium's own names of options have capitals instead of dashes.
+/// Cilium's API names options in CamelCase, without dashes.
 fn find<'a>(options: &'a BTreeMap<String, String>, name: &str) -> Result<&'a String> {
     let plain = |name: &str| name.replace(['-', '_'], "").to_lowercase();
     let found = options.iter().find(|(option, _)| plain(option) == plain(name));

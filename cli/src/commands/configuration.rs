@@ -1,6 +1,5 @@
-//! `causeway configuration FORM`: the options of each process, as a file to fill in or as the tables of
-//! `docs/configuration.md`. Both are read from the command line's own definitions, so they cannot differ from what a
-//! process accepts.
+//! `causeway configuration`: prints the options of each process, as a configuration file or as the tables of
+//! `docs/configuration.md`. Both are generated from the definitions of the command line.
 
 mod groups;
 mod markdown;
@@ -24,9 +23,9 @@ pub(crate) struct Args {
 
 #[derive(clap::Subcommand)]
 enum Form {
-    /// Print a file for --config with every option of a process, its meaning and its default, commented out
+    /// Print a configuration file for --config with all options of a process, commented out, with their defaults
     Yaml {
-        /// The process
+        /// Name of the process
         process: Process,
     },
     /// Print the options of every process as Markdown tables
@@ -61,7 +60,7 @@ pub(crate) fn run(args: &Args, command: &clap::Command) -> Result<ExitCode> {
 impl Process {
     const ALL: [Self; 5] = [Self::Agent, Self::Operator, Self::Clustermesh, Self::Kvstoremesh, Self::JoinServer];
 
-    /// The words that start it.
+    /// The command that starts it.
     fn words(self) -> &'static [&'static str] {
         match self {
             Self::Agent => &["agent"],
@@ -72,7 +71,7 @@ impl Process {
         }
     }
 
-    /// What people call it.
+    /// The name in headings.
     fn title(self) -> &'static str {
         match self {
             Self::Agent => "Agent",

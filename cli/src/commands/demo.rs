@@ -5,11 +5,11 @@ use std::process::ExitCode;
 use anyhow::Result;
 use testbed::command::{self, Options, Server};
 
-/// Two meshed clusters of two nodes each on this machine, and proofs from their live traffic
+/// Run two connected clusters on this machine, and test them with real traffic
 ///
-/// Makes a network namespace for each node, pod and store, starts this binary in them as their users would, sends
-/// traffic, breaks one part after the other, and says what held. It takes about four minutes and leaves nothing behind.
-/// The machine's own network is not touched.
+/// Creates a network namespace for each node, pod and store, runs this binary in them, sends traffic, breaks one
+/// component after the other, and reports whether traffic survived. It takes about four minutes and removes everything
+/// afterwards. The network of this machine is not changed.
 #[derive(clap::Args)]
 #[command(args_conflicts_with_subcommands = true, disable_help_subcommand = true, after_long_help = NEEDS)]
 pub(crate) struct Args {
@@ -26,7 +26,8 @@ Needs root, and causeway-cni beside this binary or in /opt/cni/bin. What needs m
   sudo causeway demo --keep     leave it running: `causeway chaos list` shows what can be broken in it
   sudo causeway demo --down     remove what --keep left, from any folder";
 
-/// Before the async runtime: the demo blocks signals, which only threads that start later inherit.
+/// Must be called before the async runtime starts: the demo blocks signals, and only threads that start later inherit
+/// that.
 pub(crate) fn run(args: &Args) -> Result<ExitCode> {
     let held = match &args.server {
         Some(server) => server.run().map(|()| true),

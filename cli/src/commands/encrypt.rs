@@ -1,4 +1,4 @@
-//! `causeway encrypt`: scripts ask before they trust a network, so there is an answer.
+//! `causeway encrypt`: reports that there is no encryption, for scripts that check it.
 
 use std::process::ExitCode;
 
@@ -17,7 +17,7 @@ pub(crate) struct Args {
 
 #[derive(clap::Subcommand)]
 enum Command {
-    /// Which encryption is in use: none
+    /// Show the encryption in use (always none)
     Status,
 }
 

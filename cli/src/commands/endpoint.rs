@@ -21,33 +21,34 @@ pub(crate) struct Args {
 
 #[derive(clap::Subcommand)]
 enum Command {
-    /// Every pod of this node
+    /// List all endpoints of this node
     List {
-        /// Leave out the line of headings
+        /// Do not print the headings
         #[arg(long)]
         no_headers: bool,
     },
-    /// One, by number, container-id:ID, cni-attachment-id:ID:INTERFACE or pod-name:NAMESPACE:NAME; or those with some labels
+    /// Show one endpoint, by ID, container-id:ID, cni-attachment-id:ID:INTERFACE or pod-name:NAMESPACE:NAME; or those
+    /// with given labels
     Get {
-        /// Which
+        /// The endpoint
         #[arg(required_unless_present = "labels")]
         id: Option<String>,
-        /// A label that they have; may be given several times
+        /// Only endpoints with this label; may be given several times
         #[arg(long, short, value_delimiter = ',', conflicts_with = "id")]
         labels: Vec<String>,
     },
-    /// What happened to one, with times and reasons; of a deleted one too, by its number
+    /// Show the state changes of an endpoint, with times and reasons; also of a deleted one, by its ID
     Log {
-        /// Which, as for get
+        /// The endpoint, in a form that `get` accepts
         id: String,
     },
-    /// Connect a network namespace to the pod network, on hosts without a container runtime
+    /// Connect a network namespace to the pod network, for hosts without a container runtime
     Add(connect::Add),
-    /// Disconnect what `add` connected
+    /// Disconnect a network namespace that `add` connected
     Delete(connect::Delete),
-    /// How one stands, part by part; fails when it is not well
+    /// Show the health of an endpoint; fails if it is not healthy
     Health {
-        /// Which, as for get
+        /// The endpoint, in a form that `get` accepts
         id: String,
     },
 }
@@ -56,7 +57,7 @@ const HEAD: [&str; 8] =
     ["ENDPOINT", "POLICY (ingress)", "POLICY (egress)", "IDENTITY", "LABELS", "IPv6", "IPv4", "STATUS"];
 
 pub(crate) async fn run(args: Args) -> Result<ExitCode> {
-    // Changes are made once, whatever --watch says.
+    // --watch does not repeat commands that change something.
     match &args.command {
         Command::Add(add) => {
             let endpoint = connect::add(&args.view.socket, add).await?;
@@ -115,7 +116,7 @@ async fn list(view: &View, command: &Command) -> Result<ExitCode> {
     Ok(ExitCode::SUCCESS)
 }
 
-/// Says what somebody should do about endpoints; beside the list, which programs read.
+/// Prints advice about endpoints to standard error, because programs read the list on standard output.
 fn warn(endpoints: &[Endpoint]) {
     for endpoint in endpoints {
         if let Some(warning) = &endpoint.status.warning {
@@ -124,7 +125,7 @@ fn warn(endpoints: &[Endpoint]) {
     }
 }
 
-/// Name, addresses and identity of an endpoint.
+/// Formats name, addresses and identity of an endpoint.
 fn added(endpoint: &Endpoint) -> String {
     let status = &endpoint.status;
     let addresses = status

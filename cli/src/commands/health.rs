@@ -1,4 +1,4 @@
-//! `causeway health`: which nodes answer this one, as `cilium-health status` prints it.
+//! `causeway health`: shows which nodes this one can reach, in the format of `cilium-health status`.
 
 use std::fmt::Write;
 use std::process::ExitCode;
@@ -20,9 +20,9 @@ pub(crate) struct Args {
 
 #[derive(clap::Subcommand)]
 enum Command {
-    /// What the last probe of each node found
+    /// Show the result of the last probe of each node
     Status {
-        /// One line a node
+        /// Print one line per node
         #[arg(long)]
         succinct: bool,
     },
@@ -47,7 +47,10 @@ pub(crate) async fn run(args: Args) -> Result<ExitCode> {
         .await
 }
 
-/// The line of `causeway status`, and those nodes that are down.
+/// How many unreachable nodes `causeway status` names.
+const SHOWN: usize = 5;
+
+/// The line in `causeway status`, with the first unreachable nodes.
 pub(super) fn summary(health: &HealthSummary, own: &str) -> String {
     let HealthSummary { reachable, unknown, total, timestamp, unreachable } = health;
     let tone = if unreachable.is_empty() { Tone::Good } else { Tone::Bad };
@@ -58,13 +61,14 @@ pub(super) fn summary(health: &HealthSummary, own: &str) -> String {
     if !timestamp.is_empty() {
         text += &format!("   ({})", visible(timestamp));
     }
-    let down = if unreachable.is_empty() { String::new() } else { lines(unreachable, own) };
-    let more = total.saturating_sub(reachable + unknown + unreachable.len());
+    let shown = &unreachable[..unreachable.len().min(SHOWN)];
+    let down = if shown.is_empty() { String::new() } else { lines(shown, own) };
+    let more = total.saturating_sub(reachable + unknown + shown.len());
     let more = if more > 0 { format!("  ... and {more} more: causeway status --all-health\n") } else { String::new() };
     format!("Cluster health: {text}\n{down}{more}")
 }
 
-/// A line a node.
+/// One line per node.
 pub(super) fn lines(nodes: &[NodeHealth], own: &str) -> String {
     let reach = |path: &PathHealth| match path.reach.as_str() {
         "unreachable" => paint(Tone::Bad, "unreachable"),
@@ -76,14 +80,14 @@ pub(super) fn lines(nodes: &[NodeHealth], own: &str) -> String {
         let host = &node.host.primary_address;
         let endpoint = node.health_endpoint.as_ref().map(|endpoint| reach(&endpoint.primary_address));
         let (name, ip, endpoint) = (title(node, own), visible(&host.ip), endpoint.unwrap_or_else(|| "-".to_owned()));
-        // Colours have no width.
+        // Colour codes do not count for the width.
         let gap = " ".repeat(11_usize.saturating_sub(host.reach.len()));
         writeln!(text, "  {name:<width$}  {ip:<15}  {}{gap}  {endpoint}", reach(host)).ok();
     }
     text
 }
 
-/// Every answer of every node.
+/// All probe results of each node.
 pub(super) fn details(health: &ClusterHealth) -> String {
     let mut text = String::new();
     for node in &health.nodes {

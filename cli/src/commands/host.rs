@@ -1,4 +1,4 @@
-//! What `up`, `join` and `token` share: where the host's files are, and waiting for its agent.
+//! Code that `up`, `join` and `token` share: the paths of the host's files, and waiting for its agent.
 
 use std::path::PathBuf;
 use std::time::Duration;
@@ -12,10 +12,10 @@ use tokio::time::Instant;
 use crate::client::Socket;
 use crate::output::visible;
 
-/// Between two looks at the agent.
+/// Interval between two requests to the agent.
 const LOOK: Duration = Duration::from_millis(250);
 
-/// An agent that takes longer says meanwhile what it lacks.
+/// If the agent takes longer, the command prints what is missing.
 const QUIET: Duration = Duration::from_secs(10);
 
 #[derive(clap::Args)]
@@ -25,10 +25,10 @@ pub(crate) struct Host {
     /// How long to wait for the agent
     #[arg(long, default_value = "5m", value_parser = kvstore::time)]
     wait: Duration,
-    /// Where configuration, certificates and keys are
+    /// Directory of configuration, certificates and keys
     #[arg(long, hide = true, default_value = "/etc/causeway")]
     config_root: PathBuf,
-    /// Where the store has its data
+    /// Data directory of the store
     #[arg(long, hide = true, default_value = "/var/lib/causeway-store")]
     store_data: PathBuf,
 }
@@ -40,7 +40,7 @@ impl Host {
         Layout { config: self.config_root.clone(), store_data: self.store_data.clone() }
     }
 
-    /// Returns when the agent is well.
+    /// Waits until the agent is healthy.
     pub(crate) async fn wait_ready(&self) -> Result<()> {
         let began = Instant::now();
         let mut said = String::new();
@@ -64,7 +64,7 @@ impl Host {
         }
     }
 
-    /// Says how to start processes without systemd; whether the agent runs already.
+    /// Prints how to start the processes without systemd. Returns whether the agent is already running.
     pub(crate) async fn start_by_hand(&self, commands: &[String]) -> bool {
         if self.look().await.is_ok() {
             eprintln!("the agent is ready");
@@ -77,7 +77,7 @@ impl Host {
         false
     }
 
-    /// What the agent lacks.
+    /// Why the agent is not healthy yet.
     async fn look(&self) -> Result<(), String> {
         match self.socket.get::<Healthz>(paths::HEALTHZ).await {
             Ok(health) if health.cilium.state == State::Ok => Ok(()),
@@ -87,7 +87,7 @@ impl Host {
     }
 }
 
-/// The name that the agent of this host has.
+/// The node name of this host's agent.
 pub(crate) fn node_name() -> Result<NodeName> {
     let name = match std::env::var("K8S_NODE_NAME") {
         Ok(name) => name,
@@ -96,7 +96,7 @@ pub(crate) fn node_name() -> Result<NodeName> {
     NodeName::try_new(&name).with_context(|| format!("the host name {name:?} cannot name a node: set another one"))
 }
 
-/// How the unit of an agent or operator starts it.
+/// The command in the systemd unit of an agent or operator.
 pub(crate) fn process(layout: &Layout, name: &str) -> String {
     format!("causeway {name} --config {} --config {}", layout.cluster().display(), layout.process(name).display())
 }

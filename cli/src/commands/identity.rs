@@ -18,20 +18,20 @@ pub(crate) struct Args {
 
 #[derive(clap::Subcommand)]
 enum Command {
-    /// Every identity that this node knows, or those with some labels
+    /// List all identities that this node knows, or those with given labels
     List {
-        /// Labels such as k8s:app=web, all of which they have
+        /// Only identities with all of these labels, such as k8s:app=web
         labels: Vec<String>,
-        /// Only those of this node's endpoints
+        /// Only identities of this node's endpoints
         #[arg(long)]
         endpoints: bool,
     },
-    /// One, by number or labels
+    /// Show one identity, by number or labels
     Get {
-        /// Which
+        /// Number of the identity
         #[arg(required_unless_present = "label")]
         id: Option<u32>,
-        /// A label that it has; may be given several times
+        /// Label of the identity; may be given several times
         #[arg(long, value_delimiter = ',', conflicts_with = "id")]
         label: Vec<String>,
     },

@@ -19,14 +19,14 @@ pub(crate) struct Args {
 
 #[derive(clap::Subcommand)]
 enum Command {
-    /// Every prefix that this node knows
+    /// List all IP prefixes that this node knows
     List,
-    /// The prefix of an address, a prefix itself, or those of the identities with some labels
+    /// Look up an address or prefix, or the prefixes of identities with given labels
     Get {
         /// Address or prefix
         #[arg(required_unless_present = "labels")]
         cidr: Option<Prefix>,
-        /// A label that their identity has; may be given several times
+        /// Only prefixes whose identity has this label; may be given several times
         #[arg(long, short, value_delimiter = ',', conflicts_with = "cidr")]
         labels: Vec<String>,
     },
@@ -42,8 +42,9 @@ async fn list(view: &View, command: &Command) -> Result<ExitCode> {
         Command::List => {}
         Command::Get { cidr: Some(cidr), .. } => {
             let found = find(&entries, *cidr).cloned();
-            entries =
-                vec![found.with_context(|| format!("no prefix that this node knows has {cidr}: it is the world"))?];
+            entries = vec![found.with_context(|| {
+                format!("this node knows no prefix that contains {cidr}: it is outside the cluster (identity world)")
+            })?];
         }
         Command::Get { cidr: None, labels } => {
             let identities = with_labels(view, labels).await?;
@@ -58,7 +59,7 @@ async fn list(view: &View, command: &Command) -> Result<ExitCode> {
     Ok(ExitCode::SUCCESS)
 }
 
-/// The prefix itself, and for an address the longest that has it.
+/// The entry of this prefix; for an address that of the longest matching prefix.
 fn find(entries: &[IpEntry], wanted: Prefix) -> Option<&IpEntry> {
     let prefixes = entries.iter().filter_map(|entry| Some((entry.cidr.parse::<Prefix>().ok()?, entry)));
     let fits = prefixes.filter(|(prefix, _)| *prefix == wanted || (wanted.is_host() && prefix.covers(wanted)));

@@ -1,4 +1,4 @@
-//! `causeway join`: this host becomes one of a cluster.
+//! `causeway join`: adds this host to a cluster.
 
 use std::net::Ipv4Addr;
 use std::process::ExitCode;
@@ -8,17 +8,17 @@ use bootstrap::{Address, OTHER_HOSTS, Started, Token};
 
 use super::host::{self, Host};
 
-/// Make this host one of a cluster that began on another
+/// Add this host to a cluster that was created on another host
 ///
-/// `causeway up` there, or `causeway token`, prints what to give here.
+/// Run `causeway token` on the cluster's first host: it prints the complete command.
 #[derive(clap::Args)]
 pub(crate) struct Args {
-    /// The cluster's first host: name or address, with :PORT if it is not 2381
+    /// Name or address of the cluster's first host, with :PORT if it is not 2381
     #[arg(value_name = "ADDRESS")]
     first_host: Address,
-    /// What `causeway token` prints there
+    /// Token that `causeway token` prints on the cluster's first host
     token: Token,
-    /// This host's address for the others [default: the one from which it reaches the first host]
+    /// Address at which other nodes reach this host [default: the source address of connections to the first host]
     #[arg(long, value_name = "IP")]
     address: Option<Ipv4Addr>,
     #[command(flatten)]

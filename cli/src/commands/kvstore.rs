@@ -1,4 +1,4 @@
-//! `causeway kvstore`: any etcd, by address or client file; and the embedded store.
+//! `causeway kvstore`: a client for any etcd, and the embedded store.
 
 use std::collections::BTreeMap;
 use std::path::{Path, PathBuf};
@@ -15,6 +15,7 @@ mod check;
 mod migrate;
 mod operate;
 mod password;
+mod permission_error;
 mod role;
 pub(crate) mod serve;
 mod snapshot;
@@ -22,22 +23,23 @@ mod user;
 
 #[derive(clap::Args)]
 pub(crate) struct Args {
-    /// Kind of the store: etcd
+    /// Type of the store; only etcd is supported
     #[arg(long, global = true, default_value = "etcd")]
     kvstore: String,
-    /// etcd.address=URL or etcd.config=FILE, as pairs or JSON; several add up [default: /etc/causeway/store-client.yaml where
-    /// there is one, else etcd.address=http://127.0.0.1:2379]
+    /// How to connect to the store: etcd.address=URL or etcd.config=FILE, as pairs or JSON; may be given several times
+    /// [default: /etc/causeway/store-admin.yaml on the cluster's first host, /etc/causeway/store-client.yaml on the
+    /// others, else etcd.address=http://127.0.0.1:2379]
     #[arg(long, global = true, env = "CAUSEWAY_KVSTORE_OPT", hide_env_values = true)]
     kvstore_opt: Vec<String>,
     #[command(flatten)]
     login: password::Login,
-    /// Authorities that issued the store's certificate, PEM
+    /// CA certificates that verify the store's certificate, PEM
     #[arg(long, env = "ETCDCTL_CACERT")]
     cacert: Option<PathBuf>,
-    /// Our certificate for the store, PEM
+    /// Client certificate, PEM
     #[arg(long, env = "ETCDCTL_CERT", requires = "key")]
     cert: Option<PathBuf>,
-    /// Its key
+    /// Key of the client certificate, PEM
     #[arg(long, env = "ETCDCTL_KEY", requires = "cert")]
     key: Option<PathBuf>,
     #[command(subcommand)]
@@ -46,79 +48,79 @@ pub(crate) struct Args {
 
 #[derive(clap::Subcommand)]
 enum Command {
-    /// Print a key, or every key that begins with it
+    /// Print the value of a key, or of all keys with a prefix
     Get {
-        /// Every key that begins with KEY
+        /// Apply to all keys that begin with KEY
         #[arg(long)]
         recursive: bool,
-        /// The key
+        /// Name of the key
         key: String,
         #[command(flatten)]
         output: Output,
     },
     /// Write a key
     Set {
-        /// The key
+        /// Name of the key
         #[arg(long)]
         key: String,
-        /// Its value
+        /// Value of the key
         #[arg(long)]
         value: String,
     },
-    /// Delete a key, or every key that begins with it
+    /// Delete a key, or all keys with a prefix
     Delete {
-        /// Every key that begins with KEY
+        /// Apply to all keys that begin with KEY
         #[arg(long)]
         recursive: bool,
-        /// The key
+        /// Name of the key
         key: String,
     },
-    /// Print what is there and then each change of keys that begin with PREFIX
+    /// Print all keys that begin with PREFIX, and then every change to them
     Watch {
-        /// The prefix
+        /// Prefix of the keys
         prefix: String,
     },
     /// Run the embedded store: an etcd v3 server of one member
     Serve(Box<serve::Args>),
-    /// How the store stands: member, version, size, leader, indices
+    /// Show the status of the store: member, version, size, leader and indices
     Status,
-    /// Forget history before a revision
+    /// Delete the history of keys before a revision
     Compact {
-        /// The revision
+        /// Oldest revision to keep
         revision: i64,
-        /// Wait until its room is free
+        /// Wait until the space has been freed
         #[arg(long)]
         physical: bool,
     },
-    /// Give room that is free back to the system, where the store can
+    /// Return free space to the file system, if the store supports it
     Defrag,
-    /// What the store warns of
+    /// List or clear the alarms of the store
     #[command(subcommand)]
     Alarm(operate::Alarm),
-    /// Leases
+    /// Grant, revoke and list leases
     #[command(subcommand)]
     Lease(operate::Lease),
-    /// How an endpoint stands
+    /// Check the endpoint: status, health and hash
     #[command(subcommand)]
     Endpoint(operate::Endpoint),
-    /// The store's members
+    /// List the members of the store
     #[command(subcommand)]
     Member(operate::Member),
-    /// Whether the store is fast enough, and what data costs it
+    /// Measure the performance and the memory use of the store
     #[command(subcommand)]
     Check(check::Command),
-    /// Copies of a store
+    /// Save, check and restore snapshots
     #[command(subcommand)]
     Snapshot(snapshot::Command),
-    /// Make one store of another: keys, leases, users and roles; follow what changes, then cut over
+    /// Migrate a store to another one: copy keys, leases, users and roles, follow changes, then cut over
     Migrate(migrate::Args),
-    /// Users of the store
+    /// Manage the users of the store
     #[command(subcommand)]
     User(user::Command),
-    /// What users may
+    /// Manage roles and their permissions
     #[command(subcommand)]
     Role(role::Command),
-    /// Whether the store asks who its clients are
+    /// Enable or disable authentication
     #[command(subcommand)]
     Auth(auth::Command),
 }
@@ -154,18 +156,22 @@ pub(crate) async fn run(args: Args) -> Result<ExitCode> {
             }
         }
     };
-    done.context(at)
+    done.context(at).map_err(|error| permission_error::explained(error, &chosen))
 }
 
-/// The store of this host's cluster, or one on this machine.
+/// The default store: that of this host's cluster if its certificate is readable (as root), else one on this machine.
 pub(super) fn default_store() -> String {
+    let admin = bootstrap::Layout::default().store_admin();
+    if std::fs::File::open(&admin).is_ok() {
+        return format!("etcd.config={}", admin.display());
+    }
     match Path::new(kvstore::CLIENT_FILE).is_file() {
         true => format!("etcd.config={}", kvstore::CLIENT_FILE),
         false => "etcd.address=http://127.0.0.1:2379".to_owned(),
     }
 }
 
-/// What goes beyond keys.
+/// Commands that are not about keys.
 async fn operate(command: Command, client: etcd_client::Client) -> Result<ExitCode> {
     match command {
         Command::Status => operate::endpoint(client, &operate::Endpoint::Status).await,
@@ -193,7 +199,7 @@ async fn execute(command: Command, store: Arc<kvstore::Client>) -> Result<ExitCo
             let text = |bytes: &[u8]| String::from_utf8_lossy(bytes).into_owned();
             match (output.output, &found[..]) {
                 (Form::Table, _) => print_exactly(found.iter().map(line))?,
-                // A value alone, as Cilium prints it.
+                // Only the value, as Cilium prints it.
                 (_, [one]) if !recursive => output.value(&text(&one.value))?,
                 _ => output
                     .value(&found.iter().map(|kv| (text(&kv.key), text(&kv.value))).collect::<BTreeMap<_, _>>())?,
@@ -256,7 +262,7 @@ impl Command {
     }
 }
 
-/// Every key of a range, a page at a time, all of one revision.
+/// Reads all keys of a range at one revision, in pages.
 async fn all(store: &dyn Backend, range: Range) -> Result<Vec<KeyValue>> {
     let mut found: Vec<KeyValue> = Vec::new();
     let mut next = range.clone().limit(1000);
@@ -280,7 +286,7 @@ fn shown(event: &Event) -> Vec<u8> {
         Event::Modified(kv) => [&b"modify "[..], &line(kv)].concat(),
         Event::Deleted { key, .. } => [&b"delete "[..], &key[..]].concat(),
         Event::ListDone => b"listdone".to_vec(),
-        Event::StoreUnknown => b"the store may be another one: nothing is taken as deleted".to_vec(),
-        Event::Relisted { unproven } => format!("listed again, {unproven} keys are not there").into_bytes(),
+        Event::StoreUnknown => b"the store may be another one: missing keys do not count as deleted".to_vec(),
+        Event::Relisted { unproven } => format!("listed again, {unproven} keys are missing").into_bytes(),
     }
 }

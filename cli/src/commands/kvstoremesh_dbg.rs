@@ -1,4 +1,5 @@
-//! `causeway clustermesh-apiserver kvstoremesh-dbg`: how a running kvstoremesh stands, and where its connections fail.
+//! `causeway clustermesh-apiserver kvstoremesh-dbg`: shows the status of a running kvstoremesh, and tests its
+//! connections.
 
 use std::path::PathBuf;
 use std::process::ExitCode;
@@ -14,7 +15,7 @@ use crate::output::{Form, Output, print};
 
 #[derive(clap::Args)]
 pub(crate) struct Args {
-    /// Address of kvstoremesh's API, its --api-serve-addr
+    /// Address of kvstoremesh's API, as in its --api-serve-addr
     #[arg(long, short = 'H', global = true, default_value = "localhost:9889")]
     host: String,
     #[command(flatten)]
@@ -25,26 +26,26 @@ pub(crate) struct Args {
 
 #[derive(clap::Subcommand)]
 enum Command {
-    /// How each remote cluster stands; fails when one is not ready
+    /// Show the status of each remote cluster; fails if one is not ready
     Status {
-        /// Tell of ready clusters too
+        /// Also print clusters that are ready
         #[arg(long)]
         verbose: bool,
     },
-    /// Where a connection to a remote cluster's store fails, step by step
+    /// Check the connection to the stores of remote clusters, step by step
     Troubleshoot {
-        /// Only these clusters
+        /// Names of the clusters to check; all by default
         names: Vec<String>,
-        /// The directory with a client configuration per remote cluster
+        /// Directory with a client configuration for each remote cluster
         #[arg(long, default_value = "/var/lib/cilium/clustermesh/")]
         clustermesh_config: PathBuf,
-        /// Examine the store that is written to as well
+        /// Also check the local store, to which kvstoremesh writes
         #[arg(long)]
         include_local: bool,
-        /// Its client's configuration
+        /// Client configuration of the local store
         #[arg(long, default_value = "/var/lib/cilium/etcd-config.yaml")]
         etcd_config: PathBuf,
-        /// How long each step may take
+        /// Timeout for each step
         #[arg(long, default_value = "5s", value_parser = troubleshoot::timeout)]
         timeout: Duration,
     },

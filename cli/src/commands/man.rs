@@ -7,10 +7,10 @@ use anyhow::{Context, Result};
 
 use crate::output::print;
 
-/// Print the manual page of `causeway`, or write one for every command into a directory
+/// Print the manual page of `causeway`, or write the pages of all commands into a directory
 #[derive(clap::Args)]
 pub(crate) struct Args {
-    /// Directory for causeway.1, causeway-status.1 and the others
+    /// Directory in which causeway.1, causeway-status.1 and the others are created
     dir: Option<PathBuf>,
 }
 

@@ -1,4 +1,4 @@
-//! `causeway map`: the kernel's maps, and what the agent wrote to them.
+//! `causeway map`: shows the kernel's maps, and the agent's writes to them.
 
 use std::process::ExitCode;
 use std::time::Duration;
@@ -9,7 +9,7 @@ use api::{Map, MapEvent, MapRow, paths};
 use crate::output::{Form, print, time_of_day, visible};
 use crate::view::View;
 
-/// Between two questions with --follow.
+/// Interval between two requests with --follow.
 const POLL: Duration = Duration::from_millis(300);
 
 #[derive(clap::Args)]
@@ -22,22 +22,22 @@ pub(crate) struct Args {
 
 #[derive(clap::Subcommand)]
 enum Command {
-    /// The maps, how full they are, and what went wrong with writes
+    /// List the maps, how full they are, and errors of writes
     List {
-        /// Also how much was written, and the last error
+        /// Also print the number of writes and the last error
         #[arg(long)]
         verbose: bool,
     },
-    /// The rows of one map
+    /// Show the entries of a map
     Get {
-        /// Its name, as `causeway map list` shows it
+        /// Name of the map, as in `causeway map list`
         name: String,
     },
-    /// The agent's last writes to one map
+    /// Show the agent's most recent writes to a map
     Events {
-        /// Its name, as `causeway map list` shows it
+        /// Name of the map, as in `causeway map list`
         name: String,
-        /// Go on with what is written from now on
+        /// Continue with new writes
         #[arg(long, short)]
         follow: bool,
     },
@@ -81,7 +81,7 @@ async fn list(view: &View, command: &Command) -> Result<ExitCode> {
     Ok(ExitCode::SUCCESS)
 }
 
-/// Events as they come, a line each.
+/// Prints events as they arrive, one line each.
 async fn follow(view: &View, name: &str) -> Result<ExitCode> {
     let mut since = 0;
     loop {

@@ -1,4 +1,4 @@
-//! `causeway metrics`: what the agent counts, without a Prometheus.
+//! `causeway metrics`: prints the agent's metrics, without a Prometheus server.
 
 use std::process::ExitCode;
 
@@ -18,9 +18,9 @@ pub(crate) struct Args {
 
 #[derive(clap::Subcommand)]
 enum Command {
-    /// Every metric, or those whose name holds a pattern
+    /// List all metrics, or those whose name contains a text
     List {
-        /// Part of the name
+        /// Text that the name must contain
         #[arg(long, short = 'p', value_name = "PATTERN")]
         match_pattern: Option<String>,
     },

@@ -18,16 +18,16 @@ pub(crate) struct Args {
     /// Only events of this type; may be given several times
     #[arg(long = "type", short = 't', value_parser = ["drop", "trace", "policy-verdict", "agent"])]
     types: Vec<String>,
-    /// Only what this endpoint of the node sent; may be given several times
+    /// Only packets from this endpoint; may be given several times
     #[arg(long, value_name = "ENDPOINT")]
     from: Vec<u16>,
-    /// Only what is for this endpoint of the node; may be given several times
+    /// Only packets to this endpoint; may be given several times
     #[arg(long, value_name = "ENDPOINT")]
     to: Vec<u16>,
-    /// Only what this endpoint of the node sent or what is for it; may be given several times
+    /// Only packets from or to this endpoint; may be given several times
     #[arg(long, value_name = "ENDPOINT")]
     related_to: Vec<u16>,
-    /// Also the time and both endpoints; twice: also what the program said of itself
+    /// Also print time and endpoints; given twice, also debug messages of the eBPF programs
     #[arg(long, short, action = clap::ArgAction::Count)]
     verbose: u8,
     /// The same as --output=json
@@ -54,7 +54,7 @@ pub(crate) async fn run(args: Args) -> Result<ExitCode> {
 }
 
 impl Args {
-    /// Types and ends must both fit; of several ends any.
+    /// An event must match one of the types and one of the endpoints.
     fn wants(&self, event: &Event) -> bool {
         let kind = self.types.is_empty() || self.types.contains(&event.kind);
         let (source, destination) = (&event.source_endpoint, &event.destination_endpoint);

@@ -7,7 +7,7 @@ use api::{FamilyAddress, Node, paths};
 
 use crate::view::View;
 
-mod leftovers;
+mod keys;
 mod remove;
 
 #[derive(clap::Args)]
@@ -20,9 +20,9 @@ pub(crate) struct Args {
 
 #[derive(clap::Subcommand)]
 enum Command {
-    /// Every node of every cluster
+    /// List the nodes of all clusters
     List,
-    /// Take a dead node out of the store: its keys, its pods' addresses, its pod ranges
+    /// Remove a dead node from the store: its keys, pod addresses and pod CIDRs
     Remove(remove::Args),
 }
 

@@ -1,11 +1,12 @@
 //! `causeway policy`.
 
 mod explain;
+mod get;
 
 use std::process::ExitCode;
 
 use anyhow::Result;
-use api::{PolicyEntry, Selector, paths};
+use api::{Selector, paths};
 
 use crate::view::View;
 
@@ -19,13 +20,15 @@ pub(crate) struct Args {
 
 #[derive(clap::Subcommand)]
 enum Command {
-    /// The rules in force
+    /// Show the rules in force, and the policies that were refused; with -o json only the rules in force
     Get,
-    /// The selectors in use, and whom they select
+    /// Show the policies that were refused, with the reason, and the pods that are unprotected as a result
+    Refused,
+    /// Show the selectors in use, and the identities that they select
     Selectors,
-    /// Why a connection is let through or not, by which rule, and what would change it
+    /// Explain which rule allows or denies a connection, and what would change that
     Explain(explain::Explain),
-    /// The same, asked with the flags of cilium-dbg
+    /// Like `explain`, with the flags of cilium-dbg
     Trace(explain::Trace),
 }
 
@@ -35,18 +38,8 @@ pub(crate) async fn run(args: Args) -> Result<ExitCode> {
 
 async fn list(view: &View, command: &Command) -> Result<ExitCode> {
     match command {
-        Command::Get => {
-            let rules: Vec<PolicyEntry> = view.socket.get(paths::POLICY).await?;
-            view.output.list(&["POLICY", "FROM FILE", "SUBJECT", "INGRESS", "EGRESS"], &rules, |rule| {
-                vec![
-                    rule.policy.clone(),
-                    rule.place.clone().unwrap_or_default(),
-                    rule.subject.replace(',', "\n"),
-                    rule.ingress.join("\n"),
-                    rule.egress.join("\n"),
-                ]
-            })?;
-        }
+        Command::Get => get::rules(view).await?,
+        Command::Refused => get::refused(view).await?,
         Command::Explain(question) => return question.run(view).await,
         Command::Trace(question) => return question.run(view).await,
         Command::Selectors => {

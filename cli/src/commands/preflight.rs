@@ -1,13 +1,13 @@
-//! `causeway preflight`: what a machine lacks before an agent starts on it, and how to mend that.
+//! `causeway preflight`: checks what a machine lacks to run an agent, and how to fix it.
 //!
 //! ```text
-//!   collect (the machine) ──> Facts ──judge (pure)──> Findings, with a command each
+//!   collect (the machine) ──> Facts ──checks (pure)──> Findings, with a command each
 //! ```
 
+mod checks;
 mod collect;
 mod facts;
 mod firewall;
-mod judge;
 mod sysctl_d;
 
 use std::ffi::OsString;
@@ -17,11 +17,11 @@ use std::process::ExitCode;
 use anyhow::Result;
 
 use crate::output::{Form, Output, Tone, paint, print, visible};
-use judge::{Finding, Level};
+use checks::{Finding, Level};
 
-/// Takes the agent's options, also from its files; exits with failure when something prevents a start
+/// Takes the agent's options, also from its files; fails if something prevents the agent from starting
 #[derive(clap::Args)]
-// The agent's options are a group named by their type, too.
+// The agent's options are also a group with the name `Args`, which would collide.
 #[group(id = "preflight")]
 pub(crate) struct Args {
     #[command(flatten)]
@@ -30,10 +30,10 @@ pub(crate) struct Args {
     agent: agent::Args,
 }
 
-/// The agent's files on an installed host, in the order in which its service reads them.
+/// The agent's configuration files on an installed host, in the order in which its service reads them.
 const INSTALLED: [&str; 2] = ["/etc/causeway/cluster.yaml", "/etc/causeway/agent.yaml"];
 
-/// Without `--config` those files that are there count.
+/// Without `--config` the installed files are used, if they exist.
 pub(crate) fn add_installed_files(command: &clap::Command, arguments: &mut Vec<OsString>) {
     let given = |word: &OsString| word.to_str().is_some_and(|word| word == "--config" || word.starts_with("--config="));
     let known = command.get_arguments().any(|argument| argument.get_long() == Some("config"));
@@ -44,7 +44,7 @@ pub(crate) fn add_installed_files(command: &clap::Command, arguments: &mut Vec<O
 }
 
 pub(crate) async fn run(args: Args) -> Result<ExitCode> {
-    let findings = judge::judge(&collect::collect(&args.agent).await);
+    let findings = checks::run(&collect::collect(&args.agent).await);
     match args.output.output {
         Form::Table => print(&text(&findings))?,
         _ => args.output.value(&findings)?,
@@ -65,7 +65,7 @@ fn text(findings: &[Finding]) -> String {
     let count = |level| findings.iter().filter(|finding| finding.level == level).count();
     let (errors, warnings) = (count(Level::Error), count(Level::Warning));
     text + &match errors {
-        0 => format!("{} (warnings: {warnings})\n", paint(Tone::Good, "nothing prevents a start")),
-        _ => format!("errors: {errors}, warnings: {warnings}; mend the errors before you start an agent\n"),
+        0 => format!("{} (warnings: {warnings})\n", paint(Tone::Good, "an agent can start")),
+        _ => format!("errors: {errors}, warnings: {warnings}; fix the errors before you start an agent\n"),
     }
 }

@@ -17,11 +17,11 @@ pub(crate) struct Args {
 
 #[derive(clap::Subcommand)]
 enum Command {
-    /// Every load-balanced address with its backends
+    /// List all service addresses with their backends
     List,
-    /// One service, or one of its addresses
+    /// Show one service, or one of its addresses
     Get {
-        /// The number that list shows, NAMESPACE/NAME, or an address with or without its port
+        /// The ID from `list`, NAMESPACE/NAME, or an address with or without port
         #[arg(value_name = "SERVICE")]
         wanted: String,
     },
@@ -61,7 +61,7 @@ fn address(ip: &str, port: u16, protocol: &str) -> String {
     if ip.contains(':') { format!("[{ip}]:{port}/{protocol}") } else { format!("{ip}:{port}/{protocol}") }
 }
 
-/// Whether a service is called so.
+/// Whether this text names the service.
 fn is(service: &Service, wanted: &str) -> bool {
     let frontend = &service.frontend_address;
     let full = address(&frontend.ip, frontend.port, &frontend.protocol);

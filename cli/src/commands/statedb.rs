@@ -18,11 +18,11 @@ pub(crate) struct Args {
 
 #[derive(clap::Subcommand)]
 enum Command {
-    /// The tables
+    /// List the tables
     List,
-    /// The rows of one
+    /// Print the rows of a table
     Show {
-        /// Its name
+        /// Name of the table
         table: String,
     },
 }

@@ -1,4 +1,4 @@
-//! `causeway troubleshoot`: a connection to a store, step by step, without any agent.
+//! `causeway troubleshoot`: tests a connection to a store, step by step. It needs no running agent.
 
 mod certificates;
 mod endpoint;
@@ -15,12 +15,12 @@ use kvstore::{EtcdConfig, load_config};
 pub(crate) use self::report::Report;
 use crate::output::{Form, Output, print};
 
-/// Exits with failure when any step fails
+/// Fails if any step fails
 #[derive(clap::Args)]
 pub(crate) struct Args {
     #[command(flatten)]
     output: Output,
-    /// How long each step may take
+    /// Timeout for each step
     #[arg(long, global = true, default_value = "5s", value_parser = timeout)]
     timeout: Duration,
     #[command(subcommand)]
@@ -29,27 +29,27 @@ pub(crate) struct Args {
 
 #[derive(clap::Subcommand)]
 enum Command {
-    /// The cluster's own store
+    /// Check the connection to the cluster's own store
     Kvstore {
-        /// The client's configuration [default: /etc/causeway/store-client.yaml where there is one, else
+        /// Client configuration [default: /etc/causeway/store-client.yaml if it exists, else
         /// /var/lib/etcd-config/etcd.config]
         #[arg(long, conflicts_with = "kvstore_opt")]
         etcd_config: Option<PathBuf>,
-        /// In its place: etcd.address=URL or etcd.config=FILE, as the agent has it
+        /// Instead of a file: etcd.address=URL or etcd.config=FILE, as for the agent
         #[arg(long)]
         kvstore_opt: Option<String>,
     },
-    /// The stores of remote clusters
+    /// Check the connections to the stores of remote clusters
     Clustermesh {
-        /// Only these clusters
+        /// Names of the clusters to check; all by default
         names: Vec<String>,
-        /// The directory with a client configuration per remote cluster
+        /// Directory with a client configuration for each remote cluster
         #[arg(long, default_value = mesh_directory())]
         clustermesh_config: PathBuf,
     },
 }
 
-/// That of an installed host, or Cilium's.
+/// The default configuration: that of an installed host, or Cilium's.
 fn mesh_directory() -> &'static str {
     let installed = "/etc/causeway/mesh";
     if Path::new(installed).is_dir() { installed } else { "/var/lib/cilium/clustermesh/" }
@@ -77,7 +77,7 @@ pub(crate) async fn run(args: Args) -> Result<ExitCode> {
     show(args.output, &reports)
 }
 
-/// The stores of the remote clusters in a directory, or of those with these names.
+/// Checks the stores of the remote clusters in a directory, or only those with these names.
 pub(crate) async fn mesh(names: &[String], directory: &Path, timeout: Duration) -> Result<Vec<Report>> {
     let mut reports = Vec::new();
     for (name, path) in remotes(directory, names)? {
@@ -87,13 +87,13 @@ pub(crate) async fn mesh(names: &[String], directory: &Path, timeout: Duration) 
     Ok(reports)
 }
 
-/// The store of one client configuration.
+/// Checks the store of one client configuration.
 pub(crate) async fn own(etcd_config: &Path, timeout: Duration) -> Report {
     let place = etcd_config.display().to_string();
     examine("own cluster", &place, load_config(etcd_config).map_err(whole), None, timeout).await
 }
 
-/// What is wrong with the store that these options of a process name; `None` when it can be used.
+/// Checks the store in these options of a process; `None` if it is usable.
 pub(crate) async fn fault(kvstore_opt: &str, timeout: Duration) -> Option<String> {
     let config = match kvstore::Options::parse(kvstore_opt) {
         Ok(options) => options.etcd_config().map_err(whole),
@@ -102,7 +102,7 @@ pub(crate) async fn fault(kvstore_opt: &str, timeout: Duration) -> Option<String
     examine("own cluster", kvstore_opt, config, None, timeout).await.fault()
 }
 
-/// Prints what was found; a failure when a step failed.
+/// Prints the results. The exit code is a failure if a step failed.
 pub(crate) fn show(output: Output, reports: &[Report]) -> Result<ExitCode> {
     match output.output {
         Form::Table => print(&reports.iter().map(Report::text).collect::<Vec<_>>().join("\n"))?,
@@ -116,7 +116,7 @@ fn whole(error: impl std::error::Error + Send + Sync + 'static) -> String {
     format!("{:#}", anyhow::Error::new(error))
 }
 
-/// The client files of a directory, or those with these names.
+/// The client configurations in a directory, or only those with these names.
 fn remotes(dir: &Path, names: &[String]) -> Result<Vec<(String, PathBuf)>> {
     if !names.is_empty() {
         return Ok(names.iter().map(|name| (name.clone(), dir.join(name))).collect());
@@ -127,7 +127,7 @@ fn remotes(dir: &Path, names: &[String]) -> Result<Vec<(String, PathBuf)>> {
     Ok(found)
 }
 
-/// Every step of a connection.
+/// Runs all steps of a connection.
 async fn examine(
     name: &str,
     place: &str,

@@ -1,10 +1,10 @@
-//! `causeway up`: a cluster begins on this host.
+//! `causeway up`: creates a cluster on this host.
 
 use std::net::Ipv4Addr;
 use std::process::ExitCode;
 
 use anyhow::Result;
-use bootstrap::{Asked, FIRST_HOST, Layout, Started};
+use bootstrap::{FIRST_HOST, Layout, SetupOptions, Started};
 use model::{ClusterId, ClusterName, Prefix};
 
 use super::host::{self, Host};
@@ -33,16 +33,16 @@ pub(crate) struct Args {
 
 pub(crate) async fn run(args: Args) -> Result<ExitCode> {
     let layout = args.host.layout();
-    let asked = Asked {
+    let options = SetupOptions {
         name: args.cluster_name,
         id: args.cluster_id,
         address: args.address,
         pool: args.cluster_pool_ipv4_cidr,
         node: host::node_name()?,
     };
-    let standing = bootstrap::set_up(&layout, &asked, operator::default_pool)?;
-    let own = &standing.own;
-    match standing.written.len() {
+    let setup = bootstrap::set_up(&layout, &options, operator::default_pool)?;
+    let own = &setup.own;
+    match setup.written.len() {
         0 => eprintln!("cluster {} (number {}) is set up on this host already", own.name, own.id),
         count => {
             let place = layout.config.display();
@@ -58,7 +58,7 @@ pub(crate) async fn run(args: Args) -> Result<ExitCode> {
         Started::NotInstalled => args.host.start_by_hand(&by_hand(&layout)).await,
     };
     eprintln!("other hosts join by this command, as root:");
-    print(&format!("causeway join {} {}\n", standing.address, standing.token))?;
+    print(&format!("causeway join {} {}\n", setup.address, setup.token))?;
     Ok(if is_ready { ExitCode::SUCCESS } else { ExitCode::FAILURE })
 }
 

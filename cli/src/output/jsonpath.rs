@@ -3,7 +3,7 @@
 //! ```text
 //!   {.status.state}   {[*].id}   {range [*]}{.id}{"\n"}{end}   {[?(@.id==7)].status}   {..labels}
 //! ```
-//! A path that leads nowhere is no error and prints nothing. Several values stand between blanks.
+//! A path without a match is no error and prints nothing. Several values are separated by blanks.
 
 mod parse;
 
@@ -11,11 +11,11 @@ use serde_json::Value;
 
 use self::parse::{Node, Step};
 
-/// The template's text for a value.
+/// Renders a template for a value.
 ///
 /// # Errors
 ///
-/// When it is no template, and where.
+/// If the template is invalid, with the position.
 pub(super) fn render(template: &str, value: &Value) -> Result<String, String> {
     let nodes = parse::template(template)?;
     let mut text = String::new();
@@ -23,7 +23,7 @@ pub(super) fn render(template: &str, value: &Value) -> Result<String, String> {
     Ok(text)
 }
 
-/// Whether it is one.
+/// Checks a template.
 ///
 /// # Errors
 ///
@@ -49,7 +49,7 @@ fn write(nodes: &[Node], root: &Value, current: &Value, text: &mut String) {
     }
 }
 
-/// Texts as they are, everything else as JSON.
+/// Writes strings without quotes, everything else as JSON.
 fn shown(value: &Value) -> String {
     value.as_str().map_or_else(|| value.to_string(), str::to_owned)
 }

@@ -47,7 +47,7 @@ fn an_agent_reads_the_whole_stock_config_map() {
     mount(folder.path(), STOCK);
     let (args, gathered) = read("agent", folder.path());
     assert_eq!(gathered.unknown, [""; 0]);
-    let lacking = ["enable-hubble", "enable-ipv4-masquerade", "identity-allocation-mode", "write-cni-conf-when-ready"];
+    let lacking = ["enable-hubble", "enable-ipv4-masquerade"];
     assert_eq!(names(&gathered.lacking), lacking);
     let Command::Agent(agent) = args.command else { panic!("another process") };
     assert_eq!((agent.devices, agent.ipam.as_deref()), (None, Some("cluster-pool")));
@@ -56,7 +56,7 @@ fn an_agent_reads_the_whole_stock_config_map() {
 
     mount(folder.path(), ETCD);
     let (args, gathered) = read("agent", folder.path());
-    assert_eq!(names(&gathered.lacking), ["enable-hubble", "enable-ipv4-masquerade", "write-cni-conf-when-ready"]);
+    assert_eq!(names(&gathered.lacking), ["enable-hubble", "enable-ipv4-masquerade"]);
     let Command::Agent(agent) = args.command else { panic!("another process") };
     assert_eq!(agent.kvstore_opt, "etcd.config=/var/lib/etcd-config/etcd.config");
     assert_eq!(agent.prometheus_serve_addr.unwrap().port(), 9962);

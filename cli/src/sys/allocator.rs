@@ -1,12 +1,14 @@
 //! The allocator of `causeway`.
 
-/// It gives back what a first list of half a million addresses took, and wastes a tenth less on their rows than glibc's.
+/// jemalloc returns the memory of an initial list of half a million addresses, and needs a tenth less for their rows
+/// than glibc's allocator.
 #[global_allocator]
 static ALLOCATOR: tikv_jemallocator::Jemalloc = tikv_jemallocator::Jemalloc;
 
-/// Memory goes back to the system half a second after it was freed; jemalloc's default is ten seconds.
+/// Returns memory to the system half a second after it was freed; jemalloc's default is ten seconds.
 ///
-/// In the binary, so that whoever builds it gets the same allocator. `_RJEM_MALLOC_CONF` in the environment overrides it.
+/// The settings are part of the binary, so that every build has them. `_RJEM_MALLOC_CONF` in the environment overrides
+/// them.
 #[used]
 #[expect(unsafe_code, reason = "jemalloc looks its settings up by the name of this symbol")]
 // SAFETY: jemalloc declares `const char *malloc_conf` under this name as a weak symbol, to be defined by the program, and

@@ -1,19 +1,19 @@
-//! A command that is not there: what to use instead, or the nearest one.
+//! Suggestions for an unknown command: the replacement of a Cilium command, or the most similar name.
 
 use std::ffi::OsString;
 
 use clap::error::{ContextKind, ContextValue, ErrorKind};
 use clap::{Command, CommandFactory};
 
-use super::instead::INSTEAD;
+use super::replacements::INSTEAD;
 use crate::Args;
 
-/// One sentence; `None` when the error is another.
+/// The message for an unknown command; `None` for other errors.
 pub(super) fn answer(error: &clap::Error, words: &[OsString]) -> Option<String> {
     let root = Args::command();
     let (kind, only_known) = match error.kind() {
         ErrorKind::InvalidSubcommand => (ContextKind::InvalidSubcommand, false),
-        // A command without commands below it calls them arguments.
+        // A command without subcommands reports them as arguments.
         ErrorKind::UnknownArgument => (ContextKind::InvalidArg, true),
         _ => return None,
     };
@@ -27,7 +27,7 @@ pub(super) fn answer(error: &clap::Error, words: &[OsString]) -> Option<String> 
     }
 }
 
-/// What there is instead of a command of Cilium's.
+/// The replacement for a command of Cilium.
 fn instead(asked: &str) -> Option<String> {
     let covers =
         |command: &str| asked.strip_prefix(command).is_some_and(|rest| rest.is_empty() || rest.starts_with(' '));
@@ -35,7 +35,7 @@ fn instead(asked: &str) -> Option<String> {
     rows.max_by_key(|(command, _)| command.len()).map(|(command, what)| format!("`causeway {command}`: {what}"))
 }
 
-/// The commands in front of the one that is unknown.
+/// The known part of the command.
 fn path(root: &Command, words: &[OsString], unknown: &str) -> Vec<String> {
     let (mut at, mut path) = (root, Vec::new());
     for word in words.iter().skip(1).filter_map(|word| word.to_str()) {
@@ -52,7 +52,7 @@ fn path(root: &Command, words: &[OsString], unknown: &str) -> Vec<String> {
 fn nearest(root: &Command, path: &[String], unknown: &str, asked: &str) -> String {
     let here = path.iter().fold(root, |command, name| command.find_subcommand(name).unwrap_or(command));
     let start = ["causeway"].into_iter().chain(path.iter().map(String::as_str)).collect::<Vec<_>>().join(" ");
-    // The same word elsewhere is meant rather than another word here.
+    // The same name below another command is a better suggestion than a similar name here.
     let elsewhere = find(here, unknown, &start).or_else(|| find(root, unknown, "causeway"));
     let near = |command: &&Command| runtime::distance(command.get_name(), &unknown.to_lowercase());
     let visible = here.get_subcommands().filter(|command| !command.is_hide_set());
@@ -65,7 +65,7 @@ fn nearest(root: &Command, path: &[String], unknown: &str, asked: &str) -> Strin
     }
 }
 
-/// The first command of this name below another, written out.
+/// The full path of the first subcommand with this name.
 fn find(command: &Command, name: &str, start: &str) -> Option<String> {
     command.get_subcommands().filter(|below| !below.is_hide_set()).find_map(|below| {
         let shown = format!("{start} {}", below.get_name());
@@ -110,12 +110,12 @@ mod tests {
             assert!(!what.ends_with('.') && INSTEAD[..at].iter().all(|(other, _)| other != command), "{command}");
             let words = command.split(' ').map(str::to_owned).collect::<Vec<_>>();
             let there = words.iter().try_fold(Args::command(), |at, word| at.find_subcommand(word).cloned());
-            // What is said of a command that is there is meant for what is not below it.
+            // For an existing command the hint is about its missing subcommands.
             assert!(there.is_none_or(|there| there.has_subcommands()), "{command} exists");
         }
     }
 
-    /// Every command that `cilium-dbg` has either works or is answered.
+    /// Every command of `cilium-dbg` either works or has a hint.
     #[test]
     fn no_command_of_ciliums_is_unknown() {
         let known = include_str!("cilium_dbg.txt");

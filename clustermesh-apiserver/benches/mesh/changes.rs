@@ -1,4 +1,4 @@
-//! Changes at the source at an even rate, over all clusters, and when each is seen at the copy.
+//! Writes changes to the source at an even rate, over all clusters, and measures when each one arrives in the copy.
 
 use std::collections::HashMap;
 use std::time::{Duration, Instant};
@@ -9,13 +9,13 @@ use kvstore::{Backend, Client, KeyEvent, Range};
 
 use super::content::{CLUSTERS, IPS, ip, ip_value};
 
-/// What 255 clusters of a thousand endpoints change in a second.
+/// Changes per second: as many as 255 clusters of 1,000 endpoints each may have.
 const RATE: u32 = 325;
 const TIME: Duration = Duration::from_secs(20);
 const WITHIN: Duration = Duration::from_secs(30);
 const PREFIX: &str = "cilium/cache/ip/";
 
-/// What they take with no mirror between the stores, but somebody who puts whatever comes: no mirror can be faster.
+/// The lags without a mirror: a loop puts each event of one store into the other. No mirror can be faster.
 pub(crate) async fn lags_of_stores(source: &Client, copy: &Client) -> Result<Vec<f64>> {
     let from = source.status().await?.header.revision + 1;
     let mut watch = source.watch(Range::prefix(PREFIX), from).await?;
@@ -33,25 +33,25 @@ pub(crate) async fn lags_of_stores(source: &Client, copy: &Client) -> Result<Vec
     }
 }
 
-/// Milliseconds that each change took.
+/// The lag of each change, in milliseconds.
 pub(crate) async fn lags(source: &Client, copy: &Client) -> Result<Vec<f64>> {
     let from = copy.status().await?.header.revision + 1;
     let mut watch = copy.watch(Range::prefix(PREFIX), from).await?;
     let count = RATE * TIME.as_secs() as u32;
     let (sent, mut sends) = tokio::sync::mpsc::unbounded_channel();
-    // Ours does not copy a value that stands there already, so no run may say what the one before said.
+    // Our mirror does not copy an unchanged value, so every run must write new ones.
     let run = rand::random::<u32>();
     let put = async {
         let began = Instant::now();
         for number in 0..count {
             tokio::time::sleep_until((began + Duration::from_secs(1) * number / RATE).into()).await;
-            // A step that meets every cluster and address before it meets one again.
+            // This step visits every cluster and address before it repeats one.
             let (key, ip) = ip(1 + number % CLUSTERS, number * 7 % IPS);
             let value = ip_value(1 + number % CLUSTERS, &ip, &format!("changed-{run}-{number}"));
             sent.send((key.clone(), Instant::now())).ok();
             source.put(key.into(), value.into(), None).await?;
         }
-        // A rate that was not kept would flatter whoever is late.
+        // With fewer changes per second, the lags would look shorter than they are.
         ensure!(began.elapsed() < TIME * 11 / 10, "{count} changes took {:?}", began.elapsed());
         Ok(())
     };

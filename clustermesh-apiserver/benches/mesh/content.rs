@@ -1,4 +1,4 @@
-//! 255 clusters in the form of a mirror, and whether a copy of them is whole.
+//! Writes 255 clusters as a mirror would, and checks that a copy of them is complete.
 
 use std::sync::Arc;
 
@@ -16,14 +16,14 @@ pub(crate) const ENTRIES: u32 = IPS + NODES + IDENTITIES + SERVICES;
 
 /// etcd's limit of operations in a transaction.
 const BATCH: usize = 128;
-/// Transactions that are out at one time.
+/// Transactions in flight at the same time.
 const AT_ONCE: usize = 8;
 
 pub(crate) fn name(cluster: u32) -> String {
     format!("cluster-{cluster}")
 }
 
-/// The first identity of a cluster, where there can be 511.
+/// The first identity of a cluster in a mesh of up to 511 clusters.
 fn identity(cluster: u32) -> u32 {
     cluster << 15
 }
@@ -34,7 +34,7 @@ pub(crate) fn ip(cluster: u32, at: u32) -> (String, String) {
     (format!("cilium/cache/ip/v1/{}/{ip}", name(cluster)), ip)
 }
 
-/// As an agent writes it; `pod` is all that changes.
+/// The value that an agent writes. Changes differ only in `pod`.
 pub(crate) fn ip_value(cluster: u32, ip: &str, pod: &str) -> String {
     let id = identity(cluster) + 7;
     format!(
@@ -71,7 +71,7 @@ fn entries(cluster: u32) -> Vec<(String, String)> {
     all
 }
 
-/// Writes it all.
+/// Writes all clusters.
 pub(crate) async fn fill(store: &Arc<Client>) -> Result<()> {
     let all: Vec<(String, String)> = (1..=CLUSTERS).flat_map(entries).collect();
     let batches = all.chunks(BATCH).map(|batch| {

@@ -1,4 +1,4 @@
-//! A kvstoremesh, ours or Cilium's, with a file for each cluster.
+//! Runs a kvstoremesh, ours or Cilium's, with a client file for each cluster.
 
 use std::collections::BTreeSet;
 use std::fmt;
@@ -13,7 +13,7 @@ use super::content::{CLUSTERS, name};
 use super::server::binary;
 use super::store::{Certificates, OWN, Store, reader, writer};
 
-/// Canaries of a cluster: each resource has one, exported or not.
+/// Canaries of a cluster: one for each resource, even if it is not exported.
 const CANARIES: usize = 6;
 const WITHIN: Duration = Duration::from_secs(900);
 
@@ -23,16 +23,16 @@ pub(crate) enum Side {
     Ours,
 }
 
-/// How many requests a mirror may make.
+/// The rate limits of a mirror's requests.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(crate) enum Limits {
-    /// Rates that nobody reaches: what the programs can do.
+    /// Limits that are never reached, to measure the programs themselves.
     Lifted,
-    /// What Cilium's chart sets: what users have.
+    /// The limits of Cilium's chart, which most users have.
     Chart,
 }
 
-/// A running mirror. Dropping it ends it.
+/// A running mirror. Dropping it stops it.
 pub(crate) struct Mirror {
     child: Child,
     began: Instant,
@@ -92,7 +92,7 @@ impl Mirror {
         Ok(Self { child, began, _files: files })
     }
 
-    /// Seconds from the start until the last canary stood in its store.
+    /// Seconds from the start until the last canary was written.
     pub(crate) async fn until_synced(&self, own: &Client) -> Result<f64> {
         let mut watch = own.watch(Range::prefix("cilium/synced/"), 1).await?;
         let mut canaries = BTreeSet::new();
@@ -107,16 +107,16 @@ impl Mirror {
         Ok(self.began.elapsed().as_secs_f64())
     }
 
-    /// Seconds of CPU so far.
+    /// Seconds of CPU used so far.
     pub(crate) fn cpu(&self) -> Result<f64> {
         let stat = std::fs::read_to_string(format!("/proc/{}/stat", self.child.id()))?;
-        // After the name, which may hold blanks; in ticks of 10 ms.
+        // The fields after the name, which may contain blanks. Times are in ticks of 10 ms.
         let fields: Vec<&str> = stat.rsplit(')').next().unwrap_or_default().split_whitespace().collect();
         ensure!(fields.len() > 12, "{stat}");
         Ok((fields[11].parse::<f64>()? + fields[12].parse::<f64>()?) / 100.0)
     }
 
-    /// Megabytes of anonymous memory.
+    /// Anonymous memory in megabytes.
     pub(crate) fn memory(&self) -> Result<f64> {
         let status = std::fs::read_to_string(format!("/proc/{}/status", self.child.id()))?;
         let line = status.lines().find_map(|line| line.strip_prefix("RssAnon:")).context("a size")?;
@@ -126,7 +126,7 @@ impl Mirror {
 
 impl Drop for Mirror {
     fn drop(&mut self) {
-        // It may have ended by itself.
+        // The process may have ended by itself.
         let _ = self.child.kill();
         let _ = self.child.wait();
     }

@@ -1,4 +1,4 @@
-//! An etcd as clusters show themselves in: whoever comes in has a certificate, and its common name is the user.
+//! An etcd that is set up as in a mesh: clients need a certificate, and its common name is the user.
 
 use std::path::Path;
 use std::sync::Arc;
@@ -17,13 +17,13 @@ use super::server::{Kind, Server, client};
 pub(crate) const OWN: &str = "own";
 const ROOT: &str = "root";
 
-/// Certificates of servers and users, for this machine.
+/// Certificates of servers and users on this machine.
 pub(crate) struct Certificates(TempDir);
 
-/// A running store with its users. Dropping it ends it.
+/// A running store with its users. Dropping it stops it.
 pub(crate) struct Store {
     server: Server,
-    /// What its owner reaches it with.
+    /// How a client with root rights connects.
     root: String,
 }
 
@@ -39,18 +39,18 @@ impl Certificates {
         Ok(Self(dir))
     }
 
-    /// A client file of one of the users.
+    /// Writes a client configuration for one of the users.
     pub(crate) fn client_file(&self, path: &Path, store: &Store, user: &str) -> Result<()> {
         client_file(path, &store.server.url, self.0.path(), user)
     }
 }
 
-/// Who reads what is mirrored.
+/// The user that reads the mirrored keys.
 pub(crate) fn reader() -> Result<String> {
     Ok(access::local_user(&own()?))
 }
 
-/// Who writes it.
+/// The user that writes the mirrored keys.
 pub(crate) fn writer() -> Result<String> {
     Ok(access::admin_user(&own()?))
 }
@@ -81,13 +81,13 @@ impl Store {
         Ok(Self { server, root })
     }
 
-    /// A client that may everything.
+    /// A client with root rights.
     pub(crate) async fn client(&self) -> Result<Arc<Client>> {
         client(&self.root, 0).await
     }
 }
 
-/// Those that a mirror meets, with the roles that Cilium's `etcdinit` gives them.
+/// Adds the users that a mirror needs, with the roles that Cilium's `etcdinit` gives them.
 async fn add_users(root: &Path) -> Result<()> {
     let mut store = kvstore::etcd_client(&kvstore::load_config(root)?).await?;
     store.role_add(access::LOCAL).await?;

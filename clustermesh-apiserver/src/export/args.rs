@@ -12,10 +12,11 @@ use crate::kvstoremesh::MirrorArgs;
 #[derive(Debug, Clone, clap::Args)]
 #[command(args_override_self = true)]
 pub struct Args {
-    /// YAML file of options, a key each; repeatable, and a later file wins. Flags, environment and --config-dir go before
+    /// YAML file with options as keys; may be given several times, later files win. Flags, environment and --config-dir
+    /// have precedence
     #[arg(long, value_name = "FILE")]
     pub config: Vec<PathBuf>,
-    /// Directory with a file per option, as a mounted ConfigMap
+    /// Directory with one file per option, such as a mounted ConfigMap
     #[arg(long)]
     pub config_dir: Option<PathBuf>,
     /// Which cluster it is of

@@ -1,9 +1,9 @@
-//! What says that the store lives, and that it is complete.
+//! Writes the heartbeat, which shows that the store is served, and the canaries, which show that its data is complete.
 //!
 //! ```text
-//!   every source has its first full list ──> all of it is written ──> what no source has is deleted ──> canaries ──> ready
+//!   every source has listed once ──> all keys are written ──> keys without a source are deleted ──> canaries ──> ready
 //! ```
-//! A reader takes what it finds behind a canary for the whole cluster, and deletes the rest.
+//! Once a reader sees a canary, it treats the keys that it found as complete, and deletes all others that it holds.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -16,11 +16,11 @@ use tables::Export;
 use wire::key::Resource;
 use wire::{Source, heartbeat, synced};
 
-/// How often it is looked at how far the writer has come.
+/// How often to check which keys are written.
 const LOOK: Duration = Duration::from_millis(10);
 
-/// Writes a heartbeat at once and each minute, until the future is dropped. It says that this store is served, whatever
-/// became of the source.
+/// Writes the heartbeat now and then every minute, even when the source is lost: it shows only that this store
+/// is served. Runs until dropped.
 pub(super) async fn beat(exports: Writer<Export>) {
     loop {
         exports.upsert(row(heartbeat::KEY.into()));
@@ -28,7 +28,7 @@ pub(super) async fn beat(exports: Writer<Export>) {
     }
 }
 
-/// Writes the canaries when all that they promise is there.
+/// Writes the canaries once every exported key is written and stale keys are deleted.
 pub(super) async fn promise(exports: Writer<Export>, writer: Handle<Export>, cluster: ClusterName) {
     let first = exports.reader().wait_for(Snapshot::is_initialised).await;
     let keys = first.iter().map(|row| Arc::clone(&row.key)).collect();
@@ -45,10 +45,10 @@ pub(super) async fn promise(exports: Writer<Export>, writer: Handle<Export>, clu
         }
     });
     written(&exports, &writer, canaries).await;
-    tracing::info!("everything is exported");
+    tracing::info!("the first export is complete");
 }
 
-/// Returns when each of these keys was written, or is not wanted any more.
+/// Returns once each of these keys is written or no longer exported.
 async fn written(exports: &Writer<Export>, writer: &Handle<Export>, mut keys: Vec<Arc<str>>) {
     loop {
         let live = exports.reader().snapshot();
@@ -64,9 +64,9 @@ async fn written(exports: &Writer<Export>, writer: &Handle<Export>, mut keys: Ve
     }
 }
 
-/// A key whose value is the time.
+/// A key whose value is the current time.
 fn row(key: Arc<str>) -> Export {
-    // A time that jiff does not know is one of a clock that nobody believes.
+    // A time outside of jiff's range comes from a wrong clock, so its exact value does not matter.
     let now = Timestamp::try_from(runtime::wall()).unwrap_or(Timestamp::MAX);
     Export { key, value: heartbeat::encode(now).into(), leased: true }
 }

@@ -1,15 +1,16 @@
-//! Source kvstore: keys of the cluster's own store that other clusters may read, copied as they are.
+//! Copies keys unchanged from the cluster's own store: those that other clusters may read.
 //!
 //! ```text
-//!   nodes services serviceexports endpointslices   those under the cluster's name
-//!   identities/v1/id/<n>                           n and the labels are the cluster's
-//!   ip/v1/default/<address>                        its identity is the cluster's, or reserved
+//!   nodes services serviceexports endpointslices   keys under the cluster's name
+//!   identities/v1/id/<n>                           if the number and the labels belong to the cluster
+//!   ip/v1/default/<address>                        if its identity belongs to the cluster or is reserved
 //! ```
-//! Several clusters may share a store. The last two prefixes are one for all of them, so their values are looked at; the
-//! others are not. Who uses an identity, locks and what is mirrored there stays where it is.
+//! Several clusters may share a store. They share the last two prefixes too, so the values of those keys
+//! are checked; keys under the cluster's name are copied without a check. References to identities, locks
+//! and mirrored keys are not copied.
 //!
-//! Deletes are passed on as an agent would believe them, because readers cannot tell any more: of a lease that ended, we
-//! delete the keys one by one.
+//! A delete is copied only after the checks that an agent would make (`DELETE_HOLD`). Readers cannot make them: when a
+//! lease ends in the source, its keys are deleted here one by one.
 
 use std::marker::PhantomData;
 use std::sync::Arc;
@@ -17,12 +18,12 @@ use std::sync::Arc;
 use clustermesh::Own;
 use kvstore::KeyValue;
 use model::ClusterName;
-use reflector::{Decode, Decoded, Held};
+use reflector::{Admitted, Decode, Decoded, DeleteHold, KeyError};
 use tables::Export;
 
-use super::shape::Shape;
+use super::resources::Shape;
 
-/// The keys of one resource: what the reflector needs to follow their prefix.
+/// One resource to copy: tells the reflector which prefix to follow and which keys to export.
 pub(super) struct Copied<S> {
     own: Own,
     prefix: String,
@@ -45,18 +46,18 @@ impl<S: Shape> Decode for Copied<S> {
     type Row = Export;
     const RESOURCE: &'static str = S::RESOURCE;
     const REFUSAL_WITHDRAWS: bool = S::REFUSAL_WITHDRAWS;
-    const HELD: Held = S::HELD;
+    const DELETE_HOLD: DeleteHold = S::DELETE_HOLD;
     const IS_PERSISTED: bool = false;
 
-    fn decode(&self, key: &str, name: &str, kv: &KeyValue) -> Result<Decoded<Export>, String> {
+    fn decode(&self, key: &str, name: &str, kv: &KeyValue) -> Result<Decoded<Export>, KeyError> {
         Ok(match S::is_ours(&self.own, key, name, &kv.value)? {
             true => Decoded::Row(Export { key: key.into(), value: Arc::from(&kv.value[..]), leased: true }),
             false => Decoded::Absent,
         })
     }
 
-    /// Nobody else has a say in what is ours.
-    fn admit(&self, row: Export) -> Result<(Export, Option<String>), String> {
+    /// Accepts every row: no other source writes these keys.
+    fn admit(&self, row: Export) -> Admitted<Export> {
         Ok((row, None))
     }
 
@@ -83,7 +84,7 @@ impl<S: Shape> Decode for Copied<S> {
 
 #[cfg(test)]
 mod tests {
-    use super::super::shape::{Identities, Ips, Nodes};
+    use super::super::resources::{Identities, Ips, Nodes};
     use super::*;
 
     fn copies<S: Shape>(name: &str, value: &str) -> Result<bool, String> {
@@ -97,7 +98,7 @@ mod tests {
         let value = value.to_owned().into();
         let kv =
             KeyValue { key: key.clone().into(), value, create_revision: 1, mod_revision: 1, version: 1, lease: None };
-        match copied.decode(&key, name, &kv)? {
+        match copied.decode(&key, name, &kv).map_err(|error| error.to_string())? {
             Decoded::Row(row) => {
                 assert_eq!((&*row.key, &row.value[..]), (key.as_str(), &kv.value[..]));
                 Ok(true)
@@ -106,7 +107,7 @@ mod tests {
         }
     }
 
-    /// Two clusters in one store, and what each of them has there for itself alone.
+    /// Two clusters share a store; only the keys of one are exported.
     #[test]
     fn of_a_shared_store_only_what_is_ours_goes_out() {
         let labels = |cluster: &str| format!("k8s:app=a;k8s:io.cilium.k8s.policy.cluster={cluster};");

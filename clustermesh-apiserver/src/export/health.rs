@@ -1,4 +1,4 @@
-//! `/readyz` as Cilium answers it, `/healthz`, and, for who asks from this machine, `/status`.
+//! Serves `/healthz`, `/readyz` with Cilium's answers, and `/status`, which only clients on this machine may read.
 
 use std::net::SocketAddr;
 
@@ -11,11 +11,11 @@ use tokio::net::TcpListener;
 
 use super::status::Status;
 
-/// Serves until the tasks stop; returns the bound address.
+/// Serves the pages until the tasks stop. Returns the bound address.
 ///
 /// # Errors
 ///
-/// When the address is taken.
+/// When the address is already in use.
 pub(super) async fn serve(tasks: &Tasks, address: SocketAddr, status: Status) -> Result<SocketAddr> {
     let taken = || format!("listen on {address} for /readyz: choose another --health-port");
     let listener = TcpListener::bind(address).await.with_context(taken)?;
@@ -37,7 +37,7 @@ pub(super) async fn serve(tasks: &Tasks, address: SocketAddr, status: Status) ->
             get(move |ConnectInfo(client): ConnectInfo<SocketAddr>| {
                 std::future::ready(match client.ip().to_canonical().is_loopback() {
                     true => (StatusCode::OK, status.text()),
-                    false => (StatusCode::FORBIDDEN, "ask from the machine that it runs on\n".to_owned()),
+                    false => (StatusCode::FORBIDDEN, "available only on the machine where it runs\n".to_owned()),
                 })
             }),
         );

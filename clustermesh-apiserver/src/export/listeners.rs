@@ -1,4 +1,4 @@
-//! Where other clusters are served, and how far that can be trusted.
+//! The listeners for other clusters: their TLS files, and who can connect to each.
 
 use std::fmt;
 use std::net::IpAddr;
@@ -6,46 +6,46 @@ use std::path::PathBuf;
 
 use kvstore_server::{TlsConfig, TlsSource};
 
-/// What clients are shown, and who they must be.
+/// The TLS files of the listeners.
 #[derive(Debug, Clone)]
 pub struct Files {
-    /// Our certificate.
+    /// The server's certificate.
     pub cert: PathBuf,
-    /// Its key.
+    /// The private key of the certificate.
     pub key: PathBuf,
-    /// Whose clients are taken.
+    /// The CA that signs the certificates of clients.
     pub trusted_ca: PathBuf,
-    /// Of those clients, who is not taken any more.
+    /// A revocation list (CRL): clients with these certificates are refused.
     pub revoked: Option<PathBuf>,
 }
 
-/// Who can come in at a URL.
+/// Who can connect to a URL.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Exposure {
-    /// Those who show a certificate; each is a user of its own.
+    /// Clients with a certificate, each as a user of its own.
     Tls,
-    /// Processes of this machine.
+    /// Processes on this machine.
     Local,
-    /// Whoever reaches the address.
+    /// Anyone who can reach the address, without authentication.
     Insecure,
 }
 
-/// Why the server is not started as asked for.
+/// Why the listeners cannot be started as configured.
 #[derive(Debug, thiserror::Error)]
 pub enum ListenerError {
-    /// Plain text for everybody.
+    /// A URL without TLS can be reached from other machines.
     #[error(
         "--listen-client-urls {0} can be reached from elsewhere, and clients without TLS cannot be told apart: use https:// \
          with --cert-file, --key-file and --trusted-ca-file, or say --allow-insecure-listener"
     )]
     Insecure(String),
-    /// TLS without its files.
+    /// An `https://` URL has no certificate files.
     #[error(
         "--listen-client-urls {0} needs --cert-file, --key-file and --trusted-ca-file: the certificate of a client says who \
          it is"
     )]
     NoFiles(String),
-    /// Some of the files.
+    /// Only some of the certificate files are given.
     #[error("give all of --cert-file, --key-file and --trusted-ca-file, or none")]
     SomeFiles,
 }
@@ -53,7 +53,7 @@ pub enum ListenerError {
 // === impl Exposure ===
 
 impl Exposure {
-    /// Of this URL. What is no URL is for the store to refuse.
+    /// The exposure of a URL. Invalid URLs count as local: the store refuses them later.
     fn of(url: &str) -> Self {
         let Some(authority) = url.strip_prefix("http://") else {
             return if url.starts_with("https://") { Self::Tls } else { Self::Local };
@@ -74,11 +74,11 @@ impl fmt::Display for Exposure {
     }
 }
 
-/// Each URL with its exposure.
+/// Returns each URL with its exposure.
 ///
 /// # Errors
 ///
-/// When strangers could read the cluster's state, and nobody said that they may.
+/// When clients on other machines could connect without TLS and that is not allowed, or when TLS files are missing.
 pub(super) fn check(
     urls: &[String],
     files: Option<&Files>,
@@ -95,11 +95,11 @@ pub(super) fn check(
 // === impl Files ===
 
 impl Files {
-    /// All of them, or none.
+    /// Takes all three files, or none.
     ///
     /// # Errors
     ///
-    /// When some are missing.
+    /// When only some are given.
     pub fn try_new(
         cert: Option<PathBuf>,
         key: Option<PathBuf>,

@@ -1,4 +1,4 @@
-//! The task that keeps the exports equal to the Kubernetes objects of a directory.
+//! Keeps the exports equal to the Kubernetes objects in a directory.
 
 use std::collections::BTreeSet;
 use std::path::PathBuf;
@@ -6,22 +6,24 @@ use std::path::PathBuf;
 use clustermesh::Own;
 use runtime::Tasks;
 use statedb::{Database, Initializer, Reader, Row, Snapshot, Writer};
-use tables::{Alarm, BackendSet, Export, MeshObject, Namespace, NodeObject, Said, ServiceRow};
+use tables::{Alarm, BackendSet, Export, MeshData, MeshObject, Namespace, NodeObject, ServiceRow};
 use wire::cluster_config::{self, ClusterConfig, SliceExport};
 
-use super::claims::{Claims, Subject};
+use super::key_owners::{Claims, Subject};
 use super::objects::Objects;
 
-/// The directory, and what of it other clusters are told.
+/// The directory of Kubernetes objects, and options for which of them are exported.
 #[derive(Debug, Clone)]
 pub struct Manifests {
-    /// The directory, followed live.
+    /// The directory, which is watched for changes.
     pub directory: PathBuf,
-    /// Namespaces that do not say are told.
+    /// Where copies of its valid objects are kept, if anywhere.
+    pub copies: Option<PathBuf>,
+    /// Whether namespaces that do not say whether they are global are exported.
     pub global_by_default: bool,
-    /// ServiceExports are, too.
+    /// Whether ServiceExports are exported.
     pub service_exports: bool,
-    /// Services are told in the form that clusters before 1.20 read, beside their endpoint slices.
+    /// Whether services are also exported in the format that Cilium before 1.20 reads, beside their endpoint slices.
     pub legacy_services: bool,
 }
 
@@ -33,7 +35,7 @@ struct Tables {
     objects: Reader<MeshObject>,
 }
 
-/// Starts the tasks.
+/// Starts the tasks that read the directory and export its objects.
 pub(super) fn start(
     tasks: &Tasks,
     manifests: Manifests,
@@ -71,16 +73,19 @@ pub(super) fn start(
         pods: statedb::table().0,
         ip_pools: statedb::table().0,
         rules: statedb::table().0,
+        refused_policies: statedb::table().0,
+        verdicts: None,
     };
     let parse = k8s::ParseOptions {
         cluster: own.name.as_str().into(),
         default_local_cluster: true,
         families: model::Families { ipv4: true, ipv6: true },
-        // Who wrote the objects has derived them.
+        // The objects come from a cluster that has already derived these Services.
         derive_services: false,
     };
-    // It announces itself as a source of each table now, and not when the task first runs.
-    tasks.spawn("k8s", k8s::run(objects, Some(manifests.directory.clone()), parse));
+    let source = k8s::Manifests { directory: Some(manifests.directory.clone()), copies: manifests.copies.clone() };
+    // `k8s::run` registers as a source of each table when it is called, not when the task first runs.
+    tasks.spawn("k8s", k8s::run(objects, source.into(), parse));
     let tables = Tables {
         nodes: node_reader,
         namespaces: namespace_reader,
@@ -92,7 +97,7 @@ pub(super) fn start(
     tasks.spawn("objects", run(tables, manifests, own, exports, announced));
 }
 
-/// Looks at what changed, and only at that, until the future is dropped. Nothing is exported before every object was read.
+/// Exports the objects that changed. Runs until dropped. Nothing is exported before all objects were read once.
 async fn run(tables: Tables, manifests: Manifests, own: Own, exports: Writer<Export>, announced: Initializer<Export>) {
     let mut announced = Some(announced);
     let (mut nodes, mut namespaces) = (tables.nodes.changes(), tables.namespaces.changes());
@@ -126,7 +131,7 @@ async fn run(tables: Tables, manifests: Manifests, own: Own, exports: Writer<Exp
         touched.extend(changed_backends.iter().map(|change| Subject::Service(change.row().service.clone())));
         for change in &changed_objects {
             touched.insert(Subject::Object(change.row().key()));
-            if let Said::Slice(slice) = &change.row().said {
+            if let MeshData::Slice(slice) = &change.row().data {
                 touched.extend(slice.service().map(Subject::Service));
             }
         }

@@ -1,4 +1,4 @@
-//! Source manifests: what Kubernetes objects become for other clusters, byte for byte as Cilium writes it.
+//! Converts Kubernetes objects to the keys that other clusters read, byte for byte as Cilium writes them.
 
 use std::sync::Arc;
 
@@ -6,12 +6,12 @@ use clustermesh::Own;
 use loadbalancer::{add_topology, global_service};
 use model::{EndpointSlice, Node, Service, ServiceName, Source};
 use statedb::Snapshot;
-use tables::{BackendSet, ExportWish, MeshObject, Namespace, NodeObject, NodeObjectKind, Said, ServiceRow};
+use tables::{BackendSet, MeshData, MeshObject, Namespace, NodeObject, NodeObjectKind, ServiceExportSpec, ServiceRow};
 
 use super::Manifests;
-use super::claims::{Pair, Subject};
+use super::key_owners::{Pair, Subject};
 
-/// The objects at one moment, and what decides over them.
+/// All objects at one moment, and the options that decide which of them are exported.
 pub(super) struct Objects<'a> {
     pub(super) own: &'a Own,
     pub(super) manifests: &'a Manifests,
@@ -25,7 +25,7 @@ pub(super) struct Objects<'a> {
 // === impl Objects ===
 
 impl Objects<'_> {
-    /// The keys that an object makes; none when it is gone, or not for others.
+    /// The keys that an object becomes; none if the object is deleted or not exported.
     pub(super) fn keys(&self, subject: &Subject) -> Vec<Pair> {
         match subject {
             Subject::Node(name) => {
@@ -40,14 +40,14 @@ impl Objects<'_> {
         }
     }
 
-    /// What has to be looked at again when a namespace changed.
+    /// The objects to convert again when a namespace changes.
     pub(super) fn of_namespace(&self, name: &str) -> Vec<Subject> {
         let services = self.services.iter().map(|row| &row.service.name).filter(|service| service.namespace() == name);
         let objects = self.objects.by("namespace", name).map(|object| Subject::Object(statedb::Row::key(&**object)));
         services.cloned().map(Subject::Service).chain(objects).collect()
     }
 
-    /// What has to be looked at again when a service changed: its key, its slices and its export.
+    /// The objects to convert again when a service changes: the service, its endpoint slices and its ServiceExport.
     pub(super) fn of_service(&self, name: &ServiceName) -> Vec<Subject> {
         let export = Subject::Object(("ServiceExport", name.namespace().into(), name.name().into()));
         let slices = self
@@ -67,8 +67,8 @@ impl Objects<'_> {
     }
 
     fn slices<'a>(&'a self, service: &'a ServiceName) -> impl Iterator<Item = &'a Arc<EndpointSlice>> {
-        self.objects.by("namespace", service.namespace()).filter_map(move |object| match &object.said {
-            Said::Slice(slice) if slice.service().as_ref() == Some(service) => Some(slice),
+        self.objects.by("namespace", service.namespace()).filter_map(move |object| match &object.data {
+            MeshData::Slice(slice) if slice.service().as_ref() == Some(service) => Some(slice),
             _ => None,
         })
     }
@@ -101,13 +101,13 @@ impl Objects<'_> {
     }
 
     fn object(&self, object: &MeshObject) -> Vec<Pair> {
-        match &object.said {
-            Said::Identity(number, labels) => {
+        match &object.data {
+            MeshData::Identity(number, labels) => {
                 vec![pair(wire::identity::id_key(*number), wire::identity::encode(labels))]
             }
-            Said::Ips(ips) => ips.iter().map(|ip| pair(wire::ip::key(ip.prefix), wire::ip::encode(ip))).collect(),
-            Said::Slice(slice) => self.slice(slice).into_iter().collect(),
-            Said::ServiceExport(wish) => self.service_export(object, wish).into_iter().collect(),
+            MeshData::Ips(ips) => ips.iter().map(|ip| pair(wire::ip::key(ip.prefix), wire::ip::encode(ip))).collect(),
+            MeshData::Slice(slice) => self.slice(slice).into_iter().collect(),
+            MeshData::ServiceExport(wish) => self.service_export(object, wish).into_iter().collect(),
         }
     }
 
@@ -118,7 +118,7 @@ impl Objects<'_> {
         Some(pair(key, wire::endpoint_slice::encode(&exported)))
     }
 
-    fn service_export(&self, object: &MeshObject, wish: &ExportWish) -> Option<Pair> {
+    fn service_export(&self, object: &MeshObject, wish: &ServiceExportSpec) -> Option<Pair> {
         let name = ServiceName::try_new(&object.namespace, &object.name).ok()?;
         let service = &self.services.get(&name).filter(|_| self.manifests.service_exports)?.service;
         let export = reflector::service_export(&self.own.name, service, wish)?;

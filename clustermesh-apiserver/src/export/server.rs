@@ -1,4 +1,4 @@
-//! The store, and the tasks that fill it.
+//! Starts the store that other clusters read, and the tasks that fill it.
 
 use std::net::SocketAddr;
 use std::path::PathBuf;
@@ -7,11 +7,10 @@ use std::time::Duration;
 
 use anyhow::{Context, Result};
 use clustermesh::Own;
-use kvstore::{Backend, Client, Leases};
-use model::ClusterName;
-use prometheus::{GaugeVec, Opts, Registry};
-use reflector::{Exporter, Freshness, Metrics};
-use runtime::{Readiness, Tasks};
+use kvstore::Client;
+use prometheus::{GaugeVec, Opts};
+use reflector::{ClusterStore, Freshness, Metrics, Reports};
+use runtime::{Process, Tasks};
 use statedb::reconciler::{Handle, Options};
 use statedb::{Database, Reader};
 use tables::{Alarm, Export, Rejected};
@@ -22,37 +21,37 @@ use super::status::{Origin, Status};
 use super::store::{Store, StoreConfig};
 use super::{canaries, health, listeners, source, users};
 
-/// Each key is looked at again so often. Only this process and those with its rights write to the store, so this mends what
-/// a person did.
+/// How often every key in the store is compared with the exports. Only this process and clients with root rights can
+/// write to the store, so this repairs manual changes only.
 const RESYNC: Duration = Duration::from_secs(1800);
 
-/// What is exported, and to whom.
+/// The configuration of an API server.
 pub struct Config {
-    /// The cluster.
+    /// The cluster whose state is exported.
     pub own: Own,
-    /// What says how it is.
+    /// Where the cluster's state comes from.
     pub source: SourceConfig,
-    /// The store that others read.
+    /// The store that other clusters read.
     pub store: StoreConfig,
-    /// Plain text for everybody is meant.
+    /// Whether clients on other machines may connect without TLS.
     pub insecure_allowed: bool,
-    /// How long keys outlive this process.
+    /// The TTL of the leases on exported keys: how long the keys outlive this process.
     pub lease_ttl: Duration,
-    /// A file of further users.
+    /// A file with additional users of the store.
     pub users: Option<PathBuf>,
-    /// Where /readyz is served.
+    /// The address that serves `/readyz`.
     pub health: SocketAddr,
 }
 
 /// Where the cluster's state comes from.
 pub enum SourceConfig {
-    /// Its own store.
+    /// The cluster's own store.
     Kvstore(Arc<Client>),
-    /// Kubernetes objects.
+    /// Kubernetes objects in a directory.
     Manifests(Manifests),
 }
 
-/// A running API server. It ends with its tasks.
+/// A running API server. The tasks that fill its store belong to the process.
 pub struct ApiServer {
     store: Store,
     health: SocketAddr,
@@ -65,8 +64,9 @@ impl ApiServer {
     ///
     /// # Errors
     ///
-    /// When a listener would show too much, or the store cannot be started as asked for.
-    pub async fn start(tasks: &Tasks, config: Config, readiness: &Readiness, registry: &Registry) -> Result<Self> {
+    /// When a listener would be insecure, or the store cannot be started as configured.
+    pub async fn start(process: &Process, config: Config) -> Result<Self> {
+        let Process { tasks, readiness, registry } = process;
         let Config { own, source, .. } = config;
         let listeners = listeners::check(&config.store.urls, config.store.files.as_ref(), config.insecure_allowed)?;
         let store = Store::start(config.store, &own.name).await?;
@@ -76,7 +76,14 @@ impl ApiServer {
         let (exports, export_reader) = database.table::<Export>();
         let (rejected, rejected_reader) = database.table::<Rejected>();
         let (alarms, alarm_reader) = database.table::<Alarm>();
-        let freshness = Freshness::default();
+        let reports = Reports {
+            rejected,
+            alarms: alarms.clone(),
+            metrics: Metrics::new(registry),
+            freshness: Freshness::default(),
+        };
+        let freshness = reports.freshness.clone();
+        let cluster = own.of_store(config.lease_ttl);
         let origin = match source {
             SourceConfig::Manifests(manifests) => {
                 let origin = Origin::Manifests(manifests.directory.clone());
@@ -86,12 +93,9 @@ impl ApiServer {
             SourceConfig::Kvstore(source) => {
                 let inputs = source::Inputs {
                     store: Arc::clone(&source),
+                    cluster: ClusterStore::open(tasks, Arc::clone(&source) as _, cluster.clone(), &reports),
                     own: own.clone(),
                     exports: exports.clone(),
-                    rejected,
-                    alarms: alarms.clone(),
-                    metrics: Metrics::new(registry),
-                    health: freshness.store(&own.name, config.lease_ttl),
                     ready: readiness.condition("the cluster's configuration in its store"),
                 };
                 source::start(tasks, inputs);
@@ -100,7 +104,8 @@ impl ApiServer {
         };
 
         let handle = Handle::new(Options { resync: RESYNC, ..Options::default() });
-        write(tasks, &store.client, &own.name, config.lease_ttl, export_reader.clone(), handle.clone());
+        let shown = ClusterStore::open(tasks, Arc::clone(&store.client) as _, cluster, &reports);
+        write(tasks, &shown, export_reader.clone(), handle.clone());
         tasks.spawn("heartbeat", canaries::beat(exports.clone()));
         let promised = readiness.condition("every key and its canary");
         let promise = canaries::promise(exports, handle.clone(), own.name.clone());
@@ -132,51 +137,42 @@ impl ApiServer {
         Ok(Self { store, health })
     }
 
-    /// Where other clusters reach it.
+    /// The URLs at which other clusters connect.
     pub fn urls(&self) -> &[String] {
         self.store.urls()
     }
 
-    /// The store, with every right.
+    /// A client of the store with root rights.
     pub(crate) fn store(&self) -> &Arc<Client> {
         &self.store.client
     }
 
-    /// Where /readyz is served.
+    /// The address that serves `/readyz`.
     pub fn health(&self) -> SocketAddr {
         self.health
     }
 
-    /// Returns when the store has ended by itself.
+    /// Returns if the store stops by itself.
     pub async fn ended(&self) {
         self.store.ended().await;
     }
 
-    /// Ends the store, once the tasks have ended.
+    /// Stops the store. Call it after the tasks have ended.
     ///
     /// # Errors
     ///
-    /// Why it had ended before.
+    /// When the store had already stopped by itself: the reason.
     pub async fn stop(self) -> Result<()> {
         self.store.stop().await
     }
 }
 
 /// Starts the tasks that keep the store equal to the exports.
-fn write(
-    tasks: &Tasks,
-    client: &Arc<Client>,
-    cluster: &ClusterName,
-    lease_ttl: Duration,
-    exports: Reader<Export>,
-    handle: Handle<Export>,
-) {
-    let store = Arc::clone(client) as Arc<dyn Backend>;
-    let leases = Leases::new(Arc::clone(&store), lease_ttl);
-    tasks.spawn("leases", Arc::clone(&leases).keep_alive());
-    // What is mirrored here and who mirrors it are not ours.
+fn write(tasks: &Tasks, store: &ClusterStore, exports: Reader<Export>, handle: Handle<Export>) {
+    let cluster = &store.cluster().name;
+    // Not listed are the keys that kvstoremesh writes to this store: mirrored clusters and its lock.
     let owned = vec![format!("{}/", Source::State.root()), synced::prefix(cluster)];
-    let exporter = Exporter::new(store, leases, exports, owned);
+    let exporter = store.exporter(exports, owned);
     for own in [heartbeat::KEY.to_owned(), cluster_config::key(cluster), synced::prefix(cluster)] {
         tasks.spawn("own-keys", exporter.clone().follow_own(own));
     }

@@ -1,74 +1,59 @@
-//! The cluster's own store as the source: its configuration first, then everything else.
+//! Reads the cluster's own store: its configuration first, then everything else.
 //!
-//! The operator writes `cluster-config/<cluster>` last after a wipe, when every node has published again. So what is listed
-//! after it was seen is the whole cluster, and not a store that is being filled: only that may be called complete.
+//! After a wipe, the operator writes `cluster-config/<cluster>` last, when every node has published its keys again. A
+//! list that starts after this key was seen is therefore complete; an earlier one may show a store that is still being
+//! filled. Canaries may follow only a complete list.
 
 use std::sync::Arc;
 
 use clustermesh::Own;
 use kvstore::{Client, Event, Following};
-use model::Source;
-use reflector::{Import, Metrics, StoreHealth};
+use reflector::{ClusterStore, Import};
 use runtime::{Ready, Tasks};
 use statedb::{Initializer, Snapshot, Writer};
-use tables::{Alarm, Export, Rejected};
+use tables::{Alarm, Export};
 use tokio::sync::watch;
 use wire::cluster_config::{self, ClusterConfig};
 
 use super::copy::Copied;
-use super::shape::{EndpointSlices, Identities, Ips, Nodes, ServiceExports, Services, Shape};
+use super::resources::{EndpointSlices, Identities, Ips, Nodes, ServiceExports, Services, Shape};
 
-/// What the source needs.
+/// The inputs of [`start`].
 pub(super) struct Inputs {
     pub(super) store: Arc<Client>,
+    pub(super) cluster: ClusterStore,
     pub(super) own: Own,
     pub(super) exports: Writer<Export>,
-    pub(super) rejected: Writer<Rejected>,
-    pub(super) alarms: Writer<Alarm>,
-    pub(super) metrics: Metrics,
-    pub(super) health: Arc<StoreHealth>,
-    /// Told when the configuration was seen.
+    /// Set once the configuration was seen.
     pub(super) ready: Ready,
 }
 
-/// What other clusters are told, given what the cluster says of itself: only who writes services and slices knows which
-/// there are.
+/// Derives the configuration that other clusters get from the one in the cluster's store. What it says about services
+/// and endpoint slices is kept: only their writer knows which of them exist.
 ///
 /// # Errors
 ///
-/// When it is the configuration of another cluster than the one that is meant.
+/// When the configuration contradicts `--cluster-id` or `--max-connected-clusters`.
 fn exported(own: &Own, said: &ClusterConfig) -> Result<ClusterConfig, String> {
     let (id, max) = (own.id, own.layout.max_clusters());
     if said.id != id {
-        return Err(format!("the cluster's store says that its id is {}, and --cluster-id is {id}", said.id));
+        return Err(format!("the cluster's id is {} in its store, but --cluster-id is {id}", said.id));
     }
     if said.max_connected_clusters != max {
         let theirs = said.max_connected_clusters;
         return Err(format!(
-            "the cluster's store says that its mesh has up to {theirs} clusters, and --max-connected-clusters is {max}"
+            "the cluster's store is set up for a mesh of up to {theirs} clusters, but --max-connected-clusters is \
+             {max}"
         ));
     }
     Ok(ClusterConfig { synced_canaries: true, cached: false, ..said.clone() })
 }
 
-/// Starts the tasks that keep the exports equal to what the store says.
+/// Starts the tasks that keep the exports equal to the store.
 pub(super) fn start(tasks: &Tasks, inputs: Inputs) {
     let (seen, waits) = watch::channel(false);
-    let import = Import {
-        store: Arc::clone(&inputs.store) as _,
-        cluster: inputs.own.name.clone(),
-        source: Source::Kvstore,
-        cached: false,
-        leased: false,
-        rejected: inputs.rejected.clone(),
-        alarms: inputs.alarms.clone(),
-        metrics: inputs.metrics.clone(),
-        health: Arc::clone(&inputs.health),
-        border: None,
-        exporter: None,
-        quota: usize::MAX,
-    };
-    tasks.spawn("source-heartbeat", import.clone().heartbeat());
+    inputs.cluster.import_heartbeat();
+    let import = inputs.cluster.import.clone();
     let copies = Copies { tasks, import, own: inputs.own.clone(), exports: inputs.exports.clone(), seen: waits };
     copies.start::<Nodes>("copy-nodes");
     copies.start::<Identities>("copy-identities");
@@ -95,13 +80,13 @@ struct Copies<'a> {
 // === impl Copies ===
 
 impl Copies<'_> {
-    /// The source is announced at once, and asked when the configuration was seen.
+    /// Registers a resource as a source now, but reads it only once the configuration was seen.
     fn start<S: Shape>(&self, task: &'static str) {
         let announced: Initializer<Export> = self.exports.announce(S::RESOURCE);
         let copied = Copied::<S>::new(self.own.clone());
         let (import, exports, mut seen) = (self.import.clone(), self.exports.clone(), self.seen.clone());
         self.tasks.spawn(task, async move {
-            // Its sender lives as long as the task that follows the configuration, and that one never ends.
+            // The sender lives as long as the task that follows the configuration, and that task never ends.
             if seen.wait_for(|seen| *seen).await.is_ok() {
                 let prefix = copied.prefix();
                 import.run_announced(announced, copied, prefix, exports).await;
@@ -110,10 +95,11 @@ impl Copies<'_> {
     }
 }
 
-/// Passes the cluster's configuration on, until the future is dropped. One that went stays: nobody takes a cluster out of
-/// its mesh by losing a key.
+/// Exports the cluster's configuration and its changes. Runs until dropped. If the key is deleted, the exported one
+/// stays: a lost key must not remove a cluster from its mesh.
 async fn follow_config(inputs: Inputs, seen: watch::Sender<bool>) {
-    let Inputs { store, own, exports, alarms, ready, .. } = inputs;
+    let Inputs { store, cluster, own, exports, ready } = inputs;
+    let alarms = cluster.import.alarms;
     let key = cluster_config::key(&own.name);
     let alarm: Arc<str> = format!("source/{key}").into();
     let (mut ready, mut is_there) = (Some(ready), false);
@@ -124,11 +110,11 @@ async fn follow_config(inputs: Inputs, seen: watch::Sender<bool>) {
                 Event::Created(kv) | Event::Modified(kv) if kv.key == key.as_bytes() => kv,
                 Event::ListDone if !is_there => {
                     let message = format!(
-                        "the cluster's store has no {key}: nothing is exported before an operator with --cluster-name={} and \
-                         --cluster-id={} has written it",
+                        "the cluster's store has no {key}: nothing is exported until an operator with \
+                         --cluster-name={} and --cluster-id={} writes it",
                         own.name, own.id
                     );
-                    alarms.upsert(Alarm { name: Arc::clone(&alarm), message: message.into() });
+                    alarms.upsert(Alarm::new(Arc::clone(&alarm), message));
                     continue;
                 }
                 _ => continue,
@@ -147,7 +133,7 @@ async fn follow_config(inputs: Inputs, seen: watch::Sender<bool>) {
                 }
                 Err(message) => {
                     tracing::warn!("{message}");
-                    alarms.upsert(Alarm { name: Arc::clone(&alarm), message: message.into() });
+                    alarms.upsert(Alarm::new(Arc::clone(&alarm), message));
                 }
             }
         }
@@ -175,7 +161,7 @@ mod tests {
         let told = exported(&own, &said).unwrap();
         assert_eq!(told, ClusterConfig { synced_canaries: true, ..said.clone() });
         let other = ClusterConfig { id: ClusterId::try_new(3).unwrap(), ..said.clone() };
-        assert!(exported(&own, &other).unwrap_err().ends_with("its id is 3, and --cluster-id is 2"));
+        assert!(exported(&own, &other).unwrap_err().ends_with("id is 3 in its store, but --cluster-id is 2"));
         let larger = ClusterConfig { max_connected_clusters: 511, ..said };
         assert!(exported(&own, &larger).unwrap_err().contains("up to 511 clusters"));
     }

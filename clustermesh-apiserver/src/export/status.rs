@@ -1,4 +1,4 @@
-//! How the API server stands, for people (`/status`) and for Prometheus.
+//! The status of the API server: text for people (`/status`) and metrics for Prometheus.
 
 use std::fmt::Write as _;
 use std::path::PathBuf;
@@ -20,19 +20,19 @@ use wire::key::Resource;
 
 use super::listeners::Exposure;
 
-/// Of each list so many are shown.
+/// How many refused keys and how many alarms are shown.
 const SHOWN: usize = 10;
 
-/// Who fills the exports.
+/// Where the exports come from.
 #[derive(Clone)]
 pub(super) enum Origin {
-    /// The cluster's own store, and how it answers.
+    /// The cluster's own store. The client knows the state of the connection.
     Kvstore(Arc<Client>),
-    /// Kubernetes objects of this directory.
+    /// Kubernetes objects in this directory.
     Manifests(PathBuf),
 }
 
-/// Everything that can be said.
+/// Everything that the status is computed from.
 #[derive(Clone)]
 pub(super) struct Status {
     pub(super) own: Own,
@@ -49,12 +49,12 @@ pub(super) struct Status {
 // === impl Status ===
 
 impl Status {
-    /// A line or more for each thing that can be wrong.
+    /// At least one line for each part that can fail.
     pub(super) fn text(&self) -> String {
         let mut text = String::new();
         let mut last = "";
         let mut line = |name: &'static str, value: String| {
-            // Of lines about one thing the first says what it is.
+            // Of consecutive lines with the same name, only the first shows it.
             let label = if last == name { String::new() } else { format!("{name}:") };
             last = name;
             // Writing to a string never fails.
@@ -103,7 +103,7 @@ impl Status {
         }
     }
 
-    /// How many keys of each resource, and how old what we know of it may be.
+    /// For each resource: the number of exported keys, and how old the data may be.
     fn exported(&self) -> Vec<(Resource, usize, Option<Duration>)> {
         let ages = self.freshness.ages(runtime::now());
         let rows = self.exports.snapshot();
@@ -123,7 +123,7 @@ fn short(resource: Resource) -> &'static str {
 }
 
 impl Collector for Status {
-    /// Families are not known beforehand: a registry takes collectors without descriptions.
+    /// The families are not known in advance, and a registry accepts collectors without descriptions.
     fn desc(&self) -> Vec<&Desc> {
         Vec::new()
     }

@@ -1,8 +1,8 @@
-//! The store that other clusters read: embedded, and closed until its users are there.
+//! The embedded store that other clusters read. It accepts clients only once its users exist.
 //!
-//! Without a data directory it begins empty, under another cluster id, at each start: readers notice by the id, and wait for
-//! canaries. With one it is the store that they know; its old canaries go before anybody is served, because what they
-//! promise is not true yet.
+//! Without a data directory, every start creates an empty store with a new etcd cluster id. Readers notice the new id
+//! and wait for canaries. With a data directory, readers see the store that they know, so the canaries of the last run
+//! are deleted before clients are accepted: they would announce data that is not complete yet.
 
 use std::fs::{File, TryLockError};
 use std::io;
@@ -17,51 +17,51 @@ use kvstore_server::{AutoCompaction, Config, Server};
 use model::ClusterName;
 use wire::{access, synced};
 
-use super::accounts;
 use super::listeners::Files;
+use super::store_roles;
 
-/// What readers may be behind before they have to list again; as in Cilium's chart.
+/// How much history is kept: a reader that is further behind must list again. The same as in Cilium's chart.
 const HISTORY: Duration = Duration::from_secs(3600);
 
-/// Below the state directory: a store that no later start reads.
+/// The directory, below the state directory, of a store that is deleted at the next start.
 const SCRATCH: &str = "store";
 
-/// How often it is looked at whether the store still runs.
+/// How often to check whether the store still runs.
 const LOOK: Duration = Duration::from_millis(200);
 
-/// Where and how it is served.
+/// Where the store listens, and where it keeps its files.
 #[derive(Debug, Clone)]
 pub struct StoreConfig {
-    /// For clients.
+    /// URLs for clients.
     pub urls: Vec<String>,
-    /// For its metrics alone.
+    /// URLs that serve only metrics.
     pub metrics_urls: Vec<String>,
-    /// For `https://`.
+    /// The files for `https://` URLs.
     pub files: Option<Files>,
-    /// Where keys outlive a restart.
+    /// The directory for keys that survive a restart. `None`: keys are lost at a restart.
     pub data_dir: Option<PathBuf>,
-    /// Of this process alone.
+    /// A directory that no other process uses.
     pub state_dir: PathBuf,
 }
 
-/// Dropping it stops it.
+/// The running store. Dropping it stops it.
 pub(super) struct Store {
     server: Server,
-    /// How this process reaches it, with every right.
+    /// The address at which this process connects with root rights.
     pub(super) root: EtcdConfig,
     pub(super) client: Arc<Client>,
-    /// What is left behind for nobody, when it ends.
+    /// Paths that are deleted when the store stops.
     scratch: Vec<PathBuf>,
-    /// Nobody else uses the directory.
+    /// The lock on the state directory. No other process can use it meanwhile.
     _held: File,
 }
 
 // === impl Store ===
 
 impl Store {
-    /// Starts it and sets up its users; then clients are served.
+    /// Starts the store and creates its users, then accepts clients.
     pub(super) async fn start(mut config: StoreConfig, cluster: &ClusterName) -> Result<Self> {
-        // The path of a socket is absolute.
+        // The URL of a Unix socket needs an absolute path.
         config.state_dir = std::path::absolute(&config.state_dir).context("find --state-dir")?;
         let state_dir = config.state_dir.clone();
         let held = hold(&state_dir).with_context(|| format!("use --state-dir {}", state_dir.display()))?;
@@ -71,11 +71,11 @@ impl Store {
         let root = EtcdConfig::insecure(format!("unix://{}", socket.display()));
         let mut admin = kvstore::etcd_client(&root).await?;
         let canaries = synced::prefix(cluster);
-        accounts::set_up(&mut admin, cluster).await.context("set up the users of the store")?;
+        store_roles::set_up(&mut admin, cluster).await.context("set up the users of the store")?;
         let deleted = admin.delete(canaries, Some(DeleteOptions::new().with_prefix())).await;
         deleted.context("delete the canaries of the last run")?;
         server.open();
-        // No rate: nobody else pays for what we ask of ourselves.
+        // No rate limit: this client loads only our own store.
         let options = ClientOptions { qps: 0, ..ClientOptions::default() };
         let client = Client::new(Arc::new(Etcd::connect(&root, false)?), options);
         Ok(Self { server, root, client, scratch, _held: held })
@@ -85,18 +85,18 @@ impl Store {
         self.server.client_urls()
     }
 
-    /// Returns when the store has ended by itself.
+    /// Returns if the store stops by itself.
     pub(super) async fn ended(&self) {
         while !self.server.has_ended() {
             tokio::time::sleep(LOOK).await;
         }
     }
 
-    /// Ends it.
+    /// Stops the store and deletes its temporary files.
     pub(super) async fn stop(self) -> Result<()> {
         let ended = tokio::task::spawn_blocking(move || self.server.stop()).await?;
         for path in self.scratch {
-            // What cannot be removed is at the next start.
+            // The next start deletes what cannot be deleted now.
             let _ = if path.is_dir() { std::fs::remove_dir_all(path) } else { std::fs::remove_file(path) };
         }
         ended.context("the store stopped by itself")
@@ -120,14 +120,14 @@ fn start(config: StoreConfig) -> Result<Server> {
         plain_user: Some(access::REMOTE.to_owned()),
         root_socket: Some(config.state_dir.join("root.sock")),
         auto_compaction: AutoCompaction::periodic(HISTORY),
-        // What no later start reads need not reach the disk.
+        // No later start reads this store, so its writes need not be synced to disk.
         unsafe_no_fsync: ephemeral,
         ..Config::default()
     };
     Server::start_closed(store).with_context(|| format!("start the store in {}", data_dir.display()))
 }
 
-/// Makes the directory ours: root.sock in it opens every door.
+/// Creates the directory and locks it for this process. Its socket root.sock gives full access to the store.
 fn hold(directory: &Path) -> Result<File> {
     runtime::Folder::State.make(directory)?;
     let path = directory.join("lock");

@@ -1,11 +1,12 @@
-//! `users.yaml`: further users, one for each remote cluster, followed live.
+//! `users.yaml`: additional users, one for each remote cluster. The file is watched for changes.
 //!
 //! ```text
 //! users:
 //! - name: remote-west     the common name of the certificate
 //!   role: remote          or local
 //! ```
-//! A file that cannot be used changes nothing. Who is no longer in it loses its open watches, too: the store asks again.
+//! An invalid file changes nothing. The store checks open watches again when users change, so a
+//! removed user loses its watches, too.
 
 use std::collections::BTreeMap;
 use std::fmt;
@@ -21,15 +22,16 @@ use statedb::Writer;
 use tables::Alarm;
 use wire::access;
 
-use super::accounts;
+use super::store_roles;
 
-/// How often the file is read. Mounted files are exchanged by links, which file events tell badly.
+/// How often the file is read. Kubernetes replaces mounted files through symbolic links, which file
+/// events do not report reliably.
 const LOOK: Duration = Duration::from_secs(2);
 
-/// A larger file is no list of clusters: a mesh has 511.
+/// The maximum size of the file. A mesh has at most 511 clusters, so a larger file is no list of users.
 const MAX_BYTES: u64 = 256 << 10;
 
-/// Names and roles.
+/// The role of each user, by user name.
 type Users = BTreeMap<String, String>;
 
 #[derive(Deserialize)]
@@ -44,7 +46,7 @@ struct Entry {
     role: String,
 }
 
-/// What makes the store's users those of the file.
+/// A step to make the store's users equal to those of the file.
 #[derive(Debug, PartialEq, Eq)]
 enum Change {
     Add(String, String),
@@ -60,40 +62,61 @@ impl fmt::Display for Change {
     }
 }
 
-/// The users of a file.
+/// Why the users of a file are not used.
+#[derive(Debug, thiserror::Error)]
+enum UsersError {
+    #[error(transparent)]
+    Read(#[from] std::io::Error),
+    #[error("a list of users must be a regular file of at most {MAX_BYTES} bytes")]
+    NotAFile,
+    #[error("{}", .0.without_snippet())]
+    Yaml(Box<serde_saphyr::Error>),
+    #[error("a user has no name: set it to the common name of the cluster's certificate")]
+    NoName,
+    #[error("user {name:?} always exists, with role {role:?}: remove it from the file")]
+    BuiltIn { name: String, role: String },
+    #[error("user {name:?} has role {role:?}: it must be {} or {}", access::REMOTE, access::LOCAL)]
+    UnknownRole { name: String, role: String },
+    #[error("user {0:?} is listed twice")]
+    Duplicate(String),
+    #[error("{0:#}")]
+    Store(anyhow::Error),
+}
+
+/// Reads the users from the text of a file.
 ///
 /// # Errors
 ///
-/// What is wrong with it, and how to mend it. Nothing of it is used then.
-fn parse(text: &str, cluster: &ClusterName) -> Result<Users, String> {
+/// What is wrong with the file, and how to fix it. In that case none of its users is used.
+fn parse(text: &str, cluster: &ClusterName) -> Result<Users, UsersError> {
     let file: UsersFile = match text.trim() {
         "" => UsersFile { users: Vec::new() },
-        text => serde_saphyr::from_str(text).map_err(|error| error.without_snippet().to_string())?,
+        text => serde_saphyr::from_str(text).map_err(|error| UsersError::Yaml(Box::new(error)))?,
     };
-    let ours = accounts::users(cluster);
+    let ours = store_roles::users(cluster);
     let mut users = Users::new();
     for Entry { name, role } in file.users {
         if name.is_empty() {
-            return Err("a user without a name: it is the common name of the cluster's certificate".to_owned());
+            return Err(UsersError::NoName);
         }
         match ours.iter().find(|(known, _)| *known == name) {
             Some((_, has)) if *has == role => continue,
             Some((_, has)) => {
-                return Err(format!("user {name:?} is there in any case, with role {has:?}: leave it out"));
+                return Err(UsersError::BuiltIn { name, role: has.to_string() });
             }
             None => {}
         }
         if ![access::REMOTE, access::LOCAL].contains(&role.as_str()) {
-            return Err(format!("user {name:?} has role {role:?}: there are {} and {}", access::REMOTE, access::LOCAL));
+            return Err(UsersError::UnknownRole { name, role });
         }
         if users.insert(name.clone(), role).is_some() {
-            return Err(format!("user {name:?} stands there twice"));
+            return Err(UsersError::Duplicate(name));
         }
     }
     Ok(users)
 }
 
-/// What leads from the one to the other; whoever changes its role is made anew.
+/// The steps from the current users to the wanted ones. A user whose role changed is removed and added again.
 fn changes(there: &Users, wanted: &Users) -> Vec<Change> {
     let gone = there.iter().filter(|(name, role)| wanted.get(*name) != Some(role));
     let new = wanted.iter().filter(|(name, role)| there.get(*name) != Some(role));
@@ -101,14 +124,14 @@ fn changes(there: &Users, wanted: &Users) -> Vec<Change> {
     gone.chain(new.map(|(name, role)| Change::Add(name.clone(), role.clone()))).collect()
 }
 
-/// Follows the file until the future is dropped. At the start the store has none of its users.
+/// Applies the file whenever it changes. Runs until dropped. Expects that the store has none of the file's users yet.
 pub(super) async fn follow(path: PathBuf, cluster: ClusterName, root: EtcdConfig, alarms: Writer<Alarm>) {
     let name = format!("users/{}", path.display());
     let mut there = Users::new();
     loop {
-        if let Err(why) = take_over(&path, &cluster, &root, &mut there).await {
-            let message = format!("{}: {why}; the users of before stay", path.display());
-            let alarm = Alarm { name: name.as_str().into(), message: message.as_str().into() };
+        if let Err(why) = apply_file(&path, &cluster, &root, &mut there).await {
+            let message = format!("{}: {why}; the previous users stay in force", path.display());
+            let alarm = Alarm::new(name.as_str(), message.as_str());
             if alarms.upsert(alarm) != statedb::Upsert::Unchanged {
                 tracing::warn!("{message}");
             }
@@ -119,21 +142,26 @@ pub(super) async fn follow(path: PathBuf, cluster: ClusterName, root: EtcdConfig
     }
 }
 
-async fn take_over(path: &Path, cluster: &ClusterName, root: &EtcdConfig, there: &mut Users) -> Result<(), String> {
-    let file = tokio::fs::metadata(path).await.map_err(|error| error.to_string())?;
+async fn apply_file(
+    path: &Path,
+    cluster: &ClusterName,
+    root: &EtcdConfig,
+    there: &mut Users,
+) -> Result<(), UsersError> {
+    let file = tokio::fs::metadata(path).await?;
     if !file.is_file() || file.len() > MAX_BYTES {
-        return Err(format!("it is no file of at most {MAX_BYTES} bytes, which a list of users is"));
+        return Err(UsersError::NotAFile);
     }
-    let bytes = tokio::fs::read(path).await.map_err(|error| error.to_string())?;
-    let text = runtime::text_of(bytes).map_err(|error| error.to_string())?;
+    let bytes = tokio::fs::read(path).await?;
+    let text = runtime::text_of(bytes)?;
     let changes = changes(there, &parse(&text, cluster)?);
     if changes.is_empty() {
         return Ok(());
     }
-    let mut store = kvstore::etcd_client(root).await.map_err(|error| kvstore::chain(&error))?;
+    let mut store = kvstore::etcd_client(root).await.map_err(|error| UsersError::Store(error.into()))?;
     for change in changes {
-        tracing::info!("the users of other clusters change: {change}");
-        apply(&mut store, change, there).await.map_err(|error| format!("{error:#}"))?;
+        tracing::info!("users for other clusters: {change}");
+        apply(&mut store, change, there).await.map_err(UsersError::Store)?;
     }
     Ok(())
 }
@@ -145,7 +173,7 @@ async fn apply(store: &mut Client, change: Change, there: &mut Users) -> Result<
             there.remove(&name);
         }
         Change::Add(name, role) => {
-            accounts::add(store, &name, &role).await?;
+            store_roles::add(store, &name, &role).await?;
             there.insert(name, role);
         }
     }
@@ -157,7 +185,7 @@ mod tests {
     use super::*;
 
     fn users(text: &str) -> Result<Users, String> {
-        parse(text, &"east".parse().expect("a name"))
+        parse(text, &"east".parse().expect("a name")).map_err(|error| error.to_string())
     }
 
     #[test]
@@ -171,10 +199,10 @@ mod tests {
         assert_eq!(users("").unwrap().len(), 0);
         assert_eq!(users("users: [{name: remote, role: remote}]").unwrap().len(), 0, "it is there");
         for (text, part) in [
-            ("users: [{name: a, role: root}]", "there are remote and local"),
-            ("users: [{name: admin-east, role: remote}]", "leave it out"),
+            ("users: [{name: a, role: root}]", "it must be remote or local"),
+            ("users: [{name: admin-east, role: remote}]", "remove it from the file"),
             ("users: [{name: a, role: remote}, {name: a, role: local}]", "twice"),
-            ("users: [{name: '', role: remote}]", "without a name"),
+            ("users: [{name: '', role: remote}]", "has no name"),
             ("users: [{name: a}]", "role"),
             ("users: {", ""),
         ] {

@@ -6,16 +6,17 @@ use std::time::Duration;
 
 use clustermesh::{Connect, Own, Withdrawal};
 
-use super::{Config, Patience};
+use super::{Config, ReadyTimeouts};
 
 /// Mirror remote clusters into the store that this cluster's agents read
 #[derive(Debug, Clone, clap::Args)]
 #[command(args_override_self = true)]
 pub struct Args {
-    /// YAML file of options, a key each; repeatable, and a later file wins. Flags, environment and --config-dir go before
+    /// YAML file with options as keys; may be given several times, later files win. Flags, environment and --config-dir
+    /// have precedence
     #[arg(long, value_name = "FILE")]
     pub config: Vec<PathBuf>,
-    /// Directory with a file per option, as a mounted ConfigMap
+    /// Directory with one file per option, such as a mounted ConfigMap
     #[arg(long)]
     pub config_dir: Option<PathBuf>,
     /// Which cluster it is of
@@ -91,7 +92,7 @@ impl MirrorArgs {
             directory: self.clustermesh_config.clone(),
             lease_ttl,
             withdrawal: self.withdrawal,
-            patience: Patience { connected: self.per_cluster_ready_timeout, all: self.global_ready_timeout },
+            ready_timeouts: ReadyTimeouts { connected: self.per_cluster_ready_timeout, all: self.global_ready_timeout },
             validate: self.kvstoremesh_validate,
             heartbeat: false,
             keep_removed: self.disable_drain_on_disconnection,

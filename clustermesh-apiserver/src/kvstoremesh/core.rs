@@ -1,12 +1,14 @@
-//! The mirror of one cluster, without clock, task or store: events of its prefixes in, writes to ours out.
+//! The mirror of one cluster, without clock, task or store. Input: events of the cluster's
+//! prefixes. Output: writes to our store.
 //!
 //! ```text
-//!   events ──Rules──> Held (is it new?) ──> Queue ──> a transaction of 128 keys on one lease ──> done ──> canaries
+//!   events ──Rules──> Fingerprints (is it new?) ──> Queue ──> transactions of 128 keys on one lease ──> canaries
 //! ```
-//! A canary goes out once all keys that its list had are written. Nothing is deleted here but what an event calls deleted.
+//! A canary is written once all keys of its resource's list are written. Keys are deleted for delete events, for
+//! addresses whose new value is refused, and by `clear` and `revoke`.
 
 mod copied;
-mod held;
+mod fingerprints;
 mod queue;
 #[cfg(test)]
 mod tests;
@@ -15,30 +17,33 @@ use std::hash::RandomState;
 use std::time::{Duration, Instant};
 
 use bytes::Bytes;
-use kvstore::{Backoff, Cause, Event, Revision};
+use kvstore::{Cause, Event, Revision};
+use runtime::Backoff;
 use wire::cluster_config::{self, ClusterConfig};
 use wire::key::{Resource, name_after};
 use wire::{Source, synced};
 
 use self::copied::{Canary, Copied};
-pub(super) use self::held::Slot;
-use self::held::Slots;
+pub(super) use self::fingerprints::Slot;
+use self::fingerprints::Slots;
 pub(super) use self::queue::{Action, Change, MAX_BYTES, MAX_OPS};
 use self::queue::{Queue, Subject};
-use super::rules::{Refused, Rules};
+use super::key_rules::{Refused, Rules};
 use super::status::Mirrored;
 
-/// Changes a second that are copied of a cluster in the long run, once all of it is there: what changes faster is copied
-/// less often, key by key. A cluster of 5,000 nodes that rolls out as fast as Kubernetes can stays far below.
+/// How many changes per second are copied of one cluster on average, once all of it is mirrored. Above that,
+/// keys that change often are copied less often. A cluster of 5,000 nodes that rolls out as fast as
+/// Kubernetes can stays far below.
 const RATE: u32 = 2000;
 
-/// How far ahead of its rate a cluster may be: a second's worth.
+/// How far a cluster may exceed its rate for a short time: by the changes of one second.
 const BURST: Duration = Duration::from_secs(1);
 
-/// Values that wait, beyond which the cluster is not read: a page of a list may come on top.
+/// Limit of values that wait to be written, in bytes. Above it, the cluster is not read;
+/// one page of a list may exceed it.
 const MAX_WAITING: usize = 2 << 20;
 
-/// After a transaction that failed.
+/// The shortest and the longest delay after a failed transaction.
 const RETRY: (Duration, Duration) = (Duration::from_millis(50), Duration::from_secs(3));
 
 pub(super) struct Core {
@@ -46,11 +51,12 @@ pub(super) struct Core {
     copies: Vec<Copied>,
     slots: Slots,
     queue: Queue,
-    /// Operations in a transaction: fewer where our store takes no more.
+    /// The most operations in a transaction. It is reduced while our store refuses larger ones.
     most: usize,
-    /// The cluster shows copies, all of them on leases; else its nodes and addresses are.
+    /// Whether all keys in the cluster's store are on leases, because an API server copied them. In other
+    /// stores, only nodes and addresses are.
     leased: bool,
-    /// Up to when the writes so far have used the rate.
+    /// The time until which the writes so far have used up the rate.
     paid: Instant,
     retry: Option<Instant>,
     backoff: Backoff,
@@ -59,7 +65,7 @@ pub(super) struct Core {
 // === impl Core ===
 
 impl Core {
-    /// Nothing stands in our store.
+    /// A mirror that has written nothing yet.
     pub(super) fn new(now: Instant, rules: Rules, hasher: RandomState) -> Self {
         Self {
             copies: Resource::ALL.map(|resource| Copied::new(resource, &rules.cluster, hasher.clone())).into(),
@@ -74,14 +80,15 @@ impl Core {
         }
     }
 
-    /// Removes what somebody else may have left in our store, before all else.
+    /// Deletes the keys that another cluster of this name may have left in our store. Call it before everything else.
     pub(super) fn clear(&mut self) {
         let synced = synced::prefix(&self.rules.cluster).into();
         self.queue.push(Change::new(Subject::Config, synced, Action::DeletePrefix));
         Resource::ALL.into_iter().for_each(|resource| self.revoke(resource));
     }
 
-    /// Tells readers what the cluster says of itself, but for where its data lies: here.
+    /// Writes the cluster's configuration for readers. It is changed in one respect: it says
+    /// that the data is in this store.
     pub(super) fn configure(&mut self, config: &ClusterConfig) {
         self.leased = config.synced_canaries;
         let config = ClusterConfig { synced_canaries: true, cached: true, ..config.clone() };
@@ -89,8 +96,8 @@ impl Core {
         self.put_own(Subject::Config, cluster_config::key(&self.rules.cluster), value);
     }
 
-    /// What a resource's list and watch told; `source` is the prefix that they are of. Calls `refused` with each key that is
-    /// not copied.
+    /// Handles events of a resource's list and watch. `source` is their prefix in the cluster's store. Calls `refused`
+    /// with each key that is not copied.
     pub(super) fn handle_events(
         &mut self,
         resource: Resource,
@@ -98,7 +105,7 @@ impl Core {
         events: &[Event],
         mut refused: impl FnMut(&str, &Refused),
     ) {
-        // A list is no witness of what went together: it tells all that is absent at its own revision.
+        // Lists are ignored here: they report every absent key at the same revision, whenever it was deleted.
         let listed = events.iter().any(|event| matches!(event, Event::ListDone | Event::Relisted { .. }));
         let went = |index: usize| match events.get(index) {
             Some(Event::Deleted { revision, .. }) if !listed => Some(*revision),
@@ -128,7 +135,7 @@ impl Core {
         let judged = self.rules.check(resource, name, value);
         let copy = &mut self.copies[resource as usize];
         let judged = judged.and_then(|()| {
-            if copy.held.len() < quota || copy.held.has(name) {
+            if copy.written.len() < quota || copy.written.has(name) {
                 return Ok(());
             }
             copy.beyond += usize::from(created);
@@ -141,7 +148,7 @@ impl Core {
             }
             return Err(refused);
         }
-        if let Some(slot) = copy.held.set(name, value, &mut self.slots) {
+        if let Some(slot) = copy.written.set(name, value, &mut self.slots) {
             let action = Action::Put { value: value.clone(), slot };
             self.queue.push(Change::new(Subject::Entry(resource), copy.key(name), action));
         }
@@ -149,15 +156,16 @@ impl Core {
     }
 
     fn delete(&mut self, resource: Resource, name: &str, together: Option<Revision>) {
-        // Of what is on no lease, several that went together were meant to.
+        // Keys without a lease that were deleted in one revision were deleted on purpose.
         let together = together.filter(|_| self.leased || matches!(resource, Resource::Nodes | Resource::Ip));
         let copy = &mut self.copies[resource as usize];
-        if copy.held.remove(name, &mut self.slots) {
+        if copy.written.remove(name, &mut self.slots) {
             self.queue.push(Change::new(Subject::Entry(resource), copy.key(name), Action::Delete { together }));
         }
     }
 
-    /// All keys of a resource were told; also said of one that the cluster does not export, whose readers wait all the same.
+    /// The list of a resource is complete. Also called for resources that the cluster does not export, because
+    /// readers wait for their canaries, too.
     pub(super) fn handle_listed(&mut self, resource: Resource) {
         let copy = &mut self.copies[resource as usize];
         if copy.canary == Canary::Unlisted {
@@ -165,10 +173,11 @@ impl Core {
         }
     }
 
-    /// Removes what was copied of a resource. Its canary stays: readers that have seen it do not look again.
+    /// Deletes what was copied of a resource. Its canary stays, because readers that have
+    /// seen it do not look for it again.
     pub(super) fn revoke(&mut self, resource: Resource) {
         let copy = &mut self.copies[resource as usize];
-        copy.held.clear(&mut self.slots);
+        copy.written.clear(&mut self.slots);
         copy.beyond = 0;
         if let Canary::Behind(count) = &mut copy.canary {
             *count = 0;
@@ -178,12 +187,12 @@ impl Core {
         self.queue.push(Change::new(Subject::Entry(resource), prefix, Action::DeletePrefix));
     }
 
-    /// Whether a resource has so many keys beyond its quota that to know them costs as much as those that are copied.
+    /// Whether the resource has at least twice as many keys as its quota. Following it would cost too much.
     pub(super) fn is_flooded(&self, resource: Resource) -> bool {
         self.copies[resource as usize].beyond >= self.rules.quota(resource)
     }
 
-    /// The next transaction, if one may go now: `time` is what canaries say.
+    /// The next transaction; empty if none may be sent now. `time` returns the value of canaries.
     pub(super) fn poll_write(&mut self, now: Instant, time: impl Fn() -> Bytes) -> &[(u64, Change)] {
         for index in 0..self.copies.len() {
             if self.copies[index].canary == Canary::Behind(0) {
@@ -200,7 +209,7 @@ impl Core {
         self.queue.take(self.most)
     }
 
-    /// The transaction is done, at this revision of our store.
+    /// The transaction was written, at this revision of our store.
     pub(super) fn handle_written(&mut self, now: Instant, revision: Revision) {
         let copies = &mut self.copies;
         let done = self.queue.done(|resource| copies[resource as usize].handle_written());
@@ -214,10 +223,11 @@ impl Core {
         self.backoff.reset();
     }
 
-    /// The transaction has failed. `true`: it was a single key, which our store will never take, and which is left out.
+    /// The transaction has failed. Returns `true` if it was a single key that our store will
+    /// never accept: this key is skipped.
     pub(super) fn handle_failed(&mut self, now: Instant, cause: &Cause, jitter: f64) -> bool {
         let large = match cause {
-            // etcd has no code of its own for it.
+            // etcd has no error code of its own for this.
             Cause::Refused(text) => text.contains("too large") || text.contains("too many operations"),
             cause => matches!(cause, Cause::TooLarge(_)),
         };
@@ -228,7 +238,7 @@ impl Core {
             return true;
         }
         if large {
-            // One value may be too much, or our store takes less at a time than etcd does unless told.
+            // Either one value is too large, or our store has a lower limit than etcd's default.
             self.most /= 2;
         }
         self.queue.failed(|resource| copies[resource as usize].handle_written());
@@ -236,45 +246,45 @@ impl Core {
         false
     }
 
-    /// When to ask for a transaction again, though nothing happens.
+    /// When to call `poll_write` again if nothing else happens.
     pub(super) fn poll_timeout(&self, now: Instant) -> Option<Instant> {
         let waits = self.queue.len() > 0 && !self.queue.is_out();
         let paced = self.is_ahead(now).then(|| self.paid - BURST);
         self.retry.max(paced).filter(|_| waits)
     }
 
-    /// Whether to read no more until something is written.
+    /// Whether to stop reading until something is written.
     pub(super) fn is_full(&self) -> bool {
         self.queue.bytes() >= MAX_WAITING
     }
 
-    /// Whether readers may use all of it.
+    /// Whether all resources are complete for readers.
     pub(super) fn is_synced(&self) -> bool {
         self.copies.iter().all(Copied::is_synced)
     }
 
-    /// Whether a canary was written before this revision, and is thus missed if it went at it.
+    /// Whether a canary was written before this revision. If one was deleted at this revision, our store has lost it.
     pub(super) fn has_written_before(&self, revision: Revision) -> bool {
         self.copies.iter().any(|copy| matches!(copy.canary, Canary::Written(at) if at < revision))
     }
 
-    /// Whether readers may use this resource.
+    /// Whether this resource is complete for readers.
     pub(super) fn has_synced(&self, resource: Resource) -> bool {
         self.copies[resource as usize].is_synced()
     }
 
-    /// What it has, and what it still has to do.
+    /// How much is copied, and how much waits to be written.
     pub(super) fn status(&self) -> Mirrored {
         let copies = self.copies.iter();
         Mirrored {
             cluster: self.rules.cluster.clone(),
-            entries: copies.clone().map(|copy| (copy.resource, copy.held.len())).collect(),
+            entries: copies.clone().map(|copy| (copy.resource, copy.written.len())).collect(),
             refused: copies.map(|copy| copy.refused).sum(),
             waiting: self.queue.len(),
         }
     }
 
-    /// Every lease that its keys were put on.
+    /// Every lease that keys of this cluster were put on.
     pub(super) fn slots(&self) -> impl Iterator<Item = Slot> + use<> {
         self.slots.all()
     }
@@ -283,7 +293,7 @@ impl Core {
         self.paid > now + BURST
     }
 
-    /// A key of the mirror's own, which no rule judges.
+    /// Writes a key of the mirror itself, to which no rule applies.
     fn put_own(&mut self, subject: Subject, key: String, value: Bytes) {
         let slot = self.slots.take();
         self.queue.push(Change::new(subject, key.into(), Action::Put { value, slot }));

@@ -1,19 +1,20 @@
-//! One mirror at a time writes into a store. Who waits for the lock is ready all the same: it is not in anybody's way.
+//! The lock that lets only one mirror at a time write into a store. A process that waits for the lock counts as ready.
 
 use std::time::Duration;
 
 use kvstore::{LockError, LockGuard, Locks};
 
-/// For so long the lock may be taken without our saying that we stand by: the time in which the last holder goes.
+/// How long to wait for the lock before this process reports that it stands by. The
+/// previous holder may just be stopping.
 const SOON: Duration = Duration::from_secs(10);
 
-/// Asked for again after this time; it waits for the lock all along.
-const PATIENCE: Duration = Duration::from_secs(3600);
+/// Timeout of each later request for the lock. The request stays in the lock's queue all that time.
+const LOCK_TIMEOUT: Duration = Duration::from_secs(3600);
 
-/// After an attempt that failed.
+/// Delay after a failed attempt.
 const RETRY: Duration = Duration::from_secs(2);
 
-/// Waits for the lock; `stand_by` is called when somebody else has it.
+/// Waits for the lock. Calls `stand_by` once if another process holds it.
 pub(super) async fn elected(locks: &Locks, stand_by: impl FnOnce()) -> LockGuard {
     let mut stand_by = Some(stand_by);
     let mut within = SOON;
@@ -25,10 +26,10 @@ pub(super) async fn elected(locks: &Locks, stand_by: impl FnOnce()) -> LockGuard
                     tracing::info!("another kvstoremesh holds the lock: standing by");
                     stand_by();
                 }
-                within = PATIENCE;
+                within = LOCK_TIMEOUT;
             }
             Err(error) => {
-                tracing::warn!(error = kvstore::chain(&error), "cannot ask for the lock");
+                tracing::warn!(error = runtime::chain(&error), "cannot request the lock");
                 runtime::sleep(RETRY).await;
             }
         }

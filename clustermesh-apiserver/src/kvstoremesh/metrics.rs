@@ -1,4 +1,4 @@
-//! What it counts, under Cilium's names.
+//! The metrics of kvstoremesh, under Cilium's names.
 
 use prometheus::core::{Collector, Desc};
 use prometheus::proto::MetricFamily;
@@ -10,17 +10,17 @@ use super::status::Status;
 pub(super) struct Metrics {
     /// Keys that are not mirrored, by cluster, resource and rule.
     pub(super) rejected: IntCounterVec,
-    /// Transactions that our store did not take.
+    /// Transactions that our store refused.
     pub(super) sync_errors: IntCounterVec,
-    /// How often a cluster's services were revoked.
+    /// How often a cluster's services were deleted because the cluster was lost for too long.
     pub(super) revocations: IntGaugeVec,
-    /// 1 while we hold the lock.
+    /// 1 while this process holds the lock.
     pub(super) leader: IntGauge,
-    /// Seconds until it was ready.
+    /// Seconds from the start until the remote clusters were mirrored.
     pub(super) bootstrap: Gauge,
 }
 
-/// Of each remote cluster, from the tables when somebody asks.
+/// Metrics of each remote cluster. They are computed from the tables at each request.
 struct Clusters {
     status: Status,
     total: IntGauge,
@@ -52,7 +52,7 @@ impl Metrics {
         metrics
     }
 
-    /// Counts for nobody: for tests.
+    /// Metrics without a registry, for tests.
     pub(super) fn unregistered() -> Self {
         let counter = |what: &str, help: &str, labels: &[&str]| {
             IntCounterVec::new(Opts::new(name(what), help), labels)
@@ -88,7 +88,7 @@ impl Collector for Clusters {
     }
 
     fn collect(&self) -> Vec<MetricFamily> {
-        // Clusters that were removed since the last time shall not stay.
+        // Clusters that were removed since the last request must not stay.
         let vecs = [&self.failures, &self.last_failure, &self.ready, &self.queue];
         vecs.into_iter().for_each(IntGaugeVec::reset);
         let clusters = self.status.clusters();

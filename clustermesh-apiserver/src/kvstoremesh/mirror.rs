@@ -1,38 +1,40 @@
-//! The task of one mirrored cluster: follows its prefixes, asks the core, writes into our store.
+//! The task that mirrors one cluster: follows its prefixes, passes events to the core, and writes to our store.
 //!
-//! It holds no values, so what our store has lost must be read anew: the cluster is then mirrored once more from the
-//! beginning, on new leases. What stands on the old ones stays until that is complete, and goes with them if it was not
-//! written again. A restart of the process is the same.
+//! It keeps no values in memory. If our store loses keys, the task therefore mirrors the cluster again from the start,
+//! on new leases. The old leases keep their keys alive until that is complete. Then they end, together with all keys
+//! that were not written again. A restart of the process works the same way.
 
 mod follow;
+mod lease_names;
+mod list_permit;
 
 use std::hash::RandomState;
 use std::sync::Arc;
 use std::time::{Duration, Instant};
 
 use bytes::Bytes;
-use clustermesh::{Gate, Intake, Reads};
+use clustermesh::{Gate, Reads, RemoteSink};
 use futures_util::stream::{FuturesUnordered, StreamExt};
 use kvstore::{Backend, Cause, Error, Header, Op};
 use model::{ClusterName, Prefix};
 use reflector::StoreHealth;
 use tables::{Alarm, Synced};
-use tokio::sync::{OwnedSemaphorePermit, Semaphore, broadcast, mpsc, watch};
+use tokio::sync::{broadcast, mpsc, watch};
 use wire::cluster_config::ClusterConfig;
 use wire::key::Resource;
 
 use self::follow::{Follow, Told};
-use super::core::{Action, Change, Core, Slot};
-use super::rules::Rules;
+use self::lease_names::LeaseNames;
+use self::list_permit::ListPermit;
+use super::core::{Action, Change, Core};
+use super::key_loss::{self, KeyLoss};
+use super::key_rules::Rules;
 use super::{Shared, Task, pending};
 
-/// A resource that was flooded with keys is left alone for so long.
+/// How long a resource with far too many keys is not followed.
 const FROZEN: Duration = Duration::from_secs(600);
 
-/// A cluster that has not come so far after this time lets others list beside it.
-const TURN: Duration = Duration::from_secs(5);
-
-/// What agents may not use for ever without its cluster: backends, whose pods may be gone.
+/// Resources that are deleted when their cluster is lost for too long: those with backends, whose pods may be gone.
 const REVOKED: [Resource; 3] = [Resource::Services, Resource::EndpointSlices, Resource::ServiceExports];
 
 pub(super) struct Mirror {
@@ -40,48 +42,63 @@ pub(super) struct Mirror {
     shared: Arc<Shared>,
     health: Arc<StoreHealth>,
     gates: Vec<Gate>,
-    config: Option<ClusterConfig>,
-    /// What stands in our store is of another cluster of this name.
-    foreign: bool,
-    core: Option<Core>,
+    content: Content,
     follows: Vec<Follow>,
     followers: FuturesUnordered<Task<()>>,
-    numbers: u64,
+    /// The number of followers started so far. Each gets the next number.
+    started: u64,
     told: (mpsc::Sender<Told>, mpsc::Receiver<Told>),
-    turn: Turn,
+    permit: ListPermit,
     writing: Option<Task<Result<Header, Error>>>,
-    /// The last transaction failed, which was said.
+    /// Whether the last transaction failed. Further failures are then not logged.
     failing: bool,
-    /// Leases are named by it: another one whenever a cluster is mirrored anew, also by another `Mirror`.
-    generation: u64,
-    /// Names of leases whose keys are being written anew.
-    old: Vec<Bytes>,
+    leases: LeaseNames,
     /// Names of leases that our store no longer has.
-    lost: mpsc::UnboundedReceiver<Bytes>,
-    missed: broadcast::Receiver<super::standing::Missed>,
-    /// The cluster was removed a moment ago, and comes back before all of it is gone.
+    lost_leases: mpsc::UnboundedReceiver<Bytes>,
+    lost_keys: broadcast::Receiver<KeyLoss>,
+    /// Ends an earlier deletion of this cluster, which may still be running, and returns the leases that it left.
     returning: Option<Task<Vec<Bytes>>>,
-    /// Since when there is no connection.
-    closed: Option<Instant>,
-    /// Its backends were revoked, as nobody hears of it.
-    revoked: bool,
+    outage: Outage,
     frozen_until: Option<Instant>,
-    /// Keys that an unknown store of the cluster does not have, as the alarm says.
+    /// How many keys are missing from a restored or replaced store of the cluster, as shown in the alarm.
     missing: usize,
 }
 
-/// Few clusters are listed at one time: what they all have at once would be held until our store has taken it, and the
-/// memory never given back.
-enum Turn {
-    /// There is no connection yet.
-    Unasked,
-    Waits(Task<Option<OwnedSemaphorePermit>>),
-    /// Until it is mirrored, or for so long.
-    Lists {
-        until: Instant,
-        _place: Option<OwnedSemaphorePermit>,
+/// What our store has of the cluster.
+enum Content {
+    /// The cluster's configuration was not read yet.
+    Unknown,
+    /// Keys of another cluster that had the same name.
+    Foreign,
+    Mirrored {
+        config: ClusterConfig,
+        core: Box<Core>,
     },
-    Over,
+}
+
+/// The current outage of the cluster, if there is one.
+#[derive(Default)]
+struct Outage {
+    /// Since when there is no connection.
+    closed: Option<Instant>,
+    /// Whether its services were deleted because of this outage.
+    revoked: bool,
+}
+
+// === impl Content ===
+
+impl Content {
+    fn core(&self) -> Option<&Core> {
+        if let Self::Mirrored { core, .. } = self { Some(core) } else { None }
+    }
+
+    fn core_mut(&mut self) -> Option<&mut Core> {
+        if let Self::Mirrored { core, .. } = self { Some(core) } else { None }
+    }
+
+    fn config(&self) -> Option<&ClusterConfig> {
+        if let Self::Mirrored { config, .. } = self { Some(config) } else { None }
+    }
 }
 
 // === impl Mirror ===
@@ -96,23 +113,19 @@ impl Mirror {
         Self {
             gates: Resource::ALL.map(|_| Gate::new(broken.clone())).into(),
             health,
-            config: None,
-            foreign: false,
-            core: None,
+            content: Content::Unknown,
             follows: Vec::new(),
             followers: FuturesUnordered::new(),
-            numbers: 0,
+            started: 0,
             told: mpsc::channel(1),
-            turn: Turn::Unasked,
+            permit: ListPermit::default(),
             writing: None,
             failing: false,
-            generation: shared.next_generation(),
-            old: Vec::new(),
-            lost: shared.leases.lost_keys(format!("{name}/")),
-            missed: shared.missed.subscribe(),
+            leases: LeaseNames::new(name.clone(), shared.next_generation()),
+            lost_leases: shared.leases.lost_keys(format!("{name}/")),
+            lost_keys: shared.losses.subscribe(),
             returning: Some(Box::pin(Arc::clone(&shared.drains).take_back(name.clone()))),
-            closed: None,
-            revoked: false,
+            outage: Outage::default(),
             frozen_until: None,
             missing: 0,
             name: name.clone(),
@@ -120,17 +133,17 @@ impl Mirror {
         }
     }
 
-    fn begin(&mut self, config: &ClusterConfig) -> Core {
+    fn new_core(&self, config: &ClusterConfig) -> Core {
         let rules = Rules {
             cluster: self.name.clone(),
             id: config.id,
             layout: self.shared.layout,
-            frontier: self.shared.frontier.clone(),
+            claims: self.shared.claims.clone(),
         };
         Core::new(runtime::now(), rules, RandomState::new())
     }
 
-    /// Follows what the cluster exports, and says that the rest is complete.
+    /// Follows each resource that the cluster exports, and marks all others as complete.
     fn follow(&mut self, config: &ClusterConfig) {
         for resource in Resource::ALL {
             let there = self.follows.iter().position(|follow| follow.resource == resource);
@@ -139,7 +152,7 @@ impl Mirror {
                 let follow = self.begin_follow(resource, config);
                 self.follows.push(follow);
             }
-            let Some(core) = self.core.as_mut().filter(|_| !wanted) else { continue };
+            let Some(core) = self.content.core_mut().filter(|_| !wanted) else { continue };
             if let Some(index) = there {
                 self.follows.swap_remove(index);
                 core.revoke(resource);
@@ -149,38 +162,27 @@ impl Mirror {
     }
 
     fn begin_follow(&mut self, resource: Resource, config: &ClusterConfig) -> Follow {
-        self.numbers += 1;
+        self.started += 1;
         let store = Arc::new(self.gates[resource as usize].clone());
-        let (follow, follower) = Follow::new(self.numbers, resource, store, config, &self.name, self.told.0.clone());
+        let (follow, follower) = Follow::new(self.started, resource, store, config, &self.name, self.told.0.clone());
         self.followers.push(Box::pin(follower));
         follow
     }
 
-    /// Mirrors all of it once more.
+    /// Mirrors the cluster again from the start.
     fn start_anew(&mut self, why: &str) {
-        let (Some(config), Some(core)) = (self.config.clone(), &self.core) else { return };
-        tracing::warn!(cluster = %self.name, why, "mirrored anew");
-        let slots: Vec<Bytes> = core.slots().map(|slot| self.lease_name(slot)).collect();
-        self.old.extend(slots);
-        self.generation = self.shared.next_generation();
+        let Content::Mirrored { config, core } = &self.content else { return };
+        tracing::warn!(cluster = %self.name, why, "writing all keys of the remote cluster again");
+        self.leases.renew(core.slots(), self.shared.next_generation());
+        let config = config.clone();
         self.frozen_until = None;
         self.shared.alarms.delete(&self.alarm());
         self.follows.clear();
-        let mut core = self.begin(&config);
+        let mut core = self.new_core(&config);
         core.configure(&config);
-        self.core = Some(core);
+        self.content = Content::Mirrored { config: config.clone(), core: Box::new(core) };
         self.follow(&config);
-        self.ask_for_turn();
-    }
-
-    fn ask_for_turn(&mut self) {
-        let turns: Arc<Semaphore> = Arc::clone(&self.shared.turns);
-        self.turn = Turn::Waits(Box::pin(async move { turns.acquire_owned().await.ok() }));
-    }
-
-    /// Our store gives a lease for each of these names.
-    fn lease_name(&self, slot: Slot) -> Bytes {
-        format!("{}/{}/{slot}", self.name, self.generation).into()
+        self.permit.ask(&self.shared.list_permits);
     }
 
     fn alarm(&self) -> Arc<str> {
@@ -191,7 +193,7 @@ impl Mirror {
         format!("kvstoremesh/{}/store-unknown", self.name).into()
     }
 
-    /// Says that a store is not believed, for as long as it lacks what we hold.
+    /// Keeps an alarm while keys that we hold are missing from a restored or replaced store.
     fn show_doubt(&mut self) {
         let missing = self.follows.iter().filter_map(|follow| follow.doubt.unproven()).sum();
         if std::mem::replace(&mut self.missing, missing) == missing {
@@ -201,17 +203,19 @@ impl Mirror {
             return drop(self.shared.alarms.delete(&self.doubt_alarm()));
         }
         let message = format!(
-            "the store of {} is not the one we knew: {missing} keys that it does not have stay until they are proven gone",
+            "the store of {} was restored or replaced: {missing} keys that it lacks are kept until it is clear that \
+             they were deleted",
             self.name
         );
         tracing::warn!(message, "alarm");
-        self.shared.alarms.upsert(Alarm { name: self.doubt_alarm(), message: message.into() });
+        self.shared.alarms.upsert(Alarm::new(self.doubt_alarm(), message));
     }
 
     fn begin_write(&mut self) {
-        let Some(core) = self.core.as_mut().filter(|_| self.writing.is_none() && self.returning.is_none()) else {
+        if self.writing.is_some() || self.returning.is_some() {
             return;
-        };
+        }
+        let Some(core) = self.content.core_mut() else { return };
         let changes = core.poll_write(runtime::now(), super::now_text);
         if changes.is_empty() {
             return;
@@ -221,30 +225,29 @@ impl Mirror {
             _ => None,
         });
         let changes: Vec<Change> = changes.iter().map(|(_, change)| change.clone()).collect();
-        let lease = slot.map(|slot| self.lease_name(slot));
+        let lease = slot.map(|slot| self.leases.of(slot));
         let shared = Arc::clone(&self.shared);
         self.writing = Some(Box::pin(async move { write(&shared, lease, changes).await }));
     }
 
     fn handle_written(&mut self, answer: Result<Header, Error>) {
-        let Some(core) = &mut self.core else { return };
+        let Some(core) = self.content.core_mut() else { return };
         let now = runtime::now();
         match answer {
             Ok(header) => {
                 self.failing = false;
                 core.handle_written(now, header.revision);
                 if core.is_synced() {
-                    // Whatever stands on them still is no longer in the cluster.
-                    self.old.drain(..).for_each(|lease| self.shared.leases.abandon(&lease));
+                    self.leases.abandon_old(&self.shared.leases);
                 }
             }
             Err(error) => {
                 let left_out = core.handle_failed(now, &error.cause, rand::random());
                 self.shared.metrics.sync_errors.with_label_values(&["cache", self.name.as_str()]).inc();
-                // Hundreds of mirrors try again every few seconds.
+                // Log only the first failure: hundreds of mirrors retry every few seconds.
                 if left_out || !std::mem::replace(&mut self.failing, true) {
                     let error = error.full();
-                    tracing::warn!(cluster = %self.name, error, left_out, "our store does not take what is mirrored");
+                    tracing::warn!(cluster = %self.name, error, left_out, "cannot write mirrored keys to our store");
                 }
             }
         }
@@ -252,29 +255,29 @@ impl Mirror {
 
     fn handle_events(&mut self, number: u64, events: &[kvstore::Event]) {
         let now = runtime::now();
-        // Of one that was left meanwhile nothing counts.
+        // Ignore events of a follower that was ended meanwhile.
         let Some(index) = self.follows.iter().position(|follow| follow.number == number) else { return };
-        let (Some(core), follow) = (&mut self.core, &mut self.follows[index]) else { return };
+        let (Some(core), follow) = (self.content.core_mut(), &mut self.follows[index]) else { return };
         follow.learn(now, events, &self.health);
         let (resource, name) = (follow.resource, &self.name);
         let rejected = &self.shared.metrics.rejected;
         core.handle_events(resource, &follow.source, events, |key, refused| {
             rejected.with_label_values(&[name.as_str(), resource.path(), refused.rule]).inc();
-            tracing::debug!(cluster = %name, resource = resource.path(), key, why = refused.why, "key is not mirrored");
+            tracing::debug!(cluster = %name, resource = resource.path(), key, why = refused.why, "rejected a key");
         });
         if core.is_flooded(resource) {
             self.follows.swap_remove(index);
             self.frozen_until = Some(now + FROZEN);
             let message = format!(
-                "{name} has far more keys under {} than a cluster may have: what is mirrored of them stays as it is",
+                "{name} has more keys under {} than a cluster may have: their mirrored copies are not updated for now",
                 resource.path()
             );
             tracing::warn!(message, "alarm");
-            self.shared.alarms.upsert(Alarm { name: self.alarm(), message: message.into() });
+            self.shared.alarms.upsert(Alarm::new(self.alarm(), message));
         }
     }
 
-    /// What time has brought about.
+    /// Handles everything that is due by now.
     fn handle_timeout(&mut self) {
         let now = runtime::now();
         self.follows.iter_mut().for_each(|follow| follow.decide(now, &self.health));
@@ -282,22 +285,21 @@ impl Mirror {
         if self.frozen_until.take_if(|at| *at <= now).is_some() {
             self.start_anew("it had too many keys a while ago");
         }
-        if let Turn::Lists { until, .. } = self.turn
-            && (until <= now || self.core.as_ref().is_some_and(Core::is_synced))
-        {
-            self.turn = Turn::Over;
-        }
+        self.permit.handle_timeout(now, self.content.core().is_some_and(Core::is_synced));
     }
 
-    /// The cluster has been away for too long to send anybody to its backends.
+    /// Deletes the cluster's services: it is lost for so long that its backends may be gone.
     fn revoke(&mut self) {
-        tracing::warn!(cluster = %self.name, "it is lost for too long: its services are revoked");
+        tracing::warn!(
+            cluster = %self.name,
+            "the remote cluster has been unreachable for too long: removed its services"
+        );
         self.shared.metrics.revocations.with_label_values(&[self.name.as_str()]).inc();
-        let Some(config) = self.config.clone() else { return };
+        let Some(config) = self.content.config().cloned() else { return };
         for index in 0..self.follows.len() {
             let resource = self.follows[index].resource;
             if REVOKED.contains(&resource) {
-                self.core.iter_mut().for_each(|core| core.revoke(resource));
+                self.content.core_mut().into_iter().for_each(|core| core.revoke(resource));
                 self.follows[index] = self.begin_follow(resource, &config);
             }
         }
@@ -306,56 +308,57 @@ impl Mirror {
     fn poll_timeout(&self) -> Option<Instant> {
         let now = runtime::now();
         let doubts = self.follows.iter().filter_map(|follow| follow.doubt.poll_timeout(now));
-        let write = self.core.as_ref().and_then(|core| core.poll_timeout(now));
-        let turn = if let Turn::Lists { until, .. } = self.turn { Some(until) } else { None };
-        doubts.chain(self.frozen_until).chain(write).chain(turn).min()
+        let write = self.content.core().and_then(|core| core.poll_timeout(now));
+        doubts.chain(self.frozen_until).chain(write).chain(self.permit.poll_timeout()).min()
     }
 }
 
-impl Intake for Mirror {
+impl RemoteSink for Mirror {
     fn pin(&mut self, cidrs: &[Prefix]) {
-        if let Some(frontier) = &self.shared.frontier {
-            frontier.pin(&self.name, cidrs);
+        if let Some(claims) = &self.shared.claims {
+            claims.pin(&self.name, cidrs);
         }
     }
 
     fn read(&mut self, config: &ClusterConfig) {
-        let mut core = self.core.take().unwrap_or_else(|| self.begin(config));
-        if std::mem::take(&mut self.foreign) {
-            core.clear();
-        }
+        let mut core = match std::mem::replace(&mut self.content, Content::Unknown) {
+            Content::Mirrored { core, .. } => core,
+            Content::Unknown => Box::new(self.new_core(config)),
+            Content::Foreign => {
+                let mut core = Box::new(self.new_core(config));
+                core.clear();
+                core
+            }
+        };
         core.configure(config);
-        self.core = Some(core);
+        self.content = Content::Mirrored { config: config.clone(), core };
         self.follow(config);
-        self.config = Some(config.clone());
     }
 
     fn open(&mut self, resource: Resource, store: Arc<dyn Backend>) {
-        self.closed = None;
-        if matches!(self.turn, Turn::Unasked) {
-            self.ask_for_turn();
-        }
+        self.outage.closed = None;
+        self.permit.ask_first(&self.shared.list_permits);
         self.gates[resource as usize].open(store);
     }
 
     fn unreachable(&mut self, since: Option<Instant>) {
         if since.is_none() {
-            self.revoked = false;
-        } else if !self.revoked && self.shared.withdrawal.is_due(runtime::now(), since, self.closed) {
-            self.revoked = true;
+            self.outage.revoked = false;
+        } else if !self.outage.revoked && self.shared.withdrawal.is_due(runtime::now(), since, self.outage.closed) {
+            self.outage.revoked = true;
             self.revoke();
         }
     }
 
     fn close(&mut self) {
         if self.gates.iter().any(Gate::is_open) {
-            self.closed = Some(runtime::now());
+            self.outage.closed = Some(runtime::now());
         }
         self.gates.iter().for_each(Gate::close);
     }
 
     fn drain(&mut self) {
-        (self.core, self.foreign) = (None, true);
+        self.content = Content::Foreign;
         self.follows.clear();
     }
 
@@ -363,43 +366,39 @@ impl Intake for Mirror {
         self.shared.mirrors.delete(&self.name);
         self.shared.alarms.delete(&self.alarm());
         self.shared.alarms.delete(&self.doubt_alarm());
-        let slots = self.core.iter().flat_map(Core::slots).map(|slot| self.lease_name(slot));
-        let leases = slots.chain(self.old.iter().cloned()).collect();
+        let leases = self.leases.all(self.content.core().into_iter().flat_map(Core::slots));
         self.shared.drains.begin(self.name.clone(), leases);
     }
 
     async fn run(&mut self) {
         let before = self.synced();
-        if let Some(core) = &self.core {
+        if let Some(core) = self.content.core() {
             self.shared.mirrors.upsert(core.status());
         }
         loop {
             self.begin_write();
             let timeout = self.poll_timeout();
-            let full = self.core.as_ref().is_none_or(Core::is_full);
-            let lists = matches!(self.turn, Turn::Lists { .. } | Turn::Over);
+            let full = self.content.core().is_none_or(Core::is_full);
+            let lists = self.permit.allows();
             tokio::select! {
                 leases = pending(&mut self.returning) => {
                     self.returning = None;
-                    self.old.extend(leases);
+                    self.leases.inherit(leases);
                 }
                 answer = pending(&mut self.writing) => {
                     self.writing = None;
                     self.handle_written(answer);
                 }
-                place = turn(&mut self.turn) => {
-                    self.turn = Turn::Lists { until: runtime::now() + TURN, _place: place };
-                }
+                () = self.permit.granted() => {}
                 Some(()) = self.followers.next(), if lists => {}
                 Some((number, events)) = self.told.1.recv(), if !full => self.handle_events(number, &events),
-                Some(lease) = self.lost.recv() => {
-                    let ours = format!("{}/{}/", self.name, self.generation);
-                    if lease.starts_with(ours.as_bytes()) {
+                Some(lease) = self.lost_leases.recv() => {
+                    if self.leases.is_current(&lease) {
                         self.start_anew("our store has lost one of its leases");
                     }
                 }
-                missed = self.missed.recv() => {
-                    if self.core.as_ref().is_some_and(|core| super::standing::concerns(&missed, &self.name, core)) {
+                loss = self.lost_keys.recv() => {
+                    if self.content.core().is_some_and(|core| key_loss::concerns(&loss, &self.name, core)) {
                         self.start_anew("our store has lost its keys");
                     }
                 }
@@ -416,7 +415,7 @@ impl Intake for Mirror {
     }
 
     fn synced(&self) -> Synced {
-        let (Some(core), Some(config)) = (&self.core, &self.config) else { return Synced::default() };
+        let Content::Mirrored { config, core } = &self.content else { return Synced::default() };
         let is_read = |resource| Reads::Everything.includes(resource, config);
         let optional = |resource| is_read(resource).then(|| core.has_synced(resource));
         Synced {
@@ -430,14 +429,7 @@ impl Intake for Mirror {
     }
 }
 
-async fn turn(turn: &mut Turn) -> Option<OwnedSemaphorePermit> {
-    match turn {
-        Turn::Waits(permit) => permit.await,
-        _ => std::future::pending().await,
-    }
-}
-
-/// Writes changes in one transaction, on the lease of this name.
+/// Writes changes in one transaction. `name` is the name of the lease for them.
 async fn write(shared: &Shared, name: Option<Bytes>, changes: Vec<Change>) -> Result<Header, Error> {
     let lease = match &name {
         Some(name) => Some(shared.leases.lease_for(name).await?),

@@ -1,47 +1,39 @@
-//! The process around the mirrors: options, addresses, signals.
+//! The kvstoremesh process: options, addresses, shutdown.
 
 use std::net::SocketAddr;
 use std::process::ExitCode;
 use std::sync::Arc;
-use std::time::{Duration, Instant};
+use std::time::Instant;
 
 use anyhow::{Context, Result};
-use kvstore::{Client, Leases};
-use prometheus::Registry;
-use runtime::{Readiness, Tasks};
+use kvstore::Client;
+use reflector::ClusterStore;
+use runtime::{AdminPages, Process};
 use tokio::net::TcpListener;
 
 use super::{Args, Config, start};
 
-/// How long tasks may take to stop.
-const GRACE: Duration = Duration::from_secs(5);
-
-/// How long giving the lock back may take: the store may have ended before us.
-const GIVE_BACK: Duration = Duration::from_secs(2);
-
-/// The mirror of a process.
+/// The running mirrors of a process.
 pub(crate) struct Kvstoremesh {
-    lock_leases: Arc<Leases>,
+    cluster: ClusterStore,
 }
 
-/// Runs until a signal arrives, the lock is lost, or a task dies.
+/// Runs until a signal arrives or a task dies.
 pub(crate) async fn run(args: Args) -> Result<ExitCode> {
-    runtime::init_logging(&args.log, &[("clusterName", args.own.name.to_string())]).map_err(anyhow::Error::msg)?;
+    let process = Process::start(&args.log, &[("clusterName", args.own.name.to_string())])?;
     args.own.check_meshed()?;
     let options = kvstore::Options::parse(&args.kvstore_opt)?;
     let store = options.connect().await.context("connect to the store")?;
-    let (tasks, readiness, registry) = (Tasks::default(), Readiness::default(), Registry::new());
-    reflector::observe_store(&store, "cilium_kvstoremesh", &registry);
+    reflector::observe_store(&store, "cilium_kvstoremesh", &process.registry);
     let mut config = args.mirror.config(args.own, clustermesh::etcd_connector(options), args.kvstore_lease_ttl);
     config.heartbeat = args.enable_heartbeat;
-    let mirror = Kvstoremesh::start(&tasks, store, config, args.mirror.api_serve_addr, &readiness, &registry).await?;
-    let health = (args.health_address, args.health_port).into();
-    let served = runtime::serve_admin_for(&tasks, health, readiness.clone(), registry.clone(), args.health_metrics_for);
-    served.await.context("--health-port")?;
+    let mirror = Kvstoremesh::start(&process, store, config, args.mirror.api_serve_addr).await?;
+    let pages = AdminPages { metrics_for: args.health_metrics_for, ..AdminPages::default() };
+    process.serve_admin((args.health_address, args.health_port).into(), pages).await.context("--health-port")?;
     if let Some(address) = args.prometheus_serve_addr {
-        runtime::serve_admin(&tasks, address, readiness, registry).await.context("--prometheus-serve-addr")?;
+        process.serve_admin(address, AdminPages::default()).await.context("--prometheus-serve-addr")?;
     }
-    let code = runtime::until_end(&tasks, GRACE, std::future::pending()).await?;
+    let code = process.until_end().await?;
     mirror.stop().await;
     Ok(code)
 }
@@ -49,40 +41,33 @@ pub(crate) async fn run(args: Args) -> Result<ExitCode> {
 // === impl Kvstoremesh ===
 
 impl Kvstoremesh {
-    /// Mirrors into this store, and says at this address how it goes.
+    /// Starts to mirror into this store, and serves the status at this address.
     ///
     /// # Errors
     ///
-    /// When the address is taken.
+    /// When the address is already in use.
     pub(crate) async fn start(
-        tasks: &Tasks,
+        process: &Process,
         store: Arc<Client>,
         config: Config,
         address: SocketAddr,
-        readiness: &Readiness,
-        registry: &Registry,
     ) -> Result<Self> {
+        let Process { tasks, readiness, registry } = process;
         let listener = TcpListener::bind(address).await;
         let listener = listener.with_context(|| format!("listen on --api-serve-addr={address}"))?;
         let (client, started) = (Arc::clone(&store), Instant::now());
         let ready = readiness.condition("remote clusters");
-        let (status, lock_leases) = start(tasks, store, config, registry, ready, move |metrics| {
+        let (status, cluster) = start(tasks, store, config, registry, ready, move |metrics| {
             client.end_bootstrap();
             metrics.bootstrap.set(started.elapsed().as_secs_f64());
-            tracing::info!(seconds = started.elapsed().as_secs_f64(), "remote clusters are mirrored");
+            tracing::info!(seconds = started.elapsed().as_secs_f64(), "all remote clusters are mirrored");
         });
         runtime::serve_pages(tasks, "api", listener, status.router());
-        Ok(Self { lock_leases })
+        Ok(Self { cluster })
     }
 
-    /// Gives the lock back, once the tasks have ended: only then does nothing of us write any more.
+    /// Releases the lock. Call it after the tasks have ended: only then does this process write nothing any more.
     pub(crate) async fn stop(self) {
-        match tokio::time::timeout(GIVE_BACK, self.lock_leases.give_back()).await {
-            Ok(Ok(())) => {}
-            Ok(Err(error)) => {
-                tracing::warn!(error = error.full(), "the lock is not given back: it ends with its lease")
-            }
-            Err(_) => tracing::warn!("the lock is not given back in time: it ends with its lease"),
-        }
+        self.cluster.give_back_locks().await;
     }
 }

@@ -1,7 +1,7 @@
-//! When the mirror is ready: once every cluster that was configured at the start is there to be read.
+//! Decides when the mirror is ready: once every cluster that was configured at the start is mirrored.
 //!
-//! Agents wait for that before they read, and a cluster that cannot be reached must not make them wait: it is disregarded
-//! after a while, and all of them after a longer one.
+//! Agents wait for that before they read. So that an unreachable cluster does not delay them for long, clusters without
+//! a connection are ignored after one timeout, and all others after a longer one.
 
 use std::collections::BTreeSet;
 use std::time::Duration;
@@ -10,40 +10,40 @@ use model::ClusterName;
 use statedb::{Reader, Snapshot};
 use tables::RemoteCluster;
 
-/// How long to wait.
+/// How long to wait for clusters.
 #[derive(Debug, Clone, Copy)]
-pub(super) struct Patience {
-    /// For a cluster to be connected.
+pub(super) struct ReadyTimeouts {
+    /// After this time, clusters that are not connected are ignored.
     pub(super) connected: Duration,
-    /// For all of them to be mirrored.
+    /// After this time, all clusters are ignored.
     pub(super) all: Duration,
 }
 
-/// Returns when these clusters are mirrored, as far as they are waited for.
-pub(super) async fn wait(clusters: BTreeSet<ClusterName>, table: Reader<RemoteCluster>, patience: Patience) {
-    // One that is removed is not waited for.
+/// Returns when these clusters are mirrored or ignored.
+pub(super) async fn wait(clusters: BTreeSet<ClusterName>, table: Reader<RemoteCluster>, timeouts: ReadyTimeouts) {
+    // Clusters that were removed meanwhile do not count.
     let all = |table: &Snapshot<RemoteCluster>, is: &dyn Fn(&RemoteCluster) -> bool| {
         clusters.iter().all(|cluster| table.get(cluster).is_none_or(|row| is(row)))
     };
     let known = |table: &Snapshot<RemoteCluster>| clusters.iter().all(|cluster| table.get(cluster).is_some());
     let mirrored = |row: &RemoteCluster| row.synced.is_complete();
     let wait = async {
-        // Each has a row as soon as its task runs.
+        // Every cluster gets a row as soon as its task runs.
         table.wait_for(known).await;
         let everything = table.wait_for(|table| all(table, &mirrored));
-        if tokio::time::timeout(patience.connected, everything).await.is_err() {
+        if tokio::time::timeout(timeouts.connected, everything).await.is_err() {
             let late = table.snapshot();
             let late = late.iter().filter(|row| clusters.contains(&row.name) && row.config.is_none());
             let late: BTreeSet<ClusterName> = late.map(|row| row.name.clone()).collect();
             if !late.is_empty() {
                 let clusters = late.iter().map(ClusterName::as_str).collect::<Vec<_>>().join(", ");
-                tracing::warn!(clusters, "not connected in time: agents do not wait for them");
+                tracing::warn!(clusters, "remote clusters did not connect in time: reporting ready without them");
             }
             table.wait_for(|table| all(table, &|row| late.contains(&row.name) || mirrored(row))).await;
         }
     };
-    if tokio::time::timeout(patience.all, wait).await.is_err() {
-        tracing::warn!("some clusters are not mirrored in time: agents do not wait for them");
+    if tokio::time::timeout(timeouts.all, wait).await.is_err() {
+        tracing::warn!("some remote clusters were not mirrored in time: reporting ready without them");
     }
 }
 
@@ -74,10 +74,10 @@ mod tests {
         }
     }
 
-    /// Seconds until it is ready; `late`: when north is mirrored.
+    /// Seconds until the mirror is ready. `late`: seconds until north is mirrored.
     async fn seconds(west: RemoteCluster, late: u64) -> u64 {
         let (writer, table) = statedb::table();
-        let patience = Patience { connected: Duration::from_secs(15), all: Duration::from_secs(600) };
+        let timeouts = ReadyTimeouts { connected: Duration::from_secs(15), all: Duration::from_secs(600) };
         let clusters = ["west", "north"].map(|name| name.parse().unwrap()).into();
         let start = tokio::time::Instant::now();
         let write = async {
@@ -88,7 +88,7 @@ mod tests {
             std::future::pending::<()>().await;
         };
         tokio::select! {
-            () = wait(clusters, table, patience) => {}
+            () = wait(clusters, table, timeouts) => {}
             () = write => {}
         }
         start.elapsed().as_secs()

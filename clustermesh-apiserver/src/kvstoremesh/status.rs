@@ -1,4 +1,5 @@
-//! How each remote cluster stands: table `mirrored-clusters` beside `remote-clusters`, and both as Cilium's API shows them.
+//! The status of each remote cluster: tables `mirrored-clusters` and `remote-clusters`, and both
+//! in the format of Cilium's API.
 
 use std::collections::BTreeMap;
 
@@ -12,25 +13,25 @@ use statedb::{Database, Reader, Row};
 use tables::RemoteCluster;
 use wire::key::Resource;
 
-/// What is copied of one cluster. Written by its mirror, at most each second.
+/// What is copied of one cluster. Its mirror updates the row at least once per second.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub(super) struct Mirrored {
     pub(super) cluster: ClusterName,
-    /// Keys by resource.
+    /// The number of keys of each resource.
     pub(super) entries: BTreeMap<Resource, usize>,
-    /// Keys that broke a rule, since the cluster is mirrored.
+    /// How many keys were refused since the cluster is mirrored.
     pub(super) refused: u64,
-    /// Keys that are not written yet.
+    /// How many keys wait to be written.
     pub(super) waiting: usize,
 }
 
-/// Where the state is.
+/// The tables from which the status is computed.
 #[derive(Clone)]
 pub(super) struct Status {
     pub(super) remote_clusters: Reader<RemoteCluster>,
     pub(super) mirrors: Reader<Mirrored>,
     pub(super) freshness: Freshness,
-    /// These tables and the others.
+    /// All tables of the process, to show them as text.
     pub(super) database: Database,
 }
 
@@ -76,7 +77,7 @@ impl Status {
         self.remote_clusters.snapshot().iter().map(|row| cluster(row)).collect()
     }
 
-    /// `GET /v1/cluster`, and `GET /v1/statedb/{table}` as text.
+    /// Serves `GET /v1/cluster` as JSON, and `GET /v1/statedb/{table}` as text.
     pub(super) fn router(self) -> Router {
         let (status, database) = (self.clone(), self.database);
         let table = move |Path(name): Path<String>| {

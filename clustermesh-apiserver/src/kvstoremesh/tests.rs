@@ -1,4 +1,4 @@
-//! Stories of a mirror between stores in memory.
+//! Tests of whole mirrors, between stores in memory.
 
 #[expect(dead_code, reason = "kvstore's own suite uses all of it")]
 #[path = "../../../kvstore/client/tests/it/server.rs"]
@@ -14,23 +14,23 @@ use runtime::Readiness;
 
 use super::*;
 
-/// What Cilium 1.20.2 wrote for cluster east, and what its own kvstoremesh made of it.
+/// What Cilium 1.20.2 wrote for cluster east, and the copy that its own kvstoremesh made.
 const SOURCE: &str = include_str!("../../../wire/testdata/apiserver-mode.txt");
 const MIRROR: &str = include_str!("../../../wire/testdata/kvstoremesh-mirror.txt");
 
-/// West's mirror, with the clusters of its directory.
+/// The mirror of cluster west, and the clusters in its directory.
 struct Bench {
     folder: tempfile::TempDir,
     own: Fake,
     remotes: BTreeMap<String, Fake>,
 }
 
-/// A run of the process.
+/// One run of the kvstoremesh process.
 struct Process {
     tasks: Tasks,
     readiness: Readiness,
     status: Status,
-    lock_leases: Arc<Leases>,
+    cluster: ClusterStore,
 }
 
 impl Bench {
@@ -79,7 +79,7 @@ impl Bench {
         self.remotes[cluster].delete(key.to_owned().into()).await.unwrap();
     }
 
-    /// A cluster in etcd mode with a node and addresses.
+    /// Fills the store of a cluster in etcd mode with a node and `ips` addresses.
     async fn fill(&self, name: &str, id: u32, ips: u32) {
         let config = format!(r#"{{"id":{id},"capabilities":{{"maxConnectedClusters":255}}}}"#);
         self.put(name, &format!("cilium/cluster-config/{name}"), &config).await;
@@ -95,12 +95,12 @@ impl Bench {
         self.put(name, &format!("cilium/state/ip/v1/default/{ip}"), &value).await;
     }
 
-    /// What our own store has below `cilium/`.
+    /// The keys of our own store below `cilium/`.
     async fn mirrored(&self, prefix: &str) -> BTreeMap<String, String> {
         held(&self.own, prefix).await
     }
 
-    /// On all clocks, in steps that the shortest lease survives.
+    /// Lets time pass on all clocks, in steps that are shorter than the shortest lease.
     async fn pass(&self, time: Duration) {
         const STEP: Duration = Duration::from_secs(5);
         for _ in 0..time.as_secs() / STEP.as_secs() {
@@ -113,7 +113,7 @@ impl Bench {
         self.mirrored(prefix).await.len()
     }
 
-    /// Waits until so many keys are below a prefix of our own store.
+    /// Waits until our own store has this many keys below a prefix.
     async fn until(&self, prefix: &str, count: usize) {
         for _ in 0..6000 {
             if self.count(prefix).await == count {
@@ -129,8 +129,8 @@ impl Process {
     fn start(store: Arc<dyn Backend>, config: Config) -> Self {
         let (tasks, readiness) = (Tasks::default(), Readiness::default());
         let ready = readiness.condition("remote clusters");
-        let (status, lock_leases) = start(&tasks, store, config, &Registry::new(), ready, |_| {});
-        Self { tasks, readiness, status, lock_leases }
+        let (status, cluster) = start(&tasks, store, config, &Registry::new(), ready, |_| {});
+        Self { tasks, readiness, status, cluster }
     }
 
     async fn ready(&self) {
@@ -145,7 +145,7 @@ impl Process {
 
     async fn stop(self) {
         self.tasks.stop(Duration::from_secs(1)).await;
-        self.lock_leases.give_back().await.unwrap();
+        assert!(self.cluster.give_back_locks().await);
     }
 }
 
@@ -158,7 +158,7 @@ fn config(directory: &Path, connect: Connect) -> Config {
         directory: Some(directory.to_owned()),
         lease_ttl: KEY_LEASE_TTL,
         withdrawal: Withdrawal::default(),
-        patience: Patience { connected: Duration::from_secs(15), all: Duration::from_secs(600) },
+        ready_timeouts: ReadyTimeouts { connected: Duration::from_secs(15), all: Duration::from_secs(600) },
         validate: true,
         heartbeat: false,
         keep_removed: false,
@@ -176,13 +176,13 @@ async fn held(store: &Fake, prefix: &str) -> BTreeMap<String, String> {
 }
 
 fn write(path: &Path, text: &str) {
-    // As a kubelet does: never half a file.
+    // Replace the file at once, as a kubelet does, so that nobody reads half of it.
     let temporary = path.with_file_name(".tmp");
     std::fs::write(&temporary, text).unwrap();
     std::fs::rename(temporary, path).unwrap();
 }
 
-/// Keys and values of a dump. What is not text is left in its base64: bytes are copied.
+/// Keys and values of a dump. Values that are not text stay in base64, which is enough to compare them.
 fn dump(text: &str) -> BTreeMap<String, String> {
     let blocks = text.split("\n\n").filter_map(|block| {
         let field = |name: &str| block.lines().find_map(|line| line.strip_prefix(name)).map(str::trim);
@@ -191,7 +191,7 @@ fn dump(text: &str) -> BTreeMap<String, String> {
     blocks.collect()
 }
 
-/// With canaries, endpoint slices and service exports; and once more from the stock mirror itself.
+/// The source has canaries, endpoint slices and service exports. The second source is the copy of a stock mirror.
 #[tokio::test(start_paused = true)]
 async fn the_mirror_equals_the_stock_one_key_by_key_also_of_a_mirror() {
     for source in [SOURCE, MIRROR] {
@@ -249,7 +249,7 @@ async fn outages_and_restarts_remove_nothing_and_a_delete_does() {
     process.stop().await;
 }
 
-/// A store in etcd mode that lost its data comes back half filled: stock mirrors then delete the other half.
+/// A store in etcd mode lost its data and comes back half filled. Stock mirrors then delete the other half.
 #[tokio::test(start_paused = true)]
 async fn a_source_that_was_wiped_deletes_what_is_proven_gone() {
     let bench = Bench::new(&["east"]).await;
@@ -261,15 +261,16 @@ async fn a_source_that_was_wiped_deletes_what_is_proven_gone() {
     tokio::time::sleep(Duration::from_secs(5)).await;
     assert_eq!(bench.count("cache/ip/").await, 50);
     let alarms = || process.status.database.text("alarms").unwrap();
-    assert!(alarms().contains("the store of east is not the one we knew: 30 keys"), "{}", alarms());
-    // Its nodes are back, and its addresses stay the same for a while.
+    assert!(alarms().contains("the store of east was restored or replaced: 30 keys"), "{}", alarms());
+    // Wait until the nodes are back and the addresses have not changed for a while.
     bench.until("cache/ip/", 20).await;
     tokio::time::sleep(Duration::from_secs(1)).await;
     assert!(!alarms().contains("east"), "{}", alarms());
     process.stop().await;
 }
 
-/// An API server that calls itself complete, and has its nodes and nothing else: a single service went after ten seconds.
+/// An API server says that it is complete, but has only its nodes. Once, a single service
+/// was deleted after ten seconds.
 #[tokio::test(start_paused = true)]
 async fn an_api_server_that_lost_its_keys_is_believed_after_half_a_minute() {
     let bench = Bench::new(&["east"]).await;
@@ -307,7 +308,7 @@ async fn a_removed_cluster_goes_after_a_grace_and_one_that_returns_stays() {
     assert_eq!((bench.count("cache/ip/v1/east/").await, bench.count("synced/east/").await), (20, 6));
     bench.add("east");
     bench.until("cluster-config/east", 1).await;
-    // The leases from before are let go of, and nothing stands on them: no key goes, not even to be written again.
+    // The old leases are abandoned, and no key is on them: no key is deleted, not even for a moment.
     tokio::time::sleep(Duration::from_secs(1)).await;
     let all = async || bench.own.range(Range::prefix("cilium/cache/ip/v1/east/")).await.unwrap().kvs;
     let before = all().await;
@@ -338,15 +339,15 @@ async fn one_mirror_writes_and_the_other_stands_by_until_it_is_gone() {
     assert!(!second.readiness.waiting().is_empty());
     second.ready().await;
     assert!(second.status.clusters().is_empty(), "it reads nothing");
-    // The first one's lock ends without its doing: it must not write any more.
+    // End the lock of the first mirror from outside: it must stop writing.
     let held = bench.own.range(Range::prefix("cilium/kvstoremesh-lock/")).await.unwrap().kvs;
     let oldest = held.iter().min_by_key(|kv| kv.create_revision).unwrap();
     bench.own.lease_revoke(oldest.lease.unwrap()).await.unwrap();
     bench.put_ip("east", 2, 77).await;
     bench.until("cache/ip/", 21).await;
     assert!(second.status.clusters()[0].ready);
-    // It stands by, and writes when its turn comes again.
-    second.lock_leases.give_back().await.unwrap();
+    // The first mirror stands by, and writes again when it gets the lock.
+    assert!(second.cluster.give_back_locks().await);
     second.stop().await;
     bench.put_ip("east", 2, 78).await;
     bench.until("cache/ip/", 22).await;
@@ -374,7 +375,7 @@ async fn revoked(withdrawal: Withdrawal, lose: fn(&Fake, bool), kept: u64, gone:
 #[tokio::test(start_paused = true)]
 async fn services_of_a_lost_cluster_are_revoked_when_asked_for() {
     let secs = Duration::from_secs;
-    // It is missed when its heartbeat is.
+    // The time counts from the last answer of the store, a few seconds before the outage began.
     revoked(Withdrawal { cache_ttl: secs(60), ..Withdrawal::default() }, Fake::set_unavailable, 120, 190).await;
     let silent = |fake: &Fake, silent| fake.set_delay(if silent { Duration::from_secs(3600) } else { Duration::ZERO });
     revoked(Withdrawal { failover_after: secs(30), ..Withdrawal::default() }, silent, 23, 33).await;
@@ -386,7 +387,7 @@ async fn what_our_store_has_lost_is_written_again() {
     bench.fill("east", 2, 300).await;
     let process = bench.run();
     process.ready().await;
-    // Somebody deletes what readers find it by, and a lease ends early.
+    // Delete keys by which readers find the cluster, and end a lease early.
     bench.own.delete("cilium/synced/east/cilium/cache/ip/v1".into()).await.unwrap();
     bench.until("synced/", 6).await;
     bench.own.delete("cilium/cluster-config/east".into()).await.unwrap();
@@ -411,7 +412,7 @@ async fn another_cluster_of_the_same_name_replaces_the_first() {
     process.stop().await;
 }
 
-/// Each cluster has its own queue and one transaction out at a time, and our store answers them in turn.
+/// Each cluster has its own queue and at most one transaction in flight, so our store serves all clusters in turn.
 #[tokio::test(start_paused = true)]
 async fn a_remote_in_a_storm_does_not_delay_another() {
     let bench = Bench::new(&["east", "north"]).await;

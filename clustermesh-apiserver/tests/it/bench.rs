@@ -1,4 +1,4 @@
-//! An API server of cluster east in this process, and the keys that it shows.
+//! An API server of cluster east in this process, and access to its keys.
 
 use std::collections::BTreeMap;
 use std::path::Path;
@@ -10,13 +10,13 @@ use clustermesh::Own;
 use clustermesh_apiserver::export::{ApiServer, Config, SourceConfig, StoreConfig};
 use kvstore::{Backend, Client, ClientOptions, Etcd, EtcdConfig, fake::Fake};
 use model::{ClusterId, ClusterIdLayout};
-use runtime::{Readiness, Tasks};
+use runtime::{Process, Readiness, Tasks};
 
 /// What Cilium 1.20.2 wrote for a cluster, as its API server and as its agents.
 pub(crate) const APISERVER: &str = include_str!("../../../wire/testdata/apiserver-mode.txt");
 pub(crate) const ETCD: &str = include_str!("../../../wire/testdata/etcd-mode.txt");
 
-/// How long anything may take that is at once.
+/// The time limit for everything that should happen immediately.
 pub(crate) const SOON: Duration = Duration::from_secs(20);
 
 pub(crate) type Keys = BTreeMap<String, Vec<u8>>;
@@ -25,7 +25,7 @@ pub(crate) struct Bench {
     pub(crate) tasks: Tasks,
     pub(crate) readiness: Readiness,
     pub(crate) server: ApiServer,
-    /// Its store, with every right.
+    /// A client of its store with root rights.
     pub(crate) root: Arc<dyn Backend>,
 }
 
@@ -83,13 +83,14 @@ impl Bench {
         Self::try_start(config).await.unwrap_or_else(|error| panic!("{error}"))
     }
 
-    /// Or why it does not start.
+    /// Returns the error if it does not start.
     pub(crate) async fn try_start(config: Config) -> Result<Self, String> {
-        let (tasks, readiness) = (Tasks::default(), Readiness::default());
+        let process = Process::default();
         let socket = config.store.state_dir.join("root.sock");
-        let started = ApiServer::start(&tasks, config, &readiness, &prometheus::Registry::new()).await;
+        let started = ApiServer::start(&process, config).await;
         let server = started.map_err(|error| format!("{error:#}"))?;
         let root = EtcdConfig::insecure(format!("unix://{}", socket.display()));
+        let Process { tasks, readiness, .. } = process;
         Ok(Self { tasks, readiness, server, root: Arc::new(Etcd::connect(&root, false).unwrap()) })
     }
 
@@ -109,7 +110,7 @@ impl Bench {
         }
     }
 
-    /// Everything in its store.
+    /// All keys of its store.
     pub(crate) async fn keys(&self) -> Keys {
         let found = kvstore::list(&*self.root, "", 0).await.unwrap().kvs;
         let text = |key: &[u8]| String::from_utf8(key.to_vec()).unwrap();
@@ -121,12 +122,12 @@ impl Bench {
         self.until(&format!("{key} = {value:?}"), right).await;
     }
 
-    /// A client as other clusters have it, without TLS.
+    /// A client without TLS, as other clusters could use.
     pub(crate) fn reader(&self) -> Etcd {
         Etcd::connect(&EtcdConfig::insecure(self.server.urls()[0].clone()), true).unwrap()
     }
 
-    /// A page, and its first line.
+    /// The whole response to a request for a page, with its status line.
     pub(crate) async fn page(&self, path: &str) -> String {
         use tokio::io::{AsyncReadExt, AsyncWriteExt};
         let mut stream = tokio::net::TcpStream::connect(self.server.health()).await.unwrap();

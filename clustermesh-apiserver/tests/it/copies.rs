@@ -1,4 +1,4 @@
-//! Source kvstore: what of it other clusters see, and what becomes of it when the source fails.
+//! Copies the cluster's own store. Tests which keys other clusters see, and what happens when the source fails.
 
 use std::time::Duration;
 
@@ -9,13 +9,13 @@ use crate::bench::{APISERVER, Bench, ETCD, Keys, config, dump, kvstore, store};
 
 const CONFIG: &str = "cilium/cluster-config/east";
 
-/// Without what is the time.
+/// The keys without those whose value is the time.
 fn lasting(keys: Keys) -> Keys {
     keys.into_iter().filter(|(key, _)| key != "cilium/.heartbeat" && !key.starts_with("cilium/synced/")).collect()
 }
 
-/// Two clusters share a store in which there is more than others may see: each of their API servers shows its own, and of that
-/// not who uses which identity.
+/// Two clusters share a store that also has keys that others may not see. Each cluster's API server shows only that
+/// cluster's keys, and not which nodes use an identity.
 #[tokio::test(flavor = "multi_thread")]
 async fn of_a_shared_store_each_cluster_shows_its_own_byte_for_byte() {
     let (east, west) = (dump(APISERVER), dump(ETCD));
@@ -55,7 +55,7 @@ async fn of_a_shared_store_each_cluster_shows_its_own_byte_for_byte() {
     }
 }
 
-/// An empty store looks like a cluster without anything, and a reader would delete what it knows.
+/// An empty store looks like a cluster without any data, and readers would delete everything that they know.
 #[tokio::test(flavor = "multi_thread")]
 async fn nothing_is_called_complete_before_the_cluster_says_that_it_is() {
     let mut keys = dump(APISERVER);
@@ -69,11 +69,11 @@ async fn nothing_is_called_complete_before_the_cluster_says_that_it_is() {
     bench.until("there is a heartbeat and nothing else", alone).await;
     let other = String::from_utf8(said.clone()).unwrap().replace("\"id\":2", "\"id\":7");
     source.put(CONFIG.into(), other.into(), None).await.unwrap();
-    bench.until("it says whose it is", async || bench.page("/status").await.contains("its id is 7")).await;
-    // So does one that finds it there.
+    bench.until("it says whose it is", async || bench.page("/status").await.contains("id is 7 in its store")).await;
+    // The same holds for a server that finds the wrong configuration at its start.
     let other = tempfile::tempdir().unwrap();
     let late = Bench::start(config(kvstore(&source), other.path())).await;
-    late.until("it says whose it is", async || late.page("/status").await.contains("its id is 7")).await;
+    late.until("it says whose it is", async || late.page("/status").await.contains("id is 7 in its store")).await;
     late.stop().await;
     source.put(CONFIG.into(), said.into(), None).await.unwrap();
     let bench = bench.ready().await;
@@ -97,7 +97,7 @@ async fn a_source_that_is_gone_takes_nothing_along_and_its_changes_are_followed_
     let service = "cilium/state/services/v1/east/shop/svc-0";
     source.set_unavailable(true);
     bench.until("it says so", async || bench.page("/status").await.contains("what was exported stays")).await;
-    // As if the store had been restored from nothing meanwhile: what it lacks is in doubt, not gone.
+    // The store looks as if it was restored from nothing: missing keys are in doubt, but not deleted.
     tokio::time::sleep(Duration::from_millis(300)).await;
     assert!(lasting(bench.keys().await) == before);
     source.set_unavailable(false);
@@ -106,13 +106,13 @@ async fn a_source_that_is_gone_takes_nothing_along_and_its_changes_are_followed_
     source.delete(service.into()).await.unwrap();
     bench.holds(service, None).await;
     source.wipe(true);
-    bench.until("it doubts the store", async || bench.page("/status").await.contains("not the one we knew")).await;
+    bench.until("it doubts the store", async || bench.page("/status").await.contains("restored or replaced")).await;
     let kept = lasting(bench.keys().await);
     assert_eq!(kept.len(), before.len() - 1);
     bench.stop().await;
 }
 
-/// Who comes in plain text is nobody that could be told apart: it reads what a remote cluster may, and writes nothing.
+/// Clients without TLS cannot be told apart. They can read what a remote cluster may read, and write nothing.
 #[tokio::test(flavor = "multi_thread")]
 async fn without_tls_everybody_reads_as_a_remote_cluster() {
     let (source, folder) = (store(&dump(APISERVER)).await, tempfile::tempdir().unwrap());

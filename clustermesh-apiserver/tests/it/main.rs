@@ -1,4 +1,4 @@
-//! The API server with the store inside it, read as other clusters read it.
+//! Tests the API server and its embedded store, reading them as other clusters do.
 #![expect(clippy::unwrap_used, reason = "a test may fail where it stands")]
 
 mod bench;

@@ -1,4 +1,4 @@
-//! Source manifests: the objects of a cluster become what Cilium made of them.
+//! Exports the Kubernetes objects of a cluster, and compares the keys with those that Cilium wrote.
 
 use std::collections::BTreeSet;
 
@@ -12,11 +12,12 @@ async fn start(folder: &std::path::Path) -> Bench {
     let directory = folder.join("manifests");
     std::fs::create_dir(&directory).unwrap();
     std::fs::write(directory.join("east.yaml"), OBJECTS).unwrap();
-    let manifests = Manifests { directory, global_by_default: true, service_exports: true, legacy_services: true };
+    let manifests =
+        Manifests { directory, copies: None, global_by_default: true, service_exports: true, legacy_services: true };
     Bench::start(config(SourceConfig::Manifests(manifests), folder)).await.ready().await
 }
 
-/// Writers of zstd differ; what is inside does not.
+/// Unpacks compressed endpoint slices: implementations of zstd write different bytes for the same content.
 fn unpacked(keys: Keys) -> Keys {
     let unpack = |(key, value): (String, Vec<u8>)| {
         let Some(name) = key.strip_prefix("cilium/state/endpointslices/v1/east/") else { return (key, value) };
@@ -32,7 +33,7 @@ async fn objects_become_the_bytes_that_cilium_writes() {
     let folder = tempfile::tempdir().unwrap();
     let bench = start(folder.path()).await;
     let (found, mut wanted) = (unpacked(bench.keys().await), unpacked(dump(APISERVER)));
-    // Whoever made the dump gave this export other ports than its Service.
+    // In the dump, this export has other ports than its Service.
     let export = wanted.get_mut("cilium/state/serviceexports/v1/east/default/svc-2").unwrap();
     let text = String::from_utf8(export.clone()).unwrap();
     *export = text.replace(r#""name":"http","protocol":"TCP""#, r#""name":"dns","protocol":"UDP""#).into_bytes();
@@ -40,13 +41,13 @@ async fn objects_become_the_bytes_that_cilium_writes() {
         let text = |value: Option<&Vec<u8>>| value.map(|value| String::from_utf8_lossy(value).into_owned());
         assert_eq!(text(found.get(key)), text(Some(value)), "{key}");
     }
-    // Slices that say what the original ones did not, and its services did.
+    // The manifests have more endpoint slices: the dump has those backends only in its services.
     let more: BTreeSet<&String> = found.keys().filter(|key| !wanted.contains_key(*key)).collect();
     assert!(more.iter().all(|key| key.contains("-more-ipv")) && more.len() == 5, "{more:#?}");
     bench.stop().await;
 }
 
-/// A namespace that is no longer global takes everything in it along, and nothing else.
+/// When a namespace is no longer global, the keys of everything in it are deleted, and no others.
 #[tokio::test(flavor = "multi_thread")]
 async fn a_namespace_decides_over_what_is_in_it() {
     let folder = tempfile::tempdir().unwrap();

@@ -1,4 +1,4 @@
-//! Our own readers, as agents of another cluster have them, and two API servers behind one address.
+//! Tests our own readers, as agents of another cluster use them, with two API servers behind one address.
 
 use std::sync::Arc;
 use std::sync::atomic::{AtomicUsize, Ordering};
@@ -17,7 +17,7 @@ use tokio::task::JoinSet;
 
 use crate::bench::{APISERVER, Bench, SOON, config, dump, kvstore, store};
 
-/// One address for several servers; `cut` ends what is open.
+/// Forwards one address to several servers. `cut` closes the open connections.
 async fn balance(listener: TcpListener, servers: Vec<String>, which: Arc<AtomicUsize>, cut: Arc<Notify>) {
     let mut open = JoinSet::new();
     loop {
@@ -33,7 +33,8 @@ async fn balance(listener: TcpListener, servers: Vec<String>, which: Arc<AtomicU
     }
 }
 
-/// Whoever is sent to another replica finds another store. It waits until that one is complete, and forgets nothing.
+/// A reader that is sent to another replica finds another store. It waits until that store is
+/// complete, and deletes nothing.
 #[tokio::test(flavor = "multi_thread")]
 async fn a_reader_that_meets_another_replica_loses_nothing() {
     let (source, folders) =
@@ -98,7 +99,7 @@ async fn a_reader_that_meets_another_replica_loses_nothing() {
     source.put("cilium/state/ip/v1/default/10.2.0.99".into(), late.into(), None).await.unwrap();
     seen(16).await;
     assert_eq!(forgotten.load(Ordering::Relaxed), 0);
-    // A delete is noticed.
+    // A real delete is still noticed.
     source.delete("cilium/state/ip/v1/default/10.2.0.99".into()).await.unwrap();
     seen(15).await;
     two.until("a delete is counted", async || forgotten.load(Ordering::Relaxed) == 1).await;

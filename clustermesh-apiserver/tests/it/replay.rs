@@ -1,7 +1,7 @@
-//! Cilium's own scripts for its API server, played to ours: objects are added, changed and deleted, and what is then in the
-//! store must be what the scripts say, byte for byte.
+//! Runs Cilium's own test scripts for its API server against ours: objects are added, changed and deleted, and the
+//! store must then have the expected keys, byte for byte.
 //!
-//! They come with the Go module that `tests/interop` pins; nothing of them is copied here.
+//! The scripts come with the Go module that `tests/interop` pins. No part of them is copied here.
 
 use std::collections::BTreeMap;
 use std::path::{Path, PathBuf};
@@ -12,7 +12,7 @@ use model::ClusterId;
 
 use crate::bench::{Bench, config};
 
-/// Needs Kubernetes itself: it is about a definition that is missing.
+/// This script needs a Kubernetes API server: it tests a missing resource definition.
 const LEFT_OUT: &str = "serviceexports-crd-upgrade.txtar";
 
 /// A script with its files.
@@ -22,12 +22,12 @@ struct Script {
     files: BTreeMap<String, String>,
 }
 
-/// One while it is played.
+/// A script that is running.
 struct Play {
     bench: Bench,
     directory: PathBuf,
     files: BTreeMap<String, String>,
-    /// What lists were written to files: looked at anew whenever the file is read.
+    /// Lists that the script writes to files. They are read again whenever the file is used.
     lists: BTreeMap<String, Vec<String>>,
 }
 
@@ -40,7 +40,7 @@ fn scripts() -> Option<PathBuf> {
     (!found.trim().is_empty() && folder.exists()).then_some(folder)
 }
 
-/// Words, of which some are in single quotes.
+/// Splits a line into words. Words may be in single quotes.
 fn words(line: &str) -> Vec<String> {
     let mut words = Vec::new();
     for (index, part) in line.split('\'').enumerate() {
@@ -52,7 +52,7 @@ fn words(line: &str) -> Vec<String> {
     words
 }
 
-/// JSON without the blanks between its parts; the order of what is in it stays.
+/// Removes the blanks between the parts of JSON, and keeps their order.
 fn compact(json: &str) -> String {
     let (mut text, mut quoted, mut escaped) = (String::new(), false, false);
     for c in json.chars() {
@@ -102,6 +102,7 @@ impl Play {
             directory: directory.clone(),
             global_by_default: script.flag("clustermesh-default-global-namespace") != Some("false"),
             service_exports: script.flag("clustermesh-enable-mcs-api").is_some(),
+            copies: None,
             legacy_services: script.flag("clustermesh-service-v2") != Some("only-endpointslice"),
         };
         let mut config = config(SourceConfig::Manifests(manifests), folder);
@@ -154,7 +155,7 @@ impl Play {
         }
     }
 
-    /// The text of a file, or of a list as it is now.
+    /// The text of a file, or the current content of a list.
     async fn text(&self, file: &str) -> String {
         let Some(options) = self.lists.get(file) else { return self.files[file].clone() };
         let prefix = options.last().unwrap();
@@ -167,7 +168,7 @@ impl Play {
         found.iter().map(line).collect()
     }
 
-    /// An object is the same one whatever file of the script has it.
+    /// The path of an object. It depends on the object, not on the script's file that contains it.
     fn object(&self, file: &str) -> PathBuf {
         let object: serde_json::Value = serde_saphyr::from_str(&self.files[file]).unwrap();
         let field = |pointer: &str| object.pointer(pointer).and_then(|value| value.as_str()).unwrap_or_default();

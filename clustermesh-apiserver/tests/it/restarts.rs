@@ -1,10 +1,10 @@
-//! A store that outlives its process, and one that does not.
+//! Tests restarts: with a data directory, the store keeps its keys; without one, it starts empty.
 
 use kvstore::Backend;
 
 use crate::bench::{APISERVER, Bench, config, dump, kvstore, store};
 
-/// What the source lost while nobody looked is deleted before a canary says that everything is there.
+/// Keys that the source lost during the restart are deleted before a canary says that the data is complete.
 #[tokio::test(flavor = "multi_thread")]
 async fn kept_data_is_mended_before_it_is_called_complete() {
     let (source, folder) = (store(&dump(APISERVER)).await, tempfile::tempdir().unwrap());
@@ -15,7 +15,7 @@ async fn kept_data_is_mended_before_it_is_called_complete() {
     };
     let first = start().await.ready().await;
     let id = first.root.status().await.unwrap().header.cluster_id;
-    // A mirror is somebody else's.
+    // Mirrored keys belong to kvstoremesh, so the API server must leave them alone.
     first.root.put("cilium/cache/nodes/v1/west/n".into(), "x".into(), None).await.unwrap();
     first.stop().await;
 

@@ -1,4 +1,5 @@
-//! Over TLS, as the users of other clusters: what each may ask, and how `users.yaml` adds and removes them.
+//! Connects over TLS as the users of other clusters. Tests what each may do, and how
+//! `users.yaml` adds and removes them.
 
 use std::path::Path;
 
@@ -14,8 +15,8 @@ use crate::certificates::{Authority, Spec};
 const STATE: &str = "cilium/state/";
 const NODE: &str = "cilium/state/nodes/v1/east/east-node-0";
 
-/// What a remote cluster is told to every request that there is: what is granted is read, nothing is written, nobody else is
-/// looked at. Any user may have leases and ask about those whose keys it may read, as in etcd.
+/// The answer to each kind of request from a remote cluster: it can read the permitted keys, write nothing, and see no
+/// other users. As in etcd, any user may create leases and ask about those whose keys it may read.
 const REMOTE: &str = "\
 range of the state: ok
 range of the heartbeats: ok
@@ -102,7 +103,7 @@ async fn watches(client: &Client, prefix: &str) -> String {
     }
 }
 
-/// Asks for everything that there is, and tells what was answered.
+/// Sends every kind of request, and returns the answers as text.
 async fn ask_everything(client: &Client, foreign_lease: i64) -> String {
     let (mut kv, mut lease, mut auth) = (client.kv_client(), client.lease_client(), client.auth_client());
     let (mut members, mut care) = (client.cluster_client(), client.maintenance_client());
@@ -208,7 +209,7 @@ impl Secured {
         said(self.client(name).await.get(prefix, Some(options)).await)
     }
 
-    /// As a kubelet exchanges a mounted file.
+    /// Replaces the file at once, as a kubelet does with a mounted file.
     fn users(&self, text: &str) {
         let temporary = self.folder.path().join("users.tmp");
         std::fs::write(&temporary, text).unwrap();
@@ -242,12 +243,12 @@ async fn each_user_sees_what_its_role_says() {
         let found = (secured.reads(user, STATE).await, secured.reads(user, "cilium/cache/").await);
         assert_eq!(found, (state.to_owned(), cache.to_owned()), "{user}");
     }
-    // kvstoremesh writes beside us.
+    // kvstoremesh writes to the same store as this user.
     assert_eq!(said(secured.client("admin-east").await.put("cilium/cache/a", "x", None).await), "ok");
     secured.bench.stop().await;
 }
 
-/// A cluster gets in when it stands in the file, and is out when it does not, watches included.
+/// A user can read while it is in the file. When it is removed, its open watches end, too.
 #[tokio::test(flavor = "multi_thread")]
 async fn users_come_and_go_with_their_file() {
     let secured = Secured::start().await;
@@ -257,7 +258,7 @@ async fn users_come_and_go_with_their_file() {
     bench.until("west reads", async || secured.reads("remote-west", STATE).await == "ok").await;
     let watch = WatchOptions::new().with_prefix();
     let mut watch = secured.client("remote-west").await.watch(STATE, Some(watch)).await.unwrap();
-    // A file that is half understood changes nothing.
+    // An invalid file changes nothing.
     secured.users("users:\n- name: remote-north\n  role: admin\n");
     bench.until("it says why", async || bench.page("/status").await.contains("has role \"admin\"")).await;
     assert_eq!(secured.reads("remote-west", STATE).await, "ok");
@@ -276,7 +277,7 @@ async fn users_come_and_go_with_their_file() {
     secured.bench.stop().await;
 }
 
-/// The user `remote` is always there, so only a list of revoked certificates shuts a stolen one out.
+/// The user `remote` always exists, so only a revocation list can stop a stolen certificate.
 #[tokio::test(flavor = "multi_thread")]
 async fn a_revoked_certificate_opens_nothing() {
     let folder = tempfile::tempdir().unwrap();

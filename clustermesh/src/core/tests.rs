@@ -9,7 +9,7 @@ use crate::{Own, ServiceMode};
 
 struct Bench {
     core: Core,
-    ids: Ids,
+    ids: ClusterIds,
     start: Instant,
 }
 
@@ -19,7 +19,7 @@ impl Bench {
             Own { name: "east".parse().unwrap(), id: ClusterId::try_new(1).unwrap(), layout: ClusterIdLayout::Max255 };
         let start = Instant::now();
         let reads = Reads::Agent(ServiceMode::PreferLegacy);
-        Self { core: Core::new(start, "west".parse().unwrap(), reads), ids: Ids::new(own), start }
+        Self { core: Core::new(start, "west".parse().unwrap(), reads), ids: ClusterIds::new(own), start }
     }
 
     fn at(&self, secs: u64) -> Instant {
@@ -37,7 +37,7 @@ impl Bench {
     }
 
     fn config(&mut self, secs: u64, config: Option<ClusterConfig>) -> String {
-        self.core.handle_config(self.at(secs), Ok(config), &mut self.ids, 1.0);
+        self.core.handle_config(self.at(secs), config.ok_or(ConfigError::NotFound), &mut self.ids, 1.0);
         self.effects()
     }
 
@@ -183,6 +183,6 @@ fn a_changed_file_reconnects_at_once_without_drain() {
     assert_eq!(bench.tick(5), "connect");
     bench.connected(5);
     assert_eq!(bench.config(5, Some(config(2))), ALL);
-    bench.core.handle_broken(bench.at(6), "store changed".to_owned(), 1.0);
-    assert_eq!(bench.effects(), "failed: store changed, close");
+    bench.core.handle_broken(bench.at(6), ConnectionError::StoreChanged, 1.0);
+    assert_eq!(bench.effects(), "failed: etcd cluster ID has changed, close");
 }

@@ -13,20 +13,20 @@ use tokio::sync::watch;
 use wire::cluster_config::ClusterConfig;
 use wire::key::Resource;
 
-use crate::border::RemoteBorder;
-use crate::driver::Shared;
-use crate::remote::{Task, pending};
-use crate::{Gate, Intake, quota};
+use crate::agent_mesh::AgentMesh;
+use crate::claim_validator::RemoteClaimValidator;
+use crate::task::{Task, pending};
+use crate::{Gate, RemoteSink, quota};
 
 /// What is imported of a remote cluster; of the last two one at most.
 const RESOURCES: [Resource; 5] =
     [Resource::Nodes, Resource::Ip, Resource::Identities, Resource::Services, Resource::EndpointSlices];
 
 pub(crate) struct Imports {
-    shared: Arc<Shared>,
+    shared: Arc<AgentMesh>,
     name: ClusterName,
     health: Arc<StoreHealth>,
-    border: Arc<RemoteBorder>,
+    validator: Arc<RemoteClaimValidator>,
     gates: [(Resource, Gate); RESOURCES.len()],
     /// The tables' sources: none is initialised before this cluster is.
     sources: Sources,
@@ -62,7 +62,7 @@ struct Sources {
 impl Imports {
     /// Announces the cluster as a source at once.
     pub(crate) fn new(
-        shared: &Arc<Shared>,
+        shared: &Arc<AgentMesh>,
         name: &ClusterName,
         health: Arc<StoreHealth>,
         broken: &watch::Sender<u64>,
@@ -72,10 +72,10 @@ impl Imports {
         Self {
             name: name.clone(),
             health,
-            border: RemoteBorder::new(
+            validator: RemoteClaimValidator::new(
                 name.clone(),
                 shared.options.trust,
-                Arc::clone(&shared.frontier),
+                Arc::clone(&shared.registry),
                 services,
                 slices,
             ),
@@ -103,7 +103,7 @@ impl Imports {
     /// Starts what every cluster has: nodes, addresses and identities.
     fn start(&mut self, id: ClusterId, cached: bool) {
         self.reads = Some((id, cached));
-        let Shared { tables, options, .. } = &*self.shared;
+        let AgentMesh { tables, options, .. } = &*self.shared;
         let layout = options.own.layout;
         let import = |resource| self.import(resource, cached);
         let nodes = import(Resource::Nodes).nodes(id, None, tables.nodes.clone());
@@ -136,7 +136,10 @@ impl Imports {
             _ => (form, Resource::EndpointSlices),
         });
         if form.is_none() {
-            tracing::warn!(cluster = %self.name, "it exports no endpoint slices, and nothing else is wanted: no backends");
+            tracing::warn!(
+                cluster = %self.name,
+                "the remote cluster exports no endpoint slices, so its services have no backends here"
+            );
             tables.drain_backends(Resource::Services, &self.name);
             tables.drain_backends(Resource::EndpointSlices, &self.name);
         }
@@ -181,7 +184,7 @@ impl Imports {
     }
 
     fn import(&self, resource: Resource, cached: bool) -> Import {
-        let Shared { tables, options, .. } = &*self.shared;
+        let AgentMesh { tables, options, .. } = &*self.shared;
         Import {
             store: Arc::new(self.gate(resource).clone()),
             cluster: self.name.clone(),
@@ -192,16 +195,16 @@ impl Imports {
             alarms: tables.alarms.clone(),
             metrics: options.metrics.clone(),
             health: Arc::clone(&self.health),
-            border: Some(self.border.clone()),
+            validator: Some(self.validator.clone()),
             exporter: None,
             quota: quota(resource, options.own.layout),
         }
     }
 }
 
-impl Intake for Imports {
+impl RemoteSink for Imports {
     fn pin(&mut self, cidrs: &[Prefix]) {
-        self.shared.frontier.pin(&self.name, cidrs);
+        self.shared.registry.pin(&self.name, cidrs);
     }
 
     fn read(&mut self, config: &ClusterConfig) {
@@ -234,7 +237,10 @@ impl Intake for Imports {
             self.read_backends(form);
         }
         if !self.withdrawn && self.shared.options.withdrawal.is_due(runtime::now(), since, self.closed) {
-            tracing::warn!(cluster = %self.name, "it is lost for too long: its backends are no longer used");
+            tracing::warn!(
+                cluster = %self.name,
+                "the remote cluster has been unreachable for too long: its backends are no longer used"
+            );
             self.withdrawn = true;
             (self.backends, self.forms) = (None, None);
             self.shared.tables.drain_backends(Resource::Services, &self.name);
@@ -256,7 +262,7 @@ impl Intake for Imports {
 
     fn remove(mut self) {
         self.drain();
-        self.shared.frontier.pin(&self.name, &[]);
+        self.shared.registry.pin(&self.name, &[]);
         self.sources.nodes.done();
         self.sources.ips.done();
         self.sources.identities.done();

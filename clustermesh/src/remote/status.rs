@@ -1,4 +1,4 @@
-//! How one remote cluster stands, for people.
+//! The row of table `remote-clusters` that shows one remote cluster's state.
 
 use kvstore::ConnectionStatus;
 use model::ClusterName;
@@ -6,10 +6,10 @@ use tables::{RemoteCluster, RemoteConfig, Synced};
 
 use crate::{Core, Phase};
 
-/// What a store that is read without TLS says beside being ready.
-const PLAIN: &str = "ready, but read without TLS: whoever is on the way can change what it says";
+/// The status of a cluster that is ready, but whose store is read without TLS.
+const PLAIN: &str = "ready, but without TLS: its data can be changed on the network";
 
-/// Its row, but for the count of failures.
+/// The cluster's row, without its count of failures.
 pub(super) fn row(
     name: &ClusterName,
     core: &Core,
@@ -41,11 +41,9 @@ pub(super) fn row(
 
 fn line(phase: &Phase, lost: Option<String>, row: &RemoteCluster, tls: bool) -> String {
     match phase {
-        Phase::Waiting { why, .. } if why.is_empty() => "connecting".to_owned(),
-        Phase::Waiting { why, .. } => why.clone(),
-        Phase::Connecting => "connecting".to_owned(),
-        Phase::Configuring { why, .. } if why.is_empty() => "reading the cluster configuration".to_owned(),
-        Phase::Configuring { why, .. } => why.clone(),
+        Phase::Waiting { why: Some(why), .. } | Phase::Configuring { why: Some(why), .. } => why.to_string(),
+        Phase::Waiting { why: None, .. } | Phase::Connecting => "connecting".to_owned(),
+        Phase::Configuring { why: None, .. } => "reading the cluster configuration".to_owned(),
         Phase::Running => match lost {
             Some(error) => format!("connection lost: {error}"),
             None if row.is_ready() => if tls { "ready" } else { PLAIN }.to_owned(),

@@ -1,7 +1,8 @@
 use std::os::unix::fs::PermissionsExt;
 use std::time::Duration;
 
-use certificates::authority::{Authority, Use};
+use certificates::Purpose;
+use certificates::authority::Authority;
 use kvstore::fake::Fake;
 use statedb::Database;
 
@@ -20,7 +21,7 @@ fn remote(key: &str) -> SharedRemote {
 /// One whose certificates can be used.
 fn usable() -> SharedRemote {
     let (authority, made) = Authority::create("west").unwrap();
-    let client = authority.issue("remote-east", &[], Use::Client).unwrap();
+    let client = authority.issue("remote-east", &[], Purpose::Client).unwrap();
     SharedRemote { authority: made.certificate, certificate: client.certificate, key: client.key, ..remote("") }
 }
 

@@ -19,7 +19,7 @@ fn host_names_fit_and_differ_by_container_and_interface() {
     assert_ne!(one, name("abce", "th0"));
 }
 
-/// Two namespaces that vanish with the value: a host's and a pod's.
+/// Two network namespaces, for a host and a pod. They are deleted on drop.
 struct Sandboxes {
     names: [String; 2],
     host: Namespace,
@@ -48,11 +48,12 @@ impl Drop for Sandboxes {
     }
 }
 
-/// How a device came to its MAC address, as the kernel tells udev: 3 means that whoever made it chose.
+/// Reads a device's `addr_assign_type`, by which udev decides whether it may change the MAC address. 3 (`NET_ADDR_SET`)
+/// means that the address was set explicitly.
 fn assignment(namespace: &Namespace, device: &str) -> String {
     let folder = tempfile::tempdir().unwrap();
     let look = || {
-        // What is mounted shows the devices of the namespace of whoever mounts it.
+        // sysfs shows the devices of the network namespace in which it was mounted.
         unshare(CloneFlags::CLONE_NEWNS).unwrap();
         let private = MsFlags::MS_REC | MsFlags::MS_PRIVATE;
         mount(None::<&str>, "/", None::<&str>, private, None::<&str>).unwrap();

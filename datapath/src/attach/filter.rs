@@ -1,6 +1,6 @@
 //! clsact filters. The interface holds them, so they need no pin and go with it.
 
-use super::Place;
+use super::place::Place;
 use crate::{
     pins::{HOST_DEVICE, VXLAN_DEVICE},
     sys::Hook,

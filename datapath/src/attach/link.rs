@@ -1,6 +1,6 @@
 //! tcx links and their pins.
 
-use super::Place;
+use super::place::Place;
 use crate::{pins, sys};
 use std::{fs, io, os::fd::OwnedFd, path::Path};
 

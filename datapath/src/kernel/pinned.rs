@@ -2,7 +2,7 @@
 
 use super::{
     Kernel, KernelError, Pair, Result,
-    patience::{self, Patience},
+    retry::{self, Retries, retry, retry_batch},
 };
 use crate::{
     Journal, MapId,
@@ -19,7 +19,7 @@ use std::{
     sync::Arc,
 };
 
-/// Elements written or deleted by one call: the cost of the call is spread thin by then.
+/// Elements written or deleted by one call. More would hardly lower the cost of each.
 const BATCH: usize = 1024;
 
 /// Maps opened by their pins, policy sets by their ids, programs where they were loaded.
@@ -89,7 +89,7 @@ impl Pinned {
     fn write(&mut self, map: MapId, rows: &[Pair]) -> Result<()> {
         let fd = self.require(map)?;
         for chunk in rows.chunks(BATCH) {
-            let written = patience::insist_on_all(chunk.len(), |from| {
+            let written = retry_batch(chunk.len(), |from| {
                 let rest = chunk.get(from..).unwrap_or_default();
                 let keys: Vec<u8> = rest.iter().flat_map(|(key, _)| key.iter().copied()).collect();
                 let values: Vec<u8> = rest.iter().flat_map(|(_, value)| value.iter().copied()).collect();
@@ -108,7 +108,7 @@ impl Pinned {
         let Some(fd) = self.open(map)? else { return Ok(()) };
         let failed = |source| KernelError::Map { operation: "delete", map, count: keys.len(), source };
         for chunk in keys.chunks(BATCH) {
-            let (mut rest, mut patience) = (chunk, Patience::new());
+            let (mut rest, mut retries) = (chunk, Retries::new());
             while !rest.is_empty() {
                 let flat: Vec<u8> = rest.iter().flatten().copied().collect();
                 match sys::delete_batch(fd, &flat, rest.len() as u32) {
@@ -117,8 +117,8 @@ impl Pinned {
                     Err((done, error)) if error.raw_os_error() == Some(libc::ENOENT) => {
                         rest = rest.get(done + 1..).unwrap_or_default();
                     }
-                    Err((done, error)) if patience.allows(&error) => {
-                        rest = rest.get(patience::progress(done, rest.len())..).unwrap_or_default();
+                    Err((done, error)) if retries.allows(&error) => {
+                        rest = rest.get(retry::progress(done, rest.len())..).unwrap_or_default();
                     }
                     Err((_, source)) => return Err(failed(source)),
                 }
@@ -186,10 +186,10 @@ impl Kernel for Pinned {
         let spec = &maps::POLICY_SET;
         let max = self.policy_max;
         let make = || sys::create_map(spec.kind as u32, spec.key, spec.value, max, spec.flags);
-        let fd = patience::insist(make).map_err(failed)?;
+        let fd = retry(make).map_err(failed)?;
         let value = std::os::fd::AsRawFd::as_raw_fd(&fd);
         let outer = self.require(MapId::Policy)?;
-        patience::insist(|| sys::update_elem(outer, set.as_bytes(), &value.to_ne_bytes())).map_err(|source| {
+        retry(|| sys::update_elem(outer, set.as_bytes(), &value.to_ne_bytes())).map_err(|source| {
             match source.raw_os_error() {
                 Some(libc::ENOSPC | libc::E2BIG) => KernelError::Full { map: MapId::Policy },
                 _ => failed(source),

@@ -13,7 +13,7 @@ use tables::IpcacheRow;
 /// The four maps.
 pub const MAPS: [MapId; 4] = [MapId::Ipcache4, MapId::Ipcache6, MapId::IpcacheLpm4, MapId::IpcacheLpm6];
 
-/// Where a prefix stands.
+/// The map and key of a prefix.
 #[must_use]
 pub fn locate(prefix: Prefix) -> (MapId, Vec<u8>) {
     let prefix_len = u32::from(prefix.bits());
@@ -25,7 +25,7 @@ pub fn locate(prefix: Prefix) -> (MapId, Vec<u8>) {
     }
 }
 
-/// What stands there. The underlay is IPv4: an IPv6 tunnel endpoint cannot be reached and counts as none.
+/// The value of a row. The underlay is IPv4, so an IPv6 tunnel endpoint cannot be reached and counts as none.
 #[must_use]
 pub fn entry(row: &IpcacheRow) -> IpcacheEntry {
     let tunnel = match row.tunnel_endpoint {

@@ -113,14 +113,14 @@ impl Planner {
         round
     }
 
-    /// The set exists from here on.
+    /// Creates the set unless the kernel has it.
     pub(crate) fn ensure_set(&mut self, set: u32, ops: &mut Vec<Op>) {
         if self.sets.insert(set) {
             ops.push(Op::CreateSet(set));
         }
     }
 
-    /// A set without rows that protects no endpoint goes.
+    /// Deletes a set that has no rows and no endpoint.
     pub(crate) fn drop_if_unused(&mut self, set: u32, policy: &Snapshot<PolicyMapRow>, ops: &mut Vec<Op>) {
         let used = self.running.values().any(|running| running.identity == set);
         let empty = policy.range(|key| key.set.get().cmp(&set)).next().is_none();

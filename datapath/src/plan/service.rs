@@ -1,4 +1,4 @@
-//! Services: numbers are local to the node and survive restarts in the maps themselves.
+//! Plans the rows of services. Their numbers are local to the node and are read back from the maps after a restart.
 
 mod numbers;
 mod rows;
@@ -63,8 +63,8 @@ impl Services {
         services
     }
 
-    /// The steps that make a frontend so: new backends, slots, reverse translation, frontend, then
-    /// what nobody uses any more; when it shrinks, the frontend comes before its slots.
+    /// The steps that write a frontend, in this order: new backends, slots, reverse translation, the frontend, then
+    /// deletes of what is no longer used. When it gets fewer slots, the frontend is written before them.
     ///
     /// # Errors
     /// [`Exhausted`]; nothing is changed then.
@@ -195,7 +195,7 @@ impl Services {
 
     /// Writes a backend's row when it is new or its state changed.
     fn write_backend(&mut self, backend: L3n4Addr, ops: &mut Vec<Op>) -> Result<(), Exhausted> {
-        // Any user for whom it is active makes it active: the byte is one for all services.
+        // A backend has one state for all services: it is active as soon as one of them says so.
         let Some(state) = self.users.get(&backend).and_then(|users| users.values().min().copied()) else {
             return Ok(());
         };

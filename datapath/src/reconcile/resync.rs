@@ -1,4 +1,4 @@
-//! The whole comparison: what the kernel has against what the tables say.
+//! Compares everything that the kernel has with what the tables say.
 
 use super::{Pruned, Reconciler, Strays, Versions};
 use crate::{
@@ -25,8 +25,8 @@ impl<K: Kernel> Reconciler<K> {
         self.shrink_sets(gone, versions, complete)
     }
 
-    /// Tables are complete, or no longer, that were not so before: what the kernel has beyond them goes. The ipcache, of
-    /// half a million rows, is not read again for that: its strays are known.
+    /// Called when a table has become complete, or is no longer: deletes what the kernel has beyond the complete
+    /// tables. The ipcache, with up to half a million rows, is not read again for that: its leftover rows are known.
     pub(super) fn prune(&mut self, versions: &Versions, complete: Pruned) -> Result<(), KernelError> {
         let before = self.pruned;
         if complete.ipcache {
@@ -78,7 +78,7 @@ impl<K: Kernel> Reconciler<K> {
         Ok(())
     }
 
-    /// Compares one set, whatever is in the way.
+    /// Compares one set, also when it was locked down.
     pub(super) fn resync_set(&mut self, set: u32, versions: &Versions) -> Result<(), KernelError> {
         let rows = versions.policy.range(|key| key.set.get().cmp(&set)).map(|row| &**row);
         let mut wanted = policy::wanted(rows, &BTreeSet::from([set]));
@@ -98,7 +98,7 @@ impl<K: Kernel> Reconciler<K> {
         let was_overflowed = self.planner.overflowed.contains(&set);
         let mut deletes = difference.deletes;
         if was_overflowed {
-            // Nobody gets through a locked door: make room first.
+            // The set is locked down, so rows may be deleted first, to make room.
             apply(&mut self.kernel, std::mem::take(&mut deletes))?;
         }
         match apply(&mut self.kernel, difference.updates) {
@@ -127,7 +127,7 @@ impl<K: Kernel> Reconciler<K> {
                 updates.push(Op::Update { map, key, value: value.as_bytes().to_vec() });
             }
         }
-        // Neighbours of one map are one batch.
+        // Deletes of one map that follow one another become one batch.
         updates.sort_by_key(Op::map);
         apply(&mut self.kernel, updates)?;
         let rest = actual.into_iter().flat_map(|(map, rows)| rows.into_keys().map(move |key| (map, key)));
@@ -149,7 +149,7 @@ impl<K: Kernel> Reconciler<K> {
         }
         for row in versions.frontends.iter().filter(|row| service::supported(&row.addr)) {
             if let Err(error) = self.planner.services.upsert(row) {
-                tracing::error!(%error, "service left out");
+                tracing::error!(%error, "service is not in the datapath");
             }
         }
         let stale: Vec<_> =
@@ -184,8 +184,8 @@ impl<K: Kernel> Reconciler<K> {
                 let orphans: Vec<Op> = orphans.collect();
                 let ips: Vec<IpAddr> = orphans.iter().filter_map(address).collect();
                 apply(&mut self.kernel, orphans)?;
-                // They left while nobody looked; their addresses may be given out again.
-                conntrack::forget(&mut self.kernel, &ips)?;
+                // These endpoints were removed while no agent ran; their addresses may have new owners.
+                conntrack::delete_flows_of(&mut self.kernel, &ips)?;
             }
         }
         if prune {

@@ -1,4 +1,5 @@
-//! Rows of the ipcache that an earlier process left and the table has not named yet: they go when it is complete.
+//! Rows of the ipcache that an earlier process wrote and that the table does not have yet. They are deleted when the
+//! table is complete.
 
 use crate::{
     MapId,
@@ -13,12 +14,12 @@ use tables::IpcacheRow;
 pub(super) struct Strays(BTreeSet<(MapId, Vec<u8>)>);
 
 impl Strays {
-    /// What a comparison found too much of.
+    /// The rows that a comparison found in the kernel only.
     pub(super) fn new(rows: impl Iterator<Item = (MapId, Vec<u8>)>) -> Self {
         Self(rows.collect())
     }
 
-    /// The table has named these: what it says of them holds from now on.
+    /// The table has these rows now, so they are no strays.
     pub(super) fn claim(&mut self, changes: &[Change<IpcacheRow>]) {
         if self.0.is_empty() {
             return;
@@ -28,7 +29,7 @@ impl Strays {
         }
     }
 
-    /// The steps that take away what is left.
+    /// The steps that delete the strays that are left.
     pub(super) fn take(&mut self) -> Vec<Op> {
         std::mem::take(&mut self.0).into_iter().map(|(map, key)| Op::Delete { map, key }).collect()
     }

@@ -1,4 +1,4 @@
-//! tcx links: made, replaced atomically, taken off, looked at.
+//! Creates, replaces, detaches and reads tcx links.
 #![expect(unsafe_code, reason = "system calls with pointers")]
 
 use super::call::{Command, bpf, bpf_fd, pointer, raw};
@@ -89,8 +89,8 @@ pub(crate) fn link_create(program: impl AsFd, ifindex: u32, hook: Hook) -> io::R
     unsafe { bpf_fd(Command::LinkCreate, &mut attr) }
 }
 
-/// Whether the kernel has tcx (Linux 6.6, or a distribution's older one that took it over). Attaches nothing: there is no
-/// interface 0, which only a kernel that knows the hook gets to find out.
+/// Whether the kernel has tcx: Linux 6.6, or an older one to which a distribution ported it. Attaches nothing: it asks
+/// for interface 0, which does not exist, and only a kernel with tcx gets as far as to say so.
 pub(crate) fn has_tcx() -> io::Result<bool> {
     // r0 = 0; exit
     let program = super::load_classifier(&[0xb7, 0x95])?;
@@ -100,7 +100,7 @@ pub(crate) fn has_tcx() -> io::Result<bool> {
     }
 }
 
-/// Puts another program in the place of a link's, with no packet in between that meets none.
+/// Replaces the program of a link atomically: every packet meets the old or the new one.
 pub(crate) fn link_update(link: impl AsFd, program: impl AsFd) -> io::Result<()> {
     let mut attr =
         UpdateAttr { link_fd: raw(link.as_fd()), program_fd: raw(program.as_fd()), flags: 0, old_program_fd: 0 };

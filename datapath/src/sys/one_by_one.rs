@@ -1,4 +1,4 @@
-//! What batches do, an element at a time, for maps without them: tries before Linux 5.13, maps of maps before 5.19.
+//! Replaces batches for maps without them: tries before Linux 5.13, maps of maps before 5.19.
 #![expect(unsafe_code, reason = "system calls with pointers")]
 
 use super::{
@@ -26,14 +26,14 @@ pub(super) fn is_needed(error: &io::Error) -> bool {
     error.raw_os_error() == Some(NOT_SUPPORTED)
 }
 
-/// As [`super::update_batch`].
+/// As [`super::batch::update_batch`].
 pub(super) fn update(fd: BorrowedFd<'_>, keys: &[u8], values: &[u8], count: u32) -> Result<(), (usize, io::Error)> {
     let (key_len, value_len) = (keys.len() / count.max(1) as usize, values.len() / count.max(1) as usize);
     let rows = keys.chunks_exact(key_len).zip(values.chunks_exact(value_len)).enumerate();
     rows.into_iter().try_for_each(|(done, (key, value))| update_elem(fd, key, value).map_err(|error| (done, error)))
 }
 
-/// As [`super::delete_batch`]: it stops at a key that is not there.
+/// As [`super::batch::delete_batch`]: it stops at a key that is not there.
 pub(super) fn delete(fd: BorrowedFd<'_>, keys: &[u8], count: u32) -> Result<(), (usize, io::Error)> {
     for (done, key) in keys.chunks_exact(keys.len() / count.max(1) as usize).enumerate() {
         match delete_elem(fd, key) {
@@ -45,7 +45,7 @@ pub(super) fn delete(fd: BorrowedFd<'_>, keys: &[u8], count: u32) -> Result<(), 
     Ok(())
 }
 
-/// As [`super::dump`].
+/// As [`super::batch::dump`].
 pub(super) fn dump(fd: BorrowedFd<'_>, key_len: usize, value_len: usize) -> io::Result<Vec<(Vec<u8>, Vec<u8>)>> {
     // A walk begins anew when the key that it stands on is deleted: without a bound it might never end.
     let most = map_info(fd)?.max_entries;

@@ -1,4 +1,4 @@
-//! Running a loaded program on a packet of our making.
+//! Runs a loaded program on a given packet.
 #![expect(unsafe_code, reason = "system calls with pointers")]
 
 use super::call::{Command, bpf, bpf_fd, pointer, raw};

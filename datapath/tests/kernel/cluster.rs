@@ -20,7 +20,7 @@ use std::{
 use tables::{Endpoint, Frontend, IpcacheRow, Origin, PolicyKey, PolicyMapRow, PolicyProgress, Realized};
 
 /// How long to wait for an answer before it counts as denied. Emulated machines need longer for a megabyte.
-fn patience() -> Duration {
+fn timeout() -> Duration {
     Duration::from_millis(if emulated() { 5000 } else { 700 })
 }
 
@@ -245,7 +245,7 @@ fn pings(from: &Namespace, to: IpAddr) -> bool {
         let family = if to.is_ipv4() { AddressFamily::Inet } else { AddressFamily::Inet6 };
         let proto = if to.is_ipv4() { SockProtocol::Icmp } else { SockProtocol::IcmpV6 };
         let socket = nix::sys::socket::socket(family, SockType::Datagram, SockFlag::empty(), proto).unwrap();
-        let wait = TimeVal::milliseconds(patience().as_millis() as i64);
+        let wait = TimeVal::milliseconds(timeout().as_millis() as i64);
         setsockopt(&socket, ReceiveTimeout, &wait).unwrap();
         let echo = [if to.is_ipv4() { 8 } else { 128 }, 0, 0, 0, 0, 0, 0, 1, b'h', b'i'];
         let sent = match to {
@@ -270,14 +270,14 @@ fn transfers(client: &Namespace, server: &Namespace, to: SocketAddr) -> bool {
     std::thread::scope(|scope| {
         scope.spawn(move || {
             listener.set_nonblocking(true).unwrap();
-            let until = std::time::Instant::now() + patience() * 2;
+            let until = std::time::Instant::now() + timeout() * 2;
             while std::time::Instant::now() < until {
                 let Ok((mut stream, _)) = listener.accept() else {
                     std::thread::sleep(Duration::from_millis(5));
                     continue;
                 };
                 stream.set_nonblocking(false).unwrap();
-                stream.set_read_timeout(Some(patience())).unwrap();
+                stream.set_read_timeout(Some(timeout())).unwrap();
                 let mut data = vec![0; 1 << 20];
                 if stream.read_exact(&mut data).is_ok() {
                     let _ = stream.write_all(&data);
@@ -287,8 +287,8 @@ fn transfers(client: &Namespace, server: &Namespace, to: SocketAddr) -> bool {
         });
         client
             .enter(|| {
-                let Ok(mut stream) = TcpStream::connect_timeout(&to, patience()) else { return false };
-                stream.set_read_timeout(Some(patience())).unwrap();
+                let Ok(mut stream) = TcpStream::connect_timeout(&to, timeout()) else { return false };
+                stream.set_read_timeout(Some(timeout())).unwrap();
                 let data: Vec<u8> = (0..1u32 << 20).map(|i| (i * 7) as u8).collect();
                 let mut back = vec![0; data.len()];
                 stream.write_all(&data).is_ok() && stream.read_exact(&mut back).is_ok() && back == data

@@ -99,7 +99,7 @@ fn flows_are_collected_forgotten_and_flushed() {
             node.client_sends(&tcp(client, server, SYN));
         }
         let gone = [node.client_ip(0)];
-        assert_eq!(conntrack::forget(&mut node.kernel, &gone).unwrap(), 2);
+        assert_eq!(conntrack::delete_flows_of(&mut node.kernel, &gone).unwrap(), 2);
         assert_eq!(conntrack::flush(&mut node.kernel).unwrap(), 2);
     });
 }

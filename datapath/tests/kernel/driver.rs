@@ -16,7 +16,7 @@ use tables::{Endpoint, NodeRow};
 use tokio::sync::watch;
 
 /// Longer than anything here takes, on an emulated machine.
-const PATIENCE: Duration = Duration::from_secs(120);
+const TIMEOUT: Duration = Duration::from_secs(120);
 
 /// Runs the driver for as long as `work` takes, which hears of its status.
 fn driven<F: Future<Output = ()>>(
@@ -37,7 +37,7 @@ fn driven<F: Future<Output = ()>>(
     runtime.block_on(async {
         tokio::select! {
             () = datapath::driver::run(inputs, status) => {}
-            result = tokio::time::timeout(PATIENCE, work(changed)) => result.unwrap(),
+            result = tokio::time::timeout(TIMEOUT, work(changed)) => result.unwrap(),
         }
     });
 }

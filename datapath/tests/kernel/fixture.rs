@@ -290,6 +290,7 @@ pub(crate) fn endpoint(
         ipv6: Some(ipv6.parse().unwrap()),
         namespace: Arc::from("default"),
         pod_name: Arc::from(format!("pod-{id}")),
+        pod_uid: None,
         service_account: Arc::from("default"),
         named_ports: Vec::new(),
         given_labels: Default::default(),

@@ -66,11 +66,11 @@ fn a_pin_of_another_layout_is_not_reused_but_flows_are_carried_over() {
         assert_eq!(again.replaced_maps(), ["ipcache4", "ipcache6"], "tables fill these again, and no others");
         assert_eq!(again.kernel().dump(MapId::Ipcache4).unwrap(), Vec::new());
         assert_eq!(again.kernel().dump(MapId::Ct4).unwrap(), flows);
-        // The old programs go on until ours are settled: what they let begin meanwhile must not be lost either.
+        // The old programs go on until ours are attached: what they let begin meanwhile must not be lost either.
         let late = tcp(at(node.client_ip(0), 2), at(crate::fixture::remote_ip(0), 80), SYN);
         assert_eq!(node.client_sends(&late).action, REDIRECT);
         assert_eq!(again.kernel().dump(MapId::Ct4).unwrap().len(), 1);
-        again.settle().unwrap();
+        again.attach_programs().unwrap();
         assert_eq!(again.kernel().dump(MapId::Ct4).unwrap().len(), 2);
         let once_more = Datapath::start(again.config().clone()).unwrap();
         assert_eq!(once_more.replaced_maps(), &[] as &[&str]);

@@ -143,12 +143,12 @@ fn an_error_about_a_flow_of_others_needs_a_rule() {
 
 /// Asks the node for an answer by TCP and by UDP, as any program in a pod can.
 fn reaches(pod: &Namespace, node: Ipv6Addr, link: u32) -> (bool, bool) {
-    let patience = Duration::from_millis(400);
+    let timeout = Duration::from_millis(400);
     let to = |port| SocketAddrV6::new(node, port, 0, link);
     pod.enter(|| {
-        let tcp = TcpStream::connect_timeout(&to(7001).into(), patience).is_ok();
+        let tcp = TcpStream::connect_timeout(&to(7001).into(), timeout).is_ok();
         let socket = UdpSocket::bind("[::]:0").unwrap();
-        socket.set_read_timeout(Some(patience)).unwrap();
+        socket.set_read_timeout(Some(timeout)).unwrap();
         let udp = socket.send_to(b"?", to(7002)).is_ok() && socket.recv(&mut [0; 8]).is_ok();
         (tcp, udp)
     })

@@ -12,7 +12,7 @@ use std::{
 };
 
 /// How long a kernel may take, in seconds: emulated on a busy machine.
-const PATIENCE: &str = "1200";
+const TIMEOUT: &str = "1200";
 /// Memory of a machine, in MiB: on kernels before 5.14 conntrack's maps are allocated whole, and the tests are in memory too.
 const MEMORY: &str = "2048";
 
@@ -43,7 +43,7 @@ fn boot(tree: &Path) -> String {
     let archive = std::env::temp_dir().join(format!("causeway-{}.cpio", std::process::id()));
     fs::write(&archive, initramfs::build(&tree.join("lib/modules"))).unwrap();
     let output = Command::new("timeout")
-        .args([PATIENCE, "qemu-system-x86_64", "-accel", "tcg,thread=multi", "-cpu", "max", "-smp", "2"])
+        .args([TIMEOUT, "qemu-system-x86_64", "-accel", "tcg,thread=multi", "-cpu", "max", "-smp", "2"])
         .args(["-m", MEMORY, "-nographic", "-no-reboot", "-append", "console=ttyS0 quiet panic=-1 mitigations=off"])
         .arg("-kernel")
         .arg(image)

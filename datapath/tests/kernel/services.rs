@@ -4,7 +4,8 @@ use crate::{
     fixture::{CLIENT, FAMILIES, Node, REDIRECT, REMOTE, SERVER, at, on_node, remote_ip, tcp_port},
     packet::{ACK, FIN, SYN, frame, look, tcp, udp},
 };
-use datapath::plan::service::Services;
+use datapath::{MapId, kernel::Kernel, plan::service::Services};
+use ebpf_abi::{ConfigCell, Plain};
 use model::{Backend, BackendState, ClusterId, Direction, L3n4Addr, Protocol, Source};
 use std::{
     collections::BTreeMap,
@@ -60,6 +61,30 @@ fn a_service_is_translated_there_and_back() {
             // Neither another port nor another protocol of a ClusterIP leads anywhere.
             node.dropped(158, |node| node.client_sends(&tcp(client, at(vip(family), 81), SYN)));
             node.dropped(158, |node| node.client_sends(&udp(client, front)));
+        }
+    });
+}
+
+/// Regression: during an upgrade, a reply reached the client with the backend's address, and the connection hung.
+#[test]
+fn while_flows_are_copied_only_a_syn_begins_a_connection() {
+    on_node("copying flows", |node| {
+        node.allow(SERVER, Direction::Ingress, CLIENT, tcp_port(8000));
+        node.allow(CLIENT, Direction::Ingress, SERVER, tcp_port(40_000));
+        let mut services = Services::default();
+        for family in FAMILIES {
+            let (client, server) = (at(node.client_ip(family), 40_000), at(node.server_ip(family), 8000));
+            let front = at(vip(family), 80);
+            serve(node, &mut services, &frontend(front, &[server], &[]));
+            let copying = ((ConfigCell::CopyingFlows as u32).as_bytes().to_vec(), 1u64.as_bytes().to_vec());
+            node.kernel.update(MapId::Config, &[copying]).unwrap();
+            node.dropped(155, |node| node.client_sends(&tcp(client, front, ACK)));
+            node.dropped(155, |node| node.server_sends(&tcp(server, client, ACK)));
+            for flags in [SYN, ACK] {
+                assert_eq!(node.client_sends(&tcp(at(client.ip(), 40_001), front, flags)).action, REDIRECT);
+            }
+            node.datapath.attach_programs().unwrap();
+            assert_eq!(node.client_sends(&tcp(client, front, ACK)).action, REDIRECT);
         }
     });
 }

@@ -1,15 +1,17 @@
-//! Values the user side changes while the programs run; what never changes is a rodata global.
+//! Values that user space changes while the programs run. Values that never change are rodata globals.
 
 /// Cells of the `config` array (`u64` each).
 #[repr(u32)]
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum ConfigCell {
-    /// 0: nobody listens, no event is written. Else a [`MonitorLevel`] plus one.
+    /// 0: no monitor is connected, so no event is written. Otherwise a [`MonitorLevel`] plus one.
     Monitor = 0,
-    /// Seconds of the monotonic clock at which the agent last said that it lives.
+    /// Time of the agent's last sign of life, in seconds of the monotonic clock.
     AgentAlive = 1,
-    /// Raised after every change of a policy set: verdicts remembered under another number are decided anew.
+    /// Incremented after every change of a policy set. Verdicts cached under another number are no longer used.
     PolicyRevision = 2,
+    /// 1 while flows are copied from another conntrack map. Only a SYN creates the entry of a TCP connection then.
+    CopyingFlows = 3,
 }
 
 impl ConfigCell {
@@ -17,16 +19,16 @@ impl ConfigCell {
     pub const COUNT: usize = 16;
 }
 
-/// `--monitor-aggregation`: which events are left out.
+/// `--monitor-aggregation`: which events are not written.
 #[repr(u64)]
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub enum MonitorLevel {
     /// Every trace point of every packet.
     None = 0,
-    /// Without the points that see a packet enter the node's programs.
+    /// All but the trace points at which a packet enters the node's programs.
     Low = 1,
     /// Trace events only when conntrack reports: new TCP flags or 5 s since the last report.
     Medium = 2,
-    /// As medium; Cilium distinguishes the two by TCP flags only.
+    /// The same as medium. In Cilium, the two differ only in TCP flags.
     Maximum = 3,
 }

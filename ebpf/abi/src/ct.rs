@@ -1,4 +1,4 @@
-//! Connection tracking: plain tuples of the original direction.
+//! Connection tracking entries. Their keys are the tuples of the original direction.
 #![expect(unsafe_code, reason = "Plain is an unsafe trait")]
 
 use crate::{Addr4, Addr6, layout};
@@ -13,14 +13,14 @@ pub const fn tick_shift(hz: u64) -> u32 {
     (hz * 14 / 10).ilog2()
 }
 
-/// Seconds as ticks, rounded up.
+/// Converts seconds to ticks, rounding up.
 #[must_use]
 pub const fn ticks(secs: u64, hz: u64) -> u32 {
     let shift = tick_shift(hz);
     ((secs * hz + (1 << shift) - 1) >> shift) as u32
 }
 
-/// At which side of which endpoint an entry was made.
+/// The role of the local endpoint in a flow.
 pub struct CtScope;
 
 impl CtScope {
@@ -28,7 +28,7 @@ impl CtScope {
     pub const OUT: u8 = 0;
     /// The local end of the flow received its first packet.
     pub const IN: u8 = 1;
-    /// Remembers the backend a client was given; never consulted for policy.
+    /// Stores the backend that a client was given. Policy does not use it.
     pub const SERVICE: u8 = 4;
 }
 
@@ -40,9 +40,9 @@ impl CtFlags {
     pub const REPLY_CLOSING: u16 = 1;
     /// The opening side sent FIN.
     pub const FORWARD_CLOSING: u16 = 1 << 1;
-    /// Both of the above: the connection is over.
+    /// Both of the above: the connection is closed.
     pub const CLOSED: u16 = Self::REPLY_CLOSING | Self::FORWARD_CLOSING;
-    /// A service led the client back to itself; its source was replaced by the loopback address.
+    /// A service's backend is the client itself; the client's source address was replaced by the loopback address.
     pub const LOOPBACK: u16 = 1 << 3;
     /// A TCP packet without SYN was seen: established timeouts apply.
     pub const SEEN_NON_SYN: u16 = 1 << 4;
@@ -50,7 +50,7 @@ impl CtFlags {
     pub const FROM_TUNNEL: u16 = 1 << 10;
 }
 
-/// The original direction's tuple. For ICMP echo the identifier stands in `dport`, so that the
+/// The tuple of the original direction. For ICMP echo, the identifier is in `dport`, so that the
 /// reply, which carries it in `sport`, is the reverse tuple.
 #[repr(C)]
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash, PartialOrd, Ord)]
@@ -70,7 +70,7 @@ pub type Ct6Key = CtKey<Addr6>;
 layout!(Ct4Key, 16, 4);
 layout!(Ct6Key, 40, 4);
 
-/// What is known of a flow. Fields are only ever appended, and zero means "not known": an upgrade copies
+/// The state of a flow. New fields are always appended, and zero means "unknown": an upgrade copies
 /// the entries of the version before, and a downgrade cuts them off. Counters are plain additions: two CPUs carrying one flow may lose a
 /// count, which is cheaper than a locked bus for every packet.
 #[repr(C)]
@@ -78,7 +78,7 @@ layout!(Ct6Key, 40, 4);
 pub struct CtEntry {
     pub packets: u64,
     pub bytes: u64,
-    /// Tick at which the entry is over. The programs check it: an expired entry is as good as none.
+    /// Tick at which the entry expires. The programs check it and ignore expired entries.
     pub lifetime: u32,
     /// [`CtFlags`].
     pub flags: u16,
@@ -91,8 +91,8 @@ pub struct CtEntry {
     /// Tick of the last report to monitors, by direction.
     pub reported_forward: u32,
     pub reported_reply: u32,
-    /// Under which policy revision the last packet of the opening side was allowed, by which set,
-    /// for which remote identity. While all three hold, the verdict does.
+    /// The policy revision, the policy set and the remote identity with which the last packet of the
+    /// opening side was allowed. The verdict is valid until one of them changes.
     pub verdict_revision: u32,
     pub verdict_set: u32,
     pub verdict_remote: u32,

@@ -1,9 +1,9 @@
-//! What the ring buffer carries: one record type for drops, traces and verdicts.
+//! The records in the ring buffer: one type for drops, traces and verdicts.
 #![expect(unsafe_code, reason = "Plain is an unsafe trait")]
 
 use crate::layout;
 
-/// Bytes of the packet, from its Ethernet header, that an event carries at most.
+/// Maximum number of bytes of the packet in an event, from the Ethernet header on.
 pub const CAPTURE_BYTES: usize = 128;
 
 /// Cilium's message types.
@@ -40,7 +40,7 @@ impl FlowState {
     pub const UNKNOWN: u8 = 5;
 }
 
-/// Which kind of policy row decided.
+/// The kind of policy entry that decided.
 pub struct MatchKind;
 
 impl MatchKind {
@@ -59,7 +59,7 @@ pub struct EventFlags;
 impl EventFlags {
     pub const IPV6: u8 = 1;
     pub const EGRESS: u8 = 1 << 1;
-    /// The verdict was negative and audit mode let the packet pass.
+    /// The verdict was to drop the packet, but audit mode let it pass.
     pub const AUDITED: u8 = 1 << 2;
 }
 
@@ -81,7 +81,7 @@ pub enum SourceFile {
 }
 
 impl SourceFile {
-    /// The name a reader can open.
+    /// The path of the file.
     #[must_use]
     pub const fn name(code: u8) -> &'static str {
         match code {
@@ -110,20 +110,20 @@ pub struct Event {
     pub kind: u8,
     /// Drop: reason code. Trace: [`TracePoint`]. Verdict: IP protocol.
     pub code: u8,
-    /// Local endpoint at which it happened; 0 for none.
+    /// The local endpoint concerned; 0 for none.
     pub endpoint: u16,
     /// Hash of the flow.
     pub hash: u32,
     /// Length of the packet.
     pub len: u32,
-    /// How much of it `data` holds.
+    /// Number of its bytes in `data`.
     pub captured: u16,
-    /// Endpoint it goes to, where that is local.
+    /// The destination endpoint, if it is local.
     pub to_endpoint: u16,
     pub src_identity: u32,
     pub dst_identity: u32,
     pub ifindex: u32,
-    /// Verdict: negative drop code, 0 allow. Else 0.
+    /// Verdict: 0 if allowed, otherwise the negative drop code. Other events: 0.
     pub verdict: i32,
     /// [`FlowState`].
     pub state: u8,

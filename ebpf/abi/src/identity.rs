@@ -1,4 +1,4 @@
-//! Reserved identities the programs decide on.
+//! Reserved identities that the programs treat specially.
 
 /// Cilium's reserved numbers.
 pub mod reserved {
@@ -11,15 +11,15 @@ pub mod reserved {
     pub const WORLD_IPV6: u32 = 10;
 }
 
-/// Whether an identity means something on this node alone, as those of ranges of addresses do: it never leaves it.
+/// Whether an identity is local to this node, like those of CIDRs. Such an identity is never sent to other nodes.
 #[inline(always)]
 #[must_use]
 pub const fn is_local(identity: u32) -> bool {
     identity >> 24 != 0
 }
 
-/// Whether packets of others pass through those with this identity, so that they may report on flows that are not theirs:
-/// hosts and the world, and never pods.
+/// Whether a sender with this identity may forward packets of others, and so may send ICMP errors about their flows:
+/// hosts and the world, but not pods.
 #[inline(always)]
 #[must_use]
 pub const fn forwards(identity: u32) -> bool {

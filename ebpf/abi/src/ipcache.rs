@@ -11,7 +11,7 @@ impl IpcacheFlags {
     pub const REMOTE_CLUSTER: u8 = 1 << 3;
 }
 
-/// Who an address is and behind which node it lives.
+/// The identity of an address, and the node that hosts it.
 #[repr(C)]
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub struct IpcacheEntry {
@@ -26,7 +26,7 @@ pub struct IpcacheEntry {
 }
 layout!(IpcacheEntry, 12, 4);
 
-/// Key of `ipcache_lpm*`: the kernel wants the prefix length first.
+/// Key of `ipcache_lpm*`. The kernel requires that the prefix length comes first.
 #[repr(C)]
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
 pub struct LpmKey<A> {

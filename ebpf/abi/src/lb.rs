@@ -1,4 +1,4 @@
-//! Services, their backends and the way back.
+//! Services, their backends, and the reverse translation of replies.
 #![expect(unsafe_code, reason = "Plain is an unsafe trait")]
 
 use crate::{Addr4, Addr6, layout};
@@ -43,7 +43,7 @@ pub struct BackendState;
 
 impl BackendState {
     pub const ACTIVE: u8 = 0;
-    /// Serves the flows it has; no new ones.
+    /// Keeps its existing flows, but gets no new ones.
     pub const TERMINATING: u8 = 1;
     pub const QUARANTINED: u8 = 2;
     pub const MAINTENANCE: u8 = 3;
@@ -62,7 +62,7 @@ pub struct Backend<A> {
 layout!(Backend<Addr4>, 8, 4);
 layout!(Backend<Addr6>, 20, 4);
 
-/// What a reply's source is turned back into.
+/// The address and port that replace the source of a reply.
 #[repr(C)]
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct ReverseNat<A> {

@@ -1,8 +1,8 @@
 //! Map keys and values shared by the kernel side (`ebpf/programs`) and the user side (`datapath`).
 //!
 //! ```text
-//!   ifaces      ifindex        -> Endpoint        who sends through this host veth
-//!   endpoints*  address        -> Endpoint        who lives at this local address
+//!   ifaces      ifindex        -> Endpoint        the pod behind this host veth
+//!   endpoints*  address        -> Endpoint        the pod with this local address
 //!   ipcache*    address        -> IpcacheEntry    exact rows; ipcache_lpm* holds the CIDRs
 //!   policy      policy set id  -> LPM(PolicyKey -> PolicyEntry)
 //!   ct*         CtKey          -> CtEntry         one row per flow, direction and local end
@@ -10,11 +10,11 @@
 //!   backends*   id             -> Backend         reverse_nat*  rev_nat id -> ReverseNat
 //!   metrics     reason*4+dir   -> Counter (per CPU)      events  ring of Event      config  u64 cells
 //! ```
-//! `*` stands for `4` or `6`. Every type is `repr(C)`, has its padding spelled out and zeroed
+//! `*` is `4` or `6`. Every type is `repr(C)`, has explicit padding that is zeroed
 //! (a hash map compares bytes), and carries a size and alignment assertion. Addresses and ports
 //! are in network order in memory; everything else is in host order.
 //!
-//! It deliberately knows nothing of aya, of files and of who writes which map when.
+//! Deliberately absent: aya, files, and when which process writes a map.
 #![no_std]
 
 mod config;

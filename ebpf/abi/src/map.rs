@@ -29,9 +29,9 @@ pub struct MapSpec {
 
 const NO_PREALLOC: u32 = 1;
 const RDONLY_PROG: u32 = 1 << 7;
-/// Flags of a hash that only the user side writes.
+/// Flags of a hash map that only user space writes.
 pub const HASH_RO: usize = (NO_PREALLOC | RDONLY_PROG) as usize;
-/// Flags of a map of preallocated elements that only the user side writes.
+/// Flags of a map with preallocated elements that only user space writes.
 pub const FIXED_RO: usize = RDONLY_PROG as usize;
 
 /// Every map of the object.

@@ -1,4 +1,4 @@
-//! The packet mark: identity across the host's stack.
+//! The packet mark, which carries the identity through the host's network stack.
 
 use crate::is_local;
 
@@ -10,8 +10,8 @@ impl Mark {
     const MAGIC_MASK: u32 = 0x0f00;
     const IDENTITY: u32 = 0x0f00;
 
-    /// A mark that carries an identity; none for an identity of this node alone, which 24 bits cannot tell from another.
-    /// Whoever looks then resolves the address anew, and comes to the same.
+    /// A mark with an identity. There is none for an identity that is local to this node, because 24 bits cannot hold it:
+    /// programs then look up the source address again, with the same result.
     #[inline(always)]
     #[must_use]
     pub const fn identity(identity: u32) -> Self {

@@ -1,4 +1,4 @@
-//! Values that are their bytes.
+//! Types whose values can be copied as bytes.
 #![expect(unsafe_code, reason = "the one place where map values become bytes and back")]
 
 use core::mem::{MaybeUninit, size_of};

@@ -8,7 +8,7 @@ pub const POLICY_STATIC_PREFIX: u32 = 40;
 /// All bits.
 pub const POLICY_FULL_PREFIX: u32 = 64;
 
-/// What a packet looks like to policy.
+/// The properties of a packet that policy compares.
 #[repr(C)]
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash, PartialOrd, Ord)]
 pub struct PolicyKey {
@@ -31,7 +31,7 @@ pub struct PolicyLpmKey {
 }
 layout!(PolicyLpmKey, 12, 4);
 
-/// One verdict. The higher precedence wins; deny is the highest of its tier by construction.
+/// A verdict. The higher precedence wins, and deny has the highest precedence of its tier.
 #[repr(C)]
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub struct PolicyEntry {
@@ -60,7 +60,7 @@ impl PolicyEntry {
         self.flags & Self::DENY != 0
     }
 
-    /// How many bits of protocol and port the row compares.
+    /// Number of bits of protocol and port that the entry compares.
     #[inline(always)]
     #[must_use]
     pub const fn l4_prefix(&self) -> u8 {

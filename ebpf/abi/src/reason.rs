@@ -3,7 +3,7 @@
 /// Metric reason of a packet that passed.
 pub const FORWARDED: u8 = 0;
 
-/// Metric reason of an event that found the ring buffer full. No packet was lost by it.
+/// Metric reason of an event that did not fit into the ring buffer. No packet is lost.
 pub const EVENT_LOST: u8 = 1;
 
 /// A drop code.

@@ -1,4 +1,4 @@
-//! Connection tracking: what a packet is to the flows of one endpoint.
+//! Connection tracking: finds the flow of an endpoint that a packet belongs to.
 //!
 //! An entry belongs to one end of a flow: scope OUT where the local end opened it, IN where it
 //! answered. The forward key is looked up first: at one end only one of the two can exist, because
@@ -17,14 +17,14 @@ use ebpf_abi::{ConfigCell, CtEntry, CtFlags, CtScope, FlowState, SourceFile};
 
 const FILE: SourceFile = SourceFile::Ct;
 
-/// The clock: jiffies, which the compiler of programs inlines.
+/// The clock: jiffies, because the kernel inlines this helper.
 #[inline(always)]
 pub fn now() -> u32 {
     // SAFETY: no arguments.
     (unsafe { bpf_jiffies64() } >> CT_TICK_SHIFT.load()) as u32
 }
 
-/// What an allowed packet's verdict rests on.
+/// What the verdict on an allowed packet depends on.
 #[derive(Clone, Copy)]
 pub struct Verdict {
     pub revision: u32,
@@ -33,7 +33,7 @@ pub struct Verdict {
 }
 
 impl Verdict {
-    /// The revision is read before any row: a change while we look makes what we remember stale.
+    /// The revision is read before any entry, so that a change during the lookup makes the cached verdict stale.
     #[inline(always)]
     pub fn new(set: u32, remote: u32) -> Self {
         let revision = CONFIG.get(ConfigCell::PolicyRevision as u32).map_or(0, |cell| *cell as u32);
@@ -45,11 +45,11 @@ impl Verdict {
 pub struct Flow {
     /// A [`FlowState`].
     pub state: u8,
-    /// Monitors at medium aggregation want to know of this packet.
+    /// This packet is reported to monitors at medium aggregation.
     pub report: bool,
     /// The reverse translation that the entry names.
     pub rev_nat: u16,
-    /// The verdict on an earlier packet holds.
+    /// The cached verdict on an earlier packet is still valid.
     pub decided: bool,
 }
 
@@ -101,7 +101,7 @@ fn find<F: Parse>(skb: Skb, packet: &mut Packet<F>, ingress: bool, rev_nat: u16,
                     }
                 }
             }
-            // ICMP's type is no part of the tuple, but of policy: such packets are decided one by one.
+            // The ICMP type is not part of the tuple, but policy compares it: every such packet needs its own verdict.
             // SAFETY: a live map value.
             let decided = packet.proto != F::ICMP
                 && unsafe {
@@ -115,7 +115,7 @@ fn find<F: Parse>(skb: Skb, packet: &mut Packet<F>, ingress: bool, rev_nat: u16,
     if let Some(entry) = F::ct().get_ptr_mut(packet.reverse_key(reverse)) {
         if live(entry, now) {
             if reopens(entry, packet) {
-                // The old flow's entry would take the answers of the new one for its own.
+                // Otherwise, replies of the new flow would match the entry of the old one.
                 let _ = F::ct().remove(packet.reverse_key(reverse));
             } else {
                 let report = touch(skb, entry, packet, true, false, now);
@@ -131,15 +131,15 @@ fn find<F: Parse>(skb: Skb, packet: &mut Packet<F>, ingress: bool, rev_nat: u16,
     Flow { state: FlowState::NEW, report: true, rev_nat: 0, decided: false }
 }
 
-/// Is there a live flow of this endpoint that the carried header belongs to? It travelled against
+/// Whether this endpoint has a flow to which the header in an ICMP error belongs. That packet travelled against
 /// the error, hence the opposite direction. `by_pod`: no router reports it.
 #[inline(always)]
 fn related<F: Parse>(skb: Skb, packet: &mut Packet<F>, ingress: bool, by_pod: bool, now: u32) -> bool {
     // An ICMP error's own header is 8 bytes in both families.
     let Some((saddr, daddr, sport, dport, proto)) = F::embedded(skb, packet.l4 + 8) else { return false };
-    // An error goes back to who sent the packet, and a pod reports on what was sent to it. With flows of others it would
-    // get past policy.
-    if saddr != packet.daddr() || (by_pod && daddr != packet.saddr()) {
+    // An error goes to the sender of the packet, and a pod may report only on packets sent to it. With other flows it could
+    // bypass policy.
+    if !F::equal(saddr, packet.daddr()) || (by_pod && !F::equal(daddr, packet.saddr())) {
         return false;
     }
     let (forward, reverse) = if ingress { (CtScope::OUT, CtScope::IN) } else { (CtScope::IN, CtScope::OUT) };
@@ -154,7 +154,7 @@ fn related<F: Parse>(skb: Skb, packet: &mut Packet<F>, ingress: bool, by_pod: bo
     }
 }
 
-/// What the maker of an entry knows.
+/// The values of a new entry.
 #[derive(Clone, Copy)]
 pub struct Seed {
     pub scope: u8,
@@ -162,13 +162,18 @@ pub struct Seed {
     pub rev_nat: u16,
     pub backend_id: u32,
     pub src_identity: u32,
-    /// Remembered as allowed.
+    /// The verdict to cache.
     pub verdict: Verdict,
 }
 
-/// Makes the entry of a new flow.
+/// Creates the entry of a new flow.
 #[inline(always)]
 pub fn create<F: Parse>(skb: Skb, packet: &mut Packet<F>, now: u32, seed: Seed) -> Result<(), Fault> {
+    // The connection's entry may be about to be copied. Without it, this segment would go to another backend or arrive
+    // with the backend's address, and cause a reset. A dropped segment is sent again.
+    if packet.proto == TCP && !packet.is_syn() && CONFIG.get(ConfigCell::CopyingFlows as u32) == Some(&1) {
+        return Err(fault!(CT_INSERTION_FAILED));
+    }
     let Some(scratch) = CT_SCRATCH.get_ptr_mut(0) else { return Err(fault!(CT_INSERTION_FAILED)) };
     let mut flags = seed.flags;
     let life = advance(skb, &mut flags, packet, false, seed.scope == CtScope::SERVICE);
@@ -212,7 +217,7 @@ pub fn remember<F: Parse>(packet: &mut Packet<F>, scope: u8, verdict: &Verdict) 
     }
 }
 
-/// An entry past its life is as good as none; the map's own eviction may come much later.
+/// Whether an entry has not expired. The map may evict expired entries much later.
 #[inline(always)]
 pub fn live(entry: *mut CtEntry, now: u32) -> bool {
     // SAFETY: a non-null map value, valid while the program runs.
@@ -226,7 +231,7 @@ pub fn reopens<F: Parse>(entry: *mut CtEntry, packet: &Packet<F>) -> bool {
     packet.is_syn() && unsafe { (*entry).flags } & CtFlags::CLOSED != 0
 }
 
-/// Accounts a packet of a known flow; true when monitors should hear of it. `one_sided` entries
+/// Counts a packet of a known flow. Returns whether to report it to monitors. `one_sided` entries
 /// see the opening side only, so its FIN ends them.
 #[inline(always)]
 pub fn touch<F: Parse>(
@@ -244,7 +249,7 @@ pub fn touch<F: Parse>(
     let was_closed = entry.flags & CtFlags::CLOSED == CtFlags::CLOSED;
     let mut flags = entry.flags;
     let life = now + advance(skb, &mut flags, packet, reply, one_sided);
-    // Equal values are not written again: a clean cache line is shared, a dirty one is not.
+    // Equal values are not written again, because CPUs can share a cache line only while it is clean.
     if flags != entry.flags {
         entry.flags = flags;
     }
@@ -267,7 +272,7 @@ pub fn touch<F: Parse>(
     false
 }
 
-/// Moves the TCP state and says how long the flow may now stay silent.
+/// Updates the TCP state and returns the new timeout of the flow.
 #[inline(always)]
 fn advance<F: Parse>(skb: Skb, flags: &mut u16, packet: &Packet<F>, reply: bool, one_sided: bool) -> u32 {
     if packet.proto != TCP {

@@ -1,8 +1,8 @@
-//! The last steps to a local pod: its own conntrack, its ingress policy, its door.
+//! Delivery to a local pod: its conntrack entry, its ingress policy, and the redirect to its interface.
 
 use crate::{
     ct::{self, Seed, Verdict},
-    event::{self, Scene},
+    event::{self, TraceContext},
     fault::{Fault, fault},
     lb, metrics,
     nat::{self, Rewrite},
@@ -16,28 +16,28 @@ use ebpf_abi::{CtFlags, CtScope, Direction, Endpoint, EndpointFlags, FORWARDED, 
 
 const FILE: SourceFile = SourceFile::Deliver;
 
-/// Conntrack and policy of the receiving pod; rewrites a service's reply. True: monitors want to know.
+/// Conntrack and policy of the receiving pod; rewrites replies of services. Returns whether to report to monitors.
 #[inline(always)]
 pub fn admit<F: Parse + Rewrite>(
     skb: Skb,
-    scene: &mut Scene,
+    trace: &mut TraceContext,
     packet: &mut Packet<F>,
     endpoint: &Endpoint,
     source: u32,
     from_tunnel: bool,
     now: u32,
 ) -> Result<bool, Fault> {
-    scene.direction = Direction::INGRESS;
-    scene.dst_identity = endpoint.identity;
-    scene.to_endpoint = endpoint.id;
+    trace.direction = Direction::INGRESS;
+    trace.dst_identity = endpoint.identity;
+    trace.to_endpoint = endpoint.id;
     if endpoint.flags & EndpointFlags::LOCKDOWN != 0 {
         return Err(fault!(ENDPOINT_NOT_READY));
     }
     let verdict = Verdict::new(endpoint.identity, source);
     let flow = ct::lookup(skb, packet, true, 0, &verdict, now);
-    scene.state = flow.state;
+    trace.state = flow.state;
     if flow.is_forward() {
-        policy::enforce(skb, scene, packet, &flow, CtScope::IN, &verdict)?;
+        policy::enforce(skb, trace, packet, &flow, CtScope::IN, &verdict)?;
         if flow.is_new() {
             let flags = if from_tunnel { CtFlags::FROM_TUNNEL } else { 0 };
             let seed = Seed { scope: CtScope::IN, flags, rev_nat: 0, backend_id: 0, src_identity: source, verdict };
@@ -56,22 +56,22 @@ pub fn admit<F: Parse + Rewrite>(
 #[inline(always)]
 pub fn local<F: Parse + Rewrite>(
     skb: Skb,
-    scene: &mut Scene,
+    trace: &mut TraceContext,
     packet: &mut Packet<F>,
     endpoint: &Endpoint,
     source: u32,
     from_tunnel: bool,
     now: u32,
 ) -> Result<i32, Fault> {
-    let report = admit(skb, scene, packet, endpoint, source, from_tunnel, now)?;
-    enter(skb, scene, packet, endpoint, report)
+    let report = admit(skb, trace, packet, endpoint, source, from_tunnel, now)?;
+    enter(skb, trace, packet, endpoint, report)
 }
 
-/// One hop less, new MACs, over to the pod's own side of the veth.
+/// Decrements the hop limit, sets the MAC addresses, and redirects to the pod's side of the veth.
 #[inline(always)]
 pub fn enter<F: Parse + Rewrite>(
     skb: Skb,
-    scene: &Scene,
+    trace: &TraceContext,
     packet: &mut Packet<F>,
     endpoint: &Endpoint,
     report: bool,
@@ -82,7 +82,7 @@ pub fn enter<F: Parse + Rewrite>(
     packet.dirty = true;
     nat::flush(skb, packet)?;
     nat::write_macs(skb, endpoint)?;
-    event::handed_on(skb, scene, TracePoint::TO_LXC, report);
-    // SAFETY: plain numbers; this is an ingress hook.
+    event::handed_on(skb, trace, TracePoint::TO_LXC, report);
+    // SAFETY: the arguments are numbers; this is an ingress hook.
     Ok(unsafe { bpf_redirect_peer(endpoint.ifindex, 0) } as i32)
 }

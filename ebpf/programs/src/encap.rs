@@ -1,4 +1,4 @@
-//! Into the overlay: VXLAN with the sender's identity as VNI.
+//! Sends packets to other nodes: VXLAN with the sender's identity as VNI.
 
 use crate::{
     family::Family,
@@ -36,21 +36,21 @@ pub fn send(skb: Skb, tunnel: u32, identity: u32) -> Result<i32, Fault> {
 pub fn received<F: Family>(skb: Skb) -> Result<u32, Fault> {
     match key(skb.0) {
         NO_KEY => Err(fault!(NO_TUNNEL_KEY)),
-        // A host is `host` to its own pods only; 0 is no identity.
+        // A host has the identity `host` only for its own pods; 0 is not an identity.
         reserved::HOST | reserved::UNKNOWN => Err(fault!(INVALID_IDENTITY)),
         reserved::WORLD => Ok(F::world()),
         identity => Ok(identity),
     }
 }
 
-/// Out of line for its frame: the walks need the stack.
+/// Not inlined, because the callers need their stack.
 #[inline(never)]
 fn set_key(skb: *mut __sk_buff, tunnel: u32, vni: u32) -> i32 {
     // SAFETY: integers only, zero is a valid value.
     let mut key: bpf_tunnel_key = unsafe { core::mem::zeroed() };
     key.tunnel_id = vni;
     key.tunnel_ttl = TTL;
-    // The helper wants this address, unlike every other, in host order.
+    // The helper expects this address in host order, unlike all others.
     key.__bindgen_anon_1.remote_ipv4 = u32::from_be(tunnel);
     // SAFETY: the key is at least KEY_BYTES long.
     unsafe { bpf_skb_set_tunnel_key(skb, &raw mut key, KEY_BYTES, u64::from(BPF_F_ZERO_CSUM_TX)) as i32 }
@@ -65,12 +65,12 @@ fn key(skb: *mut __sk_buff) -> u32 {
     if unsafe { bpf_skb_get_tunnel_key(skb, &raw mut key, KEY_BYTES, 0) } == 0 { key.tunnel_id } else { NO_KEY }
 }
 
-/// What the wire says: one world, and a node seen from afar.
+/// The identity as other nodes know it: a single world, and remote-node for a host.
 #[inline(always)]
 fn to_wire(identity: u32) -> u32 {
     match identity {
         reserved::WORLD_IPV4 | reserved::WORLD_IPV6 => reserved::WORLD,
-        // A range of the world, as this node alone numbers it.
+        // The identity of a CIDR, which is local to this node.
         local if is_local(local) => reserved::WORLD,
         reserved::HOST => reserved::REMOTE_NODE,
         other => other,

@@ -1,4 +1,4 @@
-//! Records for monitors. Nothing is written, and nothing but one array cell is read, while nobody listens.
+//! Events for monitors. While none is connected, the programs read one array element and write nothing.
 
 use crate::{
     fault::Fault,
@@ -17,8 +17,8 @@ use ebpf_abi::{
     CAPTURE_BYTES, ConfigCell, Direction, EVENT_LOST, Event, EventFlags, EventKind, FlowState, MonitorLevel,
 };
 
-/// Where a walk stands: what every event of it says.
-pub struct Scene {
+/// The values that all events of a packet have in common.
+pub struct TraceContext {
     pub src_identity: u32,
     pub dst_identity: u32,
     pub endpoint: u16,
@@ -27,11 +27,11 @@ pub struct Scene {
     /// A [`FlowState`].
     pub state: u8,
     pub v6: bool,
-    /// 0: nobody listens; else the aggregation level plus one.
+    /// 0: no monitor is connected. Otherwise the aggregation level plus one.
     monitor: u8,
 }
 
-impl Scene {
+impl TraceContext {
     #[inline(always)]
     pub fn new(direction: u8, v6: bool) -> Self {
         let monitor = CONFIG.get(ConfigCell::Monitor as u32).map_or(0, |cell| *cell as u8);
@@ -48,7 +48,7 @@ impl Scene {
     }
 }
 
-/// What distinguishes one event of a scene from the others.
+/// What distinguishes one event of a trace from the others.
 struct Detail {
     kind: u8,
     code: u8,
@@ -60,37 +60,37 @@ struct Detail {
     file: u8,
 }
 
-/// A packet enters the node's programs; left out from level low on.
+/// A packet enters the node's programs. Not reported from level low on.
 #[inline(always)]
-pub fn entered(skb: Skb, scene: &Scene, point: u8) {
-    if scene.monitor == MonitorLevel::None as u8 + 1 {
-        trace(skb, scene, point);
+pub fn entered(skb: Skb, trace: &TraceContext, point: u8) {
+    if trace.monitor == MonitorLevel::None as u8 + 1 {
+        emit_trace(skb, trace, point);
     }
 }
 
-/// A packet is handed on. From level medium on only when conntrack reports it.
+/// A packet is forwarded. From level medium on, reported only when conntrack says so.
 #[inline(always)]
-pub fn handed_on(skb: Skb, scene: &Scene, point: u8, report: bool) {
-    if scene.monitor != 0 && (report || scene.monitor <= MonitorLevel::Low as u8 + 1) {
-        trace(skb, scene, point);
+pub fn handed_on(skb: Skb, trace: &TraceContext, point: u8, report: bool) {
+    if trace.monitor != 0 && (report || trace.monitor <= MonitorLevel::Low as u8 + 1) {
+        emit_trace(skb, trace, point);
     }
 }
 
 #[inline(always)]
-fn trace(skb: Skb, scene: &Scene, point: u8) {
+fn emit_trace(skb: Skb, trace: &TraceContext, point: u8) {
     emit(
         skb.0,
-        scene,
+        trace,
         &Detail { kind: EventKind::TRACE, code: point, matched: 0, flags: 0, verdict: 0, dport: 0, line: 0, file: 0 },
     );
 }
 
 #[inline(always)]
-pub fn dropped(skb: Skb, scene: &Scene, fault: Fault) {
-    if scene.monitor != 0 {
+pub fn dropped(skb: Skb, trace: &TraceContext, fault: Fault) {
+    if trace.monitor != 0 {
         emit(
             skb.0,
-            scene,
+            trace,
             &Detail {
                 kind: EventKind::DROP,
                 code: fault.code(),
@@ -105,10 +105,18 @@ pub fn dropped(skb: Skb, scene: &Scene, fault: Fault) {
     }
 }
 
-/// Policy decided.
+/// A policy verdict.
 #[inline(always)]
-pub fn verdict(skb: Skb, scene: &Scene, fault: Option<Fault>, matched: u8, audited: bool, proto: u8, dport: u16) {
-    if scene.monitor != 0 {
+pub fn verdict(
+    skb: Skb,
+    trace: &TraceContext,
+    fault: Option<Fault>,
+    matched: u8,
+    audited: bool,
+    proto: u8,
+    dport: u16,
+) {
+    if trace.monitor != 0 {
         let flags = if audited { EventFlags::AUDITED } else { 0 };
         let verdict = match fault {
             Some(fault) => -i32::from(fault.code()),
@@ -116,20 +124,20 @@ pub fn verdict(skb: Skb, scene: &Scene, fault: Option<Fault>, matched: u8, audit
         };
         emit(
             skb.0,
-            scene,
+            trace,
             &Detail { kind: EventKind::VERDICT, code: proto, matched, flags, verdict, dport, line: 0, file: 0 },
         );
     }
 }
 
-/// Out of line: the walks stay small, and this costs nothing until it is called.
+/// Not inlined: the callers stay small, and this costs nothing until it is called.
 #[inline(never)]
-fn emit(skb: *mut __sk_buff, scene: &Scene, detail: &Detail) -> i32 {
+fn emit(skb: *mut __sk_buff, trace: &TraceContext, detail: &Detail) -> i32 {
     // SAFETY: the ring is one of maps, the size a constant; a null result is checked.
     let event =
         unsafe { bpf_ringbuf_reserve((&raw const EVENTS) as *mut c_void, size_of::<Event>() as u64, 0) } as *mut Event;
     if event.is_null() {
-        metrics::count(EVENT_LOST, scene.direction, Skb(skb).len());
+        metrics::count(EVENT_LOST, trace.direction, Skb(skb).len());
         return 0;
     }
     let skb = Skb(skb);
@@ -143,18 +151,18 @@ fn emit(skb: *mut __sk_buff, scene: &Scene, detail: &Detail) -> i32 {
         (*event).time = bpf_ktime_get_ns();
         (*event).kind = detail.kind;
         (*event).code = detail.code;
-        (*event).endpoint = scene.endpoint;
+        (*event).endpoint = trace.endpoint;
         (*event).hash = bpf_get_hash_recalc(skb.0);
         (*event).len = len;
-        (*event).to_endpoint = scene.to_endpoint;
-        (*event).src_identity = scene.src_identity;
-        (*event).dst_identity = scene.dst_identity;
+        (*event).to_endpoint = trace.to_endpoint;
+        (*event).src_identity = trace.src_identity;
+        (*event).dst_identity = trace.dst_identity;
         (*event).ifindex = skb.ifindex();
         (*event).verdict = detail.verdict;
-        (*event).state = scene.state;
+        (*event).state = trace.state;
         (*event).flags = detail.flags
-            | if scene.v6 { EventFlags::IPV6 } else { 0 }
-            | if scene.direction == Direction::EGRESS { EventFlags::EGRESS } else { 0 };
+            | if trace.v6 { EventFlags::IPV6 } else { 0 }
+            | if trace.direction == Direction::EGRESS { EventFlags::EGRESS } else { 0 };
         (*event).matched = detail.matched;
         (*event).file = detail.file;
         (*event).line = detail.line;
@@ -164,7 +172,7 @@ fn emit(skb: *mut __sk_buff, scene: &Scene, detail: &Detail) -> i32 {
         {
             (*event).captured = captured as u16;
         }
-        // A wake-up costs thirty packets; the reader polls while somebody listens.
+        // A wake-up costs as much as thirty packets, so the reader polls while a monitor is connected.
         bpf_ringbuf_submit(event as *mut c_void, u64::from(BPF_RB_NO_WAKEUP));
     }
     0

@@ -1,45 +1,34 @@
-//! What differs between IPv4 and IPv6: headers, maps and a few constants.
+//! What differs between IPv4 and IPv6: headers, addresses and a few constants. Their maps: `family_maps`.
 
-use crate::{
-    globals::{DUAL_STACK, LOOPBACK4, LOOPBACK6, POD_MASK4, POD_MASK6, POD_NET4, POD_NET6, ROUTER4, ROUTER6},
-    maps::{self, Backends, Ct, Endpoints, Ipcache, IpcacheLpm, ReverseNats, Services},
-    packet::Packet,
-};
-use ebpf_abi::{Addr4, Addr6, CtKey, Endpoint, ServiceKey, reserved};
+use crate::globals::{DUAL_STACK, LOOPBACK4, LOOPBACK6, POD_MASK4, POD_MASK6, POD_NET4, POD_NET6, ROUTER4, ROUTER6};
+use ebpf_abi::{Addr4, Addr6, Endpoint, reserved};
 
 /// Length of an Ethernet header.
 pub const ETH: u32 = 14;
 
 pub trait Family: Copy + 'static {
-    type Addr: Copy + PartialEq;
+    type Addr: Copy;
     /// The fixed IP header.
     type Header: Copy;
     const V6: bool;
     const ETHERTYPE: u16;
     const ICMP: u8;
-    /// What an endpoint without an address of this family has.
-    const NONE: Self::Addr;
 
-    /// This CPU's place for a packet.
-    fn packet() -> Option<*mut Packet<Self>>;
-    fn endpoints() -> &'static Endpoints<Self::Addr>;
-    fn ipcache() -> &'static Ipcache<Self::Addr>;
-    fn ipcache_lpm() -> &'static IpcacheLpm<Self::Addr>;
-    fn ct() -> &'static Ct<CtKey<Self::Addr>>;
-    fn services() -> &'static Services<ServiceKey<Self::Addr>>;
-    fn backends() -> &'static Backends<Self::Addr>;
-    fn reverse_nats() -> &'static ReverseNats<Self::Addr>;
     fn saddr(header: &Self::Header) -> Self::Addr;
     fn daddr(header: &Self::Header) -> Self::Addr;
     /// The address this endpoint may send from.
     fn own(endpoint: &Endpoint) -> Self::Addr;
     fn router() -> Self::Addr;
     fn loopback() -> Self::Addr;
-    /// Whether the address lies in the node's pod CIDR; `None`: nobody said which that is.
+    /// Whether the address is in the node's pod CIDR; `None` if that is unknown.
     fn in_pod_cidr(addr: &Self::Addr) -> Option<bool>;
-    /// Identity of an address nobody claims.
+    /// Identity of an address that is not in the ipcache.
     fn world() -> u32;
-    /// Link-local, multicast or broadcast: never routed, so only the other end of the link hears it.
+    /// Whether two addresses are equal. `==` on arrays costs twice as much, because it first combines them into wider words.
+    fn equal(one: Self::Addr, other: Self::Addr) -> bool;
+    /// Whether an endpoint's address means that it has none of this family.
+    fn is_none(addr: &Self::Addr) -> bool;
+    /// Link-local, multicast or broadcast: never routed, so only the other end of the link receives it.
     fn on_link(addr: &Self::Addr) -> bool;
     /// Link-local or unspecified: what a host uses before it has an address.
     fn unbound(addr: &Self::Addr) -> bool;
@@ -76,52 +65,12 @@ pub struct V4;
 #[derive(Clone, Copy)]
 pub struct V6;
 
-macro_rules! map_accessors {
-    ($addr:ty, $endpoints:ident, $ipcache:ident, $lpm:ident, $ct:ident, $services:ident, $backends:ident, $reverse:ident, $packet:ident) => {
-        #[inline(always)]
-        fn packet() -> Option<*mut Packet<Self>> {
-            maps::$packet.get_ptr_mut(0)
-        }
-        #[inline(always)]
-        fn endpoints() -> &'static Endpoints<$addr> {
-            &maps::$endpoints
-        }
-        #[inline(always)]
-        fn ipcache() -> &'static Ipcache<$addr> {
-            &maps::$ipcache
-        }
-        #[inline(always)]
-        fn ipcache_lpm() -> &'static IpcacheLpm<$addr> {
-            &maps::$lpm
-        }
-        #[inline(always)]
-        fn ct() -> &'static Ct<CtKey<$addr>> {
-            &maps::$ct
-        }
-        #[inline(always)]
-        fn services() -> &'static Services<ServiceKey<$addr>> {
-            &maps::$services
-        }
-        #[inline(always)]
-        fn backends() -> &'static Backends<$addr> {
-            &maps::$backends
-        }
-        #[inline(always)]
-        fn reverse_nats() -> &'static ReverseNats<$addr> {
-            &maps::$reverse
-        }
-    };
-}
-
 impl Family for V4 {
     type Addr = Addr4;
     type Header = Header4;
     const V6: bool = false;
     const ETHERTYPE: u16 = 0x0800;
     const ICMP: u8 = 1;
-    const NONE: Addr4 = 0;
-
-    map_accessors!(Addr4, ENDPOINTS4, IPCACHE4, IPCACHE_LPM4, CT4, SERVICES4, BACKENDS4, REVERSE_NAT4, PACKET4);
 
     #[inline(always)]
     fn saddr(header: &Header4) -> Addr4 {
@@ -153,6 +102,14 @@ impl Family for V4 {
         if mask == 0 { None } else { Some(*addr & mask == POD_NET4.load()) }
     }
     #[inline(always)]
+    fn equal(one: Addr4, other: Addr4) -> bool {
+        one == other
+    }
+    #[inline(always)]
+    fn is_none(addr: &Addr4) -> bool {
+        *addr == 0
+    }
+    #[inline(always)]
     fn on_link(addr: &Addr4) -> bool {
         // 240.0.0.0/4, which some networks use, is routed.
         u32::from_be(*addr) >> 28 == 0xe || *addr == u32::MAX
@@ -169,9 +126,6 @@ impl Family for V6 {
     const V6: bool = true;
     const ETHERTYPE: u16 = 0x86dd;
     const ICMP: u8 = 58;
-    const NONE: Addr6 = [0; 4];
-
-    map_accessors!(Addr6, ENDPOINTS6, IPCACHE6, IPCACHE_LPM6, CT6, SERVICES6, BACKENDS6, REVERSE_NAT6, PACKET6);
 
     #[inline(always)]
     fn saddr(header: &Header6) -> Addr6 {
@@ -208,6 +162,16 @@ impl Family for V6 {
             | ((addr[2] & mask[2]) ^ net[2])
             | ((addr[3] & mask[3]) ^ net[3]);
         Some(differs == 0)
+    }
+    #[inline(always)]
+    fn equal(one: Addr6, other: Addr6) -> bool {
+        // Neighbours differ in the last word.
+        one[3] == other[3] && (one[0] ^ other[0]) | (one[1] ^ other[1]) | (one[2] ^ other[2]) == 0
+    }
+    #[inline(always)]
+    fn is_none(addr: &Addr6) -> bool {
+        // Nobody has an address in ::/32: it is reserved (RFC 4291).
+        addr[0] == 0
     }
     #[inline(always)]
     fn on_link(addr: &Addr6) -> bool {

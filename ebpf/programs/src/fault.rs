@@ -1,13 +1,9 @@
-//! Why a walk ended badly, and what is done about it.
+//! Why a packet is dropped, and where in the source that was decided.
 
-use crate::{
-    event::{self, Scene},
-    metrics,
-    skb::{ACT_SHOT, Skb},
-};
+use crate::skb::Skb;
 use ebpf_abi::{Reason, SourceFile};
 
-/// Reason, file and line in one register: an error path costs one constant load.
+/// Reason, file and line in one register, so that an error path costs only one constant load.
 #[derive(Clone, Copy)]
 pub struct Fault(u32);
 
@@ -15,6 +11,12 @@ impl Fault {
     #[inline(always)]
     pub const fn new(reason: Reason, file: SourceFile, line: u32) -> Self {
         Self(reason.0 as u32 | (file as u32) << 8 | (line & 0xffff) << 16)
+    }
+
+    /// The same fault, but the verifier no longer knows it: see [`Skb::forget`].
+    #[inline(always)]
+    pub fn forget(self, skb: Skb) -> Self {
+        Self(skb.forget(self.0))
     }
 
     #[inline(always)]
@@ -40,12 +42,3 @@ macro_rules! fault {
     };
 }
 pub(crate) use fault;
-
-/// Counts, reports and drops.
-#[inline(always)]
-pub fn drop_packet(skb: Skb, scene: &Scene, fault: Fault) -> i32 {
-    let fault = Fault(skb.forget(fault.0));
-    metrics::count(fault.code(), scene.direction, skb.len());
-    event::dropped(skb, scene, fault);
-    ACT_SHOT
-}

@@ -1,4 +1,4 @@
-//! Values fixed for the life of a loaded program. The verifier sees constants and removes dead branches.
+//! Values that are fixed when a program is loaded. The verifier treats them as constants and removes dead branches.
 
 use aya_ebpf::Global;
 
@@ -25,7 +25,7 @@ globals! {
     /// Sources that a pod sees when a service leads it back to itself.
     LOOPBACK4: u32 = 0;
     LOOPBACK6: [u32; 4] = [0; 4];
-    /// 1: strangers are world-ipv4 or world-ipv6; 0: world.
+    /// 1: unknown addresses have the identity world-ipv4 or world-ipv6; 0: world.
     DUAL_STACK: u8 = 1;
     /// Jiffies to conntrack ticks, and the lives of its entries in ticks; 0 would end flows at once.
     CT_TICK_SHIFT: u32 = 8;
@@ -33,7 +33,7 @@ globals! {
     CT_SYN: u32 = 60;
     CT_CLOSE: u32 = 10;
     CT_ANY: u32 = 60;
-    /// How often a quiet flow is reported to monitors.
+    /// Interval at which a flow without new TCP flags is reported to monitors.
     CT_REPORT: u32 = 5;
     /// 1: policy verdicts are reported, not enforced.
     AUDIT: u8 = 0;

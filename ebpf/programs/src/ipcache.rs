@@ -1,13 +1,13 @@
-//! Who an address is: exact rows first (four times cheaper), CIDRs after.
+//! Finds the identity of an address: first in the exact entries, which cost a quarter, then in the CIDRs.
 
-use crate::family::Family;
+use crate::family_maps::FamilyMaps;
 use aya_ebpf::helpers::generated::bpf_map_lookup_elem;
 use core::ffi::c_void;
 use ebpf_abi::{IpcacheEntry, LpmKey};
 
-/// Identity and tunnel endpoint of an address; a stranger is the world.
+/// Identity and tunnel endpoint of an address. Unknown addresses belong to the world.
 #[inline(always)]
-pub fn resolve<F: Family>(addr: &F::Addr) -> IpcacheEntry {
+pub fn resolve<F: FamilyMaps>(addr: &F::Addr) -> IpcacheEntry {
     // SAFETY: the value is copied before any other map operation.
     if let Some(entry) = unsafe { F::ipcache().get(addr) } {
         return *entry;

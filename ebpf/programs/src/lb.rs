@@ -1,7 +1,8 @@
-//! ClusterIP services, packet by packet.
+//! Translates packets to ClusterIP services.
 
 use crate::{
     ct::{self, Seed, Verdict},
+    family_maps::FamilyMaps,
     fault::{Fault, fault},
     nat::{self, Rewrite, Side},
     packet::{Packet, TCP, UDP},
@@ -13,15 +14,15 @@ use ebpf_abi::{Backend, BackendState, CtScope, ServiceEntry, ServiceKey, SourceF
 
 const FILE: SourceFile = SourceFile::Lb;
 
-/// What the translation means for the rest of the walk.
+/// The result of the translation.
 pub struct Translation {
-    /// 0: the destination is no service.
+    /// 0: the destination is not a service.
     pub rev_nat: u16,
     /// The backend is the client itself.
     pub hairpin: bool,
 }
 
-/// Turns a ClusterIP into a backend.
+/// Replaces a ClusterIP by a backend.
 #[inline(always)]
 pub fn translate<F: Parse + Rewrite>(skb: Skb, packet: &mut Packet<F>, now: u32) -> Result<Translation, Fault> {
     if F::in_pod_cidr(&packet.daddr()) == Some(true) {
@@ -44,7 +45,7 @@ pub fn translate<F: Parse + Rewrite>(skb: Skb, packet: &mut Packet<F>, now: u32)
         Some(backend) => backend,
         None => choose(skb, packet, &mut key, &service, now)?,
     };
-    let hairpin = backend.addr == packet.saddr();
+    let hairpin = F::equal(backend.addr, packet.saddr());
     nat::rewrite(skb, packet, Side::Destination, backend.addr, backend.port)?;
     if hairpin {
         let port = packet.sport;
@@ -53,7 +54,7 @@ pub fn translate<F: Parse + Rewrite>(skb: Skb, packet: &mut Packet<F>, now: u32)
     Ok(Translation { rev_nat: service.rev_nat, hairpin })
 }
 
-/// The backend this flow was given, if it still exists and may go on.
+/// The backend of this flow, if it still exists and may be used.
 #[inline(always)]
 fn remembered<F: Parse>(
     skb: Skb,
@@ -69,7 +70,7 @@ fn remembered<F: Parse>(
     }
     // SAFETY: the value is copied at once.
     let backend = *unsafe { F::backends().get(id) }?;
-    // A draining backend keeps its flows and gets no new ones.
+    // A terminating backend keeps its flows but gets no new ones.
     if backend.state != BackendState::ACTIVE && packet.is_syn() {
         return None;
     }
@@ -77,7 +78,7 @@ fn remembered<F: Parse>(
     Some(backend)
 }
 
-/// A random slot; the choice is remembered.
+/// Chooses a random slot and stores the choice.
 #[inline(always)]
 fn choose<F: Parse>(
     skb: Skb,
@@ -103,10 +104,10 @@ fn choose<F: Parse>(
     Ok(backend)
 }
 
-/// Gives a reply the service's address as its source.
+/// Replaces the source of a reply by the service's address.
 #[inline(always)]
-pub fn untranslate<F: Rewrite>(skb: Skb, packet: &mut Packet<F>, rev_nat: u16) -> Result<(), Fault> {
-    // SAFETY: the value is copied at once. A service that is gone leaves the reply as it is.
+pub fn untranslate<F: FamilyMaps + Rewrite>(skb: Skb, packet: &mut Packet<F>, rev_nat: u16) -> Result<(), Fault> {
+    // SAFETY: the value is copied at once. If the service is gone, the reply is not changed.
     let Some(original) = (unsafe { F::reverse_nats().get(rev_nat) }) else { return Ok(()) };
     let original = *original;
     if packet.proto == TCP || packet.proto == UDP {

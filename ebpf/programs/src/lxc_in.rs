@@ -1,12 +1,15 @@
-//! Everything a pod sends (ingress of its host veth).
+//! Handles all packets from a pod (ingress of its host veth).
 
 use crate::{
     ct::{self, Seed, Verdict},
-    deliver, encap,
-    event::{self, Scene},
-    family::{Family, V4, V6},
-    fault::{Fault, drop_packet, fault},
+    deliver,
+    drop_packet::drop_packet,
+    encap,
+    event::{self, TraceContext},
+    family::Family,
+    fault::{Fault, fault},
     globals::TUNNEL_PORT,
+    hook::hook,
     ipcache, lb,
     maps::IFACES,
     metrics,
@@ -16,90 +19,66 @@ use crate::{
     policy,
     skb::{ACT_OK, Skb},
 };
-use aya_ebpf::{bindings::__sk_buff, macros::classifier, programs::TcContext};
 use ebpf_abi::{
     CtFlags, CtScope, Direction, Endpoint, EndpointFlags, FORWARDED, FlowState, Mark, SourceFile, TracePoint, reserved,
 };
 
 const FILE: SourceFile = SourceFile::LxcIn;
 const ETHERTYPE_ARP: u16 = 0x0806;
-/// Below this an EtherType is a length.
+/// Smaller values are lengths, not EtherTypes.
 const ETHERTYPE_MIN: u16 = 0x0600;
 
-#[classifier]
-pub fn lxc_in(ctx: TcContext) -> i32 {
-    let skb = Skb(ctx.skb.skb);
-    match skb.ethertype() {
-        V4::ETHERTYPE => run4(skb.0),
-        V6::ETHERTYPE => run6(skb.0),
-        ETHERTYPE_ARP => ACT_OK,
-        other => {
-            let fault = if other < ETHERTYPE_MIN { fault!(UNSUPPORTED_L2) } else { fault!(UNSUPPORTED_L3) };
-            drop_packet(skb, &Scene::new(Direction::EGRESS, false), fault)
-        }
-    }
-}
+hook!(lxc_in, Direction::EGRESS, other);
 
-// A frame for each family: together they would exceed the stack.
-#[inline(never)]
-fn run4(skb: *mut __sk_buff) -> i32 {
-    run::<V4>(Skb(skb))
-}
-
-#[inline(never)]
-fn run6(skb: *mut __sk_buff) -> i32 {
-    run::<V6>(Skb(skb))
-}
-
+/// ARP passes, because the pod needs it to find its gateway.
 #[inline(always)]
-fn run<F: Parse + Rewrite>(skb: Skb) -> i32 {
-    let mut scene = Scene::new(Direction::EGRESS, F::V6);
-    // SAFETY: the row is replaced, not rewritten, and lives until the program ends.
-    let Some(me) = (unsafe { IFACES.get(skb.ifindex()) }) else {
-        return drop_packet(skb, &scene, fault!(ENDPOINT_NOT_READY));
+fn other(skb: Skb, ethertype: u16) -> i32 {
+    let fault = match ethertype {
+        ETHERTYPE_ARP => return ACT_OK,
+        length if length < ETHERTYPE_MIN => fault!(UNSUPPORTED_L2),
+        _ => fault!(UNSUPPORTED_L3),
     };
-    scene.src_identity = me.identity;
-    scene.endpoint = me.id;
-    match walk::<F>(skb, &mut scene, me) {
-        Ok(action) => action,
-        Err(fault) => drop_packet(skb, &scene, fault),
-    }
+    drop_packet(skb, &TraceContext::new(Direction::EGRESS, false), fault)
 }
 
 #[inline(always)]
-fn walk<F: Parse + Rewrite>(skb: Skb, scene: &mut Scene, me: &Endpoint) -> Result<i32, Fault> {
-    event::entered(skb, scene, TracePoint::FROM_LXC);
+fn walk<F: Parse + Rewrite>(skb: Skb, trace: &mut TraceContext) -> Result<i32, Fault> {
+    // SAFETY: the row is replaced, not rewritten, and lives until the program ends.
+    let Some(me) = (unsafe { IFACES.get(skb.ifindex()) }) else { return Err(fault!(ENDPOINT_NOT_READY)) };
+    trace.src_identity = me.identity;
+    trace.endpoint = me.id;
+    event::entered(skb, trace, TracePoint::FROM_LXC);
     if me.flags & EndpointFlags::LOCKDOWN != 0 {
         return Err(fault!(ENDPOINT_NOT_READY));
     }
-    // No address would also be the one that everybody has before the first.
-    if F::own(me) == F::NONE {
+    // An endpoint without an address must not match the unspecified address.
+    if F::is_none(&F::own(me)) {
         return Err(fault!(UNSUPPORTED_L3));
     }
     let packet = F::parse(skb)?;
-    // On its own link a pod may also speak from the addresses that every host has there.
-    if packet.saddr() != F::own(me) && !(F::unbound(&packet.saddr()) && F::on_link(&packet.daddr())) {
+    // On its own link, a pod may also use the source addresses that every host has there.
+    if !F::equal(packet.saddr(), F::own(me)) && !(F::unbound(&packet.saddr()) && F::on_link(&packet.daddr())) {
         return Err(fault!(INVALID_SOURCE_IP));
     }
-    // The node would take its routes from a pod.
+    // Otherwise, a pod could change the node's routes.
     if packet.icmp == Icmp::Router {
         return Err(fault!(UNKNOWN_ICMP6_TYPE));
     }
-    // All that passes without policy: nothing else could be sent without it.
-    if packet.icmp == Icmp::Neighbour && (F::on_link(&packet.daddr()) || packet.daddr() == F::router()) {
+    // Only this passes without policy, because a pod needs it to send anything else.
+    if packet.icmp == Icmp::Neighbour && (F::on_link(&packet.daddr()) || F::equal(packet.daddr(), F::router())) {
         return Ok(ACT_OK);
     }
     let now = ct::now();
-    if packet.daddr() == F::loopback() {
-        if let Some(action) = hairpin_reply(skb, scene, packet, me, now)? {
+    if F::equal(packet.daddr(), F::loopback()) {
+        if let Some(action) = hairpin_reply(skb, trace, packet, me, now)? {
             return Ok(action);
         }
     }
     let service = lb::translate(skb, packet, now)?;
     if service.hairpin {
-        return hairpin(skb, scene, packet, me, service.rev_nat, now);
+        return hairpin(skb, trace, packet, me, service.rev_nat, now);
     }
-    // Looked at here because a service may lead to the port.
+    // Checked after the translation, because a service may lead to this port.
     if packet.proto == UDP && packet.dport == TUNNEL_PORT.load().to_be() {
         return Err(fault!(ENCAP_PROHIBITED));
     }
@@ -117,12 +96,12 @@ fn walk<F: Parse + Rewrite>(skb: Skb, scene: &mut Scene, me: &Endpoint) -> Resul
             (entry.identity, entry.tunnel)
         }
     };
-    scene.dst_identity = identity;
+    trace.dst_identity = identity;
     let verdict = Verdict::new(me.identity, identity);
     let flow = ct::lookup(skb, packet, false, service.rev_nat, &verdict, now);
-    scene.state = flow.state;
+    trace.state = flow.state;
     if flow.is_forward() {
-        policy::enforce(skb, scene, packet, &flow, CtScope::OUT, &verdict)?;
+        policy::enforce(skb, trace, packet, &flow, CtScope::OUT, &verdict)?;
         if flow.is_new() {
             let seed = Seed {
                 scope: CtScope::OUT,
@@ -137,41 +116,41 @@ fn walk<F: Parse + Rewrite>(skb: Skb, scene: &mut Scene, me: &Endpoint) -> Resul
     }
     metrics::count(FORWARDED, Direction::EGRESS, packet.len);
     if let Some(endpoint) = local {
-        return deliver::local(skb, scene, packet, endpoint, me.identity, false, now);
+        return deliver::local(skb, trace, packet, endpoint, me.identity, false, now);
     }
     nat::flush(skb, packet)?;
     if tunnel != 0 {
-        event::handed_on(skb, scene, TracePoint::TO_OVERLAY, flow.report);
+        event::handed_on(skb, trace, TracePoint::TO_OVERLAY, flow.report);
         return encap::send(skb, tunnel, me.identity);
     }
     let point = if identity == reserved::HOST { TracePoint::TO_HOST } else { TracePoint::TO_STACK };
-    event::handed_on(skb, scene, point, flow.report);
+    event::handed_on(skb, trace, point, flow.report);
     skb.set_mark(Mark::identity(me.identity).0);
     Ok(ACT_OK)
 }
 
-/// A service led the pod to itself: no policy, one entry that the answer will find.
+/// The service's backend is the pod itself: no policy applies, and one entry is created for the reply.
 #[inline(always)]
 fn hairpin<F: Parse + Rewrite>(
     skb: Skb,
-    scene: &mut Scene,
+    trace: &mut TraceContext,
     packet: &mut Packet<F>,
     me: &Endpoint,
     rev_nat: u16,
     now: u32,
 ) -> Result<i32, Fault> {
-    scene.dst_identity = me.identity;
-    scene.to_endpoint = me.id;
+    trace.dst_identity = me.identity;
+    trace.to_endpoint = me.id;
     let report = match F::ct().get_ptr_mut(packet.key(CtScope::IN)) {
         // SAFETY: a live map value.
         Some(entry)
             if ct::live(entry, now) && unsafe { (*entry).rev_nat } == rev_nat && !ct::reopens(entry, packet) =>
         {
-            scene.state = FlowState::ESTABLISHED;
+            trace.state = FlowState::ESTABLISHED;
             ct::touch(skb, entry, packet, false, false, now)
         }
         _ => {
-            scene.state = FlowState::NEW;
+            trace.state = FlowState::NEW;
             let verdict = Verdict { revision: 0, set: 0, remote: 0 };
             let seed = Seed {
                 scope: CtScope::IN,
@@ -186,14 +165,14 @@ fn hairpin<F: Parse + Rewrite>(
         }
     };
     metrics::count(FORWARDED, Direction::EGRESS, packet.len);
-    deliver::enter(skb, scene, packet, me, report)
+    deliver::enter(skb, trace, packet, me, report)
 }
 
-/// The answer to a hairpin: both addresses are put back. `None`: there is no such flow.
+/// The reply of a pod to itself through a service: restores both addresses. `None` if there is no such flow.
 #[inline(always)]
 fn hairpin_reply<F: Parse + Rewrite>(
     skb: Skb,
-    scene: &mut Scene,
+    trace: &mut TraceContext,
     packet: &mut Packet<F>,
     me: &Endpoint,
     now: u32,
@@ -207,13 +186,13 @@ fn hairpin_reply<F: Parse + Rewrite>(
     if !ct::live(entry, now) || flags & CtFlags::LOOPBACK == 0 {
         return Ok(None);
     }
-    scene.state = FlowState::REPLY;
-    scene.dst_identity = me.identity;
-    scene.to_endpoint = me.id;
+    trace.state = FlowState::REPLY;
+    trace.dst_identity = me.identity;
+    trace.to_endpoint = me.id;
     let report = ct::touch(skb, entry, packet, true, false, now);
     lb::untranslate(skb, packet, rev_nat)?;
     let port = packet.dport;
     nat::rewrite(skb, packet, Side::Destination, F::own(me), port)?;
     metrics::count(FORWARDED, Direction::EGRESS, packet.len);
-    deliver::enter(skb, scene, packet, me, report).map(Some)
+    deliver::enter(skb, trace, packet, me, report).map(Some)
 }

@@ -1,4 +1,4 @@
-//! The eBPF programs. One set serves all endpoints; IPv4 and IPv6 walk the same code.
+//! The eBPF programs. One set serves all endpoints; IPv4 and IPv6 share the same code.
 //!
 //! ```text
 //!   pod ──> lxc_in ──┬─ local pod: its ingress policy, redirect_peer
@@ -15,12 +15,15 @@
 
 mod ct;
 mod deliver;
+mod drop_packet;
 mod encap;
 mod event;
 mod family;
+mod family_maps;
 mod fault;
 mod from_host;
 mod globals;
+mod hook;
 mod ipcache;
 mod lb;
 mod lxc_in;
@@ -36,7 +39,7 @@ mod skb;
 
 #[panic_handler]
 fn panic(_info: &core::panic::PanicInfo<'_>) -> ! {
-    // No program may reach this: the verifier refuses a loop without an end.
+    // No program may reach this: the verifier rejects endless loops.
     loop {}
 }
 

@@ -1,4 +1,4 @@
-//! The maps; their layouts stand in `ebpf_abi::maps`.
+//! The maps. Their layouts are in `ebpf_abi::maps`.
 
 use crate::{
     family::{V4, V6},
@@ -13,7 +13,7 @@ use ebpf_abi::{
     PolicyEntry, PolicyKey, ReverseNat, Service4Key, Service6Key, ServiceEntry, maps::*,
 };
 
-/// A hash that only the user side writes.
+/// A hash map that only user space writes.
 pub type ReadHash<K, V, const MAX: usize> = HashMap<K, V, MAX, HASH_RO>;
 pub type Endpoints<A> = ReadHash<A, Endpoint, ENDPOINTS_MAX>;
 pub type Ipcache<A> = ReadHash<A, IpcacheEntry, IPCACHE_MAX>;
@@ -48,9 +48,9 @@ maps! {
     REVERSE_NAT6 "reverse_nat6": ReverseNats<Addr6>;
     METRICS "metrics": PerCpuArray<Counter, METRIC_CELLS>;
     EVENTS "events": RingBuf<Event, EVENTS_BYTES>;
-    /// The entry under construction: 48 bytes that the stack does not have. Not pinned.
+    /// The entry being created, because its 48 bytes do not fit on the stack. Not pinned.
     CT_SCRATCH "ct_scratch": PerCpuArray<CtEntry, 1>;
-    /// The packet under work. Not pinned.
+    /// The packet being processed. Not pinned.
     PACKET4 "packet4": PerCpuArray<Packet<V4>, 1>;
     PACKET6 "packet6": PerCpuArray<Packet<V6>, 1>;
     CONFIG "config": Array<u64, { ConfigCell::COUNT }, FIXED_RO>;

@@ -1,5 +1,5 @@
-//! Rewriting addresses and ports. The L4 checksum is corrected at once, the IP header is only
-//! changed in `Packet` and written once, when its fate is known.
+//! Rewrites addresses and ports. The L4 checksum is updated at once, while the IP header is only
+//! changed in `Packet` and written once, when the packet is forwarded.
 
 use crate::{
     family::{ETH, Family, Header4, Header6, V4, V6},
@@ -28,7 +28,7 @@ pub trait Rewrite: Family {
     /// Replaces an address in the header (checksum included) and corrects L4 checksum at `check`.
     fn set_addr(skb: Skb, header: &mut Self::Header, side: Side, new: Self::Addr, check: u32, flags: u64) -> bool;
     fn flush(skb: Skb, header: &Self::Header) -> bool;
-    /// One hop less; false when there is none left.
+    /// Decrements the hop limit; false if it reaches 0.
     fn decrement(header: &mut Self::Header) -> bool;
 }
 
@@ -73,7 +73,7 @@ pub fn write_macs(skb: Skb, endpoint: &Endpoint) -> Result<(), Fault> {
     if skb.store_near(0, &endpoint.macs) { Ok(()) } else { Err(fault!(WRITE_ERROR)) }
 }
 
-/// Writes the header where it was changed and the packet goes on with its L2 header as it is.
+/// Writes a changed header back. For packets that keep their L2 header.
 #[inline(always)]
 pub fn flush<F: Rewrite>(skb: Skb, packet: &Packet<F>) -> Result<(), Fault> {
     if packet.dirty && !F::flush(skb, &packet.header) {
@@ -89,7 +89,7 @@ fn fold(mut sum: u32) -> u16 {
     !(sum as u16)
 }
 
-/// RFC 1624 with 16-bit words, byte order being irrelevant to it.
+/// RFC 1624 with 16-bit words, for which the byte order is irrelevant.
 #[inline(always)]
 fn recheck(check: u16, old: u32, new: u32) -> u16 {
     let sum = u32::from(!check) + (!old & 0xffff) + (!old >> 16) + (new & 0xffff) + (new >> 16);

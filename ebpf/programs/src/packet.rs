@@ -1,4 +1,4 @@
-//! A parsed packet: what the walks decide on and what they rewrite.
+//! A parsed packet: the fields that the programs read and rewrite.
 
 use crate::family::Family;
 use ebpf_abi::CtKey;
@@ -12,16 +12,16 @@ pub const SYN: u8 = 2;
 pub const RST: u8 = 4;
 pub const ACK: u8 = 16;
 
-/// What an ICMP packet is to conntrack.
+/// How conntrack treats an ICMP packet.
 #[derive(Clone, Copy, PartialEq)]
 pub enum Icmp {
     /// Not ICMP, or a query that is tracked by its identifier.
     Tracked,
-    /// It reports on another flow, whose header it carries.
+    /// An error about another flow, whose header it contains.
     Error,
-    /// Neighbour discovery, as every host speaks it.
+    /// Neighbour discovery messages that every host sends.
     Neighbour,
-    /// The part of it that only routers say: advertisements and redirects.
+    /// Neighbour discovery messages that only routers send: advertisements and redirects.
     Router,
 }
 
@@ -37,11 +37,11 @@ pub struct Packet<F: Family> {
     /// Offset of the L4 header.
     pub l4: u32,
     pub len: u32,
-    /// The IP header as it is to be: written back once, by `flush` or together with the MACs.
+    /// The new IP header. It is written back once, by `flush` or together with the MAC addresses.
     pub header: F::Header,
     /// The header differs from the packet's.
     pub dirty: bool,
-    /// Where keys are built.
+    /// Scratch space for conntrack keys.
     key: CtKey<F::Addr>,
 }
 
@@ -56,7 +56,7 @@ impl<F: Family> Packet<F> {
         F::daddr(&self.header)
     }
 
-    /// The port policy compares: ICMP puts its type there.
+    /// The port that policy compares; for ICMP, the type.
     #[inline(always)]
     pub fn policy_port(&self) -> u16 {
         if self.proto == F::ICMP { u16::from(self.icmp_type).to_be() } else { self.dport }
@@ -68,7 +68,7 @@ impl<F: Family> Packet<F> {
         self.proto == TCP && self.tcp_flags & (SYN | ACK) == SYN
     }
 
-    /// The packet's tuple as it travels.
+    /// The packet's tuple in its own direction.
     #[inline(always)]
     pub fn key(&mut self, scope: u8) -> &CtKey<F::Addr> {
         let (saddr, daddr, sport, dport, proto) = (self.saddr(), self.daddr(), self.sport, self.dport, self.proto);
@@ -82,7 +82,7 @@ impl<F: Family> Packet<F> {
         self.tuple(daddr, saddr, dport, sport, proto, scope)
     }
 
-    /// Any tuple. All keys share one place.
+    /// A key of any tuple. All keys share the same scratch space.
     #[inline(always)]
     pub fn tuple(
         &mut self,

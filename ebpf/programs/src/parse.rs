@@ -1,7 +1,8 @@
-//! Headers to `Packet`. The first fragment is a packet; later ones have no ports and end here.
+//! Parses headers into a `Packet`. Fragments other than the first have no ports and are refused.
 
 use crate::{
     family::{ETH, Family, Header4, Header6, V4, V6},
+    family_maps::FamilyMaps,
     fault::{Fault, fault},
     packet::{Icmp, Packet, SCTP, TCP, UDP},
     skb::Skb,
@@ -10,7 +11,7 @@ use ebpf_abi::SourceFile;
 
 const FILE: SourceFile = SourceFile::Parse;
 
-/// IPv6 extension headers walked at most; Cilium has the same bound.
+/// Maximum number of IPv6 extension headers, the same as in Cilium.
 const EXTENSIONS: usize = 4;
 const HOP_BY_HOP: u8 = 0;
 const ROUTING: u8 = 43;
@@ -19,7 +20,7 @@ const AUTH: u8 = 51;
 const NO_NEXT: u8 = 59;
 const DESTINATION: u8 = 60;
 
-pub trait Parse: Family {
+pub trait Parse: FamilyMaps {
     fn parse(skb: Skb) -> Result<&'static mut Packet<Self>, Fault>;
     /// The tuple of the packet that an ICMP error carries: saddr, daddr, sport, dport, proto.
     fn embedded(skb: Skb, offset: u32) -> Option<(Self::Addr, Self::Addr, u16, u16, u8)>;
@@ -28,9 +29,8 @@ pub trait Parse: Family {
 impl Parse for V4 {
     #[inline(always)]
     fn parse(skb: Skb) -> Result<&'static mut Packet<V4>, Fault> {
-        let Some(header) = skb.load::<Header4>(ETH) else { return Err(fault!(INVALID_PACKET)) };
-        let Some(packet) = place::<V4>() else { return Err(fault!(INVALID_PACKET)) };
-        packet.header = header;
+        let packet = begin::<V4>(skb)?;
+        let header = &packet.header;
         let ihl = u32::from(header.version_ihl & 0xf) * 4;
         if header.version_ihl >> 4 != 4 || ihl < 20 {
             return Err(fault!(INVALID_PACKET));
@@ -54,9 +54,8 @@ impl Parse for V4 {
 impl Parse for V6 {
     #[inline(always)]
     fn parse(skb: Skb) -> Result<&'static mut Packet<V6>, Fault> {
-        let Some(header) = skb.load::<Header6>(ETH) else { return Err(fault!(INVALID_PACKET)) };
-        let Some(packet) = place::<V6>() else { return Err(fault!(INVALID_PACKET)) };
-        packet.header = header;
+        let packet = begin::<V6>(skb)?;
+        let header = &packet.header;
         if u32::from_be(header.flow) >> 28 != 6 {
             return Err(fault!(INVALID_PACKET));
         }
@@ -99,13 +98,24 @@ impl Parse for V6 {
     }
 }
 
-/// This CPU's place for a packet. The walks have too little stack for it, and what lies in a map the
-/// verifier forgets, so that it does not follow every protocol through the rest of the program.
+/// This CPU's scratch space for a packet. The stack is too small for it, and the verifier does not track values
+/// in a map, so that it does not check the rest of the program once for every protocol.
 #[inline(always)]
-fn place<F: Family>() -> Option<&'static mut Packet<F>> {
+fn place<F: FamilyMaps>() -> Option<&'static mut Packet<F>> {
     let packet = F::packet()?;
     // SAFETY: this CPU's, and programs of one CPU do not interrupt each other.
     Some(unsafe { &mut *packet })
+}
+
+/// Copies the packet's IP header into the scratch space. Fields are read from there, because the compiler copies a header
+/// in variables byte by byte.
+#[inline(always)]
+fn begin<F: FamilyMaps>(skb: Skb) -> Result<&'static mut Packet<F>, Fault> {
+    let Some(packet) = place::<F>() else { return Err(fault!(INVALID_PACKET)) };
+    if !skb.load_words(ETH, &mut packet.header) {
+        return Err(fault!(INVALID_PACKET));
+    }
+    Ok(packet)
 }
 
 #[inline(always)]

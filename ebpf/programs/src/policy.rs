@@ -2,7 +2,7 @@
 
 use crate::{
     ct::{self, Flow, Verdict as Decided},
-    event::{self, Scene},
+    event::{self, TraceContext},
     fault::{Fault, fault},
     globals::AUDIT,
     maps::POLICY,
@@ -16,7 +16,7 @@ use ebpf_abi::{CtScope, MatchKind, POLICY_FULL_PREFIX, PolicyEntry, PolicyKey, P
 
 const FILE: SourceFile = SourceFile::Policy;
 
-/// The row is one of identity 0.
+/// The entry is for any identity.
 const ANY: u8 = 0x80;
 const NO_ROW: u8 = 0xff;
 
@@ -32,7 +32,7 @@ struct Verdict {
 #[inline(always)]
 pub fn enforce<F: Parse>(
     skb: Skb,
-    scene: &Scene,
+    trace: &TraceContext,
     packet: &mut Packet<F>,
     flow: &Flow,
     scope: u8,
@@ -46,7 +46,7 @@ pub fn enforce<F: Parse>(
     let audited = verdict.fault.is_some() && AUDIT.load() != 0;
     if flow.is_new() || verdict.fault.is_some() {
         let matched = matched(skb.forget(u32::from(verdict.row)) as u8);
-        event::verdict(skb, scene, verdict.fault, matched, audited, packet.proto, port);
+        event::verdict(skb, trace, verdict.fault, matched, audited, packet.proto, port);
     }
     match verdict.fault {
         Some(fault) if !audited => Err(fault),

@@ -1,4 +1,4 @@
-//! The packet as the kernel hands it over: fields, loads and stores, each checked.
+//! The kernel's packet buffer, with checked access to its fields and data.
 
 use aya_ebpf::{
     bindings::__sk_buff,
@@ -16,8 +16,8 @@ pub const ACT_SHOT: i32 = 2;
 #[derive(Clone, Copy)]
 pub struct Skb(pub *mut __sk_buff);
 
-/// Field accesses are volatile because the compiler would fuse neighbours into one wide access,
-/// which the verifier refuses on this structure.
+/// Field accesses are volatile, because the compiler would merge adjacent ones into one wide access,
+/// which the verifier rejects for this structure.
 macro_rules! fields {
     ($($name:ident),*) => {$(
         #[inline(always)]
@@ -44,31 +44,50 @@ impl Skb {
     }
 
     /// Reads `T` at `offset`; `None` when the packet is shorter. `T` must be plain integers, and
-    /// `offset` bounded in the verifier's eyes. Straight from the packet: a call costs several map
+    /// `offset` must have a bound that the verifier knows. Reads the packet directly: a helper call costs several map
     /// lookups on kernels with mitigations. The rare packet in pieces is pulled together first, which
     /// makes what was read writable in place too.
     #[inline(always)]
     pub fn load<T: Copy>(self, offset: u32) -> Option<T> {
-        let place = match self.near::<T>(offset) {
-            Some(place) => place,
-            None => {
-                // SAFETY: the helper checks the length; pointers into the packet are taken anew after it.
-                unsafe { bpf_skb_pull_data(self.0, offset + size_of::<T>() as u32) };
-                self.near::<T>(offset)?
-            }
-        };
+        let place = self.whole::<T>(offset)?;
         // SAFETY: inside the packet, see `near`. Its alignment is the frame's; every machine we run on
         // reads unaligned words, and told so the compiler would read byte by byte.
         Some(unsafe { place.read() })
     }
 
-    /// Where `T` lies at `offset`, if the packet's first part holds it.
+    /// As [`Self::load`], straight to where the value is to be; false when the packet is shorter. `T` is made of whole
+    /// 32-bit words.
+    #[inline(always)]
+    pub fn load_words<T: Copy>(self, offset: u32, to: &mut T) -> bool {
+        const { assert!(size_of::<T>() % 4 == 0 && align_of::<T>() == 4) };
+        let Some(place) = self.whole::<T>(offset) else { return false };
+        // SAFETY: as in `load`; both ends are as long as `T`.
+        unsafe {
+            core::ptr::copy_nonoverlapping(place.cast::<u32>(), (&raw mut *to).cast::<u32>(), size_of::<T>() / 4)
+        };
+        true
+    }
+
+    /// Pointer to `T` at `offset`, after making a fragmented buffer linear.
+    #[inline(always)]
+    fn whole<T>(self, offset: u32) -> Option<*mut T> {
+        match self.near::<T>(offset) {
+            Some(place) => Some(place),
+            None => {
+                // SAFETY: the helper checks the length; pointers into the packet are taken anew after it.
+                unsafe { bpf_skb_pull_data(self.0, offset + size_of::<T>() as u32) };
+                self.near::<T>(offset)
+            }
+        }
+    }
+
+    /// Pointer to `T` at `offset`, if the linear part of the buffer contains it.
     #[inline(always)]
     fn near<T>(self, offset: u32) -> Option<*mut T> {
         // SAFETY: as for the fields.
         let (data, end) =
             unsafe { (read_volatile(&raw const (*self.0).data), read_volatile(&raw const (*self.0).data_end)) };
-        // The verifier wants the variable part added first and the length as a constant on top.
+        // The verifier requires that the variable part is added first, and then the length as a constant.
         let start = opaque(u64::from(data) + u64::from(offset));
         let after = opaque(start + size_of::<T>() as u64);
         if after <= u64::from(end) { Some((after - size_of::<T>() as u64) as *mut T) } else { None }
@@ -114,15 +133,15 @@ impl Skb {
         }
     }
 
-    /// The same number, but the verifier no longer knows it. It follows every known value through
-    /// the rest of the program; where branches meet again, forgetting what told them apart lets it
+    /// Returns the same number, but the verifier no longer knows its value. It tracks every known value through
+    /// the rest of the program. Where branches meet again, hiding the value that distinguished them lets it
     /// verify the rest once instead of once per branch. Two reads of one field cost about 1 ns.
     #[inline(always)]
     pub fn forget(self, value: u32) -> u32 {
         value.wrapping_add(self.len().wrapping_sub(self.len()))
     }
 
-    /// Makes the stack take the packet as addressed to this host, whatever its destination MAC.
+    /// Makes the stack accept the packet as addressed to this host, whatever its destination MAC address.
     #[inline(always)]
     pub fn set_to_host(self) {
         // SAFETY: 0 is PACKET_HOST; the helper only writes pkt_type.
@@ -131,7 +150,7 @@ impl Skb {
 }
 
 /// Hides a value's bounds from the compiler, which would otherwise delete the checks that the
-/// verifier wants to see. The instruction is real because line info cannot point at a comment.
+/// verifier requires. It must be a real instruction, because line info cannot point to an empty one.
 #[inline(always)]
 pub fn opaque(mut value: u64) -> u64 {
     // SAFETY: adds zero to a register.

@@ -1,5 +1,6 @@
 //! The lifecycle, told by its effects.
 
+use model::{ClusterName, LabelFilter};
 use statedb::{Writer, table};
 use tables::MacAddr;
 
@@ -25,6 +26,7 @@ fn request(container: &str, ip: &str) -> CreateRequest {
         ipv6: None,
         namespace: "shop".into(),
         pod_name: container.into(),
+        pod_uid: None,
         labels: Default::default(),
         named_ports: Vec::new(),
     }
@@ -36,6 +38,7 @@ impl Bench {
             cluster: ClusterName::try_new("east").unwrap(),
             filter: LabelFilter::default(),
             fixed: "130=cart".parse().unwrap(),
+            requires_objects: false,
         });
         Self { core, pods: table().0, namespaces: table().0, now: Instant::now() }
     }
@@ -46,10 +49,12 @@ impl Bench {
         self.pods.upsert(Pod {
             namespace: "shop".into(),
             name: name.into(),
+            uid: None,
             labels,
             service_account,
             named_ports,
             pools: Default::default(),
+            details: tables::PodDetails::default(),
         });
         self.core.handle_objects(self.now, &self.pods.reader().snapshot(), &self.namespaces.reader().snapshot());
     }
@@ -198,10 +203,12 @@ fn a_pod_that_names_a_fixed_identity_gets_it_without_asking() {
     let pod = |labels| Pod {
         namespace: "shop".into(),
         name: "a".into(),
+        uid: None,
         labels,
         service_account: "default".into(),
         named_ports: Vec::new(),
         pools: Default::default(),
+        details: tables::PodDetails::default(),
     };
     bench.pods.upsert(pod(labels));
     let id = bench.create("a", "10.0.0.9").unwrap();
@@ -289,4 +296,40 @@ fn an_endpoint_without_labels_says_how_to_give_them() {
     for part in ["no Pod object shop/web", "args.cni.labels", "K8S_POD_LABELS="] {
         assert!(warning.contains(part), "{warning}");
     }
+}
+
+/// A pod that is made anew under the same name must never get the identity of its predecessor, whose object may still be there.
+#[test]
+fn a_pod_waits_for_its_own_object_and_not_that_of_its_predecessor() {
+    let mut bench = Bench::new();
+    bench.core.labelling.requires_objects = true;
+    let pod = |uid: &str, app: &str| Pod {
+        namespace: "shop".into(),
+        name: "a".into(),
+        uid: Some(uid.into()),
+        labels: [("app".to_owned(), app.to_owned())].into(),
+        service_account: "default".into(),
+        named_ports: Vec::new(),
+        pools: Default::default(),
+        details: tables::PodDetails::default(),
+    };
+    bench.pods.upsert(pod("1", "old"));
+    let create = |bench: &mut Bench| {
+        let request = CreateRequest { pod_uid: Some("2".into()), ..request("a", "10.0.0.9") };
+        let (pods, namespaces) = (bench.pods.reader().snapshot(), bench.namespaces.reader().snapshot());
+        bench.core.handle_create(bench.now, request, &pods, &namespaces).unwrap()
+    };
+    let id = create(&mut bench);
+    assert!(bench.core.requests.is_empty(), "the predecessor's labels are not used");
+    bench.pass(6);
+    let error = CreateError::NoPod { pod: "shop/a".to_owned(), seconds: 5 };
+    let effects: Vec<Effect> = std::iter::from_fn(|| bench.core.poll_effect()).collect();
+    assert!(effects.contains(&Effect::Failed(id, error)), "the runtime tries again: {effects:?}");
+
+    create(&mut bench);
+    bench.pods.upsert(pod("2", "new"));
+    bench.core.handle_objects(bench.now, &bench.pods.reader().snapshot(), &bench.namespaces.reader().snapshot());
+    let wanted: Vec<_> =
+        bench.core.requests.keys().map(|labels| labels.value(None, "app").unwrap().to_owned()).collect();
+    assert_eq!(wanted, ["new"]);
 }

@@ -1,15 +1,15 @@
-//! Which node is probed when, and which alarm that makes.
+//! Tests when nodes are probed, and which alarms follow.
 
 use std::collections::BTreeMap;
 
 use super::*;
 
-/// How an address behaves.
+/// How an address answers.
 #[derive(Clone, Copy, PartialEq)]
 enum Is {
     Well,
     Silent,
-    /// The host answers, and nobody listens on the port.
+    /// The host answers pings, but no program listens on the port.
     WithoutAgent,
 }
 
@@ -17,13 +17,13 @@ struct Bench {
     core: Core,
     now: Instant,
     alarms: BTreeMap<&'static str, String>,
-    rows: BTreeMap<Identity, NodeHealth>,
-    /// Of each node its address, and its health address.
-    world: BTreeMap<Identity, (Is, Is)>,
+    rows: BTreeMap<NodeKey, NodeHealth>,
+    /// How each node answers: at its own address, and at its health endpoint.
+    world: BTreeMap<NodeKey, (Is, Is)>,
     probes: usize,
 }
 
-fn name(name: &str) -> Identity {
+fn name(name: &str) -> NodeKey {
     ("east".parse().unwrap(), name.parse().unwrap())
 }
 
@@ -53,7 +53,7 @@ impl Bench {
         bench
     }
 
-    /// Lets time pass, second by second; probes are answered at once.
+    /// Advances the time in steps of one second. Probes are answered at once.
     fn pass(&mut self, seconds: u64) {
         for _ in 0..seconds {
             while let Some(effect) = self.core.poll_effect(self.now) {
@@ -61,8 +61,8 @@ impl Bench {
                     Effect::Probe(probe) => {
                         self.probes += 1;
                         let (host, endpoint) = self.world[&probe.node];
-                        let seen = Seen { host: exchange(host), endpoint: Some(exchange(endpoint)) };
-                        self.core.handle_seen(self.now, SystemTime::UNIX_EPOCH, &probe, seen);
+                        let result = ProbeResult { host: exchange(host), endpoint: Some(exchange(endpoint)) };
+                        self.core.handle_result(self.now, SystemTime::UNIX_EPOCH, &probe, result);
                     }
                     Effect::Upsert(row) => drop(self.rows.insert((row.cluster.clone(), row.name.clone()), *row)),
                     Effect::Remove(node) => drop(self.rows.remove(&node)),
@@ -88,7 +88,7 @@ fn a_node_that_is_gone_is_an_alarm_within_half_a_minute_and_none_soon_after_it_i
     bench.pass(13);
     assert!(bench.rows.values().all(NodeHealth::is_reachable), "{:?}", bench.rows);
     bench.world.insert(name("c"), (Is::Silent, Is::Silent));
-    // Two seconds for each probe that is not answered are the network's; there are three.
+    // Here a failed probe takes no time. On a real network each of the three takes 2 s.
     bench.pass(30 - 6);
     let text = bench.alarms.remove("nodes/unreachable").expect("an alarm");
     assert!(text.starts_with("1 of 9 other nodes: no answer") && text.contains("east/c (192.0.2.3)"), "{text}");
@@ -110,7 +110,7 @@ fn a_blocked_tunnel_is_told_from_a_dead_node_and_from_an_agent_that_starts_anew(
     let text = &bench.alarms["nodes/overlay"];
     assert!(text.contains("east/b (192.0.2.2); open UDP port 8472"), "{text}");
     assert_eq!((bench.alarms.len(), bench.reach("b")), (1, (Reach::Reachable, Some(Reach::Unreachable))));
-    // Without an agent nobody answers in the overlay either, open or not.
+    // Without an agent the health endpoint does not answer, whether the tunnel is blocked or not.
     bench.world.insert(name("b"), (Is::WithoutAgent, Is::Silent));
     bench.pass(14);
     assert!(bench.alarms.is_empty(), "{:?}", bench.alarms);
@@ -146,7 +146,7 @@ fn a_node_that_is_cut_off_says_so_and_a_removed_one_is_forgotten() {
     assert!(bench.alarms.is_empty() && bench.rows.len() == 1, "{:?}", bench.alarms);
 }
 
-/// Five thousand nodes at once must not be five thousand sockets at once, at the start or later.
+/// Probing 5,000 nodes must not open thousands of sockets at once, neither at the start nor later.
 #[test]
 fn probes_of_many_nodes_are_spread() {
     let mut core = Core::new(name("a"), Frequency::default(), 8472);
@@ -165,10 +165,11 @@ fn probes_of_many_nodes_are_spread() {
         assert!(probes.len() < IN_FLIGHT || core.poll_timeout().is_none(), "it would spin");
         each.push(probes.len());
         for probe in probes {
-            let seen = Seen { host: exchange(Is::Well), endpoint: None };
-            core.handle_seen(now, SystemTime::UNIX_EPOCH, &probe, seen);
+            let result = ProbeResult { host: exchange(Is::Well), endpoint: None };
+            core.handle_result(now, SystemTime::UNIX_EPOCH, &probe, result);
         }
     }
-    // About 117 a second are due; who had to wait follows in the same second, when others have ended.
+    // About 117 probes are due per second. Those above the limit of 100 wait here until the next second; in production
+    // they start as soon as other probes end.
     assert!(each.iter().all(|count| (60..=IN_FLIGHT).contains(count)), "{each:?}");
 }

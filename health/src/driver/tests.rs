@@ -1,4 +1,4 @@
-//! The whole against this host's own addresses.
+//! Runs driver, core and responder together, on this host's loopback addresses.
 
 use std::sync::Arc;
 
@@ -15,7 +15,7 @@ fn node(name: &str, ip: &str, health: Option<&str>) -> NodeRow {
     NodeRow { node: Arc::new(node) }
 }
 
-/// Without root there is no ping, and the agent's answer alone decides.
+/// Without root there is no ping, so that only the answer to `GET /hello` decides.
 #[tokio::test]
 async fn nodes_are_probed_until_they_go_and_answers_are_counted() {
     let listener = TcpListener::bind("0.0.0.0:0").await.unwrap();

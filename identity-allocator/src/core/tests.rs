@@ -1,4 +1,4 @@
-//! Allocation, told by its effects.
+//! Tests of allocation, based on the effects that the core returns.
 
 use super::*;
 
@@ -20,7 +20,7 @@ impl Bench {
         Self { core: Core::new(range, 7), now: Instant::now() }
     }
 
-    /// What is to be done, a word each, and the attempts.
+    /// Returns the pending effects, one word each, and the attempts among them.
     fn effects(&mut self) -> (String, Vec<Attempt>) {
         let mut attempts = Vec::new();
         let app = |labels: &Labels| labels.value(None, "app").unwrap_or("-").to_owned();
@@ -68,8 +68,8 @@ fn new_number_is_granted_only_after_our_own_watch_shows_it() {
 
 #[test]
 fn known_labels_take_the_number_that_was_made_last() {
-    // We took the oldest. Cilium's allocators take the one that their watch told of last, whoever uses which: a label set
-    // with two numbers left behind had both in use.
+    // Regression: we used the oldest number, but Cilium's allocators use the newest that their watch reported, without
+    // checking which is in use. If a label set had two old numbers, both came into use.
     let mut bench = Bench::new(300..=400);
     bench.core.handle_known(bench.now, id(301), labels("cart"), 9);
     bench.core.handle_known(bench.now, id(399), labels("cart"), 5);
@@ -83,8 +83,9 @@ fn known_labels_take_the_number_that_was_made_last() {
 
 #[test]
 fn a_number_in_use_stays_although_another_one_has_the_labels() {
-    // Cilium leaves a number behind when the last user of its labels goes, and takes another for the next one; garbage
-    // collection is late. We took one that nobody used, so that one label set had two numbers.
+    // Regression: when the last user of a label set disappears, Cilium leaves its number behind and allocates a new one
+    // for the next user. Garbage collection runs much later. We used such an old number, so one label set had two
+    // numbers.
     let mut bench = Bench::new(300..=400);
     bench.core.handle_known(bench.now, id(301), labels("cart"), 5);
     bench.core.handle_known(bench.now, id(302), labels("cart"), 4);
@@ -96,8 +97,8 @@ fn a_number_in_use_stays_although_another_one_has_the_labels() {
     assert_eq!(attempt.users, Users::All);
     bench.core.handle_outcome(bench.now, attempt, Outcome::Done);
     bench.expect("grant-cart=302");
-    // Others have split meanwhile, and our key went with its lease: of what is in use the oldest counts.
-    bench.core.handle_doubt(bench.now, &labels("cart"));
+    // Meanwhile, other nodes use two numbers, and our key disappeared with its lease. The oldest number in use wins.
+    bench.core.handle_keys_lost(bench.now, &labels("cart"));
     let attempt = bench.expect("try-Known-cart=302").remove(0);
     let split = vec![(id(302), "other".into()), (id(301), "third".into())];
     bench.core.handle_outcome(bench.now, attempt, Outcome::Users(split));
@@ -144,7 +145,7 @@ fn lost_master_key_is_put_back_and_a_lost_lease_too() {
     bench.core.handle_outcome(bench.now, attempt, Outcome::Done);
     bench.core.handle_known(bench.now, id(300), labels("cart"), 6);
     bench.expect("grant-cart=300");
-    bench.core.handle_doubt(bench.now, &labels("cart"));
+    bench.core.handle_keys_lost(bench.now, &labels("cart"));
     let attempt = bench.expect("try-Known-cart=300").remove(0);
     bench.core.handle_outcome(bench.now, attempt, Outcome::Done);
     bench.expect("grant-cart=300");
@@ -154,7 +155,8 @@ fn lost_master_key_is_put_back_and_a_lost_lease_too() {
 
 #[test]
 fn a_number_that_a_wiped_store_has_forgotten_is_put_back_at_once() {
-    // The rows of a wiped store stay for as long as its memory is in doubt: the table alone must not be believed.
+    // The rows of a wiped store stay in the table until it is certain that the store has lost its data. So the table
+    // alone is not reliable.
     let mut bench = Bench::new(300..=400);
     bench.core.handle_known(bench.now, id(300), labels("cart"), 5);
     bench.core.handle_synced(bench.now);
@@ -201,7 +203,7 @@ fn exhausted_range_says_so() {
     bench.expect("failed-cart");
 }
 
-/// The operator collects a number that nobody uses: whoever waits gets it without a restart.
+/// When the operator deletes an unused number, a waiting node gets it without a restart.
 #[test]
 fn an_exhausted_range_recovers_when_a_number_is_collected() {
     let mut bench = Bench::new(300..=301);
@@ -215,7 +217,7 @@ fn an_exhausted_range_recovers_when_a_number_is_collected() {
     bench.core.handle_unknown(bench.now, id(301));
     bench.pass(MAX_BACKOFF);
     let attempt = bench.expect("try-New-cart=301").remove(0);
-    // It rests a while after it was collected.
+    // A deleted number stays unavailable for a while.
     bench.core.handle_outcome(bench.now, attempt, Outcome::Freed);
     bench.pass(MAX_BACKOFF);
     bench.expect("failed-cart failed-cart");
@@ -248,7 +250,8 @@ fn nodes_try_the_same_number_for_the_same_labels_first_and_another_one_after() {
     };
     let (ours, theirs) = (first(&mut one), first(&mut other));
     assert_eq!(ours, theirs);
-    // Freed a short while ago: the same number would be refused until its quarantine ends.
+    // After the number was rejected as recently deleted, another one is tried. The same one would be rejected until its
+    // quarantine ends.
     let number = ours.number;
     one.core.handle_outcome(one.now, ours, Outcome::Freed);
     one.pass(BACKOFF);
@@ -257,14 +260,15 @@ fn nodes_try_the_same_number_for_the_same_labels_first_and_another_one_after() {
 
 #[test]
 fn the_number_that_is_tried_first_never_changes() {
-    // Nodes of two versions would fail each other's attempts.
+    // Otherwise, attempts of nodes with different versions would fail.
     let mut bench = Bench::new(65_536..=131_071);
     bench.core.handle_synced(bench.now);
     bench.core.handle_request(bench.now, labels("cart"));
     bench.expect("try-New-cart=111865");
 }
 
-/// Pods could not start for as long as the number of their labels rested: it was tried again and again.
+/// Regression: pods could not start while the number of their labels was in quarantine, because the same number was
+/// tried repeatedly.
 #[test]
 fn a_collected_number_is_not_tried_again_whoever_held_it() {
     let mut bench = Bench::new(300..=301);
@@ -277,7 +281,7 @@ fn a_collected_number_is_not_tried_again_whoever_held_it() {
     bench.core.handle_outcome(bench.now, attempt, Outcome::Freed);
     bench.pass(BACKOFF);
     let attempt = bench.expect("try-New-cart=301").remove(0);
-    // With nothing else left it may be free again by now.
+    // If no other number is left, the deleted ones are tried again, because their quarantine may have ended.
     bench.core.handle_outcome(bench.now, attempt, Outcome::Freed);
     bench.pass(BACKOFF * 2);
     bench.expect("failed-cart");
@@ -310,7 +314,7 @@ fn whoever_waits_for_long_is_told_why() {
     bench.expect("failed-cart");
 }
 
-/// Numbers of pods that went while no agent ran were held, and kept from collection, for ever.
+/// Regression: if pods disappeared while no agent ran, their numbers were held forever and never collected.
 #[test]
 fn what_nobody_asks_for_after_a_restart_is_let_go() {
     let mut bench = Bench::new(300..=400);

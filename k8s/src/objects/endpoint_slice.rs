@@ -1,4 +1,4 @@
-//! EndpointSlice objects: backends for us, and the whole of them for other clusters.
+//! Parses EndpointSlices: the backends for this cluster, and the complete slice for others.
 
 use std::sync::Arc;
 
@@ -8,19 +8,51 @@ use model::{
     SlicePort, Source,
 };
 use serde_json::Value;
-use tables::{BackendSet, BackendSource, MeshObject, Said};
+use tables::{BackendSet, BackendSource, MeshData, MeshObject};
 
-use super::metadata;
-use super::service::port_number;
+use super::service::{is_of_another_proxy, port_number};
+use super::{Object, Verdict, metadata};
+use crate::spelling::unknown;
+use crate::{Refused, Remark};
 
-/// The backends of the Service that the slice belongs to.
-pub(super) fn parse(value: &Value, namespace: &str, name: Arc<str>) -> Result<BackendSet, String> {
+/// Labels of slices that were generated from pods of other clusters. The agent knows these pods already, and must not
+/// export them.
+const MADE_FOR_MESH: [(&str, &str); 1] =
+    [("endpointslice.kubernetes.io/managed-by", "endpointslice-mesh-controller.cilium.io")];
+
+/// Parses the backends, and the complete slice.
+pub(super) fn parse(value: &Value, cluster: &str, namespace: &str, name: Arc<str>) -> Result<Verdict, Refused> {
     let object: v1::EndpointSlice = metadata::typed(value)?;
+    let labels = object.metadata.labels.clone().unwrap_or_default();
+    let is_for_mesh = MADE_FOR_MESH.iter().any(|(key, maker)| labels.get(*key).is_some_and(|value| value == maker));
+    // Slices with DNS names have no addresses. Cilium ignores them, too.
+    if is_for_mesh || is_of_another_proxy(&labels) || object.address_type == "FQDN" {
+        return Ok(Verdict::NotOurs);
+    }
+    let whole = exported_slice(&object, cluster, namespace, Arc::clone(&name))?;
+    let set = backends(object, namespace, name)?;
+    Ok(Verdict::Taken(Box::new(Object::Slice(set, whole)), misspelt(value)))
+}
+
+fn misspelt(value: &Value) -> Vec<Remark> {
+    let mut remarks = metadata::misspelt::<v1::EndpointSlice>(value);
+    for (index, endpoint) in value["endpoints"].as_array().into_iter().flatten().enumerate() {
+        let path = format!("endpoints[{index}]");
+        remarks.extend(unknown::<v1::Endpoint>(endpoint, &path));
+        remarks.extend(unknown::<v1::EndpointConditions>(&endpoint["conditions"], &format!("{path}.conditions")));
+    }
+    for (index, port) in value["ports"].as_array().into_iter().flatten().enumerate() {
+        remarks.extend(unknown::<v1::EndpointPort>(port, &format!("ports[{index}]")));
+    }
+    remarks
+}
+
+fn backends(object: v1::EndpointSlice, namespace: &str, name: Arc<str>) -> Result<BackendSet, Refused> {
     let labels = object.metadata.labels.unwrap_or_default();
-    let service = labels
-        .get(model::SERVICE_NAME)
-        .ok_or("metadata.labels[\"kubernetes.io/service-name\"]: required, it names the Service")?;
-    let service = ServiceName::try_new(namespace, service).map_err(|error| error.to_string())?;
+    let required = || Refused::at("metadata.labels[\"kubernetes.io/service-name\"]", "required, it names the Service");
+    let service = labels.get(model::SERVICE_NAME).ok_or_else(required)?;
+    let service = ServiceName::try_new(namespace, service)
+        .map_err(|error| Refused::at("metadata.labels[\"kubernetes.io/service-name\"]", error.to_string()))?;
     let ports = object.ports.unwrap_or_default();
     let mut backends: Vec<Backend> = Vec::new();
     for (index, endpoint) in object.endpoints.unwrap_or_default().into_iter().enumerate() {
@@ -30,13 +62,14 @@ pub(super) fn parse(value: &Value, namespace: &str, name: Arc<str>) -> Result<Ba
         let for_zones = for_zones.into_iter().map(|zone| zone.name).collect();
         let place = Place { node: endpoint.node_name, zone: endpoint.zone, for_zones };
         for address in &endpoint.addresses {
-            let ip = address
-                .parse()
-                .map_err(|_| format!("endpoints[{index}].addresses: {address:?} is not an IP address"))?;
+            let refused =
+                || Refused::at(format!("endpoints[{index}].addresses"), format!("{address:?} is not an IP address"));
+            let ip = address.parse().map_err(|_| refused())?;
             for port in &ports {
                 let Some(number) = port.port.and_then(port_number) else { continue };
                 let proto = port.protocol.as_deref().unwrap_or("TCP");
-                let proto = proto.parse().map_err(|_| format!("ports: protocol {proto:?} is not TCP, UDP or SCTP"))?;
+                let refused = || Refused::at("ports", format!("protocol {proto:?} is not TCP, UDP or SCTP"));
+                let proto = proto.parse().map_err(|_| refused())?;
                 let addr = L3n4Addr::new(ip, number, proto);
                 let name = port.name.clone().filter(|name| !name.is_empty());
                 match backends.iter_mut().find(|backend| backend.addr == addr) {
@@ -57,11 +90,18 @@ pub(super) fn parse(value: &Value, namespace: &str, name: Arc<str>) -> Result<Ba
     Ok(BackendSet { service, source: BackendSource::Slice(name), backends })
 }
 
-/// The slice as other clusters get it.
-pub(super) fn whole(value: &Value, cluster: &str, namespace: &str, name: Arc<str>) -> Result<MeshObject, String> {
-    let object: v1::EndpointSlice = metadata::typed(value)?;
-    let ip = |address: &String| address.parse().map_err(|_| format!("endpoints: {address:?} is not an IP address"));
-    let endpoint = |endpoint: v1::Endpoint| -> Result<SliceEndpoint, String> {
+/// Converts the slice for export to other clusters.
+fn exported_slice(
+    object: &v1::EndpointSlice,
+    cluster: &str,
+    namespace: &str,
+    name: Arc<str>,
+) -> Result<MeshObject, Refused> {
+    let object = object.clone();
+    let ip = |address: &String| {
+        address.parse().map_err(|_| Refused::at("endpoints", format!("{address:?} is not an IP address")))
+    };
+    let endpoint = |endpoint: v1::Endpoint| -> Result<SliceEndpoint, Refused> {
         let conditions = endpoint.conditions.unwrap_or_default();
         let zones = endpoint.hints.and_then(|hints| hints.for_zones);
         Ok(SliceEndpoint {
@@ -82,14 +122,15 @@ pub(super) fn whole(value: &Value, cluster: &str, namespace: &str, name: Arc<str
         app_protocol: port.app_protocol,
     };
     let slice = EndpointSlice {
-        cluster: ClusterName::try_new(cluster).map_err(|error| error.to_string())?,
+        cluster: ClusterName::try_new(cluster).map_err(|error| Refused::at("", error.to_string()))?,
         cluster_id: ClusterId::NONE,
-        name: ServiceName::try_new(namespace, &name).map_err(|error| error.to_string())?,
+        name: ServiceName::try_new(namespace, &name)
+            .map_err(|error| Refused::at("metadata.name", error.to_string()))?,
         labels: object.metadata.labels.unwrap_or_default(),
         annotations: object.metadata.annotations.unwrap_or_default(),
         ipv4: object.address_type == "IPv4",
         endpoints: object.endpoints.unwrap_or_default().into_iter().map(endpoint).collect::<Result<_, _>>()?,
         ports: object.ports.unwrap_or_default().into_iter().map(port).collect(),
     };
-    Ok(MeshObject { kind: "EndpointSlice", namespace: namespace.into(), name, said: Said::Slice(Arc::new(slice)) })
+    Ok(MeshObject { kind: "EndpointSlice", namespace: namespace.into(), name, data: MeshData::Slice(Arc::new(slice)) })
 }

@@ -1,4 +1,4 @@
-//! CiliumPodIPPool objects.
+//! Parses CiliumPodIPPools.
 
 use std::sync::Arc;
 
@@ -6,15 +6,12 @@ use model::Prefix;
 use serde_json::Value;
 use tables::{IpPool, PoolRanges};
 
-use crate::strict::{At, Refused};
+use crate::Refused;
+use crate::strict::PathValue;
 
-/// Ranges and mask sizes; whom a pool selects by itself is not supported, and refused.
-pub(super) fn parse(value: &Value, name: Arc<str>) -> Result<IpPool, String> {
-    pool(value, name).map_err(|refused| refused.to_string())
-}
-
-fn pool(value: &Value, name: Arc<str>) -> Result<IpPool, Refused> {
-    let root = At { path: String::new(), value };
+/// Parses CIDRs and mask sizes. Selectors in pools are not supported, and refused.
+pub(super) fn parse(value: &Value, name: Arc<str>) -> Result<IpPool, Refused> {
+    let root = PathValue { path: String::new(), value };
     let mut fields = root.fields()?;
     for known in ["apiVersion", "kind", "metadata", "status"] {
         fields.take(known);
@@ -28,12 +25,12 @@ fn pool(value: &Value, name: Arc<str>) -> Result<IpPool, Refused> {
     Ok(IpPool { name, ipv4, ipv6: ipv6.map(|at| ranges(&at)).transpose()? })
 }
 
-fn ranges(at: &At<'_>) -> Result<PoolRanges, Refused> {
+fn ranges(at: &PathValue<'_>) -> Result<PoolRanges, Refused> {
     let mut fields = at.fields()?;
     let (cidrs, mask) = (fields.take("cidrs"), fields.take("maskSize"));
     fields.finish()?;
     let (Some(cidrs), Some(mask)) = (cidrs, mask) else { return at.refuse("cidrs and maskSize are required") };
-    let prefix = |item: &At<'_>| item.text()?.parse::<Prefix>().or_else(|error| item.refuse(error.to_string()));
+    let prefix = |item: &PathValue<'_>| item.text()?.parse::<Prefix>().or_else(|error| item.refuse(error.to_string()));
     let cidrs = cidrs.items()?.iter().map(prefix).collect::<Result<_, _>>()?;
     let bits = mask.value.as_u64().and_then(|bits| u8::try_from(bits).ok());
     let Some(mask_size) = bits else { return mask.refuse("expected a number of bits") };
@@ -58,7 +55,7 @@ mod tests {
             (json!({"podSelector": {}}), "spec.podSelector: not supported"),
         ] {
             let error = parse(&json!({ "spec": spec }), "blue".into()).unwrap_err();
-            assert!(error.contains(part), "{error}");
+            assert!(error.to_string().contains(part), "{error}");
         }
     }
 }

@@ -1,4 +1,4 @@
-//! Namespace objects.
+//! Parses Namespaces.
 
 use std::sync::Arc;
 
@@ -7,12 +7,13 @@ use serde_json::Value;
 use tables::{Namespace, PoolChoice};
 
 use super::metadata;
+use crate::Refused;
 
-/// Whether other clusters hear of what is in the namespace: `true` in any case of letters, and else not.
+/// Whether the namespace is exported to other clusters: `true` in any case; everything else means no.
 const GLOBAL: &str = "clustermesh.cilium.io/global";
 
-/// The labels, with the name's own label that Kubernetes always sets.
-pub(super) fn parse(value: &Value, name: Arc<str>) -> Result<Namespace, String> {
+/// Returns the labels, with the name label that Kubernetes always adds.
+pub(super) fn parse(value: &Value, name: Arc<str>) -> Result<Namespace, Refused> {
     let object: v1::Namespace = metadata::typed(value)?;
     let mut labels = metadata::labels(object.metadata.labels)?;
     labels.insert("kubernetes.io/metadata.name".to_owned(), name.to_string());
@@ -28,7 +29,7 @@ mod tests {
 
     use super::*;
 
-    /// An odd word there must not cost the namespace its labels.
+    /// An invalid annotation must not make the labels of the namespace invalid.
     #[test]
     fn a_namespace_is_global_or_not_whatever_it_says() {
         for (annotations, expected) in [

@@ -1,4 +1,4 @@
-//! Node and CiliumNode objects, taken as Cilium takes them.
+//! Parses Nodes and CiliumNodes as Cilium does.
 
 use std::collections::BTreeMap;
 use std::net::{IpAddr, Ipv4Addr, Ipv6Addr};
@@ -13,6 +13,7 @@ use serde_json::Value;
 use tables::{NodeObject, NodeObjectKind};
 
 use super::metadata;
+use crate::Refused;
 
 const WIREGUARD_KEY: [&str; 2] = ["network.cilium.io/wg-pub-key", "io.cilium.network.wg-pub-key"];
 
@@ -75,13 +76,14 @@ struct Pool {
     cidrs: Vec<String>,
 }
 
-/// A Node: of its addresses the first internal and external one of each family, its labels, and Cilium's annotations.
-pub(super) fn parse(value: &Value, name: &str) -> Result<NodeObject, String> {
+/// Parses a Node: the first internal and external address of each family, the labels, and Cilium's annotations.
+pub(super) fn parse(value: &Value, name: &str) -> Result<NodeObject, Refused> {
     let object: v1::Node = metadata::typed(value)?;
-    let mut node = named(NodeObjectKind::Node, name)?;
+    let mut node = new_node(NodeObjectKind::Node, name)?;
+    node.uid = object.metadata.uid.unwrap_or_default().into();
     node.labels = object.metadata.labels.unwrap_or_default();
     node.annotations = object.metadata.annotations.unwrap_or_default();
-    // Kubernetes' own objects carry much that is nobody's business.
+    // A Node may have many other annotations, which other clusters do not need.
     node.annotations.retain(|key, _| is_ciliums(key));
     let addresses = object.status.unwrap_or_default().addresses.unwrap_or_default();
     for (index, address) in addresses.iter().enumerate() {
@@ -90,7 +92,7 @@ pub(super) fn parse(value: &Value, name: &str) -> Result<NodeObject, String> {
             "ExternalIP" => AddressKind::ExternalIp,
             _ => continue,
         };
-        let Some(ip) = given::<IpAddr>(&address.address, &format!("status.addresses[{index}].address"))? else {
+        let Some(ip) = parse_ip::<IpAddr>(&address.address, &format!("status.addresses[{index}].address"))? else {
             continue;
         };
         let held = |held: &NodeAddress| held.kind == kind && held.ip.is_ipv4() == ip.is_ipv4();
@@ -101,10 +103,10 @@ pub(super) fn parse(value: &Value, name: &str) -> Result<NodeObject, String> {
     Ok(node)
 }
 
-/// A CiliumNode.
-pub(super) fn parse_cilium(value: &Value, name: &str) -> Result<NodeObject, String> {
+/// Parses a CiliumNode.
+pub(super) fn parse_cilium(value: &Value, name: &str) -> Result<NodeObject, Refused> {
     let object: CiliumNode = metadata::typed(value)?;
-    let (spec, mut node) = (object.spec, named(NodeObjectKind::CiliumNode, name)?);
+    let (spec, mut node) = (object.spec, new_node(NodeObjectKind::CiliumNode, name)?);
     node.labels = object.metadata.labels.unwrap_or_default();
     node.annotations = object.metadata.annotations.unwrap_or_default();
     node.wireguard_pub_key = wireguard_key(&node.annotations);
@@ -113,40 +115,40 @@ pub(super) fn parse_cilium(value: &Value, name: &str) -> Result<NodeObject, Stri
         let kind = address.r#type.parse::<AddressKind>();
         let kind = kind.map_err(|()| {
             let known = AddressKind::ALL.map(AddressKind::as_str).join(", ");
-            format!("{path}.type: {:?} is none of {known}", address.r#type)
+            Refused::at(format!("{path}.type"), format!("{:?} is none of {known}", address.r#type))
         })?;
-        let ip = given(&address.ip, &format!("{path}.ip"))?;
+        let ip = parse_ip(&address.ip, &format!("{path}.ip"))?;
         node.addresses.extend(ip.map(|ip| NodeAddress { kind, ip }));
     }
     for (index, pool) in spec.ipam.pools.allocated.iter().enumerate() {
         for cidr in &pool.cidrs {
             let path = format!("spec.ipam.pools.allocated[{index}].cidrs");
-            node.pool_cidrs.push(cidr.parse().map_err(|error| format!("{path}: {error}"))?);
+            node.pool_cidrs.push(prefix(cidr, &path)?);
         }
     }
     for (index, cidr) in spec.ipam.pod_cidrs.iter().enumerate() {
         let path = format!("spec.ipam.podCIDRs[{index}]");
-        let cidr: Prefix = cidr.parse().map_err(|error| format!("{path}: {error}"))?;
+        let cidr = prefix(cidr, &path)?;
         if cidr.is_host() {
-            return Err(format!("{path}: {cidr} is a single address"));
+            return Err(Refused::at(path, format!("{cidr} is a single address")));
         }
         node.pod_cidrs.push(cidr);
     }
-    node.ipv4_health_ip = given::<Ipv4Addr>(&spec.health.ipv4, "spec.health.ipv4")?;
-    node.ipv6_health_ip = given::<Ipv6Addr>(&spec.health.ipv6, "spec.health.ipv6")?;
-    node.ipv4_ingress_ip = given::<Ipv4Addr>(&spec.ingress.ipv4, "spec.ingress.ipv4")?;
-    node.ipv6_ingress_ip = given::<Ipv6Addr>(&spec.ingress.ipv6, "spec.ingress.ipv6")?;
+    node.ipv4_health_ip = parse_ip::<Ipv4Addr>(&spec.health.ipv4, "spec.health.ipv4")?;
+    node.ipv6_health_ip = parse_ip::<Ipv6Addr>(&spec.health.ipv6, "spec.health.ipv6")?;
+    node.ipv4_ingress_ip = parse_ip::<Ipv4Addr>(&spec.ingress.ipv4, "spec.ingress.ipv4")?;
+    node.ipv6_ingress_ip = parse_ip::<Ipv6Addr>(&spec.ingress.ipv6, "spec.ingress.ipv6")?;
     node.encryption_key = spec.encryption.key;
     node.boot_id = spec.bootid.into();
     Ok(node)
 }
 
-fn named(kind: NodeObjectKind, name: &str) -> Result<NodeObject, String> {
-    let name = NodeName::try_new(name).map_err(|error| format!("metadata.name: {error}"))?;
+fn new_node(kind: NodeObjectKind, name: &str) -> Result<NodeObject, Refused> {
+    let name = NodeName::try_new(name).map_err(|error| Refused::at("metadata.name", error.to_string()))?;
     Ok(NodeObject::new(kind, name))
 }
 
-/// A prefix that ends in `cilium.io`.
+/// Whether the annotation's prefix ends in `cilium.io`.
 fn is_ciliums(annotation: &str) -> bool {
     let prefix = annotation.split_once('/').map_or("", |(prefix, _)| prefix);
     let rest = prefix.strip_suffix("cilium.io");
@@ -157,11 +159,18 @@ fn wireguard_key(annotations: &BTreeMap<String, String>) -> Arc<str> {
     WIREGUARD_KEY.iter().find_map(|name| annotations.get(*name)).map(String::as_str).unwrap_or_default().into()
 }
 
-/// An address, or nothing where none is written.
-fn given<T: FromStr>(text: &str, path: &str) -> Result<Option<T>, String> {
+fn prefix(text: &str, path: &str) -> Result<Prefix, Refused> {
+    text.parse().map_err(|error: model::InvalidPrefix| Refused::at(path, error.to_string()))
+}
+
+/// Parses an address; `None` for an empty text.
+fn parse_ip<T: FromStr>(text: &str, path: &str) -> Result<Option<T>, Refused> {
     match text {
         "" => Ok(None),
-        text => text.parse().map(Some).map_err(|_| format!("{path}: {text:?} is not an address of its family")),
+        text => {
+            let refused = || Refused::at(path, format!("{text:?} is not an address of its family"));
+            text.parse().map(Some).map_err(|_| refused())
+        }
     }
 }
 
@@ -217,7 +226,7 @@ mod tests {
     #[test]
     fn what_is_no_address_is_refused_by_its_path() {
         fn check(spec: Value, part: &str) {
-            let error = parse_cilium(&json!({ "spec": spec }), "a").unwrap_err();
+            let error = parse_cilium(&json!({ "spec": spec }), "a").unwrap_err().to_string();
             assert!(error.contains(part), "{error}");
         }
         check(json!({"health": {"ipv4": "fd00::1"}}), "spec.health.ipv4: \"fd00::1\" is not an address");

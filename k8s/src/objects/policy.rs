@@ -1,21 +1,24 @@
-//! CiliumNetworkPolicy objects: reference/l7-hubble-policy.md sections 1.1 to 1.8, as far as L3 and L4 allows go.
+//! Parses the L3 and L4 allow rules of CiliumNetworkPolicies. Everything else is refused.
 
 use std::sync::Arc;
 
-use model::{DefaultDeny, Entity, Peer, PortProto, Protocol, Rule, RuleEntry, RuleResource};
+use model::{
+    DefaultDeny, Entity, Peer, PortProto, Protocol, Requirement, Rule, RuleEntry, RuleResource, SelectorKey, keys,
+};
 use serde_json::Value;
 
-use super::ParseOptions;
-use crate::Document;
-use crate::strict::{At, Refused};
+use super::{ObjectKey, ParseOptions, PolicyTarget};
+use crate::kinds::{CLUSTERWIDE, NETWORK_POLICY};
+use crate::strict::PathValue;
+use crate::{Document, Refused, Remark};
 
 mod cidr;
 mod selector;
 
-/// Cilium's limit of ports in one element.
+/// Maximum number of ports in an element, as in Cilium.
 const MAX_PORTS: usize = 40;
 
-/// Names of the fields that one direction uses.
+/// The names of the fields for a direction.
 struct Names {
     list: &'static str,
     endpoints: &'static str,
@@ -34,26 +37,19 @@ const INGRESS: Names = Names {
 const EGRESS: Names =
     Names { list: "egress", endpoints: "toEndpoints", entities: "toEntities", cidrs: "toCIDR", cidr_sets: "toCIDRSet" };
 
-/// The rules of an object: one for `spec`, one for each of `specs`.
+/// Parses the rules of an object: one for `spec`, one for each of `specs`.
 pub(super) fn parse(
     document: &Document,
     namespace: &str,
     name: &str,
     options: &ParseOptions,
-) -> Result<Vec<Arc<Rule>>, String> {
-    let resource = RuleResource {
-        namespace: namespace.into(),
-        name: name.into(),
-        file: Some(Arc::clone(&document.file)),
-        line: Some(document.line),
-    };
-    rules(&document.value, &resource, options).map_err(|refused| refused.to_string())
-}
-
-fn rules(value: &Value, resource: &RuleResource, options: &ParseOptions) -> Result<Vec<Arc<Rule>>, Refused> {
-    let root = At { path: String::new(), value };
+) -> Result<(Vec<Arc<Rule>>, Vec<Remark>), Refused> {
+    let (file, line) = document.place().unzip();
+    let resource = RuleResource { namespace: namespace.into(), name: name.into(), file, line };
+    let (root, mut remarks) = (PathValue { path: String::new(), value: &document.value }, Vec::new());
     let mut fields = root.fields()?;
-    for known in ["apiVersion", "kind", "metadata", "status"] {
+    // Old examples have the policy's description outside of `spec`.
+    for known in ["apiVersion", "kind", "metadata", "status", "description"] {
         fields.take(known);
     }
     let mut specs = Vec::new();
@@ -65,18 +61,65 @@ fn rules(value: &Value, resource: &RuleResource, options: &ParseOptions) -> Resu
     if specs.is_empty() {
         return Err(Refused { path: "spec".to_owned(), rule: "spec or specs is required".to_owned() });
     }
-    specs.iter().map(|spec| rule(spec, resource, options).map(Arc::new)).collect()
+    let rule = |spec| rule(spec, &resource, options, &mut remarks).map(Arc::new);
+    let rules = specs.iter().map(rule).collect::<Result<_, _>>()?;
+    Ok((rules, remarks))
 }
 
-fn rule(spec: &At<'_>, resource: &RuleResource, options: &ParseOptions) -> Result<Rule, Refused> {
+/// The pods that a refused or unsupported policy selects.
+pub(super) fn policy_target(key: &ObjectKey, value: &Value) -> Option<PolicyTarget> {
+    let (field, ingress, egress) = match key.kind {
+        "CiliumNetworkPolicy" | CLUSTERWIDE => ("endpointSelector", "ingress", "egress"),
+        NETWORK_POLICY => ("podSelector", "Ingress", "Egress"),
+        _ => return None,
+    };
+    let spec = value.get("spec").or_else(|| match value.get("specs")?.as_array()?.as_slice() {
+        [one] => Some(one),
+        _ => None,
+    });
+    let subject = spec.and_then(|spec| {
+        let at = PathValue { path: String::new(), value: spec.get(field)? };
+        let mut requirements = selector::all(&at).ok()?;
+        if !key.namespace.is_empty() {
+            requirements.push(Requirement::is(SelectorKey::k8s(keys::POD_NAMESPACE), &key.namespace));
+        }
+        selector::build(&at, requirements).ok()
+    });
+    let says = |direction: &str| match spec {
+        Some(spec) if key.kind == NETWORK_POLICY => {
+            let types = spec.get("policyTypes").and_then(Value::as_array);
+            types.map_or(direction == "Ingress" || spec.get("egress").is_some(), |types| {
+                types.iter().any(|one| one == direction)
+            })
+        }
+        // A misspelt `ingres` also counts as a direction.
+        Some(spec) => spec.as_object().is_some_and(|spec| spec.keys().any(|key| key.starts_with(&direction[..4]))),
+        None => true,
+    };
+    let (ingress, egress) = (says(ingress), says(egress));
+    Some(PolicyTarget { subject, ingress: ingress || !egress, egress: egress || !ingress })
+}
+
+fn rule(
+    spec: &PathValue<'_>,
+    resource: &RuleResource,
+    options: &ParseOptions,
+    remarks: &mut Vec<Remark>,
+) -> Result<Rule, Refused> {
     let mut fields = spec.fields()?;
     fields.take("description");
     let subject = match fields.take("endpointSelector") {
-        Some(selector) => selector::subject(&selector, &resource.namespace)?,
+        Some(selector) => selector::subject(&selector, &resource.namespace, remarks)?,
         None => return spec.refuse("endpointSelector is required; {} selects every pod of the namespace"),
     };
     let ingress = entries(fields.take(INGRESS.list), &INGRESS, &resource.namespace, options)?;
     let egress = entries(fields.take(EGRESS.list), &EGRESS, &resource.namespace, options)?;
+    for list in [INGRESS.list, EGRESS.list] {
+        if spec.value.get(list).is_some_and(Value::is_null) {
+            let rule = format!("nothing stands below it, so it closes nothing: `{list}: [{{}}]` lets nobody through");
+            remarks.push(Remark { path: format!("{}.{list}", spec.path), rule, degrades: true });
+        }
+    }
     let mut default_deny = DefaultDeny { ingress: !ingress.is_empty(), egress: !egress.is_empty() };
     if let Some(asked) = fields.take("enableDefaultDeny") {
         let mut asked = asked.fields()?;
@@ -89,11 +132,16 @@ fn rule(spec: &At<'_>, resource: &RuleResource, options: &ParseOptions) -> Resul
         asked.finish()?;
     }
     fields.finish()?;
+    if ingress.is_empty() && egress.is_empty() {
+        return spec.refuse(
+            "at least one rule is required below ingress or egress; `ingress: [{}]` closes the pods for everybody",
+        );
+    }
     Ok(Rule { resource: resource.clone(), subject, ingress, egress, default_deny })
 }
 
 fn entries(
-    list: Option<At<'_>>,
+    list: Option<PathValue<'_>>,
     names: &Names,
     namespace: &str,
     options: &ParseOptions,
@@ -102,7 +150,12 @@ fn entries(
     list.items()?.iter().map(|element| entry(element, names, namespace, options)).collect()
 }
 
-fn entry(element: &At<'_>, names: &Names, namespace: &str, options: &ParseOptions) -> Result<RuleEntry, Refused> {
+fn entry(
+    element: &PathValue<'_>,
+    names: &Names,
+    namespace: &str,
+    options: &ParseOptions,
+) -> Result<RuleEntry, Refused> {
     let mut fields = element.fields()?;
     let kinds = [names.endpoints, names.entities, names.cidrs, names.cidr_sets];
     let [endpoints, entities, cidrs, cidr_sets] = kinds.map(|name| fields.take(name));
@@ -116,14 +169,14 @@ fn entry(element: &At<'_>, names: &Names, namespace: &str, options: &ParseOption
     if let [first, second, ..] = given[..] {
         return element.refuse(format!("combining {first} and {second} is not supported"));
     }
-    // Ports alone mean any peer; an empty element selects nobody.
+    // An element with only ports matches any peer; an empty one matches none.
     let mut peers = (!given.is_empty() || ports.is_none()).then(Vec::new);
-    let endpoint = |at: At<'_>| selector::peer(&at, namespace, options).map(Peer::Endpoints);
-    let mut add = |list: Option<At<'_>>, peer: &dyn Fn(At<'_>) -> Result<Peer, Refused>| {
+    let endpoint = |at: PathValue<'_>| selector::peer(&at, namespace, options).map(Peer::Endpoints);
+    let mut add = |list: Option<PathValue<'_>>, peer: &dyn Fn(PathValue<'_>) -> Result<Peer, Refused>| {
         for item in list.map(|list| list.items()).transpose()?.into_iter().flatten() {
             peers.get_or_insert_default().push(peer(item)?);
         }
-        Ok(())
+        Ok::<(), Refused>(())
     };
     add(endpoints, &endpoint)?;
     add(entities, &|at| entity(&at))?;
@@ -136,7 +189,7 @@ fn entry(element: &At<'_>, names: &Names, namespace: &str, options: &ParseOption
     Ok(RuleEntry { peers, ports: numbers })
 }
 
-fn entity(at: &At<'_>) -> Result<Peer, Refused> {
+fn entity(at: &PathValue<'_>) -> Result<Peer, Refused> {
     let text = at.text()?;
     match Entity::from_text(text) {
         Some(entity) => Ok(Peer::Entity(entity)),
@@ -147,7 +200,7 @@ fn entity(at: &At<'_>) -> Result<Peer, Refused> {
     }
 }
 
-fn port_list(at: &At<'_>) -> Result<Vec<PortProto>, Refused> {
+fn port_list(at: &PathValue<'_>) -> Result<Vec<PortProto>, Refused> {
     let mut fields = at.fields()?;
     let Some(ports) = fields.take("ports") else { return at.refuse("ports is required") };
     fields.finish()?;
@@ -158,7 +211,7 @@ fn port_list(at: &At<'_>) -> Result<Vec<PortProto>, Refused> {
     items.iter().map(port).collect()
 }
 
-fn port(at: &At<'_>) -> Result<PortProto, Refused> {
+fn port(at: &PathValue<'_>) -> Result<PortProto, Refused> {
     let mut fields = at.fields()?;
     let Some(number) = fields.take("port") else { return at.refuse("port is required; \"0\" means every port") };
     let proto = match fields.take("protocol") {

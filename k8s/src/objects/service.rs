@@ -1,25 +1,43 @@
-//! Service objects.
+//! Parses Services.
 
 use std::collections::BTreeMap;
 use std::net::IpAddr;
+use std::sync::Arc;
 
 use k8s_openapi::api::core::v1;
 use k8s_openapi::apimachinery::pkg::util::intstr::IntOrString;
 use model::{Prefers, Service, ServiceName, ServicePort, ServiceTraits, Sharing, TargetPort};
 use serde_json::Value;
 
-use super::metadata;
+use super::{Object, Verdict, metadata};
+use crate::spelling::unknown;
+use crate::{Refused, Remark, label};
 
-/// Cluster addresses, ports, selector, and how the service is shared between clusters.
-pub(super) fn parse(value: &Value, name: ServiceName) -> Result<Service, String> {
+mod unserved;
+
+/// Label of Services and EndpointSlices that another proxy handles. Like Cilium, the agent ignores them.
+const OTHER_PROXY: &str = "service.kubernetes.io/service-proxy-name";
+
+/// Parses cluster IPs, ports, selector, and the settings for other clusters.
+pub(super) fn parse(value: &Value, name: ServiceName) -> Result<Verdict, Refused> {
     let object: v1::Service = metadata::typed(value)?;
+    let labels = object.metadata.labels.unwrap_or_default();
+    if is_of_another_proxy(&labels) {
+        return Ok(Verdict::NotOurs);
+    }
     let annotations: BTreeMap<_, _> = object.metadata.annotations.unwrap_or_default();
+    let spec = object.spec.unwrap_or_default();
+    let mut remarks = misspelt(value);
+    remarks.extend(unserved::fields(&spec));
     let (sharing, odd) = Sharing::from_annotations(&annotations);
     if let Some(odd) = odd {
-        tracing::warn!(service = %name, affinity = odd, "service affinity is none of local, remote, none: taken as none");
+        let path = format!("metadata.annotations[{:?}]", Sharing::AFFINITY[0]);
+        remarks.push(Remark {
+            path,
+            rule: format!("{odd:?} is none of local, remote, none: taken as none"),
+            degrades: true,
+        });
     }
-    let labels = object.metadata.labels.unwrap_or_default();
-    let spec = object.spec.unwrap_or_default();
     let traits = traits(&spec);
     let prefers = Prefers::new(&traits.traffic_distribution, &annotations);
     let mut written = spec.cluster_ips.unwrap_or_default();
@@ -30,27 +48,75 @@ pub(super) fn parse(value: &Value, name: ServiceName) -> Result<Service, String>
     let headless = none || labels.contains_key("service.kubernetes.io/headless");
     let mut cluster_ips: Vec<IpAddr> = Vec::new();
     for ip in written.iter().filter(|ip| !ip.is_empty() && *ip != "None") {
-        cluster_ips.push(ip.parse().map_err(|_| format!("spec.clusterIPs: {ip:?} is not an address"))?);
+        cluster_ips.push(ip.parse().map_err(|_| Refused::at("spec.clusterIPs", format!("{ip:?} is not an address")))?);
     }
-    let mut ports = Vec::new();
-    for (index, port) in spec.ports.unwrap_or_default().into_iter().enumerate() {
-        let path = format!("spec.ports[{index}]");
-        let number = port_number(port.port).ok_or_else(|| format!("{path}.port: {} is not 1 to 65535", port.port))?;
-        let proto = port.protocol.as_deref().unwrap_or("TCP");
-        let proto = proto.parse().map_err(|_| format!("{path}.protocol: {proto:?} is not TCP, UDP or SCTP"))?;
-        let target = match port.target_port {
-            None | Some(IntOrString::Int(0)) => TargetPort::Number(number),
-            Some(IntOrString::String(name)) if name.is_empty() => TargetPort::Number(number),
-            Some(IntOrString::Int(target)) => TargetPort::Number(
-                port_number(target).ok_or_else(|| format!("{path}.targetPort: {target} is not 1 to 65535"))?,
-            ),
-            Some(IntOrString::String(name)) => TargetPort::Name(name),
-        };
-        let (name, app_protocol) = (port.name.unwrap_or_default(), port.app_protocol);
-        ports.push(ServicePort { name, port: number, proto, target, app_protocol });
-    }
+    let ports = ports(spec.ports.unwrap_or_default(), &mut remarks)?;
     let selector = spec.selector.unwrap_or_default();
-    Ok(Service { name, cluster_ips, ports, selector, labels, headless, sharing, prefers, traits })
+    for (key, value) in &selector {
+        label::check(key, value).map_err(|rule| Refused::at(format!("spec.selector[{key:?}]"), rule))?;
+    }
+    let service = Service { name, cluster_ips, ports, selector, labels, headless, sharing, prefers, traits };
+    Ok(Verdict::Taken(Box::new(Object::Service(Arc::new(service))), remarks))
+}
+
+pub(super) fn is_of_another_proxy(labels: &BTreeMap<String, String>) -> bool {
+    labels.contains_key(OTHER_PROXY)
+}
+
+/// Parses the ports. If there are several, each needs a unique name, because backends are matched by it. The API server
+/// would enforce this; without one, missing names are generated.
+fn ports(written: Vec<v1::ServicePort>, remarks: &mut Vec<Remark>) -> Result<Vec<ServicePort>, Refused> {
+    let mut ports: Vec<ServicePort> = Vec::new();
+    let are_many = written.len() > 1;
+    for (index, port) in written.into_iter().enumerate() {
+        let path = |field: &str| format!("spec.ports[{index}]{field}");
+        let refused = |field: &str, rule: String| Refused::at(path(field), rule);
+        let number =
+            port_number(port.port).ok_or_else(|| refused(".port", format!("{} is not 1 to 65535", port.port)))?;
+        let proto = port.protocol.as_deref().unwrap_or("TCP");
+        let proto = proto.parse().map_err(|_| refused(".protocol", format!("{proto:?} is not TCP, UDP or SCTP")))?;
+        let target = target(port.target_port, number).map_err(|rule| refused(".targetPort", rule))?;
+        let mut remark = |field: &str, rule: String| remarks.push(Remark { path: path(field), rule, degrades: true });
+        if ports.iter().any(|other| (other.port, other.proto) == (number, proto)) {
+            remark("", format!("port {number}/{proto} stands twice, and the first counts"));
+            continue;
+        }
+        let mut name = port.name.unwrap_or_default();
+        if are_many && (name.is_empty() || ports.iter().any(|other| other.name == name)) {
+            let made = format!("{proto}-{number}").to_lowercase();
+            remark(".name", format!("each of several ports needs a name of its own: taken as {made}"));
+            name = made;
+        }
+        ports.push(ServicePort { name, port: number, proto, target, app_protocol: port.app_protocol });
+    }
+    Ok(ports)
+}
+
+/// The port of the pods; by default that of the Service.
+fn target(written: Option<IntOrString>, port: u16) -> Result<TargetPort, String> {
+    let number = |number: i64| {
+        let port = u16::try_from(number).ok().filter(|number| *number > 0);
+        port.map(TargetPort::Number).ok_or_else(|| format!("{number} is not 1 to 65535"))
+    };
+    match written {
+        None | Some(IntOrString::Int(0)) => Ok(TargetPort::Number(port)),
+        Some(IntOrString::String(name)) if name.is_empty() => Ok(TargetPort::Number(port)),
+        // A quoted number is still a number, because a name must have a letter.
+        Some(IntOrString::String(text)) if text.bytes().all(|byte| byte.is_ascii_digit()) => {
+            number(text.parse().unwrap_or(i64::MAX))
+        }
+        Some(IntOrString::Int(target)) => number(target.into()),
+        Some(IntOrString::String(name)) => Ok(TargetPort::Name(name)),
+    }
+}
+
+fn misspelt(value: &Value) -> Vec<Remark> {
+    let mut remarks = metadata::misspelt::<v1::Service>(value);
+    remarks.extend(unknown::<v1::ServiceSpec>(&value["spec"], "spec"));
+    for (index, port) in value["spec"]["ports"].as_array().into_iter().flatten().enumerate() {
+        remarks.extend(unknown::<v1::ServicePort>(port, &format!("spec.ports[{index}]")));
+    }
+    remarks
 }
 
 fn traits(spec: &v1::ServiceSpec) -> ServiceTraits {
@@ -62,6 +128,7 @@ fn traits(spec: &v1::ServiceSpec) -> ServiceTraits {
         is_external_name: spec.type_.as_deref() == Some("ExternalName"),
         client_ip_affinity: (spec.session_affinity.as_deref() == Some("ClientIP")).then(timeout),
         ip_families: spec.ip_families.clone().unwrap_or_default(),
+        ip_family_policy: spec.ip_family_policy.clone().unwrap_or_default(),
         internal_traffic_policy: spec.internal_traffic_policy.clone().unwrap_or_default(),
         traffic_distribution: spec.traffic_distribution.clone().unwrap_or_default(),
     }
@@ -70,3 +137,6 @@ fn traits(spec: &v1::ServiceSpec) -> ServiceTraits {
 pub(super) fn port_number(number: i32) -> Option<u16> {
     u16::try_from(number).ok().filter(|number| *number > 0)
 }
+
+#[cfg(test)]
+mod tests;

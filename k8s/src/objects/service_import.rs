@@ -1,4 +1,4 @@
-//! ServiceImport objects.
+//! Parses ServiceImports.
 
 use std::net::IpAddr;
 
@@ -8,6 +8,7 @@ use serde::Deserialize;
 use serde_json::Value;
 
 use super::metadata;
+use crate::Refused;
 
 #[derive(Deserialize, Default)]
 #[serde(default)]
@@ -35,24 +36,26 @@ struct Port {
     app_protocol: Option<String>,
 }
 
-/// What clients see: the addresses, which somebody chose, and the ports.
-pub(super) fn parse(value: &Value, name: ServiceName) -> Result<Service, String> {
+/// Parses the addresses and ports for clients. The user chooses the addresses.
+pub(super) fn parse(value: &Value, name: ServiceName) -> Result<Service, Refused> {
     let ServiceImport { metadata, spec } = metadata::typed(value)?;
     let headless = match spec.kind.as_str() {
         "" | "ClusterSetIP" => false,
         "Headless" => true,
-        other => return Err(format!("spec.type: {other:?} is not ClusterSetIP or Headless")),
+        other => return Err(Refused::at("spec.type", format!("{other:?} is not ClusterSetIP or Headless"))),
     };
     let ip = |(index, ip): (usize, &String)| {
-        ip.parse::<IpAddr>().map_err(|_| format!("spec.ips[{index}]: {ip:?} is not an address"))
+        let refused = || Refused::at(format!("spec.ips[{index}]"), format!("{ip:?} is not an address"));
+        ip.parse::<IpAddr>().map_err(|_| refused())
     };
-    let port = |(index, port): (usize, Port)| -> Result<ServicePort, String> {
+    let port = |(index, port): (usize, Port)| -> Result<ServicePort, Refused> {
         let path = format!("spec.ports[{index}]");
         if port.port == 0 {
-            return Err(format!("{path}.port: required, 1 to 65535"));
+            return Err(Refused::at(format!("{path}.port"), "required, 1 to 65535"));
         }
         let proto = port.protocol.as_deref().unwrap_or("TCP");
-        let proto = proto.parse().map_err(|_| format!("{path}.protocol: {proto:?} is not TCP, UDP or SCTP"))?;
+        let refused = || Refused::at(format!("{path}.protocol"), format!("{proto:?} is not TCP, UDP or SCTP"));
+        let proto = proto.parse().map_err(|_| refused())?;
         let target = TargetPort::Number(port.port);
         Ok(ServicePort { name: port.name, port: port.port, proto, target, app_protocol: port.app_protocol })
     };

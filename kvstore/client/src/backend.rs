@@ -1,4 +1,4 @@
-//! The seam to a store: etcd, or the fake. One suite of tests runs against both.
+//! The interface to a store: etcd, or the in-memory fake. One suite of tests runs against both.
 
 use std::{pin::Pin, time::Duration};
 

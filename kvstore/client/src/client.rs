@@ -1,4 +1,4 @@
-//! A backend with manners: a rate, a bound on parallel requests, a time-out on each, and a status.
+//! Adds limits to a backend: a rate, a bound on parallel requests and a time-out for each. Keeps the connection's status.
 
 use std::{
     sync::{Arc, OnceLock},

@@ -5,11 +5,12 @@
 //! answers of another cluster than the first are refused: several independent etcds may stand behind one address.
 
 mod auth_status;
+mod connect_error;
 mod connector;
 mod convert;
 mod dial;
 mod handshake;
-mod lean;
+mod low_memory_watch;
 mod services;
 mod stream;
 mod watch;
@@ -27,12 +28,13 @@ use etcd_client::{Client, PutOptions, WatchOptions};
 use parking_lot::Mutex;
 
 pub use auth_status::{AuthStatus, auth_status};
+pub use connect_error::ConnectError;
 pub use dial::dial;
 
 use self::{connector::Connector, services::Services};
 use crate::{
-    Backend, Cause, ConfigError, Error, EtcdConfig, Header, LeaseGrant, LeaseId, Operation, Pending, Range,
-    RangeResult, Revision, ServerStatus, Txn, TxnResult, WatchStream,
+    Backend, Cause, Error, EtcdConfig, Header, LeaseGrant, LeaseId, Operation, Pending, Range, RangeResult, Revision,
+    ServerStatus, Txn, TxnResult, WatchStream,
 };
 
 pub struct Etcd {
@@ -50,18 +52,6 @@ const FAULT_COUNTS: Duration = Duration::from_secs(5);
 pub(crate) struct ClusterPin {
     id: AtomicU64,
     pin: bool,
-}
-
-#[derive(Debug, thiserror::Error)]
-pub enum ConnectError {
-    #[error("etcd client configuration is not usable")]
-    Config(#[from] ConfigError),
-    #[error("cannot set up the connection to {endpoints:?}")]
-    Setup {
-        endpoints: Vec<String>,
-        #[source]
-        source: etcd_client::Error,
-    },
 }
 
 /// A connection as the configuration says, for what no [`Backend`] does.

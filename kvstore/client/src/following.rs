@@ -1,4 +1,4 @@
-//! The driver of [`ListWatch`] as a future of its reader: what the store sends is told in the task that waits for it.
+//! Follows a prefix in the task of its reader: the driver of [`ListWatch`].
 
 use std::collections::VecDeque;
 use std::pin::Pin;
@@ -10,8 +10,8 @@ use tracing::debug;
 
 use crate::{Backend, Effect, Error, Event, ListWatch, RangeResult, WatchBatch, WatchStream};
 
-/// A prefix, followed for ever. Nothing goes on but while [`next`](Self::next) is awaited, except that the next page of a
-/// list is asked for before the one in hand is read.
+/// Follows a prefix until it is dropped. It works only while [`next`](Self::next) is awaited, except that the next page of a list
+/// is requested before the reader handles the one before.
 pub struct Following {
     backend: Arc<dyn Backend>,
     core: ListWatch,
@@ -78,7 +78,7 @@ impl Following {
         }
     }
 
-    /// Keys that an unknown store does not have are to be deleted now.
+    /// Reports the keys that an unknown store lacks as deleted.
     pub fn accept_absence(&mut self) {
         self.core.handle_accept_absence();
     }
@@ -136,7 +136,7 @@ async fn next_batch(stream: &mut Option<Box<dyn WatchStream>>) -> Result<WatchBa
 
 fn logged<T>(answer: Result<T, Error>) -> Result<T, Error> {
     if let Err(error) = &answer {
-        debug!(error = error.full(), "list-watch interrupted");
+        debug!(error = error.full(), "the watch was interrupted: listing again");
     }
     answer
 }

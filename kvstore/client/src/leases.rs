@@ -127,7 +127,7 @@ impl Leases {
         if lost.is_empty() {
             return;
         }
-        warn!(%lease, keys = lost.len(), "lease lost");
+        warn!(%lease, keys = lost.len(), "a lease is lost: writing its keys again");
         let mut listeners = self.listeners.lock();
         listeners.retain(|(_, sender)| !sender.is_closed());
         for key in lost {

@@ -16,7 +16,6 @@ mod backend;
 mod client;
 mod config;
 mod core {
-    pub(crate) mod backoff;
     pub(crate) mod bucket;
     pub(crate) mod lease_pool;
     pub(crate) mod list_watch;
@@ -42,11 +41,10 @@ pub use certificates::CertificateError;
 pub use client::{Client, ClientOptions, ConnectionStatus};
 pub use config::{Address, ConfigError, EtcdConfig, HostAlias, load_config, parse_config};
 pub use core::{
-    backoff::Backoff,
     list_watch::{Effect, Event, ListWatch},
     watchdog::HeartbeatWatchdog,
 };
-pub use error::{Cause, Error, Operation, chain};
+pub use error::{Cause, Error, Operation};
 pub use etcd::{AuthStatus, ConnectError, Etcd, auth_status, client as etcd_client, dial};
 pub use following::Following;
 pub use leases::{KEY_LEASE_TTL, LOCK_LEASE_TTL, Leases};

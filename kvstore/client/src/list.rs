@@ -1,4 +1,4 @@
-//! A prefix, read once and whole: for who asks now and then, and does not follow.
+//! Reads a prefix once, page by page, for callers that do not follow it.
 
 use bytes::Bytes;
 

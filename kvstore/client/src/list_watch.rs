@@ -1,4 +1,4 @@
-//! A prefix, followed by a task for a reader that may be elsewhere: [`Following`], and a queue between the two.
+//! Follows a prefix in a task of its own, with a queue to the reader: for readers that cannot await [`Following`] themselves.
 
 use std::sync::Arc;
 
@@ -42,7 +42,7 @@ impl Follower {
         self.events.recv().await
     }
 
-    /// Keys that an unknown store does not have are to be deleted now.
+    /// Reports the keys that an unknown store lacks as deleted.
     pub async fn accept_absence(&self) {
         // The driver has ended: there is nobody left to tell.
         let _ = self.control.send(Control::AcceptAbsence).await;

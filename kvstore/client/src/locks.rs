@@ -143,7 +143,7 @@ impl Locks {
             match self.backend.delete(held.key.clone()).await {
                 Ok(_) => self.leases.release(&held.path),
                 Err(error) => {
-                    debug!(error = error.full(), "cannot give a lock back");
+                    debug!(error = error.full(), "cannot release a lock");
                     self.abandoned.held.lock().push(held);
                     sleep(RELEASE_RETRY).await;
                 }

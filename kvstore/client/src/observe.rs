@@ -1,4 +1,4 @@
-//! Whoever counts requests.
+//! Reports each request to an observer that counts them.
 
 use std::{sync::Arc, time::Duration};
 
@@ -15,5 +15,5 @@ pub struct Observed<'a> {
     pub took: Duration,
 }
 
-/// Hears of every request; must be quick.
+/// Called after every request; must return quickly.
 pub type Observer = Arc<dyn Fn(Observed<'_>) + Send + Sync>;

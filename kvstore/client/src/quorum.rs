@@ -10,10 +10,10 @@ use std::{
 
 use parking_lot::Mutex;
 
-use crate::{LockError, Locks, chain};
+use crate::{LockError, Locks};
 
 /// How long a check may take.
-const PATIENCE: Duration = Duration::from_secs(10);
+const TIMEOUT: Duration = Duration::from_secs(10);
 
 /// Between two checks, while the last one succeeded and after it failed; Cilium's, for a cluster of e - 1 nodes.
 const PAUSES: (Duration, Duration) = (Duration::from_secs(30), Duration::from_secs(5));
@@ -61,14 +61,14 @@ impl Quorum {
             Err(error) => {
                 status.consecutive_errors += 1;
                 status.errors += 1;
-                status.last_error = Some(chain(&error));
+                status.last_error = Some(runtime::chain(&error));
             }
         }
     }
 }
 
 async fn check(locks: &Locks, path: &str) -> Result<(), LockError> {
-    let guard = locks.lock(path, PATIENCE).await?;
+    let guard = locks.lock(path, TIMEOUT).await?;
     // What cannot be given back now is given back in the background; a quorum there was.
     let _ = locks.unlock(guard).await;
     Ok(())

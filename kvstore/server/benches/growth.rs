@@ -5,7 +5,7 @@
 
 use bytes::Bytes;
 use kvstore_server::{
-    bare::Bare,
+    bench_core::BenchCore,
     pb::etcdserverpb::{PutRequest, RangeRequest, WatchCreateRequest},
 };
 use prost::Message;
@@ -27,7 +27,7 @@ fn put(key: Bytes) -> Bytes {
 
 /// A function of its own, so that callgrind can tell it from what comes before.
 #[inline(never)]
-fn counted(store: &mut Bare, operation: &str, request: Bytes) -> bool {
+fn counted(store: &mut BenchCore, operation: &str, request: Bytes) -> bool {
     match operation {
         "put" | "event" => store.put(request).is_some(),
         _ => store.range(request).is_some(),
@@ -39,7 +39,7 @@ fn main() {
     let [_, operation, keys, ..] = &words[..] else { return };
     // cargo names a mode.
     let Ok(keys) = keys.parse::<u64>() else { return };
-    let mut store = Bare::new();
+    let mut store = BenchCore::new();
     for number in 0..keys {
         assert!(store.put(put(key(number))).is_some());
     }
@@ -82,6 +82,6 @@ fn main() {
     }
     assert_eq!(done, COUNTED, "an operation was refused");
     if operation == "event" {
-        assert_eq!(store.told() as u64, COUNTED + keys.min(WATCHES), "each put is told to its one watch");
+        assert_eq!(store.watch_messages() as u64, COUNTED + keys.min(WATCHES), "each put is told to its one watch");
     }
 }

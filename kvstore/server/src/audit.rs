@@ -1,30 +1,17 @@
-//! The record of who changed permissions, and who was refused: lines of the tracing target `audit`. No password, no hash
-//! and no token is ever in one.
+//! Audit records: who changed permissions, and whose requests were refused. They are log lines with the tracing target
+//! `audit`, and never contain passwords, hashes or tokens.
 
 use std::{
     sync::atomic::{AtomicU64, Ordering},
     time::Instant,
 };
 
-use crate::{
-    core::{Audit, Caller, Failure},
-    status::Shared,
-};
+use crate::core::{Caller, Failure};
 
-/// Lines about refusals in a second: one who is refused a thousand times must not fill the disk with it.
+/// Refusals logged per second, at most: a client that is refused thousands of times must not fill the disk.
 const LINES_A_SECOND: u64 = 20;
 
-/// What the core has to tell.
-pub(crate) fn record(shared: &Shared, audit: &Audit) {
-    match audit {
-        Audit::Changed { who, what, target, revision } => {
-            tracing::info!(target: "audit", who, what = ?what, target, revision, "permissions changed");
-        }
-        Audit::Refused { caller, failure } => shared.refused(caller, "Watch", *failure),
-    }
-}
-
-/// Bounds the lines about refusals.
+/// Logs refused requests, rate-limited.
 #[derive(Debug)]
 pub(crate) struct Refusals {
     began: Instant,
@@ -41,11 +28,12 @@ impl Default for Refusals {
 }
 
 impl Refusals {
-    /// A request that was not for the one who made it; false if it was refused for something else.
+    /// Logs a request that was refused for lack of permission. Returns false if it was refused for another reason.
     pub(crate) fn refused(&self, caller: &Caller, what: &str, failure: Failure) -> bool {
         let denied = match failure {
             Failure::PermissionDenied | Failure::InvalidAuthToken | Failure::UserEmpty => true,
-            // Of a user whom a request is about it says nothing.
+            // In a request about another user, this error means that the other user does not exist. It says nothing
+            // about the caller.
             Failure::UserNotFound => !what.starts_with("Auth/User"),
             _ => false,
         };
@@ -56,7 +44,7 @@ impl Refusals {
         denied
     }
 
-    /// A user and a password that did not match.
+    /// Logs a failed password check.
     pub(crate) fn not_authenticated(&self, user: &str, failure: Failure) {
         if self.has_room() {
             tracing::warn!(target: "audit", who = user, what = "Authenticate", reason = %failure, "refused");

@@ -1,5 +1,5 @@
-//! Snapshots on a schedule: written beside each other under the time they were taken, checked before they count, and
-//! the oldest removed. They hold every key and the hashes of all passwords, so they are their owner's alone.
+//! Scheduled snapshots. Each file is named by the time it was taken, verified before it counts, and the oldest files
+//! are removed. They contain every key and all password hashes, so only their owner can read them.
 
 use std::{
     fs,
@@ -17,23 +17,23 @@ use crate::{
     snapshot,
 };
 
-/// Parts on their way to the file.
+/// Parts of a snapshot that may wait to be written to the file.
 const PARTS: usize = 64;
 const PREFIX: &str = "snapshot-";
 const SUFFIX: &str = ".db";
-/// What earlier releases called one that was not whole yet.
+/// Name that earlier releases gave to an unfinished snapshot.
 const OLD_PART: &str = "snapshot.part";
 
-/// Where, how often, and how many.
+/// Schedule of snapshots.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Backups {
     pub dir: PathBuf,
     pub every: Duration,
-    /// The newest so many are kept.
+    /// Number of snapshots to keep; older ones are removed.
     pub keep: usize,
 }
 
-/// Runs until it is dropped.
+/// The thread that takes the snapshots. Runs until this is dropped.
 pub(crate) struct Schedule {
     stop: Option<mpsc::Sender<()>>,
     thread: Option<JoinHandle<()>>,
@@ -51,7 +51,7 @@ impl Schedule {
             while stopped.recv_timeout(backups.every) == Err(RecvTimeoutError::Timeout) {
                 match backups.take(&handle) {
                     Ok(path) => tracing::info!(path = %path.display(), "a snapshot was saved"),
-                    // The next may fare better; the older ones are kept for as long as none does.
+                    // The next attempt may succeed. Old snapshots are removed only after a new one was saved.
                     Err(error) => tracing::error!(error, dir = %backups.dir.display(), "no snapshot could be saved"),
                 }
             }
@@ -64,7 +64,7 @@ impl Drop for Schedule {
     fn drop(&mut self) {
         self.stop = None;
         if let Some(thread) = self.thread.take() {
-            // One that panicked has ended, too.
+            // A thread that panicked has ended as well.
             drop(thread.join());
         }
     }
@@ -73,7 +73,7 @@ impl Drop for Schedule {
 // === impl Backups ===
 
 impl Backups {
-    /// Makes the directory, removes what was never finished, and closes what earlier releases left open to everybody.
+    /// Creates the directory, removes unfinished snapshots, and makes snapshots of earlier releases private.
     fn prepare(&self) -> std::io::Result<()> {
         if let Some(above) = self.dir.parent() {
             fs::create_dir_all(above)?;
@@ -117,7 +117,7 @@ impl Backups {
         Ok(path)
     }
 
-    /// Names begin with the time, so their order is that of the snapshots.
+    /// File names begin with the time, so sorting by name sorts by age.
     fn prune(&self) -> std::io::Result<()> {
         let mut names = saved(&self.dir)?;
         names.sort_unstable();
@@ -126,7 +126,7 @@ impl Backups {
     }
 }
 
-/// Nothing else in the directory is ours.
+/// Paths of the snapshots in the directory. Other files there are not ours.
 fn saved(dir: &Path) -> std::io::Result<Vec<PathBuf>> {
     let mut found = Vec::new();
     for entry in fs::read_dir(dir)? {

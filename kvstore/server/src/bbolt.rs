@@ -1,5 +1,5 @@
-//! Files of bbolt, format version 2, which is what etcd keeps its state in: written as one stream in the order of keys,
-//! and read page by page. They are never changed in place, and never mapped into memory.
+//! Reads and writes bbolt files, format version 2, the database format of etcd. Files are written as one stream in key
+//! order, and read page by page. They are never modified in place or mapped into memory.
 //!
 //! ```text
 //!  meta | meta | free pages: none | names of buckets, and where each is | leaves of a bucket | its branches | ...
@@ -19,16 +19,17 @@ mod writer;
 
 pub(crate) use error::BoltError;
 pub(crate) use layout::Layout;
-pub(crate) use reader::{Bucket, Database};
+pub(crate) use reader::Bucket;
+pub(crate) use walk::Database;
 pub(crate) use writer::{Writer, database_len};
 
-/// Bytes of a page that we write: what bbolt takes on most machines.
+/// Page size that we write: bbolt's on most machines.
 const PAGE: usize = 4096;
-/// A page's header: its number, kind and count of elements, and how many pages follow that belong to it.
+/// Length of a page header: page number, type, number of elements, and number of overflow pages.
 const HEADER: usize = 16;
-/// What each key has between the header and the keys.
+/// Length of the element that describes each key of a page.
 const ELEMENT: usize = 16;
-/// A bucket as a value: its root page, and a counter that etcd does not use.
+/// Length of a bucket's value: its root page, and a counter that etcd does not use.
 const BUCKET: usize = 16;
 
 const BRANCH: u16 = 0x01;
@@ -36,5 +37,5 @@ const LEAF: u16 = 0x02;
 const META: u16 = 0x04;
 const FREE_PAGES: u16 = 0x10;
 
-/// On an element of a leaf whose value is a bucket.
+/// Flag of a leaf element whose value is a bucket.
 const IS_BUCKET: u32 = 0x01;

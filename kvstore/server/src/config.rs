@@ -1,4 +1,4 @@
-//! How a store is run. Names and defaults are etcd's.
+//! Configuration of a store. Names and defaults are etcd's.
 
 use std::{path::PathBuf, time::Duration};
 
@@ -6,7 +6,7 @@ use crate::{
     backups::Backups,
     disk::WalOptions,
     driver::AutoCompaction,
-    edge::{Clients, TlsConfig},
+    edge::{ClientOptions, TlsConfig},
 };
 
 /// etcd's default, and its recommended bound.
@@ -15,12 +15,12 @@ const MAX_REQUEST_BYTES: usize = 3 << 19;
 const MAX_TXN_OPS: usize = 128;
 const NOTIFY_EVERY: Duration = Duration::from_secs(600);
 
-/// What `https://` URLs show.
+/// Where the certificate for `https://` URLs comes from.
 #[derive(Debug, Clone)]
 pub enum TlsSource {
-    /// Certificates of somebody else's making.
+    /// Certificate files that the operator provides.
     Files(TlsConfig),
-    /// A certificate that is made beside the data, for so many years.
+    /// A self-signed certificate that the store generates in its data directory, valid for this many years.
     Auto { years: u32 },
 }
 
@@ -31,42 +31,42 @@ pub struct Config {
     pub data_dir: PathBuf,
     /// `http://IP:PORT`, `https://IP:PORT` or `unix://PATH`; port 0 takes one that is free.
     pub listen_client_urls: Vec<String>,
-    /// Where only health and metrics are served: no request for keys, whatever it may show.
+    /// URLs that serve only health and metrics, never keys.
     pub listen_metrics_urls: Vec<String>,
     /// For `https://` URLs.
     pub tls: Option<TlsSource>,
-    /// Who clients are that come without TLS; nobody, when it is not said. A token goes before it.
+    /// The user that clients without TLS act as. `None`: they are anonymous. A token in the request takes precedence.
     pub plain_user: Option<String>,
-    /// A Unix socket whose clients are `root`, for the process that runs the store. Only its owner may open it.
+    /// A Unix socket whose clients act as `root`, for the process that runs the store. Only its owner can open it.
     pub root_socket: Option<PathBuf>,
-    /// What member lists tell clients; what is listened on, when empty.
+    /// Client URLs in the member list. Empty: the URLs that the store listens on.
     pub advertise_client_urls: Vec<String>,
-    /// What member lists tell peers. One member listens on none.
+    /// Peer URLs in the member list. A single member does not listen on them.
     pub initial_advertise_peer_urls: Vec<String>,
-    /// With a token the cluster's id follows from it, as in etcd; without one it is random.
+    /// With a token the cluster ID is derived from it, as in etcd. Without one the ID is random.
     pub initial_cluster_token: Option<String>,
-    /// Accounted bytes beyond which writes are refused.
+    /// Writes are refused when the accounted size exceeds this many bytes.
     pub quota_backend_bytes: u64,
     pub max_request_bytes: usize,
     pub max_txn_ops: usize,
     pub watch_progress_notify_interval: Duration,
     pub auto_compaction: AutoCompaction,
-    /// Snapshots on a schedule.
+    /// Scheduled snapshots.
     pub backups: Option<Backups>,
-    /// Acknowledges what is not on disk: for tests only.
+    /// Acknowledges writes before they are on disk: for tests only.
     pub unsafe_no_fsync: bool,
-    /// Of one segment of the log; when there are a few, the state is written out and the log begins anew. Small ones are
-    /// for tests.
+    /// Size of one WAL segment. After a few segments the state is written to a checkpoint and old segments are removed.
+    /// Small values are for tests.
     pub wal_segment_bytes: u64,
-    /// How users' tokens are made: `simple`, or `jwt,sign-method=...,priv-key=...`.
+    /// Kind of authentication tokens: `simple`, or `jwt,sign-method=...,priv-key=...`.
     pub auth_token: String,
-    /// How long a simple token lives after it was used.
+    /// A simple token expires when it was not used for this long.
     pub auth_token_ttl: Duration,
-    /// How long a password's hash takes: each step doubles it.
+    /// bcrypt's cost: each step doubles the time to hash a password.
     pub bcrypt_cost: u32,
-    /// What clients may do, and how long they may be silent.
-    pub clients: Clients,
-    /// Threads that serve clients, beside the one that writes.
+    /// Limits and timeouts for client connections.
+    pub clients: ClientOptions,
+    /// Number of threads that serve clients. One more thread writes to the disk.
     pub workers: usize,
 }
 
@@ -94,7 +94,7 @@ impl Default for Config {
             auth_token: "simple".to_owned(),
             auth_token_ttl: Duration::from_secs(300),
             bcrypt_cost: crate::passwords::DEFAULT_COST,
-            clients: Clients::default(),
+            clients: ClientOptions::default(),
             workers: std::thread::available_parallelism().map_or(2, usize::from).min(8),
         }
     }

@@ -1,19 +1,19 @@
-//! The store as a machine: requests, ticks and finished writes in; answers, watch messages and writes out. It has no
-//! clock, socket, task, disk or random source.
+//! The store as a state machine without I/O. Inputs are requests, ticks and completed writes; outputs are responses,
+//! watch messages and the next write. It has no clock, socket, task, disk or random source.
 //!
 //! ```text
 //!  handle_request ─┬─ reads ──> wait for a read index ──> answered from the state
-//!                  └─ writes ─> proposed ─> writing() ─> [disk] ─> written() ─> applied ─> answered, published
+//!                  └─ writes ─> proposed ─> next_write() ─> [disk] ─> write_done() ─> applied ─> answered, published
 //! ```
-//! Nothing is applied before it is written. Long work (large ranges, hashes, compaction, watches that lag) goes in
-//! slices, one a turn.
+//! Nothing is applied before it is on disk. Long work (large ranges, hashes, compaction, lagging watches) runs in
+//! slices, one per driver iteration.
 
 mod answers;
+mod apply;
 mod audit;
 pub(crate) mod auth;
 pub(crate) mod checkpoint;
 pub(crate) mod consensus;
-mod copying;
 mod encode;
 mod entry;
 mod failure;
@@ -21,10 +21,10 @@ mod hash;
 mod leases;
 pub(crate) mod raft_log;
 mod request;
+mod snapshot;
 mod span;
 pub(crate) mod state;
 mod store;
-mod turn;
 mod watch;
 
 #[cfg(test)]
@@ -37,7 +37,8 @@ use std::{
 
 use bytes::Bytes;
 
-use auth::By;
+use apply::ApplyError;
+use auth::Principal;
 use checkpoint::Checkpointer;
 use consensus::Consensus;
 use entry::Entry;
@@ -47,22 +48,22 @@ use watch::Hub;
 
 pub(crate) use audit::Audit;
 pub(crate) use auth::{Auth, Caller, Proof};
-pub(crate) use copying::Frozen;
 pub(crate) use encode::varint;
 pub(crate) use failure::Failure;
 pub(crate) use leases::MIN_TTL_SECS;
 pub(crate) use request::{Read, Request, StreamRequest};
-pub(crate) use store::Place;
+pub(crate) use snapshot::SnapshotMeta;
+pub(crate) use store::VersionPlace;
 pub(crate) use watch::{Outgoing, StreamId};
 
-/// Finds the one who asked.
+/// Identifies a request until it is answered. Not to be confused with the tokens of authenticated users.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Hash, PartialOrd, Ord)]
-pub(crate) struct Token(pub(crate) u64);
+pub(crate) struct CallId(pub(crate) u64);
 
-/// An answer's message, encoded.
+/// The encoded response, or why the request was refused.
 pub(crate) type Answer = Result<Bytes, Failure>;
 
-/// Bounds, each with etcd's name and default where etcd has it.
+/// Limits, with etcd's names and defaults where etcd has them.
 #[derive(Debug, Clone)]
 pub(crate) struct Limits {
     pub(crate) max_request_bytes: usize,
@@ -71,20 +72,20 @@ pub(crate) struct Limits {
     pub(crate) notify_every: Duration,
 }
 
-/// Writes that may wait for the disk: etcd's bound of commits that are not applied.
+/// Writes that may be proposed and not applied yet: etcd's limit for the same.
 const MAX_PENDING: usize = 5_000;
 
-/// A request that waits for its entry to be applied.
+/// A write that was proposed and is not applied yet.
 struct Pending {
-    token: Option<Token>,
-    by: By,
+    call: Option<CallId>,
+    principal: Principal,
     write: Write,
     physical: bool,
 }
 
-/// Long work, and the revision of the permissions at which it was let begin.
-struct Work {
-    token: Token,
+/// A long read, and the revision of the permissions when it started.
+struct QueuedJob {
+    call: CallId,
     permitted_at: Option<u64>,
     job: Job,
 }
@@ -99,45 +100,47 @@ pub(crate) struct Core {
     state: State,
     hub: Hub,
     limits: Limits,
-    /// Added to a token to make a request id, so that ids of an earlier run are never ours.
-    boot: u64,
-    next_own: u64,
+    /// Added to a call ID to make the request ID in the log. Random for each start, so that entries of an earlier run
+    /// never match a request of this one.
+    id_base: u64,
+    next_internal: u64,
     pending: HashMap<u64, Pending>,
-    /// Reads that came after the last read index was asked for, and those that wait for its answer.
-    reads: Vec<(Token, Caller, Read)>,
-    asked: Vec<(Token, Caller, Read)>,
-    jobs: VecDeque<Work>,
-    /// Compactions that are answered when nothing is left to free.
-    sweeping: Vec<(Token, Bytes)>,
+    /// Linearizable reads that wait until the next read index is requested, and those that wait for the result of the
+    /// current one.
+    new_reads: Vec<(CallId, Caller, Read)>,
+    reads_at_index: Vec<(CallId, Caller, Read)>,
+    jobs: VecDeque<QueuedJob>,
+    /// Compactions with `physical`, answered when everything is freed.
+    awaiting_sweep: Vec<(CallId, Bytes)>,
     checkpointer: Option<Checkpointer>,
-    /// A snapshot is being copied.
-    copying: bool,
-    /// An alarm is on its way through the log.
+    /// A client's snapshot is in progress.
+    snapshotting: bool,
+    /// The NOSPACE alarm was proposed and is not applied yet.
     space_alarmed: bool,
-    answers: Vec<(Token, Answer)>,
+    answers: Vec<(CallId, Answer)>,
     audits: Vec<Audit>,
-    stopped: Option<String>,
+    stopped: Option<ApplyError>,
 }
 
 // === impl Core ===
 
 impl Core {
-    pub(crate) fn new(consensus: Consensus, state: State, limits: Limits, boot: u64) -> Self {
+    pub(crate) fn new(consensus: Consensus, state: State, limits: Limits, id_base: u64) -> Self {
         let hub = Hub::new(state.store.revision(), limits.max_request_bytes, limits.notify_every);
         Self {
             consensus,
             state,
             hub,
             limits,
-            boot,
-            next_own: 0,
+            id_base,
+            next_internal: 0,
             pending: HashMap::new(),
-            reads: Vec::new(),
-            asked: Vec::new(),
+            new_reads: Vec::new(),
+            reads_at_index: Vec::new(),
             jobs: VecDeque::new(),
-            sweeping: Vec::new(),
+            awaiting_sweep: Vec::new(),
             checkpointer: None,
-            copying: false,
+            snapshotting: false,
             space_alarmed: false,
             answers: Vec::new(),
             audits: Vec::new(),
@@ -161,12 +164,12 @@ impl Core {
         self.pending.len()
     }
 
-    /// The answer to a request that needed nothing but what is applied.
-    pub(crate) fn take_answer(&mut self, token: Token) -> Option<Answer> {
-        self.answers.pop_if(|(answered, _)| *answered == token).map(|(_, answer)| answer)
+    /// The response, if the request could be answered at once from the applied state.
+    pub(crate) fn take_answer(&mut self, call: CallId) -> Option<Answer> {
+        self.answers.pop_if(|(answered, _)| *answered == call).map(|(_, answer)| answer)
     }
 
-    pub(crate) fn take_answers(&mut self) -> Vec<(Token, Answer)> {
+    pub(crate) fn take_answers(&mut self) -> Vec<(CallId, Answer)> {
         std::mem::take(&mut self.answers)
     }
 
@@ -178,9 +181,9 @@ impl Core {
         self.hub.take_outgoing()
     }
 
-    /// Why the log cannot be applied by this version: the process must end.
-    pub(crate) fn stopped(&self) -> Option<&str> {
-        self.stopped.as_deref()
+    /// Why this version cannot apply the log. If set, the process must end.
+    pub(crate) fn stopped(&self) -> Option<&ApplyError> {
+        self.stopped.as_ref()
     }
 
     pub(crate) fn handle_tick(&mut self, now: Instant) {
@@ -208,14 +211,14 @@ impl Core {
         }
     }
 
-    /// Begins a checkpoint of what is applied now.
+    /// Starts a checkpoint of the applied state; returns its index and term.
     pub(crate) fn begin_checkpoint(&mut self) -> (u64, u64) {
         self.checkpointer = Some(Checkpointer::new(&self.state));
-        self.hold();
+        self.update_sweep_pause();
         (self.state.applied, self.state.applied_term)
     }
 
-    /// The checkpoint's next frame; `None` when it is complete.
+    /// The next frame of the checkpoint; `None` when it is complete.
     pub(crate) fn next_frame(&mut self) -> Option<Vec<u8>> {
         let frame = self.checkpointer.as_mut().and_then(|checkpointer| checkpointer.next(&self.state));
         if frame.is_none() {
@@ -224,10 +227,10 @@ impl Core {
         frame
     }
 
-    /// The checkpoint is not wanted any more.
+    /// Ends the checkpoint, complete or not.
     pub(crate) fn end_checkpoint(&mut self) {
         self.checkpointer = None;
-        self.hold();
+        self.update_sweep_pause();
     }
 
     pub(crate) fn is_full(&self) -> bool {
@@ -238,14 +241,14 @@ impl Core {
         self.limits.quota_bytes
     }
 
-    /// Compacts without being asked.
-    pub(crate) fn compact_own(&mut self, revision: i64) {
+    /// Proposes a compaction for `--auto-compaction-retention`.
+    pub(crate) fn compact_automatically(&mut self, revision: i64) {
         let compact = crate::pb::etcdserverpb::CompactionRequest { revision, physical: false };
         let raw = prost::Message::encode_to_vec(&compact).into();
-        self.propose_own((entry::Kind::Compact, 0, raw), Write::Compact(compact));
+        self.propose_internal((entry::Kind::Compact, 0, raw), Write::Compact(compact));
     }
 
-    /// What takes room is refused from here on, by the log, until somebody disarms the alarm.
+    /// Proposes the NOSPACE alarm. Once it is applied, writes that need space are refused until an operator disarms it.
     pub(crate) fn raise_no_space(&mut self) {
         if self.space_alarmed || self.is_full() {
             return;
@@ -256,18 +259,18 @@ impl Core {
             alarm: state::NO_SPACE,
         };
         let raw = prost::Message::encode_to_vec(&alarm).into();
-        self.space_alarmed = self.propose_own((entry::Kind::Alarm, 0, raw), Write::Alarm(alarm));
+        self.space_alarmed = self.propose_internal((entry::Kind::Alarm, 0, raw), Write::Alarm(alarm));
     }
 
     fn header(&self) -> encode::Header {
         self.state.header(self.consensus.term())
     }
 
-    fn answer(&mut self, token: Token, answer: Answer) {
-        self.answers.push((token, answer));
+    fn answer(&mut self, call: CallId, answer: Answer) {
+        self.answers.push((call, answer));
     }
 
-    /// Leases whose time is over end through the log.
+    /// Proposes the end of expired leases.
     fn expire(&mut self, now: Instant) {
         if !self.consensus.is_leader() || self.pending.len() >= MAX_PENDING {
             return;
@@ -281,23 +284,23 @@ impl Core {
             let request = ids.iter().flat_map(|id| id.to_le_bytes()).collect::<Vec<u8>>().into();
             let write = Write::LeaseExpire { ids: ids.clone(), term };
             let entry = (entry::Kind::LeaseExpire, term as i64, request);
-            if !self.propose_own(entry, write) {
+            if !self.propose_internal(entry, write) {
                 self.state.leases.retry(now, &ids);
                 return;
             }
         }
     }
 
-    /// What nobody asked for: expiries and alarms.
-    fn propose_own(&mut self, (kind, chosen, request): (entry::Kind, i64, Bytes), write: Write) -> bool {
-        // Tokens of requests count upwards from 0; these come down from the top.
-        self.next_own += 1;
-        let id = self.boot.wrapping_sub(self.next_own);
-        let by = By::Store;
-        let entry = Entry { kind, id, auth_revision: by.revision(), chosen, principal: String::new(), request };
+    /// Proposes a write of the store itself: a lease expiry, an alarm or an automatic compaction.
+    fn propose_internal(&mut self, (kind, chosen, request): (entry::Kind, i64, Bytes), write: Write) -> bool {
+        // IDs of requests count up from `id_base`; these count down from it, so the two never meet.
+        self.next_internal += 1;
+        let id = self.id_base.wrapping_sub(self.next_internal);
+        let principal = Principal::Store;
+        let entry = Entry { kind, id, auth_revision: principal.revision(), chosen, principal: String::new(), request };
         let proposed = self.consensus.propose(entry.encode());
         if proposed {
-            self.pending.insert(id, Pending { token: None, by, write, physical: false });
+            self.pending.insert(id, Pending { call: None, principal, write, physical: false });
         }
         proposed
     }

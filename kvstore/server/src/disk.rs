@@ -1,4 +1,4 @@
-//! What outlives the process: the write-ahead log, checkpoints, and the files that both lie in.
+//! Persistent storage: the write-ahead log, checkpoints, and access to their files.
 //!
 //! ```text
 //!  driver ──append, vote, sync, release──> Wal ───────────┐
@@ -29,13 +29,13 @@ pub(crate) use error::DiskError;
 pub(crate) use files::{RealFiles, SharedFiles};
 #[cfg(test)]
 pub(crate) use snapshot::SnapshotWriter;
-pub(crate) use snapshot::{DIGEST, Hashing, SnapshotReader, check_digest, is_of_frames};
+pub(crate) use snapshot::{DIGEST, Hashing, SnapshotReader, check_digest, is_frame_snapshot};
 pub(crate) use wal::{Replay, Vote, Wal, WalOptions};
 
-/// Whose data this is. Every segment, checkpoint and snapshot begins with it.
+/// Identifies the owner of the data. Every segment, checkpoint and snapshot starts with it.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(crate) struct Identity {
-    /// The cluster; a restore mints a new one.
+    /// The cluster; a restore creates a new one.
     pub(crate) cluster_id: u64,
     /// The member within it.
     pub(crate) member_id: u64,

@@ -1,20 +1,21 @@
-//! The thread that owns the disk and the timers: writes what was proposed in one sync, has it applied, answers.
+//! The thread that owns the disk and the timers. In a loop it writes all proposed entries with one sync, applies them,
+//! and sends the responses.
 //!
 //! ```text
-//!  clients ─> desk (the core behind a lock) ─> WAL (one sync for all that was proposed) ─> core ─> mailboxes ─> clients
+//!  clients ─> SharedCore (a lock) ─> WAL (one sync for all proposals) ─> core applies ─> mailboxes ─> clients
 //!                └─ reads are answered at once
 //! ```
-//! Nothing waits on a timer to form a batch: a batch is what came while the last one was synced. When a sync fails the
-//! thread ends at once, and the process with it: what the disk holds is then unknown.
+//! No timer delays a write to form a batch: a batch is whatever was proposed during the last sync. When a sync fails,
+//! the thread ends at once, and the process with it, because the contents of the disk are unknown then.
 
 mod checkpoints;
 mod clock;
 mod compaction;
-mod desk;
+mod disk_space;
 mod handle;
 mod mailbox;
 mod recover;
-mod room;
+mod shared_core;
 mod snapshots;
 
 #[cfg(test)]
@@ -28,42 +29,43 @@ use std::{
 use parking_lot::MutexGuard;
 
 use crate::{
-    audit,
     disk::{DiskError, Vote, Wal},
-    status::Shared,
+    shared_state::SharedState,
 };
-use checkpoints::{Checkpoints, Ended};
-use desk::Front;
+use checkpoints::{CheckpointOutcome, Checkpoints};
+use shared_core::LockedCore;
 use snapshots::Snapshots;
 
 pub use compaction::AutoCompaction;
-pub(crate) use desk::Desk;
 pub(crate) use handle::Handle;
 pub(crate) use mailbox::Mailbox;
 pub use recover::RecoverError;
 pub(crate) use recover::{Recovered, recover};
+pub(crate) use shared_core::SharedCore;
 
-/// etcd's heartbeat, a tenth of its election time-out.
+/// etcd's heartbeat interval, a tenth of its election timeout.
 const TICK: Duration = Duration::from_millis(100);
-/// Metrics are counted once a second.
+/// Ticks between two updates of the metrics: one second.
 const TICKS_A_COUNT: u64 = 10;
 
 /// Why the store ended.
 #[derive(Debug, thiserror::Error)]
 pub enum Stopped {
-    #[error("the disk failed, so nothing more can be promised")]
+    #[error("the disk failed, so writes are no longer durable")]
     Disk(#[source] Box<dyn std::error::Error + Send + Sync>),
-    #[error("{0}")]
-    Log(String),
+    #[error(transparent)]
+    Log(Box<dyn std::error::Error + Send + Sync>),
+    #[error("the store's thread panicked: its message is in the log above")]
+    Panicked,
 }
 
 pub(crate) struct Driver {
-    desk: Arc<Desk>,
+    shared_core: Arc<SharedCore>,
     wal: Wal,
     checkpoints: Checkpoints,
     snapshots: Snapshots,
     compaction: AutoCompaction,
-    shared: Arc<Shared>,
+    shared: Arc<SharedState>,
     next_tick: Instant,
     ticks: u64,
     warned: bool,
@@ -72,10 +74,10 @@ pub(crate) struct Driver {
 // === impl Driver ===
 
 impl Driver {
-    pub(crate) fn new(recovered: Recovered, compaction: AutoCompaction, shared: Arc<Shared>) -> Self {
+    pub(crate) fn new(recovered: Recovered, compaction: AutoCompaction, shared: Arc<SharedState>) -> Self {
         let Recovered { core, wal, checkpoints } = recovered;
         Self {
-            desk: Desk::new(core),
+            shared_core: SharedCore::new(core),
             wal,
             checkpoints,
             snapshots: Snapshots::default(),
@@ -87,126 +89,128 @@ impl Driver {
         }
     }
 
-    /// Where clients ask.
+    /// The handle by which connections send requests.
     pub(crate) fn handle(&self) -> Handle {
-        Handle::new(self.desk.clone())
+        Handle::new(self.shared_core.clone())
     }
 
-    /// Runs until it is told to stop.
+    /// Runs until the store is stopped.
     ///
     /// # Errors
-    /// When the disk fails, or the log is not one that this version can apply.
+    /// When the disk fails, or the log has an entry that this version cannot apply.
     pub(crate) fn run(mut self) -> Result<(), Stopped> {
-        let desk = self.desk.clone();
-        self.turns(&desk)
+        let shared_core = self.shared_core.clone();
+        self.run_loop(&shared_core)
     }
 
-    fn turns(&mut self, desk: &Desk) -> Result<(), Stopped> {
+    fn run_loop(&mut self, shared_core: &SharedCore) -> Result<(), Stopped> {
         let mut more = true;
         loop {
-            let mut front = desk.front();
+            let mut locked = shared_core.lock();
             if !more {
-                desk.wait(&mut front, self.next_tick);
+                shared_core.wait(&mut locked, self.next_tick);
             }
-            if front.stopping {
+            if locked.stopping {
                 return Ok(());
             }
-            more = self.turn(&mut front)?;
-            let (deliveries, messages) = front.deliver();
-            let audits = front.core.take_audits();
-            // Those who wait for the lock come first, if this goes on.
-            MutexGuard::unlock_fair(front);
-            audits.iter().for_each(|audit| audit::record(&self.shared, audit));
+            more = self.run_once(&mut locked)?;
+            let (deliveries, messages) = locked.deliver();
+            let audits = locked.core.take_audits();
+            // If there is more to do, threads that wait for the lock get it first.
+            MutexGuard::unlock_fair(locked);
+            audits.iter().for_each(|audit| self.shared.audit(audit));
             deliveries.send();
             self.shared.metrics.sent(messages);
         }
     }
 
-    /// True if there is more to do at once.
-    fn turn(&mut self, front: &mut MutexGuard<'_, Front>) -> Result<bool, Stopped> {
+    /// One iteration: tick, write, apply, checkpoint. Returns true if there is more to do at once.
+    fn run_once(&mut self, locked: &mut MutexGuard<'_, LockedCore>) -> Result<bool, Stopped> {
         let disk = |error: DiskError| Stopped::Disk(Box::new(error));
         if Instant::now() >= self.next_tick {
             self.next_tick = Instant::now() + TICK;
-            self.tick(front);
+            self.tick(locked);
         }
-        let mut more = self.write(front).map_err(disk)?;
-        if let Some(reason) = front.core.stopped() {
-            return Err(Stopped::Log(reason.to_owned()));
+        let mut more = self.write(locked).map_err(disk)?;
+        if let Some(error) = locked.core.stopped() {
+            return Err(Stopped::Log(Box::new(error.clone())));
         }
-        more |= front.core.work();
-        // Before anybody hears of it: an alarm that was raised shows.
-        self.shared.observe(&front.core, None);
-        more |= self.copy(front).map_err(disk)?;
+        more |= locked.core.run_background_work();
+        // Before responses are sent, so that a client that was refused already sees the alarm.
+        self.shared.observe(&locked.core, None);
+        more |= self.advance_copies(locked).map_err(disk)?;
         Ok(more)
     }
 
-    fn tick(&mut self, front: &mut Front) {
-        let now = front.now();
-        front.core.handle_tick(now);
-        if let Some(revision) = self.compaction.due(Instant::now(), front.core.state().store.revision()) {
+    fn tick(&mut self, locked: &mut LockedCore) {
+        let now = locked.now();
+        locked.core.handle_tick(now);
+        if let Some(revision) = self.compaction.due(Instant::now(), locked.core.state().store.revision()) {
             tracing::info!(revision, "compacting automatically");
-            front.core.compact_own(revision);
+            locked.core.compact_automatically(revision);
         }
         self.ticks = self.ticks.wrapping_add(1);
         let counted = self.ticks % TICKS_A_COUNT == 1;
-        self.shared.observe(&front.core, counted.then(|| self.wal.segments()));
-        self.warn_of_history(front);
-        self.look_after_room(front);
+        self.shared.observe(&locked.core, counted.then(|| self.wal.segments()));
+        self.warn_without_compaction(locked);
+        self.check_disk_space(locked);
     }
 
-    /// What was proposed goes to the disk, and what is then agreed is applied. True if there is more to write.
-    fn write(&mut self, front: &mut MutexGuard<'_, Front>) -> Result<bool, DiskError> {
+    /// Writes what was proposed, and applies what is committed by that. Returns true if it synced, and so may have more
+    /// to write.
+    fn write(&mut self, locked: &mut MutexGuard<'_, LockedCore>) -> Result<bool, DiskError> {
         let mut synced = false;
-        // What comes while the disk writes is for the next turn: those who are done do not wait for it.
-        while !synced && let Some(turn) = front.core.writing() {
-            if let Some(indices) = &turn.entries {
-                let entries = indices.clone().filter_map(|index| front.core.entry(index));
+        // Requests that arrive during the sync wait for the next iteration, so that finished ones are answered first.
+        while !synced && let Some(write) = locked.core.next_write() {
+            if let Some(indices) = &write.entries {
+                let entries = indices.clone().filter_map(|index| locked.core.entry(index));
                 self.wal.append_entries(
                     entries.map(|entry| (entry.index, entry.term, entry.entry_type as u8, [&entry.data[..]])),
                 );
             }
-            if let Some(hard_state) = &turn.hard_state {
+            if let Some(hard_state) = &write.hard_state {
                 let &raft::eraftpb::HardState { term, vote, commit } = hard_state;
                 self.wal.set_vote(Vote { term, vote, commit });
             }
-            // What is committed follows from the entries: alone it need not be on disk at once.
-            if turn.entries.is_some() || turn.must_sync {
+            // The commit index can be derived from the entries, so it alone does not need a sync.
+            if write.entries.is_some() || write.must_sync {
                 let began = Instant::now();
-                MutexGuard::unlocked(front, || self.wal.sync())?;
+                MutexGuard::unlocked(locked, || self.wal.sync())?;
                 self.shared.metrics.synced(began.elapsed());
                 synced = true;
             }
-            let now = front.now();
-            front.core.written(now);
-            // At once: a fast client fills what is left before the next tick.
-            self.look_after_room(front);
+            let now = locked.now();
+            locked.core.write_done(now);
+            // Checked after each write: a fast client could fill the remaining space before the next tick.
+            self.check_disk_space(locked);
         }
         Ok(synced)
     }
 
-    /// A checkpoint goes on by some frames, and the next snapshot begins. True if there is more to do at once.
-    fn copy(&mut self, front: &mut Front) -> Result<bool, DiskError> {
+    /// Continues the checkpoint by a few frames, and starts the next snapshot. Returns true if there is more to do at
+    /// once.
+    fn advance_copies(&mut self, locked: &mut LockedCore) -> Result<bool, DiskError> {
         let now = Instant::now();
-        front.snapshots.drain(..).for_each(|parts| self.snapshots.ask(parts));
-        self.snapshots.go_on(&self.desk, &self.shared);
-        match self.checkpoints.finished(now, &mut front.core)? {
-            Some(Ended::Written(index)) => self.wal.release(index)?,
-            Some(Ended::NoRoom) => front.core.raise_no_space(),
+        locked.snapshots.drain(..).for_each(|parts| self.snapshots.enqueue(parts));
+        self.snapshots.start_next(&self.shared_core, &self.shared);
+        match self.checkpoints.finished(now, &mut locked.core)? {
+            Some(CheckpointOutcome::Written(index)) => self.wal.release(index)?,
+            Some(CheckpointOutcome::NoRoom) => locked.core.raise_no_space(),
             None => {}
         }
         if self.checkpoints.is_writing() {
-            return Ok(self.checkpoints.go_on(&mut front.core));
+            return Ok(self.checkpoints.send_next_frame(&mut locked.core));
         }
-        if self.checkpoints.is_due(now, front.core.state().applied, self.wal.segments()) {
-            self.checkpoints.begin(&mut front.core)?;
+        if self.checkpoints.is_due(now, locked.core.state().applied, self.wal.segments()) {
+            self.checkpoints.begin(&mut locked.core)?;
         }
         Ok(self.checkpoints.is_writing())
     }
 }
 
 impl Drop for Driver {
-    /// However it ends, nobody waits for it.
+    /// Answers all waiting clients with an error, however the driver ends.
     fn drop(&mut self) {
-        self.desk.front().close();
+        self.shared_core.lock().close();
     }
 }

@@ -1,45 +1,54 @@
-//! The server's sockets: gRPC over HTTP/2, and small pages and etcd's API in JSON over any HTTP, on the same ports.
+//! The network side of the server. gRPC over HTTP/2, and etcd's JSON gateway, health and metrics pages over any HTTP
+//! version, on the same ports.
 //!
-//! Deliberately absent: any state. A request is decoded, asked of the store, and its answer is sent as it comes.
+//! It holds no data: a request is decoded, passed to the store, and the response is sent as it comes.
 
+mod admission;
 mod auth;
-mod clients;
+mod buffered_socket;
+mod client_context;
+mod client_options;
 mod codec;
 mod concurrency;
 mod connection;
-mod counted;
-mod door;
+mod counted_body;
+mod fast_path;
+mod full_body;
 mod gateway;
-mod gathered;
 mod grpc;
+mod grpc_encoding;
 mod health;
 mod http2;
-mod incoming;
-mod lean;
+mod http2_connection;
+mod http_response;
+mod lease;
 mod listener;
 mod maintenance;
 mod outbox;
 mod pages;
-mod principal;
+mod peer;
 mod probes;
 mod reflection;
+mod request_body;
+mod request_memory;
+mod socket;
 mod tls;
 mod unary;
-mod unfinished;
 mod watch;
-mod whole;
+mod watch_messages;
 mod workers;
 
 #[cfg(test)]
 mod fuzz;
 
-pub use clients::Clients;
-pub(crate) use connection::Served;
-pub(crate) use door::{Door, ENDS, Peer};
+pub(crate) use admission::Admission;
+pub(crate) use client_context::ClientContext;
+pub use client_options::ClientOptions;
 pub use listener::ListenError;
 pub(crate) use listener::Listener;
 pub(crate) use outbox::{Framer, Outbox};
+pub(crate) use peer::Peer;
+pub(crate) use request_memory::RequestMemory;
 pub(crate) use tls::{REASONS as HANDSHAKE_FAILURES, Tls, generate};
 pub use tls::{TlsConfig, TlsError, TlsVersion};
-pub(crate) use unfinished::Unfinished;
 pub(crate) use workers::Workers;

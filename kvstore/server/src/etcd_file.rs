@@ -1,13 +1,14 @@
-//! The state as etcd's database has it, which is what a snapshot is for everybody: etcd's tools restore ours, and ours
-//! restore etcd's.
+//! Converts the state to and from etcd's database format, which is our format of snapshots: etcd's tools restore our
+//! snapshots, and we restore etcd's.
 //!
 //! ```text
-//!  Frozen, places of versions ──Plan──> bbolt::Writer ──> a stream         a file ──bbolt::Database──> State, or Figures
+//!  SnapshotMeta, references to versions ──Plan──> bbolt::Writer ──> stream
+//!  file ──bbolt::Database──> State, or Figures
 //! ```
 //! Sources of names and values: etcd's server/storage/schema/, server/storage/mvcc/{revision,kvstore,store}.go.
 //!
-//! Of two versions of etcd's schema, 3.5's is written: etcd 3.5 reads it, and 3.6 adds what it has more by itself, as in an
-//! upgrade. That is also why no version of the cluster is in it.
+//! We write the schema of etcd 3.5: etcd 3.5 can read it, and 3.6 upgrades it by itself. So the file has no cluster
+//! version.
 
 mod figures;
 mod load;
@@ -44,7 +45,7 @@ const FINISHED_COMPACTION: &[u8] = b"finishedCompactRev";
 const SCHEDULED_COMPACTION: &[u8] = b"scheduledCompactRev";
 const TERM: &[u8] = b"term";
 
-/// What etcd keeps of a lease.
+/// A lease as etcd stores it.
 #[derive(Clone, PartialEq, Message)]
 struct LeaseRow {
     #[prost(int64, tag = "1")]

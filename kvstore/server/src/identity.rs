@@ -1,13 +1,13 @@
-//! Who a new member is.
+//! Cluster ID and member ID of a new member.
 //!
-//! Source of the derivation: etcd server/etcdserver/api/membership/{member,cluster}.go. A member's id is the first eight
-//! bytes of the SHA-1 of its sorted peer URLs and the token; a cluster's is that of its members' ids.
+//! Source: etcd server/etcdserver/api/membership/{member,cluster}.go. The member ID is the first eight bytes of the
+//! SHA-1 of the sorted peer URLs and the token. The cluster ID is the same hash of the member IDs.
 
 use ring::digest::{SHA1_FOR_LEGACY_USE_ONLY, digest};
 
 use crate::disk::Identity;
 
-/// Derived from a token as etcd does; random without one, so that two stores that know nothing of each other differ.
+/// Derives both IDs from the token, as etcd does. Without a token they are random, so that two unrelated stores differ.
 pub(crate) fn identity(token: Option<&str>, peer_urls: &[String]) -> Identity {
     match token {
         Some(token) => {
@@ -16,7 +16,7 @@ pub(crate) fn identity(token: Option<&str>, peer_urls: &[String]) -> Identity {
             let member_id = first_word(format!("{}{token}", urls.concat()).as_bytes());
             Identity { cluster_id: first_word(&member_id.to_be_bytes()), member_id }
         }
-        // 0 means nobody in raft and in etcd.
+        // 0 means "none" in raft and in etcd.
         None => Identity { cluster_id: rand::random::<u64>().max(1), member_id: rand::random::<u64>().max(1) },
     }
 }

@@ -55,21 +55,21 @@ impl Metrics {
         let gauge = |name, help| gauge(&registry, name, help);
         let syncs = HistogramOpts::new("etcd_disk_wal_fsync_duration_seconds", "Time of a sync of the log.")
             .buckets(prometheus::exponential_buckets(0.000_05, 2.0, 18).expect("the start and factor are valid"));
-        // What backs the state is the log: a commit is its sync.
+        // etcd measures commits of its database. Ours is the WAL, so this is the duration of its syncs.
         let commits = HistogramOpts::new(
             "etcd_disk_backend_commit_duration_seconds",
             "Time until what was written is kept: a sync of the log.",
         )
         .buckets(prometheus::exponential_buckets(0.001, 2.0, 14).expect("the start and factor are valid"));
         let counter = |name, help| register(&registry, IntCounter::new(name, help).expect("the names below are valid"));
-        // One member's proposals do not fail: what cannot be synced ends the process.
+        // Always 0: proposals of a single member do not fail, because a failed sync ends the process.
         counter("etcd_server_proposals_failed_total", "The total number of failed proposals seen.");
         let version = IntGauge::with_opts(
             Opts::new(
                 "etcd_server_version",
                 "Which version is running. 1 for 'server_version' label with current version.",
             )
-            .const_label("server_version", crate::status::ETCD_VERSION),
+            .const_label("server_version", crate::version::ETCD_VERSION),
         );
         register(&registry, version.expect("the name is valid")).set(1);
         Self {
@@ -80,25 +80,31 @@ impl Metrics {
             commits: register(&registry, Histogram::with_opts(commits).expect("the name is valid")),
             has_leader: gauge("etcd_server_has_leader", "Whether or not a leader exists. 1 is existence, 0 is not."),
             is_leader: gauge("etcd_server_is_leader", "Whether or not this member is a leader. 1 if is, 0 otherwise."),
-            applied: gauge("etcd_server_proposals_applied_total", "The index of the last entry that is applied."),
-            committed: gauge("etcd_server_proposals_committed_total", "The index of the last entry that is agreed."),
-            pending: gauge("etcd_server_proposals_pending", "Writes that wait to be agreed."),
+            applied: gauge("etcd_server_proposals_applied_total", "Index of the last applied entry."),
+            committed: gauge("etcd_server_proposals_committed_total", "Index of the last committed entry."),
+            pending: gauge("etcd_server_proposals_pending", "Writes that wait to be committed."),
             db_bytes: gauge("etcd_mvcc_db_total_size_in_bytes", "Accounted bytes of keys, values, history and index."),
-            db_in_use: gauge("etcd_mvcc_db_total_size_in_use_in_bytes", "Of them, what compaction has not let go of."),
-            quota: gauge("etcd_server_quota_backend_bytes", "The bytes at which writes are refused."),
+            db_in_use: gauge(
+                "etcd_mvcc_db_total_size_in_use_in_bytes",
+                "The part of these bytes that compaction has not freed.",
+            ),
+            quota: gauge("etcd_server_quota_backend_bytes", "Size in bytes from which on writes are refused."),
             keys: gauge("etcd_debugging_mvcc_keys_total", "Live keys."),
             revision: gauge("etcd_debugging_mvcc_current_revision", "The current revision."),
             compact_revision: gauge("etcd_debugging_mvcc_compact_revision", "The last compact revision."),
             streams: gauge("etcd_debugging_mvcc_watch_stream_total", "Open watch streams."),
             watches: gauge("etcd_debugging_mvcc_watcher_total", "Watches."),
-            slow_watches: gauge("etcd_debugging_mvcc_slow_watcher_total", "Watches that are behind."),
+            slow_watches: gauge(
+                "etcd_debugging_mvcc_slow_watcher_total",
+                "Watches that are behind the current revision.",
+            ),
             leases: gauge("causeway_store_leases", "Leases that live."),
             auth_revision: gauge("etcd_debugging_auth_revision", "The current revision of auth store."),
             refused: register(
                 &registry,
                 IntCounter::new(
                     "causeway_store_refused_total",
-                    "Requests and passwords that were refused for who asked.",
+                    "Requests refused for wrong credentials or missing permissions.",
                 )
                 .expect("the name is valid"),
             ),
@@ -168,7 +174,7 @@ impl Metrics {
     }
 }
 
-/// By pages, of Linux' own counting.
+/// Resident memory, from `/proc/self/statm`.
 fn resident_bytes() -> Option<i64> {
     let statm = std::fs::read_to_string("/proc/self/statm").ok()?;
     let pages: i64 = statm.split(' ').nth(1)?.parse().ok()?;

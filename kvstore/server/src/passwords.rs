@@ -1,4 +1,4 @@
-//! Passwords: hashed and compared outside the core, off the threads that serve, and only so many at a time.
+//! Hashes and verifies passwords with bcrypt: outside the core, on blocking threads, and only a few at a time.
 
 use std::sync::Arc;
 
@@ -8,12 +8,12 @@ use tokio::{runtime::Handle, sync::Semaphore};
 
 use crate::core::Failure;
 
-/// etcd's bounds, and what it falls back to.
+/// etcd's range of costs, and its default for a cost outside of it.
 const COSTS: std::ops::RangeInclusive<u32> = 4..=31;
 pub(crate) const DEFAULT_COST: u32 = 10;
-/// bcrypt looks at no more, so that two passwords would be one.
+/// bcrypt ignores bytes after these, so two longer passwords could match.
 const MAX_BYTES: usize = 72;
-/// Hashes at a time: whoever guesses passwords must not take every processor.
+/// Hashes computed at the same time: guessing passwords must not occupy every CPU.
 const AT_ONCE: usize = 2;
 
 #[derive(Debug, Clone)]
@@ -33,10 +33,10 @@ impl Passwords {
         Self { cost: if known { cost } else { DEFAULT_COST }, room: Arc::new(Semaphore::new(AT_ONCE)) }
     }
 
-    /// A password as the log keeps it: bcrypt's hash in base64.
+    /// Hashes a password for the log: bcrypt's hash in base64.
     ///
     /// # Errors
-    /// When it is longer than what would be compared.
+    /// When the password is longer than 72 bytes.
     pub(crate) async fn hash(&self, password: String) -> Result<String, Failure> {
         if password.len() > MAX_BYTES {
             return Err(Failure::PasswordTooLong);
@@ -47,7 +47,7 @@ impl Passwords {
         hashed.map(|hash| BASE64_STANDARD.encode(hash)).map_err(|_| Failure::Stopped)
     }
 
-    /// Whether it is the password of this hash. `refused` runs with it, also when nobody waits for the answer any more.
+    /// Compares a password with a hash. Calls `refused` on a mismatch, even when the caller has stopped waiting.
     pub(crate) async fn is(
         &self,
         password: String,
@@ -68,7 +68,7 @@ impl Passwords {
         let Ok(_place) = self.room.clone().acquire_owned().await else { return Err(Failure::Stopped) };
         match Handle::try_current() {
             Ok(runtime) => runtime.spawn_blocking(work).await.map_err(|_| Failure::Stopped),
-            // A test that drives calls by hand.
+            // Tests that poll calls by hand have no runtime.
             Err(_) => Ok(work()),
         }
     }

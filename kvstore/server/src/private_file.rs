@@ -1,7 +1,8 @@
-//! Files with keys and hashes of passwords: nobody else reads them, and nobody else chooses where they are written.
+//! Creates files that contain keys or password hashes. Only the owner can read them, and nobody else can redirect where
+//! they are written.
 //!
-//! The directory may be one that others write to. So a file begins under a name that nobody can guess, as a new one, and
-//! gets its own name when it is whole; a link that waits under either name is replaced, never followed.
+//! Other users may be able to write to the directory. So the file is created under a random name, with `O_EXCL`, and
+//! renamed when it is complete. A symbolic link under either name is replaced, never followed.
 
 use std::{
     fs::{self, File, OpenOptions, Permissions},
@@ -16,7 +17,7 @@ const MODE: u32 = 0o600;
 const PREFIX: &str = ".causeway-";
 const SUFFIX: &str = ".part";
 
-/// A file on its way; dropped before [`keep`](Self::keep) it is removed.
+/// A file that is being written. If it is dropped before [`keep`](Self::keep), it is removed.
 #[derive(Debug)]
 pub struct PrivateFile {
     file: File,
@@ -26,7 +27,7 @@ pub struct PrivateFile {
 // === impl PrivateFile ===
 
 impl PrivateFile {
-    /// Begins a file that will lie in this directory.
+    /// Creates a temporary file in this directory.
     ///
     /// # Errors
     /// When the directory cannot be written to.
@@ -36,23 +37,23 @@ impl PrivateFile {
         Ok(Self { file, path })
     }
 
-    /// The same, beside what it will replace.
+    /// Creates the temporary file in the directory of `target`.
     ///
     /// # Errors
-    /// As there.
+    /// As [`create_in`](Self::create_in).
     pub fn create_beside(target: &Path) -> io::Result<Self> {
         Self::create_in(target.parent().filter(|dir| !dir.as_os_str().is_empty()).unwrap_or(Path::new(".")))
     }
 
-    /// Where it lies until it is kept.
+    /// The temporary path.
     pub fn path(&self) -> &Path {
         &self.path
     }
 
-    /// Gives it its name when all of it is on the disk.
+    /// Syncs the file and renames it to `target`.
     ///
     /// # Errors
-    /// When the disk refuses. Then nothing is left of it.
+    /// When the disk fails. The temporary file is removed then.
     pub fn keep(self, target: &Path) -> io::Result<()> {
         self.file.sync_all()?;
         fs::rename(&self.path, target)?;
@@ -73,21 +74,21 @@ impl Write for PrivateFile {
 
 impl Drop for PrivateFile {
     fn drop(&mut self) {
-        // One that was kept is gone from here, and the name is nobody else's.
+        // After `keep` this name no longer exists, and nobody else uses it.
         let _ = fs::remove_file(&self.path);
     }
 }
 
-/// Whether a file of this name was begun here, by whoever did not come to its end.
+/// Whether a file name is that of an unfinished file, left by a process that died.
 pub(crate) fn is_part(name: &str) -> bool {
     name.starts_with(PREFIX) && name.ends_with(SUFFIX)
 }
 
-/// Takes from others what an earlier release let them do with a file. Only one that is our own and has no other name: a
-/// link would make this a way to change other files.
+/// Removes the permissions of group and others that earlier releases left on a file. Only for a regular file of ours
+/// with a single name: a link could otherwise be used to change other files.
 ///
 /// # Errors
-/// When it cannot be looked at or changed.
+/// When the file cannot be examined or changed.
 pub(crate) fn tighten(path: &Path) -> io::Result<bool> {
     let file = OpenOptions::new().read(true).custom_flags(O_NOFOLLOW | O_NONBLOCK).open(path)?;
     let found = file.metadata()?;

@@ -1,4 +1,4 @@
-//! A running store: its threads, and how it ends.
+//! Starts and stops a store: its threads, sockets and scheduled backups.
 
 mod tls;
 
@@ -18,16 +18,16 @@ use crate::{
     core::Limits,
     disk::{RealFiles, WalOptions},
     driver::{Driver, Handle, RecoverError, Stopped, recover},
-    edge::{ListenError, Listener, Served, TlsError, Workers},
+    edge::{ClientContext, ListenError, Listener, TlsError, Workers},
     identity::identity,
     metrics::Metrics,
     passwords::Passwords,
     pb::etcdserverpb::Member,
-    status::Shared,
+    shared_state::SharedState,
     tokens::{self, TokenError},
 };
 
-/// One member leads as soon as its vote is on disk.
+/// A single member becomes leader as soon as its vote is on disk, so a longer wait means that the disk hangs.
 const LEADS_WITHIN: Duration = Duration::from_secs(30);
 
 /// Why a store does not start.
@@ -57,7 +57,7 @@ pub enum StartError {
     NoLeader,
 }
 
-/// Dropping it stops it.
+/// A running store. Dropping it stops the store.
 pub struct Server {
     opened: watch::Sender<bool>,
     handle: Handle,
@@ -70,7 +70,7 @@ pub struct Server {
 // === impl Server ===
 
 impl Server {
-    /// Opens the data directory, recovers what is in it, and listens when there is a leader.
+    /// Opens the data directory, recovers its contents, and listens for clients once there is a leader.
     ///
     /// # Errors
     /// When the directory cannot be used, a URL cannot be listened on, or tokens cannot be made as asked for.
@@ -80,8 +80,8 @@ impl Server {
         Ok(server)
     }
 
-    /// The same, but until [`open`](Self::open) only `root_socket` is served: who embeds a store sets it up first. Other
-    /// clients wait.
+    /// Like [`start`](Self::start), but serves only `root_socket` until [`open`](Self::open) is called, so that the
+    /// embedding process can set up users first. Other clients can connect and wait.
     ///
     /// # Errors
     /// As [`start`](Self::start).
@@ -99,18 +99,18 @@ impl Server {
             ..WalOptions::default()
         };
         let metrics = Metrics::new();
-        let given = tls::given(&config, &metrics)?;
+        let given = tls::from_files(&config, &metrics)?;
         let fresh = || identity(config.initial_cluster_token.as_deref(), &config.initial_advertise_peer_urls);
         let recovered = recover((Arc::new(RealFiles), &config.data_dir), options, limits, fresh)?;
         check_cluster(&config, recovered.core.state().cluster)?;
-        let tls = given.or(tls::made(&config, &metrics)?);
+        let tls = given.or(tls::self_signed(&config, &metrics)?);
         let bind = |urls: &[String]| -> Result<Vec<_>, _> {
             urls.iter().map(|url| Listener::bind(url, tls.as_ref())).collect()
         };
         let mut listeners = bind(&config.listen_client_urls)?;
         let urls: Vec<String> = listeners.iter().map(Listener::url).collect();
         let (opened, gate) = watch::channel(false);
-        listeners = listeners.into_iter().map(|listener| listener.behind(gate.clone())).collect();
+        listeners = listeners.into_iter().map(|listener| listener.closed_until(gate.clone())).collect();
         if let Some(user) = &config.plain_user {
             listeners = listeners.into_iter().map(|listener| listener.with_user(user)).collect();
         }
@@ -125,8 +125,9 @@ impl Server {
             is_learner: false,
         };
         let tasks = Tasks::default();
-        let shared = Shared::with_metrics(member, config.max_request_bytes, metrics, tasks.clone());
-        let shared = Arc::new(shared.with(tokens, Passwords::new(config.bcrypt_cost)).treating(config.clients.clone()));
+        let shared = SharedState::with_metrics(member, config.max_request_bytes, metrics, tasks.clone());
+        let shared =
+            Arc::new(shared.with_auth(tokens, Passwords::new(config.bcrypt_cost)).with_clients(config.clients.clone()));
         let driver = Driver::new(recovered, config.auto_compaction.clone(), shared.clone());
         let handle = driver.handle();
         let driver = std::thread::Builder::new()
@@ -139,11 +140,11 @@ impl Server {
                 ended
             })
             .map_err(StartError::Thread)?;
-        let served = Served::new(handle.clone(), shared.clone());
+        let client = ClientContext::new(handle.clone(), shared.clone());
         let workers = Workers::new(tasks);
         let mut server = Self { opened, handle, driver: Some(driver), workers, backups: None, urls };
         server.wait_for_leader(&shared)?;
-        server.workers.start(config.workers.max(1), &served, listeners).map_err(StartError::Thread)?;
+        server.workers.start(config.workers.max(1), &client, listeners).map_err(StartError::Thread)?;
         if let Some(backups) = config.backups {
             let dir = backups.dir.clone();
             let begun = Schedule::start(backups, server.handle.clone());
@@ -152,35 +153,35 @@ impl Server {
         Ok(server)
     }
 
-    /// Serves everybody.
+    /// Starts to serve all clients.
     pub fn open(&self) {
         self.opened.send_replace(true);
     }
 
-    /// Where clients reach it.
+    /// The URLs that the store listens on for clients.
     pub fn client_urls(&self) -> &[String] {
         &self.urls
     }
 
-    /// Whether clients have to say who they are (`auth enable`).
-    pub fn asks_for_users(&self) -> bool {
-        self.handle.asks_for_users()
+    /// Whether authentication is enabled (`etcdctl auth enable`).
+    pub fn is_auth_enabled(&self) -> bool {
+        self.handle.is_auth_enabled()
     }
 
-    /// The store's thread ended by itself: its disk failed, or its log is not to be applied.
+    /// True when the store's thread ended by itself: the disk failed, or the log holds an entry that cannot be applied.
     pub fn has_ended(&self) -> bool {
         self.driver.as_ref().is_none_or(JoinHandle::is_finished)
     }
 
-    /// Stops it: what was acknowledged is on disk already.
+    /// Stops the store. Everything acknowledged is on disk already.
     ///
     /// # Errors
-    /// Why it had ended before.
+    /// The reason why the store had already ended before this call.
     pub fn stop(mut self) -> Result<(), Stopped> {
         self.end()
     }
 
-    fn wait_for_leader(&mut self, shared: &Shared) -> Result<(), StartError> {
+    fn wait_for_leader(&mut self, shared: &SharedState) -> Result<(), StartError> {
         let began = Instant::now();
         while !shared.has_leader() {
             if self.has_ended() {
@@ -198,7 +199,7 @@ impl Server {
         self.handle.stop();
         let ended = match self.driver.take().map(JoinHandle::join) {
             Some(Ok(ended)) => ended,
-            Some(Err(_)) => Err(Stopped::Log("the store's thread ended by a mistake in it".to_owned())),
+            Some(Err(_)) => Err(Stopped::Panicked),
             None => Ok(()),
         };
         self.workers.stop();
@@ -207,7 +208,7 @@ impl Server {
     }
 }
 
-/// etcd goes on with whatever lies there. But who names a cluster means that one.
+/// etcd starts with any data that it finds. We refuse data of another cluster when the operator names a cluster token.
 fn check_cluster(config: &Config, found: u64) -> Result<(), StartError> {
     let Some(token) = config.initial_cluster_token.clone() else { return Ok(()) };
     let wanted = identity(Some(&token), &config.initial_advertise_peer_urls).cluster_id;
@@ -219,7 +220,7 @@ fn check_cluster(config: &Config, found: u64) -> Result<(), StartError> {
 
 impl Drop for Server {
     fn drop(&mut self) {
-        // Who wants to know calls `stop`.
+        // Callers that need the result use `stop`.
         let _ = self.end();
     }
 }

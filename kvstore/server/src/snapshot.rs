@@ -1,5 +1,5 @@
-//! Snapshot files, apart from a running store: what one holds, and a new member that begins with it. They are databases of
-//! etcd, ours as well as its own, or frames of an earlier release.
+//! Reads snapshot files without a running store: shows what one contains, and restores a new member from it. Formats:
+//! etcd's database, written by etcd or by us, and the frames of our earlier releases.
 
 mod source;
 #[cfg(test)]
@@ -17,34 +17,34 @@ use crate::{
 };
 use source::{Checksum, Source};
 
-/// Where the log of a restored member begins: at no index that a lost one used is anything presumed.
+/// Index and term at which a restored member's log starts. The restored member shares no log with the lost one.
 const FIRST: (u64, u64) = (1, 1);
 
-/// What a snapshot holds: for a database of etcd what `etcdutl snapshot status` tells.
+/// Contents of a snapshot. For an etcd database these are the values that `etcdutl snapshot status` prints.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Summary {
-    /// CRC-32C of all that is stored.
+    /// CRC-32C of the stored data.
     pub hash: u32,
     pub revision: i64,
-    /// Those of an earlier release count deleted ones, too, as far as their history is there.
+    /// For snapshots of earlier releases this includes deleted keys whose history still exists.
     pub total_keys: u64,
     pub total_bytes: u64,
-    /// etcd keeps it elsewhere.
+    /// `None` for etcd databases, which do not contain it.
     pub cluster_id: Option<u64>,
 }
 
-/// How a member is restored.
+/// Options of a restore.
 #[derive(Debug, Clone, Default)]
 pub struct Restore {
     pub data_dir: PathBuf,
-    /// A cluster id is always a new one; with a token it follows from that.
+    /// The restored cluster always gets a new ID; with a token it is derived from the token.
     pub initial_cluster_token: Option<String>,
     pub initial_advertise_peer_urls: Vec<String>,
-    /// Added to the revision: clients that saw later ones than the snapshot must never see them again.
+    /// Added to the revision, so that clients that saw later revisions than the snapshot's never see them reused.
     pub bump_revision: i64,
-    /// Watches that begin before the restored revision are cancelled, so that their owners list anew.
+    /// Cancels watches that start before the restored revision, so that clients list again.
     pub mark_compacted: bool,
-    /// Takes a database without a checksum at its end, or with a wrong one.
+    /// Accepts a database whose checksum is missing or wrong.
     pub skip_hash_check: bool,
 }
 
@@ -61,19 +61,19 @@ pub enum SnapshotError {
     Bump { revision: i64, by: i64 },
 }
 
-/// Checks all of a snapshot, and tells what it holds.
+/// Verifies the whole snapshot and returns its summary.
 ///
 /// # Errors
-/// When it is not whole, or not of a version that this one reads.
+/// When the snapshot is incomplete, damaged, or has an unknown format version.
 pub fn summary(path: &Path) -> Result<Summary, SnapshotError> {
     Source::open(path, Checksum::IfThere)?.summary(path)
 }
 
-/// Makes a data directory of a new cluster that holds what the snapshot holds. Nothing is written before the snapshot
-/// is checked as a whole.
+/// Creates the data directory of a new cluster with the snapshot's contents. Nothing is written before the whole
+/// snapshot is verified.
 ///
 /// # Errors
-/// When the snapshot is not whole, the directory is taken, or the disk refuses.
+/// When the snapshot is incomplete or damaged, the data directory is in use, or the disk fails.
 pub fn restore(path: &Path, to: &Restore) -> Result<Summary, SnapshotError> {
     let checksum = if to.skip_hash_check { Checksum::Ignored } else { Checksum::Needed };
     let (mut state, found) = Source::open(path, checksum)?.state(path)?;
@@ -85,7 +85,7 @@ pub fn restore(path: &Path, to: &Restore) -> Result<Summary, SnapshotError> {
         identity(to.initial_cluster_token.as_deref(), &to.initial_advertise_peer_urls);
     (state.cluster, state.member) = (cluster_id, member_id);
     (state.applied, state.applied_term) = FIRST;
-    // Alarms are of members that are gone.
+    // Alarms belong to members that no longer exist.
     state.alarms.clear();
 
     if to.data_dir.read_dir().is_ok_and(|mut entries| entries.next().is_some()) {
@@ -96,7 +96,8 @@ pub fn restore(path: &Path, to: &Restore) -> Result<Summary, SnapshotError> {
         return Err(SnapshotError::Taken(to.data_dir.clone()));
     }
     let new = Identity { cluster_id, member_id };
-    // The log comes last: what ends in between is a checkpoint without one, which no store starts on.
+    // The WAL is created last: if the restore dies before that, the directory has a checkpoint without a WAL, and no
+    // store starts on it.
     let mut writer =
         CheckpointWriter::create(dir.files().clone(), dir.checkpoints(), new, FIRST.0, FIRST.1).map_err(of_disk)?;
     let mut frames = Checkpointer::new(&state);

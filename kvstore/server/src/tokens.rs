@@ -1,6 +1,7 @@
-//! Tokens: what a user shows instead of a password. They are outside the core, for they end by the clock; whether the
-//! user is still who the token was given to, the core knows.
+//! Authentication tokens, which a user sends instead of a password. They are outside the core, because they expire by
+//! the clock. The core checks whether the user's password has changed since the token was issued.
 
+mod error;
 mod jwt;
 mod keys;
 mod options;
@@ -15,19 +16,19 @@ use crate::core::{
 use jwt::Jwt;
 use simple::Simple;
 
-pub use options::TokenError;
+pub use error::TokenError;
 pub(crate) use options::parse;
 
-/// How tokens are made and known again.
+/// Issues and verifies tokens.
 #[derive(Debug)]
 pub(crate) enum Tokens {
-    /// Random, and remembered here.
+    /// Random tokens, stored in memory.
     Simple(Simple),
-    /// Signed: whoever has the key knows them.
+    /// Signed tokens (JWT), verified with a key.
     Jwt(Box<Jwt>),
 }
 
-/// Of etcd's default.
+/// Simple tokens with etcd's default TTL.
 pub(crate) fn simple() -> Tokens {
     Tokens::Simple(Simple::new(options::SIMPLE_TTL))
 }
@@ -35,10 +36,10 @@ pub(crate) fn simple() -> Tokens {
 // === impl Tokens ===
 
 impl Tokens {
-    /// A token for a user whose password was right.
+    /// Issues a token to a user whose password was correct.
     ///
     /// # Errors
-    /// When there is no key to sign with.
+    /// When there is no private key to sign with.
     pub(crate) fn assign(&self, now: Instant, user: &str, credential: &Credential) -> Result<String, Failure> {
         match self {
             Self::Simple(simple) => Ok(simple.assign(now, user, credential)),
@@ -46,7 +47,7 @@ impl Tokens {
         }
     }
 
-    /// Whom a token names. A simple one lives on by that.
+    /// The caller that a token identifies. Using a simple token extends its TTL.
     pub(crate) fn caller(&self, now: Instant, token: &str) -> Caller {
         let known = match self {
             Self::Simple(simple) => simple.find(now, token),

@@ -1,35 +1,35 @@
-//! What several clusters export under one name becomes one service, by the rules of the Multi-Cluster Services API: the
-//! oldest export wins, and who disagrees is named.
+//! Merges what several clusters export under one name into one service, by the rules of the Multi-Cluster Services API:
+//! the oldest export wins, and conflicts are reported.
 
 use std::cmp::Ordering;
 
 use model::ClusterName;
 use wire::service_export::{ExportPort, ServiceExport, SessionAffinity};
 
-/// What a Service without a policy means by it.
+/// The traffic policy of a Service that does not set one.
 const DEFAULT_TRAFFIC_POLICY: &str = "Cluster";
 
-/// The service that all clusters get.
+/// A merged service. All clusters get the same one.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Merged {
-    /// Ports, IP families and all else; its own cluster is the oldest one.
+    /// The merged fields. `cluster` is the cluster with the oldest export.
     pub service: ServiceExport,
-    /// Who exports it, by name.
+    /// The clusters that export the service, sorted by name.
     pub clusters: Vec<ClusterName>,
-    /// The first thing that they do not agree on.
+    /// The first conflict between their exports.
     pub conflict: Option<Conflict>,
 }
 
-/// A disagreement: condition `Conflict` of each ServiceExport.
+/// A conflict between exports, for the condition `Conflict` of each ServiceExport.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Conflict {
-    /// The API's word for it.
+    /// The reason, as the API defines it.
     pub reason: &'static str,
-    /// Who wants what.
+    /// Which cluster wants what.
     pub message: String,
 }
 
-/// A field that must be equal everywhere: its name, the reason when it is not, and how it reads.
+/// A field that must be equal in all exports: its name, the reason for a conflict, and a function that reads it.
 type Field = (&'static str, &'static str, fn(&ServiceExport) -> String);
 
 /// In the order in which they are compared.
@@ -72,7 +72,7 @@ fn older(a: &ServiceExport, b: &ServiceExport) -> Ordering {
     (a.created, &a.cluster).cmp(&(b.created, &b.cluster))
 }
 
-/// One for each number and protocol, and one for each name: the oldest of each.
+/// Merges the ports. Of ports with the same number and protocol, or with the same name, the oldest wins.
 fn ports(exports: &[&ServiceExport]) -> (Vec<ExportPort>, Option<Conflict>) {
     let mut merged: Vec<(&ExportPort, &ClusterName)> = Vec::new();
     let mut conflicts = Vec::new();
@@ -81,7 +81,7 @@ fn ports(exports: &[&ServiceExport]) -> (Vec<ExportPort>, Option<Conflict>) {
         let shown = show(port);
         let named = merged.iter().find(|(known, _)| known.name == port.name);
         if let Some((known, owner)) = named.filter(|(known, _)| !alike(known, port)) {
-            conflicts.push(format!("{cluster} calls {shown} as {owner} calls {}", show(known)));
+            conflicts.push(format!("{cluster} gives {shown} the name that {owner} gives {}", show(known)));
             continue;
         }
         match merged.iter().find(|(known, _)| alike(known, port)) {
@@ -101,7 +101,7 @@ fn ports(exports: &[&ServiceExport]) -> (Vec<ExportPort>, Option<Conflict>) {
             && ports.iter().zip(&merged).all(|(a, b)| alike(a, b) && a.name == b.name && app(a) == app(b))
     };
     let odd = exports.iter().find(|export| !same(&export.ports));
-    let unequal = odd.map(|odd| format!("{} does not have all ports, or in another order", odd.cluster));
+    let unequal = odd.map(|odd| format!("{} lacks some ports or lists them in another order", odd.cluster));
     let message = conflicts.into_iter().next().or(unequal);
     (merged, message.map(|message| Conflict { reason: "PortConflict", message }))
 }
@@ -114,9 +114,10 @@ fn show(port: &ExportPort) -> String {
     format!("{:?} {}/{}", port.name, port.port, port.protocol)
 }
 
-/// Those that all have. A cluster that would leave none is passed over: its traffic alone is not served.
+/// The IP families that all exports have in common. An export that would leave none is skipped, so only traffic
+/// from its cluster is not served.
 fn ip_families(exports: &[&ServiceExport]) -> (Vec<String>, Option<Conflict>) {
-    // Cilium 1.18 and older say nothing.
+    // Cilium 1.18 and older do not export this field.
     let mut telling = exports.iter().filter(|export| !export.ip_families.is_empty());
     let mut common = telling.next().map(|export| export.ip_families.clone()).unwrap_or_default();
     let mut conflict = None;
@@ -132,14 +133,14 @@ fn ip_families(exports: &[&ServiceExport]) -> (Vec<String>, Option<Conflict>) {
     (common, conflict)
 }
 
-/// The first field in which the next oldest cluster differs from the oldest.
+/// The first field in which an export differs from the oldest one. Older exports are checked first.
 fn fields(exports: &[&ServiceExport]) -> Option<Conflict> {
     let (oldest, others) = exports.split_first()?;
     let differs = |export: &&&ServiceExport, (_, _, read): &Field| read(export) != read(oldest);
     let (name, reason, read) = others.iter().find_map(|export| FIELDS.iter().find(|field| differs(&export, field)))?;
     let count = others.iter().filter(|export| differs(export, &(name, reason, *read))).count();
     let message = format!(
-        "{name}: {count} of {} clusters want another one than {:?} of {}, which is the oldest",
+        "{name}: {count} of {} clusters differ from {:?} of {}, whose export is the oldest and is used",
         exports.len(),
         read(oldest),
         oldest.cluster
@@ -188,9 +189,9 @@ mod tests {
     fn ports_are_merged_and_the_oldest_wins() {
         let http = "http 80 TCP";
         check(&[export("b", 5, &[http]), export("a", 5, &[http])], "http 80/TCP", "");
-        // Of equal age the first name is the oldest.
+        // Among exports of equal age, the first cluster by name counts as the oldest.
         check(&[export("b", 5, &["web 80 TCP"]), export("a", 5, &[http])], "http 80/TCP", "PortConflict: b has");
-        check(&[export("a", 5, &[http]), export("b", 9, &["http 81 TCP"])], "http 81/TCP", "PortConflict: a calls");
+        check(&[export("a", 5, &[http]), export("b", 9, &["http 81 TCP"])], "http 81/TCP", "PortConflict: a gives");
         check(
             &[export("a", 5, &[http]), export("b", 1, &[http, "x 9 UDP"])],
             "http 80/TCP, x 9/UDP",
@@ -219,7 +220,7 @@ mod tests {
             it.labels.insert("a".to_owned(), "b".to_owned());
             it.headless = true;
         });
-        check(&both, http, "TypeConflict: type: 1 of 2 clusters want another one than \"ClusterSetIP\" of a");
+        check(&both, http, "TypeConflict: type: 1 of 2 clusters differ from \"ClusterSetIP\" of a");
         let merged = merge(&both).unwrap();
         assert_eq!((merged.clusters.len(), merged.service.headless), (2, false));
         let families = [["IPv4", "IPv6"], ["IPv6", "IPv4"]].map(|families| families.map(str::to_owned).to_vec());

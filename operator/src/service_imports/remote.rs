@@ -1,10 +1,10 @@
-//! What remote clusters offer, as an operator reads it: nothing else of them.
+//! Reads the service exports of a remote cluster, and nothing else.
 
 use std::pin::Pin;
 use std::sync::Arc;
 use std::time::Instant;
 
-use clustermesh::{Gate, Intake};
+use clustermesh::{Gate, RemoteSink};
 use kvstore::Backend;
 use model::Prefix;
 use reflector::{Import, RemoteExport};
@@ -16,7 +16,7 @@ use wire::key::Resource;
 /// The service exports of one cluster.
 pub(crate) struct Exports {
     gate: Gate,
-    /// Where they are read from and reported to; its store is the gate.
+    /// Reads the exports. Its store is the gate.
     import: Import,
     exports: Writer<RemoteExport>,
     running: Option<Pin<Box<dyn Future<Output = ()> + Send>>>,
@@ -30,8 +30,8 @@ impl Exports {
     }
 }
 
-impl Intake for Exports {
-    /// They name no address.
+impl RemoteSink for Exports {
+    /// Service exports contain no addresses.
     fn pin(&mut self, _cidrs: &[Prefix]) {}
 
     fn read(&mut self, config: &ClusterConfig) {
@@ -49,7 +49,7 @@ impl Intake for Exports {
         self.gate.close();
     }
 
-    /// What a lost cluster offered stays: whether its backends do is for agents to say.
+    /// The exports of a lost cluster stay. Agents decide whether to use its backends.
     fn unreachable(&mut self, _since: Option<Instant>) {}
 
     fn drain(&mut self) {

@@ -1,9 +1,10 @@
-//! An operator against a store in memory and a real etcd: the keys it writes, byte for byte.
+//! Runs an operator with a store in memory and with a real etcd, and compares the keys that it writes, byte for byte.
 #![expect(clippy::unwrap_used, reason = "a test may fail where it stands")]
 
 #[expect(dead_code, reason = "kvstore's own suite uses all of it")]
 #[path = "../../../kvstore/client/tests/it/server.rs"]
 mod server;
+mod service_addresses;
 mod service_imports;
 mod stock;
 
@@ -13,7 +14,7 @@ use std::time::Duration;
 use kvstore::{Backend, Client, ClientOptions, Etcd, EtcdConfig, KeyValue, Range, fake::Fake};
 use model::{ClusterId, ClusterIdLayout};
 use operator::{Config, start};
-use runtime::{Readiness, Tasks};
+use runtime::{Process, Readiness, Tasks};
 
 const MANIFESTS: &str = r#"
 apiVersion: v1
@@ -71,22 +72,27 @@ impl Bench {
     }
 
     fn operator(&self, name: &str, id: u32) -> Operator {
-        let (tasks, readiness) = (Tasks::default(), Readiness::default());
+        let process = Process::default();
         let config = Config {
-            cluster: "east".parse().unwrap(),
-            id: ClusterId::try_new(id).unwrap(),
-            layout: ClusterIdLayout::Max255,
+            own: clustermesh::Own {
+                name: "east".parse().unwrap(),
+                id: ClusterId::try_new(id).unwrap(),
+                layout: ClusterIdLayout::Max255,
+            },
             lease_ttl: Duration::from_secs(900),
             pools: self.pools.clone(),
             multi_pool: true,
+            service_ranges: operator::ServiceRanges::default(),
             identity_gc: operator::Pace { interval: ROUND, ..operator::Pace::default() },
             nodes_gc_interval: ROUND,
             service_exports: self.remotes.clone(),
             global_by_default: true,
-            manifests: Some(self.folder.path().to_owned()),
+            objects: k8s::Manifests { directory: Some(self.folder.path().to_owned()), copies: None }.into(),
+            kubernetes: None,
             identity: name.to_owned(),
         };
-        let tables = start(&tasks, self.store.clone(), config, &readiness, &prometheus::Registry::new());
+        let tables = start(&process, self.store.clone(), config);
+        let Process { tasks, readiness, .. } = process;
         Operator { tasks, tables, readiness }
     }
 
@@ -120,7 +126,7 @@ impl Operator {
     }
 }
 
-/// Field by field as Cilium's own operator writes it: `wire/testdata/etcd-mode.txt`.
+/// The value has the same fields as one that Cilium's own operator wrote: `wire/testdata/etcd-mode.txt`.
 fn service(backends: &str) -> String {
     format!(
         r#"{{"cluster":"east","namespace":"shop","name":"cart","frontends":{{"10.96.7.7":{{"http":{{"Protocol":"TCP","Port":80}}}}}},"backends":{{{backends}}},"labels":{{"team":"t1"}},"selector":{{"app":"cart"}},"includeExternal":true,"shared":true,"clusterID":2}}"#
@@ -192,14 +198,14 @@ async fn the_next_candidate_leads_when_the_leaders_lock_has_ended() {
     let two = bench.operator("two", 2);
     let leaders = async || bench.store.range(Range::prefix("causeway/v1/east/leader/")).await.unwrap().kvs.len();
     bench.until("both stand for election", async || leaders().await == 2).await;
-    // As if it had been killed: it cannot say goodbye.
+    // Simulate a kill: the operator cannot release its lock.
     fake.set_unavailable(true);
     one.stop().await;
     fake.set_unavailable(false);
     bench.store.delete(CONFIG.into()).await.unwrap();
     tokio::time::sleep(Duration::from_secs(5)).await;
     assert!(bench.get(CONFIG).await.is_none(), "the dead leader's lock still stands");
-    // Its lease ends; the second one's is renewed all the time.
+    // The lease of the first operator ends, while the second one renews its own.
     for _ in 0..5 {
         fake.advance(Duration::from_secs(6));
         tokio::time::sleep(Duration::from_secs(9)).await;
@@ -208,7 +214,7 @@ async fn the_next_candidate_leads_when_the_leaders_lock_has_ended() {
     two.stop().await;
 }
 
-/// Its successor had to wait for the lock's lease: 17 s without a leader at each upgrade.
+/// Each upgrade had 17 s without a leader, because the next operator had to wait for the lock's lease to end.
 #[tokio::test]
 async fn a_leader_that_is_asked_to_end_lets_the_next_one_lead_at_once() {
     let bench = Bench::new(Arc::new(Fake::new())).await;
@@ -222,7 +228,7 @@ async fn a_leader_that_is_asked_to_end_lets_the_next_one_lead_at_once() {
     bench.store.delete(CONFIG.into()).await.unwrap();
     bench.holds(CONFIG, CLUSTER_CONFIG).await;
     assert!(since.elapsed() < Duration::from_secs(2), "{:?}", since.elapsed());
-    // Who only waits leaves the queue too.
+    // An operator that only waits leaves the queue, too.
     let three = bench.operator("three", 2);
     bench.until("it waits", async || leaders().await == 2).await;
     three.stop().await;
@@ -231,7 +237,7 @@ async fn a_leader_that_is_asked_to_end_lets_the_next_one_lead_at_once() {
     assert_eq!(leaders().await, 0);
 }
 
-/// Readers in other clusters missed it for up to a minute.
+/// Once, readers in other clusters did not see a heartbeat for up to a minute.
 #[tokio::test(start_paused = true)]
 async fn a_heartbeat_that_goes_is_back_within_seconds() {
     let bench = Bench::new(Arc::new(Fake::new())).await;
@@ -276,7 +282,7 @@ async fn without_a_cluster_id_nobody_can_read_us() {
     one.stop().await;
 }
 
-/// Nodes publish again first; readers without canaries wait for the configuration meanwhile.
+/// Nodes publish their keys first. Until then, readers without canaries wait for the configuration.
 #[tokio::test(start_paused = true)]
 async fn after_a_wipe_the_configuration_comes_last() {
     let fake = Fake::new();
@@ -294,12 +300,12 @@ async fn after_a_wipe_the_configuration_comes_last() {
     one.stop().await;
 }
 
-/// Between two collections; Cilium's quarter of an hour is long even on a paused clock.
+/// The time between two rounds. Cilium's 15 minutes are long even on a paused clock.
 const ROUND: Duration = Duration::from_secs(20);
 
 const UNUSED: &str = "k8s:app=gone;k8s:io.cilium.k8s.policy.cluster=east;";
 
-/// Two rounds; whoever comes back in between keeps its number.
+/// A number is deleted after two rounds. If somebody uses it again in between, it stays.
 #[tokio::test(start_paused = true)]
 async fn numbers_that_nobody_uses_are_collected_and_rest_before_they_are_given_again() {
     let fake = Fake::new();
@@ -314,7 +320,7 @@ async fn numbers_that_nobody_uses_are_collected_and_rest_before_they_are_given_a
     let one = bench.operator("one", 2);
     bench.holds(CONFIG, CLUSTER_CONFIG).await;
     tokio::time::sleep(ROUND / 2).await;
-    // Somebody takes it up again: its key is put once more.
+    // Somebody uses the number again, and so writes its key once more.
     bench.put(&id(131_082), "k8s:app=a131082;").await;
     assert!(bench.get(&id(131_083)).await.is_some(), "one round only marks");
     tokio::time::sleep(ROUND * 3 / 4).await;
@@ -324,7 +330,8 @@ async fn numbers_that_nobody_uses_are_collected_and_rest_before_they_are_given_a
     assert!(there(65_540).await, "another cluster's number is not ours to collect");
     let rests = bench.get("causeway/v1/east/identity/freed/131083").await.expect("the number rests");
     assert!(rests.lease.is_some());
-    // As long as a user's key may outlive its writer, and a while for its writer to put it again.
+    // The number is reserved for as long as a user's key may outlive its writer, and until
+    // the writer has written it again.
     fake.advance(Duration::from_secs(1200));
     assert!(bench.get("causeway/v1/east/identity/freed/131083").await.is_some());
     fake.advance(Duration::from_secs(61));
@@ -332,7 +339,7 @@ async fn numbers_that_nobody_uses_are_collected_and_rest_before_they_are_given_a
     one.stop().await;
 }
 
-/// Cilium's allocators take a lock; one that hangs with a lease that lives would stop all others for ever.
+/// Cilium's allocators take a lock. If one hangs and still renews its lease, it would block all others forever.
 #[tokio::test(start_paused = true)]
 async fn a_lock_that_is_never_given_back_is_removed() {
     let bench = Bench::new(Arc::new(Fake::new())).await;
@@ -350,7 +357,7 @@ async fn a_lock_that_is_never_given_back_is_removed() {
     one.stop().await;
 }
 
-/// Of nodes that an operator of Cilium 1.17 wrote, only the dead go.
+/// Of the nodes that an operator of Cilium 1.17 wrote, only dead ones are deleted.
 #[tokio::test(start_paused = true)]
 async fn a_node_that_no_lease_ends_goes_when_nothing_of_it_lives() {
     let bench = Bench::new(Arc::new(Fake::new())).await;
@@ -380,7 +387,7 @@ async fn a_node_that_no_lease_ends_goes_when_nothing_of_it_lives() {
     one.stop().await;
 }
 
-/// Agents keep their leases; what an operator wrote has none.
+/// Agents renew their leases. The keys that an operator wrote have none.
 #[tokio::test(start_paused = true)]
 async fn a_day_without_an_operator_loses_nothing_and_its_successor_takes_nothing() {
     let fake = Fake::new();
@@ -418,7 +425,7 @@ fn share(kv: &KeyValue) -> String {
     String::from_utf8(kv.value.to_vec()).unwrap()
 }
 
-/// Two operators that both believe to lead, and as many nodes as there are shares: none is given twice.
+/// Two operators both believe that they lead, and there are as many nodes as ranges. No range is given out twice.
 #[tokio::test(start_paused = true)]
 async fn ranges_are_handed_out_once_each_and_come_back_only_with_proof() {
     let fake = Fake::new();
@@ -443,7 +450,7 @@ async fn ranges_are_handed_out_once_each_and_come_back_only_with_proof() {
     }
     assert_eq!(shares, ["10.7.1.0/24", "10.7.2.0/24", "10.7.3.0/24", "10.7.0.0/24"]);
     assert!(get("d").await.is_none(), "there is no fifth");
-    // The lease of all requests ends; nodes that are published or have pods keep their ranges.
+    // The lease of all requests ends. Nodes that are published or have pods keep their ranges.
     bench.put("cilium/state/ip/v1/default/10.7.2.9", r#"{"IP":"10.7.2.9","ID":131073}"#).await;
     fake.advance(Duration::from_secs(901));
     tokio::time::sleep(Duration::from_secs(10)).await;
@@ -452,7 +459,7 @@ async fn ranges_are_handed_out_once_each_and_come_back_only_with_proof() {
     assert!(get("a").await.is_none() && get("c").await.is_none(), "nothing of them was seen for a lease's time");
     assert_eq!(share(&get("b").await.unwrap()), "10.7.2.0/24", "a pod has an address there");
     assert_eq!(share(&get("old").await.unwrap()), "10.7.0.0/24", "it is published");
-    // What came back is given again.
+    // A range that was taken back is given out again.
     fake.put("causeway/v1/east/ipam/requests/e".into(), "cluster-pool".into(), None).await.unwrap();
     bench.until("it is given again", async || get("e").await.is_some()).await;
     assert_eq!(share(&get("e").await.unwrap()), "10.7.1.0/24");

@@ -1,4 +1,4 @@
-//! Two clusters that offer one service, as one of their operators has it.
+//! Two clusters export the same service. Tests what the operator of one of them makes of it.
 
 use std::sync::Arc;
 
@@ -42,7 +42,7 @@ async fn clusters_offer_a_service_together_and_the_oldest_decides() {
         let tables = operator.tables.clone();
         async move || tables.text("service-imports").is_some_and(|table| table.contains(text))
     };
-    bench.until("the older one decides", shows("81/TCP  east,west  PortConflict: east calls")).await;
+    bench.until("the older one decides", shows("81/TCP  east,west  PortConflict: east gives")).await;
     remote.put("cilium/state/serviceexports/v1/west/shop/cart".into(), theirs(80).into(), None).await.unwrap();
     bench.until("they agree", shows("80/TCP  east,west")).await;
     std::fs::remove_file(mesh.path().join("west")).unwrap();

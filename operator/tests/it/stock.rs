@@ -1,4 +1,4 @@
-//! What clusters offer together, beside what Cilium 1.20.2's operator makes of the same exports.
+//! Merges random exports, and compares the result with that of Cilium 1.20.2's operator.
 
 use std::io::Write;
 use std::path::{Path, PathBuf};
@@ -11,10 +11,10 @@ use rand::{Rng, SeedableRng, seq::IndexedRandom};
 use serde_json::Value;
 use wire::service_export::{ExportPort, ServiceExport, SessionAffinity};
 
-/// Names that are exported, each by two to four clusters.
+/// The number of exported names. Two to four clusters export each.
 const NAMES: u32 = 1_000;
 
-/// Less than this share of them with or without a conflict, and the comparison says little.
+/// If fewer than one in this many names have a conflict, or have none, the comparison says little.
 const SHARE: usize = 10;
 
 fn peer() -> Option<PathBuf> {
@@ -28,7 +28,7 @@ fn peer() -> Option<PathBuf> {
     Some(path)
 }
 
-/// Fields of few values, so that clusters often agree.
+/// A random export. Its fields have few different values, so that clusters often agree.
 fn export(rng: &mut StdRng, cluster: &str, number: u32) -> ServiceExport {
     let odd = |rng: &mut StdRng| rng.random_ratio(1, 12);
     let map = |rng: &mut StdRng| if odd(rng) { [("a".to_owned(), "b".to_owned())].into() } else { Default::default() };
@@ -69,7 +69,7 @@ fn export(rng: &mut StdRng, cluster: &str, number: u32) -> ServiceExport {
     }
 }
 
-/// Our answer in the peer's form.
+/// Our result in the format of the peer.
 fn ours(exports: &[ServiceExport]) -> (Value, Vec<String>, String) {
     let merged = merge(exports).unwrap();
     let (cluster, created) = ("merged".parse().unwrap(), Timestamp::UNIX_EPOCH);

@@ -1,12 +1,13 @@
-//! The verdict table of reference/l7-hubble-policy.md section 1.11, as far as L3 and L4 allows go, on the rows that the
-//! core makes; looked up as the datapath does.
+//! Checks which packets each form of L3 and L4 policy allows. The verdicts must be those of Cilium. Rows are looked up
+//! as in the datapath.
 
 use model::{DefaultDeny, Entity, Peer, RuleEntry, RuleResource, Selector, SelectorKey};
 
 use super::*;
 use crate::EnablePolicy;
 
-/// The fixture: `FE`, `FEp`, `BE`, `DNS` in cluster c1, `FE2`, `BE2` in cluster c2, nodes and the world.
+/// Test identities: `FE`, `FEp`, `BE` and `DNS` are in cluster c1, `FE2` and `BE2` in cluster c2. The others are nodes
+/// and the world.
 const FIXTURE: [(&str, u32, &str); 9] = [
     ("H1", 1, "reserved:host"),
     ("H2", 6, "reserved:remote-node"),
@@ -40,7 +41,7 @@ fn core(enable: EnablePolicy) -> Core {
     core
 }
 
-/// `k=v` pairs joined by commas; a value `*` means the key exists.
+/// Parses `key=value` pairs, separated by commas. The value `*` means that the key must exist.
 fn selector(text: &str) -> Selector {
     let requirement = |pair: &str| {
         let (key, value) = pair.split_once('=').unwrap();
@@ -90,7 +91,7 @@ fn install(core: &mut Core, rule: &Arc<Rule>) {
     core.handle_rule(key, Some(Arc::clone(rule)));
 }
 
-/// The rows that operations leave behind.
+/// Applies operations to the rows; returns the number of operations.
 fn apply(rows: &mut BTreeMap<PolicyKey, PolicyMapRow>, ops: Vec<RowOp>) -> usize {
     let count = ops.len();
     for op in ops {
@@ -102,7 +103,7 @@ fn apply(rows: &mut BTreeMap<PolicyKey, PolicyMapRow>, ops: Vec<RowOp>) -> usize
     count
 }
 
-/// As the datapath looks up: the longest port match of the exact identity, then of identity 0.
+/// Looks up a packet as the datapath does: the longest port match for the exact identity, then for identity 0.
 fn allowed(
     rows: &BTreeMap<PolicyKey, PolicyMapRow>,
     set: NumericIdentity,
@@ -115,7 +116,8 @@ fn allowed(
     [find(remote), find(ANY)].into_iter().flatten().any(|row| !row.deny)
 }
 
-/// `FE:8080/TCP A` lines: who comes in to BE, and what becomes of it.
+/// Checks verdicts for packets to BE. Cases are separated by commas: `FE:8080/TCP A` means that a packet from FE is
+/// allowed, `D` that it is denied.
 #[track_caller]
 fn check(enable: EnablePolicy, rules: &[Arc<Rule>], expected: &str) {
     let mut core = core(enable);
@@ -141,30 +143,30 @@ fn ingress(entries: Vec<(Option<Vec<Peer>>, &str)>) -> Arc<Rule> {
 #[test]
 fn verdict_table() {
     let default = EnablePolicy::Default;
-    check(default, &[], "FE A, X7 A, FE2 A"); // 1
-    check(default, &[ingress(vec![(Some(vec![]), "")])], "FE D, X7 D, H1 A"); // 2
-    check(default, &[ingress(vec![])], "FE A"); // 3
+    check(default, &[], "FE A, X7 A, FE2 A");
+    check(default, &[ingress(vec![(Some(vec![]), "")])], "FE D, X7 D, H1 A");
+    check(default, &[ingress(vec![])], "FE A");
     let local = "ns=default,cluster=c1";
-    check(default, &[ingress(vec![(endpoints(local), "")])], "FE A, FEp D, FE2 D, X7 D, H2 D"); // 4
-    check(default, &[ingress(vec![(endpoints("ns=default"), "")])], "FE A, FE2 A, FEp D"); // 5
-    check(default, &[ingress(vec![(Some(vec![]), "8080/TCP")])], "FE D, X7 D, H1 A"); // 6
+    check(default, &[ingress(vec![(endpoints(local), "")])], "FE A, FEp D, FE2 D, X7 D, H2 D");
+    check(default, &[ingress(vec![(endpoints("ns=default"), "")])], "FE A, FE2 A, FEp D");
+    check(default, &[ingress(vec![(Some(vec![]), "8080/TCP")])], "FE D, X7 D, H1 A");
     let frontend = "app=frontend,ns=default,cluster=c1";
     let seven = ingress(vec![(endpoints(frontend), "8080/TCP")]);
-    check(default, std::slice::from_ref(&seven), "FE A, FE:8081/TCP D, FE:8080/UDP D, FE:8/ICMP D, FEp D"); // 7
-    check(default, &[ingress(vec![(None, "8080/TCP")])], "FE A, FEp A, FE2 A, X7 A, FE:8081/TCP D"); // 8
-    check(default, &[ingress(vec![(None, "0/TCP")])], "FE:9/TCP A, X7 A, FE:9/UDP D"); // 9
-    check(default, &[ingress(vec![(None, "53/ANY")])], "FE:53/TCP A, FE:53/UDP A, FE D"); // 11
-    check(default, &[ingress(vec![(endpoints("app=frontend,ns=prod"), "")])], "FEp A, FE D"); // 13
-    check(default, &[ingress(vec![(endpoints("ns=*,cluster=c1"), "")])], "FE A, FEp A, DNS A, FE2 D, X7 D, H2 D"); // 14
-    check(default, &[ingress(vec![(entity(Entity::Cluster), "")])], "FE A, FEp A, H2 A, FE2 D, X7 D"); // 15
-    check(default, &[ingress(vec![(entity(Entity::World), "")])], "X7 A, FE D, FE2 D, H2 D"); // 16
-    check(default, &[ingress(vec![(entity(Entity::All), "")])], "FE A, FE2 A, X7 A, H2 A"); // 17
-    check(default, &[ingress(vec![(entity(Entity::RemoteNode), "")])], "H2 A, FE D"); // 18
-    check(EnablePolicy::Always, &[], "FE D, X7 D, H1 A"); // 37
-    check(EnablePolicy::Never, &[ingress(vec![(Some(vec![]), "")])], "FE A, X7 A"); // 37
+    check(default, std::slice::from_ref(&seven), "FE A, FE:8081/TCP D, FE:8080/UDP D, FE:8/ICMP D, FEp D");
+    check(default, &[ingress(vec![(None, "8080/TCP")])], "FE A, FEp A, FE2 A, X7 A, FE:8081/TCP D");
+    check(default, &[ingress(vec![(None, "0/TCP")])], "FE:9/TCP A, X7 A, FE:9/UDP D");
+    check(default, &[ingress(vec![(None, "53/ANY")])], "FE:53/TCP A, FE:53/UDP A, FE D");
+    check(default, &[ingress(vec![(endpoints("app=frontend,ns=prod"), "")])], "FEp A, FE D");
+    check(default, &[ingress(vec![(endpoints("ns=*,cluster=c1"), "")])], "FE A, FEp A, DNS A, FE2 D, X7 D, H2 D");
+    check(default, &[ingress(vec![(entity(Entity::Cluster), "")])], "FE A, FEp A, H2 A, FE2 D, X7 D");
+    check(default, &[ingress(vec![(entity(Entity::World), "")])], "X7 A, FE D, FE2 D, H2 D");
+    check(default, &[ingress(vec![(entity(Entity::All), "")])], "FE A, FE2 A, X7 A, H2 A");
+    check(default, &[ingress(vec![(entity(Entity::RemoteNode), "")])], "H2 A, FE D");
+    check(EnablePolicy::Always, &[], "FE D, X7 D, H1 A");
+    check(EnablePolicy::Never, &[ingress(vec![(Some(vec![]), "")])], "FE A, X7 A");
 }
 
-/// Other nodes took the tunnel to be blocked when every node denied by default.
+/// With deny by default on every node, other nodes considered the tunnel to be broken.
 #[test]
 fn the_health_endpoint_is_open_until_a_rule_selects_it() {
     let mut core = core(EnablePolicy::Always);
@@ -235,7 +237,7 @@ fn egress_rule_allows_its_peers_only_and_the_last_endpoint_takes_its_set_along()
     let mut rows = BTreeMap::new();
     apply(&mut rows, core.resolve());
     let port = ports("8080/TCP")[0];
-    assert!(allowed(&rows, id("FE"), Direction::Egress, id("BE2"), port)); // 30
+    assert!(allowed(&rows, id("FE"), Direction::Egress, id("BE2"), port));
     assert!(!allowed(&rows, id("FE"), Direction::Egress, id("BE"), port));
     assert!(allowed(&rows, id("FE"), Direction::Ingress, id("BE"), port), "ingress is not enforced");
     core.handle_local(id("FE"), None);

@@ -1,20 +1,12 @@
-//! What would change a verdict.
+//! Suggests changes that would change a verdict.
 
 use model::{Direction, NumericIdentity, Peer, Rule, RuleResource};
 
+use super::explanation::{Explanation, NearMiss, Reason};
 use super::matching::{names_peer, port_bits};
-use super::{Explanation, Party, Question, Reason};
+use super::question::{Party, Question};
 
-/// A rule that allows something like it.
-#[derive(Debug, Clone, PartialEq)]
-pub struct NearMiss {
-    /// The rule.
-    pub rule: RuleResource,
-    /// What is missing, a sentence.
-    pub why: String,
-}
-
-/// Entries of a rule that fail on one side only: the peer, or the port.
+/// Finds entries of a rule that match either only the peer or only the port.
 pub(super) fn near(question: &Question, rule: &Rule, own: &str) -> Vec<NearMiss> {
     let mut found = Vec::new();
     for entry in rule.entries(question.direction) {
@@ -40,7 +32,7 @@ pub(super) fn near(question: &Question, rule: &Rule, own: &str) -> Vec<NearMiss>
     found
 }
 
-/// What a peer of a rule asks for that the party is not.
+/// Describes why a peer in a rule does not match the other party.
 fn lacking(peer: &Peer, remote: &Party) -> String {
     match peer {
         Peer::Entity(entity) => format!("entity {entity}, which identity {} is not", remote.identity),
@@ -60,7 +52,8 @@ fn lacking(peer: &Peer, remote: &Party) -> String {
     }
 }
 
-/// Sentences on what would change the verdict; `without` is the verdict when these objects are gone.
+/// Returns sentences that say what would change the verdict. `without` returns the verdict without the given policy
+/// objects.
 pub(super) fn advice(
     question: &Question,
     explanation: &Explanation,
@@ -92,7 +85,7 @@ pub(super) fn advice(
     }
 }
 
-/// What happens when the rules that decide are taken away.
+/// Describes the verdict without the deciding rules.
 fn removal(explanation: &Explanation, without: impl Fn(&[RuleResource]) -> Explanation) -> Vec<String> {
     let objects = list(&explanation.decided_by);
     let then = without(&explanation.decided_by);
@@ -121,7 +114,7 @@ fn addition(question: &Question, explanation: &Explanation) -> String {
     format!("{place} an {entry} rule: {peers}, port {}", question.port)
 }
 
-/// The labels that tell a workload apart; all of them when none does.
+/// The party's own labels, without those that Cilium derives. Returns all labels if there are no others.
 fn labels(party: &Party) -> String {
     let derived = |key: &str| key.starts_with("io.");
     let own: Vec<String> = party.labels.iter().filter(|label| !derived(label.key())).map(ToString::to_string).collect();

@@ -1,34 +1,34 @@
-//! Which entries of a rule let a packet through, and which of several the kernel takes.
+//! Finds the entries of a rule that allow a packet, and the one whose row the kernel uses.
 
 use model::{Entity, Peer, PortProto, Protocol, Rule, RuleEntry, RuleResource};
 
-use super::{Party, Question};
+use super::question::{Party, Question};
 
-/// An entry that lets the packet through.
+/// An entry that allows the packet.
 pub(super) struct Match {
     /// Its rule.
     pub(super) rule: RuleResource,
-    /// Bits of protocol and port that it names.
+    /// Number of bits of protocol and port that the entry specifies.
     l4_bits: u8,
-    /// It names the peer, and not any.
+    /// Whether the entry specifies the peer, instead of allowing any.
     specific: bool,
 }
 
 // === impl Match ===
 
 impl Match {
-    /// The kernel takes the longer match of protocol and port, then the row of the peer itself.
+    /// The kernel prefers the longer match of protocol and port, and then a row for the specific peer.
     pub(super) fn rank(&self) -> (u8, bool) {
         (self.l4_bits, self.specific)
     }
 }
 
-/// The entry that the kernel takes.
+/// Returns the entry whose row the kernel uses.
 pub(super) fn best(found: &[Match]) -> Option<&Match> {
     found.iter().max_by_key(|found| found.rank())
 }
 
-/// The entries of a rule that let the packet through.
+/// Returns the entries of a rule that allow the packet.
 pub(super) fn matches(question: &Question, rule: &Rule, own: &str) -> Vec<Match> {
     let entries = rule.entries(question.direction).iter();
     entries.filter_map(|entry| matched(question, rule, entry, own)).collect()
@@ -40,7 +40,8 @@ fn matched(question: &Question, rule: &Rule, entry: &RuleEntry, own: &str) -> Op
     Some(Match { rule: rule.resource.clone(), l4_bits, specific })
 }
 
-/// `None`: the peer is not meant. Else whether it is meant by name, and not because anybody is.
+/// Whether an entry matches a peer: `None` if not, `Some(true)` if it names the peer, `Some(false)` if it matches any
+/// peer.
 pub(super) fn names_peer(entry: &RuleEntry, remote: &Party, own: &str) -> Option<bool> {
     let Some(peers) = &entry.peers else { return Some(false) };
     let meant = peers.iter().filter(|peer| selects(peer, remote, own));
@@ -48,7 +49,7 @@ pub(super) fn names_peer(entry: &RuleEntry, remote: &Party, own: &str) -> Option
     by_name.max()
 }
 
-/// Whether a peer of a rule means this party.
+/// Whether a peer in a rule matches this party.
 pub(super) fn selects(peer: &Peer, remote: &Party, own: &str) -> bool {
     match peer {
         Peer::Endpoints(selector) => selector.matches(&remote.labels),
@@ -57,7 +58,7 @@ pub(super) fn selects(peer: &Peer, remote: &Party, own: &str) -> bool {
     }
 }
 
-/// How many bits of protocol and port the longest fitting port of a list names; `None` when none fits.
+/// The number of protocol and port bits that the most specific matching port specifies; `None` if no port matches.
 pub(super) fn port_bits(ports: &[PortProto], packet: PortProto) -> Option<u8> {
     if ports.is_empty() {
         return Some(0);
@@ -65,7 +66,7 @@ pub(super) fn port_bits(ports: &[PortProto], packet: PortProto) -> Option<u8> {
     let bits = |port: &PortProto| match (port.port, port.proto) {
         (0, Protocol::Any) => Some(0),
         (0, proto) => (proto == packet.proto).then_some(8),
-        // A number of any protocol means the protocols that have ports.
+        // A port number with any protocol applies to all protocols that have ports.
         (number, Protocol::Any) => (number == packet.port && has_ports(packet.proto)).then_some(24),
         (number, proto) => (number == packet.port && proto == packet.proto).then_some(24),
     };

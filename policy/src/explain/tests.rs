@@ -1,4 +1,4 @@
-use model::{DefaultDeny, Entity, Peer, Protocol, Requirement, RuleEntry, Selector, SelectorKey};
+use model::{DefaultDeny, Entity, Labels, Peer, PortProto, Protocol, Requirement, RuleEntry, Selector, SelectorKey};
 
 use super::*;
 
@@ -94,4 +94,19 @@ fn the_rule_that_decides_is_the_one_whose_row_the_kernel_takes() {
     let at_81 = ask(client(), 81, &rules, EnablePolicy::Default);
     assert_eq!((names(&at_81.decided_by), names(&at_81.also)), (vec!["named".into()], vec!["everybody".into()]));
     assert!(at_81.advice[0].contains("still be allowed, by shop/everybody"), "{:?}", at_81.advice);
+}
+
+/// `is_restricted` must agree with the verdict for a packet.
+#[test]
+fn an_endpoint_is_restricted_where_a_stranger_is_denied() {
+    let nobody = |denies| rule("cart", "cart", vec![from(Some(Vec::new()), &[])], denies);
+    let other = rule("till", "till", vec![from(Some(Vec::new()), &[])], true);
+    for rules in [vec![], vec![nobody(true)], vec![nobody(false)], vec![other]] {
+        for enable in [EnablePolicy::Default, EnablePolicy::Always, EnablePolicy::Never] {
+            let options = Options { enable, cluster: "east".into(), allow_localhost: true };
+            let subject = party(70_000, "k8s:app=cart");
+            let restricted = is_restricted(&subject, Direction::Ingress, &rules, &options);
+            assert_eq!(restricted, !ask(client(), 80, &rules, enable).allowed, "{enable:?} {rules:?}");
+        }
+    }
 }

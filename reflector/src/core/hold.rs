@@ -1,5 +1,5 @@
-//! The hold on mass deletes: a cluster that loses most of its keys at once has more likely lost a lease than its pods.
-//! Deletes that were surely meant do not come here ([`Core::is_meant`](super::Core::is_meant)).
+//! Holds mass deletes: a cluster that loses many keys at once has more likely lost a lease than its pods. Deletes that were
+//! certainly on purpose do not come here ([`Core::is_meant`](super::Core::is_meant)).
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::{Duration, Instant};
@@ -9,34 +9,34 @@ use statedb::{Row, RowRef};
 /// Deletes within this time are one event.
 pub const HOLD_WINDOW: Duration = Duration::from_secs(5);
 
-/// More keys than this, and more than one in [`HOLD_SHARE`], are held.
+/// Deletes are held when there are more than this many, and more than one in [`HOLD_SHARE`] of the prefix's keys.
 pub const HOLD_MIN_KEYS: usize = 20;
 
-/// One in twenty is five percent.
+/// One in twenty: 5 %.
 const HOLD_SHARE: usize = 20;
 
-/// How long held rows stay.
+/// How long held rows stay in the table.
 pub const HOLD: Duration = Duration::from_secs(30);
 
 #[derive(Debug)]
 pub(super) struct Hold<R: Row> {
-    /// Keys gone within the window, with the row they had: it comes back if the others follow.
-    recent: BTreeMap<R::Key, Gone<R>>,
-    /// Rows that leave at this time.
+    /// Keys deleted within the window, with their rows, which are restored if it turns out to be a mass delete.
+    recent: BTreeMap<R::Key, Deleted<R>>,
+    /// Held rows, and when each is deleted.
     held: BTreeMap<R::Key, Instant>,
 }
 
 #[derive(Debug)]
-struct Gone<R> {
+struct Deleted<R> {
     at: Instant,
     row: Option<RowRef<R>>,
 }
 
 /// What to do with keys that are gone.
 #[derive(Debug, PartialEq)]
-pub(super) struct Verdict<R: Row> {
+pub(super) struct HoldDecision<R: Row> {
     pub(super) delete: Vec<R::Key>,
-    /// Left a moment ago, before it could be seen how many would.
+    /// Rows that were deleted a moment ago, before the mass delete was recognised.
     pub(super) restore: Vec<R>,
 }
 
@@ -48,21 +48,21 @@ impl<R: Row> Hold<R> {
     }
 
     /// `suspicious` are keys that are held whatever their number, `left` is how many keys the prefix still has.
-    pub(super) fn handle_gone(
+    pub(super) fn handle_deleted(
         &mut self,
         now: Instant,
         gone: BTreeMap<R::Key, Option<RowRef<R>>>,
         suspicious: &BTreeSet<R::Key>,
         left: usize,
-    ) -> Verdict<R> {
+    ) -> HoldDecision<R> {
         self.recent.retain(|_, gone| now.saturating_duration_since(gone.at) < HOLD_WINDOW);
         let fresh: BTreeSet<R::Key> = gone.keys().cloned().collect();
-        self.recent.extend(gone.into_iter().map(|(key, row)| (key, Gone { at: now, row })));
+        self.recent.extend(gone.into_iter().map(|(key, row)| (key, Deleted { at: now, row })));
         let count = self.recent.len();
         if count <= HOLD_MIN_KEYS || count * HOLD_SHARE <= left + count {
             self.held.extend(suspicious.iter().map(|key| (key.clone(), now + HOLD)));
             let delete = fresh.difference(suspicious).cloned().collect();
-            return Verdict { delete, restore: Vec::new() };
+            return HoldDecision { delete, restore: Vec::new() };
         }
         let mut restore = Vec::new();
         for (key, gone) in &mut self.recent {
@@ -75,10 +75,10 @@ impl<R: Row> Hold<R> {
                 restore.extend(row.map(|row| R::clone(&row)));
             }
         }
-        Verdict { delete: Vec::new(), restore }
+        HoldDecision { delete: Vec::new(), restore }
     }
 
-    /// The key is back.
+    /// The key was put again.
     pub(super) fn handle_put(&mut self, key: &R::Key) {
         self.recent.remove(key);
         self.held.remove(key);
@@ -93,7 +93,7 @@ impl<R: Row> Hold<R> {
         self.held.values().min().copied()
     }
 
-    /// Nothing went of late, and nothing is held.
+    /// No key was deleted within the window, and no row is held.
     pub(super) fn is_idle(&self) -> bool {
         self.recent.is_empty() && self.held.is_empty()
     }

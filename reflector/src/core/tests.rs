@@ -37,7 +37,7 @@ impl Bench {
             origin: Origin::new(Source::Kvstore, "east".parse().unwrap()),
             cluster_id: ClusterId::try_new(1).unwrap(),
             layout: ClusterIdLayout::Max255,
-            border: None,
+            validator: None,
         };
         let (writer, reader) = statedb::table();
         let lease_ttl = Duration::from_secs(900);
@@ -70,7 +70,7 @@ impl Bench {
                 Effect::Upsert(row) => drop(self.writer.upsert(row)),
                 Effect::Delete(key) => drop(self.writer.delete(&key)),
                 Effect::Reject(rejected) => lines.push(format!("reject {}", rejected.key)),
-                Effect::Forgive((_, key)) => lines.push(format!("forgive {key}")),
+                Effect::Unquarantine((_, key)) => lines.push(format!("unquarantine {key}")),
                 Effect::Alarm(alarm) => lines.push(format!("alarm {}", alarm.name)),
                 Effect::ClearAlarm(name) => lines.push(format!("clear {name}")),
                 Effect::Done { .. } => lines.push("done".to_owned()),
@@ -185,7 +185,7 @@ fn in_a_copy_everything_may_go_with_a_lease() {
 fn a_node_is_held_for_its_owner_to_come_back() {
     let cluster: model::ClusterName = "east".parse().unwrap();
     let id = ClusterId::try_new(1).unwrap();
-    let decode = NodeDecode { cluster, cluster_id: id, source: Source::Kvstore, own: None, border: None };
+    let decode = NodeDecode { cluster, cluster_id: id, source: Source::Kvstore, own: None, validator: None };
     let mut core = Core::new(decode, "n/".to_owned(), 10);
     let (_, reader) = statedb::table();
     let now = Instant::now();
@@ -239,17 +239,17 @@ fn a_refused_address_ends_the_claim_it_replaces_and_a_valid_one_ends_the_quarant
     let foreign = kv(&key, r#"{"IP":"10.1.0.1","ID":131073}"#, 2);
     assert_eq!(bench.feed(1.0, vec![Event::Modified(foreign)]), [format!("reject {key}")]);
     assert_eq!(bench.rows(), 0);
-    assert_eq!(bench.feed(2.0, vec![Event::Modified(put(0))]), [format!("forgive {key}")]);
+    assert_eq!(bench.feed(2.0, vec![Event::Modified(put(0))]), [format!("unquarantine {key}")]);
     assert_eq!(bench.rows(), 1);
     bench.feed(3.0, vec![Event::Modified(kv(&key, "not json", 3))]);
-    assert_eq!(bench.feed(4.0, deleted(0..1)), [format!("forgive {key}")]);
+    assert_eq!(bench.feed(4.0, deleted(0..1)), [format!("unquarantine {key}")]);
 }
 
 #[test]
 fn a_refused_node_leaves_the_last_valid_row() {
     let cluster: model::ClusterName = "east".parse().unwrap();
     let id = ClusterId::try_new(1).unwrap();
-    let decode = NodeDecode { cluster, cluster_id: id, source: Source::Kvstore, own: None, border: None };
+    let decode = NodeDecode { cluster, cluster_id: id, source: Source::Kvstore, own: None, validator: None };
     let mut core = Core::new(decode, "n/".to_owned(), 10);
     let (_, reader) = statedb::table();
     let now = Instant::now();
@@ -327,28 +327,28 @@ impl Wall {
     }
 }
 
-impl crate::Border for Wall {
-    fn node(&self, _node: &model::Node) -> Result<(), String> {
+impl crate::ClaimValidator for Wall {
+    fn node(&self, _node: &model::Node) -> Result<(), ClaimError> {
         Ok(())
     }
 
-    fn ip(&self, entry: &model::IpEntry) -> Result<(), String> {
+    fn ip(&self, entry: &model::IpEntry) -> Result<(), ClaimError> {
         match self.0.load(std::sync::atomic::Ordering::Relaxed) {
-            true => Err(format!("{} is ours", entry.prefix)),
+            true => Err(ClaimError::ReservedIdentity(entry.identity)),
             false => Ok(()),
         }
     }
 
-    fn service(&self, service: model::GlobalService) -> Result<(model::GlobalService, Option<String>), String> {
+    fn service(&self, service: model::GlobalService) -> crate::Admitted<model::GlobalService> {
         Ok((service, None))
     }
 
-    fn slice(&self, slice: model::EndpointSlice) -> Result<(model::EndpointSlice, Option<String>), String> {
+    fn slice(&self, slice: model::EndpointSlice) -> crate::Admitted<model::EndpointSlice> {
         Ok((slice, None))
     }
 
-    fn versions(&self) -> tokio::sync::watch::Receiver<crate::BorderVersion> {
-        tokio::sync::watch::Sender::new(crate::BorderVersion::default()).subscribe()
+    fn versions(&self) -> tokio::sync::watch::Receiver<crate::ClaimsVersion> {
+        tokio::sync::watch::Sender::new(crate::ClaimsVersion::default()).subscribe()
     }
 }
 
@@ -360,26 +360,26 @@ fn claims_are_judged_again_when_others_say_more() {
         origin: Origin::new(Source::ClusterMesh, "east".parse().unwrap()),
         cluster_id: ClusterId::try_new(1).unwrap(),
         layout: ClusterIdLayout::Max255,
-        border: Some(wall.clone()),
+        validator: Some(wall.clone()),
     };
     bench.core = Core::new(decode, PREFIX.to_owned(), 10_000);
     bench.feed(0.0, created(0..2));
-    let border = |bench: &mut Bench, ours: bool| {
+    let judge_again = |bench: &mut Bench, ours: bool| {
         let rows = bench.reader.snapshot();
-        bench.core.handle_border(ours, &rows);
+        bench.core.handle_claims_changed(ours, &rows);
         bench.tick(1.0)
     };
     let reject = |n: usize| format!("reject {PREFIX}{}", ip(n));
-    let forgive = |n: usize| format!("forgive {PREFIX}{}", ip(n));
+    let unquarantine = |n: usize| format!("unquarantine {PREFIX}{}", ip(n));
     let (alarm, clear) = ("alarm kvstore/east/ip/claims".to_owned(), "clear kvstore/east/ip/claims".to_owned());
     wall.set(true);
-    assert!(border(&mut bench, false).is_empty(), "what others say takes nothing away");
-    assert_eq!(border(&mut bench, true), [reject(0), alarm.clone(), reject(1), alarm.clone()]);
+    assert!(judge_again(&mut bench, false).is_empty(), "what others say takes nothing away");
+    assert_eq!(judge_again(&mut bench, true), [reject(0), alarm.clone(), reject(1), alarm.clone()]);
     assert_eq!(bench.rows(), 0, "what has become ours is not theirs");
     assert_eq!(bench.feed(2.0, created(2..3)), [reject(2), alarm]);
-    assert!(border(&mut bench, true).is_empty(), "nothing is said twice");
+    assert!(judge_again(&mut bench, true).is_empty(), "nothing is said twice");
     wall.set(false);
-    let lines = border(&mut bench, false);
-    assert_eq!(lines, [forgive(0), forgive(1), forgive(2), clear]);
+    let lines = judge_again(&mut bench, false);
+    assert_eq!(lines, [unquarantine(0), unquarantine(1), unquarantine(2), clear]);
     assert_eq!(bench.rows(), 3);
 }

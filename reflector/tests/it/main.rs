@@ -71,7 +71,7 @@ impl Bench {
             alarms: self.alarms.0.clone(),
             metrics: Metrics::unregistered(),
             health: Freshness::default().store(&cluster(), Duration::from_secs(900)),
-            border: None,
+            validator: None,
             exporter: Some(self.exporter.clone()),
             quota: usize::MAX,
         }

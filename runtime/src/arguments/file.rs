@@ -6,10 +6,10 @@ use std::path::Path;
 use super::{Foreign, GatherError, Known, plain};
 use crate::{config_file, distance};
 
-/// Options that say where others are: they cannot stand there themselves.
+/// Options that name configuration sources. They cannot be set in a configuration file.
 const SOURCES: [&str; 2] = ["config", "config-dir"];
 
-/// The options of a file that are this process's, each with file and line.
+/// Reads the options of this process from a file: name to value and `file:line`.
 pub(super) fn read(
     path: &Path,
     own: &[&str],
@@ -31,7 +31,8 @@ pub(super) fn read(
                 }
                 None => {}
             }
-            // Nobody else writes into these files, so every unknown key is a mistake, however far from an option.
+            // Only our processes read these files, so every unknown key is a mistake, however little it resembles an
+            // option.
             let all = own.iter().copied().chain(known.others.iter().map(String::as_str));
             let meant = all.min_by_key(|option| distance(option, &plain(&name))).unwrap_or_default().to_owned();
             return Err(GatherError::Slip { name, place, meant });

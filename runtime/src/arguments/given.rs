@@ -1,4 +1,4 @@
-//! The words of a command line.
+//! Normalises the arguments on the command line.
 
 use std::collections::BTreeMap;
 use std::ffi::{OsStr, OsString};
@@ -6,18 +6,18 @@ use std::ffi::{OsStr, OsString};
 use clap::ArgAction;
 
 use super::{Foreign, GatherError, Known, value};
-use crate::forms::truth;
+use crate::option_values::truth;
 
-/// The words with each value as its option takes it. Texts of a list that was given in several flags stand together, and
-/// options of other programs that ask for nothing are left out.
+/// Rewrites each value in the form that its option expects. A list that is spread over several flags becomes one flag.
+/// Options of other programs are dropped when they request nothing that we lack.
 ///
 /// # Errors
 ///
-/// When such an option asks for what is not there.
+/// When an option of another program requests a feature that we lack.
 pub(super) fn tidy(known: Known<'_>, given: &[OsString]) -> Result<Vec<OsString>, GatherError> {
     let options: BTreeMap<&str, _> = known.options().into_iter().collect();
     let mut tidied: Vec<OsString> = Vec::new();
-    // Lists, each with the place of its first flag.
+    // List options: position of the first flag in `tidied`, and the joined value.
     let mut lists: BTreeMap<&str, (usize, String)> = BTreeMap::new();
     let mut words = given.iter().peekable();
     while let Some(word) = words.next() {
@@ -68,13 +68,14 @@ pub(super) fn tidy(known: Known<'_>, given: &[OsString]) -> Result<Vec<OsString>
     Ok(tidied)
 }
 
-/// The name, and the value behind `=`.
+/// Splits `--name=value` into name and value.
 fn option(word: &str) -> Option<(&str, Option<&str>)> {
     let rest = word.strip_prefix("--").filter(|rest| !rest.is_empty())?;
     Some(rest.split_once('=').map_or((rest, None), |(name, value)| (name, Some(value))))
 }
 
-/// Processes take options alone: what is none belongs to the one before it.
+/// Whether a word is the value of the option before it. Processes take no positional arguments, so every word without a
+/// leading `-` is one.
 fn is_value(word: &OsStr) -> bool {
     word.to_str().is_none_or(|word| !word.starts_with('-'))
 }
@@ -84,7 +85,7 @@ pub(super) fn is_given(given: &[OsString], name: &str) -> bool {
     given.iter().any(|word| *word == *flag || word.to_str().is_some_and(|word| word.starts_with(&with_value)))
 }
 
-/// The values of an option on the command line, in their order.
+/// The values of an option on the command line, in order.
 pub(super) fn values_of(given: &[OsString], name: &str) -> Vec<OsString> {
     let (flag, with_value) = (format!("--{name}"), format!("--{name}="));
     let value = |(at, word): (usize, &OsString)| {

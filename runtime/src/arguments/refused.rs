@@ -2,31 +2,32 @@
 
 use crate::{ConfigDirError, ConfigFileError};
 
-/// Why the sources could not be used.
+/// Why the options could not be collected.
 #[derive(Debug, thiserror::Error)]
 pub enum GatherError {
-    /// See there.
+    /// `--config-dir` could not be read.
     #[error(transparent)]
     ConfigDir(#[from] ConfigDirError),
-    /// See there.
+    /// A `--config` file could not be read.
     #[error(transparent)]
     ConfigFile(#[from] ConfigFileError),
-    /// A name that is no option, and nearly one. To ignore it would be to run without what was asked for.
+    /// An unknown name that resembles an option. Ignoring it would start the process without a setting that somebody
+    /// wanted.
     #[error("unknown option {name:?} in {place}: did you mean {meant}?")]
     Slip {
-        /// As it is written.
+        /// The name as written.
         name: String,
         /// The file, the directory, or the environment.
         place: String,
-        /// The option.
+        /// The option that was probably meant.
         meant: String,
     },
-    /// Another program's option, which asks for something that is not there.
+    /// Another program's option that requests a feature we lack.
     #[error("{place}: {what}")]
     Lacking {
-        /// The flag, or the option with its file.
+        /// The flag, or the file with the option's name.
         place: String,
-        /// What is not there.
+        /// The missing feature, and what to use instead.
         what: &'static str,
     },
     /// A configuration file sets an option that belongs on the command line.
@@ -37,7 +38,7 @@ pub enum GatherError {
         /// File and line.
         place: String,
     },
-    /// An option that is on or off has another value.
+    /// A switch has a value other than true or false.
     #[error("{place}: {name} is true or false, not {value:?}")]
     Switch {
         /// The option.

@@ -4,7 +4,7 @@ use clap::{Arg, Command, value_parser};
 
 use super::*;
 
-/// Options of another program: `colour` may be grey, `depth` may be anything.
+/// Options of another program: we support only the value grey for `colour`, but any value for `depth`.
 fn foreign(name: &str, value: &str) -> Option<Foreign> {
     match (name, value) {
         ("colour", "grey" | "false") | ("depth", _) => Some(Foreign::Idle),
@@ -92,7 +92,7 @@ fn a_later_file_wins_and_keys_of_other_processes_are_passed_over() {
     std::fs::remove_dir_all(folder).unwrap();
 }
 
-/// Every kind of option, by the type of its value.
+/// One option for each type of value.
 fn kinds() -> Command {
     let option = |name: &'static str| Arg::new(name).long(name);
     Command::new("x").args_override_self(true).args([

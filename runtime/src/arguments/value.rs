@@ -1,4 +1,4 @@
-//! One value, in the form that its option's definition takes.
+//! Converts one value to the notation that its option's definition expects.
 
 use std::any::TypeId;
 use std::ffi::OsString;
@@ -6,14 +6,14 @@ use std::path::PathBuf;
 
 use clap::Arg;
 
-use crate::forms::{list, number, pairs, truth};
+use crate::option_values::{list, number, pairs, truth};
 
-/// How the name of a value ends in `--help` when the value is a list in one text: who gives the option several times adds
-/// to the list.
+/// Suffix of the value name in `--help` that marks a comma-separated list. Giving such an option several times extends
+/// the list.
 const LIST: &str = ",...";
 
-/// The value as the option takes it; `None` when it says no more than that the default counts. What is not understood
-/// stays as it is, for the option's own parser to refuse.
+/// Converts a value for its option. Returns `None` when the value means "use the default". A value that is not
+/// understood is returned unchanged, so that the option's own parser reports the error.
 pub(super) fn read(arg: &Arg, text: &str) -> Option<String> {
     if is_list(arg) || arg.get_value_delimiter() == Some(',') {
         let text = if holds_pairs(arg) { pairs(text) } else { list(text) };
@@ -24,7 +24,7 @@ pub(super) fn read(arg: &Arg, text: &str) -> Option<String> {
     let has_default = !arg.get_default_values().is_empty();
     match text {
         "" if is_text || !has_default => None,
-        // What is worked out when nothing is given.
+        // `auto` means that the program computes the value, as it does when nothing is given.
         "auto" if !is_text && !has_default => None,
         _ if is_text => Some(text.to_owned()),
         _ if is(TypeId::of::<bool>()) => Some(truth(text).map_or_else(|| text.to_owned(), |on| on.to_string())),
@@ -32,18 +32,18 @@ pub(super) fn read(arg: &Arg, text: &str) -> Option<String> {
     }
 }
 
-/// Whether texts of several flags are one list.
+/// Whether values from several flags are joined into one list.
 pub(super) fn is_list(arg: &Arg) -> bool {
     value_name(arg).is_some_and(|name| name.ends_with(LIST))
 }
 
-/// Whether the list is one of `key=value`.
-/// What stands between the values of two flags. Where a setting of a later flag may replace one of an earlier flag, an empty
-/// pair tells readers where it begins.
+/// The separator between the values of two flags. For options where a later flag may override settings of an earlier
+/// one, an empty pair marks where the later flag begins.
 pub(super) fn between_flags(arg: &Arg) -> &'static str {
     if value_name(arg) == Some("KEY=VALUE,...") { ",," } else { "," }
 }
 
+/// Whether the option is a list of `key=value` pairs.
 fn holds_pairs(arg: &Arg) -> bool {
     value_name(arg).is_some_and(|name| name.contains('='))
 }

@@ -1,4 +1,4 @@
-//! One event as text.
+//! Formats one event as text.
 
 use std::fmt::{Debug, Write};
 
@@ -7,12 +7,12 @@ use tracing::field::{Field, Visit};
 
 use super::{LogFormat, without_passwords};
 
-/// An event's parts, in the order of print.
+/// The fields of an event, in the order in which they are printed.
 pub(super) struct Line(Vec<(String, Value)>);
 
 enum Value {
     Text(String),
-    /// A number or a truth value: printed as it is in JSON too.
+    /// A number or boolean, which is not quoted in JSON.
     Bare(String),
 }
 
@@ -34,7 +34,7 @@ impl Line {
         Self(parts)
     }
 
-    /// Adds the process's ids, where the event does not say otherwise.
+    /// Adds the process's ids, except those that the event sets itself.
     pub(super) fn ids(&mut self, ids: &[(&'static str, String)]) {
         for (name, value) in ids {
             if !self.0.iter().any(|(known, _)| known == name) {
@@ -43,7 +43,7 @@ impl Line {
         }
     }
 
-    /// Everything but the time.
+    /// Formats every field; the caller adds the time.
     pub(super) fn render(&self, format: LogFormat) -> String {
         let mut text = String::new();
         for (index, (name, value)) in self.0.iter().enumerate() {
@@ -75,7 +75,7 @@ fn level(level: tracing::Level) -> &'static str {
     }
 }
 
-/// Quoted where it must be; control characters as escapes.
+/// Quotes the value if necessary and escapes control characters.
 fn logfmt(value: &str) -> String {
     let plain = |c: char| !c.is_control() && !c.is_whitespace() && !"=\"\\".contains(c);
     if !value.is_empty() && value.chars().all(plain) {
@@ -110,7 +110,7 @@ struct Fields {
 impl Fields {
     fn add(&mut self, field: &Field, value: Value) {
         let name = field.name().trim_start_matches("r#");
-        // Names that every line has already.
+        // Every line already has these names, so append `_`.
         let name =
             if matches!(name, "time" | "level" | "msg" | "subsys") { format!("{name}_") } else { name.to_owned() };
         self.others.push((name, value));

@@ -1,14 +1,15 @@
-//! Addresses without the user and password that may stand in them.
+//! Hides user names and passwords in URLs.
 //!
-//! People type passwords as they are, with a slash, a comma or a quote, which would end an address. So everything from `://` to
-//! the last `@` before a blank goes: to hide a path with an `@` in it does less harm than to show half a password.
+//! People do not percent-encode passwords, so a password may contain a slash, comma or quote, which would end a URL.
+//! Therefore everything from `://` to the last `@` before a blank is hidden. Sometimes this also hides part of a path
+//! with an `@` in it, which does less harm than showing half a password.
 
-/// The text with `user:password@` of every address hidden.
+/// Replaces `user:password` in every URL by `REDACTED`.
 pub fn without_passwords(text: &str) -> String {
     replace_passwords(text, "REDACTED", &mut |_| {})
 }
 
-/// The text with `hidden` in place of `user:password` in every address; `found` is told each password.
+/// Replaces `user:password` in every URL by `hidden`, and calls `found` with each password.
 pub fn replace_passwords(text: &str, hidden: &str, found: &mut dyn FnMut(&str)) -> String {
     let mut clean = String::with_capacity(text.len());
     let mut rest = text;
@@ -32,12 +33,12 @@ pub fn replace_passwords(text: &str, hidden: &str, found: &mut dyn FnMut(&str)) 
     clean + rest
 }
 
-/// Where an address ends at the latest.
+/// The latest position at which a URL can end.
 fn end(text: &str) -> usize {
     let mut chars = text.char_indices().peekable();
     while let Some((at, c)) = chars.next() {
         let next = chars.peek().map(|(_, next)| *next);
-        // A quote that closes something; one within a password has a letter behind it.
+        // A quote ends the URL only if a blank or punctuation follows. Otherwise it is part of a password.
         let closes =
             "\"'`<>".contains(c) && next.is_none_or(|next| next.is_whitespace() || ",;:.)]}\"'\\".contains(next));
         if c.is_whitespace() || closes || (",;|".contains(c) && is_address(&text[at + 1..])) {
@@ -47,7 +48,7 @@ fn end(text: &str) -> usize {
     text.len()
 }
 
-/// Whether the text begins as an address does: the next one of a list.
+/// Whether the text begins with a URL scheme, as the next URL of a list does.
 fn is_address(text: &str) -> bool {
     let scheme = text.split_once("://").map_or("", |(scheme, _)| scheme);
     !scheme.is_empty() && scheme.bytes().all(|byte| byte.is_ascii_alphanumeric() || b"+.-".contains(&byte))

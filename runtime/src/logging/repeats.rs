@@ -1,27 +1,27 @@
-//! The same line again and again says less than once and a count.
+//! Suppresses repeated log lines: prints the first one, and later how many were suppressed.
 
 use std::collections::HashMap;
 use std::time::{Duration, Instant};
 
-/// How long a line is not printed again.
+/// For this long after a line is printed, identical lines are suppressed.
 pub(super) const QUIET: Duration = Duration::from_secs(5);
 
-/// Lines remembered at one time.
+/// Maximum number of lines that are remembered.
 const LINES: usize = 1024;
 
 #[derive(Default)]
-pub(super) struct Repeats(HashMap<String, Said>);
+pub(super) struct Repeats(HashMap<String, LastLogged>);
 
-struct Said {
+struct LastLogged {
     at: Instant,
-    /// Times that it was not printed since.
+    /// How many identical lines were suppressed since.
     kept_back: u64,
 }
 
 // === impl Repeats ===
 
 impl Repeats {
-    /// Whether to print a line, and how often it was kept back before; `None`: keep it back.
+    /// Returns how many identical lines were suppressed before this one, or `None` if this one is to be suppressed.
     pub(super) fn admit(&mut self, now: Instant, line: &str) -> Option<u64> {
         if let Some(said) = self.0.get_mut(line) {
             if now.saturating_duration_since(said.at) < QUIET {
@@ -35,9 +35,9 @@ impl Repeats {
         if self.0.len() >= LINES {
             self.0.retain(|_, said| now.saturating_duration_since(said.at) < QUIET);
         }
-        // A flood of different lines is not for us to stop.
+        // When the memory is full of recent lines, new lines are printed without being remembered.
         if self.0.len() < LINES {
-            self.0.insert(line.to_owned(), Said { at: now, kept_back: 0 });
+            self.0.insert(line.to_owned(), LastLogged { at: now, kept_back: 0 });
         }
         Some(0)
     }

@@ -1,4 +1,4 @@
-//! A clock that a file rules: only in builds with the feature `chaos`, which no release has.
+//! A clock that is controlled by a file. Only in builds with the feature `chaos`, which is off in releases.
 
 use std::path::{Path, PathBuf};
 use std::sync::LazyLock;
@@ -6,40 +6,41 @@ use std::time::{Duration, Instant, SystemTime};
 
 use tokio::sync::watch;
 
-use super::pace::{Pace, Setting};
+use super::clock_rate::{Pace, Setting};
 
-/// Who sleeps wakes up when the clock is set.
+/// The current clock. Changing it wakes all sleeping tasks.
 static PACE: LazyLock<watch::Sender<Pace>> = LazyLock::new(|| watch::Sender::new(Pace::real()));
 
-/// How often the file is read.
+/// Interval at which the file is read.
 const LOOK: Duration = Duration::from_millis(20);
 
-/// Looked for in binaries, to prove that one has this or has it not.
+/// Tests search binaries for this text, to prove whether they contain this clock.
 const MARKER: &str = "this build's clock obeys a file: not for production";
 
-/// Obeys the file for as long as the process lives. Whoever writes it writes another one and renames it.
+/// Follows the settings in the file until the process ends. To change it, write a new file and rename it over the old
+/// one.
 ///
 /// # Errors
 ///
 /// When no thread can be started.
 pub fn follow_clock(file: PathBuf) -> std::io::Result<()> {
     tracing::warn!(file = %file.display(), "{MARKER}");
-    // Not a task: the clock must not wait for what it drives.
+    // A thread, not a task: tasks sleep by this clock.
     std::thread::Builder::new().name("clock".to_owned()).spawn(move || follow(&file)).map(drop)
 }
 
 fn follow(file: &Path) {
     let mut known = String::new();
     loop {
-        // A file that is not there yet says nothing.
+        // A missing file means the default settings.
         let text = std::fs::read_to_string(file).unwrap_or_default();
         if text != known {
             match text.parse::<Setting>() {
                 Ok(setting) => {
                     PACE.send_modify(|pace| pace.set(Instant::now(), setting));
-                    tracing::warn!(setting = text.trim(), "the clock is set");
+                    tracing::warn!(setting = text.trim(), "changed the speed of the clock");
                 }
-                Err(error) => tracing::error!(%error, "the clock is not set"),
+                Err(error) => tracing::error!(%error, "cannot read the speed of the clock"),
             }
             known = text;
         }
@@ -68,13 +69,13 @@ pub(super) async fn sleep_until(at: Instant) {
         }
         tokio::select! {
             () = tokio::time::sleep(left) => {}
-            // The sender is a static: it never goes.
+            // The sender is a static, so this never fails.
             _ = changes.changed() => {}
         }
     }
 }
 
-/// The clock of the machine, which a test may have stopped.
+/// The machine's clock, which a test may have paused.
 fn real() -> Instant {
     tokio::time::Instant::now().into_std()
 }

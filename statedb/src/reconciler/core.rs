@@ -1,38 +1,40 @@
-//! What a reconciler has to do next, without doing it.
+//! Decides what a reconciler must do next, without doing it.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Instant;
 
-use super::{Op, Options};
+use runtime::Backoff;
+
+use super::{op::Op, options::Options};
 use crate::{Change, Row, RowRef, Snapshot};
 
-/// How one row stands outside.
+/// The state of one row in the outside world.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Status {
-    /// The revision that was last applied, or tried.
+    /// The revision of the row in the last attempt, successful or not.
     pub revision: u64,
-    /// Failed tries since the last success; 0 when the row is in place.
+    /// Failed attempts since the last success; 0 if the row is applied.
     pub failures: u32,
-    /// Why the last try failed.
+    /// The error of the last attempt, if it failed.
     pub error: Option<String>,
-    /// Whether the row is on its way out.
+    /// Whether the row is being deleted.
     pub deleting: bool,
 }
 
-/// How a reconciler stands, for status lines and metrics.
+/// The state of a reconciler, for status output and metrics.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
 pub struct Summary {
-    /// Rows in place.
+    /// Number of rows that are applied.
     pub done: usize,
-    /// Rows that wait for their first try or a retry.
+    /// Number of rows that wait for their first attempt or a retry.
     pub backlog: usize,
-    /// Rows whose last try failed.
+    /// Number of rows whose last attempt failed.
     pub failing: usize,
-    /// Tries that failed since the start.
+    /// Number of failed attempts since the start.
     pub errors: u64,
-    /// One of the errors.
+    /// One of the current errors.
     pub last_error: Option<String>,
-    /// Whether what has no row was removed since the start.
+    /// Whether a prune has succeeded since the start.
     pub pruned: bool,
 }
 
@@ -40,7 +42,7 @@ pub struct Summary {
 pub struct Core<R: Row> {
     options: Options,
     rows: BTreeMap<R::Key, Status>,
-    /// What deleted rows last were: a target needs more than the key to remove them.
+    /// The last values of deleted rows, because a target needs more than the key to delete them.
     deleted: BTreeMap<R::Key, RowRef<R>>,
     due: BTreeSet<(Instant, R::Key)>,
     waiting: BTreeMap<R::Key, Instant>,
@@ -54,7 +56,7 @@ pub struct Core<R: Row> {
 // === impl Core ===
 
 impl<R: Row> Core<R> {
-    /// A reconciler that has seen nothing.
+    /// Creates a reconciler that knows no rows.
     pub fn new(options: Options) -> Self {
         Self {
             options,
@@ -70,7 +72,8 @@ impl<R: Row> Core<R> {
         }
     }
 
-    /// Takes note of changes; a change ends a row's back-off, because what failed is no longer what is wanted.
+    /// Records changes. A changed row is applied immediately, even if a retry was scheduled, because the old error may
+    /// no longer apply.
     pub fn handle_changes(&mut self, now: Instant, changes: &[Change<R>]) {
         for change in changes {
             let key = change.row().key();
@@ -87,7 +90,7 @@ impl<R: Row> Core<R> {
         self.resync_at.get_or_insert(now + self.options.resync);
     }
 
-    /// The next operations, oldest first, at most a batch. `live` decides between update and delete.
+    /// Returns the next operations, oldest first, up to the batch size. Rows in `live` are updated; others are deleted.
     pub fn poll_batch(&mut self, now: Instant, live: &Snapshot<R>) -> Vec<Op<R>> {
         if self.resync_at.is_some_and(|at| at <= now) {
             self.resync_at = Some(now + self.options.resync);
@@ -114,7 +117,7 @@ impl<R: Row> Core<R> {
         batch
     }
 
-    /// Notes what became of a batch; returns the rows that failed, for the log.
+    /// Records the results of a batch. Returns the failed rows with their errors, for the log.
     pub fn handle_results(
         &mut self,
         now: Instant,
@@ -144,8 +147,7 @@ impl<R: Row> Core<R> {
                     self.errors += 1;
                     status.failures += 1;
                     status.error = Some(error.clone());
-                    let doubled = self.options.backoff.saturating_mul(1 << status.failures.min(16).saturating_sub(1));
-                    let wait = doubled.min(self.options.max_backoff);
+                    let wait = Backoff::new(self.options.backoff, self.options.max_backoff).after(status.failures);
                     self.schedule(key.clone(), now + wait);
                     failed.push((key, error));
                 }
@@ -154,12 +156,12 @@ impl<R: Row> Core<R> {
         failed
     }
 
-    /// Whether to prune now: once after the table became initialised, and with every resync.
+    /// Whether to prune now: once after the table is initialised, and again with every resync.
     pub fn poll_prune(&mut self, now: Instant, initialised: bool) -> bool {
         initialised && (!self.pruned && self.prune_error.is_none() || self.prune_at.is_some_and(|at| at <= now))
     }
 
-    /// Notes what became of a prune.
+    /// Records the result of a prune.
     pub fn handle_prune(&mut self, now: Instant, result: Result<usize, String>) {
         match result {
             Ok(_) => {
@@ -174,13 +176,13 @@ impl<R: Row> Core<R> {
         }
     }
 
-    /// When to poll again if nothing changes before.
+    /// The time at which to poll again if nothing changes before.
     pub fn poll_timeout(&self) -> Option<Instant> {
         let due = self.due.first().map(|(at, _)| *at);
         [due, self.resync_at, self.prune_at].into_iter().flatten().min()
     }
 
-    /// How the reconciler stands.
+    /// The state of the reconciler.
     pub fn summary(&self) -> Summary {
         let failing = self.rows.values().filter(|status| status.failures > 0);
         let last_error = failing.clone().find_map(|status| status.error.clone()).or_else(|| self.prune_error.clone());
@@ -194,7 +196,7 @@ impl<R: Row> Core<R> {
         }
     }
 
-    /// How one row stands.
+    /// The state of one row.
     pub fn status(&self, key: &R::Key) -> Option<&Status> {
         self.rows.get(key)
     }
@@ -246,7 +248,8 @@ mod tests {
             Self { core, changes: reader.changes(), reader, writer, now: Instant::now() }
         }
 
-        /// Lets `after` pass and answers one batch; the text is what was asked of the target.
+        /// Advances the clock by `after` and processes one batch with the given result. Returns the requested
+        /// operations.
         fn step(&mut self, after: Duration, answer: Result<(), &str>) -> String {
             self.now += after;
             let changes = self.changes.drain();

@@ -12,7 +12,7 @@ const FOLDER: &str = "/var/tmp/causeway-demo";
 const IN_A_CHECKOUT: &str = "target/demo";
 
 /// The folder for this run, made if it is not there.
-pub(super) fn open(chosen: Option<&Path>) -> Result<PathBuf> {
+pub(crate) fn open(chosen: Option<&Path>) -> Result<PathBuf> {
     let folder = chosen.unwrap_or(Path::new(FOLDER));
     fs::DirBuilder::new()
         .recursive(true)

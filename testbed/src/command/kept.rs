@@ -4,23 +4,23 @@ use std::path::Path;
 
 use anyhow::Result;
 
-use super::say;
-use crate::demo::Stage;
+use super::print::print_line;
+use crate::demo::Demo;
 
 /// Hands the pods' servers over to processes and prints how to go on.
-pub(super) fn keep(mut stage: Stage, dir: &Path) -> Result<()> {
-    drop(std::mem::take(&mut stage.servers));
-    let unserved = |name: &&String| !stage.bed.servers.contains_key(*name);
-    let pods: Vec<_> = stage.bed.pods.keys().filter(unserved).cloned().collect();
+pub(super) fn keep(mut demo: Demo, dir: &Path) -> Result<()> {
+    drop(std::mem::take(&mut demo.servers));
+    let unserved = |name: &&String| !demo.mesh.servers.contains_key(*name);
+    let pods: Vec<_> = demo.mesh.pods.keys().filter(unserved).cloned().collect();
     for pod in pods {
-        stage.bed.serve(&pod)?;
+        demo.mesh.serve(&pod)?;
     }
-    let description = stage.bed.keep(dir)?;
-    let (run_id, binary) = (&stage.bed.plan.run_id, stage.bed.binaries.causeway.display());
-    let node = stage.bed.node("east-1")?;
-    let echo = stage.bed.pod("echo-w")?.ipv4;
+    let description = demo.mesh.keep(dir)?;
+    let (run_id, binary) = (&demo.mesh.plan.run_id, demo.mesh.binaries.causeway.display());
+    let node = demo.mesh.node("east-1")?;
+    let echo = demo.mesh.pod("echo-w")?.ipv4;
     let (netns, socket, dir) = (&node.netns, node.socket.display(), dir.display());
-    say(&format!(
+    print_line(&format!(
         "
 run {run_id} goes on; {} describes it. Enter node east-1 and try:
   sudo nsenter --net=/run/netns/{netns} env CAUSEWAY_SOCK={socket} bash

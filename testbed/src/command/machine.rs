@@ -16,7 +16,7 @@ struct Machine {
 }
 
 /// Fails with what is missing and how to get it.
-pub(super) fn check(store: StoreKind) -> Result<()> {
+pub(crate) fn check(store: StoreKind) -> Result<()> {
     let machine = Machine {
         is_root: nix::unistd::geteuid().is_root(),
         has_ipv6: Path::new("/proc/sys/net/ipv6").exists(),
@@ -30,7 +30,7 @@ pub(super) fn check(store: StoreKind) -> Result<()> {
 }
 
 /// Four hexadecimal digits that no run on this machine has in its names, whichever folder it uses.
-pub(super) fn free_run_id() -> Result<String> {
+pub(crate) fn free_run_id() -> Result<String> {
     let mut used = Vec::new();
     for folder in [netlink::NETNS_DIR, "/sys/fs/bpf"] {
         match fs::read_dir(folder) {

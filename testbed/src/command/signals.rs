@@ -8,7 +8,7 @@ use nix::sys::signal::{SigSet, Signal};
 use crate::{Ledger, take_down};
 
 /// A thread that takes the run down on SIGINT, SIGTERM or SIGHUP, and ends the process.
-pub(super) fn take_down_on_signal(ledger: &Path) -> Result<()> {
+pub(crate) fn take_down_on_signal(ledger: &Path) -> Result<()> {
     let mut signals = SigSet::empty();
     for signal in [Signal::SIGINT, Signal::SIGTERM, Signal::SIGHUP] {
         signals.add(signal);

@@ -6,7 +6,7 @@ use std::process::{Command, Stdio};
 
 use anyhow::{Context, Result};
 
-use super::Stage;
+use super::Demo;
 
 /// What a short demo breaks: what is soon mended.
 const SHORT: [&str; 8] = [
@@ -31,16 +31,16 @@ const API_SERVERS: [&str; 3] = ["apiserver-restarted", "own-apiserver-restarted"
 /// # Errors
 ///
 /// When the command cannot be run.
-pub fn run(stage: &mut Stage, dir: &Path, long: bool, print: &mut impl FnMut(&str)) -> Result<bool> {
-    stage.bed.share(dir)?;
-    let has_next = stage.bed.binaries.next_version().is_ok();
+pub fn run(demo: &mut Demo, dir: &Path, long: bool, print: &mut impl FnMut(&str)) -> Result<bool> {
+    demo.mesh.share(dir)?;
+    let has_next = demo.mesh.binaries.next_version().is_ok();
     if !has_next && !long {
         print(&format!("chaos: left out: {NEXT_VERSION}: it needs {}", crate::HOW_TO_GET_NEXT));
     }
-    let short = SHORT.iter().chain(API_SERVERS.iter().filter(|_| stage.bed.plan.api_servers));
+    let short = SHORT.iter().chain(API_SERVERS.iter().filter(|_| demo.mesh.plan.api_servers));
     let short = short.filter(|name| has_next || **name != NEXT_VERSION);
     let scenarios = if long { vec!["all"] } else { short.copied().collect() };
-    let mut child = Command::new(&stage.bed.binaries.causeway)
+    let mut child = Command::new(&demo.mesh.binaries.causeway)
         .args(["chaos", "run", "--demo-dir"])
         .arg(dir)
         .args(scenarios)
@@ -53,6 +53,6 @@ pub fn run(stage: &mut Stage, dir: &Path, long: bool, print: &mut impl FnMut(&st
         print(&format!("chaos: {}", line.context("read what causeway chaos prints")?));
     }
     let status = child.wait().context("wait for causeway chaos")?;
-    stage.bed.reload(dir)?;
+    demo.mesh.reload(dir)?;
     Ok(status.success())
 }

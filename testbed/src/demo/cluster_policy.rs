@@ -3,7 +3,7 @@
 use anyhow::{Context, Result};
 use serde_json::{Value, json};
 
-use super::Stage;
+use super::Demo;
 
 /// Pods `app=echo` take packets of one cluster's pods alone.
 fn from_cluster(cluster: &str) -> Value {
@@ -18,21 +18,21 @@ fn from_cluster(cluster: &str) -> Value {
 /// # Errors
 ///
 /// When the wrong cluster's pod is answered.
-pub fn prove(stage: &mut Stage) -> Result<String> {
-    let manifests = stage.bed.manifests("east")?;
-    let both = |stage: &Stage, east: bool, west: bool| -> Result<()> {
+pub fn prove(demo: &mut Demo) -> Result<String> {
+    let manifests = demo.mesh.manifests("east")?;
+    let both = |demo: &Demo, east: bool, west: bool| -> Result<()> {
         for ipv6 in [false, true] {
-            stage.expect("client-a", "echo-b", ipv6, east)?;
-            stage.expect("client-w", "echo-b", ipv6, west)?;
+            demo.expect("client-a", "echo-b", ipv6, east)?;
+            demo.expect("client-w", "echo-b", ipv6, west)?;
         }
         Ok(())
     };
-    both(stage, true, true).context("control, before the policy")?;
+    both(demo, true, true).context("control, before the policy")?;
     manifests.policy("demo", "by-cluster", &from_cluster("west"))?;
-    both(stage, false, true).context("west alone is allowed")?;
+    both(demo, false, true).context("west alone is allowed")?;
     manifests.policy("demo", "by-cluster", &from_cluster("east"))?;
-    both(stage, true, false).context("east alone is allowed")?;
+    both(demo, true, false).context("east alone is allowed")?;
     manifests.remove_policy("demo", "by-cluster")?;
-    both(stage, true, true).context("control, after the policy")?;
+    both(demo, true, true).context("control, after the policy")?;
     Ok("west alone, east alone, both; IPv4 and IPv6; a control before and after".to_owned())
 }

@@ -5,7 +5,7 @@ use std::collections::BTreeSet;
 use anyhow::{Context, Result};
 use serde_json::Value;
 
-use crate::{Bed, NodePlan};
+use crate::{Mesh, NodePlan};
 
 /// The maps that are compared; conntrack changes with every packet.
 pub const MAPS: [&str; 4] = ["ipcache", "policy", "lb", "endpoint"];
@@ -15,8 +15,8 @@ pub const MAPS: [&str; 4] = ["ipcache", "policy", "lb", "endpoint"];
 /// # Errors
 ///
 /// When the command fails.
-pub fn rows(bed: &Bed, node: &NodePlan, map: &str) -> Result<BTreeSet<String>> {
-    let text = bed.causeway(node, &["bpf", map, "list", "-o", "json"])?;
+pub fn rows(mesh: &Mesh, node: &NodePlan, map: &str) -> Result<BTreeSet<String>> {
+    let text = mesh.causeway(node, &["bpf", map, "list", "-o", "json"])?;
     let rows: Vec<Value> = serde_json::from_str(&text).with_context(|| format!("read the rows of {map}"))?;
     Ok(rows.iter().map(|row| line(map, row)).collect())
 }
@@ -26,10 +26,10 @@ pub fn rows(bed: &Bed, node: &NodePlan, map: &str) -> Result<BTreeSet<String>> {
 /// # Errors
 ///
 /// When a command fails.
-pub fn all(bed: &Bed, node: &NodePlan) -> Result<BTreeSet<String>> {
+pub fn all(mesh: &Mesh, node: &NodePlan) -> Result<BTreeSet<String>> {
     let mut found = BTreeSet::new();
     for map in MAPS {
-        found.extend(rows(bed, node, map)?.into_iter().map(|row| format!("{map} {row}")));
+        found.extend(rows(mesh, node, map)?.into_iter().map(|row| format!("{map} {row}")));
     }
     Ok(found)
 }

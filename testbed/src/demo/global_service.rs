@@ -6,7 +6,7 @@ use std::net::IpAddr;
 use anyhow::{Result, bail};
 
 use super::service::{EAST, WEST};
-use super::{SETTLE, Stage, ask_often};
+use super::{Demo, SETTLE, ask_often};
 use crate::wait_until;
 
 const GLOBAL: (&str, &str) = ("service.cilium.io/global", "true");
@@ -19,33 +19,33 @@ const REMOTE: [&str; 2] = ["web-w", "web-x"];
 /// # Errors
 ///
 /// When the wrong pods answer.
-pub fn prove(stage: &mut Stage) -> Result<String> {
+pub fn prove(demo: &mut Demo) -> Result<String> {
     let west = WEST.map(str::to_owned);
-    stage.bed.add_service("west", "web", "web", &west, &[GLOBAL])?;
+    demo.mesh.add_service("west", "web", "web", &west, &[GLOBAL])?;
     let both: BTreeSet<&str> = LOCAL.into_iter().chain(REMOTE).collect();
     let (local, remote) = (BTreeSet::from(LOCAL), BTreeSet::from(REMOTE));
     let mut seen = Vec::new();
     for (affinity, wanted) in [("none", &both), ("local", &local), ("remote", &remote), ("none", &both)] {
-        annotate(stage, &[GLOBAL, (AFFINITY, affinity)])?;
-        answered_by(stage, wanted)?;
+        annotate(demo, &[GLOBAL, (AFFINITY, affinity)])?;
+        answered_by(demo, wanted)?;
         seen.push(format!("{affinity}: {} pods", wanted.len()));
     }
-    stage.bed.add_service("west", "web", "web", &west, &[GLOBAL, ("service.cilium.io/shared", "false")])?;
-    answered_by(stage, &local)?;
+    demo.mesh.add_service("west", "web", "web", &west, &[GLOBAL, ("service.cilium.io/shared", "false")])?;
+    answered_by(demo, &local)?;
     seen.push(format!("west unshared: {} pods", local.len()));
-    stage.bed.add_service("west", "web", "web", &west, &[GLOBAL])?;
-    answered_by(stage, &both)?;
+    demo.mesh.add_service("west", "web", "web", &west, &[GLOBAL])?;
+    answered_by(demo, &both)?;
     seen.push(format!("shared again: {} pods", both.len()));
     Ok(seen.join(", "))
 }
 
-fn annotate(stage: &mut Stage, annotations: &[(&str, &str)]) -> Result<()> {
-    stage.bed.add_service("east", "web", "web", &EAST.map(str::to_owned), annotations)
+fn annotate(demo: &mut Demo, annotations: &[(&str, &str)]) -> Result<()> {
+    demo.mesh.add_service("east", "web", "web", &EAST.map(str::to_owned), annotations)
 }
 
 /// Waits until exactly these pods answer, over both families.
-fn answered_by(stage: &Stage, wanted: &BTreeSet<&str>) -> Result<()> {
-    let client = stage.pod("client-a")?;
+fn answered_by(demo: &Demo, wanted: &BTreeSet<&str>) -> Result<()> {
+    let client = demo.pod("client-a")?;
     for ip in EAST {
         let ip: IpAddr = ip.parse()?;
         wait_until(&format!("{wanted:?} answer at {ip}"), SETTLE, || {

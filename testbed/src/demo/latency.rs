@@ -11,7 +11,7 @@ use aya::maps::{HashMap, Map, MapData};
 use ebpf_abi::{IpcacheEntry, Plain, maps};
 use etcd_client::Client;
 
-use super::{Stage, percentiles};
+use super::{Demo, percentiles};
 use crate::{NodePlan, Store};
 
 /// Puts of the proof, and as many deletes; the benchmark has more.
@@ -26,8 +26,8 @@ type Ipcache = HashMap<MapData, [u8; 4], [u8; size_of::<IpcacheEntry>()]>;
 /// # Errors
 ///
 /// When an address does not arrive.
-pub fn prove(stage: &mut Stage) -> Result<String> {
-    let (puts, deletes) = measured(stage, ROUNDS)?;
+pub fn prove(demo: &mut Demo) -> Result<String> {
+    let (puts, deletes) = measured(demo, ROUNDS)?;
     let (put, delete) = (percentiles(puts), percentiles(deletes));
     let ms = |(median, high): (Duration, Duration)| {
         format!("p50 {:.2} ms, p99 {:.2} ms", median.as_secs_f64() * 1e3, high.as_secs_f64() * 1e3)
@@ -40,10 +40,10 @@ pub fn prove(stage: &mut Stage) -> Result<String> {
 /// # Errors
 ///
 /// When an address does not arrive.
-pub fn measured(stage: &mut Stage, rounds: u32) -> Result<(Vec<Duration>, Vec<Duration>)> {
-    let identity = stage.identity_in_etcd("client-a", false)?;
-    let store = stage.bed.stores.get("east").context("east has a store")?;
-    Way { store, from: stage.node_of("client-a")?, to: stage.node_of("client-w")?, identity }.measured(rounds)
+pub fn measured(demo: &mut Demo, rounds: u32) -> Result<(Vec<Duration>, Vec<Duration>)> {
+    let identity = demo.identity_in_etcd("client-a", false)?;
+    let store = demo.mesh.stores.get("east").context("east has a store")?;
+    Way { store, from: demo.node_of("client-a")?, to: demo.node_of("client-w")?, identity }.measured(rounds)
 }
 
 /// From a node's store to another node's kernel.

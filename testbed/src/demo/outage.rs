@@ -8,7 +8,7 @@ use anyhow::{Context, Result, bail, ensure};
 use serde_json::json;
 
 use super::service::{EAST, relabel, wait_for_backends};
-use super::{SETTLE, Stage, dump};
+use super::{Demo, SETTLE, dump};
 use crate::flow::Flow;
 use crate::server::Server;
 use crate::{PodSpec, wait_until};
@@ -31,8 +31,8 @@ const FORBIDDEN: [(u16, &str, &str, bool); 3] = [
 /// # Errors
 ///
 /// When a packet takes a path that it should not, a row goes without reason, or something does not converge.
-pub fn prove(stage: &mut Stage) -> Result<String> {
-    let manifests = stage.bed.manifests("east")?;
+pub fn prove(demo: &mut Demo) -> Result<String> {
+    let manifests = demo.mesh.manifests("east")?;
     manifests.policy(
         "demo",
         "outage",
@@ -44,8 +44,8 @@ pub fn prove(stage: &mut Stage) -> Result<String> {
             ]}],
         }),
     )?;
-    stage.expect("intruder-a", "echo-b", false, false)?;
-    stage.expect("intruder-b", "client-a", false, false)?;
+    demo.expect("intruder-a", "echo-b", false, false)?;
+    demo.expect("intruder-b", "client-a", false, false)?;
     let mut allowed = Vec::new();
     for (port, from, to, ipv6) in [
         (9101, "client-a", "echo-b", false),
@@ -54,37 +54,37 @@ pub fn prove(stage: &mut Stage) -> Result<String> {
         (9104, "client-a", "echo-w", false),
         (9105, "client-w", "echo-b", false),
     ] {
-        stage.expect(from, to, ipv6, true)?;
-        allowed.push(flow(stage, from, to, ipv6, port)?);
+        demo.expect(from, to, ipv6, true)?;
+        allowed.push(flow(demo, from, to, ipv6, port)?);
     }
     let mut forbidden = Vec::new();
     for (port, from, to, ipv6) in FORBIDDEN {
-        forbidden.push(flow(stage, from, to, ipv6, port)?);
+        forbidden.push(flow(demo, from, to, ipv6, port)?);
     }
     std::thread::sleep(Duration::from_millis(500));
-    let before = dumps(stage)?;
-    let endpoint: SocketAddr = format!("{}:2379", stage.bed.cluster("east")?.store_ip).parse()?;
-    stage.bed.store("east")?.0.process.kill()?;
+    let before = dumps(demo)?;
+    let endpoint: SocketAddr = format!("{}:2379", demo.mesh.cluster("east")?.store_ip).parse()?;
+    demo.mesh.store("east")?.0.process.kill()?;
     let killed = Instant::now();
-    let refused = refused(stage, endpoint)?;
+    let refused = refused(demo, endpoint)?;
 
     std::thread::sleep(STILL.saturating_sub(killed.elapsed()));
-    let still = dumps(stage)?;
+    let still = dumps(demo)?;
     let gone: Vec<_> = before.difference(&still).collect();
     ensure!(gone.is_empty(), "rows went within {} s of the loss: {gone:?}", STILL.as_secs());
-    let worked = work_without_store(stage)?;
-    let status = stage.bed.causeway(stage.node_of("client-a")?, &["status"]);
+    let worked = work_without_store(demo)?;
+    let status = demo.mesh.causeway(demo.node_of("client-a")?, &["status"]);
     let status = status.err().map(|error| error.to_string()).context("a degraded agent exits with success")?;
     ensure!(status.contains("etcd") && status.contains("Failure"), "status does not name etcd: {status}");
     let cause = status.lines().find(|line| line.starts_with("KVStore")).unwrap_or_default().to_owned();
-    let after = dumps(stage)?;
-    explain(stage, &before, &after)?;
+    let after = dumps(demo)?;
+    explain(demo, &before, &after)?;
     std::thread::sleep(OUTAGE.saturating_sub(killed.elapsed()));
 
-    let (store, ledger) = stage.bed.store("east")?;
+    let (store, ledger) = demo.mesh.store("east")?;
     store.restart(ledger)?;
     let healed = Instant::now();
-    converge(stage)?;
+    converge(demo)?;
     let converged = healed.elapsed();
     let mut sent = [0, 0];
     for report in Flow::stop_all(allowed)? {
@@ -99,8 +99,8 @@ pub fn prove(stage: &mut Stage) -> Result<String> {
     manifests.remove_policy("demo", "outage")?;
     let mut controls = Vec::new();
     for (port, from, to, ipv6) in FORBIDDEN {
-        stage.expect(from, to, ipv6, true).context("control, after the policy")?;
-        controls.push(flow(stage, from, to, ipv6, port)?);
+        demo.expect(from, to, ipv6, true).context("control, after the policy")?;
+        controls.push(flow(demo, from, to, ipv6, port)?);
     }
     std::thread::sleep(Duration::from_millis(500));
     for report in Flow::stop_all(controls)? {
@@ -118,23 +118,23 @@ pub fn prove(stage: &mut Stage) -> Result<String> {
     ))
 }
 
-fn flow(stage: &Stage, from: &str, to: &str, ipv6: bool, port: u16) -> Result<Flow> {
+fn flow(demo: &Demo, from: &str, to: &str, ipv6: bool, port: u16) -> Result<Flow> {
     let name = format!("{from} to {to} IPv{}", if ipv6 { 6 } else { 4 });
-    Flow::start(&name, stage.pod(from)?, stage.pod(to)?, ipv6, port, RATE)
+    Flow::start(&name, demo.pod(from)?, demo.pod(to)?, ipv6, port, RATE)
 }
 
 /// Every row of both nodes of east, with the node's name in front.
-fn dumps(stage: &Stage) -> Result<BTreeSet<String>> {
+fn dumps(demo: &Demo) -> Result<BTreeSet<String>> {
     let mut rows = BTreeSet::new();
-    for node in &stage.bed.cluster("east")?.nodes {
-        rows.extend(dump::all(&stage.bed, node)?.into_iter().map(|row| format!("{} {row}", node.name)));
+    for node in &demo.mesh.cluster("east")?.nodes {
+        rows.extend(dump::all(&demo.mesh, node)?.into_iter().map(|row| format!("{} {row}", node.name)));
     }
     Ok(rows)
 }
 
 /// Proves from a node of east that nobody listens at the store's address any more.
-fn refused(stage: &Stage, endpoint: SocketAddr) -> Result<String> {
-    let netns = netlink::Namespace::open(&stage.node_of("client-a")?.netns)?;
+fn refused(demo: &Demo, endpoint: SocketAddr) -> Result<String> {
+    let netns = netlink::Namespace::open(&demo.node_of("client-a")?.netns)?;
     let answer = netns.enter(|| TcpStream::connect_timeout(&endpoint, Duration::from_secs(1)))?;
     match answer {
         Err(error) if error.kind() == std::io::ErrorKind::ConnectionRefused => Ok(format!("{endpoint} refused")),
@@ -143,18 +143,18 @@ fn refused(stage: &Stage, endpoint: SocketAddr) -> Result<String> {
 }
 
 /// A pod joins, a policy changes, and a backend of west changes.
-fn work_without_store(stage: &mut Stage) -> Result<String> {
+fn work_without_store(demo: &mut Demo) -> Result<String> {
     // Its labels are those of client-a, on the same node: the identity is held there.
     let joined = Instant::now();
-    stage.bed.add_pod("east", 0, PodSpec::new("demo", "client-late", "client"))?;
-    let server = Server::start(stage.pod("client-late")?)?;
-    stage.servers.insert("client-late".to_owned(), server);
-    stage.expect("client-a", "client-late", false, true).context("the new pod is reached on its node")?;
+    demo.mesh.add_pod("east", 0, PodSpec::new("demo", "client-late", "client"))?;
+    let server = Server::start(demo.pod("client-late")?)?;
+    demo.servers.insert("client-late".to_owned(), server);
+    demo.expect("client-a", "client-late", false, true).context("the new pod is reached on its node")?;
     let joined = joined.elapsed();
 
-    let manifests = stage.bed.manifests("east")?;
+    let manifests = demo.mesh.manifests("east")?;
     let changed = Instant::now();
-    stage.expect("client-a", "web-a", false, true).context("control, before the rule")?;
+    demo.expect("client-a", "web-a", false, true).context("control, before the rule")?;
     manifests.policy(
         "demo",
         "outage-web",
@@ -163,14 +163,14 @@ fn work_without_store(stage: &mut Stage) -> Result<String> {
             "ingress": [{"fromEndpoints": [{"matchLabels": {"app": "nobody"}}]}],
         }),
     )?;
-    stage.expect("client-a", "web-a", false, false).context("a rule made without etcd is enforced")?;
+    demo.expect("client-a", "web-a", false, false).context("a rule made without etcd is enforced")?;
     manifests.remove_policy("demo", "outage-web")?;
-    stage.expect("client-a", "web-a", false, true).context("control, after the rule")?;
+    demo.expect("client-a", "web-a", false, true).context("control, after the rule")?;
     let changed = changed.elapsed();
 
     let moved = Instant::now();
-    relabel(stage, "web-x", "retired")?;
-    wait_for_backends(stage, "client-a", EAST[0], &["web-a", "web-b", "web-c", "web-w"])?;
+    relabel(demo, "web-x", "retired")?;
+    wait_for_backends(demo, "client-a", EAST[0], &["web-a", "web-b", "web-c", "web-w"])?;
     let moved = moved.elapsed();
     let seconds = |time: Duration| format!("{:.1} s", time.as_secs_f64());
     let (joined, changed, moved) = (seconds(joined), seconds(changed), seconds(moved));
@@ -179,8 +179,8 @@ fn work_without_store(stage: &mut Stage) -> Result<String> {
 
 /// Every row that went belongs to something that was changed: the service whose backend went, or the pod of west that
 /// was relabelled.
-fn explain(stage: &Stage, before: &BTreeSet<String>, after: &BTreeSet<String>) -> Result<()> {
-    let web_x = stage.pod("web-x")?;
+fn explain(demo: &Demo, before: &BTreeSet<String>, after: &BTreeSet<String>) -> Result<()> {
+    let web_x = demo.pod("web-x")?;
     let (ipv4, ipv6) = (format!(" {}/", web_x.ipv4), format!(" {}/", web_x.ipv6));
     let explained = |row: &&String| {
         let service = row.contains(" lb ") && EAST.iter().any(|ip| row.contains(ip));
@@ -193,23 +193,23 @@ fn explain(stage: &Stage, before: &BTreeSet<String>, after: &BTreeSet<String>) -
 }
 
 /// The pod that joined is known everywhere, west's backend is back, and every agent is well.
-fn converge(stage: &mut Stage) -> Result<()> {
-    relabel(stage, "web-x", "web")?;
-    stage.expect("echo-b", "client-late", false, true).context("the pod that joined is reached from another node")?;
-    stage.expect("echo-w", "client-late", true, true).context("and from the other cluster")?;
-    wait_for_backends(stage, "client-a", EAST[0], &["web-a", "web-b", "web-c", "web-w", "web-x"])?;
-    let identity = wait_until("etcd has the pod that joined", SETTLE, || stage.identity_in_etcd("client-late", false))?;
-    let late = format!("{}/32 {identity} ", stage.pod("client-late")?.ipv4);
-    for node in stage.bed.plan.clusters.clone().into_iter().flat_map(|cluster| cluster.nodes) {
+fn converge(demo: &mut Demo) -> Result<()> {
+    relabel(demo, "web-x", "web")?;
+    demo.expect("echo-b", "client-late", false, true).context("the pod that joined is reached from another node")?;
+    demo.expect("echo-w", "client-late", true, true).context("and from the other cluster")?;
+    wait_for_backends(demo, "client-a", EAST[0], &["web-a", "web-b", "web-c", "web-w", "web-x"])?;
+    let identity = wait_until("etcd has the pod that joined", SETTLE, || demo.identity_in_etcd("client-late", false))?;
+    let late = format!("{}/32 {identity} ", demo.pod("client-late")?.ipv4);
+    for node in demo.mesh.plan.clusters.clone().into_iter().flat_map(|cluster| cluster.nodes) {
         wait_until(&format!("the kernel of {} knows the pod that joined", node.name), SETTLE, || {
-            let rows = dump::rows(&stage.bed, &node, "ipcache")?;
+            let rows = dump::rows(&demo.mesh, &node, "ipcache")?;
             ensure!(rows.iter().any(|row| row.starts_with(&late)), "no row starts with {late}");
             Ok(())
         })?;
     }
-    for node in stage.bed.plan.clusters.clone().into_iter().flat_map(|cluster| cluster.nodes) {
+    for node in demo.mesh.plan.clusters.clone().into_iter().flat_map(|cluster| cluster.nodes) {
         wait_until(&format!("{} is well", node.name), SETTLE * 3, || {
-            stage.bed.causeway(&node, &["status", "--brief"])
+            demo.mesh.causeway(&node, &["status", "--brief"])
         })?;
     }
     Ok(())

@@ -8,7 +8,7 @@ use std::time::{Duration, Instant};
 use anyhow::{Context, Result, bail};
 use serde_json::{Value, json};
 
-use super::{SETTLE, Stage};
+use super::{Demo, SETTLE};
 use crate::flow::Flow;
 use crate::process;
 
@@ -25,27 +25,27 @@ pub fn spec() -> Value {
 /// # Errors
 ///
 /// When a packet is delivered that should not be, or the other way round, or the denial is not reported.
-pub fn prove(stage: &mut Stage) -> Result<String> {
-    let manifests = stage.bed.manifests("east")?;
+pub fn prove(demo: &mut Demo) -> Result<String> {
+    let manifests = demo.mesh.manifests("east")?;
     for (from, ipv6) in [("client-a", false), ("intruder-a", false), ("client-a", true), ("intruder-a", true)] {
-        stage.expect(from, "echo-b", ipv6, true).context("control, before the policy")?;
+        demo.expect(from, "echo-b", ipv6, true).context("control, before the policy")?;
     }
-    let allowed = Flow::start("client-a to echo-b", stage.pod("client-a")?, stage.pod("echo-b")?, false, 9001, 100)?;
-    let denied = Flow::start("intruder-a to echo-b", stage.pod("intruder-a")?, stage.pod("echo-b")?, false, 9002, 100)?;
+    let allowed = Flow::start("client-a to echo-b", demo.pod("client-a")?, demo.pod("echo-b")?, false, 9001, 100)?;
+    let denied = Flow::start("intruder-a to echo-b", demo.pod("intruder-a")?, demo.pod("echo-b")?, false, 9002, 100)?;
     std::thread::sleep(Duration::from_millis(500));
-    let monitor = Monitor::start(stage, "echo-b")?;
+    let monitor = Monitor::start(demo, "echo-b")?;
     let applied = Instant::now();
     manifests.policy("demo", "echo", &spec())?;
     let (line, after) = monitor.find(SETTLE, is_denial)?;
     for ipv6 in [false, true] {
-        stage.expect("intruder-a", "echo-b", ipv6, false)?;
-        stage.expect("client-a", "echo-b", ipv6, true)?;
+        demo.expect("intruder-a", "echo-b", ipv6, false)?;
+        demo.expect("client-a", "echo-b", ipv6, true)?;
     }
     let sent_before = denied.sent();
     std::thread::sleep(Duration::from_secs(2));
     let sent_under = denied.sent();
     manifests.remove_policy("demo", "echo")?;
-    stage.expect("intruder-a", "echo-b", false, true).context("control, after the policy")?;
+    demo.expect("intruder-a", "echo-b", false, true).context("control, after the policy")?;
     std::thread::sleep(Duration::from_millis(500));
     let (allowed, denied) = (allowed.stop()?, denied.stop()?);
     allowed.check_all_delivered()?;
@@ -94,10 +94,10 @@ impl Monitor {
     /// # Errors
     ///
     /// When it cannot be started.
-    pub fn start(stage: &Stage, pod: &str) -> Result<Self> {
-        let node = stage.node_of(pod)?;
+    pub fn start(demo: &Demo, pod: &str) -> Result<Self> {
+        let node = demo.node_of(pod)?;
         let mut child = process::inside(&node.netns)
-            .arg(&stage.bed.binaries.causeway)
+            .arg(&demo.mesh.binaries.causeway)
             .args(["monitor", "--type", "drop", "--socket-path"])
             .arg(&node.socket)
             .stdout(Stdio::piped())

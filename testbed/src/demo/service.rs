@@ -5,7 +5,7 @@ use std::net::IpAddr;
 
 use anyhow::{Context, Result, bail, ensure};
 
-use super::{SETTLE, Stage, ask_often};
+use super::{Demo, SETTLE, ask_often};
 use crate::{Manifests, PodSpec, wait_until};
 
 /// The service's addresses in east.
@@ -20,33 +20,32 @@ const CONNECTIONS: u32 = 1000;
 /// # Errors
 ///
 /// When a backend gets less or more than its share, or something although it is gone.
-pub fn prove(stage: &mut Stage) -> Result<String> {
+pub fn prove(demo: &mut Demo) -> Result<String> {
     let ips = EAST.map(str::to_owned);
-    stage.bed.add_service("east", "web", "web", &ips, &[])?;
-    wait_for_backends(stage, "client-a", EAST[0], &["web-a", "web-b", "web-c"])?;
-    let counted = |stage: &Stage| -> BTreeMap<&str, u64> {
-        let count = |name: &'static str| (name, stage.servers.get(name).map_or(0, crate::server::Server::connections));
+    demo.mesh.add_service("east", "web", "web", &ips, &[])?;
+    wait_for_backends(demo, "client-a", EAST[0], &["web-a", "web-b", "web-c"])?;
+    let counted = |demo: &Demo| -> BTreeMap<&str, u64> {
+        let count = |name: &'static str| (name, demo.servers.get(name).map_or(0, crate::server::Server::connections));
         ["web-a", "web-b", "web-c"].map(count).into()
     };
-    let before = counted(stage);
+    let before = counted(demo);
     let ip: IpAddr = EAST[0].parse()?;
-    ask_often(stage.pod("client-a")?, ip, CONNECTIONS)?;
-    let counts: BTreeMap<&str, u64> =
-        counted(stage).iter().map(|(name, count)| (*name, count - before[name])).collect();
+    ask_often(demo.pod("client-a")?, ip, CONNECTIONS)?;
+    let counts: BTreeMap<&str, u64> = counted(demo).iter().map(|(name, count)| (*name, count - before[name])).collect();
     check_spread(&counts, CONNECTIONS.into())?;
     let v6: IpAddr = EAST[1].parse()?;
-    let over_ipv6 = ask_often(stage.pod("client-a")?, v6, 30)?;
+    let over_ipv6 = ask_often(demo.pod("client-a")?, v6, 30)?;
     ensure!(over_ipv6.len() == 3, "over IPv6 only {over_ipv6:?} answer");
 
     // The pod goes on running, its server too: only its labels, and with them its place behind the service, change.
-    relabel(stage, "web-c", "retired")?;
-    wait_for_backends(stage, "client-a", EAST[0], &["web-a", "web-b"])?;
-    let before = counted(stage)["web-c"];
-    let answers = ask_often(stage.pod("client-a")?, ip, 300)?;
-    let got = counted(stage)["web-c"] - before;
+    relabel(demo, "web-c", "retired")?;
+    wait_for_backends(demo, "client-a", EAST[0], &["web-a", "web-b"])?;
+    let before = counted(demo)["web-c"];
+    let answers = ask_often(demo.pod("client-a")?, ip, 300)?;
+    let got = counted(demo)["web-c"] - before;
     ensure!(got == 0, "web-c is gone from the map and got {got} of 300 connections");
-    relabel(stage, "web-c", "web")?;
-    wait_for_backends(stage, "client-a", EAST[0], &["web-a", "web-b", "web-c"])?;
+    relabel(demo, "web-c", "web")?;
+    wait_for_backends(demo, "client-a", EAST[0], &["web-a", "web-b", "web-c"])?;
     let shares = counts.iter().map(|(name, count)| format!("{name} {count}")).collect::<Vec<_>>();
     Ok(format!("{CONNECTIONS} connections: {}; without web-c: {answers:?}", shares.join(", ")))
 }
@@ -73,12 +72,12 @@ pub fn check_spread(counts: &BTreeMap<&str, u64>, connections: u64) -> Result<()
 /// # Errors
 ///
 /// When it does not in time.
-pub fn wait_for_backends(stage: &Stage, client: &str, frontend: &str, pods: &[&str]) -> Result<()> {
+pub fn wait_for_backends(demo: &Demo, client: &str, frontend: &str, pods: &[&str]) -> Result<()> {
     let ipv6 = frontend.contains(':');
-    let ips = pods.iter().map(|pod| Ok(stage.pod(pod)?.ip(ipv6).to_string())).collect::<Result<Vec<_>>>()?;
-    let node = stage.node_of(client)?;
+    let ips = pods.iter().map(|pod| Ok(demo.pod(pod)?.ip(ipv6).to_string())).collect::<Result<Vec<_>>>()?;
+    let node = demo.node_of(client)?;
     wait_until(&format!("the map of {} has {pods:?} behind {frontend}", node.name), SETTLE, || {
-        let rows = super::dump::rows(&stage.bed, node, "lb")?;
+        let rows = super::dump::rows(&demo.mesh, node, "lb")?;
         let row = rows.iter().find(|row| row.starts_with(frontend)).context("the map does not have the address")?;
         let listed = row.matches(":8080").count();
         let missing =
@@ -96,8 +95,8 @@ pub fn wait_for_backends(stage: &Stage, client: &str, frontend: &str, pods: &[&s
 /// # Errors
 ///
 /// When the object cannot be written.
-pub fn relabel(stage: &Stage, pod: &str, app: &str) -> Result<()> {
+pub fn relabel(demo: &Demo, pod: &str, app: &str) -> Result<()> {
     let spec = PodSpec::new("demo", pod, app);
-    let cluster = stage.pod(pod)?.node.split('-').next().unwrap_or_default().to_owned();
-    Manifests::open(&stage.bed.cluster(&cluster)?.manifests)?.pod("demo", pod, &spec.labels)
+    let cluster = demo.pod(pod)?.node.split('-').next().unwrap_or_default().to_owned();
+    Manifests::open(&demo.mesh.cluster(&cluster)?.manifests)?.pod("demo", pod, &spec.labels)
 }

@@ -5,7 +5,7 @@ use std::time::Duration;
 
 use anyhow::{Context, Result, ensure};
 
-use super::Stage;
+use super::Demo;
 use crate::capture::{Capture, Encapsulated};
 
 /// Both directions, both families; the VNI on the wire against what etcdctl reads.
@@ -13,13 +13,13 @@ use crate::capture::{Capture, Encapsulated};
 /// # Errors
 ///
 /// When a connection is not answered, or the VNI differs.
-pub fn prove(stage: &mut Stage) -> Result<String> {
+pub fn prove(demo: &mut Demo) -> Result<String> {
     let mut seen = Vec::new();
     for (from, to) in [("client-a", "echo-b"), ("echo-b", "client-a"), ("client-a", "echo-w"), ("echo-w", "client-a")] {
         for ipv6 in [false, true] {
-            stage.expect(from, to, ipv6, true)?;
-            let wanted = stage.identity_in_etcd(from, ipv6)?;
-            let vni = vni_on_the_wire(stage, from, to, ipv6)?;
+            demo.expect(from, to, ipv6, true)?;
+            let wanted = demo.identity_in_etcd(from, ipv6)?;
+            let vni = vni_on_the_wire(demo, from, to, ipv6)?;
             check_vni(from, vni, wanted)?;
             seen.push(format!("{from}={vni}"));
         }
@@ -44,10 +44,10 @@ pub fn check_vni(from: &str, vni: u32, identity: u32) -> Result<()> {
 /// # Errors
 ///
 /// When none is seen.
-pub fn vni_on_the_wire(stage: &Stage, from: &str, to: &str, ipv6: bool) -> Result<u32> {
-    let (source, target) = (stage.pod(from)?.ip(ipv6), stage.pod(to)?.ip(ipv6));
-    let capture = Capture::start(&stage.node_of(to)?.netns)?;
-    stage.reaches(from, to, ipv6)?;
+pub fn vni_on_the_wire(demo: &Demo, from: &str, to: &str, ipv6: bool) -> Result<u32> {
+    let (source, target) = (demo.pod(from)?.ip(ipv6), demo.pod(to)?.ip(ipv6));
+    let capture = Capture::start(&demo.node_of(to)?.netns)?;
+    demo.reaches(from, to, ipv6)?;
     let wanted = |packet: &Encapsulated| inner_addresses(&packet.inner) == Some((source, target));
     let packet = capture.find(Duration::from_secs(10), wanted);
     Ok(packet.with_context(|| format!("see a tunnelled packet from {from} to {to}"))?.vni)

@@ -9,7 +9,7 @@ use std::time::{Duration, Instant};
 use anyhow::{Context, Result};
 
 use super::receiver::{any, with_room};
-use crate::{Limit, Pod};
+use crate::{Pod, TimeLimit};
 
 /// How long without an answer until no more is expected: a starved receiver answers late, and what is late is not lost.
 const GRACE: Duration = Duration::from_millis(500);
@@ -91,11 +91,11 @@ fn send(socket: &UdpSocket, target: SocketAddr, rate: u32, until: &AtomicU64, co
         let due = start + gap * u32::try_from(number + 1).unwrap_or(u32::MAX);
         collect(socket, target, due.max(Instant::now() + HURRY), &mut answered);
     }
-    let (mut before, mut silence) = (answered.len(), Limit::new(GRACE));
+    let (mut before, mut silence) = (answered.len(), TimeLimit::new(GRACE));
     while answered.len() < sent.len() && !silence.is_over() {
         collect(socket, target, Instant::now() + GRACE / 10, &mut answered);
         if answered.len() > before {
-            (before, silence) = (answered.len(), Limit::new(GRACE));
+            (before, silence) = (answered.len(), TimeLimit::new(GRACE));
         }
     }
     (sent, answered)

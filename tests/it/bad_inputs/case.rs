@@ -1,4 +1,5 @@
-//! One file of `tests/bad_inputs/`: what is done with which bytes, and what must be said. README.md there has the form.
+//! One file of `tests/bad_inputs/`: the input, how it is used, and the expected message. README.md in that folder
+//! describes the format.
 
 use std::collections::BTreeMap;
 use std::path::Path;
@@ -6,57 +7,59 @@ use std::path::Path;
 use anyhow::{Context, Result, bail, ensure};
 use regex::Regex;
 
-/// A file, read.
+/// A parsed file.
 #[derive(Debug)]
 pub(crate) struct Case {
     /// `<row>/<file>`.
     pub(crate) name: String,
     pub(crate) action: Action,
-    /// Environment of the program.
+    /// Environment variables of the program.
     pub(crate) env: Vec<(String, String)>,
-    /// Shell lines before the program, in a mount namespace of its own.
+    /// Shell commands that run before the program, in its own mount namespace.
     pub(crate) host: Vec<String>,
-    /// Words of an agent that runs meanwhile.
+    /// Arguments of an agent that runs in the background.
     pub(crate) background: Option<Vec<String>>,
-    /// A UDP port that somebody else holds meanwhile.
+    /// A UDP port that another process holds meanwhile.
     pub(crate) holds: Option<String>,
-    /// It names something of the live mesh.
+    /// Whether the file refers to the running mesh.
     pub(crate) live: bool,
-    /// Nobody reads what the program prints.
+    /// Whether the program's output is closed, so that nobody reads it.
     pub(crate) closed: bool,
     pub(crate) exit: Option<i32>,
-    /// The code of a CNI error.
+    /// The expected code of a CNI error.
     pub(crate) code: Option<u64>,
-    /// All of them in one line.
+    /// Regular expressions that must all match the same line.
     pub(crate) says: Vec<String>,
-    /// Table, and what a line of it must hold: what was accepted, or stays in force.
+    /// Tables, each with a regular expression that must match one of its lines. Checks what was accepted or stays in
+    /// force.
     pub(crate) accepted: Vec<(String, String)>,
-    /// Sections by name.
+    /// The file's sections by name.
     pub(crate) files: BTreeMap<String, Vec<u8>>,
 }
 
-/// Name, whether it has escapes, and lines.
+/// Name, whether escapes are decoded, and lines.
 type Section<'a> = (String, bool, Vec<&'a str>);
 
-/// What is done.
+/// How the input is used.
 #[derive(Debug, PartialEq)]
 pub(crate) enum Action {
-    /// `causeway` with these words.
+    /// Run `causeway` with these arguments.
     Causeway(Vec<String>),
-    /// `causeway-cni` with this verb.
+    /// Run `causeway-cni` with this verb.
     Cni(String),
-    /// A key of the live store gets the section `value`.
+    /// Write the section `value` to this key of the running store.
     Put(Vec<u8>),
-    /// The section `manifest.yaml` is put into the live manifest directory, after `before.yaml` where there is one.
+    /// Write the section `manifest.yaml` into the running mesh's manifest directory, after `before.yaml` if there is
+    /// one.
     Manifest,
-    /// A client file of this name is put beside the others, for the live store.
+    /// Add a client file with this name for the running store.
     Remote(String),
 }
 
 // === impl Case ===
 
 impl Case {
-    /// Reads a file; `$NAME` in it stands for one of `variables`.
+    /// Reads a file and replaces each `$NAME` by its value in `variables`.
     pub(crate) fn read(path: &Path, variables: &BTreeMap<&str, String>) -> Result<Self> {
         let text = std::fs::read_to_string(path).with_context(|| format!("read {}", path.display()))?;
         let part = |path: &Path| path.file_name().map(|name| name.to_string_lossy().into_owned()).unwrap_or_default();
@@ -134,7 +137,7 @@ impl Case {
         Ok(case)
     }
 
-    /// Whether it needs a mesh that runs, or root.
+    /// Whether the case needs root or a running mesh.
     pub(crate) fn needs_root(&self) -> bool {
         let alone = matches!(&self.action, Action::Causeway(_) | Action::Cni(_))
             && self.host.is_empty()
@@ -143,7 +146,7 @@ impl Case {
         !alone || self.live
     }
 
-    /// Whether a line of the text is what is expected to be said.
+    /// Whether a line of the text matches all expected expressions.
     pub(crate) fn is_said(&self, text: &str) -> bool {
         self.says.is_empty() || text.lines().any(|line| self.says.iter().all(|regex| matches(regex, line)))
     }
@@ -157,12 +160,12 @@ impl Case {
     }
 }
 
-/// Whether a regular expression, checked when it was read, is found in a text.
+/// Whether a regular expression matches a text. The expression was validated when the file was read.
 pub(crate) fn matches(regex: &str, text: &str) -> bool {
     Regex::new(regex).is_ok_and(|regex| regex.is_match(text))
 }
 
-/// Words between blanks; one in single quotes may hold blanks.
+/// Splits text into words. Words in single quotes may contain blanks.
 fn words(text: &str, variables: &BTreeMap<&str, String>) -> Result<Vec<String>> {
     let mut found: Vec<String> = Vec::new();
     for (index, piece) in text.split('\'').enumerate() {
@@ -172,7 +175,7 @@ fn words(text: &str, variables: &BTreeMap<&str, String>) -> Result<Vec<String>> 
         }
         for word in piece.split_whitespace() {
             match word {
-                // What every agent or operator needs; the words after it win.
+                // The options that every agent or operator needs. Later options override them.
                 "@agent" | "@operator" => {
                     let flags = variables.get(&word[1..]).with_context(|| format!("{word} is not known here"))?;
                     found.extend(flags.split_whitespace().map(str::to_owned));
@@ -193,7 +196,7 @@ fn expand(text: &str, variables: &BTreeMap<&str, String>) -> Result<String> {
         let (name, tail) = after.split_at(end);
         match variables.get(name) {
             Some(value) => out.push_str(value),
-            // The end of a regular expression, a shell's own variable.
+            // Not one of our variables: the end of a regular expression, or a variable of the shell.
             None => {
                 out.push('$');
                 out.push_str(name);
@@ -205,7 +208,7 @@ fn expand(text: &str, variables: &BTreeMap<&str, String>) -> Result<String> {
     Ok(out)
 }
 
-/// `\n \t \r \0 \\ \xNN`, and `\{text*count}` for many.
+/// Decodes `\n \t \r \0 \\ \xNN`, and `\{text*count}` for repeated text.
 fn unescape(text: &str) -> Result<Vec<u8>> {
     let mut out = Vec::new();
     let mut rest = text;

@@ -1,4 +1,4 @@
-//! Certificates with one fault each, made for this run.
+//! Creates certificates that have one error each.
 
 use std::fs;
 use std::os::unix::fs::PermissionsExt;
@@ -10,11 +10,11 @@ use rcgen::{BasicConstraints, CertificateParams, DnType, ExtendedKeyUsagePurpose
 
 const DAY: Duration = Duration::from_secs(86_400);
 
-/// What is special about a certificate.
+/// The properties of a certificate.
 struct Spec {
     file: &'static str,
     authority: &'static str,
-    /// Days from now.
+    /// Begin and end of its validity, in days from now.
     valid: (i64, i64),
     usage: Option<ExtendedKeyUsagePurpose>,
     names: &'static [&'static str],
@@ -50,7 +50,7 @@ const fn server(
     Spec { file, authority, valid, usage: Some(ExtendedKeyUsagePurpose::ServerAuth), names }
 }
 
-/// Two authorities, certificates of theirs, and copies that are damaged.
+/// Creates certificate authorities, certificates signed by them, and damaged copies.
 pub(crate) fn make(folder: &Path) -> Result<()> {
     fs::create_dir_all(folder)?;
     for (authority, valid) in [("ca", (-40, 30)), ("other-ca", (-40, 30)), ("expired-ca", (-40, -2))] {

@@ -1,4 +1,4 @@
-//! A cluster that runs, is fed keys, manifests and client files, and must show what it refuses.
+//! A running cluster that gets bad keys, manifests and client files, and must show each of them as rejected.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::net::Ipv4Addr;
@@ -9,11 +9,12 @@ use anyhow::{Context, Result, anyhow, ensure};
 use etcd_client::Client;
 use netlink::Namespace;
 use serde_json::Value;
-use testbed::{Bed, Manifests, PodSpec, wait_until};
+use testbed::{Manifests, Mesh, PodSpec, wait_until};
 
 use super::case::{Action, Case, matches};
 
-/// Clusters that write into the same store, with their configurations: one shares services, one endpoint slices.
+/// Clusters that write into the same store, with their configurations. One exports services, the other one
+/// EndpointSlices.
 const PEERS: [(&str, &str); 2] = [
     ("peer", r#"{"id":5,"capabilities":{"maxConnectedClusters":255,"serviceExportsEnabled":false}}"#),
     (
@@ -22,18 +23,18 @@ const PEERS: [(&str, &str); 2] = [
     ),
 ];
 
-/// Ports of the etcds with TLS: good, with another name, expired.
+/// The first port of the etcd servers with TLS: a valid one, one with a wrong name and an expired one.
 const TLS_PORT: u16 = 2479;
 
-/// How long a refusal may take to show.
+/// Time limit for a rejection to appear.
 const LIMIT: Duration = Duration::from_secs(2);
 
-/// On a machine with other work everything at once may take longer; it is said when it does.
-const PATIENCE: Duration = Duration::from_secs(15);
+/// Time limit on a busy machine. The test prints a message if it needs more than [`LIMIT`].
+const TIMEOUT: Duration = Duration::from_secs(15);
 
-/// One node with its store; the second node's namespace has no agent.
+/// One node with its store. A second namespace has no agent.
 pub(crate) struct Live {
-    bed: Bed,
+    mesh: Mesh,
     spare: (String, Ipv4Addr),
     sandbox: String,
     manifests: Manifests,
@@ -45,32 +46,32 @@ impl Live {
     pub(crate) fn start(folder: &Path) -> Result<Self> {
         let mut plan = crate::plan(folder, 1);
         plan.clusters[0].nodes.truncate(1);
-        // The least there is: a policy that does not fit is then one that a person can read.
+        // The smallest possible value, so that a policy that does not fit is short enough to read.
         plan.agent_flags.push("--bpf-policy-map-max=256".to_owned());
-        let mut bed = crate::bed(plan)?;
-        let cluster = bed.cluster("east")?.clone();
-        // What it leaves in its namespace goes with the namespace; nobody else uses that.
+        let mut mesh = crate::mesh(plan)?;
+        let cluster = mesh.cluster("east")?.clone();
+        // The namespace is not used by anything else, so its leftovers are deleted together with it.
         let spare = cluster.store_netns.clone();
-        let manifests = bed.manifests("east")?;
-        let sandbox = bed.sandbox("bad")?;
+        let manifests = mesh.manifests("east")?;
+        let sandbox = mesh.sandbox("bad")?;
         for number in 1..=8 {
             let name = format!("fat-{number}");
-            bed.add_pod("east", 0, PodSpec::new("demo", &name, &name)).with_context(|| format!("make pod {name}"))?;
+            mesh.add_pod("east", 0, PodSpec::new("demo", &name, &name)).with_context(|| format!("make pod {name}"))?;
         }
         let certs = folder.join("certs");
         super::certificates::make(&certs)?;
         for (number, server) in (0..).zip(["server", "misnamed-server", "expired-server"]) {
-            tls_store(&mut bed, &spare, cluster.store_ip, TLS_PORT + number, &certs, server)?;
+            tls_store(&mut mesh, &spare, cluster.store_ip, TLS_PORT + number, &certs, server)?;
         }
-        Ok(Self { bed, spare: (spare, cluster.store_ip), sandbox, manifests })
+        Ok(Self { mesh, spare: (spare, cluster.store_ip), sandbox, manifests })
     }
 
     pub(crate) fn run_id(&self) -> &str {
-        &self.bed.plan.run_id
+        &self.mesh.plan.run_id
     }
 
     pub(crate) fn endpoint(&self) -> String {
-        self.bed.stores["east"].endpoint.clone()
+        self.mesh.stores["east"].endpoint.clone()
     }
 
     pub(crate) fn spare_netns(&self) -> &str {
@@ -86,8 +87,8 @@ impl Live {
     }
 
     pub(crate) fn variables(&self) -> Vec<(&'static str, String)> {
-        let node = &self.bed.plan.clusters[0].nodes[0];
-        let pid = self.bed.agents[&node.name].pid();
+        let node = &self.mesh.plan.clusters[0].nodes[0];
+        let pid = self.mesh.agents[&node.name].pid();
         vec![
             ("LIVE_SOCKET", node.socket.display().to_string()),
             ("LIVE_STATE", node.state_dir.display().to_string()),
@@ -102,14 +103,14 @@ impl Live {
         ]
     }
 
-    /// Feeds all files at once and looks until each shows what it shall.
+    /// Applies all files at once, and waits until the result of each appears.
     pub(crate) fn check<'a>(&mut self, cases: &[&'a Case]) -> Vec<(&'a Case, Result<()>)> {
         let fed = self.feed(cases);
         let started = Instant::now();
         let mut open: BTreeMap<&str, (&Case, String)> =
             cases.iter().map(|case| (case.name.as_str(), (*case, "never looked at".to_owned()))).collect();
         let mut slow = BTreeSet::new();
-        while fed.is_ok() && !open.is_empty() && started.elapsed() < PATIENCE {
+        while fed.is_ok() && !open.is_empty() && started.elapsed() < TIMEOUT {
             let late = started.elapsed() > LIMIT;
             match self.tables(cases) {
                 Ok(tables) => open.retain(|name, (case, why)| match shows(case, &tables) {
@@ -138,31 +139,31 @@ impl Live {
         cases.iter().map(result).collect()
     }
 
-    /// The agent lives, has lost nothing that was good and logged no panic.
+    /// Checks that the agent is running, has kept all valid data and has not logged a panic.
     pub(crate) fn check_unharmed(&mut self) -> Result<()> {
-        let node = self.bed.plan.clusters[0].nodes[0].clone();
-        let parts = &mut *self.bed;
+        let node = self.mesh.plan.clusters[0].nodes[0].clone();
+        let parts = &mut *self.mesh;
         for agent in parts.agents.values_mut().chain(parts.operators.values_mut()) {
             agent.check()?;
             let log = std::fs::read_to_string(agent.log())?;
             ensure!(!log.contains("panicked"), "a panic in {}", agent.log().display());
         }
-        self.bed.causeway(&node, &["status", "-o", "json"]).or_else(|error| {
-            // Degraded it may be: there are keys that it refuses.
+        self.mesh.causeway(&node, &["status", "-o", "json"]).or_else(|error| {
+            // The status may be degraded, because there are rejected keys.
             let text = error.to_string();
             if text.contains("\"kvstore\"") { Ok(text) } else { Err(error) }
         })?;
         Ok(())
     }
 
-    /// Every key and value of the store.
+    /// Returns all keys and values of the store.
     pub(crate) fn all_keys(&self) -> Result<String> {
-        self.bed.stores["east"].etcdctl(&["get", "--prefix", ""])
+        self.mesh.stores["east"].etcdctl(&["get", "--prefix", ""])
     }
 
     fn feed(&self, cases: &[&Case]) -> Result<()> {
         self.feed_manifests(cases)?;
-        let mesh = &self.bed.cluster("east")?.mesh;
+        let mesh = &self.mesh.cluster("east")?.mesh;
         let value = |case: &Case| case.files.get("value").cloned();
         let mut puts: Vec<(Vec<u8>, Vec<u8>)> = Vec::new();
         for case in cases {
@@ -179,7 +180,7 @@ impl Live {
                 _ => {}
             }
         }
-        // The store is a remote cluster too, for what agents read of remote clusters only.
+        // The store is also configured as a remote cluster, to test keys that agents read only from remote clusters.
         puts.extend(PEERS.map(|(peer, config)| (format!("cilium/cluster-config/{peer}").into_bytes(), config.into())));
         let distinct: BTreeSet<_> = puts.iter().map(|(key, _)| key).collect();
         ensure!(distinct.len() == puts.len(), "two files put the same key");
@@ -188,7 +189,7 @@ impl Live {
         for (peer, _) in PEERS {
             std::fs::write(mesh.join(peer), format!("endpoints:\n- {endpoint}\n"))?;
         }
-        wait_until("the store is a remote cluster too", PATIENCE, || {
+        wait_until("the store is a remote cluster too", TIMEOUT, || {
             let table = self.table("remote-clusters")?;
             let ready = |peer| table.lines().any(|line| line.starts_with(peer) && line.contains("true"));
             ensure!(PEERS.iter().all(|(peer, _)| ready(*peer)), "{table}");
@@ -217,7 +218,7 @@ impl Live {
             write(case, "before.yaml")?;
         }
         let rules = manifests().filter(|case| case.files.contains_key("before.yaml")).count();
-        wait_until("the rules of before are in force", PATIENCE, || {
+        wait_until("the rules of before are in force", TIMEOUT, || {
             let table = self.table("policy-rules")?;
             ensure!(table.lines().filter(|line| line.contains("before")).count() >= rules, "{table}");
             Ok(())
@@ -226,15 +227,15 @@ impl Live {
     }
 
     fn table(&self, name: &str) -> Result<String> {
-        let node = &self.bed.plan.clusters[0].nodes[0];
-        self.bed.causeway(node, &["statedb", "show", name])
+        let node = &self.mesh.plan.clusters[0].nodes[0];
+        self.mesh.causeway(node, &["statedb", "show", name])
     }
 
     fn tables(&self, cases: &[&Case]) -> Result<Tables> {
-        let node = &self.bed.plan.clusters[0].nodes[0];
+        let node = &self.mesh.plan.clusters[0].nodes[0];
         let mut named: BTreeSet<&str> = ["alarms", "remote-clusters"].into();
         named.extend(cases.iter().flat_map(|case| case.accepted.iter().map(|(table, _)| table.as_str())));
-        let text = self.bed.causeway(node, &["statedb", "show", "rejected", "-o", "json"])?;
+        let text = self.mesh.causeway(node, &["statedb", "show", "rejected", "-o", "json"])?;
         let rows: Vec<Value> = serde_json::from_str(&text).context("table rejected")?;
         let cell = |row: &Value, name: &str| row[name].as_str().unwrap_or_default().to_owned();
         let rejected = rows.iter().map(|row| ((cell(row, "CLUSTER"), cell(row, "KEY")), cell(row, "ERROR"))).collect();
@@ -243,8 +244,8 @@ impl Live {
     }
 }
 
-/// An etcd that asks for client certificates of `ca`, with one of the server certificates.
-fn tls_store(bed: &mut Bed, netns: &str, ip: Ipv4Addr, port: u16, certs: &Path, server: &str) -> Result<()> {
+/// Starts an etcd with the given server certificate. It requires client certificates signed by `ca`.
+fn tls_store(mesh: &mut Mesh, netns: &str, ip: Ipv4Addr, port: u16, certs: &Path, server: &str) -> Result<()> {
     let home = certs.with_file_name(format!("etcd-{server}"));
     std::fs::create_dir_all(home.join("data"))?;
     std::fs::set_permissions(home.join("data"), std::os::unix::fs::PermissionsExt::from_mode(0o700))?;
@@ -265,16 +266,16 @@ fn tls_store(bed: &mut Bed, netns: &str, ip: Ipv4Addr, port: u16, certs: &Path, 
     ] {
         words.push(format!("--{flag}={value}"));
     }
-    bed.spawn(&format!("etcd with {server}"), netns, &home.join("etcd.log"), &words)?;
-    wait_until("an etcd with TLS listens", PATIENCE, || {
+    mesh.spawn(&format!("etcd with {server}"), netns, &home.join("etcd.log"), &words)?;
+    wait_until("an etcd with TLS listens", TIMEOUT, || {
         let netns = Namespace::open(netns)?;
         netns.enter(|| std::net::TcpStream::connect((ip, port)).map(drop))?.context("connect")
     })
 }
 
-/// What an operator can see.
+/// The tables of the agent, as an operator sees them.
 struct Tables {
-    /// By cluster and key.
+    /// Rejected keys by cluster and key.
     rejected: BTreeMap<(String, String), String>,
     texts: BTreeMap<String, String>,
 }

@@ -1,4 +1,4 @@
-//! A program that is started for one file and must refuse.
+//! Starts a program for one file and checks that it rejects the input.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::io::Write;
@@ -15,22 +15,22 @@ use super::case::{Action, Case};
 use super::certificates;
 use super::live::Live;
 
-/// How long a refusal may take.
+/// Time limit for a rejection.
 const LIMIT: Duration = Duration::from_secs(2);
 
-/// A program that has not ended by then does not refuse.
+/// If a program still runs after this time, it has accepted the input.
 const KILL: Duration = Duration::from_secs(8);
 
-/// On a machine with other work a slow answer is asked for again.
+/// Number of attempts, because a busy machine may exceed the time limit.
 const TRIES: usize = 3;
 
-/// Where programs are started.
+/// The environment in which programs are started.
 pub(crate) struct Program {
-    /// What `$NAME` stands for in files.
+    /// The values of `$NAME` in files.
     pub(crate) variables: BTreeMap<&'static str, String>,
     binaries: Binaries,
     folder: PathBuf,
-    /// The namespace they are started in; without root it is ours.
+    /// The network namespace of the programs. `None` without root: then they use ours.
     netns: Option<String>,
     sandbox: Option<String>,
     bpf_root: PathBuf,
@@ -39,7 +39,8 @@ pub(crate) struct Program {
 // === impl Program ===
 
 impl Program {
-    /// A place below `folder`; with a live mesh in a namespace that reaches its store and has no agent.
+    /// Creates the environment below `folder`. With a running mesh, programs use a namespace that reaches its store but
+    /// has no agent.
     pub(crate) fn new(folder: &Path, live: Option<&Live>) -> Result<Self> {
         let folder = folder.join("case");
         std::fs::create_dir_all(&folder)?;
@@ -80,7 +81,7 @@ impl Program {
         })
     }
 
-    /// Runs a file's program and compares.
+    /// Runs the program of a case and checks the result.
     pub(crate) fn check(&self, case: &Case) -> Result<()> {
         let mut took = Duration::ZERO;
         for _ in 0..TRIES {
@@ -92,7 +93,7 @@ impl Program {
         bail!("it took {:.1} s, more than {} s", took.as_secs_f64(), LIMIT.as_secs());
     }
 
-    /// What was refused has left nothing in the store.
+    /// Checks that rejected programs have written nothing to the store.
     pub(crate) fn check_nothing_published(&self, live: &Live) -> Result<()> {
         let keys = live.all_keys()?;
         for mark in ["bad-node", "10.99.0."] {
@@ -128,11 +129,11 @@ impl Program {
         Ok(took)
     }
 
-    /// Files, links and pins: what a refused program must not add to.
+    /// Lists files, links and pins. A program that rejects its input must not add any.
     fn traces(&self) -> Result<BTreeSet<String>> {
         let mut found = BTreeSet::new();
         list(&self.folder, &mut found);
-        // An agent in the background saves what its store says when it has it all.
+        // A background agent saves a snapshot when it has read its whole store.
         found.retain(|path| !path.contains("/lib/snapshots"));
         if self.bpf_root.exists() {
             found.insert(format!("pins at {}", self.bpf_root.display()));
@@ -157,7 +158,7 @@ impl Program {
         if host.is_empty() {
             words.extend(enter.split(' ').map(str::to_owned));
         } else {
-            // What a line puts into BEFORE stands between the namespace and the program: setpriv, for one.
+            // `BEFORE` can contain a command that starts the program, such as setpriv.
             let script = format!("{}\nexec {enter} $BEFORE \"$@\"", host.join("\n"));
             words
                 .extend(["unshare", "--mount", "--propagation=private", "sh", "-ec", &script, "sh"].map(str::to_owned));
@@ -182,7 +183,7 @@ impl Program {
         Ok(child)
     }
 
-    /// What an agent that ran leaves behind on purpose.
+    /// Removes what a started agent leaves behind on purpose.
     fn clean_up(&self) -> Result<()> {
         let mut command = self.command(&self.binaries.causeway, &[]);
         command.args(["post-uninstall-cleanup", "--force", "--bpf-root"]).arg(&self.bpf_root);
@@ -209,7 +210,7 @@ impl Program {
             command.env_remove(name);
         }
         for (key, value) in &case.env {
-            // A variable without value is one that is not set.
+            // An empty value means that the variable is not set.
             match value.as_str() {
                 "" => command.env_remove(key),
                 value => command.env(key, value),
@@ -221,7 +222,7 @@ impl Program {
             drop(child.0.stdout.take());
         }
         if let Some(mut stdin) = child.0.stdin.take() {
-            // One that refuses at once does not read.
+            // Ignore errors: a program that fails immediately does not read its input.
             stdin.write_all(case.files.get("stdin").map(Vec::as_slice).unwrap_or_default()).ok();
         }
         let (out, err) = (reader(child.0.stdout.take()), reader(child.0.stderr.take()));
@@ -245,7 +246,7 @@ impl Program {
     }
 }
 
-/// A process that ends with its owner.
+/// A process that is killed when its owner is dropped.
 struct Background(Child);
 
 impl Drop for Background {
@@ -265,7 +266,7 @@ fn reader(pipe: Option<impl std::io::Read + Send + 'static>) -> std::thread::Joi
     })
 }
 
-/// Exit code and text of a program against what its file expects.
+/// Compares the exit code and output of a program with the expected ones.
 pub(crate) fn check_text(case: &Case, code: Option<i32>, text: &str) -> Result<()> {
     ensure!(!text.contains("panicked") && !text.contains("RUST_BACKTRACE"), "a panic:\n{text}");
     let shown = |code: Option<i32>| code.map_or("none: a signal".to_owned(), |code| code.to_string());

@@ -1,4 +1,4 @@
-//! Files: whatever umask a process is started with, nobody else reads or writes what it starts from.
+//! Whatever umask a process is started with, other users must not be able to read or write its files.
 
 use std::fs;
 use std::os::unix::fs::PermissionsExt;
@@ -8,7 +8,7 @@ use std::process::Command;
 use super::{api_server, binary, says, start};
 use crate::secrets::port;
 
-/// Modes of what lies below, by path.
+/// Collects the paths and modes of everything below a folder.
 fn modes(folder: &Path, found: &mut Vec<(String, u32)>) {
     for entry in fs::read_dir(folder).unwrap().map(Result::unwrap) {
         let metadata = entry.metadata().unwrap();
@@ -21,12 +21,12 @@ fn modes(folder: &Path, found: &mut Vec<(String, u32)>) {
 
 #[test]
 fn an_api_server_s_files_are_its_user_s_alone() {
-    let _beside = crate::beside();
+    let _shared = crate::share_machine();
     let folder = tempfile::tempdir().unwrap();
     let state = folder.path().join("state");
     let script = |umask: &str| format!("umask {umask}; {}", api_server(port(), port()));
     let (server, log) = start(&script("000"), folder.path());
-    says(&log, "other clusters are served");
+    says(&log, "serving other clusters");
     let mut found = vec![("state".to_owned(), fs::metadata(&state).unwrap().permissions().mode() & 0o777)];
     modes(&state, &mut found);
     assert!(found.iter().any(|(path, _)| path.ends_with("root.sock")), "control: {found:?}");
@@ -34,23 +34,25 @@ fn an_api_server_s_files_are_its_user_s_alone() {
     assert!(open.is_empty(), "others may open {open:?}");
     drop(server);
 
-    // As a release before left it, it is taken; where others may write, only when nothing in it is theirs.
+    // A directory with the modes of an earlier release is accepted. If others may write to it, it must contain only our
+    // own files.
     for (mode, refusal) in [(0o755, None), (0o777, None), (0o1777, None), (0o777, Some("planted is not ours"))] {
         fs::set_permissions(&state, fs::Permissions::from_mode(mode)).unwrap();
         if refusal.is_some() {
             std::os::unix::fs::symlink("/etc/passwd", state.join("planted")).unwrap();
         }
         let (_server, log) = start(&script("022"), folder.path());
-        says(&log, refusal.unwrap_or("other clusters are served"));
+        says(&log, refusal.unwrap_or("serving other clusters"));
         let after = fs::metadata(&state).unwrap().permissions().mode() & 0o7777;
         assert_eq!(after, if refusal.is_some() { mode } else { 0o700 }, "{mode:o}");
     }
 }
 
-/// The first host's files with umask 000: whoever could write among them could exchange the cluster's authority.
+/// Creates the first host's files with umask 000. If others could write to them, they could replace the cluster's
+/// authority.
 #[test]
 fn what_up_writes_is_its_user_s_to_change() {
-    let _beside = crate::beside();
+    let _shared = crate::share_machine();
     if !nix::unistd::geteuid().is_root() {
         println!("SKIP up: it writes a host's configuration, which needs root");
         return;

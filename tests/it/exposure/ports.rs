@@ -1,4 +1,4 @@
-//! Ports: who holds connections and says nothing, and who asks for what is none of his business.
+//! Tests clients that hold idle connections, and clients that request what they may not see.
 
 use std::io::{Read, Write};
 use std::net::TcpStream;
@@ -19,17 +19,17 @@ fn get(port: u16, path: &str) -> String {
     answer
 }
 
-/// A process is started with the usual limit of 1,024 open files. More silent connections than that to its health port, which
-/// everybody may reach, once kept probes and other clusters out.
+/// Regression: processes start with the usual limit of 1,024 open files. More idle connections than that to the public
+/// health port kept out probes and other clusters.
 #[test]
 fn silent_connections_keep_neither_probes_nor_other_clusters_out() {
-    let _beside = crate::beside();
+    let _shared = crate::share_machine();
     let (_, hard) = getrlimit(Resource::RLIMIT_NOFILE).unwrap();
     setrlimit(Resource::RLIMIT_NOFILE, hard, hard).unwrap();
     let folder = tempfile::tempdir().unwrap();
     let (health, store) = (port(), port());
     let (_server, log) = start(&format!("ulimit -Sn 1024; {}", api_server(health, store)), folder.path());
-    says(&log, "other clusters are served");
+    says(&log, "serving other clusters");
     let silent: Vec<_> = (0..1_100).map(|_| TcpStream::connect(("127.0.0.1", health)).unwrap()).collect();
     assert!(get(health, "/readyz").starts_with("HTTP/1.0 200"));
     let at = format!("--kvstore-opt=etcd.address=http://127.0.0.1:{store}");
@@ -45,7 +45,7 @@ fn silent_connections_keep_neither_probes_nor_other_clusters_out() {
     drop(silent);
 }
 
-/// Runs in a network of its own, where the stranger has the address 192.0.2.7.
+/// Runs a script in its own network namespace, in which the stranger has the address 192.0.2.7.
 fn in_a_network(script: &str) -> String {
     let script = format!(
         "ip link set lo up; ip address add 192.0.2.7/32 dev lo; trap 'kill $(jobs -p) 2>/dev/null' EXIT\n\
@@ -65,24 +65,24 @@ fn in_a_network(script: &str) -> String {
 
 #[test]
 fn a_store_that_is_open_to_strangers_says_so() {
-    let _beside = crate::beside();
+    let _shared = crate::share_machine();
     let serve = "$CAUSEWAY kvstore serve --data-dir=data --log-format=text";
     let said = in_a_network(&format!(
         "{serve} --listen-client-urls=http://192.0.2.7:2379 & ask 192.0.2.7 2379 /health
          $CAUSEWAY kvstore --kvstore-opt=etcd.address=http://192.0.2.7:2379 set --key a --value b && echo written; sleep 0.5"
     ));
     assert!(said.contains("written"), "released command lines go on: {said}");
-    let warning = said.lines().find(|line| line.contains("whoever reaches http://192.0.2.7:2379, pods included"));
+    let warning = said.lines().find(|line| line.contains("anyone who can reach http://192.0.2.7:2379, pods included"));
     let warning = warning.unwrap_or_else(|| panic!("{said}"));
     assert!(warning.contains("level=warning") && warning.contains("--trusted-ca-file=FILE"), "{warning}");
     let quiet =
         in_a_network(&format!("{serve} --listen-client-urls=http://127.0.0.1:2379 & ask 127.0.0.1 2379 /health"));
-    assert!(quiet.contains("200 OK") && !quiet.contains("whoever reaches"), "{quiet}");
+    assert!(quiet.contains("200 OK") && !quiet.contains("anyone who can reach"), "{quiet}");
 }
 
 #[test]
 fn a_mirror_keeps_its_metrics_to_its_machine_when_it_is_told_to() {
-    let _beside = crate::beside();
+    let _shared = crate::share_machine();
     let mirror = "$CAUSEWAY clustermesh-apiserver kvstoremesh --cluster-name=east --cluster-id=1 \
                   --kvstore-opt=etcd.address=http://127.0.0.1:1 --api-serve-addr=127.0.0.1:9889";
     let ask = "& ask 192.0.2.7 9880 /metrics; ask 127.0.0.1 9880 /metrics; ask 192.0.2.7 9880 /healthz";

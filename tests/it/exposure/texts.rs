@@ -1,4 +1,4 @@
-//! Texts: a password that somebody typed into an address, and names that somebody else chose.
+//! Tests output that contains passwords in URLs, or names chosen by others.
 
 use std::fs::File;
 use std::io::Read;
@@ -9,7 +9,7 @@ use crate::secrets::port;
 
 const PASSWORD: &str = "canary-typed-31e0";
 
-/// What a command prints, in both streams.
+/// Runs a command that must fail; returns its combined output.
 fn told(words: &[&str]) -> String {
     let output = Command::new(binary()).args(words).stdin(Stdio::null()).output().unwrap();
     assert!(!output.status.success(), "{words:?} succeeded");
@@ -18,7 +18,7 @@ fn told(words: &[&str]) -> String {
 
 #[test]
 fn no_error_repeats_a_password() {
-    let _beside = crate::beside();
+    let _shared = crate::share_machine();
     let own = ["--cluster-name=east", "--cluster-id=1"];
     for user in ["root:", "root:a,", "root:a/", "root:a=b,c=", "root:a@", "root:a\""] {
         for scheme in ["http://", ""] {
@@ -55,10 +55,11 @@ fn no_error_repeats_a_password() {
     }
 }
 
-/// Exact in a pipe, which scripts read; on a terminal no value clears the screen or forges a line.
+/// Values are printed unchanged into a pipe, for scripts. On a terminal, a value must not be able to clear the screen
+/// or forge a line.
 #[test]
 fn what_a_store_holds_does_not_steer_a_terminal() {
-    let _beside = crate::beside();
+    let _shared = crate::share_machine();
     let folder = tempfile::tempdir().unwrap();
     let url = format!("http://127.0.0.1:{}", port());
     let (_store, log) =
@@ -77,7 +78,7 @@ fn what_a_store_holds_does_not_steer_a_terminal() {
     let terminal = nix::pty::openpty(None, None).unwrap();
     assert!(get().stdout(Stdio::from(terminal.slave)).status().unwrap().success());
     let mut shown = Vec::new();
-    // The end of a terminal is an error.
+    // Reading ends with an error when the terminal is closed.
     File::from(terminal.master).read_to_end(&mut shown).ok();
     assert_eq!(String::from_utf8_lossy(&shown), "k => a\\u{1b}[2J\\r\\nforged => b\r\n");
 }

@@ -1,20 +1,22 @@
-//! What a page has for its reader to type: blocks of `sh` that begin with `# on HOST` or `# on HOST and HOST`.
+//! Reads the commands that a page tells its reader to type. These are `sh` blocks that begin with `# on HOST` or
+//! `# on HOST and HOST`.
 //!
-//! A block of `text` behind one is what it prints. Words with a digit in them (times, addresses, tokens) may differ.
+//! A `text` block after such a block shows the output. Words that contain a digit (times, addresses, tokens) may
+//! differ.
 
 use anyhow::{Context, Result, bail, ensure};
 
-/// Lines to type on one or several hosts.
+/// Commands to type on one or several hosts.
 #[derive(Debug, PartialEq, Eq)]
 pub(super) struct Block {
     pub(super) hosts: Vec<String>,
     pub(super) lines: String,
-    /// What they print; nothing that the page promises when it is empty.
+    /// The expected output; empty if the page shows none.
     pub(super) output: String,
 }
 
 impl Block {
-    /// Whether it only asks pods, and may be repeated.
+    /// Whether it only sends requests from pods, and so can be repeated.
     pub(super) fn is_question(&self) -> bool {
         self.lines.lines().all(|line| line.starts_with("ip netns exec ") && line.contains(" curl "))
     }
@@ -25,7 +27,7 @@ pub(super) fn blocks(page: &str) -> Result<Vec<Block>> {
     let mut blocks: Vec<Block> = Vec::new();
     let mut fences = page.split("\n```");
     fences.next();
-    // Between two blocks lies prose, which is not code.
+    // Skip the prose between two code blocks.
     while let Some(fence) = fences.next() {
         let between = fences.next().context("a block of the page has no end")?;
         let (kind, text) = fence.split_once('\n').context("a block of the page is empty")?;
@@ -38,7 +40,7 @@ pub(super) fn blocks(page: &str) -> Result<Vec<Block>> {
                 blocks.push(Block { hosts, lines: lines.to_owned(), output: String::new() });
             }
             "text" => blocks.last_mut().context("the page begins with output")?.output = text.to_owned(),
-            // Files to read, not to type.
+            // Files to read, not commands to type.
             "yaml" => {}
             other => bail!("the page has a block of {other:?}, of which this test knows nothing"),
         }
@@ -47,7 +49,7 @@ pub(super) fn blocks(page: &str) -> Result<Vec<Block>> {
     Ok(blocks)
 }
 
-/// Whether something was printed as the page shows it.
+/// Whether the output matches the one on the page.
 pub(super) fn is_as_shown(shown: &str, printed: &str) -> bool {
     plain(shown) == plain(printed)
 }

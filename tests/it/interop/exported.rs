@@ -1,48 +1,48 @@
-//! A cluster of ours as its API server shows it, read by Cilium over TLS, each reader as a user of its own: the whole
-//! remote-cluster code of an agent, and `kvstoremesh` of three releases. Neither may lose anything when the API server comes
-//! back with an empty store.
+//! Cilium reads our cluster from our API server over TLS. The readers are the complete remote-cluster code of an agent,
+//! and `kvstoremesh` of three releases. Each has its own store user. None of them may lose data when the API server
+//! restarts with an empty store.
 
 use std::collections::BTreeMap;
 use std::path::{Path, PathBuf};
 use std::time::{Duration, Instant};
 
 use anyhow::{Context, Result, ensure};
-use testbed::{Bed, Process, StoreKind, wait_until};
+use testbed::{Mesh, Process, StoreKind, wait_until};
 
-use super::fleet;
 use super::mirror::{COPIED, RELEASES};
 use super::peer::{self, Peer};
+use super::simulated_nodes;
 use crate::kvstoremesh::Authority;
 
-/// Until a reader has what is there.
+/// Time limit for a reader to get all data.
 const SHOWN: Duration = Duration::from_secs(60);
-/// Until one is back after an outage: it notices a lost store late.
+/// Time limit after an outage. Readers notice late that the store is gone.
 const BACK: Duration = Duration::from_secs(150);
 
 const KINDS: [&str; 4] = ["node", "ip", "identity", "service"];
-/// Where the API server serves clients and /readyz; the store beside it has others.
+/// Ports of the API server, for clients and for /readyz. The cluster's own store uses others.
 const PORT: u16 = 2479;
 const HEALTH: u16 = 9980;
-/// Where a mirror's own store listens, and its /readyz.
+/// Ports of a mirror's own store, and of its /readyz.
 const MIRROR: u16 = 2579;
 const MIRROR_HEALTH: u16 = 9981;
 
 #[test]
 fn cilium_reads_a_cluster_through_our_api_server() {
     let test = "cilium_reads_a_cluster_through_our_api_server";
-    let Some(_machine) = crate::machine(test) else { return };
+    let Some(_machine) = crate::lock_machine(test) else { return };
     let Some(stock) = peer::binary(test, "interop-cilium") else { return };
-    for kind in fleet::kinds(test) {
+    for kind in simulated_nodes::kinds(test) {
         let folder = tempfile::tempdir_in("/dev/shm").unwrap();
-        let mut stage = Stage::set(kind, folder.path()).expect("our cluster and its API server come up");
+        let mut fixture = Fixture::start(kind, folder.path()).expect("our cluster and its API server come up");
         for (what, step) in [
-            ("an agent of another cluster", Stage::joins as fn(&mut Stage) -> Result<String>),
-            ("who is no user, and what is another cluster's", Stage::twins),
-            ("API server restarted with an empty store", Stage::restarts),
-            ("the cluster's own store wiped", Stage::wiped),
+            ("an agent of another cluster", Fixture::joins as fn(&mut Fixture) -> Result<String>),
+            ("who is no user, and what is another cluster's", Fixture::twins),
+            ("API server restarted with an empty store", Fixture::restarts),
+            ("the cluster's own store wiped", Fixture::wiped),
         ] {
             let started = Instant::now();
-            let observed = step(&mut stage).unwrap_or_else(|error| panic!("{kind}: {what}: {error:#}"));
+            let observed = step(&mut fixture).unwrap_or_else(|error| panic!("{kind}: {what}: {error:#}"));
             println!("{kind}: {what}: {observed} ({:.1} s)", started.elapsed().as_secs_f64());
         }
         let mut ran = 0;
@@ -50,7 +50,7 @@ fn cilium_reads_a_cluster_through_our_api_server() {
             let program = stock.with_file_name(name);
             if program.exists() {
                 let started = Instant::now();
-                let observed = stage.mirrored(&program, release, socket);
+                let observed = fixture.mirrored(&program, release, socket);
                 let observed = observed.unwrap_or_else(|error| panic!("{kind}: kvstoremesh {release}: {error:#}"));
                 println!("{kind}: kvstoremesh {release}: {observed} ({:.1} s)", started.elapsed().as_secs_f64());
                 ran += 1;
@@ -65,9 +65,9 @@ fn cilium_reads_a_cluster_through_our_api_server() {
     }
 }
 
-struct Stage {
-    bed: Bed,
-    _fleet: Process,
+struct Fixture {
+    mesh: Mesh,
+    _simulated: Process,
     netns: String,
     home: PathBuf,
     authority: Authority,
@@ -75,24 +75,24 @@ struct Stage {
     stock: Peer,
 }
 
-impl Stage {
-    fn set(kind: StoreKind, folder: &Path) -> Result<Self> {
-        let mut bed = crate::bed(fleet::plan(kind, folder, &["east"]))?;
-        let fleet = fleet::start(&mut bed)?;
-        let netns = bed.cluster("east")?.store_netns.clone();
-        let home = bed.plan.dir.join("apiserver");
+impl Fixture {
+    fn start(kind: StoreKind, folder: &Path) -> Result<Self> {
+        let mut mesh = crate::mesh(simulated_nodes::plan(kind, folder, &["east"]))?;
+        let simulated = simulated_nodes::start(&mut mesh)?;
+        let netns = mesh.cluster("east")?.store_netns.clone();
+        let home = mesh.plan.dir.join("apiserver");
         std::fs::create_dir_all(&home)?;
         let authority = Authority::new(&home);
         let (cert, key) = authority.issue("server");
         let users = "users:\n- {name: remote-stock, role: remote}\n- {name: remote-west, role: remote}\n";
         std::fs::write(home.join("users.yaml"), users)?;
         let words = [
-            bed.binaries.causeway.display().to_string(),
+            mesh.binaries.causeway.display().to_string(),
             "clustermesh-apiserver".to_owned(),
             "clustermesh".to_owned(),
             "--cluster-name=east".to_owned(),
             "--cluster-id=1".to_owned(),
-            format!("--kvstore-opt=etcd.address={}", bed.stores["east"].endpoint),
+            format!("--kvstore-opt=etcd.address={}", mesh.stores["east"].endpoint),
             format!("--listen-client-urls=https://127.0.0.1:{PORT}"),
             format!("--cert-file={}", cert.display()),
             format!("--key-file={}", key.display()),
@@ -103,13 +103,13 @@ impl Stage {
             "--health-address=127.0.0.1".to_owned(),
             format!("--health-port={HEALTH}"),
         ];
-        let mut server = bed.spawn("apiserver", &netns, &home.join("log"), &words)?;
+        let mut server = mesh.spawn("apiserver", &netns, &home.join("log"), &words)?;
         ready(&mut server, &netns, HEALTH)?;
         let stock = reader(&home, &authority, &netns, "stock", 99)?;
-        Ok(Self { bed, _fleet: fleet, netns, home, authority, server, stock })
+        Ok(Self { mesh, _simulated: simulated, netns, home, authority, server, stock })
     }
 
-    /// It has every object of the cluster's own store.
+    /// The reader must get every object of the cluster's own store.
     fn joins(&mut self) -> Result<String> {
         let meant = self.meant()?;
         let stock = &mut self.stock;
@@ -120,7 +120,7 @@ impl Stage {
             let counts = stock.counts("status", "count")?;
             for (kind, meant) in &meant {
                 let found = counts[*kind][0];
-                ensure!(found == *meant && found >= fleet::least(kind), "{kind}: {found} of {meant}");
+                ensure!(found == *meant && found >= simulated_nodes::least(kind), "{kind}: {found} of {meant}");
             }
             Ok(counts)
         })?;
@@ -128,13 +128,14 @@ impl Stage {
         Ok(KINDS.map(|kind| format!("{} {kind}", counts[kind][0])).join(", "))
     }
 
-    /// A certificate that is nobody's opens nothing, and an address of another cluster's identity does not go out.
+    /// Counter-checks: a client with an unknown name can read nothing, and an address with another cluster's identity
+    /// is not exported.
     fn twins(&mut self) -> Result<String> {
         let mut stranger = reader(&self.home, &self.authority, &self.netns, "stranger", 98)?;
         std::thread::sleep(Duration::from_secs(5));
         let counts = stranger.counts("status", "count")?;
         ensure!(KINDS.iter().all(|kind| counts[*kind][0] == 0), "a stranger reads: {counts:?}");
-        let (store, stock) = (&self.bed.stores["east"], &mut self.stock);
+        let (store, stock) = (&self.mesh.stores["east"], &mut self.stock);
         let put = |ip: &str, identity: u32| {
             let value =
                 format!(r#"{{"IP":"{ip}","Mask":null,"HostIP":"172.21.1.1","ID":{identity},"Key":0,"Metadata":""}}"#);
@@ -160,30 +161,32 @@ impl Stage {
         Ok("both are kept out".to_owned())
     }
 
-    /// Its store is another one, and empty until it has everything: canaries make readers wait, and they forget nothing.
+    /// The restarted API server has a new, empty store. Canaries make readers wait until it is complete, so they keep
+    /// their data.
     fn restarts(&mut self) -> Result<String> {
         let before = self.stock.counts("status", "count")?;
         self.server.kill()?;
-        let (words, log) = (self.server.words().to_vec(), self.server.log().to_owned());
-        self.server = self.bed.spawn("apiserver", &self.netns, &log, &words)?;
+        let (words, log) = (self.server.command_line().to_vec(), self.server.log().to_owned());
+        self.server = self.mesh.spawn("apiserver", &self.netns, &log, &words)?;
         ready(&mut self.server, &self.netns, HEALTH)?;
         self.kept(before, "after-restart")
     }
 
-    /// The API server holds what the store lacks until its owners have published again; nobody outside notices.
+    /// After the cluster's store is wiped, the API server keeps the missing data until its owners have published it
+    /// again. Readers notice nothing.
     fn wiped(&mut self) -> Result<String> {
         let before = self.stock.counts("status", "count")?;
-        let (store, ledger) = self.bed.store("east")?;
+        let (store, ledger) = self.mesh.store("east")?;
         store.process.kill()?;
         store.wipe()?;
         store.restart(ledger)?;
         self.kept(before, "after-wipe")
     }
 
-    /// A new service reaches Cilium's agent, which has forgotten nothing since.
+    /// Checks that a new service reaches Cilium's agent, and that the agent has kept all data.
     fn kept(&mut self, before: BTreeMap<String, Vec<usize>>, name: &str) -> Result<String> {
         let (ips, annotations) = (["10.98.1.1".to_owned()], [("service.cilium.io/global", "true")]);
-        self.bed.manifests("east")?.service("demo", name, "app-1", &ips, &annotations)?;
+        self.mesh.manifests("east")?.service("demo", name, "app-1", &ips, &annotations)?;
         let (stock, wanted) = (&mut self.stock, format!("service east/demo/{name} "));
         wait_until("a new service reaches Cilium's agent", BACK, || {
             let shown = stock.ask("show")?.iter().any(|line| line.starts_with(&wanted));
@@ -198,14 +201,14 @@ impl Stage {
         Ok("nothing is taken back, and a new service follows".to_owned())
     }
 
-    /// It copies everything, and a planted value turns the check red.
+    /// The mirror must copy everything. A modified value must make the check fail.
     fn mirrored(&mut self, program: &Path, release: &str, socket: bool) -> Result<String> {
         let home = self.home.join(format!("kvstoremesh-{release}"));
         let mesh = home.join("mesh");
         std::fs::create_dir_all(&mesh)?;
         self.authority.client_file(&mesh.join("east"), PORT, "remote-west");
         std::fs::write(home.join("local.yaml"), format!("endpoints:\n- http://127.0.0.1:{MIRROR}\n"))?;
-        let causeway = self.bed.binaries.causeway.display().to_string();
+        let causeway = self.mesh.binaries.causeway.display().to_string();
         let words = [
             causeway,
             "kvstore".to_owned(),
@@ -213,7 +216,7 @@ impl Stage {
             format!("--data-dir={}", home.join("data").display()),
             format!("--listen-client-urls=http://127.0.0.1:{MIRROR}"),
         ];
-        let mut store = self.bed.spawn("mirror-store", &self.netns, &home.join("store.log"), &words)?;
+        let mut store = self.mesh.spawn("mirror-store", &self.netns, &home.join("store.log"), &words)?;
         let mut words = vec![
             program.display().to_string(),
             "kvstoremesh".to_owned(),
@@ -229,7 +232,7 @@ impl Stage {
         if socket {
             words.push(format!("--shell-sock-path={}", home.join("shell.sock").display()));
         }
-        let mut mirror = self.bed.spawn("kvstoremesh", &self.netns, &home.join("log"), &words)?;
+        let mut mirror = self.mesh.spawn("kvstoremesh", &self.netns, &home.join("log"), &words)?;
         ready(&mut mirror, &self.netns, MIRROR_HEALTH)?;
         let counts = wait_until("its copy is equal", SHOWN, || self.is_copied())?;
         let key = "cilium/cache/ip/v1/east/10.201.1.10";
@@ -243,13 +246,18 @@ impl Stage {
     fn is_copied(&self) -> Result<String> {
         let mut counts = Vec::new();
         for (kind, from, to) in COPIED {
-            let ours = fleet::dump(&self.bed, "east", from)?;
-            let copy = fleet::pairs(&self.mirror(&["get", "--prefix", to])?);
+            let ours = simulated_nodes::dump(&self.mesh, "east", from)?;
+            let copy = simulated_nodes::pairs(&self.mirror(&["get", "--prefix", to])?);
             let strip = |keys: BTreeMap<String, String>, prefix: &str| -> BTreeMap<String, String> {
                 keys.into_iter().map(|(key, value)| (key.trim_start_matches(prefix).to_owned(), value)).collect()
             };
             let (ours, copy) = (strip(ours, from), strip(copy, to));
-            ensure!(ours.len() >= fleet::least(kind), "{kind}: {} of {}", ours.len(), fleet::least(kind));
+            ensure!(
+                ours.len() >= simulated_nodes::least(kind),
+                "{kind}: {} of {}",
+                ours.len(),
+                simulated_nodes::least(kind)
+            );
             ensure!(ours == copy, "{kind}: {} of ours, {} in the copy", ours.len(), copy.len());
             counts.push(format!("{} {kind}", ours.len()));
         }
@@ -261,13 +269,16 @@ impl Stage {
         testbed::run(&self.netns, &[&["env", "ETCDCTL_API=3", "etcdctl", &endpoint], words].concat())
     }
 
-    /// How many objects of each kind the cluster's own store has.
+    /// Returns the number of objects of each kind in the cluster's own store.
     fn meant(&self) -> Result<Vec<(&'static str, usize)>> {
-        COPIED.iter().map(|(kind, from, _)| Ok((*kind, fleet::dump(&self.bed, "east", from)?.len()))).collect()
+        COPIED
+            .iter()
+            .map(|(kind, from, _)| Ok((*kind, simulated_nodes::dump(&self.mesh, "east", from)?.len())))
+            .collect()
     }
 }
 
-/// Cilium's agent of another cluster, which knows the API server of east and shows this certificate.
+/// Starts a Cilium agent of another cluster that reads east's API server, with a certificate for this name.
 fn reader(home: &Path, authority: &Authority, netns: &str, name: &str, id: u32) -> Result<Peer> {
     let mesh = home.join(format!("mesh-{name}"));
     std::fs::create_dir_all(&mesh)?;

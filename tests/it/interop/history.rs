@@ -1,5 +1,5 @@
-//! The rules of identity numbers, held against everything that ever happened to a store: each violation is laid to the
-//! write that made it.
+//! Checks the rules for identity numbers against the complete history of a store, and attributes each violation to the
+//! write that caused it.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::fmt;
@@ -8,7 +8,7 @@ use anyhow::{Context, Result, ensure};
 use etcd_client::{Client, EventType, GetOptions, WatchOptions};
 
 const BASE: &str = "cilium/state/identities/v1/";
-/// Our collector notes a number here in the transaction that deletes it.
+/// Our operator writes a key with this part in the transaction that deletes a number.
 const FREED: &str = "/identity/freed/";
 
 /// One change of one key.
@@ -16,18 +16,18 @@ const FREED: &str = "/identity/freed/";
 pub(super) struct Write {
     pub(super) revision: i64,
     pub(super) key: String,
-    /// `None`: it was deleted.
+    /// `None` if the key was deleted.
     pub(super) value: Option<String>,
 }
 
-/// Whose write it was.
+/// The side that wrote.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
 pub(super) enum Side {
     Ours,
     Cilium,
 }
 
-/// A rule that a write broke.
+/// A write that violates a rule.
 #[derive(Debug)]
 pub(super) struct Violation {
     pub(super) side: Side,
@@ -36,7 +36,7 @@ pub(super) struct Violation {
     labels: String,
 }
 
-/// What the writes made of the store.
+/// The state of the store after the writes so far.
 #[derive(Default)]
 struct State {
     /// Labels by number.
@@ -45,7 +45,7 @@ struct State {
     users: BTreeMap<String, BTreeMap<String, u32>>,
 }
 
-/// How much happened.
+/// Statistics of a history.
 #[derive(Debug, Default)]
 pub(super) struct Totals {
     pub(super) writes: usize,
@@ -61,10 +61,10 @@ impl fmt::Display for Violation {
     }
 }
 
-/// Everything that happened below the identities, from the store's first revision on.
+/// Reads all changes of identity keys since the store's first revision.
 pub(super) async fn read(client: &mut Client) -> Result<Vec<Write>> {
     let now = client.get("cilium/", None).await?.header().context("a header")?.revision();
-    // Somebody must write for the history to have an end.
+    // Write a key that marks the end of the history.
     client.put(format!("{BASE}end"), "", None).await?;
     let options = WatchOptions::new().with_all_keys().with_start_revision(1);
     let mut stream = client.watch("", Some(options)).await?;
@@ -88,7 +88,8 @@ pub(super) async fn read(client: &mut Client) -> Result<Vec<Write>> {
     anyhow::bail!("the watch has ended")
 }
 
-/// What the writes made is what the store had at their end: a history that lacks one would accuse the wrong writer.
+/// Checks that the history is complete, by comparing its result with the store. If a write were missing, the wrong side
+/// could be blamed.
 async fn whole(client: &mut Client, writes: &[Write], now: i64) -> Result<()> {
     let listed = client.get(BASE, Some(GetOptions::new().with_prefix().with_revision(now))).await?;
     let listed: BTreeMap<_, _> = listed.kvs().iter().map(|kv| (kv.key().to_vec(), kv.mod_revision())).collect();
@@ -106,13 +107,13 @@ async fn whole(client: &mut Client, writes: &[Write], now: i64) -> Result<()> {
     Ok(())
 }
 
-/// The violations, in their order. `ours`: how our nodes' addresses begin.
+/// Returns the violations in order. `ours` is the prefix of our nodes' addresses.
 pub(super) fn judge(writes: &[Write], ours: &str) -> (Vec<Violation>, Totals) {
     let mut state = State::default();
     let mut violations = Vec::new();
     let (mut sets, mut numbers, mut totals) = (BTreeSet::new(), BTreeSet::new(), Totals::default());
     for revision in writes.chunk_by(|a, b| a.revision == b.revision) {
-        // Only a slave key tells who wrote; our master keys come with one in the same transaction.
+        // Only slave keys show which side wrote. Our transactions write a slave key together with each master key.
         let suffixes = || revision.iter().filter_map(|write| user(&write.key)).map(|(_, node)| node);
         let collects = revision.iter().any(|write| write.key.contains(FREED) && write.value.is_some());
         let is_ours = collects || suffixes().any(|node| node.starts_with(ours));
@@ -146,11 +147,11 @@ pub(super) fn judge(writes: &[Write], ours: &str) -> (Vec<Violation>, Totals) {
     (violations, totals)
 }
 
-/// What happened to the labels of a violation until then, a line a write: which write led to it can be read there.
+/// Lists all changes of the labels up to a violation, one per line, to show what led to it.
 pub(super) fn trail(writes: &[Write], violation: &Violation) -> Vec<String> {
     let labels = violation.labels.as_str();
     let until = writes.iter().take_while(|write| write.revision <= violation.revision);
-    // A number that goes has no labels any more: those that had them are kept in mind.
+    // When a number is deleted, its labels are no longer in the write. So remember the numbers that had them.
     let mut numbers = BTreeSet::new();
     let mut lines = Vec::new();
     for write in until {
@@ -171,13 +172,13 @@ pub(super) fn trail(writes: &[Write], violation: &Violation) -> Vec<String> {
     lines
 }
 
-/// Labels and node of a slave key.
+/// Splits a slave key into labels and node.
 fn user(key: &str) -> Option<(&str, &str)> {
     key.strip_prefix(BASE)?.strip_prefix("value/")?.rsplit_once('/')
 }
 
 impl State {
-    /// Follows one write; what was wrong about it alone.
+    /// Applies one write; returns the rules that it violates by itself.
     fn apply(&mut self, write: &Write) -> Vec<(String, String)> {
         let mut wrong = Vec::new();
         let number = write.key.strip_prefix(BASE).and_then(|rest| rest.strip_prefix("id/")?.parse().ok());
@@ -206,7 +207,7 @@ impl State {
                 };
                 let users = self.users.entry(labels.to_owned()).or_default();
                 users.insert(node.to_owned(), number);
-                // Who joins one of several numbers makes nothing worse.
+                // If several numbers are in use already, using one of them is not a new violation.
                 let joined = users.iter().any(|(of, n)| *of != node && *n == number);
                 let other = users.iter().find(|(of, n)| !joined && *of != node && **n != number);
                 if let Some((of, n)) = other {
@@ -223,7 +224,7 @@ impl State {
         wrong
     }
 
-    /// What was wrong when a whole transaction was applied: a use of a number that has other labels.
+    /// Returns the violations after a whole transaction: numbers that are used for labels other than their own.
     fn settle(&self, writes: &[Write]) -> Vec<(String, String)> {
         let mut wrong = Vec::new();
         for write in writes.iter().filter(|write| write.value.is_some()) {
@@ -276,7 +277,7 @@ mod tests {
         let found = judge(&[&honest[..2], &[write(9, "id/5", "")]].concat(), "172.21.").0;
         let trail = trail(&[&honest[..2], &[write(9, "id/5", "")]].concat(), &found[0]);
         assert_eq!(trail, ["1 id/5 = L", "1 value/L/172.21.1.1 = 5", "9 id/5 = gone"]);
-        // Ours in one transaction.
+        // Our side writes both keys in one transaction.
         let ours = [write(9, "id/5", "k8s:b=1;"), write(9, "value/k8s:b=1;/172.21.1.2", "5")];
         assert!(judged(&[&honest[..2], &ours].concat()).iter().all(|found| *found == (Side::Ours, 9)));
     }

@@ -1,4 +1,4 @@
-//! A part that Cilium's packages play: a process that takes a command a line.
+//! A process that runs Cilium's packages and reads one command per line.
 
 use std::collections::BTreeMap;
 use std::io::{BufRead, BufReader, Write};
@@ -10,21 +10,21 @@ use std::time::Duration;
 use anyhow::{Context, Result, bail, ensure};
 use testbed::Binaries;
 
-/// How long a command may take.
+/// Time limit for a command.
 const ANSWER: Duration = Duration::from_secs(120);
 
-/// The process. Dropping it is a crash: its leases stay behind.
+/// The process. Dropping it simulates a crash, so its leases remain.
 pub(crate) struct Peer {
     child: Child,
     commands: ChildStdin,
     lines: Receiver<String>,
-    /// A line that was looked for, and not yet read.
+    /// A line that was received while checking for a response, but not processed yet.
     early: Option<String>,
-    /// Warnings and errors that Cilium's packages logged.
+    /// Warnings and errors logged by Cilium's packages.
     pub(crate) complaints: Vec<String>,
 }
 
-/// A binary of another project, or a loud skip; in CI there is none.
+/// Returns the path of another project's program. If it was not built, as in CI, prints that the test is skipped.
 pub(crate) fn binary(test: &str, name: &str) -> Option<PathBuf> {
     let ours = Binaries::beside_us().expect("the tests lie beside the binaries").causeway;
     let path = ours.parent()?.parent()?.join("peers").join(name);
@@ -37,7 +37,7 @@ pub(crate) fn binary(test: &str, name: &str) -> Option<PathBuf> {
 }
 
 impl Peer {
-    /// Starts a part in a namespace and waits until it is connected.
+    /// Starts the process in a network namespace, and waits until it is connected.
     pub(crate) fn start(netns: &str, part: &str, flags: &[String]) -> Result<Self> {
         let program = binary("interop", "interop-cilium").context("there is no interop-cilium")?;
         let mut command = Command::new("nsenter");
@@ -45,7 +45,7 @@ impl Peer {
         Self::play(command, part, flags)
     }
 
-    /// Starts a part that talks to servers on the loopback device.
+    /// Starts the process for servers on the loopback device.
     pub(crate) fn start_here(part: &str, flags: &[String]) -> Result<Self> {
         let program = binary("interop", "interop-cilium").context("there is no interop-cilium")?;
         Self::play(Command::new(program), part, flags)
@@ -70,18 +70,18 @@ impl Peer {
         Ok(peer)
     }
 
-    /// What it answers to a command.
+    /// Runs a command; returns its output.
     pub(crate) fn ask(&mut self, command: &str) -> Result<Vec<String>> {
         self.tell(command)?;
         self.answer().with_context(|| format!("{command:?}"))
     }
 
-    /// Gives it a command; [`answer`](Self::answer) waits for the end of it.
+    /// Sends a command without waiting. Use [`answer`](Self::answer) to get its output.
     pub(crate) fn tell(&mut self, command: &str) -> Result<()> {
         writeln!(self.commands, "{command}").with_context(|| format!("tell it to {command}"))
     }
 
-    /// Whether it answers within this time; the answer is not lost.
+    /// Whether a response begins within this time. The response is not lost.
     pub(crate) fn answers_within(&mut self, time: Duration) -> bool {
         if self.early.is_none() {
             self.early = self.lines.recv_timeout(time).ok();
@@ -89,7 +89,7 @@ impl Peer {
         self.early.is_some()
     }
 
-    /// The numbers behind `KIND WHAT` in what it answers to a command.
+    /// Runs a command; returns the numbers in its output lines of the form `KIND WHAT NUMBER...`.
     pub(crate) fn counts(&mut self, command: &str, kind: &str) -> Result<BTreeMap<String, Vec<usize>>> {
         let lines = self.ask(command)?;
         let words = lines.iter().map(|line| line.split(' ').collect::<Vec<_>>());
@@ -102,12 +102,12 @@ impl Peer {
         Ok(found)
     }
 
-    /// Kills it.
+    /// Kills the process.
     pub(crate) fn crash(&mut self) {
         drop((self.child.kill(), self.child.wait()));
     }
 
-    /// What it answers to the command that it was told.
+    /// Returns the output of the command sent before.
     pub(crate) fn answer(&mut self) -> Result<Vec<String>> {
         let mut lines = Vec::new();
         loop {
@@ -124,7 +124,7 @@ impl Peer {
         }
     }
 
-    /// Cilium has had nothing to complain about.
+    /// Checks that Cilium's packages have logged no warnings or errors.
     pub(crate) fn check_silent(&self) -> Result<()> {
         ensure!(self.complaints.is_empty(), "Cilium complains: {:#?}", self.complaints);
         Ok(())

@@ -1,34 +1,35 @@
-//! Both at once: four of Cilium's allocators and four of ours on one store, over the same 2,000 label sets, while writers
-//! are killed, leases revoked and garbage collected. Of the violations in the store's history none may be by a write of
-//! ours; Cilium's are listed beside those of a run with two Cilium sides. And each side's locks keep the other out.
+//! Four of Cilium's allocators and four of ours use one store and the same 2,000 label sets, while the test kills
+//! processes, revokes leases and collects garbage. No write of ours may violate a rule for identities. Cilium's
+//! violations are listed together with those of a run in which both sides are Cilium's. Another test checks that each
+//! side respects the other's locks.
 
 use std::collections::BTreeMap;
 use std::time::{Duration, Instant};
 
 use anyhow::{Context, Result, ensure};
 use rand::Rng;
-use testbed::{Bed, Binaries, Process, StoreKind, wait_until};
+use testbed::{Binaries, Mesh, Process, StoreKind, wait_until};
 
-use super::fleet;
 use super::history::{self, Side, Violation};
 use super::peer::{self, Peer};
+use super::simulated_nodes;
 
 const WRITERS: usize = 4;
 const SETS: u16 = 2000;
-/// How long they race, and how long when time is short.
+/// Duration of the race, and of its short form.
 const RACE: Duration = Duration::from_secs(90);
 const SHORT: Duration = Duration::from_secs(12);
-/// How our writers' addresses begin in the store.
+/// The address prefix of our writers in the store.
 const OURS: &str = "172.21.";
-/// How many of a side's violations are shown with what led to them.
+/// Maximum number of violations per side that are printed with their history.
 const SHOWN: usize = 5;
-/// Between two blows.
+/// Interval between two failures that the test causes.
 const BLOW: Duration = Duration::from_millis(700);
 
 #[test]
 fn no_write_of_ours_breaks_a_rule_of_identities_beside_ciliums() {
     let test = "no_write_of_ours_breaks_a_rule_of_identities_beside_ciliums";
-    let Some(_machine) = crate::machine(test) else { return };
+    let Some(_machine) = crate::lock_machine(test) else { return };
     if peer::binary(test, "interop-cilium").is_none() {
         return;
     }
@@ -37,7 +38,7 @@ fn no_write_of_ours_breaks_a_rule_of_identities_beside_ciliums() {
     if !full {
         println!("{test}: ran {} of {} s, without the control run", SHORT.as_secs(), RACE.as_secs());
     }
-    for kind in fleet::kinds(test) {
+    for kind in simulated_nodes::kinds(test) {
         let Raced { writes, violations, said } = raced(kind, WRITERS, time).expect("both sides race");
         println!("{kind}: {WRITERS} of ours and {WRITERS} of Cilium's: {said}");
         let (ours, theirs): (Vec<_>, Vec<_>) = violations.iter().partition(|found| found.side == Side::Ours);
@@ -52,7 +53,7 @@ fn no_write_of_ours_breaks_a_rule_of_identities_beside_ciliums() {
     }
 }
 
-/// With what led to it.
+/// Prints a violation with its history.
 fn show(beside: &str, found: &Violation, writes: &[history::Write]) {
     println!("{beside}: {found}");
     history::trail(writes, found).iter().for_each(|line| println!("    {line}"));
@@ -61,30 +62,30 @@ fn show(beside: &str, found: &Violation, writes: &[history::Write]) {
 #[test]
 fn each_sides_locks_keep_the_other_out() {
     let test = "each_sides_locks_keep_the_other_out";
-    let Some(_machine) = crate::machine(test) else { return };
+    let Some(_machine) = crate::lock_machine(test) else { return };
     if peer::binary(test, "interop-cilium").is_none() {
         return;
     }
-    // A matter of seconds on either.
+    // Test both kinds of store, as this takes only seconds.
     for kind in [StoreKind::Etcd, StoreKind::Embedded] {
         let folder = tempfile::tempdir_in("/dev/shm").unwrap();
-        let mut stage = Stage::set(kind, folder.path(), true).expect("a store comes up");
-        let said = stage.locks().expect("locks exclude");
+        let mut fixture = Fixture::start(kind, folder.path(), true).expect("a store comes up");
+        let said = fixture.locks().expect("locks exclude");
         println!("{kind}: {said}");
     }
 }
 
-struct Stage {
-    bed: Bed,
+struct Fixture {
+    mesh: Mesh,
 }
 
-/// A writer of either side.
+/// An allocator of either side.
 enum Writer {
     Ours(usize, Process),
     Cilium(usize, Peer),
 }
 
-/// What a race left behind.
+/// The results of a race.
 struct Raced {
     writes: Vec<history::Write>,
     violations: Vec<Violation>,
@@ -93,17 +94,17 @@ struct Raced {
 
 fn raced(kind: StoreKind, ours: usize, time: Duration) -> Result<Raced> {
     let folder = tempfile::tempdir_in("/dev/shm")?;
-    let mut stage = Stage::set(kind, folder.path(), false)?;
-    stage.race(ours, time)
+    let mut fixture = Fixture::start(kind, folder.path(), false)?;
+    fixture.race(ours, time)
 }
 
-impl Stage {
-    fn set(kind: StoreKind, folder: &std::path::Path, whole: bool) -> Result<Self> {
-        let mut plan = fleet::plan(kind, folder, &["east"]);
+impl Fixture {
+    fn start(kind: StoreKind, folder: &std::path::Path, whole: bool) -> Result<Self> {
+        let mut plan = simulated_nodes::plan(kind, folder, &["east"]);
         if !whole {
             plan.clusters.iter_mut().for_each(|cluster| cluster.nodes.clear());
         }
-        Ok(Self { bed: Bed::up(plan, Binaries::beside_us()?, &crate::ledger(folder), |_| ())? })
+        Ok(Self { mesh: Mesh::start(plan, Binaries::beside_us()?, &crate::ledger(folder), |_| ())? })
     }
 
     fn cilium(&self, number: usize) -> Result<Peer> {
@@ -111,30 +112,29 @@ impl Stage {
             "-cluster=east".to_owned(),
             "-id=1".to_owned(),
             format!("-number={number}"),
-            format!("-endpoint={}", self.bed.stores["east"].endpoint),
+            format!("-endpoint={}", self.mesh.stores["east"].endpoint),
         ];
-        Peer::start(&self.bed.cluster("east")?.store_netns, "race", &flags)
+        Peer::start(&self.mesh.cluster("east")?.store_netns, "race", &flags)
     }
 
     fn ours(&mut self, number: usize, pods: usize, churn: Option<u16>) -> Result<Process> {
-        let program = self.bed.binaries.causeway.with_file_name("examples").join("fleet");
         let mut words = vec![
-            program.display().to_string(),
+            simulated_nodes::program(&self.mesh)?,
             "--nodes=1".to_owned(),
             format!("--first={number}"),
             format!("--pods={pods}"),
-            format!("--dir={}", self.bed.plan.dir.join("racers").display()),
+            format!("--dir={}", self.mesh.plan.dir.join("racers").display()),
             "--cluster-name=east".to_owned(),
             "--cluster-id=1".to_owned(),
-            format!("--kvstore-opt=etcd.address={},etcd.qps=10000", self.bed.stores["east"].endpoint),
+            format!("--kvstore-opt=etcd.address={},etcd.qps=10000", self.mesh.stores["east"].endpoint),
         ];
         words.extend(churn.map(|sets| format!("--churn={sets}")));
-        let log = self.bed.plan.dir.join(format!("racer-{number}.log"));
-        let netns = self.bed.cluster("east")?.store_netns.clone();
-        self.bed.spawn(&format!("racer {number}"), &netns, &log, &words)
+        let log = self.mesh.plan.dir.join(format!("racer-{number}.log"));
+        let netns = self.mesh.cluster("east")?.store_netns.clone();
+        self.mesh.spawn(&format!("racer {number}"), &netns, &log, &words)
     }
 
-    fn start(&mut self, number: usize, ours: usize) -> Result<Writer> {
+    fn start_writer(&mut self, number: usize, ours: usize) -> Result<Writer> {
         if number <= ours {
             return Ok(Writer::Ours(number, self.ours(number, 30, Some(SETS))?));
         }
@@ -143,26 +143,26 @@ impl Stage {
         Ok(Writer::Cilium(number, peer))
     }
 
-    /// Our operator, which looks for unused numbers without rest.
+    /// Starts our operator, which continuously looks for unused numbers.
     fn our_collector(&mut self) -> Result<Process> {
         let words = [
-            self.bed.binaries.causeway.display().to_string(),
+            self.mesh.binaries.causeway.display().to_string(),
             "operator".to_owned(),
             "--cluster-name=east".to_owned(),
             "--cluster-id=1".to_owned(),
             "--identity-gc-interval=1s".to_owned(),
-            format!("--kvstore-opt=etcd.address={},etcd.qps=10000", self.bed.stores["east"].endpoint),
+            format!("--kvstore-opt=etcd.address={},etcd.qps=10000", self.mesh.stores["east"].endpoint),
         ];
-        let log = self.bed.plan.dir.join("collector.log");
-        let netns = self.bed.cluster("east")?.store_netns.clone();
-        self.bed.spawn("our collector", &netns, &log, &words)
+        let log = self.mesh.plan.dir.join("collector.log");
+        let netns = self.mesh.cluster("east")?.store_netns.clone();
+        self.mesh.spawn("our collector", &netns, &log, &words)
     }
 
     fn race(&mut self, ours: usize, time: Duration) -> Result<Raced> {
         let mut ours_collects = (ours > 0).then(|| self.our_collector()).transpose()?;
         let mut writers = Vec::new();
         for number in 1..=2 * WRITERS {
-            writers.push(self.start(number, ours)?);
+            writers.push(self.start_writer(number, ours)?);
         }
         let mut collector = self.cilium(99)?;
         collector.tell("collect")?;
@@ -193,13 +193,13 @@ impl Stage {
                     }
                     Writer::Cilium(number, _) => number,
                 };
-                writers.push(self.start(number, ours)?);
+                writers.push(self.start_writer(number, ours)?);
                 kills += 1;
             } else {
                 revoked += self.revoke_one()?;
             }
             if collector.answers_within(Duration::ZERO) {
-                // Its own lock may have lost its lease: it then goes on in its next round.
+                // The collector's lock may have lost its lease. It then continues in its next round.
                 let said = collector.answer().unwrap_or_default();
                 collected +=
                     said.iter().filter_map(|line| line.rsplit(' ').next()?.parse::<usize>().ok()).sum::<usize>();
@@ -219,7 +219,7 @@ impl Stage {
         let none = BTreeMap::from([("Cilium's", 0)]);
         ensure!(totals.users_of != none && totals.writes > 500, "too little happened: {totals:?}");
         ensure!(ours == 0 || totals.users_of.get("ours").copied().unwrap_or(0) > 50, "ours did too little: {totals:?}");
-        // Two rounds of each of ours, with as many seconds between them as a writer needs to leave something behind.
+        // Our operator needs two rounds to delete a number, and the writers need some time to leave unused numbers.
         let collects = totals.collected_by.get("ours").copied().unwrap_or(0);
         ensure!(ours == 0 || time < RACE || collects > 0, "our collector collected nothing: {totals:?}");
         let said = format!(
@@ -236,20 +236,20 @@ impl Stage {
     }
 
     fn revoke_one(&self) -> Result<usize> {
-        let store = &self.bed.stores["east"];
+        let store = &self.mesh.stores["east"];
         let list = store.etcdctl(&["lease", "list"])?;
         let leases: Vec<&str> = list.lines().filter(|line| line.len() == 16 && !line.contains(' ')).collect();
         if leases.is_empty() {
             return Ok(0);
         }
         let lease = leases[rand::rng().random_range(0..leases.len())];
-        // It may have gone by itself.
+        // The lease may have ended by itself.
         Ok(usize::from(store.etcdctl(&["lease", "revoke", lease]).is_ok()))
     }
 
     fn history(&self) -> Result<Vec<history::Write>> {
         let (endpoint, netns) =
-            (self.bed.stores["east"].endpoint.clone(), self.bed.cluster("east")?.store_netns.clone());
+            (self.mesh.stores["east"].endpoint.clone(), self.mesh.cluster("east")?.store_netns.clone());
         let read = || -> Result<Vec<history::Write>> {
             let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build()?;
             runtime.block_on(async {
@@ -260,7 +260,7 @@ impl Stage {
         netlink::Namespace::open(&netns)?.enter(read)?
     }
 
-    /// Cilium's lock on a label set holds our allocator up; our operator's lock on its leadership holds Cilium up.
+    /// Cilium's lock on a label set must block our allocator, and our operator's leader lock must block Cilium.
     fn locks(&mut self) -> Result<String> {
         let mut cilium = self.cilium(1)?;
         let labels = "k8s:app=app-1;k8s:io.cilium.k8s.namespace.labels.kubernetes.io/metadata.name=demo;\
@@ -271,22 +271,22 @@ impl Stage {
         let mut ours = self.ours(1, 1, None)?;
         let user = format!("cilium/state/identities/v1/value/{labels}/{OURS}1.1");
         std::thread::sleep(Duration::from_secs(3));
-        ensure!(fleet::dump(&self.bed, "east", &user)?.is_empty(), "ours took a number under Cilium's lock");
+        ensure!(simulated_nodes::dump(&self.mesh, "east", &user)?.is_empty(), "ours took a number under Cilium's lock");
         cilium.ask(&format!("unlock {path}"))?;
         let unlocked = Instant::now();
         wait_until("ours takes a number when Cilium lets go", Duration::from_secs(20), || {
-            ensure!(!fleet::dump(&self.bed, "east", &user)?.is_empty(), "no {user}");
+            ensure!(!simulated_nodes::dump(&self.mesh, "east", &user)?.is_empty(), "no {user}");
             Ok(())
         })?;
         let took = unlocked.elapsed();
         ours.kill()?;
         let leader = "causeway/v1/east/leader";
-        let held = fleet::dump(&self.bed, "east", leader)?;
+        let held = simulated_nodes::dump(&self.mesh, "east", leader)?;
         ensure!(held.len() == 1, "our operator leads: {held:?}");
         cilium.tell(&format!("lock {leader}"))?;
         ensure!(!cilium.answers_within(Duration::from_secs(3)), "Cilium took the lock that our operator holds");
         let stopped = Instant::now();
-        self.bed.operators.get_mut("east").context("an operator")?.stop()?;
+        self.mesh.operators.get_mut("east").context("an operator")?.stop()?;
         cilium.answer()?;
         Ok(format!(
             "Cilium's lock held ours up, which followed {:.1} s after it; ours held Cilium up, which followed {:.1} s after it",

@@ -1,19 +1,20 @@
-//! We write, Cilium reads: the readers of an agent of the same cluster, and the whole remote-cluster code of an agent of
-//! another one, take a running cluster of ours without a complaint, and each value is what Cilium would write for it. The
-//! second keeps what it shall through our restart, the store's, the loss of every lease, and a wipe.
+//! Cilium reads our running cluster. The readers are those of an agent in the same cluster, and the complete
+//! remote-cluster code of an agent in another one. They must accept all values without complaints, and each value must
+//! be as Cilium would write it. The second agent must keep its data when our processes or the store restart, all leases
+//! are lost, or the store is wiped.
 
 use std::collections::BTreeMap;
 use std::time::{Duration, Instant};
 
 use anyhow::{Context, Result, bail, ensure};
-use testbed::{Bed, Process, StoreKind, wait_until};
+use testbed::{Mesh, Process, StoreKind, wait_until};
 
-use super::fleet;
 use super::peer::{self, Peer};
+use super::simulated_nodes;
 
-/// Until Cilium's readers have what is there.
+/// Time limit for Cilium's readers to get all data.
 const SHOWN: Duration = Duration::from_secs(40);
-/// Until everything is back after an outage: a stock client notices a lost store late.
+/// Time limit after an outage. Cilium's client notices late that a store is gone.
 const BACK: Duration = Duration::from_secs(120);
 
 const KINDS: [&str; 4] = ["node", "ip", "identity", "service"];
@@ -21,60 +22,60 @@ const KINDS: [&str; 4] = ["node", "ip", "identity", "service"];
 #[test]
 fn cilium_reads_what_we_write_and_keeps_it_through_outages() {
     let test = "cilium_reads_what_we_write_and_keeps_it_through_outages";
-    let Some(_machine) = crate::machine(test) else { return };
+    let Some(_machine) = crate::lock_machine(test) else { return };
     if peer::binary(test, "interop-cilium").is_none() {
         return;
     }
-    for kind in fleet::kinds(test) {
+    for kind in simulated_nodes::kinds(test) {
         let folder = tempfile::tempdir_in("/dev/shm").unwrap();
-        let mut stage = Stage::set(kind, folder.path()).expect("our cluster comes up");
+        let mut fixture = Fixture::start(kind, folder.path()).expect("our cluster comes up");
         for (what, step) in [
-            ("inside our cluster", Stage::inside as fn(&mut Stage) -> Result<String>),
-            ("planted values", Stage::twins),
-            ("an agent of another cluster", Stage::joins),
-            ("values planted before it", Stage::stock_twins),
-            ("agents, operator restarted", Stage::restarts),
-            ("store restarted", Stage::store_restarts),
-            ("every lease revoked", Stage::leases_end),
-            ("store wiped", Stage::wiped),
+            ("inside our cluster", Fixture::inside as fn(&mut Fixture) -> Result<String>),
+            ("planted values", Fixture::twins),
+            ("an agent of another cluster", Fixture::joins),
+            ("values planted before it", Fixture::stock_twins),
+            ("agents, operator restarted", Fixture::restarts),
+            ("store restarted", Fixture::store_restarts),
+            ("every lease revoked", Fixture::leases_end),
+            ("store wiped", Fixture::wiped),
         ] {
             let started = Instant::now();
-            let observed = step(&mut stage).unwrap_or_else(|error| panic!("{kind}: {what}: {error:#}"));
+            let observed = step(&mut fixture).unwrap_or_else(|error| panic!("{kind}: {what}: {error:#}"));
             println!("{kind}: {what}: {observed} ({:.1} s)", started.elapsed().as_secs_f64());
         }
     }
 }
 
-/// What Cilium's agent knows, and how often it was told to forget some of it.
+/// For each kind, the number of objects that Cilium's agent has, and the number of deletions that it received.
 type Counts = BTreeMap<String, Vec<usize>>;
 
-struct Stage {
-    bed: Bed,
-    fleet: Process,
+struct Fixture {
+    mesh: Mesh,
+    simulated: Process,
     inside: Peer,
     stock: Peer,
-    mesh: std::path::PathBuf,
-    /// What the agent of another cluster knew when all was well.
+    client_files: std::path::PathBuf,
+    /// What the agent of the other cluster had before any outage.
     full: Counts,
 }
 
-impl Stage {
-    fn set(kind: StoreKind, folder: &std::path::Path) -> Result<Self> {
-        let plan = fleet::plan(kind, folder, &["east"]);
-        let mut bed = crate::bed(plan)?;
-        let fleet = fleet::start(&mut bed)?;
-        let mesh = bed.plan.dir.join("stock-mesh");
-        std::fs::create_dir_all(&mesh)?;
-        let (netns, endpoint) = (bed.cluster("east")?.store_netns.clone(), bed.stores["east"].endpoint.clone());
-        std::fs::write(mesh.join("east"), format!("endpoints:\n- {endpoint}\n"))?;
+impl Fixture {
+    fn start(kind: StoreKind, folder: &std::path::Path) -> Result<Self> {
+        let plan = simulated_nodes::plan(kind, folder, &["east"]);
+        let mut mesh = crate::mesh(plan)?;
+        let simulated = simulated_nodes::start(&mut mesh)?;
+        let client_files = mesh.plan.dir.join("stock-mesh");
+        std::fs::create_dir_all(&client_files)?;
+        let (netns, endpoint) = (mesh.cluster("east")?.store_netns.clone(), mesh.stores["east"].endpoint.clone());
+        std::fs::write(client_files.join("east"), format!("endpoints:\n- {endpoint}\n"))?;
         let flags = ["-cluster=east".to_owned(), "-id=1".to_owned(), format!("-endpoint={endpoint}")];
         let inside = Peer::start(&netns, "inside", &flags)?;
-        let flags = ["-cluster=stock".to_owned(), "-id=99".to_owned(), format!("-mesh={}", mesh.display())];
+        let flags = ["-cluster=stock".to_owned(), "-id=99".to_owned(), format!("-mesh={}", client_files.display())];
         let stock = Peer::start(&netns, "stock", &flags)?;
-        Ok(Self { bed, fleet, inside, stock, mesh, full: Counts::new() })
+        Ok(Self { mesh, simulated, inside, stock, client_files, full: Counts::new() })
     }
 
-    /// Readers take everything, and every value is as Cilium would write it.
+    /// Readers must accept all objects, and each value must be as Cilium would write it.
     fn inside(&mut self) -> Result<String> {
         let inside = &mut self.inside;
         wait_until("Cilium's readers have what we wrote", SHOWN, || complete(&inside.counts("counts", "count")?))?;
@@ -88,8 +89,8 @@ impl Stage {
         for line in lines {
             let words: Vec<&str> = line.split(' ').collect();
             let ["equal", kind, equal, all, other_lease] = words[..] else { bail!("what is {line:?}?") };
-            ensure!(equal == all && all.parse::<usize>()? >= fleet::least(kind), "{line}");
-            // What the operator writes outlives it: docs/compatibility.md.
+            ensure!(equal == all && all.parse::<usize>()? >= simulated_nodes::least(kind), "{line}");
+            // The operator writes these keys without a lease: see docs/compatibility.md.
             let expected = if matches!(kind, "service" | "config") { all } else { "0" };
             ensure!(
                 other_lease == expected,
@@ -101,11 +102,11 @@ impl Stage {
         Ok(format!("equal byte for byte: {}", said.join(", ")))
     }
 
-    /// A value that Cilium would write otherwise, and one that it refuses, must be noticed.
+    /// Counter-checks: a value that Cilium would write differently, and one that it rejects, must be noticed.
     fn twins(&mut self) -> Result<String> {
-        let store = &self.bed.stores["east"];
+        let store = &self.mesh.stores["east"];
         let node = "cilium/state/nodes/v1/east/planted";
-        let honest = fleet::dump(&self.bed, "east", "cilium/state/nodes/v1/east/east-f1")?;
+        let honest = simulated_nodes::dump(&self.mesh, "east", "cilium/state/nodes/v1/east/east-f1")?;
         let honest = honest.get("cilium/state/nodes/v1/east/east-f1").context("a node")?.replace("east-f1", "planted");
         let address = "cilium/state/ip/v1/default/10.201.1.250";
         let pair = r#"{"IP":"10.201.1.250","Mask":null,"HostIP":"172.21.1.1","ID":65599,"Key":0, "Metadata":""}"#;
@@ -133,7 +134,8 @@ impl Stage {
             complete(&counts)?;
             Ok(counts)
         })?;
-        // It was there when values were planted, and may be behind: the last of each kind is a delete of what it refused.
+        // The agent may still be processing the modified values. The last event of each kind is the deletion of a value
+        // that it rejected.
         wait_until("Cilium's agent has passed the planted values", SHOWN, || {
             stock.ask("status")?;
             for key in ["planted", "10.201.1.250"] {
@@ -143,18 +145,18 @@ impl Stage {
             Ok(())
         })?;
         stock.complaints.clear();
-        let config = fleet::dump(&self.bed, "east", "cilium/cluster-config/east")?;
+        let config = simulated_nodes::dump(&self.mesh, "east", "cilium/cluster-config/east")?;
         ensure!(config.len() == 1, "{config:?}");
         Ok(text(&self.full))
     }
 
-    /// A value that it must complain of, and an object that is taken back, must be noticed.
+    /// Counter-checks: an invalid value and a deleted object must be noticed.
     fn stock_twins(&mut self) -> Result<String> {
         self.follows("joined")?;
         self.stock.check_silent()?;
-        let honest = fleet::dump(&self.bed, "east", "cilium/state/nodes/v1/east/east-f1")?;
+        let honest = simulated_nodes::dump(&self.mesh, "east", "cilium/state/nodes/v1/east/east-f1")?;
         let honest = honest.get("cilium/state/nodes/v1/east/east-f1").context("a node")?.replace("east-f1", "planted");
-        let (key, store) = ("cilium/state/nodes/v1/east/planted", &self.bed.stores["east"]);
+        let (key, store) = ("cilium/state/nodes/v1/east/planted", &self.mesh.stores["east"]);
         store.etcdctl(&["put", key, &honest.replace("\"ClusterID\":1", "\"ClusterID\":2")])?;
         let stock = &mut self.stock;
         wait_until("a node of a wrong cluster is complained of", SHOWN, || {
@@ -184,34 +186,35 @@ impl Stage {
     }
 
     fn restarts(&mut self) -> Result<String> {
-        for node in self.bed.cluster("east")?.nodes.clone() {
-            self.bed.agents.get_mut(&node.name).context("an agent")?.kill()?;
-            self.bed.restart(|parts| parts.agents.get_mut(&node.name))?;
-            self.bed.wait_ready(&node)?;
+        for node in self.mesh.cluster("east")?.nodes.clone() {
+            self.mesh.agents.get_mut(&node.name).context("an agent")?.kill()?;
+            self.mesh.restart(|parts| parts.agents.get_mut(&node.name))?;
+            self.mesh.wait_ready(&node)?;
         }
-        self.bed.operators.get_mut("east").context("an operator")?.kill()?;
-        self.bed.restart(|parts| parts.operators.get_mut("east"))?;
-        self.fleet.kill()?;
-        let words = self.fleet.words().to_vec();
-        let log = self.fleet.log().to_owned();
-        let netns = self.bed.cluster("east")?.store_netns.clone();
-        self.fleet = self.bed.spawn("fleet", &netns, &log, &words)?;
-        fleet::wait_ready(&mut self.fleet, 2)?;
+        self.mesh.operators.get_mut("east").context("an operator")?.kill()?;
+        self.mesh.restart(|parts| parts.operators.get_mut("east"))?;
+        self.simulated.kill()?;
+        let words = self.simulated.command_line().to_vec();
+        let log = self.simulated.log().to_owned();
+        let netns = self.mesh.cluster("east")?.store_netns.clone();
+        self.simulated = self.mesh.spawn("simulated nodes", &netns, &log, &words)?;
+        simulated_nodes::wait_ready(&mut self.simulated, 2)?;
         std::thread::sleep(Duration::from_secs(2));
         self.kept(&KINDS)
     }
 
     fn store_restarts(&mut self) -> Result<String> {
-        let (store, ledger) = self.bed.store("east")?;
+        let (store, ledger) = self.mesh.store("east")?;
         store.process.kill()?;
         store.restart(ledger)?;
         self.kept(&KINDS)?;
         self.follows("after-restart")
     }
 
-    /// Nodes and addresses go with their leases and are put again at once; identities and services have none.
+    /// When all leases end, nodes and addresses are deleted and immediately written again. Identities and services have
+    /// no lease.
     fn leases_end(&mut self) -> Result<String> {
-        let store = &self.bed.stores["east"];
+        let store = &self.mesh.stores["east"];
         let list = store.etcdctl(&["lease", "list"])?;
         let leases: Vec<&str> = list.lines().filter(|line| line.len() == 16 && !line.contains(' ')).collect();
         ensure!(leases.len() > 50, "{list}");
@@ -225,10 +228,10 @@ impl Stage {
             for (kind, now) in &counts {
                 ensure!(now[0] >= before[kind][0], "{kind}: {} of {}", now[0], before[kind][0]);
             }
-            // Before they went they are all there too.
+            // All objects may also be there before the leases have ended, so check that they were deleted.
             for kind in ["node", "ip"] {
                 let gone = counts[kind][1] - before[kind][1];
-                ensure!(gone >= fleet::least(kind), "{gone} of kind {kind} went with their leases");
+                ensure!(gone >= simulated_nodes::least(kind), "{gone} of kind {kind} went with their leases");
             }
             Ok(counts)
         })?;
@@ -251,21 +254,22 @@ impl Stage {
         Ok(said)
     }
 
-    /// An empty store under the same id, to which Cilium's agent connects at once: without a cluster configuration it
-    /// waits, so it must be there last.
+    /// Replaces the store by an empty one with the same cluster ID, to which Cilium's agent reconnects immediately. The
+    /// agent waits until there is a cluster configuration, so that key must be written last.
     fn wiped(&mut self) -> Result<String> {
-        let (store, ledger) = self.bed.store("east")?;
+        let (store, ledger) = self.mesh.store("east")?;
         store.process.kill()?;
         store.wipe()?;
         store.restart(ledger)?;
-        let file = self.mesh.join("east");
+        let file = self.client_files.join("east");
         let text = std::fs::read_to_string(&file)?;
         std::fs::write(&file, text + "\n")?;
         self.kept(&KINDS)?;
         self.follows("after-wipe")
     }
 
-    /// Waits until Cilium's agent is ready with what it had; nothing of these kinds may have been taken back meanwhile.
+    /// Waits until Cilium's agent is ready with all its previous data. It must not have received deletions of these
+    /// kinds meanwhile.
     fn kept(&mut self, kinds: &[&str]) -> Result<String> {
         self.kept_within(kinds, BACK)
     }
@@ -288,10 +292,10 @@ impl Stage {
         Ok(format!("{}, none taken back", text(&self.full)))
     }
 
-    /// A new Service reaches Cilium's agent.
+    /// Checks that a new Service reaches Cilium's agent.
     fn follows(&mut self, name: &str) -> Result<String> {
         let ips = ["10.98.1.1".to_owned()];
-        self.bed.manifests("east")?.service("demo", name, "app-1", &ips, &[("service.cilium.io/global", "true")])?;
+        self.mesh.manifests("east")?.service("demo", name, "app-1", &ips, &[("service.cilium.io/global", "true")])?;
         let wanted = format!("service east/demo/{name} ");
         let stock = &mut self.stock;
         wait_until("a new service reaches Cilium's agent", BACK, || {
@@ -303,11 +307,11 @@ impl Stage {
     }
 }
 
-/// As many objects as the fleet has, at least.
+/// Checks that there are at least as many objects as the simulated nodes publish.
 fn complete(counts: &Counts) -> Result<()> {
     for kind in KINDS {
         let found = counts.get(kind).with_context(|| format!("no count of kind {kind}"))?[0];
-        ensure!(found >= fleet::least(kind), "{kind}: {found} of {}", fleet::least(kind));
+        ensure!(found >= simulated_nodes::least(kind), "{kind}: {found} of {}", simulated_nodes::least(kind));
     }
     Ok(())
 }

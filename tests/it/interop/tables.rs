@@ -1,4 +1,4 @@
-//! What an agent of ours knows of a cluster, as sets of lines that can be compared with what Cilium meant.
+//! Represents what our agent knows of a cluster as sets of lines, to compare them with what Cilium published.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::net::IpAddr;
@@ -6,24 +6,24 @@ use std::net::IpAddr;
 use anyhow::{Context, Result, ensure};
 use serde_json::Value;
 use testbed::demo::dump;
-use testbed::{Bed, NodePlan};
+use testbed::{Mesh, NodePlan};
 
-/// Lines by table.
+/// Sets of lines by table.
 pub(super) type Known = BTreeMap<&'static str, BTreeSet<String>>;
 
-/// Whose rows count.
+/// Selects the rows to compare.
 #[derive(Clone, Copy)]
 pub(super) struct Of<'a> {
     /// The cluster.
     pub(super) cluster: &'a str,
-    /// Its number.
+    /// Its cluster ID.
     pub(super) id: u32,
-    /// How its rows came: `kvstore` or `clustermesh`.
+    /// The source of its rows: `kvstore` or `clustermesh`.
     pub(super) source: &'a str,
 }
 
 impl Of<'_> {
-    /// Whether an address is one that Cilium's side gives out for this cluster.
+    /// Whether an address is in a range that the Cilium side uses for this cluster.
     fn owns(self, prefix: &str) -> bool {
         let Self { id, .. } = self;
         let ranges = [
@@ -37,7 +37,7 @@ impl Of<'_> {
     }
 }
 
-/// What Cilium said that it publishes: lines of a kind and its JSON.
+/// Converts Cilium's list of published objects to lines. Each item has a kind and JSON.
 pub(super) fn meant(lines: &[String], of: Of<'_>) -> Result<Known> {
     let mut known = empty();
     let mut add = |table: &'static str, line: String| known.entry(table).or_default().extend([line]);
@@ -78,11 +78,11 @@ pub(super) fn meant(lines: &[String], of: Of<'_>) -> Result<Known> {
     Ok(known)
 }
 
-/// What our agent shows, in the same words.
-pub(super) fn shown(bed: &Bed, node: &NodePlan, of: Of<'_>) -> Result<Known> {
+/// Returns what our agent shows, in the same form.
+pub(super) fn shown(mesh: &Mesh, node: &NodePlan, of: Of<'_>) -> Result<Known> {
     let rows = |words: &[&str]| -> Result<Vec<Value>> {
         let all = [words, &["-o", "json"]].concat();
-        serde_json::from_str(&bed.causeway(node, &all)?).with_context(|| format!("read what {words:?} prints"))
+        serde_json::from_str(&mesh.causeway(node, &all)?).with_context(|| format!("read what {words:?} prints"))
     };
     let cell = |row: &Value, name: &str| row[name].as_str().unwrap_or_default().to_owned();
     let origin = format!("{}/{}", of.source, of.cluster);
@@ -119,11 +119,11 @@ pub(super) fn shown(bed: &Bed, node: &NodePlan, of: Of<'_>) -> Result<Known> {
             add("global-services", columns.join(" "));
         }
     }
-    for line in dump::rows(bed, node, "ipcache")?.into_iter().filter(|line| of.owns(line)) {
+    for line in dump::rows(mesh, node, "ipcache")?.into_iter().filter(|line| of.owns(line)) {
         add("bpf ipcache", line);
     }
     if of.source == "clustermesh" {
-        for line in dump::rows(bed, node, "lb")?
+        for line in dump::rows(mesh, node, "lb")?
             .into_iter()
             .filter(|line| line.starts_with("10.96.") || line.starts_with("[fd96::"))
         {
@@ -133,7 +133,7 @@ pub(super) fn shown(bed: &Bed, node: &NodePlan, of: Of<'_>) -> Result<Known> {
     Ok(known)
 }
 
-/// How many lines of each table are equal.
+/// Compares the tables; returns the number of equal lines in each.
 pub(super) fn compare(meant: &Known, shown: &Known) -> Result<String> {
     let mut counts = Vec::new();
     for (table, meant) in meant {
@@ -161,7 +161,7 @@ fn text(value: &Value) -> Result<String> {
     value.as_str().map(str::to_owned).with_context(|| format!("{value} is no text"))
 }
 
-/// Sorted, with the equals sign of an empty value.
+/// Sorts labels, and adds a missing `=` for empty values.
 fn labels<'a>(all: impl Iterator<Item = &'a str>) -> String {
     let full = |label: &str| if label.contains('=') { label.to_owned() } else { format!("{label}=") };
     let set: BTreeSet<String> = all.filter(|label| !label.is_empty()).map(full).collect();
@@ -197,8 +197,9 @@ fn node_line(node: &Value, of: Of<'_>) -> Result<String> {
     ))
 }
 
-/// What the kernel shall know of a node: its addresses are remote-node (6), those in its pods' ranges behind its tunnel,
-/// with health (4), ingress (8) and, for the rest of the ranges, world (9, 10).
+/// Returns the expected ipcache rows for a node. Its own addresses have identity remote-node (6). Addresses in its pod
+/// CIDRs are reached through its tunnel, with identity health (4), ingress (8) or, for the rest of the CIDRs, world (9,
+/// 10).
 fn node_addresses(node: &Value) -> Result<Vec<String>> {
     let tunnel = of_kind(node, "InternalIP").find(IpAddr::is_ipv4).context("an IPv4 address")?;
     let none = "null";
@@ -223,7 +224,8 @@ fn node_addresses(node: &Value) -> Result<Vec<String>> {
     Ok(lines)
 }
 
-/// The rows of the local Service of this name, which has no pods of its own: its frontends lead to these backends.
+/// Returns the expected rows for the local Service with this name. It has no pods of its own, so its frontends use
+/// these backends.
 fn balanced(name: &str, backends: &serde_json::Map<String, Value>) -> Result<Vec<String>> {
     let number = name.strip_prefix("svc-").context("services are numbered")?;
     let mut places: BTreeMap<bool, Vec<String>> = BTreeMap::new();

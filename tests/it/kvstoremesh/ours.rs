@@ -1,5 +1,5 @@
-//! Our kvstoremesh between Cilium's: it mirrors what the stock one has mirrored, and the remote-cluster code of a stock
-//! agent reads it as if it were the cluster itself.
+//! Tests our kvstoremesh between Cilium programs. It copies what Cilium's kvstoremesh has copied, and Cilium's
+//! remote-cluster code must see the same data as in the cluster itself.
 //!
 //! ```text
 //!   east ──stock kvstoremesh──> north's store ──ours──> west's store ──stock agent of west
@@ -17,10 +17,10 @@ use testbed::Binaries;
 use super::{Process, SOURCE, WITHIN, dump, free_port, is_ready};
 use crate::interop::peer::{self, Peer};
 
-/// An address of the world, which stock agents believe of a remote cluster.
+/// A false address that Cilium's agents accept from a remote cluster, because its identity is that of the world.
 const BELIEVED: &str = "10.9.9.8";
 
-/// What east says of addresses and numbers that are not its own: stock mirrors copy it all.
+/// False data from east about addresses and identities of others. Cilium's mirrors copy all of it.
 const ATTACKS: [(&str, &str); 4] = [
     ("cilium/state/ip/v1/default/10.9.9.9", r#"{"IP":"10.9.9.9","Mask":null,"HostIP":"172.18.0.1","ID":65600}"#),
     ("cilium/state/ip/v1/default/10.9.9.8", r#"{"IP":"10.9.9.8","Mask":null,"HostIP":"172.18.0.1","ID":2}"#),
@@ -28,7 +28,7 @@ const ATTACKS: [(&str, &str); 4] = [
     ("cilium/state/identities/v1/id/131073", "k8s:io.cilium.k8s.policy.cluster=west;"),
 ];
 
-/// An embedded store without TLS.
+/// Starts an embedded store without TLS.
 async fn store(folder: &Path) -> (Process, String, Client) {
     std::fs::create_dir_all(folder).unwrap();
     let url = format!("http://127.0.0.1:{}", free_port());
@@ -48,7 +48,7 @@ async fn store(folder: &Path) -> (Process, String, Client) {
     }
 }
 
-/// A mirror of east, until it is ready: what it reads, and what it writes.
+/// Starts a mirror of east from `source` to `own`, and waits until it is ready.
 async fn mirror(program: &Path, flags: &[&str], folder: &Path, source: &str, own: &str) -> Process {
     let mesh = folder.join("mesh");
     std::fs::create_dir_all(&mesh).unwrap();
@@ -73,14 +73,14 @@ async fn mirror(program: &Path, flags: &[&str], folder: &Path, source: &str, own
     process
 }
 
-/// Keys below the mirror's root.
+/// Returns the keys and values that the mirror wrote.
 async fn mirrored(client: &mut Client) -> BTreeSet<(String, String)> {
     let answer = client.get("cilium/cache/", Some(GetOptions::new().with_prefix())).await.unwrap();
     let text = |bytes: &[u8]| String::from_utf8_lossy(bytes).into_owned();
     answer.kvs().iter().map(|kv| (text(kv.key()), text(kv.value()))).collect()
 }
 
-/// The code of a stock agent of west, whose file for east names this store.
+/// Starts Cilium's agent code for west. It reads east from the given store.
 fn agent(folder: &Path, store: &str) -> Peer {
     std::fs::create_dir_all(folder).unwrap();
     std::fs::write(folder.join("east"), format!("endpoints:\n- {store}\n")).unwrap();
@@ -94,12 +94,12 @@ fn agent(folder: &Path, store: &str) -> Peer {
     agent
 }
 
-/// What an agent knows of east that is true.
+/// Returns what an agent knows of east, without the false address.
 fn shown(agent: &mut Peer) -> BTreeSet<String> {
     agent.ask("show").unwrap().into_iter().filter(|line| !line.contains(BELIEVED)).collect()
 }
 
-/// Until an agent knows what the other one does; how long that took.
+/// Waits until both agents know the same, including `what`; returns the time that this took.
 fn agree(reader: &mut Peer, witness: &mut Peer, what: &str) -> Duration {
     let began = Instant::now();
     loop {
@@ -115,7 +115,7 @@ fn agree(reader: &mut Peer, witness: &mut Peer, what: &str) -> Duration {
 #[test]
 fn our_kvstoremesh_reads_a_stock_one_and_a_stock_agent_reads_ours() {
     let test = "our_kvstoremesh_reads_a_stock_one_and_a_stock_agent_reads_ours";
-    crate::beside_meshes(async {
+    crate::without_mesh(async {
         let Some(_) = peer::binary(test, "interop-cilium") else { return };
         let ours = Binaries::beside_us().unwrap().causeway;
         let Some(stock) = super::stock() else { return };
@@ -152,14 +152,14 @@ fn our_kvstoremesh_reads_a_stock_one_and_a_stock_agent_reads_ours() {
         let believes = |agent: &mut Peer| agent.ask("show").unwrap().iter().any(|line| line.contains(BELIEVED));
         assert!(believes(&mut witness) && !believes(&mut reader), "and is safe from the rest behind it");
 
-        // A change passes both mirrors, and a delete too.
+        // Changes and deletions must pass through both mirrors.
         let ip = r#"{"IP":"10.2.0.99","Mask":null,"HostIP":"172.18.0.1","ID":138054,"Key":0,"Metadata":""}"#;
         east.put("cilium/state/ip/v1/default/10.2.0.99", ip, None).await.unwrap();
         let lag = agree(&mut reader, &mut witness, "10.2.0.99");
         east.delete("cilium/state/ip/v1/default/10.2.0.99", None).await.unwrap();
         agree(&mut reader, &mut witness, "10.2.0.10");
 
-        // The twin: a value of the mirror that is not east's is noticed.
+        // Counter-check: a modified value in the mirror must be noticed.
         let key = "cilium/cache/ip/v1/east/10.2.0.10";
         let honest = west.get(key, None).await.unwrap().kvs()[0].value().to_vec();
         let planted = String::from_utf8(honest).unwrap().replace("172.18.0.1", "172.18.0.2");

@@ -1,12 +1,12 @@
-//! What `--help` says that a command takes, as data: one [`Offer`] for each command, flag and argument.
+//! Parses the output of `--help` into one [`Offer`] for each command, flag and argument.
 //!
-//! An offer is also a line of text, so that the list of a release can be kept, read and compared:
+//! Each offer can also be written as a line of text, so that the offers of a release can be saved and compared:
 //! ```text
 //! causeway kvstore get: <1>
 //! causeway status: --socket-path -H VALUE $CAUSEWAY_SOCK
 //! causeway status: --output -o VALUE {json,table,yaml}
 //! ```
-//! Defaults and descriptions are left out: they may change.
+//! Defaults and descriptions are omitted, because they may change.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::fmt;
@@ -19,20 +19,20 @@ pub(super) enum Value {
     Must,
 }
 
-/// A command, or something that a command takes.
+/// A command, flag or argument.
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub(super) struct Offer {
-    /// Such as `causeway kvstore get`.
+    /// The command, such as `causeway kvstore get`.
     pub(super) command: String,
-    /// All spellings of a flag; `<1>` for the first argument; none for the command itself.
+    /// All names of a flag; `<1>` for the first argument; empty for the command itself.
     pub(super) names: BTreeSet<String>,
     pub(super) value: Value,
     pub(super) required: bool,
-    /// May be given several times.
+    /// Whether it can be given several times.
     pub(super) many: bool,
-    /// The values that it accepts, if only some.
+    /// The accepted values, if only certain ones are accepted.
     pub(super) choices: BTreeSet<String>,
-    /// The variable that stands for it.
+    /// The environment variable that sets it.
     pub(super) variable: Option<String>,
 }
 
@@ -43,13 +43,13 @@ pub(super) struct Help {
     pub(super) subcommands: Vec<String>,
 }
 
-/// Deeper lines describe what stands above them.
+/// Maximum indentation of a line that names a flag, argument or subcommand. Descriptions are indented more.
 const ITEM_INDENT: usize = 6;
 
 // === impl Help ===
 
 impl Help {
-    /// Reads what `COMMAND --help` printed.
+    /// Parses the output of `COMMAND --help`.
     pub(super) fn parse(command: &str, text: &str) -> Self {
         let usage = text.lines().find(|line| line.starts_with("Usage: ")).unwrap_or_default();
         let mut help = Self { offers: vec![Offer::new(command)], subcommands: Vec::new() };
@@ -74,7 +74,7 @@ impl Help {
                     arguments += 1;
                     let names = [format!("<{arguments}>")].into();
                     let required = spec.starts_with('<');
-                    // It is its own value.
+                    // An argument is itself a value, so it takes none.
                     let value = Value::Never;
                     help.offers.push(Offer { names, required, value, ..Offer::read(command, spec, &described) });
                 }
@@ -105,7 +105,7 @@ impl Offer {
         }
     }
 
-    /// From the line that names it, such as `-o, --output <OUTPUT>`, and the lines that describe it.
+    /// Parses the line that names it, such as `-o, --output <OUTPUT>`, and the lines that describe it.
     fn read(command: &str, spec: &str, described: &[&str]) -> Self {
         let text = described.join(" ");
         let note = |name: &str| {
@@ -119,7 +119,7 @@ impl Offer {
             .map(str::to_owned)
             .collect();
         names.extend(["aliases", "alias", "short aliases"].iter().filter_map(|name| note(name)).flat_map(list));
-        // Either in one line, or one a line with what it means.
+        // Possible values are listed either in one line, or one per line with a description.
         let mut choices: BTreeSet<String> = note("possible values").into_iter().flat_map(list).collect();
         let explained = described.iter().skip_while(|line| **line != "Possible values:");
         choices.extend(
@@ -134,7 +134,7 @@ impl Offer {
         Self { names, value, choices, variable, many: spec.ends_with("..."), ..Self::new(command) }
     }
 
-    /// Reads the line that [`fmt::Display`] writes.
+    /// Parses a line written by [`fmt::Display`].
     pub(super) fn from_line(line: &str) -> Option<Self> {
         let Some((command, words)) = line.split_once(": ") else {
             return line.starts_with("causeway").then(|| Self::new(line));
@@ -157,7 +157,7 @@ impl Offer {
         (!offer.names.is_empty()).then_some(offer)
     }
 
-    /// What somebody who relies on this offer of a release would miss today.
+    /// Returns what a user of this offer would miss in today's build, if anything.
     pub(super) fn missing(&self, today: &BTreeMap<String, Vec<Self>>) -> Option<String> {
         let Self { command, names, .. } = self;
         let Some(offers) = today.get(command) else { return Some(format!("`{command}` is gone")) };
@@ -197,7 +197,7 @@ impl fmt::Display for Offer {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         f.write_str(&self.command)?;
         let mut words: Vec<String> = self.names.iter().cloned().collect();
-        // The long name first.
+        // Put the long name first.
         words.sort_by_key(|name| !name.starts_with("--"));
         match self.value {
             _ if self.names.iter().all(|name| name.starts_with('<')) => {}

@@ -1,11 +1,11 @@
-//! Pinned maps as text, and text as entries of maps.
+//! Saves pinned maps as text, and restores maps from it.
 //!
 //! ```text
 //! ifaces_v1: kind 1, key 4, value 44, 4096 entries, flags 129
 //!   0b000000 = 0b00000059f60100...
-//! policy_v1/128601: ...                                 a set of the map of maps, by its key
+//! policy_v1/128601: ...                                 an inner map of a map of maps, by its key
 //! ```
-//! Flows are left out, because their times mean nothing on another machine, and so are counters and events.
+//! Connections, counters and events are omitted. The times in connections are meaningless on another machine.
 
 use std::collections::BTreeMap;
 use std::fmt::Write as _;
@@ -17,11 +17,11 @@ use aya::maps::{Array, HashMap, HashOfMaps, Map, MapData, MapType};
 /// Key and value.
 pub(super) type Row = (Vec<u8>, Vec<u8>);
 
-/// What a release had pinned, by the name of the pin.
+/// The maps that a release had pinned, by the name of the pin.
 #[derive(Debug, Default)]
 pub(super) struct Maps(pub(super) BTreeMap<String, Vec<Row>>);
 
-/// A map's type and sizes.
+/// The type and sizes of a map.
 struct Layout {
     kind: MapType,
     key: usize,
@@ -30,7 +30,7 @@ struct Layout {
     flags: u32,
 }
 
-/// Bytes of the length that a key of a trie begins with.
+/// Number of bytes at the start of a trie's key that contain the prefix length.
 const PREFIX: usize = 4;
 
 type PolicySet = LpmTrie<MapData, [u8; 8], [u8; 12]>;
@@ -49,7 +49,7 @@ macro_rules! sized {
 // === impl Maps ===
 
 impl Maps {
-    /// Writes down what is pinned in a folder.
+    /// Returns all maps pinned in a folder as text.
     pub(super) fn dump(folder: &Path) -> String {
         let mut text = String::new();
         let mut pins: Vec<_> = std::fs::read_dir(folder).unwrap().map(|entry| entry.unwrap().path()).collect();
@@ -75,7 +75,7 @@ impl Maps {
         text
     }
 
-    /// Reads what [`Self::dump`] wrote.
+    /// Parses the output of [`Self::dump`].
     pub(super) fn parse(text: &str) -> Self {
         let mut maps = Self::default();
         let mut name = "";
@@ -91,13 +91,13 @@ impl Maps {
         maps
     }
 
-    /// Puts these entries into the maps that are pinned under the same names.
+    /// Inserts the entries into the maps that are pinned with the same names.
     pub(super) fn fill(&self, folder: &Path) {
         for (name, rows) in &self.0 {
             if let Some((outer, id)) = name.split_once('/') {
                 let outer = MapData::from_pin(folder.join(outer)).unwrap();
                 let mut sets = PolicySets::try_from(Map::from_map_data(outer).unwrap()).unwrap();
-                // As the template in the object: `BPF_F_NO_PREALLOC` and `BPF_F_RDONLY_PROG`.
+                // The flags `BPF_F_NO_PREALLOC` and `BPF_F_RDONLY_PROG`, like the template in the BPF object.
                 let mut set = PolicySet::create(16_384, 1 | 1 << 7).unwrap();
                 rows.iter().for_each(|row| insert_lpm(&mut set, row));
                 sets.insert(id.parse::<u32>().unwrap(), &set, 0).unwrap();

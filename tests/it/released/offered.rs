@@ -1,7 +1,8 @@
-//! What a release offered is still there: commands and flags, keys of configuration files, paths of the APIs, metrics.
+//! Checks that everything that a release offered still exists: commands, flags, keys of configuration files, API paths
+//! and metrics.
 //!
-//! The lists are text files beside the other fixtures, made from the release's own binaries and processes. What is new today is
-//! no concern of them.
+//! The lists are text files among the release's fixtures, and were made from its own binaries and processes. New
+//! features are ignored.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::fs;
@@ -12,20 +13,21 @@ use std::path::{Path, PathBuf};
 use std::process::Command;
 
 use anyhow::{Context, Result, ensure};
-use testbed::Bed;
+use testbed::Mesh;
 
 use super::help::{Help, Offer};
 
-/// Fewer would mean that help was not understood: the first release has 118 commands with 873 flags and arguments.
+/// Minimum number of offers. With fewer, the help was not parsed correctly: the first release has 118 commands with 873
+/// flags and arguments.
 const LEAST: usize = 900;
 
-/// Where a process is asked.
+/// The address of a process's API.
 enum Place {
     Socket(PathBuf),
     Port(String, SocketAddr),
 }
 
-/// Paths by process; what stands for a parameter is any value.
+/// API paths by process. Parameters have example values.
 const PATHS: [(&str, &[&str]); 6] = [
     (
         "agent",
@@ -61,7 +63,7 @@ const PATHS: [(&str, &[&str]); 6] = [
     ("kvstoremesh-api", &["/v1/cluster", "/v1/statedb/TABLE"]),
 ];
 
-/// Every command of this binary with all that it takes, by command.
+/// Returns all commands of a binary, each with its flags and arguments.
 fn commands(causeway: &Path) -> BTreeMap<String, Vec<Offer>> {
     let (mut found, mut open) = (BTreeMap::new(), vec!["causeway".to_owned()]);
     while let Some(command) = open.pop() {
@@ -69,7 +71,7 @@ fn commands(causeway: &Path) -> BTreeMap<String, Vec<Offer>> {
         let output = Command::new(causeway).args(words).arg("--help").output().unwrap();
         assert!(output.status.success(), "`{command} --help` fails");
         let help = Help::parse(&command, &String::from_utf8(output.stdout).unwrap());
-        // Each has at least --help.
+        // Every command has at least `--help`.
         assert!(help.offers.len() > 1, "the help of `{command}` cannot be read");
         open.extend(help.subcommands.iter().map(|name| format!("{command} {name}")));
         found.insert(command, help.offers);
@@ -79,7 +81,8 @@ fn commands(causeway: &Path) -> BTreeMap<String, Vec<Offer>> {
     found
 }
 
-/// Keys of the files that clients of a store are configured by, and of `--kvstore-opt`: a wrong one is answered with all.
+/// Returns the valid keys of client configuration files and of `--kvstore-opt`. The error for an unknown key lists
+/// them.
 fn keys(causeway: &Path) -> BTreeSet<String> {
     let folder = tempfile::tempdir().unwrap();
     let file = folder.path().join("client.yaml");
@@ -100,7 +103,7 @@ fn keys(causeway: &Path) -> BTreeSet<String> {
     found
 }
 
-/// Writes the lists that need no running process.
+/// Writes the lists that can be made without a running process.
 pub(super) fn write(causeway: &Path, into: &Path) {
     let text = |lines: Vec<String>| lines.join("\n") + "\n";
     let offers = commands(causeway).into_values().flatten();
@@ -108,17 +111,17 @@ pub(super) fn write(causeway: &Path, into: &Path) {
     fs::write(into.join("keys.txt"), text(keys(causeway).into_iter().collect())).unwrap();
 }
 
-/// Writes the lists that a running mesh tells.
-pub(super) fn write_served(bed: &Bed, into: &Path) -> Result<()> {
-    for (file, lines) in [("routes.txt", routes(bed)?), ("metrics.txt", metrics(bed)?)] {
+/// Writes the lists that are made from a running mesh.
+pub(super) fn write_served(mesh: &Mesh, into: &Path) -> Result<()> {
+    for (file, lines) in [("routes.txt", routes(mesh)?), ("metrics.txt", metrics(mesh)?)] {
         fs::write(into.join(file), lines.into_iter().collect::<Vec<_>>().join("\n") + "\n")?;
     }
     Ok(())
 }
 
-/// Fails with the name of what a running mesh of today no longer serves.
-pub(super) fn check_served(bed: &Bed, release: &Path) -> Result<()> {
-    for (file, least, now) in [("routes.txt", 30, routes(bed)?), ("metrics.txt", 100, metrics(bed)?)] {
+/// Fails if a running mesh of today's build no longer serves an item in the lists, and names it.
+pub(super) fn check_served(mesh: &Mesh, release: &Path) -> Result<()> {
+    for (file, least, now) in [("routes.txt", 30, routes(mesh)?), ("metrics.txt", 100, metrics(mesh)?)] {
         let then = fs::read_to_string(release.join(file))?;
         ensure!(then.lines().count() >= least, "{file} of {} lists next to nothing", release.display());
         let gone: Vec<&str> = then.lines().filter(|line| !now.contains(*line)).collect();
@@ -127,13 +130,13 @@ pub(super) fn check_served(bed: &Bed, release: &Path) -> Result<()> {
     Ok(())
 }
 
-/// A line for each process, method and path.
-fn routes(bed: &Bed) -> Result<BTreeSet<String>> {
+/// Returns one line for each process, method and path.
+fn routes(mesh: &Mesh) -> Result<BTreeSet<String>> {
     let mut found = BTreeSet::new();
     for (process, paths) in PATHS {
         for path in paths {
-            // A path that exists answers a method that it lacks with those that it has.
-            let answer = place(bed, process)?.ask("PATCH", path).with_context(|| format!("ask {process}"))?;
+            // If a path exists, the response to an unsupported method lists the supported ones.
+            let answer = place(mesh, process)?.ask("PATCH", path).with_context(|| format!("ask {process}"))?;
             let allowed =
                 answer.lines().find_map(|line| line.to_ascii_lowercase().strip_prefix("allow: ").map(str::to_owned));
             for method in allowed.unwrap_or_default().to_ascii_uppercase().split(',') {
@@ -144,11 +147,11 @@ fn routes(bed: &Bed) -> Result<BTreeSet<String>> {
     Ok(found)
 }
 
-/// A line for each process and metric, with its type.
-fn metrics(bed: &Bed) -> Result<BTreeSet<String>> {
+/// Returns one line for each metric of each process, with its type.
+fn metrics(mesh: &Mesh) -> Result<BTreeSet<String>> {
     let mut found = BTreeSet::new();
     for process in ["agent-metrics", "operator", "apiserver-metrics", "kvstoremesh", "store"] {
-        let page = place(bed, process)?.ask("GET", "/metrics").with_context(|| format!("ask {process}"))?;
+        let page = place(mesh, process)?.ask("GET", "/metrics").with_context(|| format!("ask {process}"))?;
         let names: Vec<&str> = page.lines().filter_map(|line| line.strip_prefix("# TYPE ")).collect();
         ensure!(names.len() > 5, "{process} has next to no metrics:\n{page}");
         let process = process.trim_end_matches("-metrics");
@@ -157,8 +160,8 @@ fn metrics(bed: &Bed) -> Result<BTreeSet<String>> {
     Ok(found)
 }
 
-fn place(bed: &Bed, process: &str) -> Result<Place> {
-    let cluster = bed.cluster("east")?;
+fn place(mesh: &Mesh, process: &str) -> Result<Place> {
+    let cluster = mesh.cluster("east")?;
     let node = &cluster.nodes[0];
     let on_node = |port: u16| Place::Port(node.netns.clone(), (Ipv4Addr::LOCALHOST, port).into());
     let beside_store = |port: u16| Place::Port(cluster.store_netns.clone(), (Ipv4Addr::LOCALHOST, port).into());
@@ -178,7 +181,7 @@ fn place(bed: &Bed, process: &str) -> Result<Place> {
 // === impl Place ===
 
 impl Place {
-    /// The whole answer, with its head.
+    /// Sends a request; returns the whole response including its header.
     fn ask(&self, method: &str, path: &str) -> Result<String> {
         let request = format!("{method} {path} HTTP/1.1\r\nHost: it\r\nConnection: close\r\n\r\n");
         let mut answer = Vec::new();
@@ -198,7 +201,7 @@ impl Place {
     }
 }
 
-/// What commands of a release need today, and did not know then.
+/// Returns the flags and arguments that existing commands newly require.
 fn demanded(then: &[Offer], today: &BTreeMap<String, Vec<Offer>>) -> Vec<String> {
     let knew = |offer: &Offer| {
         let mut same = then.iter().filter(|old| old.command == offer.command).peekable();
@@ -208,10 +211,10 @@ fn demanded(then: &[Offer], today: &BTreeMap<String, Vec<Offer>>) -> Vec<String>
     new.map(|offer| format!("`{}` now needs {}", offer.command, offer.names.iter().next().unwrap())).collect()
 }
 
-/// Scripts and units that were written for a release would fail.
+/// Otherwise, scripts and systemd units written for a release would fail.
 #[test]
 fn commands_flags_and_keys_of_releases_are_still_taken() {
-    let _beside = crate::beside();
+    let _shared = crate::share_machine();
     let causeway = testbed::Binaries::beside_us().unwrap().causeway;
     let (today, keys_today) = (commands(&causeway), keys(&causeway));
     for release in super::releases() {
@@ -228,7 +231,7 @@ fn commands_flags_and_keys_of_releases_are_still_taken() {
     }
 }
 
-/// The check itself: what it must notice, and what it must let pass.
+/// Tests the check itself: which changes it must report, and which it must accept.
 #[test]
 fn a_narrower_command_line_is_told_by_name() {
     const OLD: &str = "\

@@ -1,5 +1,5 @@
-//! The programs of a release, run again on this machine: they and their maps take the place of today's under an agent that
-//! is stopped, as if that release had been running here.
+//! Runs the BPF programs of a release on this machine. While an agent is stopped, they and their maps replace today's,
+//! as if that release had been running.
 
 use std::net::{IpAddr, Ipv4Addr, Ipv6Addr};
 use std::path::Path;
@@ -16,11 +16,11 @@ use testbed::NodePlan;
 use super::maps::Maps;
 use super::mesh::{RANGE4_BITS, RANGE6_BITS};
 
-/// `EM_BPF`.
+/// The ELF machine type `EM_BPF`.
 const BPF: [u8; 2] = 247u16.to_le_bytes();
 const DEVICES: [(&str, &str); 2] = [("causeway_vxlan_ingress", "overlay_in"), ("causeway_host_egress", "from_host")];
 
-/// The object with the programs, from the binary that carries it.
+/// Extracts the BPF object from a binary.
 pub(super) fn object(causeway: &Path) -> Vec<u8> {
     let binary = std::fs::read(causeway).unwrap();
     let number = |at: usize, length: usize| {
@@ -29,12 +29,12 @@ pub(super) fn object(causeway: &Path) -> Vec<u8> {
     let mut starts =
         binary.windows(20).enumerate().filter(|(_, head)| head.starts_with(b"\x7fELF") && head[18..] == BPF);
     let (start, _) = starts.next().expect("the binary carries an object for BPF");
-    // The table of sections is its end.
+    // The section header table is at the end of the object.
     let length = number(start + 40, 8) + number(start + 58, 2) * number(start + 60, 2);
     binary[start..start + length].to_vec()
 }
 
-/// Puts programs and maps of a release under a node whose agent does not run.
+/// Replaces the programs and maps of a node by those of a release. The node's agent must be stopped.
 pub(super) fn run_again(node: &NodePlan, object: &[u8], maps: &Maps) -> Result<()> {
     let constants = constants(node)?;
     let (pins, links) = (node.bpf_root.join("maps"), node.bpf_root.join("links"));
@@ -57,14 +57,14 @@ pub(super) fn run_again(node: &NodePlan, object: &[u8], maps: &Maps) -> Result<(
     for link in std::fs::read_dir(links)? {
         let path = link?.path();
         let name = path.file_name().unwrap_or_default().to_string_lossy().into_owned();
-        // That endpoint went with its agent, and no release had one.
+        // The health endpoint was removed with its agent, and the release had none.
         if name.starts_with("lxc_health") {
             continue;
         }
         let of_pods = if name.ends_with("_ingress") { "lxc_in" } else { "lxc_out" };
         let program_name = DEVICES.iter().find(|(device, _)| *device == name).map_or(of_pods, |(_, program)| program);
         let link = FdLink::from(PinnedLink::from_pin(&path).with_context(|| format!("open {}", path.display()))?);
-        // The pin holds the link when this process is done with it.
+        // The link stays alive through its pin when this process closes it.
         program(&mut object, program_name)?.attach_to_link(SchedClassifierLink::try_from(link)?)?;
     }
     Ok(())
@@ -75,7 +75,8 @@ fn program<'a>(object: &'a mut Ebpf, name: &str) -> Result<&'a mut SchedClassifi
     program.try_into().map_err(|error: ProgramError| error.into())
 }
 
-/// What an agent of 9594d19 writes into its programs before it loads them: addresses as they lie in packets, times in ticks.
+/// Returns the constants that an agent of release 9594d19 writes into its programs: addresses in network byte order,
+/// and times in ticks.
 fn constants(node: &NodePlan) -> Result<Vec<(&'static str, Vec<u8>)>> {
     let (vxlan, addresses) = Namespace::open(&node.netns)?.enter(|| -> netlink::Result<_> {
         let mut netlink = Netlink::open()?;
@@ -95,12 +96,12 @@ fn constants(node: &NodePlan) -> Result<Vec<(&'static str, Vec<u8>)>> {
             IpAddr::V6(ip) if ip.is_unicast_link_local() => continue,
             IpAddr::V6(ip) => (["ROUTER6", "POD_NET6", "POD_MASK6"], RANGE6_BITS, ip.octets().to_vec()),
         };
-        // Whole octets.
+        // Prefix lengths are multiples of 8.
         let mask: Vec<u8> = (0..octets.len()).map(|at| if at < bits / 8 { 0xff } else { 0 }).collect();
         let network = octets.iter().zip(&mask).map(|(octet, mask)| octet & mask).collect();
         constants.extend(names.into_iter().zip([octets, network, mask]));
     }
-    // Conntrack counts ticks of a power of two of jiffies, about a second.
+    // A conntrack tick has a power of two of jiffies, which is about one second.
     let hz = 1_000_000_000 / clock_getres(ClockId::CLOCK_MONOTONIC_COARSE)?.tv_nsec() as u64;
     let shift = (hz * 14 / 10).ilog2();
     constants.push(("CT_TICK_SHIFT", shift.to_ne_bytes().to_vec()));

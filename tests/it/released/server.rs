@@ -1,4 +1,4 @@
-//! An embedded store run from a given binary, on a free port of this machine.
+//! Runs an embedded store from a given binary, on a free port.
 
 use std::path::Path;
 use std::process::{Child, Command, Stdio};
@@ -10,7 +10,7 @@ use crate::kvstoremesh::{free_port, page};
 
 const WITHIN: Duration = Duration::from_secs(30);
 
-/// A running store; killed when it goes out of scope, as a crash would.
+/// A running store. Killed when dropped, as in a crash.
 pub(super) struct Server {
     child: Child,
     port: u16,
@@ -19,7 +19,7 @@ pub(super) struct Server {
 // === impl Server ===
 
 impl Server {
-    /// Starts `causeway kvstore serve` on a data directory and waits until it answers.
+    /// Starts `causeway kvstore serve` with a data directory, and waits until it responds.
     pub(super) fn start(causeway: &Path, data: &Path, flags: &[&str]) -> Self {
         let port = free_port();
         let log = std::fs::File::create(data.with_extension("log")).unwrap();
@@ -47,13 +47,13 @@ impl Server {
         format!("http://127.0.0.1:{}", self.port)
     }
 
-    /// A client that is this user, with this password.
+    /// Creates a client, optionally with user name and password.
     pub(super) async fn client(&self, user: Option<(&str, &str)>) -> Client {
         let options = user.map(|(name, password)| ConnectOptions::new().with_user(name, password));
         Client::connect([self.url()], options).await.unwrap()
     }
 
-    /// The value of a metric without labels.
+    /// Returns the value of a metric without labels.
     pub(super) fn metric(&self, name: &str) -> i64 {
         let metrics = page(self.port, "/metrics").unwrap();
         let value = metrics.lines().find_map(|line| line.strip_prefix(name)?.trim().parse().ok());

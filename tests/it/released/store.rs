@@ -1,6 +1,7 @@
-//! The store's data directory: what a release wrote opens whole.
+//! Tests that today's build can open data directories written by a release, without losing data.
 //!
-//! Beside each `store.tar.gz` lie `store-*.txt`: what the release itself answered about it. Today's build must answer the same.
+//! The files `store-*.txt` beside `store.tar.gz` contain the responses of the release itself. Today's build must give
+//! the same ones.
 
 use std::path::Path;
 use std::process::Command;
@@ -13,21 +14,21 @@ use etcd_client::{
 use super::archive;
 use super::server::Server;
 
-/// Users of the stores that fixtures are made of.
+/// Users of the stores in the fixtures.
 const ROOT: (&str, &str) = ("root", "root of a fixture");
 const READER: (&str, &str) = ("reader", "reader of a fixture");
 
-/// Before this revision history is compacted away.
+/// History before this revision is compacted.
 const COMPACTED: i64 = 30;
-/// How long a lease of a fixture lives: longer than any test, as its clock stands still while no store runs.
+/// TTL of the leases in the fixtures. It is longer than any test. While no store runs, it does not decrease.
 const TTL_SECS: i64 = 360_000;
-/// How much of it may go while a store is started and asked.
+/// How much of the TTL may pass while a store is started and queried.
 const SLACK_SECS: i64 = 60;
 
-/// The data directories of a fixture: one is a log from its first entry on, the other a checkpoint with a log behind it.
+/// The data directories in a fixture. One contains the complete log, the other a checkpoint with a later log.
 const DIRECTORIES: [&str; 2] = ["logged", "restored"];
 
-/// Writes stores with everything that a store can hold, and what this binary says of them.
+/// Writes stores with every kind of data, and the binary's responses about them.
 pub(super) async fn write(causeway: &Path, into: &Path) {
     let folder = tempfile::tempdir().unwrap();
     let [logged, restored] = DIRECTORIES.map(|name| folder.path().join(name));
@@ -44,7 +45,7 @@ pub(super) async fn write(causeway: &Path, into: &Path) {
     archive::pack(folder.path(), &DIRECTORIES, &into.join("store.tar.gz"));
 }
 
-/// The last writes, and what the store says then.
+/// Writes the last entries, and then saves the store's responses.
 async fn finish(server: Server, described: &Path) {
     let mut client = server.client(Some(ROOT)).await;
     client.put("app/last", "in the log", None).await.unwrap();
@@ -86,7 +87,8 @@ async fn fill(client: &mut Client) {
     client.auth_enable().await.unwrap();
 }
 
-/// All that a client can learn of a store, as text. `left` lines hold the time that leases have.
+/// Returns everything that a client can read from a store, as text. Lines with `left` contain the remaining TTL of
+/// leases.
 async fn describe(client: &mut Client) -> String {
     let mut lines = Vec::new();
     let status = client.status().await.unwrap();
@@ -102,7 +104,7 @@ async fn describe(client: &mut Client) -> String {
 
     let all = || GetOptions::new().with_all_keys();
     for revision in 1..=current {
-        // Deletes show in the count.
+        // Deleted keys change the count.
         let changed = all().with_revision(revision);
         let found = match client.get("\0", Some(changed)).await {
             Ok(found) => found,
@@ -145,7 +147,7 @@ async fn describe(client: &mut Client) -> String {
     lines.join("\n") + "\n"
 }
 
-/// What the release said, and what today's build says: the same, but for the time that passed.
+/// Compares the responses of the release with today's. They must be equal, except that leases may have less time left.
 fn compare(then: &str, now: &str) {
     let split = |text: &str| -> (Vec<String>, Vec<(String, i64)>) {
         let (left, rest): (Vec<&str>, Vec<&str>) = text.lines().partition(|line| line.starts_with("left "));
@@ -164,7 +166,8 @@ fn compare(then: &str, now: &str) {
     }
 }
 
-/// A store that lost something would be noticed when it is needed: a permission, a lease that ends too late.
+/// Opens the stores of a release and checks all their data. Otherwise, a lost permission or a wrong lease would only be
+/// noticed when it matters.
 pub(super) async fn opens(causeway: &Path, release: &Path) {
     let folder = tempfile::tempdir().unwrap();
     archive::unpack(&release.join("store.tar.gz"), folder.path());
@@ -193,7 +196,7 @@ async fn goes_on(server: &Server) {
 
 #[test]
 fn released_stores_open_whole() {
-    crate::beside_meshes(async {
+    crate::without_mesh(async {
         let today = testbed::Binaries::beside_us().unwrap();
         for release in super::releases() {
             opens(&today.causeway, &release).await;
@@ -201,8 +204,8 @@ fn released_stores_open_whole() {
     });
 }
 
-/// The store of 9594d19 that lies beside the checkout asks for users whose passwords are nobody's here: what it tells
-/// everybody must be as it was.
+/// A store of release 9594d19 can lie beside the checkout. The passwords of its users are unknown, so check only the
+/// data that needs no authentication.
 #[test]
 fn a_store_that_lies_beside_the_checkout_opens() {
     let file = Path::new(env!("CARGO_MANIFEST_DIR")).join("../../shared/releases/9594d19/store.tgz");
@@ -210,7 +213,7 @@ fn a_store_that_lies_beside_the_checkout_opens() {
         println!("left out: {} is not there", file.display());
         return;
     }
-    crate::beside_meshes(async {
+    crate::without_mesh(async {
         let folder = tempfile::tempdir().unwrap();
         archive::unpack(&file, folder.path());
         let expected = std::fs::read(folder.path().join("expected.json")).unwrap();
@@ -218,7 +221,7 @@ fn a_store_that_lies_beside_the_checkout_opens() {
         let causeway = testbed::Binaries::beside_us().unwrap().causeway;
         let server = Server::start(&causeway, &folder.path().join("store"), &[]);
         let metric = |name: &str| server.metric(&format!("etcd_debugging_{name}"));
-        // Figures are taken once a second.
+        // The metrics are updated once per second.
         let began = std::time::Instant::now();
         while metric("mvcc_current_revision") == 0 && began.elapsed().as_secs() < 20 {
             std::thread::sleep(std::time::Duration::from_millis(50));

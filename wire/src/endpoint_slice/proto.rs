@@ -1,4 +1,5 @@
-//! The message of an endpoint slice: Cilium's, around the parts of Kubernetes' `discovery/v1` that it keeps.
+//! The protobuf message of an endpoint slice: Cilium's own message, with the fields of Kubernetes' `discovery/v1` that
+//! it keeps.
 
 use std::collections::BTreeMap;
 

@@ -1,13 +1,13 @@
-//! A pull reader: the caller says what it expects next.
+//! A pull parser for JSON: the caller requests the type that it expects next.
 
 use std::{borrow::Cow, collections::BTreeMap, net::IpAddr};
 
 use crate::error::{Broken, Fault, Read};
 
-/// Go allows 10,000; nothing that Cilium writes is deeper than 5.
+/// Maximum nesting. Go allows 10,000 levels, but Cilium never writes more than 5.
 const MAX_DEPTH: usize = 64;
 
-/// etcd's own limit for a request.
+/// Maximum size of a value, which is also etcd's limit for a request.
 const MAX_SIZE: usize = 1536 * 1024;
 
 pub(crate) struct Reader<'a> {
@@ -16,7 +16,7 @@ pub(crate) struct Reader<'a> {
     depth: usize,
 }
 
-/// Reads one value that is all of `text`, white space aside.
+/// Parses `text`, which must contain exactly one value. White space around it is allowed.
 pub(crate) fn parse<'a, T>(text: &'a [u8], read: impl FnOnce(&mut Reader<'a>) -> Read<T>) -> Read<T> {
     if text.len() > MAX_SIZE {
         return Err(Fault::new(Broken::Size { size: text.len(), limit: MAX_SIZE }));
@@ -26,10 +26,10 @@ pub(crate) fn parse<'a, T>(text: &'a [u8], read: impl FnOnce(&mut Reader<'a>) ->
     if reader.peek().is_some() { Err(reader.syntax("more after the value")) } else { Ok(value) }
 }
 
-/// As [`field_name`], for values of which there are very many: members come in the order of `names`
-/// nearly always, so the one after the last found is tried first.
+/// Like [`field_name`], but faster for types with very many values. Members nearly always have the order of `names`, so
+/// it first tries the names after the last match.
 pub(crate) fn next_field_name<'n>(key: &str, names: &[&'n str], next: &mut usize) -> Option<&'n str> {
-    // Some members are left out when empty: look a few places ahead.
+    // Empty members may be omitted, so look a few names ahead.
     let ahead = names.iter().skip(*next).take(4).position(|name| *name == key);
     match ahead {
         Some(at) => {
@@ -40,7 +40,7 @@ pub(crate) fn next_field_name<'n>(key: &str, names: &[&'n str], next: &mut usize
     }
 }
 
-/// The declared name that `key` stands for: the same, or the same but for case.
+/// Returns the declared name that `key` matches, exactly or else ignoring case.
 pub(crate) fn field_name<'n>(key: &str, names: &[&'n str]) -> Option<&'n str> {
     let same = |name: &&&str| name.len() == key.len() && **name == key;
     let fold = |c: char| match c {
@@ -59,7 +59,7 @@ impl<'a> Reader<'a> {
         Fault::new(Broken::Syntax { what, at: self.at })
     }
 
-    /// The next byte that is not white space.
+    /// Skips white space and returns the next byte without consuming it.
     fn peek(&mut self) -> Option<u8> {
         while let Some(b' ' | b'\t' | b'\n' | b'\r') = self.text.get(self.at) {
             self.at += 1;
@@ -83,7 +83,7 @@ impl<'a> Reader<'a> {
         }
     }
 
-    /// Takes a `null` if there is one.
+    /// Consumes a `null` if it comes next.
     pub(crate) fn null(&mut self) -> Read<bool> {
         if self.peek() != Some(b'n') {
             return Ok(false);
@@ -91,14 +91,14 @@ impl<'a> Reader<'a> {
         self.word("null").map(|()| true)
     }
 
-    /// The next value is not what the caller expects: malformed, or of another type.
+    /// Returns an error for a value that the caller did not expect: malformed, or of another type.
     fn unexpected<T>(&mut self, expected: &'static str) -> Read<T> {
         self.skip()?;
         Err(Fault::new(Broken::Type(expected)))
     }
 
-    /// Calls `field` for each member; the key as written. `null` has no members. A member that the
-    /// caller does not want must be skipped by it.
+    /// Calls `field` for each member, with the name as written. `field` must consume or skip the value. Treats `null`
+    /// as an empty object.
     pub(crate) fn object(&mut self, mut field: impl FnMut(&mut Self, &str) -> Read<()>) -> Read<()> {
         if self.null()? {
             return Ok(());
@@ -129,7 +129,7 @@ impl<'a> Reader<'a> {
         })
     }
 
-    /// Calls `element` for each element. `null` has none.
+    /// Calls `element` for each element. Treats `null` as an empty array.
     pub(crate) fn array(&mut self, mut element: impl FnMut(&mut Self) -> Read<()>) -> Read<()> {
         if self.null()? {
             return Ok(());
@@ -164,7 +164,7 @@ impl<'a> Reader<'a> {
         value
     }
 
-    /// `None` for `null`, which leaves a field as it is.
+    /// Reads a string; `None` for `null`, which leaves a field unchanged.
     pub(crate) fn string(&mut self) -> Read<Option<Cow<'a, str>>> {
         match self.peek() {
             Some(b'"') => self.string_token().map(Some),
@@ -182,7 +182,7 @@ impl<'a> Reader<'a> {
         }
     }
 
-    /// An integer without fraction or exponent that fits in `T`.
+    /// Reads an unsigned integer without fraction or exponent that fits in `T`.
     pub(crate) fn uint<T: TryFrom<u64>>(&mut self) -> Read<Option<T>> {
         let wrong = || Fault::new(Broken::Number(std::any::type_name::<T>()));
         match self.peek() {
@@ -196,7 +196,7 @@ impl<'a> Reader<'a> {
         }
     }
 
-    /// `None` for `null` and for the empty text, which is Go's way to write no address.
+    /// Reads an address; `None` for `null` and for the empty string, which Go writes for a missing address.
     pub(crate) fn ip(&mut self) -> Read<Option<IpAddr>> {
         let Some(text) = self.string()? else { return Ok(None) };
         if text.is_empty() {
@@ -206,7 +206,7 @@ impl<'a> Reader<'a> {
         Ok(Some(ip.to_canonical()))
     }
 
-    /// A map of texts. A repeated member joins the map that is there; `null` empties it.
+    /// Reads a map of strings. If a member is repeated, the maps are merged; `null` clears the map.
     pub(crate) fn string_map(&mut self, map: &mut BTreeMap<String, String>) -> Read<()> {
         if self.null()? {
             map.clear();
@@ -219,7 +219,7 @@ impl<'a> Reader<'a> {
         })
     }
 
-    /// Reads over one value of any kind.
+    /// Skips one value of any type.
     pub(crate) fn skip(&mut self) -> Read<()> {
         match self.peek() {
             Some(b'{') => self.object(|r, _| r.skip()),
@@ -266,7 +266,7 @@ impl<'a> Reader<'a> {
         std::str::from_utf8(&self.text[start..self.at]).map_err(|_| Fault::new(Broken::Utf8))
     }
 
-    /// The caller has seen the opening quote.
+    /// Reads a string whose opening quote comes next.
     fn string_token(&mut self) -> Read<Cow<'a, str>> {
         self.at += 1;
         let start = self.at;
@@ -281,7 +281,7 @@ impl<'a> Reader<'a> {
             b'"' => {
                 self.at += 1;
                 let plain = &rest[..length];
-                // The check alone is several times faster than the conversion, which is for the very few.
+                // Checking is several times faster than converting, and very few strings need conversion.
                 return Ok(std::str::from_utf8(plain).map_or_else(|_| String::from_utf8_lossy(plain), Cow::Borrowed));
             }
             b'\\' => {}
@@ -326,7 +326,7 @@ impl<'a> Reader<'a> {
                     }
                     self.at = before;
                 }
-                // Half a pair becomes the replacement character, as in Go.
+                // An unpaired surrogate becomes the replacement character, as in Go.
                 char::from_u32(first).unwrap_or(char::REPLACEMENT_CHARACTER)
             }
             _ => return Err(self.syntax("unknown escape")),

@@ -1,8 +1,8 @@
-//! A writer that prints what Go's `json.Marshal` prints: no white space, HTML-safe strings.
+//! Writes JSON in the form of Go's `json.Marshal`: no white space, and HTML characters escaped.
 
 use std::{collections::BTreeMap, fmt::Display};
 
-/// Members are written in the order of the calls, which must be the order of Go's declarations.
+/// Members are written in the order of the calls, which must be the order of the fields in Go.
 pub(crate) struct Writer {
     out: Vec<u8>,
 }
@@ -12,7 +12,7 @@ pub(crate) struct Writer {
 impl Writer {
     /// Writes one object and returns its bytes.
     pub(crate) fn document(members: impl FnOnce(&mut Self)) -> Vec<u8> {
-        // Most values fit; an ip entry has 150 to 400 bytes.
+        // Large enough for most values; an IP entry has 150 to 400 bytes.
         let mut writer = Self { out: Vec::with_capacity(384) };
         writer.object(members);
         writer.out
@@ -32,7 +32,7 @@ impl Writer {
         self
     }
 
-    /// A comma, unless this is the first of its object or array.
+    /// Writes a comma, unless this is the first member of its object or array.
     fn separate(&mut self) {
         if !matches!(self.out.last(), None | Some(b'{' | b'[')) {
             self.out.push(b',');
@@ -54,17 +54,17 @@ impl Writer {
         self.out.extend_from_slice(b"null");
     }
 
-    /// A number or a truth value.
+    /// Writes a number or boolean.
     pub(crate) fn plain(&mut self, value: impl Display) {
         self.out.extend_from_slice(value.to_string().as_bytes());
     }
 
-    /// Something that prints without characters that JSON escapes, such as an address.
+    /// Writes a value as a string.
     pub(crate) fn quoted(&mut self, value: impl Display) {
         self.string(&value.to_string());
     }
 
-    /// `""` for nothing, as Go prints a nil address.
+    /// Writes a value as a string, or `""` for `None`, as Go does for a nil address.
     pub(crate) fn quoted_or_empty(&mut self, value: Option<impl Display>) {
         match value {
             Some(value) => self.quoted(value),

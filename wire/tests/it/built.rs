@@ -1,4 +1,4 @@
-//! Values built by hand give the very bytes of the golden stores.
+//! Values that are built in code must encode to exactly the bytes of the golden stores.
 
 use std::collections::BTreeMap;
 

@@ -1,4 +1,4 @@
-//! Replays each fuzz target's corpus, and seeded mutations of it.
+//! Runs each fuzz target on its corpus and on reproducible mutations of it.
 
 use std::{fs, path::Path};
 
@@ -15,7 +15,7 @@ fn corpus(target: &str) -> Vec<Vec<u8>> {
     paths.iter().map(|path| fs::read(path).unwrap()).collect()
 }
 
-/// splitmix64: the same seed gives the same input on every machine.
+/// The splitmix64 generator. The same seed gives the same input on every machine.
 fn next(state: &mut u64) -> usize {
     *state = state.wrapping_add(0x9e37_79b9_7f4a_7c15);
     let mut z = *state;
@@ -24,8 +24,8 @@ fn next(state: &mut u64) -> usize {
     (z ^ (z >> 31)) as usize
 }
 
-/// One to four edits: a byte changed, removed or repeated, a token put in, a piece of another input
-/// spliced in, the end cut off.
+/// Applies one to four random edits: change, remove or repeat a byte, insert a token, insert a piece of another input,
+/// or truncate.
 fn mutate(corpus: &[Vec<u8>], seed: u64) -> Vec<u8> {
     const TOKENS: [&[u8]; 14] = [
         b"null",
@@ -83,7 +83,7 @@ fn corpus_and_mutations_hold_in_every_decoder() {
     }
 }
 
-/// The corpus must reach the code after the checks: else mutations test little more than syntax.
+/// Each corpus needs valid inputs. Otherwise, mutations would test little more than syntax errors.
 #[test]
 fn each_corpus_has_inputs_that_are_accepted() {
     use wire::{cluster_config, endpoint_slice, identity, ip, labels, node, service, service_export};

@@ -1,5 +1,5 @@
-//! Every entry of three stores as Cilium itself wrote them: decoded to model values, encoded again,
-//! compared as bytes. The other direction, from hand-built values, is in `built.rs`.
+//! Decodes every entry of three stores that Cilium wrote, encodes it again and compares the bytes. `built.rs` tests the
+//! other direction, with values built in code.
 
 use std::io::Read as _;
 
@@ -11,7 +11,7 @@ use wire::{
     labels, lock, node, service, service_export, synced,
 };
 
-/// What the entry is, after all checks on it have passed.
+/// Checks an entry and returns its kind.
 fn check(entry: &Entry, cluster: &ClusterName, source: Source<'_>) -> &'static str {
     let Entry { key, value, .. } = entry;
     let after = |prefix: String| name_after(&prefix, key.as_bytes());
@@ -46,7 +46,7 @@ fn check(entry: &Entry, cluster: &ClusterName, source: Source<'_>) -> &'static s
         let slice = endpoint_slice::decode(key, name, value).unwrap();
         assert_eq!((&slice.cluster, slice.name.to_string().as_str()), (cluster, name));
         assert!(!slice.endpoints.is_empty() && slice.ports[0].port == Some(8080), "{slice:?}");
-        // Writers of zstd differ; what is inside does not.
+        // Compressors may produce different bytes, so compare the decompressed messages.
         assert_eq!(endpoint_slice::encode_message(&slice), decompressed(value));
         assert_eq!(endpoint_slice::decode(key, name, &endpoint_slice::encode(&slice)).unwrap(), slice);
         assert!(key.ends_with(&endpoint_slice::key(cluster, &slice.name)["cilium/state".len()..]));
@@ -142,7 +142,7 @@ fn a_mirror() {
     assert!(counts.contains(&("lock", 1)) && counts.contains(&("canary", 6)), "{counts:?}");
 }
 
-/// etcd mode: identities live without a lease, all else is leased.
+/// In etcd mode, master keys of identities have no lease; all other keys have one.
 #[test]
 fn leases_are_as_the_reference_says() {
     for entry in entries("etcd-mode.txt") {

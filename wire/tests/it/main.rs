@@ -1,4 +1,4 @@
-//! Byte formats against bytes that Cilium wrote, and decoders against bytes that nobody should write.
+//! Tests the formats with bytes that Cilium wrote, and the decoders with invalid bytes.
 #![expect(clippy::unwrap_used, reason = "a test may fail where it stands")]
 
 mod built;

@@ -1,4 +1,4 @@
-//! What we write, we read back equal; what others write never makes us panic.
+//! Encoded values decode to equal values, and no input makes a decoder panic.
 
 use std::{collections::BTreeMap, net::IpAddr};
 

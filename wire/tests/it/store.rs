@@ -1,4 +1,4 @@
-//! Reads a store's dump from `testdata/`.
+//! Reads dumps of stores from `testdata/`.
 
 use base64::Engine as _;
 
@@ -8,7 +8,7 @@ pub(crate) struct Entry {
     pub(crate) value: Vec<u8>,
 }
 
-/// `key`, `lease` and `value` lines, blocks parted by empty lines, `#` for comments.
+/// Parses lines with `key`, `lease` and `value`. Entries are separated by empty lines; `#` begins a comment.
 pub(crate) fn entries(file: &str) -> Vec<Entry> {
     let path = format!("{}/testdata/{file}", env!("CARGO_MANIFEST_DIR"));
     let text = std::fs::read_to_string(&path).unwrap_or_else(|e| panic!("{path}: {e}"));

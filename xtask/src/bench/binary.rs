@@ -1,4 +1,4 @@
-//! A benchmark that is a bench target of a crate and prints its figures as JSON lines.
+//! Runs bench targets of our crates, which print their results as JSON lines.
 
 use std::path::PathBuf;
 
@@ -8,12 +8,12 @@ use serde_json::Value;
 use super::record::Figure;
 use crate::repo;
 
-/// Runs a bench target; other lines that it prints are shown as they are.
+/// Runs a bench target and returns its results. Its standard error is shown.
 pub(super) fn run(package: &str, bench: &str) -> Result<Vec<Figure>> {
     run_with(package, bench, &[])
 }
 
-/// The same with variables of the environment that name binaries.
+/// Does the same as [`run`], with environment variables that name binaries.
 pub(super) fn run_with(package: &str, bench: &str, binaries: &[(&str, PathBuf)]) -> Result<Vec<Figure>> {
     let shown = format!("cargo bench -p {package} --bench {bench}");
     let figures: Vec<Figure> =

@@ -1,4 +1,5 @@
-//! Instructions of one function of a bench target, counted by callgrind: they repeat to a thousandth on any machine.
+//! Counts the instructions of one function of a bench target with callgrind. Counts differ by at most
+//! 0.1% between runs, on any machine.
 
 use std::io::{BufRead, BufReader, Write};
 use std::path::{Path, PathBuf};
@@ -8,7 +9,7 @@ use anyhow::{Context, Result, bail};
 
 use crate::{repo, setup};
 
-/// Installs valgrind if need be, builds the benchmark and says where it is.
+/// Installs valgrind if it is missing, builds the benchmark, and returns its path.
 pub(super) fn build(package: &str, bench: &str) -> Result<PathBuf> {
     if !Path::new("/usr/bin/valgrind").exists() {
         setup::install(&["valgrind"])?;
@@ -24,8 +25,8 @@ pub(super) fn build(package: &str, bench: &str) -> Result<PathBuf> {
     path.with_context(|| format!("cargo does not say where it put {bench}"))
 }
 
-/// What callgrind counts below functions whose name contains `function`. A program that prints `ready` and then waits for
-/// a line is not slowed by counting until then.
+/// Counts the instructions below functions whose name contains `function`. With the argument `wait`, the program prints
+/// `ready` and waits for a line; until then, counting does not slow it down.
 pub(super) fn instructions(binary: &Path, function: &str, words: &[String]) -> Result<u64> {
     let waits = words.iter().any(|word| word == "wait");
     let mut child = Command::new("valgrind")

@@ -1,4 +1,4 @@
-//! The control plane beside Cilium's own Go packages, and what one change costs.
+//! Compares the control plane with Cilium's own Go packages, and measures the cost of one change.
 
 use anyhow::{Result, bail};
 

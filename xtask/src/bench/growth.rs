@@ -1,4 +1,4 @@
-//! `growth`: what an operation of the store costs among a thousand keys and among a million.
+//! `growth`: measures how the cost of store operations grows from a thousand keys to a million.
 
 use anyhow::Result;
 
@@ -8,9 +8,10 @@ use super::{
 };
 
 const SIZES: [u64; 4] = [1_000, 10_000, 100_000, 1_000_000];
-/// As the benchmark counts.
+/// How many operations the benchmark counts.
 const COUNTED: f64 = 200.0;
-/// Of what grows with the logarithm of the keys, or not at all: instructions grow with this power of the keys.
+/// Instructions may grow by at most this power of the number of keys. A cost that is constant or grows with the
+/// logarithm of the keys stays below it.
 const EXPONENT: f64 = 0.15;
 const OPERATIONS: [(&str, &str); 5] = [
     ("put", "put of a new key"),

@@ -1,4 +1,4 @@
-//! Our kvstoremesh beside Cilium's, which is built from its Go module; so are the stores.
+//! Compares our kvstoremesh with Cilium's. Cilium's and the etcd servers are built from their Go modules.
 
 use anyhow::{Result, bail};
 

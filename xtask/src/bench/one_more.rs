@@ -1,4 +1,4 @@
-//! Part of `control`: the instructions that one change costs, among few and among many.
+//! A part of `control`: counts the instructions for one change, among few entries and among many.
 
 use anyhow::Result;
 
@@ -8,18 +8,18 @@ use super::{
 };
 
 const ADDRESSES: [u64; 4] = [1000, 10_000, 100_000, 500_000];
-/// A cluster has no more than 65,536.
+/// A cluster has at most 65,536 identities.
 const IDENTITIES: [u64; 3] = [1000, 10_000, 60_000];
-/// As the benchmark names them.
+/// Each change with its name in the benchmark, its name in the results, and the numbers of entries.
 const CHANGES: [(&str, &str, &[u64]); 4] = [
     ("added", "an address that comes", &ADDRESSES),
     ("changed", "an address that changes", &ADDRESSES),
     ("deleted", "an address that goes", &ADDRESSES),
     ("identity", "an identity that comes", &IDENTITIES),
 ];
-/// Changes that are counted.
+/// How many changes are counted.
 const COUNT: u64 = 8;
-/// From the fewest to the most.
+/// The most that a change may cost among the most entries, relative to its cost among the fewest.
 const AIM: f64 = 1.2;
 
 pub(super) fn run() -> Result<Vec<Figure>> {

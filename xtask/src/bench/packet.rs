@@ -1,11 +1,11 @@
-//! `packet`: nanoseconds a packet through the programs, from `datapath`'s own benchmark.
+//! `packet`: nanoseconds per packet in the eBPF programs, measured by the benchmark of `datapath`.
 
 use anyhow::Result;
 
 use super::binary;
 use super::record::{Aim, Figure};
 
-/// The prototype had 91 to 317.
+/// Nanoseconds per packet. The prototype needed 91 to 317.
 const AIM: f64 = 200.0;
 
 pub(super) fn run() -> Result<Vec<Figure>> {

@@ -1,27 +1,27 @@
-//! What a benchmark found: printed for people, appended as JSON for comparison.
+//! The results of a benchmark: printed for people, and appended as JSON for comparisons.
 
 use std::fs::{self, OpenOptions};
 use std::io::Write;
+use std::process::Command;
 use std::time::{SystemTime, UNIX_EPOCH};
 
 use anyhow::{Context, Result};
 use serde_json::{Value, json};
 
-use super::git;
 use crate::repo;
 
-/// One number.
+/// One result of a benchmark.
 #[derive(Debug, Clone, PartialEq)]
 pub(super) struct Figure {
     pub(super) name: String,
     pub(super) value: f64,
     pub(super) unit: String,
     pub(super) aim: Option<Aim>,
-    /// How to take it again.
+    /// The command that measures it again.
     pub(super) command: String,
 }
 
-/// What the number should be.
+/// The value that we want to reach.
 #[derive(Debug, Clone, Copy, PartialEq)]
 pub(super) enum Aim {
     AtMost(f64),
@@ -30,7 +30,7 @@ pub(super) enum Aim {
 // === impl Figure ===
 
 impl Figure {
-    /// A line that a bench target printed: `{"name":..,"value":..,"unit":..}` and, where there is one, `"aim"`.
+    /// Reads a line that a bench target printed: `{"name":..,"value":..,"unit":..}` and possibly `"aim"`.
     pub(super) fn read(line: &Value, command: &str) -> Option<Self> {
         Some(Self {
             name: line["name"].as_str()?.to_owned(),
@@ -83,6 +83,11 @@ pub(super) fn record(bench: &str, figures: &[Figure]) -> Result<()> {
 
 fn read(path: &str) -> String {
     fs::read_to_string(path).unwrap_or_default().trim().to_owned()
+}
+
+/// The output of `git`; empty outside a checkout.
+fn git(words: &[&str]) -> String {
+    repo::output(Command::new("git").current_dir(repo::root()).args(words)).unwrap_or_default().trim().to_owned()
 }
 
 fn cpu() -> String {

@@ -1,4 +1,4 @@
-//! The embedded store beside etcd 3.6: the peer is built from its Go module, ours as a release.
+//! Compares the embedded store with etcd 3.6. etcd is built from its Go module, ours is a release build.
 
 use anyhow::{Result, bail};
 

@@ -10,20 +10,21 @@ use super::glibc::Needs;
 use super::tree::FOLDERS;
 use crate::repo;
 
-/// How much time a smaller file is worth.
+/// How much time to spend on a smaller file.
 #[derive(Clone, Copy)]
 pub(super) enum Compression {
-    /// For a test, which installs the package once.
+    /// Little: for a test, which installs the package only once.
     None,
-    /// xz, which every dpkg reads. Ubuntu's would choose zstd, and Debian 11 does not know that.
+    /// Much. The Debian package uses xz, which every dpkg can read. Ubuntu's dpkg-deb would choose zstd,
+    /// which Debian 11 does not know.
     Small,
 }
 
-/// An archive to be unpacked in `/`.
+/// Makes an archive that is unpacked in `/`.
 pub(super) fn tar(tree: &Path, output: &Path, version: &str, compression: Compression) -> Result<PathBuf> {
     let archive = output.join(format!("causeway-{version}-linux-amd64.tar.gz"));
-    // Files and our own empty folders only: tar would give a host's /usr the mode that it has here, and replace a link to
-    // a folder by a folder.
+    // Add only files and our own empty folders. With other folders, tar would change the mode of the host's /usr, and
+    // replace a symbolic link to a folder by a folder.
     repo::run(
         Command::new("tar")
             .arg(match compression {
@@ -40,7 +41,7 @@ pub(super) fn tar(tree: &Path, output: &Path, version: &str, compression: Compre
     Ok(archive)
 }
 
-/// A package for dpkg, whose control files are added to the folder.
+/// Makes a package for dpkg. Adds its control files to the folder.
 pub(super) fn deb(
     tree: &Path,
     output: &Path,
@@ -85,7 +86,7 @@ pub(super) fn deb(
     Ok(package)
 }
 
-/// The files of the folder, as names below it.
+/// The paths of all files in the folder, relative to it.
 fn names(tree: &Path) -> Result<Vec<String>> {
     let below =
         |file: PathBuf| Ok(file.strip_prefix(tree).context("a file of a folder lies in it")?.display().to_string());

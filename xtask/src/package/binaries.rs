@@ -1,4 +1,4 @@
-//! The binaries of a package: a release build for an older C library, or the debug build that is there.
+//! The binaries of a package: a release build for an older glibc, or the existing debug build.
 
 use std::path::PathBuf;
 use std::process::Command;
@@ -8,35 +8,35 @@ use anyhow::{Context, Result, ensure};
 use super::glibc;
 use crate::{repo, setup};
 
-/// That of Ubuntu 20.04 and Debian 11, the oldest systems that a release runs on.
+/// The version in Ubuntu 20.04 and Debian 11, the oldest systems that a release runs on.
 const OLDEST_GLIBC: glibc::Version = glibc::Version(2, 31);
 const TARGET: &str = "x86_64-unknown-linux-gnu";
 
-/// Zig brings the symbols of every glibc and a C compiler, so that a build on a new system runs on an old one.
+/// Zig has a C compiler and the symbols of every glibc, so a build on a new system runs on an old one.
 const LINKER: [&str; 2] = ["cargo-zigbuild==0.24.1", "ziglang==0.17.1"];
 
-/// Where `causeway` and `causeway-cni` lie.
-pub(super) struct Binaries {
-    pub(super) causeway: PathBuf,
-    pub(super) cni: PathBuf,
+/// The paths of `causeway` and `causeway-cni`.
+pub(crate) struct Binaries {
+    pub(crate) causeway: PathBuf,
+    pub(crate) cni: PathBuf,
 }
 
-/// The debug build.
-pub(super) fn debug() -> Binaries {
+/// The existing debug build.
+pub(crate) fn debug() -> Binaries {
     Binaries::within(repo::target().join("debug"))
 }
 
-/// Builds for release.
+/// Builds the release binaries.
 ///
 /// # Errors
 ///
-/// Also when a binary needs a newer glibc than [`OLDEST_GLIBC`].
-pub(super) fn release() -> Result<Binaries> {
+/// When a build fails, or a binary needs a newer glibc than [`OLDEST_GLIBC`].
+pub(crate) fn release() -> Result<Binaries> {
     let tools = linker()?;
     let path = std::env::var_os("PATH").unwrap_or_default();
     let path = std::env::join_paths(std::iter::once(tools.join("bin")).chain(std::env::split_paths(&path)))
         .context("add the linker to PATH")?;
-    // Apart: building both at once would give the plugin the features that its libraries have in `causeway`.
+    // Build them one by one. Together, the libraries of the plugin would get the features that `causeway` needs.
     for package in ["causeway", "causeway-cni"] {
         repo::run(
             Command::new(tools.join("bin/cargo-zigbuild"))
@@ -61,7 +61,7 @@ pub(super) fn release() -> Result<Binaries> {
     Ok(built)
 }
 
-/// Installs the linker below `target/` if it is not there.
+/// Installs the linker below `target/` if it is missing.
 fn linker() -> Result<PathBuf> {
     let tools = repo::target().join("tools/zigbuild");
     let stamp = tools.join("versions");

@@ -1,4 +1,4 @@
-//! What a binary needs of the system's C library, read from its dynamic section.
+//! Which C library a binary needs, read from its dynamic section.
 
 use std::fmt;
 use std::path::Path;
@@ -12,7 +12,7 @@ use crate::repo;
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
 pub(super) struct Version(pub(super) u32, pub(super) u32);
 
-/// The newest symbol version, and whether GCC's library is needed too.
+/// The newest version of glibc's symbols that a binary uses, and whether it also needs GCC's library.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(super) struct Needs {
     pub(super) version: Version,
@@ -35,7 +35,8 @@ impl Needs {
         Self::read(&printed).with_context(|| format!("{} names no version of glibc", binary.display()))
     }
 
-    /// From readelf's table of needed versions: `0x0040:   Name: GLIBC_2.30  Flags: none  Version: 16`.
+    /// Reads readelf's table of needed versions. An example of a line:
+    /// `0x0040:   Name: GLIBC_2.30  Flags: none  Version: 16`.
     fn read(printed: &str) -> Option<Self> {
         let names = printed.split("Name: GLIBC_").skip(1);
         let number = |name: &str| {
@@ -46,13 +47,13 @@ impl Needs {
         Some(Self { version, libgcc: printed.contains("File: libgcc_s.so.1") })
     }
 
-    /// As dpkg writes dependencies.
+    /// The dependencies, in the format of dpkg.
     pub(super) fn packages(self) -> String {
         let libgcc = if self.libgcc { ", libgcc-s1" } else { "" };
         format!("libc6 (>= {}){libgcc}", self.version)
     }
 
-    /// What both need.
+    /// What two binaries need together.
     pub(super) fn and(self, other: Self) -> Self {
         Self { version: self.version.max(other.version), libgcc: self.libgcc || other.libgcc }
     }
@@ -62,7 +63,7 @@ impl Needs {
 mod tests {
     use super::*;
 
-    /// As text 2.4 is more than 2.31, and 2.2.5 has three numbers.
+    /// Compared as text, 2.4 would be newer than 2.31. Version 2.2.5 has three numbers.
     #[test]
     fn the_newest_symbol_decides() {
         let printed = "

@@ -1,4 +1,4 @@
-//! The files of a package, laid out in a folder as they will lie on a host.
+//! Puts the files of a package into a folder, in the places that they will have on a host.
 
 use std::fs;
 use std::os::unix::fs::PermissionsExt;
@@ -11,26 +11,28 @@ use super::binaries::Binaries;
 use super::glibc::Needs;
 use crate::repo;
 
-/// Files of options, each with the process whose options `causeway configuration yaml` appends, commented out.
+/// Configuration files, each with its process. `causeway configuration yaml` prints the options of the
+/// process, which are added as comments.
 const OPTIONS: [(&str, &str); 3] = [
     ("etc/causeway/agent.yaml", "agent"),
     ("etc/causeway/operator.yaml", "operator"),
-    // `postinst` copies it to /etc: `causeway clustermesh enable` writes there, and dpkg would ask about a changed file.
+    // `postinst` copies this file to /etc. `causeway clustermesh enable` changes the copy, and dpkg would ask
+    // about a changed configuration file.
     ("usr/share/causeway/apiserver.yaml", "clustermesh"),
 ];
 
-/// Where shells look for completions that packages bring.
+/// Where shells look for the completions of packages.
 const COMPLETIONS: [(&str, &str); 3] = [
     ("bash", "usr/share/bash-completion/completions/causeway"),
     ("zsh", "usr/share/zsh/vendor-completions/_causeway"),
     ("fish", "usr/share/fish/vendor_completions.d/causeway.fish"),
 ];
 
-/// Folders that are empty at first, with their modes. Keys are nobody else's business.
+/// Folders that are empty at first, with their modes. Only root may read keys.
 pub(super) const FOLDERS: [(&str, u32); 3] =
     [("etc/causeway/manifests", 0o755), ("etc/causeway/mesh", 0o700), ("etc/causeway/pki", 0o700)];
 
-/// Fills `to`, which is emptied first; what its binaries need.
+/// Empties `to`, and fills it with the files of the package. Returns what the binaries need.
 pub(super) fn lay_out(built: &Binaries, to: &Path) -> Result<Needs> {
     if to.exists() {
         fs::remove_dir_all(to).with_context(|| format!("empty {}", to.display()))?;
@@ -43,7 +45,7 @@ pub(super) fn lay_out(built: &Binaries, to: &Path) -> Result<Needs> {
         repo::run(Command::new("strip").arg("-o").arg(&at).arg(binary))?;
     }
     generate(&to.join("usr/bin/causeway"), to)?;
-    // The same for everybody who packages, whatever their umask is.
+    // Set all modes, so that the package does not depend on the umask of whoever builds it.
     repo::run(Command::new("chmod").args(["--recursive", "u=rwX,go=rX"]).arg(to))?;
     for (folder, mode) in FOLDERS {
         let folder = to.join(folder);
@@ -54,7 +56,7 @@ pub(super) fn lay_out(built: &Binaries, to: &Path) -> Result<Needs> {
     Ok(Needs::of(&built.causeway)?.and(Needs::of(&built.cni)?))
 }
 
-/// `deploy/root`, as it stands there.
+/// Copies `deploy/root` unchanged.
 fn copy_static(to: &Path) -> Result<()> {
     let from = repo::root().join("deploy/root");
     for file in repo::files(&from)? {
@@ -65,7 +67,7 @@ fn copy_static(to: &Path) -> Result<()> {
     Ok(())
 }
 
-/// What the binary prints about itself: manual pages, completions, options.
+/// Adds what the binary prints about itself: manual pages, completions, options.
 fn generate(causeway: &Path, to: &Path) -> Result<()> {
     let man = to.join("usr/share/man/man1");
     repo::run(Command::new(causeway).arg("man").arg(&man))?;
@@ -82,7 +84,8 @@ fn generate(causeway: &Path, to: &Path) -> Result<()> {
     Ok(())
 }
 
-/// All options, commented out but those that the package sets. Each stands in one place, so that nobody sets it twice.
+/// All options as comments, except for those that the package sets. Each option appears
+/// once, so that nobody sets it twice.
 fn with_settings(set: &str, all: &str) -> Result<String> {
     let (comments, settings): (Vec<&str>, Vec<&str>) = set.lines().partition(|line| line.starts_with('#'));
     let mut all: Vec<&str> = all.lines().collect();
@@ -107,7 +110,7 @@ fn make_parent(file: &Path) -> Result<()> {
 
 #[cfg(test)]
 mod tests {
-    /// A second line with the same key would stop the process.
+    /// The process does not start if a key appears twice.
     #[test]
     fn what_the_package_sets_stands_in_its_place() {
         let all = "# Directory\n#k8s-manifests: /example\n\n# Other\n#k8s: x\n";

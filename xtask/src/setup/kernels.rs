@@ -1,6 +1,7 @@
-//! Older kernels for `cargo xtask test --long`: Debian's packages, unpacked below `target/` and never installed.
+//! Fetches older kernels for `cargo xtask test --long`: Debian's packages, unpacked below
+//! `target/` and never installed.
 //!
-//! apt does it with lists and sources of its own, so that the machine's stay as they are and signatures are checked.
+//! apt uses lists and sources of its own here, so the machine's stay unchanged, and signatures are still checked.
 
 use std::fs;
 use std::path::{Path, PathBuf};
@@ -15,10 +16,11 @@ use crate::repo;
 const SUITES: [&str; 2] = ["bullseye", "bookworm"];
 const MIRROR: &str = "http://deb.debian.org/debian";
 const KEYS: &str = "/usr/share/keyrings/debian-archive-keyring.gpg";
-/// The kernel for virtual machines: a third of the size of the other.
+/// The kernel for virtual machines. It has a third of the size of the normal one.
 const PACKAGE: &str = "linux-image-cloud-amd64";
 
-/// Fetches what is missing, with the programs that boot it; the folder with a kernel a suite.
+/// Fetches missing kernels, and installs the programs that boot them. Returns the folder,
+/// with a subfolder for each suite.
 pub(crate) fn fetch() -> Result<PathBuf> {
     let missing = packages::missing(Purpose::Machines)?;
     if !missing.is_empty() {
@@ -30,7 +32,7 @@ pub(crate) fn fetch() -> Result<PathBuf> {
         if tree.exists() {
             continue;
         }
-        // A mirror keeps a suite for some years only: the other kernel is worth running alone.
+        // Mirrors keep a suite only for some years. Tests with the other kernel alone are still useful.
         if let Err(error) = unpack(suite, &folder.join(format!("{suite}.new")), &tree) {
             println!("older kernels: none of Debian {suite}: {error:#}");
         }
@@ -58,7 +60,7 @@ fn unpack(suite: &str, work: &Path, tree: &Path) -> Result<()> {
             place("Dir::State::Lists", &work.join("lists")),
             "-o".to_owned(),
             place("Dir::Cache", &work.join("cache")),
-            // Its own user could not write here.
+            // apt's own user could not write to this folder.
             "-o".to_owned(),
             "APT::Sandbox::User=root".to_owned(),
         ]);

@@ -1,4 +1,4 @@
-//! Debian packages: which are missing, and installing them without starting a service.
+//! Finds missing Debian packages, and installs them without starting their services.
 
 use std::fs;
 use std::os::unix::fs::PermissionsExt;
@@ -9,21 +9,23 @@ use anyhow::{Context, Result, bail};
 
 use crate::repo;
 
-/// What packages are for.
+/// What a package is needed for.
 #[derive(Clone, Copy, PartialEq, Eq)]
 pub(crate) enum Purpose {
     /// The binaries, and the demo.
     Demo,
     /// Tests and benchmarks, which run the demo too.
     Test,
-    /// The eBPF programs, for who changes them.
+    /// The eBPF programs, for developers who change them.
     Ebpf,
     /// Virtual machines, in which long tests run older kernels.
     Machines,
+    /// Kubernetes nodes.
+    Kubernetes,
 }
 
 /// Every package, with the reason it is needed.
-const PACKAGES: [(Purpose, &str, &str); 20] = [
+const PACKAGES: [(Purpose, &str, &str); 22] = [
     (Purpose::Demo, "etcd-client", "etcdctl, the witness in the demo's proofs"),
     (Purpose::Demo, "libprotobuf-dev", "the well-known types that etcd's API imports"),
     (Purpose::Demo, "make", "builds the allocator of `causeway`"),
@@ -42,15 +44,18 @@ const PACKAGES: [(Purpose, &str, &str); 20] = [
     (Purpose::Ebpf, "llvm-22-dev", "what bpf-linker links"),
     (Purpose::Ebpf, "rust-web-src", "core, built for the BPF target"),
     (Purpose::Ebpf, "rustc-web", "the compiler that knows the BPF target"),
+    (Purpose::Kubernetes, "busybox-static", "the image of pods"),
+    (Purpose::Kubernetes, "iptables", "what the plugin portmap calls"),
     (Purpose::Machines, "busybox-static", "all that runs in the machines beside the tests"),
     (Purpose::Machines, "qemu-system-x86", "the machines"),
 ];
 
-/// A service script's gate: exit 101 means "action forbidden by policy" (Debian's policy-rc.d interface).
+/// Installers run this script before they start a service. Exit code 101 forbids the start
+/// (Debian's policy-rc.d interface).
 const POLICY: &str = "/usr/sbin/policy-rc.d";
 const FORBID: &str = "#!/bin/sh\nexit 101\n";
 
-/// The packages for a purpose that dpkg does not know as installed.
+/// The packages for this purpose that are not installed.
 pub(crate) fn missing(purpose: Purpose) -> Result<Vec<&'static str>> {
     if !Path::new("/usr/bin/dpkg-query").exists() {
         bail!("this is not a Debian system: install etcd, protoc and an eBPF toolchain by hand, see CONTRIBUTING.md");
@@ -66,7 +71,7 @@ pub(crate) fn missing(purpose: Purpose) -> Result<Vec<&'static str>> {
     Ok(PACKAGES.iter().filter(|(of, name, _)| wanted(*of) && !installed(name)).map(|(_, name, _)| *name).collect())
 }
 
-/// Installs packages as root; anyone else is told the exact command.
+/// Installs packages as root. Other users get an error with the exact command.
 pub(crate) fn install(missing: &[&str]) -> Result<()> {
     if !repo::is_root() {
         bail!(
@@ -87,7 +92,8 @@ fn apt() -> Command {
     command
 }
 
-/// While it lives no installer may start a service: etcd's would take port 2379. What was there before comes back.
+/// While this exists, no installer can start a service: etcd's would take port 2379. Dropping
+/// it restores the earlier script.
 struct ServiceGate {
     before: Option<Vec<u8>>,
 }

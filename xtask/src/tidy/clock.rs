@@ -1,4 +1,4 @@
-//! Decisions are made by `runtime`'s clock, and in a release it is the machine's.
+//! Checks that decisions are made by the clock of `runtime`, and that a release cannot scale this clock.
 
 use std::fs;
 use std::path::Path;
@@ -7,7 +7,7 @@ use anyhow::{Context, Result};
 
 use crate::repo;
 
-/// Crates that decide something by time.
+/// Crates that make decisions by time.
 const CRATES: [&str; 15] = [
     "agent",
     "clustermesh",
@@ -26,10 +26,10 @@ const CRATES: [&str; 15] = [
     "statedb",
 ];
 
-/// Files that only measure how long something took or wait for the machine, or tell a person the time.
+/// Files that only measure how long something takes, wait for the machine, or show the time to people.
 const MEASURE: [&str; 13] = [
-    "agent/src/arrivals.rs",
-    "agent/src/history.rs",
+    "agent/src/propagation.rs",
+    "agent/src/endpoint_history.rs",
     "agent/src/preflight/directory.rs",
     "agent/src/status/maps.rs",
     "datapath/src/driver.rs",
@@ -39,11 +39,11 @@ const MEASURE: [&str; 13] = [
     "kvstore/client/src/client.rs",
     "kvstore/client/src/etcd.rs",
     "kvstore/client/src/fake.rs",
-    "operator/src/collector/driver.rs",
+    "operator/src/identity_gc/driver.rs",
     "reflector/src/snapshot.rs",
 ];
 
-/// Lines that read a clock past the one of `runtime`.
+/// Lines that read another clock than that of `runtime`.
 pub(super) fn check(root: &Path) -> Result<Vec<String>> {
     let mut complaints = Vec::new();
     for name in CRATES {
@@ -58,7 +58,7 @@ pub(super) fn check(root: &Path) -> Result<Vec<String>> {
                 continue;
             }
             let text = fs::read_to_string(&file).with_context(|| format!("read {relative}"))?;
-            // A test has its own clock.
+            // Tests may read any clock.
             let code = (1..).zip(text.lines()).take_while(|(_, line)| !line.starts_with("#[cfg(test)]"));
             let reads = code.filter(|(_, line)| reads_a_clock(line));
             complaints.extend(reads.map(|(number, _)| {
@@ -76,7 +76,7 @@ fn reads_a_clock(line: &str) -> bool {
     [concat!("Instant::", "now()"), concat!("SystemTime::", "now()")].iter().any(|read| code.contains(read))
 }
 
-/// What is wrong with the binary's default features, of which a release is built: its clock could be scaled.
+/// A complaint if the default features, with which releases are built, let somebody scale the clock.
 pub(super) fn check_release() -> Result<Option<String>> {
     Ok(obeys_a_file(&[])?
         .then(|| "a release's clock would obey a file: a default feature leads to runtime/chaos".to_owned()))
@@ -88,7 +88,7 @@ fn obeys_a_file(features: &[&str]) -> Result<bool> {
     let text = repo::output(repo::cargo().args(tree).args(features))?;
     let line = text.lines().find(|line| line.starts_with("runtime v"));
     let line = line.context("the binary does not depend on runtime")?;
-    // Features come last, with commas in between.
+    // The features come last, separated by commas.
     Ok(line.rsplit(' ').next().unwrap_or_default().split(',').any(|feature| feature == "chaos"))
 }
 

@@ -1,4 +1,4 @@
-//! Licences, bans and sources of dependencies, against deny.toml. cargo-deny itself runs where it is installed.
+//! Checks licences, bans and sources of dependencies against deny.toml. Also runs cargo-deny, if it is installed.
 
 use std::collections::BTreeSet;
 use std::fs;
@@ -10,7 +10,7 @@ use serde_json::Value;
 
 use crate::repo;
 
-/// What deny.toml says, as far as we check it ourselves.
+/// The rules of deny.toml that are checked here.
 struct Rules {
     licenses: BTreeSet<String>,
     bans: Vec<String>,
@@ -47,12 +47,12 @@ fn check_packages(rules: &Rules, metadata: &Value) -> Vec<String> {
     complaints
 }
 
-/// `registry`, `git` or `sparse`: what stands before the plus sign.
+/// `registry`, `git` or `sparse`: the text before the plus sign.
 fn kind_of(source: &str) -> &str {
     source.split('+').next().unwrap_or_default()
 }
 
-/// Whether an SPDX expression can be met with the allowed licences. `/` is the old way to write OR.
+/// Whether the allowed licences satisfy an SPDX expression. `/` is an old form of OR.
 fn satisfied(expression: &str, allowed: &BTreeSet<String>) -> bool {
     let spaced = expression.replace('/', " OR ").replace('(', " ( ").replace(')', " ) ");
     let words: Vec<&str> = spaced.split_whitespace().collect();

@@ -1,26 +1,29 @@
-//! Dependencies point down: which crate may use which. Adding an edge is a design change, made here and in
-//! ARCHITECTURE.md.
+//! Checks which of our crates may use which. A new edge is a design change, made here and in ARCHITECTURE.md. Edges
+//! that no manifest has any more must be removed here.
 
 use serde_json::Value;
 
-use super::{members, own_dependencies};
+use crate::metadata::{members, own_dependencies};
 
-/// Crates that any crate with a driver may use.
+/// Every crate that uses other crates of ours may use this one, too.
 const RUNTIME: &str = "runtime";
 
-/// Each crate with what it may use, lowest first.
-const EDGES: [(&str, &[&str]); 32] = [
+/// A crate, and the crates that it uses.
+type Uses<'a> = (&'a str, &'a [&'a str]);
+
+/// Every crate, lowest first.
+const EDGES: [Uses<'_>; 32] = [
     ("model", &[]),
     ("ebpf-abi", &[]),
     ("runtime", &[]),
     ("netlink", &[]),
     ("certificates", &[]),
     ("xtask", &[]),
-    ("api", &["model"]),
+    ("api", &[]),
     ("statedb", &["runtime"]),
     ("kvstore", &["runtime", "certificates"]),
     ("kvstore-server", &["runtime", "certificates"]),
-    ("testbed", &["ebpf-abi", "runtime", "netlink"]),
+    ("testbed", &["ebpf-abi", "netlink"]),
     ("wire", &["model"]),
     ("tables", &["model", "statedb"]),
     ("causeway-cni", &["api", "model", "netlink"]),
@@ -31,7 +34,7 @@ const EDGES: [(&str, &[&str]); 32] = [
     ("ipcache", &["model", "statedb", "tables"]),
     ("policy", &["model", "statedb", "tables"]),
     ("loadbalancer", &["model", "statedb", "tables"]),
-    ("ipam", &["model", "statedb", "tables"]),
+    ("ipam", &["model"]),
     ("k8s", &["model", "statedb", "tables"]),
     ("datapath", &["ebpf-abi", "model", "netlink", "statedb", "tables"]),
     ("clustermesh", &["api", "certificates", "model", "wire", "kvstore", "statedb", "tables", "reflector"]),
@@ -74,7 +77,7 @@ const EDGES: [(&str, &[&str]); 32] = [
             "health",
         ],
     ),
-    ("bootstrap", &["certificates", "clustermesh", "kvstore", "model", "netlink"]),
+    ("bootstrap", &["certificates", "clustermesh", "kvstore", "model", "netlink", "wire"]),
     (
         "clustermesh-apiserver",
         &[
@@ -89,7 +92,6 @@ const EDGES: [(&str, &[&str]); 32] = [
             "clustermesh",
             "loadbalancer",
             "k8s",
-            "certificates",
         ],
     ),
     (
@@ -105,6 +107,7 @@ const EDGES: [(&str, &[&str]); 32] = [
             "api",
             "model",
             "wire",
+            "k8s",
             "kvstore",
             "kvstore-server",
             "datapath",
@@ -117,21 +120,34 @@ const EDGES: [(&str, &[&str]); 32] = [
     ("tests", &[]),
 ];
 
-/// Edges that the design does not have, and crates that it does not know.
+/// Complaints about edges and crates that are only in the manifests, or only in the list.
 pub(super) fn check(metadata: &Value) -> Vec<String> {
+    compare(&EDGES, metadata)
+}
+
+fn compare(edges: &[Uses<'_>], metadata: &Value) -> Vec<String> {
     let mut complaints = Vec::new();
+    let mut found = Vec::new();
     for package in members(metadata) {
         let name = package["name"].as_str().unwrap_or_default();
-        let Some((_, allowed)) = EDGES.iter().find(|(known, _)| *known == name) else {
+        let Some((_, listed)) = edges.iter().find(|(known, _)| *known == name) else {
             complaints.push(format!("{name}: not in the list of crates (xtask/src/tidy/edges.rs)"));
             continue;
         };
-        for used in own_dependencies(package) {
-            let runtime = used == RUNTIME && !allowed.is_empty();
-            if !allowed.contains(&used) && !runtime {
+        found.push(name);
+        let used = own_dependencies(package);
+        for used in &used {
+            let runtime = *used == RUNTIME && !listed.is_empty();
+            if !listed.contains(used) && !runtime {
                 complaints.push(format!("{name} may not use {used}: dependencies point down, see ARCHITECTURE.md"));
             }
         }
+        for unused in listed.iter().filter(|listed| !used.contains(listed)) {
+            complaints.push(format!("{name} does not use {unused}: remove that edge from xtask/src/tidy/edges.rs"));
+        }
+    }
+    for (gone, _) in edges.iter().filter(|(name, _)| !found.contains(name)) {
+        complaints.push(format!("{gone}: no such crate, remove it from xtask/src/tidy/edges.rs"));
     }
     complaints
 }
@@ -140,12 +156,32 @@ pub(super) fn check(metadata: &Value) -> Vec<String> {
 mod tests {
     use super::*;
 
+    /// The complaints about the fixture with this list. Its `policy` uses model, runtime and
+    /// kvstore, and it has a crate `utils`.
+    fn complaints(edges: &[Uses<'_>]) -> Vec<String> {
+        let fixture = include_str!("../../fixtures/edges.json");
+        compare(edges, &serde_json::from_str(fixture).unwrap())
+    }
+
     #[test]
     fn fixture_with_a_wrong_edge_and_an_unknown_crate_is_rejected() {
-        let fixture = include_str!("../../fixtures/edges.json");
-        let complaints = check(&serde_json::from_str(fixture).unwrap());
+        let complaints = complaints(&[("policy", &["model"])]);
         assert_eq!(complaints.len(), 2, "{complaints:?}");
         assert!(complaints[0].starts_with("policy may not use kvstore"), "{complaints:?}");
         assert!(complaints[1].starts_with("utils: not in the list"), "{complaints:?}");
+    }
+
+    #[test]
+    fn listed_edges_and_crates_that_do_not_exist_are_rejected() {
+        let listed: [Uses<'_>; 3] = [("policy", &["model", "kvstore", "statedb"]), ("utils", &[]), ("gone", &[])];
+        let complaints = complaints(&listed);
+        assert_eq!(complaints.len(), 2, "{complaints:?}");
+        assert!(complaints[0].starts_with("policy does not use statedb"), "{complaints:?}");
+        assert!(complaints[1].starts_with("gone: no such crate"), "{complaints:?}");
+    }
+
+    #[test]
+    fn the_list_is_that_of_the_manifests() {
+        assert_eq!(check(&crate::metadata::read().unwrap()), Vec::<String>::new());
     }
 }

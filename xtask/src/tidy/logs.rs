@@ -1,4 +1,4 @@
-//! Log lines are for people: no field prints itself as the source text of a struct or an enum.
+//! Checks that people can read log lines: no field may print a struct or an enum as debug text.
 
 use std::fs;
 use std::path::Path;
@@ -7,7 +7,7 @@ use anyhow::{Context, Result};
 
 use crate::repo;
 
-/// Fields whose debug text is plain: durations (`15s`), and a word.
+/// Fields whose debug text is readable: durations (`15s`), and a word.
 const PLAIN: [&str; 2] = ["wait", "what"];
 
 const LEVELS: [&str; 5] = ["error", "warn", "info", "debug", "trace"];
@@ -17,7 +17,7 @@ pub(super) fn check(root: &Path) -> Result<Vec<String>> {
     let mut complaints = Vec::new();
     for file in repo::files(root)? {
         let relative = file.strip_prefix(root).unwrap_or(&file).display().to_string();
-        // The examples below are no log lines.
+        // The examples below are not log lines.
         let elsewhere = ["fixtures/", "tests/", "tidy/logs.rs"].iter().any(|part| relative.contains(part));
         if !relative.ends_with(".rs") || elsewhere {
             continue;
@@ -31,7 +31,7 @@ pub(super) fn check(root: &Path) -> Result<Vec<String>> {
     Ok(complaints)
 }
 
-/// Line and name of each field within a macro of `tracing` that has the sigil `?`.
+/// The line number and the name of each field that a macro of `tracing` prints with `?`.
 fn debug_fields(text: &str) -> Vec<(usize, String)> {
     let mut found = Vec::new();
     let mut inside = false;

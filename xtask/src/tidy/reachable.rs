@@ -1,4 +1,4 @@
-//! Every `.rs` file is reached by a `mod` of its crate: a file that nobody compiles rots.
+//! Checks that every `.rs` file is compiled: a `mod` of its crate must lead to it.
 
 use std::collections::BTreeSet;
 use std::fs;
@@ -8,7 +8,7 @@ use anyhow::{Context, Result};
 
 use crate::repo;
 
-/// Files below a `src`, `it` or `benches` folder that no root reaches.
+/// Rust files, except for fixtures, that no `mod` reaches.
 pub(super) fn check(root: &Path) -> Result<Vec<String>> {
     let files: BTreeSet<PathBuf> = repo::files(root)?
         .into_iter()
@@ -29,7 +29,7 @@ pub(super) fn check(root: &Path) -> Result<Vec<String>> {
     Ok(files.difference(&reached).map(complaint).collect())
 }
 
-/// Files that cargo compiles by itself.
+/// Whether cargo compiles a file without a `mod`.
 fn is_root(file: &Path) -> bool {
     let name = file.file_name().unwrap_or_default();
     let folder = file.parent().and_then(Path::file_name).unwrap_or_default();
@@ -38,7 +38,7 @@ fn is_root(file: &Path) -> bool {
         return true;
     }
     let target = (folder == "src" || folder == "it") && (name == "lib.rs" || name == "main.rs");
-    // Integration tests: each file directly in a crate's `tests` folder; tests and benchmarks may be folders, too.
+    // Each file directly in a crate's `tests` folder is an integration test. Tests and benchmarks may also be folders.
     let beside_manifest = file.parent().and_then(Path::parent).is_some_and(|dir| dir.join("Cargo.toml").exists());
     let grandparent = file.parent().and_then(Path::parent).and_then(Path::file_name).unwrap_or_default();
     target
@@ -46,7 +46,7 @@ fn is_root(file: &Path) -> bool {
         || ((grandparent == "tests" || grandparent == "benches") && name == "main.rs")
 }
 
-/// The files that a file's `mod` items name.
+/// The files in which the `mod` items of a file may be.
 fn modules(file: &Path, text: &str) -> Vec<PathBuf> {
     let stem = file.file_stem().unwrap_or_default();
     let folder = file.parent().unwrap_or(Path::new(""));
@@ -82,7 +82,7 @@ mod tests {
     #[test]
     fn fixture_with_a_file_that_no_mod_reaches_is_rejected() {
         let root = Path::new(env!("CARGO_MANIFEST_DIR")).join("fixtures/reachable");
-        // Fixtures are left out of a real run; this one is the tree itself, so it is copied away.
+        // A real run skips fixtures, so this one is copied to another folder first.
         let copy = tempfile::tempdir().unwrap();
         fs::create_dir(copy.path().join("src")).unwrap();
         for name in ["lib.rs", "used.rs", "forgotten.rs"] {

@@ -1,10 +1,10 @@
-//! Formatting, and clippy with warnings as errors.
+//! Checks formatting, and runs clippy with warnings as errors.
 
 use std::path::Path;
 
 use crate::repo;
 
-/// What rustfmt would change.
+/// A complaint if rustfmt would change something.
 pub(super) fn check_formatting(manifest: &Path, all: bool) -> Option<String> {
     let mut fmt = repo::cargo();
     fmt.args(["fmt", "--check", "--manifest-path"]).arg(manifest);
@@ -14,7 +14,14 @@ pub(super) fn check_formatting(manifest: &Path, all: bool) -> Option<String> {
     repo::run(&mut fmt).err().map(|error| format!("formatting: {error}: run cargo fmt"))
 }
 
-/// What clippy says.
+/// A complaint if gofmt would change a program of the peers. Nothing is checked where Go is missing.
+pub(super) fn check_go(root: &Path) -> Option<String> {
+    let output = std::process::Command::new("gofmt").arg("-l").arg(root.join("tests/interop")).output().ok()?;
+    let files = String::from_utf8_lossy(&[output.stdout, output.stderr].concat()).into_owned();
+    (!files.is_empty()).then(|| format!("formatting: run gofmt -w: {}", files.trim_end()))
+}
+
+/// A complaint if clippy has a warning.
 pub(super) fn check_clippy(manifest: &Path, scope: &[&str]) -> Option<String> {
     let mut clippy = repo::cargo();
     clippy.args(["clippy", "--quiet", "--manifest-path"]).arg(manifest).args(scope).args(["--", "-D", "warnings"]);
@@ -37,7 +44,7 @@ mod tests {
         assert!(check_formatting(&manifest, false).is_some_and(|complaint| complaint.contains("run cargo fmt")));
         let target = copy.path().join("target").display().to_string();
         assert!(check_clippy(&manifest, &["--target-dir", &target]).is_some());
-        // Without the objections both pass: it was not the set-up that failed.
+        // Without the bad code, both checks pass. So they did not fail because of the set-up.
         std::fs::write(copy.path().join("src/lib.rs"), "//! Fine.\n").unwrap();
         assert_eq!(check_formatting(&manifest, false), None);
         assert_eq!(check_clippy(&manifest, &["--target-dir", &target]), None);

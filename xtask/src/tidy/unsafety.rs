@@ -1,4 +1,4 @@
-//! `unsafe` stands in its places only.
+//! Checks that `unsafe` is used only in a few places.
 
 use std::fs;
 use std::path::Path;
@@ -7,11 +7,11 @@ use anyhow::{Context, Result};
 
 use crate::repo;
 
-/// Where `unsafe` may stand: the programs and their layouts, the two seams to the kernel, and the allocator's
-/// settings.
-const PLACES: [&str; 4] = ["ebpf/", "datapath/src/sys", "netlink/src/sys", "cli/src/sys"];
+/// Where `unsafe` is allowed: in the eBPF programs and their layouts, for system calls of the datapath, and for
+/// the settings of the allocator.
+const PLACES: [&str; 3] = ["ebpf/", "datapath/src/sys", "cli/src/sys"];
 
-/// Lines with `unsafe` elsewhere.
+/// Lines with `unsafe` in other places.
 pub(super) fn check(root: &Path) -> Result<Vec<String>> {
     let mut complaints = Vec::new();
     for file in repo::files(root)? {

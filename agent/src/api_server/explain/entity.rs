@@ -1,11 +1,11 @@
-//! Parties that rules name by a word: `host`, `world`, `cluster`.
+//! Resolves entities, which are words in rules such as `host`, `world` and `cluster`.
 
 use model::{Label, ReservedIdentity};
 
-use super::party::{Found, by_identity, by_labels, find};
+use super::party::{Found, by_entity, by_labels, find};
 use crate::api_server::Shared;
 
-/// Everybody whom a word of rules means: `all` and `cluster` stand for several, each of which can be answered otherwise.
+/// Returns every party that a word means. `all` and `cluster` mean several, and each may get another verdict.
 pub(super) fn find_each(shared: &Shared, text: &str) -> Result<Vec<Found>, String> {
     match group(text.strip_prefix("entity:").unwrap_or(text)) {
         [] => Ok(vec![find(shared, text)?]),
@@ -17,7 +17,7 @@ pub(super) fn find_each(shared: &Shared, text: &str) -> Result<Vec<Found>, Strin
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 enum Member {
     Reserved(ReservedIdentity),
-    /// A pod of our cluster that no selector of labels means.
+    /// A pod of our cluster that no label selector matches.
     Pod,
 }
 
@@ -30,7 +30,7 @@ const ALL: [Member; 4] = [
     Member::Reserved(ReservedIdentity::World),
 ];
 
-/// The members of a group; none where the word is no group.
+/// Returns the members of a group; empty if the word is not a group.
 fn group(word: &str) -> &'static [Member] {
     match word {
         "cluster" => &CLUSTER,
@@ -53,21 +53,9 @@ impl Member {
     }
 }
 
-/// The entities of rules that are one identity each.
-pub(super) fn entity(word: &str) -> Option<ReservedIdentity> {
-    ReservedIdentity::ALL.into_iter().skip(1).find(|reserved| reserved.name() == word)
-}
-
-pub(super) fn by_entity(shared: &Shared, text: &str) -> Result<Found, String> {
-    let reserved = entity(text).ok_or_else(|| {
-        let known: Vec<_> = ReservedIdentity::ALL.into_iter().skip(1).map(ReservedIdentity::name).collect();
-        format!("{text:?} is no entity; there are all, cluster, {}", known.join(", "))
-    })?;
-    Ok(Found { name: text.to_owned(), ..by_identity(shared, &reserved.number().to_string())? })
-}
-
 #[cfg(test)]
 mod tests {
+    use super::super::party::entity;
     use super::*;
 
     #[test]

@@ -1,14 +1,13 @@
-//! Who is meant by a pod, an endpoint, an address, an identity, an entity or labels.
+//! Finds the party that a user means by a pod, an endpoint, an address, an identity, an entity or labels.
 
 use std::net::IpAddr;
 
 use model::{EndpointId, Label, Labels, NumericIdentity, Prefix, ReservedIdentity};
 use policy::explain::Party;
 
-use super::entity::{by_entity, entity};
 use crate::api_server::Shared;
 
-/// A party with the name that it is shown by.
+/// A party, and the name under which it is shown.
 pub(super) struct Found {
     pub(super) name: String,
     pub(super) endpoint: Option<EndpointId>,
@@ -16,11 +15,12 @@ pub(super) struct Found {
     pub(super) party: Party,
 }
 
-/// The forms, for error messages.
+/// The accepted forms, for error messages.
 const FORMS: &str = "a pod NAMESPACE/NAME (or CLUSTER/NAMESPACE/NAME), endpoint:N, ip:ADDRESS, identity:N, an entity such as \
                      world, or labels such as k8s:app=web";
 
-/// Finds a party: `pod:`, `endpoint:`, `ip:`, `identity:`, `labels:` say what follows; without them it is guessed.
+/// Finds a party. A prefix such as `pod:`, `endpoint:`, `ip:`, `identity:` or `labels:` names its kind. Without one,
+/// the kind is guessed.
 pub(super) fn find(shared: &Shared, text: &str) -> Result<Found, String> {
     let (kind, rest) = match text.split_once(':') {
         Some((kind @ ("pod" | "endpoint" | "ip" | "identity" | "entity" | "labels"), rest)) => (kind, rest),
@@ -36,7 +36,7 @@ pub(super) fn find(shared: &Shared, text: &str) -> Result<Found, String> {
     }
 }
 
-/// A number is an endpoint of this node where there is one, else an identity.
+/// Guesses the kind of a party. A number is an endpoint of this node if there is one, else an identity.
 fn guess(shared: &Shared, text: &str) -> &'static str {
     if entity(text).is_some() {
         return "entity";
@@ -66,7 +66,7 @@ fn by_endpoint(shared: &Shared, text: &str) -> Result<Found, String> {
     })
 }
 
-/// An endpoint of this node, or an address that some cluster says is a pod's; our own cluster first.
+/// Finds a pod: an endpoint of this node, or an address that a cluster published for it, our own cluster first.
 fn by_pod(shared: &Shared, text: &str) -> Result<Found, String> {
     let parts: Vec<&str> = text.split('/').collect();
     let (cluster, namespace, name) = match parts[..] {
@@ -97,7 +97,7 @@ fn by_pod(shared: &Shared, text: &str) -> Result<Found, String> {
     Ok(found)
 }
 
-/// As the kernel resolves an address: an endpoint, the longest prefix, else the world.
+/// Resolves an address like the kernel: an endpoint, else the longest prefix, else the world.
 fn by_ip(shared: &Shared, text: &str) -> Result<Found, String> {
     let ip: IpAddr = text.parse().map_err(|_| format!("{text:?} is not an address"))?;
     let endpoints = shared.tables.endpoints.read.snapshot();
@@ -108,7 +108,7 @@ fn by_ip(shared: &Shared, text: &str) -> Result<Found, String> {
             let exact = rows.get(&Prefix::host(ip));
             let covering = || rows.iter().filter(|row| row.prefix.contains(ip)).max_by_key(|row| row.prefix.bits());
             let world = if ip.is_ipv4() { NumericIdentity::WORLD_IPV4 } else { NumericIdentity::WORLD_IPV6 };
-            // What is never routed reaches the node alone.
+            // Packets to these addresses are never routed, so only the node receives them.
             let on_link = match ip {
                 IpAddr::V4(ip) => ip.is_multicast() || ip.is_broadcast(),
                 IpAddr::V6(ip) => ip.is_multicast() || ip.is_unicast_link_local(),
@@ -128,7 +128,20 @@ fn by_ip(shared: &Shared, text: &str) -> Result<Found, String> {
     Ok(found)
 }
 
-pub(super) fn by_identity(shared: &Shared, text: &str) -> Result<Found, String> {
+/// Returns the reserved identity that a word means in rules.
+pub(super) fn entity(word: &str) -> Option<ReservedIdentity> {
+    ReservedIdentity::ALL.into_iter().skip(1).find(|reserved| reserved.name() == word)
+}
+
+pub(super) fn by_entity(shared: &Shared, text: &str) -> Result<Found, String> {
+    let reserved = entity(text).ok_or_else(|| {
+        let known: Vec<_> = ReservedIdentity::ALL.into_iter().skip(1).map(ReservedIdentity::name).collect();
+        format!("{text:?} is no entity; there are all, cluster, {}", known.join(", "))
+    })?;
+    Ok(Found { name: text.to_owned(), ..by_identity(shared, &reserved.number().to_string())? })
+}
+
+fn by_identity(shared: &Shared, text: &str) -> Result<Found, String> {
     let identity: NumericIdentity = text.parse().map_err(|_| format!("{text:?} is not an identity's number"))?;
     let known = shared.tables.identities.read.snapshot().get(&identity).map(|row| row.labels.clone());
     let reserved = identity.reserved().map(|reserved| reserved.labels());
@@ -138,7 +151,7 @@ pub(super) fn by_identity(shared: &Shared, text: &str) -> Result<Found, String> 
     Ok(Found { name: format!("identity {identity}"), endpoint: None, ip: None, party: Party { identity, labels } })
 }
 
-/// The identity of exactly these labels where there is one; else labels without an identity.
+/// Returns the identity with exactly these labels; if there is none, a party without an identity.
 pub(super) fn by_labels(shared: &Shared, text: &str) -> Result<Found, String> {
     let parse = |label: &str| {
         let label = if label.contains(':') { label.to_owned() } else { format!("{}:{label}", Label::K8S) };
@@ -148,7 +161,7 @@ pub(super) fn by_labels(shared: &Shared, text: &str) -> Result<Found, String> {
     let mut labels: Labels = labels.into_iter().collect();
     let pod = labels.iter().any(|label| label.source() == Label::K8S);
     if pod && labels.cluster().is_none() {
-        // A pod is one of some cluster: ours, unless the labels say otherwise.
+        // A pod always belongs to a cluster: to ours, unless the labels name another.
         let own = Label::k8s(model::keys::POLICY_CLUSTER, &shared.policy.cluster).map_err(|error| error.to_string())?;
         labels = labels.iter().cloned().chain([own]).collect();
     }

@@ -1,4 +1,4 @@
-//! Two nodes beside ours, and what becomes of their pods.
+//! Tests with this node and two others, and the pods on them.
 
 use std::time::Duration;
 
@@ -20,10 +20,12 @@ fn pod(name: &str) -> Pod {
     Pod {
         namespace: "shop".into(),
         name: name.into(),
+        uid: None,
         labels: Default::default(),
         service_account: "default".into(),
         named_ports: Vec::new(),
         pools: Default::default(),
+        details: tables::PodDetails::default(),
     }
 }
 
@@ -97,13 +99,13 @@ async fn a_node_is_gone_when_neither_we_nor_most_others_reach_it() {
         bench.reach("n2", Reach::Reachable);
         bench.is_gone("").await;
         assert!(bench.told.snapshot().is_empty(), "we miss nobody any more");
-        // A firewall may stop probes and let pods' packets pass.
+        // A firewall may block probes but let packets of pods pass.
         for endpoint in [None, Some(Reach::Reachable), Some(Reach::Unknown)] {
             bench.reach_by("n2", Reach::Unreachable, endpoint);
             tokio::time::sleep(Duration::from_secs(5)).await;
             bench.is_gone("").await;
         }
-        // We are cut off: others do not say the same.
+        // This node is cut off: the other nodes do not report the same.
         bench.lost("").await;
         bench.reach("n2", Reach::Unreachable);
         bench.reach("n3", Reach::Unreachable);

@@ -1,4 +1,4 @@
-//! Tracked connections of the kernel.
+//! The conntrack maps.
 
 use std::net::IpAddr;
 
@@ -11,24 +11,24 @@ use crate::output::{Output, print};
 
 #[derive(clap::Subcommand)]
 pub(super) enum Ct {
-    /// Connections of the node, or of one endpoint
+    /// List the connections of the node, or of one endpoint
     List {
-        /// `global`, or an endpoint's number
+        /// `global`, or the ID of an endpoint
         #[arg(default_value = "global", value_parser = scope)]
         scope: Scope,
-        /// The time left of each in words
+        /// Print when each entry expires as a duration
         #[arg(long, short = 'd')]
         time_diff: bool,
     },
-    /// Forget connections: what policy allows begins anew, what it denies ends
+    /// Delete the entries. Connections that policy allows continue, the others are cut
     Flush {
-        /// `global`, or an endpoint's number
+        /// `global`, or the ID of an endpoint
         #[arg(value_parser = scope)]
         scope: Scope,
     },
 }
 
-/// Whose connections.
+/// The connections to select.
 #[derive(Clone, Copy)]
 pub(super) enum Scope {
     Global,
@@ -58,7 +58,7 @@ pub(super) fn run(output: Output, kernel: &mut Pinned, command: &Ct) -> Result<(
         }
         Ct::Flush { scope } => {
             let deleted = match ips(kernel, *scope)? {
-                Some(ips) => conntrack::forget(kernel, &ips)?,
+                Some(ips) => conntrack::delete_flows_of(kernel, &ips)?,
                 None => conntrack::flush(kernel)?,
             };
             print(&format!("{deleted} connections forgotten\n"))
@@ -66,7 +66,7 @@ pub(super) fn run(output: Output, kernel: &mut Pinned, command: &Ct) -> Result<(
     }
 }
 
-/// The addresses of an endpoint; `None` for everything.
+/// The addresses of an endpoint; `None` for all connections.
 fn ips(kernel: &mut Pinned, scope: Scope) -> Result<Option<Vec<IpAddr>>> {
     let Scope::Endpoint(endpoint) = scope else { return Ok(None) };
     Ok(Some(super::find(kernel, endpoint)??.iter().map(|row| row.ip).collect()))

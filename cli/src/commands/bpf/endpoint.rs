@@ -1,4 +1,4 @@
-//! Local endpoints of the kernel.
+//! The map of local endpoints.
 
 use anyhow::Result;
 use datapath::dump;

@@ -1,4 +1,4 @@
-//! What the kernel knows of addresses.
+//! The ipcache map: addresses with identities.
 
 use std::net::IpAddr;
 
@@ -11,16 +11,16 @@ use crate::output::Output;
 
 #[derive(clap::Subcommand)]
 pub(super) enum Ipcache {
-    /// Every row
+    /// List all entries
     List,
-    /// The row that the kernel takes for an address: that of the longest prefix
+    /// Show the entry that applies to an address: the one with the longest matching prefix
     Get {
-        /// The address
+        /// IP address
         ip: IpAddr,
     },
-    /// The row of exactly this prefix
+    /// Show the entry of exactly this prefix
     Match {
-        /// The prefix
+        /// IP prefix in CIDR notation
         prefix: Prefix,
     },
 }
@@ -28,10 +28,12 @@ pub(super) enum Ipcache {
 pub(super) fn run(output: Output, command: &Ipcache, mut rows: Vec<dump::IpcacheDump>) -> Result<()> {
     let found = match command {
         Ipcache::List => return show(output, rows),
-        Ipcache::Get { ip } => longest(rows, *ip).with_context(|| format!("no prefix has {ip}: it is the world"))?,
+        Ipcache::Get { ip } => longest(rows, *ip)
+            .with_context(|| format!("no prefix contains {ip}: it is outside the cluster (identity world)"))?,
         Ipcache::Match { prefix } => {
             rows.retain(|row| row.prefix == *prefix);
-            rows.pop().with_context(|| format!("there is no row of {prefix}; `causeway bpf ipcache list` shows all"))?
+            rows.pop()
+                .with_context(|| format!("there is no entry for {prefix}; `causeway bpf ipcache list` shows all"))?
         }
     };
     show(output, vec![found])

@@ -1,4 +1,4 @@
-//! Services of the kernel: frontends, backends, and the way back.
+//! The load-balancing maps: frontends, backends and reverse NAT.
 
 use anyhow::Result;
 use datapath::dump;
@@ -9,15 +9,15 @@ use crate::output::Output;
 
 #[derive(clap::Subcommand)]
 pub(super) enum Lb {
-    /// Services with their backends, or one of the maps behind them
+    /// List services with their backends, or the content of one map
     List {
-        /// The frontends alone
+        /// Show only the frontends
         #[arg(long, group = "what")]
         frontends: bool,
-        /// The backends alone
+        /// Show only the backends
         #[arg(long, group = "what")]
         backends: bool,
-        /// What replies are turned back into
+        /// Show only the reverse NAT entries
         #[arg(long, group = "what")]
         revnat: bool,
     },

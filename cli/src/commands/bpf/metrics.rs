@@ -1,4 +1,4 @@
-//! Packet counters of the kernel.
+//! The map of packet counters.
 
 use anyhow::Result;
 use datapath::dump;

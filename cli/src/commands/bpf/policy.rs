@@ -1,4 +1,4 @@
-//! Policy rows of the kernel.
+//! The policy maps.
 
 use anyhow::Result;
 use datapath::dump;

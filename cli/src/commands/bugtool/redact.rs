@@ -1,14 +1,14 @@
-//! Secrets out of text.
+//! Removes secrets from text.
 //!
-//! Two steps. Secrets are known by what they are called (`password: x`, `TOKEN=x`, `"secret": "x"`), by their form
-//! (private keys, `user:password@` in an address, bearer tokens). What was learned from any file then goes from every
-//! other file too, whatever it is called there.
+//! It works in two steps. First it finds secrets by their names (`password: x`, `TOKEN=x`, `"secret": "x"`) and by
+//! their form (private keys, `user:password@` in an address, bearer tokens). Then it removes every secret that it found
+//! from all files, whatever its name there.
 
 use std::collections::BTreeSet;
 
 pub(super) const GONE: &str = "REDACTED";
 
-/// Parts of names whose values are secrets.
+/// If a name contains one of these, its value is a secret.
 const NAMES: [&str; 14] = [
     "password",
     "passwd",
@@ -26,36 +26,36 @@ const NAMES: [&str; 14] = [
     "privatekey",
 ];
 
-/// Values that a name above may have and that say nothing.
+/// Values that are never secret, whatever their name.
 const HARMLESS: [&str; 6] = ["", "true", "false", "none", "null", GONE];
 
-/// A secret shorter than this goes from where it was found only: elsewhere it might be any word.
+/// A shorter secret is removed only where it was found: elsewhere the same text may be an ordinary word.
 const TELLING: usize = 6;
 
 /// Base64 of `-----BEGIN`.
 const ENCODED_PEM: &str = "LS0tLS1CRUdJTi";
 
-/// Whether what has this name is a secret.
+/// Whether the value of this name is a secret.
 pub(super) fn is_secret(name: &str) -> bool {
     let name = name.to_ascii_lowercase();
     NAMES.iter().any(|secret| name.contains(secret))
 }
 
-/// Removes secrets, and those that it has learned.
+/// Removes secrets from text. It also removes every further occurrence of a secret that it has seen.
 #[derive(Default)]
 pub(super) struct Redactor {
     learned: BTreeSet<String>,
 }
 
 impl Redactor {
-    /// Learns the secrets of a text.
+    /// Remembers the secrets in a text.
     pub(super) fn learn(&mut self, text: &str) {
         let mut found = Vec::new();
         scrub(text, &mut |secret| found.push(secret.to_owned()));
         found.iter().for_each(|secret| self.learn_secret(secret));
     }
 
-    /// Learns a secret.
+    /// Remembers a secret.
     pub(super) fn learn_secret(&mut self, secret: &str) {
         if secret.len() >= TELLING && !HARMLESS.contains(&secret) {
             self.learned.insert(secret.to_owned());
@@ -135,7 +135,8 @@ fn named(line: &str, found: &mut dyn FnMut(&str)) -> String {
                 let inner = &value[1..];
                 (start + 1, start + 1 + inner.find(quote).unwrap_or(inner.trim_end().len()))
             }
-            // Of a flag one word; of a file's line everything: a password may hold blanks.
+            // After a flag the secret is one word; in a file it is the rest of the line, because a password may contain
+            // blanks.
             None if flag => (start, start + value.find(char::is_whitespace).unwrap_or(value.len())),
             None => (start, start + value.trim_end().len()),
         };
@@ -152,7 +153,7 @@ fn named(line: &str, found: &mut dyn FnMut(&str)) -> String {
     clean + &line[from..]
 }
 
-/// A file in base64 that begins as keys and certificates do: which of both is not worth finding out.
+/// Base64 of PEM text. It may be a key or only a certificate; both are removed.
 fn encoded(line: &str, found: &mut dyn FnMut(&str)) -> String {
     let Some(at) = line.find(ENCODED_PEM) else { return line.to_owned() };
     let base64 = |c: char| c.is_ascii_alphanumeric() || "+/=".contains(c);

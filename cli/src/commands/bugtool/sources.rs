@@ -1,4 +1,4 @@
-//! Where an archive's content comes from.
+//! The commands and files whose content goes into an archive.
 
 use std::os::fd::AsFd;
 use std::path::{Path, PathBuf};
@@ -6,14 +6,14 @@ use std::process::Stdio;
 
 use tokio::process::Command as Process;
 
+use super::config_files::{self, Kind};
 use super::redact::{GONE, Redactor};
-use super::understood::{self, Kind};
 
-/// Options of the agent that name a file or a directory worth having.
+/// Options of the agent that name a file or directory to collect.
 const NAMES_FILES: [(&str, Kind); 3] =
     [("--config-dir", Kind::Option), ("--clustermesh-config", Kind::Client), ("--k8s-manifests", Kind::Manifest)];
 
-/// Variables that the agent reads, or that say how it was started; others may be anybody's secrets.
+/// Environment variables that the agent reads, or that tell how it was started. The values of others may be secrets.
 const VARIABLES: [&str; 9] =
     ["CAUSEWAY_", "CILIUM_", "K8S_NODE_NAME", "RUST_", "PATH", "HOME", "LANG", "INVOCATION_ID", "NO_COLOR"];
 
@@ -32,7 +32,7 @@ impl Command {
         self.words.join(" ")
     }
 
-    /// Everything that it prints; a program that is not there is an answer too.
+    /// Standard output and errors of the command. If the program is not installed, the file says so.
     pub(super) async fn run(&self) -> Vec<u8> {
         let mut process = Process::new(&self.words[0]);
         process.args(&self.words[1..]).stdin(Stdio::null()).kill_on_drop(true);
@@ -46,7 +46,7 @@ impl Command {
     }
 }
 
-/// Everything that is asked by a command.
+/// The commands to run.
 pub(super) fn commands(socket: &Path, bpf_root: &Path) -> Vec<Command> {
     let own = std::env::current_exe().unwrap_or_else(|_| PathBuf::from("causeway"));
     let (own, socket) = (own.display().to_string(), socket.display().to_string());
@@ -110,7 +110,7 @@ pub(super) fn commands(socket: &Path, bpf_root: &Path) -> Vec<Command> {
 }
 
 /// The agent's tables.
-const TABLES: [&str; 22] = [
+const TABLES: [&str; 24] = [
     "alarms",
     "backends",
     "endpoints",
@@ -130,28 +130,30 @@ const TABLES: [&str; 22] = [
     "policy-rules",
     "policy-selectors",
     "realized-endpoints",
+    "refused-policies",
     "rejected",
     "remote-clusters",
+    "service-addresses",
     "services",
 ];
 
-/// Maps whose last writes tell something.
+/// Maps whose recent writes are collected.
 const MAPS: [&str; 6] = ["ipcache4", "ipcache6", "policy_set", "endpoints4", "services4", "backends4"];
 
-/// What of a file may be shown.
+/// The parts of a file that may be shown.
 pub(super) fn file(path: &Path, kind: Kind, redactor: &mut Redactor) -> (String, Vec<u8>) {
     let name = path.display().to_string();
     let content = match std::fs::read(path) {
         Ok(bytes) => {
             let text = String::from_utf8_lossy(&bytes);
-            understood::shown(kind, path, &text, &mut |secret| redactor.learn_secret(secret))
+            config_files::shown(kind, path, &text, &mut |secret| redactor.learn_secret(secret))
         }
         Err(error) => format!("cannot be read: {error}\n"),
     };
     (format!("files/{}", name.trim_start_matches('/')), content.into_bytes())
 }
 
-/// A variable, without its value where that is none of ours.
+/// An environment variable, without its value unless it is one that the agent reads.
 fn variable(text: &str) -> String {
     let name = text.split_once('=').map_or(text, |(name, _)| name);
     let is_known = |known: &&str| name == *known || (known.ends_with('_') && name.starts_with(*known));

@@ -1,10 +1,10 @@
-//! `causeway clustermesh access`: lets one cluster in, or out.
+//! `causeway clustermesh access`: grants and revokes the access of another cluster.
 
 use std::fs::File;
 
 use anyhow::{Context, Result, ensure};
 use bootstrap::{Layout, files};
-use certificates::authority::Use;
+use certificates::Purpose;
 use model::ClusterName;
 
 use super::access_file::AccessFile;
@@ -17,7 +17,7 @@ use crate::output::print;
 pub(super) struct Args {
     /// Name of the other cluster
     cluster: ClusterName,
-    /// End its access: connections that are open lose their watches within seconds
+    /// Revoke its access; open connections receive no more updates after a few seconds
     #[arg(long)]
     revoke: bool,
 }
@@ -25,9 +25,9 @@ pub(super) struct Args {
 pub(super) fn run(layout: &Layout, args: &Args) -> Result<()> {
     let own = first_host(layout)?.own;
     let is_enabled = api_server::urls(layout)?.is_some();
-    ensure!(is_enabled, "nobody can read cluster {} yet: run `causeway clustermesh enable`", own.name);
+    ensure!(is_enabled, "cluster {} has no API server yet: run `causeway clustermesh enable`", own.name);
     let cluster = &args.cluster;
-    ensure!(*cluster != own.name, "{cluster} is this host's own cluster: name the one that shall read it");
+    ensure!(*cluster != own.name, "{cluster} is this host's own cluster: give the name of the other one");
     if args.revoke {
         change(layout, |users| users.revoke(cluster))?;
         eprintln!(
@@ -41,12 +41,12 @@ pub(super) fn run(layout: &Layout, args: &Args) -> Result<()> {
     print(&file.text())
 }
 
-/// Lets a cluster in, with a new certificate.
+/// Gives a cluster access, with a new certificate.
 fn grant(layout: &Layout, cluster: &ClusterName) -> Result<AccessFile> {
     let own = first_host(layout)?.own;
     let clients = api_server::authority(&clients_authority(layout))?;
     let user = change(layout, |users| Ok(users.admit(cluster)))?;
-    let made = clients.issue(&user, &[], Use::Client)?;
+    let made = clients.issue(&user, &[], Purpose::Client)?;
     let (authority, _) = layout.pair("ca");
     let authority = files::read(&authority)?.with_context(|| format!("{} is missing", authority.display()))?;
     Ok(AccessFile {
@@ -61,7 +61,7 @@ fn grant(layout: &Layout, cluster: &ClusterName) -> Result<AccessFile> {
     })
 }
 
-/// Changes the file of users, one command at a time.
+/// Changes the file of users. A lock keeps out other commands.
 fn change<T>(layout: &Layout, change: impl FnOnce(&mut Users) -> Result<T>) -> Result<T> {
     let (certificate, _) = clients_authority(layout);
     let turn = File::open(&certificate).and_then(|file| file.lock().map(|()| file));
@@ -105,7 +105,7 @@ mod tests {
         assert!(!users().contains("name: remote-beta\n") && users().contains("remote-beta"), "{}", users());
     }
 
-    /// What is printed passes every check of the other side.
+    /// The printed file passes every check of `connect`.
     #[test]
     fn the_other_cluster_can_use_what_is_printed() {
         let folder = tempfile::tempdir().unwrap();

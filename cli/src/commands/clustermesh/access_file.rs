@@ -1,5 +1,5 @@
-//! The file that one cluster hands to another: where it can be read, whom to believe there, and a certificate with its
-//! private key. Texts only: it is written to no disk here.
+//! The file that gives another cluster access: endpoints, the authority to trust, and a certificate with its private
+//! key. It is never written to disk here.
 
 use std::path::Path;
 use std::time::SystemTime;
@@ -10,29 +10,29 @@ use clustermesh::Own;
 use model::{ClusterId, ClusterIdLayout, ClusterName};
 use serde::Deserialize;
 
-/// An API server behind more addresses is none; nor has such a file more bytes.
+/// Limits for the file: more addresses or bytes than this are an error.
 const MAX_ENDPOINTS: usize = 16;
 pub(super) const MAX_BYTES: u64 = 64 << 10;
 
-/// What `access` prints and `connect` reads.
+/// The file that `access` prints and `connect` reads.
 #[derive(Clone, Deserialize)]
 #[serde(rename_all = "kebab-case")]
 pub(super) struct AccessFile {
-    /// The cluster that can be read.
+    /// The cluster to which the file gives access.
     pub(super) cluster_name: String,
     pub(super) cluster_id: u32,
     pub(super) max_connected_clusters: u32,
-    /// The cluster that may read it.
+    /// The cluster for which the file was made.
     pub(super) reader: String,
     pub(super) endpoints: Vec<String>,
-    /// Who issued the certificate of the API server.
+    /// The authority that issued the API server's certificate.
     pub(super) authority: String,
-    /// The reader's certificate, whose common name is its user.
+    /// The client certificate. Its common name is the user.
     pub(super) certificate: String,
     pub(super) key: String,
 }
 
-/// The cluster of a file that was checked.
+/// The cluster of a file that passed the checks.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub(super) struct Remote {
     pub(super) name: ClusterName,
@@ -42,18 +42,18 @@ pub(super) struct Remote {
 // === impl AccessFile ===
 
 impl AccessFile {
-    /// Reads the text. What a later version adds is left out.
+    /// Parses the file. Fields that a later version added are ignored.
     pub(super) fn parse(text: &str) -> Result<Self> {
         ensure!(text.len() as u64 <= MAX_BYTES, "it has more than {MAX_BYTES} bytes, and no access to a cluster has");
         serde_saphyr::from_str(text).map_err(|error| {
-            // Without the snippet, which may show the key.
+            // Without the snippet, which may contain the key.
             let what = error.without_snippet().to_string();
             anyhow::anyhow!("{}", what.lines().next().unwrap_or_default())
                 .context("it is not what `causeway clustermesh access` prints")
         })
     }
 
-    /// The text to hand over.
+    /// The file as text.
     pub(super) fn text(&self) -> String {
         let block = |pem: &str| pem.lines().map(|line| format!("  {line}\n")).collect::<String>();
         let endpoints: String = self.endpoints.iter().map(|endpoint| format!("- \"{endpoint}\"\n")).collect();
@@ -72,7 +72,7 @@ impl AccessFile {
         )
     }
 
-    /// Whether a cluster can use it that reads `connected` already.
+    /// Checks that a cluster can use the file if it is already connected to `connected`.
     pub(super) fn check(&self, own: &Own, connected: &[Remote], now: SystemTime) -> Result<Remote> {
         let name = ClusterName::try_new(&self.cluster_name)?;
         let id = ClusterId::try_new(self.cluster_id)?;
@@ -80,11 +80,12 @@ impl AccessFile {
         remote.check_meshed()?;
         let Own { name, id, layout } = remote;
         own.check_meshed()
-            .context("this cluster can be in no mesh: see cluster-name and cluster-id in cluster.yaml")?;
+            .context("this cluster cannot be in a mesh: see cluster-name and cluster-id in cluster.yaml")?;
         ensure!(name != own.name, "cluster {name} is this host's own, and a cluster does not read itself");
         ensure!(
             self.reader == own.name.as_str(),
-            "it is for cluster {:?}, and this host is of {}: have `causeway clustermesh access {}` run on the first host of \
+            "it is for cluster {:?}, and this host is of {}: have `causeway clustermesh access {}` run on the first \
+             host of \
              {name}",
             self.reader,
             own.name,

@@ -1,6 +1,6 @@
 //! `causeway clustermesh enable` and `disable`: the API server of a cluster on plain hosts.
 
-mod made;
+mod setup;
 
 use std::fs;
 use std::net::{IpAddr, Ipv4Addr, SocketAddr};
@@ -11,30 +11,30 @@ use bootstrap::{Layout, Membership, Started, files};
 use tokio::net::TcpStream;
 use tokio::time::Instant;
 
-use self::made::{address_of, url, write};
-pub(super) use self::made::{authority, clients_authority, urls, users};
+use self::setup::{address_of, url, write};
+pub(super) use self::setup::{authority, clients_authority, urls, users};
 use super::host::first_host;
 use super::options;
 use crate::client::call;
 use crate::commands::troubleshoot::timeout;
 use crate::output::print;
 
-/// The unit, and the name of its configuration file.
+/// The systemd unit, and the name of its configuration file.
 const UNIT: &str = "causeway-apiserver";
 const PROCESS: &str = "apiserver";
 
-/// Where it says how it stands, to this host only.
+/// Address of its health API, reachable from this host only.
 const HEALTH: SocketAddr = SocketAddr::new(IpAddr::V4(Ipv4Addr::LOCALHOST), 9880);
 
-/// How often it is asked.
+/// Interval between two health checks.
 const ASK: Duration = Duration::from_millis(300);
 
 #[derive(clap::Args)]
 pub(super) struct Enable {
-    /// Address of this host that other clusters reach [default: where the cluster's store is]
+    /// Address at which other clusters reach this host [default: the address of the cluster's store]
     #[arg(long)]
     address: Option<IpAddr>,
-    /// How long to wait until other clusters can read this one
+    /// How long to wait until the API server is ready
     #[arg(long, default_value = "60s", value_parser = timeout)]
     timeout: Duration,
 }
@@ -97,7 +97,7 @@ pub(super) fn disable(layout: &Layout) -> Result<()> {
             fs::remove_file(&path).with_context(|| format!("remove {}", path.display()))?;
         }
     }
-    // Last, so that a run that was cut short can be repeated.
+    // Last, so that an interrupted run can be repeated.
     match options::remove(&text) {
         rest if rest.is_empty() => fs::remove_file(&path).with_context(|| format!("remove {}", path.display()))?,
         rest => files::write(&path, &rest, files::PUBLIC)?,
@@ -105,7 +105,8 @@ pub(super) fn disable(layout: &Layout) -> Result<()> {
     print("The API server is stopped. Clusters that read this one keep what they know until they run `disconnect`.\n")
 }
 
-/// What the API server says of itself once it is ready; `once`: nobody is about to start it.
+/// Waits for the API server to become ready, and returns its status. `once`: asks a single time, because nothing is
+/// about to start it.
 async fn wait(limit: Duration, once: bool) -> Result<String> {
     let end = Instant::now() + limit;
     loop {

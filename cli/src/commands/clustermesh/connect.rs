@@ -1,9 +1,9 @@
-//! `causeway clustermesh connect`: this cluster reads another one.
+//! `causeway clustermesh connect`: connects this cluster to another one.
 //!
-//! All is checked here. Then the way to the other cluster is put into this cluster's own store, and the agent of every host
-//! takes it from there, also of hosts that join later.
+//! It checks everything first. Then it writes the client configuration into this cluster's store, from which the agents
+//! of all hosts read it, also of hosts that join later.
 
-mod trial;
+mod connection_test;
 
 use std::fs;
 use std::io::{self, Read};
@@ -18,7 +18,7 @@ use kvstore::{Backend, Etcd};
 use model::{ClusterId, ClusterName};
 use tokio::time::timeout as within;
 
-use self::trial::trial;
+use self::connection_test::test_connection;
 use super::access_file::{AccessFile, MAX_BYTES, Remote};
 use super::host::member;
 use super::status::{ask, wait};
@@ -26,17 +26,17 @@ use crate::client::Socket;
 use crate::commands::troubleshoot::timeout;
 use crate::output::{print, visible};
 
-/// How long a store may take to answer. The API server looks for new users every two seconds.
+/// Timeout for the response of a store. The API server looks for new users every two seconds.
 pub(super) const ANSWERS: Duration = Duration::from_secs(10);
 
 #[derive(clap::Args)]
 pub(super) struct Args {
-    /// What `causeway clustermesh access` printed in the other cluster; - is standard input
+    /// File that `causeway clustermesh access` printed in the other cluster; - reads standard input
     file: PathBuf,
-    /// Ask neither the other cluster nor this host's agent, and wait for neither
+    /// Do not check that the other cluster is reachable, and do not wait for this host's agent
     #[arg(long)]
     no_check: bool,
-    /// How long to wait until the agent has read the other cluster
+    /// How long to wait until the agent has synchronized with the other cluster
     #[arg(long, default_value = "60s", value_parser = timeout)]
     timeout: Duration,
 }
@@ -62,11 +62,11 @@ pub(super) async fn run(layout: &Layout, socket: &Socket, args: &Args) -> Result
         key: file.key,
     };
     if !args.no_check {
-        let asked = trial(layout, &shared, &remote).await;
+        let asked = test_connection(layout, &shared, &remote).await;
         asked.with_context(|| {
             let endpoints = shared.endpoints.join(", ");
             format!(
-                "nothing was changed: cluster {} cannot be read at {endpoints} (--no-check connects anyway)",
+                "nothing was changed: cannot read cluster {} at {endpoints} (--no-check connects anyway)",
                 remote.name
             )
         })?;
@@ -77,7 +77,9 @@ pub(super) async fn run(layout: &Layout, socket: &Socket, args: &Args) -> Result
     put.context("this cluster's store does not answer").and_then(|put| put.map_err(|error| anyhow!(error.full())))?;
     if !args.no_check {
         let waited = wait(socket, args.timeout, |mesh| missing(mesh, &remote.name)).await;
-        waited.with_context(|| format!("cluster {} is connected, and this host does not read it yet", remote.name))?;
+        waited.with_context(|| {
+            format!("cluster {} is connected, but this host is not synchronized with it yet", remote.name)
+        })?;
     }
     print(&format!(
         "Cluster {own} reads {remote}, on every host and on those that join later.\n\
@@ -88,12 +90,12 @@ pub(super) async fn run(layout: &Layout, socket: &Socket, args: &Args) -> Result
     ))
 }
 
-/// The store that this cluster lives on.
+/// Connects to this cluster's store.
 pub(super) fn own_store(layout: &Layout) -> Result<Etcd> {
     Ok(Etcd::connect(&kvstore::load_config(&layout.store_client())?, false)?)
 }
 
-/// One byte more than the limit, which is checked where the text is understood.
+/// Reads one byte more than the limit, so that the parser can tell that the file is too long.
 fn read(path: &Path) -> io::Result<String> {
     let source: Box<dyn Read> = match path.to_str() {
         Some("-") => Box::new(io::stdin()),
@@ -104,7 +106,7 @@ fn read(path: &Path) -> io::Result<String> {
     runtime::text_of(bytes)
 }
 
-/// What the agent reads already.
+/// The clusters to which the agent is already connected.
 fn remotes(mesh: &ClusterMesh) -> Vec<Remote> {
     let remote = |cluster: &api::RemoteCluster| {
         let id = ClusterId::try_new(cluster.config.cluster_id).unwrap_or(ClusterId::NONE);
@@ -113,13 +115,14 @@ fn remotes(mesh: &ClusterMesh) -> Vec<Remote> {
     mesh.clusters.iter().filter_map(remote).collect()
 }
 
-/// Why the agent does not use a cluster yet.
+/// Why the agent is not synchronized with a cluster yet.
 fn missing(mesh: &ClusterMesh, name: &ClusterName) -> Option<String> {
     match mesh.clusters.iter().find(|cluster| cluster.name == name.as_str()) {
         Some(cluster) if cluster.ready => None,
         Some(cluster) => Some(visible(&cluster.status)),
         None => Some(
-            "the agent does not know it: agent.yaml needs `clustermesh-config: /etc/causeway/mesh`, and the agent's log says \
+            "the agent does not know it: agent.yaml needs `clustermesh-config: /etc/causeway/mesh`, and the agent's \
+             log says \
              whether it could write there"
                 .to_owned(),
         ),

@@ -36,7 +36,7 @@ pub(super) async fn run(layout: &Layout, socket: &Socket, args: &Args) -> Result
             client.display()
         );
     }
-    // Hosts that are down now see the empty value when they are back; an absent key would tell them nothing.
+    // Hosts that are down now see the empty value when they return. They would not notice a deleted key.
     let key = wire::own::mesh_key(&own.name, name);
     store.put(key.into(), Vec::new().into(), None).await.map_err(|error| anyhow!(error.full()))?;
     let gone = |mesh: &ClusterMesh| {

@@ -1,9 +1,9 @@
-//! What the commands of a mesh ask of the host on which they run.
+//! Reads the cluster configuration of this host, for the commands of a mesh.
 
 use anyhow::{Context, Result, ensure};
 use bootstrap::{Layout, Membership, membership};
 
-/// The cluster of this host, where it began.
+/// The cluster of this host, if the cluster was created on it.
 pub(super) fn first_host(layout: &Layout) -> Result<Membership> {
     let member = member(layout)?;
     let key = layout.pair("ca").1;

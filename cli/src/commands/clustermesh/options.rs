@@ -1,17 +1,18 @@
-//! The lines that `enable` adds to the API server's options, which may have a person's own beside them. Text in, text out.
+//! Adds the lines of `enable` to the API server's options, and removes them again. Other lines are kept. Functions on
+//! text only.
 
 use anyhow::{Result, ensure};
 
 const BEGIN: &str = "# Written by `causeway clustermesh enable`; `causeway clustermesh disable` removes it.";
 const END: &str = "# End of what `enable` wrote.";
 
-/// Where other clusters are served; whoever has it was enabled.
+/// The option with the URLs for other clusters. It is set if `enable` was run.
 const URLS: &str = "listen-client-urls";
 
-/// The text with these options; none of them may be there already, for a key counts once in YAML.
+/// Adds these options to the text. None of them may be set already: in YAML a key may appear only once.
 pub(super) fn add(text: &str, options: &[(&str, String)]) -> Result<String> {
     let is_set = |key: &str| text.lines().any(|line| line.strip_prefix(key).is_some_and(|rest| rest.starts_with(':')));
-    // The cluster's store is exported; the API server takes no second source.
+    // The API server exports the cluster's store, and cannot have a second source.
     let taken: Vec<&str> =
         options.iter().map(|(key, _)| *key).chain(["k8s-manifests"]).filter(|key| is_set(key)).collect();
     ensure!(
@@ -27,7 +28,7 @@ pub(super) fn add(text: &str, options: &[(&str, String)]) -> Result<String> {
     Ok(format!("{written}{BEGIN}\n{lines}{END}\n"))
 }
 
-/// The text as it was before; empty when nobody else wrote in it.
+/// Removes the options again. The result is empty if nobody else changed the text.
 pub(super) fn remove(text: &str) -> String {
     let mut ours = false;
     let mut kept = String::new();
@@ -42,7 +43,7 @@ pub(super) fn remove(text: &str) -> String {
     kept
 }
 
-/// The URLs at which other clusters are served, when `enable` ran.
+/// The URLs at which other clusters reach the API server, if `enable` was run.
 pub(super) fn urls(text: &str) -> Option<Vec<String>> {
     let mut ours = text.lines().skip_while(|line| *line != BEGIN).take_while(|line| *line != END);
     let urls = ours.find_map(|line| line.strip_prefix(URLS)?.strip_prefix(':'))?;

@@ -9,15 +9,15 @@ use api::{ClusterMesh, Healthz, RemoteCluster, paths};
 use crate::client::Socket;
 use crate::commands::troubleshoot::timeout;
 use crate::output::{Form, Tone, paint, print, visible};
+use crate::retry;
 use crate::view::View;
-use crate::waiting;
 
 #[derive(clap::Args)]
 pub(super) struct Args {
-    /// Wait until the agent answers and every remote cluster is ready
+    /// Wait until the agent runs and every remote cluster is ready
     #[arg(long)]
     wait: bool,
-    /// How long --wait waits
+    /// Timeout for --wait
     #[arg(long, visible_alias = "wait-duration", default_value = "5m", value_parser = timeout)]
     timeout: Duration,
 }
@@ -26,7 +26,7 @@ pub(super) async fn run(view: &View, args: &Args) -> Result<ExitCode> {
     if args.wait
         && let Err(error) = wait(&view.socket, args.timeout, unready).await
     {
-        // How each cluster stands, if there is an agent to say so.
+        // The status of each cluster, if the agent answers.
         if let Ok(mesh) = ask(&view.socket).await {
             show(view, &mesh)?;
         }
@@ -43,32 +43,32 @@ fn show(view: &View, mesh: &ClusterMesh) -> Result<ExitCode> {
     Ok(if unready(mesh).is_none() { ExitCode::SUCCESS } else { ExitCode::FAILURE })
 }
 
-/// The first cluster that is not ready, and why.
+/// The first cluster that is not ready, with the reason.
 fn unready(mesh: &ClusterMesh) -> Option<String> {
     let cluster = mesh.clusters.iter().find(|cluster| !cluster.ready)?;
     Some(format!("cluster {} is not ready: {}", cluster.name, visible(&cluster.status)))
 }
 
-/// What the agent knows of remote clusters.
+/// The status of the remote clusters, from the agent.
 pub(super) async fn ask(socket: &Socket) -> Result<ClusterMesh> {
     let health: Healthz = socket.get(paths::HEALTHZ).await?;
     Ok(health.cluster_mesh)
 }
 
-/// Asks until `missing` names nothing.
+/// Repeats the request until `missing` returns `None`.
 ///
 /// # Errors
 ///
-/// After `limit`, with what was missing last, or why the agent did not answer.
+/// After `limit`, with the last result of `missing`, or the error of the agent's API.
 pub(super) async fn wait(
     socket: &Socket,
     limit: Duration,
     missing: impl Fn(&ClusterMesh) -> Option<String>,
 ) -> Result<()> {
-    waiting::until(limit, async || ask(socket).await, missing).await
+    retry::until(limit, async || ask(socket).await, missing).await
 }
 
-/// The block of `causeway status`.
+/// The section in `causeway status`.
 pub(crate) fn block(mesh: &ClusterMesh) -> String {
     let ready = mesh.clusters.iter().filter(|cluster| cluster.ready).count();
     let head = format!(
@@ -79,7 +79,7 @@ pub(crate) fn block(mesh: &ClusterMesh) -> String {
     head + &mesh.clusters.iter().map(lines).collect::<String>()
 }
 
-/// What is known of one cluster.
+/// The status of one cluster.
 pub(crate) fn lines(cluster: &RemoteCluster) -> String {
     let state = if cluster.ready { paint(Tone::Good, "ready") } else { paint(Tone::Bad, "not-ready") };
     let last = cluster.last_failure.map_or_else(|| "never".to_owned(), |at| format!("{} ago", ago(at)));
@@ -127,7 +127,7 @@ pub(crate) fn lines(cluster: &RemoteCluster) -> String {
     )
 }
 
-/// How old what we know of it may be, and what of it is not used.
+/// Tells how old the data of the cluster may be, and which part of it is not used.
 fn freshness(cluster: &RemoteCluster) -> String {
     let age = |age: Option<f64>| age.map_or_else(|| "not known".to_owned(), |seconds| format!("{seconds:.0} s"));
     let rejected = match cluster.num_rejected {
@@ -137,7 +137,7 @@ fn freshness(cluster: &RemoteCluster) -> String {
     format!("staleness: {}, heartbeat: {}{rejected}", age(cluster.staleness), age(cluster.heartbeat_age))
 }
 
-/// How long ago a time is, given in seconds since 1970.
+/// Formats how long ago a Unix time is.
 fn ago(at: u64) -> String {
     let now = std::time::SystemTime::now().duration_since(std::time::UNIX_EPOCH).unwrap_or_default().as_secs();
     match now.saturating_sub(at) {
@@ -155,7 +155,7 @@ mod tests {
         Socket { socket_path: "/nowhere/agent.sock".into() }
     }
 
-    /// Scripts that waited for a mesh went on when there was none.
+    /// Without remote clusters --wait must fail: scripts that waited for a mesh went on without one.
     #[tokio::test(start_paused = true)]
     async fn waiting_ends_with_what_was_missing_last() {
         let error = wait(&socket(), Duration::from_secs(3), unready).await.unwrap_err();

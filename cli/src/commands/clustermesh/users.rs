@@ -1,15 +1,15 @@
-//! The file of users that the API server follows: which clusters may read this one. Text in, text out.
+//! The file of users for the API server: the clusters that may read this one. Functions on text only.
 
 use anyhow::{Result, bail};
 use model::ClusterName;
 use serde::{Deserialize, Serialize};
 
-/// One file, as the API server reads it; `revoked` is only for us.
+/// The file of users. The API server ignores `revoked`.
 #[derive(Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub(super) struct Users {
     #[serde(default)]
     users: Vec<User>,
-    /// Users that lost their access. Their certificates are still good, so nobody may have these names again.
+    /// Revoked users. Their certificates are still valid, so the names must not be used again.
     #[serde(default)]
     revoked: Vec<String>,
 }
@@ -24,7 +24,7 @@ struct User {
 
 impl Users {
     pub(super) fn parse(text: &str) -> Result<Self> {
-        // A file of comments, too, is a file without users.
+        // A file with nothing but comments has no users.
         if text.lines().all(|line| line.trim().is_empty() || line.trim_start().starts_with('#')) {
             return Ok(Self::default());
         }
@@ -37,7 +37,7 @@ impl Users {
         Ok(format!("{head}{}", serde_saphyr::to_string(self)?))
     }
 
-    /// The user of a cluster, which is added where there is none.
+    /// The user of a cluster. Adds one if there is none.
     pub(super) fn admit(&mut self, cluster: &ClusterName) -> String {
         if let Some(user) = self.users.iter().find(|user| is_of(&user.name, cluster)) {
             return user.name.clone();
@@ -48,11 +48,11 @@ impl Users {
         name
     }
 
-    /// Takes a cluster's access away.
+    /// Revokes the access of a cluster.
     ///
     /// # Errors
     ///
-    /// When it has none.
+    /// If the cluster has no access.
     pub(super) fn revoke(&mut self, cluster: &ClusterName) -> Result<()> {
         let (gone, stay): (Vec<User>, _) = self.users.drain(..).partition(|user| is_of(&user.name, cluster));
         self.users = stay;
@@ -65,7 +65,7 @@ impl Users {
     }
 }
 
-/// The user that a cluster has first; after a revocation `.2` follows, which is in no cluster's name.
+/// The first user name of a cluster. After a revocation the name ends in `.2`, which no cluster name can contain.
 fn first(cluster: &ClusterName) -> String {
     format!("remote-{cluster}")
 }
@@ -83,7 +83,7 @@ mod tests {
         name.parse().unwrap()
     }
 
-    /// A certificate that leaked must not work again when its cluster is let in anew.
+    /// A revoked certificate must stay invalid when the cluster gets access again.
     #[test]
     fn a_revoked_user_stays_out_when_its_cluster_comes_back() {
         let mut users = Users::parse("# nobody yet\n").unwrap();

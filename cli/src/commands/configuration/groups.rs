@@ -1,7 +1,6 @@
-//! Under which heading an option stands, and what to write where an option has no default.
+//! The headings of options, and examples for options without a default.
 
-/// Headings in the order of a file, each with the names, or beginnings of names (`ipam*`), of its options. The first that
-/// matches counts.
+/// Headings in order. Each has the names of its options, or prefixes such as `ipam*`. The first match counts.
 const GROUPS: &[(&str, &[&str])] = &[
     ("This cluster", &["cluster-name", "cluster-id", "max-connected-clusters"]),
     (
@@ -18,7 +17,19 @@ const GROUPS: &[(&str, &[&str])] = &[
         ],
     ),
     ("Key-value store", &["kvstore", "kvstore-*", "enable-heartbeat"]),
-    ("Kubernetes objects", &["k8s-*"]),
+    (
+        "Kubernetes objects",
+        &[
+            "k8s-*",
+            "enable-k8s",
+            "annotate-k8s-node",
+            "disable-endpoint-crd",
+            "cilium-pod-labels",
+            "agent-not-ready-taint-key",
+            "remove-cilium-node-taints",
+            "set-cilium-is-up-condition",
+        ],
+    ),
     ("Addresses of pods", &["ipam*", "ipv4-*", "ipv6-*", "cluster-pool-*", "nodes-gc-interval"]),
     (
         "Policy and identities",
@@ -48,7 +59,10 @@ const GROUPS: &[(&str, &[&str])] = &[
         "Services and other clusters",
         &["clustermesh-*", "kvstoremesh*", "enable-service-topology", "*-ready-timeout", "disable-drain-*"],
     ),
-    ("Files and sockets", &["config", "*-dir", "socket-path", "join-listen-addr", "bpf-*"]),
+    (
+        "Files and sockets",
+        &["config", "*-dir", "socket-path", "join-listen-addr", "bpf-*", "write-cni-*", "read-cni-*"],
+    ),
     (
         "Health, metrics and logs",
         &[
@@ -65,10 +79,10 @@ const GROUPS: &[(&str, &[&str])] = &[
     ),
 ];
 
-/// Where options stand that no group names.
+/// The heading for all other options.
 pub(super) const OTHER: &str = "Other options";
 
-/// Values to begin with, for options without a default.
+/// Example values, for options without a default.
 const EXAMPLES: &[(&str, &str)] = &[
     ("cert-file", "/etc/causeway/pki/apiserver.crt"),
     ("client-crl-file", "/etc/causeway/pki/revoked.crl"),
@@ -77,12 +91,16 @@ const EXAMPLES: &[(&str, &str)] = &[
     ("clustermesh-config", "/etc/causeway/mesh"),
     ("data-dir", "/var/lib/causeway/clustermesh-apiserver"),
     ("devices", "eth0"),
+    ("enable-k8s", "true"),
     ("ipam", "cluster-pool"),
     ("ipv4-node", "192.0.2.1"),
     ("ipv4-range", "10.1.1.0/24"),
     ("ipv6-node", "2001:db8::1"),
     ("ipv6-range", "fd00:1:1::/112"),
+    ("k8s-api-server-urls", "https://192.0.2.1:6443"),
+    ("k8s-kubeconfig-path", "/etc/causeway/kubeconfig"),
     ("k8s-manifests", "/etc/causeway/manifests"),
+    ("lib-dir", "/var/lib/causeway"),
     ("key-file", "/etc/causeway/pki/apiserver.key"),
     ("kvstore-opt", "etcd.config=/etc/causeway/store-client.yaml"),
     ("listen-metrics-urls", "http://127.0.0.1:2382"),
@@ -90,8 +108,10 @@ const EXAMPLES: &[(&str, &str)] = &[
     ("node-name", "node-1"),
     ("operator-prometheus-serve-addr", "127.0.0.1:9963"),
     ("prometheus-serve-addr", "127.0.0.1:9962"),
+    ("read-cni-conf", "/etc/causeway/cni.conflist"),
     ("trusted-ca-file", "/etc/causeway/pki/ca.crt"),
     ("config", "/etc/causeway/cluster.yaml"),
+    ("write-cni-conf-when-ready", "/etc/cni/net.d/05-causeway.conflist"),
 ];
 
 /// The headings, in order.
@@ -99,7 +119,7 @@ pub(super) fn headings() -> impl Iterator<Item = &'static str> {
     GROUPS.iter().map(|(heading, _)| *heading).chain([OTHER])
 }
 
-/// The heading of an option.
+/// Returns the heading of an option.
 pub(super) fn heading(option: &str) -> &'static str {
     let matches = |pattern: &&str| match (pattern.strip_suffix('*'), pattern.strip_prefix('*')) {
         (Some(start), _) => option.starts_with(start),
@@ -109,7 +129,7 @@ pub(super) fn heading(option: &str) -> &'static str {
     GROUPS.iter().find(|(_, options)| options.iter().any(matches)).map_or(OTHER, |(heading, _)| heading)
 }
 
-/// What one would write for an option that has no default.
+/// An example value for an option without a default.
 pub(super) fn example(option: &str) -> Option<&'static str> {
     EXAMPLES.iter().find(|(name, _)| *name == option).map(|(_, value)| *value)
 }

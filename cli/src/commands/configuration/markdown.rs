@@ -1,4 +1,4 @@
-//! The options of every process as tables.
+//! Renders the options of all processes as tables.
 
 use super::Process;
 use super::option::{ProcessOption, grouped};
@@ -21,7 +21,7 @@ fn row(option: &ProcessOption) -> String {
     let code = |text: &String| format!("`{text}`");
     let variables: Vec<_> = option.variables.iter().map(code).collect();
     let described = option.described().replace('|', "\\|").replace('<', "&lt;");
-    // A default that depends on the host stands in the help text, where `--help` has fixed ones.
+    // A default that depends on the host is part of the description, as in `--help`.
     let (meaning, worked_out) = match described.split_once(" [default: ") {
         Some((meaning, rest)) => (meaning, rest.trim_end_matches(']')),
         None => (described.as_str(), ""),

@@ -1,19 +1,19 @@
-//! An option of a process, as its definition for the command line says.
+//! An option of a process, read from its clap definition.
 
 use super::groups;
 
-/// What there is to say of it.
+/// An option as documented.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub(super) struct ProcessOption {
     /// The flag without its dashes, which is also the key in a file.
     pub(super) name: String,
-    /// What it is for, in one line, without a full stop.
+    /// The description: one line, without a full stop.
     pub(super) meaning: String,
-    /// The values that it can have, where they are few and the meaning does not name them.
+    /// The allowed values, if they are few and the description does not list them.
     pub(super) values: Vec<String>,
-    /// What counts when it is not given; an empty text is none.
+    /// The default value. An empty text means none.
     pub(super) default: Option<String>,
-    /// The variables that set it, the one that wins first.
+    /// The environment variables that set it, by precedence.
     pub(super) variables: Vec<String>,
 }
 
@@ -34,7 +34,7 @@ impl ProcessOption {
         let meaning = text.split_whitespace().collect::<Vec<_>>().join(" ");
         let values = argument.get_possible_values();
         let values: Vec<_> = values.iter().map(|value| value.get_name().to_owned()).collect();
-        // A switch is read as true or false everywhere.
+        // A flag without a value is true or false in files and variables.
         let told = |value: &String| meaning.contains(value.as_str());
         let values = if values.iter().all(told) || values == ["true", "false"] { Vec::new() } else { values };
         let default: Vec<_> = argument.get_default_values().iter().map(|value| value.to_string_lossy()).collect();
@@ -45,7 +45,7 @@ impl ProcessOption {
         Some(Self { name, meaning, values, default, variables })
     }
 
-    /// The meaning and the values.
+    /// The description, with the allowed values.
     pub(super) fn described(&self) -> String {
         if self.values.is_empty() {
             return self.meaning.clone();

@@ -47,7 +47,7 @@ fn every_option_has_a_heading_a_meaning_and_a_value() {
                 assert_ne!(heading, groups::OTHER, "--{}: add it to GROUPS in configuration/groups.rs", it.name);
                 assert!(!it.meaning.is_empty(), "--{} has no help", it.name);
                 let value = it.default.is_some() || groups::example(&it.name).is_some() || it.name == "config-dir";
-                // These have an empty text as default, which is a value.
+                // The default of these options is an empty text, which is a valid value.
                 let empty = ["labels", "fixed-identity-mapping"].contains(&it.name.as_str());
                 assert!(value || empty, "--{}: add an example to EXAMPLES in configuration/groups.rs", it.name);
             }

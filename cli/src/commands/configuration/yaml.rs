@@ -1,12 +1,12 @@
-//! A configuration file with every option commented out.
+//! Renders a configuration file with all options commented out.
 
 use super::Process;
 use super::option::{ProcessOption, grouped};
 
-/// Where lines of comments are wrapped.
+/// Width at which comments are wrapped.
 const WIDTH: usize = 100;
 
-/// The file: text stands behind `# `, an option behind `#` alone, so that taking the `#` away sets it.
+/// Renders the file. Descriptions start with `# `, options with `#` alone, so that removing the `#` sets an option.
 pub(super) fn file(process: Process, root: &clap::Command) -> String {
     let command = process.words().join(" ");
     let mut file = comment(&format!(
@@ -16,7 +16,7 @@ pub(super) fn file(process: Process, root: &clap::Command) -> String {
     ));
     for (heading, options) in grouped(process.command(root)) {
         file.push_str(&format!("\n# ---- {heading} ----\n"));
-        // A file cannot name another one: what is read is decided before it is.
+        // A file cannot set the options that name configuration files: they are read first.
         for option in options.iter().filter(|option| !["config", "config-dir"].contains(&option.name.as_str())) {
             file.push('\n');
             file.push_str(&entry(option));
@@ -33,7 +33,7 @@ fn entry(option: &ProcessOption) -> String {
     format!("{}# [${variables}{note}]\n#{}: {value}\n", comment(&option.described()), option.name)
 }
 
-/// Numbers, booleans and plain words as they are, everything else in quotes where YAML needs them.
+/// Formats a value for YAML, in quotes if YAML requires them.
 fn scalar(value: &str) -> String {
     if value.parse::<i64>().is_ok() || value.parse::<bool>().is_ok() {
         return value.to_owned();

@@ -13,7 +13,7 @@ use serde_json::{Value, json};
 use crate::client::Socket;
 use crate::output::visible;
 
-/// What `add` is told.
+/// Arguments of `add`.
 #[derive(clap::Args)]
 pub(super) struct Add {
     /// Name of the endpoint, unique in its Kubernetes namespace
@@ -22,34 +22,35 @@ pub(super) struct Add {
     /// Network namespace to connect, by path or by its name in /run/netns
     #[arg(long, value_name = "PATH")]
     netns: PathBuf,
-    /// Make the network namespace first; it must be one of /run/netns
+    /// Create the network namespace first; it must be in /run/netns
     #[arg(long)]
     create: bool,
-    /// Kubernetes namespace that policy sees the endpoint in
+    /// Kubernetes namespace of the endpoint, as policies see it
     #[arg(long, default_value = "default", value_parser = name)]
     namespace: String,
-    /// A label that policy selects the endpoint by; once for each. A Pod object's labels count instead as soon as it is there
+    /// Label of the endpoint, for policies; may be given several times. If there is a Pod object of this name, its
+    /// labels count instead
     #[arg(long = "label", short, value_name = "KEY=VALUE")]
     labels: Vec<String>,
-    /// A port that policy may name, as http=8080 or dns=53/UDP; once for each
+    /// Named port of the endpoint, such as http=8080 or dns=53/UDP; may be given several times
     #[arg(long = "port-name", value_name = "NAME=PORT[/PROTOCOL]")]
     ports: Vec<String>,
 }
 
-/// What `delete` is told.
+/// Arguments of `delete`.
 #[derive(clap::Args)]
 pub(super) struct Delete {
     /// Name of the endpoint
     #[arg(value_parser = name)]
     name: String,
-    /// Its Kubernetes namespace
+    /// Kubernetes namespace of the endpoint
     #[arg(long, default_value = "default", value_parser = name)]
     namespace: String,
 }
 
-/// The interface in the network namespace: what runtimes call a pod's first.
+/// Name of the interface in the network namespace. Container runtimes use the same.
 const INTERFACE: &str = "eth0";
-/// Where packages put CNI plugins.
+/// Directory in which packages install CNI plugins.
 const PLUGINS: &str = "/opt/cni/bin";
 const PLUGIN: &str = "causeway-cni";
 
@@ -73,7 +74,7 @@ pub(super) async fn add(socket: &Socket, add: &Add) -> Result<Endpoint> {
     let call = Call { socket, container: &container, namespace: &add.namespace, name: &add.name };
     if let Err(error) = call.run("ADD", Some(&netns), &labels, &ports.join(",")) {
         if let Some(name) = made {
-            // Nothing is left of a failed command.
+            // A failed command leaves nothing behind.
             Namespace::delete_if_exists(&name).ok();
         }
         return Err(error);
@@ -81,7 +82,7 @@ pub(super) async fn add(socket: &Socket, add: &Add) -> Result<Endpoint> {
     socket.get(&format!("{}/cni-attachment-id:{container}:{INTERFACE}", paths::ENDPOINT)).await
 }
 
-/// Disconnects what [`add`] connected. Its network namespace may have gone, and stays if it has not.
+/// Disconnects an endpoint that [`add`] connected. Its network namespace may be gone; if not, it is kept.
 pub(super) async fn delete(socket: &Socket, delete: &Delete) -> Result<()> {
     let Delete { name, namespace } = delete;
     let container = container_id(namespace, name);
@@ -94,7 +95,8 @@ pub(super) async fn delete(socket: &Socket, delete: &Delete) -> Result<()> {
             visible(of)
         );
     }
-    // Also when the agent does not know it, or does not answer: the plugin removes the interface, and leaves a note.
+    // Calls the plugin even if the agent does not answer or does not know the endpoint: the plugin removes the
+    // interface, and leaves a note for the agent.
     Call { socket, container: &container, namespace, name }.run("DEL", None, &[], "")?;
     match found {
         Ok(Some(_)) => Ok(()),
@@ -106,7 +108,8 @@ pub(super) async fn delete(socket: &Socket, delete: &Delete) -> Result<()> {
     }
 }
 
-/// Its path, and its name when it was made. A plain name means one of `/run/netns`, as for `ip netns`.
+/// The path of the network namespace, and its name if it was created. A name without `/` is one in `/run/netns`, as for
+/// `ip netns`.
 fn sandbox(netns: &Path, create: bool) -> Result<(PathBuf, Option<String>)> {
     let path = if netns.components().count() == 1 && netns.is_relative() {
         Path::new(NETNS_DIR).join(netns)
@@ -132,7 +135,7 @@ fn sandbox(netns: &Path, create: bool) -> Result<(PathBuf, Option<String>)> {
     );
     ensure!(!path.exists(), "--create: {} is there already: leave out --create to connect it", path.display());
     let make = || -> netlink::Result<()> {
-        // As a container runtime does: programs expect to reach themselves.
+        // As container runtimes do: programs expect a working loopback device.
         Namespace::create(&name)?.enter(|| {
             let mut netlink = Netlink::open()?;
             let loopback = netlink.link("lo")?.index;
@@ -143,7 +146,7 @@ fn sandbox(netns: &Path, create: bool) -> Result<(PathBuf, Option<String>)> {
     Ok((path, Some(name)))
 }
 
-/// A name that Kubernetes allows for a namespace; it becomes part of arguments, paths and names.
+/// Checks the name of a Kubernetes namespace. It becomes part of arguments and paths.
 fn name(text: &str) -> Result<String, String> {
     let allowed = |byte: u8| byte.is_ascii_lowercase() || byte.is_ascii_digit() || byte == b'-';
     let fits = (1..=63).contains(&text.len()) && !text.starts_with('-') && !text.ends_with('-');
@@ -153,12 +156,13 @@ fn name(text: &str) -> Result<String, String> {
     Err("a name has up to 63 of a-z, 0-9 and '-', with a letter or digit at both ends".to_owned())
 }
 
-/// The same for every call about an endpoint, so that nothing has to be remembered. Names have no `_`.
+/// The container ID for the CNI plugin. It is derived from the endpoint's name, so nothing has to be stored. Names
+/// cannot contain `_`.
 fn container_id(namespace: &str, name: &str) -> String {
     format!("{BY_HAND}{namespace}_{name}")
 }
 
-/// A call of the plugin about one endpoint.
+/// Calls the CNI plugin for one endpoint.
 struct Call<'a> {
     socket: &'a Socket,
     container: &'a str,
@@ -203,7 +207,7 @@ impl Call<'_> {
     }
 }
 
-/// The sentence in the plugin's answer.
+/// The error message in the plugin's output.
 fn explain(answer: &[u8]) -> Option<String> {
     let answer: Value = serde_json::from_slice(answer).ok()?;
     let details = answer["details"].as_str().filter(|details| !details.is_empty());
@@ -211,7 +215,7 @@ fn explain(answer: &[u8]) -> Option<String> {
     Some(details.map_or_else(|| message.to_owned(), |details| format!("{message}: {details}")))
 }
 
-/// The plugin of our own build before that of the packages.
+/// The path of the CNI plugin. One next to this binary is preferred to the installed one.
 fn plugin() -> Result<PathBuf> {
     let beside = std::env::current_exe().ok().and_then(|binary| Some(binary.parent()?.join(PLUGIN)));
     let installed = Path::new(PLUGINS).join(PLUGIN);

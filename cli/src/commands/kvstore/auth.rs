@@ -1,4 +1,4 @@
-//! `causeway kvstore auth`: whether a store asks who its clients are.
+//! `causeway kvstore auth`: enables and disables authentication.
 
 use std::process::ExitCode;
 
@@ -10,11 +10,11 @@ use crate::output::print;
 
 #[derive(clap::Subcommand)]
 pub(crate) enum Command {
-    /// Ask everybody from now on; the user root has to be there, and gets its role
+    /// Require clients to authenticate; the user root must exist, and gets the role root
     Enable,
-    /// Ask nobody any more
+    /// Stop requiring authentication
     Disable,
-    /// Whether it asks, and the revision of its users and roles
+    /// Print whether authentication is enabled, and the revision of users and roles
     Status,
 }
 
@@ -22,11 +22,11 @@ pub(crate) async fn run(mut client: Client, command: &Command, config: &kvstore:
     let text = match command {
         Command::Enable => {
             if let Err(error) = client.auth_enable().await {
-                // As etcdctl: root's role is made and granted on the way.
+                // As etcdctl does: create the role root and grant it to the user root.
                 if !error.to_string().contains("root user does not have root role") {
                     return Err(error).context("enable authentication");
                 }
-                // It may be there, without being granted.
+                // The role may exist without being granted.
                 let _ = client.role_add(role::ROOT).await;
                 client.user_grant_role(role::ROOT, role::ROOT).await.context("grant root its role")?;
                 client.auth_enable().await.context("enable authentication")?;

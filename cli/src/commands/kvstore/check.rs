@@ -1,4 +1,4 @@
-//! `causeway kvstore check`: whether a store is fast enough, and what data costs it, by etcdctl's measures.
+//! `causeway kvstore check`: measures the performance and memory use of a store, with etcdctl's tests.
 //!
 //! Source: etcd etcdctl/ctlv3/command/check.go of 3.6: loads, thresholds and texts.
 
@@ -15,13 +15,13 @@ use kvstore::EtcdConfig;
 
 #[derive(clap::Subcommand)]
 pub(crate) enum Command {
-    /// Write for a minute, and judge throughput, the slowest write and how even they are
+    /// Write for a minute, and check throughput, the slowest write and the variation
     Perf(perf::Args),
-    /// Write many keys, and tell what they cost the store's process
+    /// Write many keys, and print how much memory they take in the store
     Datascale(datascale::Args),
 }
 
-/// How much is asked of the store.
+/// The size of a test.
 #[derive(Debug, Clone, Copy, clap::ValueEnum)]
 enum Load {
     #[value(name = "s", alias = "small")]
@@ -41,7 +41,7 @@ pub(crate) async fn run(command: Command, config: &EtcdConfig) -> Result<ExitCod
     }
 }
 
-/// As many connections as etcdctl has; what is there already is nobody's to delete.
+/// Opens as many connections as etcdctl. Fails if the prefix has keys already, because the test deletes them.
 async fn connect(config: &EtcdConfig, count: usize, prefix: &str) -> Result<Vec<Client>> {
     let mut clients = Vec::with_capacity(count);
     for _ in 0..count {

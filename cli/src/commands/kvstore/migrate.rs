@@ -1,5 +1,5 @@
-//! `causeway kvstore migrate`: one etcd v3 store becomes another: keys, leases, roles and users are copied at one
-//! revision, what changes after it is followed, and at the end both are compared.
+//! `causeway kvstore migrate`: copies an etcd v3 store to another one. It copies keys, leases, roles and users at one
+//! revision, follows later changes, and finally compares both stores.
 
 use std::path::Path;
 use std::process::ExitCode;
@@ -21,21 +21,21 @@ use digest::Digest;
 use follow::Follower;
 use leases::Leases;
 
-/// How long the cut-over waits until all is followed.
+/// How long the cut-over waits for the last changes.
 const DRAIN: Duration = Duration::from_secs(60);
 
 #[derive(clap::Args)]
 pub(crate) struct Args {
-    /// Store to copy: a URL, or a client file as etcd.config takes it
+    /// Source store: a URL, or a client configuration file as for etcd.config
     #[arg(long)]
     from: String,
-    /// Store that becomes it, without keys: a URL or a client file
+    /// Destination store, which must be empty: a URL or a client configuration file
     #[arg(long)]
     to: String,
-    /// Cut over as soon as everything is copied; else changes are followed until Ctrl-C
+    /// Cut over as soon as everything is copied; by default changes are followed until Ctrl-C
     #[arg(long)]
     once: bool,
-    /// At the cut-over raise the alarm NOSPACE at the source, so that nothing is put there any more
+    /// At the cut-over, raise the NOSPACE alarm on the source, so that it refuses further writes
     #[arg(long)]
     freeze: bool,
 }
@@ -45,7 +45,9 @@ pub(crate) async fn run(args: Args) -> Result<ExitCode> {
     let to = connect(&args.to).await.with_context(|| format!("reach --to {}", args.to))?;
     tokio::select! {
         done = migrate(&args, from, to) => done,
-        () = second_interrupt() => bail!("interrupted before the cut-over was done: nothing was taken from --from; empty --to before the next try"),
+        () = second_interrupt() => bail!(
+            "interrupted before the end of the cut-over: --from is unchanged; empty --to before you try again"
+        ),
     }
 }
 
@@ -59,10 +61,7 @@ async fn migrate(args: &Args, mut from: Client, mut to: Client) -> Result<ExitCo
     let clusters = (keys::cluster(&mut from).await?, keys::cluster(&mut to).await?);
     ensure!(clusters.0 != clusters.1, "--from and --to are the same store (cluster {:x})", clusters.0);
     let there = keys::count(&mut to).await?;
-    ensure!(
-        there == 0,
-        "--to holds {there} keys, and a store becomes another only when it is empty: give it a new data directory"
-    );
+    ensure!(there == 0, "--to has {there} keys, but must be empty: give it a new data directory");
     let access = Access::read(&mut from).await?;
     access.write(&mut to).await?;
     let mut leases = Leases::default();
@@ -72,7 +71,7 @@ async fn migrate(args: &Args, mut from: Client, mut to: Client) -> Result<ExitCo
     let (revision, copied) = keys::copy(&mut from, &mut to, &mut leases).await?;
     print(&format!("copied {copied} keys at revision {revision}, {} leases, {}\n", leases.count(), access.counts()))?;
     print(&access.not_carried())?;
-    print("not carried: revisions, versions and history: watches of clients begin anew\n")?;
+    print("not copied: revisions, versions and history; clients must start their watches again\n")?;
     let mut follower = Follower::begin(from.clone(), to.clone(), leases, revision).await?;
     if !args.once {
         print("following changes; Ctrl-C cuts over\n")?;
@@ -92,17 +91,17 @@ async fn migrate(args: &Args, mut from: Client, mut to: Client) -> Result<ExitCo
     Ok(ExitCode::SUCCESS)
 }
 
-/// What is full takes no puts, and still serves reads, deletes and keep-alives.
+/// A store with the NOSPACE alarm refuses puts, and still serves reads, deletes and keep-alives.
 async fn freeze(from: &mut Client) -> Result<()> {
     from.alarm(etcd_client::AlarmAction::Activate, etcd_client::AlarmType::Nospace, None)
         .await
         .context("raise the alarm NOSPACE at --from")?;
-    print("the source takes no more puts; `causeway kvstore alarm disarm` there takes that back\n")
+    print("the source refuses further writes; `causeway kvstore alarm disarm` there allows them again\n")
 }
 
 async fn interrupt() {
     if tokio::signal::ctrl_c().await.is_err() {
-        // Without signals it goes on until it is killed.
+        // If signals are unavailable, it runs until it is killed.
         std::future::pending::<()>().await;
     }
 }

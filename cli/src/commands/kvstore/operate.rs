@@ -1,4 +1,4 @@
-//! What an operator does with any etcd v3 store: compaction, alarms, leases, and how an endpoint stands.
+//! Commands to operate an etcd v3 store: compaction, alarms, leases, and the status of endpoints.
 
 use std::process::ExitCode;
 use std::time::Instant;
@@ -10,9 +10,9 @@ use crate::output::{print, print_names};
 
 #[derive(clap::Subcommand)]
 pub(crate) enum Alarm {
-    /// Print the alarms that are raised
+    /// Print the active alarms
     List,
-    /// Clear them all
+    /// Clear all alarms
     Disarm,
 }
 
@@ -20,46 +20,46 @@ pub(crate) enum Alarm {
 pub(crate) enum Lease {
     /// Grant a lease
     Grant {
-        /// Seconds
+        /// TTL in seconds
         ttl: i64,
-        /// Its id, in hexadecimal; chosen by the store without one
+        /// ID of the lease, in hexadecimal; chosen by the store by default
         #[arg(long, value_parser = id)]
         id: Option<i64>,
     },
-    /// End a lease, and delete its keys
+    /// Revoke a lease, and delete its keys
     Revoke {
-        /// The lease, in hexadecimal
+        /// ID of the lease, in hexadecimal
         #[arg(value_parser = id)]
         lease: i64,
     },
-    /// Give a lease its whole time again, once
+    /// Renew a lease once
     KeepAlive {
-        /// The lease, in hexadecimal
+        /// ID of the lease, in hexadecimal
         #[arg(value_parser = id)]
         lease: i64,
     },
-    /// How long a lease lasts
+    /// Print the remaining time of a lease
     Timetolive {
-        /// The lease, in hexadecimal
+        /// ID of the lease, in hexadecimal
         #[arg(value_parser = id)]
         lease: i64,
-        /// Print the keys that it holds
+        /// Print the keys that are attached to it
         #[arg(long)]
         keys: bool,
     },
-    /// Print every lease
+    /// Print all leases
     List,
 }
 
 #[derive(clap::Subcommand)]
 pub(crate) enum Endpoint {
-    /// Version, size, leader and indices
+    /// Print version, size, leader and indices
     Status,
-    /// Whether a linearizable read goes through, and how fast
+    /// Check whether the store answers a linearizable read, and how fast
     Health,
-    /// The hash of what is stored at a revision
+    /// Print the hash of all keys at a revision
     Hashkv {
-        /// The revision; 0 is the newest
+        /// Revision; 0 is the current one
         #[arg(long, default_value_t = 0)]
         rev: i64,
     },
@@ -67,12 +67,12 @@ pub(crate) enum Endpoint {
 
 #[derive(clap::Subcommand)]
 pub(crate) enum Member {
-    /// Print each: id, status, name, URLs for peers and for clients, whether it learns
+    /// Print ID, status, name, peer URLs and client URLs of each member, and whether it is a learner
     List,
 }
 
 fn id(text: &str) -> Result<i64, String> {
-    i64::from_str_radix(text.trim_start_matches("0x"), 16).map_err(|_| format!("{text:?} is no hexadecimal number"))
+    i64::from_str_radix(text.trim_start_matches("0x"), 16).map_err(|_| format!("{text:?} is not a hexadecimal number"))
 }
 
 pub(crate) async fn compact(mut client: Client, revision: i64, physical: bool) -> Result<ExitCode> {
@@ -82,7 +82,7 @@ pub(crate) async fn compact(mut client: Client, revision: i64, physical: bool) -
     Ok(ExitCode::SUCCESS)
 }
 
-/// In etcdctl's form. A member that has not started has no name yet.
+/// Formats a member as etcdctl does. A member that has not started has no name yet.
 pub(crate) async fn members(mut client: Client) -> Result<ExitCode> {
     let listed = client.member_list().await.context("list the members")?;
     let lines = listed.members().iter().map(|member| {
@@ -144,7 +144,7 @@ pub(crate) async fn lease(mut client: Client, command: Lease) -> Result<ExitCode
             let options = if keys { LeaseTimeToLiveOptions::new().with_keys() } else { LeaseTimeToLiveOptions::new() };
             let left = client.lease_time_to_live(lease, Some(options)).await.context("ask for the lease")?;
             if left.ttl() < 0 {
-                anyhow::bail!("lease {lease:016x} is not there: it ended, or was never granted");
+                anyhow::bail!("lease {lease:016x} does not exist: it expired, or was never granted");
             }
             let names: Vec<_> = left.keys().iter().map(|key| String::from_utf8_lossy(key).into_owned()).collect();
             let held = if keys { format!(", attached keys({})", names.join(" ")) } else { String::new() };
@@ -183,7 +183,12 @@ pub(crate) async fn endpoint(mut client: Client, command: &Endpoint) -> Result<E
         }
         Endpoint::Health => {
             let began = Instant::now();
-            client.get("health", None).await.context("unhealthy: a linearizable read failed")?;
+            // As etcdctl does: a denied read is reported only after consensus, so it also proves that the store works.
+            if let Err(error) = client.get("health", None).await
+                && !error.to_string().contains(super::permission_error::DENIED)
+            {
+                return Err(error).context("unhealthy: a linearizable read failed");
+            }
             let raised = client.alarm(AlarmAction::Get, AlarmType::None, None).await.context("list alarms")?;
             if !raised.alarms().is_empty() {
                 anyhow::bail!(

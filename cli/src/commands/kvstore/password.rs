@@ -1,14 +1,14 @@
-//! Passwords of a store's users: asked for without showing them, or read from the standard input.
+//! Reads passwords from the terminal, without showing them, or from standard input.
 
 use std::io::{self, BufRead, IsTerminal, Write};
 
 use anyhow::{Context, Result, bail};
 use nix::sys::termios::{self, LocalFlags, SetArg};
 
-/// Whose requests these are.
+/// The user for the requests.
 #[derive(clap::Args)]
 pub(crate) struct Login {
-    /// The user that asks: NAME or NAME:PASSWORD
+    /// User to authenticate as: NAME or NAME:PASSWORD
     #[arg(
         long = "user",
         id = "login",
@@ -18,7 +18,7 @@ pub(crate) struct Login {
         hide_env_values = true
     )]
     user: Option<String>,
-    /// Its password
+    /// Password of the user
     #[arg(
         long = "password",
         id = "login_password",
@@ -29,10 +29,10 @@ pub(crate) struct Login {
     password: Option<String>,
 }
 
-/// Where a new password comes from.
+/// How to read a new password.
 #[derive(clap::Args)]
 pub(crate) struct Input {
-    /// Ask for the password on the terminal; with false it is a line of the standard input
+    /// Ask for the password on the terminal; if false, read it as a line from standard input
     #[arg(long, default_value_t = true, num_args = 0..=1, require_equals = true, default_missing_value = "true", action = clap::ArgAction::Set)]
     interactive: bool,
 }
@@ -40,11 +40,11 @@ pub(crate) struct Input {
 // === impl Login ===
 
 impl Login {
-    /// Name and password; `None` when nobody is named.
+    /// Name and password; `None` without `--user`.
     pub(crate) fn user(&self) -> Result<Option<(String, String)>> {
         let Some(user) = &self.user else {
             if self.password.is_some() {
-                bail!("--password without --user: whose password is it?");
+                bail!("--password needs --user");
             }
             return Ok(None);
         };
@@ -59,37 +59,38 @@ impl Login {
 // === impl Input ===
 
 impl Input {
-    /// A new password, asked for twice where it cannot be seen.
+    /// Reads a new password. On a terminal it must be typed twice, because it is not shown.
     pub(crate) fn new_password(&self, name: &str) -> Result<String> {
         if !self.interactive {
             return line();
         }
         let password = ask(&format!("Password of {name}: "))?;
         if ask("Type it again to confirm: ")? != password {
-            bail!("the two passwords are not the same");
+            bail!("the passwords do not match");
         }
         Ok(password)
     }
 }
 
-/// One line of the standard input.
+/// Reads a line from standard input.
 fn line() -> Result<String> {
     let mut line = String::new();
     io::stdin().lock().read_line(&mut line).context("read a password from the standard input")?;
     Ok(password(&line).to_owned())
 }
 
-/// What a line says, without what programs on Windows put around it.
+/// The line without its end, and without the byte order mark that programs on Windows add.
 fn password(line: &str) -> &str {
     runtime::without_mark(line).unwrap_or(line).trim_end_matches(['\r', '\n'])
 }
 
-/// Asks on the terminal, which does not show what is typed.
+/// Reads a password from the terminal, which does not show what is typed.
 fn ask(prompt: &str) -> Result<String> {
     let stdin = io::stdin();
     if !stdin.is_terminal() {
         bail!(
-            "a password is needed, and the standard input is no terminal: give it with --interactive=false or as an option"
+            "a password is needed, and the standard input is no terminal: give it with --interactive=false or as an \
+             option"
         );
     }
     let mut out = io::stderr();

@@ -1,4 +1,4 @@
-//! `causeway kvstore role`: what users of a store may, with etcdctl's words.
+//! `causeway kvstore role`: manages roles and their permissions, with etcdctl's arguments.
 
 use std::process::ExitCode;
 
@@ -7,63 +7,63 @@ use etcd_client::{Client, Permission, PermissionType, RoleRevokePermissionOption
 
 use crate::output::print_names;
 
-/// The role that may everything.
+/// The role that has all permissions.
 pub(crate) const ROOT: &str = "root";
-/// Where a range ends that does not.
+/// The end of a range without an upper limit.
 const OPEN: &[u8] = b"\0";
 
 #[derive(clap::Subcommand)]
 pub(crate) enum Command {
     /// Add a role
     Add {
-        /// Its name
+        /// Name of the role
         name: String,
     },
     /// Delete a role
     Delete {
-        /// Its name
+        /// Name of the role
         name: String,
     },
-    /// Print what a role may
+    /// Print the permissions of a role
     Get {
-        /// Its name
+        /// Name of the role
         name: String,
     },
-    /// Print every role
+    /// Print all roles
     List,
-    /// Let a role read or write keys
+    /// Grant a role permission to read or write keys
     GrantPermission {
         #[command(flatten)]
         keys: Keys,
-        /// The role
+        /// Name of the role
         name: String,
-        /// What it may do
+        /// Type of the permission
         #[arg(value_enum)]
         permission: Kind,
-        /// The key
+        /// First key of the range
         key: String,
-        /// The first key behind the range
+        /// End of the range, which is not part of it
         endkey: Option<String>,
     },
-    /// Take a permission from a role
+    /// Revoke a permission from a role
     RevokePermission {
         #[command(flatten)]
         keys: Keys,
-        /// The role
+        /// Name of the role
         name: String,
-        /// The key
+        /// First key of the range
         key: String,
-        /// The first key behind the range
+        /// End of the range, which is not part of it
         endkey: Option<String>,
     },
 }
 
 #[derive(clap::Args)]
 pub(crate) struct Keys {
-    /// Every key that begins with KEY
+    /// All keys that begin with KEY
     #[arg(long, conflicts_with_all = ["from_key", "endkey"])]
     prefix: bool,
-    /// KEY and every key behind it
+    /// KEY and all keys that sort after it
     #[arg(long, conflicts_with = "endkey")]
     from_key: bool,
 }
@@ -118,7 +118,7 @@ pub(crate) async fn run(mut client: Client, command: Command) -> Result<ExitCode
     Ok(ExitCode::SUCCESS)
 }
 
-/// As etcdctl prints a role.
+/// Formats a role as etcdctl does.
 pub(crate) fn shown(name: &str, permissions: &[Permission]) -> String {
     let lines = |other: PermissionType| {
         if permissions.is_empty() && name == ROOT {
@@ -152,7 +152,7 @@ fn range(key: &[u8], end: &[u8]) -> String {
     }
 }
 
-/// The first key behind all that begin with this one.
+/// The end of the range of all keys with this prefix.
 fn behind(prefix: &[u8]) -> Vec<u8> {
     let mut end = prefix.to_vec();
     while let Some(last) = end.pop() {
@@ -174,7 +174,7 @@ impl Keys {
             _ if self.prefix && bytes.is_empty() => (OPEN.to_vec(), OPEN.to_vec()),
             _ if self.prefix => (bytes.to_vec(), behind(bytes)),
             _ if self.from_key => (first(), OPEN.to_vec()),
-            _ if bytes.is_empty() => bail!("an empty key is no key: with --prefix or --from-key it is all keys"),
+            _ if bytes.is_empty() => bail!("the key is empty: to select all keys, add --prefix or --from-key"),
             Some(end) => (bytes.to_vec(), end.as_bytes().to_vec()),
             None => (bytes.to_vec(), Vec::new()),
         })

@@ -7,8 +7,8 @@ mod file;
 mod flags;
 mod gather;
 mod history;
+mod open_access;
 mod peers;
-mod strangers;
 mod tls;
 
 use std::path::PathBuf;
@@ -22,82 +22,82 @@ use duration::duration;
 
 pub(crate) use gather::gather;
 
-/// How often the process looks whether its store still runs.
+/// How often the process checks that the store is still running.
 const LOOK: Duration = Duration::from_millis(200);
 
 #[derive(clap::Args)]
 pub(crate) struct Args {
-    /// etcd's configuration in YAML; flags and ETCD_* variables are then ignored
+    /// Configuration file in etcd's YAML format; if given, other flags and ETCD_* variables are ignored
     #[arg(long)]
     config_file: Option<PathBuf>,
-    /// The member's name
+    /// Name of the member
     #[arg(long, default_value = "default")]
     name: String,
-    /// Where its data lies; NAME.store by default
+    /// Data directory; NAME.store by default
     #[arg(long)]
     data_dir: Option<PathBuf>,
-    /// Where clients are served: http://IP:PORT, https://IP:PORT or unix:///PATH, separated by commas
+    /// URLs to listen on for clients: http://IP:PORT, https://IP:PORT or unix:///PATH, separated by commas
     #[arg(long, value_delimiter = ',', default_value = "http://127.0.0.1:2379")]
     listen_client_urls: Vec<String>,
-    /// Where health and metrics are served, beside where clients are
+    /// Same as --listen-metrics-urls
     #[arg(long, value_delimiter = ',')]
     listen_client_http_urls: Vec<String>,
-    /// Where nothing but health and metrics is served
+    /// Additional URLs to listen on that serve only health and metrics
     #[arg(long, value_delimiter = ',')]
     listen_metrics_urls: Vec<String>,
-    /// What member lists tell clients; what is listened on by default
+    /// Client URLs in the member list; those of --listen-client-urls by default
     #[arg(long, value_delimiter = ',')]
     advertise_client_urls: Vec<String>,
-    /// What member lists tell peers
+    /// Peer URLs in the member list
     #[arg(long, value_delimiter = ',', default_value = "http://localhost:2380")]
     initial_advertise_peer_urls: Vec<String>,
-    /// This member: NAME=URL
+    /// Members of the cluster, which can only be this one: NAME=URL
     #[arg(long, value_delimiter = ',')]
     initial_cluster: Vec<String>,
-    /// The cluster's id follows from it; random without one
+    /// Token from which the cluster ID is computed; by default the ID is random
     #[arg(long)]
     initial_cluster_token: Option<String>,
-    /// new: a member is begun if there is none
+    /// `new` creates a member if the data directory has none; `existing` is not supported
     #[arg(long, default_value = "new", value_parser = ["new", "existing"])]
     initial_cluster_state: String,
-    /// Bytes at which writes are refused; 0 is 2 GiB
+    /// Size of the data in bytes from which on writes are refused; 0 means 2 GiB
     #[arg(long, default_value_t = 0)]
     quota_backend_bytes: u64,
-    /// Largest request
+    /// Largest size of a request, in bytes
     #[arg(long, default_value_t = 3 << 19)]
     max_request_bytes: usize,
-    /// Operations that a transaction may have
+    /// Largest number of operations in a transaction
     #[arg(long, default_value_t = 128)]
     max_txn_ops: usize,
-    /// periodic or revision
+    /// Whether --auto-compaction-retention is a time (periodic) or a number of revisions
     #[arg(long, default_value = "periodic", value_parser = ["periodic", "revision"])]
     auto_compaction_mode: String,
-    /// How long (1h, 30m; a number is hours), or how many revisions, history is kept; 0 is for ever [default: 1h, and for ever
-    /// with --auto-compaction-mode=revision]
+    /// How much history to keep: a time (1h, 30m; a plain number means hours) or a number of revisions; 0 keeps all
+    /// [default: 1h; all with --auto-compaction-mode=revision]
     #[arg(long)]
     auto_compaction_retention: Option<String>,
-    /// How often a watch that asked for it is told that nothing happened
+    /// Interval of progress notifications on idle watches that requested them
     #[arg(long, default_value = "10m", value_parser = duration)]
     watch_progress_notify_interval: Duration,
-    /// How users' tokens are made: simple, or jwt,sign-method=M,priv-key=FILE[,pub-key=FILE][,ttl=D]
+    /// Type of authentication tokens: simple, or jwt,sign-method=M,priv-key=FILE[,pub-key=FILE][,ttl=D]
     #[arg(long, default_value = "simple")]
     auth_token: String,
-    /// Seconds that a simple token lives after it was used
+    /// Seconds after which an unused simple token expires
     #[arg(long, default_value_t = 300)]
     auth_token_ttl: u64,
-    /// How long a password's hash takes, from 4 to 31: each step doubles it
+    /// Cost of password hashes, from 4 to 31: each step doubles the time
     #[arg(long, default_value_t = 10)]
     bcrypt_cost: u32,
-    /// Where snapshots are saved on a schedule; nowhere by default
+    /// Directory for periodic snapshots; without it none are saved
     #[arg(long)]
     backup_dir: Option<PathBuf>,
-    /// How often a snapshot is saved there
+    /// Interval between periodic snapshots
     #[arg(long, default_value = "1h", value_parser = duration, requires = "backup_dir")]
     backup_interval: Duration,
-    /// How many of them are kept
+    /// Number of periodic snapshots to keep
     #[arg(long, default_value_t = 24, requires = "backup_dir", value_parser = clap::value_parser!(u32).range(1..))]
     backup_retention: u32,
-    /// Acknowledge what is not on disk: for tests only
+    /// Acknowledge writes before they are on disk; for tests only, because a crash loses data
     #[arg(long, num_args = 0..=1, require_equals = true, default_missing_value = "true")]
     unsafe_no_fsync: Option<bool>,
     #[command(flatten)]
@@ -118,9 +118,9 @@ pub(crate) async fn run(args: Args) -> Result<ExitCode> {
         .await?
         .with_context(|| format!("start the store in {}", data_dir.display()))?;
     tracing::info!(urls = %server.client_urls().join(","), data_dir = %data_dir.display(), quota, "the store serves clients");
-    if !server.asks_for_users() {
-        strangers::open(server.client_urls(), certificates)
-            .for_each(|url| tracing::warn!("{}", strangers::warning(url)));
+    if !server.is_auth_enabled() {
+        open_access::open_urls(server.client_urls(), certificates)
+            .for_each(|url| tracing::warn!("{}", open_access::warning(url)));
     }
     tell_systemd(sd_notify::NotifyState::Ready);
     let ended = async {
@@ -139,10 +139,10 @@ pub(crate) async fn run(args: Args) -> Result<ExitCode> {
     Ok(ExitCode::SUCCESS)
 }
 
-/// Where nobody asked to be told, nobody is.
+/// Notifies systemd. Does nothing if it did not start the process with a notification socket.
 fn tell_systemd(state: sd_notify::NotifyState<'_>) {
     if let Err(error) = sd_notify::notify(&[state]) {
-        tracing::warn!(%error, "systemd cannot be told");
+        tracing::warn!(%error, "cannot notify systemd");
     }
 }
 
@@ -151,7 +151,7 @@ fn config(args: Args) -> Result<Config> {
     let defaults = Config::default();
     let quota = if args.quota_backend_bytes == 0 { defaults.quota_backend_bytes } else { args.quota_backend_bytes };
     let (every, keep) = (args.backup_interval, args.backup_retention as usize);
-    anyhow::ensure!(!every.is_zero(), "--backup-interval 0s would save snapshots without end: give at least a second");
+    anyhow::ensure!(!every.is_zero(), "--backup-interval must be at least a second");
     let backups = args.backup_dir.map(|dir| Backups { dir, every, keep });
     let tls = args.tls.source(&args.listen_client_urls)?;
     let listen_metrics_urls = [args.listen_metrics_urls, args.listen_client_http_urls].concat();

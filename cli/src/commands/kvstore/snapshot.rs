@@ -1,5 +1,4 @@
-//! `causeway kvstore snapshot`: save a running store, look into a file, begin a member from one. Stores and files may be
-//! etcd's as well.
+//! `causeway kvstore snapshot`: saves, checks and restores snapshots. It also works with stores and files of etcd.
 
 use std::io::Write;
 use std::path::PathBuf;
@@ -13,42 +12,43 @@ use crate::output::print;
 
 #[derive(clap::Subcommand)]
 pub(crate) enum Command {
-    /// Copy a running store into a file that etcdutl restores, too, and check the copy
+    /// Save a snapshot of a running store, and check it; etcdutl can restore the file, too
     Save {
-        /// The file
+        /// Snapshot file
         file: PathBuf,
     },
-    /// What a snapshot file of ours or of etcd holds, after checking all of it
+    /// Check a snapshot file of this store or of etcd, and print its revision, keys and size
     Status {
-        /// The file
+        /// Snapshot file
         file: PathBuf,
     },
-    /// Begin a member of a new cluster from a snapshot file of ours or of etcd
+    /// Create a data directory for a new cluster from a snapshot file of this store or of etcd
     Restore {
-        /// The file
+        /// Snapshot file
         file: PathBuf,
-        /// Where the member's data is to lie: empty, or not there
+        /// Data directory to create; it must be empty or not exist
         #[arg(long)]
         data_dir: PathBuf,
-        /// The new cluster's id follows from it; random without one
+        /// Token from which the cluster ID is computed; by default the ID is random
         #[arg(long)]
         initial_cluster_token: Option<String>,
-        /// What member lists tell peers
+        /// Peer URLs in the member list
         #[arg(long, value_delimiter = ',', default_value = "http://localhost:2380")]
         initial_advertise_peer_urls: Vec<String>,
-        /// Raise the revision by so much, so that no client sees one for the second time
+        /// Increase the revision by this number, so that clients never see a revision twice
         #[arg(long, default_value_t = 0)]
         bump_revision: i64,
-        /// Cancel watches that begin before the restored revision, so that clients list anew
+        /// Mark earlier revisions as compacted, so that clients with old watches list all keys again
         #[arg(long, requires = "bump_revision")]
         mark_compacted: bool,
-        /// Take a file without a checksum, as the database in etcd's data directory is
+        /// Accept a file without a checksum, such as the database in etcd's data directory
         #[arg(long)]
         skip_hash_check: bool,
     },
 }
 
-/// Copies what the store sends, and keeps it only if it is whole. Keys and the hashes of all passwords are in it.
+/// Saves the snapshot that the store sends, and deletes it if it is incomplete. It contains all keys and password
+/// hashes.
 pub(crate) async fn save(mut client: etcd_client::Client, file: PathBuf) -> Result<ExitCode> {
     let mut to = PrivateFile::create_beside(&file).with_context(|| format!("write beside {}", file.display()))?;
     let mut stream = client.snapshot().await.context("ask for a snapshot")?;
@@ -64,10 +64,10 @@ pub(crate) async fn save(mut client: etcd_client::Client, file: PathBuf) -> Resu
     Ok(ExitCode::SUCCESS)
 }
 
-/// What needs no running store.
+/// Runs the commands that need no running store.
 pub(crate) fn offline(command: Command) -> Result<ExitCode> {
     let done = match command {
-        Command::Save { .. } => bail!("to save a snapshot takes a running store"),
+        Command::Save { .. } => bail!("saving a snapshot needs a running store"),
         Command::Status { file } => summary(&file)?,
         Command::Restore {
             file,
@@ -78,7 +78,7 @@ pub(crate) fn offline(command: Command) -> Result<ExitCode> {
             mark_compacted,
             skip_hash_check,
         } => {
-            ensure!(bump_revision >= 0, "--bump-revision {bump_revision} would take the revision back: give 0 or more");
+            ensure!(bump_revision >= 0, "--bump-revision {bump_revision} would decrease the revision: give 0 or more");
             let to = Restore {
                 data_dir,
                 initial_cluster_token,

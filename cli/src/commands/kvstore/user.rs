@@ -1,4 +1,4 @@
-//! `causeway kvstore user`: who may ask a store, with etcdctl's words.
+//! `causeway kvstore user`: manages users, with etcdctl's arguments.
 
 use std::process::ExitCode;
 
@@ -12,52 +12,52 @@ use crate::output::print_names;
 pub(crate) enum Command {
     /// Add a user
     Add {
-        /// Its name, or NAME:PASSWORD
+        /// Name of the user, or NAME:PASSWORD
         #[arg(value_name = "NAME")]
         name_and_password: String,
         #[command(flatten)]
         input: password::Input,
-        /// Its password
+        /// Password of the user
         #[arg(long, value_name = "PASSWORD", conflicts_with = "no_password")]
         new_user_password: Option<String>,
-        /// Without a password: only a certificate of this name is this user
+        /// Create the user without a password; it can only authenticate with a certificate of this name
         #[arg(long)]
         no_password: bool,
     },
     /// Delete a user
     Delete {
-        /// Its name
+        /// Name of the user
         name: String,
     },
-    /// Print a user's roles
+    /// Print the roles of a user
     Get {
-        /// Its name
+        /// Name of the user
         name: String,
-        /// Print what each role may, too
+        /// Also print the permissions of each role
         #[arg(long)]
         detail: bool,
     },
-    /// Print every user
+    /// Print all users
     List,
-    /// Change a user's password
+    /// Change the password of a user
     Passwd {
-        /// Its name
+        /// Name of the user
         name: String,
         #[command(flatten)]
         input: password::Input,
     },
-    /// Give a user a role
+    /// Grant a role to a user
     GrantRole {
-        /// The user
+        /// Name of the user
         name: String,
-        /// The role
+        /// Name of the role
         role: String,
     },
-    /// Take a role from a user
+    /// Revoke a role from a user
     RevokeRole {
-        /// The user
+        /// Name of the user
         name: String,
-        /// The role
+        /// Name of the role
         role: String,
     },
 }
@@ -120,7 +120,7 @@ async fn detailed(client: &mut Client, name: &str, roles: &[String]) -> Result<S
     let mut text = format!("User: {name}\n");
     for role in roles {
         let granted = client.role_get(&**role).await;
-        // root's role means the same whether it was made or not.
+        // The role root has all permissions, even if it was never created.
         let permissions = match granted {
             Ok(granted) => granted.permissions(),
             Err(_) if role == role::ROOT => Vec::new(),

@@ -1,4 +1,4 @@
-//! `causeway node remove`: takes out of the store what a dead node left there, which otherwise stays until its lease ends.
+//! `causeway node remove`: deletes the keys of a dead node, which otherwise stay until its lease expires.
 
 use std::process::ExitCode;
 
@@ -8,28 +8,28 @@ use kvstore::{Backend, KEY_LEASE_TTL, Range};
 use model::{ClusterName, NodeName};
 use wire::own;
 
-use super::leftovers::Leftovers;
+use super::keys::NodeKeys;
 use crate::client::Socket;
 use crate::commands::kvstore::default_store;
 use crate::output::print;
 
 #[derive(clap::Args)]
 pub(super) struct Args {
-    /// The node, as `causeway node list` names it; the cluster in front may be left out
+    /// Name of the node, as in `causeway node list`; the cluster may be omitted
     name: String,
-    /// Remove it even if it seems to be alive; an agent that runs writes everything again
+    /// Remove the node even if it seems to be alive; if its agent is running, it writes everything again
     #[arg(long)]
     force: bool,
-    /// The cluster's store, as for `causeway kvstore`
+    /// How to connect to the cluster's store, as for `causeway kvstore`
     #[arg(long, env = "CAUSEWAY_KVSTORE_OPT")]
     kvstore_opt: Option<String>,
-    /// The node's cluster [default: that of the agent on this host]
+    /// Cluster of the node [default: that of the agent on this host]
     #[arg(long)]
     cluster_name: Option<ClusterName>,
 }
 
 pub(super) async fn run(args: &Args, socket: &Socket) -> Result<ExitCode> {
-    // The agent on this host knows which nodes answer it; without one the store alone is asked.
+    // The agent on this host knows which nodes it can reach. Without an agent only the store is checked.
     let health: Option<ClusterHealth> = socket.get(paths::CLUSTER_HEALTH).await.ok();
     let (given, name) = match args.name.split_once('/') {
         Some((cluster, name)) => (Some(cluster.parse::<ClusterName>()?), name),
@@ -38,15 +38,15 @@ pub(super) async fn run(args: &Args, socket: &Socket) -> Result<ExitCode> {
     let name = NodeName::try_new(name)?;
     let ours = health.as_ref().and_then(|health| health.local.name.split_once('/')?.0.parse().ok());
     let cluster = args.cluster_name.clone().or(ours).or(given.clone());
-    let cluster = cluster.context("no agent on this host says which cluster this is: give --cluster-name")?;
+    let cluster = cluster.context("without an agent on this host, --cluster-name is required")?;
     if let Some(other) = given.filter(|given| *given != cluster) {
         bail!("{other} is another cluster: remove its node on a host of its own");
     }
     let chosen = args.kvstore_opt.clone().unwrap_or_else(default_store);
     let store = kvstore::Options::parse(&chosen)?.connect().await?;
     let at = || format!("use the store at {chosen} (--kvstore-opt chooses another)");
-    let left = Leftovers::find(&*store, &cluster, &name).await.with_context(at)?;
-    ensure!(!left.is_empty(), "the store has nothing of a node {cluster}/{name}: `causeway node list` shows all nodes");
+    let left = NodeKeys::find(&*store, &cluster, &name).await.with_context(at)?;
+    ensure!(!left.is_empty(), "the store has no keys of a node {cluster}/{name}: `causeway node list` shows all nodes");
     if !args.force {
         let answers = health.as_ref().and_then(|health| answers(health, &format!("{cluster}/{name}")));
         if let Some(alive) = sign_of_life(&*store, &cluster, &name, answers, &left).await.with_context(at)? {
@@ -58,7 +58,7 @@ pub(super) async fn run(args: &Args, socket: &Socket) -> Result<ExitCode> {
     Ok(ExitCode::SUCCESS)
 }
 
-/// Whether the node answers the agent of this host; `None`: it has not been probed enough.
+/// Whether this host's agent can reach the node; `None`: there are not enough probes yet.
 fn answers(health: &ClusterHealth, name: &str) -> Option<bool> {
     let node = health.nodes.iter().find(|node| node.name == name)?;
     let endpoint = node.health_endpoint.as_ref().map(|endpoint| &endpoint.primary_address);
@@ -71,26 +71,27 @@ fn answers(health: &ClusterHealth, name: &str) -> Option<bool> {
     }
 }
 
-/// Why a node is not taken for dead; `None` when it is.
+/// Why a node does not count as dead; `None` if it does.
 async fn sign_of_life(
     store: &dyn Backend,
     cluster: &ClusterName,
     name: &NodeName,
     answers: Option<bool>,
-    left: &Leftovers,
+    left: &NodeKeys,
 ) -> Result<Option<String>> {
     if answers == Some(true) {
-        return Ok(Some("it answers this host".to_owned()));
+        return Ok(Some("this host can reach it".to_owned()));
     }
     let lost = store.range(Range::key(own::lost_key(cluster))).await?.kvs.pop();
     if lost.is_some_and(|kv| own::decode_nodes(&kv.value).contains(name)) {
         return Ok(None);
     }
-    // A living agent renews at a third of the time.
+    // A running agent renews its lease after a third of the TTL.
     let renewed = left.lease_time_left(store).await?.map(|left| KEY_LEASE_TTL.saturating_sub(left));
     Ok(renewed.filter(|ago| *ago < KEY_LEASE_TTL / 3 + KEY_LEASE_TTL / 30).map(|ago| {
         format!(
-            "its agent renewed its lease {} s ago, and the other nodes do not say that it is gone; after {} s without a \
+            "its agent renewed its lease {} s ago, and the other nodes do not say that it is gone; after {} s \
+             without a \
              renewal it counts as dead",
             ago.as_secs(),
             (KEY_LEASE_TTL / 3 + KEY_LEASE_TTL / 30).as_secs()
@@ -104,7 +105,7 @@ mod tests {
 
     use super::*;
 
-    /// A node with a lease that was renewed so many seconds ago: whether it counts as dead.
+    /// Whether a node counts as dead if its lease was renewed this many seconds ago.
     async fn check(answers: Option<bool>, lost: &'static str, seconds: u64, expected: Option<&str>) {
         let fake = Fake::new();
         let (cluster, name): (ClusterName, NodeName) = ("east".parse().unwrap(), "n2".parse().unwrap());
@@ -112,7 +113,7 @@ mod tests {
         fake.put(own::node_key(&cluster, &name).into(), "id b 192.0.2.2".into(), Some(lease)).await.unwrap();
         fake.put(own::lost_key(&cluster).into(), lost.into(), None).await.unwrap();
         fake.advance(std::time::Duration::from_secs(seconds));
-        let left = Leftovers::find(&fake, &cluster, &name).await.unwrap();
+        let left = NodeKeys::find(&fake, &cluster, &name).await.unwrap();
         let alive = sign_of_life(&fake, &cluster, &name, answers, &left).await.unwrap();
         match expected {
             Some(part) => assert!(alive.as_ref().is_some_and(|alive| alive.contains(part)), "{alive:?}"),
@@ -122,7 +123,7 @@ mod tests {
 
     #[tokio::test]
     async fn a_node_that_answers_or_renews_is_alive_unless_most_others_miss_it() {
-        check(Some(true), "n2", 800, Some("answers this host")).await;
+        check(Some(true), "n2", 800, Some("can reach it")).await;
         check(Some(false), "", 60, Some("renewed its lease 60 s ago")).await;
         check(None, "n1", 300, Some("renewed its lease 300 s ago")).await;
         check(Some(false), "n1,n2", 60, None).await;

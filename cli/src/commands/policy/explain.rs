@@ -1,4 +1,4 @@
-//! `causeway policy explain` and `policy trace`: why a connection is let through or not.
+//! `causeway policy explain` and `policy trace`: explain why a connection is allowed or denied.
 
 use std::fmt::Write;
 use std::process::ExitCode;
@@ -10,29 +10,32 @@ use crate::client::encode;
 use crate::output::{Form, Tone, paint, print, visible};
 use crate::view::View;
 
-/// Exits with 0 when allowed, 1 when denied, and 3 when another cluster decides
+/// How many refused policies are named.
+const REFUSED: usize = 5;
+
+/// Exits with 0 if the connection is allowed, 1 if it is denied, and 3 if another cluster decides
 #[derive(clap::Args)]
 pub(super) struct Explain {
-    /// Who opens the connection: pod NAMESPACE/NAME, address, endpoint:N, identity:N, labels k8s:app=web,..., or an entity:
-    /// host, remote-node, world, cluster, all, init, health, ingress, kube-apiserver, unmanaged
+    /// Source of the connection: pod NAMESPACE/NAME, address, endpoint:N, identity:N, labels k8s:app=web,..., or an
+    /// entity: host, remote-node, world, cluster, all, init, health, ingress, kube-apiserver, unmanaged
     source: String,
-    /// Whom it is for, in the same forms; a service's address stands for its backends
+    /// Destination, in the same forms; the address of a service stands for its backends
     destination: String,
     /// Destination port and protocol: 80, 53/UDP, 8/ICMP
     #[arg(value_name = "PORT[/PROTO]")]
     port: String,
 }
 
-/// The same with the flags of cilium-dbg
+/// Explains a connection that is given with the flags of cilium-dbg
 #[derive(clap::Args)]
 pub(super) struct Trace {
     /// Identity of the source
     #[arg(long, group = "source")]
     src_identity: Option<u32>,
-    /// Endpoint of this node that is the source
+    /// ID of the source endpoint on this node
     #[arg(long, group = "source")]
     src_endpoint: Option<u16>,
-    /// Pod that is the source
+    /// Source pod
     #[arg(long, group = "source", value_name = "NAMESPACE:POD")]
     src_k8s_pod: Option<String>,
     /// Label of the source; may be given several times
@@ -41,16 +44,16 @@ pub(super) struct Trace {
     /// Identity of the destination
     #[arg(long, group = "destination")]
     dst_identity: Option<u32>,
-    /// Endpoint of this node that is the destination
+    /// ID of the destination endpoint on this node
     #[arg(long, group = "destination")]
     dst_endpoint: Option<u16>,
-    /// Pod that is the destination
+    /// Destination pod
     #[arg(long, group = "destination", value_name = "NAMESPACE:POD")]
     dst_k8s_pod: Option<String>,
     /// Label of the destination; may be given several times
     #[arg(long, short, group = "destination", value_name = "LABEL")]
     dst: Vec<String>,
-    /// Destination port and protocol; may be given several times; every packet without it
+    /// Destination port and protocol; may be given several times; all ports by default
     #[arg(long, value_name = "PORT[/PROTO]")]
     dport: Vec<String>,
 }
@@ -70,7 +73,7 @@ impl Trace {
     }
 }
 
-/// One party's flags as the API's form.
+/// Converts the flags for source or destination to the API's format.
 fn party(
     flag: &str,
     identity: Option<u32>,
@@ -132,7 +135,7 @@ fn text(trace: &PolicyTrace) -> String {
 fn party_text(party: &TraceParty) -> String {
     let endpoint = party.endpoint.map(|id| format!("endpoint {id}, ")).unwrap_or_default();
     let identity = if party.identity == 0 { "no identity".to_owned() } else { format!("identity {}", party.identity) };
-    // What was derived for it says little here; `-o json` has it all.
+    // Generated labels are left out; `-o json` prints them.
     let own: Vec<&str> = party.labels.iter().map(String::as_str).filter(|label| !label.contains(":io.")).collect();
     visible(&format!("{} ({endpoint}{identity}, {})", party.name, own.join(" ")))
 }
@@ -143,19 +146,48 @@ fn direction(name: &str, direction: &TraceDirection) -> String {
         ("decided by", &direction.decided_by),
         ("also by", &direction.also_allowed_by),
         ("enforced by", &direction.enforced_by),
+        ("refused", &direction.refused),
         ("nearly", &direction.near),
         ("to change it", &direction.advice),
     ] {
-        for line in lines {
+        // Hundreds of policies may have the same mistake, and the verdict must stay visible.
+        let shown = if what == "refused" { lines.len().min(REFUSED) } else { lines.len() };
+        for line in &lines[..shown] {
             writeln!(text, "   {what:<14}{}", visible(line)).ok();
+        }
+        if shown < lines.len() {
+            writeln!(text, "   {what:<14}and {} more: causeway policy refused", lines.len() - shown).ok();
         }
     }
     let kernel = direction.kernel.map(|kernel| match kernel == direction.verdict {
         true => "does the same".to_owned(),
-        false => format!("{}: its rows are not there yet; see `causeway status`", word(kernel)),
+        false => format!("{}: its policy entries are missing; see `causeway status`", word(kernel)),
     });
     if let Some(kernel) = kernel {
         writeln!(text, "   {:<14}{kernel}", "the kernel").ok();
     }
     text
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn refused_policies_do_not_hide_the_verdict() {
+        let ingress = TraceDirection {
+            verdict: TraceVerdict::Allowed,
+            reason: "nothing is enforced".to_owned(),
+            decided_by: Vec::new(),
+            also_allowed_by: Vec::new(),
+            enforced_by: Vec::new(),
+            refused: (1..=200).map(|n| format!("NetworkPolicy shop/{n}: not supported")).collect(),
+            near: Vec::new(),
+            advice: Vec::new(),
+            kernel: None,
+        };
+        let text = direction("Ingress", &ingress);
+        assert!(text.contains("   refused       NetworkPolicy shop/5: not supported\n"), "{text}");
+        assert!(text.ends_with("   refused       and 195 more: causeway policy refused\n"), "{text}");
+    }
 }

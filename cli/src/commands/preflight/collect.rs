@@ -1,4 +1,4 @@
-//! Looks at the machine. It changes nothing, and starts nothing but the tools that list firewall rules.
+//! Collects facts about the machine. It changes nothing, and runs only tools that list firewall rules.
 
 use std::collections::BTreeSet;
 use std::fs::{self, File};
@@ -19,16 +19,16 @@ use super::firewall::{Chain, Packet, parse_iptables, parse_nft};
 use super::sysctl_d;
 use crate::commands::troubleshoot;
 
-/// A store on the same network answers within milliseconds.
+/// Timeout for the store. On the same network it answers within milliseconds.
 const STORE: Duration = Duration::from_secs(3);
-/// No set of rules or kernel configuration is longer; what is cut off is not judged.
+/// Size limit for firewall rules and for the kernel configuration. The rest is ignored.
 const MAX_TEXT: u64 = 16 << 20;
-/// A clock that is set a little later than an installation's is nobody's fault.
+/// Tolerance for a clock that is slightly behind the time of installation.
 const CLOCK: Duration = Duration::from_secs(3600);
 
-/// Ports of the other processes of a cluster, where they run.
+/// Ports of the other processes that may run on this host.
 const NEEDED: [(u16, &str); 3] = [(2379, "the cluster's store"), (2381, "the join server"), (9234, "the operator")];
-/// The configuration of a store on this host.
+/// The configuration file of a store on this host.
 const STORE_CONFIG: &str = "/etc/causeway/store.yaml";
 
 pub(super) async fn collect(args: &agent::Args) -> Facts {
@@ -68,14 +68,15 @@ pub(super) async fn collect(args: &agent::Args) -> Facts {
     }
 }
 
-/// The type of the file system that a path lies on, or will. A later mount hides an earlier one at the same place.
+/// The type of the file system at a path that may not exist yet. Of several mounts at the same place the last one
+/// counts.
 fn file_system<'a>(mounts: &'a str, path: &Path) -> Option<&'a str> {
     let mounts = mounts.lines().map(|line| line.split(' ').collect::<Vec<_>>());
     let above = mounts.filter(|fields| fields.get(1).is_some_and(|point| path.starts_with(point)));
     above.max_by_key(|fields| fields[1].len()).and_then(|fields| fields.get(2).copied())
 }
 
-/// The device that the agent's options name, that has the node's address, or that the default route leaves by.
+/// The network device from the agent's options, or the one with the node's address, or that of the default route.
 fn underlay(args: &agent::Args, links: &[Link], netlink: &mut Netlink) -> Option<(String, u32)> {
     let devices = preflight::completed(args, netlink).map_or_else(|| args.devices.clone(), |args| args.devices);
     let found = if let Some(name) = devices {
@@ -95,7 +96,7 @@ fn underlay(args: &agent::Args, links: &[Link], netlink: &mut Netlink) -> Option
     found.map(|link| (link.name.clone(), link.mtu))
 }
 
-/// From the running kernel, or from the file that its package installed.
+/// Reads the kernel configuration from the running kernel, or from the file that its package installed.
 fn kernel_options() -> Option<BTreeSet<String>> {
     let mut text = String::new();
     if let Ok(file) = File::open("/proc/config.gz") {
@@ -116,7 +117,7 @@ fn taken() -> Vec<Taken> {
     NEEDED.iter().filter_map(taken).collect()
 }
 
-/// Instances that this user's processes have, and the limit.
+/// The number of inotify instances of this user, and the limit.
 fn inotify() -> Option<(usize, usize)> {
     let allowed = read_sysctl("fs/inotify/max_user_instances").ok()?.trim().parse().ok()?;
     let own = |process: &fs::DirEntry| process.metadata().is_ok_and(|metadata| metadata.uid() == geteuid().as_raw());
@@ -126,7 +127,7 @@ fn inotify() -> Option<(usize, usize)> {
     Some((files.filter(instance).count(), allowed))
 }
 
-/// What the installed tools show; a tool that is not there has made no rules either.
+/// Reads the firewall rules with the installed tools. Without a tool there are no rules of its kind.
 fn firewall(packet: Packet<'_>) -> Vec<Chain> {
     let mut chains =
         run("nft", &["-j", "list", "ruleset"]).and_then(|text| parse_nft(&text, packet)).unwrap_or_default();
@@ -152,7 +153,7 @@ fn run(tool: &str, arguments: &[&str]) -> Option<String> {
     (read.is_ok() && done.success()).then_some(text)
 }
 
-/// Names of configurations of other plugins.
+/// File names of other CNI plugins' configurations.
 fn cni_files(folder: &Path) -> Vec<String> {
     let known = |name: &String| [".conf", ".conflist", ".json"].iter().any(|end| name.ends_with(end));
     let ours = |name: &String| fs::read_to_string(folder.join(name)).is_ok_and(|text| text.contains("causeway-cni"));

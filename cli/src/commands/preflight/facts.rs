@@ -1,4 +1,4 @@
-//! What was found out about a machine.
+//! The facts about a machine.
 
 use std::collections::BTreeSet;
 
@@ -7,47 +7,47 @@ use datapath::Feature;
 
 use super::firewall::Chain;
 
-/// A machine before its first start. What could not be found out is absent, and judged well.
+/// Facts about the machine. An unknown fact is absent, and causes no warning.
 #[derive(Debug, Clone, Default)]
 pub(super) struct Facts {
-    /// Of the kernel and this process.
+    /// Features of the kernel, and permissions of this process.
     pub(super) features: Vec<Feature>,
-    /// No bpffs is mounted where pins will be.
+    /// No BPF file system is mounted at the directory for pins.
     pub(super) bpffs_is_missing: bool,
-    /// `CONFIG_` options that are built in or a module.
+    /// `CONFIG_` options that are set to `y` or `m`.
     pub(super) kernel_options: Option<BTreeSet<String>>,
-    /// Why the agent would not start with its options.
+    /// Why the agent would refuse its options.
     pub(super) refusals: Vec<Refusal>,
-    /// Another program's VXLAN device that has the tunnel's port.
+    /// A VXLAN device of another program that uses the tunnel's port.
     pub(super) tunnel_device: Option<String>,
     pub(super) tunnel_port: u16,
-    /// Ports that other processes of a cluster need where they run, with their holders.
+    /// Ports in use that other processes of the cluster need, with the programs that use them.
     pub(super) taken: Vec<Taken>,
-    /// Kernel parameters cannot be written, as in a container.
+    /// Kernel parameters are read-only, as in a container.
     pub(super) read_only_sysctls: bool,
-    /// What udev will set for new pod interfaces: file and value.
+    /// The rp_filter setting that udev will apply to new pod interfaces: file and value.
     pub(super) rp_filter: Option<(String, u8)>,
     pub(super) ipv6_disabled: bool,
-    /// The agent is told to give pods IPv6 addresses.
+    /// Whether pods get IPv6 addresses.
     pub(super) ipv6_wanted: bool,
-    /// Instances of inotify that this user has, and may have.
+    /// Number of inotify instances of this user, and the limit.
     pub(super) inotify: Option<(usize, usize)>,
-    /// Files that a process may open.
+    /// Limit of open files per process.
     pub(super) open_files: Option<u64>,
     /// The device that carries the tunnel, and its MTU.
     pub(super) underlay: Option<(String, u32)>,
     pub(super) firewall: Vec<Chain>,
-    /// Why the store that the agent is told of cannot be used.
+    /// Why the configured store is unusable.
     pub(super) store: Option<String>,
-    /// How the agent is told of it; nothing for the file of an installed host.
+    /// The option that configures the store; empty for the file of an installed host.
     pub(super) store_option: String,
-    /// The store is to run on this host.
+    /// Whether the store will run on this host.
     pub(super) store_is_here: bool,
-    /// Names of other plugins' CNI configurations, as runtimes sort them.
+    /// File names of other CNI plugins' configurations, sorted as runtimes do.
     pub(super) cni_files: Vec<String>,
-    /// Devices that Cilium left.
+    /// Network devices that Cilium left behind.
     pub(super) leftovers: Vec<String>,
-    /// The clock is behind the installation of this program.
+    /// Whether the clock shows a time before the installation of this program.
     pub(super) clock_is_behind: bool,
 }
 
@@ -55,7 +55,7 @@ pub(super) struct Facts {
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub(super) struct Taken {
     pub(super) port: u16,
-    /// Who of us would need it.
+    /// The process that needs the port.
     pub(super) needed_by: &'static str,
     pub(super) holder: Holder,
 }

@@ -1,7 +1,7 @@
-//! Whether the firewall drops packets of the tunnel: rules as data, and one packet's way through them.
+//! Checks whether the firewall drops packets of the tunnel, by evaluating its rules for such a packet.
 //!
-//! Only what is certain counts. A rule about something that nobody can know of the packet, such as its source, leaves the
-//! verdict open when it could decide it.
+//! It reports only certain drops. If a rule depends on something unknown, such as the source address, the result is
+//! unknown.
 
 mod iptables;
 mod nft;
@@ -15,31 +15,31 @@ pub(super) use nft::parse as parse_nft;
 #[derive(Debug, Clone, Copy)]
 pub(super) struct Packet<'a> {
     pub(super) port: u16,
-    /// The device that it comes in by, when that is known.
+    /// The device on which it arrives, if known.
     pub(super) device: Option<&'a str>,
 }
 
-/// A chain with what each rule does to the packet.
+/// A chain of rules, as they apply to the packet.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
 pub(super) struct Chain {
     /// Family and table, as in `inet filter`.
     pub(super) table: String,
     pub(super) name: String,
-    /// Every packet to this host enters it.
+    /// Whether every packet to this host enters it.
     pub(super) is_input: bool,
-    /// What falls out of its end is dropped.
+    /// Whether it drops packets that reach its end.
     pub(super) drops: bool,
     pub(super) rules: Vec<Rule>,
 }
 
-/// A rule as the packet meets it.
+/// A rule as it applies to the packet.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub(super) struct Rule {
-    /// How a person finds it.
+    /// The text by which a user finds it.
     pub(super) name: String,
     /// The command that removes it.
     pub(super) remove: String,
-    /// Whether it applies to the packet; `None` when nobody can know.
+    /// Whether it matches the packet; `None` if that is unknown.
     pub(super) applies: Option<bool>,
     pub(super) verdict: Verdict,
 }
@@ -51,7 +51,7 @@ pub(super) enum Verdict {
     Return,
     Jump(String),
     Goto(String),
-    /// Counts, logs or marks; the packet goes on.
+    /// Counts, logs or marks the packet, which then continues.
     None,
 }
 
@@ -60,7 +60,7 @@ pub(super) enum Verdict {
 pub(super) struct Dropped {
     pub(super) table: String,
     pub(super) chain: String,
-    /// The rule and the command that removes it; none when it is the chain's policy.
+    /// The rule and the command that removes it; `None` for the chain's policy.
     pub(super) rule: Option<(String, String)>,
 }
 
@@ -72,10 +72,10 @@ enum Outcome {
     Open,
 }
 
-/// Chains within chains: the kernel allows 16 levels.
+/// Limit of nested chains: the kernel allows 16 levels.
 const DEPTH: usize = 16;
 
-/// Where the packet is dropped for certain; one place for each table and chain that it enters.
+/// The places that certainly drop the packet, one for each table and chain that it enters.
 pub(super) fn drops(chains: &[Chain]) -> Vec<Dropped> {
     let mut seen = BTreeSet::new();
     let inputs = chains.iter().filter(|chain| chain.is_input);
@@ -84,7 +84,7 @@ pub(super) fn drops(chains: &[Chain]) -> Vec<Dropped> {
         Outcome::Through if chain.drops => Some(place(chain, None)),
         _ => None,
     });
-    // nft also shows the rules that iptables made.
+    // nft also lists the rules of iptables.
     dropped.filter(|place| seen.insert((place.table.clone(), place.chain.clone()))).collect()
 }
 
@@ -113,7 +113,7 @@ fn walk(chains: &[Chain], chain: &Chain, depth: usize) -> Outcome {
         };
         match (rule.applies, outcome) {
             (Some(true), outcome) => return outcome,
-            // Dropped here or later: it is certain only when the rest drops it too.
+            // The packet may be dropped here. That is certain only if the rest of the chain drops it, too.
             (_, Outcome::Dropped(_)) => perhaps_dropped = true,
             _ => return Outcome::Open,
         }

@@ -1,18 +1,18 @@
-//! What systemd writes into the parameters of each new device: `sysctl.d` files with a wildcard.
+//! Finds the kernel parameters that systemd sets for each new network device: `sysctl.d` files with a wildcard.
 //!
-//! The agent turns rp_filter off, and for every pod's interface udev turns it on again, unless the file that packages bring
-//! has the last word.
+//! The agent turns rp_filter off. But udev turns it on again for each new pod interface, unless the file from our
+//! packages overrides it.
 
 use std::collections::BTreeMap;
 use std::fs;
 use std::path::PathBuf;
 
-/// By falling rank: a file hides those of its name in later folders.
+/// Directories by precedence: a file hides those of the same name in later directories.
 const FOLDERS: [&str; 4] = ["/etc/sysctl.d", "/run/sysctl.d", "/usr/local/lib/sysctl.d", "/usr/lib/sysctl.d"];
-/// A parameter of an interface that the CNI plugin makes.
+/// A parameter of an interface that the CNI plugin creates.
 const KEY: &str = "net/ipv4/conf/lxc0123456789ab/rp_filter";
 
-/// The file that decides about rp_filter of pods' interfaces, and its value.
+/// The file that sets rp_filter of pod interfaces, and its value.
 pub(super) fn rp_filter_of_pods() -> Option<(String, u8)> {
     let mut files: BTreeMap<String, PathBuf> = BTreeMap::new();
     for folder in FOLDERS {
@@ -28,14 +28,14 @@ pub(super) fn rp_filter_of_pods() -> Option<(String, u8)> {
     decide(files.into_values().filter_map(read))
 }
 
-/// The last line that matches the key, of files in their order.
+/// The value of the last line that matches the key. `files` are in the order in which they are applied.
 fn decide(files: impl Iterator<Item = (String, String)>) -> Option<(String, u8)> {
     let mut decided = None;
     for (file, text) in files {
         for line in text.lines().map(str::trim).filter(|line| !line.starts_with(['#', ';'])) {
             let Some((key, value)) = line.split_once('=') else { continue };
             let key = key.trim().trim_start_matches('-').replace('.', "/");
-            // `all` and `default` are written once, before the agent starts; only wildcards meet new devices.
+            // `all` and `default` are set once, before the agent starts. Only wildcards apply to new devices.
             if let Some((start, end)) = key.split_once('*')
                 && KEY.starts_with(start)
                 && KEY.ends_with(end)

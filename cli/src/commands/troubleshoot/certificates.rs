@@ -1,4 +1,4 @@
-//! The certificates of a client's configuration: whose they are, until when, and whether they belong together.
+//! Checks the certificates of a client configuration: subject, validity, and whether key and authority match.
 
 use std::path::Path;
 use std::time::{SystemTime, UNIX_EPOCH};
@@ -10,16 +10,16 @@ use x509_parser::prelude::{FromDer, X509Certificate};
 
 use super::report::Report;
 
-/// Days before the end of a certificate from which on it is told.
+/// Days before the expiry of a certificate from which on it is mentioned.
 const SOON: i64 = 30;
 
 type Ders = Vec<CertificateDer<'static>>;
 
-/// `is_served`: a server took the client's certificate, whoever issued it.
+/// `is_served`: the server accepted the client's certificate, whoever issued it.
 pub(super) fn check(report: &mut Report, config: &EtcdConfig, is_served: bool) {
     let ca_file = config.trusted_ca_file.as_ref().or(config.ca_file.as_ref());
     let ca = ca_file.and_then(|path| read(report, "Root CA", path)).unwrap_or_default();
-    // One authority that holds is enough: after a rotation the old one stays in the file for a while.
+    // One valid authority is enough: after a rotation the old one stays in the file for a while.
     let one_holds = ca.iter().any(|der| X509Certificate::from_der(der).is_ok_and(|(_, one)| one.validity().is_valid()));
     for der in &ca {
         show(report, "Root CA", der, one_holds);
@@ -38,7 +38,7 @@ pub(super) fn check(report: &mut Report, config: &EtcdConfig, is_served: bool) {
     if let Some(leaf) = chain.first() {
         match issued_by(leaf, &chain, &ca) {
             Ok(issuer) => report.good(part, format!("signed by {issuer}")),
-            // Servers may trust other authorities than the one that issued theirs.
+            // Servers may trust other authorities than the one that issued their own certificate.
             Err(_) if is_served => report.good(part, "the server takes it"),
             Err(error) => report.bad(part, error),
         }
@@ -49,7 +49,7 @@ pub(super) fn check(report: &mut Report, config: &EtcdConfig, is_served: bool) {
     }
 }
 
-/// The first certificate that a server showed.
+/// The first certificate that a server presented.
 pub(super) fn server(report: &mut Report, part: &str, chain: &Ders) {
     if let Some(leaf) = chain.first() {
         show(report, part, leaf, false);
@@ -105,7 +105,7 @@ fn show(report: &mut Report, part: &str, der: &CertificateDer<'_>, is_spare: boo
 fn issued_by(leaf: &CertificateDer<'_>, chain: &Ders, ca: &Ders) -> Result<String, String> {
     let parse = |der: &CertificateDer<'_>| X509Certificate::from_der(der).map(|(_, one)| one.subject().to_string());
     let (_, mut at) = X509Certificate::from_der(leaf).map_err(|error| error.to_string())?;
-    // A chain is never longer than what it was given in.
+    // The chain fits into the memory that holds it.
     for _ in 0..=chain.len() {
         for der in ca {
             let Ok((_, root)) = X509Certificate::from_der(der) else { continue };

@@ -1,4 +1,4 @@
-//! One endpoint: its name, its port, its TLS, and which etcd answers.
+//! Checks an endpoint: DNS, TCP, TLS, and the status of etcd.
 
 use std::net::SocketAddr;
 use std::sync::Arc;

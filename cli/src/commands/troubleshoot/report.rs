@@ -1,4 +1,4 @@
-//! Steps with marks.
+//! Prints steps with a mark for success or failure.
 
 use serde::Serialize;
 

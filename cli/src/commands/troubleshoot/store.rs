@@ -1,4 +1,4 @@
-//! What the store holds: the keys that a mesh cannot do without, read as the client that is configured.
+//! Checks the content of a store: the keys that a mesh needs, read as the configured client.
 
 use std::time::Duration;
 
@@ -38,7 +38,7 @@ pub(super) async fn check(report: &mut Report, config: &EtcdConfig, remote: Opti
         Ok(remote) => remote,
         Err(error) => return report.bad(PART, error.to_string()),
     };
-    // Of a remote cluster this one key may be read: a prefix, too, would need the rights to all that begins so.
+    // The client may read only this key of a remote cluster. A prefix would need more permissions.
     let wanted = remote.as_ref().map_or_else(|| wire::cluster_config::PREFIX.to_owned(), wire::cluster_config::key);
     let configs = match &remote {
         Some(_) => Range::key(wanted.clone()),

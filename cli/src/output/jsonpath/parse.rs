@@ -1,15 +1,15 @@
-//! A template's parts.
+//! Parses a template.
 
 /// A piece of a template.
 #[derive(Debug, PartialEq)]
 pub(super) enum Node {
     Text(String),
     Path(Vec<Step>),
-    /// Once for each value that the path leads to.
+    /// A range: repeated for each value that the path selects.
     Range(Vec<Step>, Vec<Node>),
 }
 
-/// From values to values.
+/// A step of a path.
 #[derive(Debug, PartialEq)]
 pub(super) enum Step {
     Root,
@@ -17,9 +17,10 @@ pub(super) enum Step {
     Every,
     /// The field at any depth.
     Deep(String),
-    /// From, and before which; negative numbers count from the end.
+    /// A slice: start and end. Negative numbers count from the end.
     Slice(i64, Option<i64>),
-    /// Those where the path leads to this value, or not to it; without a test, anywhere.
+    /// A filter: items where the path selects this value, or does not. Without a comparison: items where it selects any
+    /// value.
     Filter {
         path: Vec<Step>,
         test: Option<(bool, String)>,
@@ -31,7 +32,7 @@ pub(super) fn template(text: &str) -> Result<Vec<Node>, String> {
     nodes(&mut rest, false)
 }
 
-/// Up to the end, or to the `{end}` of a range.
+/// Parses up to the end of the text, or to the `{end}` of a range.
 fn nodes(rest: &mut &str, within: bool) -> Result<Vec<Node>, String> {
     let mut nodes = Vec::new();
     loop {
@@ -60,7 +61,7 @@ fn nodes(rest: &mut &str, within: bool) -> Result<Vec<Node>, String> {
     }
 }
 
-/// Where a brace closes that is in no quotes.
+/// Finds the closing brace, ignoring quoted ones.
 fn closing(text: &str) -> Option<usize> {
     let mut quote = None;
     for (at, c) in text.char_indices() {
@@ -75,7 +76,7 @@ fn closing(text: &str) -> Option<usize> {
     None
 }
 
-/// The text of `"..."` or `'...'`, with its escapes.
+/// Parses a quoted text with escapes.
 fn quoted(text: &str) -> Option<String> {
     let inner = ['"', '\''].iter().find_map(|quote| text.strip_prefix(*quote)?.strip_suffix(*quote))?;
     Some(inner.replace("\\n", "\n").replace("\\t", "\t").replace("\\\"", "\""))
@@ -101,7 +102,7 @@ fn steps(text: &str) -> Result<Vec<Step>, String> {
         };
         let (name, behind) = field(name);
         match name.as_str() {
-            // A single dot is where one stands.
+            // A single dot is the current value.
             "" if behind.is_empty() && !deep => {}
             "" if deep || !behind.starts_with('[') => return Err(format!("{text:?} lacks a name")),
             "" => {}
@@ -114,7 +115,7 @@ fn steps(text: &str) -> Result<Vec<Step>, String> {
     Ok(steps)
 }
 
-/// A field's name, in which a backslash stands before a dot, and what is behind it.
+/// Splits off a field name, in which dots are escaped by a backslash.
 fn field(text: &str) -> (String, &str) {
     let (mut name, mut escaped) = (String::new(), false);
     for (at, c) in text.char_indices() {
@@ -131,7 +132,7 @@ fn field(text: &str) -> (String, &str) {
     (name, "")
 }
 
-/// Where a bracket closes, those within it and quotes aside.
+/// Finds the closing bracket, ignoring nested and quoted ones.
 fn bracket(text: &str) -> Option<usize> {
     let (mut depth, mut quote) = (0, None);
     for (at, c) in text.char_indices() {
@@ -173,7 +174,7 @@ fn index(text: &str) -> Result<Step, String> {
     }
 }
 
-/// `@.name`, `@.name==value` or `@.name!=value`.
+/// Parses a filter: `@.name`, `@.name==value` or `@.name!=value`.
 fn filter(text: &str) -> Option<Step> {
     let (path, test) = match (text.split_once("=="), text.split_once("!=")) {
         (Some((path, value)), _) => (path, Some((true, value))),

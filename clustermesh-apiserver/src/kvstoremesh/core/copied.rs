@@ -1,4 +1,4 @@
-//! What is copied of one resource, and how far its canary is.
+//! What is copied of one resource, and the state of its canary.
 
 use std::hash::RandomState;
 
@@ -8,30 +8,31 @@ use model::ClusterName;
 use wire::Source;
 use wire::key::Resource;
 
-use super::held::Held;
+use super::fingerprints::Fingerprints;
 
 pub(super) struct Copied {
     pub(super) resource: Resource,
-    /// In our store.
+    /// The prefix of its keys in our store.
     pub(super) prefix: String,
-    pub(super) held: Held,
+    /// The keys that were copied.
+    pub(super) written: Fingerprints,
     pub(super) canary: Canary,
     /// Keys that were not copied, since the start.
     pub(super) refused: u64,
-    /// Of them, those beyond the quota.
+    /// Of these, how many were beyond the quota.
     pub(super) beyond: usize,
 }
 
-/// It tells readers that all keys of its resource are there.
+/// The state of a canary, the key that tells readers that all keys of its resource are there.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(super) enum Canary {
-    /// Not all keys are known yet.
+    /// The list of the resource is not complete yet.
     Unlisted,
-    /// So many of them are not written.
+    /// This many changes must be written first.
     Behind(usize),
-    /// It waits to be written itself.
+    /// The canary itself waits to be written.
     Due,
-    /// It stands there since this revision.
+    /// The canary was written at this revision.
     Written(Revision),
 }
 
@@ -42,26 +43,26 @@ impl Copied {
         Self {
             resource,
             prefix: Source::Cache(cluster).prefix(resource, cluster),
-            held: Held::new(hasher),
+            written: Fingerprints::new(hasher),
             canary: Canary::Unlisted,
             refused: 0,
             beyond: 0,
         }
     }
 
-    /// A key in our store.
+    /// The key of this name in our store.
     pub(super) fn key(&self, name: &str) -> Bytes {
         [self.prefix.as_bytes(), name.as_bytes()].concat().into()
     }
 
-    /// A change that the canary waits for is written.
+    /// A change that the canary waits for was written.
     pub(super) fn handle_written(&mut self) {
         if let Canary::Behind(count) = &mut self.canary {
             *count = count.saturating_sub(1);
         }
     }
 
-    /// Whether readers may use it.
+    /// Whether readers may use this resource.
     pub(super) fn is_synced(&self) -> bool {
         matches!(self.canary, Canary::Written(_))
     }

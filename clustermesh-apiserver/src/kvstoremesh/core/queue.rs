@@ -1,6 +1,8 @@
-//! What is to be written of one cluster, in order of arrival; of a key only the newest.
+//! The changes of one cluster that wait to be written, in order of arrival. For each key,
+//! only the newest change is kept.
 //!
-//! One transaction is out at a time. What it writes stays here until it is done, and comes back to its place when it fails.
+//! One transaction is in flight at a time. Its changes stay here until it is done, and
+//! return to their places if it fails.
 
 use std::collections::{BTreeMap, HashMap};
 
@@ -8,15 +10,16 @@ use bytes::Bytes;
 use kvstore::Revision;
 use wire::key::Resource;
 
-use super::held::Slot;
+use super::fingerprints::Slot;
 
 /// etcd's default limit of operations in a transaction.
 pub(in super::super) const MAX_OPS: usize = 128;
 
-/// etcd takes requests of 1.5 MiB.
+/// The largest transaction, in bytes. etcd accepts requests up to 1.5 MiB.
 pub(in super::super) const MAX_BYTES: usize = 1 << 20;
 
-/// How far to look for changes that fit a transaction: further would cost more than another transaction.
+/// How many waiting changes to search for those that fit into a transaction. Searching further would cost
+/// more than another transaction.
 const LOOK: usize = 8 * MAX_OPS;
 
 /// A key to write or to delete.
@@ -25,11 +28,11 @@ pub(in super::super) struct Change {
     pub(super) subject: Subject,
     pub(in super::super) key: Bytes,
     pub(in super::super) action: Action,
-    /// The canary of its resource comes after it.
+    /// Whether the canary of its resource waits for this change.
     awaited: bool,
 }
 
-/// What a key is about.
+/// What a key belongs to.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(super) enum Subject {
     Config,
@@ -43,12 +46,12 @@ pub(in super::super) enum Action {
         value: Bytes,
         slot: Slot,
     },
-    /// `together`: where it went, several did in one revision, as at the end of a lease. Readers draw conclusions from that,
-    /// so keys that went together go together, and others do not.
+    /// `together`: the revision at which the source deleted several keys at once, as when a lease ends. Readers draw
+    /// conclusions from that, so keys that were deleted together are deleted together here, and no others.
     Delete {
         together: Option<Revision>,
     },
-    /// Everything with this prefix, before what follows.
+    /// Deletes everything with this prefix, before later changes are written.
     DeletePrefix,
 }
 
@@ -58,7 +61,7 @@ pub(super) struct Queue {
     places: HashMap<Bytes, u64>,
     next: u64,
     out: Vec<(u64, Change)>,
-    /// Of the values that wait.
+    /// The size of the waiting changes.
     bytes: usize,
 }
 
@@ -83,7 +86,8 @@ impl Queue {
     pub(super) fn push(&mut self, mut change: Change) {
         self.bytes += change.bytes();
         if let Some(there) = self.places.get(&change.key).and_then(|place| self.waiting.get_mut(place)) {
-            // It keeps its place: a key that changes without rest must not wait for ever.
+            // The new change takes the place of the old one. Otherwise a key that changes
+            // constantly would never be written.
             self.bytes -= there.bytes();
             change.awaited = there.awaited;
             *there = change;
@@ -94,7 +98,7 @@ impl Queue {
         self.next += 1;
     }
 
-    /// What goes in the next transaction: one lease, at most `most` keys. Nothing while one is out.
+    /// Returns the next transaction: at most `most` changes, with all puts on one lease. Empty while one is in flight.
     pub(super) fn take(&mut self, most: usize) -> &[(u64, Change)] {
         if !self.out.is_empty() {
             return &[];
@@ -129,7 +133,7 @@ impl Queue {
         &self.out
     }
 
-    /// The transaction is done; how many of its changes the canary of a resource waited for is counted by `awaited`.
+    /// The transaction is done. Calls `awaited` for each of its changes that a canary waits for.
     pub(super) fn done(&mut self, mut awaited: impl FnMut(Resource)) -> Vec<Change> {
         let out = std::mem::take(&mut self.out);
         for (_, change) in &out {
@@ -140,13 +144,13 @@ impl Queue {
         out.into_iter().map(|(_, change)| change).collect()
     }
 
-    /// The transaction has failed: its changes come back, but for keys that were changed since.
+    /// The transaction has failed. Its changes wait again, except for keys that have changed since.
     pub(super) fn failed(&mut self, mut awaited: impl FnMut(Resource)) {
         for (place, change) in std::mem::take(&mut self.out) {
             match self.places.get(&change.key).and_then(|place| self.waiting.get_mut(place)) {
                 Some(newer) if change.awaited => {
                     let Subject::Entry(resource) = change.subject else { continue };
-                    // Two that were waited for have become one.
+                    // Two changes that the canary waited for have become one.
                     if std::mem::replace(&mut newer.awaited, true) {
                         awaited(resource);
                     }
@@ -161,14 +165,14 @@ impl Queue {
         }
     }
 
-    /// The canary of a resource comes after all that is here; how many changes that is.
+    /// Makes the canary of a resource wait for all changes that are here now. Returns their number.
     pub(super) fn await_all(&mut self, resource: Resource) -> usize {
         let out = self.out.iter_mut().map(|(_, change)| change);
         let of_it = out.chain(self.waiting.values_mut()).filter(|change| change.subject == Subject::Entry(resource));
         of_it.map(|change| change.awaited = true).count()
     }
 
-    /// Nothing of a resource waits any longer.
+    /// Drops all waiting changes of a resource.
     pub(super) fn forget(&mut self, resource: Resource) {
         let gone = |change: &Change| change.subject == Subject::Entry(resource);
         for (_, change) in self.waiting.extract_if(.., |_, change| gone(change)) {

@@ -1,4 +1,4 @@
-//! What is written of one cluster, transaction by transaction.
+//! Tests which transactions the core writes for one cluster.
 
 use clustermesh::quota;
 use kvstore::KeyValue;
@@ -12,14 +12,14 @@ struct Bench {
 }
 
 impl Bench {
-    /// West is cluster 2; its values are not looked at.
+    /// The remote cluster is west, with id 2. Values are not checked.
     fn new() -> Self {
         let start = Instant::now();
         let rules = Rules {
             cluster: "west".parse().unwrap(),
             id: ClusterId::try_new(2).unwrap(),
             layout: ClusterIdLayout::Max255,
-            frontier: None,
+            claims: None,
         };
         Self { core: Core::new(start, rules, RandomState::new()), start }
     }
@@ -28,7 +28,7 @@ impl Bench {
         self.start + Duration::from_millis(ms)
     }
 
-    /// Words are `name=value`, `-name@revision`, `done`, `unknown` and `relisted`.
+    /// Passes events to the core. Words are `name=value`, `-name@revision`, `done`, `unknown` and `relisted`.
     fn tell(&mut self, resource: Resource, words: &str) {
         let source = Source::State.prefix(resource, &"west".parse().unwrap());
         let event = |word: &str| match (word, word.strip_prefix('-'), word.split_once('=')) {
@@ -53,7 +53,7 @@ impl Bench {
         self.core.handle_events(resource, &source, &events, |_, _| {});
     }
 
-    /// The next transaction, short: `+` and `-` for keys, `*` for all below a prefix.
+    /// The next transaction as text: `+` for a put, `-` for a delete, `*` for all keys with a prefix.
     fn take(&mut self, ms: u64) -> String {
         let now = self.at(ms);
         let short = |(_, change): &(u64, Change)| {
@@ -95,7 +95,7 @@ fn a_canary_comes_after_the_last_key_of_its_resource() {
     assert_eq!(bench.take(0), "+nodes/v1/west/c +synced/west/services/v1");
     let retry = bench.at(0);
     assert!(!bench.core.handle_failed(retry, &Cause::Timeout(Duration::ZERO), 1.0));
-    // A change of a key that was not written must not let the canary pass it.
+    // A change to a key that is not written yet must not let the canary overtake that key.
     bench.tell(Resource::Nodes, "c=2");
     assert_eq!(bench.take(0), "");
     assert_eq!(bench.take(50), "+nodes/v1/west/c +synced/west/services/v1");
@@ -181,7 +181,7 @@ fn a_transaction_has_one_lease_and_at_most_128_keys() {
         bench.written(0);
     }
     assert_eq!(leases, [1000, 1000, 500]);
-    // One key of each lease in turn: still few transactions.
+    // Keys that alternate between three leases still need few transactions.
     let mixed: Vec<String> = (0..300).map(|n| (n % 3) * 1000 + n / 3).map(|n| ips(n..n + 1, "b")).collect();
     bench.tell(Resource::Ip, &mixed.join(" "));
     let counts = [(); 3].map(|()| {

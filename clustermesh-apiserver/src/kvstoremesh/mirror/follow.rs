@@ -1,6 +1,7 @@
-//! One prefix of a mirrored cluster, followed; and what to think of a store that may not be the one we knew.
+//! Follows one prefix of a mirrored cluster, and decides when keys that are missing from a restored or
+//! replaced store may be deleted.
 //!
-//! Each is a future of its own within the mirror's task, so that what wakes one does not ask the others.
+//! Each follower is a future of its own within the mirror's task, so that an event for one does not poll the others.
 
 use std::sync::Arc;
 use std::time::Instant;
@@ -8,16 +9,17 @@ use std::time::Instant;
 use clustermesh::Gate;
 use kvstore::{Event, Following};
 use model::ClusterName;
-use reflector::{Decision, Doubt, StoreHealth};
+use reflector::{AbsenceProof, Decision, StoreHealth};
 use tokio::sync::mpsc;
 use wire::Source;
 use wire::cluster_config::ClusterConfig;
 use wire::key::Resource;
 
-/// Orders on their way to a follower; one that finds no room repeats what is there.
+/// Capacity of the channel for orders to a follower. An order that does not fit repeats one that is already waiting.
 const ORDERS: usize = 4;
 
-/// What followers tell, and of which of them; one at a time, for each may be a page of a list.
+/// Events, and the number of the follower that sends them. Only one message waits at a time,
+/// because each may be a page of a list.
 pub(super) type Told = (u64, Vec<Event>);
 
 pub(super) struct Follow {
@@ -25,8 +27,8 @@ pub(super) struct Follow {
     pub(super) resource: Resource,
     /// The prefix in the cluster's store.
     pub(super) source: String,
-    pub(super) doubt: Doubt,
-    /// Closed, it ends the follower.
+    pub(super) doubt: AbsenceProof,
+    /// Closing it ends the follower.
     orders: mpsc::Sender<Order>,
 }
 
@@ -38,7 +40,8 @@ enum Order {
 // === impl Follow ===
 
 impl Follow {
-    /// Reads it as the cluster says. The future is the follower.
+    /// Follows a resource at the prefix that the cluster's configuration determines. The
+    /// returned future is the follower.
     pub(super) fn new(
         number: u64,
         resource: Resource,
@@ -50,11 +53,11 @@ impl Follow {
         let source = if config.cached { Source::Cache(cluster) } else { Source::State }.prefix(resource, cluster);
         let (orders, receiver) = mpsc::channel(ORDERS);
         let following = Following::new(store, source.clone());
-        let doubt = if config.synced_canaries { Doubt::of_copies() } else { Doubt::default() };
+        let doubt = if config.synced_canaries { AbsenceProof::of_copies() } else { AbsenceProof::default() };
         (Self { number, resource, source, doubt, orders }, run(number, following, told, receiver))
     }
 
-    /// What these events say of the store.
+    /// Learns from these events whether the store is still the one we knew.
     pub(super) fn learn(&mut self, now: Instant, events: &[Event], health: &StoreHealth) {
         health.handle_events(now, self.name(), events);
         for event in events {
@@ -71,7 +74,7 @@ impl Follow {
         }
     }
 
-    /// Whether keys that an unknown store does not have are gone.
+    /// Decides whether keys that are missing from a restored or replaced store may be deleted.
     pub(super) fn decide(&mut self, now: Instant, health: &StoreHealth) {
         let Some(unproven) = self.doubt.unproven() else { return };
         if self.resource != Resource::Nodes && unproven > 0 {
@@ -87,7 +90,7 @@ impl Follow {
         }
     }
 
-    /// The others want to know whether all nodes are there.
+    /// Lists the nodes again, because the decision on other resources depends on whether all nodes are there.
     pub(super) fn list_nodes(&mut self) {
         if self.resource == Resource::Nodes && self.doubt.unproven().is_none() {
             self.order(Order::Relist);
@@ -104,7 +107,7 @@ impl Follow {
         }
     }
 
-    /// As agents call it.
+    /// The name of the resource in agents.
     fn name(&self) -> &'static str {
         match self.resource {
             Resource::Nodes => "nodes",

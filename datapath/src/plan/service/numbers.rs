@@ -1,4 +1,4 @@
-//! Numbers that name things in maps: stable while in use, reused as late as possible.
+//! Numbers of services and backends in the maps: stable while in use, reused as late as possible.
 
 use model::L3n4Addr;
 use std::collections::{BTreeMap, BTreeSet};

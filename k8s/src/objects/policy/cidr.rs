@@ -1,17 +1,18 @@
-//! Ranges of addresses as peers.
+//! Parses CIDRs as peers.
 
 use model::{CidrPeer, Peer, Prefix};
 
+use crate::Refused;
 use crate::objects::ParseOptions;
-use crate::strict::{At, Refused};
+use crate::strict::PathValue;
 
-/// An element of `toCIDR` and `fromCIDR`.
-pub(super) fn plain(at: &At<'_>, options: &ParseOptions) -> Result<Peer, Refused> {
+/// Parses an element of `toCIDR` and `fromCIDR`.
+pub(super) fn plain(at: &PathValue<'_>, options: &ParseOptions) -> Result<Peer, Refused> {
     Ok(peer(prefix(at)?, Vec::new(), options))
 }
 
-/// An element of `toCIDRSet` and `fromCIDRSet`.
-pub(super) fn set(at: &At<'_>, options: &ParseOptions) -> Result<Peer, Refused> {
+/// Parses an element of `toCIDRSet` and `fromCIDRSet`.
+pub(super) fn set(at: &PathValue<'_>, options: &ParseOptions) -> Result<Peer, Refused> {
     let mut fields = at.fields()?;
     let Some(cidr) = fields.take("cidr") else { return at.refuse("cidr is required; groups are not supported") };
     let listed = fields.take("except");
@@ -30,7 +31,7 @@ pub(super) fn set(at: &At<'_>, options: &ParseOptions) -> Result<Peer, Refused> 
     Ok(peer(cidr, except, options))
 }
 
-fn prefix(at: &At<'_>) -> Result<Prefix, Refused> {
+fn prefix(at: &PathValue<'_>) -> Result<Prefix, Refused> {
     at.text()?.parse().or_else(|error: model::InvalidPrefix| at.refuse(error.to_string()))
 }
 

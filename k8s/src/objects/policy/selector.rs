@@ -1,22 +1,54 @@
-//! Selectors of a policy, scoped to its namespace and cluster.
+//! Parses selectors of a policy, and limits them to its namespace and cluster.
 
-use model::{Requirement, Selector, SelectorKey, keys};
+use model::{Label, Operator, Requirement, Selector, SelectorKey, keys};
 
 use crate::objects::ParseOptions;
-use crate::strict::{At, Refused};
+use crate::strict::PathValue;
+use crate::{Refused, Remark, label};
 
-/// Whom a policy protects: always pods of its own namespace.
-pub(super) fn subject(at: &At<'_>, namespace: &str) -> Result<Selector, Refused> {
-    let mut requirements = requirements(at)?;
-    // A namespace written in the subject is overridden: a policy never reaches beyond its own.
-    requirements.retain(|requirement| &*requirement.key.key != keys::POD_NAMESPACE);
-    requirements.push(Requirement::is(SelectorKey::k8s(keys::POD_NAMESPACE), namespace));
-    build(at, requirements)
+/// The requirements of a selector.
+struct ParsedSelector {
+    labels: Vec<Requirement>,
+    expressions: Vec<Requirement>,
 }
 
-/// Whom a policy names as peer: in its own namespace and cluster unless it says otherwise.
-pub(super) fn peer(at: &At<'_>, namespace: &str, options: &ParseOptions) -> Result<Selector, Refused> {
-    let mut requirements = requirements(at)?;
+/// Parses the selector of the pods that a policy protects, which are always in its own namespace.
+///
+/// A namespace in `matchLabels` with the source `k8s` is replaced by that of the policy, as in Cilium. With any other
+/// source it is an additional requirement, and matches nothing.
+pub(super) fn subject(at: &PathValue<'_>, namespace: &str, remarks: &mut Vec<Remark>) -> Result<Selector, Refused> {
+    let ParsedSelector { mut labels, expressions } = parse_selector(at)?;
+    let names_another = |asked: &&Requirement| {
+        &*asked.key.key == keys::POD_NAMESPACE
+            && match &asked.operator {
+                Operator::In(values) => !values.iter().any(|value| **value == *namespace),
+                Operator::NotIn(values) => values.iter().any(|value| **value == *namespace),
+                Operator::Exists => false,
+                Operator::DoesNotExist => true,
+            }
+    };
+    let gives_way = |asked: &Requirement| asked.key.source.as_deref() == Some(Label::K8S);
+    for other in labels.iter().filter(names_another).chain(expressions.iter().filter(names_another)) {
+        let is_label = labels.iter().any(|label| std::ptr::eq(label, other));
+        let effect = match is_label && gives_way(other) {
+            true => format!("pods of {namespace} are selected instead"),
+            false => "nobody is selected".to_owned(),
+        };
+        let rule = format!(
+            "it asks for {other}, and a policy protects pods of its own namespace {namespace} alone: {effect}; put the \
+             policy into the other namespace"
+        );
+        remarks.push(Remark { path: at.path.clone(), rule, degrades: true });
+    }
+    labels.retain(|label| !(names_another(&label) && gives_way(label)));
+    labels.extend(expressions);
+    labels.push(Requirement::is(SelectorKey::k8s(keys::POD_NAMESPACE), namespace));
+    build(at, labels)
+}
+
+/// Parses the selector of a peer: limited to the policy's namespace and cluster, unless it names others.
+pub(super) fn peer(at: &PathValue<'_>, namespace: &str, options: &ParseOptions) -> Result<Selector, Refused> {
+    let mut requirements = all(at)?;
     let source = |requirement: &Requirement| requirement.key.source.clone();
     let names = |wanted: &dyn Fn(&str) -> bool| requirements.iter().any(|requirement| wanted(&requirement.key.key));
     if requirements.iter().any(|requirement| source(requirement).as_deref() == Some("reserved")) {
@@ -33,38 +65,46 @@ pub(super) fn peer(at: &At<'_>, namespace: &str, options: &ParseOptions) -> Resu
     build(at, requirements)
 }
 
-fn build(at: &At<'_>, requirements: Vec<Requirement>) -> Result<Selector, Refused> {
+/// Parses a selector without adding a namespace, for kinds of which only the selector is read.
+pub(super) fn all(at: &PathValue<'_>) -> Result<Vec<Requirement>, Refused> {
+    let ParsedSelector { mut labels, expressions } = parse_selector(at)?;
+    labels.extend(expressions);
+    Ok(labels)
+}
+
+pub(super) fn build(at: &PathValue<'_>, requirements: Vec<Requirement>) -> Result<Selector, Refused> {
     Selector::try_new(requirements).or_else(|error| at.refuse(error.to_string()))
 }
 
-fn requirements(at: &At<'_>) -> Result<Vec<Requirement>, Refused> {
+fn parse_selector(at: &PathValue<'_>) -> Result<ParsedSelector, Refused> {
     let mut fields = at.fields()?;
-    let mut found = Vec::new();
+    let mut asked = ParsedSelector { labels: Vec::new(), expressions: Vec::new() };
     if let Some(labels) = fields.take("matchLabels") {
         for (key, value) in labels.entries()? {
-            found.push(Requirement::is(SelectorKey::parse(key), value.text()?));
+            asked.labels.push(Requirement::is(self::key(&value, key)?, self::value(&value, key)?));
         }
     }
     if let Some(expressions) = fields.take("matchExpressions") {
         for expression in expressions.items()? {
-            found.push(self::expression(&expression)?);
+            asked.expressions.push(self::expression(&expression)?);
         }
     }
     fields.finish()?;
-    Ok(found)
+    Ok(asked)
 }
 
-fn expression(at: &At<'_>) -> Result<Requirement, Refused> {
+fn expression(at: &PathValue<'_>) -> Result<Requirement, Refused> {
     let mut fields = at.fields()?;
     let Some(key) = fields.take("key") else { return at.refuse("key is required") };
     let Some(operator) = fields.take("operator") else { return at.refuse("operator is required") };
     let listed = fields.take("values");
     fields.finish()?;
+    let name = key.text()?;
     let values = match &listed {
-        Some(values) => values.items()?.iter().map(At::text).collect::<Result<Vec<_>, _>>()?,
+        Some(values) => values.items()?.iter().map(|value| self::value(value, name)).collect::<Result<Vec<_>, _>>()?,
         None => Vec::new(),
     };
-    let key = SelectorKey::parse(key.text()?);
+    let key = self::key(&key, name)?;
     match (operator.text()?, values.is_empty()) {
         ("In", false) => Ok(Requirement::is_in(key, values)),
         ("NotIn", false) => Ok(Requirement::not_in(key, values)),
@@ -74,4 +114,29 @@ fn expression(at: &At<'_>) -> Result<Requirement, Refused> {
         (name @ ("Exists" | "DoesNotExist"), false) => at.refuse(format!("operator {name} takes no values")),
         (other, _) => operator.refuse(format!("operator {other:?} is none of In, NotIn, Exists, DoesNotExist")),
     }
+}
+
+/// Parses a key, and checks that a label can have it.
+fn key(at: &PathValue<'_>, text: &str) -> Result<SelectorKey, Refused> {
+    let key = SelectorKey::parse(text);
+    let name = key.key.strip_prefix(keys::NAMESPACE_LABELS).map_or(&*key.key, |name| name.trim_start_matches('.'));
+    match is_kubernetes(&key).then(|| label::check_key(name)) {
+        Some(Err(rule)) => at.refuse(rule),
+        _ => Ok(key),
+    }
+}
+
+/// Parses a value, and checks that a label can have it.
+fn value<'a>(at: &PathValue<'a>, key: &str) -> Result<&'a str, Refused> {
+    let (key, value) = (SelectorKey::parse(key), at.text()?);
+    // The name of a service account may be longer than a label value.
+    let is_label = is_kubernetes(&key) && &*key.key != keys::POLICY_SERVICE_ACCOUNT;
+    match is_label.then(|| label::check_value(value)) {
+        Some(Err(rule)) => at.refuse(rule),
+        _ => Ok(value),
+    }
+}
+
+fn is_kubernetes(key: &SelectorKey) -> bool {
+    key.source.as_deref().is_none_or(|source| source == Label::K8S)
 }

@@ -3,17 +3,15 @@ use std::sync::Arc;
 use super::*;
 
 fn parse(spec: &str) -> Result<Vec<Arc<Rule>>, String> {
+    with_remarks(spec).map(|(rules, _)| rules)
+}
+
+fn with_remarks(spec: &str) -> Result<(Vec<Arc<Rule>>, Vec<Remark>), String> {
     let text = format!(
         "apiVersion: cilium.io/v2\nkind: CiliumNetworkPolicy\nmetadata: {{name: p, namespace: shop}}\nspec:\n{spec}"
     );
-    let options = ParseOptions {
-        cluster: "east".into(),
-        default_local_cluster: true,
-        families: model::Families { ipv4: true, ipv6: true },
-        derive_services: false,
-    };
-    let documents = crate::document::split(&"p.yaml".into(), &text)?;
-    super::parse(&documents[0], "shop", "p", &options)
+    let reading = crate::read(&"p.yaml".into(), &crate::Text { text, is_whole: true });
+    super::parse(&reading.documents[0], "shop", "p", &ParseOptions::test()).map_err(|refused| refused.to_string())
 }
 
 #[track_caller]
@@ -75,7 +73,6 @@ fn ranges_are_peers_with_what_they_leave_out() {
 #[test]
 fn default_deny_follows_the_lists_and_can_be_turned_off() {
     let deny = |rest: &str| parse(&format!("{SUBJECT}{rest}")).unwrap()[0].default_deny;
-    assert_eq!(deny("  ingress: []"), DefaultDeny::default());
     assert_eq!(deny("  ingress: [{}]"), DefaultDeny { ingress: true, egress: false });
     assert_eq!(deny("  egress: [{}]\n  enableDefaultDeny: {egress: false}"), DefaultDeny::default());
 }
@@ -105,4 +102,78 @@ fn what_is_not_supported_is_refused_with_its_path() {
     refused(&format!("{SUBJECT}{both}"), "combining fromEndpoints and fromEntities");
     let bad = "  ingress: [{fromEndpoints: [{matchExpressions: [{key: a, operator: In}]}]}]";
     refused(&format!("{SUBJECT}{bad}"), "matchExpressions[0]: operator In needs values");
+}
+
+#[test]
+fn a_policy_without_rules_is_refused_for_it_would_close_nothing() {
+    for rules in ["", "  ingress: []", "  ingress:", "  egress: []\n  ingress: []"] {
+        refused(&format!("{SUBJECT}{rules}"), "at least one rule is required below ingress or egress");
+    }
+    let (_, remarks) = with_remarks(&format!("{SUBJECT}  ingress:\n  egress: [{{}}]")).unwrap();
+    assert!(
+        remarks.len() == 1 && remarks[0].to_string().starts_with("spec.ingress: nothing stands below it"),
+        "{remarks:?}"
+    );
+}
+
+#[test]
+fn a_policy_for_pods_of_another_namespace_is_remarked() {
+    let check = |selector: &str, selects: &str, effect: &str| {
+        let (rules, remarks) = with_remarks(&format!("  endpointSelector: {{{selector}}}\n  ingress: [{{}}]")).unwrap();
+        assert!(rules[0].subject.to_string().contains(selects), "{}", rules[0].subject);
+        match remarks.as_slice() {
+            [] => assert_eq!(effect, ""),
+            [remark] => assert!(!effect.is_empty() && remark.rule.contains(effect), "{remark}"),
+            more => panic!("{more:?}"),
+        }
+    };
+    let key = "io.kubernetes.pod.namespace";
+    check(&format!("matchLabels: {{k8s:{key}: warehouse}}"), "namespace=shop", "pods of shop are selected instead");
+    check(
+        &format!("matchLabels: {{{key}: warehouse}}"),
+        "any:io.kubernetes.pod.namespace=warehouse",
+        "nobody is selected",
+    );
+    let list = |values: &str| format!("matchExpressions: [{{key: k8s:{key}, operator: In, values: [{values}]}}]");
+    check(&list("warehouse"), "warehouse", "nobody is selected");
+    check(&list("warehouse, shop"), "shop", "");
+    check(&format!("matchLabels: {{{key}: shop}}"), "namespace=shop", "");
+}
+
+#[test]
+fn selectors_that_no_label_can_meet_are_refused() {
+    refused(
+        "  endpointSelector: {matchLabels: {app: 'web '}}\n  ingress: [{}]",
+        "matchLabels[\"app\"]: no label has the value \"web \"",
+    );
+    let peer = "  ingress: [{fromEndpoints: [{matchExpressions: [{key: app, operator: In, values: ['web*']}]}]}]";
+    refused(&format!("{SUBJECT}{peer}"), "values[0]: no label has the value \"web*\"");
+    let account = format!("io.cilium.k8s.policy.serviceaccount: {}", "a".repeat(100));
+    assert!(parse(&format!("{SUBJECT}  ingress: [{{fromEndpoints: [{{matchLabels: {{{account}}}}}]}}]")).is_ok());
+    let label = format!("io.cilium.k8s.namespace.labels.{}: x", "a".repeat(60));
+    assert!(parse(&format!("{SUBJECT}  ingress: [{{fromEndpoints: [{{matchLabels: {{{label}}}}}]}}]")).is_ok());
+}
+
+#[test]
+fn whom_a_refused_policy_would_protect_is_read_all_the_same() {
+    fn check(kind: &'static str, namespace: &str, spec: &str, subject: Option<&str>, directions: (bool, bool)) {
+        let key = ObjectKey { kind, namespace: namespace.into(), name: "p".into() };
+        let reading = crate::read(&"p.yaml".into(), &crate::Text { text: format!("spec: {spec}"), is_whole: true });
+        let meant = policy_target(&key, &reading.documents[0].value).unwrap();
+        assert_eq!(meant.subject.map(|subject| subject.to_string()).as_deref(), subject, "{spec}");
+        assert_eq!((meant.ingress, meant.egress), directions, "{spec}");
+    }
+    let (shop, app) = ("k8s:io.kubernetes.pod.namespace=shop", "any:app=web");
+    let web = format!("{app},{shop}");
+    check(
+        "CiliumNetworkPolicy",
+        "shop",
+        "{endpointSelector: {matchLabels: {app: web}}, ingres: []}",
+        Some(&web),
+        (true, false),
+    );
+    check("CiliumNetworkPolicy", "shop", "{endpointSelector: 1}", None, (true, true));
+    check(CLUSTERWIDE, "", "{endpointSelector: {matchLabels: {app: web}}, egressDeny: []}", Some(app), (false, true));
+    check(NETWORK_POLICY, "shop", "{podSelector: {}}", Some(shop), (true, false));
+    check(NETWORK_POLICY, "shop", "{podSelector: {}, policyTypes: [Egress]}", Some(shop), (false, true));
 }

@@ -22,7 +22,7 @@ pub(super) fn check(aliases: &[HostAlias]) -> Result<(), String> {
             return Err(format!("{hostname} has no ips"));
         }
         if !seen.insert(hostname) {
-            return Err(format!("{hostname} stands there twice: give it all its ips at one place"));
+            return Err(format!("{hostname} is listed twice: give all its ips in one entry"));
         }
     }
     Ok(())

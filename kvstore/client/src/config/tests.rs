@@ -1,7 +1,7 @@
 use super::*;
 
 fn parse(text: &str) -> Result<EtcdConfig, String> {
-    parse_config(Path::new("west"), text).map_err(|error| crate::error::chain(&error))
+    parse_config(Path::new("west"), text).map_err(|error| runtime::chain(&error))
 }
 
 #[test]
@@ -56,7 +56,7 @@ fn what_cannot_be_honoured_is_refused() {
     let alias = |text: &str| format!("endpoints: [\"http://a:1\"]\ncilium-host-aliases: [{text}]");
     check(&alias("{hostname: a, ips: []}"), "a has no ips");
     check(&alias("{hostname: a, ips: [b]}"), "invalid IP address");
-    check(&alias("{hostname: a, ips: [::1]}, {hostname: a, ips: [::1]}"), "a stands there twice");
+    check(&alias("{hostname: a, ips: [::1]}, {hostname: a, ips: [::1]}"), "a is listed twice");
     check(" ", "is empty");
     check("endpoints: [\"http://fd00::1:2379\"]", "needs brackets");
     check("endpoints: [\"http://[fd00::1]\"]", "port is missing");
@@ -80,7 +80,7 @@ fn a_password_in_an_endpoint_is_not_repeated() {
 #[test]
 fn a_missing_certificate_is_named() {
     let config = parse("endpoints: [\"https://a:1\"]\ntrusted-ca-file: /nowhere/ca.crt").unwrap();
-    let error = crate::error::chain(&config.check_certificates(SystemTime::now()).unwrap_err());
+    let error = runtime::chain(&config.check_certificates(SystemTime::now()).unwrap_err());
     assert!(error.starts_with("cannot read /nowhere/ca.crt: No such file"), "{error}");
 }
 

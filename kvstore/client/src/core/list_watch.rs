@@ -24,10 +24,15 @@ use std::{
 };
 
 use bytes::Bytes;
+use runtime::Backoff;
 
 use self::known::Known;
-use super::{backoff::Backoff, pages::Pages};
+use super::pages::Pages;
 use crate::{Cause, Error, KeyEvent, KeyValue, Range, RangeResult, Revision, WatchBatch};
+
+/// Cilium's first wait for lists, and a lower bound than its minute: a store that is back shall be followed within
+/// seconds, and until then a try costs it nothing but a refused connection.
+const RETRY: Backoff = Backoff::new(Duration::from_millis(50), Duration::from_secs(3));
 
 /// What a reader learns, in order.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -150,7 +155,7 @@ impl ListWatch {
             listing: Listing::default(),
             store: None,
             pages: Pages::new(),
-            backoff: Backoff::LIST,
+            backoff: RETRY,
             done: false,
             effects: VecDeque::new(),
         }
@@ -363,7 +368,7 @@ impl ListWatch {
 
     fn unknown(&mut self) {
         self.store = None;
-        self.known.distrust();
+        self.known.mark_unproven();
         self.emit(vec![Event::StoreUnknown]);
         self.list();
     }

@@ -5,7 +5,7 @@ use prost::Message;
 use tonic::{Request, Status, client::Grpc, codegen::http::uri::PathAndQuery, transport::Channel};
 use tonic_prost::ProstCodec;
 
-use super::{ConnectError, connector::Connector};
+use super::{connect_error::ConnectError, connector::Connector};
 use crate::config::EtcdConfig;
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]

@@ -168,8 +168,8 @@ impl Inner {
                 fresh
             }
             Ok(Err(error)) => {
-                let error = crate::error::chain(&error);
-                tracing::warn!(error, "certificate files are not in order: connecting with those of before");
+                let error = runtime::chain(&error);
+                tracing::warn!(error, "cannot use the certificate files: connecting with the previous ones");
                 known
             }
             // The read was aborted with its runtime.

@@ -7,6 +7,9 @@ use etcd_client as pb;
 
 use crate::{Cause, Compare, KeyValue, LeaseId, Op, OpResult, Range, Txn};
 
+/// What etcd says to who may ask the same again, perhaps after a new login.
+const ASK_AGAIN: [&str; 2] = ["user name is empty", "revision of auth store is old"];
+
 pub(super) fn get_options(range: &Range) -> pb::GetOptions {
     let options = pb::GetOptions::new().with_limit(range.limit.into()).with_revision(range.revision);
     match &range.end {
@@ -75,6 +78,11 @@ pub(super) fn bytes(slice: &[u8]) -> Bytes {
     Bytes::copy_from_slice(slice)
 }
 
+/// Whether etcd refused only because of who it took the client for, at a moment when users changed.
+pub(super) fn is_to_be_repeated(text: &str) -> bool {
+    ASK_AGAIN.into_iter().any(|part| text.contains(part))
+}
+
 /// etcd says what is wrong in the message of a gRPC status; its codes alone are too coarse.
 pub(super) fn cause(error: pb::Error) -> Cause {
     let status = match error {
@@ -93,6 +101,10 @@ pub(super) fn cause(error: pb::Error) -> Cause {
     if has("required revision is a future revision") {
         return Cause::FutureRevision;
     }
+    // Users changed, or were asked for, while the request was on its way: nothing is wrong with it.
+    if is_to_be_repeated(&text) {
+        return Cause::Unauthenticated(text);
+    }
     // The names of the codes, since tonic itself is no dependency of ours.
     match format!("{:?}", status.code()).as_str() {
         "Unavailable" | "Cancelled" | "Aborted" | "Unknown" | "DeadlineExceeded" | "Internal" => {
@@ -105,5 +117,22 @@ pub(super) fn cause(error: pb::Error) -> Cause {
         "PermissionDenied" => Cause::PermissionDenied(text),
         "Unauthenticated" => Cause::Unauthenticated(text),
         _ => Cause::Refused(text),
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::{Error, Operation};
+
+    /// Many keys go in one transaction: a refusal that lasts has each of them tried alone, one that passes must not.
+    #[test]
+    fn a_request_during_a_change_of_users_may_be_repeated() {
+        let is_retryable = |text: &str| {
+            let status = tonic::Status::invalid_argument(format!("etcdserver: {text}"));
+            Error::new(Operation::Txn, b"a", cause(pb::Error::GRpcStatus(status))).is_retryable()
+        };
+        assert!(is_retryable("user name is empty") && is_retryable("revision of auth store is old"));
+        assert!(!is_retryable("request is too large") && !is_retryable("duplicate key given in txn request"));
     }
 }

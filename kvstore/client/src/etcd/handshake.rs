@@ -37,7 +37,7 @@ fn look(endpoint: &str, config: &EtcdConfig) -> Option<String> {
     let files = match config.certificates(runtime::wall()) {
         Ok(files) => files?,
         // They were fine at the start, and are not any more.
-        Err(error) => return Some(crate::chain(&error)),
+        Err(error) => return Some(runtime::chain(&error)),
     };
     let (mut stream, host) = config.addresses(endpoint).iter().find_map(reach)?;
     stream.set_read_timeout(Some(TIMEOUT)).and_then(|()| stream.set_write_timeout(Some(TIMEOUT))).ok()?;

@@ -9,7 +9,7 @@ use etcd_client::{Client, ConnectOptions, KvClient, LeaseClient, MaintenanceClie
 use parking_lot::Mutex;
 use tonic::transport::Channel;
 
-use super::{connector::Connector, convert, lean::Lean};
+use super::{connector::Connector, convert, low_memory_watch::LowMemoryWatch};
 use crate::{Cause, core::pages::MAX_MESSAGE};
 
 /// Failures in a row after which another endpoint is tried, although the connection stands: a server without a leader, or
@@ -60,7 +60,8 @@ impl Services {
         if let Some(parts) = self.parts.lock().clone() {
             return Ok(parts);
         }
-        let client = log_in(&self.connector, self.user.clone(), Lean::channel).await.map_err(convert::cause)?;
+        let client =
+            log_in(&self.connector, self.user.clone(), LowMemoryWatch::channel).await.map_err(convert::cause)?;
         let parts = Arc::new(Parts {
             kv: client.kv_client().max_decoding_message_size(MAX_MESSAGE),
             watch: client.watch_client().max_decoding_message_size(MAX_MESSAGE),
@@ -76,10 +77,7 @@ impl Services {
         let renew = match error {
             // The store began to ask who its clients are, or its users changed: the library logs in again by itself only
             // when a token ran out.
-            Some(Cause::Refused(text)) => {
-                self.user.is_some()
-                    && ["user name is empty", "revision of auth store is old"].iter().any(|t| text.contains(t))
-            }
+            Some(Cause::Unauthenticated(text)) if convert::is_to_be_repeated(text) => self.user.is_some(),
             Some(Cause::Unavailable(_)) => {
                 let failures = self.failures.fetch_add(1, Ordering::Relaxed) + 1;
                 failures >= FAILURES && self.connector.endpoints().len() > 1

@@ -21,7 +21,7 @@ use crate::{
     server::{Kind, Server},
 };
 
-const PATIENCE: Duration = Duration::from_secs(20);
+const TIMEOUT: Duration = Duration::from_secs(20);
 
 type Ca = CertifiedIssuer<'static, KeyPair>;
 
@@ -58,7 +58,7 @@ async fn until_answered(store: &Etcd) {
             tokio::time::sleep(Duration::from_millis(20)).await;
         }
     };
-    tokio::time::timeout(PATIENCE, asked).await.expect("the store answers in the end");
+    tokio::time::timeout(TIMEOUT, asked).await.expect("the store answers in the end");
 }
 
 fn authority(server: &Server) -> String {

@@ -1,4 +1,4 @@
-//! Why a file cannot be read: which, where in it, and the rule that it breaks.
+//! Why a database cannot be read: the file, the page, and the rule that it breaks.
 
 use std::{
     io,

@@ -1,19 +1,20 @@
-//! Which keys of a bucket share a page, known from their lengths alone. The first pages of a file say where the last ones
-//! are, so a stream is laid out before it begins.
+//! Distributes the keys of a bucket over pages, knowing only their lengths. The layout must be complete before writing
+//! starts, because the first pages of a file refer to the last ones.
 
 use super::{ELEMENT, HEADER, PAGE};
 
-/// Fewest children of a branch, but for the last of its level. bbolt takes a branch of one child for a mistake.
+/// Minimum number of children of a branch page, except the last of its level. bbolt treats a branch with a single child
+/// as an error.
 const CHILDREN: usize = 4;
 
-/// A page with those that belong to it, when its keys need more room than one has.
+/// A page, with overflow pages if its keys need more space.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(super) struct Node {
     pub(super) keys: u32,
     pub(super) pages: u32,
 }
 
-/// A bucket's pages: leaves, then branches, the root last.
+/// The pages of a bucket: leaves, then branches, the root last.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub(crate) struct Layout {
     pub(super) levels: Vec<Vec<Node>>,
@@ -30,7 +31,7 @@ impl Node {
 // === impl Layout ===
 
 impl Layout {
-    /// Of keys in order, each with the length of its value.
+    /// Computes the layout for sorted keys, given the lengths of each key and value.
     pub(crate) fn of(lengths: impl IntoIterator<Item = (usize, usize)>) -> Self {
         let (mut leaves, mut firsts) = (Vec::new(), Vec::new());
         let (mut keys, mut bytes) = (0, HEADER);
@@ -45,7 +46,7 @@ impl Layout {
             }
             (keys, bytes) = (keys + 1, bytes + more);
         }
-        // Also if there is no key: a bucket has a page.
+        // An empty bucket has one page, too.
         leaves.push(Node::new(keys, bytes));
         let mut levels = vec![leaves];
         while firsts.len() > 1 {
@@ -60,14 +61,15 @@ impl Layout {
         self.levels.iter().flatten().map(|node| u64::from(node.pages)).sum()
     }
 
-    /// How far behind the bucket's first page its root is.
+    /// Offset in pages from the bucket's first page to its root.
     pub(super) fn root(&self) -> u64 {
         let root = self.levels.last().and_then(|level| level.last());
         self.pages() - root.map_or(0, |root| u64::from(root.pages))
     }
 }
 
-/// Shares children out among branches, given the lengths of their first keys; and the lengths for the level above.
+/// Distributes children over branch pages, given the lengths of their first keys. Also returns these lengths for the
+/// level above.
 fn branches(children: &[u32]) -> (Vec<Node>, Vec<u32>) {
     let (mut starts, mut bytes) = (vec![0], HEADER);
     for (at, key) in children.iter().enumerate() {

@@ -1,4 +1,4 @@
-//! The page that says where everything is. There are two, and the one of the later transaction counts.
+//! The meta page, which locates the root bucket. There are two, and the one with the later transaction is valid.
 
 use super::{
     HEADER, META,
@@ -8,9 +8,9 @@ use super::{
 
 const MAGIC: u32 = 0xED0C_DAED;
 const VERSION: u32 = 2;
-/// Bytes of one, of which the last eight are a checksum.
+/// Length of the meta data, including a checksum of 8 bytes.
 const LEN: usize = 64;
-/// What a reader needs of its page.
+/// Bytes to read of a meta page.
 pub(super) const MOST: usize = HEADER + LEN;
 /// bbolt looks for page sizes of 1 KiB to 16 MiB.
 pub(super) const PAGE_SIZES: std::ops::RangeInclusive<u32> = 1 << 10..=16 << 20;
@@ -18,10 +18,10 @@ pub(super) const PAGE_SIZES: std::ops::RangeInclusive<u32> = 1 << 10..=16 << 20;
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(super) struct Meta {
     pub(super) page_size: u32,
-    /// The bucket that holds the names of all others.
+    /// Root page of the bucket that lists all other buckets.
     pub(super) root: u64,
     pub(super) free_pages: u64,
-    /// The first page that is not there.
+    /// The first page number that is not in use: the length of the file in pages.
     pub(super) end: u64,
     pub(super) transaction: u64,
 }
@@ -29,7 +29,7 @@ pub(super) struct Meta {
 // === impl Meta ===
 
 impl Meta {
-    /// The start of its page, which lies at the transaction's parity.
+    /// Encodes the start of the meta page. Its page number is the transaction's parity.
     pub(super) fn encode(&self) -> Vec<u8> {
         let mut page = Header { id: self.transaction % 2, kind: META, count: 0, overflow: 0 }.encode().to_vec();
         for number in [MAGIC, VERSION, self.page_size, 0] {
@@ -43,7 +43,7 @@ impl Meta {
         page
     }
 
-    /// Reads the start of a page; or says which rule it breaks.
+    /// Decodes the start of a meta page, or returns the rule that it breaks.
     pub(super) fn decode(page: &[u8]) -> Result<Self, String> {
         let short = || "the file ends within it".to_owned();
         let meta = page.get(HEADER..MOST).ok_or_else(short)?;

@@ -1,4 +1,4 @@
-//! A page of keys, in and out: its header, an element for each key, then keys and values one behind the other.
+//! Reads and writes pages: a header, an element per key, then the keys and values.
 
 use std::io::{self, Write};
 
@@ -13,11 +13,11 @@ pub(super) struct Header {
     pub(super) id: u64,
     pub(super) kind: u16,
     pub(super) count: u16,
-    /// Pages behind this one that belong to it.
+    /// Number of overflow pages.
     pub(super) overflow: u32,
 }
 
-/// A page that is being filled, with as many keys as were planned for it.
+/// A page that is being filled with the planned number of keys.
 #[derive(Debug)]
 pub(super) struct Filling {
     pub(super) id: u64,
@@ -29,7 +29,7 @@ pub(super) struct Filling {
     first: Vec<u8>,
 }
 
-/// A leaf's element.
+/// An element of a leaf page.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(super) struct Item<'a> {
     pub(super) flags: u32,
@@ -62,7 +62,7 @@ impl Filling {
         Self { id, kind, node, count: 0, elements: Vec::new(), pieces: Vec::new(), first: Vec::new() }
     }
 
-    /// With those that belong to it.
+    /// Number of pages, including overflow pages.
     pub(super) fn pages(&self) -> u64 {
         u64::from(self.node.pages)
     }
@@ -86,7 +86,7 @@ impl Filling {
         self.elements.extend(child.to_le_bytes());
     }
 
-    /// How far behind its element the key lies.
+    /// Adds a key. Returns its offset from its element.
     fn add_key(&mut self, key: &[u8]) -> u32 {
         let behind = (self.node.keys - self.count) as usize * ELEMENT + self.pieces.len();
         if self.count == 0 {
@@ -97,7 +97,7 @@ impl Filling {
         behind as u32
     }
 
-    /// Writes it with the pages that belong to it, and gives back its first key.
+    /// Writes the page with its overflow pages, and returns its first key.
     pub(super) fn write(self, to: &mut impl Write) -> io::Result<Vec<u8>> {
         let room = self.node.pages as usize * PAGE;
         let len = HEADER + self.elements.len() + self.pieces.len();
@@ -112,7 +112,7 @@ impl Filling {
     }
 }
 
-/// An element of a leaf, if it lies within the page.
+/// Reads an element of a leaf page; `None` if it exceeds the page.
 pub(super) fn item(page: &[u8], number: u16) -> Option<Item<'_>> {
     let at = HEADER + usize::from(number) * ELEMENT;
     let (flags, pos) = (u32_at(page, at)?, u32_at(page, at + 4)?);
@@ -121,7 +121,7 @@ pub(super) fn item(page: &[u8], number: u16) -> Option<Item<'_>> {
     Some(Item { flags, key, value: rest.get(..value_len)? })
 }
 
-/// Where an element of a branch leads, if it lies within the page.
+/// Reads the child page of a branch element; `None` if the element exceeds the page.
 pub(super) fn child(page: &[u8], number: u16) -> Option<u64> {
     u64_at(page, HEADER + usize::from(number) * ELEMENT + 8)
 }

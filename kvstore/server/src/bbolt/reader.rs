@@ -1,4 +1,4 @@
-//! A database to be read: where it begins, and what its buckets hold.
+//! Opens a database and reads its buckets.
 
 use std::{fs::File, os::unix::fs::FileExt, path::PathBuf};
 
@@ -8,35 +8,26 @@ use super::{
     meta::{MOST, Meta, PAGE_SIZES},
     numbers::u64_at,
     page::{Header, Item},
-    walk::show_leaf,
+    walk::{Database, show_leaf},
 };
-
-#[derive(Debug)]
-pub(crate) struct Database {
-    pub(super) file: File,
-    pub(super) path: PathBuf,
-    pub(super) meta: Meta,
-    /// A bit for each page that was read.
-    pub(super) seen: Vec<u64>,
-}
 
 /// A bucket of the database, by its name.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub(crate) struct Bucket {
     pub(crate) name: Vec<u8>,
-    /// Where it is, or all of it if it is small.
+    /// The root page, or the whole bucket if it is small (an inline bucket).
     value: Vec<u8>,
-    /// The page that says so.
+    /// The page that contains the value.
     page: u64,
 }
 
 // === impl Database ===
 
 impl Database {
-    /// Opens a database of `len` bytes; what lies behind them in the file is not its.
+    /// Opens a database of `len` bytes. The file may contain other data after it.
     ///
     /// # Errors
-    /// When neither of its first pages holds.
+    /// When neither meta page is valid.
     pub(crate) fn open(file: File, path: PathBuf, len: u64) -> Result<Self, BoltError> {
         let read = |at: u64| {
             let mut start = vec![0; MOST.min(len.saturating_sub(at) as usize)];
@@ -46,7 +37,7 @@ impl Database {
         let first = read(0)?;
         let second = match &first {
             Ok(meta) => read(u64::from(meta.page_size))?.ok(),
-            // The size of a page is not known then, and is looked for as bbolt does.
+            // Without the first meta page the page size is unknown, and found as bbolt does it.
             Err(_) => {
                 let sizes = std::iter::successors(Some(*PAGE_SIZES.start()), |size| size.checked_mul(2));
                 let mut found = None;
@@ -74,12 +65,12 @@ impl Database {
         Ok(Self { file, path, meta, seen })
     }
 
-    /// Bytes that the database takes.
+    /// Length of the database in bytes.
     pub(crate) fn len(&self) -> u64 {
         self.meta.end * u64::from(self.meta.page_size)
     }
 
-    /// All buckets, in the order of their names. To be asked once.
+    /// All buckets, sorted by name. Call it only once, because each page can be read only once.
     ///
     /// # Errors
     /// When the file is damaged.
@@ -95,8 +86,8 @@ impl Database {
         Ok(buckets)
     }
 
-    /// Shows each key of a bucket with its value, in order. To be asked once for each. What `show` does not accept is
-    /// damage on that page.
+    /// Passes each key and value of a bucket to `show`, in order. Call it only once per bucket. An error of `show` is
+    /// reported as damage of that page.
     ///
     /// # Errors
     /// When the file is damaged.
@@ -112,7 +103,7 @@ impl Database {
             show(item.key, item.value)
         };
         match u64_at(&bucket.value, 0) {
-            // A small bucket is a page of its own within the value.
+            // An inline bucket: its value contains its only page.
             Some(0) | None => {
                 let inner = bucket.value.get(BUCKET..).unwrap_or_default();
                 let shown = match Header::decode(inner) {

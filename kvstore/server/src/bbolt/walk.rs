@@ -1,25 +1,35 @@
-//! The way through a bucket's pages, which may be damaged, or made to do harm: every number is checked before it is used, no
-//! page is read twice, and nothing is held in memory but the page at hand and the way to it.
+//! Traverses the pages of a bucket. The file may be damaged or malicious: every number is checked before it is used, no
+//! page is read twice, and only the current page and the path to it are in memory.
 
-use std::{os::unix::fs::FileExt, vec};
+use std::{fs::File, os::unix::fs::FileExt, path::PathBuf, vec};
 
 use super::{
     HEADER, LEAF,
     error::BoltError,
+    meta::Meta,
     page::{Header, Item, child, is_of_keys, item},
-    reader::Database,
 };
 
-/// Deeper than any tree with two children to a branch that fits on a disk.
+/// Maximum depth: a tree with two children per branch that fits on a disk is never deeper.
 const DEPTH: usize = 48;
 
-/// Takes a page's number and an element of it, or says what is wrong with that.
+/// A database that is being read.
+#[derive(Debug)]
+pub(crate) struct Database {
+    pub(super) file: File,
+    pub(super) path: PathBuf,
+    pub(super) meta: Meta,
+    /// A bitmap of the pages that were read.
+    pub(super) seen: Vec<u64>,
+}
+
+/// Receives a page number and an element of the page. Returns what is wrong with the element, if anything.
 pub(super) type Show<'a> = dyn FnMut(u64, Item) -> Result<(), String> + 'a;
 
 // === impl Database ===
 
 impl Database {
-    /// Shows what lies below a root, which is told of by another page.
+    /// Passes all elements below `root` to `show`. `teller` is the page that refers to the root.
     pub(super) fn walk(&mut self, (teller, root): (u64, u64), show: &mut Show) -> Result<(), BoltError> {
         let (mut way, mut last) = (vec![(teller, vec![root].into_iter())], Vec::new());
         while let Some((parent, children)) = way.last_mut() {
@@ -40,7 +50,7 @@ impl Database {
         Ok(())
     }
 
-    /// A page with all that belong to it, once.
+    /// Reads a page with its overflow pages; fails if it was read before.
     fn page(&mut self, parent: u64, id: u64) -> Result<Vec<u8>, BoltError> {
         let size = u64::from(self.meta.page_size);
         if id < 2 || id >= self.meta.end {
@@ -70,7 +80,7 @@ impl Database {
         Ok(page)
     }
 
-    /// What is wrong with a page.
+    /// An error about a damaged page.
     pub(crate) fn damaged(&self, page: u64, rule: String) -> BoltError {
         BoltError::Damaged { path: self.path.clone(), page, rule }
     }
@@ -86,7 +96,7 @@ pub(super) fn show_leaf(
 ) -> Result<(), String> {
     for number in 0..header.count {
         let item = item(page, number).ok_or_else(|| format!("element {number} lies outside of it"))?;
-        // No key is empty, so the first is behind none.
+        // Keys are never empty, so the first key is greater than the initial empty `last`.
         if item.key <= last.as_slice() {
             return Err(format!("element {number} is not in order"));
         }

@@ -1,4 +1,4 @@
-//! Writing a database as a stream: buckets in the order of their names, each with its keys in order.
+//! Writes a database as a stream: buckets sorted by name, each with its keys in order.
 
 use std::{
     collections::VecDeque,
@@ -13,9 +13,9 @@ use super::{
     page::{Filling, Header, Item},
 };
 
-/// Two pages of meta, and the list of free ones.
+/// Pages before the first bucket: two meta pages and the free list.
 const BEFORE: u64 = 3;
-/// bbolt's own first ones: an even and an odd one, for the two pages of meta.
+/// Transaction IDs of the meta pages, as in a new bbolt file: an even and an odd one.
 const TRANSACTIONS: [u64; 2] = [0, 1];
 
 #[derive(Debug)]
@@ -24,18 +24,18 @@ pub(crate) struct Writer<W> {
     buckets: VecDeque<Tree>,
 }
 
-/// A bucket on its way out.
+/// A bucket that is being written.
 #[derive(Debug)]
 struct Tree {
     next_page: u64,
     leaves: vec::IntoIter<Node>,
     branches: vec::IntoIter<Vec<Node>>,
     filling: Option<Filling>,
-    /// Pages that no branch points to yet, with their first keys.
+    /// Pages without a parent so far, with their first keys.
     loose: Vec<(Vec<u8>, u64)>,
 }
 
-/// Bytes that a database with these buckets takes.
+/// Length of a database with these buckets, in bytes.
 pub(crate) fn database_len(buckets: &[(&str, Layout)]) -> u64 {
     (BEFORE + names(buckets).pages() + buckets.iter().map(|(_, layout)| layout.pages()).sum::<u64>()) * PAGE as u64
 }
@@ -47,7 +47,7 @@ fn names(buckets: &[(&str, Layout)]) -> Layout {
 // === impl Writer ===
 
 impl<W: Write> Writer<W> {
-    /// Begins a database with these buckets.
+    /// Starts a database with these buckets.
     pub(crate) fn new(mut to: W, buckets: Vec<(&str, Layout)>) -> io::Result<Self> {
         let (names, end) = (names(&buckets), database_len(&buckets) / PAGE as u64);
         let root = BEFORE + names.root();
@@ -74,7 +74,7 @@ impl<W: Write> Writer<W> {
         Ok(Self { to, buckets: trees })
     }
 
-    /// Writes the next key of the first bucket that was planned to have more.
+    /// Writes the next key, of the first bucket that is not complete.
     pub(crate) fn put(&mut self, key: &[u8], value: &[u8]) -> io::Result<()> {
         while self.buckets.front().is_some_and(Tree::is_full) {
             self.finish_bucket()?;
@@ -83,7 +83,7 @@ impl<W: Write> Writer<W> {
         bucket.add(&mut self.to, Item { flags: 0, key, value })
     }
 
-    /// Writes what is left, and gives back what was written to.
+    /// Writes the remaining pages, and returns the output.
     pub(crate) fn finish(mut self) -> io::Result<W> {
         while !self.buckets.is_empty() {
             self.finish_bucket()?;
@@ -105,7 +105,7 @@ impl Tree {
         Self { next_page, leaves, branches: levels, filling: None, loose: Vec::new() }
     }
 
-    /// Whether no key is to come; an empty bucket's only page has none either.
+    /// Whether the bucket has all of its keys.
     fn is_full(&self) -> bool {
         self.filling.is_none() && self.leaves.as_slice().iter().all(|leaf| leaf.keys == 0)
     }
@@ -129,7 +129,7 @@ impl Tree {
 
     fn finish(mut self, to: &mut impl Write) -> io::Result<()> {
         if let Some(leaf) = self.leaves.next() {
-            // Right for an empty bucket; of another one keys are missing, which the page notices.
+            // Correct for an empty bucket. If keys of another bucket are missing, writing the page fails.
             self.write(to, Filling::new(self.next_page, LEAF, leaf))?;
         }
         if let Some(leaf) = self.filling.take() {

@@ -1,12 +1,12 @@
-//! What others should know of that is no answer: changes of permissions, and watches that were refused.
+//! Audit events: changes of permissions, and refused watches.
 
 use super::{Caller, Failure, entry::Kind};
 
-/// What happened just now, for whoever keeps a record of it.
+/// An event for the audit log.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub(crate) enum Audit {
-    /// Users or roles changed; the revision is that of the permissions afterwards.
+    /// Users or roles changed. `revision` is that of the permissions after the change.
     Changed { who: String, what: Kind, target: String, revision: u64 },
-    /// A watch was not for the one who wanted it: nobody else sees that, for its stream goes on.
+    /// A watch was refused. The core reports it, because the stream continues and no request fails.
     Refused { caller: Caller, failure: Failure },
 }

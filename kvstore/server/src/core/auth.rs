@@ -1,16 +1,17 @@
-//! Users, roles, and what they may. Part of what the log makes: the same on every member, in checkpoints and snapshots.
+//! Users, roles and their permissions. They are part of the replicated state: the same on every member, in checkpoints
+//! and in snapshots.
 //!
 //! ```text
-//!  caller (what the edge could tell) ─identify─> by (a user at a revision of the permissions) ─permit─> the request
+//!  Caller (from connection and headers) ─identify─> Principal (user, revision of the permissions) ─permit─> request
 //! ```
-//! Every change raises the revision. What was permitted at one revision is asked again at another. Who shows a token is
-//! the user only as long as the password is the one that the token was given for: `credential` counts that.
+//! Every change increments the revision of the permissions. A request that was permitted at one revision is checked
+//! again at another. A token is valid only for the password that it was issued for: `credential` is the revision of
+//! that password.
 
 mod caller;
 mod change;
 mod etcd;
 mod grants;
-mod permit;
 mod read;
 mod rows;
 
@@ -25,29 +26,36 @@ use super::{failure::Failure, span::Span};
 use crate::pb::authpb::Permission;
 use grants::Grants;
 
-pub(crate) use caller::{By, Caller, Proof};
+pub(crate) use caller::{Caller, Principal, Proof};
 pub(crate) use change::AuthWrite;
-pub(crate) use permit::Need;
 pub(crate) use read::{AuthRead, Credential};
 pub(crate) use rows::AuthRows;
 
-/// The user that must be there while permissions are asked for, and the role that may everything.
+/// The user that must exist while authentication is enabled, and the role that has all permissions.
 pub(crate) const ROOT: &str = "root";
-/// Accounted bytes of a user, a role or a permission beside its texts: nodes of trees and lists that may be half full.
+/// Accounted bytes per user, role or permission, in addition to its texts: their tree nodes and lists may be half full.
 const ROW_BYTES: u64 = 256;
 
-/// What is done with keys.
+/// Kind of access to keys.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(crate) enum Access {
     Read,
     Write,
 }
 
+/// Privilege needed for a request that does not concern keys.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(crate) enum Privilege {
+    None,
+    User,
+    Root,
+}
+
 #[derive(Debug, Clone, PartialEq)]
 pub(crate) struct Auth {
     enabled: bool,
     revision: u64,
-    /// The revision at which it was last switched off: tokens from before are void.
+    /// The revision at which authentication was last disabled. Older tokens are invalid.
     disabled_at: u64,
     users: BTreeMap<String, User>,
     roles: BTreeMap<String, Role>,
@@ -56,20 +64,20 @@ pub(crate) struct Auth {
 
 #[derive(Debug, Clone, PartialEq, Default)]
 struct User {
-    /// bcrypt's; empty matches nothing.
+    /// A bcrypt hash. An empty one matches no password.
     password_hash: Bytes,
     no_password: bool,
     /// Sorted.
     roles: Vec<String>,
-    /// The revision of its password.
+    /// The revision at which the password was set.
     set_at: u64,
-    /// What its roles add up to.
+    /// The permissions of all its roles, merged.
     grants: Grants,
 }
 
 #[derive(Debug, Clone, PartialEq, Default)]
 struct Role {
-    /// Sorted by key; at most one of a key and its end.
+    /// Sorted by key. At most one per pair of key and range end.
     permissions: Vec<Permission>,
 }
 
@@ -77,7 +85,7 @@ struct Role {
 
 impl Default for Auth {
     fn default() -> Self {
-        // etcd's begins at 1 too.
+        // As in etcd.
         Self { enabled: false, revision: 1, disabled_at: 0, users: BTreeMap::new(), roles: BTreeMap::new(), bytes: 0 }
     }
 }
@@ -96,48 +104,49 @@ impl Auth {
         self.bytes
     }
 
-    /// Whom a request counts as coming from.
+    /// The principal of a request.
     ///
     /// # Errors
-    /// When a token was shown and is none, or no longer one.
-    pub(crate) fn identify(&self, caller: &Caller) -> Result<By, Failure> {
+    /// When the token is unknown, expired or revoked.
+    pub(crate) fn identify(&self, caller: &Caller) -> Result<Principal, Failure> {
         if !self.enabled {
-            return Ok(By::Nobody);
+            return Ok(Principal::Anonymous);
         }
         match caller {
-            Caller::Nobody => Ok(By::Nobody),
+            Caller::Anonymous => Ok(Principal::Anonymous),
             Caller::BadToken => Err(Failure::InvalidAuthToken),
             Caller::User { name, proof } => {
                 let revision = match proof {
                     Proof::Certificate => self.revision,
                     Proof::Token { credential } if self.credential(name) == Some(*credential) => self.revision,
                     Proof::Token { .. } => return Err(Failure::InvalidAuthToken),
-                    // A signature outlives the password; etcd notices only where keys are concerned.
+                    // A signed token would outlive the password. etcd checks this only for requests of keys; we check
+                    // it always.
                     Proof::Signed { revision } if self.credential(name).is_some_and(|since| *revision < since) => {
                         return Err(Failure::AuthOldRevision);
                     }
                     Proof::Signed { revision } => *revision,
                 };
-                Ok(By::User { name: name.clone(), revision })
+                Ok(Principal::User { name: name.clone(), revision })
             }
         }
     }
 
-    /// Since when the user's password is what it is, and tokens are given; `None` if there is no such user.
+    /// The revision from which tokens for this user are valid; `None` if there is no such user.
     fn credential(&self, name: &str) -> Option<u64> {
         self.users.get(name).map(|user| user.set_at.max(self.disabled_at))
     }
 
     /// # Errors
-    /// When these keys are not the user's to be read or written, now.
-    pub(crate) fn permit_keys(&self, by: &By, access: Access, span: &Span) -> Result<(), Failure> {
+    /// When the principal may not read or write these keys now.
+    pub(crate) fn permit_keys(&self, principal: &Principal, access: Access, span: &Span) -> Result<(), Failure> {
         if !self.enabled {
             return Ok(());
         }
-        let (name, revision) = match by {
-            By::Store => return Ok(()),
-            By::Nobody => return Err(Failure::UserEmpty),
-            By::User { name, revision } => (name, *revision),
+        let (name, revision) = match principal {
+            Principal::Store => return Ok(()),
+            Principal::Anonymous => return Err(Failure::UserEmpty),
+            Principal::User { name, revision } => (name, *revision),
         };
         if revision != self.revision {
             return Err(Failure::AuthOldRevision);
@@ -147,36 +156,36 @@ impl Auth {
     }
 
     /// # Errors
-    /// When these keys are not the caller's to be told of, now.
+    /// When the caller may not watch these keys now.
     pub(crate) fn permit_watch(&self, caller: &Caller, span: &Span) -> Result<(), Failure> {
         self.permit_keys(&self.identify(caller)?, Access::Read, span)
     }
 
     /// # Errors
-    /// When it is not somebody who may everything.
-    pub(crate) fn permit_root(&self, by: &By) -> Result<(), Failure> {
+    /// When the principal does not have the role `root`.
+    pub(crate) fn permit_root(&self, principal: &Principal) -> Result<(), Failure> {
         if !self.enabled {
             return Ok(());
         }
-        match by {
-            By::Store => Ok(()),
-            By::User { name, .. } if !name.is_empty() => {
+        match principal {
+            Principal::Store => Ok(()),
+            Principal::User { name, .. } if !name.is_empty() => {
                 let user = self.users.get(&**name).ok_or(Failure::UserNotFound)?;
                 if user.is_root() { Ok(()) } else { Err(Failure::PermissionDenied) }
             }
-            By::Nobody | By::User { .. } => Err(Failure::UserEmpty),
+            Principal::Anonymous | Principal::User { .. } => Err(Failure::UserEmpty),
         }
     }
 
     /// # Errors
-    /// When it is nobody, or nobody that is known: etcd takes any name that a certificate or a signature gives.
-    pub(crate) fn permit_user(&self, by: &By) -> Result<(), Failure> {
-        match by {
-            By::Nobody if self.enabled => Err(Failure::UserEmpty),
-            By::User { name, .. } if self.enabled && !self.users.contains_key(&**name) => {
+    /// When the principal is anonymous or unknown. etcd accepts any name in a certificate or a signed token here.
+    pub(crate) fn permit_user(&self, principal: &Principal) -> Result<(), Failure> {
+        match principal {
+            Principal::Anonymous if self.enabled => Err(Failure::UserEmpty),
+            Principal::User { name, .. } if self.enabled && !self.users.contains_key(&**name) => {
                 Err(Failure::PermissionDenied)
             }
-            By::Store | By::Nobody | By::User { .. } => Ok(()),
+            Principal::Store | Principal::Anonymous | Principal::User { .. } => Ok(()),
         }
     }
 }

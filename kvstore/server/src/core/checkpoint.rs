@@ -1,9 +1,11 @@
-//! The state as frames, for a checkpoint: written a slice at a time while writes go on, read at once.
+//! Serializes the state as frames for a checkpoint. Frames are written a slice at a time while writes continue, and are
+//! read all at once at the next start.
 //!
 //! ```text
 //!  head: where the log was, revisions, members, leases, alarms, users | frames of keys with their versions | ...
 //! ```
-//! It is the state at the index where it began: later versions are left out, and compaction frees nothing meanwhile.
+//! A checkpoint has the state at the index where it started: later versions are left out, and compaction frees nothing
+//! until it is complete.
 
 use std::{ops::ControlFlow, time::Instant};
 
@@ -19,9 +21,9 @@ use super::{
 
 /// The version of these frames.
 const FORMAT: u32 = 2;
-/// Those without users: written as long as there are none, and read.
+/// The older format without users. Still written while there are none, so that older releases can read it.
 const WITHOUT_USERS: u32 = 1;
-/// A frame ends with the key that brings it here: about a millisecond's work.
+/// A frame is complete when it reaches either limit: about a millisecond of work.
 const FRAME_BYTES: usize = 256 << 10;
 const FRAME_KEYS: usize = 1_000;
 
@@ -95,7 +97,7 @@ struct VersionRow {
     value: Bytes,
 }
 
-/// A checkpoint's frames that are not a state.
+/// Why the frames of a checkpoint cannot be read.
 #[derive(Debug, thiserror::Error)]
 pub(crate) enum CheckpointError {
     #[error("the checkpoint has no head")]
@@ -110,7 +112,7 @@ pub(crate) enum CheckpointError {
     Order(String),
 }
 
-/// A checkpoint on its way out.
+/// A checkpoint that is being written.
 #[derive(Debug)]
 pub(crate) struct Checkpointer {
     head: Option<Head>,
@@ -126,7 +128,7 @@ impl Checkpointer {
         let alarms = state.alarms.iter().map(|(kind, member)| AlarmRow { kind: *kind, member: *member }).collect();
         let auth = state.auth.rows();
         let head = Head {
-            // A version that knows no users would let everybody in.
+            // A release that does not know users would let everybody in, so it must refuse this format.
             format: if auth.is_some() { FORMAT } else { WITHOUT_USERS },
             cluster: state.cluster,
             member: state.member,
@@ -158,10 +160,10 @@ impl Checkpointer {
     }
 }
 
-/// The state that frames hold, at `now` with every lease's whole time.
+/// Reads the state from frames. Every lease gets its whole TTL from `now` on.
 ///
 /// # Errors
-/// When they are not what this version writes.
+/// When the frames are damaged or have an unknown format.
 pub(crate) fn load<E: From<CheckpointError>>(
     now: Instant,
     mut frames: impl Iterator<Item = Result<Vec<u8>, E>>,

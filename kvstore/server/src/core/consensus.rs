@@ -1,8 +1,9 @@
-//! Raft, as the core uses it: what to write, then what is agreed.
+//! Wraps raft: returns what to write to disk, then what is committed.
 //!
-//! Facts of raft 0.7 that are respected here: a read index is silently dropped before the term's first commit, so it is
-//! held until then; the election time-out is drawn from a thread's random source, so it is set anew from ours; nothing
-//! may be proposed between a `Ready` and its advance, so it is advanced at once, and reported when it is on disk.
+//! Quirks of raft 0.7 handled here: it silently drops a read index request before the first commit of the term, so we
+//! wait for that commit; it draws the election timeout from a thread-local random source, so we set it again from our
+//! own; and nothing may be proposed between a `Ready` and its advance, so we advance at once and report the write
+//! later.
 
 use std::ops::RangeInclusive;
 
@@ -14,46 +15,46 @@ use rand::{Rng, SeedableRng, rngs::SmallRng};
 
 use super::raft_log::RaftLog;
 
-/// Ticks of 100 ms: etcd's default of 1 s for an election, a tenth of it for a heartbeat.
+/// In ticks of 100 ms: etcd's defaults of 1 s for an election and 100 ms for a heartbeat.
 const ELECTION_TICKS: usize = 10;
 const HEARTBEAT_TICKS: usize = 1;
-/// Messages on their way to one follower.
+/// Unacknowledged messages to one follower.
 const MAX_INFLIGHT: usize = 256;
 const MAX_MESSAGE_BYTES: u64 = 1 << 20;
 
 pub(crate) struct Consensus {
     node: RawNode<RaftLog>,
-    /// The number of the last `Ready` that was taken, and of the last that is being written.
+    /// Number of the last `Ready` taken from raft, and of the last one that is being written.
     taken: u64,
-    written: u64,
-    /// What the driver was not given yet.
-    unwritten: Option<Writing>,
-    agreed: Agreed,
+    write_done: u64,
+    /// The next write, not given to the driver yet.
+    unwritten: Option<LogWrite>,
+    committed: Committed,
     random: SmallRng,
     term: u64,
-    /// A read waits for an index, or for the term's first commit.
+    /// A read needs a read index that was not requested yet; a requested one is pending.
     reads_wanted: bool,
     reads_asked: bool,
 }
 
-/// What must be on disk before the next step.
+/// What must be written to the WAL before the next step.
 #[derive(Debug, Clone, Default, PartialEq)]
-pub(crate) struct Writing {
+pub(crate) struct LogWrite {
     /// Indices of new entries, in [`Consensus::log`].
     pub(crate) entries: Option<RangeInclusive<u64>>,
     pub(crate) hard_state: Option<HardState>,
-    /// Reads that were wanted until now are answered at the index that comes with it.
-    pub(crate) asks: bool,
+    /// A read index was requested with this write. Reads that waited for one can be answered at that index.
+    pub(crate) asked_read_index: bool,
     pub(crate) must_sync: bool,
 }
 
-/// What is agreed.
+/// Result of a completed write.
 #[derive(Debug, Default)]
-pub(crate) struct Agreed {
-    /// Indices to apply, in order; false: the entry holds nothing of ours.
+pub(crate) struct Committed {
+    /// Indices of committed entries, in order. False: the entry is raft's own (a configuration change).
     pub(crate) entries: Vec<(u64, bool)>,
-    /// Reads that were asked for may be answered once this is applied.
-    pub(crate) read_at: Option<u64>,
+    /// Waiting reads can be answered once this index is applied.
+    pub(crate) read_index: Option<u64>,
 }
 
 // === impl Consensus ===
@@ -82,9 +83,9 @@ impl Consensus {
         Ok(Self {
             node,
             taken: 0,
-            written: 0,
+            write_done: 0,
             unwritten: None,
-            agreed: Agreed::default(),
+            committed: Committed::default(),
             random,
             term,
             reads_wanted: false,
@@ -104,7 +105,7 @@ impl Consensus {
         self.node.raft.term
     }
 
-    /// 0 when there is none.
+    /// Member ID of the leader; 0 if there is none.
     pub(crate) fn leader(&self) -> u64 {
         self.node.raft.leader_id
     }
@@ -126,7 +127,7 @@ impl Consensus {
         }
     }
 
-    /// False when there is no leader to take it.
+    /// Proposes an entry. Returns false if this member is not the leader.
     pub(crate) fn propose(&mut self, data: Vec<u8>) -> bool {
         self.is_leader() && self.node.propose(Vec::new(), data).is_ok()
     }
@@ -135,7 +136,7 @@ impl Consensus {
         self.reads_wanted = true;
     }
 
-    /// A read index that needs nobody else: nothing is agreed that one member does not know of.
+    /// The read index, if it is available at once: a single member that leads knows everything that is committed.
     pub(crate) fn read_now(&mut self) -> Option<u64> {
         let raft = &self.node.raft;
         if !(raft.prs().is_singleton() && self.is_leader() && raft.commit_to_current_term()) || self.reads_asked {
@@ -145,25 +146,25 @@ impl Consensus {
         self.node.raft.read_states.pop().map(|read| read.index)
     }
 
-    /// What to write next; `None` when there is nothing to do. More may be proposed while it is written.
-    pub(crate) fn writing(&mut self) -> Option<Writing> {
-        let mut asks = false;
+    /// The next write; `None` if there is nothing to do. More can be proposed while it is being written.
+    pub(crate) fn next_write(&mut self) -> Option<LogWrite> {
+        let mut asked_read_index = false;
         if self.reads_wanted && !self.reads_asked && self.is_leader() && self.node.raft.commit_to_current_term() {
             self.node.read_index(Vec::new());
-            (self.reads_wanted, self.reads_asked, asks) = (false, true, true);
+            (self.reads_wanted, self.reads_asked, asked_read_index) = (false, true, true);
             self.unwritten.get_or_insert_default();
         }
         self.take_ready();
-        self.written = self.taken;
-        self.unwritten.take().map(|writing| Writing { asks, ..writing })
+        self.write_done = self.taken;
+        self.unwritten.take().map(|next_write| LogWrite { asked_read_index, ..next_write })
     }
 
-    /// The last [`Writing`] is on disk.
-    pub(crate) fn written(&mut self) -> Agreed {
-        self.node.on_persist_ready(self.written);
+    /// Reports that the last [`LogWrite`] is on disk.
+    pub(crate) fn write_done(&mut self) -> Committed {
+        self.node.on_persist_ready(self.write_done);
         self.take_ready();
         self.node.advance_apply();
-        std::mem::take(&mut self.agreed)
+        std::mem::take(&mut self.committed)
     }
 
     fn take_ready(&mut self) {
@@ -173,25 +174,25 @@ impl Consensus {
         let mut ready = self.node.ready();
         self.taken = ready.number();
         let entries = ready.take_entries();
-        let writing = self.unwritten.get_or_insert_default();
+        let next_write = self.unwritten.get_or_insert_default();
         if let Some((first, last)) = entries.first().zip(entries.last()) {
-            let first = writing.entries.as_ref().map_or(first.index, |before| *before.start());
-            writing.entries = Some(first..=last.index);
+            let first = next_write.entries.as_ref().map_or(first.index, |before| *before.start());
+            next_write.entries = Some(first..=last.index);
         }
-        writing.must_sync |= ready.must_sync();
+        next_write.must_sync |= ready.must_sync();
         let log = self.node.mut_store();
         log.append(entries);
         if let Some(hard_state) = ready.hs() {
             log.set_hard_state(hard_state);
-            writing.hard_state = Some(hard_state.clone());
+            next_write.hard_state = Some(hard_state.clone());
         }
         if let Some(read) = ready.take_read_states().last() {
-            self.agreed.read_at = Some(read.index);
+            self.committed.read_index = Some(read.index);
             self.reads_asked = false;
         }
         let committed = ready.take_committed_entries();
         let ours = |entry: &raft::eraftpb::Entry| (entry.index, entry.entry_type() == EntryType::EntryNormal);
-        self.agreed.entries.extend(committed.iter().map(ours));
+        self.committed.entries.extend(committed.iter().map(ours));
         self.node.advance_append_async(ready);
     }
 }

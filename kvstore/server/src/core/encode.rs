@@ -1,4 +1,5 @@
-//! Hand-made protobuf for what is sent most: keys and events go from the store's memory into the message at once.
+//! Hand-written protobuf encoding for the most frequent messages: copies keys and events directly from the store's
+//! memory into the message.
 //!
 //! Field numbers are those of `proto/kv.proto` and `proto/rpc.proto`; a test compares with the generated messages.
 
@@ -9,7 +10,7 @@ use super::store::Kv;
 const VARINT: u8 = 0;
 const BYTES: u8 = 2;
 
-/// What is on every answer.
+/// The header of every response.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(crate) struct Header {
     pub(crate) cluster: u64,
@@ -30,7 +31,7 @@ pub(crate) fn varint_len(value: u64) -> usize {
     ((u64::BITS - (value | 1).leading_zeros()) as usize).div_ceil(7)
 }
 
-/// A number, unless it is 0.
+/// Writes a varint field, unless the number is 0.
 pub(crate) fn number(buf: &mut BytesMut, field: u8, value: u64) {
     if value != 0 {
         buf.put_u8(field << 3 | VARINT);
@@ -53,7 +54,7 @@ fn piece_len(bytes: &[u8]) -> usize {
     if bytes.is_empty() { 0 } else { nested_len(bytes.len()) }
 }
 
-/// The head of a nested message or a byte string.
+/// Writes the tag and length of a nested message or a byte string.
 pub(crate) fn begin(buf: &mut BytesMut, field: u8, len: usize) {
     buf.put_u8(field << 3 | BYTES);
     varint(buf, len as u64);
@@ -70,7 +71,7 @@ impl Header {
         number_len(self.cluster) + number_len(self.member) + number_len(self.revision as u64) + number_len(self.term)
     }
 
-    /// As field 1, which it is in every answer.
+    /// Writes the header as field 1, which it is in every response.
     pub(crate) fn put(&self, buf: &mut BytesMut) {
         begin(buf, 1, self.len());
         number(buf, 1, self.cluster);
@@ -101,13 +102,13 @@ impl Kv<'_> {
             + number_len(self.lease as u64)
     }
 
-    /// As a nested message.
+    /// Encodes the key as a nested message.
     pub(crate) fn put(&self, buf: &mut BytesMut, field: u8) {
         begin(buf, field, self.encoded_len());
         self.put_fields(buf);
     }
 
-    /// As a message of its own.
+    /// Encodes the key as a message of its own.
     pub(crate) fn put_fields(&self, buf: &mut BytesMut) {
         piece(buf, 1, self.key);
         number(buf, 2, self.created as u64);
@@ -129,7 +130,7 @@ impl Kv<'_> {
     }
 }
 
-/// An event as field 11, which it is in a watch response. A version of 0 is a deletion.
+/// Encodes an event as field 11 of a watch response. Version 0 means a deletion.
 pub(crate) fn event(buf: &mut BytesMut, kv: &Kv, before: Option<&Kv>) {
     let deleted = u64::from(kv.version == 0);
     let before_len = before.map_or(0, |before| nested_len(before.encoded_len()));

@@ -1,32 +1,33 @@
-//! An entry of the log: what was asked, by whom, and every value that was chosen before it was proposed. Applying it
-//! reads nothing else.
+//! A log entry: the request, who sent it, and every value that was chosen before it was proposed (such as a lease ID).
+//! Applying an entry needs no other input.
 //!
 //! ```text
 //!  format 1 | kind 1 | request id 8 | auth revision 8 | chosen 8 | principal: length 2, name | request as it came
 //! ```
-//! Numbers are little-endian. The request's bytes are those of the client.
+//! Numbers are little-endian. The request is stored as the client encoded it.
 
 use bytes::Bytes;
 
 const FORMAT: u8 = 1;
 const FIXED: usize = 1 + 1 + 8 + 8 + 8 + 2;
 
-/// What the request's bytes are. The numbers are the format.
+/// The type of the request. The numbers are part of the log format.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Hash)]
 pub(crate) enum Kind {
     Put = 1,
     DeleteRange = 2,
     Txn = 3,
     Compact = 4,
-    /// `chosen` is the lease's id.
+    /// `chosen` is the lease ID.
     LeaseGrant = 5,
     LeaseRevoke = 6,
-    /// `chosen` is the term of the leader that saw the ends; the bytes are ids of 8 bytes each.
+    /// `chosen` is the term of the leader that saw the leases expire. The request is a list of lease IDs of 8 bytes
+    /// each.
     LeaseExpire = 7,
     Alarm = 8,
     AuthEnable = 9,
     AuthDisable = 10,
-    /// The password is in it as its hash, here and in a change of it.
+    /// Contains the password as a hash, like `UserChangePassword`.
     UserAdd = 11,
     UserDelete = 12,
     UserChangePassword = 13,
@@ -41,17 +42,18 @@ pub(crate) enum Kind {
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub(crate) struct Entry {
     pub(crate) kind: Kind,
-    /// Whose answer this is, while the process lives that proposed it.
+    /// Identifies the waiting request, as long as the process lives that proposed the entry.
     pub(crate) id: u64,
-    /// The permissions that it was checked against; 0 while nobody is asked who they are, -1 for the store itself.
+    /// Revision of the permissions that the request was checked against; 0 while authentication is disabled, -1 for the
+    /// store itself.
     pub(crate) auth_revision: i64,
     pub(crate) chosen: i64,
     pub(crate) principal: String,
     pub(crate) request: Bytes,
 }
 
-/// Bytes of the log that are not an entry.
-#[derive(Debug, thiserror::Error, PartialEq, Eq)]
+/// Why an entry cannot be decoded.
+#[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
 pub(crate) enum EntryError {
     #[error("an entry of {0} bytes is too short")]
     Short(usize),
@@ -79,7 +81,7 @@ impl Entry {
     }
 
     /// # Errors
-    /// When the bytes are not an entry of this version.
+    /// When the bytes are not an entry that this version can read.
     pub(crate) fn decode(data: &[u8]) -> Result<Self, EntryError> {
         let short = EntryError::Short(data.len());
         let (fixed, rest) = data.split_at_checked(FIXED).ok_or(short)?;
@@ -100,7 +102,7 @@ impl Entry {
         })
     }
 
-    /// The request id alone, which finds the request that this process still holds.
+    /// Reads only the request ID, to find the waiting request without decoding the entry.
     pub(crate) fn peek_id(data: &[u8]) -> Option<u64> {
         let bytes = data.get(2..10)?;
         Some(u64::from_le_bytes(std::array::from_fn(|i| bytes[i])))

@@ -1,8 +1,8 @@
-//! Refusals, with etcd's codes and texts: clients compare them.
+//! Errors of requests, with etcd's gRPC codes and texts, because clients compare them.
 //!
 //! Source: etcd api/v3rpc/rpctypes/error.go of 3.6.
 
-/// gRPC's status codes, as far as refusals use them.
+/// The gRPC status codes that are used here.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(crate) enum Code {
     Unknown = 2,
@@ -101,7 +101,7 @@ pub(crate) enum Failure {
     InvalidAuthManagement,
     #[error("etcdserver: revision of auth store is old")]
     AuthOldRevision,
-    /// etcd has no code for this, and gives its inner text.
+    /// etcd has no code for this error and returns its inner text.
     #[error("auth: authentication failed, password was given for no password user")]
     NoPasswordUser,
     #[error("bcrypt: password length exceeds 72 bytes")]
@@ -115,7 +115,7 @@ pub(crate) enum Failure {
 // === impl Failure ===
 
 impl Failure {
-    /// As etcd writes it where there is no status: Go's text of one.
+    /// The error as Go prints a gRPC status, which etcd uses in watch responses.
     pub(crate) fn reason(self) -> String {
         format!("rpc error: code = {:?} desc = {self}", self.code())
     }

@@ -1,4 +1,4 @@
-//! A hash of all that is stored at a revision: equal on every member that has the same revision and compact revision.
+//! Hash of all stored data at a revision. Members with the same revision and compact revision have the same hash.
 
 use std::ops::ControlFlow;
 
@@ -8,7 +8,7 @@ use prost::Message;
 use super::{Answer, Failure, state::State, store::KeyDump};
 use crate::pb::etcdserverpb as pb;
 
-/// Keys that one step takes in.
+/// Keys hashed per step.
 const KEYS_A_STEP: usize = 500;
 
 #[derive(Debug)]
@@ -26,7 +26,7 @@ impl HashJob {
         Self { revision, compacted: state.store.compacted(), next: Bytes::from_static(&[0]), hash: 0 }
     }
 
-    /// Goes on by a slice; the answer when it is done.
+    /// Hashes the next slice. Returns the response when done.
     pub(crate) fn step(&mut self, state: &State, term: u64) -> Option<Answer> {
         if state.store.compacted() != self.compacted {
             if (0..state.store.compacted()).contains(&self.revision) {
@@ -60,7 +60,7 @@ impl HashJob {
 }
 
 impl State {
-    /// The hash of everything at the current revision, users included, at once.
+    /// Hash of everything at the current revision, including users, computed at once.
     pub(crate) fn hash(&self) -> u32 {
         let mut job = HashJob::new(self, self.store.revision());
         while job.step(self, 0).is_none() {}
@@ -68,7 +68,8 @@ impl State {
     }
 }
 
-/// Takes in a key's versions that can still be read: how far compaction has swept makes no difference.
+/// Adds the versions of a key that can still be read. The result does not depend on how much compaction has freed
+/// already.
 fn add(mut hash: u32, compacted: i64, dump: &KeyDump) -> u32 {
     let visible = dump.versions.iter().rposition(|version| version.revision <= compacted).unwrap_or(0);
     for version in &dump.versions[visible..] {

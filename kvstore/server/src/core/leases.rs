@@ -1,8 +1,7 @@
-//! Leases: who holds which keys, and when each ends.
+//! Leases: their keys, and when each expires.
 //!
-//! What is granted, attached and revoked comes from the log. When a lease ends is this member's to know, on a clock that
-//! never runs ahead of the time in which a client could have kept it alive: a lease's time is a minimum. After a restart
-//! every lease has its whole time again.
+//! Grants, attachments and revocations are in the log. Expiry times are local, measured by a clock that skips pauses of
+//! the process, so a lease lives at least as long as its TTL. After a restart every lease has its whole TTL again.
 
 use std::{
     cmp::Reverse,
@@ -12,38 +11,38 @@ use std::{
 
 use super::store::{Change, KeyId};
 
-/// Shorter leases last this long: an election must fit in, as etcd computes it from its default times.
+/// The shortest TTL. It must exceed an election; etcd computes the same value from its default timeouts.
 pub(crate) const MIN_TTL_SECS: i64 = 2;
-/// etcd's bound.
+/// etcd's limit.
 pub(crate) const MAX_TTL_SECS: i64 = 9_000_000_000;
-/// Keys that one entry of the log lets go of, unless one lease alone has more: bounds how long an apply takes.
+/// Keys deleted by one expiry entry, at most, unless a single lease has more. Bounds the time to apply it.
 const KEYS_AN_EXPIRY: usize = 1_000;
 const LEASES_AN_EXPIRY: usize = 100;
-/// Far enough that nobody waits for it, near enough that it can be added to a time.
-const FAR: Duration = Duration::from_secs(100 * 365 * 24 * 3600);
+/// A hundred years: an `Instant` cannot hold etcd's largest TTL.
+const MAX_TTL: Duration = Duration::from_secs(100 * 365 * 24 * 3600);
 
-/// Accounted bytes of one: a row and a due time, in nodes and a heap that may be half full, and a node for its keys.
+/// Accounted bytes per lease: its row and expiry time, in containers that may be half full, and one node for its keys.
 const COST: usize = 2 * (size_of::<(i64, Lease)>() + size_of::<Reverse<(Instant, i64)>>()) + 64;
 
 #[derive(Debug)]
 struct Lease {
     ttl_secs: i64,
-    ends: Instant,
+    expires_at: Instant,
     keys: BTreeSet<KeyId>,
-    /// An expiry of it is on its way through the log.
-    ending: bool,
+    /// Its expiry was proposed and is not applied yet.
+    expiring: bool,
 }
 
 #[derive(Debug, Default)]
 pub(crate) struct Leases {
     rows: BTreeMap<i64, Lease>,
-    /// When to look at a lease next: at its end, or earlier.
+    /// When to check each lease next: at its expiry or earlier.
     due: BinaryHeap<Reverse<(Instant, i64)>>,
 }
 
-/// How a lease stands.
+/// TTL of a lease.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub(crate) struct Standing {
+pub(crate) struct LeaseStatus {
     pub(crate) granted_secs: i64,
     pub(crate) left_secs: i64,
 }
@@ -52,31 +51,31 @@ pub(crate) struct Standing {
 
 impl Leases {
     pub(crate) fn grant(&mut self, now: Instant, id: i64, ttl_secs: i64) {
-        let ends = now + lasts(ttl_secs);
-        self.rows.insert(id, Lease { ttl_secs, ends, keys: BTreeSet::new(), ending: false });
-        self.due.push(Reverse((ends, id)));
+        let expires_at = now + ttl(ttl_secs);
+        self.rows.insert(id, Lease { ttl_secs, expires_at, keys: BTreeSet::new(), expiring: false });
+        self.due.push(Reverse((expires_at, id)));
     }
 
     pub(crate) fn has(&self, id: i64) -> bool {
         self.rows.contains_key(&id)
     }
 
-    /// The time it has again, or `None` if there is no such lease any more.
+    /// Renews a lease and returns its TTL; `None` if the lease does not exist or is expiring.
     pub(crate) fn keep_alive(&mut self, now: Instant, id: i64) -> Option<i64> {
-        let lease = self.rows.get_mut(&id).filter(|lease| !lease.ending)?;
-        lease.ends = now + lasts(lease.ttl_secs);
+        let lease = self.rows.get_mut(&id).filter(|lease| !lease.expiring)?;
+        lease.expires_at = now + ttl(lease.ttl_secs);
         Some(lease.ttl_secs)
     }
 
-    pub(crate) fn standing(&self, now: Instant, id: i64) -> Option<Standing> {
+    pub(crate) fn status(&self, now: Instant, id: i64) -> Option<LeaseStatus> {
         let lease = self.rows.get(&id)?;
-        let left_secs = lease.ends.saturating_duration_since(now).as_secs() as i64;
-        Some(Standing { granted_secs: lease.ttl_secs, left_secs })
+        let left_secs = lease.expires_at.saturating_duration_since(now).as_secs() as i64;
+        Some(LeaseStatus { granted_secs: lease.ttl_secs, left_secs })
     }
 
-    /// Their ids, the one that ends first before the others.
+    /// Lease IDs, sorted by expiry.
     pub(crate) fn ids(&self) -> Vec<i64> {
-        let mut ids: Vec<(Instant, i64)> = self.rows.iter().map(|(id, lease)| (lease.ends, *id)).collect();
+        let mut ids: Vec<(Instant, i64)> = self.rows.iter().map(|(id, lease)| (lease.expires_at, *id)).collect();
         ids.sort_unstable();
         ids.into_iter().map(|(_, id)| id).collect()
     }
@@ -85,7 +84,7 @@ impl Leases {
         self.rows.len()
     }
 
-    /// Ids and granted times.
+    /// IDs and granted TTLs in seconds.
     pub(crate) fn rows(&self) -> impl Iterator<Item = (i64, i64)> + '_ {
         self.rows.iter().map(|(id, lease)| (*id, lease.ttl_secs))
     }
@@ -99,12 +98,12 @@ impl Leases {
         self.rows.get(&id).into_iter().flat_map(|lease| lease.keys.iter().copied())
     }
 
-    /// Takes the lease away; its keys are the caller's to delete.
+    /// Removes a lease and returns its keys, which the caller must delete.
     pub(crate) fn revoke(&mut self, id: i64) -> Option<BTreeSet<KeyId>> {
         self.rows.remove(&id).map(|lease| lease.keys)
     }
 
-    pub(crate) fn note(&mut self, change: &Change) {
+    pub(crate) fn apply_change(&mut self, change: &Change) {
         if change.lease_before == change.lease_after {
             return;
         }
@@ -120,46 +119,48 @@ impl Leases {
         }
     }
 
-    /// Leases whose time is over, a bounded number. They are not named again until [`retry`](Self::retry).
+    /// Expired leases, a limited number per call. Each is returned once, unless [`retry`](Self::retry) is called for
+    /// it.
     pub(crate) fn expired(&mut self, now: Instant) -> Vec<i64> {
-        let (mut over, mut keys) = (Vec::new(), 0);
+        let (mut expired, mut keys) = (Vec::new(), 0);
         while let Some(Reverse((at, id))) = self.due.peek().copied() {
-            if at > now || over.len() == LEASES_AN_EXPIRY {
+            if at > now || expired.len() == LEASES_AN_EXPIRY {
                 break;
             }
             if let Some(lease) = self.rows.get_mut(&id) {
-                if lease.ends > now {
+                if lease.expires_at > now {
                     self.due.pop();
-                    self.due.push(Reverse((lease.ends, id)));
+                    self.due.push(Reverse((lease.expires_at, id)));
                     continue;
                 }
-                if !over.is_empty() && keys + lease.keys.len() > KEYS_AN_EXPIRY {
+                if !expired.is_empty() && keys + lease.keys.len() > KEYS_AN_EXPIRY {
                     break;
                 }
-                if !lease.ending {
+                if !lease.expiring {
                     keys += lease.keys.len();
-                    lease.ending = true;
-                    over.push(id);
+                    lease.expiring = true;
+                    expired.push(id);
                 }
             }
             self.due.pop();
         }
-        over
+        expired
     }
 
-    /// The expiry of these did not come through: they may be named, and kept alive, again.
+    /// The expiry of these leases could not be proposed: they can be renewed, and will be returned by
+    /// [`expired`](Self::expired) again.
     pub(crate) fn retry(&mut self, now: Instant, ids: &[i64]) {
         for id in ids {
             if let Some(lease) = self.rows.get_mut(id) {
-                lease.ending = false;
+                lease.expiring = false;
                 self.due.push(Reverse((now, *id)));
             }
         }
     }
 }
 
-fn lasts(ttl_secs: i64) -> Duration {
-    Duration::from_secs(ttl_secs.max(0) as u64).min(FAR)
+fn ttl(ttl_secs: i64) -> Duration {
+    Duration::from_secs(ttl_secs.max(0) as u64).min(MAX_TTL)
 }
 
 #[cfg(test)]

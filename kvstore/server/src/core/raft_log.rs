@@ -1,4 +1,4 @@
-//! The raft log in memory, as far as it is not in a checkpoint.
+//! The part of the raft log that is not in a checkpoint, in memory.
 
 use std::collections::VecDeque;
 
@@ -19,7 +19,7 @@ pub(crate) struct RaftLog {
 // === impl RaftLog ===
 
 impl RaftLog {
-    /// What a checkpoint holds is committed, also when the last hard state was written before it was.
+    /// Everything in a checkpoint is committed, even if the last hard state was written earlier.
     pub(crate) fn new(members: Vec<u64>, hard_state: HardState, before: (u64, u64), entries: Vec<Entry>) -> Self {
         let hard_state = HardState { commit: hard_state.commit.max(before.0), ..hard_state };
         let members = ConfState { voters: members, ..ConfState::default() };
@@ -30,7 +30,7 @@ impl RaftLog {
         self.hard_state = hard_state.clone();
     }
 
-    /// Adds entries behind the last, or in place of those with the same index and their followers.
+    /// Appends entries. An entry with an existing index replaces that entry and all after it.
     pub(crate) fn append(&mut self, entries: Vec<Entry>) {
         if let Some(first) = entries.first() {
             self.entries.truncate((first.index - self.before.0 - 1) as usize);
@@ -42,7 +42,7 @@ impl RaftLog {
         self.entries.get(index.checked_sub(self.before.0 + 1)? as usize)
     }
 
-    /// Forgets entries up to this one.
+    /// Removes entries up to this index.
     pub(crate) fn forget(&mut self, index: u64) {
         while let Some(entry) = self.entries.front()
             && entry.index <= index
@@ -58,8 +58,8 @@ impl Storage for RaftLog {
         Ok(RaftState::new(self.hard_state.clone(), self.members.clone()))
     }
 
-    /// What is to be sent is copied whole; what is about to be applied is read here by its index, so it comes without
-    /// its data.
+    /// Entries to send to followers are copied with their data. Entries to apply come without data: the core reads them
+    /// by index.
     fn entries(
         &self,
         low: u64,
@@ -109,7 +109,7 @@ impl Storage for RaftLog {
     }
 
     fn snapshot(&self, _request_index: u64, _to: u64) -> raft::Result<Snapshot> {
-        // One member sends no snapshots.
+        // A single member has no followers to send a snapshot to.
         Err(raft::Error::Store(StorageError::SnapshotTemporarilyUnavailable))
     }
 }

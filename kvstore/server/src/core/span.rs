@@ -1,4 +1,4 @@
-//! The keys that a request names: one, a range, or all from one on.
+//! The keys of a request: a single key, a range, or all keys from one on.
 
 use bytes::Bytes;
 
@@ -10,9 +10,9 @@ pub(crate) struct Span {
 
 #[derive(Debug, Clone, PartialEq, Eq, Hash)]
 enum End {
-    /// This one key.
+    /// A single key.
     One,
-    /// Up to this key, without it.
+    /// Up to this key, exclusive.
     Before(Bytes),
     None,
 }
@@ -20,7 +20,8 @@ enum End {
 // === impl Span ===
 
 impl Span {
-    /// From the two fields of a request: no end is one key, and a single zero byte is no end.
+    /// From the fields `key` and `range_end` of a request. An empty end means a single key, and a zero byte means no
+    /// end.
     pub(crate) fn new(key: Bytes, range_end: Bytes) -> Self {
         let end = match &range_end[..] {
             [] => End::One,
@@ -38,7 +39,7 @@ impl Span {
         &self.start
     }
 
-    /// Whether a key at or after the start is in.
+    /// Whether the span contains `key`, which is not before its start.
     pub(crate) fn reaches(&self, key: &[u8]) -> bool {
         match &self.end {
             End::One => *key == self.start[..],
@@ -51,7 +52,7 @@ impl Span {
         *key >= self.start[..] && self.reaches(key)
     }
 
-    /// Where it ends: `None` for no end. Not for one key.
+    /// The exclusive end; `None` if there is no end. Not for single keys.
     pub(crate) fn before(&self) -> Option<&[u8]> {
         match &self.end {
             End::Before(end) => Some(end),
@@ -59,7 +60,7 @@ impl Span {
         }
     }
 
-    /// No key can be in it.
+    /// Whether the range contains no keys.
     pub(crate) fn is_empty(&self) -> bool {
         matches!(&self.end, End::Before(end) if *end <= self.start)
     }

@@ -1,7 +1,9 @@
-//! What the log makes: keys, leases, alarms, users. Entries are applied in order; the same log makes the same state anywhere.
+//! The replicated state: keys, leases, alarms and users. Entries are applied in order, and the same log produces the
+//! same state on every member.
 
 mod checks;
 mod compare;
+mod permissions;
 mod range;
 mod txn;
 
@@ -11,7 +13,7 @@ use bytes::Bytes;
 use prost::Message;
 
 use super::{
-    auth::{Auth, AuthWrite, By},
+    auth::{Auth, AuthWrite, Principal},
     encode::Header,
     entry::{Entry, Kind},
     failure::Failure,
@@ -24,11 +26,11 @@ use crate::pb::etcdserverpb as pb;
 pub(crate) use checks::{check_delete, check_put, check_range, check_txn, is_read_only, is_serializable, puts};
 pub(crate) use range::{RangeJob, Step};
 
-/// The only alarm that one member raises by itself.
+/// The only alarm that the store raises by itself.
 pub(crate) const NO_SPACE: i32 = pb::AlarmType::Nospace as i32;
 const CORRUPT: i32 = pb::AlarmType::Corrupt as i32;
 
-/// A request of the log, decoded.
+/// The decoded request of a log entry.
 #[derive(Debug, Clone, PartialEq)]
 pub(crate) enum Write {
     Put(pb::PutRequest),
@@ -45,7 +47,7 @@ pub(crate) enum Write {
 pub(crate) struct State {
     pub(crate) store: Store,
     pub(crate) leases: Leases,
-    /// Raised alarms: kind and member.
+    /// Raised alarms: type and member ID.
     pub(crate) alarms: BTreeSet<(i32, u64)>,
     pub(crate) auth: Auth,
     pub(crate) applied: u64,
@@ -58,7 +60,7 @@ pub(crate) struct State {
 
 impl Write {
     /// # Errors
-    /// When the entry's bytes are no such request.
+    /// When the request does not decode.
     pub(crate) fn decode(entry: &Entry) -> Result<Self, prost::DecodeError> {
         let bytes = entry.request.clone();
         if let Some(write) = AuthWrite::decode(entry.kind, bytes.clone())? {
@@ -79,7 +81,7 @@ impl Write {
                 let ids = ids.map(|id| i64::from_le_bytes(std::array::from_fn(|i| id[i]))).collect();
                 Self::LeaseExpire { ids, term: entry.chosen as u64 }
             }
-            // The rest was decoded above.
+            // The other kinds were decoded above.
             _ => Self::Alarm(pb::AlarmRequest::decode(bytes)?),
         })
     }
@@ -105,17 +107,24 @@ impl State {
         Header { cluster: self.cluster, member: self.member, revision: self.store.revision(), term }
     }
 
-    /// Applies an entry and makes its answer, if those whose it is may still do so. `now` is only when a lease's time
-    /// begins here.
-    pub(crate) fn apply(&mut self, now: Instant, term: u64, by: &By, write: &Write) -> Result<Bytes, Failure> {
-        // Leases end all the same: who lost one has to be able to rely on that. Users are not what was damaged.
+    /// Applies an entry and returns the response, if its principal is still permitted to make the change. `now` is only
+    /// used as the start of a new lease's TTL.
+    pub(crate) fn apply(
+        &mut self,
+        now: Instant,
+        term: u64,
+        principal: &Principal,
+        write: &Write,
+    ) -> Result<Bytes, Failure> {
+        // With a CORRUPT alarm leases still expire, because clients rely on it. Users can be changed too: they are not
+        // what was damaged.
         if !matches!(write, Write::Alarm(_) | Write::LeaseExpire { .. } | Write::Auth(_)) {
-            self.check_sound()?;
+            self.check_not_corrupt()?;
         }
-        self.permit(by, write)?;
+        self.permit(principal, write)?;
         match write {
             Write::Put(put) => {
-                self.check_room()?;
+                self.check_space()?;
                 let mut response = self.put_alone(put)?;
                 response.header = Some(self.header(term).message());
                 Ok(response.encode_to_vec().into())
@@ -129,7 +138,7 @@ impl State {
             }
             Write::Txn(txn) => {
                 if puts(txn) {
-                    self.check_room()?;
+                    self.check_space()?;
                 }
                 let mut response = self.txn(txn)?;
                 response.header = Some(self.header(term).message());
@@ -145,10 +154,10 @@ impl State {
                 Ok(pb::LeaseRevokeResponse { header: Some(self.header(term).message()) }.encode_to_vec().into())
             }
             Write::LeaseExpire { ids, term: seen } => {
-                // A leader that lost its term does not know who was kept alive since.
+                // A leader of an earlier term does not know which leases were renewed since.
                 if *seen == term {
                     for id in ids {
-                        // Revoked by its owner in the meantime: gone is gone.
+                        // The owner may have revoked it in the meantime.
                         let _ = self.revoke(*id);
                     }
                 }
@@ -157,34 +166,34 @@ impl State {
             Write::Alarm(alarm) => Ok(self.alarm(term, alarm).encode_to_vec().into()),
             Write::Auth(change) => {
                 self.auth.change(change)?;
-                // All their answers are this one.
+                // All responses of the Auth service's writes have this form.
                 Ok(pb::AuthEnableResponse { header: Some(self.header(term).message()) }.encode_to_vec().into())
             }
         }
     }
 
-    /// Accounted bytes of everything.
+    /// Accounted size of the whole state, in bytes.
     pub(crate) fn size(&self) -> u64 {
         self.store.size() + self.leases.size() + self.auth.size()
     }
 
-    /// Of them, what compaction has not let go of: what waits to be freed counts as free.
+    /// The same without what compaction will still free.
     pub(crate) fn size_in_use(&self) -> u64 {
         self.size().saturating_sub(self.store.unswept_bytes())
     }
 
-    /// No client may change what somebody found to be damaged.
-    pub(crate) fn check_sound(&self) -> Result<(), Failure> {
+    /// Refuses writes while a CORRUPT alarm is raised.
+    pub(crate) fn check_not_corrupt(&self) -> Result<(), Failure> {
         let corrupt = self.alarms.iter().any(|(kind, _)| *kind == CORRUPT);
         if corrupt { Err(Failure::Corrupt) } else { Ok(()) }
     }
 
-    fn check_room(&self) -> Result<(), Failure> {
+    fn check_space(&self) -> Result<(), Failure> {
         let full = self.alarms.iter().any(|(kind, _)| *kind == NO_SPACE);
         if full { Err(Failure::NoSpace) } else { Ok(()) }
     }
 
-    /// The transaction's changes become a revision, if there are any.
+    /// Ends the transaction: its changes become a new revision, if there are any.
     fn commit(&mut self, changes: u32) {
         if changes > 0 {
             self.store.commit();
@@ -209,7 +218,7 @@ impl State {
         if ignores && self.store.get(&put.key, revision).is_none() { Err(Failure::KeyNotFound) } else { Ok(()) }
     }
 
-    /// A put as a part of a transaction, which was checked.
+    /// A put within a transaction, already checked.
     fn put_in(&mut self, put: &pb::PutRequest, sub: &mut u32) -> pb::PutResponse {
         let seen = self.store.revision() + i64::from(*sub > 0);
         let wants_before = put.prev_kv || put.ignore_value || put.ignore_lease;
@@ -218,7 +227,7 @@ impl State {
         let value = kept.map_or(&put.value, |before| &before.value).clone();
         let lease = before.as_ref().filter(|_| put.ignore_lease).map_or(put.lease, |before| before.lease);
         let change = self.store.put(&put.key, &value, lease, *sub);
-        self.leases.note(&change);
+        self.leases.apply_change(&change);
         *sub += 1;
         pb::PutResponse { header: None, prev_kv: before.filter(|_| put.prev_kv) }
     }
@@ -234,13 +243,13 @@ impl State {
             });
         }
         let changes: Vec<Change> = self.store.delete(&span, *sub);
-        changes.iter().for_each(|change| self.leases.note(change));
+        changes.iter().for_each(|change| self.leases.apply_change(change));
         *sub += changes.len() as u32;
         pb::DeleteRangeResponse { header: None, deleted: changes.len() as i64, prev_kvs }
     }
 
     fn grant(&mut self, now: Instant, term: u64, id: i64, ttl_secs: i64) -> Result<Bytes, Failure> {
-        self.check_room()?;
+        self.check_space()?;
         if ttl_secs > leases::MAX_TTL_SECS {
             return Err(Failure::LeaseTtlTooLarge);
         }
@@ -253,7 +262,7 @@ impl State {
         Ok(pb::LeaseGrantResponse { header, id, ttl, error: String::new() }.encode_to_vec().into())
     }
 
-    /// All the lease's keys go at one revision, in order.
+    /// Deletes all keys of the lease at one revision, in key order.
     fn revoke(&mut self, id: i64) -> Result<(), Failure> {
         let keys = self.leases.revoke(id).ok_or(Failure::LeaseNotFound)?;
         let mut names: Vec<Bytes> = keys.iter().map(|key| Bytes::copy_from_slice(self.store.name(*key))).collect();

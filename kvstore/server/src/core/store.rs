@@ -1,10 +1,10 @@
-//! Keys and values at every revision that may still be asked for.
+//! Multi-version key-value store: keys and values at every revision since the compact revision.
 //!
 //! ```text
 //!  Index (keys in order, counted) ─> Keys (name, newest version) ─> Versions (chains, and a log by revision)
 //! ```
-//! A write belongs to a revision; a revision is written by one transaction. Reads say at which revision they read.
-//! Compaction forgets versions that no read at or after its revision can see, a slice at a time.
+//! Each transaction writes one revision. Each read names the revision that it reads at. Compaction frees versions that
+//! no read at or after the compact revision can see, a slice at a time.
 
 mod arena;
 mod bytes_slab;
@@ -24,15 +24,15 @@ use index::Index;
 use keys::Keys;
 use versions::Versions;
 
-pub(crate) use history::Place;
+pub(crate) use history::VersionPlace;
 pub(crate) use keys::KeyId;
 pub(crate) use load::{KeyDump, VersionDump};
-pub(crate) use read::{Kv, Order, Page, Select};
+pub(crate) use read::{Kv, Order, Page, RevisionFilter};
 pub(crate) use write::Change;
 
 use super::{failure::Failure, span::Span};
 
-/// Before the first compaction, as etcd counts: a compaction to revision 0 is one.
+/// No compaction yet. Not 0, because etcd accepts a compaction to revision 0.
 const NEVER: i64 = -1;
 
 #[derive(Debug)]
@@ -42,11 +42,11 @@ pub(crate) struct Store {
     index: Index,
     revision: i64,
     compacted: i64,
-    /// Compaction has forgotten what is before this.
+    /// Compaction has freed everything before this revision.
     swept: i64,
-    /// While a checkpoint is written nothing is forgotten.
-    held: bool,
-    /// Accounted bytes of all that is stored.
+    /// Nothing is freed while a checkpoint or a snapshot is in progress.
+    sweep_paused: bool,
+    /// Accounted size in bytes.
     size: u64,
 }
 
@@ -61,7 +61,7 @@ impl Store {
             revision: 1,
             compacted: NEVER,
             swept: NEVER,
-            held: false,
+            sweep_paused: false,
             size: 0,
         }
     }
@@ -70,22 +70,22 @@ impl Store {
         self.revision
     }
 
-    /// The first revision that can be read; [`NEVER`] before the first compaction.
+    /// The compact revision, the oldest that can be read; [`NEVER`] before the first compaction.
     pub(crate) fn compacted(&self) -> i64 {
         self.compacted
     }
 
-    /// Accounted bytes: keys, values, history and index.
+    /// Accounted size in bytes: keys, values, history and index.
     pub(crate) fn size(&self) -> u64 {
         self.size
     }
 
-    /// Keys with any version, the deleted ones too.
+    /// Number of keys with any version, including deleted keys.
     pub(crate) fn all_key_count(&self) -> u64 {
         self.index.from(&self.keys, &[]).count() as u64
     }
 
-    /// Raises the revision of a store that is restored. False when it cannot be so high.
+    /// Increases the revision of a restored store. Returns false if it would be too large.
     pub(crate) fn bump(&mut self, by: i64, mark_compacted: bool) -> bool {
         let Some(revision) = self.revision.checked_add(by).filter(|revision| *revision < i64::MAX / 2) else {
             return false;
@@ -101,10 +101,10 @@ impl Store {
         self.index.live(&self.keys)
     }
 
-    /// The revision that a request for `asked` reads at.
+    /// The revision to read at, for a request that names the revision `asked`.
     ///
     /// # Errors
-    /// When it is not there yet, or no longer.
+    /// When the revision is in the future or compacted.
     pub(crate) fn reads_at(&self, asked: i64, current: i64) -> Result<i64, Failure> {
         if asked > current {
             return Err(Failure::FutureRevision);
@@ -114,6 +114,6 @@ impl Store {
     }
 
     fn names<'a>(&'a self, span: &'a Span) -> impl Iterator<Item = KeyId> + 'a {
-        self.index.from(&self.keys, span.start()).take_while(|id| span.reaches(self.keys.spell(*id)))
+        self.index.from(&self.keys, span.start()).take_while(|id| span.reaches(self.keys.name(*id)))
     }
 }

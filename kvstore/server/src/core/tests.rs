@@ -1,4 +1,4 @@
-//! The core without a disk: what is written is at once on it.
+//! The core without a disk: every write completes at once.
 
 mod durability;
 mod expiry;
@@ -13,7 +13,7 @@ use prost::Message;
 use raft::eraftpb::HardState;
 
 use super::{
-    Answer, Caller, Core, Limits, Outgoing, Request, StreamId, StreamRequest, Token, checkpoint, consensus::Consensus,
+    Answer, CallId, Caller, Core, Limits, Outgoing, Request, StreamId, StreamRequest, checkpoint, consensus::Consensus,
     raft_log::RaftLog, state::State,
 };
 use crate::pb::etcdserverpb as pb;
@@ -52,7 +52,7 @@ impl Machine {
             core,
             now: Instant::now(),
             next: 0,
-            caller: Caller::Nobody,
+            caller: Caller::Anonymous,
             outgoing: Vec::new(),
             log: Vec::new(),
             hard_state: HardState::default(),
@@ -61,19 +61,19 @@ impl Machine {
         machine
     }
 
-    /// Everything that can happen without another request happens.
+    /// Runs the core until nothing is left to do.
     fn settle(&mut self) {
         loop {
-            while let Some(turn) = self.core.writing() {
-                for index in turn.entries.into_iter().flatten() {
+            while let Some(write) = self.core.next_write() {
+                for index in write.entries.into_iter().flatten() {
                     self.log.push(self.core.entry(index).unwrap().clone());
                 }
-                if let Some(hard_state) = turn.hard_state {
+                if let Some(hard_state) = write.hard_state {
                     self.hard_state = hard_state;
                 }
-                self.core.written(self.now);
+                self.core.write_done(self.now);
             }
-            let more = self.core.work();
+            let more = self.core.run_background_work();
             self.outgoing.extend(self.core.take_outgoing());
             assert_eq!(self.core.stopped(), None);
             if !more {
@@ -90,12 +90,12 @@ impl Machine {
 
     fn ask(&mut self, request: Request) -> Answer {
         self.next += 1;
-        let token = Token(self.next);
-        self.core.handle_request(self.now, token, self.caller.clone(), request);
+        let call = CallId(self.next);
+        self.core.handle_request(self.now, call, self.caller.clone(), request);
         self.settle();
         let answers = self.core.take_answers();
         assert_eq!(answers.len(), 1, "one answer a request");
-        assert_eq!(answers[0].0, token);
+        assert_eq!(answers[0].0, call);
         answers.into_iter().next().unwrap().1
     }
 

@@ -1,18 +1,19 @@
-//! The watch hub: who wants to know of which keys, and how far each was told.
+//! The watch hub: all watches, and how far each has been notified.
 //!
 //! ```text
 //!  applied changes ──> matcher ──> groups of equal watches (an event is encoded once for all) ──> outgoing messages
 //!                                     ^                                                    │
 //!                  lagging watches ───┴── catch up from the store's log, a slice a turn ───┘
 //! ```
-//! A stream whose reader is slow is told nothing more until it has read: its watches lag, which costs a revision each,
-//! and go on from the log. What compaction took before they came to it cancels them, with the compact revision. Nothing
-//! is skipped, and a revision is never split, but into fragments for those who asked for them.
+//! A stream whose client reads too slowly gets no messages until it has caught up. Its watches lag: each remembers only
+//! a revision, and continues from the store's log later. A watch that needs a compacted revision is cancelled with the
+//! compact revision. No event is skipped, and the events of one revision are never split, except into fragments for
+//! clients that asked for them.
 
 mod catch_up;
-mod check_again;
 mod group;
 mod matcher;
+mod permissions;
 
 use std::{
     collections::{BTreeMap, BTreeSet, HashMap, VecDeque},
@@ -31,8 +32,8 @@ use matcher::Matcher;
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Hash, PartialOrd, Ord)]
 pub(crate) struct StreamId(pub(crate) u64);
 
-/// A message for a stream. The body is shared with every other watch that gets the same; the watch's number is put
-/// before it when it is sent, for protobuf's fields may come in any order.
+/// A message for a stream. The body is shared by all watches that get the same events. The watch ID is added in front
+/// when the message is sent, which protobuf allows: fields may come in any order.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub(crate) struct Outgoing {
     pub(crate) stream: StreamId,
@@ -40,12 +41,12 @@ pub(crate) struct Outgoing {
     pub(crate) body: Bytes,
 }
 
-/// Watches of one stream: beyond any client known, and a bound on what one can make us remember.
+/// Watches per stream, at most: more than any known client uses. Bounds the memory that one client can occupy.
 const MAX_WATCHES: usize = 100_000;
-/// The number in an answer that concerns no watch, or all.
+/// The watch ID in a response that concerns no watch, or all of them.
 const NO_WATCH: i64 = -1;
 
-/// What a watch wants. Equal watches are served together.
+/// What a watch asked for. Equal watches are served together.
 #[derive(Debug, Clone, PartialEq, Eq, Hash)]
 struct Spec {
     span: Span,
@@ -58,29 +59,30 @@ struct Spec {
 type GroupId = u32;
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-enum Place {
-    /// Told of everything that was published.
+enum SyncState {
+    /// Has received everything that was published.
     Synced,
-    /// To be told from this revision on.
+    /// Still needs the events from this revision on.
     Lagging(i64),
-    /// Wants nothing before this revision, which is not there yet.
-    Early(i64),
+    /// Starts at this revision, which is in the future.
+    Future(i64),
 }
 
 #[derive(Debug)]
 struct Watch {
     group: GroupId,
-    place: Place,
-    /// The revision that it was asked to begin at; 0 is from now on.
+    sync_state: SyncState,
+    /// The start revision that the client asked for; 0 means from now on.
     from: i64,
     notify: bool,
-    /// Nothing was sent since the last notification.
+    /// Nothing was sent since the last progress notification.
     quiet: bool,
 }
 
 #[derive(Debug)]
 struct Stream {
-    /// Who created the last watch, and so all of them: a stream's head names one.
+    /// The caller that created the last watch. All watches of a stream have the same one, because the stream's headers
+    /// name it.
     caller: Caller,
     watches: BTreeMap<i64, Watch>,
     next_id: i64,
@@ -97,16 +99,16 @@ pub(crate) struct Hub {
     by_spec: HashMap<Spec, GroupId>,
     matcher: Matcher,
     lagging: VecDeque<(StreamId, i64)>,
-    early: BTreeSet<(i64, StreamId, i64)>,
-    /// Every change up to this revision was published.
+    future: BTreeSet<(i64, StreamId, i64)>,
+    /// All events up to this revision were published.
     published: i64,
-    /// Fragments are at most this long, as far as events can be split.
+    /// Maximum size of a fragment, unless a single event is larger.
     fragment_bytes: usize,
     notify_every: Duration,
     out: Vec<Outgoing>,
 }
 
-/// The keys that a watch is on: no key is the first of all.
+/// The keys that a watch covers. An empty key means the first possible key.
 pub(crate) fn span(request: &pb::WatchCreateRequest) -> Span {
     let key = if request.key.is_empty() { Bytes::from_static(&[0]) } else { request.key.clone() };
     Span::new(key, request.range_end.clone())
@@ -123,7 +125,7 @@ impl Hub {
             by_spec: HashMap::new(),
             matcher: Matcher::default(),
             lagging: VecDeque::new(),
-            early: BTreeSet::new(),
+            future: BTreeSet::new(),
             published: revision,
             fragment_bytes,
             notify_every,
@@ -143,9 +145,9 @@ impl Hub {
         self.streams.values().map(|stream| stream.watches.len()).sum()
     }
 
-    /// Watches that have not been told everything.
+    /// Number of watches that lag.
     pub(crate) fn slow_count(&self) -> usize {
-        let lags = |watch: &&Watch| matches!(watch.place, Place::Lagging(_));
+        let lags = |watch: &&Watch| matches!(watch.sync_state, SyncState::Lagging(_));
         self.streams.values().map(|stream| stream.watches.values().filter(lags).count()).sum()
     }
 
@@ -154,7 +156,7 @@ impl Hub {
         self.streams.insert(
             stream,
             Stream {
-                caller: Caller::Nobody,
+                caller: Caller::Anonymous,
                 watches: BTreeMap::new(),
                 next_id: 0,
                 full: false,
@@ -201,7 +203,7 @@ impl Hub {
             None
         };
         if let Some(reason) = refusal {
-            self.say(
+            self.send(
                 stream,
                 NO_WATCH,
                 pb::WatchResponse {
@@ -217,29 +219,34 @@ impl Hub {
         let id = self.number(stream, request.watch_id);
         let group = self.group(spec);
         let wanted = request.start_revision;
-        let place = if wanted == 0 || wanted == self.published + 1 {
-            Place::Synced
+        let sync_state = if wanted == 0 || wanted == self.published + 1 {
+            SyncState::Synced
         } else if wanted > self.published {
-            self.early.insert((wanted, stream, id));
-            Place::Early(wanted)
+            self.future.insert((wanted, stream, id));
+            SyncState::Future(wanted)
         } else {
             self.lagging.push_back((stream, id));
-            Place::Lagging(wanted)
+            SyncState::Lagging(wanted)
         };
         self.groups[group as usize].users += 1;
-        if place == Place::Synced {
+        if sync_state == SyncState::Synced {
             self.groups[group as usize].join(stream, id);
         }
         if let Some(row) = self.streams.get_mut(&stream) {
             row.caller = caller;
-            row.watches.insert(id, Watch { group, place, from: wanted, notify: request.progress_notify, quiet: true });
+            row.watches
+                .insert(id, Watch { group, sync_state, from: wanted, notify: request.progress_notify, quiet: true });
         }
-        self.say(stream, id, pb::WatchResponse { created: true, header: Some(header.message()), ..Default::default() });
+        self.send(
+            stream,
+            id,
+            pb::WatchResponse { created: true, header: Some(header.message()), ..Default::default() },
+        );
     }
 
     pub(crate) fn cancel(&mut self, stream: StreamId, id: i64, header: Header) {
         if self.forget(stream, id) {
-            self.say(
+            self.send(
                 stream,
                 id,
                 pb::WatchResponse { canceled: true, header: Some(header.message()), ..Default::default() },
@@ -247,8 +254,8 @@ impl Hub {
         }
     }
 
-    /// Answered once every watch of the stream was told everything. Not at all if one begins later: its client would be
-    /// told of a revision before the first it asked for.
+    /// Requests a progress notification, which is sent once every watch of the stream is synced. Not sent at all if a
+    /// watch starts in the future: its client would see a revision before the first it asked for.
     pub(crate) fn ask_progress(&mut self, stream: StreamId, header: Header) {
         if let Some(row) = self.streams.get_mut(&stream) {
             row.progress_asked = row.watches.values().all(|watch| watch.from <= self.published);
@@ -256,7 +263,7 @@ impl Hub {
         self.answer_progress(stream, header);
     }
 
-    /// Tells everybody of what the store applied since the last time.
+    /// Sends the events that were applied since the last call to all synced watches.
     pub(crate) fn publish(&mut self, store: &Store, header: Header) {
         if store.revision() == self.published {
             return;
@@ -282,68 +289,68 @@ impl Hub {
             }
         }
         self.published = store.revision();
-        self.wake_early();
+        self.wake_future();
     }
 
-    /// The stream's reader is behind: its watches lag from here on.
+    /// The client reads too slowly: the stream's watches lag from now on.
     pub(crate) fn set_full(&mut self, stream: StreamId) {
         let next = self.published + 1;
         let Some(row) = self.streams.get_mut(&stream).filter(|row| !row.full) else { return };
         row.full = true;
         for (id, watch) in &mut row.watches {
-            if watch.place == Place::Synced {
-                watch.place = Place::Lagging(next);
+            if watch.sync_state == SyncState::Synced {
+                watch.sync_state = SyncState::Lagging(next);
                 self.groups[watch.group as usize].leave(stream, *id);
             }
         }
     }
 
-    /// The stream's reader has read.
+    /// The client has caught up: the stream's watches continue.
     pub(crate) fn set_ready(&mut self, stream: StreamId) {
         let Some(row) = self.streams.get_mut(&stream).filter(|row| row.full) else { return };
         row.full = false;
-        let behind = row.watches.iter().filter(|(_, watch)| matches!(watch.place, Place::Lagging(_)));
+        let behind = row.watches.iter().filter(|(_, watch)| matches!(watch.sync_state, SyncState::Lagging(_)));
         self.lagging.extend(behind.map(|(id, _)| (stream, *id)));
     }
 
-    /// Sends the notifications that are due.
+    /// Sends the progress notifications that are due.
     pub(crate) fn notify(&mut self, now: Instant, header: Header) {
         let mut due = Vec::new();
         for (stream, row) in self.streams.iter_mut().filter(|(_, row)| row.notify_at <= now) {
             row.notify_at = now + self.notify_every;
             for (id, watch) in row.watches.iter_mut().filter(|(_, watch)| watch.notify) {
-                if watch.quiet && watch.place == Place::Synced && watch.from <= self.published && !row.full {
+                if watch.quiet && watch.sync_state == SyncState::Synced && watch.from <= self.published && !row.full {
                     due.push((*stream, *id));
                 }
                 watch.quiet = true;
             }
         }
         for (stream, id) in due {
-            self.say(stream, id, pb::WatchResponse { header: Some(header.message()), ..Default::default() });
+            self.send(stream, id, pb::WatchResponse { header: Some(header.message()), ..Default::default() });
         }
     }
 
     fn answer_progress(&mut self, stream: StreamId, header: Header) {
         let Some(row) = self.streams.get_mut(&stream) else { return };
-        let told = row.watches.values().all(|watch| !matches!(watch.place, Place::Lagging(_)));
+        let told = row.watches.values().all(|watch| !matches!(watch.sync_state, SyncState::Lagging(_)));
         if row.progress_asked && told {
             row.progress_asked = false;
-            self.say(stream, NO_WATCH, pb::WatchResponse { header: Some(header.message()), ..Default::default() });
+            self.send(stream, NO_WATCH, pb::WatchResponse { header: Some(header.message()), ..Default::default() });
         }
     }
 
-    fn wake_early(&mut self) {
-        while let Some((wanted, stream, id)) = self.early.first().copied()
+    fn wake_future(&mut self) {
+        while let Some((wanted, stream, id)) = self.future.first().copied()
             && wanted <= self.published + 1
         {
-            self.early.pop_first();
+            self.future.pop_first();
             let Some(watch) = self.streams.get_mut(&stream).and_then(|row| row.watches.get_mut(&id)) else { continue };
-            watch.place = Place::Lagging(wanted);
+            watch.sync_state = SyncState::Lagging(wanted);
             self.lagging.push_back((stream, id));
         }
     }
 
-    /// The number asked for, or the next that is free.
+    /// The watch ID that the client asked for, or the next free one.
     fn number(&mut self, stream: StreamId, asked: i64) -> i64 {
         let Some(row) = self.streams.get_mut(&stream) else { return asked };
         if asked != 0 {
@@ -378,12 +385,12 @@ impl Hub {
 
     fn forget(&mut self, stream: StreamId, id: i64) -> bool {
         let Some(watch) = self.streams.get_mut(&stream).and_then(|row| row.watches.remove(&id)) else { return false };
-        match watch.place {
-            Place::Synced => self.groups[watch.group as usize].leave(stream, id),
-            Place::Early(wanted) => {
-                self.early.remove(&(wanted, stream, id));
+        match watch.sync_state {
+            SyncState::Synced => self.groups[watch.group as usize].leave(stream, id),
+            SyncState::Future(wanted) => {
+                self.future.remove(&(wanted, stream, id));
             }
-            Place::Lagging(_) => {}
+            SyncState::Lagging(_) => {}
         }
         let group = &mut self.groups[watch.group as usize];
         group.users -= 1;
@@ -396,9 +403,9 @@ impl Hub {
         true
     }
 
-    fn say(&mut self, stream: StreamId, watch: i64, message: pb::WatchResponse) {
+    fn send(&mut self, stream: StreamId, watch: i64, message: pb::WatchResponse) {
         let mut body = BytesMut::with_capacity(message.encoded_len());
-        // A buffer that grows takes every message.
+        // Cannot fail: the buffer grows as needed.
         message.encode_raw(&mut body);
         self.out.push(Outgoing { stream, watch, body: body.freeze() });
     }

@@ -1,4 +1,4 @@
-//! Checkpoints: the whole state at one index, after which the log before it may go.
+//! Checkpoints: the whole state at one log index. The log before that index can then be removed.
 //!
 //! A checkpoint is written under a temporary name while writes go on, synced, and only then named after its index; the
 //! directory is synced before an older one is removed. So the newest name is always a whole checkpoint, and if it does
@@ -16,7 +16,7 @@ use stream::{Sink, Source};
 
 const SUFFIX: &str = ".checkpoint";
 const UNFINISHED: &str = ".tmp";
-/// One write or read of the file.
+/// Buffer size for the file.
 const BUFFER_BYTES: usize = 1024 * 1024;
 
 /// A checkpoint that is being written. Dropped before [`CheckpointWriter::finish`], it leaves nothing.
@@ -72,8 +72,8 @@ impl CheckpointWriter {
         written.map_err(DiskError::io("write", &self.unfinished))
     }
 
-    /// Makes it the checkpoint to start from, durably, and removes those before it. Once this returned `Ok`, the log up
-    /// to its index may be released.
+    /// Completes the checkpoint durably, and removes older ones. Once this returned `Ok`, the log up to its index may
+    /// be released.
     pub(crate) fn finish(mut self) -> Result<(), DiskError> {
         if let Some(frames) = self.frames.take() {
             let mut to = frames.finish().map_err(DiskError::io("write", &self.unfinished))?;
@@ -95,7 +95,8 @@ impl CheckpointWriter {
 
 impl Drop for CheckpointWriter {
     fn drop(&mut self) {
-        // After `finish` the name is gone; after a failure the room is wanted back, and a start would sweep it anyway.
+        // After `finish` the temporary name no longer exists. After a failure the disk space is freed; the next start
+        // would do the same.
         drop(self.frames.take());
         drop(self.files.remove(&self.unfinished));
     }
@@ -104,18 +105,19 @@ impl Drop for CheckpointWriter {
 // === impl Checkpoint ===
 
 impl Checkpoint {
-    /// Opens the newest checkpoint in `dir`, if there is one, and removes what was never finished.
+    /// Opens the newest checkpoint in `dir`, if any, and removes unfinished ones.
     ///
     /// # Errors
-    /// A newest one that is damaged or unknown is refused, here if it shows in the header, else by
-    /// [`Checkpoint::next_frame`]. It is never skipped for an older one.
+    /// A damaged or unknown checkpoint is an error, here if its header shows it, otherwise in
+    /// [`Checkpoint::next_frame`]. An older checkpoint is never used instead.
     pub(crate) fn latest(files: &SharedFiles, dir: &Path) -> Result<Option<Self>, DiskError> {
         let names = files.list(dir).map_err(DiskError::io("list", dir))?;
         for name in names.iter().filter(|name| name.ends_with(UNFINISHED)) {
             let path = dir.join(name);
             files.remove(&path).map_err(DiskError::io("remove", &path))?;
         }
-        // The process before this one may have died between a name and its sync; what is read is built upon.
+        // The previous process may have died between renaming a file and syncing the directory, and we rely on what we
+        // read.
         files.sync_dir(dir).map_err(DiskError::io("sync", dir))?;
         let Some(newest) = names.iter().filter_map(|name| index_of(name)).max() else { return Ok(None) };
         let path = dir.join(file_name(newest));
@@ -130,7 +132,7 @@ impl Checkpoint {
         Ok(Some(Self { frames, path, len }))
     }
 
-    /// The next frame; `None` only once the file proved to be complete.
+    /// The next frame; `None` only after the file was verified to be complete.
     pub(crate) fn next_frame(&mut self) -> Result<Option<Vec<u8>>, DiskError> {
         let frame = self.frames.next_frame()?;
         if frame.is_none() && self.frames.offset() != self.len {
@@ -144,12 +146,12 @@ impl Checkpoint {
         self.frames.header().index
     }
 
-    /// Whose state it is.
+    /// The owner of the state.
     pub(crate) fn identity(&self) -> Identity {
         self.frames.header().identity
     }
 
-    /// Where it lies.
+    /// The path.
     pub(crate) fn path(&self) -> &Path {
         &self.path
     }

@@ -6,7 +6,7 @@
 //!    wal/               segments                   0700, since keys and values of every tenant lie in them
 //!    checkpoints/       checkpoints                0700
 //! ```
-//! There is no file of its own for the identity: every segment and checkpoint states it, and they must agree.
+//! The identity has no separate file: every segment and checkpoint contains it, and they must agree.
 
 use std::io;
 use std::path::{Path, PathBuf};
@@ -14,10 +14,10 @@ use std::path::{Path, PathBuf};
 use super::files::{Lock, SharedFiles};
 use super::{Checkpoint, DiskError, Identity, Replay, Wal, WalOptions};
 
-/// What etcd keeps its data under.
+/// The subdirectory in which etcd stores its data.
 const ETCD_DIRECTORY: &str = "member";
 
-/// A data directory that this process holds.
+/// A data directory that this process has locked.
 #[derive(Debug)]
 pub(crate) struct DataDir {
     files: SharedFiles,
@@ -27,10 +27,10 @@ pub(crate) struct DataDir {
     _lock: Box<dyn Lock>,
 }
 
-/// What was found in it.
+/// The content of the directory.
 #[derive(Debug)]
 pub(crate) enum Recovered {
-    /// Nothing: the member is new. [`DataDir::create_wal`] is next.
+    /// The directory is empty: the member is new. Call [`DataDir::create_wal`] next.
     Fresh,
     /// A member's state: the frames of the checkpoint, then the entries of the log.
     Existing(Box<Existing>),
@@ -50,7 +50,7 @@ pub(crate) struct Existing {
 // === impl DataDir ===
 
 impl DataDir {
-    /// Creates the directory if it is not there, and locks it.
+    /// Creates the directory if it does not exist, and locks it.
     pub(crate) fn open(files: SharedFiles, path: &Path) -> Result<Self, DiskError> {
         create(&files, path)?;
         sync_above(&files, path)?;
@@ -89,7 +89,7 @@ impl DataDir {
         Ok(Self { files, wal, checkpoints, path: path.to_owned(), _lock: lock })
     }
 
-    /// Reads what is there.
+    /// Reads the content.
     ///
     /// # Errors
     /// Damage, unknown versions, files of different members, or a checkpoint without its log.
@@ -122,17 +122,17 @@ impl DataDir {
         Ok(Recovered::Existing(Box::new(Existing { checkpoint, wal, replay })))
     }
 
-    /// Begins the log of a new member.
+    /// Creates the log of a new member.
     pub(crate) fn create_wal(&self, identity: Identity, options: WalOptions) -> Result<Wal, DiskError> {
         Wal::create(self.files.clone(), &self.wal, identity, options)
     }
 
-    /// The file system that it lies in.
+    /// The file system with the directory.
     pub(crate) fn files(&self) -> &SharedFiles {
         &self.files
     }
 
-    /// Where checkpoints go.
+    /// The directory for checkpoints.
     pub(crate) fn checkpoints(&self) -> &Path {
         &self.checkpoints
     }
@@ -153,8 +153,8 @@ fn create(files: &SharedFiles, path: &Path) -> Result<(), DiskError> {
     }
 }
 
-/// Makes a directory durable, all the way up: a process that was killed may have created any part of the way and not
-/// synced it. Where we may not read or a file system knows no sync or no writes, we did not create what is in it.
+/// Syncs a directory and all above it: a process that was killed may have created any of them without a sync. Errors
+/// for directories that we may not read, or that do not support syncs, are ignored: we did not create anything there.
 fn sync_above(files: &SharedFiles, path: &Path) -> Result<(), DiskError> {
     let foreign = [io::ErrorKind::PermissionDenied, io::ErrorKind::InvalidInput, io::ErrorKind::ReadOnlyFilesystem];
     for above in path.ancestors().skip(1) {

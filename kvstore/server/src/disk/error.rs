@@ -1,26 +1,25 @@
-//! Why the disk cannot be used: what, where, the rule, and what to do.
+//! Errors of the storage layer: the file, the problem, and the solution.
 
 use std::io;
 use std::path::{Path, PathBuf};
 
 use super::Identity;
 
-/// A failure of anything in `disk`. None of them is worth a retry by the same process, except a full disk while writing a
-/// checkpoint.
+/// An error of `disk`. The process must not retry after one, except after a full disk while it writes a checkpoint.
 #[derive(Debug, thiserror::Error)]
 pub(crate) enum DiskError {
-    /// The operating system refused.
+    /// An error of the operating system.
     #[error("cannot {action} {}", path.display())]
     Io {
-        /// What was tried: a verb.
+        /// The failed action: a verb.
         action: &'static str,
-        /// On what.
+        /// The path.
         path: PathBuf,
-        /// Why not.
+        /// The cause.
         #[source]
         source: io::Error,
     },
-    /// Bytes that no lost sync explains.
+    /// Damage that a lost sync cannot explain.
     #[error(
         "{} is damaged at offset {offset}: {what}; a crash cannot leave this, so nothing is skipped: check the disk, and \
          restore the member from a snapshot",
@@ -29,12 +28,12 @@ pub(crate) enum DiskError {
     Damaged {
         /// The file.
         path: PathBuf,
-        /// Where the first thing that does not hold begins.
+        /// The offset of the damage.
         offset: u64,
-        /// What does not hold.
+        /// The problem.
         what: String,
     },
-    /// Written by a later release, or not by us.
+    /// The format is from a later release, or unknown.
     #[error(
         "{} has format version {found}, and this release reads version {known}: start the release that wrote it, or a newer \
          one",
@@ -45,7 +44,7 @@ pub(crate) enum DiskError {
         path: PathBuf,
         /// Its version.
         found: u32,
-        /// Ours.
+        /// The supported version.
         known: u32,
     },
     /// Two files of one data directory name different owners.
@@ -56,16 +55,16 @@ pub(crate) enum DiskError {
         beside.display()
     )]
     OtherIdentity {
-        /// The file that does not fit.
+        /// The file with another owner.
         path: PathBuf,
-        /// Whom it names.
+        /// Its owner.
         found: Identity,
-        /// The file or directory it was compared with.
+        /// The file or directory with which it was compared.
         beside: PathBuf,
-        /// Whom that names.
+        /// The owner of that.
         expected: Identity,
     },
-    /// Another process has the data directory.
+    /// Another process uses the data directory.
     #[error(
         "{} is locked by another process: a data directory is used by one server at a time; stop the other one or choose \
          another --data-dir",
@@ -75,20 +74,20 @@ pub(crate) enum DiskError {
         /// The lock file.
         path: PathBuf,
     },
-    /// Not a directory that we may use.
+    /// The directory cannot be used as a data directory.
     #[error("{} cannot be the data directory: {rule}", path.display())]
     NotUsable {
-        /// The directory, or what lies in it.
+        /// The directory, or a file in it.
         path: PathBuf,
-        /// The rule that it breaks, and the way out.
+        /// The problem, and the solution.
         rule: String,
     },
-    /// A file that is not what it was given as.
+    /// The file is not a snapshot.
     #[error("{} is not a snapshot to restore from: {rule}", path.display())]
     NotASnapshot {
         /// The file.
         path: PathBuf,
-        /// The rule that it breaks, and the way out.
+        /// The problem, and the solution.
         rule: String,
     },
     /// An earlier write or sync of the log failed.
@@ -104,18 +103,18 @@ pub(crate) enum DiskError {
 }
 
 impl DiskError {
-    /// For `map_err`: the operating system refused to `action` the file at `path`.
+    /// For `map_err`: an error of the operating system while trying to `action` the file at `path`.
     pub(crate) fn io(action: &'static str, path: &Path) -> impl FnOnce(io::Error) -> Self {
         let path = path.to_owned();
         move |source| Self::Io { action, path, source }
     }
 
-    /// The file at `path` does not hold what it must.
+    /// Creates an error for damage in the file at `path`.
     pub(crate) fn damaged(path: &Path, offset: u64, what: impl Into<String>) -> Self {
         Self::Damaged { path: path.to_owned(), offset, what: what.into() }
     }
 
-    /// Whether the disk is full: the one failure that an operator ends by making room.
+    /// Whether the disk is full. An operator can fix that by freeing space.
     pub(crate) fn is_full(&self) -> bool {
         matches!(self, Self::Io { source, .. } if source.kind() == io::ErrorKind::StorageFull)
     }

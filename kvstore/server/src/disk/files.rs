@@ -1,9 +1,9 @@
-//! The seam to the file system: what the disk layer needs, and no more.
+//! The interface to the file system: only what the storage layer needs. Tests replace it by a fake.
 //!
-//! Rules that callers rely on, and that a fake must break for whoever does not follow them:
+//! Guarantees that callers may rely on. The fake gives no others:
 //! - bytes written are durable after [`DiskFile::sync_data`] returned `Ok`, not before; each 512-byte sector by itself;
 //! - a name (created, renamed, removed) is durable after [`Files::sync_dir`] of its directory returned `Ok`;
-//! - a sync that failed may have lost what it was to write, and the next one will not say so.
+//! - a failed sync may have lost data, and the next sync may still succeed.
 
 mod real;
 
@@ -14,54 +14,54 @@ use std::sync::Arc;
 
 pub(crate) use real::RealFiles;
 
-/// What a disk writes whole or not at all. Larger on many disks, never smaller.
+/// The unit that a disk writes atomically. Many disks have larger ones, none smaller.
 pub(crate) const SECTOR: usize = 512;
 
-/// The file system, as it is handed around.
+/// A shared file system.
 pub(crate) type SharedFiles = Arc<dyn Files>;
 
-/// What `open` expects to find.
+/// How to open a file.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(crate) enum Mode {
-    /// The file is there and is read.
+    /// An existing file, for reading.
     Read,
-    /// The file is there and is read and written.
+    /// An existing file, for reading and writing.
     Write,
-    /// The file is not there; it is created, readable by its owner only.
+    /// A new file, which only its owner can read.
     CreateNew,
 }
 
-/// Names and the files behind them.
+/// A file system.
 pub(crate) trait Files: Debug + Send + Sync {
     /// Opens a file.
     fn open(&self, path: &Path, mode: Mode) -> io::Result<Box<dyn DiskFile>>;
-    /// Creates a directory for its owner only. One that is there already is `AlreadyExists`.
+    /// Creates a directory that only its owner can use. Fails with `AlreadyExists` if it exists.
     fn create_dir(&self, path: &Path) -> io::Result<()>;
     /// Names in a directory, sorted.
     fn list(&self, dir: &Path) -> io::Result<Vec<String>>;
     /// Permission bits.
     fn mode(&self, path: &Path) -> io::Result<u32>;
-    /// Gives a file another name in one step, over a file that has it.
+    /// Renames a file atomically, and replaces an existing one.
     fn rename(&self, from: &Path, to: &Path) -> io::Result<()>;
     /// Removes a file.
     fn remove(&self, path: &Path) -> io::Result<()>;
     /// Makes the names in a directory durable.
     fn sync_dir(&self, dir: &Path) -> io::Result<()>;
-    /// Takes the lock of this file, creating it, until the answer is dropped or the process ends. `WouldBlock` while
-    /// another holds it.
+    /// Locks this file, and creates it if needed. The lock is held until the result is dropped or the process ends.
+    /// Fails with `WouldBlock` while another process has it.
     fn lock(&self, path: &Path) -> io::Result<Box<dyn Lock>>;
 }
 
 /// One open file.
 pub(crate) trait DiskFile: Debug + Send {
-    /// Reads up to the buffer's length; less only at the end of the file.
+    /// Fills the buffer; returns less only at the end of the file.
     fn read_at(&self, buffer: &mut [u8], offset: u64) -> io::Result<usize>;
-    /// Writes all of it.
+    /// Writes all bytes.
     fn write_at(&mut self, bytes: &[u8], offset: u64) -> io::Result<()>;
-    /// Makes the file exactly `len` bytes long, which is not 0, and every byte of it zero, with blocks that later writes reuse: those
-    /// need no room and no change of metadata. Not durable before a sync.
+    /// Sets the length to `len`, which is not 0, and fills the file with zeros. Its blocks are allocated, so later
+    /// writes need no more space and no metadata changes. Not durable before a sync.
     fn zero_fill(&mut self, len: u64) -> io::Result<()>;
-    /// Makes the bytes, and a length that changed, durable.
+    /// Makes the content and the length durable.
     fn sync_data(&mut self) -> io::Result<()>;
     /// Length in bytes.
     fn len(&self) -> io::Result<u64>;

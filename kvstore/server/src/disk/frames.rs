@@ -1,12 +1,12 @@
-//! A stream of opaque frames that says when it is complete: what checkpoints and snapshots are made of.
+//! A stream of opaque frames with a marker at its end. Checkpoints and snapshots use it.
 //!
 //! ```text
 //!  header  = magic | version | crc of the rest | cluster | member | index | term | zeros up to 64 bytes
 //!  frame   = crc | length | bytes                     the crc starts from the header's, plus the frame's number
 //!  trailer = crc | u32::MAX | frames | bytes | crc over the crcs of all frames
 //! ```
-//! A frame cannot be lost, repeated, moved or taken from another stream without the reader saying so, and the reader says
-//! "no more frames" only after a trailer that counts what it saw.
+//! The reader detects frames that are lost, repeated, moved or from another stream. It reports the end only after a
+//! trailer that matches what it has read.
 
 mod reader;
 mod writer;
@@ -21,20 +21,20 @@ pub(super) use writer::FrameWriter;
 pub(super) const HEADER: usize = 64;
 /// Length of a frame without its bytes.
 const PREFIX: usize = 8;
-/// Stands where a frame has its length.
+/// Marks the trailer, in the place of a frame's length.
 const END: u32 = u32::MAX;
 /// Length of the trailer.
 const TRAILER: usize = 28;
 const VERSION: u32 = 1;
 
-/// Which file a stream lies in; one is never read as the other.
+/// The type of the file. A file of one type is never read as the other.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(super) enum Kind {
     Checkpoint,
     Snapshot,
 }
 
-/// What the stream is the state of.
+/// The owner and log position of the state.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(super) struct FrameHeader {
     pub(super) identity: Identity,
@@ -42,9 +42,9 @@ pub(super) struct FrameHeader {
     pub(super) term: u64,
 }
 
-/// What has gone by: the trailer states it, the reader compares it.
+/// Counts frames and bytes, and combines their checksums. The trailer contains the result, and the reader compares it.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-struct Tally {
+struct RunningChecksum {
     seed: u32,
     frames: u64,
     bytes: u64,
@@ -85,7 +85,7 @@ impl FrameHeader {
         header
     }
 
-    /// As with segments, the checksum lies in the same place in every version and is looked at before the version.
+    /// As with segments, the checksum has the same position in every version, and is checked before the version.
     pub(super) fn decode(header: &[u8; HEADER], kind: Kind, path: &Path) -> Result<Self, DiskError> {
         let word = |at: usize| u32::from_le_bytes([header[at], header[at + 1], header[at + 2], header[at + 3]]);
         let number = |at: usize| u64::from(word(at)) | u64::from(word(at + 4)) << 32;
@@ -107,14 +107,14 @@ fn checksum(header: &[u8; HEADER]) -> u32 {
     crc32c::crc32c_append(crc32c::crc32c(&header[..12]), &header[16..])
 }
 
-// === impl Tally ===
+// === impl RunningChecksum ===
 
-impl Tally {
+impl RunningChecksum {
     fn new(header: &[u8; HEADER]) -> Self {
         Self { seed: checksum(header), frames: 0, bytes: 0, crcs: 0 }
     }
 
-    /// The crc of the next frame.
+    /// The checksum of the next frame.
     fn checksum(&self, frame: &[u8]) -> u32 {
         let seed = self.seed.wrapping_add(self.frames as u32);
         let crc = crc32c::crc32c_append(seed, &(frame.len() as u32).to_le_bytes());

@@ -1,11 +1,11 @@
-//! Snapshots of earlier releases: the frames of a checkpoint as one stream that a user keeps, and later restores from. Today's
-//! are databases of etcd and end in the same way ([`Hashing`]).
+//! Snapshots of earlier releases: the frames of a checkpoint as one file, which can still be restored. Current
+//! snapshots are databases of etcd, and end in the same way ([`Hashing`]).
 //!
 //! ```text
 //!  frames (header, frames, trailer) | zeros up to a multiple of 512 | sha256 of all before it
 //! ```
-//! That is how stock `etcdctl snapshot save` tells a whole stream: its length leaves 32 when divided by 512. It stores
-//! the stream as it comes, so what it saved can be restored here.
+//! `etcdctl snapshot save` recognises a complete stream by its length modulo 512, which is 32. It saves the stream
+//! without changes, so the file can be restored here.
 
 mod hashing;
 mod reader;
@@ -20,12 +20,12 @@ use super::files::SECTOR;
 #[cfg(test)]
 use super::frames::{FrameHeader, FrameWriter, Kind};
 pub(crate) use hashing::Hashing;
-pub(crate) use reader::{SnapshotReader, check_digest, is_of_frames};
+pub(crate) use reader::{SnapshotReader, check_digest, is_frame_snapshot};
 
 /// Length of a sha256.
 pub(crate) const DIGEST: usize = 32;
 
-/// A snapshot as earlier releases wrote it.
+/// Writes a snapshot in the format of earlier releases.
 #[cfg(test)]
 #[derive(Debug)]
 pub(crate) struct SnapshotWriter<W> {
@@ -36,7 +36,7 @@ pub(crate) struct SnapshotWriter<W> {
 
 #[cfg(test)]
 impl<W: Write> SnapshotWriter<W> {
-    /// Begins the snapshot of `index`, at which the term was `term`.
+    /// Starts a snapshot at `index`, which has term `term`.
     pub(crate) fn new(to: W, identity: Identity, index: u64, term: u64) -> io::Result<Self> {
         let header = FrameHeader { identity, index, term };
         Ok(Self { frames: FrameWriter::new(Hashing::new(to), Kind::Snapshot, &header)? })
@@ -47,7 +47,7 @@ impl<W: Write> SnapshotWriter<W> {
         self.frames.write(frame)
     }
 
-    /// Writes what makes it complete, and gives back what was written to.
+    /// Completes the snapshot, and returns the underlying writer.
     pub(crate) fn finish(self) -> io::Result<W> {
         let mut hashed = self.frames.finish()?;
         let padding = hashed.count().next_multiple_of(SECTOR as u64) - hashed.count();

@@ -1,4 +1,5 @@
-//! The write-ahead log: what raft must not forget, in segments, one write and one sync for everything that waits.
+//! The write-ahead log: raft's entries and hard state, in segments. All waiting records are written with one write and
+//! one sync.
 //!
 //! ```text
 //!  segment   = header (one sector) | batch | batch | ... | zeros up to the capacity
@@ -14,7 +15,7 @@
 //! - A segment's header says where the one before it ended and which batch comes next: a log that lost its tail, or a
 //!   segment in its middle, does not read as a shorter log.
 //!
-//! It deliberately does not compress, index, or read what it wrote: the log is read once, at the start.
+//! Deliberately absent: compression, an index, and reads while running. The log is read once, at the start.
 
 mod active;
 mod batch;
@@ -36,16 +37,16 @@ use batch::Batch;
 use housekeeping::Housekeeping;
 use segment::{Header, SegmentName};
 
-/// One entry of raft's log.
+/// An entry of raft's log.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub(crate) struct LogEntry {
-    /// Its place in the log.
+    /// The index.
     pub(crate) index: u64,
     /// The term of the leader that appended it.
     pub(crate) term: u64,
-    /// The caller's: an ordinary entry or a change of configuration.
+    /// Entry type, chosen by the caller: an ordinary entry or a configuration change.
     pub(crate) kind: u8,
-    /// The caller's.
+    /// Payload, not interpreted here.
     pub(crate) data: Vec<u8>,
 }
 
@@ -54,9 +55,9 @@ pub(crate) struct LogEntry {
 pub(crate) struct Vote {
     /// The latest term seen.
     pub(crate) term: u64,
-    /// Who got the vote in it; 0 for nobody.
+    /// The member that got the vote in this term; 0 for none.
     pub(crate) vote: u64,
-    /// What is known to be committed.
+    /// The commit index.
     pub(crate) commit: u64,
 }
 
@@ -70,10 +71,10 @@ pub(crate) struct Wal {
     sealed: Vec<Sealed>,
     active: Active,
     batch: Batch,
-    house: Housekeeping,
+    housekeeping: Housekeeping,
     /// The last vote that was synced; a new segment begins with it.
     vote: Option<Vote>,
-    /// The vote in the batch.
+    /// The vote in the current batch.
     next_vote: Option<Vote>,
     poisoned: bool,
 }
@@ -98,9 +99,9 @@ impl Wal {
     ) -> Result<Self, DiskError> {
         let options = options.aligned();
         let header = Header::first(identity, options.segment_bytes);
-        let mut house = Housekeeping::new(&files, dir, &options);
-        house.sweep()?;
-        let active = Active::begin(&files, dir, &mut house, header)?;
+        let mut housekeeping = Housekeeping::new(&files, dir, &options);
+        housekeeping.sweep()?;
+        let active = Active::begin(&files, dir, &mut housekeeping, header)?;
         let batch = Batch::new(header.identity, header.first_batch);
         let dir = dir.to_owned();
         Ok(Self {
@@ -110,15 +111,15 @@ impl Wal {
             sealed: Vec::new(),
             active,
             batch,
-            house,
+            housekeeping,
             vote: None,
             next_vote: None,
             poisoned: false,
         })
     }
 
-    /// Reads the log in `dir`, makes durable what it read, and opens it for appending. Entries up to `after_index` are in a
-    /// checkpoint and left out.
+    /// Reads the log in `dir`, syncs what it read, and opens it for appending. Entries up to `after_index` are in a
+    /// checkpoint and are skipped.
     ///
     /// # Errors
     /// Damage, an unknown version, a gap after `after_index`, or the file system's.
@@ -129,10 +130,10 @@ impl Wal {
         options: WalOptions,
     ) -> Result<(Self, Replay), DiskError> {
         let options = options.aligned();
-        let house = Housekeeping::new(&files, dir, &options);
-        house.sweep()?;
+        let housekeeping = Housekeeping::new(&files, dir, &options);
+        housekeeping.sweep()?;
         let mut read = replay::read(&files, dir, after_index)?;
-        let file = read.settle(&files, dir)?;
+        let file = read.make_durable(&files, dir)?;
         let active = Active { file, path: read.path, header: read.header, end: read.end, last_index: read.last_index };
         let mut wal = Self {
             files,
@@ -141,23 +142,23 @@ impl Wal {
             sealed: read.sealed.into_iter().map(|(path, last_index)| Sealed { path, last_index }).collect(),
             active,
             batch: Batch::new(read.replay.identity, read.next_batch),
-            house,
+            housekeeping,
             vote: read.replay.vote,
             next_vote: None,
             poisoned: false,
         };
-        wal.keep_house();
+        wal.run_housekeeping();
         Ok((wal, read.replay))
     }
 
-    /// Reads the log in `dir` and changes nothing. Nobody may append meanwhile, or a batch that is half there passes for a
-    /// torn one.
+    /// Reads the log in `dir` without changing it. Nothing may append at the same time, because an incomplete batch
+    /// would count as torn.
     #[cfg(test)]
     pub(crate) fn inspect(files: &SharedFiles, dir: &Path, after_index: u64) -> Result<Replay, DiskError> {
         Ok(replay::read(files, dir, after_index)?.replay)
     }
 
-    /// Whether `dir` holds a log.
+    /// Whether `dir` has a log.
     pub(crate) fn exists(files: &SharedFiles, dir: &Path) -> Result<bool, DiskError> {
         let names = files.list(dir).map_err(DiskError::io("list", dir))?;
         Ok(names.iter().any(|name| SegmentName::parse(name).is_some()))
@@ -189,21 +190,21 @@ impl Wal {
         self.guarded(Self::sync_batch)
     }
 
-    /// Gives back the segments whose entries are all at or before `index`. To be called only once a checkpoint of that
-    /// index and its directory are synced. A thread removes them; that it cannot is told by
-    /// [`Wal::take_housekeeping_failure`] and costs room, not safety.
+    /// Removes the segments whose entries are all at or before `index`. Call it only once a checkpoint of that index
+    /// and its directory are synced. A thread removes the files; a failure is reported by
+    /// [`Wal::take_housekeeping_failure`] and only costs disk space.
     ///
     /// # Errors
     /// [`DiskError::Poisoned`].
     pub(crate) fn release(&mut self, index: u64) -> Result<(), DiskError> {
         self.guarded(|wal| {
             let free = wal.sealed.iter().take_while(|segment| segment.last_index <= index).count();
-            wal.house.release(wal.sealed.drain(..free).map(|segment| segment.path));
+            wal.housekeeping.release(wal.sealed.drain(..free).map(|segment| segment.path));
             Ok(())
         })
     }
 
-    /// The data of whom.
+    /// The cluster and member that the log belongs to.
     pub(crate) fn identity(&self) -> Identity {
         self.active.header.identity
     }
@@ -213,10 +214,10 @@ impl Wal {
         self.sealed.len() + 1
     }
 
-    /// The latest failure to prepare the next segment or to remove old ones, such as a full disk: told while there is
-    /// still room in the active one, so that the caller can refuse writes before the log must stop.
+    /// The latest failure to prepare the next segment or to remove old ones, such as a full disk. It is reported while
+    /// the active segment still has space, so that the caller can refuse writes before the log must stop.
     pub(crate) fn take_housekeeping_failure(&mut self) -> Option<DiskError> {
-        self.house.take_failure()
+        self.housekeeping.take_failure()
     }
 
     fn guarded(&mut self, act: impl FnOnce(&mut Self) -> Result<(), DiskError>) -> Result<(), DiskError> {
@@ -246,31 +247,32 @@ impl Wal {
         *last_index = (*last_index).max(self.batch.last_index());
         self.vote = self.next_vote.take().or(self.vote);
         self.batch.begin_next();
-        self.keep_house();
+        self.run_housekeeping();
         Ok(())
     }
 
-    /// Begins the next segment, with room for a batch of `needed` bytes. Every batch so far is synced, which is what
-    /// the next header states.
+    /// Starts the next segment, with space for a batch of `needed` bytes. All earlier batches are synced, which the
+    /// next header states.
     fn roll(&mut self, needed: u64) -> Result<(), DiskError> {
         let capacity = self.options.segment_bytes.max(SECTOR as u64 + needed);
         let header = self.active.header.next(capacity, self.batch.number(), self.active.end, self.vote);
-        let next = Active::begin(&self.files, &self.dir, &mut self.house, header)?;
+        let next = Active::begin(&self.files, &self.dir, &mut self.housekeeping, header)?;
         let full = std::mem::replace(&mut self.active, next);
         self.sealed.push(Sealed { path: full.path, last_index: full.last_index });
         Ok(())
     }
 
-    /// A log that never fills half a segment never takes the room of two.
-    fn keep_house(&mut self) {
-        self.house.tidy();
+    /// The next segment is prepared when the current one is half full, so a small log never needs the space of two.
+    fn run_housekeeping(&mut self) {
+        self.housekeeping.tidy();
         let (used, capacity) = (self.active.end, self.active.header.capacity);
         if used * 2 >= capacity {
-            self.house.prepare();
+            self.housekeeping.prepare();
         }
-        // That there is no room must be known while there is some: the last quarter is for what makes room.
+        // A full disk must be detected while there is still space: the last quarter of the segment is reserved for
+        // requests that free space.
         if used * 4 >= capacity * 3 {
-            self.house.join();
+            self.housekeeping.join();
         }
     }
 }

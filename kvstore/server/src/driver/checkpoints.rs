@@ -1,4 +1,5 @@
-//! Checkpoints: taken from the core a frame a turn, written by a thread, so that no write waits for them.
+//! Writes checkpoints. The driver takes one frame per iteration from the core, and another thread writes it, so writes
+//! of clients do not wait for it.
 
 use std::{
     sync::mpsc::{self, Receiver, SyncSender, TrySendError},
@@ -11,25 +12,26 @@ use crate::{
     disk::{CheckpointWriter, DataDir, DiskError, Identity},
 };
 
-/// A checkpoint is due when the log since the last has so many segments: they bound what a start has to replay.
+/// Start a checkpoint when the WAL has more segments than this since the last one. Bounds how much a start must replay.
 const SEGMENTS: usize = 4;
-/// Frames on their way to the disk.
+/// Frames that may wait for the disk.
 const FRAMES: usize = 4;
-/// After one that found no room the next is tried: each try costs as much as a checkpoint.
+/// Delay after a checkpoint that failed on a full disk, because every attempt costs as much as a checkpoint.
 const AGAIN_AFTER: Duration = Duration::from_secs(10);
 
-/// Where checkpoints go, and the one that is being written.
+/// The checkpoint directory, and the checkpoint in progress.
 #[derive(Debug)]
 pub(crate) struct Checkpoints {
     dir: DataDir,
     identity: Identity,
-    /// The index of the last one.
+    /// Log index of the last checkpoint.
     last: u64,
     not_before: Option<Instant>,
-    writing: Option<Writing>,
+    writing: Option<InProgress>,
 }
 
-/// What the thread is given. A checkpoint whose end it was not given is none: the store stopped.
+/// Messages to the writing thread. If the channel closes without `End`, the store is stopping and the checkpoint is
+/// discarded.
 #[derive(Debug)]
 enum Part {
     Frame(Vec<u8>),
@@ -37,21 +39,21 @@ enum Part {
 }
 
 #[derive(Debug)]
-struct Writing {
+struct InProgress {
     index: u64,
-    /// `None` when all is handed over.
+    /// `None` once all frames were sent.
     parts: Option<SyncSender<Part>>,
-    /// A part that found no place.
+    /// A part that did not fit into the full channel.
     waiting: Option<Part>,
     thread: Option<JoinHandle<Result<(), DiskError>>>,
 }
 
-/// How a checkpoint went.
+/// Result of a checkpoint.
 #[derive(Debug)]
-pub(super) enum Ended {
-    /// The log is not needed any more up to this index.
+pub(super) enum CheckpointOutcome {
+    /// Written. The WAL up to this index can be removed.
     Written(u64),
-    /// There was no room for it. The log still holds everything; there may be room later.
+    /// The disk was full. The WAL still has everything; the next attempt may succeed.
     NoRoom,
 }
 
@@ -66,15 +68,15 @@ impl Checkpoints {
         segments > SEGMENTS && applied > self.last && self.not_before.is_none_or(|not_before| now >= not_before)
     }
 
-    /// There are frames to hand over.
+    /// Whether frames remain to be sent to the thread.
     pub(super) fn is_writing(&self) -> bool {
         self.writing.as_ref().is_some_and(|writing| writing.parts.is_some())
     }
 
-    /// Begins one, unless the one before is not on disk yet.
+    /// Starts a checkpoint, unless one is still being written.
     ///
     /// # Errors
-    /// When the disk fails. That it is full is told by [`finished`](Self::finished).
+    /// When the disk fails. A full disk is reported by [`finished`](Self::finished).
     pub(super) fn begin(&mut self, core: &mut Core) -> Result<(), DiskError> {
         if self.writing.is_some() {
             return Ok(());
@@ -87,12 +89,12 @@ impl Checkpoints {
             .spawn(move || write(CheckpointWriter::create(files, &dir, identity, index, term)?, &taken))
             .map_err(DiskError::io("start a thread to write", self.dir.checkpoints()))?;
         tracing::debug!(index, "a checkpoint begins");
-        self.writing = Some(Writing { index, parts: Some(parts), waiting: None, thread: Some(thread) });
+        self.writing = Some(InProgress { index, parts: Some(parts), waiting: None, thread: Some(thread) });
         Ok(())
     }
 
-    /// Hands over the next frame. True if another can follow at once.
-    pub(super) fn go_on(&mut self, core: &mut Core) -> bool {
+    /// Sends the next frame to the thread. Returns true if another can follow at once.
+    pub(super) fn send_next_frame(&mut self, core: &mut Core) -> bool {
         let Some(writing) = &mut self.writing else { return false };
         let Some(parts) = &writing.parts else { return false };
         let next = || core.next_frame().map_or(Part::End, Part::Frame);
@@ -104,7 +106,7 @@ impl Checkpoints {
                 false
             }
             Ok(()) => true,
-            // The disk is slower: the next turn tries again, after the tick or with the next request.
+            // The disk is slower than we are: retry in the next iteration, after the tick or the next request.
             Err(TrySendError::Full(part)) => {
                 writing.waiting = Some(part);
                 false
@@ -117,11 +119,11 @@ impl Checkpoints {
         }
     }
 
-    /// How the last one went, once.
+    /// The result of a checkpoint that has ended; returned once.
     ///
     /// # Errors
-    /// When it could not be written: the log goes on growing, which the caller must not let pass.
-    pub(super) fn finished(&mut self, now: Instant, core: &mut Core) -> Result<Option<Ended>, DiskError> {
+    /// When the checkpoint could not be written. The WAL would grow without limit, so the store must stop.
+    pub(super) fn finished(&mut self, now: Instant, core: &mut Core) -> Result<Option<CheckpointOutcome>, DiskError> {
         let Some(writing) = self.writing.take_if(|writing| writing.has_ended()) else { return Ok(None) };
         if writing.parts.is_some() {
             core.end_checkpoint();
@@ -131,21 +133,21 @@ impl Checkpoints {
             Ok(()) => {
                 self.last = index;
                 tracing::info!(index, "a checkpoint was written");
-                Ok(Some(Ended::Written(index)))
+                Ok(Some(CheckpointOutcome::Written(index)))
             }
             Err(error) if error.is_full() => {
-                tracing::error!(error = &error as &dyn std::error::Error, "the disk has no room for a checkpoint");
+                tracing::error!(error = &error as &dyn std::error::Error, "the disk has no space for a checkpoint");
                 self.not_before = Some(now + AGAIN_AFTER);
-                Ok(Some(Ended::NoRoom))
+                Ok(Some(CheckpointOutcome::NoRoom))
             }
             Err(error) => Err(error),
         }
     }
 }
 
-// === impl Writing ===
+// === impl InProgress ===
 
-impl Writing {
+impl InProgress {
     fn has_ended(&self) -> bool {
         self.thread.as_ref().is_none_or(JoinHandle::is_finished)
     }
@@ -159,12 +161,13 @@ impl Writing {
     }
 }
 
-impl Drop for Writing {
+impl Drop for InProgress {
     fn drop(&mut self) {
-        // Without its end the thread leaves nothing behind; and the directory may be locked by another next.
+        // Without `End` the thread removes the unfinished file. Wait for it: another process may lock the directory
+        // next.
         self.parts = None;
         if let Some(thread) = self.thread.take() {
-            // How it went concerns nobody any more.
+            // Nobody needs the result.
             drop(thread.join());
         }
     }

@@ -1,8 +1,9 @@
-//! The clock of leases: it leaves out time in which this process did not run, for nobody could keep a lease alive then.
+//! The clock of leases. It skips time in which this process did not run, because no client could keep a lease alive
+//! then.
 
 use std::time::{Duration, Instant};
 
-/// The driver looks at the clock at least each tenth of a second; a longer gap is a pause, or a disk that hangs.
+/// The driver reads the clock at least every 100 ms. A longer gap means that the process was paused or the disk hung.
 const LONGEST_GAP: Duration = Duration::from_secs(1);
 
 #[derive(Debug)]
@@ -22,7 +23,7 @@ impl LeaseClock {
         let gap = now.saturating_duration_since(self.last);
         self.paused += gap.saturating_sub(LONGEST_GAP);
         self.last = now;
-        // The sum of pauses is at most the time since the start.
+        // Cannot underflow: the pauses are shorter than the time since the start.
         now - self.paused
     }
 }

@@ -1,23 +1,23 @@
-//! Automatic compaction, as etcd's flags name it: every so often, or so many revisions behind.
+//! Automatic compaction, in the two modes of etcd's `--auto-compaction-mode`: by age or by number of revisions.
 
 use std::{
     collections::VecDeque,
     time::{Duration, Instant},
 };
 
-/// How many times in its period, at most, etcd's periodic mode compacts.
+/// Periodic mode compacts at most this many times per period, as in etcd.
 const PARTS: u32 = 10;
-/// How often revision mode looks.
+/// Interval of revision mode, as in etcd.
 const LOOK: Duration = Duration::from_secs(300);
 
-/// When history is forgotten without being asked.
+/// When to compact history automatically.
 #[derive(Debug, Clone, Default)]
 pub enum AutoCompaction {
     #[default]
     Off,
-    /// What is older than the period.
+    /// Removes history older than the period.
     Periodic { period: Duration, seen: VecDeque<(Instant, i64)>, last: i64 },
-    /// What is more than so many revisions old.
+    /// Keeps the last `keep` revisions.
     Revision { keep: i64, looked: Option<Instant> },
 }
 
@@ -36,7 +36,7 @@ impl AutoCompaction {
         matches!(self, Self::Off)
     }
 
-    /// The revision to compact at now, if any.
+    /// The revision to compact to now, if compaction is due.
     pub(crate) fn due(&mut self, now: Instant, revision: i64) -> Option<i64> {
         match self {
             Self::Off => None,

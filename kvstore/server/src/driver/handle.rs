@@ -1,4 +1,4 @@
-//! How the edge reaches the store.
+//! The interface through which connections use the store.
 
 use std::sync::{
     Arc,
@@ -6,9 +6,9 @@ use std::sync::{
 };
 
 use super::{
-    desk::{Answered, Desk},
     mailbox::Mailbox,
-    snapshots::Parts,
+    shared_core::PartSender,
+    shared_core::{Reply, SharedCore},
 };
 use crate::{
     core::{Answer, Caller, Failure, Request, StreamId, StreamRequest},
@@ -17,7 +17,7 @@ use crate::{
 
 #[derive(Clone)]
 pub(crate) struct Handle {
-    desk: Arc<Desk>,
+    shared_core: Arc<SharedCore>,
     next_stream: Arc<AtomicU64>,
     mailbox: Option<Arc<Mailbox>>,
 }
@@ -25,43 +25,43 @@ pub(crate) struct Handle {
 // === impl Handle ===
 
 impl Handle {
-    pub(crate) fn new(desk: Arc<Desk>) -> Self {
-        Self { desk, next_stream: Arc::default(), mailbox: None }
+    pub(crate) fn new(shared_core: Arc<SharedCore>) -> Self {
+        Self { shared_core, next_stream: Arc::default(), mailbox: None }
     }
 
-    /// A handle whose answers come by this mailbox.
+    /// A handle whose responses are delivered through this mailbox.
     pub(crate) fn with_mailbox(&self, mailbox: Arc<Mailbox>) -> Self {
         Self { mailbox: Some(mailbox), ..self.clone() }
     }
 
     /// # Errors
-    /// What the core refused; or that the store stopped.
+    /// When the core refuses the request, or the store has stopped.
     pub(crate) async fn ask(&self, caller: Caller, request: Request) -> Answer {
-        match self.desk.ask(caller, request, self.mailbox.as_ref()) {
-            Answered::Now(answer) => answer,
-            Answered::Later(answered) => answered.await.map_err(|_| Failure::Stopped)?,
+        match self.shared_core.ask(caller, request, self.mailbox.as_ref()) {
+            Reply::Ready(answer) => answer,
+            Reply::Pending(answered) => answered.await.map_err(|_| Failure::Stopped)?,
         }
     }
 
     pub(crate) fn open_stream(&self, outbox: Outbox) -> StreamId {
         let stream = StreamId(self.next_stream.fetch_add(1, Ordering::Relaxed));
-        self.desk.open(stream, outbox, self.mailbox.clone());
+        self.shared_core.open(stream, outbox, self.mailbox.clone());
         stream
     }
 
     pub(crate) fn stream(&self, stream: StreamId, request: StreamRequest) {
-        self.desk.stream(stream, request);
+        self.shared_core.stream(stream, request);
     }
 
-    pub(crate) fn snapshot(&self, parts: Parts) {
-        self.desk.snapshot(parts);
+    pub(crate) fn snapshot(&self, parts: PartSender) {
+        self.shared_core.snapshot(parts);
     }
 
-    pub(crate) fn asks_for_users(&self) -> bool {
-        self.desk.front().core.state().auth.is_enabled()
+    pub(crate) fn is_auth_enabled(&self) -> bool {
+        self.shared_core.lock().core.state().auth.is_enabled()
     }
 
     pub(crate) fn stop(&self) {
-        self.desk.stop();
+        self.shared_core.stop();
     }
 }

@@ -1,5 +1,5 @@
-//! Answers on their way from the driver to the clients' threads: one wake a turn for all of a thread's connections, so
-//! that what belongs to one connection is sent together.
+//! Delivers responses from the driver to the clients' threads. Each thread is woken once per iteration for all of its
+//! connections, so that several responses for one connection are sent together.
 
 use std::sync::Arc;
 
@@ -10,39 +10,39 @@ use crate::{core::Answer, edge::Outbox};
 
 #[derive(Default)]
 pub(crate) struct Mailbox {
-    letters: Mutex<Vec<Letter>>,
-    came: Notify,
+    deliveries: Mutex<Vec<Delivery>>,
+    arrived: Notify,
 }
 
-enum Letter {
+enum Delivery {
     Answer(oneshot::Sender<Answer>, Answer),
     /// The outbox has new messages.
     Flush(Outbox),
 }
 
-/// What one turn has for everybody.
+/// All deliveries of one driver iteration, grouped by thread.
 #[derive(Default)]
-pub(crate) struct Deliveries(Vec<(Option<Arc<Mailbox>>, Vec<Letter>)>);
+pub(crate) struct Deliveries(Vec<(Option<Arc<Mailbox>>, Vec<Delivery>)>);
 
 // === impl Mailbox ===
 
 impl Mailbox {
-    /// Hands out what comes, for ever.
+    /// Forwards deliveries to the waiting requests and streams. Never returns.
     pub(crate) async fn serve(&self) {
         loop {
-            self.came.notified().await;
-            let letters = std::mem::take(&mut *self.letters.lock());
-            letters.into_iter().for_each(Letter::hand_over);
+            self.arrived.notified().await;
+            let deliveries = std::mem::take(&mut *self.deliveries.lock());
+            deliveries.into_iter().for_each(Delivery::hand_over);
         }
     }
 }
 
-// === impl Letter ===
+// === impl Delivery ===
 
-impl Letter {
+impl Delivery {
     fn hand_over(self) {
         match self {
-            // Who does not wait any more is not told.
+            // The client may have stopped waiting.
             Self::Answer(to, answer) => drop(to.send(answer)),
             Self::Flush(outbox) => outbox.flush(),
         }
@@ -53,33 +53,33 @@ impl Letter {
 
 impl Deliveries {
     pub(super) fn answer(&mut self, mailbox: Option<Arc<Mailbox>>, to: oneshot::Sender<Answer>, answer: Answer) {
-        self.add(mailbox, Letter::Answer(to, answer));
+        self.add(mailbox, Delivery::Answer(to, answer));
     }
 
     pub(super) fn flush(&mut self, mailbox: Option<Arc<Mailbox>>, outbox: Outbox) {
-        self.add(mailbox, Letter::Flush(outbox));
+        self.add(mailbox, Delivery::Flush(outbox));
     }
 
-    /// Who has no mailbox is told here.
+    /// Deliveries without a mailbox are made on this thread.
     pub(crate) fn send(self) {
-        for (mailbox, letters) in self.0 {
+        for (mailbox, deliveries) in self.0 {
             let Some(mailbox) = mailbox else {
-                letters.into_iter().for_each(Letter::hand_over);
+                deliveries.into_iter().for_each(Delivery::hand_over);
                 continue;
             };
-            mailbox.letters.lock().extend(letters);
-            mailbox.came.notify_one();
+            mailbox.deliveries.lock().extend(deliveries);
+            mailbox.arrived.notify_one();
         }
     }
 
-    fn add(&mut self, mailbox: Option<Arc<Mailbox>>, letter: Letter) {
-        // There are as many mailboxes as threads: few.
+    fn add(&mut self, mailbox: Option<Arc<Mailbox>>, delivery: Delivery) {
+        // A linear search is enough: there is one mailbox per thread.
         let place = |(other, _): &(Option<Arc<Mailbox>>, _)| {
             other.as_ref().map(Arc::as_ptr) == mailbox.as_ref().map(Arc::as_ptr)
         };
         match self.0.iter().position(place) {
-            Some(at) => self.0[at].1.push(letter),
-            None => self.0.push((mailbox, vec![letter])),
+            Some(at) => self.0[at].1.push(delivery),
+            None => self.0.push((mailbox, vec![delivery])),
         }
     }
 }

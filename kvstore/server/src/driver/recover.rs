@@ -1,4 +1,4 @@
-//! From a data directory to a core: the checkpoint's state, and the log behind it for raft to go on with.
+//! Recovers the core from a data directory: loads the state from the checkpoint, and gives raft the log after it.
 
 use std::{path::Path, time::Instant};
 
@@ -16,7 +16,7 @@ use crate::{
     disk::{self, DataDir, DiskError, Identity, SharedFiles, Wal, WalOptions},
 };
 
-/// A member that can run.
+/// A recovered member, ready to run.
 pub(crate) struct Recovered {
     pub(crate) core: Core,
     pub(super) wal: Wal,
@@ -42,10 +42,10 @@ enum FrameError {
     Contents(#[from] CheckpointError),
 }
 
-/// Opens the directory, or begins a new member in it with the identity that `fresh` gives.
+/// Opens the data directory, or creates a new member in it with the identity that `fresh` returns.
 ///
 /// # Errors
-/// When the directory is another's, damaged, or not to be used.
+/// When the directory is locked, damaged, or cannot be used.
 pub(crate) fn recover(
     (files, path): (SharedFiles, &Path),
     options: WalOptions,
@@ -69,14 +69,14 @@ pub(crate) fn recover(
                 None => (State::new(identity.cluster_id, identity.member_id), 0),
             };
             if let Some((path, offset)) = &existing.replay.truncated {
-                tracing::info!(path = %path.display(), offset, "a sync that never ended was cut off");
+                tracing::info!(path = %path.display(), offset, "removed an incomplete write from the end of the log");
             }
             let vote = existing.replay.vote.unwrap_or_default();
-            // Raft takes this for a mistake of ours, and panics.
+            // Checked here, because raft would panic.
             let end = existing.replay.entries.last().map_or(last, |entry| entry.index);
             if vote.commit > end {
                 let rule =
-                    format!("it says that entry {} is agreed, and ends at {end}: entries are missing", vote.commit);
+                    format!("it says that entry {} is committed, but ends at {end}: entries are missing", vote.commit);
                 return Err(RecoverError::Raft(rule));
             }
             let hard_state = HardState { term: vote.term, vote: vote.vote, commit: vote.commit };

@@ -1,4 +1,5 @@
-//! Snapshots for clients: a thread each, one after the other, because each holds compaction back.
+//! Sends snapshots to clients. Each has its own thread, and only one runs at a time, because a snapshot blocks
+//! compaction.
 
 mod copy;
 mod parts;
@@ -9,64 +10,59 @@ use std::{
     thread::{self, JoinHandle},
 };
 
-use bytes::Bytes;
+use super::{SharedCore, shared_core::PartSender};
+use crate::{core::Failure, shared_state::SharedState};
 
-use super::Desk;
-use crate::{core::Failure, status::Shared};
-
-/// Clients that wait for theirs.
+/// Clients that may wait for their snapshot; more are refused.
 const MAX_WAITING: usize = 16;
-
-/// Parts of a snapshot, with how many bytes are still to come.
-pub(crate) type Parts = tokio::sync::mpsc::Sender<Result<(Bytes, u64), Failure>>;
 
 #[derive(Default)]
 pub(super) struct Snapshots {
-    waiting: VecDeque<Parts>,
-    copying: Option<JoinHandle<()>>,
+    waiting: VecDeque<PartSender>,
+    snapshotting: Option<JoinHandle<()>>,
 }
 
 // === impl Snapshots ===
 
 impl Snapshots {
-    pub(super) fn ask(&mut self, parts: Parts) {
+    pub(super) fn enqueue(&mut self, parts: PartSender) {
         if self.waiting.len() < MAX_WAITING {
             self.waiting.push_back(parts);
         } else {
-            // A client that is gone need not be told.
+            // The client may have disconnected.
             let _ = parts.try_send(Err(Failure::TooManyRequests));
         }
     }
 
-    /// Begins the next that waits when the one before has ended.
-    pub(super) fn go_on(&mut self, desk: &Arc<Desk>, shared: &Arc<Shared>) {
-        if self.copying.as_ref().is_some_and(|copying| !copying.is_finished()) {
+    /// Starts the next waiting snapshot once the previous one has ended.
+    pub(super) fn start_next(&mut self, shared_core: &Arc<SharedCore>, shared: &Arc<SharedState>) {
+        if self.snapshotting.as_ref().is_some_and(|snapshotting| !snapshotting.is_finished()) {
             return;
         }
-        self.copying = None;
+        self.snapshotting = None;
         let Some(parts) = self.waiting.pop_front() else { return };
-        let (desk, shared) = (desk.clone(), shared.clone());
+        let (shared_core, shared) = (shared_core.clone(), shared.clone());
         let begun = thread::Builder::new().name("snapshot".to_owned()).spawn(move || {
-            if let Err(error) = copy::copy(&desk, &shared.member, &parts) {
+            if let Err(error) = copy::copy(&shared_core, &shared.member, &parts) {
                 tracing::warn!(%error, "a snapshot ended early");
-                // Who still listens must not take what came for whole.
+                // The client must not mistake the incomplete stream for a complete snapshot.
                 let _ = parts.try_send(Err(Failure::Stopped));
             }
         });
         match begun {
-            Ok(copying) => self.copying = Some(copying),
-            // Its client sees the stream end before the checksum.
+            Ok(snapshotting) => self.snapshotting = Some(snapshotting),
+            // The client's stream ends before the checksum, so the client notices.
             Err(error) => tracing::error!(%error, "a snapshot cannot begin"),
         }
     }
 }
 
 impl Drop for Snapshots {
-    /// The store is closed by now, which ends a copy.
+    /// The store is stopping, which ends the snapshot thread soon.
     fn drop(&mut self) {
-        if let Some(copying) = self.copying.take() {
-            // How it went concerns nobody any more.
-            drop(copying.join());
+        if let Some(snapshotting) = self.snapshotting.take() {
+            // Nobody needs the result.
+            drop(snapshotting.join());
         }
     }
 }

@@ -1,4 +1,4 @@
-//! The driver on a disk that fails: what it acknowledged is there afterwards, whatever happened.
+//! The driver on a failing disk: what it acknowledged must exist afterwards, whatever happened.
 
 mod crashes;
 mod full;
@@ -11,13 +11,13 @@ use bytes::Bytes;
 use prost::Message;
 use runtime::Tasks;
 
-use super::{AutoCompaction, Desk, Driver, Recovered, Stopped, desk::Answered, recover};
+use super::{AutoCompaction, Driver, Recovered, SharedCore, Stopped, recover, shared_core::Reply};
 use crate::{
     core::{Answer, Caller, Failure, Limits, Request},
     disk::{Identity, WalOptions, fake::FaultyFiles},
     driver::RecoverError,
     pb::etcdserverpb::{self as pb, alarm_request::AlarmAction},
-    status::Shared,
+    shared_state::SharedState,
 };
 
 const LIMITS: Limits = Limits {
@@ -27,17 +27,17 @@ const LIMITS: Limits = Limits {
     notify_every: Duration::from_secs(600),
 };
 
-/// Small: rolling, checkpoints and their release are the rule, not the exception.
+/// Small, so that new segments, checkpoints and removed segments are frequent.
 const SEGMENT: u64 = 32 << 10;
 
-/// A store at work on a thread, without an edge.
+/// A running store without network.
 struct Running {
-    desk: Arc<Desk>,
+    shared_core: Arc<SharedCore>,
     driver: JoinHandle<Result<(), Stopped>>,
 }
 
 /// An answer that is on its way.
-struct Asked(Answered);
+struct Asked(Reply);
 
 // === impl Running ===
 
@@ -46,7 +46,7 @@ impl Running {
     /// When the directory cannot be recovered, or the store ends before it leads.
     fn start(fake: &FaultyFiles) -> Result<Self, String> {
         let (driver, shared) = driver(fake).map_err(|error| error.to_string())?;
-        let desk = driver.desk.clone();
+        let shared_core = driver.shared_core.clone();
         let driver = std::thread::spawn(move || driver.run());
         while !shared.has_leader() {
             if driver.is_finished() {
@@ -54,11 +54,11 @@ impl Running {
             }
             std::thread::sleep(Duration::from_micros(200));
         }
-        Ok(Self { desk, driver })
+        Ok(Self { shared_core, driver })
     }
 
     fn send(&self, request: Request) -> Asked {
-        Asked(self.desk.ask(Caller::Nobody, request, None))
+        Asked(self.shared_core.ask(Caller::Anonymous, request, None))
     }
 
     fn ask(&self, request: Request) -> Answer {
@@ -87,7 +87,7 @@ impl Running {
     }
 
     fn stop(self) -> Result<(), Stopped> {
-        self.desk.stop();
+        self.shared_core.stop();
         self.ended()
     }
 
@@ -102,8 +102,8 @@ impl Running {
 impl Asked {
     fn wait(self) -> Answer {
         match self.0 {
-            Answered::Now(answer) => answer,
-            Answered::Later(answer) => answer.blocking_recv().unwrap_or(Err(Failure::Stopped)),
+            Reply::Ready(answer) => answer,
+            Reply::Pending(answer) => answer.blocking_recv().unwrap_or(Err(Failure::Stopped)),
         }
     }
 }
@@ -111,14 +111,14 @@ impl Asked {
 const IDENTITY: Identity = Identity { cluster_id: 7, member_id: 1 };
 
 /// A driver that nobody runs yet.
-fn driver(fake: &FaultyFiles) -> Result<(Driver, Arc<Shared>), RecoverError> {
+fn driver(fake: &FaultyFiles) -> Result<(Driver, Arc<SharedState>), RecoverError> {
     let options = WalOptions { segment_bytes: SEGMENT, ..WalOptions::default() };
     driver_with(fake, options)
 }
 
-fn driver_with(fake: &FaultyFiles, options: WalOptions) -> Result<(Driver, Arc<Shared>), RecoverError> {
+fn driver_with(fake: &FaultyFiles, options: WalOptions) -> Result<(Driver, Arc<SharedState>), RecoverError> {
     let recovered: Recovered = recover((fake.shared(), Path::new("/data")), options, LIMITS, || IDENTITY)?;
-    let shared = Arc::new(Shared::new(pb::Member::default(), LIMITS.max_request_bytes, Tasks::default()));
+    let shared = Arc::new(SharedState::new(pb::Member::default(), LIMITS.max_request_bytes, Tasks::default()));
     Ok((Driver::new(recovered, AutoCompaction::Off, shared.clone()), shared))
 }
 

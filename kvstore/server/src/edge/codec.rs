@@ -1,4 +1,5 @@
-//! Messages as bytes: a request is decoded where its raw form is still at hand, and an answer was encoded by the core.
+//! A codec that passes messages as bytes. Requests are decoded later, where the raw bytes are needed too, and responses
+//! come encoded from the core.
 
 use bytes::{Buf, BufMut, Bytes};
 use tonic::{
@@ -6,9 +7,9 @@ use tonic::{
     codec::{BufferSettings, Codec, DecodeBuf, Decoder, EncodeBuf, Encoder},
 };
 
-/// Most answers are small; the buffer grows when one is not.
+/// Initial buffer size: most responses are small.
 const BUFFER_BYTES: usize = 512;
-/// What is ready is sent together up to here.
+/// Ready messages are sent together up to this size.
 const FLUSH_BYTES: usize = 32 << 10;
 #[derive(Debug, Clone, Copy, Default)]
 pub(super) struct Raw;

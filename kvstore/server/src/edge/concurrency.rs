@@ -1,22 +1,22 @@
-//! etcd's Lock and Election services: built, as in etcd, from what any client could ask for itself. Who comes first is
-//! who created its key first; a key lives as long as its lease.
+//! etcd's Lock and Election services. As in etcd they are built from ordinary requests. The holder is whoever created
+//! its key first, and a key lives as long as its lease.
 //!
 //! Sources: etcd server/etcdserver/api/{v3lock,v3election}, client/v3/concurrency, of 3.6.
 
 mod election;
 mod lock;
 mod observe;
+mod queue;
 mod session;
-mod waiting;
 
 use bytes::Bytes;
 use prost::Message;
 use tonic::{Code, Status};
 
-use super::{Served, grpc::decode};
+use super::{ClientContext, grpc_encoding::decode};
 use crate::core::Caller;
 
-pub(super) use observe::Observing;
+pub(super) use observe::ObserveService;
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(super) enum Method {
@@ -46,8 +46,8 @@ impl Method {
     }
 }
 
-pub(super) async fn ask(served: &Served, caller: Caller, method: Method, raw: Bytes) -> Result<Bytes, Status> {
-    let session = session::Session::new(served.clone(), caller);
+pub(super) async fn ask(client: &ClientContext, caller: Caller, method: Method, raw: Bytes) -> Result<Bytes, Status> {
+    let session = session::Session::new(client.clone(), caller);
     Ok(match method {
         Method::Lock => encoded(&lock::lock(&session, decode(&raw)?).await?),
         Method::Unlock => encoded(&lock::unlock(&session, decode(&raw)?).await?),
@@ -62,7 +62,7 @@ fn encoded(message: &impl Message) -> Bytes {
     message.encode_to_vec().into()
 }
 
-/// etcd answers here with plain errors of Go, to which gRPC gives this code, whatever code the cause had.
+/// In etcd these services return plain Go errors, which gRPC sends with this code, whatever code the cause had.
 fn plain(text: &str) -> Status {
     Status::new(Code::Unknown, text)
 }

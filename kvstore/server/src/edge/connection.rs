@@ -1,82 +1,65 @@
-//! Connections: each is served until it ends or the server stops; silent and slow ones are bounded.
+//! Serves a connection until it ends or the server stops.
 
-use std::{convert::Infallible, sync::Arc, time::Duration};
+use std::{convert::Infallible, time::Duration};
 
-use http::HeaderValue;
 use hyper::{server::conn::http1, service::service_fn};
 use hyper_util::rt::{TokioIo, TokioTimer};
 
 use super::{
-    Peer,
-    door::{Begun, Guest},
-    gathered::Gathered,
+    ClientContext,
+    admission::{ConnectionPermit, PeekedSocket},
+    buffered_socket::BufferedSocket,
     http2,
-    listener::{Arrival, BoxedSocket},
+    listener::IncomingConnection,
     pages,
+    socket::BoxedSocket,
 };
-use crate::{core::Caller, driver::Handle, status::Shared};
 
-/// A client that sends no request head for so long is gone, or is no client.
+/// A client must send the head of a request within this time.
 const HEADER_TIMEOUT: Duration = Duration::from_secs(10);
-/// What is kept of a head that has not ended, and of a body that nobody has read yet.
+/// Buffer for an incomplete request head, and for a body that is not read yet.
 const HTTP1_BUFFER_BYTES: usize = 32 << 10;
 
-/// What a connection needs.
-#[derive(Clone)]
-pub(crate) struct Served {
-    pub(crate) handle: Handle,
-    pub(crate) shared: Arc<Shared>,
-    pub(crate) peer: Peer,
-}
-
-// === impl Served ===
-
-impl Served {
-    pub(crate) fn new(handle: Handle, shared: Arc<Shared>) -> Self {
-        Self { handle, shared, peer: Peer::default() }
-    }
-
-    /// Who makes a request with this token.
-    pub(super) fn caller(&self, token: Option<&HeaderValue>) -> Caller {
-        self.peer.caller(&self.shared.tokens, token)
-    }
-}
-
 /// Serves one connection until it ends or is dropped.
-pub(super) async fn serve(arrival: Arrival, guest: Guest, served: Served) {
-    let shared = served.shared.clone();
-    let Some((socket, peer)) = shared.door.greet(arrival, &guest).await else { return };
-    let served = Served { peer, ..served };
+pub(super) async fn serve(incoming: IncomingConnection, permit: ConnectionPermit, client: ClientContext) {
+    let shared = client.shared.clone();
+    let Some((socket, peer)) = shared.admission.handshake(incoming, &permit).await else { return };
+    let client = ClientContext { peer, ..client };
     let serving = async {
         if socket.is_http2() {
-            match http2::serve(socket, served, guest.asking()).await {
+            match http2::serve(socket, client, permit.activity_marker()).await {
                 Ok(()) => {}
-                Err(http2::End::Broken(error)) => shared.door.ended(&error),
-                Err(http2::End::Silent) => shared.door.closed("slow"),
-                Err(http2::End::Pings) => shared.door.closed("too-many-pings"),
+                Err(http2::CloseReason::Broken(error)) => shared.admission.ended(&error),
+                Err(http2::CloseReason::Silent) => shared.admission.closed("slow"),
+                Err(http2::CloseReason::Pings) => shared.admission.closed("too-many-pings"),
             }
-        } else if let Err(error) = http1(socket, served, &guest).await {
-            shared.door.ended(&error);
+        } else if let Err(error) = http1(socket, client, &permit).await {
+            shared.admission.ended(&error);
         }
     };
     tokio::select! {
         () = serving => {}
-        () = guest.asked_to_leave() => {}
+        () = permit.evicted() => {}
     }
 }
 
-/// Pages and JSON. gRPC is HTTP/2's alone, as in etcd: browsers can be made to speak HTTP/1.1 to any address.
-async fn http1(socket: Begun<BoxedSocket>, served: Served, guest: &Guest) -> Result<(), hyper::Error> {
-    let asking = guest.asking();
+/// Serves pages and the JSON gateway over HTTP/1.1. gRPC needs HTTP/2, as in etcd: a browser can be made to send
+/// HTTP/1.1 to any address.
+async fn http1(
+    socket: PeekedSocket<BoxedSocket>,
+    client: ClientContext,
+    permit: &ConnectionPermit,
+) -> Result<(), hyper::Error> {
+    let activity_marker = permit.activity_marker();
     let service = service_fn(move |request| {
-        asking.note();
-        let served = served.clone();
-        async move { Ok::<_, Infallible>(pages::answer(&served, request).await) }
+        activity_marker.mark();
+        let client = client.clone();
+        async move { Ok::<_, Infallible>(pages::answer(&client, request).await) }
     });
     http1::Builder::new()
         .timer(TokioTimer::new())
         .header_read_timeout(HEADER_TIMEOUT)
         .max_buf_size(HTTP1_BUFFER_BYTES)
-        .serve_connection(TokioIo::new(Gathered::new(socket)), service)
+        .serve_connection(TokioIo::new(BufferedSocket::new(socket)), service)
         .await
 }

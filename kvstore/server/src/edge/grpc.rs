@@ -1,79 +1,108 @@
-//! Which method is asked for, and how its messages travel.
-
-use std::fmt::Display;
+//! Routes gRPC requests to their methods.
 
 use bytes::Bytes;
 use http::{HeaderMap, Request, Response, header::CONTENT_TYPE};
 use tonic::{Code, Status, Streaming, body::Body, server::Grpc};
 
 use super::{
-    Served, codec::Raw, concurrency, health, incoming::Incoming, lean, maintenance, principal, reflection, unary, watch,
+    ClientContext,
+    codec::Raw,
+    concurrency, fast_path,
+    grpc_encoding::{status, too_long},
+    health, lease, maintenance, peer, reflection,
+    request_body::RequestBody,
+    unary, watch,
 };
 use crate::core::Failure;
 
-/// gRPC's own bytes beside a request, as etcd allows for.
+/// Allowance for gRPC's overhead per request, as in etcd.
 pub(super) const OVERHEAD_BYTES: usize = 512 << 10;
 
 const WATCH: &str = "/etcdserverpb.Watch/Watch";
 
-/// Whether a request says that it is gRPC's, by its type; `application/grpc-web` is another protocol.
-pub(super) fn is_meant(headers: &HeaderMap) -> bool {
+/// Whether the content type is gRPC's. `application/grpc-web` is another protocol.
+pub(super) fn is_grpc(headers: &HeaderMap) -> bool {
     let kind = headers.get(CONTENT_TYPE).and_then(|kind| kind.as_bytes().strip_prefix(b"application/grpc"));
     kind.is_some_and(|rest| matches!(rest.first(), None | Some(b'+' | b';')))
 }
 
-/// Most calls are one message each way; only those that are not carry a stream's state about.
-pub(super) async fn answer(served: &Served, mut request: Request<Incoming>) -> Response<lean::Body> {
-    if request.headers().get("hasleader").is_some() && !served.shared.has_leader() {
-        return status(Failure::NoLeader).into_http().map(lean::Body::Other);
-    }
-    let method = unary::Method::find(request.uri().path());
-    if method.is_none() {
-        request.body_mut().set_many();
-    }
-    match method {
-        Some(method) if lean::is_plain(&request) => lean::answer(served, method, request).await,
-        None if request.uri().path() == WATCH && lean::is_plain(&request) => {
-            let limit = Some(served.shared.max_request_bytes + OVERHEAD_BYTES);
-            let token = principal::token(request.headers()).cloned();
-            let requests = Streaming::new_request(Raw, request.into_body(), None, limit);
-            lean::watch(watch::begin(served, token, requests))
+/// A request, classified by how it is handled.
+pub(super) enum Call {
+    /// A unary call. Only its body is kept: waiting requests are moved several times, and the head is most of their
+    /// size.
+    Unary(unary::Method, RequestBody),
+    Other(Box<Request<RequestBody>>),
+}
+
+fn lacks_leader(client: &ClientContext, request: &Request<RequestBody>) -> bool {
+    request.headers().get("hasleader").is_some() && !client.shared.has_leader()
+}
+
+pub(super) fn classify(client: &ClientContext, mut request: Request<RequestBody>) -> Call {
+    match unary::Method::find(request.uri().path()) {
+        Some(method) if fast_path::is_plain(&request) && !lacks_leader(client, &request) => {
+            Call::Unary(method, request.into_body())
         }
-        _ => Box::pin(general(served, request)).await.map(lean::Body::Other),
+        Some(_) => Call::Other(Box::new(request)),
+        None => {
+            request.body_mut().set_stream();
+            Call::Other(Box::new(request))
+        }
     }
 }
 
-/// Any call, whoever brings it.
-pub(super) async fn general<B>(served: &Served, request: Request<B>) -> Response<Body>
+/// Handles streams, and requests that are refused at once.
+pub(super) async fn answer(client: &ClientContext, request: Request<RequestBody>) -> Response<fast_path::Body> {
+    if lacks_leader(client, &request) {
+        return status(Failure::NoLeader).into_http().map(fast_path::Body::Other);
+    }
+    match unary::Method::find(request.uri().path()) {
+        None if request.uri().path() == WATCH && fast_path::is_plain(&request) => {
+            let limit = Some(client.shared.max_request_bytes + OVERHEAD_BYTES);
+            let token = peer::token(request.headers()).cloned();
+            let requests = Streaming::new_request(Raw, request.into_body(), None, limit);
+            fast_path::watch(watch::begin(client, token, requests))
+        }
+        _ => Box::pin(answer_by_tonic(client, request)).await.map(fast_path::Body::Other),
+    }
+}
+
+/// Handles any call through tonic's general codec.
+pub(super) async fn answer_by_tonic<B>(client: &ClientContext, request: Request<B>) -> Response<Body>
 where
     B: http_body::Body<Data = Bytes> + Send + 'static,
     B::Error: Into<Box<dyn std::error::Error + Send + Sync>> + Send,
 {
     let path = request.uri().path().to_owned();
-    let token = principal::token(request.headers()).cloned();
-    let limit = served.shared.max_request_bytes + OVERHEAD_BYTES;
+    let token = peer::token(request.headers()).cloned();
+    let limit = client.shared.max_request_bytes + OVERHEAD_BYTES;
     let mut grpc = Grpc::new(Raw)
         .max_decoding_message_size(limit)
         .accept_compressed(tonic::codec::CompressionEncoding::Gzip)
         .send_compressed(tonic::codec::CompressionEncoding::Gzip);
     let response = match path.as_str() {
-        WATCH => grpc.streaming(watch::Watching(served.clone(), token), request).await,
+        WATCH => grpc.streaming(watch::WatchService(client.clone(), token), request).await,
         "/etcdserverpb.Lease/LeaseKeepAlive" => {
-            grpc.streaming(unary::KeepingAlive(served.clone(), token), request).await
+            grpc.streaming(lease::KeepAliveService(client.clone(), token), request).await
         }
         "/etcdserverpb.Maintenance/Snapshot" => {
-            grpc.server_streaming(maintenance::Snapshotting(served.clone(), served.caller(token.as_ref())), request)
+            grpc.server_streaming(maintenance::SnapshotService(client.clone(), client.caller(token.as_ref())), request)
                 .await
         }
-        "/grpc.health.v1.Health/Watch" => grpc.server_streaming(health::Watching(served.clone()), request).await,
-        _ if reflection::METHODS.contains(&path.as_str()) => grpc.streaming(reflection::Reflecting, request).await,
+        "/grpc.health.v1.Health/Watch" => {
+            grpc.server_streaming(health::HealthWatchService(client.clone()), request).await
+        }
+        _ if reflection::METHODS.contains(&path.as_str()) => {
+            grpc.streaming(reflection::ReflectionService, request).await
+        }
         concurrency::OBSERVE => {
-            grpc.server_streaming(concurrency::Observing(served.clone(), served.caller(token.as_ref())), request).await
+            grpc.server_streaming(concurrency::ObserveService(client.clone(), client.caller(token.as_ref())), request)
+                .await
         }
         _ => match unary::Method::find(&path) {
             Some(method) => {
-                let caller = served.caller(token.as_ref());
-                grpc.unary(unary::Asking { served: served.clone(), caller, method }, request).await
+                let caller = client.caller(token.as_ref());
+                grpc.unary(unary::UnaryService { client: client.clone(), caller, method }, request).await
             }
             None => unknown(&path).into_http(),
         },
@@ -84,14 +113,14 @@ where
 fn unknown(path: &str) -> Status {
     let mut parts = path.trim_start_matches('/').splitn(2, '/');
     let (service, method) = (parts.next().unwrap_or_default(), parts.next().unwrap_or_default());
-    if unary::SERVICES.contains(&service) {
+    if reflection::SERVICES.contains(&service) {
         Status::unimplemented(format!("unknown method {method} for service {service}"))
     } else {
         Status::unimplemented(format!("unknown service {service}"))
     }
 }
 
-/// A message beyond the limit is refused with the code and text that Go's gRPC has for it.
+/// Replaces tonic's error for a message that is too large by the code and text of Go's gRPC.
 fn too_large(mut response: Response<Body>) -> Response<Body> {
     let Some(status) = Status::from_header_map(response.headers()) else { return response };
     let numbers: Vec<&str> = status.message().split(|c: char| !c.is_ascii_digit()).filter(|n| !n.is_empty()).collect();
@@ -100,16 +129,4 @@ fn too_large(mut response: Response<Body>) -> Response<Body> {
         response = too_long(numbers[0], numbers[1]).into_http();
     }
     response
-}
-
-pub(super) fn too_long(length: impl Display, limit: impl Display) -> Status {
-    Status::resource_exhausted(format!("grpc: received message larger than max ({length} vs. {limit})"))
-}
-
-pub(super) fn status(failure: Failure) -> Status {
-    Status::new(Code::from_i32(failure.code() as i32), failure.to_string())
-}
-
-pub(super) fn decode<M: prost::Message + Default>(raw: &Bytes) -> Result<M, Status> {
-    M::decode(raw.clone()).map_err(|error| Status::internal(format!("grpc: error unmarshalling request: {error}")))
 }

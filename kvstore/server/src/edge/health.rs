@@ -1,4 +1,4 @@
-//! gRPC's health service: the store serves as long as it has a leader.
+//! gRPC's health service: the store is healthy while it has a leader.
 //!
 //! Source: grpc/health/v1/health.proto.
 
@@ -13,11 +13,11 @@ use prost::Message as _;
 use tokio_stream::{Stream, StreamExt};
 use tonic::{Request, Response, Status};
 
-use super::{Served, grpc::decode, unary::SERVICES};
+use super::{ClientContext, grpc_encoding::decode, reflection::SERVICES};
 
 const SERVING: i32 = 1;
 const NOT_SERVING: i32 = 2;
-/// How often a watcher's answer is looked at again.
+/// Interval at which a watcher's status is checked.
 const LOOK: Duration = Duration::from_secs(1);
 
 #[derive(Clone, PartialEq, prost::Message)]
@@ -32,17 +32,17 @@ struct HealthResponse {
     status: i32,
 }
 
-pub(super) struct Watching(pub(super) Served);
+pub(super) struct HealthWatchService(pub(super) ClientContext);
 
-pub(super) fn check(served: &Served, request: &HealthRequest) -> Result<Bytes, Status> {
+pub(super) fn check(client: &ClientContext, request: &HealthRequest) -> Result<Bytes, Status> {
     if !request.service.is_empty() && !SERVICES.contains(&request.service.as_str()) {
         return Err(Status::not_found("unknown service"));
     }
-    let status = if served.shared.has_leader() { SERVING } else { NOT_SERVING };
+    let status = if client.shared.has_leader() { SERVING } else { NOT_SERVING };
     Ok(HealthResponse { status }.encode_to_vec().into())
 }
 
-impl tower_service::Service<Request<Bytes>> for Watching {
+impl tower_service::Service<Request<Bytes>> for HealthWatchService {
     type Response = Response<Pin<Box<dyn Stream<Item = Result<Bytes, Status>> + Send>>>;
     type Error = Status;
     type Future = std::future::Ready<Result<Self::Response, Status>>;
@@ -52,12 +52,12 @@ impl tower_service::Service<Request<Bytes>> for Watching {
     }
 
     fn call(&mut self, request: Request<Bytes>) -> Self::Future {
-        let served = self.0.clone();
+        let client = self.0.clone();
         let begun = decode::<HealthRequest>(request.get_ref()).map(|asked| {
             let mut last = None;
             let ticks = tokio_stream::wrappers::IntervalStream::new(tokio::time::interval(LOOK));
             let changes = ticks.filter_map(move |_| {
-                let now = check(&served, &asked);
+                let now = check(&client, &asked);
                 let text = format!("{now:?}");
                 (last.as_ref() != Some(&text)).then(|| {
                     last = Some(text);

@@ -1,4 +1,4 @@
-//! Where clients come in: a TCP address, or a Unix socket.
+//! Listens for clients at a TCP address or a Unix socket.
 
 use std::{
     io,
@@ -8,37 +8,28 @@ use std::{
         net::{UnixListener, UnixStream},
     },
     path::{Path, PathBuf},
-    pin::Pin,
     sync::Arc,
 };
 
-use tokio::{
-    io::{AsyncRead, AsyncWrite},
-    sync::watch,
-};
+use tokio::sync::watch;
 
-use super::Tls;
+use super::{Tls, socket::BoxedSocket};
 
-pub(super) trait Socket: AsyncRead + AsyncWrite + Send {}
-impl<T: AsyncRead + AsyncWrite + Send> Socket for T {}
-
-pub(super) type BoxedSocket = Pin<Box<dyn Socket>>;
-
-/// What is served at a URL, and how.
+/// What a listener serves, and how.
 #[derive(Clone, Default)]
-pub(super) struct Manner {
+pub(super) struct ListenerOptions {
     pub(super) tls: Option<Arc<Tls>>,
-    /// Health and metrics, and nothing of what is stored.
+    /// Serve only health and metrics, never keys.
     pub(super) only_pages: bool,
-    /// Who clients are that come without TLS.
+    /// The user that clients without TLS act as.
     pub(super) user: Option<Arc<str>>,
 }
 
-/// It does not wait, and belongs to no runtime yet.
+/// A bound socket, not yet registered with a tokio runtime.
 pub(crate) struct Listener {
     bound: Bound,
-    manner: Manner,
-    /// Nobody is served before this says so.
+    options: ListenerOptions,
+    /// No client is served before this becomes true.
     opened: Option<watch::Receiver<bool>>,
 }
 
@@ -47,10 +38,10 @@ enum Bound {
     Unix(UnixListener, PathBuf),
 }
 
-/// A listener that a runtime has.
-pub(super) struct Open {
+/// A listener that is registered with a runtime.
+pub(super) struct ActiveListener {
     listening: Listening,
-    manner: Manner,
+    options: ListenerOptions,
 }
 
 enum Listening {
@@ -58,21 +49,21 @@ enum Listening {
     Unix(tokio::net::UnixListener),
 }
 
-/// A connection that no runtime has.
+/// An accepted connection, not yet registered with a runtime.
 pub(super) struct Accepted {
-    socket: Taken,
-    manner: Manner,
+    socket: StdSocket,
+    options: ListenerOptions,
 }
 
-enum Taken {
+enum StdSocket {
     Tcp(TcpStream),
     Unix(UnixStream),
 }
 
-/// A connection of which nothing was read yet.
-pub(super) struct Arrival {
+/// A connection from which nothing was read yet.
+pub(super) struct IncomingConnection {
     pub(super) socket: BoxedSocket,
-    pub(super) manner: Manner,
+    pub(super) options: ListenerOptions,
 }
 
 /// A URL that cannot be listened on.
@@ -92,7 +83,7 @@ impl Listener {
     /// Listens on `http://ADDRESS:PORT`, `https://ADDRESS:PORT` or `unix://PATH`.
     ///
     /// # Errors
-    /// When the URL is something else, or the place is taken.
+    /// When the URL has another form, or the address is in use.
     pub(crate) fn bind(url: &str, tls: Option<&Arc<Tls>>) -> Result<Self, ListenError> {
         let refuse = |rule| ListenError::Url { url: url.to_owned(), rule };
         let failed = |source| ListenError::Bind { url: url.to_owned(), source };
@@ -104,14 +95,14 @@ impl Listener {
             if UnixStream::connect(&path).is_ok() {
                 return Err(ListenError::Taken { url: url.to_owned() });
             }
-            // Nobody answers there: a socket that is left is of a process that is gone.
+            // Nobody answers: the socket file was left by a process that died.
             std::fs::remove_file(&path).or_else(|error| match error.kind() {
                 io::ErrorKind::NotFound => Ok(()),
                 _ => Err(failed(error)),
             })?;
             let listener = UnixListener::bind(&path).map_err(failed)?;
             listener.set_nonblocking(true).map_err(failed)?;
-            return Ok(Self { bound: Bound::Unix(listener, path), manner: Manner::default(), opened: None });
+            return Ok(Self { bound: Bound::Unix(listener, path), options: ListenerOptions::default(), opened: None });
         }
         let (address, tls) = match (url.strip_prefix("http://"), url.strip_prefix("https://"), tls) {
             (Some(address), ..) => (address, None),
@@ -125,35 +116,40 @@ impl Listener {
             .map_err(|_| refuse("it must name an IP address and a port, as in http://127.0.0.1:2379"))?;
         let listener = TcpListener::bind(address).map_err(failed)?;
         listener.set_nonblocking(true).map_err(failed)?;
-        Ok(Self { bound: Bound::Tcp(listener), manner: Manner { tls, ..Manner::default() }, opened: None })
+        Ok(Self {
+            bound: Bound::Tcp(listener),
+            options: ListenerOptions { tls, ..ListenerOptions::default() },
+            opened: None,
+        })
     }
 
-    /// A Unix socket that only its owner may open, and whose clients are `root`.
+    /// Listens on a Unix socket that only its owner can open, and whose clients act as `root`.
     ///
     /// # Errors
-    /// When it cannot be made.
+    /// When the socket cannot be created.
     pub(crate) fn of_root(path: &Path) -> Result<Self, ListenError> {
         let url = format!("unix://{}", path.display());
         let listener = Self::bind(&url, None)?.with_user(crate::core::auth::ROOT);
-        // Whoever came before this is in the backlog, and may stay: the directory is its owner's.
+        // A client that connected before this line stays in the backlog. That is safe: only the owner can reach the
+        // directory.
         let closed = std::fs::set_permissions(path, std::fs::Permissions::from_mode(0o600));
         closed.map_err(|source| ListenError::Bind { url, source })?;
         Ok(listener)
     }
 
-    /// Clients without TLS are this user.
+    /// Makes clients without TLS act as this user.
     pub(crate) fn with_user(mut self, name: &str) -> Self {
-        self.manner.user = Some(name.into());
+        self.options.user = Some(name.into());
         self
     }
 
-    /// Nobody is served before `opened` says so.
-    pub(crate) fn behind(mut self, opened: watch::Receiver<bool>) -> Self {
+    /// Serves no client before `opened` becomes true.
+    pub(crate) fn closed_until(mut self, opened: watch::Receiver<bool>) -> Self {
         self.opened = Some(opened);
         self
     }
 
-    /// Waits until clients may be served; false when that will not be.
+    /// Waits until clients may be served. Returns false if the server stops before.
     pub(super) async fn is_open(&mut self) -> bool {
         match &mut self.opened {
             Some(opened) => opened.wait_for(|opened| *opened).await.is_ok(),
@@ -163,66 +159,66 @@ impl Listener {
 
     /// Serves nothing but health and metrics.
     pub(crate) fn only_pages(mut self) -> Self {
-        self.manner.only_pages = true;
+        self.options.only_pages = true;
         self
     }
 
     pub(super) fn tls(&self) -> Option<&Arc<Tls>> {
-        self.manner.tls.as_ref()
+        self.options.tls.as_ref()
     }
 
     /// The URL at which clients reach it.
     pub(crate) fn url(&self) -> String {
         match &self.bound {
             Bound::Tcp(listener) => {
-                let scheme = if self.manner.tls.is_some() { "https" } else { "http" };
+                let scheme = if self.options.tls.is_some() { "https" } else { "http" };
                 listener.local_addr().map(|address| format!("{scheme}://{address}")).unwrap_or_default()
             }
             Bound::Unix(_, path) => format!("unix://{}", path.display()),
         }
     }
 
-    /// For the runtime that is entered.
+    /// Registers the listener with the current runtime.
     ///
     /// # Errors
-    /// When there are too many files.
-    pub(super) fn open(self) -> io::Result<Open> {
+    /// When the process has too many open files.
+    pub(super) fn open(self) -> io::Result<ActiveListener> {
         let listening = match self.bound {
             Bound::Tcp(listener) => Listening::Tcp(tokio::net::TcpListener::from_std(listener)?),
             Bound::Unix(listener, _) => Listening::Unix(tokio::net::UnixListener::from_std(listener)?),
         };
-        Ok(Open { listening, manner: self.manner })
+        Ok(ActiveListener { listening, options: self.options })
     }
 }
 
-// === impl Open ===
+// === impl ActiveListener ===
 
-impl Open {
+impl ActiveListener {
     pub(super) async fn accept(&self) -> io::Result<Accepted> {
         let socket = match &self.listening {
             Listening::Tcp(listener) => {
                 let (stream, _) = listener.accept().await?;
                 stream.set_nodelay(true)?;
-                Taken::Tcp(stream.into_std()?)
+                StdSocket::Tcp(stream.into_std()?)
             }
-            Listening::Unix(listener) => Taken::Unix(listener.accept().await?.0.into_std()?),
+            Listening::Unix(listener) => StdSocket::Unix(listener.accept().await?.0.into_std()?),
         };
-        Ok(Accepted { socket, manner: self.manner.clone() })
+        Ok(Accepted { socket, options: self.options.clone() })
     }
 }
 
 // === impl Accepted ===
 
 impl Accepted {
-    /// The socket, for the runtime that is entered.
+    /// Registers the connection with the current runtime.
     ///
     /// # Errors
-    /// When there are too many of them.
-    pub(super) fn open(self) -> io::Result<Arrival> {
+    /// When the process has too many open files.
+    pub(super) fn open(self) -> io::Result<IncomingConnection> {
         let socket: BoxedSocket = match self.socket {
-            Taken::Tcp(stream) => Box::pin(tokio::net::TcpStream::from_std(stream)?),
-            Taken::Unix(stream) => Box::pin(tokio::net::UnixStream::from_std(stream)?),
+            StdSocket::Tcp(stream) => Box::pin(tokio::net::TcpStream::from_std(stream)?),
+            StdSocket::Unix(stream) => Box::pin(tokio::net::UnixStream::from_std(stream)?),
         };
-        Ok(Arrival { socket, manner: self.manner })
+        Ok(IncomingConnection { socket, options: self.options })
     }
 }

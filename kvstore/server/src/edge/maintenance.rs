@@ -1,4 +1,4 @@
-//! What operators ask: members, the state of the store, a copy of it.
+//! The Cluster and Maintenance services: members, status and snapshots.
 
 use std::{
     pin::Pin,
@@ -10,21 +10,26 @@ use prost::Message as _;
 use tokio_stream::{Stream, StreamExt, wrappers::ReceiverStream};
 use tonic::{Request, Response, Status};
 
-use super::{Served, grpc::status, unary::recorded};
+use super::{ClientContext, client_context::ask_and_audit, grpc_encoding::status};
 use crate::{
-    core::{Caller, Failure, Request as Ask, auth::Need},
+    core::{Caller, Failure, Request as Ask, auth::Privilege},
     pb::etcdserverpb as pb,
 };
 
-/// What etcd calls its version where it goes back by one.
+/// The version that etcd returns when a downgrade is cancelled.
 const MINOR_VERSION: &str = "3.6";
-/// Parts of a snapshot that wait for the client.
+/// Parts of a snapshot that may wait for the client.
 const PARTS: usize = 64;
 
-pub(super) struct Snapshotting(pub(super) Served, pub(super) Caller);
+pub(super) struct SnapshotService(pub(super) ClientContext, pub(super) Caller);
 
-async fn header(served: &Served, caller: Caller, what: &str, need: Need) -> Result<Option<pb::ResponseHeader>, Status> {
-    let answer = recorded(served, caller, || what.to_owned(), Ask::Header(need)).await?;
+async fn header(
+    client: &ClientContext,
+    caller: Caller,
+    what: &str,
+    privilege: Privilege,
+) -> Result<Option<pb::ResponseHeader>, Status> {
+    let answer = ask_and_audit(client, caller, || what.to_owned(), Ask::Header(privilege)).await?;
     header_of(&answer)
 }
 
@@ -33,29 +38,36 @@ fn header_of(answer: &Bytes) -> Result<Option<pb::ResponseHeader>, Status> {
     Ok(answer.header)
 }
 
-/// A linearizable list waits until everything acknowledged before is applied.
-pub(super) async fn members(served: &Served, caller: Caller, request: pb::MemberListRequest) -> Result<Bytes, Status> {
+/// Lists the members. A linearizable request waits until everything acknowledged before it is applied.
+pub(super) async fn members(
+    client: &ClientContext,
+    caller: Caller,
+    request: pb::MemberListRequest,
+) -> Result<Bytes, Status> {
     let header = if request.linearizable {
-        header_of(&recorded(served, caller, || "MemberList".to_owned(), Ask::Barrier(Need::User)).await?)?
+        header_of(&ask_and_audit(client, caller, || "MemberList".to_owned(), Ask::Barrier(Privilege::User)).await?)?
     } else {
-        header(served, caller, "MemberList", Need::User).await?
+        header(client, caller, "MemberList", Privilege::User).await?
     };
     let header = header.map(|header| pb::ResponseHeader { revision: 0, ..header });
-    let members = vec![served.shared.member.clone()];
+    let members = vec![client.shared.member.clone()];
     Ok(pb::MemberListResponse { header, members }.encode_to_vec().into())
 }
 
-/// Memory is reused in place, so there is nothing to move.
-/// The answer has no header, as etcd's has none.
+/// Does nothing: freed memory is reused in place. The response has no header, like etcd's.
 pub(super) fn defragment() -> Bytes {
     tracing::info!("defragment was asked for: slots of deleted versions are reused in place, nothing is moved");
     pb::DefragmentResponse::default().encode_to_vec().into()
 }
 
-/// There is no older version of this store to go back to, so each target is an invalid one, in etcd's words. To give up
-/// what was not begun is no mistake there.
-pub(super) async fn downgrade(served: &Served, caller: Caller, asked: pb::DowngradeRequest) -> Result<Bytes, Status> {
-    let answer = recorded(served, caller, || "Downgrade".to_owned(), Ask::Header(Need::Root)).await?;
+/// Refuses every downgrade target, with etcd's error, because there is no older version to go back to. Cancelling is
+/// accepted, as in etcd.
+pub(super) async fn downgrade(
+    client: &ClientContext,
+    caller: Caller,
+    asked: pb::DowngradeRequest,
+) -> Result<Bytes, Status> {
+    let answer = ask_and_audit(client, caller, || "Downgrade".to_owned(), Ask::Header(Privilege::Root)).await?;
     if asked.action() == pb::downgrade_request::DowngradeAction::Cancel {
         let (header, version) = (header_of(&answer)?, MINOR_VERSION.to_owned());
         return Ok(pb::DowngradeResponse { header, version }.encode_to_vec().into());
@@ -66,14 +78,14 @@ pub(super) async fn downgrade(served: &Served, caller: Caller, asked: pb::Downgr
     Err(status(if known { Failure::DowngradeTarget } else { Failure::DowngradeVersion }))
 }
 
-/// Of everything at the current revision.
-pub(super) async fn hash(served: &Served, caller: Caller) -> Result<Bytes, Status> {
-    let answer = recorded(served, caller, || "Hash".to_owned(), Ask::HashKv { revision: 0 }).await?;
+/// Hash of everything at the current revision.
+pub(super) async fn hash(client: &ClientContext, caller: Caller) -> Result<Bytes, Status> {
+    let answer = ask_and_audit(client, caller, || "Hash".to_owned(), Ask::HashKv { revision: 0 }).await?;
     let hash = pb::HashKvResponse::decode(answer).map_err(|error| Status::internal(error.to_string()))?;
     Ok(pb::HashResponse { header: hash.header, hash: hash.hash }.encode_to_vec().into())
 }
 
-impl tower_service::Service<Request<Bytes>> for Snapshotting {
+impl tower_service::Service<Request<Bytes>> for SnapshotService {
     type Response = Response<Pin<Box<dyn Stream<Item = Result<Bytes, Status>> + Send>>>;
     type Error = Status;
     type Future = Pin<Box<dyn Future<Output = Result<Self::Response, Status>> + Send>>;
@@ -83,13 +95,13 @@ impl tower_service::Service<Request<Bytes>> for Snapshotting {
     }
 
     fn call(&mut self, _: Request<Bytes>) -> Self::Future {
-        let (served, caller) = (self.0.clone(), self.1.clone());
+        let (client, caller) = (self.0.clone(), self.1.clone());
         Box::pin(async move {
-            // Users and their passwords are in it.
-            let header = header(&served, caller, "Snapshot", Need::Root).await?;
+            // Needs root, because a snapshot contains users and their password hashes.
+            let header = header(&client, caller, "Snapshot", Privilege::Root).await?;
             let (sender, parts) = tokio::sync::mpsc::channel(PARTS);
-            served.handle.snapshot(sender);
-            let version = crate::status::ETCD_VERSION.to_owned();
+            client.handle.snapshot(sender);
+            let version = crate::version::ETCD_VERSION.to_owned();
             let parts = ReceiverStream::new(parts).map(move |part: Result<(Bytes, u64), Failure>| {
                 let (blob, remaining_bytes) = part.map_err(status)?;
                 let part = pb::SnapshotResponse { header, remaining_bytes, blob, version: version.clone() };

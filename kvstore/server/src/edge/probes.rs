@@ -1,21 +1,26 @@
-//! `/livez` and `/readyz` with their checks, each of which has a page of its own, as etcd's have.
+//! `/livez` and `/readyz`. As in etcd each of their checks also has its own page.
+
+use std::time::Duration;
 
 use http::StatusCode;
 
-use super::{Served, pages::serves};
+use super::ClientContext;
+use crate::core::{Caller, Request as Ask, auth::Privilege};
 
-/// A check's name, and whether being alive, or being ready, needs it.
+/// Timeout of the read in a health check, as in etcd: the election timeout plus 5 s.
+const READ_TIMEOUT: Duration = Duration::from_secs(6);
+/// Name of a check, and whether `/livez` and `/readyz` include it.
 const CHECKS: [(&str, bool, bool); 4] = [
     ("serializable_read", true, true),
     ("linearizable_read", false, true),
-    // One member is a voter.
+    // Always true for a single member.
     ("non_learner", false, true),
-    // What is damaged is not started; somebody may find it so later.
+    // Damaged data is refused at the start; a client may still raise the CORRUPT alarm later.
     ("data_corruption", false, true),
 ];
 
 /// The code and text of a probe's page; `None` if there is no such page.
-pub(super) async fn answer(served: &Served, path: &str, query: &str) -> Option<(StatusCode, String)> {
+pub(super) async fn answer(client: &ClientContext, path: &str, query: &str) -> Option<(StatusCode, String)> {
     let (probe, one) = match path[1..].split_once('/') {
         Some((probe, check)) => (probe, Some(check)),
         None => (&path[1..], None),
@@ -30,10 +35,11 @@ pub(super) async fn answer(served: &Served, path: &str, query: &str) -> Option<(
     let excluded = |name: &str| one.is_none() && query.split('&').any(|part| part == format!("exclude={name}"));
     let (mut code, mut reasons) = (StatusCode::OK, String::new());
     for name in wanted.into_iter().filter(|name| !excluded(name)) {
-        // Alive means that this answer came: losing the disk or the leader does not make a restart useful.
+        // `/livez` only shows that the process answers: restarting it would not help against a failed disk or a lost
+        // leader.
         let checked = match name {
-            "linearizable_read" => serves(served).await,
-            "data_corruption" if served.shared.is_corrupt() => Err("alarm activated: CORRUPT".to_owned()),
+            "linearizable_read" => serves(client).await,
+            "data_corruption" if client.shared.is_corrupt() => Err("alarm activated: CORRUPT".to_owned()),
             _ => Ok(()),
         };
         match checked {
@@ -51,4 +57,14 @@ pub(super) async fn answer(served: &Served, path: &str, query: &str) -> Option<(
         _ => reasons,
     };
     Some((code, text))
+}
+
+/// Whether a linearizable read succeeds in time.
+pub(super) async fn serves(client: &ClientContext) -> Result<(), String> {
+    match tokio::time::timeout(READ_TIMEOUT, client.handle.ask(Caller::Anonymous, Ask::Barrier(Privilege::None))).await
+    {
+        Ok(Ok(_)) => Ok(()),
+        Ok(Err(failure)) => Err(failure.to_string()),
+        Err(_) => Err("a read took too long".to_owned()),
+    }
 }

@@ -1,4 +1,4 @@
-//! gRPC's reflection: which services there are, and what their messages look like, for clients such as grpcurl.
+//! gRPC's reflection service: lists the services and describes their messages, for clients such as grpcurl.
 //!
 //! Source: grpc/reflection/v1/reflection.proto; v1alpha has the same messages under another name.
 
@@ -14,7 +14,7 @@ use prost::Message;
 use tokio_stream::{Stream, StreamExt};
 use tonic::{Code, Request, Response, Status, Streaming};
 
-use super::{grpc::decode, unary::SERVICES};
+use super::grpc_encoding::decode;
 use crate::pb::DESCRIPTORS;
 
 pub(super) const METHODS: [&str; 2] = [
@@ -22,8 +22,23 @@ pub(super) const METHODS: [&str; 2] = [
     "/grpc.reflection.v1alpha.ServerReflection/ServerReflectionInfo",
 ];
 
+/// All services, to tell an unknown service from an unknown method.
+pub(super) const SERVICES: [&str; 11] = [
+    "etcdserverpb.KV",
+    "etcdserverpb.Watch",
+    "etcdserverpb.Lease",
+    "etcdserverpb.Cluster",
+    "etcdserverpb.Maintenance",
+    "etcdserverpb.Auth",
+    "grpc.health.v1.Health",
+    "v3lockpb.Lock",
+    "v3electionpb.Election",
+    "grpc.reflection.v1.ServerReflection",
+    "grpc.reflection.v1alpha.ServerReflection",
+];
+
 #[derive(Clone, PartialEq, Message)]
-struct Asked {
+struct ReflectionRequest {
     #[prost(string, tag = "1")]
     host: String,
     #[prost(oneof = "Question", tags = "3, 4, 5, 6, 7")]
@@ -36,7 +51,7 @@ enum Question {
     File(String),
     #[prost(string, tag = "4")]
     Symbol(String),
-    /// No message here can be extended.
+    /// Our messages have no extensions.
     #[prost(message, tag = "5")]
     Extension(()),
     #[prost(string, tag = "6")]
@@ -46,11 +61,11 @@ enum Question {
 }
 
 #[derive(Clone, PartialEq, Message)]
-struct Answered {
+struct ReflectionResponse {
     #[prost(string, tag = "1")]
     valid_host: String,
     #[prost(message, optional, tag = "2")]
-    original_request: Option<Asked>,
+    original_request: Option<ReflectionRequest>,
     #[prost(oneof = "Answer", tags = "4, 6, 7")]
     answer: Option<Answer>,
 }
@@ -62,7 +77,7 @@ enum Answer {
     #[prost(message, tag = "6")]
     Services(Services),
     #[prost(message, tag = "7")]
-    Error(Refused),
+    Error(ErrorResponse),
 }
 
 #[derive(Clone, PartialEq, Message)]
@@ -84,14 +99,14 @@ struct Service {
 }
 
 #[derive(Clone, PartialEq, Message)]
-struct Refused {
+struct ErrorResponse {
     #[prost(int32, tag = "1")]
     code: i32,
     #[prost(string, tag = "2")]
     text: String,
 }
 
-/// Files by name, and the file of each symbol.
+/// Descriptor files by name, and the file that defines each symbol.
 #[derive(Default)]
 struct Index {
     files: HashMap<String, prost_types::FileDescriptorProto>,
@@ -100,9 +115,9 @@ struct Index {
 
 static INDEX: LazyLock<Index> = LazyLock::new(Index::new);
 
-pub(super) struct Reflecting;
+pub(super) struct ReflectionService;
 
-/// The description of everything that is served.
+/// Descriptors of all services.
 pub(super) fn files() -> impl Iterator<Item = &'static prost_types::FileDescriptorProto> {
     INDEX.files.values()
 }
@@ -112,7 +127,7 @@ pub(super) fn files() -> impl Iterator<Item = &'static prost_types::FileDescript
 impl Index {
     fn new() -> Self {
         let mut index = Self::default();
-        // They are of our own build; a test looks into them.
+        // The descriptors come from our own build; a test checks them.
         let set = prost_types::FileDescriptorSet::decode(DESCRIPTORS).unwrap_or_default();
         for file in set.file {
             let (name, package) = (file.name().to_owned(), file.package().to_owned());
@@ -134,7 +149,7 @@ impl Index {
         index
     }
 
-    /// A file, with all that it imports.
+    /// A file with all of its imports.
     fn files(&self, name: &str) -> Option<Files> {
         let mut names = vec![name.to_owned()];
         let mut at = 0;
@@ -149,7 +164,7 @@ impl Index {
     }
 
     fn answer(&self, question: Option<&Question>) -> Answer {
-        let refuse = |code: Code, text: String| Answer::Error(Refused { code: code as i32, text });
+        let refuse = |code: Code, text: String| Answer::Error(ErrorResponse { code: code as i32, text });
         match question {
             Some(Question::Services(_)) => {
                 let services = SERVICES.iter().map(|name| Service { name: (*name).to_owned() }).collect();
@@ -170,7 +185,7 @@ impl Index {
     }
 }
 
-impl tower_service::Service<Request<Streaming<Bytes>>> for Reflecting {
+impl tower_service::Service<Request<Streaming<Bytes>>> for ReflectionService {
     type Response = Response<Pin<Box<dyn Stream<Item = Result<Bytes, Status>> + Send>>>;
     type Error = Status;
     type Future = std::future::Ready<Result<Self::Response, Status>>;
@@ -181,9 +196,9 @@ impl tower_service::Service<Request<Streaming<Bytes>>> for Reflecting {
 
     fn call(&mut self, request: Request<Streaming<Bytes>>) -> Self::Future {
         let answers = request.into_inner().map(|raw| {
-            let asked: Asked = decode(&raw?)?;
+            let asked: ReflectionRequest = decode(&raw?)?;
             let answer = Some(INDEX.answer(asked.question.as_ref()));
-            let answered = Answered { valid_host: asked.host.clone(), original_request: Some(asked), answer };
+            let answered = ReflectionResponse { valid_host: asked.host.clone(), original_request: Some(asked), answer };
             Ok(Bytes::from(answered.encode_to_vec()))
         });
         std::future::ready(Ok(Response::new(Box::pin(answers))))
@@ -223,7 +238,7 @@ mod tests {
         );
         assert!(!found("etcdserverpb.KV.Nonsense") && !found(""));
         let file = INDEX.answer(Some(&Question::File("nowhere.proto".to_owned())));
-        assert!(matches!(file, Answer::Error(Refused { code: 5, .. })));
-        assert!(matches!(INDEX.answer(None), Answer::Error(Refused { code: 3, .. })));
+        assert!(matches!(file, Answer::Error(ErrorResponse { code: 5, .. })));
+        assert!(matches!(INDEX.answer(None), Answer::Error(ErrorResponse { code: 3, .. })));
     }
 }

@@ -1,18 +1,18 @@
-//! TLS for clients: what is shown to them, whom they must be, and how a handshake goes.
+//! TLS for client connections: our certificate, the verification of client certificates, and the handshake.
 //!
 //! ```text
-//!  files ──Identity::load──> Identity ──one ServerConfig a handshake──> stream, and who the client is
-//!    ^ looked at before each handshake and now and then; bad new ones: the old ones stay, the log and a metric say so
+//!  files ──Identity::load──> Identity ──one ServerConfig per handshake──> stream, and the client's identity
+//!    ^ checked before each handshake and every 10 s; unusable new files are logged, and the old ones stay in use
 //! ```
-//! Nothing of a handshake is remembered for a later one: whoever was revoked meanwhile is refused.
+//! Sessions are never resumed, so a client whose certificate was revoked is refused at its next connection.
 
 mod auto;
+mod client_verifier;
 mod common_name;
+mod handshake_error;
 mod identity;
 mod options;
-mod refusal;
-mod watched;
-mod witness;
+mod watched_files;
 
 use std::{
     sync::Arc,
@@ -28,18 +28,18 @@ use rustls::{
 };
 use tokio_rustls::{TlsAcceptor, server::TlsStream};
 
-use super::{Peer, listener::BoxedSocket};
+use super::{Peer, socket::BoxedSocket};
 use crate::metrics::Connections;
+use client_verifier::ClientVerifier;
 use identity::Identity;
-use watched::Watched;
-use witness::Witness;
+use watched_files::WatchedFiles;
 
 pub(crate) use auto::generate;
+pub(super) use handshake_error::HandshakeError;
+pub(crate) use handshake_error::REASONS;
 pub use options::{TlsConfig, TlsError, TlsVersion};
-pub(crate) use refusal::REASONS;
-pub(super) use refusal::Refusal;
 
-/// What HTTP/2 is called in a handshake. Small pages are also read by programs that know only HTTP/1.1.
+/// ALPN protocols. Pages are also read by programs that only know HTTP/1.1.
 const PROTOCOLS: [&[u8]; 2] = [b"h2", b"http/1.1"];
 
 const LOOK: Duration = Duration::from_secs(10);
@@ -47,7 +47,7 @@ const LOOK: Duration = Duration::from_secs(10);
 pub(crate) struct Tls {
     config: TlsConfig,
     identity: ArcSwap<Identity>,
-    watched: Mutex<Watched>,
+    watched: Mutex<WatchedFiles>,
     metrics: Connections,
 }
 
@@ -57,13 +57,13 @@ impl Tls {
     /// # Errors
     /// A file that cannot be used, or a setting that cannot be honoured.
     pub(crate) fn new(config: TlsConfig, metrics: Connections) -> Result<Self, TlsError> {
-        let watched = Watched::new(config.files());
+        let watched = WatchedFiles::new(config.files());
         let identity = Identity::load(&config, SystemTime::now())?;
         metrics.certificate_expires(identity.expires_secs);
         Ok(Self { identity: ArcSwap::from_pointee(identity), watched: Mutex::new(watched), config, metrics })
     }
 
-    /// Takes over files that changed since they were last looked at.
+    /// Reloads the certificate files if they changed.
     pub(crate) fn look(&self) {
         let Some(mut watched) = self.watched.try_lock() else { return };
         if !watched.changed() {
@@ -84,7 +84,7 @@ impl Tls {
         }
     }
 
-    /// Whether the certificate is for this host.
+    /// Whether the certificate is valid for this host.
     pub(crate) fn is_for(&self, host: &str) -> bool {
         let identity = self.identity.load();
         let leaf = identity.certified.cert.first().and_then(|leaf| ParsedCertificate::try_from(leaf).ok());
@@ -92,29 +92,29 @@ impl Tls {
         leaf.zip(name.ok()).is_some_and(|(leaf, name)| rustls::client::verify_server_name(&leaf, &name).is_ok())
     }
 
-    /// The names that the certificate is for.
+    /// The host names and addresses in the certificate.
     pub(crate) fn names(&self) -> Vec<String> {
         self.identity.load().names.clone()
     }
 
-    /// A whole handshake.
+    /// Performs a TLS handshake.
     ///
     /// # Errors
-    /// Why there is none, as a sentence that names whose certificate and which rule.
-    pub(super) async fn accept(&self, socket: BoxedSocket) -> Result<(TlsStream<BoxedSocket>, Peer), Refusal> {
+    /// Why the handshake failed: a sentence that names the certificate and the rule that it breaks.
+    pub(super) async fn accept(&self, socket: BoxedSocket) -> Result<(TlsStream<BoxedSocket>, Peer), HandshakeError> {
         self.look();
         let identity = self.identity.load_full();
-        let witness = Arc::new(Witness::new(identity.clients.clone(), &self.config.allowed_hostnames));
-        let config = identity.server_config(&witness)?;
+        let client_verifier = Arc::new(ClientVerifier::new(identity.clients.clone(), &self.config.allowed_hostnames));
+        let config = identity.server_config(&client_verifier)?;
         let stream = TlsAcceptor::from(Arc::new(config)).accept(socket).await;
-        let stream = stream.map_err(|error| witness.refusal(&error, &identity))?;
+        let stream = stream.map_err(|error| client_verifier.refusal(&error, &identity))?;
         let leaf = stream.get_ref().1.peer_certificates().and_then(<[_]>::first);
         let common_name = leaf.and_then(common_name::common_name).map(Arc::from);
         Ok((stream, Peer { common_name, secure: true, ..Peer::default() }))
     }
 }
 
-/// A server that nobody connects to shall also say that its new files cannot be used.
+/// Checks the certificate files regularly, so that unusable new files are reported even if no client connects.
 pub(crate) async fn watch_files(tls: Arc<Tls>) {
     loop {
         tokio::time::sleep(LOOK).await;
@@ -123,11 +123,11 @@ pub(crate) async fn watch_files(tls: Arc<Tls>) {
 }
 
 impl Identity {
-    fn server_config(&self, witness: &Arc<Witness>) -> Result<ServerConfig, Refusal> {
+    fn server_config(&self, client_verifier: &Arc<ClientVerifier>) -> Result<ServerConfig, HandshakeError> {
         let builder = ServerConfig::builder_with_provider(self.provider.clone()).with_protocol_versions(&self.versions);
-        let builder = builder.map_err(Refusal::ours)?;
+        let builder = builder.map_err(HandshakeError::ours)?;
         let builder = match self.clients {
-            Some(_) => builder.with_client_cert_verifier(witness.clone()),
+            Some(_) => builder.with_client_cert_verifier(client_verifier.clone()),
             None => builder.with_no_client_auth(),
         };
         let mut config =

@@ -1,4 +1,4 @@
-//! Watch streams: what the client asks goes to the hub, what the hub says waits in the stream's outbox.
+//! Watch streams: forwards the client's requests to the hub, and sends what the hub puts into the stream's outbox.
 
 use std::task::{Context, Poll};
 
@@ -7,15 +7,15 @@ use http::HeaderValue;
 use tokio_stream::StreamExt;
 use tonic::{Request, Response, Status, Streaming};
 
-use super::{Outbox, Served, grpc::decode, outbox::Messages};
+use super::{ClientContext, Outbox, grpc_encoding::decode, watch_messages::Messages};
 use crate::{
     core::StreamRequest,
     pb::etcdserverpb::{self as pb, watch_request::RequestUnion},
 };
 
-pub(super) struct Watching(pub(super) Served, pub(super) Option<HeaderValue>);
+pub(super) struct WatchService(pub(super) ClientContext, pub(super) Option<HeaderValue>);
 
-impl tower_service::Service<Request<Streaming<Bytes>>> for Watching {
+impl tower_service::Service<Request<Streaming<Bytes>>> for WatchService {
     type Response = Response<Messages>;
     type Error = Status;
     type Future = std::future::Ready<Result<Self::Response, Status>>;
@@ -29,21 +29,21 @@ impl tower_service::Service<Request<Streaming<Bytes>>> for Watching {
     }
 }
 
-/// The messages of a stream of requests. A client that has said all goes on to be told, as by etcd; its watches end when
-/// it does not listen any more.
-pub(super) fn begin(served: &Served, token: Option<HeaderValue>, mut requests: Streaming<Bytes>) -> Messages {
-    let served = served.clone();
-    let (handle, shared) = (served.handle.clone(), served.shared.clone());
+/// Starts a watch stream. As in etcd, a client that closes its side of the stream still receives events; its watches
+/// end when it disconnects.
+pub(super) fn begin(client: &ClientContext, token: Option<HeaderValue>, mut requests: Streaming<Bytes>) -> Messages {
+    let client = client.clone();
+    let (handle, shared) = (client.handle.clone(), client.shared.clone());
     let outbox = Outbox::default();
     let stream = handle.open_stream(outbox.clone());
-    let messages = outbox.messages(stream, handle.clone());
+    let messages = Messages::new(outbox.clone(), stream, handle.clone());
     shared.tasks.spawn_finite("watch requests", async move {
         while let Some(raw) = requests.next().await {
             let Ok(asked) = raw.and_then(|raw| decode::<pb::WatchRequest>(&raw)) else { return outbox.close() };
             match asked.request_union {
                 Some(RequestUnion::CreateRequest(create)) => {
-                    // A token may be over by the next watch.
-                    let caller = served.caller(token.as_ref());
+                    // The token may expire before the next watch is created.
+                    let caller = client.caller(token.as_ref());
                     handle.stream(stream, StreamRequest::Create(create, caller));
                 }
                 Some(RequestUnion::CancelRequest(cancel)) => {

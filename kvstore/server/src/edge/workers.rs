@@ -1,5 +1,5 @@
-//! Threads that serve connections. Each has a runtime of its own: what one connection's requests wake runs behind what
-//! is already waiting on the same thread, so that answers gather and a connection is written to once for many of them.
+//! Threads that serve connections. Each has its own single-threaded runtime. A woken request runs after those already
+//! queued on the thread, so responses accumulate and are written to a connection together.
 
 use std::{
     io,
@@ -14,10 +14,10 @@ use std::{
 use runtime::Tasks;
 use tokio::sync::mpsc;
 
-use super::{Door, Listener, Served, connection, door::Guest, listener::Accepted, tls};
+use super::{Admission, ClientContext, Listener, admission::ConnectionPermit, connection, listener::Accepted, tls};
 use crate::driver::Mailbox;
 
-/// After an accept that failed: out of files, or a client that left.
+/// Delay after a failed accept: the process has too many open files, or the client disconnected.
 const PAUSE: Duration = Duration::from_millis(50);
 
 pub(crate) struct Workers {
@@ -25,12 +25,12 @@ pub(crate) struct Workers {
     threads: Vec<JoinHandle<()>>,
 }
 
-/// A connection and its place among those that may be open.
-type Given = (Accepted, Guest);
+/// An accepted connection with its permit.
+type AcceptedConnection = (Accepted, ConnectionPermit);
 
-/// Gives connections to the workers in turn.
+/// Distributes connections to the workers, round-robin.
 #[derive(Clone)]
-struct Givers(Arc<(Vec<mpsc::UnboundedSender<Given>>, AtomicUsize)>);
+struct Dispatcher(Arc<(Vec<mpsc::UnboundedSender<AcceptedConnection>>, AtomicUsize)>);
 
 // === impl Workers ===
 
@@ -39,20 +39,21 @@ impl Workers {
         Self { tasks, threads: Vec::new() }
     }
 
-    /// Serves what comes to the listeners with so many threads.
+    /// Starts `count` threads that serve the connections of these listeners.
     ///
     /// # Errors
-    /// When the system has no more threads or files.
-    pub(crate) fn start(&mut self, count: usize, served: &Served, listeners: Vec<Listener>) -> io::Result<()> {
-        let (givers, taken): (Vec<_>, Vec<_>) = (0..count).map(|_| mpsc::unbounded_channel()).unzip();
-        let givers = Givers(Arc::new((givers, AtomicUsize::new(0))));
+    /// When no thread can be started.
+    pub(crate) fn start(&mut self, count: usize, client: &ClientContext, listeners: Vec<Listener>) -> io::Result<()> {
+        let (dispatcher, taken): (Vec<_>, Vec<_>) = (0..count).map(|_| mpsc::unbounded_channel()).unzip();
+        let dispatcher = Dispatcher(Arc::new((dispatcher, AtomicUsize::new(0))));
         let mut listeners = Some(listeners);
-        for given in taken {
+        for accepted_connections in taken {
             let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build()?;
             let mailbox = Arc::new(Mailbox::default());
-            let served = Served { handle: served.handle.with_mailbox(mailbox.clone()), ..served.clone() };
-            let (tasks, givers, door) = (self.tasks.clone(), givers.clone(), served.shared.door.clone());
-            // The first thread accepts for all.
+            let client = ClientContext { handle: client.handle.with_mailbox(mailbox.clone()), ..client.clone() };
+            let (tasks, dispatcher, admission) =
+                (self.tasks.clone(), dispatcher.clone(), client.shared.admission.clone());
+            // The first thread accepts connections for all of them.
             let listeners = listeners.take().unwrap_or_default();
             let thread = std::thread::Builder::new().name("store-edge".to_owned()).spawn(move || {
                 runtime.block_on(async move {
@@ -61,12 +62,12 @@ impl Workers {
                         tasks.spawn_finite("certificate files", tls::watch_files(tls.clone()));
                     }
                     for listener in listeners {
-                        tasks.spawn_finite("store listener", accept(listener, givers.clone(), door.clone()));
+                        tasks.spawn_finite("store listener", accept(listener, dispatcher.clone(), admission.clone()));
                     }
                     let stopping = tasks.stopping();
                     tokio::select! {
                         () = stopping.cancelled() => {}
-                        () = serve(given, served, &tasks) => {}
+                        () = serve(accepted_connections, client, &tasks) => {}
                     }
                 });
             })?;
@@ -75,30 +76,34 @@ impl Workers {
         Ok(())
     }
 
-    /// Ends what runs there, wherever it is.
+    /// Stops all threads and their connections.
     pub(crate) fn stop(&mut self) {
         self.tasks.stopping().cancel();
         for thread in self.threads.drain(..) {
-            // A thread that panicked has ended, too.
+            // A thread that panicked has ended as well.
             drop(thread.join());
         }
     }
 }
 
-async fn serve(mut given: mpsc::UnboundedReceiver<Given>, served: Served, tasks: &Tasks) {
-    while let Some((accepted, guest)) = given.recv().await {
-        let served = served.clone();
+async fn serve(
+    mut accepted_connections: mpsc::UnboundedReceiver<AcceptedConnection>,
+    client: ClientContext,
+    tasks: &Tasks,
+) {
+    while let Some((accepted, permit)) = accepted_connections.recv().await {
+        let client = client.clone();
         tasks.spawn_finite("store connection", async move {
             match accepted.open() {
-                Ok(arrival) => connection::serve(arrival, guest, served).await,
+                Ok(incoming) => connection::serve(incoming, permit, client).await,
                 Err(error) => tracing::warn!(%error, "a connection could not be served"),
             }
         });
     }
 }
 
-/// Accepts for ever.
-async fn accept(mut listener: Listener, givers: Givers, door: Door) {
+/// Accepts connections until the server stops.
+async fn accept(mut listener: Listener, dispatcher: Dispatcher, admission: Admission) {
     if !listener.is_open().await {
         return;
     }
@@ -109,8 +114,8 @@ async fn accept(mut listener: Listener, givers: Givers, door: Door) {
     loop {
         match listener.accept().await {
             Ok(accepted) => {
-                if let Some(guest) = door.enter() {
-                    givers.give((accepted, guest));
+                if let Some(permit) = admission.admit() {
+                    dispatcher.dispatch((accepted, permit));
                 }
             }
             Err(error) => {
@@ -121,13 +126,13 @@ async fn accept(mut listener: Listener, givers: Givers, door: Door) {
     }
 }
 
-// === impl Givers ===
+// === impl Dispatcher ===
 
-impl Givers {
-    fn give(&self, given: Given) {
+impl Dispatcher {
+    fn dispatch(&self, accepted_connections: AcceptedConnection) {
         let (workers, next) = &*self.0;
         let worker = next.fetch_add(1, Ordering::Relaxed) % workers.len();
-        // A worker that is gone stops with the server.
-        drop(workers[worker].send(given));
+        // Fails only while the server stops.
+        drop(workers[worker].send(accepted_connections));
     }
 }

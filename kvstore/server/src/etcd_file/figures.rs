@@ -1,4 +1,4 @@
-//! What `etcdutl snapshot status` tells of a database, by the same rules, after checking every page and version.
+//! Computes what `etcdutl snapshot status` prints, by the same rules. Checks every page and version on the way.
 
 use std::{
     collections::HashSet,
@@ -15,18 +15,18 @@ pub(crate) struct Figures {
     pub(crate) revision: i64,
     /// Keys that are not deleted.
     pub(crate) keys: u64,
-    /// Bytes of the database, without what a snapshot has behind it.
+    /// Length of the database in bytes, without the snapshot's checksum.
     pub(crate) bytes: u64,
 }
 
 /// # Errors
-/// When the file is damaged, or is no database of etcd.
+/// When the file is damaged, or is not an etcd database.
 pub(crate) fn figures(mut database: Database) -> Result<Figures, BoltError> {
     let buckets = database.buckets()?;
     if !buckets.iter().any(|bucket| bucket.name == KEY.as_bytes()) {
         return Err(database.damaged(0, "it has no bucket \"key\", as every database of etcd has".to_owned()));
     }
-    // Of each key a fingerprint: they may be many and long.
+    // Hashes of the live keys, because the keys themselves may need too much memory.
     let (mut live, fingerprint) = (HashSet::new(), RandomState::new());
     // A store begins at revision 1.
     let (mut hash, mut revision) = (0, 1);

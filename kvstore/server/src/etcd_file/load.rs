@@ -1,4 +1,4 @@
-//! A database of etcd as our state: the same revisions, versions, leases, users and compact revision that etcd has after
+//! Loads an etcd database, with the same revisions, versions, leases, users and compact revision that etcd has after
 //! its own restore.
 
 use std::time::Instant;
@@ -16,18 +16,18 @@ use crate::{
     pb::authpb::{Role, User},
 };
 
-/// Reads all of it, every lease with its whole time from `now` on. Whose it was is not in it, and alarms are of members that
-/// are gone.
+/// Reads the whole database. Every lease gets its whole TTL from `now` on. Member and cluster IDs are not in the file,
+/// and alarms are dropped, because they belong to members that no longer exist.
 ///
 /// # Errors
-/// When the file is damaged, or its rows are none of etcd's.
+/// When the file is damaged, or has rows that etcd does not write.
 pub(crate) fn load(mut database: Database, now: Instant) -> Result<State, BoltError> {
     let buckets = database.buckets()?;
     let mut state = State::new(0, 0);
     let mut compacted = None;
     each(&mut database, &buckets, META, |key, value| {
         match key {
-            // One that was begun counts: etcd goes on with it.
+            // A compaction that was only scheduled counts, too: etcd would finish it.
             FINISHED_COMPACTION | SCHEDULED_COMPACTION => compacted = compacted.max(Some(row::revision(value)?)),
             CONSISTENT_INDEX => state.applied = number(value)?,
             TERM => state.applied_term = number(value)?,
@@ -45,18 +45,18 @@ pub(crate) fn load(mut database: Database, now: Instant) -> Result<State, BoltEr
         let row = Row::decode(key, value)?;
         last = row.revision;
         if let Some(kv) = row.kv {
-            let change = state.store.recall(row.revision, row.sub, &kv);
-            state.leases.note(&change);
+            let change = state.store.restore_version(row.revision, row.sub, &kv);
+            state.leases.apply_change(&change);
         }
         Ok(())
     })?;
-    state.store.recalled(last, compacted);
+    state.store.finish_restore(last, compacted);
 
     let (mut enabled, mut revision, mut users, mut roles) = (false, 0, Vec::<User>::new(), Vec::<Role>::new());
     each(&mut database, &buckets, AUTH, |key, value| {
         match key {
             AUTH_ENABLED => enabled = value == [1],
-            // The store counts on from there, and must not run over.
+            // The revision is incremented later and must not overflow.
             AUTH_REVISION => revision = number(value)?.min(u64::MAX / 2),
             _ => {}
         }
@@ -68,7 +68,7 @@ pub(crate) fn load(mut database: Database, now: Instant) -> Result<State, BoltEr
     Ok(state)
 }
 
-/// A bucket that is not there is empty: older versions of etcd have fewer.
+/// Reads a bucket. A missing one is empty: older versions of etcd have fewer buckets.
 fn each(
     database: &mut Database,
     buckets: &[Bucket],

@@ -1,5 +1,5 @@
-//! A snapshot that is laid out: how long it is, and then all of it. Of the versions it holds the places alone; what they
-//! are is asked for piece by piece, so a snapshot of a large store takes little memory.
+//! The computed layout of a snapshot file: first its length, then its contents. Only references to versions are in
+//! memory; their data is read piece by piece, so a snapshot of a large store needs little memory.
 
 use std::io::{self, Write};
 
@@ -11,11 +11,11 @@ use super::{
 };
 use crate::{
     bbolt::{Layout, Writer, database_len},
-    core::{Frozen, Place},
+    core::{SnapshotMeta, VersionPlace},
     pb::etcdserverpb::Member,
 };
 
-/// Versions are asked for at once until they have so many bytes or are so many: less than a millisecond's work.
+/// Limits of one piece of versions, in bytes and number: less than a millisecond of work.
 const PIECE_BYTES: usize = 256 << 10;
 const PIECE: usize = 1_000;
 
@@ -23,8 +23,9 @@ const PIECE: usize = 1_000;
 pub(crate) struct Plan {
     before: Vec<Bucket>,
     after: Vec<Bucket>,
-    places: Vec<Place>,
-    /// A revision that no version is left of: without a row, as etcd's restore writes it, etcd would begin lower.
+    places: Vec<VersionPlace>,
+    /// The current revision, if none of its versions exists any more. It gets an empty row, as in etcd's restore;
+    /// without it etcd would start at a lower revision.
     empty: Option<i64>,
     layouts: Vec<(&'static str, Layout)>,
 }
@@ -32,12 +33,12 @@ pub(crate) struct Plan {
 // === impl Plan ===
 
 impl Plan {
-    /// The places may come in any order.
-    pub(crate) fn new(frozen: &Frozen, member: &Member, mut places: Vec<Place>) -> Self {
+    /// `places` may have any order.
+    pub(crate) fn new(meta: &SnapshotMeta, member: &Member, mut places: Vec<VersionPlace>) -> Self {
         places.sort_unstable_by_key(|place| (place.revision, place.sub));
         let last = places.last().map_or(1, |place| place.revision);
-        let empty = Some(frozen.revision).filter(|revision| *revision > last);
-        let (before, after) = around(frozen, member);
+        let empty = Some(meta.revision).filter(|revision| *revision > last);
+        let (before, after) = around(meta, member);
         let versions = places.iter().map(|place| (row::key_len(place.deleted), place.len as usize));
         let versions = Layout::of(versions.chain(empty.map(|_| (row::key_len(false), 0))));
         let of_rows =
@@ -46,19 +47,19 @@ impl Plan {
         Self { before, after, places, empty, layouts }
     }
 
-    /// Bytes of the database.
+    /// Length of the database in bytes.
     pub(crate) fn len(&self) -> u64 {
         database_len(&self.layouts)
     }
 
-    /// Writes the database. `records` adds each place's [`record`](crate::core::Store::record) to the buffer.
+    /// Writes the database. `records` appends the [`record`](crate::core::Store::record) of each version to the buffer.
     ///
     /// # Errors
-    /// What the writer or `records` says.
+    /// Errors of the writer and of `records`.
     pub(crate) fn write<W: Write>(
         self,
         to: W,
-        mut records: impl FnMut(&[Place], &mut BytesMut) -> io::Result<()>,
+        mut records: impl FnMut(&[VersionPlace], &mut BytesMut) -> io::Result<()>,
     ) -> io::Result<W> {
         let mut writer = Writer::new(to, self.layouts)?;
         for (key, value) in self.before.iter().flat_map(|(_, rows)| rows) {
@@ -85,10 +86,10 @@ impl Plan {
     }
 }
 
-/// How many of the first are asked for at once.
-fn piece(places: &[Place]) -> usize {
+/// Number of versions in the next piece.
+fn piece(places: &[VersionPlace]) -> usize {
     let mut bytes = 0;
-    let fits = |place: &&Place| {
+    let fits = |place: &&VersionPlace| {
         let before = bytes;
         bytes += place.len as usize;
         before < PIECE_BYTES

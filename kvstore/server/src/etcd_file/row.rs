@@ -1,20 +1,20 @@
-//! A key of the bucket of versions: the revision, the place within it, and a mark on deletions.
+//! Rows of the bucket of versions. The key has the revision, the position within it, and a mark for deletions.
 
 use prost::Message;
 
 use crate::pb::mvccpb::KeyValue;
 
-/// `revision _ place`, numbers big-endian, so that their order is that of the bytes.
+/// `revision _ position`, with big-endian numbers, so that they sort by bytes.
 const LEN: usize = 8 + 1 + 8;
 const BETWEEN: u8 = b'_';
 const DELETED: u8 = b't';
 
-/// A version, or a revision that nothing was written at.
+/// A version, or an empty revision.
 #[derive(Debug, Clone, PartialEq)]
 pub(super) struct Row {
     pub(super) revision: i64,
     pub(super) sub: u32,
-    /// Of a deletion the key alone. `None` is what etcd's restore leaves where it raised the revision.
+    /// A deletion has only the key. `None`: an empty row, which etcd's restore writes when it raises the revision.
     pub(super) kv: Option<KeyValue>,
 }
 
@@ -41,7 +41,7 @@ pub(super) fn revision(key: &[u8]) -> Result<i64, String> {
 
 impl Row {
     /// # Errors
-    /// The rule that it breaks.
+    /// The rule that the row breaks.
     pub(super) fn decode(key: &[u8], value: &[u8]) -> Result<Self, String> {
         let at = || key.escape_ascii();
         let deleted = match (key.len(), key.last()) {
@@ -57,7 +57,7 @@ impl Row {
             return Ok(Self { revision, sub, kv: None });
         }
         let kv = if deleted { KeyValue { key: kv.key, ..KeyValue::default() } } else { kv };
-        // A key has at most a version a revision.
+        // A key has at most one version per revision.
         let known = 1..=revision;
         let in_order =
             known.contains(&kv.create_revision) && known.contains(&kv.version) && kv.mod_revision == revision;

@@ -1,4 +1,4 @@
-//! Every bucket but that of the versions, as rows in order.
+//! The rows of all buckets except that of the versions.
 
 use prost::Message;
 use serde_json::json;
@@ -8,24 +8,24 @@ use super::{
     FINISHED_COMPACTION, LEASE, LeaseRow, MEMBERS, MEMBERS_REMOVED, META, SCHEDULED_COMPACTION, TERM, row,
 };
 use crate::{
-    core::Frozen,
+    core::SnapshotMeta,
     pb::etcdserverpb::{AlarmMember, Member},
 };
 
 pub(super) type Rows = Vec<(Vec<u8>, Vec<u8>)>;
 pub(super) type Bucket = (&'static str, Rows);
 
-/// Those whose names come before the versions', and those behind it.
-pub(super) fn around(frozen: &Frozen, member: &Member) -> (Vec<Bucket>, Vec<Bucket>) {
+/// Returns the buckets whose names sort before and after that of the versions.
+pub(super) fn around(meta: &SnapshotMeta, member: &Member) -> (Vec<Bucket>, Vec<Bucket>) {
     let alarm = |(alarm, member_id): &(i32, u64)| {
         (AlarmMember { member_id: *member_id, alarm: *alarm }.encode_to_vec(), Vec::new())
     };
     let lease = |(id, ttl_secs): &(i64, i64)| {
         (id.to_be_bytes().to_vec(), LeaseRow { id: *id, ttl_secs: *ttl_secs }.encode_to_vec())
     };
-    let auth = &frozen.auth;
+    let auth = &meta.auth;
     let before = vec![
-        (ALARM, sorted(frozen.alarms.iter().map(alarm))),
+        (ALARM, sorted(meta.alarms.iter().map(alarm))),
         (
             AUTH,
             vec![
@@ -38,23 +38,23 @@ pub(super) fn around(frozen: &Frozen, member: &Member) -> (Vec<Bucket>, Vec<Buck
         (CLUSTER, Rows::new()),
     ];
     let after = vec![
-        (LEASE, sorted(frozen.leases.iter().map(lease))),
+        (LEASE, sorted(meta.leases.iter().map(lease))),
         (MEMBERS, vec![(format!("{:x}", member.id).into_bytes(), described(member))]),
         (MEMBERS_REMOVED, Rows::new()),
-        (META, meta(frozen, member)),
+        (META, meta_rows(meta, member)),
     ];
     (before, after)
 }
 
-fn meta(frozen: &Frozen, member: &Member) -> Rows {
+fn meta_rows(meta: &SnapshotMeta, member: &Member) -> Rows {
     let voters = json!({ "voters": [member.id], "auto_leave": false });
     let mut rows = vec![
         (CONF_STATE.to_vec(), voters.to_string().into_bytes()),
-        (CONSISTENT_INDEX.to_vec(), frozen.index.to_be_bytes().to_vec()),
-        (TERM.to_vec(), frozen.term.to_be_bytes().to_vec()),
+        (CONSISTENT_INDEX.to_vec(), meta.index.to_be_bytes().to_vec()),
+        (TERM.to_vec(), meta.term.to_be_bytes().to_vec()),
     ];
-    if let Some(compacted) = frozen.compacted {
-        // What was compacted is not in the file, so there is nothing left to do.
+    if let Some(compacted) = meta.compacted {
+        // Compacted versions are not in the file, so the compaction is recorded as finished.
         rows.extend(
             [FINISHED_COMPACTION, SCHEDULED_COMPACTION].map(|name| (name.to_vec(), row::key(compacted, 0, false))),
         );
@@ -62,13 +62,13 @@ fn meta(frozen: &Frozen, member: &Member) -> Rows {
     sorted(rows.into_iter())
 }
 
-/// As etcd's `membership.Member` is written.
+/// The JSON of etcd's `membership.Member`.
 fn described(member: &Member) -> Vec<u8> {
     let Member { id, name, peer_ur_ls, client_ur_ls, .. } = member;
     json!({ "id": id, "peerURLs": peer_ur_ls, "name": name, "clientURLs": client_ur_ls }).to_string().into_bytes()
 }
 
-/// Numbers are not always in the order of their bytes.
+/// Rows must be sorted by bytes, which differs from the order of numbers.
 fn sorted(rows: impl Iterator<Item = (Vec<u8>, Vec<u8>)>) -> Rows {
     let mut rows: Rows = rows.collect();
     rows.sort_unstable();

@@ -9,8 +9,8 @@ use super::*;
 use crate::{
     bbolt::{BoltError, Database},
     core::{
-        Frozen,
-        auth::{AuthWrite, By},
+        SnapshotMeta,
+        auth::{AuthWrite, Principal},
         state::{State, Write},
     },
     pb::{
@@ -29,12 +29,12 @@ fn member() -> Member {
 
 /// As a running store makes it.
 pub(crate) fn written(state: &State) -> Vec<u8> {
-    let frozen = Frozen::of(state);
+    let meta = SnapshotMeta::of(state);
     let (mut places, mut next) = (Vec::new(), Some(Bytes::from_static(&[0])));
     while let Some(start) = next {
-        next = state.store.places(&start, frozen.revisions(), 5, &mut places);
+        next = state.store.places(&start, meta.revisions(), 5, &mut places);
     }
-    let plan = Plan::new(&frozen, &member(), places);
+    let plan = Plan::new(&meta, &member(), places);
     let len = plan.len();
     let bytes = plan.write(Vec::new(), |places, buf| {
         places.iter().for_each(|place| state.store.record(place, buf));
@@ -57,7 +57,7 @@ fn reloaded(state: &State) -> State {
 }
 
 fn apply(state: &mut State, write: &Write) -> bool {
-    state.apply(Instant::now(), 1, &By::Store, write).is_ok()
+    state.apply(Instant::now(), 1, &Principal::Store, write).is_ok()
 }
 
 fn put(key: u8, value: usize, lease: i64) -> PutRequest {

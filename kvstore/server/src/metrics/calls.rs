@@ -1,4 +1,4 @@
-//! gRPC calls by method, under the names that etcd's rules and dashboards ask for.
+//! Metrics of gRPC calls by method, with the names that etcd's alerts and dashboards use.
 
 use std::{collections::HashMap, sync::Arc, time::Instant};
 
@@ -10,7 +10,7 @@ const UNARY: &str = "unary";
 const SERVER: &str = "server_stream";
 const BIDI: &str = "bidi_stream";
 
-/// Services and their methods, by kind: what is called otherwise is not counted, or any client could make series.
+/// Services and methods, by type. Other names are not counted, because any client could create series.
 const METHODS: [(&str, &str, &[&str]); 13] = [
     ("etcdserverpb.KV", UNARY, &["Range", "Put", "DeleteRange", "Txn", "Compact"]),
     ("etcdserverpb.Watch", BIDI, &["Watch"]),
@@ -53,7 +53,7 @@ const METHODS: [(&str, &str, &[&str]); 13] = [
     ("grpc.health.v1.Health", SERVER, &["Watch"]),
 ];
 
-/// Clones count together.
+/// Clones share their counters.
 #[derive(Clone)]
 pub(crate) struct Calls(Arc<Inner>);
 
@@ -65,12 +65,12 @@ struct Inner {
 struct Method {
     labels: [&'static str; 3],
     started: IntCounter,
-    /// The most common code.
+    /// Counter for the code OK, the most common one.
     handled_ok: IntCounter,
     handling: prometheus::Histogram,
 }
 
-/// A call that was begun; it is counted as handled when this is dropped.
+/// A call in progress. It is counted as handled when this is dropped.
 pub(crate) struct Call {
     method: Arc<Method>,
     calls: Calls,
@@ -116,7 +116,7 @@ impl Calls {
     pub(crate) fn begin(&self, path: &str) -> Option<Call> {
         let method = self.0.methods.get(path)?.clone();
         method.started.inc();
-        // Until it is told how it went: its client left.
+        // Counts as cancelled unless a result is set, because then the client disconnected.
         Some(Call { method, calls: self.clone(), began: Instant::now(), code: Code::Cancelled })
     }
 }

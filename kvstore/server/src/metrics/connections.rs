@@ -1,15 +1,28 @@
-//! Who connects, who is turned away and why, and how certificates stand.
+//! Metrics of client connections, TLS handshakes and certificates.
 
 use prometheus::{IntCounter, IntCounterVec, IntGauge, Opts, Registry};
 use runtime::metrics::register;
 
-use crate::edge::{ENDS, HANDSHAKE_FAILURES};
+use crate::edge::HANDSHAKE_FAILURES;
 
-/// Clones count together.
+/// Reasons for which we close a connection: values of the metric's label.
+pub(crate) const CLOSE_REASONS: [&str; 9] = [
+    "silent",
+    "slow",
+    "room-for-others",
+    "full",
+    "tls",
+    "not-http",
+    "too-many-resets",
+    "too-many-pings",
+    "too-large-head",
+];
+
+/// Clones share their counters.
 #[derive(Clone)]
 pub(crate) struct Connections {
     open: IntGauge,
-    greeting: IntGauge,
+    handshaking: IntGauge,
     ended: IntCounterVec,
     unfinished: IntGauge,
     unfinished_refused: IntCounter,
@@ -25,7 +38,7 @@ pub(crate) struct Connections {
 fn counters(registry: &Registry, name: &str, help: &str, values: &[&str]) -> IntCounterVec {
     let counters = IntCounterVec::new(Opts::new(name, help), &["reason"]).expect("the names below are valid");
     for value in values {
-        // A series that is 0 can be watched for its first step.
+        // Creates each series with 0, so that alerts see its first increment.
         counters.with_label_values(&[value]);
     }
     register(registry, counters)
@@ -41,15 +54,19 @@ impl Connections {
         let done = IntCounter::new("causeway_store_tls_handshakes_total", "TLS handshakes that were completed.");
         Self {
             open: gauge("causeway_store_connections", "Connections of clients."),
-            greeting: gauge("causeway_store_connections_greeting", "Of them, what has not said yet what it speaks."),
-            ended: counters("causeway_store_connections_closed_total", "Connections that we closed, by reason.", &ENDS),
-            unfinished: gauge(
-                "causeway_store_unfinished_request_bytes",
-                "Room that requests hold which have begun and are not whole.",
+            handshaking: gauge(
+                "causeway_store_connections_greeting",
+                "Open connections whose protocol is not known yet.",
             ),
+            ended: counters(
+                "causeway_store_connections_closed_total",
+                "Connections closed by the server, by reason.",
+                &CLOSE_REASONS,
+            ),
+            unfinished: gauge("causeway_store_unfinished_request_bytes", "Memory reserved for incomplete requests."),
             unfinished_refused: counter(
                 "causeway_store_unfinished_requests_refused_total",
-                "Requests that were not whole when their room was needed, or for which there was none.",
+                "Incomplete requests that were refused because their memory was exhausted.",
             ),
             handshakes: register(registry, done.expect("the name is valid")),
             failed: counters(
@@ -64,7 +81,7 @@ impl Connections {
             ),
             refused_files: gauge(
                 "causeway_store_tls_files_refused",
-                "1 while certificate files lie there that cannot be used, and older ones are in use.",
+                "1 while the certificate files are invalid and the previous ones stay in use.",
             ),
             expires: gauge(
                 "causeway_store_tls_certificate_expires_timestamp_seconds",
@@ -91,39 +108,39 @@ impl Connections {
 
     pub(crate) fn opened(&self) {
         self.open.inc();
-        self.greeting.inc();
+        self.handshaking.inc();
     }
 
-    pub(crate) fn greeted(&self) {
-        self.greeting.dec();
+    pub(crate) fn handshake_done(&self) {
+        self.handshaking.dec();
     }
 
-    pub(crate) fn gone(&self, greeted: bool) {
+    pub(crate) fn disconnected(&self, was_ready: bool) {
         self.open.dec();
-        if !greeted {
-            self.greeting.dec();
+        if !was_ready {
+            self.handshaking.dec();
         }
     }
 
-    /// One of [`ENDS`].
+    /// Counts a connection that we closed. `reason` is one of [`CLOSE_REASONS`].
     pub(crate) fn closed(&self, reason: &'static str) {
         self.ended.with_label_values(&[reason]).inc();
     }
 
-    /// Bytes that are taken for requests which are not whole.
-    pub(crate) fn unfinished(&self, bytes: usize) {
+    /// Sets the memory that is reserved for incomplete requests.
+    pub(crate) fn request_memory(&self, bytes: usize) {
         self.unfinished.set(bytes as i64);
     }
 
-    pub(crate) fn unfinished_refused(&self) {
+    pub(crate) fn request_memory_refused(&self) {
         self.unfinished_refused.inc();
     }
 
-    pub(crate) fn handshake(&self) {
+    pub(crate) fn tls_handshake(&self) {
         self.handshakes.inc();
     }
 
-    /// One of [`HANDSHAKE_FAILURES`].
+    /// Counts a failed handshake. `reason` is one of [`HANDSHAKE_FAILURES`].
     pub(crate) fn handshake_failed(&self, reason: &'static str) {
         self.failed.with_label_values(&[reason]).inc();
     }

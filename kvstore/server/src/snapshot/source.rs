@@ -1,4 +1,4 @@
-//! A snapshot file of either format, told apart by how it begins.
+//! Opens a snapshot file and detects its format by the first bytes.
 
 use std::{
     fs::File,
@@ -14,26 +14,26 @@ use crate::{
         checkpoint::{self, CheckpointError},
         state::State,
     },
-    disk::{DIGEST, DiskError, SnapshotReader, check_digest, is_of_frames},
+    disk::{DIGEST, DiskError, SnapshotReader, check_digest, is_frame_snapshot},
     etcd_file,
 };
 
-/// What bbolt, the database of etcd, has 16 bytes into a file.
+/// Magic number that a bbolt file (etcd's database) has at offset 16.
 const BBOLT_MAGIC: [u8; 4] = 0xED0C_DAED_u32.to_le_bytes();
 const BBOLT_MAGIC_AT: usize = 16;
 
-/// What is asked of the checksum at the end.
+/// Whether the SHA-256 at the end of the file is checked.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(super) enum Checksum {
-    /// It is there and right.
+    /// It must be present and correct.
     Needed,
-    /// It is right if it is there: a data directory's own database has none.
+    /// It must be correct if present. A database copied from a data directory has none.
     IfThere,
     Ignored,
 }
 
 pub(super) enum Source {
-    /// Of an earlier release.
+    /// The format of our earlier releases.
     Frames(SnapshotReader<File>),
     Etcd(Database),
 }
@@ -50,14 +50,14 @@ enum FrameError {
 
 impl Source {
     /// # Errors
-    /// When it is neither, or not whole.
+    /// When the file has neither format, or is incomplete.
     pub(super) fn open(path: &Path, checksum: Checksum) -> Result<Self, SnapshotError> {
         let failed = |error| of_disk(DiskError::io("read", path)(error));
         let mut file = File::open(path).map_err(|error| of_disk(DiskError::io("open", path)(error)))?;
         let len = file.metadata().map_err(failed)?.len();
         let mut start = Vec::new();
         file.by_ref().take((BBOLT_MAGIC_AT + BBOLT_MAGIC.len()) as u64).read_to_end(&mut start).map_err(failed)?;
-        if is_of_frames(&start) || start.get(BBOLT_MAGIC_AT..) != Some(&BBOLT_MAGIC) {
+        if is_frame_snapshot(&start) || start.get(BBOLT_MAGIC_AT..) != Some(&BBOLT_MAGIC) {
             return SnapshotReader::open(path).map(Self::Frames).map_err(of_disk);
         }
         let end = len - len % 512;
@@ -75,7 +75,7 @@ impl Source {
         Database::open(file, path.to_owned(), len).map(Self::Etcd).map_err(of_bbolt)
     }
 
-    /// Checks all of it, and tells what it holds.
+    /// Verifies all of the snapshot and returns its summary.
     pub(super) fn summary(self, path: &Path) -> Result<Summary, SnapshotError> {
         match self {
             Self::Frames(reader) => state_of(reader, path).map(|(_, found)| found),
@@ -92,7 +92,7 @@ impl Source {
         }
     }
 
-    /// The same, and all that it holds.
+    /// Verifies all of the snapshot, and returns its state and summary.
     pub(super) fn state(self, path: &Path) -> Result<(State, Summary), SnapshotError> {
         match self {
             Self::Frames(reader) => state_of(reader, path),

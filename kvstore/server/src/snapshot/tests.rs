@@ -1,4 +1,4 @@
-//! Files as users have them: of earlier releases, without their checksum, of somebody else's.
+//! Snapshot files as users have them: of earlier releases, without checksum, or written by etcd.
 
 use std::fs;
 

@@ -1,4 +1,4 @@
-//! Signed tokens (RFC 7519) as etcd makes them: the user, the revision of the permissions, and when it ends.
+//! Signed tokens (JWT, RFC 7519) with etcd's claims: the user, the revision of the permissions, and the expiry.
 
 use std::{
     sync::Arc,
@@ -34,7 +34,8 @@ impl Jwt {
         Ok(format!("{message}.{}", BASE64.encode(signed)))
     }
 
-    /// The user and the revision, if we signed it and it is not over. The method is ours, whatever the token says.
+    /// Returns user and revision if the signature is valid and the token has not expired. The algorithm is always the
+    /// configured one, whatever the token's header says.
     pub(super) fn find(&self, token: &str) -> Option<(Arc<str>, u64)> {
         let (message, signed) = token.rsplit_once('.')?;
         let (head, claims) = message.split_once('.')?;
@@ -47,7 +48,7 @@ impl Jwt {
         let claims = part(claims)?;
         let at = |name: &str| claims.get(name).map(Value::as_f64);
         let now = now().as_secs_f64();
-        // A time that is there has to be a number, and the right side of now.
+        // If a time claim is present, it must be a number, and be in the future or past as required.
         let over = at("exp").is_some_and(|ends| ends.is_none_or(|ends| ends <= now));
         let early = at("nbf").is_some_and(|begins| begins.is_none_or(|begins| begins > now));
         if over || early {
@@ -58,7 +59,7 @@ impl Jwt {
 }
 
 fn now() -> Duration {
-    // Before 1970 everything is over.
+    // With a clock before 1970 every token counts as expired.
     SystemTime::now().duration_since(UNIX_EPOCH).unwrap_or(Duration::MAX)
 }
 

@@ -1,4 +1,4 @@
-//! Keys of signed tokens: which algorithm, and the files that they come in.
+//! Loads the keys for signed tokens: algorithm and key files.
 //!
 //! Source: RFC 7518, section 3 (algorithms); RFC 5915 (EC keys), RFC 5958 (PKCS#8).
 
@@ -15,7 +15,7 @@ use x509_parser::{pem::parse_x509_pem, prelude::FromDer, x509::SubjectPublicKeyI
 
 use super::TokenError;
 
-/// What signs and checks.
+/// A key that signs and verifies.
 pub(super) enum Key {
     Hmac(hmac::Key),
     Rsa(RsaMethod, Option<RsaKeyPair>, Vec<u8>),
@@ -23,7 +23,7 @@ pub(super) enum Key {
     Ed(Option<Ed25519KeyPair>, Vec<u8>),
 }
 
-/// How an RSA key signs and is checked.
+/// Signature scheme of an RSA key, for signing and for verifying.
 type RsaMethod = (&'static dyn signature::RsaEncoding, &'static signature::RsaParameters);
 
 #[derive(Clone, Copy)]
@@ -46,14 +46,14 @@ const P384: EcMethod = EcMethod {
 };
 /// The object identifier of elliptic curve keys, encoded.
 const EC_KEY: &[u8] = &[0x06, 0x07, 0x2a, 0x86, 0x48, 0xce, 0x3d, 0x02, 0x01];
-/// Signed, and compared, to see whether two keys are a pair.
+/// A message that is signed and verified to check that both keys are a pair.
 const PROBE: &[u8] = b"causeway";
 
 // === impl Key ===
 
 impl Key {
     /// # Errors
-    /// When the method is not known, or the files do not hold its keys.
+    /// When the algorithm is unknown, or the files do not contain its keys.
     pub(super) fn load(method: &str, public: Option<PathBuf>, private: Option<PathBuf>) -> Result<Self, TokenError> {
         let rsa =
             |encoding, parameters| Self::rsa(method, (encoding, parameters), public.as_deref(), private.as_deref());
@@ -166,7 +166,7 @@ impl Key {
 }
 
 impl std::fmt::Debug for Key {
-    /// Keys are not shown.
+    /// Never prints the key.
     fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
         f.write_str("Key")
     }
@@ -192,7 +192,7 @@ fn private_key(method: &str, path: &Path) -> Result<PrivateKeyDer<'static>, Toke
     PrivateKeyDer::from_pem_slice(&read(path)?).map_err(|_| wrong(method, path, "it is not PEM"))
 }
 
-/// The bits of a public key: what `PUBLIC KEY` wraps, or `RSA PUBLIC KEY` is.
+/// The raw public key from a PEM file with `PUBLIC KEY` or `RSA PUBLIC KEY`.
 fn public_key(method: &str, path: &Path) -> Result<Vec<u8>, TokenError> {
     let text = read(path)?;
     let (_, pem) = parse_x509_pem(&text).map_err(|_| wrong(method, path, "it is not PEM"))?;
@@ -207,14 +207,14 @@ fn public_key(method: &str, path: &Path) -> Result<Vec<u8>, TokenError> {
     }
 }
 
-/// An EC key of its own form in the form that all private keys have.
+/// Converts an EC key from SEC 1 to PKCS#8, the common format of private keys.
 fn pkcs8(curve: EcMethod, sec1: &[u8]) -> Vec<u8> {
     let algorithm = wrapped(0x30, &[EC_KEY, curve.curve].concat());
     let version: &[u8] = &[0x02, 0x01, 0x00];
     wrapped(0x30, &[version, &algorithm, &wrapped(0x04, sec1)].concat())
 }
 
-/// A DER value; shorter than 64 KiB, as keys are.
+/// Encodes a DER value of less than 64 KiB.
 fn wrapped(tag: u8, value: &[u8]) -> Vec<u8> {
     let length = value.len() as u16;
     let mut der = vec![tag];

@@ -1,44 +1,17 @@
 //! `--auth-token`: `simple`, or `jwt,sign-method=M,priv-key=FILE[,pub-key=FILE][,ttl=D]`.
 //!
-//! Source: etcd server/auth/options.go of 3.6. Unlike there, an option that is not known is refused.
+//! Source: etcd server/auth/options.go of 3.6. Unlike etcd, unknown options are refused.
 
 use std::{path::PathBuf, time::Duration};
 
-use super::{Tokens, jwt::Jwt, keys::Key, simple::Simple};
+use super::{TokenError, Tokens, jwt::Jwt, keys::Key, simple::Simple};
 
 const JWT_TTL: Duration = Duration::from_secs(300);
-/// etcd's: what a time of 0 or less means for simple tokens.
+/// TTL of simple tokens if the option is 0 or negative, as in etcd.
 pub(super) const SIMPLE_TTL: Duration = Duration::from_secs(300);
 
-/// An `--auth-token` that cannot be used.
-#[derive(Debug, thiserror::Error)]
-pub enum TokenError {
-    #[error("--auth-token {0:?} is neither simple nor jwt,sign-method=...,priv-key=...")]
-    Kind(String),
-    #[error("--auth-token: {0:?} is no option of the form name=value")]
-    Option(String),
-    #[error("--auth-token: {0} is given twice")]
-    Twice(String),
-    #[error("--auth-token: {0:?} is not known: there are sign-method, pub-key, priv-key and ttl")]
-    Unknown(String),
-    #[error(
-        "--auth-token: sign-method {0:?} is not supported: use HS, RS or PS with 256, 384 or 512, ES256, ES384 or EdDSA"
-    )]
-    Method(String),
-    #[error("--auth-token: ttl {0:?} is no time such as 10m")]
-    Ttl(String),
-    #[error("--auth-token: cannot read {}", path.display())]
-    Read { path: PathBuf, source: std::io::Error },
-    #[error("--auth-token: {method} needs {needed}")]
-    MissingKey { method: String, needed: &'static str },
-    #[error("--auth-token: {} holds no key for {method}: {rule}", path.display())]
-    Key { path: PathBuf, method: String, rule: String },
-    #[error("--auth-token: the public key is not that of the private key")]
-    Mismatch,
-}
-
 /// # Errors
-/// When it names no way to make tokens, or its keys are not there.
+/// When the type of token is unknown, or its keys cannot be loaded.
 pub(crate) fn parse(text: &str, simple_ttl: Duration) -> Result<Tokens, TokenError> {
     let mut parts = text.split(',');
     let kind = parts.next().unwrap_or_default();
@@ -69,7 +42,7 @@ pub(crate) fn parse(text: &str, simple_ttl: Duration) -> Result<Tokens, TokenErr
     }
 }
 
-/// As Go writes it: numbers, each with its unit.
+/// Parses a duration in Go's format: numbers with units.
 fn duration(text: &str) -> Option<Duration> {
     let mut rest = text;
     let mut sum = Duration::ZERO;

@@ -1,4 +1,4 @@
-//! Simple tokens: sixteen random letters and an index of the log, forgotten when they were not used for a while.
+//! Simple tokens: sixteen random letters and a log index. A token expires when it was not used for a while.
 
 use std::{
     collections::HashMap,
@@ -14,13 +14,13 @@ use crate::core::auth::{Credential, Proof};
 const LETTERS: &[u8; 52] = b"abcdefghijklmnopqrstuvwxyzABCDEFGHIJKLMNOPQRSTUVWXYZ";
 /// etcd's length: 91 bits.
 const LENGTH: usize = 16;
-/// Tokens at once. A password check is a tenth of a second of somebody's time, and a token is over after minutes: more
-/// are not come by honestly.
+/// Maximum number of tokens. Checking a password takes about 0.1 s and tokens expire after minutes, so legitimate
+/// clients never need more.
 const MAX_TOKENS: usize = 65_536;
 
 #[derive(Debug)]
 pub(crate) struct Simple {
-    /// How long one lives after it was used.
+    /// Lifetime of a token after its last use.
     ttl: Duration,
     tokens: Mutex<HashMap<String, Token>>,
 }
@@ -40,7 +40,7 @@ impl Simple {
     }
 
     pub(super) fn assign(&self, now: Instant, user: &str, credential: &Credential) -> String {
-        // The thread's random source is a cipher that is seeded by the system.
+        // Cryptographically secure: a cipher seeded by the operating system.
         let mut random = rand::rng();
         let letters: String = (0..LENGTH).map(|_| char::from(LETTERS[random.random_range(0..LETTERS.len())])).collect();
         let token = format!("{letters}.{}", credential.index);

@@ -11,7 +11,7 @@ use crate::{
         Op, Put, Range,
         Rev::{At, Head},
         Step, Txn,
-        Value::{Nothing, V},
+        Value::{Bulk, Nothing, V},
     },
     peer::Peer,
     random::block_on,
@@ -34,6 +34,11 @@ pub(crate) fn intended(op: &Op, compacted: i64, reference: &Answer, subject: &An
         (Answer::Txn(_), Answer::Refused { message, .. }) => {
             matches!(op, Op::Txn(txn) if names_nothing(txn)) && REFUSALS.contains(&message.as_str())
         }
+        // A long request: etcd reads it before it asks who sent it, and may find something else wrong with it first.
+        (Answer::Refused { .. }, Answer::Refused { message, .. }) => {
+            matches!(op, Op::Txn(txn) if value_bytes(txn) > SHORT_BYTES)
+                && (REFUSALS.contains(&message.as_str()) || message == "etcdserver: invalid auth token")
+        }
         // The first row: what etcd remembers is of revisions up to the last compaction.
         (Answer::HashKV(theirs), Answer::HashKV(ours)) => {
             theirs.compact_revision <= ours.compact_revision && (0..=compacted).contains(&theirs.hash_revision)
@@ -48,6 +53,18 @@ pub(crate) fn intended(op: &Op, compacted: i64, reference: &Answer, subject: &An
 /// For who one is.
 const REFUSALS: [&str; 3] =
     ["etcdserver: user name is empty", "etcdserver: permission denied", "etcdserver: revision of auth store is old"];
+
+/// The longest request that our store reads of a client that it does not know.
+const SHORT_BYTES: usize = 64 << 10;
+
+fn value_bytes(txn: &Txn) -> usize {
+    let bytes = |step: &Step| match step {
+        Step::Set(Put { value: Bulk(size), .. }) => *size,
+        Step::Sub(txn) => value_bytes(txn),
+        _ => 0,
+    };
+    txn.success.iter().chain(&txn.failure).map(bytes).sum()
+}
 
 fn names_nothing(txn: &Txn) -> bool {
     let names_nothing = |step: &Step| matches!(step, Step::Sub(txn) if names_nothing(txn));
@@ -124,6 +141,14 @@ fn rows() -> Vec<Row> {
             before: [with_alice(&[]), vec![Op::As(Guise::Nobody)]].concat(),
             request: Op::Txn(Txn::default()),
             reference: "ok",
+            ours: "etcdserver: user name is empty",
+        },
+        Row {
+            reason: "a request of more than 64 KiB is read only if its sender is a user, so that strangers take no memory; etcd \
+                     reads and checks it first",
+            before: [with_alice(&[]), vec![Op::As(Guise::Nobody)]].concat(),
+            request: Op::Txn(Txn { success: vec![Step::Set(put(K(1), Bulk(600))); 129], ..Txn::default() }),
+            reference: "etcdserver: too many operations in txn request",
             ours: "etcdserver: user name is empty",
         },
         Row {

@@ -31,7 +31,7 @@ use crate::{
 pub(crate) const STREAMS: usize = 3;
 
 /// No request of a sequence may take longer.
-const PATIENCE: Duration = Duration::from_secs(20);
+const TIMEOUT: Duration = Duration::from_secs(20);
 
 const STRANGER: u64 = 0xdead;
 
@@ -94,7 +94,7 @@ impl Peer {
 
     /// Sends an operation that is not about watches, and waits for its answer.
     pub(crate) async fn answer(&mut self, op: &Op, head: i64, compacted: i64) -> Answer {
-        match timeout(PATIENCE, self.call(op, head, compacted)).await {
+        match timeout(TIMEOUT, self.call(op, head, compacted)).await {
             Ok(Ok(mut answer)) => {
                 if let Some(header) = answer.header() {
                     let header = *header;

@@ -27,13 +27,20 @@ const OPERATIONS: usize = 20_000;
 const LONG: usize = 200_000;
 
 /// How often half as many are added when something was met too rarely.
-const MORE: usize = 4;
+const MORE: u64 = 4;
 
 /// Pairs of servers at a time: a sequence waits for one server or the other most of its time.
 const PAIRS: usize = 2;
 
 /// How long a difference may be made shorter.
 const SHRINKING: Duration = Duration::from_secs(180);
+
+/// The first seed of `cargo xtask test`, so that a change is judged by the same sequences as the one before it. Full runs try
+/// new ones.
+const SEED: u64 = 20;
+
+/// Episodes of a part have seeds of their own.
+const SEEDS_OF_A_PART: u64 = 1_000;
 
 /// How a sequence of so many operations is made from a seed.
 pub(crate) type Sequence = fn(u64, usize) -> Vec<Op>;
@@ -78,8 +85,17 @@ pub(crate) fn first_difference(
 }
 
 /// Runs episodes until all are done or one differs.
-fn compare((reference, subject): (&Kind, &Kind), operations: usize, sequence: Sequence) -> (Coverage, Option<Found>) {
-    let seed = number("CAUSEWAY_DIFF_SEED").unwrap_or_else(|| rand::random::<u32>().into());
+///
+/// A run may have several parts, each with sequences of its own.
+fn compare(
+    (reference, subject): (&Kind, &Kind),
+    operations: usize,
+    sequence: Sequence,
+    part: u64,
+) -> (Coverage, Option<Found>) {
+    let is_full = ["CAUSEWAY_TEST_LONG", "CAUSEWAY_DIFF_OPS"].iter().any(|name| std::env::var_os(name).is_some());
+    let first = || if is_full { rand::random::<u32>().into() } else { SEED };
+    let seed = number("CAUSEWAY_DIFF_SEED").unwrap_or_else(first).wrapping_add(part * SEEDS_OF_A_PART);
     println!("seed {seed} (CAUSEWAY_DIFF_SEED), {operations} operations (CAUSEWAY_DIFF_OPS)");
     let (next, coverage, found) = (AtomicUsize::new(0), Mutex::new(Coverage::default()), Mutex::new(None));
     let ended = AtomicUsize::new(0);
@@ -94,7 +110,8 @@ fn compare((reference, subject): (&Kind, &Kind), operations: usize, sequence: Se
         coverage.lock().unwrap().add(met);
         if let Some((index, difference)) = different {
             // What makes etcd end is a row of the listed differences; nobody is left to compare with until the next episode.
-            if matches!(reference, Kind::Etcd(_)) && difference.reference.contains("transport error") {
+            let sides = [(reference, &difference.reference), (subject, &difference.subject)];
+            if sides.iter().any(|(kind, answer)| matches!(kind, Kind::Etcd(_)) && answer.contains("transport error")) {
                 println!("CAUSEWAY_DIFF_SEED={seed}: etcd ended at operation {index}: {:?}", ops.get(index));
                 ended.fetch_add(1, Ordering::Relaxed);
                 return true;
@@ -113,9 +130,16 @@ fn compare((reference, subject): (&Kind, &Kind), operations: usize, sequence: Se
     (coverage.into_inner().unwrap(), found.into_inner().unwrap())
 }
 
-/// Prints the difference as a test that shows it.
-fn report(reference: &Kind, subject: &Kind, found: Found) {
+/// Prints the difference as a test that shows it; returns it in a sentence.
+fn report(reference: &Kind, subject: &Kind, found: Found) -> String {
     let Found { seed, ops, difference } = found;
+    let summary = format!(
+        "CAUSEWAY_DIFF_SEED={seed}, operation {}: {:?}: reference {}, subject {}",
+        ops.len() - 1,
+        ops.last(),
+        difference.reference,
+        difference.subject
+    );
     println!("CAUSEWAY_DIFF_SEED={seed} differs at operation {}: {:?}", ops.len() - 1, ops.last());
     println!("reference: {}\nsubject:   {}", difference.reference, difference.subject);
     let mut last = difference;
@@ -125,14 +149,14 @@ fn report(reference: &Kind, subject: &Kind, found: Found) {
     });
     println!("{} operations are enough:\n{}", shortest.len(), as_test(seed, &shortest));
     println!("reference: {}\nsubject:   {}", last.reference, last.subject);
+    summary
 }
 
 /// What was met in so many operations without a difference.
-fn equal_over(reference: &Kind, subject: &Kind, operations: usize, sequence: Sequence) -> Coverage {
-    let (coverage, found) = compare((reference, subject), operations, sequence);
+fn equal_over(reference: &Kind, subject: &Kind, operations: usize, sequence: Sequence, part: u64) -> Coverage {
+    let (coverage, found) = compare((reference, subject), operations, sequence, part);
     if let Some(found) = found {
-        report(reference, subject, found);
-        panic!("the servers differ");
+        panic!("the servers differ: {}", report(reference, subject, found));
     }
     coverage
 }
@@ -145,15 +169,15 @@ pub(crate) fn equal(
     missing: fn(&Coverage, usize) -> Vec<String>,
 ) {
     let started = Instant::now();
-    let mut coverage = equal_over(reference, subject, operations, sequence);
+    let mut coverage = equal_over(reference, subject, operations, sequence, 0);
     // What is rare may be met too rarely by chance; what cannot happen any more is never met.
-    for _ in 0..MORE {
+    for part in 1..=MORE {
         let missing = missing(&coverage, operations);
         if missing.is_empty() {
             break;
         }
         println!("met too rarely so far: {missing:?}");
-        coverage.add(equal_over(reference, subject, operations / 2, sequence));
+        coverage.add(equal_over(reference, subject, operations / 2, sequence, part));
     }
     println!("{} operations without a difference, {:.0} s", coverage.operations, started.elapsed().as_secs_f64());
     if std::env::var_os("CAUSEWAY_DIFF_TABLE").is_some() {
@@ -176,7 +200,7 @@ fn the_store_does_not_differ_from_etcd() {
 #[test]
 fn etcd_does_not_differ_from_itself() {
     let Some(etcd) = servers::reference_for("etcd_does_not_differ_from_itself") else { return };
-    equal_over(&etcd, &etcd, operations() / 10, generate::sequence);
+    equal_over(&etcd, &etcd, operations() / 10, generate::sequence, 0);
 }
 
 /// What stands in for 3.6 where it cannot be built is told apart by nothing that is not listed.
@@ -184,7 +208,7 @@ fn etcd_does_not_differ_from_itself() {
 fn an_older_etcd_differs_only_as_listed() {
     let test = "an_older_etcd_differs_only_as_listed";
     let (Some(etcd), Some(older)) = (servers::reference_for(test), servers::older_for(test)) else { return };
-    equal_over(&older, &etcd, operations() / 4, generate::sequence);
+    equal_over(&older, &etcd, operations() / 4, generate::sequence, 0);
 }
 
 /// etcd 3.4 answers some requests differently: the test must find one by itself.
@@ -192,7 +216,7 @@ fn an_older_etcd_differs_only_as_listed() {
 fn an_older_etcd_is_told_apart_and_the_difference_shrinks() {
     let test = "an_older_etcd_is_told_apart_and_the_difference_shrinks";
     let (Some(etcd), Some(older)) = (servers::reference_for(test), servers::older_for(test)) else { return };
-    let (_, found) = compare((&etcd, &older), 1_000, generate::sequence);
+    let (_, found) = compare((&etcd, &older), 1_000, generate::sequence, 0);
     let found = found.expect("a difference in 1,000 operations");
     let last = found.ops.last().cloned();
     let shortest =

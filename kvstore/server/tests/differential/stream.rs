@@ -26,7 +26,7 @@ const ANCHOR_KEY: &[u8] = b"~";
 pub(crate) const ALL: i64 = -1;
 
 /// How long a watch may take to say what is due.
-pub(crate) const PATIENCE: Duration = Duration::from_secs(5);
+pub(crate) const TIMEOUT: Duration = Duration::from_secs(5);
 
 /// What one watch said, apart from how it was cut into responses.
 #[derive(Clone, Debug, PartialEq)]
@@ -122,7 +122,7 @@ impl WatchStream {
 
     /// Asks for progress until everything up to this revision was promised to have come; false if that takes too long.
     pub(crate) async fn settle(&mut self, revision: i64) -> bool {
-        let deadline = tokio::time::Instant::now() + PATIENCE;
+        let deadline = tokio::time::Instant::now() + TIMEOUT;
         while tokio::time::Instant::now() < deadline {
             self.progress = 0;
             self.send(request(RequestUnion::ProgressRequest(WatchProgressRequest {}))).await;
@@ -147,7 +147,7 @@ impl WatchStream {
 
     /// Reads until this holds; false if that takes too long.
     pub(crate) async fn until(&mut self, done: impl Fn(&Self) -> bool) -> bool {
-        let deadline = tokio::time::Instant::now() + PATIENCE;
+        let deadline = tokio::time::Instant::now() + TIMEOUT;
         while !done(self) {
             let left = deadline.saturating_duration_since(tokio::time::Instant::now());
             if left.is_zero() || !self.read(left).await {

@@ -1,4 +1,5 @@
-//! Today's build on what a release left: nothing is lost, and flows that the release carried go on.
+//! Starts today's build with the data of a release. No data may be lost, and connections from the time of the release
+//! must continue.
 
 use std::fs;
 use std::net::SocketAddr;
@@ -10,18 +11,18 @@ use serde_json::Value;
 use testbed::demo::SETTLE;
 use testbed::flow::Flow;
 use testbed::stream::Stream;
-use testbed::{Bed, Binaries, NodePlan, Pod, run, wait_until};
+use testbed::{Binaries, Mesh, NodePlan, Pod, run, wait_until};
 
 use super::super::maps::Maps;
 use super::super::{archive, offered, programs};
 use super::{QUEUED, answers, own_keys, plan, pod, show_api_server};
 
-/// Sandboxes with their links, removed when they go out of scope.
+/// Sandboxes with their links. Removed when dropped.
 struct Sandboxes(Vec<Value>);
 
 #[test]
 fn a_mesh_of_a_release_goes_on_with_todays_build() {
-    let Some(_machine) = crate::machine("released") else { return };
+    let Some(_machine) = crate::lock_machine("released") else { return };
     for release in super::super::releases() {
         reopen(&release).unwrap_or_else(|error| panic!("what {} left: {error:#}", release.display()));
     }
@@ -35,32 +36,32 @@ fn reopen(release: &Path) -> Result<()> {
     let sandboxes: Vec<Value> = serde_json::from_slice(&fs::read(release.join("sandboxes.json"))?)?;
     let sandboxes = Sandboxes(sandboxes);
     let ledger = folder.path().join("ledger.json");
-    let mut bed = Bed::up(plan.clone(), Binaries::beside_us()?, &ledger, |line| {
+    let mut mesh = Mesh::start(plan.clone(), Binaries::beside_us()?, &ledger, |line| {
         println!("{line}");
-        // Nodes have their namespaces, and no agent has looked for its pods yet.
+        // Now the nodes have their namespaces, but their agents have not looked for pods yet.
         if line.starts_with("underlay") {
             sandboxes.connect(&plan.clusters.iter().flat_map(|cluster| &cluster.nodes).collect::<Vec<_>>()).unwrap();
         }
     })?;
     for pod in sandboxes.pods()?.into_iter().filter(|pod| pod.spec.name != QUEUED) {
-        bed.pods.insert(pod.spec.name.clone(), pod);
+        mesh.pods.insert(pod.spec.name.clone(), pod);
     }
-    nothing_is_lost(&bed, release).context("after the first start")?;
-    show_api_server(&mut bed)?;
-    wait_until("everything is served", SETTLE, || offered::check_served(&bed, release))?;
-    flows_go_on(&mut bed, release, &object)?;
-    nothing_is_lost(&bed, release).context("after agents took over the release's maps")?;
-    new_pods_take_what_is_free(&mut bed, release)
+    nothing_is_lost(&mesh, release).context("after the first start")?;
+    show_api_server(&mut mesh)?;
+    wait_until("everything is served", SETTLE, || offered::check_served(&mesh, release))?;
+    flows_go_on(&mut mesh, release, &object)?;
+    nothing_is_lost(&mesh, release).context("after agents took over the release's maps")?;
+    new_pods_take_what_is_free(&mut mesh, release)
 }
 
-/// What agents, kernels and stores told the release, they tell today's build.
-fn nothing_is_lost(bed: &Bed, release: &Path) -> Result<()> {
-    for cluster in &bed.plan.clusters {
+/// Agents, kernels and stores must still have all the data that they had with the release.
+fn nothing_is_lost(mesh: &Mesh, release: &Path) -> Result<()> {
+    for cluster in &mesh.plan.clusters {
         for node in &cluster.nodes {
             let then = fs::read_to_string(release.join(format!("answers-{}.txt", node.name)))?;
             ensure!(then.lines().count() > 10, "{} had next to nothing", node.name);
             wait_until(&format!("{} knows what it knew", node.name), SETTLE, || {
-                let now = answers(bed, node)?;
+                let now = answers(mesh, node)?;
                 let lost: Vec<&str> = then.lines().filter(|line| !now.contains(*line)).collect();
                 ensure!(lost.is_empty(), "lost: {lost:#?}\nof what is there: {now:#?}");
                 Ok(())
@@ -68,14 +69,14 @@ fn nothing_is_lost(bed: &Bed, release: &Path) -> Result<()> {
         }
         let then = fs::read_to_string(release.join(format!("keys-{}.txt", cluster.name)))?;
         wait_until(&format!("the keys of {} are kept", cluster.name), SETTLE, || {
-            let now = own_keys(bed, &cluster.name)?;
+            let now = own_keys(mesh, &cluster.name)?;
             then.lines().filter_map(|line| line.split_once(" = ")).try_for_each(|(key, value)| {
-                // Who leads holds a lock of its own lease.
+                // The key of the leader lock contains a lease ID, which changes.
                 let (key, leads) = key.split_once("/leader/").map_or((key, false), |(path, _)| (path, true));
                 let found =
                     now.iter().find(|(now, _)| now == key || leads && now.starts_with(&format!("{key}/leader/")));
                 let (_, found) = found.with_context(|| format!("{key} is gone: {now:?}"))?;
-                // What a node asks for follows its pods, and one of them was deleted after the keys were written down.
+                // A node's request depends on its pods, and one pod was deleted after the keys were saved.
                 let follows = leads || key.contains("/ipam/requests/");
                 ensure!(follows || same(key, value, found), "{key} was {value}, and is {found}");
                 Ok(())
@@ -85,7 +86,7 @@ fn nothing_is_lost(bed: &Bed, release: &Path) -> Result<()> {
     Ok(())
 }
 
-/// Whether two values mean the same. The second word of a node's registration says which start of the machine it is of.
+/// Whether two values are equivalent. The second word of a node's registration is the boot ID, which changes.
 fn same(key: &str, then: &str, now: &str) -> bool {
     let lasting = |text: &str| -> Vec<String> {
         let words = text.split(' ').enumerate();
@@ -94,16 +95,16 @@ fn same(key: &str, then: &str, now: &str) -> bool {
     lasting(then) == lasting(now)
 }
 
-/// An upgrade of agents under traffic: connections that the release's programs track are neither reset nor forgotten.
-fn flows_go_on(bed: &mut Bed, release: &Path, object: &[u8]) -> Result<()> {
-    let nodes = bed.cluster("east")?.nodes.clone();
+/// Upgrades agents under traffic. Connections tracked by the release's programs must neither be reset nor forgotten.
+fn flows_go_on(mesh: &mut Mesh, release: &Path, object: &[u8]) -> Result<()> {
+    let nodes = mesh.cluster("east")?.nodes.clone();
     for node in &nodes {
-        bed.agents.get_mut(&node.name).context("the node has an agent")?.kill()?;
+        mesh.agents.get_mut(&node.name).context("the node has an agent")?.kill()?;
         let maps = Maps::parse(&fs::read_to_string(release.join(format!("maps-{}.txt", node.name)))?);
         programs::run_again(node, object, &maps)
             .with_context(|| format!("run the release's programs on {}", node.name))?;
     }
-    let (client, echo) = (bed.pod("client")?, bed.pod("echo")?);
+    let (client, echo) = (mesh.pod("client")?, mesh.pod("echo")?);
     let stream = |ipv6| {
         let target = SocketAddr::new(echo.ip(ipv6), 9400 + u16::from(ipv6));
         Stream::start("client to echo", client, echo, target)
@@ -114,15 +115,15 @@ fn flows_go_on(bed: &mut Bed, release: &Path, object: &[u8]) -> Result<()> {
         ensure!(flow.sent() > 20);
         Ok(())
     })?;
-    let before = nodes.iter().map(|node| tracked(bed, node)).collect::<Result<Vec<_>>>()?;
+    let before = nodes.iter().map(|node| tracked(mesh, node)).collect::<Result<Vec<_>>>()?;
     ensure!(before.iter().all(|flows| flows.len() >= 3), "the release's programs track too little: {before:?}");
 
     for node in &nodes {
-        bed.restart(|parts| parts.agents.get_mut(&node.name))?;
-        bed.wait_ready(node)?;
+        mesh.restart(|parts| parts.agents.get_mut(&node.name))?;
+        mesh.wait_ready(node)?;
     }
     for (node, before) in nodes.iter().zip(before) {
-        let now = tracked(bed, node)?;
+        let now = tracked(mesh, node)?;
         let lost: Vec<&String> = before.iter().filter(|flow| !now.contains(flow)).collect();
         ensure!(lost.is_empty(), "{} forgot {lost:?}", node.name);
     }
@@ -134,27 +135,27 @@ fn flows_go_on(bed: &mut Bed, release: &Path, object: &[u8]) -> Result<()> {
     Ok(())
 }
 
-/// The flows between pods that a node tracks.
-fn tracked(bed: &Bed, node: &NodePlan) -> Result<Vec<String>> {
-    let rows: Value = serde_json::from_str(&bed.causeway(node, &["bpf", "ct", "list", "global", "-o", "json"])?)?;
+/// Returns the connections between pods that a node tracks.
+fn tracked(mesh: &Mesh, node: &NodePlan) -> Result<Vec<String>> {
+    let rows: Value = serde_json::from_str(&mesh.causeway(node, &["bpf", "ct", "list", "global", "-o", "json"])?)?;
     let ends = |row: &Value| format!("{} {} {}", row["protocol"], row["source"], row["destination"]);
     Ok(rows.as_array().into_iter().flatten().map(ends).filter(|ends| ends.contains(":940")).collect())
 }
 
-/// Addresses, ranges and numbers that a release gave away are given to nobody else.
-fn new_pods_take_what_is_free(bed: &mut Bed, release: &Path) -> Result<()> {
+/// New pods must not get addresses, CIDRs or identity numbers that the release had assigned.
+fn new_pods_take_what_is_free(mesh: &mut Mesh, release: &Path) -> Result<()> {
     let keys = fs::read_to_string(release.join("keys-east.txt"))?;
     let freed: Vec<&str> =
         keys.lines().filter_map(|line| line.split_once("/identity/freed/")?.1.split(' ').next()).collect();
     ensure!(!freed.is_empty(), "the release freed no number");
-    let before: Vec<_> = bed.pods.values().map(|pod| (pod.ipv4, pod.ipv6)).collect();
-    let client = bed.pod("client")?.ipv4.octets();
-    let new = bed.add_pod("east", 0, pod("new", "new"))?;
+    let before: Vec<_> = mesh.pods.values().map(|pod| (pod.ipv4, pod.ipv6)).collect();
+    let client = mesh.pod("client")?.ipv4.octets();
+    let new = mesh.add_pod("east", 0, pod("new", "new"))?;
     let (ipv4, ipv6) = (new.ipv4, new.ipv6);
     ensure!(before.iter().all(|(v4, v6)| *v4 != ipv4 && *v6 != ipv6), "{ipv4} or {ipv6} is another pod's");
     ensure!(ipv4.octets()[..3] == client[..3], "{ipv4} is not of the node's range");
-    let node = bed.node("east-1")?.clone();
-    let told = answers(bed, &node)?;
+    let node = mesh.node("east-1")?.clone();
+    let told = answers(mesh, &node)?;
     let row = told.iter().find_map(|line| line.strip_prefix(&format!("ipcache {ipv4}/32 ")));
     let identity =
         row.and_then(|row| row.split(' ').next()).with_context(|| format!("{ipv4} has no identity: {told:?}"))?;
@@ -169,7 +170,7 @@ impl Sandboxes {
         self.0.iter().map(|sandbox| Ok(serde_json::from_value(sandbox["pod"].clone())?)).collect()
     }
 
-    /// Makes each pod's namespace and links as CNI had made them.
+    /// Creates the namespace and links of each pod, like CNI did before.
     fn connect(&self, nodes: &[&NodePlan]) -> Result<()> {
         for (sandbox, pod) in self.0.iter().zip(self.pods()?) {
             let node = nodes.iter().find(|node| node.name == pod.node).context("the pod's node is there")?;

@@ -1,4 +1,5 @@
-use certificates::authority::{Authority, Use};
+use certificates::Purpose;
+use certificates::authority::Authority;
 
 use super::*;
 
@@ -13,7 +14,7 @@ fn remote(name: &str, id: u32) -> Remote {
 /// What alpha hands to beta.
 fn good() -> AccessFile {
     let (authority, _) = Authority::create("alpha").unwrap();
-    let made = authority.issue("remote-beta", &[], Use::Client).unwrap();
+    let made = authority.issue("remote-beta", &[], Purpose::Client).unwrap();
     AccessFile {
         cluster_name: "alpha".to_owned(),
         cluster_id: 1,
@@ -64,7 +65,7 @@ fn each_rule_is_named_when_it_is_broken() {
     refused(&good, &own("alpha", "2"), &[], "a cluster does not read itself");
     refused(&good, &own("west", "2"), &[], "it is for cluster \"beta\", and this host is of west");
     refused(&good, &own("beta", "1"), &[], "alpha and beta both have cluster-id 1");
-    refused(&good, &own("beta", "0"), &[], "this cluster can be in no mesh");
+    refused(&good, &own("beta", "0"), &[], "this cluster cannot be in a mesh");
     refused(&good, &us, &[remote("gamma", 1)], "alpha and gamma, which is connected, both have cluster-id 1");
     refused(&good, &us, &[remote("alpha", 7)], "disconnect alpha` first");
 
@@ -87,7 +88,7 @@ fn each_rule_is_named_when_it_is_broken() {
     check(&|file| file.certificate.clear(), "certificate holds no PEM block");
     check(&|file| file.key = self::good().key, "certificate certificate does not match key key");
     let (authority, _) = Authority::create("x").unwrap();
-    let server = authority.issue("x", &[], Use::Server).unwrap();
+    let server = authority.issue("x", &[], Purpose::Server).unwrap();
     let server =
         |file: &mut AccessFile| (file.certificate, file.key) = (server.certificate.clone(), server.key.clone());
     check(&server, "a client needs extended key usage clientAuth");

@@ -1,11 +1,12 @@
 use bootstrap::files;
-use certificates::authority::{Authority, Use};
+use certificates::Purpose;
+use certificates::authority::Authority;
 
 use super::*;
 
 fn access(endpoint: &str) -> AccessFile {
     let (authority, _) = Authority::create("alpha").unwrap();
-    let made = authority.issue("remote-beta", &[], Use::Client).unwrap();
+    let made = authority.issue("remote-beta", &[], Purpose::Client).unwrap();
     AccessFile {
         cluster_name: "alpha".to_owned(),
         cluster_id: 1,
@@ -63,7 +64,7 @@ async fn a_cluster_that_does_not_answer_is_refused_with_the_reason() {
         key: file.key,
     };
     let remote = Remote { name: "alpha".parse().unwrap(), id: ClusterId::try_new(1).unwrap() };
-    let error = trial(&layout, &shared, &remote).await.unwrap_err().to_string();
+    let error = test_connection(&layout, &shared, &remote).await.unwrap_err().to_string();
     assert!(error.contains("refused"), "{error}");
     assert_eq!(fs::read_dir(layout.pki()).unwrap().count(), 0, "the key of the trial is gone");
 }

@@ -1,4 +1,4 @@
-//! `check datascale`: what keys cost the store's process.
+//! `check datascale`: how much memory keys take in the store.
 
 use std::process::ExitCode;
 
@@ -12,21 +12,21 @@ use crate::output::print;
 #[derive(clap::Args)]
 #[group(id = "datascale")]
 pub(crate) struct Args {
-    /// s, m, l or xl: 10,000, 100,000, 1,000,000 or 3,000,000 keys of 50, 200, 500 or 1,000 clients
+    /// Load: s, m, l or xl, for 10,000, 100,000, 1,000,000 or 3,000,000 keys from 50, 200, 500 or 1,000 clients
     #[arg(long, value_enum, default_value = "s")]
     load: Load,
-    /// What keys begin with
+    /// Prefix of the keys that are written
     #[arg(long, default_value = "/etcdctl-check-datascale/")]
     prefix: String,
-    /// Compact afterwards
+    /// Compact the store afterwards
     #[arg(long)]
     auto_compact: bool,
-    /// Defragment afterwards
+    /// Defragment the store afterwards
     #[arg(long)]
     auto_defrag: bool,
 }
 
-/// Of a key and of a value: together 1 KiB.
+/// Sizes of a key and a value: together 1 KiB.
 const BYTES: usize = 512;
 
 pub(super) async fn run(args: &Args, config: &EtcdConfig) -> Result<ExitCode> {

@@ -1,4 +1,4 @@
-//! What the process of a store holds of memory, by its own metrics.
+//! Reads the memory use of a store from its metrics.
 
 use std::sync::Arc;
 use std::time::{Duration, SystemTime};
@@ -14,7 +14,7 @@ use tokio_rustls::rustls::{ClientConfig, RootCertStore};
 const SERIES: &str = "process_resident_memory_bytes ";
 const WITHIN: Duration = Duration::from_secs(10);
 
-/// Of the first endpoint, as etcdctl has it.
+/// Reads the memory use of the first endpoint, as etcdctl does.
 pub(super) async fn resident_bytes(config: &EtcdConfig) -> Result<f64> {
     let endpoint = config.endpoints.first().context("no endpoint")?;
     let page = tokio::time::timeout(WITHIN, page(endpoint, config)).await;
@@ -58,7 +58,7 @@ async fn get(mut stream: impl AsyncRead + AsyncWrite + Unpin, host: &str) -> Res
     stream.write_all(format!("GET /metrics HTTP/1.1\r\nhost: {host}\r\nconnection: close\r\n\r\n").as_bytes()).await?;
     let mut bytes = Vec::new();
     match stream.read_to_end(&mut bytes).await {
-        // Not every server says in TLS that it is done.
+        // Not every server closes TLS properly.
         Err(error) if error.kind() == std::io::ErrorKind::UnexpectedEof && !bytes.is_empty() => {}
         read => drop(read?),
     }

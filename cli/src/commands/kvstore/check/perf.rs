@@ -1,4 +1,4 @@
-//! `check perf`: a steady load for a minute.
+//! `check perf`: a constant load for a minute.
 
 use std::process::ExitCode;
 use std::time::Duration;
@@ -13,19 +13,19 @@ use crate::output::print;
 #[derive(clap::Args)]
 #[group(id = "perf")]
 pub(crate) struct Args {
-    /// s, m, l or xl: 150, 1,000, 8,000 or 15,000 writes a second of 50, 200, 500 or 1,000 clients
+    /// Load: s, m, l or xl, for 150, 1,000, 8,000 or 15,000 writes per second from 50, 200, 500 or 1,000 clients
     #[arg(long, value_enum, default_value = "s")]
     load: Load,
-    /// What keys begin with
+    /// Prefix of the keys that are written
     #[arg(long, default_value = "/etcdctl-check-perf/")]
     prefix: String,
-    /// How long it writes
+    /// Duration of the test
     #[arg(long, default_value_t = 60)]
     seconds: u64,
-    /// Compact afterwards
+    /// Compact the store afterwards
     #[arg(long)]
     auto_compact: bool,
-    /// Defragment afterwards
+    /// Defragment the store afterwards
     #[arg(long)]
     auto_defrag: bool,
 }
@@ -34,7 +34,7 @@ const KEY_BYTES: usize = 256;
 const VALUE_BYTES: usize = 1024;
 const SLOWEST_SECS: f64 = 0.5;
 const DEVIATION_SECS: f64 = 0.1;
-/// Of what was asked for.
+/// The share of the requested rate that must be reached.
 const SHARE: f64 = 0.9;
 
 pub(super) async fn run(args: &Args, config: &EtcdConfig) -> Result<ExitCode> {
@@ -54,12 +54,12 @@ pub(super) async fn run(args: &Args, config: &EtcdConfig) -> Result<ExitCode> {
     };
     let report = write(&clients, work).await?;
     clean_up(&mut clients[0], &args.prefix, args.auto_compact, args.auto_defrag).await?;
-    let (passed, text) = judged(&report, per_sec);
+    let (passed, text) = verdict(&report, per_sec);
     print(&text)?;
     Ok(if passed { ExitCode::SUCCESS } else { ExitCode::FAILURE })
 }
 
-fn judged(report: &Report, per_sec: u64) -> (bool, String) {
+fn verdict(report: &Report, per_sec: u64) -> (bool, String) {
     let (mut passed, mut text) = (true, String::new());
     let mut line = |good: bool, line: String| {
         passed &= good;
@@ -98,7 +98,7 @@ mod tests {
     fn judge(took_ms: &[u64], errors: &[(&str, usize)], whole_secs: u64, per_sec: u64) -> (bool, String) {
         let took = took_ms.iter().map(|ms| Duration::from_millis(*ms)).collect();
         let errors: BTreeMap<_, _> = errors.iter().map(|(error, count)| ((*error).to_owned(), *count)).collect();
-        judged(&Report { took, errors, whole: Duration::from_secs(whole_secs) }, per_sec)
+        verdict(&Report { took, errors, whole: Duration::from_secs(whole_secs) }, per_sec)
     }
 
     #[test]

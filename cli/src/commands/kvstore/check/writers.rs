@@ -1,4 +1,4 @@
-//! Clients that write as fast as they are let, and how long each write took.
+//! Concurrent clients that write as fast as allowed, and measure each write.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -9,12 +9,12 @@ use anyhow::Result;
 use etcd_client::Client;
 use tokio::task::JoinSet;
 
-/// What is written.
+/// The keys and values to write.
 pub(super) struct Work {
     pub(super) prefix: String,
     pub(super) key_bytes: usize,
     pub(super) value_bytes: usize,
-    /// Writes a second; none: as fast as it goes.
+    /// Writes per second; `None`: as fast as possible.
     pub(super) per_sec: Option<u64>,
     pub(super) until: Until,
 }
@@ -24,7 +24,7 @@ pub(super) enum Until {
     Written(u64),
 }
 
-/// What came of it.
+/// The result of a run.
 #[derive(Default)]
 pub(super) struct Report {
     pub(super) took: Vec<Duration>,
@@ -32,10 +32,10 @@ pub(super) struct Report {
     pub(super) whole: Duration,
 }
 
-/// Writes with all clients until the work is done.
+/// Writes with all clients until all keys are written, or the time is over.
 pub(super) async fn write(clients: &[Client], work: Work) -> Result<Report> {
     let (work, next, began) = (Arc::new(work), Arc::new(AtomicU64::new(0)), Instant::now());
-    // It owns the tasks, and ends them when it is dropped.
+    // The set owns the tasks, and cancels them when it is dropped.
     let mut writers = JoinSet::new();
     for client in clients {
         writers.spawn(write_with(client.clone(), work.clone(), next.clone(), began));
@@ -65,7 +65,7 @@ async fn write_with(mut client: Client, work: Arc<Work>, next: Arc<AtomicU64>, b
             Until::Passed(_) | Until::Written(_) => {}
         }
         tokio::time::sleep_until((began + due).into()).await;
-        // Neighbours in time are none in order, as with random keys; an odd factor makes no key twice.
+        // Spreads consecutive writes over the key range, like random keys. The factor is odd, so no key repeats.
         let key = format!("{}{:016x}", work.prefix, number.wrapping_mul(0x9E37_79B9_7F4A_7C15));
         let key = format!("{key:0<width$}", width = work.prefix.len() + work.key_bytes);
         let asked = Instant::now();

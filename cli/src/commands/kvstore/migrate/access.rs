@@ -1,9 +1,9 @@
-//! Users and roles.
+//! Copies users and roles.
 
 use anyhow::{Context, Result};
 use etcd_client::{Client, Permission, UserAddOptions};
 
-/// It may do everything, by its name.
+/// The role that has all permissions.
 const ROOT: &str = "root";
 
 pub(super) struct Access {
@@ -52,7 +52,7 @@ impl Access {
         format!("{} roles, {} users", self.roles.len(), self.users.len())
     }
 
-    /// Nobody can read a password, and who asks for them would lock everybody out.
+    /// Passwords cannot be copied. Enabling authentication without them would lock out every user.
     pub(super) fn not_carried(&self) -> String {
         if self.users.is_empty() {
             return String::new();

@@ -1,4 +1,4 @@
-//! What a store holds, in a line: equal for equal keys, values and leases, whatever their revisions.
+//! A digest of a store's content: equal for equal keys, values and leases, regardless of revisions.
 
 use std::fmt;
 use std::hash::Hasher;
@@ -17,9 +17,9 @@ pub(super) struct Digest {
 // === impl Digest ===
 
 impl Digest {
-    /// Of a revision; 0 is the current one.
+    /// Computes the digest of a revision; 0 is the current one.
     pub(super) async fn of(client: &mut Client, revision: i64) -> Result<Self> {
-        // Not keyed: both sides are hashed by this process.
+        // The hash needs no key: this process hashes both sides.
         let mut hasher = std::hash::DefaultHasher::new();
         let (revision, mut kvs) = keys::page(client, b"\0".to_vec(), revision).await?;
         let mut count = 0;

@@ -1,4 +1,4 @@
-//! What changes at the source after the copy: in its order, a revision at a time.
+//! Follows changes at the source after the copy, in order, one revision at a time.
 
 use std::time::{Duration, Instant};
 
@@ -8,7 +8,7 @@ use etcd_client::{Client, EventType, WatchOptions, WatchResponse, WatchStream};
 use super::keys::Batch;
 use super::leases::Leases;
 
-/// How often progress is asked for when nothing comes: without it nobody knows that there is nothing.
+/// Interval of progress requests on an idle watch. Without them an idle source and a delayed one look the same.
 const PROGRESS: Duration = Duration::from_millis(100);
 
 pub(super) struct Follower {
@@ -16,7 +16,7 @@ pub(super) struct Follower {
     to: Client,
     leases: Leases,
     watch: WatchStream,
-    /// Everything up to here is at the copy.
+    /// Every change up to this revision is copied.
     revision: i64,
 }
 
@@ -35,14 +35,15 @@ impl Follower {
 
     pub(super) async fn follow_until(&mut self, enough: impl Future<Output = ()>) -> Result<()> {
         tokio::pin!(enough);
-        // Asked between steps: one that is left in the middle loses the message that it took.
+        // The stop condition is checked only between steps: a cancelled step would lose the message that it has
+        // received.
         while tokio::time::timeout(Duration::ZERO, &mut enough).await.is_err() {
             self.step().await?;
         }
         Ok(())
     }
 
-    /// Follows until this revision is at the copy.
+    /// Follows changes until this revision is copied.
     pub(super) async fn follow_to(&mut self, revision: i64) -> Result<()> {
         while self.revision < revision {
             self.step().await?;
@@ -50,7 +51,7 @@ impl Follower {
         Ok(())
     }
 
-    /// Waits a little for a message, and looks after leases.
+    /// Waits a short time for a message, and keeps leases alive.
     async fn step(&mut self) -> Result<()> {
         if self.leases.next().is_some_and(|due| due <= Instant::now()) {
             self.leases.keep(&mut self.from, &mut self.to).await?;
@@ -61,7 +62,7 @@ impl Follower {
         };
         if message.compact_revision() > 0 {
             bail!(
-                "--from compacted revision {} before it was followed: stop its compaction, empty --to and begin again",
+                "--from compacted revision {} before it was copied: stop its compaction, empty --to and start again",
                 message.compact_revision()
             );
         }
@@ -90,7 +91,7 @@ impl Follower {
             }
         }
         batch.send(&mut self.to).await?;
-        // A message without events says that there was nothing up to its revision.
+        // A message without events means that there were no changes up to its revision.
         let told = message.header().map_or(0, etcd_client::ResponseHeader::revision);
         let told = if message.created() {
             0

@@ -1,4 +1,4 @@
-//! Keys of one revision, page by page.
+//! Copies the keys of one revision, in pages.
 
 use anyhow::{Context, Result};
 use etcd_client::{Client, GetOptions, KeyValue, PutOptions, Txn, TxnOp};
@@ -6,14 +6,14 @@ use etcd_client::{Client, GetOptions, KeyValue, PutOptions, Txn, TxnOp};
 use super::leases::Leases;
 
 const PAGE: i64 = 1_000;
-/// Operations of one transaction: etcd's bound.
+/// Operations in a transaction: etcd's limit.
 pub(super) const OPERATIONS: usize = 128;
-/// Bytes of one transaction, below etcd's bound of 1.5 MiB for a request.
+/// Bytes in a transaction: below etcd's limit of 1.5 MiB for a request.
 const BYTES: usize = 1 << 20;
-/// The first key that there can be; also the end that stands for every key.
+/// The smallest possible key. As the end of a range it means all keys.
 const FIRST: &[u8] = b"\0";
 
-/// Operations for the destination that go together.
+/// Operations for the destination that belong in one transaction.
 #[derive(Default)]
 pub(super) struct Batch {
     ops: Vec<TxnOp>,
@@ -25,7 +25,7 @@ pub(super) async fn cluster(client: &mut Client) -> Result<u64> {
     status.header().map(etcd_client::ResponseHeader::cluster_id).context("the answer has no header")
 }
 
-/// The store's revision, read so that nothing acknowledged is behind it.
+/// The store's current revision, from a linearizable read.
 pub(super) async fn revision(client: &mut Client) -> Result<i64> {
     let answer = client.get(FIRST, Some(GetOptions::new().with_keys_only())).await.context("ask for the revision")?;
     answer.header().map(etcd_client::ResponseHeader::revision).context("the answer has no header")
@@ -36,7 +36,7 @@ pub(super) async fn count(client: &mut Client) -> Result<i64> {
     Ok(client.get(FIRST, Some(options)).await.context("count keys")?.count())
 }
 
-/// A page of a revision from a key on (0: the current one), and that revision.
+/// Reads a page of keys, from a key on, at a revision (0: the current one). Returns the revision, too.
 pub(super) async fn page(client: &mut Client, from: Vec<u8>, revision: i64) -> Result<(i64, Vec<KeyValue>)> {
     let options = GetOptions::new().with_from_key().with_limit(PAGE).with_revision(revision);
     let mut answer = client.get(from, Some(options)).await.context("read a page of keys")?;
@@ -44,13 +44,13 @@ pub(super) async fn page(client: &mut Client, from: Vec<u8>, revision: i64) -> R
     Ok((if revision > 0 { revision } else { read_at }, answer.take_kvs()))
 }
 
-/// The key behind the last of a page.
+/// The start of the next page.
 pub(super) fn behind(kvs: &[KeyValue]) -> Option<Vec<u8>> {
     let last = kvs.last()?;
     Some([last.key(), b"\0"].concat())
 }
 
-/// Copies every key as it is at one revision: that, and how many there are.
+/// Copies all keys at one revision. Returns the revision and the number of keys.
 pub(super) async fn copy(from: &mut Client, to: &mut Client, leases: &mut Leases) -> Result<(i64, usize)> {
     let (revision, mut kvs) = page(from, FIRST.to_vec(), 0).await?;
     let mut copied = 0;
@@ -58,7 +58,7 @@ pub(super) async fn copy(from: &mut Client, to: &mut Client, leases: &mut Leases
         let mut batch = Batch::default();
         for kv in &kvs {
             if !leases.carry(from, to, kv.lease()).await? {
-                // Its lease ended meanwhile: the deletion follows.
+                // The lease has expired meanwhile. The deletion of the key will follow.
                 continue;
             }
             batch.put(to, kv).await?;

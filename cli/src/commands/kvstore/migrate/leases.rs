@@ -1,4 +1,5 @@
-//! Leases keep their numbers, so that their owners go on keeping them alive at the copy; until then we do.
+//! Copies leases with their IDs, so that their owners can renew them at the destination. Until the cut-over the
+//! migration renews them.
 
 use std::collections::BTreeMap;
 use std::time::{Duration, Instant};
@@ -6,12 +7,12 @@ use std::time::{Duration, Instant};
 use anyhow::{Context, Result};
 use etcd_client::{Client, LeaseGrantOptions};
 
-/// Of its time: so often a lease is looked at and kept alive.
+/// A lease is checked and renewed after this fraction of its TTL.
 const PARTS: u32 = 3;
 
 #[derive(Default)]
 pub(super) struct Leases {
-    /// By number: its time, and when it is due. `None`: it is over at the source.
+    /// Leases by ID, with TTL and time of the next check. `None`: it has expired at the source.
     rows: BTreeMap<i64, Option<(Duration, Instant)>>,
 }
 
@@ -27,7 +28,8 @@ impl Leases {
         self.rows.values().flatten().count()
     }
 
-    /// Grants a lease at the copy as it was granted at the source. False when it is over there; no lease is fine.
+    /// Grants a lease at the destination with the TTL that it has at the source. Returns false if it has expired there.
+    /// Lease 0 means none.
     pub(super) async fn carry(&mut self, from: &mut Client, to: &mut Client, id: i64) -> Result<bool> {
         if id == 0 {
             return Ok(true);
@@ -48,13 +50,13 @@ impl Leases {
         Ok(true)
     }
 
-    /// When the next one is due.
+    /// When the next lease must be checked.
     pub(super) fn next(&self) -> Option<Instant> {
         self.rows.values().flatten().map(|(_, due)| *due).min()
     }
 
-    /// Keeps alive what is due and lives at the source. What is over there ends here by itself: the deletions of its keys
-    /// are followed before.
+    /// Renews leases that are due and still exist at the source. Others expire at the destination by themselves, after
+    /// the deletions of their keys have been copied.
     pub(super) async fn keep(&mut self, from: &mut Client, to: &mut Client) -> Result<()> {
         let now = Instant::now();
         for (id, row) in &mut self.rows {

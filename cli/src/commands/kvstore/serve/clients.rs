@@ -1,35 +1,35 @@
-//! How clients are treated: etcd's flags about keep-alives and about its gateway.
+//! etcd's flags for client connections: keep-alives and the JSON gateway.
 
 use std::time::Duration;
 
-use kvstore_server::Clients;
+use kvstore_server::ClientOptions;
 
 use super::duration::duration;
 
 #[derive(clap::Args)]
 #[group(id = "clients")]
 pub(super) struct Args {
-    /// How often a client may ask whether the store is alive; as often as it likes by default
+    /// Shortest interval at which a client may send keep-alive pings; no limit by default
     #[arg(long, value_parser = span)]
     grpc_keepalive_min_time: Option<Duration>,
-    /// After how long a silent connection is asked whether it is alive; 60s by default
+    /// Time after which an idle connection gets a keep-alive ping; 60s by default
     #[arg(long, value_parser = span)]
     grpc_keepalive_interval: Option<Duration>,
-    /// How long it may take to answer; 20s by default
+    /// Time after which a connection without a response to the ping is closed; 20s by default
     #[arg(long, value_parser = span)]
     grpc_keepalive_timeout: Option<Duration>,
-    /// Serve JSON over HTTP below /v3/
+    /// Serve the JSON gateway below /v3/
     #[arg(long, num_args = 0..=1, require_equals = true, default_missing_value = "true")]
     enable_grpc_gateway: Option<bool>,
-    /// Hosts by which HTTP requests without TLS may call the store; any by default
+    /// Host names accepted in HTTP requests without TLS; any by default
     #[arg(long, value_delimiter = ',')]
     host_whitelist: Option<Vec<String>>,
-    /// Origins whose web pages may ask the gateway: none by default, * for all
+    /// Web origins that may use the gateway (CORS); none by default, * for all
     #[arg(long, value_delimiter = ',')]
     cors: Vec<String>,
 }
 
-/// A duration that may be zero, which is etcd's word for the default.
+/// Parses a duration that may be zero, which means the default, as in etcd.
 fn span(text: &str) -> Result<Duration, String> {
     let digits = text.trim_end_matches(|c: char| c.is_ascii_alphabetic());
     if !digits.is_empty() && digits.bytes().all(|digit| digit == b'0') {
@@ -41,10 +41,10 @@ fn span(text: &str) -> Result<Duration, String> {
 // === impl Args ===
 
 impl Args {
-    pub(super) fn clients(self) -> Clients {
-        let defaults = Clients::default();
+    pub(super) fn clients(self) -> ClientOptions {
+        let defaults = ClientOptions::default();
         let or = |given: Option<Duration>, default| given.filter(|given| !given.is_zero()).unwrap_or(default);
-        Clients {
+        ClientOptions {
             keepalive_min_time: or(self.grpc_keepalive_min_time, defaults.keepalive_min_time),
             keepalive_interval: or(self.grpc_keepalive_interval, defaults.keepalive_interval),
             keepalive_timeout: or(self.grpc_keepalive_timeout, defaults.keepalive_timeout),
@@ -67,13 +67,13 @@ mod tests {
         args: Args,
     }
 
-    fn clients(words: &[&str]) -> Clients {
+    fn clients(words: &[&str]) -> ClientOptions {
         Line::parse_from(["x"].iter().chain(words)).args.clients()
     }
 
     #[test]
     fn what_is_not_given_or_zero_is_the_default() {
-        let defaults = Clients::default();
+        let defaults = ClientOptions::default();
         for words in
             [vec![], vec!["--grpc-keepalive-interval=0s", "--grpc-keepalive-timeout=0", "--enable-grpc-gateway"]]
         {

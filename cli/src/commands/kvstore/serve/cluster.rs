@@ -1,11 +1,11 @@
-//! A cluster of one member: what its flags say of others is refused, each by name.
+//! Checks etcd's cluster flags: this store has one member, and refuses flags that describe others.
 
 use anyhow::{Result, bail};
 
 use super::Args;
 
 /// # Errors
-/// Which flag says what this store cannot be.
+/// If a flag describes a cluster that this store does not support.
 pub(super) fn check(args: &Args) -> Result<()> {
     if args.initial_cluster_state != "new" {
         bail!("--initial-cluster-state=existing joins a cluster, which needs several members, and this store has one");
@@ -32,7 +32,8 @@ fn check_members(args: &Args) -> Result<()> {
     names.dedup();
     if names.len() > 1 {
         bail!(
-            "--initial-cluster names {} members ({}), which needs several members, and this store has one: name only {}",
+            "--initial-cluster names {} members ({}), which needs several members, and this store has one: name only \
+             {}",
             names.len(),
             names.join(", "),
             args.name
@@ -47,7 +48,8 @@ fn check_members(args: &Args) -> Result<()> {
         }
         if !args.initial_advertise_peer_urls.iter().any(|one| same(one, url)) {
             bail!(
-                "--initial-cluster has {name}={url}, and --initial-advertise-peer-urls says {}: a member named twice, or at \
+                "--initial-cluster has {name}={url}, and --initial-advertise-peer-urls says {}: a member named \
+                 twice, or at \
                  another URL, would be another member",
                 args.initial_advertise_peer_urls.join(",")
             );
@@ -56,7 +58,8 @@ fn check_members(args: &Args) -> Result<()> {
     let missing = |url: &&String| !members.iter().any(|(_, other)| same(other, url));
     if let Some(url) = args.initial_advertise_peer_urls.iter().find(missing).filter(|_| !members.is_empty()) {
         bail!(
-            "--initial-cluster lacks {}={url}, which is in --initial-advertise-peer-urls: the list must have this member",
+            "--initial-cluster lacks {}={url}, which is in --initial-advertise-peer-urls: the list must have this \
+             member",
             args.name
         );
     }
@@ -64,12 +67,15 @@ fn check_members(args: &Args) -> Result<()> {
 }
 
 /// # Errors
-/// When nobody could dial it.
+/// If clients could not connect to the URL.
 fn check_advertised(flag: &str, url: &str) -> Result<()> {
     let authority = url.split_once("://").map_or(url, |(_, rest)| rest);
     let host = authority.rsplit_once(':').map_or(authority, |(host, _)| host);
     if ["0.0.0.0", "[::]"].contains(&host) {
-        bail!("{flag} has {url}: {host} means every address here and none elsewhere: name one that clients can dial");
+        bail!(
+            "{flag} has {url}: {host} means all addresses of this host, and clients cannot connect to it: give an \
+             address that they reach"
+        );
     }
     if !url.contains("://") {
         bail!("{flag} has {url:?}, which is not of the form http[s]://HOST:PORT");

@@ -1,8 +1,8 @@
-//! Durations as Go writes them.
+//! Durations in Go's format.
 
 use std::time::Duration;
 
-/// A duration as Go writes it, of whole numbers.
+/// Parses a duration in Go's format, with whole numbers.
 pub(super) fn duration(text: &str) -> Result<Duration, String> {
     let mut total = Duration::ZERO;
     let mut rest = text;
@@ -11,7 +11,8 @@ pub(super) fn duration(text: &str) -> Result<Duration, String> {
         let (number, tail) = rest.split_at(digits);
         let unit_end = tail.find(|c: char| c.is_ascii_digit()).unwrap_or(tail.len());
         let (unit, tail) = tail.split_at(unit_end);
-        let number: u64 = number.parse().map_err(|_| format!("{text:?} is no duration such as 10m, 1h30m or 500ms"))?;
+        let number: u64 =
+            number.parse().map_err(|_| format!("{text:?} is not a duration such as 10m, 1h30m or 500ms"))?;
         total += match unit {
             "ns" => Duration::from_nanos(number),
             "us" => Duration::from_micros(number),
@@ -23,7 +24,7 @@ pub(super) fn duration(text: &str) -> Result<Duration, String> {
         };
         rest = tail;
     }
-    if total.is_zero() { Err(format!("{text:?} must be longer than nothing")) } else { Ok(total) }
+    if total.is_zero() { Err(format!("{text:?} must be greater than zero")) } else { Ok(total) }
 }
 
 #[cfg(test)]

@@ -1,4 +1,4 @@
-//! etcd's configuration file: YAML whose keys are the flags' names, and some groups of them.
+//! Reads etcd's configuration file: YAML whose keys are the names of flags, some of them in groups.
 
 use std::{collections::BTreeMap, fs, path::Path};
 
@@ -6,10 +6,10 @@ use serde_json::Value;
 
 use super::flags::{self, Setting, Settings};
 
-/// A file of more bytes is none: etcd's sample has a twentieth of it.
+/// Size limit for a configuration file. etcd's sample has a twentieth of it.
 const MAX_BYTES: u64 = 128 << 10;
 
-/// Groups, and what a key of theirs is as a flag.
+/// The groups of keys in the file, with the prefix of their flags.
 const GROUPS: [(&str, &str, &str); 24] = [
     ("client-transport-security", "cert-file", "cert-file"),
     ("client-transport-security", "key-file", "key-file"),
@@ -38,7 +38,7 @@ const GROUPS: [(&str, &str, &str); 24] = [
 ];
 
 /// # Errors
-/// With the path, and the line where there is one.
+/// If the file is invalid, with its path and, if known, the line.
 pub(super) fn read(path: &Path) -> Result<Settings, String> {
     let shown = path.display();
     let failed = |error: std::io::Error| format!("--config-file: cannot read {shown}: {error}");
@@ -61,7 +61,7 @@ fn parse(path: &str, text: &str) -> Result<Settings, String> {
     };
     let mut settings = Settings::new();
     for (key, value) in keys {
-        // etcd's own sample has keys of a proxy that is long gone, and etcd skips them.
+        // etcd's sample file still has keys of a removed proxy, and etcd ignores them.
         if key == "proxy" || key.starts_with("proxy-") {
             continue;
         }
@@ -85,11 +85,11 @@ fn add(settings: &mut Settings, path: &str, (group, key): (&str, &str), value: &
         return Err(format!("{path}: {shown} is no key of etcd's configuration{}", similar(&shown)));
     };
     let text = match value {
-        // As if it were not there.
+        // An empty value counts as missing.
         Value::Null => return Ok(()),
         Value::String(text) => text.clone(),
         Value::Bool(on) => on.to_string(),
-        // Go's durations are numbers of nanoseconds where they are no flags.
+        // In a file Go writes durations as numbers of nanoseconds.
         Value::Number(number) if is_duration(flag.name) => format!("{number}ns"),
         Value::Number(number) => number.to_string(),
         Value::Array(items) => {
@@ -102,7 +102,7 @@ fn add(settings: &mut Settings, path: &str, (group, key): (&str, &str), value: &
     Ok(())
 }
 
-/// Of the flags that are honoured.
+/// Whether it is one of the supported flags.
 fn is_duration(flag: &str) -> bool {
     flag.ends_with("watch-progress-notify-interval") || flag.starts_with("grpc-keepalive-")
 }

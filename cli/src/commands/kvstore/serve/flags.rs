@@ -1,4 +1,4 @@
-//! What becomes of etcd's flags: some are honoured, some have no effect here, some are refused by name. None is ignored.
+//! How etcd's flags are handled: each is supported, has no effect, or is refused by name. None is ignored silently.
 
 mod table;
 
@@ -6,28 +6,28 @@ use std::collections::BTreeMap;
 
 pub(super) use table::FLAGS;
 
-/// A flag of etcd's.
+/// A flag of etcd.
 #[derive(Debug)]
 pub(super) struct Flag {
     pub(super) name: &'static str,
-    /// etcd's: to give it changes nothing, whatever the flag's standing.
+    /// etcd's default. Setting a flag to its default is always accepted.
     pub(super) default: &'static str,
     pub(super) standing: Standing,
 }
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(super) enum Standing {
-    /// As in etcd, but for what is noted.
+    /// Works as in etcd, except as noted.
     Honoured(&'static str),
-    /// It has no effect here, and a warning says why.
+    /// Has no effect, and a warning explains why.
     Accepted(&'static str),
-    /// The store does not start, and says why.
+    /// The store refuses to start, and explains why.
     Refused(&'static str),
-    /// The old name of another flag.
+    /// An old name of another flag.
     Alias(&'static str),
 }
 
-/// A value and where it stands: `--name`, `$ETCD_NAME`, or a line of a file.
+/// A value and its origin: `--name`, `$ETCD_NAME`, or a line of a file.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub(super) struct Setting {
     pub(super) value: String,
@@ -36,14 +36,14 @@ pub(super) struct Setting {
 
 pub(super) type Settings = BTreeMap<&'static str, Setting>;
 
-/// Flags that are honoured, with their values; and what the user is to know.
+/// The supported flags with their values, and the warnings to print.
 #[derive(Debug, Default, PartialEq, Eq)]
-pub(super) struct Judged {
+pub(super) struct CheckedFlags {
     pub(super) honoured: BTreeMap<&'static str, String>,
     pub(super) warnings: Vec<String>,
 }
 
-/// etcd's, of 3.6.
+/// The flags of etcd 3.6.
 const GATES: [&str; 9] = [
     "AllAlpha",
     "AllBeta",
@@ -61,9 +61,9 @@ pub(super) fn find(name: &str) -> Option<&'static Flag> {
 }
 
 /// # Errors
-/// The first flag that is refused, by the name under which it was given.
-pub(super) fn judge(settings: &Settings) -> Result<Judged, String> {
-    let mut judged = Judged::default();
+/// If a flag is refused. The error has the name under which it was given.
+pub(super) fn check(settings: &Settings) -> Result<CheckedFlags, String> {
+    let mut checked = CheckedFlags::default();
     for flag in &FLAGS {
         let Some(setting) = settings.get(flag.name) else { continue };
         let Setting { value, place } = setting;
@@ -73,7 +73,7 @@ pub(super) fn judge(settings: &Settings) -> Result<Judged, String> {
                 return Err(format!("{place} is the old name of --{of}, and both are given: leave {place} out"));
             }
             Standing::Alias(of) => {
-                judged.warnings.push(format!("{place} is the old name of --{of}"));
+                checked.warnings.push(format!("{place} is the old name of --{of}"));
                 find(of).unwrap_or(flag)
             }
             _ => flag,
@@ -81,27 +81,28 @@ pub(super) fn judge(settings: &Settings) -> Result<Judged, String> {
         match flag.standing {
             Standing::Honoured(_) if value.is_empty() => {}
             Standing::Honoured(_) => {
-                judged.honoured.insert(flag.name, as_ours(flag.name, value));
+                checked.honoured.insert(flag.name, as_ours(flag.name, value));
             }
             _ if flag.is_default(value) => {}
             Standing::Accepted(_) if flag.name == "feature-gates" => {
                 check_gates(value, place)?;
-                judged.warnings.push(flag.no_effect(place));
+                checked.warnings.push(flag.no_effect(place));
             }
-            Standing::Accepted(_) => judged.warnings.push(flag.no_effect(place)),
+            Standing::Accepted(_) => checked.warnings.push(flag.no_effect(place)),
             Standing::Refused(why) => {
                 return Err(format!(
-                    "{place} is a flag of etcd that `causeway kvstore serve` does not honour: {why}; leave it out, or run etcd"
+                    "{place} is a flag of etcd that `causeway kvstore serve` does not support: {why}; leave it out, \
+                     or run etcd"
                 ));
             }
-            // No alias stands for another.
+            // An alias never points to another alias.
             Standing::Alias(_) => {}
         }
     }
-    Ok(judged)
+    Ok(checked)
 }
 
-/// A switch as Go writes it.
+/// Parses a boolean as Go does.
 pub(super) fn switch(value: &str) -> Option<&'static str> {
     match value {
         "1" | "t" | "T" | "true" | "TRUE" | "True" => Some("true"),

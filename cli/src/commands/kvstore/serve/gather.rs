@@ -1,4 +1,5 @@
-//! Where a flag's value comes from, in etcd's order: a configuration file alone; or the command line, then `ETCD_*`.
+//! Gathers the values of flags with etcd's precedence: only a configuration file; or else the command line, then
+//! `ETCD_*`.
 
 use std::ffi::OsString;
 
@@ -8,7 +9,7 @@ use super::{
     peers,
 };
 
-/// The arguments for our own parser, and what the user is to know.
+/// The arguments for clap, and the warnings to print.
 #[derive(Debug, Default, PartialEq, Eq)]
 pub(crate) struct Gathered {
     pub(crate) arguments: Vec<OsString>,
@@ -17,10 +18,10 @@ pub(crate) struct Gathered {
 
 const FILE: &str = "config-file";
 
-/// `None` when this is not about `kvstore serve`. `names` are the environment's.
+/// Returns `None` for any other command than `kvstore serve`. `names` are the variables of the environment.
 ///
 /// # Errors
-/// A flag, variable or line of the file that is refused, by name.
+/// If a flag, a variable or a line of the file is refused.
 pub(crate) fn gather(
     given: &[OsString],
     environment: impl Fn(&str) -> Option<String>,
@@ -47,27 +48,27 @@ pub(crate) fn gather(
         }
     };
     peers::check(&settings)?;
-    let judged = flags::judge(&settings)?;
-    gathered.warnings.extend(judged.warnings);
+    let checked = flags::check(&settings)?;
+    gathered.warnings.extend(checked.warnings);
     gathered.arguments = given[..3].to_vec();
-    gathered.arguments.extend(judged.honoured.iter().map(|(name, value)| format!("--{name}={value}").into()));
+    gathered.arguments.extend(checked.honoured.iter().map(|(name, value)| format!("--{name}={value}").into()));
     gathered.arguments.extend(rest);
     Ok(Some(gathered))
 }
 
-/// What stood on the command line.
+/// The flags from the command line.
 #[derive(Default)]
 struct Given {
     settings: Settings,
     file: Option<String>,
 }
 
-/// etcd's flags among the words, and the words that are something else.
+/// Separates etcd's flags from the other arguments.
 fn command_line(words: &[OsString]) -> Result<(Given, Vec<OsString>), String> {
     let (mut given, mut rest) = (Given::default(), Vec::new());
     let mut words = words.iter();
     while let Some(word) = words.next() {
-        // Go takes one dash for two.
+        // Go accepts one dash instead of two.
         let flag = word.to_str().and_then(|word| word.strip_prefix("--").or_else(|| word.strip_prefix('-')));
         let (name, value) = match flag.map(|flag| flag.split_once('=').map_or((flag, None), |(n, v)| (n, Some(v)))) {
             Some((name, value)) if name == FILE || flags::find(name).is_some() => (name, value),
@@ -102,7 +103,7 @@ fn variable(name: &str) -> String {
 // === impl Given ===
 
 impl Given {
-    /// Variables stand in for flags that are not there. What was said of others.
+    /// Takes variables for flags that were not given. Returns warnings about unknown ones.
     fn add(&mut self, get: impl Fn(&str) -> Option<String>, names: impl Iterator<Item = String>) -> Vec<String> {
         let mut warnings = Vec::new();
         for flag in &flags::FLAGS {

@@ -1,4 +1,4 @@
-//! How much history the store keeps: etcd's two flags.
+//! How much history the store keeps: etcd's two auto-compaction flags.
 
 use std::time::Duration;
 
@@ -7,7 +7,7 @@ use kvstore_server::AutoCompaction;
 
 use super::duration::duration;
 
-/// etcd keeps all history by default, because Kubernetes has it compacted. Here nobody else does.
+/// etcd keeps all history by default, because Kubernetes compacts it. Here nothing else does.
 const HISTORY: &str = "1h";
 
 pub(super) fn compaction(mode: &str, retention: Option<&str>) -> Result<AutoCompaction> {

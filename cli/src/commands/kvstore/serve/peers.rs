@@ -1,4 +1,5 @@
-//! TLS between members: looked at before it is refused, so that a fault is not found only when there are several.
+//! Checks the TLS files for peers. A store with one member does not use them, but a mistake should not wait until there
+//! are several.
 
 use std::{path::Path, time::SystemTime};
 
@@ -7,7 +8,7 @@ use certificates::{Authorities, CertificateError, Pair, Purpose};
 use super::flags::{Setting, Settings};
 
 /// # Errors
-/// A file that members could not use, or half of a pair.
+/// If a file is unusable for peers, or only one of certificate and key is given.
 pub(super) fn check(settings: &Settings) -> Result<(), String> {
     let now = SystemTime::now();
     let of = |name: &str| settings.get(name).filter(|setting| !setting.value.is_empty());

@@ -8,37 +8,37 @@ use kvstore_server::{TlsConfig, TlsSource, TlsVersion};
 #[derive(clap::Args)]
 #[group(id = "tls")]
 pub(super) struct Args {
-    /// Certificate that clients are shown, with its chain, PEM
+    /// Server certificate with its chain, PEM
     #[arg(long, help_heading = "TLS")]
     cert_file: Option<PathBuf>,
-    /// Its key, PEM, readable by its owner only
+    /// Key of the server certificate, PEM; only its owner may have access to the file
     #[arg(long, help_heading = "TLS")]
     key_file: Option<PathBuf>,
-    /// Clients must show a certificate of --trusted-ca-file
+    /// Require client certificates from an authority in --trusted-ca-file
     #[arg(long, help_heading = "TLS", num_args = 0..=1, require_equals = true, default_missing_value = "true")]
     client_cert_auth: Option<bool>,
-    /// Authorities whose clients are taken, PEM; clients must then show a certificate
+    /// CA certificates that verify clients, PEM; clients then need a certificate
     #[arg(long, help_heading = "TLS")]
     trusted_ca_file: Option<PathBuf>,
-    /// Certificates of clients that were taken back, PEM or DER
+    /// List of revoked client certificates (CRL), PEM or DER
     #[arg(long, help_heading = "TLS")]
     client_crl_file: Option<PathBuf>,
-    /// Names of which a client's certificate must have one, separated by commas
+    /// Names of which a client certificate must have at least one, separated by commas
     #[arg(long, help_heading = "TLS", value_delimiter = ',')]
     client_cert_allowed_hostname: Vec<String>,
-    /// Make a certificate beside the data
+    /// Generate a self-signed certificate in the data directory
     #[arg(long, help_heading = "TLS", num_args = 0..=1, require_equals = true, default_missing_value = "true")]
     auto_tls: Option<bool>,
-    /// Years for which a made certificate holds
+    /// Validity of the generated certificate, in years
     #[arg(long, help_heading = "TLS", default_value_t = 1)]
     self_signed_cert_validity: u32,
-    /// Cipher suites by their names in Go, separated by commas; all that we have by default
+    /// Cipher suites by their names in Go, separated by commas; all supported ones by default
     #[arg(long, help_heading = "TLS", value_delimiter = ',')]
     cipher_suites: Vec<String>,
-    /// TLS1.2 or TLS1.3
+    /// Oldest TLS version to accept: TLS1.2 or TLS1.3
     #[arg(long, help_heading = "TLS", default_value = "TLS1.2", value_parser = version)]
     tls_min_version: TlsVersion,
-    /// TLS1.2 or TLS1.3; the newest by default
+    /// Newest TLS version to accept: TLS1.2 or TLS1.3; the newest by default
     #[arg(long, help_heading = "TLS", value_parser = version)]
     tls_max_version: Option<TlsVersion>,
 }
@@ -47,7 +47,7 @@ pub(super) struct Args {
 
 impl Args {
     /// # Errors
-    /// Flags that need another one, or exclude one another.
+    /// If a flag needs another one, or two exclude each other.
     pub(super) fn source(self, urls: &[String]) -> Result<Option<TlsSource>> {
         let auto = self.auto_tls == Some(true);
         let (cert, key) = match (self.cert_file, self.key_file) {
@@ -66,7 +66,7 @@ impl Args {
             (None, Some(_)) => bail!("--key-file is given without --cert-file: give both"),
         };
         if self.client_cert_auth == Some(true) && self.trusted_ca_file.is_none() {
-            bail!("--client-cert-auth needs --trusted-ca-file: whose clients are to be taken?");
+            bail!("--client-cert-auth needs --trusted-ca-file, with the CA certificates that verify clients");
         }
         if self.trusted_ca_file.is_none()
             && (self.client_crl_file.is_some() || !self.client_cert_allowed_hostname.is_empty())
@@ -74,9 +74,7 @@ impl Args {
             bail!("--client-crl-file and --client-cert-allowed-hostname need --trusted-ca-file");
         }
         if !urls.iter().any(|url| url.starts_with("https://")) {
-            tracing::warn!(
-                "--cert-file is given, and no URL of --listen-client-urls begins with https://: nobody will see it"
-            );
+            tracing::warn!("--cert-file is not used, because no URL of --listen-client-urls begins with https://");
         }
         Ok(Some(TlsSource::Files(TlsConfig {
             trusted_ca_file: self.trusted_ca_file,

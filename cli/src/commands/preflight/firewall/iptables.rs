@@ -2,7 +2,7 @@
 
 use super::{Chain, Packet, Rule, Verdict};
 
-/// Every chain of every table.
+/// Parses all chains of all tables.
 pub(crate) fn parse(text: &str, packet: Packet<'_>) -> Vec<Chain> {
     let (mut chains, mut table): (Vec<Chain>, _) = (Vec::new(), String::new());
     for line in text.lines() {
@@ -34,7 +34,7 @@ pub(crate) fn parse(text: &str, packet: Packet<'_>) -> Vec<Chain> {
     chains
 }
 
-/// Words, with quoted ones whole.
+/// Splits a line into words; quotes are respected.
 fn words(text: &str) -> Vec<String> {
     let (mut words, mut word, mut quoted, mut escaped) = (Vec::new(), String::new(), false, false);
     for c in text.chars() {
@@ -63,7 +63,7 @@ fn read(conditions: &[String], packet: Packet<'_>, chains: &[&str]) -> (Option<b
         let mut value = || words.next().unwrap_or_default();
         let holds = match word {
             "-p" => Some(["udp", "17", "all"].contains(&value())),
-            // Its conditions follow; those of a module that is not known here are not known either.
+            // The conditions of the module follow. Those of an unknown module count as unknown.
             "-m" | "--comment" => Some(value()).map(|_| !negated),
             "--dport" | "--dports" => Some(value().split(',').any(|ports| has(ports, packet.port))),
             "--ctstate" | "--state" => Some(value().split(',').any(|state| state == "NEW")),
@@ -84,7 +84,7 @@ fn read(conditions: &[String], packet: Packet<'_>, chains: &[&str]) -> (Option<b
                     ("-g", target) => Verdict::Goto(target.to_owned()),
                     _ => Verdict::None,
                 };
-                // What follows are options of the target.
+                // The rest are options of the target.
                 break;
             }
             _ => None,
@@ -98,7 +98,7 @@ fn read(conditions: &[String], packet: Packet<'_>, chains: &[&str]) -> (Option<b
     (applies, verdict)
 }
 
-/// Whether a port is `ports`: a number, or `from:to`.
+/// Whether a port matches `ports`: a number, or `from:to`.
 fn has(ports: &str, port: u16) -> bool {
     let (from, to) = ports.split_once(':').unwrap_or((ports, ports));
     let number = |text: &str, open: u16| if text.is_empty() { Some(open) } else { text.parse().ok() };

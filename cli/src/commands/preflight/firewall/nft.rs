@@ -4,7 +4,7 @@ use serde_json::Value;
 
 use super::{Chain, Packet, Rule, Verdict};
 
-/// Every chain that sees IPv4; `None` when the text is not nft's.
+/// Parses all chains for IPv4; `None` if the text is not in nft's JSON format.
 pub(crate) fn parse(text: &str, packet: Packet<'_>) -> Option<Vec<Chain>> {
     let ruleset: Value = serde_json::from_str(text).ok()?;
     let mut chains: Vec<Chain> = Vec::new();
@@ -42,7 +42,7 @@ pub(crate) fn parse(text: &str, packet: Packet<'_>) -> Option<Vec<Chain>> {
     Some(chains)
 }
 
-/// Whether all conditions of a rule hold, and what it does then.
+/// Whether the conditions of a rule match, and its verdict.
 fn read(statements: &[Value], packet: Packet<'_>) -> (Option<bool>, Verdict) {
     let (mut applies, mut verdict) = (Some(true), Verdict::None);
     for (kind, statement) in statements.iter().filter_map(Value::as_object).flatten() {
@@ -59,7 +59,7 @@ fn read(statements: &[Value], packet: Packet<'_>) -> (Option<bool>, Verdict) {
                     verdict = decided;
                     Some(true)
                 }
-                // Limits, sets, and conditions that iptables left as they are.
+                // Limits, sets, and untranslated conditions of iptables.
                 None => None,
             },
         };
@@ -96,17 +96,17 @@ fn choose(map: &Value, packet: Packet<'_>) -> (Option<bool>, Verdict) {
         match (holds, verdict) {
             (Some(false), _) => {}
             (Some(true), Some(verdict)) => return (Some(true), verdict),
-            // It may be the one that accepts.
+            // An unknown entry may accept the packet.
             _ => return (None, Verdict::Accept),
         }
     }
-    // A named map has no entries here.
+    // The entries of a named map are not in the rule.
     if map["data"]["set"].is_array() { (Some(false), Verdict::None) } else { (None, Verdict::Accept) }
 }
 
 fn matches(condition: &Value, packet: Packet<'_>) -> Option<bool> {
     let (left, right) = (&condition["left"], &condition["right"]);
-    // A field of another protocol is not there, whatever it is compared with.
+    // The packet does not have fields of other protocols, so they never match.
     if let Some(protocol) = left["payload"]["protocol"].as_str()
         && !["udp", "th", "ip", "ether"].contains(&protocol)
     {
@@ -120,7 +120,7 @@ fn matches(condition: &Value, packet: Packet<'_>) -> Option<bool> {
     }
 }
 
-/// Whether a property of the packet is, or is among, what stands on the right.
+/// Whether a property of the packet matches the right side of a condition.
 fn equals(left: &Value, right: &Value, packet: Packet<'_>) -> Option<bool> {
     let payload = (left["payload"]["protocol"].as_str(), left["payload"]["field"].as_str());
     let is: Value = match (payload, left["meta"]["key"].as_str(), left["ct"]["key"].as_str()) {
@@ -155,7 +155,7 @@ fn among(is: &Value, right: &Value) -> Option<bool> {
         return Some((from.as_u64()?..=to.as_u64()?).contains(&is.as_u64()?));
     }
     match right {
-        // `@name` is a set whose elements stand elsewhere.
+        // `@name` is a named set. Its elements are not in the rule.
         Value::String(text) if text.starts_with('@') => None,
         Value::String(text) => match (is.as_str(), text.strip_suffix('*')) {
             (Some(is), Some(start)) => Some(is.starts_with(start)),

@@ -29,7 +29,7 @@ struct Entry(i64);
 /// Seen in the list that is going on.
 const SEEN: i64 = 1;
 
-/// Of a store that is not proven to be the present one.
+/// The key was in a store that is not proven to be the present one.
 const UNPROVEN: i64 = 2;
 
 /// Entry and length.
@@ -92,7 +92,8 @@ impl Known {
         self.change_all(|entry| entry & !SEEN);
     }
 
-    pub(super) fn distrust(&mut self) {
+    /// Marks all keys as those of a store that is not proven to be the present one.
+    pub(super) fn mark_unproven(&mut self) {
         self.change_all(|entry| entry | UNPROVEN);
     }
 
@@ -181,7 +182,7 @@ mod tests {
         assert_eq!((known.see(key(990).as_bytes(), 1), known.see(key(991).as_bytes(), 2)), (Was::Same, Was::Other));
         let absent: BTreeSet<Bytes> = known.take_absent().collect();
         assert_eq!(absent, (992..1000).map(|number| key(number).into()).collect());
-        known.distrust();
+        known.mark_unproven();
         assert_eq!((known.see(key(990).as_bytes(), 1), known.unproven()), (Was::Other, 1));
         assert_eq!(known.take_unproven().collect::<Vec<_>>(), [Bytes::from(key(991))]);
         assert_eq!(known.places.len(), 1);

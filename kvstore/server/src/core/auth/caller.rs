@@ -1,19 +1,19 @@
-//! Who asks: as the edge could tell, and as the log keeps it.
+//! Who sends a request: as the connection tells it, and as the log stores it.
 
 use std::sync::Arc;
 
 use crate::core::entry::Entry;
 
-/// In the entries of what nobody asked for.
+/// Auth revision in log entries of the store itself.
 const STORE: i64 = -1;
 const NOBODY: i64 = 0;
 
-/// Who asks, as far as the connection and the request say. Whether that is so is the state's to know.
+/// Who sends a request, according to the connection and its headers. The state decides whether that is valid.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
 pub(crate) enum Caller {
     #[default]
-    Nobody,
-    /// Showed a token that was not given out, or is over.
+    Anonymous,
+    /// Sent a token that is unknown or expired.
     BadToken,
     User {
         name: Arc<str>,
@@ -21,25 +21,25 @@ pub(crate) enum Caller {
     },
 }
 
-/// What makes a caller the user.
+/// How the user authenticated.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(crate) enum Proof {
     /// The common name of a verified certificate.
     Certificate,
-    /// A token that was given for the password of this revision.
+    /// A token, issued for the password of this revision.
     Token { credential: u64 },
-    /// A signed token that names a revision of the permissions.
+    /// A signed token (JWT) with a revision of the permissions.
     Signed { revision: u64 },
 }
 
-/// Whose an operation is, at which revision of the permissions.
+/// The identity under which an operation is executed, and the revision of its permissions.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
-pub(crate) enum By {
-    /// The store itself: expiries, alarms, its own compactions.
+pub(crate) enum Principal {
+    /// The store itself, for lease expiries, alarms and automatic compaction.
     Store,
-    /// Also everybody, while nobody is asked who they are.
+    /// Also used for all callers while authentication is disabled.
     #[default]
-    Nobody,
+    Anonymous,
     User {
         name: Arc<str>,
         revision: u64,
@@ -52,34 +52,35 @@ impl Caller {
     pub(crate) fn name(&self) -> Option<&str> {
         match self {
             Self::User { name, .. } => Some(name),
-            Self::Nobody | Self::BadToken => None,
+            Self::Anonymous | Self::BadToken => None,
         }
     }
 }
 
-// === impl By ===
+// === impl Principal ===
 
-impl By {
+impl Principal {
     pub(crate) fn name(&self) -> &str {
         match self {
             Self::User { name, .. } => name,
-            Self::Store | Self::Nobody => "",
+            Self::Store | Self::Anonymous => "",
         }
     }
 
-    /// As if it were asked anew, at this revision: a signed token that is old goes on seeing what it was let see.
+    /// The same principal at the current revision. A watch that was permitted by an old signed token thus continues
+    /// while its user may read the keys.
     pub(crate) fn at(self, now: u64) -> Self {
         match self {
             Self::User { name, .. } => Self::User { name, revision: now },
-            Self::Store | Self::Nobody => self,
+            Self::Store | Self::Anonymous => self,
         }
     }
 
-    /// As an entry's auth revision.
+    /// The auth revision for a log entry.
     pub(crate) fn revision(&self) -> i64 {
         match self {
             Self::Store => STORE,
-            Self::Nobody => NOBODY,
+            Self::Anonymous => NOBODY,
             Self::User { revision, .. } => *revision as i64,
         }
     }
@@ -87,7 +88,7 @@ impl By {
     pub(crate) fn of(entry: &Entry) -> Self {
         match entry.auth_revision {
             STORE => Self::Store,
-            NOBODY => Self::Nobody,
+            NOBODY => Self::Anonymous,
             revision => Self::User { name: entry.principal.as_str().into(), revision: revision as u64 },
         }
     }

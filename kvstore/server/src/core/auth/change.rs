@@ -1,4 +1,4 @@
-//! Changes of users and roles, in the order in which etcd checks them.
+//! Changes users and roles, with the checks in etcd's order.
 //!
 //! Source: etcd server/auth/store.go of 3.6.
 
@@ -12,10 +12,10 @@ use crate::{
     pb::{authpb::Permission, etcdserverpb as pb},
 };
 
-/// A longer name has no room in an entry of the log.
+/// The log entry has two bytes for the length of a name.
 const MAX_NAME_BYTES: usize = u16::MAX as usize;
 
-/// A change that only root may make. Passwords were hashed before it was proposed.
+/// A change of users or roles, permitted only to root. Passwords are already hashed.
 #[derive(Debug, Clone, PartialEq)]
 pub(crate) enum AuthWrite {
     Enable,
@@ -50,10 +50,10 @@ impl AuthWrite {
         }
     }
 
-    /// `None` if it is no change of users or roles.
+    /// `None` if the kind is not a change of users or roles.
     ///
     /// # Errors
-    /// When the bytes are no such request.
+    /// When the request does not decode.
     pub(crate) fn decode(kind: Kind, bytes: Bytes) -> Result<Option<Self>, prost::DecodeError> {
         Ok(Some(match kind {
             Kind::AuthEnable => Self::Enable,
@@ -73,7 +73,7 @@ impl AuthWrite {
         }))
     }
 
-    /// What it is about, for the audit: names and keys, never a password.
+    /// The target of the change for the audit log: names and keys, never a password.
     pub(crate) fn target(&self) -> String {
         let keys = |key: &[u8], end: &[u8]| format!("[{}, {})", key.escape_ascii(), end.escape_ascii());
         match self {
@@ -101,7 +101,7 @@ impl AuthWrite {
 
 impl Auth {
     /// # Errors
-    /// What etcd refuses. Nothing is changed then.
+    /// When etcd would refuse the change. Nothing is changed then.
     pub(crate) fn change(&mut self, write: &AuthWrite) -> Result<(), Failure> {
         match write {
             AuthWrite::Enable => self.enable(),
@@ -150,7 +150,7 @@ impl Auth {
                     return Err(Failure::RoleAlreadyExists);
                 }
                 self.roles.insert(asked.name.clone(), Role::default());
-                // Granted before it was made, as root may be.
+                // Users may have the role already: `root` can be granted before it exists.
                 self.refresh(|_, user| user.has(&asked.name));
                 self.commit();
                 Ok(())
@@ -180,7 +180,7 @@ impl Auth {
         }
     }
 
-    /// Does not count as a change of permissions, in etcd neither.
+    /// Does not increment the revision, as in etcd.
     fn enable(&mut self) -> Result<(), Failure> {
         if !self.enabled {
             let root = self.users.get(ROOT).ok_or(Failure::RootUserNotExist)?;
@@ -210,7 +210,7 @@ impl Auth {
         Ok(())
     }
 
-    /// A role has to be there, but for root's, which means the same whether it is or not.
+    /// The role must exist, except `root`, which works without being created.
     fn grant_role(&mut self, name: &str, role: &str) -> Result<(), Failure> {
         let user = self.users.get_mut(name).ok_or(Failure::UserNotFound)?;
         if role != ROOT && !self.roles.contains_key(role) {
@@ -223,8 +223,8 @@ impl Auth {
         Ok(())
     }
 
-    /// What was granted of the same keys is replaced. etcd overlooks it behind others that begin with the same key, and
-    /// what was to be narrowed stays wide.
+    /// Replaces an earlier permission for the same keys. etcd misses it if another permission starts with the same key,
+    /// so that a narrowed permission stays wide.
     fn grant_permission(&mut self, asked: &pb::AuthRoleGrantPermissionRequest) -> Result<(), Failure> {
         let asked_for = asked.perm.as_ref().ok_or(Failure::PermissionNotGiven)?;
         if !is_range(asked_for) {
@@ -244,7 +244,7 @@ impl Auth {
         Ok(())
     }
 
-    /// While permissions are asked for, somebody has to be able to give them.
+    /// While authentication is enabled, the user and role `root` cannot be removed.
     fn check_stays(&self, name: &str) -> Result<(), Failure> {
         if self.enabled && name == ROOT { Err(Failure::InvalidAuthManagement) } else { Ok(()) }
     }
@@ -254,7 +254,7 @@ impl Auth {
         self.count();
     }
 
-    /// Adds up again what these users may.
+    /// Recomputes the merged permissions of these users.
     pub(super) fn refresh(&mut self, concerned: impl Fn(&str, &User) -> bool) {
         for (name, user) in &mut self.users {
             if concerned(name, user) {
@@ -266,7 +266,7 @@ impl Auth {
 
     pub(super) fn count(&mut self) {
         let users = self.users.iter().map(|(name, user)| {
-            // Grants hold a permission's keys twice.
+            // The merged permissions have the keys twice.
             let roles: usize = user.roles.iter().map(|role| role.len() + 24).sum();
             ROW_BYTES + (name.len() + user.password_hash.len() + roles) as u64
         });
@@ -283,7 +283,7 @@ fn hash(base64: &str) -> Result<Bytes, Failure> {
     BASE64_STANDARD.decode(base64).map(Bytes::from).map_err(|_| Failure::NoPasswordUser)
 }
 
-/// A key, and behind it an end or none.
+/// Whether the permission has a key, and a range end after it or none.
 fn is_range(permission: &Permission) -> bool {
     let end = &permission.range_end[..];
     !permission.key.is_empty() && (end.is_empty() || end == [0] || permission.key[..] < *end)

@@ -1,7 +1,7 @@
-//! Users and roles as etcd keeps them.
+//! Converts users and roles to and from etcd's format.
 //!
-//! It does not keep since when a password is what it is. So whoever shows a signed token from before the last change of
-//! permissions has to ask for a new one after a restore, which is etcd's own rule for requests of keys.
+//! That format does not have the revision at which a password was set. So after a restore, signed tokens from before
+//! the last change of permissions are refused, which is etcd's own rule for requests of keys.
 
 use bytes::Bytes;
 
@@ -28,7 +28,7 @@ impl Auth {
     }
 
     /// # Errors
-    /// When a name is no text.
+    /// When a name is not UTF-8.
     pub(crate) fn from_etcd(
         (enabled, revision): (bool, u64),
         users: Vec<authpb::User>,
@@ -56,7 +56,7 @@ impl Auth {
     }
 }
 
-/// etcd may have a permission twice for the same keys, and both count.
+/// etcd may have two permissions for the same keys, and both apply.
 fn united(mut permissions: Vec<Permission>) -> Vec<Permission> {
     permissions.sort_by(|a, b| (&a.key, &a.range_end).cmp(&(&b.key, &b.range_end)));
     permissions.dedup_by(|later, kept| {

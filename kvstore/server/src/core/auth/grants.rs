@@ -1,4 +1,4 @@
-//! What a user's roles add up to: disjoint spans of keys that may be read, and that may be written.
+//! The merged permissions of a user: disjoint ranges of keys that may be read, and that may be written.
 
 use bytes::{BufMut, Bytes, BytesMut};
 
@@ -14,7 +14,7 @@ pub(super) struct Grants {
     writes: Spans,
 }
 
-/// In order; they neither overlap nor touch. No end is the end of all keys.
+/// Sorted ranges that neither overlap nor touch. An end of `None` means no end.
 #[derive(Debug, Clone, Default, PartialEq)]
 struct Spans(Vec<(Bytes, Option<Bytes>)>);
 
@@ -25,7 +25,7 @@ impl Grants {
         let (mut reads, mut writes) = (Vec::new(), Vec::new());
         for permission in permissions {
             let span = (permission.key.clone(), end(permission));
-            // What a later version calls by a number unknown here grants nothing, as in etcd.
+            // An unknown permission type of a later version grants nothing, as in etcd.
             match Type::try_from(permission.perm_type) {
                 Ok(Type::Read) => reads.push(span),
                 Ok(Type::Write) => writes.push(span),
@@ -47,7 +47,7 @@ impl Grants {
     }
 }
 
-/// Where a permission ends: behind its one key, before the end that it names, or nowhere.
+/// The exclusive end of a permission: right after a single key, the given range end, or `None`.
 fn end(permission: &Permission) -> Option<Bytes> {
     match &permission.range_end[..] {
         [] => {
@@ -85,7 +85,7 @@ impl Spans {
         Self(merged)
     }
 
-    /// Whether all of it is in. Of a range without keys the first has to be, as in etcd.
+    /// Whether the ranges cover the whole span. For a range without keys only its start must be covered, as in etcd.
     fn cover(&self, span: &Span) -> bool {
         let at = self.0.partition_point(|(start, _)| start[..] <= *span.start());
         let Some((_, end)) = at.checked_sub(1).and_then(|at| self.0.get(at)) else { return false };

@@ -1,9 +1,9 @@
-//! What can be asked about users and roles.
+//! Reads users and roles.
 
 use bytes::Bytes;
 use prost::Message;
 
-use super::{Auth, By, ROOT};
+use super::{Auth, Principal, ROOT};
 use crate::{
     core::{encode::Header, failure::Failure},
     pb::{
@@ -12,7 +12,7 @@ use crate::{
     },
 };
 
-/// A question about users and roles.
+/// A read of users or roles.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub(crate) enum AuthRead {
     Status,
@@ -20,11 +20,11 @@ pub(crate) enum AuthRead {
     UserList,
     RoleGet(String),
     RoleList,
-    /// What a password is compared with: for the edge, never for a client.
+    /// The password hash of a user, to authenticate. Only for this process, never for a client.
     Credential(String),
 }
 
-/// A user's password, as far as it is known, and its revision. For the edge only: it never leaves the process.
+/// Password hash of a user, and its revision. It never leaves the process.
 #[derive(Clone, PartialEq, Message)]
 pub(crate) struct Credential {
     #[prost(message, optional, tag = "1")]
@@ -35,7 +35,7 @@ pub(crate) struct Credential {
     pub(crate) credential: u64,
     #[prost(uint64, tag = "4")]
     pub(crate) auth_revision: u64,
-    /// Of the log: etcd's tokens end with it.
+    /// Log index. etcd's simple tokens end with it.
     #[prost(uint64, tag = "5")]
     pub(crate) index: u64,
 }
@@ -44,34 +44,41 @@ pub(crate) struct Credential {
 
 impl Auth {
     /// # Errors
-    /// When it is not for the one who asks, or not there.
-    pub(crate) fn read(&self, by: &By, read: &AuthRead, header: Header, index: u64) -> Result<Bytes, Failure> {
+    /// When the principal may not read it, or it does not exist.
+    pub(crate) fn read(
+        &self,
+        principal: &Principal,
+        read: &AuthRead,
+        header: Header,
+        index: u64,
+    ) -> Result<Bytes, Failure> {
         let header = Some(header.message());
         Ok(match read {
             AuthRead::Status => {
-                self.permit_root(by)?;
+                self.permit_root(principal)?;
                 let (enabled, auth_revision) = (self.enabled, self.revision);
                 pb::AuthStatusResponse { header, enabled, auth_revision }.encode_to_vec()
             }
             AuthRead::UserGet(name) => {
-                // Everybody may know of themselves.
-                self.permit_root(by).or_else(|failure| if by.name() == name { Ok(()) } else { Err(failure) })?;
+                // Users may read their own entry.
+                self.permit_root(principal)
+                    .or_else(|failure| if principal.name() == name { Ok(()) } else { Err(failure) })?;
                 let roles = self.users.get(name).ok_or(Failure::UserNotFound)?.roles.clone();
                 pb::AuthUserGetResponse { header, roles }.encode_to_vec()
             }
             AuthRead::UserList => {
-                self.permit_root(by)?;
+                self.permit_root(principal)?;
                 pb::AuthUserListResponse { header, users: self.users.keys().cloned().collect() }.encode_to_vec()
             }
             AuthRead::RoleGet(name) => {
-                let own = self.users.get(by.name()).is_some_and(|user| user.has(name));
-                self.permit_root(by).or_else(|failure| if own { Ok(()) } else { Err(failure) })?;
+                let own = self.users.get(principal.name()).is_some_and(|user| user.has(name));
+                self.permit_root(principal).or_else(|failure| if own { Ok(()) } else { Err(failure) })?;
                 let role = self.roles.get(name).ok_or(Failure::RoleNotFound)?;
                 let perm = if name == ROOT { vec![everything()] } else { role.permissions.clone() };
                 pb::AuthRoleGetResponse { header, perm }.encode_to_vec()
             }
             AuthRead::RoleList => {
-                self.permit_root(by)?;
+                self.permit_root(principal)?;
                 pb::AuthRoleListResponse { header, roles: self.roles.keys().cloned().collect() }.encode_to_vec()
             }
             AuthRead::Credential(name) => {
@@ -91,7 +98,7 @@ impl Auth {
     }
 }
 
-/// What root's role is shown to be, whatever was granted to it.
+/// The permission shown for the role `root`, whatever was granted to it.
 fn everything() -> Permission {
     Permission { perm_type: Type::Readwrite as i32, key: Bytes::new(), range_end: Bytes::from_static(&[0]) }
 }

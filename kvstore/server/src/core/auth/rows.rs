@@ -1,4 +1,4 @@
-//! Users and roles as rows of a checkpoint.
+//! Users and roles in the format of a checkpoint.
 
 use bytes::Bytes;
 use prost::Message;
@@ -45,7 +45,7 @@ struct RoleRow {
 // === impl Auth ===
 
 impl Auth {
-    /// `None` while nothing was ever changed: such a checkpoint is one that versions without users read.
+    /// `None` if nothing was ever changed, so that releases without users can read the checkpoint.
     pub(crate) fn rows(&self) -> Option<AuthRows> {
         if *self == Self::default() {
             return None;
@@ -63,7 +63,7 @@ impl Auth {
         Some(AuthRows { enabled, revision, disabled_at, users: users.collect(), roles: roles.collect() })
     }
 
-    /// Of all of it, taken in behind a hash of something else.
+    /// Extends a hash by all users and roles.
     pub(crate) fn hash(&self, before: u32) -> u32 {
         self.rows().map_or(before, |rows| crc32c::crc32c_append(before, &rows.encode_to_vec()))
     }

@@ -6,7 +6,7 @@ use base64::{Engine as _, prelude::BASE64_STANDARD};
 use bytes::Bytes;
 use prost::Message;
 
-use super::{Access, Auth, AuthRead, AuthWrite, By, Caller, Credential, Proof};
+use super::{Access, Auth, AuthRead, AuthWrite, Caller, Credential, Principal, Proof};
 use crate::{
     core::{encode::Header, failure::Failure, span::Span},
     pb::{
@@ -65,7 +65,7 @@ fn alice(proof: Proof) -> Caller {
 }
 
 fn token(auth: &Auth) -> Proof {
-    let answer = auth.read(&By::Nobody, &AuthRead::Credential("alice".to_owned()), HEADER, 9).unwrap();
+    let answer = auth.read(&Principal::Anonymous, &AuthRead::Credential("alice".to_owned()), HEADER, 9).unwrap();
     Proof::Token { credential: Credential::decode(answer).unwrap().credential }
 }
 
@@ -86,7 +86,7 @@ fn a_token_is_good_for_one_password_and_one_time_of_being_switched_on() {
     let second = alice(token(&auth));
     assert!(auth.identify(&second).is_ok());
     auth.change(&AuthWrite::Disable).unwrap();
-    assert_eq!(auth.identify(&second), Ok(By::Nobody), "nobody is asked");
+    assert_eq!(auth.identify(&second), Ok(Principal::Anonymous), "nobody is asked");
     auth.change(&AuthWrite::Enable).unwrap();
     assert_eq!(auth.identify(&second), Err(Failure::InvalidAuthToken));
     let third = alice(token(&auth));
@@ -111,16 +111,16 @@ fn a_signed_token_ends_with_the_password() {
 #[test]
 fn a_permission_is_of_its_revision() {
     let mut auth = enabled();
-    let by = auth.identify(&alice(Proof::Certificate)).unwrap();
-    assert_eq!(auth.permit_keys(&by, Access::Read, &span("a", "b")), Ok(()));
-    assert_eq!(auth.permit_keys(&by, Access::Read, &span("b", "d")), Err(Failure::PermissionDenied));
-    assert_eq!(auth.permit_keys(&by, Access::Write, &span("a", "")), Err(Failure::PermissionDenied));
+    let principal = auth.identify(&alice(Proof::Certificate)).unwrap();
+    assert_eq!(auth.permit_keys(&principal, Access::Read, &span("a", "b")), Ok(()));
+    assert_eq!(auth.permit_keys(&principal, Access::Read, &span("b", "d")), Err(Failure::PermissionDenied));
+    assert_eq!(auth.permit_keys(&principal, Access::Write, &span("a", "")), Err(Failure::PermissionDenied));
     auth.change(&permit("reader", Type::Readwrite, "z", "")).unwrap();
-    assert_eq!(auth.permit_keys(&by, Access::Read, &span("a", "b")), Err(Failure::AuthOldRevision));
-    let stranger = By::User { name: Arc::from("mallory"), revision: auth.revision() };
+    assert_eq!(auth.permit_keys(&principal, Access::Read, &span("a", "b")), Err(Failure::AuthOldRevision));
+    let stranger = Principal::User { name: Arc::from("mallory"), revision: auth.revision() };
     assert_eq!(auth.permit_keys(&stranger, Access::Read, &span("a", "")), Err(Failure::PermissionDenied));
-    assert_eq!(auth.permit_keys(&By::Nobody, Access::Read, &span("a", "")), Err(Failure::UserEmpty));
-    assert_eq!(auth.permit_keys(&By::Store, Access::Write, &span("\0", "\0")), Ok(()));
+    assert_eq!(auth.permit_keys(&Principal::Anonymous, Access::Read, &span("a", "")), Err(Failure::UserEmpty));
+    assert_eq!(auth.permit_keys(&Principal::Store, Access::Write, &span("\0", "\0")), Ok(()));
 }
 
 /// etcd compares only with the first permission that has the key: here the narrower one would stay beside the wide.
@@ -131,9 +131,9 @@ fn a_permission_is_replaced_wherever_it_is() {
     auth.change(&permit("reader", Type::Readwrite, "m", "p")).unwrap();
     auth.change(&permit("reader", Type::Read, "m", "p")).unwrap();
     auth.change(&permit("reader", Type::Read, "m", "n")).unwrap();
-    let by = auth.identify(&alice(Proof::Certificate)).unwrap();
-    assert_eq!(auth.permit_keys(&by, Access::Read, &span("m", "p")), Ok(()));
-    assert_eq!(auth.permit_keys(&by, Access::Write, &span("m", "")), Err(Failure::PermissionDenied));
+    let principal = auth.identify(&alice(Proof::Certificate)).unwrap();
+    assert_eq!(auth.permit_keys(&principal, Access::Read, &span("m", "p")), Ok(()));
+    assert_eq!(auth.permit_keys(&principal, Access::Write, &span("m", "")), Err(Failure::PermissionDenied));
 }
 
 #[test]
@@ -162,7 +162,7 @@ fn a_user_without_a_password_has_none_to_be_guessed() {
     let options = Some(UserAddOptions { no_password: true });
     let asked = pb::AuthUserAddRequest { name: "remote".to_owned(), options, ..Default::default() };
     auth.change(&AuthWrite::UserAdd(asked)).unwrap();
-    let credential = |name: &str| auth.read(&By::Nobody, &AuthRead::Credential(name.to_owned()), HEADER, 9);
+    let credential = |name: &str| auth.read(&Principal::Anonymous, &AuthRead::Credential(name.to_owned()), HEADER, 9);
     assert_eq!(credential("remote"), Err(Failure::NoPasswordUser));
     assert_eq!(credential("nobody"), Err(Failure::AuthFailed));
 }

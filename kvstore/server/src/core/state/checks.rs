@@ -1,4 +1,4 @@
-//! What a request must be before anything is asked of the state. Source: etcd api/v3rpc/key.go of 3.6.
+//! Validates requests before they reach the state. Source: etcd api/v3rpc/key.go of 3.6.
 
 use bytes::Bytes;
 
@@ -39,7 +39,8 @@ pub(crate) fn check_txn(txn: &pb::TxnRequest, max_ops: usize) -> Result<(), Fail
     Ok(())
 }
 
-/// Each branch and the compares have at most so many parts; a nested transaction has what its parent leaves.
+/// The list of compares and each branch have at most `max_ops` entries. A nested transaction may use what its parent
+/// leaves.
 fn check_ops(txn: &pb::TxnRequest, max_ops: usize) -> Result<(), Failure> {
     let ops = txn.compare.len().max(txn.success.len()).max(txn.failure.len());
     if ops > max_ops {
@@ -60,7 +61,7 @@ fn check_ops(txn: &pb::TxnRequest, max_ops: usize) -> Result<(), Failure> {
     Ok(())
 }
 
-/// What a branch writes: no key may be put twice, or put and deleted.
+/// The keys that a branch writes, to reject a key that is put twice, or put and deleted.
 struct Written {
     puts: Vec<Bytes>,
     deletes: Vec<Span>,
@@ -69,7 +70,7 @@ struct Written {
 impl Written {
     fn of(ops: &[pb::RequestOp]) -> Result<Self, Failure> {
         let deletes = ops.iter().filter_map(|op| match &op.request {
-            // etcd does not see a deletion without end here, so it allows a put beside one.
+            // etcd ignores a deletion without range end here, so it allows a put beside one.
             Some(Request::RequestDeleteRange(delete)) if delete.range_end[..] != [0] => {
                 Some(Span::new(delete.key.clone(), delete.range_end.clone()))
             }
@@ -80,7 +81,7 @@ impl Written {
             if let Some(Request::RequestTxn(txn)) = &op.request {
                 let (then, or_else) = (Self::of(&txn.success)?, Self::of(&txn.failure)?);
                 then.puts.iter().try_for_each(|key| written.put(key))?;
-                // Only one of the two branches happens.
+                // Only one of the two branches is executed, so both may put the same key.
                 or_else.puts.iter().filter(|key| !then.puts.contains(key)).try_for_each(|key| written.put(key))?;
                 written.deletes.extend(then.deletes);
                 written.deletes.extend(or_else.deletes);
@@ -115,7 +116,7 @@ pub(crate) fn is_read_only(txn: &pb::TxnRequest) -> bool {
     })
 }
 
-/// Every part may be answered from what this member has.
+/// Whether every operation is serializable, so this member can answer alone.
 pub(crate) fn is_serializable(txn: &pb::TxnRequest) -> bool {
     ops(txn).all(|op| match op {
         Request::RequestRange(range) => range.serializable,
@@ -124,7 +125,7 @@ pub(crate) fn is_serializable(txn: &pb::TxnRequest) -> bool {
     })
 }
 
-/// Any branch may put.
+/// Whether any branch contains a put.
 pub(crate) fn puts(txn: &pb::TxnRequest) -> bool {
     ops(txn).any(|op| match op {
         Request::RequestPut(_) => true,

@@ -1,4 +1,4 @@
-//! What a transaction asks before it chooses its branch.
+//! Evaluates the compares of a transaction.
 
 use std::{cmp::Ordering, ops::ControlFlow};
 
@@ -13,10 +13,10 @@ use crate::{
     },
 };
 
-/// An absent key as a compare sees it; its value cannot be compared.
+/// A key that does not exist, as a compare sees it. Its value cannot be compared.
 const ABSENT: Kv = Kv { key: &[], value: &[], created: 0, modified: 0, version: 0, lease: 0 };
 
-/// Every key of the compare's range meets it; an absent one counts as one of version 0.
+/// Whether every key in the compare's range satisfies it. A missing key counts as one with version 0.
 pub(super) fn holds(store: &Store, revision: i64, compare: &pb::Compare) -> bool {
     let span = Span::new(compare.key.clone(), compare.range_end.clone());
     let (mut any, mut all) = (false, true);
@@ -28,7 +28,7 @@ pub(super) fn holds(store: &Store, revision: i64, compare: &pb::Compare) -> bool
     if any { all } else { compare.target != CompareTarget::Value as i32 && meets(compare, &ABSENT) }
 }
 
-/// A target without its value compares with nothing: 0, or no bytes.
+/// A compare without a value uses 0, or an empty value.
 fn meets(compare: &pb::Compare, kv: &Kv) -> bool {
     let wanted = &compare.target_union;
     let number = |is: i64, wanted: Option<i64>| is.cmp(&wanted.unwrap_or(0));
@@ -65,7 +65,7 @@ fn meets(compare: &pb::Compare, kv: &Kv) -> bool {
                 _ => None,
             },
         ),
-        // etcd compares nothing with nothing.
+        // As in etcd.
         Err(_) => Ordering::Equal,
     };
     match CompareResult::try_from(compare.result) {

@@ -1,4 +1,4 @@
-//! Answers to Range: whole, or in steps that let others in between.
+//! Range requests: answered at once, or in steps so that other requests are not delayed.
 
 use std::ops::ControlFlow;
 
@@ -9,7 +9,7 @@ use crate::{
         encode::{self, Header},
         failure::Failure,
         span::Span,
-        store::{Kv, Order, Page, Select, Store},
+        store::{Kv, Order, Page, RevisionFilter, Store},
     },
     pb::etcdserverpb::{
         self as pb,
@@ -17,10 +17,10 @@ use crate::{
     },
 };
 
-/// Keys that one step reads: about a tenth of a millisecond.
+/// Keys read per step: about a tenth of a millisecond.
 const KEYS_A_STEP: usize = 500;
 
-/// A range that is being read at its revision.
+/// A range request in progress.
 #[derive(Debug)]
 pub(crate) struct RangeJob {
     request: pb::RangeRequest,
@@ -32,7 +32,7 @@ pub(crate) struct RangeJob {
     answer: BytesMut,
 }
 
-/// How far a job came.
+/// Result of a step.
 #[derive(Debug)]
 pub(crate) enum Step {
     Done(Bytes),
@@ -42,10 +42,10 @@ pub(crate) enum Step {
 // === impl RangeJob ===
 
 impl RangeJob {
-    /// Begins to answer, at the revision that the request names or the store has.
+    /// Starts to read at the revision that the request names, or at the current one.
     ///
     /// # Errors
-    /// When that revision is not there.
+    /// When the revision is compacted or in the future.
     pub(crate) fn begin(store: &Store, request: pb::RangeRequest, header: Header) -> Result<Step, Failure> {
         let revision = store.reads_at(request.revision, store.revision())?;
         if is_sorted_or_selected(&request) && !request.count_only {
@@ -65,10 +65,10 @@ impl RangeJob {
         if job.request.count_only { Ok(Step::Done(job.finish(false))) } else { job.step(store) }
     }
 
-    /// Reads on.
+    /// Reads the next keys.
     ///
     /// # Errors
-    /// When the revision was compacted in the meantime.
+    /// When the revision has been compacted since the last step.
     pub(crate) fn step(mut self, store: &Store) -> Result<Step, Failure> {
         if self.revision < store.compacted() {
             return Err(Failure::Compacted);
@@ -109,7 +109,7 @@ fn is_sorted_or_selected(request: &pb::RangeRequest) -> bool {
     order(request).is_some() || !select(request).is_everything()
 }
 
-/// By what, and whether downwards; `None` for the order of keys.
+/// Sort target, and whether descending; `None` for key order.
 fn order(request: &pb::RangeRequest) -> Option<(Order, bool)> {
     let by = match request.sort_target() {
         SortTarget::Key => Order::Key,
@@ -120,13 +120,13 @@ fn order(request: &pb::RangeRequest) -> Option<(Order, bool)> {
     };
     match request.sort_order() {
         SortOrder::Descend => Some((by, true)),
-        // Upwards is what a target other than the key means when no order is given.
+        // Without a sort order, a target other than the key means ascending.
         SortOrder::Ascend | SortOrder::None => (by != Order::Key).then_some((by, false)),
     }
 }
 
-fn select(request: &pb::RangeRequest) -> Select {
-    Select {
+fn select(request: &pb::RangeRequest) -> RevisionFilter {
+    RevisionFilter {
         min_modified: request.min_mod_revision,
         max_modified: request.max_mod_revision,
         min_created: request.min_create_revision,
@@ -134,13 +134,13 @@ fn select(request: &pb::RangeRequest) -> Select {
     }
 }
 
-/// The answer at once; within a transaction `current` is the revision that it has come to.
+/// Reads the whole range at once. Within a transaction `current` is the revision that the transaction has reached.
 pub(super) fn whole(store: &Store, request: &pb::RangeRequest, current: i64) -> Result<pb::RangeResponse, Failure> {
     let revision = store.reads_at(request.revision, current)?;
     let span = Span::new(request.key.clone(), request.range_end.clone());
     let header = Some(pb::ResponseHeader { revision: current, ..Default::default() });
     let limit = if request.limit > 0 { request.limit as usize } else { usize::MAX };
-    // Without an order to sort in, etcd sorts by another target only what the limit lets through in the order of keys.
+    // If the request has a sort target and no sort order, etcd applies the limit in key order first and sorts the rest.
     let in_order = request.sort_order() == SortOrder::None && select(request).is_everything();
     let (mut kvs, mut count) = (Vec::new(), 0);
     if request.count_only {

@@ -1,4 +1,4 @@
-//! Transactions: which branches are taken is settled before anything is written, and so is whether all of it can be.
+//! Executes transactions. All branches are chosen, and all checks made, before anything is written.
 
 use super::{State, compare, range};
 use crate::{
@@ -6,7 +6,7 @@ use crate::{
     pb::etcdserverpb::{self as pb, request_op::Request, response_op::Response},
 };
 
-/// The branch of a transaction, and those of the transactions in it, in their order.
+/// The chosen branch of a transaction, and those of its nested transactions, in order.
 struct Path {
     succeeded: bool,
     nested: Vec<Path>,
@@ -24,7 +24,7 @@ impl State {
         Ok(response)
     }
 
-    /// The answer of a transaction that would write nothing now; `None` if it would write.
+    /// The response, if the transaction would write nothing now; `None` if it would write.
     pub(crate) fn read_txn(&mut self, txn: &pb::TxnRequest, term: u64) -> Option<Result<pb::TxnResponse, Failure>> {
         let path = self.path(txn);
         if !is_reading(txn, &path) {
@@ -37,7 +37,7 @@ impl State {
         }))
     }
 
-    /// Whether it would write nothing now.
+    /// Whether the transaction would write nothing now.
     pub(crate) fn would_only_read(&self, txn: &pb::TxnRequest) -> bool {
         is_reading(txn, &self.path(txn))
     }
@@ -63,7 +63,8 @@ impl State {
                 Some(Request::RequestRange(range)) => {
                     if range.revision != 0 {
                         self.store.reads_at(range.revision, self.store.revision())?;
-                        // Alone, a negative revision reads the newest; in a transaction it is one of long ago.
+                        // In a plain range a negative revision means the current one; in a transaction etcd treats it
+                        // as an old revision.
                         if range.revision < self.store.compacted() {
                             return Err(Failure::Compacted);
                         }
@@ -110,7 +111,7 @@ impl State {
         Ok(pb::TxnResponse { header: None, succeeded: path.succeeded, responses })
     }
 
-    /// The revision that the transaction has come to: its own, once it has written.
+    /// The current revision within the transaction: the next one, once it has written something.
     fn written(&self, sub: u32) -> i64 {
         self.store.revision() + i64::from(sub > 0)
     }

@@ -1,4 +1,4 @@
-//! Rows at stable numbers, in chunks, so that growth copies nothing.
+//! A growable table whose rows keep their numbers. It grows by chunks, so nothing is copied.
 
 const CHUNK_BITS: u32 = 12;
 const CHUNK: usize = 1 << CHUNK_BITS;
@@ -37,7 +37,7 @@ impl<T> Arena<T> {
         &mut self.chunks[number as usize >> CHUNK_BITS][number as usize & (CHUNK - 1)]
     }
 
-    /// The number may be given to another row from now on.
+    /// Frees the row. Its number will be reused.
     pub(crate) fn remove(&mut self, number: u32) {
         self.free.push(number);
     }

@@ -1,16 +1,16 @@
-//! Keys and values, each stored once, in chunks of equal slots.
+//! A slab allocator for keys and values: chunks of slots of equal size.
 //!
-//! A slot's size is the next of its class's sizes, so that a freed slot serves the next piece of about the same length
-//! and nothing ever moves. Pieces above the largest class get an allocation of their own.
+//! Each piece is stored in the smallest size class that fits. A freed slot is reused for the next piece of similar
+//! length, and nothing ever moves. Pieces above the largest class get their own allocation.
 
-/// Where a piece lies. Its length is its owner's to keep.
+/// Location of a piece. The owner keeps the length.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(crate) struct Handle(u64);
 
-/// Slots up to here grow by 16 bytes, above it by an eighth: at most an eighth is lost.
+/// Size classes grow by 16 bytes up to here, above it by an eighth, so at most an eighth of a slot is wasted.
 const FINE: usize = 256;
 const LARGEST: usize = 32 << 10;
-/// Large enough to hold many small slots, small enough that a class with one piece costs little.
+/// Large enough for many small slots, and small enough that a class with a single piece costs little.
 const CHUNK: usize = 64 << 10;
 const CLASS_SHIFT: u32 = 56;
 const OWN: u8 = u8::MAX;
@@ -85,7 +85,7 @@ impl BytesSlab {
         }
     }
 
-    /// Bytes that a piece of this length takes.
+    /// Accounted bytes for a piece of this length.
     pub(crate) fn cost(&self, len: usize) -> u64 {
         let class = self.class_of(len);
         if class == OWN { len as u64 } else { self.classes[usize::from(class)].size as u64 }

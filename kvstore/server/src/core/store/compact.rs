@@ -1,7 +1,7 @@
-//! Forgetting. A compaction names a revision; from then on nothing before it can be read. What only such reads could see
-//! is freed afterwards, in slices, so that no write waits for it.
+//! Compaction. Revisions before the compact revision cannot be read from then on. What only such reads could see is
+//! freed afterwards in slices, so that no write waits for it.
 //!
-//! Changes at the compact revision itself stay in the log, deletions too: a watch may begin there.
+//! Changes at the compact revision itself stay in the log, including deletions, because a watch may start there.
 
 use super::Store;
 use crate::core::failure::Failure;
@@ -9,10 +9,10 @@ use crate::core::failure::Failure;
 // === impl Store ===
 
 impl Store {
-    /// Nothing before this revision is readable from now on.
+    /// Sets the compact revision.
     ///
     /// # Errors
-    /// When that is so already, or the revision is not there yet.
+    /// When this revision is already compacted, or in the future.
     pub(crate) fn compact(&mut self, revision: i64) -> Result<(), Failure> {
         if revision <= self.compacted {
             return Err(Failure::Compacted);
@@ -24,16 +24,16 @@ impl Store {
         Ok(())
     }
 
-    /// While held, nothing is freed: a checkpoint or a snapshot is being read.
-    pub(crate) fn hold(&mut self, held: bool) {
-        self.held = held;
+    /// Pauses or resumes freeing, while a checkpoint or a snapshot is being read.
+    pub(crate) fn pause_sweep(&mut self, sweep_paused: bool) {
+        self.sweep_paused = sweep_paused;
     }
 
-    pub(crate) fn is_held(&self) -> bool {
-        self.held
+    pub(crate) fn is_sweep_paused(&self) -> bool {
+        self.sweep_paused
     }
 
-    /// Whether [`sweep`](Self::sweep) has work.
+    /// Whether everything that compaction allows is freed.
     pub(crate) fn is_swept(&self) -> bool {
         self.swept == self.compacted
     }
@@ -47,9 +47,9 @@ impl Store {
         waiting * self.versions.cost(0)
     }
 
-    /// Frees what compaction let go of, at most so many changes. True when done.
+    /// Frees what compaction allows, at most this many changes. Returns true when done.
     pub(crate) fn sweep(&mut self, mut changes: usize) -> bool {
-        if self.held {
+        if self.sweep_paused {
             return self.is_swept();
         }
         while let Some((revision, number)) = self.versions.oldest_logged() {
@@ -61,7 +61,7 @@ impl Store {
             }
             changes -= 1;
             if revision == self.compacted {
-                // These stay logged, and are seen again by the next compaction: only what they replaced goes.
+                // These stay in the log until the next compaction. Only the versions that they replaced are freed.
                 self.sweep_at_compacted();
                 break;
             }
@@ -71,7 +71,7 @@ impl Store {
                 self.drop_version(number);
                 if version.newer == super::versions::NONE {
                     self.index.remove(&self.keys, version.key);
-                    self.size = self.size.saturating_sub(self.keys.cost(self.keys.spell(version.key)));
+                    self.size = self.size.saturating_sub(self.keys.cost(self.keys.name(version.key)));
                     self.keys.remove(version.key);
                 }
             }
@@ -90,7 +90,7 @@ impl Store {
         at.into_iter().for_each(|number| self.forget_older(number));
     }
 
-    /// What a version replaced before the compact revision cannot be seen any more.
+    /// Frees the previous version if it is older than the compact revision, because no read can see it.
     fn forget_older(&mut self, number: u32) {
         let older = self.versions.get(number).older;
         if older != super::versions::NONE && self.versions.get(older).revision < self.compacted {

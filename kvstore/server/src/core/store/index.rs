@@ -1,8 +1,8 @@
-//! All keys in order, counted: a B+ tree of key numbers whose inner nodes know how many keys, and how many live ones,
-//! each child holds. Counts and pages cost O(log n).
+//! Ordered index of all keys: a B+ tree of key IDs. Each inner node knows the number of live keys in each child, so
+//! counts and pages cost O(log n).
 //!
-//! The tree holds numbers; what they spell is told by [`Keys`]. A node's separators are the numbers of the smallest keys
-//! of its children, so a key is never spelled twice.
+//! The tree stores key IDs; [`Keys`] has their names. The separators of a node are the IDs of the smallest keys of its
+//! children, so no name is stored twice.
 
 use super::keys::{KeyId, Keys};
 
@@ -35,11 +35,11 @@ impl Index {
         Self { nodes: vec![Node::Leaf(Vec::new())], free: Vec::new(), root: 0 }
     }
 
-    /// Builds from keys in order.
+    /// Builds the index from sorted keys.
     pub(crate) fn bulk(keys: &Keys, sorted: &[KeyId]) -> Self {
         let mut index = Self { nodes: Vec::new(), free: Vec::new(), root: 0 };
         let mut level: Vec<Child> = Vec::new();
-        // Three quarters full: the next keys do not split every leaf at once.
+        // Nodes are filled to three quarters, so that the next inserts do not split every leaf.
         for chunk in sorted.chunks(WIDTH * 3 / 4) {
             let node = index.nodes.len() as u32;
             index.nodes.push(Node::Leaf(chunk.to_vec()));
@@ -67,16 +67,16 @@ impl Index {
         loop {
             match &self.nodes[node as usize] {
                 Node::Leaf(held) => {
-                    return held.binary_search_by(|id| keys.spell(*id).cmp(key)).ok().map(|at| held[at]);
+                    return held.binary_search_by(|id| keys.name(*id).cmp(key)).ok().map(|at| held[at]);
                 }
                 Node::Inner(children) => node = children[child_of(keys, children, key)].node,
             }
         }
     }
 
-    /// Adds a key that is not there.
+    /// Inserts a key that is not in the index.
     pub(crate) fn insert(&mut self, keys: &Keys, id: KeyId) {
-        if let Some(split) = self.insert_in(keys, self.root, id, keys.spell(id)) {
+        if let Some(split) = self.insert_in(keys, self.root, id, keys.name(id)) {
             let (low, live) = match &self.nodes[self.root as usize] {
                 Node::Leaf(held) => (held[0], live(keys, held)),
                 Node::Inner(children) => (children[0].low, children.iter().map(|child| child.live).sum()),
@@ -86,9 +86,9 @@ impl Index {
         }
     }
 
-    /// Takes a key out. Its number must still spell it.
+    /// Removes a key. Its ID must still have its name.
     pub(crate) fn remove(&mut self, keys: &Keys, id: KeyId) {
-        self.remove_in(keys, self.root, keys.spell(id), u32::from(keys.is_live(id)));
+        self.remove_in(keys, self.root, keys.name(id), u32::from(keys.is_live(id)));
         while let Node::Inner(children) = &self.nodes[self.root as usize] {
             match children.len() {
                 0 => {
@@ -104,9 +104,9 @@ impl Index {
         }
     }
 
-    /// A key began or ceased to live.
+    /// Updates the counts after a key was created or deleted.
     pub(crate) fn recount(&mut self, keys: &Keys, id: KeyId, lives: bool) {
-        let key = keys.spell(id);
+        let key = keys.name(id);
         let mut node = self.root;
         while let Node::Inner(children) = &mut self.nodes[node as usize] {
             let at = child_of(keys, children, key);
@@ -116,14 +116,14 @@ impl Index {
         }
     }
 
-    /// Live keys before this one.
+    /// Number of live keys before this one.
     pub(crate) fn rank(&self, keys: &Keys, key: &[u8]) -> u64 {
         let mut node = self.root;
         let mut before = 0;
         loop {
             match &self.nodes[node as usize] {
                 Node::Leaf(held) => {
-                    let at = held.partition_point(|id| keys.spell(*id) < key);
+                    let at = held.partition_point(|id| keys.name(*id) < key);
                     return before + u64::from(live(keys, &held[..at]));
                 }
                 Node::Inner(children) => {
@@ -135,7 +135,7 @@ impl Index {
         }
     }
 
-    /// All live keys.
+    /// Number of live keys.
     pub(crate) fn live(&self, keys: &Keys) -> u64 {
         u64::from(match &self.nodes[self.root as usize] {
             Node::Leaf(held) => live(keys, held),
@@ -143,15 +143,15 @@ impl Index {
         })
     }
 
-    /// Keys from this one on, dead ones too, in order.
+    /// Keys from this one on, in order, including deleted ones.
     pub(crate) fn from<'a>(&'a self, keys: &'a Keys, key: &[u8]) -> impl Iterator<Item = KeyId> + use<'a> {
-        // The way down to the next key: each node with the place to go on at.
+        // Path to the next key: each node, and the position to continue at.
         let mut way = Vec::new();
         let mut node = self.root;
         loop {
             match &self.nodes[node as usize] {
                 Node::Leaf(held) => {
-                    way.push((node, held.partition_point(|id| keys.spell(*id) < key)));
+                    way.push((node, held.partition_point(|id| keys.name(*id) < key)));
                     break;
                 }
                 Node::Inner(children) => {
@@ -187,11 +187,11 @@ impl Index {
         })
     }
 
-    /// The upper half, when the node was split.
+    /// Returns the upper half if the node was split.
     fn insert_in(&mut self, keys: &Keys, node: u32, id: KeyId, key: &[u8]) -> Option<Child> {
         let (at, next) = match &mut self.nodes[node as usize] {
             Node::Leaf(held) => {
-                held.insert(held.partition_point(|other| keys.spell(*other) < key), id);
+                held.insert(held.partition_point(|other| keys.name(*other) < key), id);
                 let upper = (held.len() > WIDTH).then(|| held.split_off(WIDTH / 2))?;
                 let (low, live) = (upper[0], live(keys, &upper));
                 return Some(Child { node: self.add(Node::Leaf(upper)), low, live });
@@ -199,7 +199,7 @@ impl Index {
             Node::Inner(children) => {
                 let at = child_of(keys, children, key);
                 children[at].live += u32::from(keys.is_live(id));
-                if at == 0 && key < keys.spell(children[0].low) {
+                if at == 0 && key < keys.name(children[0].low) {
                     children[0].low = id;
                 }
                 (at, children[at].node)
@@ -214,11 +214,11 @@ impl Index {
         Some(Child { node: self.add(Node::Inner(upper)), low, live })
     }
 
-    /// The subtree's smallest key now, or `None` when it is empty.
+    /// Returns the smallest key of the subtree, or `None` if it is empty.
     fn remove_in(&mut self, keys: &Keys, node: u32, key: &[u8], lived: u32) -> Option<KeyId> {
         let (at, next) = match &mut self.nodes[node as usize] {
             Node::Leaf(held) => {
-                if let Ok(at) = held.binary_search_by(|other| keys.spell(*other).cmp(key)) {
+                if let Ok(at) = held.binary_search_by(|other| keys.name(*other).cmp(key)) {
                     held.remove(at);
                 }
                 return held.first().copied();
@@ -241,7 +241,7 @@ impl Index {
         self.children(node).first().map(|child| child.low)
     }
 
-    /// Two neighbours that fit in half a node become one.
+    /// Merges a node with its right neighbour if both fit into half a node.
     fn merge(&mut self, node: u32, at: usize) {
         let children = self.children(node);
         if at + 1 >= children.len() {
@@ -288,7 +288,7 @@ impl Index {
 }
 
 fn child_of(keys: &Keys, children: &[Child], key: &[u8]) -> usize {
-    children[1..].partition_point(|child| keys.spell(child.low) <= key)
+    children[1..].partition_point(|child| keys.name(child.low) <= key)
 }
 
 fn live(keys: &Keys, held: &[KeyId]) -> u32 {

@@ -1,4 +1,4 @@
-//! What each key is called, and which version of it is the newest.
+//! Names of the keys, and the newest version of each.
 
 use super::{
     arena::Arena,
@@ -39,7 +39,7 @@ impl Keys {
         self.rows.remove(id.0);
     }
 
-    pub(crate) fn spell(&self, id: KeyId) -> &[u8] {
+    pub(crate) fn name(&self, id: KeyId) -> &[u8] {
         let row = self.rows.get(id.0);
         self.names.get(row.name, row.len)
     }
@@ -49,7 +49,7 @@ impl Keys {
         self.rows.get(id.0).newest
     }
 
-    /// Its newest version is not its deletion.
+    /// Whether the key exists: its newest version is not a deletion.
     pub(crate) fn is_live(&self, id: KeyId) -> bool {
         self.rows.get(id.0).live
     }
@@ -59,7 +59,7 @@ impl Keys {
         (row.newest, row.live) = (newest, live);
     }
 
-    /// Bytes that a key takes, its place in the index included.
+    /// Accounted bytes for a key, including its entry in the index.
     pub(crate) fn cost(&self, key: &[u8]) -> u64 {
         self.names.cost(key.len()) + (size_of::<Row>() + size_of::<KeyId>() * 3 / 2) as u64
     }

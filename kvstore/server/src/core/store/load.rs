@@ -1,4 +1,4 @@
-//! The whole store, key by key, for a checkpoint: out in slices, in at once.
+//! Exports and imports the whole store key by key, for checkpoints. Export runs in slices, import at once.
 
 use std::ops::ControlFlow;
 
@@ -7,7 +7,7 @@ use bytes::Bytes;
 use super::{
     Store,
     index::Index,
-    versions::{Fresh, NONE},
+    versions::{NONE, NewVersion},
 };
 use crate::core::span::Span;
 
@@ -18,7 +18,7 @@ pub(crate) struct KeyDump {
     pub(crate) versions: Vec<VersionDump>,
 }
 
-/// Created and version are 0 for a deletion.
+/// One version of a key. For a deletion `created` and `version` are 0.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub(crate) struct VersionDump {
     pub(crate) revision: i64,
@@ -32,7 +32,8 @@ pub(crate) struct VersionDump {
 // === impl Store ===
 
 impl Store {
-    /// Shows keys from `start` on, with all that was there at the revision, until told to stop; then where to go on.
+    /// Passes keys from `start` on to `show`, with all versions that existed at the revision, until `show` breaks.
+    /// Returns the key to continue from.
     pub(crate) fn dump(
         &self,
         start: &Bytes,
@@ -42,7 +43,7 @@ impl Store {
         let span = Span::new(start.clone(), Bytes::from_static(&[0]));
         let mut stopped = false;
         for id in self.names(&span) {
-            let key = Bytes::copy_from_slice(self.keys.spell(id));
+            let key = Bytes::copy_from_slice(self.keys.name(id));
             if stopped {
                 return Some(key);
             }
@@ -66,7 +67,7 @@ impl Store {
         None
     }
 
-    /// A store with these keys, which come in order. `each` is told of every live key's lease.
+    /// Builds a store from sorted keys. `leased` is called for every live key with a lease.
     pub(crate) fn load(
         revision: i64,
         compacted: i64,
@@ -81,7 +82,7 @@ impl Store {
             store.size += store.keys.cost(&dump.key);
             let mut older = NONE;
             for version in &dump.versions {
-                let fresh = Fresh {
+                let new_version = NewVersion {
                     revision: version.revision,
                     sub: version.sub,
                     key: id,
@@ -91,9 +92,9 @@ impl Store {
                     value: &version.value,
                     older,
                 };
-                // A version that nothing may ask a watch for is not logged, but one that is to be swept is.
+                // Versions that no watch can ask for are not logged, except those that compaction must still free.
                 let live_and_only = dump.versions.len() == 1 && version.version != 0;
-                older = store.versions.insert(&fresh, version.revision >= compacted || !live_and_only);
+                older = store.versions.insert(&new_version, version.revision >= compacted || !live_and_only);
                 store.size += store.versions.cost(version.value.len());
             }
             if let Some(newest) = dump.versions.last() {

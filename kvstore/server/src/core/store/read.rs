@@ -1,4 +1,4 @@
-//! Reads: one key, or a page of a range, at a revision.
+//! Reads one key or a range at a revision.
 
 use std::ops::ControlFlow;
 
@@ -20,16 +20,16 @@ pub(crate) struct Kv<'a> {
     pub(crate) lease: i64,
 }
 
-/// Which of a range's keys are wanted. 0: no bound.
+/// Filter by revisions. 0 means no bound.
 #[derive(Debug, Clone, Copy, Default)]
-pub(crate) struct Select {
+pub(crate) struct RevisionFilter {
     pub(crate) min_modified: i64,
     pub(crate) max_modified: i64,
     pub(crate) min_created: i64,
     pub(crate) max_created: i64,
 }
 
-/// By what a whole answer is put in order, when not by key upwards.
+/// Sort target of a range request.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(crate) enum Order {
     Key,
@@ -39,12 +39,12 @@ pub(crate) enum Order {
     Value,
 }
 
-/// How far a range was read.
+/// Result of reading a range.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub(crate) enum Page {
-    /// To its end.
+    /// The whole range was read.
     Done,
-    /// There is more, from this key on.
+    /// Stopped early; continue from this key.
     Next(bytes::Bytes),
 }
 
@@ -56,7 +56,7 @@ impl Store {
         self.kv_at(id, revision)
     }
 
-    /// Shows each key of the range at the revision, in order, until told to stop.
+    /// Passes each key of the range at the revision to `show`, in order, until it breaks.
     pub(crate) fn each<'a>(
         &'a self,
         span: &Span,
@@ -73,13 +73,13 @@ impl Store {
             if let Some(kv) = self.kv_at(id, revision)
                 && show(kv).is_break()
             {
-                return Page::Next(bytes::Bytes::copy_from_slice(self.keys.spell(id)));
+                return Page::Next(bytes::Bytes::copy_from_slice(self.keys.name(id)));
             }
         }
         Page::Done
     }
 
-    /// How many keys the range had at the revision: from the index's counts now, corrected by what changed since.
+    /// Number of keys in the range at the revision: the current count from the index, corrected by later changes.
     pub(crate) fn count(&self, span: &Span, revision: i64) -> i64 {
         if let Some(key) = span.one() {
             return i64::from(self.get(key, revision).is_some());
@@ -90,14 +90,14 @@ impl Store {
         let rank = |key| self.index.rank(&self.keys, key);
         let upto = span.before().map_or_else(|| self.index.live(&self.keys), rank);
         let now = (upto - rank(span.start())) as i64;
-        // A key is corrected once, at its first change after the revision.
+        // Count each key once, at its first change after the revision.
         let first_change =
             |version: &&Version| version.older == NONE || self.versions.get(version.older).revision <= revision;
         self.versions
             .since(revision + 1)
             .map(|number| self.versions.get(number))
             .filter(first_change)
-            .filter(|version| span.contains(self.keys.spell(version.key)))
+            .filter(|version| span.contains(self.keys.name(version.key)))
             .fold(now, |count, version| {
                 let was = version.older != NONE && !self.versions.get(version.older).is_delete();
                 count + i64::from(was) - i64::from(self.keys.is_live(version.key))
@@ -112,7 +112,7 @@ impl Store {
 
     pub(super) fn kv<'a>(&'a self, version: &'a Version) -> Kv<'a> {
         Kv {
-            key: self.keys.spell(version.key),
+            key: self.keys.name(version.key),
             value: self.versions.value(version),
             created: version.created,
             modified: version.revision,
@@ -122,9 +122,9 @@ impl Store {
     }
 }
 
-// === impl Select ===
+// === impl RevisionFilter ===
 
-impl Select {
+impl RevisionFilter {
     pub(crate) fn is_everything(&self) -> bool {
         self.min_modified == 0 && self.max_modified == 0 && self.min_created == 0 && self.max_created == 0
     }

@@ -101,7 +101,7 @@ fn reload(store: &Store) -> Store {
 }
 
 /// By way of every version in the order in which they were written.
-fn recall(store: &Store) -> Store {
+fn restore_version(store: &Store) -> Store {
     let (mut places, mut next) = (Vec::new(), Some(Bytes::from_static(&[0])));
     while let Some(start) = next {
         next = store.places(&start, (store.compacted(), store.revision()), 7, &mut places);
@@ -114,9 +114,9 @@ fn recall(store: &Store) -> Store {
         assert_eq!(record.len(), place.len as usize);
         let kv = KeyValue::decode(record.freeze()).unwrap();
         assert_eq!((kv.version == 0, kv.mod_revision), (place.deleted, if place.deleted { 0 } else { place.revision }));
-        new.recall(place.revision, place.sub, &kv);
+        new.restore_version(place.revision, place.sub, &kv);
     }
-    new.recalled(store.revision(), Some(store.compacted()).filter(|compacted| *compacted >= 0));
+    new.finish_restore(store.revision(), Some(store.compacted()).filter(|compacted| *compacted >= 0));
     new
 }
 
@@ -144,8 +144,8 @@ proptest! {
                 }
                 Step::Compact(back) => {
                     let revision = (store.revision() - i64::from(back % 16)).max(0);
-                    let fresh = revision > store.compacted();
-                    prop_assert_eq!(store.compact(revision).is_ok(), fresh);
+                    let new_version = revision > store.compacted();
+                    prop_assert_eq!(store.compact(revision).is_ok(), new_version);
                 }
                 Step::Sweep(changes) => {
                     store.sweep(usize::from(changes));
@@ -166,7 +166,7 @@ proptest! {
                     }
                 }
                 Step::Reload => store = reload(&store),
-                Step::Recall => store = recall(&store),
+                Step::Recall => store = restore_version(&store),
             }
         }
         prop_assert_eq!(store.key_count(), model.read(&Span::new(Bytes::from_static(b"k"), Bytes::from_static(&[0])), store.revision()).len() as u64);

@@ -1,4 +1,4 @@
-//! Every version of every key that a read or a watch may still ask for, and the order in which they were written.
+//! All versions that a read or a watch may still need, and the log of changes in the order of writes.
 
 use std::collections::VecDeque;
 
@@ -8,17 +8,17 @@ use super::{
     keys::KeyId,
 };
 
-/// No version: the end of a chain.
+/// The end of a chain of versions.
 pub(crate) const NONE: u32 = u32::MAX;
 
-/// One write of one key. A key is written at most once a revision.
+/// One write of a key. A key is written at most once per revision.
 #[derive(Debug, Clone, Copy)]
 pub(crate) struct Version {
     pub(crate) revision: i64,
-    /// The place among the changes of its revision.
+    /// Position among the changes of its revision.
     pub(crate) sub: u32,
     pub(crate) key: KeyId,
-    /// Both 0 for a deletion.
+    /// `created` and `version` are 0 for a deletion.
     pub(crate) created: i64,
     pub(crate) version: i64,
     pub(crate) lease: i64,
@@ -28,9 +28,9 @@ pub(crate) struct Version {
     pub(crate) newer: u32,
 }
 
-/// What a version is made of.
+/// The data of a version to insert.
 #[derive(Debug, Clone, Copy)]
-pub(crate) struct Fresh<'a> {
+pub(crate) struct NewVersion<'a> {
     pub(crate) revision: i64,
     pub(crate) sub: u32,
     pub(crate) key: KeyId,
@@ -45,7 +45,7 @@ pub(crate) struct Fresh<'a> {
 pub(crate) struct Versions {
     rows: Arena<Version>,
     values: BytesSlab,
-    /// Revision and version of each change from the compact revision on.
+    /// Revision and version number of each change since the compact revision.
     log: VecDeque<(i64, u32)>,
 }
 
@@ -64,26 +64,26 @@ impl Versions {
         Self { rows: Arena::new(), values: BytesSlab::new(), log: VecDeque::new() }
     }
 
-    /// Adds a version behind `older`; logs it if a watch may ask for it.
-    pub(crate) fn insert(&mut self, fresh: &Fresh, logged: bool) -> u32 {
-        let value = self.values.insert(fresh.value);
+    /// Adds a version after `older`. `logged`: add it to the log, for watches.
+    pub(crate) fn insert(&mut self, new_version: &NewVersion, logged: bool) -> u32 {
+        let value = self.values.insert(new_version.value);
         let number = self.rows.insert(Version {
-            revision: fresh.revision,
-            sub: fresh.sub,
-            key: fresh.key,
-            created: fresh.created,
-            version: fresh.version,
-            lease: fresh.lease,
+            revision: new_version.revision,
+            sub: new_version.sub,
+            key: new_version.key,
+            created: new_version.created,
+            version: new_version.version,
+            lease: new_version.lease,
             value,
-            value_len: fresh.value.len() as u32,
-            older: fresh.older,
+            value_len: new_version.value.len() as u32,
+            older: new_version.older,
             newer: NONE,
         });
-        if fresh.older != NONE {
-            self.rows.get_mut(fresh.older).newer = number;
+        if new_version.older != NONE {
+            self.rows.get_mut(new_version.older).newer = number;
         }
         if logged {
-            self.log.push_back((fresh.revision, number));
+            self.log.push_back((new_version.revision, number));
         }
         number
     }
@@ -96,7 +96,7 @@ impl Versions {
         self.values.get(version.value, version.value_len)
     }
 
-    /// Takes a version out of its chain.
+    /// Removes a version from its chain.
     pub(crate) fn remove(&mut self, number: u32) -> Version {
         let version = *self.rows.get(number);
         self.values.remove(version.value);
@@ -110,7 +110,7 @@ impl Versions {
         version
     }
 
-    /// The newest version from this one down that was there at the revision.
+    /// The newest version at the revision, searching from `number` back.
     pub(crate) fn at(&self, mut number: u32, revision: i64) -> Option<u32> {
         while number != NONE {
             let version = self.rows.get(number);
@@ -122,7 +122,7 @@ impl Versions {
         None
     }
 
-    /// Changes from a revision on, in order.
+    /// Changes since a revision, inclusive, in order.
     pub(crate) fn since(&self, revision: i64) -> impl DoubleEndedIterator<Item = u32> + ExactSizeIterator + '_ {
         let start = self.log.partition_point(|(at, _)| *at < revision);
         self.log.range(start..).map(|(_, number)| *number)
@@ -140,13 +140,13 @@ impl Versions {
         self.log.pop_front();
     }
 
-    /// After a load, which comes in the order of keys.
+    /// Sorts the log after an import, which adds versions in key order.
     pub(crate) fn sort_log(&mut self) {
         let rows = &self.rows;
         self.log.make_contiguous().sort_unstable_by_key(|(revision, number)| (*revision, rows.get(*number).sub));
     }
 
-    /// Bytes that a version with a value of this length takes.
+    /// Accounted bytes of a version with a value of this length.
     pub(crate) fn cost(&self, value: usize) -> u64 {
         self.values.cost(value) + (size_of::<Version>() + size_of::<(i64, u32)>()) as u64
     }

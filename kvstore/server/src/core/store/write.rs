@@ -1,13 +1,13 @@
-//! Writes: every change of one transaction has the same revision and a place within it.
+//! Writes keys. All changes of a transaction have the same revision, and a position within it.
 
 use super::{
     Store,
     keys::KeyId,
-    versions::{Fresh, NONE},
+    versions::{NONE, NewVersion},
 };
 use crate::core::{span::Span, store::Kv};
 
-/// What a change did to a key's lease.
+/// How a change affected the lease of a key.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(crate) struct Change {
     pub(crate) key: KeyId,
@@ -18,7 +18,7 @@ pub(crate) struct Change {
 // === impl Store ===
 
 impl Store {
-    /// Writes a key at the revision after the current one; `sub` is its place there.
+    /// Writes a key at the next revision; `sub` is its position there.
     pub(crate) fn put(&mut self, key: &[u8], value: &[u8], lease: i64, sub: u32) -> Change {
         let revision = self.revision + 1;
         let known = self.index.find(&self.keys, key);
@@ -29,7 +29,7 @@ impl Store {
         let before = (older != NONE).then(|| *self.versions.get(older)).filter(|version| !version.is_delete());
         let (created, version) = before.map_or((revision, 1), |before| (before.created, before.version + 1));
         let number =
-            self.versions.insert(&Fresh { revision, sub, key: id, created, version, lease, value, older }, true);
+            self.versions.insert(&NewVersion { revision, sub, key: id, created, version, lease, value, older }, true);
         self.keys.set_newest(id, number, true);
         match known {
             None => {
@@ -43,7 +43,7 @@ impl Store {
         Change { key: id, lease_before: before.map_or(0, |before| before.lease), lease_after: lease }
     }
 
-    /// Deletes the range's keys; `sub` is the first's place.
+    /// Deletes the keys of a range; `sub` is the position of the first deletion.
     pub(crate) fn delete(&mut self, span: &Span, mut sub: u32) -> Vec<Change> {
         let gone: Vec<KeyId> = match span.one() {
             Some(key) => self.index.find(&self.keys, key).into_iter().filter(|id| self.keys.is_live(*id)).collect(),
@@ -54,8 +54,9 @@ impl Store {
             .map(|id| {
                 let older = self.keys.newest(id);
                 let lease_before = self.versions.get(older).lease;
-                let fresh = Fresh { revision, sub, key: id, created: 0, version: 0, lease: 0, value: &[], older };
-                let number = self.versions.insert(&fresh, true);
+                let new_version =
+                    NewVersion { revision, sub, key: id, created: 0, version: 0, lease: 0, value: &[], older };
+                let number = self.versions.insert(&new_version, true);
                 sub += 1;
                 self.keys.set_newest(id, number, false);
                 self.index.recount(&self.keys, id, false);
@@ -65,16 +66,16 @@ impl Store {
             .collect()
     }
 
-    /// The transaction's changes are done: its revision is the current one.
+    /// Ends a transaction: its revision becomes the current one.
     pub(crate) fn commit(&mut self) {
         self.revision += 1;
     }
 
     pub(crate) fn name(&self, id: KeyId) -> &[u8] {
-        self.keys.spell(id)
+        self.keys.name(id)
     }
 
-    /// The changes from a revision on, with each key's state before, as far as it is not compacted.
+    /// Changes since a revision, each with the previous state of its key unless that is compacted.
     pub(crate) fn changes(
         &self,
         from: i64,
@@ -82,8 +83,8 @@ impl Store {
         self.versions.since(from).map(|number| {
             let version = self.versions.get(number);
             let before = self.versions.at(version.older, version.revision - 1).map(|older| self.versions.get(older));
-            // As a read of the revision before would find it: not once that is compacted, and nothing for a key that
-            // this revision creates, even if it deleted it first.
+            // The previous state is what a read at the previous revision would return: nothing once that is compacted,
+            // and nothing for a key that this revision creates, even if it deleted it first.
             let is_read = version.revision > self.compacted && version.created != version.revision;
             let before = before.filter(|before| is_read && !before.is_delete());
             (self.kv(version), before.map(|before| self.kv(before)))

@@ -5,7 +5,7 @@ use std::sync::Arc;
 use bytes::Bytes;
 use prost::Message;
 
-use super::{Answer, Caller, Machine, Request, StreamRequest, Token, load, text};
+use super::{Answer, CallId, Caller, Machine, Request, StreamRequest, load, text};
 use crate::{
     core::{Failure, Proof, auth::AuthWrite},
     pb::{
@@ -74,12 +74,12 @@ fn at_once(machine: &mut Machine, requests: Vec<(Caller, Request)>) -> Vec<Answe
     let first = machine.next + 1;
     for (caller, request) in requests {
         machine.next += 1;
-        machine.core.handle_request(machine.now, Token(machine.next), caller, request);
+        machine.core.handle_request(machine.now, CallId(machine.next), caller, request);
     }
     machine.settle();
     let mut answers = machine.core.take_answers();
-    answers.sort_by_key(|(token, _)| *token);
-    assert_eq!(answers.first().map(|(token, _)| token.0), Some(first));
+    answers.sort_by_key(|(call, _)| *call);
+    assert_eq!(answers.first().map(|(call, _)| call.0), Some(first));
     answers.into_iter().map(|(_, answer)| answer).collect()
 }
 
@@ -111,7 +111,7 @@ fn what_was_asked_by_nobody_is_refused_when_permissions_are_asked_for_meanwhile(
         let raw = compact.encode_to_vec().into();
         Request::Compact(compact, raw)
     };
-    let nobody = Caller::Nobody;
+    let nobody = Caller::Anonymous;
     let answers = at_once(
         &mut machine,
         vec![
@@ -124,7 +124,7 @@ fn what_was_asked_by_nobody_is_refused_when_permissions_are_asked_for_meanwhile(
     assert!(answers[0].is_ok());
     assert_eq!(answers[1..], [const { Err(Failure::UserEmpty) }; 3]);
     // The store's own compactions go on.
-    machine.core.compact_own(1);
+    machine.core.compact_automatically(1);
     machine.settle();
     assert_eq!(machine.core.state().store.compacted(), 1);
 }
@@ -151,21 +151,21 @@ fn a_long_read_ends_when_permissions_change_meanwhile() {
         machine.put(&format!("a/{i}"), "x");
     }
     machine.next += 1;
-    let token = Token(machine.next);
-    machine.core.handle_request(machine.now, token, user("alice"), range("a", "b"));
+    let call = CallId(machine.next);
+    machine.core.handle_request(machine.now, call, user("alice"), range("a", "b"));
     // Far enough to begin with it, not to its end.
-    while machine.core.writing().is_some() {
-        machine.core.written(machine.now);
+    while machine.core.next_write().is_some() {
+        machine.core.write_done(machine.now);
     }
     assert_eq!(machine.core.take_answers(), []);
     machine.next += 1;
-    machine.core.handle_request(machine.now, Token(machine.next), user("root"), revoke("a", "c"));
+    machine.core.handle_request(machine.now, CallId(machine.next), user("root"), revoke("a", "c"));
     machine.settle();
     let answers = machine.core.take_answers();
-    assert!(answers.contains(&(token, Err(Failure::AuthOldRevision))), "{answers:?}");
+    assert!(answers.contains(&(call, Err(Failure::AuthOldRevision))), "{answers:?}");
 }
 
-/// What each watch was told: `+key`, or why it ended.
+/// The events of each watch: `+key`, or why it was cancelled.
 fn told(machine: &mut Machine) -> Vec<String> {
     let outgoing = std::mem::take(&mut machine.outgoing);
     let shown = outgoing.iter().flat_map(|sent| {
@@ -199,7 +199,7 @@ fn a_watch_ends_with_the_permission_and_tells_nothing_of_what_came_after() {
     // In one write of the log: before, the change, after.
     let answers = at_once(
         &mut machine,
-        vec![(user("root"), put("a/1")), (user("root"), revoke("a", "c")), (Caller::Nobody, put("b"))],
+        vec![(user("root"), put("a/1")), (user("root"), revoke("a", "c")), (Caller::Anonymous, put("b"))],
     );
     assert!(answers[0].is_ok() && answers[1].is_ok());
     machine.put("a/2", "x");
@@ -225,7 +225,7 @@ fn a_watch_ends_with_its_user_and_when_everybody_is_asked() {
         machine.stream(stream, StreamRequest::Open);
     }
     let create = |key: &str| pb::WatchCreateRequest { key: text(key), ..Default::default() };
-    machine.stream(1, StreamRequest::Create(create("a"), Caller::Nobody));
+    machine.stream(1, StreamRequest::Create(create("a"), Caller::Anonymous));
     machine.stream(2, StreamRequest::Create(create("a"), user("alice")));
     machine.ask(Request::Auth(AuthWrite::Enable, Bytes::new())).unwrap();
     let reason = |failure: Failure| failure.reason();

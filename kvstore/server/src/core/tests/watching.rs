@@ -50,7 +50,7 @@ fn a_watch_that_compaction_overtakes_is_cancelled_not_skipped() {
     machine.compact(4);
     machine.stream(1, StreamRequest::Ready);
     assert_eq!(machine.sent(), ["0: created", "0: cancelled, compacted 4"]);
-    // Nothing is told to a watch that is over.
+    // A cancelled watch gets no more events.
     machine.put("a/2", "x");
     assert_eq!(machine.sent(), [""; 0]);
 }

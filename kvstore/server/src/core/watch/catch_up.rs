@@ -1,25 +1,25 @@
-//! Watches that lag are told from the store's log, a bounded part a turn.
+//! Sends lagging watches their events from the store's log, a limited number per iteration.
 
-use super::{Hub, Place, StreamId, group::Pending};
+use super::{Hub, StreamId, SyncState, group::Pending};
 use crate::{
     core::{encode::Header, store::Store},
     pb::etcdserverpb as pb,
 };
 
-/// Changes that one turn looks at, over all watches: about a millisecond.
+/// Events examined per iteration, over all watches: about a millisecond.
 const CHANGES_A_TURN: usize = 5_000;
-/// Of them for one watch, so that others come to their turn.
+/// Events examined per watch before the next one gets its turn.
 const CHANGES_A_WATCH: usize = 1_000;
 
 // === impl Hub ===
 
 impl Hub {
-    /// Somebody can be told more.
+    /// Whether a lagging watch can receive more events.
     pub(crate) fn is_behind(&self) -> bool {
         !self.lagging.is_empty()
     }
 
-    /// Tells lagging watches the next part.
+    /// Sends lagging watches their next events.
     pub(crate) fn catch_up(&mut self, store: &Store, header: Header) {
         let mut budget = CHANGES_A_TURN;
         while budget > 0 {
@@ -28,14 +28,14 @@ impl Hub {
         }
     }
 
-    /// The number of changes that were looked at.
+    /// Returns the number of events examined.
     fn tell(&mut self, store: &Store, stream: StreamId, id: i64, header: Header) -> usize {
         let Some(row) = self.streams.get_mut(&stream).filter(|row| !row.full) else { return 0 };
         let Some(watch) = row.watches.get_mut(&id) else { return 0 };
-        let Place::Lagging(next) = watch.place else { return 0 };
+        let SyncState::Lagging(next) = watch.sync_state else { return 0 };
         if next < store.compacted() {
             self.forget(stream, id);
-            self.say(
+            self.send(
                 stream,
                 id,
                 pb::WatchResponse {
@@ -65,12 +65,13 @@ impl Hub {
         let upto = if rest { told } else { self.published.max(told) };
         watch.quiet &= pending.is_empty();
         if rest || told > self.published {
-            // What is applied but not published comes with the group's next message, or is told here now.
-            watch.place = Place::Lagging(upto + 1);
+            // Some events are applied but not published yet: the watch gets them with its group's next message, or here
+            // the next time.
+            watch.sync_state = SyncState::Lagging(upto + 1);
         } else {
-            watch.place = Place::Synced;
+            watch.sync_state = SyncState::Synced;
         }
-        let (group, synced) = (watch.group, watch.place == Place::Synced);
+        let (group, synced) = (watch.group, watch.sync_state == SyncState::Synced);
         for body in pending.take(Header { revision: upto.max(told), ..header }, fragment) {
             self.out.push(super::Outgoing { stream, watch: id, body });
         }

@@ -1,4 +1,4 @@
-//! Equal watches, and the events that are on their way to all of them.
+//! A group of equal watches, and the events that will be sent to all of them.
 
 use std::collections::BTreeSet;
 
@@ -10,23 +10,24 @@ use crate::core::{
     store::Kv,
 };
 
-/// A message ends with the revision that brings it here, so that a busy second is not one message.
+/// A message is complete when a revision brings it to this size, so that a busy period does not become a single
+/// message.
 const FULL_BYTES: usize = 256 << 10;
 
 #[derive(Debug)]
 pub(super) struct Group {
     pub(super) spec: Spec,
-    /// Watches of this kind, synced or not.
+    /// Number of watches in the group, including lagging ones.
     pub(super) users: usize,
     pub(super) members: BTreeSet<(StreamId, i64)>,
     pending: Pending,
 }
 
-/// Encoded events that were not sent yet.
+/// Encoded events to be sent.
 #[derive(Debug, Default)]
 pub(super) struct Pending {
     events: BytesMut,
-    /// Where each event ends, for fragments.
+    /// End offset of each event, to cut fragments.
     ends: Vec<usize>,
     revision: i64,
 }
@@ -46,7 +47,8 @@ impl Group {
         self.members.remove(&(stream, id));
     }
 
-    /// Adds an event, and sends those of older revisions when they are many. True when it is the first that waits.
+    /// Adds an event. Sends the events of earlier revisions first if the message is full. Returns true if the event is
+    /// the first that waits.
     pub(super) fn add(
         &mut self,
         kv: &Kv,
@@ -92,7 +94,7 @@ impl Pending {
         self.ends.is_empty()
     }
 
-    /// A change of this revision should be the first of the next message.
+    /// Whether an event of this revision should start a new message.
     pub(super) fn is_full_before(&self, revision: i64) -> bool {
         self.events.len() >= FULL_BYTES && revision > self.revision
     }
@@ -103,7 +105,7 @@ impl Pending {
         self.revision = kv.modified;
     }
 
-    /// The bodies to send: one, or as many fragments as it takes, all but the last marked.
+    /// The message bodies to send: one, or several fragments, all but the last marked as such.
     pub(super) fn take(&mut self, header: Header, fragment: Option<usize>) -> Vec<Bytes> {
         let events = self.events.split().freeze();
         let ends = std::mem::take(&mut self.ends);

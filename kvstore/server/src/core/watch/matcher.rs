@@ -1,6 +1,6 @@
-//! Which groups want a key: single keys and prefixes by look-up, other ranges one by one.
+//! Finds the watch groups for a key. Single keys and prefixes use hash maps; other ranges are checked one by one.
 //!
-//! A key is looked up once for each length that some watched prefix has, which are few.
+//! A key is looked up once per distinct length of watched prefixes, of which there are few.
 
 use std::collections::{BTreeMap, HashMap};
 
@@ -54,7 +54,7 @@ impl Matcher {
     }
 }
 
-/// The prefix that a range is, if it is one: its end is its start with the last byte one higher.
+/// The prefix, if the range is one: its end equals its start with the last byte incremented.
 fn prefix(span: &Span) -> Option<&[u8]> {
     let (start, end) = (span.start(), span.before()?);
     let (last, head) = start.split_last()?;

@@ -10,17 +10,17 @@ use nix::fcntl::{FallocateFlags, fallocate};
 
 use super::{DiskFile, Files, Lock, Mode};
 
-/// Zeros are written and synced in pieces of this size: somebody else's sync never waits behind more of them.
+/// Zeros are written and synced in pieces of this size, so that syncs of other files never wait for more.
 const ZERO_PIECE: u64 = 4 * 1024 * 1024;
-/// Zeros are written by the page. The kernel keeps what one call writes in folios as large as the call, and walks all of a
-/// folio for each of the small writes that follow: in folios of 2 MiB a put's write and sync cost 30 to 60 us more.
+/// Zeros are written page by page. The kernel keeps the data of one call in folios as large as the call, and each later
+/// small write walks a whole folio: with folios of 2 MiB a put's write and sync took 30 to 60 us longer.
 const ZERO_PAGE: usize = 4096;
 
 /// The file system of the machine.
 #[derive(Debug, Clone, Copy)]
 pub(crate) struct RealFiles;
 
-/// A `flock`: it goes with the process, however that ends.
+/// A `flock`, which the kernel releases when the process ends.
 #[derive(Debug)]
 struct RealLock {
     _file: File,
@@ -95,14 +95,14 @@ impl DiskFile for File {
 
     fn zero_fill(&mut self, len: u64) -> io::Result<()> {
         let i64_len = i64::try_from(len).map_err(|_| io::ErrorKind::FileTooLarge)?;
-        // Asks for all the room at once, so that a full disk is told before it is full. Some file systems cannot; the
-        // zeros below then take the room.
+        // Allocates all space at once, so that a full disk is detected early. Some file systems cannot; then writing
+        // the zeros allocates it.
         match fallocate(self.as_fd(), FallocateFlags::empty(), 0, i64_len) {
             Ok(()) | Err(nix::Error::EOPNOTSUPP | nix::Error::ENOSYS) => {}
             Err(error) => return Err(error.into()),
         }
-        // Allocated blocks are still marked unwritten, and the first write of each would change metadata in the middle
-        // of a sync that someone waits for.
+        // Allocated blocks are still marked as unwritten. Without zeros, the first write to each block would change
+        // metadata during a sync that clients wait for.
         let mut offset = 0;
         while offset < len {
             let page = (len - offset).min(ZERO_PAGE as u64);

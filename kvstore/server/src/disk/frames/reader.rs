@@ -1,12 +1,12 @@
-//! Reading frames, and refusing what is not exactly what was written.
+//! Reads frames, and refuses everything that differs from what was written.
 
 use std::io::{self, Read};
 use std::path::{Path, PathBuf};
 
-use super::{END, FrameHeader, HEADER, Kind, PREFIX, TRAILER, Tally};
+use super::{END, FrameHeader, HEADER, Kind, PREFIX, RunningChecksum, TRAILER};
 use crate::disk::DiskError;
 
-/// No more than this is reserved on the word of a length that nothing has confirmed yet.
+/// Maximum memory to reserve for a frame before its length is verified.
 const RESERVE: usize = 1024 * 1024;
 
 /// A stream that is being read.
@@ -16,37 +16,37 @@ pub(in crate::disk) struct FrameReader<R> {
     path: PathBuf,
     header: FrameHeader,
     offset: u64,
-    tally: Tally,
+    checksums: RunningChecksum,
     ended: bool,
 }
 
 // === impl FrameReader ===
 
 impl<R: Read> FrameReader<R> {
-    /// Reads the header. `path` is what errors name.
+    /// Reads the header. `path` is for errors.
     pub(in crate::disk) fn new(mut from: R, kind: Kind, path: &Path) -> Result<Self, DiskError> {
         let mut bytes = [0; HEADER];
         read_exactly(&mut from, &mut bytes, path, 0, "it ends within its header")?;
         let header = FrameHeader::decode(&bytes, kind, path)?;
         let path = path.to_owned();
-        Ok(Self { from, path, header, offset: HEADER as u64, tally: Tally::new(&bytes), ended: false })
+        Ok(Self { from, path, header, offset: HEADER as u64, checksums: RunningChecksum::new(&bytes), ended: false })
     }
 
     pub(in crate::disk) fn header(&self) -> FrameHeader {
         self.header
     }
 
-    /// Where the next frame begins, or the stream ended.
+    /// The offset of the next frame, or of the end.
     pub(in crate::disk) fn offset(&self) -> u64 {
         self.offset
     }
 
-    /// What the stream is read from, behind what was read.
+    /// The underlying reader, after the bytes that were read.
     pub(in crate::disk) fn into_inner(self) -> R {
         self.from
     }
 
-    /// The next frame; `None` once the trailer confirmed that all were read.
+    /// The next frame; `None` after a valid trailer.
     pub(in crate::disk) fn next_frame(&mut self) -> Result<Option<Vec<u8>>, DiskError> {
         if self.ended {
             return Ok(None);
@@ -65,10 +65,10 @@ impl<R: Read> FrameReader<R> {
         if frame.len() < len as usize {
             return Err(self.damaged("it ends within a frame"));
         }
-        if self.tally.checksum(&frame) != crc {
+        if self.checksums.checksum(&frame) != crc {
             return Err(self.damaged("the checksum of a frame does not match"));
         }
-        self.tally.count(&frame, crc);
+        self.checksums.count(&frame, crc);
         self.offset += PREFIX as u64 + u64::from(len);
         Ok(Some(frame))
     }
@@ -77,7 +77,7 @@ impl<R: Read> FrameReader<R> {
         let mut trailer = [0; TRAILER];
         trailer[..PREFIX].copy_from_slice(&prefix);
         self.exactly(&mut trailer[PREFIX..], "it ends within its trailer")?;
-        if trailer != self.tally.trailer() {
+        if trailer != self.checksums.trailer() {
             return Err(self.damaged("its trailer does not count the frames that are there"));
         }
         self.offset += TRAILER as u64;

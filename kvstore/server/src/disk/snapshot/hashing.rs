@@ -1,4 +1,4 @@
-//! Counting and hashing what goes by.
+//! Counts and hashes a stream.
 
 use std::fmt;
 use std::io::{self, Read, Write};
@@ -21,13 +21,13 @@ impl<T> Hashing<T> {
         Self { inner, context: Context::new(&SHA256), count: 0 }
     }
 
-    /// Bytes so far.
+    /// Number of bytes so far.
     #[cfg(test)]
     pub(super) fn count(&self) -> u64 {
         self.count
     }
 
-    /// What was wrapped, and the hash of what went by.
+    /// Returns the wrapped stream, and the hash of all bytes.
     pub(crate) fn finish(self) -> (T, [u8; DIGEST]) {
         let mut digest = [0; DIGEST];
         digest.copy_from_slice(self.context.finish().as_ref());

@@ -1,4 +1,4 @@
-//! Reading a snapshot file: all of it is verified before the first frame is given out.
+//! Reads a snapshot file. All of it is verified before the first frame is returned.
 
 use std::fs::File;
 use std::io::{self, BufReader, Read, Seek, SeekFrom, Take};
@@ -12,7 +12,7 @@ use crate::disk::files::SECTOR;
 use crate::disk::frames::FrameHeader;
 use crate::disk::frames::{FrameReader, HEADER, Kind};
 
-/// One read of the file.
+/// Buffer size for the file.
 const BUFFER_BYTES: usize = 1024 * 1024;
 
 /// A snapshot that was verified and is being read.
@@ -28,8 +28,8 @@ impl SnapshotReader<File> {
     /// Opens and verifies the file at `path`.
     ///
     /// # Errors
-    /// [`DiskError::NotASnapshot`] names the rule that it breaks, [`DiskError::UnknownVersion`] a newer format,
-    /// [`DiskError::Damaged`] what its checksum at the end does not cover up for: a file that was written wrong.
+    /// [`DiskError::NotASnapshot`] for other files, [`DiskError::UnknownVersion`] for a newer format, and
+    /// [`DiskError::Damaged`] if the checksum at the end matches and the content is still invalid.
     pub(crate) fn open(path: &Path) -> Result<Self, DiskError> {
         let file = File::open(path).map_err(DiskError::io("open", path))?;
         Self::verified(file, path)
@@ -37,7 +37,7 @@ impl SnapshotReader<File> {
 }
 
 impl<R: Read + Seek> SnapshotReader<R> {
-    /// Verifies all of `from`, which errors call `path`.
+    /// Verifies all of `from`. `path` is for errors.
     pub(crate) fn verified(mut from: R, path: &Path) -> Result<Self, DiskError> {
         let len = from.seek(SeekFrom::End(0)).map_err(DiskError::io("read", path))?;
         let rewound = |from: &mut R| from.rewind().map_err(DiskError::io("read", path));
@@ -50,7 +50,7 @@ impl<R: Read + Seek> SnapshotReader<R> {
         let end = frames.offset();
         let mut rest = frames.into_inner();
         let mut padding = Vec::new();
-        // Bounded by its own rule: more than a sector of padding is refused.
+        // The padding is at most a sector. More is refused.
         (&mut rest).take(SECTOR as u64).read_to_end(&mut padding).map_err(DiskError::io("read", path))?;
         if padding.len() >= SECTOR || padding.iter().any(|byte| *byte != 0) {
             return Err(DiskError::damaged(path, end, "more than padding lies between its trailer and its checksum"));
@@ -65,7 +65,7 @@ impl<R: Read + Seek> SnapshotReader<R> {
         self.len
     }
 
-    /// Whose state it is, and where the log was.
+    /// The owner and log position of the state.
     #[cfg(test)]
     pub(in crate::disk) fn header(&self) -> FrameHeader {
         self.frames.header()
@@ -81,27 +81,27 @@ fn open_frames<R: Read>(from: R, path: &Path, covered: u64) -> Result<FrameReade
     FrameReader::new(BufReader::with_capacity(BUFFER_BYTES, from).take(covered), Kind::Snapshot, path)
 }
 
-/// Whether a file that begins so is one of frames, or means to be.
-pub(crate) fn is_of_frames(start: &[u8]) -> bool {
+/// Whether a file with this start has frames, possibly damaged ones.
+pub(crate) fn is_frame_snapshot(start: &[u8]) -> bool {
     start.starts_with(&Kind::Snapshot.magic())
 }
 
-/// What shows without looking into frames: what the file is, that it is whole, and that its checksum matches.
+/// Checks the type, length and checksum of the file, without reading frames.
 fn check_outside(from: &mut (impl Read + Seek), path: &Path, len: u64) -> Result<(), DiskError> {
     let refused = |rule: String| DiskError::NotASnapshot { path: path.to_owned(), rule };
     let failed = |error: io::Error| DiskError::io("read", path)(error);
     let mut start = Vec::with_capacity(HEADER);
     from.take(HEADER as u64).read_to_end(&mut start).map_err(failed)?;
-    if !is_of_frames(&start) {
+    if !is_frame_snapshot(&start) {
         return Err(refused("it does not begin as one; save one with `causeway kvstore snapshot save`".into()));
     }
     check_digest(from, path, len)
 }
 
-/// That a file is as long as one with a checksum at its end, and that it is the right one. etcd's snapshots have the same.
+/// Checks that a file has a valid checksum at its end. Snapshots of etcd have the same one.
 ///
 /// # Errors
-/// [`DiskError::NotASnapshot`] names the rule that it breaks.
+/// [`DiskError::NotASnapshot`].
 pub(crate) fn check_digest(from: &mut (impl Read + Seek), path: &Path, len: u64) -> Result<(), DiskError> {
     let refused = |rule: String| DiskError::NotASnapshot { path: path.to_owned(), rule };
     let failed = |error: io::Error| DiskError::io("read", path)(error);

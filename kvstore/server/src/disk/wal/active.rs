@@ -1,4 +1,4 @@
-//! The segment that takes batches.
+//! The segment to which batches are appended.
 
 use std::path::{Path, PathBuf};
 
@@ -7,13 +7,13 @@ use super::segment::{Header, SegmentName};
 use crate::disk::DiskError;
 use crate::disk::files::{DiskFile, SECTOR, SharedFiles};
 
-/// The segment that takes batches.
+/// The segment to which batches are appended.
 #[derive(Debug)]
 pub(super) struct Active {
     pub(super) file: Box<dyn DiskFile>,
     pub(super) path: PathBuf,
     pub(super) header: Header,
-    /// Where the next batch goes.
+    /// The offset of the next batch.
     pub(super) end: u64,
     pub(super) last_index: u64,
 }
@@ -21,15 +21,15 @@ pub(super) struct Active {
 // === impl Active ===
 
 impl Active {
-    /// Turns a file of zeros into the segment of `header`. Its name is durable before anything is written behind the
+    /// Turns a file of zeros into the segment of `header`. Its name is durable before anything is written after the
     /// header.
     pub(super) fn begin(
         files: &SharedFiles,
         dir: &Path,
-        house: &mut Housekeeping,
+        housekeeping: &mut Housekeeping,
         header: Header,
     ) -> Result<Self, DiskError> {
-        let (mut file, from) = house.take(header.capacity)?;
+        let (mut file, from) = housekeeping.take(header.capacity)?;
         file.write_at(&header.encode(), 0).map_err(DiskError::io("write", &from))?;
         file.sync_data().map_err(DiskError::io("sync", &from))?;
         let path = dir.join(SegmentName { sequence: header.sequence }.to_string());

@@ -1,4 +1,4 @@
-//! A batch: what one sync writes. Records go straight into the bytes that are written.
+//! A batch: the records that one sync writes. They are encoded directly into the buffer for the write.
 //!
 //! ```text
 //!  magic | crc of what follows | number u64 | length u32 | records u32 | records ... | zeros up to a sector
@@ -14,13 +14,13 @@ use crate::disk::files::SECTOR;
 /// Bytes before the first record.
 pub(super) const HEADER: usize = 24;
 const MAGIC: [u8; 4] = *b"btch";
-/// A buffer that grew beyond this in a burst is given back.
+/// A buffer that grew beyond this in a burst is shrunk.
 const KEEP_BYTES: usize = 4 * 1024 * 1024;
 
-/// The batch that is being filled.
+/// The batch to which records are added.
 #[derive(Debug)]
 pub(super) struct Batch {
-    /// Room for the header, then records.
+    /// Space for the header, then records.
     bytes: Vec<u8>,
     number: u64,
     identity_seed: u32,
@@ -29,7 +29,7 @@ pub(super) struct Batch {
     last_index: u64,
 }
 
-/// The header of a batch that was read.
+/// The header of a batch, as read from the log.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(super) struct BatchHeader {
     pub(super) number: u64,
@@ -38,12 +38,12 @@ pub(super) struct BatchHeader {
     pub(super) records: u32,
 }
 
-/// Where record checksums of one batch start from.
+/// The seed for the checksums of records in a batch.
 pub(super) fn record_seed(identity_seed: u32, number: u64) -> u32 {
     crc32c::crc32c_append(identity_seed, &number.to_le_bytes())
 }
 
-/// Where checksums of one member's batches start from.
+/// The seed for the checksums of a member's batches.
 pub(super) fn identity_seed(identity: Identity) -> u32 {
     let crc = crc32c::crc32c(&identity.cluster_id.to_le_bytes());
     crc32c::crc32c_append(crc, &identity.member_id.to_le_bytes())
@@ -76,7 +76,7 @@ impl Batch {
         self.last_index
     }
 
-    /// Bytes that it takes in a segment.
+    /// Size in a segment.
     pub(super) fn padded_len(&self) -> u64 {
         padded(self.bytes.len()) as u64
     }
@@ -92,7 +92,7 @@ impl Batch {
         self.records += 1;
     }
 
-    /// The bytes to write into a segment with this seed.
+    /// The bytes for a segment with this seed.
     pub(super) fn seal(&mut self, segment_seed: u32) -> &[u8] {
         let len = u32::try_from(self.bytes.len()).expect("the caller syncs long before 4 GiB");
         self.bytes[0..4].copy_from_slice(&MAGIC);
@@ -105,7 +105,7 @@ impl Batch {
         &self.bytes
     }
 
-    /// It is synced; the next one begins.
+    /// Clears the batch after its sync.
     pub(super) fn begin_next(&mut self) {
         self.number += 1;
         self.seed = record_seed(self.identity_seed, self.number);
@@ -119,7 +119,7 @@ impl Batch {
 // === impl BatchHeader ===
 
 impl BatchHeader {
-    /// The header at the beginning of `bytes`, if one of this segment is there.
+    /// Reads the header at the start of `bytes`, if there is a valid one of this segment.
     pub(super) fn read(bytes: &[u8], segment_seed: u32) -> Option<Self> {
         let header = bytes.first_chunk::<HEADER>()?;
         let crc = u32::from_le_bytes(*header[4..].first_chunk()?);

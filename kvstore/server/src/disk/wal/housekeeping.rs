@@ -1,9 +1,9 @@
-//! Segments before and after their use: the next one is prepared while the active one has room, and those that a
-//! checkpoint made superfluous go. Both take syncs that nobody should wait for, so a thread does them.
+//! Prepares the next segment while the active one has space, and removes segments that a checkpoint made superfluous.
+//! Both need slow syncs, so a thread does them.
 //!
-//! A spare is a file of synced zeros named `spare`; while it is prepared it is named `spare.tmp`, and neither name means
-//! anything after a restart. The oldest released segment becomes the next spare: its blocks are there already, and writing
-//! zeros over them is what keeps its old records from ever being read again.
+//! A spare segment is a file of synced zeros named `spare`, or `spare.tmp` while it is being prepared. After a restart
+//! both are discarded. The oldest released segment becomes the next spare: its blocks are allocated already, and
+//! overwriting them with zeros ensures that its old records are never read again.
 
 use std::path::{Path, PathBuf};
 use std::thread::JoinHandle;
@@ -12,24 +12,24 @@ use super::{Prepare, WalOptions};
 use crate::disk::DiskError;
 use crate::disk::files::{DiskFile, Mode, SharedFiles};
 
-/// What is prepared and what is to go, for one log.
+/// Prepares and removes the segments of one log.
 #[derive(Debug)]
 pub(super) struct Housekeeping {
-    place: Place,
+    segments: SegmentDir,
     by: Prepare,
     state: State,
     /// Segments to remove, oldest first.
     released: Vec<PathBuf>,
-    /// Nothing is tried again before somebody heard of this, or a segment was released.
+    /// The last failure. Nothing is retried before it was read, or another segment was released.
     failure: Option<DiskError>,
 }
 
-/// Segments that are still to be removed, and why.
+/// On failure: the error, and the segments that still have to be removed.
 type Outcome = Result<(), (DiskError, Vec<PathBuf>)>;
 
-/// Where it is done.
+/// The directory of the log, and the paths of the spare segment.
 #[derive(Debug, Clone)]
-struct Place {
+struct SegmentDir {
     files: SharedFiles,
     dir: PathBuf,
     spare: PathBuf,
@@ -41,7 +41,7 @@ struct Place {
 enum State {
     /// No spare.
     Bare,
-    /// A thread is at work; there is a spare if it ends well.
+    /// A thread is working. There is a spare if it succeeds.
     Working(JoinHandle<Outcome>),
     /// There is a spare.
     Ready,
@@ -51,37 +51,37 @@ enum State {
 
 impl Housekeeping {
     pub(super) fn new(files: &SharedFiles, dir: &Path, options: &WalOptions) -> Self {
-        let place = Place {
+        let segments = SegmentDir {
             files: files.clone(),
             dir: dir.to_owned(),
             spare: dir.join("spare"),
             unfinished: dir.join("spare.tmp"),
             capacity: options.segment_bytes,
         };
-        Self { place, by: options.prepare, state: State::Bare, released: Vec::new(), failure: None }
+        Self { segments, by: options.prepare, state: State::Bare, released: Vec::new(), failure: None }
     }
 
-    /// Removes what an earlier process left. A spare of its own is not trusted: a header may be in it already.
+    /// Removes what an earlier process left. Its spare is not trusted, because it may have a header already.
     pub(super) fn sweep(&self) -> Result<(), DiskError> {
-        self.place.remove_if_there(&self.place.spare)?;
-        self.place.remove_if_there(&self.place.unfinished)
+        self.segments.remove_if_there(&self.segments.spare)?;
+        self.segments.remove_if_there(&self.segments.unfinished)
     }
 
-    /// Prepares a spare, unless there is one or one is on its way.
+    /// Prepares a spare, unless there is one or one is being prepared.
     pub(super) fn prepare(&mut self) {
         if self.wants_spare() && self.failure.is_none() {
             self.start();
         }
     }
 
-    /// Takes segments out of the log, oldest first.
+    /// Schedules segments for removal, oldest first.
     pub(super) fn release(&mut self, segments: impl Iterator<Item = PathBuf>) {
         self.released.extend(segments);
         self.failure = None;
         self.tidy();
     }
 
-    /// Goes on with what was released while the thread was busy.
+    /// Removes segments that were released while the thread was busy.
     pub(super) fn tidy(&mut self) {
         self.collect();
         if !self.released.is_empty() && self.failure.is_none() && !matches!(self.state, State::Working(_)) {
@@ -89,34 +89,35 @@ impl Housekeeping {
         }
     }
 
-    /// A file of exactly `capacity` synced zeros, and its present name. Waits for the thread if one is at it.
+    /// Returns a file of exactly `capacity` synced zeros, and its current name. Waits for the thread if it is working.
     pub(super) fn take(&mut self, capacity: u64) -> Result<(Box<dyn DiskFile>, PathBuf), DiskError> {
         self.join();
         let ready = matches!(std::mem::replace(&mut self.state, State::Bare), State::Ready);
-        if !ready || capacity != self.place.capacity {
-            self.place.remove_if_there(&self.place.spare)?;
-            self.place.prepare(capacity)?;
+        if !ready || capacity != self.segments.capacity {
+            self.segments.remove_if_there(&self.segments.spare)?;
+            self.segments.prepare(capacity)?;
         }
-        let spare = &self.place.spare;
-        let file = self.place.files.open(spare, Mode::Write).map_err(DiskError::io("open", spare))?;
+        let spare = &self.segments.spare;
+        let file = self.segments.files.open(spare, Mode::Write).map_err(DiskError::io("open", spare))?;
         Ok((file, spare.clone()))
     }
 
-    /// The latest failure. What failed is tried again after this.
+    /// Returns the latest failure. The work is retried after this.
     pub(super) fn take_failure(&mut self) -> Option<DiskError> {
         self.collect();
         self.failure.take()
     }
 
     fn start(&mut self) {
-        let (place, released, spare) = (self.place.clone(), std::mem::take(&mut self.released), self.wants_spare());
-        let work = move || place.work(released, spare);
+        let (segments, released, spare) =
+            (self.segments.clone(), std::mem::take(&mut self.released), self.wants_spare());
+        let work = move || segments.work(released, spare);
         if self.by != Prepare::Thread {
             return self.ended(work());
         }
         match std::thread::Builder::new().name("wal-housekeeping".into()).spawn(work) {
             Ok(thread) => self.state = State::Working(thread),
-            Err(source) => self.failure = Some(DiskError::io("start a thread for", &self.place.dir)(source)),
+            Err(source) => self.failure = Some(DiskError::io("start a thread for", &self.segments.dir)(source)),
         }
     }
 
@@ -135,7 +136,8 @@ impl Housekeeping {
     pub(super) fn join(&mut self) {
         match std::mem::replace(&mut self.state, State::Bare) {
             State::Working(thread) => {
-                let panicked = || DiskError::io("tidy", &self.place.dir)(std::io::Error::other("the thread panicked"));
+                let panicked =
+                    || DiskError::io("tidy", &self.segments.dir)(std::io::Error::other("the thread panicked"));
                 let result = thread.join().unwrap_or_else(|_| Err((panicked(), Vec::new())));
                 self.ended(result);
             }
@@ -148,7 +150,7 @@ impl Housekeeping {
             Ok(()) if self.by == Prepare::WhenNeeded => {}
             Ok(()) => self.state = State::Ready,
             Err((failure, mut kept)) => {
-                // In front: were a later segment to go before these, the log would have a gap.
+                // Put back in front: if a later segment were removed first, the log would have a gap.
                 kept.append(&mut self.released);
                 (self.released, self.state, self.failure) = (kept, State::Bare, Some(failure));
             }
@@ -158,14 +160,14 @@ impl Housekeeping {
 
 impl Drop for Housekeeping {
     fn drop(&mut self) {
-        // What it says concerns nobody any more; that it ended does: the directory may be locked by another next.
+        // The result does not matter, but the thread must have ended: another process may lock the directory next.
         self.join();
     }
 }
 
-// === impl Place ===
+// === impl SegmentDir ===
 
-impl Place {
+impl SegmentDir {
     /// Prepares a spare if one is wanted, and removes the released segments.
     fn work(&self, released: Vec<PathBuf>, spare: bool) -> Outcome {
         let mut removed = 0;
@@ -173,7 +175,7 @@ impl Place {
         result.map_err(|failure| (failure, released[removed..].to_vec()))
     }
 
-    /// Counts in `removed` those that are gone for good.
+    /// Counts in `removed` the segments that are durably removed.
     fn recycle(&self, released: &[PathBuf], spare: bool, removed: &mut usize) -> Result<(), DiskError> {
         if spare {
             let oldest = released.first();
@@ -185,7 +187,7 @@ impl Place {
         }
         for segment in &released[*removed..] {
             self.remove_if_there(segment)?;
-            // One at a time: were two removals in flight, a crash could keep the later one only, and leave a gap.
+            // One at a time: if two removals were not synced, a crash could undo only the earlier one and leave a gap.
             self.sync_dir()?;
             *removed += 1;
         }
@@ -197,7 +199,8 @@ impl Place {
         let path = &self.unfinished;
         let mut file = match self.files.open(path, Mode::Write) {
             Ok(file) => {
-                // Before zeros go over it: as long as its old name may come back, it belongs to the log.
+                // Sync the rename before overwriting the file: until then a crash could restore the old name, and the
+                // file would belong to the log again.
                 self.sync_dir()?;
                 file
             }
@@ -207,7 +210,7 @@ impl Place {
             Err(error) => return Err(DiskError::io("open", path)(error)),
         };
         file.zero_fill(capacity).map_err(DiskError::io("fill with zeros", path))?;
-        // The header's sync would take the zeros along; but somebody waits for that one.
+        // Sync the zeros now: otherwise the sync of the segment header would have to write them while clients wait.
         file.sync_data().map_err(DiskError::io("sync", path))?;
         self.files.rename(path, &self.spare).map_err(DiskError::io("rename", path))
     }

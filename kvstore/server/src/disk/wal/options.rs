@@ -1,31 +1,32 @@
-//! How a log is kept.
+//! Options of the log.
 
 use crate::disk::files::SECTOR;
 
-/// Large enough that a new one is rare (45,000 puts of 256 bytes), and small because all of the last one is read at each
-/// start and all of the first one written before a new member answers: 64 MiB cost 100 and 400 ms on a small machine.
+/// Large enough that a new segment is rare (every 45,000 puts of 256 bytes). Small because all of the last segment is
+/// read at each start, and all of the first one is written before a new member answers: 64 MiB took 100 ms and 400 ms
+/// for these on a small machine.
 const SEGMENT_BYTES: u64 = 16 * 1024 * 1024;
 
-/// How a log is kept.
+/// Options of the log.
 #[derive(Debug, Clone, Copy)]
 pub(crate) struct WalOptions {
     /// Capacity of a segment. A batch that needs more gets a segment of its own size.
     pub(crate) segment_bytes: u64,
-    /// Who prepares the next segment and removes old ones.
+    /// Which thread prepares the next segment and removes old ones.
     pub(crate) prepare: Prepare,
     /// Whether batches are synced. Without it an acknowledged write does not survive a power cut.
     pub(crate) sync: bool,
 }
 
-/// Who prepares the next segment once the active one is half full, and removes those that were released.
+/// Which thread prepares the next segment when the active one is half full, and removes released ones.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(crate) enum Prepare {
-    /// A thread, so that nobody waits for it.
+    /// A separate thread, so that writes do not wait.
     Thread,
-    /// Whoever syncs: for tests that count steps.
+    /// The thread that syncs: for tests that count steps.
     #[cfg(test)]
     Caller,
-    /// Whoever syncs, and only when it is needed.
+    /// The thread that syncs, and only when a segment is needed.
     WhenNeeded,
 }
 

@@ -1,4 +1,4 @@
-//! One record: an entry or a vote.
+//! A record: an entry or a vote.
 //!
 //! ```text
 //!  crc32c of all that follows | length of the body | body
@@ -9,30 +9,30 @@
 
 use super::{LogEntry, Vote};
 
-/// Crc and length.
+/// Size of checksum and length.
 pub(super) const PREFIX: usize = 8;
-/// Tag, kind, index and term of an entry.
+/// Size of tag, kind, index and term of an entry.
 const ENTRY_HEAD: usize = 18;
-/// Tag, zero and the three numbers of a vote.
+/// Size of tag, zero and the three numbers of a vote.
 const VOTE_BODY: usize = 26;
 const ENTRY: u8 = 1;
 const VOTE: u8 = 2;
 
-/// A record that was read.
+/// A record, as read from the log.
 #[derive(Debug, PartialEq, Eq)]
 pub(super) enum Record<'a> {
     Entry { index: u64, term: u64, kind: u8, data: &'a [u8] },
     Vote(Vote),
 }
 
-/// Why bytes are not a record.
+/// Why a record is invalid.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(super) enum Unreadable {
-    /// The length leads out of the batch.
+    /// The length exceeds the batch.
     Length,
-    /// The crc of this many bytes does not match.
+    /// The checksum of this many bytes does not match.
     Checksum { len: usize },
-    /// The crc matches and the content makes no sense: never the disk's doing.
+    /// The checksum matches, but the content is invalid. The disk cannot cause that.
     Content,
 }
 
@@ -64,7 +64,7 @@ pub(super) fn push_vote(batch: &mut Vec<u8>, seed: u32, vote: Vote) {
     close(batch, start, seed);
 }
 
-/// The record at `start` of a batch, and where the next one begins.
+/// Reads the record at `start` of a batch. Also returns the offset of the next one.
 pub(super) fn read(batch: &[u8], start: usize, seed: u32) -> Result<(Record<'_>, usize), Unreadable> {
     let rest = batch.get(start..).ok_or(Unreadable::Length)?;
     let (crc, rest) = rest.split_first_chunk::<4>().ok_or(Unreadable::Length)?;
@@ -109,7 +109,7 @@ fn number(bytes: &[u8]) -> Option<(u64, &[u8])> {
 // === impl Record ===
 
 impl Record<'_> {
-    /// An entry as its reader owns it.
+    /// Copies the entry.
     pub(super) fn entry(index: u64, term: u64, kind: u8, data: &[u8]) -> LogEntry {
         LogEntry { index, term, kind, data: data.to_vec() }
     }

@@ -1,4 +1,4 @@
-//! Reading the log at the start: every segment in order, every byte accounted for.
+//! Reads the log at the start: every segment in order, and every byte is checked.
 
 mod assembly;
 mod tail;
@@ -11,22 +11,22 @@ use super::segment::{Header, SegmentName};
 use super::{LogEntry, Vote};
 use crate::disk::files::{DiskFile, Mode, SECTOR, SharedFiles};
 use crate::disk::{DiskError, Identity};
-use assembly::Assembly;
+use assembly::LogAssembler;
 
-/// What the log holds.
+/// The content of the log.
 #[derive(Debug, PartialEq, Eq)]
 pub(crate) struct Replay {
-    /// Whose log it is.
+    /// The owner of the log.
     pub(crate) identity: Identity,
     /// The last vote.
     pub(crate) vote: Option<Vote>,
     /// The entries after the index that was asked for, without a gap.
     pub(crate) entries: Vec<LogEntry>,
-    /// Where a sync that never ended left its traces, which are gone now.
+    /// Where an unfinished write was found and removed: path and offset.
     pub(crate) truncated: Option<(PathBuf, u64)>,
 }
 
-/// [`Replay`], and what is needed to go on writing.
+/// [`Replay`], and the state that is needed to continue the log.
 #[derive(Debug)]
 pub(super) struct Read {
     pub(super) replay: Replay,
@@ -35,38 +35,38 @@ pub(super) struct Read {
     /// The last segment.
     pub(super) path: PathBuf,
     pub(super) header: Header,
-    /// Where its batches end.
+    /// The end of its last batch.
     pub(super) end: u64,
     pub(super) last_index: u64,
     pub(super) next_batch: u64,
-    /// What must be written again, and synced, before anything that was read is acted on: see [`Read::settle`].
+    /// Offset and bytes that must be written again and synced before the log is used: see [`Read::make_durable`].
     unsettled: (u64, Vec<u8>),
 }
 
 /// A segment that was found.
 #[derive(Debug)]
-struct Found {
+struct SegmentFile {
     path: PathBuf,
     file: Box<dyn DiskFile>,
     header: Header,
 }
 
-/// How far a segment holds.
+/// Result of reading a segment.
 #[derive(Debug)]
 struct Scanned {
-    /// Where the last batch that was taken begins.
+    /// The offset of the last valid batch.
     last_batch: usize,
     end: usize,
     next_batch: u64,
     last_index: u64,
-    /// Why the batch at `end` was not taken; `None` where the segment is full.
+    /// Why the batch at `end` is invalid; `None` if the segment is full.
     flaw: Option<String>,
 }
 
 /// Reads the log in `dir`.
 pub(super) fn read(files: &SharedFiles, dir: &Path, after_index: u64) -> Result<Read, DiskError> {
     let mut segments = find(files, dir)?;
-    let mut log = Assembly::new(after_index);
+    let mut log = LogAssembler::new(after_index);
     let mut sealed = Vec::new();
     let mut bytes = Vec::new();
     for pair in segments.windows(2) {
@@ -99,7 +99,7 @@ pub(super) fn read(files: &SharedFiles, dir: &Path, after_index: u64) -> Result<
         None => None,
     };
     let truncated = torn.is_some().then(|| (last.path.clone(), end as u64));
-    let Assembly { vote, entries, .. } = log;
+    let LogAssembler { vote, entries, .. } = log;
     let replay = Replay { identity: last.header.identity, vote, entries, truncated };
     let mut unsettled = bytes[last_batch..end].to_vec();
     unsettled.resize(torn.map_or(end, |torn| torn.end) - last_batch, 0);
@@ -109,7 +109,7 @@ pub(super) fn read(files: &SharedFiles, dir: &Path, after_index: u64) -> Result<
 }
 
 /// The segments of one log, in order, without a gap.
-fn find(files: &SharedFiles, dir: &Path) -> Result<Vec<Found>, DiskError> {
+fn find(files: &SharedFiles, dir: &Path) -> Result<Vec<SegmentFile>, DiskError> {
     let mut names: Vec<_> = files
         .list(dir)
         .map_err(DiskError::io("list", dir))?
@@ -117,9 +117,9 @@ fn find(files: &SharedFiles, dir: &Path) -> Result<Vec<Found>, DiskError> {
         .filter_map(|name| SegmentName::parse(name))
         .collect();
     names.sort();
-    let mut segments: Vec<Found> = Vec::with_capacity(names.len());
+    let mut segments: Vec<SegmentFile> = Vec::with_capacity(names.len());
     for name in names {
-        let found = Found::open(files, dir.join(name.to_string()))?;
+        let found = SegmentFile::open(files, dir.join(name.to_string()))?;
         if found.header.sequence != name.sequence {
             let what = format!("its header says that it is segment {:x}: it was renamed", found.header.sequence);
             return Err(DiskError::damaged(&found.path, 0, what));
@@ -143,8 +143,8 @@ fn find(files: &SharedFiles, dir: &Path) -> Result<Vec<Found>, DiskError> {
     Ok(segments)
 }
 
-/// Takes batch after batch out of `bytes`, the segment up to where it must end.
-fn scan(found: &Found, bytes: &[u8], log: &mut Assembly) -> Result<Scanned, DiskError> {
+/// Reads batch after batch from `bytes`, which is the segment up to its known end.
+fn scan(found: &SegmentFile, bytes: &[u8], log: &mut LogAssembler) -> Result<Scanned, DiskError> {
     let segment_seed = found.header.seed();
     let identity_seed = batch::identity_seed(found.header.identity);
     let mut scanned =
@@ -176,7 +176,7 @@ fn scan(found: &Found, bytes: &[u8], log: &mut Assembly) -> Result<Scanned, Disk
     Ok(scanned)
 }
 
-/// The records of the batch at the beginning of `bytes`, all of them or none, and the room that it takes.
+/// Reads the records of the batch at the start of `bytes`, all or none. Returns the padded length of the batch.
 fn read_batch<'a>(
     bytes: &'a [u8],
     segment_seed: u32,
@@ -211,12 +211,12 @@ fn read_batch<'a>(
 // === impl Read ===
 
 impl Read {
-    /// Makes durable what was read, and opens the segment for writing.
+    /// Syncs what was read, and opens the segment for writing.
     ///
-    /// The last batch may have been read from the cache of the machine only: the process before this one died, or gave
-    /// up because its sync failed, and a sync that failed leaves pages that no later sync writes. So the batch is written
-    /// once more, with zeros over what is torn behind it, which else could mix with a batch of the same number.
-    pub(super) fn settle(&mut self, files: &SharedFiles, dir: &Path) -> Result<Box<dyn DiskFile>, DiskError> {
+    /// The last batch may exist only in the page cache: the previous process may have died, or its sync may have
+    /// failed, and pages of a failed sync are not written by later ones. So the batch is written again, and what is
+    /// torn behind it is overwritten with zeros, because it could mix with a later batch of the same number.
+    pub(super) fn make_durable(&mut self, files: &SharedFiles, dir: &Path) -> Result<Box<dyn DiskFile>, DiskError> {
         let mut file = files.open(&self.path, Mode::Write).map_err(DiskError::io("open", &self.path))?;
         let (offset, bytes) = std::mem::take(&mut self.unsettled);
         file.write_at(&bytes, offset).map_err(DiskError::io("write", &self.path))?;
@@ -226,9 +226,9 @@ impl Read {
     }
 }
 
-// === impl Found ===
+// === impl SegmentFile ===
 
-impl Found {
+impl SegmentFile {
     fn open(files: &SharedFiles, path: PathBuf) -> Result<Self, DiskError> {
         let file = files.open(&path, Mode::Read).map_err(DiskError::io("open", &path))?;
         let len = file.len().map_err(DiskError::io("examine", &path))?;

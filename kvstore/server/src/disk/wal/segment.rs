@@ -1,4 +1,4 @@
-//! The first sector of a segment: whose it is, and what it follows.
+//! The header of a segment, in its first sector: the owner of the log, and the previous segment.
 //!
 //! For every version, past and future: 8 bytes of magic, the version, and a crc over the rest of the sector with the
 //! version. Only then is the version looked at: a flipped bit is damage, not a newer release.
@@ -20,14 +20,14 @@ pub(super) struct SegmentName {
     pub(super) sequence: u64,
 }
 
-/// What the first sector says.
+/// The contents of the first sector.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(super) struct Header {
     pub(super) identity: Identity,
     /// One more than the segment before it.
     pub(super) sequence: u64,
-    /// Drawn anew for each segment and part of its seed: who sends us values cannot know what a batch header in this
-    /// segment looks like.
+    /// Random for each segment, and part of its checksum seed: a client cannot craft a value that looks like a batch
+    /// header of this segment.
     salt: u64,
     /// Length of the file.
     pub(super) capacity: u64,
@@ -35,7 +35,7 @@ pub(super) struct Header {
     pub(super) first_batch: u64,
     /// Where the last batch of the segment before it ends; 0 in the first segment.
     pub(super) previous_end: u64,
-    /// The vote when it began: the record of it may lie in a segment that is gone.
+    /// The vote when the segment was started: the segment with its record may be gone.
     pub(super) vote: Option<Vote>,
 }
 
@@ -57,18 +57,18 @@ impl fmt::Display for SegmentName {
 // === impl Header ===
 
 impl Header {
-    /// Of the first segment of a log.
+    /// The header of the first segment of a log.
     pub(super) fn first(identity: Identity, capacity: u64) -> Self {
         Self { identity, sequence: 1, salt: rand::random(), capacity, first_batch: 1, previous_end: 0, vote: None }
     }
 
-    /// Of the segment after this one.
+    /// The header of the next segment.
     pub(super) fn next(&self, capacity: u64, first_batch: u64, previous_end: u64, vote: Option<Vote>) -> Self {
         let sequence = self.sequence + 1;
         Self { identity: self.identity, sequence, salt: rand::random(), capacity, first_batch, previous_end, vote }
     }
 
-    /// Where the checksums of its batch headers start from.
+    /// Seed of the checksums of the batch headers.
     pub(super) fn seed(&self) -> u32 {
         let crc = super::batch::identity_seed(self.identity);
         let crc = crc32c::crc32c_append(crc, &self.sequence.to_le_bytes());

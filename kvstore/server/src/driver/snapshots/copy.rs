@@ -1,71 +1,75 @@
-//! One snapshot: where versions lie is listed under the lock in slices, sorted and laid out without it, and then each piece
-//! is copied under the lock and sent without it. Writes go on meanwhile, and are not part of it.
+//! Writes one snapshot. It lists where all versions are stored, a slice at a time under the lock; sorts the list and
+//! computes the file layout without the lock; then copies the data piece by piece, each under the lock. Writes continue
+//! meanwhile, and are not part of the snapshot.
 
 use std::io;
 
 use bytes::{Bytes, BytesMut};
 use parking_lot::MutexGuard;
 
-use super::{Parts, parts::Sending};
+use super::parts::PartWriter;
 use crate::{
-    core::{Frozen, Place},
+    core::{SnapshotMeta, VersionPlace},
     disk::Hashing,
-    driver::{Desk, desk::Front},
+    driver::{
+        SharedCore,
+        shared_core::{LockedCore, PartSender},
+    },
     etcd_file::Plan,
     pb::etcdserverpb::Member,
 };
 
-/// Keys whose versions are listed at once.
+/// Keys listed per slice.
 const KEYS: usize = 1_000;
 
-/// While it is there the store frees nothing.
-struct Held<'a>(&'a Desk);
+/// While this exists, compaction frees nothing.
+struct CompactionPause<'a>(&'a SharedCore);
 
 /// # Errors
-/// When the client is gone, or the store stops.
-pub(super) fn copy(desk: &Desk, member: &Member, parts: &Parts) -> io::Result<()> {
-    let (held, frozen) = Held::new(desk);
+/// When the client disconnects, or the store stops.
+pub(super) fn copy(shared_core: &SharedCore, member: &Member, parts: &PartSender) -> io::Result<()> {
+    let (pause, meta) = CompactionPause::new(shared_core);
     let mut places = Vec::new();
     let mut next = Some(Bytes::from_static(&[0]));
     while let Some(start) = next {
-        next = held.with(|front| {
-            let store = &front.core.state().store;
-            store.places(&start, frozen.revisions(), KEYS, &mut places)
+        next = pause.with(|locked| {
+            let store = &locked.core.state().store;
+            store.places(&start, meta.revisions(), KEYS, &mut places)
         })?;
     }
-    let plan = Plan::new(&frozen, member, places);
-    let sending = Hashing::new(Sending::new(desk, parts, plan.len()));
-    let records = |places: &[Place], buf: &mut BytesMut| {
-        held.with(|front| places.iter().for_each(|place| front.core.state().store.record(place, buf)))
+    let plan = Plan::new(&meta, member, places);
+    let writer = Hashing::new(PartWriter::new(shared_core, parts, plan.len()));
+    let records = |places: &[VersionPlace], buf: &mut BytesMut| {
+        pause.with(|locked| places.iter().for_each(|place| locked.core.state().store.record(place, buf)))
     };
-    let (mut sending, digest) = plan.write(sending, records)?.finish();
-    drop(held);
-    sending.flush_part()?;
-    sending.send(Bytes::copy_from_slice(&digest))
+    let (mut writer, digest) = plan.write(writer, records)?.finish();
+    drop(pause);
+    writer.flush_part()?;
+    writer.send(Bytes::copy_from_slice(&digest))
 }
 
-// === impl Held ===
+// === impl CompactionPause ===
 
-impl<'a> Held<'a> {
-    fn new(desk: &'a Desk) -> (Self, Frozen) {
-        let frozen = desk.front().core.begin_copy();
-        (Self(desk), frozen)
+impl<'a> CompactionPause<'a> {
+    fn new(shared_core: &'a SharedCore) -> (Self, SnapshotMeta) {
+        let meta = shared_core.lock().core.begin_snapshot();
+        (Self(shared_core), meta)
     }
 
-    fn with<T>(&self, look: impl FnOnce(&Front) -> T) -> io::Result<T> {
-        let front = self.0.front();
-        if front.stopping {
+    fn with<T>(&self, look: impl FnOnce(&LockedCore) -> T) -> io::Result<T> {
+        let locked = self.0.lock();
+        if locked.stopping {
             return Err(io::Error::other("the store stops"));
         }
-        let seen = look(&front);
-        // Those who wait for the lock come before the next slice.
-        MutexGuard::unlock_fair(front);
+        let seen = look(&locked);
+        // Threads that wait for the lock get it before the next slice.
+        MutexGuard::unlock_fair(locked);
         Ok(seen)
     }
 }
 
-impl Drop for Held<'_> {
+impl Drop for CompactionPause<'_> {
     fn drop(&mut self) {
-        self.0.front().core.end_copy();
+        self.0.lock().core.end_snapshot();
     }
 }

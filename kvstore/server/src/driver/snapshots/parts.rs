@@ -1,4 +1,4 @@
-//! A stream cut into parts, each with how much is still to come, as etcd's clients expect it.
+//! Cuts a stream into parts, each with the number of bytes that remain, as etcd's clients expect.
 
 use std::{
     io::{self, Write},
@@ -9,37 +9,36 @@ use std::{
 use bytes::{Bytes, BytesMut};
 use tokio::sync::mpsc::error::TrySendError;
 
-use super::Parts;
-use crate::driver::Desk;
+use crate::driver::{SharedCore, shared_core::PartSender};
 
-/// Small beside gRPC's limit of 2 MiB.
+/// Far below gRPC's limit of 2 MiB.
 const PART_BYTES: usize = 64 << 10;
-/// For a client that is slower than memory. The parts that wait for it last longer than this.
+/// Delay before retrying when the client is slower than we are. It has enough queued parts to stay busy for longer.
 const PAUSE: Duration = Duration::from_millis(5);
 
-pub(super) struct Sending<'a> {
-    desk: &'a Desk,
-    parts: &'a Parts,
+pub(super) struct PartWriter<'a> {
+    shared_core: &'a SharedCore,
+    parts: &'a PartSender,
     part: BytesMut,
     left: u64,
 }
 
-// === impl Sending ===
+// === impl PartWriter ===
 
-impl<'a> Sending<'a> {
-    /// `left` bytes are to come, the checksum aside.
-    pub(super) fn new(desk: &'a Desk, parts: &'a Parts, left: u64) -> Self {
-        Self { desk, parts, part: BytesMut::new(), left }
+impl<'a> PartWriter<'a> {
+    /// `left` is the length of the snapshot without its checksum.
+    pub(super) fn new(shared_core: &'a SharedCore, parts: &'a PartSender, left: u64) -> Self {
+        Self { shared_core, parts, part: BytesMut::new(), left }
     }
 
-    /// Sends what was written and is less than a part.
+    /// Sends the last, incomplete part.
     pub(super) fn flush_part(&mut self) -> io::Result<()> {
         let part = self.part.split().freeze();
         if part.is_empty() { Ok(()) } else { self.send(part) }
     }
 
     /// # Errors
-    /// When the client is gone, or the store stops.
+    /// When the client disconnects, or the store stops.
     pub(super) fn send(&mut self, part: Bytes) -> io::Result<()> {
         self.left = self.left.saturating_sub(part.len() as u64);
         let mut part = Ok((part, self.left));
@@ -49,7 +48,7 @@ impl<'a> Sending<'a> {
                 Err(TrySendError::Closed(_)) => return Err(io::Error::other("its client is gone")),
                 Err(TrySendError::Full(back)) => part = back,
             }
-            if self.desk.front().stopping {
+            if self.shared_core.lock().stopping {
                 return Err(io::Error::other("the store stops"));
             }
             thread::sleep(PAUSE);
@@ -57,7 +56,7 @@ impl<'a> Sending<'a> {
     }
 }
 
-impl Write for Sending<'_> {
+impl Write for PartWriter<'_> {
     fn write(&mut self, bytes: &[u8]) -> io::Result<usize> {
         let taken = bytes.len().min(PART_BYTES - self.part.len());
         self.part.extend_from_slice(&bytes[..taken]);

@@ -12,7 +12,7 @@ use super::{Asked, FaultyFiles, Running, compact, delete, grant, put};
 use crate::{
     core::{
         Failure, Request,
-        auth::{By, Need},
+        auth::{Principal, Privilege},
         state::{State, Write},
     },
     pb::etcdserverpb as pb,
@@ -35,18 +35,18 @@ struct Statistics {
 
 /// What a store holds, as far as it is compared.
 #[derive(Debug, PartialEq)]
-struct Held {
+struct StoreContents {
     revision: i64,
     compacted: i64,
     hash: u32,
     leases: Vec<i64>,
 }
 
-// === impl Held ===
+// === impl StoreContents ===
 
-impl Held {
+impl StoreContents {
     fn by(store: &Running) -> Result<Self, Failure> {
-        store.ask(Request::Barrier(Need::Nothing))?;
+        store.ask(Request::Barrier(Privilege::None))?;
         let hash = pb::HashKvResponse::decode(store.ask(Request::HashKv { revision: 0 })?).unwrap();
         let leases = pb::LeaseLeasesResponse::decode(store.ask(Request::LeaseLeases)?).unwrap();
         let mut leases: Vec<i64> = leases.leases.iter().map(|lease| lease.id).collect();
@@ -102,7 +102,7 @@ fn load(
         if answer == Err(Failure::Stopped) {
             return Ok(acknowledged);
         }
-        let expected = model.apply(Instant::now(), 1, &By::Nobody, write).map(drop);
+        let expected = model.apply(Instant::now(), 1, &Principal::Anonymous, write).map(drop);
         if answer.as_ref().map(drop) != expected.as_ref().map(drop) {
             return Err(format!("{write:?} was answered {answer:?}, and the model says {expected:?}"));
         }
@@ -123,14 +123,14 @@ fn life(seed: u64, lies: bool) -> Result<Statistics, String> {
         if lies {
             fake.lie_about_syncs();
         }
-        let held = Held::by(&store).map_err(|failure| failure.to_string())?;
+        let held = StoreContents::by(&store).map_err(|failure| failure.to_string())?;
         // Everything acknowledged is in the model; what was on its way is there up to some request, and no further.
-        while Held::by_model(&model) != held {
+        while StoreContents::by_model(&model) != held {
             let Some((write, _)) = waiting.pop_front() else {
-                return Err(format!("found {held:?}, acknowledged {:?}", Held::by_model(&model)));
+                return Err(format!("found {held:?}, acknowledged {:?}", StoreContents::by_model(&model)));
             };
             // A refusal changes nothing.
-            let _: Result<_, Failure> = model.apply(Instant::now(), 1, &By::Nobody, &write);
+            let _: Result<_, Failure> = model.apply(Instant::now(), 1, &Principal::Anonymous, &write);
             statistics.kept += 1;
         }
         waiting.clear();

@@ -21,7 +21,7 @@ fn filled() -> Running {
 /// With room for two parts, so that it cannot be far ahead of its client.
 fn asked(store: &Running) -> Receiver<Part> {
     let (sender, parts) = mpsc::channel(2);
-    store.desk.snapshot(sender);
+    store.shared_core.snapshot(sender);
     parts
 }
 
@@ -50,7 +50,7 @@ fn a_snapshot_is_of_one_revision_while_writes_go_on() {
 
     // Then what was compacted is freed.
     let began = Instant::now();
-    while !store.desk.front().core.state().store.is_swept() {
+    while !store.shared_core.lock().core.state().store.is_swept() {
         assert!(began.elapsed() < Duration::from_secs(20));
         std::thread::sleep(Duration::from_millis(5));
     }

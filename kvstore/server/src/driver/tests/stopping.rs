@@ -9,13 +9,13 @@ use crate::{
 
 /// The turns of [`Driver::run`], without its thread.
 fn step(driver: &mut Driver, request: Option<Request>) {
-    let desk = driver.desk.clone();
-    let answered = request.map(|request| desk.ask(Caller::Nobody, request, None));
-    let mut front = desk.front();
-    while driver.write(&mut front).unwrap() {}
-    front.core.work();
-    front.deliver().0.send();
-    drop((front, answered));
+    let shared_core = driver.shared_core.clone();
+    let answered = request.map(|request| shared_core.ask(Caller::Anonymous, request, None));
+    let mut locked = shared_core.lock();
+    while driver.write(&mut locked).unwrap() {}
+    locked.core.run_background_work();
+    locked.deliver().0.send();
+    drop((locked, answered));
 }
 
 /// The thread that writes a checkpoint took the driver's end for the checkpoint's, and named what it had so far: the next
@@ -30,8 +30,8 @@ fn checkpoint_that_a_stop_cut_short_is_none() {
         step(&mut stopped, Some(put(&format!("k{number:05}"), &[1; 300], 0)));
     }
     // The head and the first thousand keys are handed over.
-    let desk = stopped.desk.clone();
-    let mut copy = || stopped.copy(&mut desk.front()).unwrap();
+    let shared_core = stopped.shared_core.clone();
+    let mut copy = || stopped.advance_copies(&mut shared_core.lock()).unwrap();
     copy();
     assert!(copy() && copy());
     drop(stopped);
@@ -52,7 +52,7 @@ fn log_that_ends_before_what_it_calls_agreed_is_refused() {
     wal.sync().unwrap();
     drop((wal, dir));
     let error = driver(&fake).err().unwrap().to_string();
-    assert!(error.contains("says that entry 1 is agreed, and ends at 0"), "{error}");
+    assert!(error.contains("says that entry 1 is committed, but ends at 0"), "{error}");
 }
 
 #[test]
@@ -63,7 +63,8 @@ fn failed_sync_ends_the_store_and_is_never_acknowledged() {
         // One segment for all: each sync is that of a put.
         let options = WalOptions { segment_bytes: 64 * SEGMENT, ..WalOptions::default() };
         let (driver, shared) = driver_with(&fake, options).unwrap();
-        let store = Running { desk: driver.desk.clone(), driver: std::thread::spawn(move || driver.run()) };
+        let store =
+            Running { shared_core: driver.shared_core.clone(), driver: std::thread::spawn(move || driver.run()) };
         while !shared.has_leader() {
             std::thread::yield_now();
         }

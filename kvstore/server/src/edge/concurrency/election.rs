@@ -1,12 +1,13 @@
-//! The Election service: the leader is who created the oldest key below the name; what it proclaims is the key's value.
+//! The Election service. The leader is the owner of the oldest key below the election's name; the value of that key is
+//! what the leader proclaims.
 
 use bytes::Bytes;
 use tonic::Status;
 
 use super::{
     plain,
+    queue::{Queue, QueuedKey, delete, found, only_if, put, range},
     session::Session,
-    waiting::{Place, Queue, delete, found, only_if, put, range},
 };
 use crate::pb::{
     etcdserverpb as pb,
@@ -27,15 +28,15 @@ pub(super) async fn campaign(
     if let Some(own) = found(&entered, 0).filter(|_| !entered.succeeded) {
         rev = own.create_revision;
         if own.value != asked.value {
-            let place = Place::new(session, key.clone(), Some(rev));
+            let queued = QueuedKey::new(session, key.clone(), Some(rev));
             proclaimed(session, (&key, rev, lease), asked.value).await?;
-            place.keep();
+            queued.keep();
         }
     }
-    let place = Place::new(session, key.clone(), Some(rev));
+    let queued = QueuedKey::new(session, key.clone(), Some(rev));
     let waited = queue.wait(session, rev - 1).await;
-    // Only who goes while it waits gives its place up.
-    place.keep();
+    // The key is only deleted if the client disconnects while it waits.
+    queued.keep();
     waited?;
     let leader = Some(LeaderKey { name: asked.name, key, rev, lease });
     Ok(election::CampaignResponse { header: entered.header, leader })

@@ -1,11 +1,11 @@
-//! The Lock service: the lock is its who created the oldest key below the name.
+//! The Lock service. The holder of a lock is the owner of the oldest key below its name.
 
 use tonic::Status;
 
 use super::{
     plain,
+    queue::{Queue, QueuedKey, found, only_if, put, range},
     session::Session,
-    waiting::{Place, Queue, found, only_if, put, range},
 };
 use crate::pb::{etcdserverpb as pb, v3lockpb};
 
@@ -16,7 +16,7 @@ pub(super) async fn lock(session: &Session, asked: v3lockpb::LockRequest) -> Res
     let get = || range(pb::RangeRequest { key: key.clone(), ..Default::default() });
     let mut txn = only_if(&key, 0, put(&key, Default::default(), lease));
     txn.success.push(range(queue.first()));
-    // A lease that has the lock already has it still.
+    // If this lease has a key already, it keeps its place.
     txn.failure = vec![get(), range(queue.first())];
     let taken = session.txn(&txn).await?;
     let revision = taken.header.map_or(0, |header| header.revision);
@@ -25,11 +25,11 @@ pub(super) async fn lock(session: &Session, asked: v3lockpb::LockRequest) -> Res
     if found(&taken, 1).is_none_or(|first| first.create_revision == ours) {
         return done(taken.header);
     }
-    let place = Place::new(session, key.clone(), None);
+    let queued = QueuedKey::new(session, key.clone(), None);
     queue.wait(session, ours - 1).await?;
-    // The lease may have ended meanwhile, and the key with it.
+    // The lease, and with it the key, may have expired while we waited.
     let own = session.range(&pb::RangeRequest { key: key.clone(), ..Default::default() }).await?;
-    place.keep();
+    queued.keep();
     if own.kvs.is_empty() {
         return Err(plain("mutex: session is expired"));
     }

@@ -1,4 +1,4 @@
-//! What leaders proclaim, one after another, for as long as somebody listens.
+//! `Election.Observe`: a stream of the values that leaders proclaim.
 
 use std::{
     pin::Pin,
@@ -10,10 +10,10 @@ use prost::Message as _;
 use tokio_stream::{Stream, wrappers::ReceiverStream};
 use tonic::{Request, Response, Status};
 
-use super::{session::Session, waiting::Queue};
+use super::{queue::Queue, session::Session};
 use crate::{
     core::Caller,
-    edge::{Served, grpc::decode},
+    edge::{ClientContext, grpc_encoding::decode},
     pb::{
         etcdserverpb as pb,
         mvccpb::{KeyValue, event::EventType},
@@ -21,14 +21,14 @@ use crate::{
     },
 };
 
-/// Proclamations that wait for a client: who reads slowly is told each of them, later.
+/// Values queued for a client. A slow client receives every value, only later.
 const WAITING: usize = 1;
 
-pub(in crate::edge) struct Observing(pub(in crate::edge) Served, pub(in crate::edge) Caller);
+pub(in crate::edge) struct ObserveService(pub(in crate::edge) ClientContext, pub(in crate::edge) Caller);
 
 type Sender = tokio::sync::mpsc::Sender<Result<Bytes, Status>>;
 
-impl tower_service::Service<Request<Bytes>> for Observing {
+impl tower_service::Service<Request<Bytes>> for ObserveService {
     type Response = Response<Pin<Box<dyn Stream<Item = Result<Bytes, Status>> + Send>>>;
     type Error = Status;
     type Future = std::future::Ready<Result<Self::Response, Status>>;
@@ -45,7 +45,7 @@ impl tower_service::Service<Request<Bytes>> for Observing {
             let listening = session.clone();
             session.afterwards("an election is observed", async move {
                 tokio::select! {
-                    // etcd ends the stream without a word when it cannot go on.
+                    // As in etcd the stream ends without an error when it cannot continue.
                     _ = observe(&listening, &queue, &sender) => {}
                     () = sender.closed() => {}
                 }
@@ -71,7 +71,7 @@ async fn observe(session: &Session, queue: &Queue, sender: &Sender) -> Result<()
     }
 }
 
-/// Until the leader is gone.
+/// Sends the leader's values until its key is deleted.
 async fn follow(session: &Session, key: Bytes, from: i64, sender: &Sender) -> Result<(), Status> {
     let mut changes = session.watch(key, Bytes::new(), from);
     loop {
@@ -85,7 +85,7 @@ async fn follow(session: &Session, key: Bytes, from: i64, sender: &Sender) -> Re
     }
 }
 
-/// Nobody leads: whoever comes first does.
+/// Without a leader: waits for the first key.
 async fn first_put(
     session: &Session,
     queue: &Queue,

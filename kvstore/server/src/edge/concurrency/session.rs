@@ -1,4 +1,4 @@
-//! A client of our own store, on behalf of who called.
+//! Sends requests to our own store on behalf of a caller.
 
 use bytes::Bytes;
 use prost::Message;
@@ -7,74 +7,72 @@ use tonic::Status;
 
 use super::plain;
 use crate::{
-    core::{Caller, StreamRequest},
-    edge::{
-        Outbox, Served,
-        outbox::Messages,
-        unary::{self, Method},
-    },
+    core::{Caller, Request as Ask, StreamRequest},
+    edge::{ClientContext, Outbox, client_context::ask_and_audit, lease, watch_messages::Messages},
     pb::{etcdserverpb as pb, mvccpb},
 };
 
-/// etcd's, for who names no lease.
+/// TTL of a lease that is granted for a request without one, as in etcd.
 const TTL_SECS: i64 = 60;
 
 #[derive(Clone)]
 pub(super) struct Session {
-    served: Served,
+    client: ClientContext,
     caller: Caller,
 }
 
-/// Changes of a key, or of what begins with it.
+/// A watch on a key or a prefix.
 pub(super) struct Changes(Messages);
 
 // === impl Session ===
 
 impl Session {
-    pub(super) fn new(served: Served, caller: Caller) -> Self {
-        Self { served, caller }
+    pub(super) fn new(client: ClientContext, caller: Caller) -> Self {
+        Self { client, caller }
     }
 
-    /// The lease that was named, or one of its own.
+    /// The lease that the request names, or a new one.
     pub(super) async fn lease(&self, named: i64) -> Result<i64, Status> {
         if named != 0 {
             return Ok(named);
         }
-        let granted: pb::LeaseGrantResponse =
-            self.ask(Method::LeaseGrant, &pb::LeaseGrantRequest { ttl: TTL_SECS, id: 0 }).await?;
+        let ask = lease::grant(&pb::LeaseGrantRequest { ttl: TTL_SECS, id: 0 });
+        let granted: pb::LeaseGrantResponse = self.ask("LeaseGrant", ask).await?;
         Ok(granted.id)
     }
 
     pub(super) async fn range(&self, range: &pb::RangeRequest) -> Result<pb::RangeResponse, Status> {
-        self.ask(Method::Range, range).await
+        self.ask("Range", Ask::Range(range.clone())).await
     }
 
     pub(super) async fn txn(&self, txn: &pb::TxnRequest) -> Result<pb::TxnResponse, Status> {
-        self.ask(Method::Txn, txn).await
+        self.ask("Txn", Ask::Txn(txn.clone(), txn.encode_to_vec().into())).await
     }
 
     pub(super) async fn delete(&self, key: Bytes) -> Result<pb::DeleteRangeResponse, Status> {
-        self.ask(Method::DeleteRange, &pb::DeleteRangeRequest { key, ..Default::default() }).await
+        let delete = pb::DeleteRangeRequest { key, ..Default::default() };
+        let raw = delete.encode_to_vec().into();
+        self.ask("DeleteRange", Ask::DeleteRange(delete, raw)).await
     }
 
-    /// From a revision on.
+    /// Watches keys from a revision on.
     pub(super) fn watch(&self, key: Bytes, range_end: Bytes, start_revision: i64) -> Changes {
-        let (handle, outbox) = (&self.served.handle, Outbox::default());
+        let (handle, outbox) = (&self.client.handle, Outbox::default());
         let stream = handle.open_stream(outbox.clone());
-        let messages = outbox.messages(stream, handle.clone());
+        let messages = Messages::new(outbox, stream, handle.clone());
         let create = pb::WatchCreateRequest { key, range_end, start_revision, ..Default::default() };
         handle.stream(stream, StreamRequest::Create(create, self.caller.clone()));
         Changes(messages)
     }
 
-    /// What must be done though its call is over.
+    /// Runs a task that continues after the call has ended.
     pub(super) fn afterwards(&self, name: &'static str, task: impl Future<Output = ()> + Send + 'static) {
-        self.served.shared.tasks.spawn_finite(name, task);
+        self.client.shared.tasks.spawn_finite(name, task);
     }
 
-    async fn ask<A: Message + Default>(&self, method: Method, question: &impl Message) -> Result<A, Status> {
-        let raw = question.encode_to_vec().into();
-        let answer = Box::pin(unary::ask(&self.served, self.caller.clone(), method, raw)).await;
+    /// `what` names the method in audit records.
+    async fn ask<A: Message + Default>(&self, what: &'static str, ask: Ask) -> Result<A, Status> {
+        let answer = ask_and_audit(&self.client, self.caller.clone(), || what.to_owned(), ask).await;
         let answer = answer.map_err(|status| plain(status.message()))?;
         A::decode(answer).map_err(|error| Status::internal(error.to_string()))
     }
@@ -83,7 +81,7 @@ impl Session {
 // === impl Changes ===
 
 impl Changes {
-    /// The next ones, with the header that they came with.
+    /// The next events, with the header of their response.
     pub(super) async fn next(&mut self) -> Result<(Option<pb::ResponseHeader>, Vec<mvccpb::Event>), Status> {
         loop {
             let Some(raw) = self.0.next().await else { return Err(plain("lost watcher waiting for delete")) };

@@ -80,10 +80,10 @@ fn name(dice: &mut StdRng) -> String {
     ["root", "root", "root", "alice", "bob", ""][dice.random_range(0..6)].to_owned()
 }
 
-/// Mostly somebody who may everything, once there is somebody who may not.
+/// Mostly root, once there are users with fewer permissions.
 pub(super) fn caller(dice: &mut StdRng) -> Caller {
     match dice.random_range(0..10) {
-        0 => Caller::Nobody,
+        0 => Caller::Anonymous,
         1 => Caller::BadToken,
         2 | 3 => Caller::User { name: name(dice).into(), proof: Proof::Certificate },
         4 => Caller::User { name: name(dice).into(), proof: Proof::Signed { revision: dice.random_range(0..20) } },

@@ -17,15 +17,15 @@ use crate::{
     core::{
         Caller, Core, Limits, Request, StreamId, StreamRequest, consensus::Consensus, raft_log::RaftLog, state::State,
     },
-    driver::{Desk, Handle},
+    driver::{Handle, SharedCore},
     edge::{
-        Served,
-        grpc::{decode, status},
+        ClientContext,
+        grpc_encoding::{decode, status},
         unary::{self, Method},
     },
     passwords::Passwords,
     pb::etcdserverpb::{self as pb, watch_request::RequestUnion},
-    status::Shared,
+    shared_state::SharedState,
     tokens,
 };
 
@@ -43,10 +43,10 @@ struct Headed {
 }
 
 pub(super) struct Store {
-    desk: Arc<Desk>,
+    shared_core: Arc<SharedCore>,
     /// Time that passed at once.
     ahead: Duration,
-    served: Served,
+    client: ClientContext,
     /// Who asks from now on.
     pub(super) caller: Caller,
     /// Watch messages, decoded: number of the watch, message.
@@ -65,20 +65,20 @@ impl Store {
     fn with(log: Vec<Entry>, hard_state: HardState) -> Self {
         let log = RaftLog::new(vec![1], hard_state, (0, 0), log);
         let consensus = Consensus::new(1, log, 0, 5).unwrap();
-        let shared = Shared::new(pb::Member::default(), LIMITS.max_request_bytes, Tasks::default());
-        let shared = Arc::new(shared.with(tokens::simple(), Passwords::new(4)));
-        let desk = Desk::new(Core::new(consensus, State::new(7, 1), LIMITS, 99));
-        let handle = Handle::new(desk.clone());
+        let shared = SharedState::new(pb::Member::default(), LIMITS.max_request_bytes, Tasks::default());
+        let shared = Arc::new(shared.with_auth(tokens::simple(), Passwords::new(4)));
+        let shared_core = SharedCore::new(Core::new(consensus, State::new(7, 1), LIMITS, 99));
+        let handle = Handle::new(shared_core.clone());
         let mut store = Self {
-            desk,
+            shared_core,
             ahead: Duration::ZERO,
-            served: Served::new(handle, shared),
-            caller: Caller::Nobody,
+            client: ClientContext::new(handle, shared),
+            caller: Caller::Anonymous,
             told: Vec::new(),
             log: Vec::new(),
             hard_state: HardState::default(),
         };
-        store.desk.front().core.handle_stream(Instant::now(), STREAM, StreamRequest::Open);
+        store.shared_core.lock().core.handle_stream(Instant::now(), STREAM, StreamRequest::Open);
         store.settle();
         store
     }
@@ -89,18 +89,18 @@ impl Store {
         if method == "Watch/Watch" {
             return self.watch(&raw);
         }
-        let served = self.served.clone();
+        let client = self.client.clone();
         let caller = self.caller.clone();
         let answer = if method == "Lease/LeaseKeepAlive" {
             self.drive(async {
                 let asked: pb::LeaseKeepAliveRequest = decode(&raw)?;
-                served.handle.ask(caller, Request::LeaseKeepAlive(asked.id)).await.map_err(status)
+                client.handle.ask(caller, Request::LeaseKeepAlive(asked.id)).await.map_err(status)
             })
         } else {
             let path =
                 if method.starts_with("grpc.") { format!("/{method}") } else { format!("/etcdserverpb.{method}") };
             let method = Method::find(&path).unwrap();
-            self.drive(unary::ask(&served, caller, method, raw))
+            self.drive(unary::ask(&client, caller, method, raw))
         };
         let Ok(answer) = answer else { return false };
         if !["Maintenance/Defragment", "grpc.health.v1.Health/Check"].contains(&method) {
@@ -113,7 +113,7 @@ impl Store {
 
     pub(super) fn pass(&mut self, time: Duration) {
         self.ahead += time;
-        self.desk.front().core.handle_tick(Instant::now() + self.ahead);
+        self.shared_core.lock().core.handle_tick(Instant::now() + self.ahead);
         self.settle();
         self.check_told();
         self.told.clear();
@@ -122,7 +122,7 @@ impl Store {
     /// The log makes the same state again.
     pub(super) fn check_replay(&self) {
         let again = Self::with(self.log.clone(), self.hard_state.clone());
-        let (one, other) = (self.desk.front(), again.desk.front());
+        let (one, other) = (self.shared_core.lock(), again.shared_core.lock());
         let (one, other) = (one.core.state(), other.core.state());
         assert_eq!(one.store.revision(), other.store.revision());
         assert_eq!(one.store.compacted(), other.store.compacted());
@@ -137,21 +137,21 @@ impl Store {
     fn watch(&mut self, raw: &Bytes) -> bool {
         let Ok(asked) = decode::<pb::WatchRequest>(raw) else { return false };
         self.told.clear();
-        let watches = self.desk.front().core.hub().watch_count();
+        let watches = self.shared_core.lock().core.hub().watch_count();
         let (request, created) = match asked.request_union {
             Some(RequestUnion::CreateRequest(create)) => (StreamRequest::Create(create, self.caller.clone()), 1),
             Some(RequestUnion::CancelRequest(cancel)) => (StreamRequest::Cancel(cancel.watch_id), 0),
             Some(RequestUnion::ProgressRequest(_)) => (StreamRequest::Progress, 0),
             None => return true,
         };
-        self.desk.front().core.handle_stream(Instant::now() + self.ahead, STREAM, request);
+        self.shared_core.lock().core.handle_stream(Instant::now() + self.ahead, STREAM, request);
         self.settle();
         self.check_told();
         assert_eq!(self.told.iter().filter(|(_, message)| message.created).count(), created);
         let ended = self.told.iter().filter(|(_, message)| message.canceled && !message.created).count();
         let refused = self.told.iter().any(|(_, message)| message.canceled && message.created);
         let begun = created - usize::from(refused);
-        assert_eq!(self.desk.front().core.hub().watch_count(), watches + begun - ended, "{:?}", self.told);
+        assert_eq!(self.shared_core.lock().core.hub().watch_count(), watches + begun - ended, "{:?}", self.told);
         !refused
     }
 
@@ -173,7 +173,7 @@ impl Store {
         let mut context = Context::from_waker(Waker::noop());
         for _ in 0..4 {
             if let Poll::Ready(answer) = call.as_mut().poll(&mut context) {
-                assert_eq!(self.desk.front().waiting(), 0, "an answer, and somebody still waits");
+                assert_eq!(self.shared_core.lock().waiting(), 0, "an answer, and somebody still waits");
                 self.check_told();
                 self.told.clear();
                 return answer;
@@ -185,23 +185,23 @@ impl Store {
 
     /// Everything that can happen without another request happens.
     fn settle(&mut self) {
-        let mut front = self.desk.front();
+        let mut locked = self.shared_core.lock();
         for _ in 0..MAX_TURNS {
             let now = Instant::now() + self.ahead;
-            while let Some(turn) = front.core.writing() {
-                for index in turn.entries.into_iter().flatten() {
-                    self.log.push(front.core.entry(index).unwrap().clone());
+            while let Some(write) = locked.core.next_write() {
+                for index in write.entries.into_iter().flatten() {
+                    self.log.push(locked.core.entry(index).unwrap().clone());
                 }
-                self.hard_state = turn.hard_state.unwrap_or_else(|| self.hard_state.clone());
-                front.core.written(now);
+                self.hard_state = write.hard_state.unwrap_or_else(|| self.hard_state.clone());
+                locked.core.write_done(now);
             }
-            let more = front.core.work();
-            assert_eq!(front.core.stopped(), None);
-            for sent in front.core.take_outgoing() {
+            let more = locked.core.run_background_work();
+            assert_eq!(locked.core.stopped(), None);
+            for sent in locked.core.take_outgoing() {
                 assert_eq!(sent.stream, STREAM);
                 self.told.push((sent.watch, <pb::WatchResponse as prost::Message>::decode(sent.body).unwrap()));
             }
-            front.deliver().0.send();
+            locked.deliver().0.send();
             if !more {
                 return;
             }

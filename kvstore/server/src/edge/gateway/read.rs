@@ -1,7 +1,8 @@
-//! JSON becomes a message as it is read: nothing but the message is kept of it.
+//! Converts JSON to protobuf while reading it, without an intermediate tree.
 //!
-//! Source: protobuf's JSON mapping (protobuf.dev/programming-guides/json) as Go's `protojson` takes it: names as declared or
-//! in camel case, numbers also as strings, enums by name or number, bytes in any base64; what is unknown is skipped.
+//! Source: protobuf's JSON mapping (protobuf.dev/programming-guides/json), as Go's `protojson` reads it: field names as
+//! declared or in camel case, numbers also as strings, enums by name or number, bytes in any base64 variant. Unknown
+//! fields are skipped.
 
 mod value;
 
@@ -12,10 +13,10 @@ use serde::de::{DeserializeSeed, Deserializer, IgnoredAny, MapAccess, Visitor};
 use super::schema::Message;
 use value::Value;
 
-/// Messages of this kind, one behind the other; the first alone unless there may be many.
+/// Reads consecutive messages of this type; only the first unless `many`.
 ///
 /// # Errors
-/// With the line and column of what is wrong.
+/// When the JSON is invalid, with line and column.
 pub(super) fn messages(message: &Message, text: &[u8], many: bool) -> Result<Vec<Vec<u8>>, serde_json::Error> {
     let mut reader = serde_json::Deserializer::from_slice(text);
     let mut read = Vec::new();
@@ -25,7 +26,7 @@ pub(super) fn messages(message: &Message, text: &[u8], many: bool) -> Result<Vec
         read.push(into);
     }
     if read.is_empty() && !many {
-        // etcd takes no body for an empty object.
+        // As in etcd, an empty body means an empty object.
         read.push(Vec::new());
     }
     Ok(read)

@@ -1,6 +1,7 @@
-//! Where the gateway's paths lead: `google.api.http` of etcd's `rpc.proto`, `v3lock.proto` and `v3election.proto` of 3.6.
+//! The gateway's paths and their gRPC methods, from the `google.api.http` options in etcd's `rpc.proto`, `v3lock.proto`
+//! and `v3election.proto` of 3.6.
 
-/// What follows `/v3/`, and the call.
+/// Path after `/v3/`, and gRPC method.
 pub(super) const ROUTES: [(&str, &str); 51] = [
     ("kv/range", "/etcdserverpb.KV/Range"),
     ("kv/put", "/etcdserverpb.KV/Put"),
@@ -55,7 +56,7 @@ pub(super) const ROUTES: [(&str, &str); 51] = [
     ("election/resign", "/v3electionpb.Election/Resign"),
 ];
 
-/// The call that a path leads to; `/v3beta/` is the old name of `/v3/`.
+/// The gRPC method for a path; `/v3beta/` is the old name of `/v3/`.
 pub(super) fn find(path: &str) -> Option<&'static str> {
     let rest = path.strip_prefix("/v3/").or_else(|| path.strip_prefix("/v3beta/"))?;
     ROUTES.iter().find(|(of, _)| *of == rest).map(|(_, call)| *call)

@@ -1,5 +1,5 @@
-//! What messages look like, from the description that reflection gives out: their fields, in the order in which they were
-//! declared, under the names that JSON has for them.
+//! Message types for the JSON conversion, from the same descriptors that reflection returns: fields in declaration
+//! order, with their JSON names.
 
 use std::{collections::HashMap, sync::LazyLock};
 
@@ -22,16 +22,16 @@ pub(super) struct Message {
 
 pub(super) struct Field {
     pub(super) name: String,
-    /// In camel case, which is taken, too.
+    /// The name in camel case, which is also accepted.
     pub(super) json_name: String,
     pub(super) number: u32,
     pub(super) kind: Kind,
     pub(super) is_list: bool,
-    /// It is there or not, whatever it holds: messages, and one of several.
+    /// The field has explicit presence: messages and members of a `oneof`.
     pub(super) is_explicit: bool,
 }
 
-/// The types that etcd's messages have; a test looks for others.
+/// The field types that etcd's messages use; a test checks that there are no others.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub(super) enum Kind {
     Bool,
@@ -49,7 +49,7 @@ pub(super) enum Kind {
 pub(super) struct Call {
     input: String,
     output: String,
-    /// The client may send several messages.
+    /// The client may send several messages (a client stream).
     pub(super) takes_many: bool,
 }
 
@@ -94,7 +94,7 @@ impl Schema {
         self.messages.get(name)
     }
 
-    /// A call, what it takes and what it gives.
+    /// A method with its request and response type.
     pub(super) fn call(&self, path: &str) -> Option<(&Call, &Message, &Message)> {
         let call = self.calls.get(path)?;
         Some((call, self.message(&call.input)?, self.message(&call.output)?))

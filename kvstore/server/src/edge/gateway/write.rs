@@ -1,5 +1,5 @@
-//! A message becomes JSON, as `protojson` writes it for etcd: names as declared, 64-bit numbers as strings, bytes in base64,
-//! and nothing about fields that are not set.
+//! Converts protobuf to JSON as `protojson` does for etcd: field names as declared, 64-bit numbers as strings, bytes in
+//! base64, unset fields omitted.
 
 use std::fmt::Write;
 
@@ -13,7 +13,7 @@ enum Part<'a> {
     Bytes(&'a [u8]),
 }
 
-/// `None` when the bytes are no such message: they are of our own making.
+/// `None` if the bytes are not such a message, which would be a bug: we encoded them.
 pub(super) fn write(message: &Message, wire: &[u8], into: &mut String) -> Option<()> {
     let parts = parts(wire)?;
     into.push('{');
@@ -85,7 +85,7 @@ fn parts(mut wire: &[u8]) -> Option<Vec<(u32, Part<'_>)>> {
                 wire = rest;
                 Part::Bytes(bytes)
             }
-            // etcd's messages have no others.
+            // etcd's messages use no other wire types.
             _ => return None,
         };
         parts.push((number, part));

@@ -1,25 +1,27 @@
-//! `:authority` as clients send it. The library resets a request whose `:authority` is none of RFC 3986, and stock clients
-//! send such: `http://127.0.0.1:2379`, `/run/store.sock`, `#initially=[http://127.0.0.1:2379]`. etcd takes any, for nothing
-//! depends on it; so it is overwritten here, before the library sees it.
+//! Corrects invalid `:authority` headers. h2 resets a request whose `:authority` does not conform to RFC 3986, and
+//! stock clients send such values: `http://127.0.0.1:2379`, `/run/store.sock`, `#initially=[http://127.0.0.1:2379]`.
+//! etcd accepts any value, because nothing depends on it. So an invalid value is overwritten before h2 sees it.
 //!
-//! It is overwritten in place, by as many bytes without Huffman's code. The library's table of headers then has a shorter
-//! entry than the client's, never a longer one, so that it forgets nothing to which the client still points.
+//! It is overwritten in place, with the same number of bytes and without Huffman coding. The entry in h2's header table
+//! is then never longer than in the client's table, so h2 does not evict entries that the client still refers to.
 //!
-//! Source: RFC 7541 (HPACK), 5 and 6; its code is canonical, so that symbols by length say all of it (appendix B).
+//! Source: RFC 7541 (HPACK), sections 5 and 6. Its Huffman code is canonical, so the symbols by length define it
+//! (appendix B).
 
 use std::ops::Range;
 
 use http::uri::Authority;
 
-/// Of the static table.
+/// Index of `:authority` in the static table.
 const AUTHORITY: usize = 1;
-/// What follows there is no pseudo-header, and those come first.
+/// Indices of regular headers in the static table. Pseudo-headers come before those.
 const REGULAR: std::ops::RangeInclusive<usize> = 15..=61;
 const NAME: &[u8] = b":authority";
-/// An authority of any length, and no host's name.
+/// Repeated, this is a valid authority of any length, and never a real host name.
 const FILLER: u8 = b'_';
 
-/// The first code of each length, and its symbols in the order of their codes. Longer codes are for no authority.
+/// The first code of each length, and the symbols in the order of their codes. Longer codes do not occur in an
+/// authority.
 const CODES: [(u32, &[u8]); 16] = [
     (0, b""),
     (0, b""),
@@ -39,38 +41,38 @@ const CODES: [(u32, &[u8]); 16] = [
     (0x7ffc, b"<`{"),
 ];
 
-/// A string of a header block: where its length stands, and its bytes.
+/// A string in a header block: offset of its length, whether it is Huffman-coded, and its bytes.
 struct Text {
     at: usize,
     coded: bool,
     bytes: Range<usize>,
 }
 
-/// Overwrites what is no authority in the first part of a header block. Whatever else is wrong with it is for the library.
+/// Overwrites an invalid `:authority` in the first part of a header block. Other errors are left to h2.
 pub(super) fn correct(block: &mut [u8]) {
     let Some(text) = find(block) else { return };
     let bytes = &block[text.bytes.clone()];
     let plain = if text.coded { decode(bytes) } else { Some(bytes.to_vec()) };
     let is_one = plain.as_ref().is_some_and(|plain| Authority::try_from(plain.as_slice()).is_ok());
     if !is_one && plain.is_none_or(|plain| plain.len() >= bytes.len()) {
-        // The bit that says Huffman.
+        // Clears the bit for Huffman coding.
         block[text.at] &= 0x7f;
         block[text.bytes].fill(FILLER);
     }
 }
 
-/// The value of `:authority`, when it stands there and is no reference to an earlier one.
+/// The value of `:authority`, if the block contains it and does not refer to an earlier one.
 fn find(block: &[u8]) -> Option<Text> {
     let mut at = 0;
     loop {
         let first = *block.get(at)?;
         if first & 0x80 != 0 {
-            // An entry of the table, name and value.
+            // An indexed header: name and value are in the table.
             at = number(block, at, 7)?.1;
             continue;
         }
         if first & 0xe0 == 0x20 {
-            // The table's size.
+            // A change of the table's size.
             at = number(block, at, 5)?.1;
             continue;
         }
@@ -95,7 +97,7 @@ fn is_name(coded: bool, bytes: &[u8]) -> bool {
     if coded { decode(bytes).is_some_and(|name| name == NAME) } else { bytes == NAME }
 }
 
-/// A number that begins in the low bits of a byte, and where it ends.
+/// Decodes an integer that starts in the low bits of a byte. Returns it with the offset after it.
 fn number(block: &[u8], at: usize, bits: u32) -> Option<(usize, usize)> {
     let mask = (1 << bits) - 1;
     let mut value = usize::from(*block.get(at)?) & mask;
@@ -118,7 +120,7 @@ fn text(block: &[u8], at: usize) -> Option<Text> {
     (bytes.end <= block.len()).then(|| Text { at, coded: block[at] & 0x80 != 0, bytes })
 }
 
-/// `None` when it holds what no authority has.
+/// Decodes a Huffman-coded string; `None` if it has symbols that do not occur in an authority.
 fn decode(coded: &[u8]) -> Option<Vec<u8>> {
     let mut plain = Vec::with_capacity(coded.len() * 8 / 5);
     let (mut code, mut length) = (0_u32, 0);

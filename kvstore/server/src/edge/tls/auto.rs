@@ -1,4 +1,4 @@
-//! `--auto-tls`: a certificate that we make for ourselves, kept beside the data, where etcd keeps it.
+//! `--auto-tls`: generates a self-signed certificate, and stores it in the data directory where etcd stores it.
 
 use std::{
     fs,
@@ -16,10 +16,10 @@ use crate::private_file::PrivateFile;
 
 const YEAR: Duration = Duration::from_secs(365 * 86_400);
 
-/// The pair in `folder`, made if there is none, for these hosts.
+/// Returns the certificate and key in `folder`, and generates them for these hosts if they do not exist.
 ///
 /// # Errors
-/// When the folder cannot be written, or what is there cannot be used.
+/// When the folder cannot be written.
 pub(crate) fn generate(folder: &Path, hosts: &[String], years: u32) -> Result<TlsConfig, TlsError> {
     let config = TlsConfig::new(folder.join("cert.pem"), folder.join("key.pem"));
     if config.cert_file.exists() && config.key_file.exists() {
@@ -40,7 +40,7 @@ pub(crate) fn generate(folder: &Path, hosts: &[String], years: u32) -> Result<Tl
     let cert = params.self_signed(&key).map_err(|error| failed(error.to_string()))?;
     fs::create_dir_all(folder).map_err(|error| failed(error.to_string()))?;
     write(&config.cert_file, &cert.pem()).map_err(failed)?;
-    // Clients are given this one.
+    // Everybody may read the certificate: clients need it.
     fs::set_permissions(&config.cert_file, fs::Permissions::from_mode(0o644))
         .map_err(|error| failed(error.to_string()))?;
     write(&config.key_file, &key.serialize_pem()).map_err(failed)?;
@@ -48,7 +48,7 @@ pub(crate) fn generate(folder: &Path, hosts: &[String], years: u32) -> Result<Tl
     Ok(config)
 }
 
-/// What lay there before kept its rights and its other names when it was written over.
+/// Replaces the file instead of overwriting it, so that old permissions and hard links do not apply to the new content.
 fn write(path: &Path, text: &str) -> Result<(), String> {
     let file = PrivateFile::create_beside(path);
     file.and_then(|mut file| file.write_all(text.as_bytes()).and_then(|()| file.keep(path)))

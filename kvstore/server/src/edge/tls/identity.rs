@@ -1,4 +1,4 @@
-//! What the files say: our certificate, and whose clients are taken.
+//! The loaded certificate files: our certificate, and the authorities that we trust for clients.
 
 use std::{sync::Arc, time::SystemTime};
 
@@ -18,13 +18,13 @@ pub(super) struct Identity {
     pub(super) provider: Arc<CryptoProvider>,
     pub(super) versions: Vec<&'static SupportedProtocolVersion>,
     pub(super) certified: Arc<CertifiedKey>,
-    /// `None`: anybody.
+    /// `None`: client certificates are not required.
     pub(super) clients: Option<Arc<dyn ClientCertVerifier>>,
-    /// The authorities' names, for saying what was expected.
+    /// Names of the trusted authorities, for error messages.
     pub(super) authorities: Vec<String>,
-    /// The names that our certificate is for.
+    /// The host names and addresses in our certificate.
     pub(super) names: Vec<String>,
-    /// Since the epoch.
+    /// Expiry of our certificate, in seconds since the epoch.
     pub(super) expires_secs: i64,
 }
 
@@ -65,7 +65,7 @@ fn verifier(
     }
     let mut builder = WebPkiClientVerifier::builder_with_provider(Arc::new(roots), provider.clone());
     if let Some(path) = &config.client_crl_file {
-        // A list says who is revoked, and nothing of clients of other authorities, as in etcd.
+        // As in etcd, the revocation list does not affect clients of other authorities.
         builder = builder.with_crls([revocations(path)?]).allow_unknown_revocation_status();
     }
     builder.build().map_err(|why| TlsError::Authorities(why.to_string()))

@@ -1,4 +1,4 @@
-//! How clients are served at `https://` URLs. Names are etcd's.
+//! TLS options for `https://` URLs. Names are etcd's.
 
 use std::path::PathBuf;
 
@@ -15,13 +15,14 @@ pub enum TlsVersion {
 pub struct TlsConfig {
     pub cert_file: PathBuf,
     pub key_file: PathBuf,
-    /// With it every client must show a certificate of these authorities, as in etcd.
+    /// If set, every client must present a certificate of these authorities, as in etcd.
     pub trusted_ca_file: Option<PathBuf>,
-    /// Certificates that these authorities took back.
+    /// Certificate revocation list of these authorities.
     pub client_crl_file: Option<PathBuf>,
-    /// A client's certificate must be for one of them; empty: any.
+    /// A client's certificate must be valid for one of these names. Empty: any.
     pub allowed_hostnames: Vec<String>,
-    /// By their names in Go; empty: all that we have. TLS 1.3's are left in when none of them is named, as in Go.
+    /// Cipher suites by their Go names. Empty: all supported ones. As in Go, those of TLS 1.3 stay enabled unless one
+    /// of them is listed.
     pub cipher_suites: Vec<String>,
     pub min_version: TlsVersion,
     pub max_version: TlsVersion,
@@ -49,7 +50,7 @@ pub enum TlsError {
 // === impl TlsConfig ===
 
 impl TlsConfig {
-    /// As etcd has it by default.
+    /// Options with etcd's defaults.
     pub fn new(cert_file: PathBuf, key_file: PathBuf) -> Self {
         Self {
             cert_file,
@@ -98,7 +99,7 @@ impl TlsConfig {
     }
 }
 
-/// TLS 1.3's have another prefix in rustls, and Go has two names for one of TLS 1.2's.
+/// rustls names TLS 1.3 suites with another prefix.
 fn go_name(suite: CipherSuite) -> String {
     format!("{suite:?}").replacen("TLS13_", "TLS_", 1)
 }

@@ -41,7 +41,7 @@ fn server(folder: &Path, hostnames: &[&str]) -> (Tls, rcgen::Certificate, Issuer
 async fn meet(
     tls: &Tls,
     client: Option<(CertificateParams, &Issuer<'static, KeyPair>)>,
-) -> Result<Option<String>, Refusal> {
+) -> Result<Option<String>, HandshakeError> {
     let mut roots = RootCertStore::empty();
     roots.add(tls.identity.load().certified.cert[0].clone()).unwrap();
     let provider = Arc::new(rustls::crypto::ring::default_provider());
@@ -88,7 +88,7 @@ async fn a_refusal_names_the_certificate_the_rule_and_the_remedy() {
         (
             None,
             "no-client-certificate",
-            "the client showed no certificate, and --trusted-ca-file asks for one of CN=mesh ca",
+            "the client sent no certificate, and --trusted-ca-file requires one of CN=mesh ca",
         ),
     ] {
         let refusal = meet(&tls, client).await.unwrap_err();

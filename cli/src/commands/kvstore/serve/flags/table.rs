@@ -1,4 +1,5 @@
-//! Every flag of etcd 3.6.16, and what becomes of it. `docs/store.md` is this table; a test compares it with etcd's help.
+//! All flags of etcd 3.6.16 and how they are handled. `docs/store.md` has the same table; a test compares it with
+//! etcd's help.
 
 use super::Flag;
 use super::Standing::{Accepted, Alias, Honoured, Refused};
@@ -7,7 +8,7 @@ const fn flag(name: &'static str, default: &'static str, standing: super::Standi
     Flag { name, default, standing }
 }
 
-/// In the order of etcd's help, with its defaults.
+/// All flags in the order of etcd's help, with etcd's defaults.
 #[rustfmt::skip]
 pub(in crate::commands::kvstore::serve) const FLAGS: [Flag; 136] = [
     flag("name", "default", Honoured("")),

@@ -60,21 +60,22 @@ fn what_is_honoured_is_what_our_parser_has() {
 #[test]
 fn each_flag_does_as_its_standing_says() {
     for flag in &FLAGS {
-        let judged = judge(&given(&[(flag.name, other(flag))]));
+        let checked = check(&given(&[(flag.name, other(flag))]));
         let of = match flag.standing {
             Standing::Alias(of) => find(of).unwrap(),
             _ => flag,
         };
         match of.standing {
-            Standing::Honoured(_) => assert_eq!(judged.unwrap().honoured.keys().collect::<Vec<_>>(), [&of.name]),
+            Standing::Honoured(_) => assert_eq!(checked.unwrap().honoured.keys().collect::<Vec<_>>(), [&of.name]),
             Standing::Accepted(why) => {
-                let judged = judged.unwrap();
-                assert!(judged.honoured.is_empty(), "{}", flag.name);
-                let warned = judged.warnings.iter().any(|warning| warning.contains(why) && warning.contains(flag.name));
-                assert!(warned, "{}: {:?}", flag.name, judged.warnings);
+                let checked = checked.unwrap();
+                assert!(checked.honoured.is_empty(), "{}", flag.name);
+                let warned =
+                    checked.warnings.iter().any(|warning| warning.contains(why) && warning.contains(flag.name));
+                assert!(warned, "{}: {:?}", flag.name, checked.warnings);
             }
             Standing::Refused(why) => {
-                let error = judged.unwrap_err();
+                let error = checked.unwrap_err();
                 assert!(
                     error.starts_with(&format!("--{} is a flag of etcd", flag.name)) && error.contains(why),
                     "{error}"
@@ -82,8 +83,8 @@ fn each_flag_does_as_its_standing_says() {
             }
             Standing::Alias(_) => panic!("{} stands for an alias", flag.name),
         }
-        // etcd's default changes nothing, whatever the standing.
-        let default = judge(&given(&[(flag.name, flag.default)])).unwrap();
+        // Setting a flag to etcd's default is always accepted.
+        let default = check(&given(&[(flag.name, flag.default)])).unwrap();
         let silent = default.warnings.iter().all(|warning| warning.contains("is the old name"));
         assert!(silent, "{}: {:?}", flag.name, default.warnings);
     }
@@ -92,16 +93,16 @@ fn each_flag_does_as_its_standing_says() {
 #[test]
 fn an_old_name_stands_for_the_new_one_and_not_beside_it() {
     let old = "experimental-watch-progress-notify-interval";
-    let judged = judge(&given(&[(old, "5s")])).unwrap();
-    assert_eq!(judged.honoured.get("watch-progress-notify-interval").map(String::as_str), Some("5s"));
-    assert_eq!(judged.warnings, [format!("--{old} is the old name of --watch-progress-notify-interval")]);
-    let both = judge(&given(&[(old, "5s"), ("watch-progress-notify-interval", "6s")])).unwrap_err();
+    let checked = check(&given(&[(old, "5s")])).unwrap();
+    assert_eq!(checked.honoured.get("watch-progress-notify-interval").map(String::as_str), Some("5s"));
+    assert_eq!(checked.warnings, [format!("--{old} is the old name of --watch-progress-notify-interval")]);
+    let both = check(&given(&[(old, "5s"), ("watch-progress-notify-interval", "6s")])).unwrap_err();
     assert!(both.contains("both are given"), "{both}");
 }
 
 #[test]
 fn feature_gates_are_etcds() {
-    let gates = |value: &str| judge(&given(&[("feature-gates", value)])).map(|judged| judged.warnings.len());
+    let gates = |value: &str| check(&given(&[("feature-gates", value)])).map(|checked| checked.warnings.len());
     assert_eq!(gates("CompactHashCheck=true,LeaseCheckpoint=false"), Ok(1));
     assert!(
         gates("NoSuchGate=true")

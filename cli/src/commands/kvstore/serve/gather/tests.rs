@@ -34,7 +34,7 @@ fn switches_are_as_go_writes_them() {
             words(&[&format!("--auto-tls={expected}"), "--name=a"])
         );
     }
-    // It is for our own parser to say what it takes instead.
+    // clap reports which values it accepts.
     assert_eq!(gathered(&["--auto-tls=maybe"], &[]).unwrap().0, words(&["--auto-tls=maybe"]));
 }
 

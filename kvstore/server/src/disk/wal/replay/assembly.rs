@@ -1,19 +1,19 @@
-//! Putting raft's log together again from records in the order in which they were written.
+//! Rebuilds raft's log from records in the order in which they were written.
 
 use crate::disk::wal::record::Record;
 use crate::disk::wal::{LogEntry, Vote};
 
 /// The log so far.
 #[derive(Debug)]
-pub(super) struct Assembly {
+pub(super) struct LogAssembler {
     after_index: u64,
     pub(super) vote: Option<Vote>,
     pub(super) entries: Vec<LogEntry>,
 }
 
-// === impl Assembly ===
+// === impl LogAssembler ===
 
-impl Assembly {
+impl LogAssembler {
     /// A log whose entries up to `after_index` are known from a checkpoint.
     pub(super) fn new(after_index: u64) -> Self {
         Self { after_index, vote: None, entries: Vec::new() }
@@ -28,7 +28,7 @@ impl Assembly {
             Record::Vote(vote) => self.vote(vote),
             Record::Entry { index, term, kind, data } => {
                 if index <= self.after_index {
-                    // Known already; but what came after it, it replaced.
+                    // The entry itself is in the checkpoint, but it replaced the entries after it.
                     self.entries.clear();
                     return Ok(());
                 }
@@ -50,7 +50,7 @@ mod tests {
     use super::*;
 
     fn check(after_index: u64, appended: &[(u64, u64)], expected: Result<&[(u64, u64)], &str>) {
-        let mut log = Assembly::new(after_index);
+        let mut log = LogAssembler::new(after_index);
         let result = (appended.iter())
             .try_for_each(|&(index, term)| log.take(Record::Entry { index, term, kind: 0, data: b"" }))
             .map(|()| log.entries.iter().map(|entry| (entry.index, entry.term)).collect::<Vec<_>>());

@@ -1,7 +1,9 @@
-//! Torn or damaged: what the first batch that does not read means, in the last segment.
+//! Decides whether an unreadable batch in the last segment is a torn write, which is dropped, or damage, which is
+//! refused.
 //!
-//! What is known of a segment in use: it was all synced zeros before its first batch; batches begin at sectors; batch
-//! k + 1 is written only after the sync of batch k succeeded. So if the power went while batch k was in flight, then
+//! Facts about the segment in use: it consisted of synced zeros before its first batch; batches start at sectors; batch
+//! k + 1 is written only after the sync of batch k succeeded. So if the power failed while batch k was being written,
+//! then
 //! - every batch before k is whole;
 //! - each sector of batch k is as written or still zeros, independently of the others;
 //! - everything behind batch k is zeros.
@@ -20,19 +22,19 @@ use super::super::record::{self, PREFIX, Unreadable};
 use super::super::segment::Header;
 use crate::disk::files::SECTOR;
 
-/// Where damage begins, and why it is damage.
+/// The offset of the damage, and the reason.
 type Damage = (usize, &'static str);
 
 const SYNCED: &str = "something lies behind it, so it had been synced";
 const FLIPPED: &str = "no sector of it is missing, so it is not torn";
 
-/// Judges what lies from `end` to the end of `segment`, where batch `number` was expected and did not read: nothing
-/// (`None`), traces of a torn batch (the range to clear), or damage.
+/// Examines the segment from `end` on, where batch `number` was expected and could not be read. Returns `None` if there
+/// is nothing, the range to clear if there is a torn batch, or an error if it is damaged.
 pub(super) fn judge(segment: &[u8], end: usize, number: u64, header: &Header) -> Result<Option<Range<usize>>, Damage> {
     let Some(used) = last_used_sector(segment, end) else { return Ok(None) };
     let torn = end..used;
     if is_zero(&segment[end..end + SECTOR]) {
-        // The first sector is missing: how long the batch was is not known, and one that came later gives itself away.
+        // Without the first sector the length of the batch is unknown. But a later batch would still be found.
         let seed = header.seed();
         let later = (end..used).step_by(SECTOR).any(|at| BatchHeader::read(&segment[at..], seed).is_some());
         return if later { Err((end, SYNCED)) } else { Ok(Some(torn)) };
@@ -57,7 +59,7 @@ pub(super) fn judge(segment: &[u8], end: usize, number: u64, header: &Header) ->
     Err((end, FLIPPED))
 }
 
-/// Where the last sector from `start` on that is not all zeros ends.
+/// The end of the last sector after `start` that is not all zeros.
 fn last_used_sector(segment: &[u8], start: usize) -> Option<usize> {
     let used = segment[start..].rchunks(SECTOR).position(|sector| !is_zero(sector))?;
     Some(segment.len() - used * SECTOR)
@@ -69,7 +71,7 @@ fn misses_sector(segment: &[u8], range: Range<usize>) -> bool {
     sectors.any(is_zero)
 }
 
-/// By words, since most of a segment is zeros and all of it is looked at.
+/// Compares words, because most of a segment is zeros and all of it is examined.
 fn is_zero(sector: &[u8]) -> bool {
     let (words, rest) = sector.as_chunks::<16>();
     words.iter().fold(0, |any, word| any | u128::from_ne_bytes(*word)) == 0 && rest.iter().all(|byte| *byte == 0)

@@ -1,4 +1,4 @@
-//! What a field of a message has in JSON.
+//! Converts the JSON value of a field.
 
 use std::fmt;
 
@@ -18,7 +18,7 @@ const LENIENT: GeneralPurposeConfig = GeneralPurposeConfig::new()
 const STANDARD: GeneralPurpose = GeneralPurpose::new(&alphabet::STANDARD, LENIENT);
 const URL_SAFE: GeneralPurpose = GeneralPurpose::new(&alphabet::URL_SAFE, LENIENT);
 
-/// What a field has, or one item of its list.
+/// The value of a field, or one item of a repeated field.
 pub(super) struct Value<'a> {
     pub(super) field: &'a Field,
     pub(super) into: &'a mut Vec<u8>,
@@ -57,7 +57,7 @@ impl Value<'_> {
         self.into.extend_from_slice(bytes);
     }
 
-    /// `shown` is how it was written.
+    /// Writes a number. `shown` is the original value, for error messages.
     fn number<E: Error>(mut self, number: i128, shown: impl fmt::Debug) -> Result<(), E> {
         let wire = match &self.field.kind {
             Kind::I32 | Kind::Enum(_) => i32::try_from(number).ok().map(|number| i64::from(number) as u64),
@@ -74,7 +74,7 @@ impl Value<'_> {
     }
 }
 
-/// `1.0` and `1e3` are whole, too.
+/// Converts a float to an integer if it has no fraction: `1.0` and `1e3` are valid integers.
 fn whole(number: f64) -> Option<i128> {
     (number.fract() == 0.0).then_some(number as i128)
 }
@@ -94,7 +94,7 @@ impl<'de> Visitor<'de> for Value<'_> {
         write!(f, "a value for {}", self.field.name)
     }
 
-    /// As if the field were not there.
+    /// `null` means that the field is not set.
     fn visit_unit<E: Error>(self) -> Result<(), E> {
         Ok(())
     }
@@ -167,7 +167,7 @@ impl<'de> Visitor<'de> for Value<'_> {
     }
 }
 
-/// Go skips the ends of lines that `base64` makes.
+/// As in Go, line breaks within base64 are ignored.
 fn bytes(text: &str) -> Option<Vec<u8>> {
     let engine = if text.contains(['-', '_']) { URL_SAFE } else { STANDARD };
     if text.contains(['\r', '\n']) { engine.decode(text.replace(['\r', '\n'], "")) } else { engine.decode(text) }.ok()

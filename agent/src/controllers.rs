@@ -1,0 +1,148 @@
+//! Starts the agent's controllers, which compute the desired state from the known state.
+
+use std::path::PathBuf;
+use std::time::Duration;
+
+use model::Node;
+use runtime::Tasks;
+use tables::Endpoint;
+
+use crate::database::Tables;
+use crate::{Args, local_addresses};
+
+/// Longest wait for a store that does not answer, before Services get their backends without it.
+const STORE_TIMEOUT: Duration = Duration::from_secs(10);
+
+/// Starts the controllers. They read tables and write tables.
+pub(crate) fn start(tasks: &Tasks, args: &Args, own: &Node, tables: &Tables, source: k8s::Source) {
+    let cluster = || args.own.name.to_string().into();
+    let families = model::Families { ipv4: own.ipv4_alloc_cidr.is_some(), ipv6: own.ipv6_alloc_cidr.is_some() };
+    let parse = k8s::ParseOptions {
+        cluster: cluster(),
+        default_local_cluster: args.policy_default_local_cluster,
+        families,
+        derive_services: true,
+    };
+    let objects = k8s::Tables {
+        nodes: tables.node_objects.write.clone(),
+        // Only the operator uses IP pools.
+        ip_pools: statedb::table().0,
+        pods: tables.pods.write.clone(),
+        namespaces: tables.namespaces.write.clone(),
+        services: tables.services.write.clone(),
+        backends: tables.backends.write.clone(),
+        rules: tables.rules.write.clone(),
+        refused_policies: tables.refused_policies.write.clone(),
+        verdicts: None,
+        // Only the operator and the clustermesh API server use these objects.
+        mesh_objects: statedb::table().0,
+        alarms: tables.alarms.write.clone(),
+    };
+    tasks.spawn("k8s", k8s::run(objects, source, parse));
+    let backends = loadbalancer::BackendInputs {
+        services: tables.services.read.clone(),
+        ips: tables.ips.read.clone(),
+        identities: tables.identities.read.clone(),
+        backends: tables.backends.write.clone(),
+        cluster: args.own.name.clone(),
+        store_timeout: Some(STORE_TIMEOUT),
+    };
+    tasks.spawn("selector-backends", loadbalancer::run_selector_backends(backends));
+    let (present, left) = statedb::table();
+    let backends = loadbalancer::PresentInputs {
+        backends: tables.backends.read.clone(),
+        departed: tables.departed.read.clone(),
+        present,
+    };
+    tasks.spawn("present-backends", loadbalancer::run_present(backends));
+    let frontends = loadbalancer::FrontendInputs {
+        services: tables.services.read.clone(),
+        addresses: tables.service_addresses.read.clone(),
+        backends: left,
+        remote: tables.global_services.read.clone(),
+        remote_slices: tables.remote_slices.read.clone(),
+        frontends: tables.frontends.write.clone(),
+        alarms: tables.alarms.write.clone(),
+        precedence: args.lib_dir.join("service-precedence.snap"),
+        own_node: args.enable_service_topology.then(|| loadbalancer::OwnNode {
+            nodes: tables.nodes.read.clone(),
+            key: (own.cluster.clone(), own.name.clone()),
+        }),
+    };
+    tasks.spawn("frontends", loadbalancer::run_frontends(frontends));
+    let ranges = identity_allocator::CidrInputs {
+        rules: tables.rules.read.clone(),
+        identities: tables.identities.write.clone(),
+        cidrs: tables.cidr_identities.write.clone(),
+        cluster: args.own.name.clone(),
+        families,
+        file: args.lib_dir.join("cidr-identities.snap"),
+    };
+    // Start this before the tasks that wait for complete tables: it reads its rows from disk at once.
+    tasks.spawn("cidr-identities", identity_allocator::run_cidrs(ranges));
+    let inputs = policy::Inputs {
+        rules: tables.rules.read.clone(),
+        identities: tables.identities.read.clone(),
+        endpoints: tables.endpoints.read.clone(),
+        ipcache: tables.ipcache.read.clone(),
+        map: tables.policy_map.write.clone(),
+        progress: tables.progress.write.clone(),
+        selectors: tables.selectors.write.clone(),
+        mesh_sync: args.clustermesh_sync_timeout,
+    };
+    tasks.spawn("policy", policy::run(inputs, policy_options(args)));
+    let claims = ipcache::Inputs {
+        endpoints: tables.endpoints.read.clone(),
+        nodes: tables.nodes.read.clone(),
+        ips: tables.ips.read.clone(),
+        cidrs: tables.cidr_identities.read.clone(),
+        identities: tables.identities.read.clone(),
+        progress: tables.progress.read.clone(),
+        ipcache: tables.ipcache.write.clone(),
+        own: ipcache::Own {
+            cluster: own.cluster.clone(),
+            name: own.name.clone(),
+            ips: own.addresses.iter().map(|address| address.ip).collect(),
+            dual_stack: own.ipv4_alloc_cidr.is_some() && own.ipv6_alloc_cidr.is_some(),
+        },
+        further: local_addresses::follow(tasks),
+    };
+    tasks.spawn("ipcache", ipcache::run(claims));
+}
+
+/// Returns the options for computing and explaining policy.
+pub(crate) fn policy_options(args: &Args) -> policy::Options {
+    policy::Options {
+        enable: args.enable_policy,
+        cluster: args.own.name.to_string().into(),
+        allow_localhost: args.allow_localhost != "policy",
+    }
+}
+
+/// Starts the lifecycle of endpoints, with those of an earlier run. Returns the handle for the API.
+pub(crate) fn endpoints(
+    tasks: &Tasks,
+    args: &Args,
+    tables: &Tables,
+    folder: PathBuf,
+    rows: Vec<Endpoint>,
+) -> endpoint::Manager {
+    let (manager, driver) = endpoint::Manager::new();
+    let inputs = endpoint::Tables {
+        pods: tables.pods.read.clone(),
+        namespaces: tables.namespaces.read.clone(),
+        grants: tables.grants.read.clone(),
+        realized: tables.realized.read.clone(),
+        endpoints: tables.endpoints.write.clone(),
+        requests: tables.requests.write.clone(),
+    };
+    let restored = endpoint::Restored { rows, announced: tables.endpoints.write.announce("restored") };
+    let labelling = endpoint::Labelling {
+        requires_objects: args.api_server.is_enabled(),
+        cluster: args.own.name.clone(),
+        filter: args.labels.clone(),
+        fixed: args.fixed_identity_mapping.clone(),
+    };
+    tasks.spawn("endpoints", endpoint::run(driver, inputs, labelling, folder, restored));
+    manager
+}

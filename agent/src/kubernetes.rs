@@ -1,0 +1,101 @@
+//! What an agent writes to a Kubernetes API server: the objects of its node and its pods, and warnings about them.
+
+mod warnings;
+
+use std::collections::BTreeSet;
+use std::time::Duration;
+
+use k8s::write::{self, Write, cilium_objects};
+use k8s::{Connection, IdentityMode};
+use model::Node;
+use runtime::Tasks;
+use statedb::{Database, Row, Snapshot, Writer};
+use tables::{Endpoint, EndpointState, NodeObjectKind};
+
+use crate::database::Tables;
+
+/// Shortest interval between two updates. Each looks at all pods of the node, and pods often come many at a time.
+const INTERVAL: Duration = Duration::from_secs(1);
+
+/// What to write to a Kubernetes API server
+#[derive(Debug, Clone, clap::Args)]
+pub struct KubernetesOptions {
+    /// With a Kubernetes API server: whether identities are also CiliumIdentity objects; the same as for the operator
+    #[arg(long, value_enum, default_value = "kvstore")]
+    pub identity_allocation_mode: IdentityMode,
+    /// Write no CiliumEndpoint objects. Causeway does not read them: they are for people and tools
+    #[arg(long, default_value_t = false, num_args = 0..=1, default_missing_value = "true", action = clap::ArgAction::Set)]
+    pub disable_endpoint_crd: bool,
+    /// Write the node's pod ranges, router addresses and health addresses to its Node object, as annotations
+    #[arg(long, default_value_t = false, num_args = 0..=1, default_missing_value = "true", action = clap::ArgAction::Set)]
+    pub annotate_k8s_node: bool,
+}
+
+pub(crate) struct Inputs {
+    pub(crate) connection: Connection,
+    pub(crate) options: KubernetesOptions,
+    pub(crate) own: Node,
+    pub(crate) tables: Tables,
+    /// Whether the node's network configuration is known to have no plugin for host ports.
+    pub(crate) lacks_host_ports: bool,
+}
+
+pub(crate) fn start(tasks: &Tasks, database: &Database, inputs: Inputs) {
+    let reconcile =
+        |name, rows| write::reconcile(name, inputs.connection.clone(), rows, inputs.tables.alarms.write.clone());
+    let (objects, rows) = database.table();
+    tasks.spawn("k8s-write-objects", reconcile("objects", rows));
+    let (events, rows) = statedb::table();
+    tasks.spawn("k8s-write-events", reconcile("events", rows));
+    tasks.spawn("k8s-warnings", warnings::run(inputs.tables.clone(), inputs.lacks_host_ports, events));
+    tasks.spawn("k8s-objects", inputs.run(objects));
+}
+
+// === impl Inputs ===
+
+impl Inputs {
+    async fn run(self, writes: Writer<Write>) {
+        let Tables { nodes, node_objects, pods, endpoints, .. } = &self.tables;
+        pods.read.wait_for(Snapshot::is_initialised).await;
+        let (mut nodes, mut node_objects) = (nodes.read.watch(), node_objects.read.watch());
+        let (mut pods, mut endpoints) = (pods.read.watch(), endpoints.read.watch());
+        loop {
+            let rows = self.objects().unwrap_or_default();
+            let keys: BTreeSet<_> = rows.iter().map(Row::key).collect();
+            writes.write(|txn| {
+                txn.retain(|row| keys.contains(&row.path));
+                for row in rows {
+                    txn.upsert(row);
+                }
+            });
+            runtime::sleep(INTERVAL).await;
+            tokio::select! {
+                () = nodes.changed() => {}
+                () = node_objects.changed() => {}
+                () = pods.changed() => {}
+                () = endpoints.changed() => {}
+            }
+        }
+    }
+
+    /// The objects of this node; `None` while Kubernetes does not know the node.
+    fn objects(&self) -> Option<Vec<Write>> {
+        let (nodes, node_objects) = (self.tables.nodes.read.snapshot(), self.tables.node_objects.read.snapshot());
+        let node = &nodes.get(&(self.own.cluster.clone(), self.own.name.clone()))?.node;
+        let uid = &node_objects.get(&(self.own.name.clone(), NodeObjectKind::Node))?.uid;
+        let mut rows = vec![cilium_objects::node(node, uid)];
+        rows.extend(self.options.annotate_k8s_node.then(|| cilium_objects::node_annotations(node)));
+        if !self.options.disable_endpoint_crd {
+            let pods = self.tables.pods.read.snapshot();
+            let object = |endpoint: &Endpoint| {
+                let pod = pods.get(&(endpoint.namespace.clone(), endpoint.pod_name.clone()))?;
+                if !pod.has_uid(endpoint.pod_uid.as_deref()) || endpoint.state == EndpointState::Disconnecting {
+                    return None;
+                }
+                cilium_objects::endpoint(endpoint, &pod.details.object_uid, node.tunnel_ip()?)
+            };
+            rows.extend(self.tables.endpoints.read.snapshot().iter().filter_map(|row| object(row)));
+        }
+        Some(rows)
+    }
+}

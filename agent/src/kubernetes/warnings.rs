@@ -1,0 +1,82 @@
+//! Names the pods of this node that do not get the network they expect, and what the node itself lacks. Each warning is an
+//! alarm and an Event.
+
+use std::collections::BTreeSet;
+use std::sync::Arc;
+use std::time::Duration;
+
+use k8s::write::{ObjectRef, Write, warning};
+use statedb::{Row, Writer};
+use tables::{Alarm, Pod};
+
+use crate::database::Tables;
+
+/// Interval between two checks. A warning needs two in a row, because the status of a Pod lags behind its sandbox.
+const INTERVAL: Duration = Duration::from_secs(10);
+
+/// The reason of an Event, and its text.
+type Warning = (&'static str, &'static str);
+
+const UNMANAGED: Warning = (
+    "Unmanaged",
+    "another network plugin has connected it, so no policy protects it: delete the pod, and its controller creates a new one",
+);
+const HOST_PORT: Warning =
+    ("NoHostPort", "its hostPort has no effect: add the plugin portmap (Helm value cni.chainingMode=portmap)");
+const OF_EVERY_NODE: [Warning; 2] = [
+    (
+        "NoMasquerading",
+        "Causeway does not masquerade: pods reach the outside only with a route back, or a NAT rule of yours",
+    ),
+    ("NoHostServices", "Causeway serves Services to pods only: the node and pods with hostNetwork need kube-proxy"),
+];
+
+/// Runs until the future is dropped.
+pub(super) async fn run(tables: Tables, lacks_host_ports: bool, events: Writer<Write>) {
+    let alarms = &tables.alarms.write;
+    // The keys of the alarms and Events that the last check found.
+    let mut before: BTreeSet<(Arc<str>, Arc<str>)> = BTreeSet::new();
+    loop {
+        let found = check(&tables, lacks_host_ports);
+        let now = found.iter().map(|(alarm, event)| (alarm.key(), event.key())).collect();
+        for (alarm, event) in before.difference(&now) {
+            alarms.delete(alarm);
+            events.delete(event);
+        }
+        let written = events.reader().snapshot();
+        for (alarm, event) in found {
+            if before.contains(&(alarm.key(), event.key())) && written.get(&event.path).is_none() {
+                alarms.upsert(alarm);
+                events.upsert(event);
+            }
+        }
+        before = now;
+        runtime::sleep(INTERVAL).await;
+    }
+}
+
+fn check(tables: &Tables, lacks_host_ports: bool) -> Vec<(Alarm, Write)> {
+    let mut found = Vec::new();
+    let mut warn = |about: ObjectRef<'_>, name: &str, (reason, text): Warning| {
+        let alarm =
+            Alarm::notice(format!("k8s/{}/{name}/{reason}", about.kind), format!("{} {name}: {text}", about.kind));
+        found.push((alarm.with_cause(reason), warning(about, reason, text, runtime::wall())));
+    };
+    for node in tables.node_objects.read.snapshot().iter() {
+        let about =
+            ObjectRef { api_version: "v1", kind: "Node", namespace: "", name: node.name.as_str(), uid: &node.uid };
+        OF_EVERY_NODE.into_iter().for_each(|warning| warn(about, about.name, warning));
+    }
+    let endpoints = tables.endpoints.read.snapshot();
+    for pod in tables.pods.read.snapshot().iter().filter(|pod| pod.details.is_on_pod_network) {
+        let Pod { namespace, name, details, .. } = &**pod;
+        let about = ObjectRef { api_version: "v1", kind: "Pod", namespace, name, uid: &details.object_uid };
+        let name = format!("{namespace}/{name}");
+        if endpoints.count("pod", name.as_str()) == 0 {
+            warn(about, &name, UNMANAGED);
+        } else if details.has_host_port && lacks_host_ports {
+            warn(about, &name, HOST_PORT);
+        }
+    }
+    found
+}

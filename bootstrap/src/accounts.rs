@@ -1,0 +1,155 @@
+//! Maintains the users of the cluster's store: root, with full access, and one for each admitted host.
+//!
+//! ```text
+//!   pki/hosts ──wanted──┐
+//!                       ├──> changes ──as root──> the store, which in the end asks everybody who they are
+//!   the store ──found───┘
+//! ```
+//! Checked forever, because a store may be restored empty or from an old snapshot. Works with any etcd v3 store. Users
+//! that others added, and additional permissions of the role `host`, are kept.
+
+mod plan;
+mod requests;
+
+use std::path::{Path, PathBuf};
+use std::time::Duration;
+
+use anyhow::{Context, Result, ensure};
+use etcd_client::Client;
+use kvstore::{AuthStatus, EtcdConfig};
+use model::NodeName;
+use tokio::sync::Mutex;
+
+use self::plan::changes;
+use crate::Layout;
+use crate::hosts::Hosts;
+
+/// The user and role with full access. The role exists in every store.
+pub(crate) const ROOT: &str = "root";
+
+/// Interval between two checks of the store, and the delay after a failed one.
+const CHECK_INTERVAL: Duration = Duration::from_secs(10);
+const RETRY_DELAY: Duration = Duration::from_secs(1);
+
+/// Timeout for one synchronisation; it is retried later.
+const SYNC_TIMEOUT: Duration = Duration::from_secs(10);
+
+/// Synchronises the store's users with `pki/hosts`.
+pub(crate) struct Accounts {
+    pki: PathBuf,
+    root: EtcdConfig,
+    store: Client,
+    /// The last synchronised state: nothing needs to be done while both are unchanged.
+    synced: Mutex<Option<(AuthStatus, Hosts)>>,
+}
+
+/// The store user of a host. The prefix prevents a host from taking the name of another user, such as root.
+pub(crate) fn user(node: &NodeName) -> String {
+    format!("node:{node}")
+}
+
+/// Revokes a host's access to the store. Its open watches end, and no host can join by its name again. Works only on
+/// the first host.
+///
+/// # Errors
+///
+/// When the host is this one, or not in the cluster. Also when the store does not answer; the join server then retries.
+pub async fn revoke(layout: &Layout, own: &NodeName, host: &NodeName) -> Result<()> {
+    crate::current(layout)?;
+    ensure!(host != own, "{host} is this host, which runs the cluster's store, so it cannot be removed");
+    let config = kvstore::load_config(&layout.store_client())?;
+    let accounts = Accounts::open(&layout.pki(), config).await?;
+    let accounts =
+        accounts.context("this cluster was created without users in its store, so no host can be removed")?;
+    Hosts::change(&layout.pki(), |hosts| hosts.revoke(host))?;
+    accounts.sync().await
+}
+
+/// Returns the task that keeps the store's users, for a cluster without a join server.
+///
+/// # Errors
+///
+/// When root's certificate is missing or cannot be used.
+pub async fn keep_users(pki: PathBuf, store: EtcdConfig) -> Result<impl Future<Output = ()> + Send> {
+    let accounts = Accounts::open(&pki, store).await?.with_context(|| format!("{} has no root.crt", pki.display()))?;
+    Ok(async move { accounts.keep_in_sync().await })
+}
+
+// === impl Accounts ===
+
+impl Accounts {
+    /// Connects to the store as root; `None` for a cluster without users in its store.
+    ///
+    /// # Errors
+    ///
+    /// When root's certificate cannot be used.
+    pub(crate) async fn open(pki: &Path, config: EtcdConfig) -> Result<Option<Self>> {
+        let file = |name: &str| pki.join(ROOT).with_extension(name);
+        let (cert_file, key_file) = (file("crt"), file("key"));
+        if !cert_file.exists() {
+            return Ok(None);
+        }
+        let root = EtcdConfig { cert_file: Some(cert_file), key_file: Some(key_file), ..config };
+        let store = kvstore::etcd_client(&root).await.context("use the certificate of the store's user root")?;
+        Ok(Some(Self { pki: pki.to_owned(), root, store, synced: Mutex::default() }))
+    }
+
+    /// Keeps the users synchronised. Never returns.
+    pub(crate) async fn keep_in_sync(&self) {
+        let mut said = String::new();
+        loop {
+            let pause = match self.sync().await {
+                Ok(()) => {
+                    said.clear();
+                    CHECK_INTERVAL
+                }
+                Err(error) => {
+                    let error = format!("{error:#}");
+                    if error != said {
+                        tracing::warn!(error, "the users of the store are not set up yet; until then no host can join");
+                        said = error;
+                    }
+                    RETRY_DELAY
+                }
+            };
+            tokio::time::sleep(pause).await;
+        }
+    }
+
+    /// Creates and removes users and roles as needed, then enables authentication.
+    ///
+    /// # Errors
+    ///
+    /// When the store does not answer in time, or refuses. Completed changes stay, and the next attempt continues from
+    /// there.
+    pub(crate) async fn sync(&self) -> Result<()> {
+        let late = || format!("the store at {} does not answer", self.root.endpoints.join(", "));
+        let twice = async {
+            match self.try_sync().await {
+                // `causeway token --revoke` and the join server may both have made the same change.
+                Err(_) => self.try_sync().await,
+                done => done,
+            }
+        };
+        tokio::time::timeout(SYNC_TIMEOUT, twice).await.with_context(late)?
+    }
+
+    async fn try_sync(&self) -> Result<()> {
+        let mut synced = self.synced.lock().await;
+        let hosts = Hosts::read(&self.pki)?;
+        let status = kvstore::auth_status(&self.root).await.context("ask the store whether it has users")?;
+        if synced.as_ref().is_some_and(|(was, of)| (was, of) == (&status, &hosts)) {
+            return Ok(());
+        }
+        let mut store = self.store.clone();
+        for change in changes(&requests::read_users(&mut store, status).await?, &hosts) {
+            requests::apply_change(&mut store, &change)
+                .await
+                .with_context(|| format!("change the store's users: {change}"))?;
+            tracing::info!("the store's users change: {change}");
+        }
+        let status = kvstore::auth_status(&self.root).await.context("ask the store whether it has users")?;
+        *synced = Some((status, hosts));
+        Ok(())
+    }
+}

@@ -1,0 +1,153 @@
+//! Computes the changes that make the store's users match `pki/hosts`.
+
+use std::collections::BTreeMap;
+use std::fmt;
+
+use kvstore::Range;
+use wire::access::{self, Grant};
+
+use super::{ROOT, user};
+use crate::hosts::Hosts;
+
+/// Users and roles that exist in the store.
+#[derive(Debug, Default)]
+pub(super) struct Found {
+    /// Whether authentication is enabled.
+    pub(super) asks: bool,
+    /// Permissions of the role `host`; `None` if the role does not exist.
+    pub(super) granted: Option<Vec<Range>>,
+    /// Users with their roles.
+    pub(super) users: BTreeMap<String, Vec<String>>,
+}
+
+#[derive(Debug, PartialEq, Eq)]
+pub(super) enum Change {
+    AddRole,
+    Grant(Range),
+    AddUser(String),
+    GiveRole(String, &'static str),
+    RemoveUser(String),
+    AskEverybody,
+}
+
+/// The ordered changes. Authentication is enabled only after every admitted host has its user.
+pub(super) fn changes(found: &Found, hosts: &Hosts) -> Vec<Change> {
+    let mut changes = Vec::new();
+    if found.granted.is_none() {
+        changes.push(Change::AddRole);
+    }
+    let granted = found.granted.as_deref().unwrap_or_default();
+    changes.extend(wanted().into_iter().filter(|range| !granted.contains(range)).map(Change::Grant));
+    let admitted = hosts.those(true).map(|host| (user(host), access::HOST));
+    for (user, role) in std::iter::once((ROOT.to_owned(), ROOT)).chain(admitted) {
+        let roles = found.users.get(&user);
+        if roles.is_none() {
+            changes.push(Change::AddUser(user.clone()));
+        }
+        if !roles.is_some_and(|roles| roles.iter().any(|has| has == role)) {
+            changes.push(Change::GiveRole(user, role));
+        }
+    }
+    let gone = hosts.those(false).map(user).filter(|user| found.users.contains_key(user));
+    changes.extend(gone.map(Change::RemoveUser));
+    if !found.asks {
+        changes.push(Change::AskEverybody);
+    }
+    changes
+}
+
+/// The keys that hosts may read and write.
+fn wanted() -> Vec<Range> {
+    let range = |grant| match grant {
+        Grant::Key(key) => Range::key(key),
+        Grant::Prefix(prefix) => Range::prefix(prefix),
+    };
+    access::host().into_iter().map(range).collect()
+}
+
+// === impl Change ===
+
+impl fmt::Display for Change {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        match self {
+            Self::AddRole => write!(f, "role {} is added", access::HOST),
+            Self::Grant(range) => {
+                write!(f, "role {} may use keys below {}", access::HOST, String::from_utf8_lossy(&range.key))
+            }
+            Self::AddUser(name) => write!(f, "{name} is added"),
+            Self::GiveRole(name, role) => write!(f, "{name} gets role {role}"),
+            Self::RemoveUser(name) => write!(f, "{name} is removed"),
+            Self::AskEverybody => write!(f, "authentication is enabled"),
+        }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    fn hosts(text: &str) -> Hosts {
+        Hosts::parse(text).unwrap()
+    }
+
+    /// Does to the answer of a store what the change does to the store.
+    fn apply_change(found: &mut Found, change: Change) {
+        match change {
+            Change::AddRole => found.granted = Some(Vec::new()),
+            Change::Grant(range) => found.granted.as_mut().expect("the role is there").push(range),
+            Change::AddUser(name) => assert!(found.users.insert(name, Vec::new()).is_none()),
+            Change::GiveRole(name, role) => found.users.get_mut(&name).expect("it is there").push(role.to_owned()),
+            Change::RemoveUser(name) => assert!(found.users.remove(&name).is_some()),
+            Change::AskEverybody => found.asks = true,
+        }
+    }
+
+    fn said(found: &Found, hosts: &Hosts) -> Vec<String> {
+        changes(found, hosts).iter().map(ToString::to_string).collect()
+    }
+
+    #[test]
+    fn everybody_who_was_let_in_is_a_user_before_the_store_asks() {
+        let (mut found, hosts) = (Found::default(), hosts("a1\na2 revoked\na3"));
+        let expected = [
+            "role host is added",
+            "role host may use keys below cilium/",
+            "role host may use keys below causeway/",
+            "root is added",
+            "root gets role root",
+            "node:a1 is added",
+            "node:a1 gets role host",
+            "node:a3 is added",
+            "node:a3 gets role host",
+            "authentication is enabled",
+        ];
+        assert_eq!(said(&found, &hosts), expected);
+        for change in changes(&found, &hosts) {
+            apply_change(&mut found, change);
+        }
+        assert_eq!(changes(&found, &hosts), []);
+    }
+
+    /// Wherever the last run ended, the next one goes on.
+    #[test]
+    fn a_run_that_was_cut_short_is_finished_by_the_next() {
+        let hosts = hosts("a1\na2");
+        let all = changes(&Found::default(), &hosts).len();
+        for done in 0..all {
+            let mut found = Found::default();
+            for change in changes(&found, &hosts).into_iter().take(done) {
+                apply_change(&mut found, change);
+            }
+            assert_eq!(changes(&found, &hosts).len(), all - done);
+        }
+    }
+
+    #[test]
+    fn who_is_shut_out_goes_and_what_others_set_up_stays() {
+        let mut found = Found::default();
+        changes(&found, &hosts("a1\na2")).into_iter().for_each(|change| apply_change(&mut found, change));
+        found.users.insert("backup".to_owned(), vec!["root".to_owned()]);
+        found.granted.as_mut().unwrap().push(Range::prefix("lab/"));
+        assert_eq!(said(&found, &hosts("a1\na2 revoked")), ["node:a2 is removed"]);
+    }
+}

@@ -1,0 +1,55 @@
+//! Requests of root to the store: reads and changes users and roles.
+
+use anyhow::{Context, Result};
+use etcd_client::{Client, Permission, PermissionType, UserAddOptions};
+use kvstore::{AuthStatus, Range};
+use wire::access;
+
+use super::plan::{Change, Found};
+
+pub(super) async fn read_users(store: &mut Client, status: AuthStatus) -> Result<Found> {
+    let mut found = Found { asks: status.enabled, ..Found::default() };
+    if store.role_list().await.context("list the store's roles")?.roles().iter().any(|role| role == access::HOST) {
+        let role = store.role_get(access::HOST).await.with_context(|| format!("ask for role {}", access::HOST))?;
+        let granted = role.permissions().into_iter();
+        let granted = granted.filter(|permission| permission.get_type() == PermissionType::Readwrite as i32);
+        found.granted = Some(granted.map(|permission| range(&permission)).collect());
+    }
+    for name in store.user_list().await.context("list the store's users")?.users() {
+        let user = store.user_get(name.as_str()).await.with_context(|| format!("ask for user {name}"))?;
+        found.users.insert(name.clone(), user.roles().to_vec());
+    }
+    Ok(found)
+}
+
+fn range(permission: &Permission) -> Range {
+    let end = permission.range_end();
+    Range { end: (!end.is_empty()).then(|| end.to_vec().into()), ..Range::key(permission.key().to_vec()) }
+}
+
+pub(super) async fn apply_change(store: &mut Client, change: &Change) -> Result<()> {
+    match change {
+        Change::AddRole => {
+            store.role_add(access::HOST).await?;
+        }
+        Change::Grant(range) => {
+            let permission = Permission::read_write(&range.key[..]);
+            let permission = permission.with_range_end(range.end.clone().unwrap_or_default());
+            store.role_grant_permission(access::HOST, permission).await?;
+        }
+        Change::AddUser(name) => {
+            // Without a password: only a certificate of this name is this user.
+            store.user_add(name.as_str(), "", Some(UserAddOptions::new().with_no_pwd())).await?;
+        }
+        Change::GiveRole(name, role) => {
+            store.user_grant_role(name.as_str(), *role).await?;
+        }
+        Change::RemoveUser(name) => {
+            store.user_delete(name.as_str()).await?;
+        }
+        Change::AskEverybody => {
+            store.auth_enable().await?;
+        }
+    }
+    Ok(())
+}

@@ -1,0 +1,148 @@
+//! Contents of the configuration files that `up` and `join` write.
+
+use std::fmt::Write;
+use std::net::Ipv4Addr;
+use std::path::Path;
+
+use clustermesh::Own;
+use model::{ClusterIdLayout, Prefix};
+
+use crate::Layout;
+use crate::accounts::ROOT;
+
+/// Settings that are written only if they differ from the defaults.
+#[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
+pub(crate) struct Overrides {
+    /// The node's address, if it is not that of the default route.
+    pub(crate) address: Option<Ipv4Addr>,
+    /// The cluster's range of pod addresses.
+    pub(crate) pool: Option<Prefix>,
+}
+
+/// `cluster.yaml`.
+pub(crate) fn cluster(own: &Own, overrides: Overrides, layout: &Layout) -> String {
+    let mut text =
+        "# What every process of this host shares: a key is an option, a later --config file wins.\n".to_owned();
+    let mut line = |key: &str, value: String| writeln!(text, "{key}: {value}").expect("a string takes any text");
+    line("cluster-name", format!("\"{}\"", own.name));
+    line("cluster-id", own.id.to_string());
+    if own.layout != ClusterIdLayout::default() {
+        line("max-connected-clusters", own.layout.max_clusters().to_string());
+    }
+    line("kvstore-opt", quoted(&format!("etcd.config={}", layout.store_client().display())));
+    if let Some(address) = overrides.address {
+        line("ipv4-node", address.to_string());
+    }
+    if let Some(pool) = overrides.pool {
+        line("cluster-pool-ipv4-cidr", pool.to_string());
+    }
+    text
+}
+
+/// `store-client.yaml`: etcd's format for clients.
+pub(crate) fn store_client(endpoints: &[String], layout: &Layout) -> String {
+    let head = "# Where the cluster's store is; every process and command of this host reads it here.\n";
+    head.to_owned() + &client(endpoints, layout, "client")
+}
+
+/// `store-admin.yaml`: the same for the user root.
+pub(crate) fn store_admin(endpoints: &[String], layout: &Layout) -> String {
+    let head =
+        "# The cluster's store for its user root, who may everything there. `causeway kvstore` finds it by itself.\n";
+    head.to_owned() + &client(endpoints, layout, ROOT)
+}
+
+fn client(endpoints: &[String], layout: &Layout, pair: &str) -> String {
+    let (cert, key) = layout.pair(pair);
+    format!(
+        "endpoints:\n{}trusted-ca-file: {}\ncert-file: {}\nkey-file: {}\n",
+        list(endpoints.iter()),
+        path(&layout.pair("ca").0),
+        path(&cert),
+        path(&key),
+    )
+}
+
+/// `store.yaml`: etcd's format for servers. `url` is what other hosts use.
+pub(crate) fn store(url: &str, port: u16, layout: &Layout) -> String {
+    let (cert, key) = layout.pair("store");
+    let local = format!("https://127.0.0.1:{port}");
+    format!(
+        "# The cluster's store, for `causeway kvstore serve --config-file`. Only clients with a certificate are served.\n\
+         name: default\n\
+         data-dir: {}\n\
+         listen-client-urls: {}\n\
+         advertise-client-urls: {}\n\
+         # History older than an hour is forgotten; without this the store grows with every change.\n\
+         auto-compaction-mode: periodic\n\
+         auto-compaction-retention: \"1h\"\n\
+         client-transport-security:\n  cert-file: {}\n  key-file: {}\n  client-cert-auth: true\n  trusted-ca-file: {}\n",
+        path(&layout.store_data),
+        quoted(&format!("{url},{local}")),
+        quoted(url),
+        path(&cert),
+        path(&key),
+        path(&layout.pair("ca").0),
+    )
+}
+
+/// `agent.yaml`, where no package brought one.
+pub(crate) fn agent(layout: &Layout) -> String {
+    let (manifests, mesh) = (layout.config.join("manifests"), layout.config.join("mesh"));
+    format!(
+        "# Options of `causeway agent`; `causeway agent --help` lists them all.\n\
+         k8s-manifests: {}\nclustermesh-config: {}\n",
+        path(&manifests),
+        path(&mesh)
+    )
+}
+
+/// `operator.yaml`, where no package brought one.
+pub(crate) fn operator(layout: &Layout) -> String {
+    format!(
+        "# Options of `causeway operator`; `causeway operator --help` lists them all.\nk8s-manifests: {}\n\
+         lib-dir: /var/lib/causeway\n",
+        path(&layout.config.join("manifests"))
+    )
+}
+
+fn list<'a>(items: impl Iterator<Item = &'a String>) -> String {
+    items.map(|item| format!("- {}\n", quoted(item))).collect()
+}
+
+fn path(path: &Path) -> String {
+    quoted(&path.display().to_string())
+}
+
+/// A scalar that no reader takes for anything but text. JSON's strings are YAML's.
+fn quoted(text: &str) -> String {
+    let plain = |byte: u8| byte.is_ascii_alphanumeric() || b"/._-=".contains(&byte);
+    let is_plain = text.bytes().next().is_some_and(|first| first == b'/' || first == b'e') && text.bytes().all(plain);
+    if is_plain { text.to_owned() } else { serde_json::Value::from(text).to_string() }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn files_read_as_a_person_would_write_them() {
+        let own = Own { name: "alpha".parse().unwrap(), id: "7".parse().unwrap(), layout: ClusterIdLayout::default() };
+        let layout = Layout::default();
+        assert_eq!(
+            cluster(&own, Overrides { address: "192.0.2.1".parse().ok(), pool: None }, &layout),
+            "# What every process of this host shares: a key is an option, a later --config file wins.\n\
+             cluster-name: \"alpha\"\ncluster-id: 7\nkvstore-opt: etcd.config=/etc/causeway/store-client.yaml\n\
+             ipv4-node: 192.0.2.1\n"
+        );
+        let client = store_client(&["https://192.0.2.1:2379".to_owned()], &layout);
+        assert!(
+            client.contains("endpoints:\n- \"https://192.0.2.1:2379\"\ntrusted-ca-file: /etc/causeway/pki/ca.crt\n")
+        );
+        kvstore::parse_config(Path::new("store-client.yaml"), &client).unwrap();
+        let odd = Layout { config: "/etc/a b: #".into(), ..layout };
+        let client = store_client(&["https://192.0.2.1:2379".to_owned()], &odd);
+        let config = kvstore::parse_config(Path::new("store-client.yaml"), &client).unwrap();
+        assert_eq!(config.key_file, Some("/etc/a b: #/pki/client.key".into()));
+    }
+}

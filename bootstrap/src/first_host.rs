@@ -1,0 +1,329 @@
+//! `causeway up`: creates the authority, certificates and configuration files on the first host of a cluster.
+//!
+//! Existing files are kept, so an interrupted run can be repeated. `cluster.yaml` is written last.
+
+use std::net::{IpAddr, Ipv4Addr};
+use std::path::PathBuf;
+
+use anyhow::{Context, Result, bail, ensure};
+use certificates::Purpose;
+use certificates::authority::{Authority, CertifiedKey};
+use clustermesh::Own;
+use ipnet::IpNet;
+use model::{ClusterId, ClusterIdLayout, ClusterName, NodeName, Prefix};
+use netlink::Netlink;
+
+use crate::accounts::{ROOT, user};
+use crate::config_files::{self, Overrides};
+use crate::hosts::{self, Hosts};
+use crate::token::Secret;
+use crate::{Layout, Token, files, membership, token};
+
+/// The store's port on every host.
+const STORE_PORT: u16 = 2379;
+
+/// Options of `causeway up`.
+pub struct SetupOptions {
+    /// Name of the cluster; the host's own by default.
+    pub name: Option<ClusterName>,
+    /// Cluster ID. By default it is derived from the name, so that separately created clusters usually differ.
+    pub id: Option<ClusterId>,
+    /// The address at which other hosts reach this one; by default that of the default route.
+    pub address: Option<Ipv4Addr>,
+    /// The cluster's range of pod addresses.
+    pub pool: Option<Prefix>,
+    /// The name of this host.
+    pub node: NodeName,
+}
+
+/// Result of `causeway up`.
+#[derive(Debug)]
+pub struct Setup {
+    /// The cluster.
+    pub own: Own,
+    /// The files that were written now; empty if all existed.
+    pub written: Vec<PathBuf>,
+    /// Where other hosts join.
+    pub address: String,
+    /// The token that they need.
+    pub token: Token,
+}
+
+/// Creates the cluster on this host, or completes what an interrupted run left. `default_pool` returns the operator's
+/// default pod CIDR for a cluster ID.
+///
+/// # Errors
+///
+/// When this host belongs to another cluster, its address is not known, or a file cannot be written.
+pub fn set_up(layout: &Layout, options: &SetupOptions, default_pool: fn(ClusterId) -> Option<Prefix>) -> Result<Setup> {
+    let mut netlink = Netlink::open().context("reach the kernel's routing tables")?;
+    let found = netlink.underlay(None)?;
+    let networks: Vec<IpNet> = netlink.addresses(None)?.into_iter().map(|(_, net)| net).collect();
+    let mut writer = Writer { layout, written: Vec::new() };
+    let (own, address) = match membership(layout)? {
+        Some(member) => {
+            check_same_cluster(options, &member.own)?;
+            ensure!(
+                member.is_first,
+                "this host has joined cluster {}, which began on another host: nothing is changed",
+                member.own.name
+            );
+            let endpoint = member
+                .endpoints
+                .first()
+                .with_context(|| format!("{} names no endpoint", layout.store_client().display()))?;
+            let address = host_of(endpoint).to_owned();
+            if let Some(given) = options.address.filter(|given| given.to_string() != address) {
+                bail!(
+                    "the store of cluster {} is at {address} already, not at {given}: leave out --address",
+                    member.own.name
+                );
+            }
+            // A cluster without users in its store gets them once an administrator has created the list of its hosts,
+            // because nothing else knows all of them.
+            if hosts::place(&layout.pki()).exists() {
+                let authority = writer.authority(&member.own.name)?;
+                writer.users(&authority, &options.node)?;
+                if !layout.store_admin().exists() {
+                    writer.put(layout.store_admin(), &config_files::store_admin(&member.endpoints, layout))?;
+                }
+            }
+            (member.own, address)
+        }
+        None => {
+            let own = choose_name_and_id(options, &networks, default_pool)?;
+            let default = found.and_then(|found| found.ipv4);
+            let address = options.address.or(default);
+            let address = address.context("this host has no default route with an IPv4 address: give --address")?;
+            ensure!(
+                networks.iter().any(|net| net.addr() == IpAddr::V4(address)),
+                "no device of this host has the address {address}: check --address"
+            );
+            writer.write_files(&own, options, address, &networks)?;
+            let overrides =
+                Overrides { address: Some(address).filter(|address| Some(*address) != default), pool: options.pool };
+            writer.put(layout.cluster(), &config_files::cluster(&own, overrides, layout))?;
+            (own, address.to_string())
+        }
+    };
+    Ok(Setup { own, written: writer.written, address, token: token::current(layout)? })
+}
+
+/// Refuses to change name or ID of an existing cluster.
+fn check_same_cluster(options: &SetupOptions, own: &Own) -> Result<()> {
+    let other =
+        options.name.as_ref().is_some_and(|name| *name != own.name) || options.id.is_some_and(|id| id != own.id);
+    ensure!(
+        !other,
+        "this host belongs to cluster {} with number {} already, and a running cluster keeps both: leave out --cluster-name and --cluster-id",
+        own.name,
+        own.id
+    );
+    Ok(())
+}
+
+/// Chooses name and ID of a new cluster, so that its pod addresses do not overlap networks of this host.
+fn choose_name_and_id(
+    options: &SetupOptions,
+    networks: &[IpNet],
+    default_pool: fn(ClusterId) -> Option<Prefix>,
+) -> Result<Own> {
+    let name = match &options.name {
+        Some(name) => name.clone(),
+        None => {
+            let host = options.node.as_str().split('.').next().unwrap_or_default().to_lowercase();
+            ClusterName::try_new(&host)
+                .with_context(|| format!("{host:?} cannot name the cluster: give --cluster-name"))?
+        }
+    };
+    let overlapped = |pool: Prefix| {
+        let network = |net: &&IpNet| {
+            let network = Prefix::try_new(net.addr(), net.prefix_len());
+            network.is_ok_and(|network| pool.covers(network) || network.covers(pool))
+        };
+        networks.iter().find(network)
+    };
+    let pool = |id: ClusterId| options.pool.or_else(|| default_pool(id));
+    let id = match options.id {
+        Some(id) => id,
+        // The first ID, starting with the name's hash, whose pod CIDR does not overlap a network of this host.
+        None => (0..255)
+            .filter_map(|step| ClusterId::try_new((hash_of(&name) + step) % 255 + 1).ok())
+            .find(|id| pool(*id).is_none_or(|pool| overlapped(pool).is_none()))
+            .context(
+                "every default range of pod addresses overlaps a network of this host: give --cluster-pool-ipv4-cidr",
+            )?,
+    };
+    if let Some((pool, net)) = pool(id).and_then(|pool| Some((pool, overlapped(pool)?))) {
+        bail!(
+            "the pods' addresses {pool} overlap this host's network {net}: give --cluster-pool-ipv4-cidr with a range that no host has"
+        );
+    }
+    let own = Own { name, id, layout: ClusterIdLayout::default() };
+    own.check()?;
+    Ok(own)
+}
+
+/// Hashes a cluster name (FNV-1a) to a number below 255.
+fn hash_of(name: &ClusterName) -> u32 {
+    let step = |hash: u32, byte: u8| (hash ^ u32::from(byte)).wrapping_mul(0x0100_0193);
+    name.as_str().bytes().fold(0x811c_9dc5, step) % 255
+}
+
+/// The host in a URL of the store.
+fn host_of(endpoint: &str) -> &str {
+    let rest = endpoint.split_once("://").map_or(endpoint, |(_, rest)| rest);
+    rest.rsplit_once(':').map_or(rest, |(host, _)| host)
+}
+
+struct Writer<'a> {
+    layout: &'a Layout,
+    written: Vec<PathBuf>,
+}
+
+// === impl Writer ===
+
+impl Writer<'_> {
+    /// Writes all files except `cluster.yaml`.
+    fn write_files(&mut self, own: &Own, options: &SetupOptions, address: Ipv4Addr, networks: &[IpNet]) -> Result<()> {
+        let layout = self.layout;
+        files::folder(&layout.pki())?;
+        let authority = self.authority(&own.name)?;
+        let mut hosts = vec![address.to_string(), "localhost".to_owned(), options.node.to_string()];
+        let others = networks.iter().map(|net| net.addr().to_string()).filter(|other| *other != hosts[0]);
+        hosts.extend(others.collect::<Vec<_>>());
+        self.pair("store", || Ok(authority.issue("store", &hosts, Purpose::Server)?))?;
+        self.pair("client", || Ok(authority.issue(&user(&options.node), &[], Purpose::Client)?))?;
+        if files::write_new(&layout.secret(), &format!("{}\n", Secret::random().text()), files::PRIVATE)? {
+            self.written.push(layout.secret());
+        }
+        let url = format!("https://{address}:{STORE_PORT}");
+        self.users(&authority, &options.node)?;
+        self.put(layout.store_admin(), &config_files::store_admin(std::slice::from_ref(&url), layout))?;
+        self.put(layout.store_client(), &config_files::store_client(std::slice::from_ref(&url), layout))?;
+        self.put(layout.store(), &config_files::store(&url, STORE_PORT, layout))?;
+        crate::member::write_defaults(layout)
+    }
+
+    /// Writes what the join server needs to maintain the store's users.
+    fn users(&mut self, authority: &Authority, node: &NodeName) -> Result<()> {
+        let pki = self.layout.pki();
+        let is_new = !hosts::place(&pki).exists();
+        Hosts::change(&pki, |hosts| hosts.admit(node))?;
+        if is_new {
+            self.written.push(hosts::place(&pki));
+        }
+        self.pair(ROOT, || Ok(authority.issue(ROOT, &[], Purpose::Client)?))
+    }
+
+    fn authority(&mut self, name: &ClusterName) -> Result<Authority> {
+        let (certificate, key) = self.layout.pair("ca");
+        if let (Some(made), Some(key)) = (files::read(&certificate)?, files::read(&key)?) {
+            return Ok(Authority::load(&CertifiedKey { certificate: made, key })?);
+        }
+        let (store, _) = self.layout.pair("store");
+        ensure!(
+            !store.exists(),
+            "{} was issued by an authority whose certificate or key is gone: restore {} and {}, or remove {} to begin anew",
+            store.display(),
+            certificate.display(),
+            key.display(),
+            self.layout.pki().display()
+        );
+        self.pair("ca", || Ok(Authority::create(name.as_str())?.1))?;
+        self.authority(name)
+    }
+
+    /// Creates certificate and key, unless both exist.
+    fn pair(&mut self, name: &str, make: impl FnOnce() -> Result<CertifiedKey>) -> Result<()> {
+        let (certificate, key) = self.layout.pair(name);
+        if certificate.exists() && key.exists() {
+            return Ok(());
+        }
+        let made = make()?;
+        files::write(&key, &made.key, files::PRIVATE)?;
+        files::write(&certificate, &made.certificate, files::PUBLIC)?;
+        self.written.extend([certificate, key]);
+        Ok(())
+    }
+
+    /// Writes a file. It may exist from an interrupted run: without `cluster.yaml` the cluster does not exist yet.
+    fn put(&mut self, path: PathBuf, text: &str) -> Result<()> {
+        // Users that cannot read root's key must not find the file that names it: their commands then use the host's
+        // own certificate.
+        let mode = if path == self.layout.store_admin() { files::PRIVATE } else { files::PUBLIC };
+        files::write(&path, text, mode)?;
+        self.written.push(path);
+        Ok(())
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    fn pool(id: ClusterId) -> Option<Prefix> {
+        format!("10.{id}.0.0/16").parse().ok()
+    }
+
+    fn options(name: Option<&str>, id: Option<&str>) -> SetupOptions {
+        let node = "A1.example.org".parse().unwrap();
+        SetupOptions {
+            name: name.map(|name| name.parse().unwrap()),
+            id: id.map(|id| id.parse().unwrap()),
+            address: None,
+            pool: None,
+            node,
+        }
+    }
+
+    #[test]
+    fn clusters_that_are_set_up_apart_can_meet() {
+        let chosen = |name| choose_name_and_id(&options(name, None), &[], pool).unwrap();
+        let (alpha, beta) = (chosen(Some("alpha")), chosen(Some("beta")));
+        assert_ne!(alpha.id, beta.id);
+        assert_eq!(alpha, chosen(Some("alpha")), "a second run chooses the same");
+        assert_eq!(chosen(None).name.as_str(), "a1");
+    }
+
+    #[test]
+    fn pods_get_no_addresses_of_the_hosts_networks() {
+        let free = choose_name_and_id(&options(Some("alpha"), None), &[], pool).unwrap().id;
+        let net: IpNet = format!("10.{free}.3.4/24").parse().unwrap();
+        assert_ne!(choose_name_and_id(&options(Some("alpha"), None), &[net], pool).unwrap().id, free);
+        let error =
+            choose_name_and_id(&options(Some("alpha"), Some(&free.to_string())), &[net], pool).unwrap_err().to_string();
+        assert!(error.contains("overlap this host's network") && error.contains("--cluster-pool-ipv4-cidr"), "{error}");
+        let everything: IpNet = "10.0.0.1/8".parse().unwrap();
+        assert!(choose_name_and_id(&options(Some("alpha"), None), &[everything], pool).is_err());
+    }
+
+    fn at(folder: &tempfile::TempDir) -> Layout {
+        Layout { config: folder.path().join("etc"), store_data: folder.path().join("data") }
+    }
+
+    /// A first run that was cut short anywhere goes on where it ended, with the same authority and token.
+    #[test]
+    fn a_half_finished_run_is_repeated() {
+        let folder = tempfile::tempdir().unwrap();
+        let layout = at(&folder);
+        let options = options(Some("alpha"), None);
+        let own = choose_name_and_id(&options, &[], pool).unwrap();
+        let write_files = |layout: &Layout| {
+            let mut writer = Writer { layout, written: Vec::new() };
+            writer.write_files(&own, &options, "192.0.2.1".parse().unwrap(), &[])?;
+            anyhow::Ok((writer.written, token::current(layout)?))
+        };
+        let (_, first) = write_files(&layout).unwrap();
+        assert!(membership(&layout).unwrap().is_none(), "cluster.yaml is not there yet");
+        std::fs::remove_file(layout.pair("store").0).unwrap();
+        let (written, second) = write_files(&layout).unwrap();
+        assert!(
+            first == second && written.contains(&layout.pair("store").0) && !written.contains(&layout.pair("ca").0)
+        );
+        assert!(token::renew(&layout).unwrap() != first);
+        std::fs::remove_file(layout.pair("ca").0).unwrap();
+        let error = write_files(&layout).unwrap_err().to_string();
+        assert!(error.contains("whose certificate or key is gone"), "{error}");
+    }
+}

@@ -1,0 +1,57 @@
+//! Loads what the join server needs: authority, certificates, and the store's endpoints.
+
+use std::path::PathBuf;
+use std::sync::Arc;
+
+use anyhow::{Context, Result, ensure};
+use certificates::authority::{Authority, CertifiedKey};
+use certificates::{Authorities, Pair, Purpose};
+use rustls::ServerConfig;
+
+use super::connection_limiter::ConnectionLimiter;
+use super::{Args, Server};
+use crate::accounts::Accounts;
+use crate::protocol::Answer;
+use crate::{files, layout};
+
+pub(super) async fn load(args: &Args) -> Result<(Server, ServerConfig)> {
+    let file = |name: &str| args.pki_dir.join(name);
+    let needed = |path: PathBuf| -> Result<String> {
+        let text = files::read(&path)?;
+        text.with_context(|| {
+            format!("{} is missing: `causeway up` makes it on the cluster's first host", path.display())
+        })
+    };
+    let made = CertifiedKey { certificate: needed(file("ca.crt"))?, key: needed(file("ca.key"))? };
+    let store = kvstore::Options::parse(&args.kvstore_opt)?.etcd_config()?;
+    let endpoints = store.endpoints.clone();
+    let is_shared = |endpoint: &String| endpoint.starts_with("https://") && !endpoint.contains("//127.");
+    ensure!(
+        endpoints.iter().all(is_shared),
+        "hosts cannot use the store's endpoints {}: --kvstore-opt needs https:// and an address that they reach",
+        endpoints.join(", ")
+    );
+    let answer = Answer {
+        authority: made.certificate.clone(),
+        certificate: String::new(),
+        cluster_name: args.own.name.to_string(),
+        cluster_id: args.own.id.get(),
+        max_connected_clusters: args.own.layout.max_clusters(),
+        endpoints,
+    };
+    let now = runtime::wall();
+    let pair = Pair::read(&file("store.crt"), &file("store.key"), Purpose::Server, now)?;
+    // The chain includes the authority's certificate: a joining host only knows its hash.
+    let chain = [pair.chain, Authorities::read(&file("ca.crt"), now)?.certificates].concat();
+    let config = ServerConfig::builder_with_provider(Arc::new(rustls::crypto::ring::default_provider()));
+    let config = config.with_safe_default_protocol_versions()?.with_no_client_auth();
+    let server = Server {
+        authority: Authority::load(&made)?,
+        secret: layout::secret(&args.pki_dir),
+        answer,
+        limiter: ConnectionLimiter::default(),
+        pki: args.pki_dir.clone(),
+        accounts: Accounts::open(&args.pki_dir, store).await?,
+    };
+    Ok((server, config.with_single_cert(chain, pair.key)?))
+}

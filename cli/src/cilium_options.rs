@@ -1,0 +1,73 @@
+//! Options of Cilium's agent, operator and API server that Causeway does not have.
+//!
+//! A ConfigMap of Cilium has about a hundred of them. Most set sizes or intervals of something that works differently
+//! here, and are ignored. A few enable a feature that Causeway lacks, and cause an error that names it.
+//!
+//! Options that Causeway has are never looked up here.
+
+mod unsupported;
+
+use runtime::Foreign;
+
+use self::unsupported::{LACKING, Wish};
+
+/// Options of Cilium 1.18 to 1.20, and keys of its ConfigMap that no process reads.
+const NAMES: &str = include_str!("cilium_options/names.txt");
+
+/// What this value of a Cilium option would enable; `None` if Cilium has no such option.
+pub(crate) fn meaning(option: &str, value: &str) -> Option<Foreign> {
+    if !NAMES.split_whitespace().any(|name| name == option) {
+        return None;
+    }
+    let row = LACKING.iter().find(|(name, ..)| *name == option);
+    let asks = row.filter(|(_, wish, _)| match wish {
+        Wish::On => !is_off(value),
+        Wish::OtherThan(usual) => !usual.contains(&value.trim().to_lowercase().as_str()),
+    });
+    Some(asks.map_or(Foreign::Idle, |(.., what)| Foreign::Lacking(what)))
+}
+
+/// Whether the value means "off" in any of the spellings that ConfigMaps use.
+fn is_off(value: &str) -> bool {
+    let value = value.trim().to_lowercase();
+    ["", "false", "f", "0", "0s", "none", "disabled", "off", "no", "{}", "[]"].contains(&value.as_str())
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn options_are_named_when_they_ask_for_what_is_not_there() {
+        for (option, value) in [
+            ("enable-hubble", "false"),
+            ("enable-wireguard", "0"),
+            ("kube-proxy-replacement", "disabled"),
+            ("routing-mode", "tunnel"),
+            ("enable-ipv4", "True"),
+            ("mtu", "0"),
+            ("proxy-connect-timeout", "2"),
+            ("hubble-listen-address", ":4244"),
+        ] {
+            assert_eq!(meaning(option, value), Some(Foreign::Idle), "{option}={value}");
+        }
+        for (option, value) in [
+            ("enable-hubble", "true"),
+            ("enable-wireguard", "1"),
+            ("routing-mode", "native"),
+            ("enable-ipv4", "false"),
+            ("mtu", "1400"),
+        ] {
+            assert!(matches!(meaning(option, value), Some(Foreign::Lacking(_))), "{option}={value}");
+        }
+        assert_eq!(meaning("enable-hubbel", "true"), None);
+    }
+
+    #[test]
+    fn each_row_is_an_option_of_ciliums() {
+        for (at, (option, ..)) in LACKING.iter().enumerate() {
+            assert!(NAMES.split_whitespace().any(|name| name == *option), "{option}");
+            assert!(LACKING[..at].iter().all(|(other, ..)| other != option), "{option} twice");
+        }
+    }
+}

@@ -1,0 +1,82 @@
+//! Cilium's options for features that Causeway lacks, with the reason or the alternative.
+
+/// The values that enable a feature.
+pub(super) enum Wish {
+    /// All values except "off".
+    On,
+    /// All values except these.
+    OtherThan(&'static [&'static str]),
+}
+
+use Wish::{On, OtherThan};
+
+const NO_ENCRYPTION: &str = "nothing is encrypted between nodes";
+const NO_MASQUERADING: &str =
+    "pods reach what is outside the cluster with their own addresses: there is no masquerading";
+const NO_KUBE_PROXY: &str = "kube-proxy is not replaced: let it run";
+const NO_PROXY: &str = "there is no proxy for HTTP";
+const NO_KUBERNETES: &str =
+    "this process does not read the Kubernetes API: set k8s-manifests to a directory of its objects";
+const OWN_ROUTERS: &str = "a node's router has the first address of the node's range";
+
+/// Options, the values that enable the feature, and the message.
+pub(super) const LACKING: &[(&str, Wish, &str)] = &[
+    // Encryption
+    ("enable-ipsec", On, NO_ENCRYPTION),
+    ("enable-wireguard", On, NO_ENCRYPTION),
+    ("enable-ztunnel", On, NO_ENCRYPTION),
+    ("encrypt-node", On, NO_ENCRYPTION),
+    ("enable-encryption-strict-mode", On, NO_ENCRYPTION),
+    ("enable-encryption-strict-mode-egress", On, NO_ENCRYPTION),
+    ("enable-encryption-strict-mode-ingress", On, NO_ENCRYPTION),
+    // Datapath
+    ("routing-mode", OtherThan(&["tunnel"]), "packets to other nodes go through a tunnel: there is no native routing"),
+    ("tunnel-protocol", OtherThan(&["vxlan"]), "the tunnel is VXLAN"),
+    ("tunnel-source-port-range", OtherThan(&["0-0", ""]), "the kernel chooses the tunnel's source ports"),
+    ("datapath-mode", OtherThan(&["veth", "auto"]), "pods are connected by veth pairs"),
+    ("mtu", On, "the MTU is that of the device to other nodes, less the tunnel's header"),
+    ("enable-ipv4", OtherThan(&["true", "t", "1"]), "pods have IPv4 wherever an IPv4 range is given: give none"),
+    ("enable-ipv4-masquerade", On, NO_MASQUERADING),
+    ("enable-bpf-masquerade", On, NO_MASQUERADING),
+    ("enable-ip-masq-agent", On, NO_MASQUERADING),
+    ("enable-egress-gateway", On, "there is no egress gateway"),
+    ("enable-bandwidth-manager", On, "the CNI plugin limits the bandwidth of pods, by their annotations"),
+    ("enable-nat46x64-gateway", On, "there is no gateway between IPv4 and IPv6"),
+    ("enable-vtep", On, "there are no tunnels to other endpoints than nodes"),
+    ("enable-xdp-prefilter", On, "there is no filter before the node's own stack"),
+    ("multicast-enabled", On, "there is no multicast between nodes"),
+    ("cni-chaining-mode", On, "the option read-cni-conf adds further plugins, such as portmap"),
+    // Services
+    ("kube-proxy-replacement", OtherThan(&["false", "f", "0", "disabled", "probe", ""]), NO_KUBE_PROXY),
+    ("enable-node-port", On, NO_KUBE_PROXY),
+    ("enable-local-redirect-policy", On, "there are no local redirect policies"),
+    ("enable-bgp-control-plane", On, "no routes are announced by BGP"),
+    ("enable-l2-announcements", On, "no addresses are announced to the local network"),
+    ("enable-l2-pod-announcements", On, "no addresses are announced to the local network"),
+    ("enable-gateway-api", On, NO_PROXY),
+    ("enable-ingress-controller", On, NO_PROXY),
+    ("enable-envoy-config", On, NO_PROXY),
+    ("loadbalancer-l7", On, NO_PROXY),
+    // Policy and identities
+    ("identity-management-mode", OtherThan(&["agent", ""]), "agents allocate identities, not the operator"),
+    ("enable-host-firewall", On, "policy protects pods, not nodes"),
+    ("enable-node-selector-labels", On, "policies cannot select nodes by their labels"),
+    ("enable-well-known-identities", On, "there are no well-known identities"),
+    ("label-prefix-file", On, "the option labels says which labels count"),
+    ("policy-cidr-match-mode", On, "rules with CIDRs never mean nodes or pods"),
+    ("policy-deny-response", On, "denied packets are dropped without an answer"),
+    ("static-cnp-path", On, "policies are read from the directory in k8s-manifests"),
+    // Kubernetes
+    ("k8s-api-server-urls", On, NO_KUBERNETES),
+    ("k8s-kubeconfig-path", On, NO_KUBERNETES),
+    ("k8s-require-ipv4-pod-cidr", On, "the option ipam says where the ranges of nodes come from"),
+    ("k8s-require-ipv6-pod-cidr", On, "the option ipam says where the ranges of nodes come from"),
+    ("auto-create-cilium-pod-ip-pools", On, "pools are CiliumPodIPPool objects in k8s-manifests"),
+    ("clustermesh-enable-endpoint-sync", On, "other clusters' backends are not written to Kubernetes"),
+    // Observability
+    ("enable-hubble", On, "there is no Hubble: `causeway monitor` shows packets"),
+    ("log-driver", On, "logs go to the standard error alone"),
+    ("agent-health-port", OtherThan(&["9879", ""]), "the address is in the option agent-health-addr"),
+    ("local-router-ipv4", On, OWN_ROUTERS),
+    ("local-router-ipv6", On, OWN_ROUTERS),
+];

@@ -1,0 +1,63 @@
+//! `causeway chart`: what the containers of the Helm chart run besides the processes. The image has no shell.
+
+mod certificates;
+mod uninstall;
+
+use std::path::PathBuf;
+use std::process::ExitCode;
+
+use anyhow::Result;
+use k8s::{ApiServerOptions, Connection};
+
+#[derive(clap::Subcommand)]
+pub(crate) enum Command {
+    /// Issue the certificates that a ConfigMap lists, as Secrets in its namespace
+    Certificates(Object),
+    /// Keep the users of the cluster's store, and its authentication enabled
+    StoreUsers {
+        /// Client file of the store
+        #[arg(long, value_name = "FILE")]
+        store: PathBuf,
+        /// Directory with root.crt, root.key, and the file hosts, which names the other users
+        #[arg(long)]
+        pki_dir: PathBuf,
+        #[command(flatten)]
+        log: runtime::LogOptions,
+    },
+    /// Wait until this node's agent has ended, then remove everything that it left. The node's pods lose their network
+    CleanNode(uninstall::CleanNode),
+    /// Wait until the DaemonSet that cleans the nodes is ready on all of them
+    WaitForNodes(Object),
+    /// Do nothing until a signal arrives
+    Pause,
+}
+
+/// An object of the release.
+#[derive(clap::Args)]
+pub(crate) struct Object {
+    /// Namespace of the object
+    namespace: String,
+    /// Name of the object
+    name: String,
+    #[command(flatten)]
+    api_server: ApiServerOptions,
+}
+
+pub(crate) async fn run(command: Command) -> Result<ExitCode> {
+    match command {
+        Command::Certificates(Object { namespace, name, api_server }) => {
+            certificates::issue(&Connection::open(&api_server).await?, &namespace, &name).await?;
+        }
+        Command::StoreUsers { store, pki_dir, log } => {
+            let process = runtime::Process::start(&log, &[])?;
+            process.tasks.spawn("store-users", bootstrap::keep_users(pki_dir, kvstore::load_config(&store)?).await?);
+            return Ok(process.until_end().await?);
+        }
+        Command::CleanNode(node) => node.run().await?,
+        Command::WaitForNodes(Object { namespace, name, api_server }) => {
+            uninstall::wait_for_nodes(&Connection::open(&api_server).await?, &namespace, &name).await?;
+        }
+        Command::Pause => drop(runtime::terminated().await?),
+    }
+    Ok(ExitCode::SUCCESS)
+}

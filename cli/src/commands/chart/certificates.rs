@@ -1,0 +1,102 @@
+//! Issues the chart's certificates in the cluster, so that no private key passes through Helm or a Git repository.
+//!
+//! An existing authority is used as it is. A certificate is issued again only if its request or its authority has changed.
+
+use anyhow::{Context, Result};
+use base64::prelude::{BASE64_STANDARD, Engine};
+use certificates::Purpose;
+use certificates::authority::{Authority, CertifiedKey};
+use k8s::Connection;
+use serde::Deserialize;
+use serde_json::{Value, json};
+
+use crate::output::print;
+
+/// The annotation that says for which request a certificate was issued.
+const ISSUED_FOR: &str = "causeway/issued-for";
+
+/// A certificate that the chart needs.
+#[derive(Deserialize)]
+#[serde(rename_all = "camelCase")]
+struct Request {
+    secret: String,
+    /// The Secret of its authority.
+    authority: String,
+    common_name: String,
+    /// Names and addresses of a server; none for a client.
+    #[serde(default)]
+    hosts: Vec<String>,
+}
+
+struct Secrets<'a> {
+    connection: &'a Connection,
+    namespace: &'a str,
+    /// The ConfigMap with the requests. Kubernetes deletes the Secrets with it.
+    owner: Value,
+}
+
+pub(super) async fn issue(connection: &Connection, namespace: &str, name: &str) -> Result<()> {
+    let read = || format!("read the key requests.json of ConfigMap {namespace}/{name}");
+    let map = connection.get(&format!("/api/v1/namespaces/{namespace}/configmaps/{name}")).await.with_context(read)?;
+    let map = map.context("there is no such ConfigMap").with_context(read)?;
+    let requests = map["data"]["requests.json"].as_str().unwrap_or_default();
+    let owner = json!({"apiVersion": "v1", "kind": "ConfigMap", "name": name, "uid": map["metadata"]["uid"]});
+    let secrets = Secrets { connection, namespace, owner };
+    for request in serde_json::from_str::<Vec<Request>>(requests).with_context(read)? {
+        let is_new = secrets.ensure(&request).await.with_context(|| format!("issue Secret {}", request.secret))?;
+        print(&format!("{}: {}\n", request.secret, if is_new { "issued" } else { "unchanged" }))?;
+    }
+    Ok(())
+}
+
+// === impl Secrets ===
+
+impl Secrets<'_> {
+    /// Returns whether a certificate was issued.
+    async fn ensure(&self, request: &Request) -> Result<bool> {
+        let authority = self.authority(&request.authority).await?;
+        let (path, issued_for) =
+            (self.path(&request.secret), format!("{} {}", request.common_name, request.hosts.join(",")));
+        if let Some(secret) = self.connection.get(&path).await?
+            && secret["metadata"]["annotations"][ISSUED_FOR] == issued_for
+            && text(&secret, "ca.crt").is_ok_and(|text| text == authority.certificate())
+        {
+            return Ok(false);
+        }
+        let purpose = if request.hosts.is_empty() { Purpose::Client } else { Purpose::Server };
+        let CertifiedKey { certificate, key } = authority.issue(&request.common_name, &request.hosts, purpose)?;
+        let files = [("ca.crt", authority.certificate()), ("tls.crt", &certificate), ("tls.key", &key)];
+        let mut secret = self.secret(&request.secret, "kubernetes.io/tls", &files);
+        secret["metadata"]["annotations"] = json!({ISSUED_FOR: issued_for});
+        self.connection.apply(&path, &secret).await?;
+        Ok(true)
+    }
+
+    async fn authority(&self, name: &str) -> Result<Authority> {
+        if let Some(secret) = self.connection.get(&self.path(name)).await? {
+            let pair = CertifiedKey { certificate: text(&secret, "ca.crt")?, key: text(&secret, "ca.key")? };
+            let hint = || format!("use Secret {name}, whose ca.key must be PKCS #8, as `openssl pkey` writes it");
+            return Authority::load(&pair).with_context(hint);
+        }
+        let (authority, CertifiedKey { certificate, key }) = Authority::create(name)?;
+        let secret = self.secret(name, "Opaque", &[("ca.crt", &certificate), ("ca.key", &key)]);
+        self.connection.apply(&self.path(name), &secret).await?;
+        Ok(authority)
+    }
+
+    fn path(&self, name: &str) -> String {
+        format!("/api/v1/namespaces/{}/secrets/{name}", self.namespace)
+    }
+
+    fn secret(&self, name: &str, kind: &str, files: &[(&str, &str)]) -> Value {
+        let data: Value = files.iter().map(|(name, text)| (*name, BASE64_STANDARD.encode(text))).collect();
+        let metadata = json!({"name": name, "ownerReferences": [self.owner]});
+        json!({"apiVersion": "v1", "kind": "Secret", "type": kind, "metadata": metadata, "data": data})
+    }
+}
+
+fn text(secret: &Value, key: &str) -> Result<String> {
+    let bytes = secret["data"][key].as_str().and_then(|encoded| BASE64_STANDARD.decode(encoded).ok());
+    let text = bytes.and_then(|bytes| String::from_utf8(bytes).ok());
+    text.with_context(|| format!("Secret {} has no {key} in PEM", secret["metadata"]["name"]))
+}

@@ -1,0 +1,175 @@
+//! The keys of a node: its own, those of its pods' addresses, and its pod CIDRs.
+
+use std::collections::BTreeSet;
+use std::net::IpAddr;
+use std::time::Duration;
+
+use anyhow::Result;
+use bytes::Bytes;
+use kvstore::{Backend, Cause, LeaseId, Op, Range, Txn, list};
+use model::{ClusterName, NodeName, Prefix};
+use wire::{Source, identity, ip, own};
+
+/// The keys of a node in the store.
+#[derive(Debug, Default)]
+pub(super) struct NodeKeys {
+    /// Pod addresses and references to identities. They are deleted first, so that no entry points to a node that no
+    /// longer exists.
+    users: Vec<Bytes>,
+    addresses: usize,
+    /// The node's own keys.
+    own: Vec<Bytes>,
+    ranges: Vec<Prefix>,
+    /// The key that must be updated when a pod CIDR is released.
+    turn: Bytes,
+    leases: BTreeSet<LeaseId>,
+}
+
+// === impl NodeKeys ===
+
+impl NodeKeys {
+    pub(super) async fn find(store: &dyn Backend, cluster: &ClusterName, name: &NodeName) -> Result<Self> {
+        let mut left = Self { turn: own::ipam_turn_key(cluster).into(), ..Self::default() };
+        let mut hosts: BTreeSet<IpAddr> = BTreeSet::new();
+        let node_key = wire::node::key(cluster, name);
+        let range_key = own::ipam_node_key(cluster, name);
+        let keys = [
+            own::node_key(cluster, name),
+            own::ipam_request_key(cluster, name),
+            own::unreachable_key(cluster, name),
+            range_key.clone(),
+            // The node's own key comes last: other nodes need it to reach the remaining pods.
+            node_key.clone(),
+        ];
+        for key in keys {
+            let Some(kv) = store.range(Range::key(key.clone())).await?.kvs.pop() else { continue };
+            if key == node_key {
+                let node = wire::node::decode(&key, name.as_str(), &kv.value);
+                hosts.extend(node.iter().flat_map(|node| node.addresses.iter().map(|address| address.ip)));
+            } else if key == range_key {
+                let ranges = own::decode_ranges(&kv.value).unwrap_or_default();
+                left.ranges = ranges.into_iter().map(|range| range.cidr).collect();
+            } else if let Some(registration) = own::decode_registration(&kv.value) {
+                hosts.extend(registration.addresses);
+            }
+            left.leases.extend(kv.lease);
+            left.own.push(kv.key);
+        }
+        if hosts.is_empty() {
+            return Ok(left);
+        }
+        let prefix = ip::prefix(Source::State);
+        for kv in list(store, prefix.clone(), 0).await?.kvs {
+            let key = String::from_utf8_lossy(&kv.key).into_owned();
+            let entry = key.strip_prefix(&prefix).and_then(|name| ip::decode(&key, name, &kv.value).ok());
+            if entry.and_then(|entry| entry.host_ip).is_some_and(|host| hosts.contains(&host)) {
+                left.addresses += 1;
+                left.users.push(kv.key);
+            }
+        }
+        for kv in list(store, identity::value_prefix_all(), 0).await?.kvs {
+            let key = String::from_utf8_lossy(&kv.key).into_owned();
+            let host = identity::parse_value_key(&key).and_then(|(_, host)| host.parse().ok());
+            if host.is_some_and(|host: IpAddr| hosts.contains(&host)) {
+                left.users.push(kv.key);
+            }
+        }
+        Ok(left)
+    }
+
+    pub(super) fn is_empty(&self) -> bool {
+        self.own.is_empty() && self.users.is_empty()
+    }
+
+    /// The longest remaining time of its leases; `None` if it has no lease.
+    pub(super) async fn lease_time_left(&self, store: &dyn Backend) -> Result<Option<Duration>> {
+        let mut longest = None;
+        for lease in &self.leases {
+            match store.lease_time_left(*lease).await {
+                Ok(left) => longest = longest.max(Some(left)),
+                Err(error) if error.cause == Cause::LeaseNotFound => {}
+                Err(error) => return Err(error.into()),
+            }
+        }
+        Ok(longest)
+    }
+
+    /// Deletes all keys, and returns a description. One key at a time: agents treat keys that disappear together as the
+    /// end of a lease, and keep them.
+    pub(super) async fn remove(self, store: &dyn Backend) -> Result<String> {
+        for key in &self.users {
+            store.delete(key.clone()).await?;
+        }
+        for key in &self.own {
+            // Makes a concurrent allocation of pod CIDRs fail and start again.
+            let ops = [Op::delete(key.clone()), Op::put(self.turn.clone(), "", None)];
+            let ranges = !self.ranges.is_empty();
+            store.txn(Txn::when([]).then(ops.into_iter().take(if ranges { 2 } else { 1 }))).await?;
+        }
+        for lease in &self.leases {
+            match store.lease_revoke(*lease).await {
+                Err(error) if error.cause != Cause::LeaseNotFound => return Err(error.into()),
+                _ => {}
+            }
+        }
+        let mut what =
+            vec![format!("{} keys of its own", self.own.len()), format!("{} addresses of pods", self.addresses)];
+        if !self.ranges.is_empty() {
+            let ranges = self.ranges.iter().map(ToString::to_string).collect::<Vec<_>>();
+            what.push(format!("the pod ranges {}, which other nodes may get now", ranges.join(", ")));
+        }
+        Ok(what.join(", "))
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use kvstore::KEY_LEASE_TTL;
+    use kvstore::fake::Fake;
+
+    use super::*;
+
+    #[tokio::test]
+    async fn everything_of_the_node_goes_and_nothing_of_others() {
+        let fake = Fake::new();
+        let (cluster, name): (ClusterName, NodeName) = ("east".parse().unwrap(), "n2".parse().unwrap());
+        let lease = fake.lease_grant(KEY_LEASE_TTL).await.unwrap().id;
+        let node = |name: &str, ip: &str| {
+            format!(
+                r#"{{"Name":"{name}","Cluster":"east","IPAddresses":[{{"Type":"InternalIP","IP":"{ip}"}}],"ClusterID":1,"Source":"local"}}"#
+            )
+        };
+        let address =
+            |ip: &str, host: &str| format!(r#"{{"IP":"{ip}","Mask":null,"HostIP":"{host}","ID":70000,"Key":0}}"#);
+        let of_n2 = [
+            ("cilium/state/nodes/v1/east/n2", node("n2", "192.0.2.2")),
+            ("causeway/v1/east/nodes/n2", "id boot 192.0.2.2".to_owned()),
+            ("cilium/state/ip/v1/default/10.0.2.2", address("10.0.2.2", "192.0.2.2")),
+            ("cilium/state/identities/v1/value/k8s:app=web;/192.0.2.2", "70000".to_owned()),
+        ];
+        let others = [
+            ("cilium/state/nodes/v1/east/n22", node("n22", "192.0.2.22")),
+            ("cilium/state/ip/v1/default/10.0.22.2", address("10.0.22.2", "192.0.2.22")),
+            ("cilium/state/identities/v1/value/k8s:app=web;/192.0.2.22", "70000".to_owned()),
+            ("causeway/v1/east/ipam/nodes/n22", "10.0.22.0/24".to_owned()),
+        ];
+        for (key, value) in of_n2 {
+            fake.put(key.into(), value.into(), Some(lease)).await.unwrap();
+        }
+        fake.put("causeway/v1/east/ipam/nodes/n2".into(), "10.0.2.0/24".into(), None).await.unwrap();
+        for (key, value) in others.clone() {
+            fake.put(key.into(), value.into(), None).await.unwrap();
+        }
+        let left = NodeKeys::find(&fake, &cluster, &name).await.unwrap();
+        assert_eq!(left.lease_time_left(&fake).await.unwrap(), Some(KEY_LEASE_TTL));
+        let text = left.remove(&fake).await.unwrap();
+        let expected =
+            "3 keys of its own, 1 addresses of pods, the pod ranges 10.0.2.0/24, which other nodes may get now";
+        assert_eq!(text, expected);
+        let mut kept: Vec<_> = others.iter().map(|(key, _)| *key).chain(["causeway/v1/east/ipam/turn"]).collect();
+        kept.sort_unstable();
+        let found = list(&fake, "c", 0).await.unwrap().kvs;
+        assert_eq!(found.iter().map(|kv| String::from_utf8_lossy(&kv.key)).collect::<Vec<_>>(), kept);
+        assert!(NodeKeys::find(&fake, &cluster, &name).await.unwrap().is_empty());
+    }
+}

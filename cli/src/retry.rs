@@ -1,0 +1,36 @@
+//! Repeats a request until a condition holds.
+
+use std::time::Duration;
+
+use anyhow::{Result, anyhow, bail};
+use tokio::time::Instant;
+
+/// Interval between two requests.
+const ASK: Duration = Duration::from_millis(500);
+
+/// Repeats the request until `missing` returns `None`.
+///
+/// # Errors
+///
+/// After `limit`, with the last result of `missing`, or the last error.
+pub(crate) async fn until<T>(
+    limit: Duration,
+    ask: impl AsyncFn() -> Result<T>,
+    missing: impl Fn(&T) -> Option<String>,
+) -> Result<()> {
+    let end = Instant::now() + limit;
+    loop {
+        let asked = tokio::time::timeout_at(end, ask()).await;
+        let lacking = match asked.unwrap_or_else(|_| bail!("the agent does not answer")) {
+            Ok(answer) => match missing(&answer) {
+                None => return Ok(()),
+                Some(lacking) => anyhow!(lacking),
+            },
+            Err(error) => error,
+        };
+        if Instant::now() + ASK > end {
+            return Err(lacking.context(format!("gave up after {limit:?}")));
+        }
+        tokio::time::sleep(ASK).await;
+    }
+}

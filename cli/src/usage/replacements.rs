@@ -1,0 +1,93 @@
+//! Commands of Cilium's tools that do not exist here, each with its replacement or the reason why there is none.
+
+const NO_ADDRESS_TRANSLATION: &str =
+    "addresses are translated for Services alone: `causeway bpf lb list --revnat` shows them";
+const NO_PROXY: &str = "there is no proxy for HTTP";
+const NO_DNS: &str = "there is no DNS proxy: policies with DNS names are refused";
+const NO_ENCRYPTION: &str = "nothing is encrypted between nodes, so there are no keys";
+const NO_FILTER: &str = "there is no filter before the node's own stack";
+const NO_NODE_NUMBERS: &str = "nodes have no numbers: `causeway node list` shows them by address";
+const FILES: &str = "objects are files in the directory that the option k8s-manifests names, and changes apply at once";
+const BUGTOOL: &str = "`causeway bugtool` packs everything that a bug report needs into one archive";
+const THE_AGENT_S_MAP: &str = "the agent alone writes to this map";
+const MANY_HOSTS: &str = "`causeway` is about the host that it runs on; --socket-path chooses an agent";
+
+/// Commands with a hint. A row also applies to subcommands; the longest match wins.
+pub(super) const INSTEAD: &[(&str, &str)] = &[
+    ("bgp", "no routes are announced by BGP"),
+    ("bpf auth", "there is no mutual authentication"),
+    ("bpf bandwidth", "the bandwidth of pods is not limited"),
+    ("bpf config", "`causeway config` shows the options that the agent runs with"),
+    ("bpf egress", "there is no egress gateway"),
+    ("bpf endpoint delete", THE_AGENT_S_MAP),
+    ("bpf frag", "there is no map of fragments"),
+    ("bpf fs", "`findmnt /sys/fs/bpf` shows whether the file system is mounted"),
+    ("bpf ipcache delete", THE_AGENT_S_MAP),
+    ("bpf ipcache update", THE_AGENT_S_MAP),
+    ("bpf ipmasq", NO_ADDRESS_TRANSLATION),
+    ("bpf lb maglev", "backends are not chosen by Maglev: `causeway bpf lb list` shows them"),
+    (
+        "bpf metrics flush",
+        "counters only grow: what came between two calls of `causeway bpf metrics list` is their difference",
+    ),
+    ("bpf multicast", "there is no multicast between nodes"),
+    ("bpf nat", NO_ADDRESS_TRANSLATION),
+    ("bpf nodeid", NO_NODE_NUMBERS),
+    ("bpf policy add", THE_AGENT_S_MAP),
+    ("bpf policy delete", THE_AGENT_S_MAP),
+    ("bpf recorder", "`causeway monitor` shows packets"),
+    ("bpf sha", "programs are not kept by their hash"),
+    ("bpf socknat", NO_ADDRESS_TRANSLATION),
+    ("bpf srv6", "there is no SRv6"),
+    ("bpf tunnel", "`causeway bpf ipcache list` shows the tunnel endpoint behind each address"),
+    ("bpf vtep", "there are no tunnels to other endpoints than nodes"),
+    ("build-config", "`causeway agent --config-dir` reads a ConfigMap as it is mounted"),
+    ("cgroups", "nothing is kept about cgroups"),
+    ("clustermesh external-workload", "`causeway join` makes any host one of the cluster"),
+    ("clustermesh vm", "`causeway join` makes any host one of the cluster"),
+    (
+        "clustermesh inspect-policy-default-local-cluster",
+        "`causeway policy selectors` shows whom each selector means, of which clusters too",
+    ),
+    ("config", "options are read when the agent starts: change its configuration file or ConfigMap, and restart it"),
+    (
+        "connectivity",
+        "`causeway demo` proves a mesh on one machine; `causeway policy explain` and `monitor` look at a real one",
+    ),
+    ("context", MANY_HOSTS),
+    ("debuginfo", BUGTOOL),
+    ("encrypt dump-xfrm", NO_ENCRYPTION),
+    ("encrypt flush", NO_ENCRYPTION),
+    ("encryption", NO_ENCRYPTION),
+    ("endpoint config", "all endpoints of a node have the agent's options: `causeway config` shows them"),
+    (
+        "endpoint disconnect",
+        "`causeway endpoint delete` disconnects what `endpoint add` connected; runtimes do the same for pods",
+    ),
+    ("endpoint labels", "labels are those of the Pod object, or come with CNI: `causeway endpoint get` shows them"),
+    ("endpoint regenerate", "programs are the same for all endpoints, and never built on the node"),
+    ("envoy", NO_PROXY),
+    ("features", "`causeway config` shows the agent's options, `causeway metrics list` what it counts"),
+    ("fqdn", NO_DNS),
+    ("hubble", "`causeway monitor` shows the packets of this node"),
+    ("install", "`causeway up` begins a cluster on this host, and `causeway join` adds others"),
+    ("loadinfo", "`uptime` shows the load of the machine, `causeway status --verbose` what the agent does"),
+    ("lrp", "there are no local redirect policies"),
+    ("multicast", "there is no multicast between nodes"),
+    ("nodeid", NO_NODE_NUMBERS),
+    ("policy delete", FILES),
+    ("policy import", FILES),
+    ("policy subject-selectors", "`causeway policy get` shows whom each rule is for"),
+    ("policy validate", "`causeway status` names each policy that is refused, and why"),
+    ("policy wait", "`causeway endpoint health` says whether the policy of an endpoint is in force"),
+    ("prefilter", NO_FILTER),
+    ("preflight migrate-identity", "`causeway kvstore migrate` copies a store with its identities"),
+    ("preflight validate-cnp", "`causeway status` names each policy that is refused, and why"),
+    ("recorder", "`causeway monitor` shows packets"),
+    ("service delete", FILES),
+    ("service update", FILES),
+    ("shell", "`causeway statedb show` prints the agent's tables"),
+    ("sysdump", BUGTOOL),
+    ("uninstall", "`causeway post-uninstall-cleanup` removes what outlives the agent"),
+    ("upgrade", "install the new package, and restart the agent: traffic goes on meanwhile"),
+];

@@ -1,0 +1,98 @@
+{{/* What the pods of all processes have in common. */}}
+
+{{/* Takes (list $ NAME). */}}
+{{- define "causeway.metadata" -}}
+name: {{ last . }}
+namespace: {{ (first .).Release.Namespace }}
+labels: {app.kubernetes.io/part-of: causeway}
+{{- end }}
+
+{{- define "causeway.isCiliumImage" }}
+{{- if regexMatch "(^|/)cilium(-ci)?([:@].*)?$" (.Values.image.override | default .Values.image.repository) }}true{{ end }}
+{{- end }}
+
+{{- define "causeway.imageName" }}
+{{- if include "causeway.isCiliumImage" . }}
+  {{- print "localhost/causeway:" .Chart.AppVersion }}
+{{- else }}
+  {{- .Values.image.override | default (print .Values.image.repository ":" (.Values.image.tag | default .Chart.AppVersion)) }}
+{{- end }}
+{{- end }}
+
+{{- define "causeway.image" -}}
+image: {{ include "causeway.imageName" . | quote }}
+imagePullPolicy: {{ .Values.image.pullPolicy }}
+terminationMessagePolicy: FallbackToLogsOnError
+{{- end }}
+
+{{- define "causeway.unprivileged" -}}
+{{ include "causeway.image" . }}
+securityContext: {allowPrivilegeEscalation: false, readOnlyRootFilesystem: true, capabilities: {drop: [ALL]}}
+{{- end }}
+
+{{- define "causeway.nonRoot" -}}
+securityContext: {runAsNonRoot: true, runAsUser: 65532, runAsGroup: 65532, fsGroup: 65532, seccompProfile: {type: RuntimeDefault}}
+{{- end }}
+
+{{/* Takes (list $ NAME VALUES). Processes read their options once, so a pod is replaced when they change. */}}
+{{- define "causeway.podMetadata" -}}
+{{- $ours := dict "k8s-app" (index . 1) "app.kubernetes.io/part-of" "causeway" -}}
+{{- $checksum := include (print (first .).Template.BasePath "/config.yaml") (first .) | sha256sum -}}
+labels: {{ merge $ours ((last .).podLabels | default dict) | toJson }}
+annotations: {{ merge (dict "causeway/config-checksum" $checksum) ((last .).podAnnotations | default dict) | toJson }}
+{{- end }}
+
+{{/* Takes (list $ VALUES PRIORITY). All pods run before there is a pod network, so they use that of the host. */}}
+{{- define "causeway.scheduling" -}}
+{{- $values := index . 1 -}}
+hostNetwork: true
+enableServiceLinks: false
+priorityClassName: {{ $values.priorityClassName | default (last .) }}
+imagePullSecrets: {{ (first .).Values.imagePullSecrets | toJson }}
+nodeSelector: {{ $values.nodeSelector | toJson }}
+affinity: {{ $values.affinity | toJson }}
+tolerations:
+  - {key: node-role.kubernetes.io/control-plane, operator: Exists}
+  - {key: node.kubernetes.io/not-ready, operator: Exists}
+  - {key: node.kubernetes.io/network-unavailable, operator: Exists}
+  - {key: node.cloudprovider.kubernetes.io/uninitialized, operator: Exists}
+  - {key: {{ (first .).Values.agentNotReadyTaintKey | quote }}, operator: Exists}
+  {{- include "causeway.items" $values.tolerations | nindent 2 }}
+{{- end }}
+
+{{/* Further items of a list; nothing if there are none. */}}
+{{- define "causeway.items" }}{{ with . }}{{ toYaml . }}{{ end }}{{ end }}
+
+{{/* Environment variables that say where the Kubernetes API server is. */}}
+{{- define "causeway.apiServerEnv" }}
+{{- $host := .Values.k8sServiceHost }}
+{{- $port := .Values.k8sServicePort | default 6443 }}
+{{- if eq (toString $host) "auto" }}
+  {{- $slice := lookup "discovery.k8s.io/v1" "EndpointSlice" "default" "kubernetes" }}
+  {{- if not $slice.endpoints }}
+    {{- fail "k8sServiceHost=auto: cannot read the endpoints of the Service default/kubernetes: set the API server's address" }}
+  {{- end }}
+  {{- $host = (first $slice.endpoints).addresses | first }}
+  {{- $port = (first $slice.ports).port }}
+{{- end }}
+{{- if $host -}}
+- {name: KUBERNETES_SERVICE_HOST, value: {{ quote $host }}}
+- {name: KUBERNETES_SERVICE_PORT, value: {{ quote $port }}}
+{{- end }}
+{{- end }}
+
+{{/* Takes a port. Liveness does not depend on any store. */}}
+{{- define "causeway.liveness" -}}
+startupProbe: {httpGet: {host: 127.0.0.1, port: {{ . }}, path: /healthz}, periodSeconds: 2, failureThreshold: 300}
+livenessProbe: {httpGet: {host: 127.0.0.1, port: {{ . }}, path: /healthz}, periodSeconds: 30, timeoutSeconds: 5, failureThreshold: 10}
+{{- end }}
+
+{{- define "causeway.probes" -}}
+{{ include "causeway.liveness" . }}
+readinessProbe: {httpGet: {host: 127.0.0.1, port: {{ . }}, path: /readyz}, periodSeconds: 3, timeoutSeconds: 5}
+{{- end }}
+
+{{/* Each replica has the ports of its node, so an old one must end before its successor can start there. */}}
+{{- define "causeway.strategy" -}}
+strategy: {type: RollingUpdate, rollingUpdate: {maxSurge: 0, maxUnavailable: 1}}
+{{- end }}

@@ -1,0 +1,68 @@
+{{- $cni := .Values.cni }}
+apiVersion: apps/v1
+kind: DaemonSet
+metadata: {{- include "causeway.metadata" (list . "causeway") | nindent 2 }}
+spec:
+  selector: {matchLabels: {k8s-app: causeway}}
+  updateStrategy: {{ toJson .Values.updateStrategy }}
+  template:
+    metadata: {{- include "causeway.podMetadata" (list . "causeway" .Values) | nindent 6 }}
+    spec:
+      {{- include "causeway.scheduling" (list . .Values "system-node-critical") | nindent 6 }}
+      serviceAccountName: causeway
+      {{- if $cni.install }}
+      initContainers:
+        - name: install-cni
+          {{- include "causeway.image" . | nindent 10 }}
+          command: [causeway-cni, --install, /host/cni-bin]
+          # The directory may belong to another user, or have an SELinux label of the host.
+          securityContext: {capabilities: {drop: [ALL], add: [DAC_OVERRIDE]}, seLinuxOptions: {type: spc_t, level: s0}}
+          volumeMounts: [{name: cni-bin, mountPath: /host/cni-bin}]
+      {{- end }}
+      containers:
+        - name: agent
+          {{- include "causeway.image" . | nindent 10 }}
+          command: [causeway, agent]
+          args:
+            - --config-dir=/etc/causeway/config
+            - --ipv4-node=$(NODE_IP)
+            # Kubernetes has decided which machine is this node. A dead one must not keep the name until its lease ends.
+            - --take-over
+            {{- if and $cni.install (or $cni.configMap (not $cni.customConf)) }}
+            - --read-cni-conf=/etc/causeway/cni/{{ $cni.configMapKey }}
+            - --write-cni-conf-when-ready=/host/cni-conf/05-causeway.conflist
+            {{- end }}
+            {{- include "causeway.items" .Values.extraArgs | nindent 12 }}
+          env:
+            - {name: K8S_NODE_NAME, valueFrom: {fieldRef: {fieldPath: spec.nodeName}}}
+            - {name: NODE_IP, valueFrom: {fieldRef: {fieldPath: status.hostIP}}}
+            # For `causeway kvstore` and `causeway node remove` in this container.
+            - {name: CAUSEWAY_KVSTORE_OPT, value: {{ get .Values.extraConfig "kvstore-opt" | default "etcd.config=/etc/causeway/store/client.yaml" | quote }}}
+            {{- include "causeway.apiServerEnv" . | nindent 12 }}
+            {{- include "causeway.items" .Values.extraEnv | nindent 12 }}
+          {{- if .Values.prometheus.enabled }}
+          ports: [{name: metrics, containerPort: {{ .Values.prometheus.port }}}]
+          {{- end }}
+          {{- include "causeway.probes" .Values.healthPort | nindent 10 }}
+          resources: {{ toJson .Values.resources }}
+          # It loads eBPF programs, sets sysctls, and mounts the BPF file system where the host has none.
+          securityContext: {privileged: true}
+          volumeMounts:
+            - {name: config, mountPath: /etc/causeway/config, readOnly: true}
+            - {name: cni, mountPath: /etc/causeway/cni, readOnly: true}
+            - {name: cni-conf, mountPath: /host/cni-conf}
+            - {name: run, mountPath: /var/run/causeway}
+            - {name: lib, mountPath: /var/lib/causeway}
+            - {name: bpf, mountPath: /sys/fs/bpf, mountPropagation: Bidirectional}
+            {{- include "causeway.storeMounts" . | nindent 12 }}
+            {{- include "causeway.items" .Values.extraVolumeMounts | nindent 12 }}
+      volumes:
+        - {name: config, configMap: {name: causeway-config}}
+        - {name: cni, configMap: {name: {{ $cni.configMap | default "causeway-cni" | quote }}}}
+        - {name: cni-bin, hostPath: {path: {{ quote $cni.binPath }}, type: DirectoryOrCreate}}
+        - {name: cni-conf, hostPath: {path: {{ quote $cni.confPath }}, type: DirectoryOrCreate}}
+        - {name: run, hostPath: {path: /var/run/causeway, type: DirectoryOrCreate}}
+        - {name: lib, hostPath: {path: /var/lib/causeway, type: DirectoryOrCreate}}
+        - {name: bpf, hostPath: {path: {{ quote .Values.bpf.root }}, type: DirectoryOrCreate}}
+        {{- include "causeway.storeVolumes" (list . false) | nindent 8 }}
+        {{- include "causeway.items" .Values.extraVolumes | nindent 8 }}

@@ -1,0 +1,37 @@
+{{/*
+The certificates that one method issues, as a JSON list. Takes (list $ METHOD).
+
+The store has an authority of its own. That of the mesh is shared with other clusters, which must never write here.
+*/}}
+{{- define "causeway.certificates" }}
+{{- $values := (first .).Values }}
+{{- $all := list }}
+{{- if and (not $values.etcd.enabled) (eq $values.store.tls.method (last .)) }}
+  {{- $all = list
+    (dict "secret" "causeway-store-server-cert" "authority" "causeway-store-ca" "commonName" "causeway-store" "hosts" (list "causeway-store"))
+    (dict "secret" "causeway-store-client-cert" "authority" "causeway-store-ca" "commonName" "node:causeway")
+    (dict "secret" "causeway-store-root-cert" "authority" "causeway-store-ca" "commonName" "root")
+  }}
+{{- end }}
+{{- $mesh := $values.clustermesh }}
+{{- $tls := $mesh.apiserver.tls }}
+{{- if and (or $mesh.useAPIServer $mesh.config.enabled) $tls.auto.enabled (eq $tls.auto.method (last .)) }}
+  {{- $name := "clustermesh-apiserver.cilium.io" }}
+  {{- $hosts := list $name (print "*." $mesh.config.domain) (printf "clustermesh-apiserver.%s.svc" (first .).Release.Namespace) "127.0.0.1" }}
+  {{- $hosts = concat $hosts $tls.auto.server.extraDnsNames $tls.auto.server.extraIpAddresses }}
+  {{- $user := ternary (print "remote-" $values.cluster.name) "remote" (eq $tls.authMode "cluster") }}
+  {{- $all = append $all (dict "secret" "clustermesh-apiserver-server-cert" "authority" "cilium-ca" "commonName" $name "hosts" $hosts) }}
+  {{- $all = append $all (dict "secret" "clustermesh-apiserver-remote-cert" "authority" "cilium-ca" "commonName" $user) }}
+{{- end }}
+{{- toJson $all }}
+{{- end }}
+
+{{/* Splits the hosts of a certificate into {ips, names}, as JSON. */}}
+{{- define "causeway.hosts" }}
+{{- $ips := list }}
+{{- $names := list }}
+{{- range . }}
+  {{- if regexMatch "^[0-9.]+$|:" . }}{{ $ips = append $ips . }}{{ else }}{{ $names = append $names . }}{{ end }}
+{{- end }}
+{{- dict "ips" $ips "names" $names | toJson }}
+{{- end }}

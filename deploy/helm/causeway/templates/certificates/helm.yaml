@@ -1,0 +1,50 @@
+{{- /* An upgrade keeps what is in the cluster. A certificate is issued again only if its request or its authority has changed. */}}
+{{- $days := 3650 }}
+{{- $authorities := dict }}
+{{- $ours := list }}
+{{- if .Values.tls.ca.cert }}
+  {{- $_ := set $authorities "cilium-ca" (buildCustomCert .Values.tls.ca.cert (required "tls.ca.cert needs tls.ca.key" .Values.tls.ca.key)) }}
+  {{- $ours = list "cilium-ca" }}
+{{- end }}
+{{- range include "causeway.certificates" (list . "helm") | fromJsonArray }}
+{{- if not (hasKey $authorities .authority) }}
+  {{- $secret := lookup "v1" "Secret" $.Release.Namespace .authority }}
+  {{- if $secret }}
+    {{- $_ := set $authorities .authority (buildCustomCert (get $secret.data "ca.crt") (get $secret.data "ca.key")) }}
+  {{- else }}
+    {{- $_ := set $authorities .authority (genCA .authority $days) }}
+  {{- end }}
+  {{- /* A Secret that somebody else has created is used, and stays theirs. */}}
+  {{- if or (not $secret) (eq (dig "metadata" "annotations" "meta.helm.sh/release-name" "" $secret) $.Release.Name) }}
+    {{- $ours = append $ours .authority }}
+  {{- end }}
+{{- end }}
+{{- $authority := get $authorities .authority }}
+{{- $request := print .commonName " " (join "," .hosts) }}
+{{- $old := lookup "v1" "Secret" $.Release.Namespace .secret }}
+---
+apiVersion: v1
+kind: Secret
+type: kubernetes.io/tls
+metadata: {{- include "causeway.metadata" (list $ .secret) | nindent 2 }}
+  annotations: {causeway/issued-for: {{ quote $request }}}
+{{- if and (eq (dig "metadata" "annotations" "causeway/issued-for" "" $old) $request) (eq (dig "data" "ca.crt" "" $old) (b64enc $authority.Cert)) }}
+data: {{ toJson $old.data }}
+{{- else }}
+{{- $hosts := include "causeway.hosts" .hosts | fromJson }}
+{{- $new := genSignedCertWithKey .commonName $hosts.ips $hosts.names $days $authority (genPrivateKey "ecdsa") }}
+data:
+  ca.crt: {{ b64enc $authority.Cert }}
+  tls.crt: {{ b64enc $new.Cert }}
+  tls.key: {{ b64enc $new.Key }}
+{{- end }}
+{{- end }}
+{{- range $ours }}
+---
+apiVersion: v1
+kind: Secret
+metadata: {{- include "causeway.metadata" (list $ .) | nindent 2 }}
+data:
+  ca.crt: {{ b64enc (get $authorities .).Cert }}
+  ca.key: {{ b64enc (get $authorities .).Key }}
+{{- end }}

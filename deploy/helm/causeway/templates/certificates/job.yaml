@@ -1,0 +1,40 @@
+{{- define "causeway.certificatesPod" -}}
+{{ include "causeway.scheduling" (list . .Values.operator "system-cluster-critical") }}
+{{ include "causeway.nonRoot" . }}
+serviceAccountName: causeway-certificates
+restartPolicy: OnFailure
+containers:
+  - name: certificates
+    {{- include "causeway.unprivileged" . | nindent 4 }}
+    command: [causeway, chart, certificates, {{ quote .Release.Namespace }}, causeway-certificates]
+    env: {{- include "causeway.apiServerEnv" . | nindent 6 }}
+{{- end }}
+
+{{- $requests := include "causeway.certificates" (list . "cronJob") }}
+{{- $secrets := list }}
+{{- range fromJsonArray $requests }}{{ $secrets = concat $secrets (list .secret .authority) }}{{ end }}
+{{- if $secrets }}
+{{- $pod := include "causeway.certificatesPod" . }}
+apiVersion: v1
+kind: ConfigMap
+metadata: {{- include "causeway.metadata" (list . "causeway-certificates") | nindent 2 }}
+data:
+  requests.json: {{ quote $requests }}
+---
+{{ include "causeway.serviceAccount" (dict "root" . "name" "causeway-certificates") }}
+---
+{{ include "causeway.role" (dict "root" . "kind" "Role" "name" "causeway-certificates") }}
+rules:
+  - {apiGroups: [""], resources: [configmaps], resourceNames: [causeway-certificates], verbs: [get]}
+  # Server-side apply names the Secret that it creates, so this right can be limited by name.
+  - {apiGroups: [""], resources: [secrets], resourceNames: {{ uniq $secrets | toJson }}, verbs: [get, create, patch]}
+---
+# A Job cannot be changed, so each version of it has another name.
+apiVersion: batch/v1
+kind: Job
+{{- $version := print $requests $pod .Values.tls.ca.cert | sha256sum | trunc 8 }}
+metadata: {{- include "causeway.metadata" (list . (print "causeway-certificates-" $version)) | nindent 2 }}
+spec:
+  template:
+    spec: {{- $pod | nindent 6 }}
+{{- end }}

@@ -1,0 +1,116 @@
+{{- define "causeway.meshArgs" -}}
+- --cluster-name={{ .Values.cluster.name }}
+- --cluster-id={{ .Values.cluster.id }}
+- --max-connected-clusters={{ .Values.clustermesh.maxConnectedClusters }}
+- --kvstore-opt=etcd.config=/etc/causeway/store/client.yaml
+- --health-address=127.0.0.1
+{{- if .Values.debug.enabled }}
+- --debug
+{{- end }}
+{{- end }}
+
+{{- if .Values.clustermesh.useAPIServer }}
+{{- $server := .Values.clustermesh.apiserver }}
+{{- $port := $server.service.nodePort }}
+{{- if and $server.metrics.enabled .Values.prometheus.enabled (eq (int $server.metrics.port) (int .Values.prometheus.port)) }}
+  {{- fail "clustermesh.apiserver.metrics.port must differ from prometheus.port: both pods use the host's network" }}
+{{- end }}
+{{- $users := list }}
+{{- if ne $server.tls.authMode "legacy" }}
+  {{- range $name, $_ := include "causeway.remoteClusters" . | fromJson }}
+    {{- $users = append $users (dict "name" (print "remote-" $name) "role" "remote") }}
+  {{- end }}
+{{- end }}
+apiVersion: v1
+kind: ConfigMap
+metadata: {{- include "causeway.metadata" (list . "clustermesh-remote-users") | nindent 2 }}
+data:
+  users.yaml: {{ dict "users" $users | toYaml | quote }}
+---
+apiVersion: v1
+kind: Service
+metadata: {{- include "causeway.metadata" (list . "clustermesh-apiserver") | nindent 2 }}
+  annotations: {{ toJson $server.service.annotations }}
+spec:
+  type: {{ $server.service.type }}
+  selector: {k8s-app: clustermesh-apiserver}
+  ports:
+    - port: 2379
+      targetPort: {{ $port }}
+      {{- if eq $server.service.type "NodePort" }}
+      nodePort: {{ $port }}
+      {{- end }}
+---
+apiVersion: apps/v1
+kind: Deployment
+metadata: {{- include "causeway.metadata" (list . "clustermesh-apiserver") | nindent 2 }}
+spec:
+  replicas: {{ $server.replicas }}
+  selector: {matchLabels: {k8s-app: clustermesh-apiserver}}
+  {{- include "causeway.strategy" . | nindent 2 }}
+  template:
+    metadata: {{- include "causeway.podMetadata" (list . "clustermesh-apiserver" $server) | nindent 6 }}
+    spec:
+      {{- include "causeway.scheduling" (list . $server "system-cluster-critical") | nindent 6 }}
+      {{- include "causeway.nonRoot" . | nindent 6 }}
+      # It reads the cluster's store, and nothing of Kubernetes.
+      automountServiceAccountToken: false
+      containers:
+        - name: apiserver
+          {{- include "causeway.unprivileged" . | nindent 10 }}
+          command: [causeway, clustermesh-apiserver, clustermesh]
+          args:
+            {{- include "causeway.meshArgs" . | nindent 12 }}
+            - --listen-client-urls=https://0.0.0.0:{{ $port }}
+            - --cert-file=/etc/causeway/server/tls.crt
+            - --key-file=/etc/causeway/server/tls.key
+            - --trusted-ca-file=/etc/causeway/server/ca.crt
+            - --cluster-users-enabled
+            - --cluster-users-config-path=/etc/causeway/users/users.yaml
+            - --health-port={{ $server.healthPort }}
+            {{- if $server.metrics.enabled }}
+            - --prometheus-serve-addr=:{{ $server.metrics.port }}
+            {{- end }}
+            {{- include "causeway.items" $server.extraArgs | nindent 12 }}
+          env: {{ toJson $server.extraEnv }}
+          ports:
+            - {name: etcd, containerPort: {{ $port }}}
+            {{- if $server.metrics.enabled }}
+            - {name: metrics, containerPort: {{ $server.metrics.port }}}
+            {{- end }}
+          {{- include "causeway.probes" $server.healthPort | nindent 10 }}
+          resources: {{ toJson $server.resources }}
+          volumeMounts:
+            - {name: store, mountPath: /etc/causeway/store, readOnly: true}
+            - {name: server, mountPath: /etc/causeway/server, readOnly: true}
+            - {name: users, mountPath: /etc/causeway/users, readOnly: true}
+            - {name: run, mountPath: /var/run/causeway}
+            {{- include "causeway.items" $server.extraVolumeMounts | nindent 12 }}
+        {{- if $server.kvstoremesh.enabled }}
+        - name: kvstoremesh
+          {{- include "causeway.unprivileged" . | nindent 10 }}
+          command: [causeway, clustermesh-apiserver, kvstoremesh]
+          args:
+            {{- include "causeway.meshArgs" . | nindent 12 }}
+            - --clustermesh-config=/etc/causeway/mesh
+            - --clustermesh-cache-ttl={{ .Values.clustermesh.cacheTTL }}
+            - --health-port={{ $server.kvstoremesh.healthPort }}
+            {{- if $server.metrics.enabled }}
+            - --prometheus-serve-addr=:{{ $server.metrics.kvstoremesh.port }}
+            {{- end }}
+            {{- include "causeway.items" $server.kvstoremesh.extraArgs | nindent 12 }}
+          {{- if $server.metrics.enabled }}
+          ports: [{name: mirror-metrics, containerPort: {{ $server.metrics.kvstoremesh.port }}}]
+          {{- end }}
+          # No readiness probe: a remote cluster that is down must not take this one's API server out of its Service.
+          {{- include "causeway.liveness" $server.kvstoremesh.healthPort | nindent 10 }}
+          resources: {{ toJson $server.kvstoremesh.resources }}
+          volumeMounts: {{- include "causeway.storeMounts" . | nindent 12 }}
+        {{- end }}
+      volumes:
+        - {name: server, secret: {secretName: clustermesh-apiserver-server-cert, defaultMode: 0400}}
+        - {name: users, configMap: {name: clustermesh-remote-users}}
+        - {name: run, emptyDir: {}}
+        {{- include "causeway.storeVolumes" (list . true) | nindent 8 }}
+        {{- include "causeway.items" $server.extraVolumes | nindent 8 }}
+{{- end }}

@@ -1,0 +1,82 @@
+{{- $pool := .Values.ipam.operator }}
+{{- $options := dict
+  "cluster-name" .Values.cluster.name
+  "cluster-id" .Values.cluster.id
+  "max-connected-clusters" .Values.clustermesh.maxConnectedClusters
+  "kvstore-opt" "etcd.config=/etc/causeway/store/client.yaml"
+  "enable-k8s" true
+  "k8s-namespace" .Release.Namespace
+  "identity-allocation-mode" .Values.identityAllocationMode
+  "identity-gc-interval" .Values.operator.identityGCInterval
+  "nodes-gc-interval" .Values.operator.nodeGCInterval
+  "disable-endpoint-crd" .Values.disableEndpointCRD
+  "annotate-k8s-node" .Values.annotateK8sNode
+  "agent-not-ready-taint-key" .Values.agentNotReadyTaintKey
+  "remove-cilium-node-taints" .Values.operator.removeNodeTaints
+  "set-cilium-is-up-condition" .Values.operator.setNodeNetworkStatus
+  "ipam" .Values.ipam.mode
+  "ipam-multi-pool-pre-allocation" .Values.ipam.multiPoolPreAllocation
+  "enable-policy" .Values.policyEnforcementMode
+  "policy-audit-mode" .Values.policyAuditMode
+  "policy-default-local-cluster" .Values.clustermesh.policyDefaultLocalCluster
+  "labels" .Values.labels
+  "devices" (join "," .Values.devices)
+  "tunnel-port" (.Values.tunnelPort | default "")
+  "enable-health-checking" .Values.healthChecking
+  "enable-endpoint-health-checking" .Values.endpointHealthChecking.enabled
+  "agent-health-addr" (print "127.0.0.1:" .Values.healthPort)
+  "enable-service-topology" .Values.loadBalancer.serviceTopology
+  "enable-tcx" .Values.bpf.enableTCX
+  "bpf-policy-map-max" .Values.bpf.policyMapMax
+  "monitor-aggregation" .Values.bpf.monitorAggregation
+  "debug" .Values.debug.enabled
+  "clustermesh-config" "/etc/causeway/mesh"
+  "clustermesh-cache-ttl" .Values.clustermesh.cacheTTL
+  "clustermesh-default-global-namespace" .Values.clustermesh.defaultGlobalNamespace
+  "clustermesh-enable-mcs-api" .Values.clustermesh.mcsapi.enabled
+  "prometheus-serve-addr" (ternary (print ":" .Values.prometheus.port) "" .Values.prometheus.enabled)
+  "operator-prometheus-serve-addr" (ternary (print ":" .Values.operator.prometheus.port) "" .Values.operator.prometheus.enabled)
+}}
+{{- if ne .Values.ipam.mode "kubernetes" }}
+  {{- $id := int .Values.cluster.id }}
+  {{- if and (gt $id 255) (not $pool.clusterPoolIPv4PodCIDRList) }}
+    {{- fail "a cluster.id above 255 has no default range: set ipam.operator.clusterPoolIPv4PodCIDRList" }}
+  {{- end }}
+  {{- $_ := set $options "cluster-pool-ipv4-cidr" (join "," $pool.clusterPoolIPv4PodCIDRList | default (printf "10.%d.0.0/16" $id)) }}
+  {{- $_ = set $options "cluster-pool-ipv4-mask-size" $pool.clusterPoolIPv4MaskSize }}
+  {{- if .Values.ipv6.enabled }}
+    {{- $_ = set $options "cluster-pool-ipv6-cidr" (join "," $pool.clusterPoolIPv6PodCIDRList | default (printf "fd00:%d::/104" $id)) }}
+    {{- $_ = set $options "cluster-pool-ipv6-mask-size" $pool.clusterPoolIPv6MaskSize }}
+  {{- end }}
+{{- end }}
+{{- range $name, $value := .Values.extraConfig }}{{ $_ := set $options $name $value }}{{ end }}
+apiVersion: v1
+kind: ConfigMap
+metadata: {{- include "causeway.metadata" (list . "causeway-config") | nindent 2 }}
+data:
+  {{- range $name, $value := $options }}
+  {{- if and (not (kindIs "invalid" $value)) (toString $value) }}
+  {{ $name }}: {{ ternary $value (toJson $value) (kindIs "string" $value) | quote }}
+  {{- end }}
+  {{- end }}
+---
+apiVersion: v1
+kind: ConfigMap
+metadata: {{- include "causeway.metadata" (list . "causeway-store-client") | nindent 2 }}
+data:
+  client.yaml: | {{- include "causeway.storeClient" . | nindent 4 }}
+{{- if not .Values.cni.configMap }}
+---
+apiVersion: v1
+kind: ConfigMap
+metadata: {{- include "causeway.metadata" (list . "causeway-cni") | nindent 2 }}
+data:
+  # With version 1.1.0 a runtime would report the node as not ready whenever its agent restarts.
+  {{ .Values.cni.configMapKey }}: |
+    {"cniVersion": "1.0.0", "name": "causeway", "plugins": [
+      {"type": "causeway-cni", "capabilities": {"bandwidth": true}}
+      {{- if eq (toString .Values.cni.chainingMode) "portmap" }},
+      {"type": "portmap", "capabilities": {"portMappings": true}}
+      {{- end }}
+    ]}
+{{- end }}

@@ -1,0 +1,49 @@
+{{- /* A test compares these rights with the API server's audit log: each is used, and none is missing. */}}
+{{- define "causeway.commonRules" -}}
+- {apiGroups: [""], resources: [namespaces, nodes, services], verbs: [list, watch]}
+- {apiGroups: [discovery.k8s.io], resources: [endpointslices], verbs: [list, watch]}
+- {apiGroups: [networking.k8s.io], resources: [networkpolicies], verbs: [list, watch]}
+- {apiGroups: [cilium.io], resources: [ciliumnetworkpolicies, ciliumclusterwidenetworkpolicies], verbs: [list, watch]}
+- {apiGroups: [multicluster.x-k8s.io], resources: [serviceimports], verbs: [list, watch]}
+- {apiGroups: [""], resources: [events], verbs: [create]}
+{{- end }}
+{{ include "causeway.serviceAccount" (dict "root" . "name" "causeway") }}
+---
+{{ include "causeway.role" (dict "root" . "kind" "ClusterRole" "name" "causeway") }}
+rules:
+  {{- include "causeway.commonRules" . | nindent 2 }}
+  - {apiGroups: [""], resources: [pods], verbs: [list, watch]}
+  - {apiGroups: [cilium.io], resources: [ciliumnodes], verbs: [create, patch]}
+  {{- if not .Values.disableEndpointCRD }}
+  - {apiGroups: [cilium.io], resources: [ciliumendpoints], verbs: [create, patch]}
+  {{- end }}
+  {{- if eq .Values.ipam.mode "kubernetes" }}
+  - {apiGroups: [""], resources: [nodes], verbs: [get]}
+  {{- end }}
+  {{- if .Values.annotateK8sNode }}
+  - {apiGroups: [""], resources: [nodes/status], verbs: [patch]}
+  {{- end }}
+---
+{{ include "causeway.serviceAccount" (dict "root" . "name" "causeway-operator") }}
+---
+{{ include "causeway.role" (dict "root" . "kind" "ClusterRole" "name" "causeway-operator") }}
+rules:
+  {{- include "causeway.commonRules" . | nindent 2 }}
+  - {apiGroups: [cilium.io], resources: [ciliumnodes, ciliumpodippools], verbs: [list, watch]}
+  - {apiGroups: [multicluster.x-k8s.io], resources: [serviceexports], verbs: [list, watch]}
+  - {apiGroups: [cilium.io], resources: [ciliumnetworkpolicies/status, ciliumclusterwidenetworkpolicies/status], verbs: [patch]}
+  {{- if .Values.operator.removeNodeTaints }}
+  - {apiGroups: [""], resources: [nodes], verbs: [patch]}
+  {{- end }}
+  {{- if .Values.operator.setNodeNetworkStatus }}
+  - {apiGroups: [""], resources: [nodes/status], verbs: [patch]}
+  {{- end }}
+  {{- if ne .Values.identityAllocationMode "kvstore" }}
+  - {apiGroups: [cilium.io], resources: [ciliumidentities], verbs: [list, watch, create, delete]}
+  {{- end }}
+---
+{{ include "causeway.role" (dict "root" . "kind" "Role" "name" "causeway-operator") }}
+rules:
+  - {apiGroups: [""], resources: [pods], verbs: [list, watch]}
+  - {apiGroups: [coordination.k8s.io], resources: [leases], verbs: [create]}
+  - {apiGroups: [coordination.k8s.io], resources: [leases], resourceNames: [causeway-operator], verbs: [get, update]}

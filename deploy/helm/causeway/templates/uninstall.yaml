@@ -1,0 +1,75 @@
+{{- /* Programs, maps and the CNI files outlive an agent, so that it can restart under traffic. These hooks remove them. */}}
+{{- if .Values.cni.uninstall }}
+{{- $cni := .Values.cni }}
+{{- $hook := dict "helm.sh/hook" "post-delete" "helm.sh/hook-delete-policy" "before-hook-creation,hook-succeeded,hook-failed" }}
+{{ include "causeway.serviceAccount" (dict "root" . "name" "causeway-uninstall" "annotations" $hook) }}
+---
+{{ include "causeway.role" (dict "root" . "kind" "Role" "name" "causeway-uninstall" "annotations" $hook) }}
+rules:
+  - {apiGroups: [apps], resources: [daemonsets], resourceNames: [causeway-uninstall], verbs: [get]}
+  - {apiGroups: [""], resources: [events], verbs: [create]}
+---
+apiVersion: apps/v1
+kind: DaemonSet
+metadata: {{- include "causeway.metadata" (list . "causeway-uninstall") | nindent 2 }}
+  annotations: {{ toJson $hook }}
+spec:
+  selector: {matchLabels: {k8s-app: causeway-uninstall}}
+  template:
+    metadata:
+      labels: {k8s-app: causeway-uninstall}
+    spec:
+      {{- include "causeway.scheduling" (list . .Values "system-node-critical") | nindent 6 }}
+      automountServiceAccountToken: false
+      initContainers:
+        - name: clean
+          {{- include "causeway.image" . | nindent 10 }}
+          command: [causeway, chart, clean-node]
+          args:
+            - --socket-path=/host/run/causeway/causeway.sock
+            {{- if $cni.install }}
+            - --cni-conf=/host/cni-conf/05-causeway.conflist
+            - --cni-bin-dir=/host/cni-bin
+            {{- end }}
+            - --bpf-root=/sys/fs/bpf/causeway
+            - --state-dir=/host/run/causeway
+            - --state-dir=/host/lib/causeway
+            {{- if not .Values.etcd.enabled }}
+            - --state-dir=/host/lib/causeway-store
+            {{- end }}
+          securityContext: {privileged: true}
+          volumeMounts:
+            - {name: cni-conf, mountPath: /host/cni-conf}
+            - {name: cni-bin, mountPath: /host/cni-bin}
+            - {name: run, mountPath: /host/run, mountPropagation: HostToContainer}
+            - {name: lib, mountPath: /host/lib, mountPropagation: HostToContainer}
+            - {name: bpf, mountPath: /sys/fs/bpf, mountPropagation: Bidirectional}
+      containers:
+        - name: done
+          {{- include "causeway.unprivileged" . | nindent 10 }}
+          command: [causeway, chart, pause]
+      volumes:
+        - {name: cni-conf, hostPath: {path: {{ quote $cni.confPath }}}}
+        - {name: cni-bin, hostPath: {path: {{ quote $cni.binPath }}}}
+        - {name: run, hostPath: {path: /var/run}}
+        - {name: lib, hostPath: {path: /var/lib}}
+        - {name: bpf, hostPath: {path: {{ quote .Values.bpf.root }}}}
+---
+# Helm waits for Jobs, but not for DaemonSets.
+apiVersion: batch/v1
+kind: Job
+metadata: {{- include "causeway.metadata" (list . "causeway-uninstall") | nindent 2 }}
+  annotations: {{ merge (dict "helm.sh/hook-weight" "1") $hook | toJson }}
+spec:
+  template:
+    spec:
+      {{- include "causeway.scheduling" (list . .Values.operator "system-cluster-critical") | nindent 6 }}
+      {{- include "causeway.nonRoot" . | nindent 6 }}
+      serviceAccountName: causeway-uninstall
+      restartPolicy: OnFailure
+      containers:
+        - name: wait
+          {{- include "causeway.unprivileged" . | nindent 10 }}
+          command: [causeway, chart, wait-for-nodes, {{ quote .Release.Namespace }}, causeway-uninstall]
+          env: {{- include "causeway.apiServerEnv" . | nindent 12 }}
+{{- end }}

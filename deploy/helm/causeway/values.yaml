@@ -1,0 +1,220 @@
+# Every value that has an effect. The names are those of Cilium's chart, except for `store` and `prometheus.rules`.
+# Other values are accepted, and named in the notes that `helm install` prints.
+
+# One image has all processes: `cargo xtask image`.
+image:
+  repository: localhost/causeway
+  # Default: the chart's appVersion.
+  tag: ""
+  # A whole reference, in place of repository and tag.
+  override: ""
+  pullPolicy: IfNotPresent
+imagePullSecrets: []
+
+cluster:
+  # A mesh needs a name, and an id from 1 to 255, that no other cluster of it has.
+  name: default
+  id: 0
+
+# The Kubernetes API server. Empty: its Service, which needs kube-proxy. auto: that Service's first endpoint.
+k8sServiceHost: ""
+k8sServicePort: ""
+
+# An etcd of yours, in place of `store`.
+etcd:
+  enabled: false
+  endpoints: []
+  # Use the Secret cilium-etcd-secrets, with the keys etcd-client-ca.crt, etcd-client.crt and etcd-client.key.
+  ssl: false
+
+# Causeway's own etcd server, on one node, with mutual TLS and users.
+store:
+  # Default: a node of the control plane, chosen at the first install. `helm template` needs both.
+  nodeName: ""
+  address: ""
+  port: 12379
+  # Health and metrics, on the node's loopback address unless prometheus.enabled is set.
+  metricsPort: 12381
+  tls:
+    # Who issues its certificates: helm, cronJob (a Job in the cluster) or certmanager.
+    method: helm
+  extraArgs: []
+  resources: {}
+
+# kvstore, doublewrite-readkvstore, doublewrite-readcrd or crd: whether identities are CiliumIdentity objects, too.
+identityAllocationMode: kvstore
+disableEndpointCRD: false
+annotateK8sNode: false
+agentNotReadyTaintKey: node.cilium.io/agent-not-ready
+
+ipv6:
+  enabled: false
+ipam:
+  # cluster-pool, multi-pool, or kubernetes (spec.podCIDRs of the Nodes).
+  mode: cluster-pool
+  multiPoolPreAllocation: ""
+  operator:
+    # Default: 10.<cluster.id>.0.0/16 and fd00:<cluster.id>::/104, which differ between the clusters of a mesh.
+    clusterPoolIPv4PodCIDRList: []
+    clusterPoolIPv4MaskSize: 24
+    clusterPoolIPv6PodCIDRList: []
+    clusterPoolIPv6MaskSize: 120
+
+cni:
+  # Install the plugin and its configuration on each node.
+  install: true
+  # Clean the nodes at `helm uninstall`. Their pods lose the network then.
+  uninstall: true
+  binPath: /opt/cni/bin
+  confPath: /etc/cni/net.d
+  # portmap serves hostPort; the nodes need that plugin and iptables.
+  chainingMode: none
+  # A ConfigMap with a network configuration of yours.
+  configMap: ""
+  configMapKey: cni-config
+  # Write no configuration, unless configMap has one.
+  customConf: false
+
+# default, always or never.
+policyEnforcementMode: default
+policyAuditMode: false
+labels: ""
+devices: ""
+# 0: 8472.
+tunnelPort: 0
+healthChecking: true
+endpointHealthChecking:
+  enabled: true
+healthPort: 9879
+loadBalancer:
+  serviceTopology: false
+bpf:
+  root: /sys/fs/bpf
+  enableTCX: true
+  policyMapMax: 16384
+  monitorAggregation: medium
+debug:
+  enabled: false
+# Further options of agents and operators, by their names in docs/configuration.md.
+extraConfig: {}
+
+# The agents' pods.
+nodeSelector: {kubernetes.io/os: linux}
+tolerations: [{operator: Exists}]
+affinity: {}
+priorityClassName: ""
+podLabels: {}
+podAnnotations: {}
+resources: {}
+extraArgs: []
+extraEnv: []
+extraVolumes: []
+extraVolumeMounts: []
+updateStrategy: {}
+
+prometheus:
+  enabled: false
+  port: 9962
+  # For the Prometheus Operator: a PodMonitor for all processes, and a PrometheusRule with files/alerts.yaml.
+  serviceMonitor:
+    enabled: false
+    labels: {}
+    interval: 10s
+  rules:
+    enabled: false
+    labels: {}
+# A ConfigMap for Grafana's sidecar, with files/dashboards/.
+dashboards:
+  enabled: false
+  namespace: ""
+  label: grafana_dashboard
+  labelValue: "1"
+  annotations: {}
+
+operator:
+  # Each needs a node of its own.
+  replicas: 2
+  identityGCInterval: 15m
+  nodeGCInterval: 5m
+  removeNodeTaints: true
+  setNodeNetworkStatus: true
+  prometheus:
+    enabled: false
+    port: 9963
+  nodeSelector: {kubernetes.io/os: linux}
+  # In addition to the taints of the control plane, and of nodes that have no network yet.
+  tolerations: []
+  affinity: {}
+  priorityClassName: ""
+  podLabels: {}
+  podAnnotations: {}
+  resources: {}
+  extraArgs: []
+  extraEnv: []
+  extraVolumes: []
+  extraVolumeMounts: []
+
+tls:
+  # The authority that the clusters of a mesh share: PEM in base64. Default: the Secret cilium-ca, or a new one.
+  ca:
+    cert: ""
+    key: ""
+
+clustermesh:
+  # Let other clusters read this one.
+  useAPIServer: false
+  maxConnectedClusters: 255
+  cacheTTL: 0s
+  defaultGlobalNamespace: true
+  policyDefaultLocalCluster: true
+  mcsapi:
+    enabled: false
+  config:
+    # Read other clusters.
+    enabled: false
+    domain: mesh.cilium.io
+    # A list, or a map by name: {name, ips or address, port, enabled, tls: {caCert, cert, key}}.
+    clusters: []
+  apiserver:
+    replicas: 1
+    healthPort: 9880
+    service:
+      type: NodePort
+      # The API server also listens on this port of its own node, so it needs no kube-proxy there.
+      nodePort: 32379
+      annotations: {}
+    # Mirror other clusters into this cluster's store. Otherwise each agent connects to each cluster.
+    kvstoremesh:
+      enabled: true
+      healthPort: 9881
+      extraArgs: []
+      resources: {}
+    tls:
+      # legacy: all clusters are the user remote. cluster: each is remote-NAME. migration: we are remote, and accept both.
+      authMode: migration
+      auto:
+        # false: you create the Secrets clustermesh-apiserver-server-cert and clustermesh-apiserver-remote-cert.
+        enabled: true
+        # helm, cronJob (a Job in the cluster) or certmanager.
+        method: helm
+        certManagerIssuerRef: {}
+        server:
+          extraDnsNames: []
+          extraIpAddresses: []
+    metrics:
+      enabled: false
+      # Cilium has 9962, which the agent uses on the same host network.
+      port: 9965
+      kvstoremesh:
+        port: 9964
+    nodeSelector: {kubernetes.io/os: linux}
+    tolerations: []
+    affinity: {}
+    priorityClassName: ""
+    podLabels: {}
+    podAnnotations: {}
+    resources: {}
+    extraArgs: []
+    extraEnv: []
+    extraVolumes: []
+    extraVolumeMounts: []

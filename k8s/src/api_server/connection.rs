@@ -1,0 +1,115 @@
+//! Finds the API servers of a cluster, and our credentials for them.
+
+use std::sync::Arc;
+use std::sync::atomic::{AtomicUsize, Ordering};
+
+use kube::config::{KubeConfigOptions, Kubeconfig, KubeconfigError};
+use kube::{Client, Config};
+use tokio::sync::Notify;
+
+use super::options::ApiServerOptions;
+
+/// Connections to the API servers of a cluster. Clones share them.
+#[derive(Clone)]
+pub struct Connection {
+    servers: Arc<Vec<(String, Client)>>,
+    /// The server in use.
+    current: Arc<AtomicUsize>,
+    /// Wakes the watches that wait after a failure, when one of them gets an answer again.
+    pub(super) recovered: Arc<Notify>,
+}
+
+/// Why an API server cannot be used.
+#[derive(Debug, thiserror::Error)]
+pub enum ConnectionError {
+    /// The kubeconfig file cannot be read.
+    #[error("--k8s-kubeconfig-path: {0}")]
+    Kubeconfig(#[source] Box<KubeconfigError>),
+    /// No option names a server, and this process is not in a pod.
+    #[error(
+        "--enable-k8s: this process is not in a pod with a service account ({0}): set --k8s-kubeconfig-path, or \
+         --k8s-api-server-urls"
+    )]
+    NotInPod(#[source] kube::config::InClusterError),
+    /// A URL is invalid.
+    #[error("--k8s-api-server-urls: {url:?} is not a URL such as https://192.0.2.1:6443")]
+    Url {
+        /// The URL.
+        url: String,
+    },
+    /// The certificates or the token cannot be used.
+    #[error("cannot set up the connection to the Kubernetes API server: {0}")]
+    Client(#[source] kube::Error),
+}
+
+// === impl Connection ===
+
+impl Connection {
+    /// Reads the credentials. It does not connect yet.
+    ///
+    /// # Errors
+    ///
+    /// When the options name no usable server.
+    pub async fn open(options: &ApiServerOptions) -> Result<Self, ConnectionError> {
+        let config = match &options.k8s_kubeconfig_path {
+            Some(path) => {
+                let invalid = |error| ConnectionError::Kubeconfig(Box::new(error));
+                let file = Kubeconfig::read_from(path).map_err(invalid)?;
+                Some(Config::from_custom_kubeconfig(file, &KubeConfigOptions::default()).await.map_err(invalid)?)
+            }
+            None => match Config::incluster() {
+                Ok(config) => Some(config),
+                Err(error) if options.k8s_api_server_urls.is_empty() => return Err(ConnectionError::NotInPod(error)),
+                Err(_) => None,
+            },
+        };
+        let mut configs = Vec::new();
+        for url in &options.k8s_api_server_urls {
+            let invalid = || ConnectionError::Url { url: url.clone() };
+            let uri: http::Uri = url.parse().map_err(|_| invalid())?;
+            if uri.host().is_none() || !["http", "https"].contains(&uri.scheme_str().unwrap_or_default()) {
+                return Err(invalid());
+            }
+            configs.push(match &config {
+                Some(config) => {
+                    let mut config = config.clone();
+                    config.cluster_url = uri;
+                    config
+                }
+                None => Config::new(uri),
+            });
+        }
+        if configs.is_empty() {
+            configs.extend(config);
+        }
+        let client = |config: Config| {
+            let url = config.cluster_url.to_string();
+            Client::try_from(config).map(|client| (url, client)).map_err(ConnectionError::Client)
+        };
+        let servers = configs.into_iter().map(client).collect::<Result<_, _>>()?;
+        Ok(Self { servers: Arc::new(servers), current: Arc::new(AtomicUsize::new(0)), recovered: Arc::default() })
+    }
+
+    /// The URL of the server in use.
+    pub(super) fn url(&self) -> &str {
+        &self.servers[self.current.load(Ordering::Relaxed)].0
+    }
+
+    /// The index and the client of the server in use.
+    pub(super) fn client(&self) -> (usize, Client) {
+        let index = self.current.load(Ordering::Relaxed);
+        (index, self.servers[index].1.clone())
+    }
+
+    /// Uses the server after a failed one from now on. Many requests fail at once, and only the first of them moves on.
+    pub(super) fn fail_over(&self, failed: usize) {
+        let next = (failed + 1) % self.servers.len();
+        self.current.compare_exchange(failed, next, Ordering::Relaxed, Ordering::Relaxed).ok();
+    }
+}
+
+impl std::fmt::Debug for Connection {
+    fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
+        f.debug_list().entries(self.servers.iter().map(|(url, _)| url)).finish()
+    }
+}

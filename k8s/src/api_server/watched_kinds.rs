@@ -1,0 +1,140 @@
+//! Which kinds a process reads from the API server, and where it finds them.
+
+use model::NodeName;
+
+use crate::identity_mode::IdentityMode;
+use crate::kinds::{CLUSTERWIDE, NETWORK_POLICY, is_namespaced};
+
+/// A kind to read.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub struct WatchedKind {
+    /// The kind.
+    pub kind: &'static str,
+    /// The API versions to try, in order. An older CustomResourceDefinition may lack the first.
+    pub(super) versions: &'static [&'static str],
+    /// The name in paths.
+    pub(super) plural: &'static str,
+    /// Selects some of the objects by their fields.
+    pub(super) fields: Option<String>,
+    /// Selects some of the objects by their labels.
+    pub(super) labels: Option<String>,
+    /// `None`: all namespaces.
+    namespace: Option<String>,
+    /// Whether the kind is part of Kubernetes. Others need a CustomResourceDefinition; without it there are no objects.
+    pub(super) is_built_in: bool,
+}
+
+const MULTI_CLUSTER: &[&str] = &["multicluster.x-k8s.io/v1beta1", "multicluster.x-k8s.io/v1alpha1"];
+
+// === impl WatchedKind ===
+
+impl WatchedKind {
+    /// What an agent reads: what concerns all nodes, and the objects of its own node.
+    pub fn of_agent(node: &NodeName) -> Vec<Self> {
+        let mut kinds = Self::of_both();
+        kinds.extend([
+            Self { fields: Some(format!("spec.nodeName={node}")), ..Self::built_in("Pod", &["v1"], "pods") },
+            Self { fields: Some(format!("metadata.name={node}")), ..Self::nodes() },
+        ]);
+        kinds
+    }
+
+    /// What an operator reads.
+    pub fn of_operator(identities: IdentityMode) -> Vec<Self> {
+        let mut kinds = Self::of_both();
+        kinds.extend([
+            Self::custom("CiliumNode", &["cilium.io/v2"], "ciliumnodes"),
+            Self::custom("CiliumPodIPPool", &["cilium.io/v2", "cilium.io/v2alpha1"], "ciliumpodippools"),
+            Self::custom("ServiceExport", MULTI_CLUSTER, "serviceexports"),
+        ]);
+        if identities.writes_objects() {
+            kinds.push(Self::custom("CiliumIdentity", &["cilium.io/v2"], "ciliumidentities"));
+        }
+        kinds
+    }
+
+    /// All Nodes.
+    pub(crate) fn nodes() -> Self {
+        Self::built_in("Node", &["v1"], "nodes")
+    }
+
+    /// The Pods of a namespace that match a label selector.
+    pub(crate) fn pods_of(namespace: &str, labels: &str) -> Self {
+        let (namespace, labels) = (Some(namespace.to_owned()), Some(labels.to_owned()));
+        Self { namespace, labels, ..Self::built_in("Pod", &["v1"], "pods") }
+    }
+
+    /// Namespaces, Services with their backends, and policies.
+    fn of_both() -> Vec<Self> {
+        vec![
+            Self::built_in("Namespace", &["v1"], "namespaces"),
+            Self::built_in("Service", &["v1"], "services"),
+            Self::built_in("EndpointSlice", &["discovery.k8s.io/v1"], "endpointslices"),
+            Self::custom("ServiceImport", MULTI_CLUSTER, "serviceimports"),
+            Self::built_in(NETWORK_POLICY, &["networking.k8s.io/v1"], "networkpolicies"),
+            Self::custom("CiliumNetworkPolicy", &["cilium.io/v2"], "ciliumnetworkpolicies"),
+            Self::custom(CLUSTERWIDE, &["cilium.io/v2"], "ciliumclusterwidenetworkpolicies"),
+        ]
+    }
+
+    fn built_in(kind: &'static str, versions: &'static [&'static str], plural: &'static str) -> Self {
+        Self { kind, versions, plural, fields: None, labels: None, namespace: None, is_built_in: true }
+    }
+
+    fn custom(kind: &'static str, versions: &'static [&'static str], plural: &'static str) -> Self {
+        Self { is_built_in: false, ..Self::built_in(kind, versions, plural) }
+    }
+
+    /// The path of all objects: `/apis/cilium.io/v2/ciliumnodes`.
+    pub(super) fn path(&self, version: &str) -> String {
+        self.path_in(version, self.namespace.as_deref())
+    }
+
+    /// A path below which a name means one object.
+    pub(super) fn path_in_one_namespace(&self, version: &str) -> String {
+        self.path_in(version, self.namespace.as_deref().or(is_namespaced(self.kind).then_some("default")))
+    }
+
+    fn path_in(&self, version: &str, namespace: Option<&str>) -> String {
+        let namespace = namespace.map(|namespace| format!("namespaces/{namespace}/")).unwrap_or_default();
+        let root = if version.contains('/') { "apis" } else { "api" };
+        format!("/{root}/{version}/{namespace}{}", self.plural)
+    }
+
+    /// Whether objects of a kind protect pods. Their last valid version must survive a restart.
+    pub(crate) fn is_policy(kind: &str) -> bool {
+        kind.ends_with("NetworkPolicy")
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::kinds::{KindSupport, support_of};
+
+    #[test]
+    fn every_kind_that_is_read_is_known_with_all_its_versions() {
+        let node: NodeName = "n1".parse().unwrap();
+        let kinds = WatchedKind::of_agent(&node).into_iter().chain(WatchedKind::of_operator(IdentityMode::Crd));
+        for kind in kinds {
+            for version in kind.versions {
+                let known = support_of(version, kind.kind);
+                let is_known =
+                    matches!(&known, KindSupport::Used(name) | KindSupport::Refused(name, _) if *name == kind.kind);
+                assert!(is_known, "{version} {}: {known:?}", kind.kind);
+            }
+        }
+    }
+
+    #[test]
+    fn an_agent_reads_only_its_own_pods() {
+        let kinds = WatchedKind::of_agent(&"n1".parse().unwrap());
+        let pods = kinds.iter().find(|kind| kind.kind == "Pod").unwrap();
+        assert_eq!((pods.fields.as_deref(), pods.path("v1")), (Some("spec.nodeName=n1"), "/api/v1/pods".to_owned()));
+        let pools = WatchedKind::of_operator(IdentityMode::Crd)
+            .into_iter()
+            .find(|kind| kind.kind == "CiliumPodIPPool")
+            .unwrap();
+        assert_eq!(pools.path("cilium.io/v2"), "/apis/cilium.io/v2/ciliumpodippools");
+    }
+}

@@ -1,0 +1,128 @@
+//! Which kinds of objects are used, refused or ignored.
+
+use crate::spelling::most_similar;
+
+/// How objects of a kind are handled.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub(crate) enum KindSupport {
+    /// Used.
+    Used(&'static str),
+    /// A policy that is not supported yet.
+    Refused(&'static str, String),
+    /// Configures a feature of Cilium that does not exist here, so it has no effect.
+    WithoutEffect(String),
+    /// Not related to the network.
+    Ignored,
+}
+
+/// The kinds that are used, with API groups and versions.
+const SUPPORTED: [(&str, &[&str], &str); 14] = [
+    ("", &["v1"], "Namespace"),
+    ("", &["v1"], "Node"),
+    ("", &["v1"], "Pod"),
+    ("", &["v1"], "Service"),
+    ("discovery.k8s.io", &["v1"], "EndpointSlice"),
+    ("cilium.io", &["v2"], "CiliumNode"),
+    ("cilium.io", &["v2", "v2alpha1"], "CiliumPodIPPool"),
+    ("cilium.io", &["v2"], "CiliumNetworkPolicy"),
+    ("cilium.io", &["v2"], "CiliumIdentity"),
+    ("cilium.io", &["v2"], "CiliumEndpoint"),
+    ("cilium.io", &["v2", "v2alpha1"], "CiliumEndpointSlice"),
+    ("multicluster.x-k8s.io", &["v1alpha1", "v1beta1"], "ServiceExport"),
+    ("multicluster.x-k8s.io", &["v1alpha1", "v1beta1"], "ServiceImport"),
+    // Only its selector is read, to report which pods it would protect.
+    ("networking.k8s.io", &["v1"], NETWORK_POLICY),
+];
+
+/// Policies that are not supported yet. Without them pods are unprotected.
+pub(crate) const NETWORK_POLICY: &str = "NetworkPolicy";
+/// See [`NETWORK_POLICY`].
+pub(crate) const CLUSTERWIDE: &str = "CiliumClusterwideNetworkPolicy";
+
+/// Kinds without a namespace.
+const CLUSTER_WIDE: [&str; 7] =
+    ["Namespace", "Node", "CiliumNode", "CiliumPodIPPool", "CiliumIdentity", "CiliumEndpointSlice", CLUSTERWIDE];
+
+pub(crate) fn is_namespaced(kind: &str) -> bool {
+    !CLUSTER_WIDE.contains(&kind)
+}
+
+pub(crate) fn support_of(api_version: &str, kind: &str) -> KindSupport {
+    let (group, version) = api_version.rsplit_once('/').unwrap_or(("", api_version));
+    let instead = |instead: &str| format!("{kind} is not supported yet: write a CiliumNetworkPolicy {instead}");
+    let same = |(ours, versions, name): &(&str, &[&str], &'static str)| {
+        *ours == group && versions.contains(&version) && *name == kind
+    };
+    match (SUPPORTED.iter().find(|known| same(known)), group, kind) {
+        (Some((.., NETWORK_POLICY)), ..) => KindSupport::Refused(NETWORK_POLICY, instead("with the same rules")),
+        (Some((.., name)), ..) => KindSupport::Used(name),
+        (None, "cilium.io", CLUSTERWIDE) => KindSupport::Refused(CLUSTERWIDE, instead("in each namespace")),
+        (None, "", "Endpoints") => {
+            KindSupport::WithoutEffect("Endpoints is not read: write an EndpointSlice".to_owned())
+        }
+        _ => misspelt(group, kind).unwrap_or_else(|| match group {
+            "cilium.io" | "policy.networking.k8s.io" => {
+                KindSupport::WithoutEffect(format!("{kind} is not supported yet, and has no effect"))
+            }
+            _ => KindSupport::Ignored,
+        }),
+    }
+}
+
+/// Kinds of these groups whose names are similar to a supported one, but different.
+const SIMILAR_KINDS: [&str; 2] = ["Endpoints", "PodTemplate"];
+
+/// Detects a misspelt kind, or one with another version or API group.
+fn misspelt(group: &str, kind: &str) -> Option<KindSupport> {
+    let clusterwide: (&str, &[&str], &'static str) = ("cilium.io", &["v2"], CLUSTERWIDE);
+    let known = SUPPORTED.iter().chain(std::iter::once(&clusterwide));
+    let is_kubernetes =
+        group.is_empty() || ["apps", "extensions"].contains(&group) || known.clone().any(|known| known.0 == group);
+    let names: Vec<&str> = known.clone().map(|known| known.2).collect();
+    let near = most_similar(kind, &names).filter(|_| is_kubernetes && !SIMILAR_KINDS.contains(&kind))?;
+    let (group, versions, name) = known.clone().find(|known| known.2 == near)?;
+    let slash = if group.is_empty() { "" } else { "/" };
+    let version = versions.last()?;
+    Some(KindSupport::Refused(
+        name,
+        format!("there is no such kind: write apiVersion: {group}{slash}{version} and kind: {name}"),
+    ))
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn only_what_an_agent_does_is_its_business() {
+        fn check(api_version: &str, kind: &str, expected: &str) {
+            let found = match support_of(api_version, kind) {
+                KindSupport::Used(_) => "ours".to_owned(),
+                KindSupport::Ignored => "none".to_owned(),
+                KindSupport::Refused(_, why) | KindSupport::WithoutEffect(why) => why,
+            };
+            assert!(found.contains(expected), "{api_version} {kind}: {found}");
+        }
+        check("v1", "Service", "ours");
+        check("cilium.io/v2", "CiliumNetworkPolicy", "ours");
+        for (version, kind) in [
+            ("apps/v1", "Deployment"),
+            ("v1", "Secret"),
+            ("networking.k8s.io/v1", "Ingress"),
+            ("serving.knative.dev/v1", "Service"),
+            ("crd.projectcalico.org/v1", "NetworkPolicy"),
+            ("gateway.networking.k8s.io/v1", "HTTPRoute"),
+        ] {
+            check(version, kind, "none");
+        }
+        check("networking.k8s.io/v1", "NetworkPolicy", "not supported yet");
+        check("cilium.io/v2", "CiliumClusterwideNetworkPolicy", "not supported yet");
+        check("cilium.io/v2alpha1", "CiliumBGPPeerConfig", "has no effect");
+        check("v1", "service", "write apiVersion: v1 and kind: Service");
+        check("v1", "Service.", "write apiVersion: v1 and kind: Service");
+        check("cilium.io/v2", "CiliumNetworkPolcy", "and kind: CiliumNetworkPolicy");
+        check("cilium.io/v1", "CiliumNetworkPolicy", "write apiVersion: cilium.io/v2 and");
+        check("extensions/v1beta1", "NetworkPolicy", "write apiVersion: networking.k8s.io/v1 and");
+        check("v1", "EndpointSlice", "write apiVersion: discovery.k8s.io/v1 and");
+    }
+}

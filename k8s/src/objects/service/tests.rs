@@ -1,0 +1,78 @@
+use serde_json::json;
+
+use super::*;
+
+fn check(spec: Value) -> Result<(Arc<Service>, String), String> {
+    let value = json!({"metadata": {"name": "web", "namespace": "shop"}, "spec": spec});
+    match parse(&value, "shop/web".parse().unwrap()).map_err(|refused| refused.to_string())? {
+        Verdict::Taken(object, remarks) => match *object {
+            Object::Service(service) => Ok((service, remarks.iter().map(|it| format!("{it}\n")).collect())),
+            other => panic!("{other:?}"),
+        },
+        other => panic!("{other:?}"),
+    }
+}
+
+#[test]
+fn a_number_in_quotes_is_a_number_where_names_may_stand() {
+    let (service, remarks) = check(json!({"ports": [{"port": 80, "targetPort": "8080"}]})).unwrap();
+    assert_eq!((service.ports[0].target.clone(), remarks.as_str()), (TargetPort::Number(8080), ""));
+    assert!(
+        check(json!({"ports": [{"port": 80, "targetPort": "99999"}]}))
+            .unwrap_err()
+            .contains("targetPort: 99999 is not")
+    );
+}
+
+/// Their backends would answer for one another.
+#[test]
+fn several_ports_have_names_of_their_own() {
+    let named = |ports, names: &str, part: &str| {
+        let (service, remarks) = check(json!({"ports": ports})).unwrap();
+        assert_eq!(service.ports.iter().map(|port| port.name.as_str()).collect::<Vec<_>>().join(" "), names);
+        assert!(remarks.starts_with(part) && remarks.is_empty() == part.is_empty(), "{remarks}");
+    };
+    named(json!([{"port": 80}]), "", "");
+    named(json!([{"port": 80}, {"port": 81, "name": "b"}]), "tcp-80 b", "spec.ports[0].name: each of several");
+    named(json!([{"port": 80, "name": "a"}, {"port": 81, "name": "a"}]), "a tcp-81", "spec.ports[1].name: ");
+    named(
+        json!([{"port": 80, "name": "a"}, {"port": 80, "name": "b"}]),
+        "a",
+        "spec.ports[1]: port 80/TCP stands twice",
+    );
+    named(json!([{"port": 53, "name": "a"}, {"port": 53, "name": "b", "protocol": "UDP"}]), "a b", "");
+}
+
+#[test]
+fn what_has_no_effect_is_said() {
+    for (spec, path) in [
+        (json!({"type": "LoadBalancer"}), "spec.type: LoadBalancer has no effect yet"),
+        (
+            json!({"type": "NodePort", "ports": [{"port": 80, "nodePort": 30080}]}),
+            "spec.type: NodePort has no effect yet",
+        ),
+        (json!({"externalIPs": ["192.0.2.1"]}), "spec.externalIPs: "),
+        (json!({"sessionAffinity": "ClientIP"}), "spec.sessionAffinity: "),
+        (json!({"internalTrafficPolicy": "Local"}), "spec.internalTrafficPolicy: "),
+        (json!({"ports": [{"port": 80, "targetport": 8080}]}), "spec.ports[0].targetport: "),
+    ] {
+        let (_, remarks) = check(spec).unwrap();
+        assert!(remarks.starts_with(path) && remarks.lines().count() == 1, "{remarks}");
+    }
+    let plain =
+        json!({"type": "ClusterIP", "sessionAffinity": "None", "internalTrafficPolicy": "Cluster", "externalIPs": []});
+    assert_eq!(check(plain).unwrap().1, "");
+}
+
+#[test]
+fn a_service_of_another_proxy_is_none_of_ours() {
+    let labels = json!({"service.kubernetes.io/service-proxy-name": "other"});
+    let value = json!({"metadata": {"name": "web", "labels": labels}, "spec": {}});
+    assert_eq!(parse(&value, "shop/web".parse().unwrap()), Ok(Verdict::NotOurs));
+}
+
+#[test]
+fn a_selector_that_no_label_can_meet_is_refused() {
+    let error = check(json!({"selector": {"app": "web "}})).unwrap_err();
+    assert!(error.starts_with("spec.selector[\"app\"]: no label has the value \"web \""), "{error}");
+}

@@ -1,0 +1,19 @@
+//! What Kubernetes gets back: status, Events, and Cilium's objects.
+//!
+//! ```text
+//!   verdicts, node_status, cilium_objects, event ──rows──> table of `Write`s ──reconciler──> API server
+//! ```
+//! Pods and the datapath never wait for these writes, so an API server that refuses them or hangs harms no traffic.
+
+pub mod cilium_objects;
+mod condition;
+mod event;
+mod node_status;
+mod reconcile;
+mod row;
+pub(crate) mod verdicts;
+
+pub use event::{ObjectRef, warning};
+pub use node_status::{NodeStatusOptions, follow_nodes};
+pub use reconcile::reconcile;
+pub use row::{Action, Write};

@@ -1,0 +1,86 @@
+//! Sends the rows of a table of writes to the API server.
+
+use std::collections::BTreeMap;
+use std::sync::Arc;
+use std::time::Duration;
+
+use futures_util::future::join_all;
+use statedb::reconciler::{self, Handle, Op, Options};
+use statedb::{Reader, Snapshot, Writer};
+use tables::Alarm;
+
+use super::row::{Action, Write};
+use crate::api_server::{Connection, RequestError};
+
+const OPTIONS: Options = Options {
+    // Requests in flight. Every node has as many.
+    batch: 4,
+    backoff: Duration::from_secs(1),
+    max_backoff: Duration::from_secs(60),
+    // Restores what somebody has deleted, and Events, which expire after an hour.
+    resync: Duration::from_secs(1800),
+};
+
+struct Target {
+    connection: Connection,
+    alarm: Arc<str>,
+    alarms: Writer<Alarm>,
+    /// The last error of each write that has not succeeded yet.
+    failing: BTreeMap<Arc<str>, RequestError>,
+}
+
+/// Carries out the writes until the future is dropped. While some fail, the alarm `k8s/writes/NAME` says why.
+pub async fn reconcile(name: &str, connection: Connection, writes: Reader<Write>, alarms: Writer<Alarm>) {
+    let target = Target { connection, alarm: format!("k8s/writes/{name}").into(), alarms, failing: BTreeMap::new() };
+    reconciler::run(writes, target, Handle::new(OPTIONS)).await;
+}
+
+async fn send(connection: &Connection, op: &Op<Write>) -> Result<(), RequestError> {
+    let Op::Update(write) = op else { return Ok(()) };
+    let answer = match write.action {
+        Action::Create => connection.create(&write.path, &write.body).await,
+        Action::Apply => connection.apply(&write.path, &write.body).await,
+        Action::Patch => connection.patch(&write.path, &write.body).await,
+    };
+    match (write.action, answer) {
+        // The object exists. Or it has changed or gone, and a watch brings another row.
+        (Action::Create | Action::Patch, Err(RequestError::Conflict(_)))
+        | (Action::Patch, Err(RequestError::NotFound(_))) => Ok(()),
+        (_, answer) => answer.map(drop),
+    }
+}
+
+// === impl Target ===
+
+impl reconciler::Target<Write> for Target {
+    type Error = RequestError;
+
+    async fn apply(&mut self, batch: &[Op<Write>]) -> Vec<Result<(), RequestError>> {
+        let results = join_all(batch.iter().map(|op| send(&self.connection, op))).await;
+        for (Op::Update(write) | Op::Delete(write), result) in batch.iter().zip(&results) {
+            match result {
+                Ok(()) => self.failing.remove(&write.path),
+                Err(error) => self.failing.insert(Arc::clone(&write.path), error.clone()),
+            };
+        }
+        if let Some((path, error)) = self.failing.first_key_value() {
+            let count = self.failing.len();
+            let message = format!("cannot write {path}: {error}. Traffic is not affected; failing writes: {count}");
+            self.alarms.upsert(Alarm::notice(Arc::clone(&self.alarm), message));
+        } else {
+            self.alarms.delete(&self.alarm);
+        }
+        results
+    }
+
+    /// Kubernetes deletes our objects with their owners.
+    async fn prune(&mut self, _: &Snapshot<Write>) -> Result<usize, RequestError> {
+        Ok(0)
+    }
+}
+
+impl Drop for Target {
+    fn drop(&mut self) {
+        self.alarms.delete(&self.alarm);
+    }
+}

@@ -1,0 +1,67 @@
+//! Tells the authors of objects what became of them: policies get the condition `Valid`, and every finding an Event.
+
+use std::collections::BTreeMap;
+use std::sync::Arc;
+use std::time::SystemTime;
+
+use serde_json::{Value, json};
+use statedb::{Row, Writer};
+
+use super::condition;
+use super::event::{ObjectRef, warning};
+use super::row::Write;
+use crate::finding::Finding;
+use crate::kinds::CLUSTERWIDE;
+
+/// Limit of Events for one object. A policy may repeat a mistake in each of its rules.
+const MAX_EVENTS: usize = 5;
+
+/// Keeps the writes for each object in a table.
+pub(crate) struct Verdicts {
+    writes: Writer<Write>,
+    /// The keys of each object's rows.
+    rows: BTreeMap<Arc<str>, Vec<Arc<str>>>,
+}
+
+// === impl Verdicts ===
+
+impl Verdicts {
+    pub(crate) fn new(writes: Writer<Write>) -> Self {
+        Self { writes, rows: BTreeMap::new() }
+    }
+
+    pub(crate) fn handle_change(&mut self, now: SystemTime, name: &Arc<str>, object: &Value, findings: &[Finding]) {
+        self.handle_delete(name);
+        let event = |finding: &Finding| warning(object.into(), reason(finding), finding.why(), now);
+        for write in findings.iter().take(MAX_EVENTS).map(event).chain(policy_status(object, findings, now)) {
+            self.rows.entry(Arc::clone(name)).or_default().push(write.key());
+            self.writes.upsert(write);
+        }
+    }
+
+    pub(crate) fn handle_delete(&mut self, name: &str) {
+        for key in self.rows.remove(name).unwrap_or_default() {
+            self.writes.delete(&key);
+        }
+    }
+}
+
+fn reason(finding: &Finding) -> &'static str {
+    if finding.is_refusal() { "Refused" } else { "NoEffect" }
+}
+
+fn policy_status(object: &Value, findings: &[Finding], now: SystemTime) -> Option<Write> {
+    let ObjectRef { kind, namespace, name, .. } = object.into();
+    let path = match kind {
+        "CiliumNetworkPolicy" => format!("/apis/cilium.io/v2/namespaces/{namespace}/ciliumnetworkpolicies/{name}"),
+        CLUSTERWIDE => format!("/apis/cilium.io/v2/ciliumclusterwidenetworkpolicies/{name}"),
+        _ => return None,
+    };
+    let valid = match findings.iter().find(|finding| finding.is_refusal()) {
+        Some(refusal) => json!({"type": "Valid", "status": "False", "reason": "Refused", "message": refusal.why()}),
+        None => {
+            json!({"type": "Valid", "status": "True", "reason": "Accepted", "message": "agents enforce this policy"})
+        }
+    };
+    condition::set(&path, object, valid, now)
+}

@@ -1,0 +1,10 @@
+//! A client's socket: TCP, TLS or Unix.
+
+use std::pin::Pin;
+
+use tokio::io::{AsyncRead, AsyncWrite};
+
+pub(super) trait Socket: AsyncRead + AsyncWrite + Send {}
+impl<T: AsyncRead + AsyncWrite + Send> Socket for T {}
+
+pub(super) type BoxedSocket = Pin<Box<dyn Socket>>;

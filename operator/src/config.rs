@@ -1,0 +1,86 @@
+//! The configuration of an operator, and how the options determine it.
+
+use std::path::PathBuf;
+use std::time::Duration;
+
+use clustermesh::Connect;
+use ipam::ClusterPool;
+
+use crate::{Args, KubernetesOptions, Pace, ServiceRanges};
+
+/// The configuration of an operator.
+#[derive(Debug, Clone)]
+pub struct Config {
+    /// The cluster. With id 0 it is in no mesh, and exports nothing to other clusters.
+    pub own: clustermesh::Own,
+    /// How long leased keys outlive their writer.
+    pub lease_ttl: Duration,
+    /// How often and how fast unused identities are deleted.
+    pub identity_gc: Pace,
+    /// How often to look for dead nodes whose keys have no lease; 0: never.
+    pub nodes_gc_interval: Duration,
+    /// The pools from which nodes get ranges of pod addresses. Empty: nodes have ranges of their own.
+    pub pools: Vec<ClusterPool>,
+    /// Whether nodes also get ranges of CiliumPodIPPool objects.
+    pub multi_pool: bool,
+    /// The ranges from which Services without an address get one.
+    pub service_ranges: ServiceRanges,
+    /// The clusters with which services are exported and merged by the Multi-Cluster
+    /// Services API. `None`: the API is off.
+    pub service_exports: Option<Remotes>,
+    /// Whether namespaces that do not say whether they are global are exported.
+    pub global_by_default: bool,
+    /// Where Kubernetes objects come from.
+    pub objects: k8s::Source,
+    /// What to write back, if they come from an API server.
+    pub kubernetes: Option<KubernetesOptions>,
+    /// The name of this operator in logs.
+    pub identity: String,
+}
+
+/// The clusters whose service exports are read.
+#[derive(Clone)]
+pub struct Remotes {
+    /// A directory with a client file for each cluster; `None`: there are no remote clusters.
+    pub directory: Option<PathBuf>,
+    /// Connects to a cluster.
+    pub connect: Connect,
+}
+
+impl std::fmt::Debug for Remotes {
+    fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
+        f.debug_struct("Remotes").field("directory", &self.directory).finish_non_exhaustive()
+    }
+}
+
+// === impl Config ===
+
+impl Config {
+    /// Builds the configuration from options. `store` has the options for this cluster's store; its limits also apply
+    /// to connections to other clusters.
+    pub(crate) async fn from_args(args: &Args, store: &kvstore::Options) -> anyhow::Result<Self> {
+        let host = std::fs::read_to_string("/proc/sys/kernel/hostname").unwrap_or_default();
+        let manifests = k8s::Manifests {
+            directory: args.k8s_manifests.clone(),
+            copies: args.lib_dir.as_ref().map(|directory| directory.join("operator-manifests")),
+        };
+        let kinds = k8s::WatchedKind::of_operator(args.kubernetes.identity_allocation_mode);
+        Ok(Self {
+            own: args.own.clone(),
+            lease_ttl: args.kvstore_lease_ttl,
+            identity_gc: args.identity_gc(),
+            nodes_gc_interval: args.nodes_gc_interval,
+            pools: args.pools()?,
+            multi_pool: args.ipam.as_deref() == Some("multi-pool"),
+            service_ranges: ServiceRanges::parse(&args.ipv4_service_range, &args.ipv6_service_range)?,
+            service_exports: args.clustermesh_enable_mcs_api.then(|| Remotes {
+                directory: args.clustermesh_config.clone(),
+                connect: clustermesh::etcd_connector(store.clone()),
+            }),
+            global_by_default: args.clustermesh_default_global_namespace,
+            objects: k8s::Source::open(&args.api_server, manifests, kinds).await?,
+            kubernetes: args.api_server.is_enabled().then(|| args.kubernetes.clone()),
+            identity: format!("{}-{}", host.trim(), std::process::id()),
+        })
+    }
+}

@@ -1,0 +1,59 @@
+//! The tables of an operator.
+
+use statedb::{Database, Table};
+use tables::{
+    Alarm, BackendSet, Departed, Export, Identity, IpClaim, IpPool, MeshObject, Namespace, NodeObject, NodeRow, Pod,
+    PolicyRule, Rejected, ServiceRow,
+};
+
+/// The tables, in the order in which data flows through them. The first four hold the state of the cluster's store, the
+/// next ones up to `mesh_objects` the manifests.
+#[derive(Clone)]
+pub(crate) struct Tables {
+    pub(crate) nodes: Table<NodeRow>,
+    pub(crate) ips: Table<IpClaim>,
+    pub(crate) identities: Table<Identity>,
+    pub(crate) departed: Table<Departed>,
+    pub(crate) node_objects: Table<NodeObject>,
+    pub(crate) ip_pools: Table<IpPool>,
+    pub(crate) pods: Table<Pod>,
+    pub(crate) namespaces: Table<Namespace>,
+    pub(crate) services: Table<ServiceRow>,
+    pub(crate) rules: Table<PolicyRule>,
+    pub(crate) mesh_objects: Table<MeshObject>,
+    pub(crate) backends: Table<BackendSet>,
+    /// The backends without those on lost nodes.
+    pub(crate) present: Table<BackendSet>,
+    pub(crate) exports: Table<Export>,
+    /// Status and Events for the objects of a Kubernetes API server.
+    pub(crate) verdicts: Table<k8s::write::Write>,
+    pub(crate) alarms: Table<Alarm>,
+    pub(crate) rejected: Table<Rejected>,
+}
+
+// === impl Tables ===
+
+impl Tables {
+    pub(crate) fn new(database: &Database) -> Self {
+        Self {
+            nodes: database.make(),
+            ips: database.make(),
+            identities: database.make(),
+            departed: database.make(),
+            node_objects: database.make(),
+            ip_pools: database.make(),
+            pods: database.make(),
+            namespaces: database.make(),
+            services: database.make(),
+            rules: database.make(),
+            mesh_objects: database.make(),
+            backends: database.make(),
+            // Not in the database: it has the same name as `backends`, and that table is the one to show.
+            present: Table::default(),
+            exports: database.make(),
+            verdicts: database.make(),
+            alarms: database.make(),
+            rejected: database.make(),
+        }
+    }
+}

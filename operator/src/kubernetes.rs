@@ -1,0 +1,70 @@
+//! What an operator writes to a Kubernetes API server, while it holds the Lease there.
+//!
+//! This election is separate from the one in the store: heartbeat and pod ranges must go on while the API server is down.
+
+mod identities;
+
+use std::sync::Arc;
+
+use k8s::write::{self, NodeStatusOptions};
+use k8s::{Connection, IdentityMode, Lease};
+use reflector::ClusterStore;
+use runtime::Tasks;
+
+use crate::database::Tables;
+
+const LEASE: &str = "causeway-operator";
+
+/// What to write to a Kubernetes API server
+#[derive(Debug, Clone, clap::Args)]
+pub struct KubernetesOptions {
+    /// Namespace of the agents' pods, and of the Lease by which operators decide who writes to Kubernetes
+    #[arg(long, default_value = "kube-system")]
+    pub k8s_namespace: String,
+    /// With a Kubernetes API server: whether identities are also CiliumIdentity objects; the same as for the agents
+    #[arg(long, value_enum, default_value = "kvstore")]
+    pub identity_allocation_mode: IdentityMode,
+    /// What to write to Nodes
+    #[command(flatten)]
+    pub nodes: NodeStatusOptions,
+}
+
+/// Starts the task that takes part in the election.
+pub(crate) fn start(
+    tasks: &Tasks,
+    connection: Connection,
+    options: KubernetesOptions,
+    identity: &str,
+    cluster: &ClusterStore,
+    tables: &Tables,
+) {
+    // In a container every process has the same id.
+    let identity = format!("{identity}-{:08x}", rand::random::<u32>());
+    let lease = Lease::new(connection.clone(), &options.k8s_namespace, LEASE, identity);
+    let own = cluster.cluster();
+    let identities = identities::Sync {
+        mode: options.identity_allocation_mode,
+        connection: connection.clone(),
+        store: Arc::clone(&cluster.backend),
+        cluster: own.name.clone(),
+        range: own.layout.allocation_range(own.id),
+        identities: tables.identities.read.clone(),
+        objects: tables.mesh_objects.read.clone(),
+        alarms: tables.alarms.write.clone(),
+    };
+    let (verdicts, alarms) = (tables.verdicts.read.clone(), tables.alarms.write.clone());
+    let stop = tasks.stopping().cancelled_owned();
+    tasks.spawn_draining("kubernetes-leader", async move {
+        let lead = || async {
+            // Nodes have a queue of their own, so that a webhook for policies that hangs keeps no node tainted.
+            let (node_writer, node_writes) = statedb::table();
+            tokio::select! {
+                () = write::reconcile("verdicts", connection.clone(), verdicts.clone(), alarms.clone()) => {}
+                () = write::follow_nodes(connection.clone(), &options.k8s_namespace, &options.nodes, node_writer) => {}
+                () = write::reconcile("nodes", connection.clone(), node_writes, alarms.clone()) => {}
+                () = identities.run(), if identities.mode.writes_objects() => {}
+            }
+        };
+        lease.run(stop, lead).await;
+    });
+}

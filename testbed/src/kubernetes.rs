@@ -1,0 +1,23 @@
+//! Real Kubernetes clusters on one machine, with Causeway installed by its Helm chart.
+//!
+//! ```text
+//!   Stage ── Cluster east, west ─┬─ control plane: our store, kube-apiserver, controller manager, scheduler
+//!                                └─ two Nodes: namespaces with containerd and a kubelet
+//!   proofs and scenarios use kubectl and helm; Traffic runs between the pods meanwhile, and judges them
+//! ```
+//! [`KubeApiServer`] also works alone, for tests that need no kubelet.
+
+mod api_server;
+mod cluster;
+pub mod command;
+mod node;
+mod proofs;
+mod scenarios;
+mod stage;
+mod tools;
+mod traffic;
+mod values;
+mod workload;
+
+pub use api_server::KubeApiServer;
+pub use tools::{CHART, program};

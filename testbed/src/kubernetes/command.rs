@@ -1,0 +1,114 @@
+//! `testbed kubernetes`, which `cargo xtask demo --kubernetes` and `cargo xtask test --kubernetes` run.
+
+use std::fs;
+use std::path::{Path, PathBuf};
+use std::time::Instant;
+
+use anyhow::{Context, Result, ensure};
+
+use super::proofs::{PROOFS, Step, UNINSTALL};
+use super::scenarios::SCENARIOS;
+use super::stage::Stage;
+use super::{node, tools};
+use crate::command::print::print_line;
+use crate::command::{folder, machine, signals};
+use crate::{Ledger, Plan, StoreKind, take_down};
+
+/// What the user chooses.
+#[derive(Debug, clap::Args)]
+pub struct Options {
+    /// Leave the clusters running, and print their kubeconfig files
+    #[arg(long)]
+    keep: bool,
+    /// Remove what an earlier run left
+    #[arg(long, conflicts_with = "keep")]
+    down: bool,
+    /// Run the chaos scenarios, too
+    #[arg(long)]
+    chaos: bool,
+    /// Give outages their full length
+    #[arg(long)]
+    long: bool,
+    /// Run these proofs or scenarios against the clusters that --keep has left
+    #[arg(long, value_delimiter = ',', conflicts_with = "down")]
+    only: Vec<String>,
+    /// Directory for its files
+    #[arg(long)]
+    dir: PathBuf,
+}
+
+/// Runs the demo. To be called before any other thread is started: it blocks signals.
+pub fn run(options: &Options) -> Result<()> {
+    machine::check(StoreKind::Etcd)?;
+    let dir = folder::open(Some(&options.dir))?;
+    let (ledger, started) = (dir.join("ledger.json"), Instant::now());
+    let print = |line: &str| print_line(&format!("[{:4} s] {line}", started.elapsed().as_secs()));
+    let steps = steps(options)?;
+    if !options.only.is_empty() {
+        let ledger = Ledger::open(&ledger)?.context("no clusters are running: start them with --keep")?;
+        let stage: Stage = serde_json::from_slice(&fs::read(dir.join(&ledger.run_id).join("stage.json"))?)?;
+        return run_steps(Stage { ledger, ..stage }, &steps, options, print);
+    }
+    let is_in_use = Ledger::open(&ledger)?.is_some_and(|other| other.owner_runs());
+    ensure!(options.down || !is_in_use, "another demo uses {}: wait for it, or end it with --down", dir.display());
+    remove(&dir)?;
+    if options.down {
+        return Ok(());
+    }
+    signals::take_down_on_signal(&ledger)?;
+    let run_id = machine::free_run_id()?;
+    let stage = Stage::start(Plan::new(&run_id, &dir, 2), Ledger::create(&run_id, &ledger)?, print);
+    let result = stage.and_then(|stage| run_steps(stage, &steps, options, print));
+    match (options.keep, &result) {
+        (true, _) => {}
+        (false, Ok(())) => remove(&dir)?,
+        (false, Err(_)) => end(&dir).map(drop)?,
+    }
+    result.with_context(|| format!("logs are in {}", dir.join(run_id).display()))
+}
+
+fn steps(options: &Options) -> Result<Vec<Step>> {
+    let all = [&PROOFS[..], &SCENARIOS, &[UNINSTALL]].concat();
+    if options.only.is_empty() {
+        let scenarios = SCENARIOS.into_iter().filter(|_| options.chaos);
+        return Ok(PROOFS.into_iter().chain(scenarios).chain((!options.keep).then_some(UNINSTALL)).collect());
+    }
+    let names = all.iter().map(|(name, _)| *name).collect::<Vec<_>>().join(", ");
+    let find = |wanted: &String| all.iter().find(|(name, _)| name == wanted).copied();
+    options.only.iter().map(|name| find(name).with_context(|| format!("--only: {name} is none of {names}"))).collect()
+}
+
+fn run_steps(mut stage: Stage, steps: &[Step], options: &Options, print: impl Fn(&str)) -> Result<()> {
+    stage.is_long = options.long;
+    let save = |stage: &Stage| anyhow::Ok(fs::write(stage.plan.dir.join("stage.json"), serde_json::to_vec(stage)?)?);
+    save(&stage)?;
+    for (name, step) in steps {
+        let seen = step(&mut stage);
+        save(&stage)?;
+        print(&format!("holds  {name}: {}", seen.with_context(|| format!("{name} FAILED"))?));
+    }
+    print(&format!("{0} of {0} hold", steps.len()));
+    if options.keep {
+        let kubectl = tools::program("kubectl")?;
+        for cluster in stage.clusters() {
+            let (netns, file) = (&cluster.plan.store_netns, cluster.api.kubeconfig("admin"));
+            print_line(&format!("\nkubeconfig of {}: {file}", cluster.plan.name));
+            print_line(&format!("  sudo nsenter --net=/run/netns/{netns} {kubectl} --kubeconfig={file} get pods -A"));
+        }
+        print_line("\nremove both with: cargo xtask demo --kubernetes --down");
+    }
+    Ok(())
+}
+
+/// Ends what runs. Returns the directories of all runs, also of those that have failed.
+fn end(dir: &Path) -> Result<Vec<PathBuf>> {
+    Ledger::open(&dir.join("ledger.json"))?.as_ref().map(take_down).transpose()?;
+    let entries = fs::read_dir(dir)?.flatten().map(|entry| entry.path());
+    let runs: Vec<_> = entries.filter(|run| run.join("east/kubernetes").exists()).collect();
+    runs.iter().for_each(|run| node::remove_cgroups(run));
+    Ok(runs)
+}
+
+fn remove(dir: &Path) -> Result<()> {
+    end(dir)?.iter().try_for_each(|run| fs::remove_dir_all(run).with_context(|| format!("remove {}", run.display())))
+}

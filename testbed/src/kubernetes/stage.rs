@@ -1,0 +1,63 @@
+//! Two Kubernetes clusters with Causeway installed, meshed.
+
+use std::collections::BTreeMap;
+
+use anyhow::{Result, ensure};
+use serde::{Deserialize, Serialize};
+
+use super::cluster::{Cluster, SETTLE};
+use super::values;
+use crate::{Authority, Ledger, Network, Plan, Pod, wait_until};
+
+#[derive(Debug, Serialize, Deserialize)]
+pub(super) struct Stage {
+    pub(super) plan: Plan,
+    pub(super) east: Cluster,
+    pub(super) west: Cluster,
+    /// What each node had before the installation.
+    pub(super) inventories: BTreeMap<String, String>,
+    #[serde(skip)]
+    pub(super) ledger: Ledger,
+    /// Whether outages have their full length.
+    #[serde(skip)]
+    pub(super) is_long: bool,
+}
+
+impl Stage {
+    pub(super) fn start(plan: Plan, mut ledger: Ledger, print: impl Fn(&str)) -> Result<Self> {
+        Network::create(&plan, &mut ledger)?;
+        let mut east = Cluster::start(&plan, &plan.clusters[0], &mut ledger)?;
+        let mut west = Cluster::start(&plan, &plan.clusters[1], &mut ledger)?;
+        print("two control planes: kube-apiserver on Causeway's store, controller manager, scheduler");
+        let mut inventories = BTreeMap::new();
+        for Cluster { api, nodes, .. } in [&mut east, &mut west] {
+            for node in nodes {
+                let object = wait_until("the kubelet registers", SETTLE, || match node.process.check() {
+                    Ok(()) => api.get(&format!("/api/v1/nodes/{}", node.plan.name)).map(Ok),
+                    Err(ended) => Ok(Err(ended)),
+                })??;
+                ensure!(
+                    object.to_string().contains("KubeletNotReady"),
+                    "{} is ready without a pod network",
+                    node.plan.name
+                );
+                inventories.insert(node.plan.name.clone(), node.inventory()?);
+            }
+        }
+        print("four nodes with containerd and a kubelet: not ready, for they have no pod network");
+        let mesh = Authority::new(&plan.dir.join("mesh"), Vec::new())?;
+        east.install(&values::east(&east, &west, &mesh))?;
+        west.install(&values::west(&west, &east, &mesh, &mut ledger)?)?;
+        print("helm install: east with the chart's store, west with an etcd of its own");
+        Ok(Self { plan, east, west, inventories, ledger, is_long: false })
+    }
+
+    pub(super) fn clusters(&self) -> [&Cluster; 2] {
+        [&self.east, &self.west]
+    }
+
+    /// The pods of an application that has one on each node, in the order of the nodes.
+    pub(super) fn pods(&self, app: &str) -> Result<Vec<Pod>> {
+        Ok(self.east.pods(app, 2)?.into_iter().chain(self.west.pods(app, 2)?).collect())
+    }
+}

@@ -1,0 +1,80 @@
+//! The Helm values of the two clusters. They differ in every mode, so that one run tries all of them.
+//!
+//! | | east | west |
+//! |---|---|---|
+//! | store | the chart's | an etcd outside, with certificates from a Secret |
+//! | certificates | by Helm | by a Job |
+//! | pod ranges | of the Node objects | from the operator |
+//! | identities | also objects | in the store only |
+//! | the other cluster | mirrored | read by each agent |
+
+use std::fs;
+
+use anyhow::Result;
+use base64::prelude::{BASE64_STANDARD, Engine};
+use serde_json::{Value, json};
+
+use super::cluster::Cluster;
+use crate::{Authority, Ledger, Process, authority_file};
+
+pub(super) fn east(east: &Cluster, west: &Cluster, mesh: &Authority) -> Value {
+    let mut values = common(east, west, mesh);
+    values["k8sServiceHost"] = "auto".into();
+    values["ipam"]["mode"] = "kubernetes".into();
+    values["identityAllocationMode"] = "crd".into();
+    values["cni"]["chainingMode"] = "portmap".into();
+    values["prometheus"]["enabled"] = true.into();
+    values
+}
+
+/// Starts the etcd of west, too.
+pub(super) fn west(west: &Cluster, east: &Cluster, mesh: &Authority, ledger: &mut Ledger) -> Result<Value> {
+    let mut values = common(west, east, mesh);
+    values["k8sServiceHost"] = json!(west.plan.store_ip);
+    values["etcd"] = json!({"enabled": true, "ssl": true, "endpoints": [start_etcd(west, ledger)?]});
+    values["clustermesh"]["apiserver"]["kvstoremesh"]["enabled"] = false.into();
+    values["clustermesh"]["apiserver"]["tls"] = json!({"authMode": "cluster", "auto": {"method": "cronJob"}});
+    Ok(values)
+}
+
+fn common(own: &Cluster, other: &Cluster, mesh: &Authority) -> Value {
+    let [cert, key] = mesh.pem().map(|text| BASE64_STANDARD.encode(text));
+    json!({
+        "cluster": {"name": own.plan.name, "id": own.plan.id},
+        "ipv6": {"enabled": true},
+        "tls": {"ca": {"cert": cert, "key": key}},
+        "clustermesh": {
+            "useAPIServer": true,
+            "apiserver": {"nodeSelector": {"kubernetes.io/hostname": own.nodes[0].plan.name}},
+            "config": {"enabled": true, "clusters": [{"name": other.plan.name, "ips": [other.nodes[0].plan.ipv4]}]},
+        },
+    })
+}
+
+/// Starts an etcd beside the control plane, and creates the Secret for its clients. Returns its URL.
+fn start_etcd(cluster: &Cluster, ledger: &mut Ledger) -> Result<String> {
+    let (home, ip) = (cluster.api.home.with_file_name("etcd"), cluster.plan.store_ip);
+    let (authority, url) = (Authority::new(&home, vec![ip.to_string()])?, format!("https://{ip}:2479"));
+    let (cert, key) = authority.issue("etcd")?;
+    let mut words =
+        ["etcd", "--client-cert-auth", "--listen-peer-urls=http://127.0.0.1:2480"].map(str::to_owned).to_vec();
+    words.extend([format!("--listen-client-urls={url}"), format!("--advertise-client-urls={url}")]);
+    let files = [
+        ("data-dir", home.join("data")),
+        ("cert-file", cert),
+        ("key-file", key),
+        ("trusted-ca-file", authority_file(&home)),
+    ];
+    words.extend(files.map(|(flag, path)| format!("--{flag}={}", path.display())));
+    Process::start(ledger, "etcd", &cluster.plan.store_netns, &home.join("etcd.log"), &words)?;
+    let (cert, key) = authority.issue("client")?;
+    cluster.apply(json!({
+        "apiVersion": "v1", "kind": "Secret", "metadata": {"name": "cilium-etcd-secrets", "namespace": "kube-system"},
+        "stringData": {
+            "etcd-client-ca.crt": fs::read_to_string(authority_file(&home))?,
+            "etcd-client.crt": fs::read_to_string(cert)?,
+            "etcd-client.key": fs::read_to_string(key)?,
+        },
+    }))?;
+    Ok(url)
+}

@@ -1,0 +1,107 @@
+//! Renders the Helm chart without a cluster: values that are wrong, values without effect, and Cilium's own values.
+
+use std::process::Command;
+
+use anyhow::{Result, ensure};
+use testbed::kubernetes::{CHART, program};
+
+const MESH: &str = "cluster.name=east,cluster.id=1,clustermesh.useAPIServer=true,clustermesh.config.enabled=true";
+
+/// Runs a test, if Helm is installed.
+fn with_helm(test: impl FnOnce()) {
+    let _shared = crate::share_machine();
+    match program("helm") {
+        Ok(_) => test(),
+        Err(error) => println!("SKIP chart: {error}"),
+    }
+}
+
+/// Returns the manifests and the notes.
+fn render(arguments: &[&str]) -> Result<String> {
+    let mut helm = Command::new(program("helm")?);
+    helm.env("KUBECONFIG", "/dev/null").args(["install", "causeway", CHART, "--dry-run=client"]);
+    let output = helm.arg("--set=store.nodeName=n1,store.address=192.0.2.1").args(arguments).output()?;
+    ensure!(output.status.success(), "{}", String::from_utf8_lossy(&output.stderr));
+    Ok(String::from_utf8(output.stdout)?)
+}
+
+/// The values that the notes name.
+fn without_effect(rendered: &str) -> Vec<&str> {
+    let lines = rendered.lines().skip_while(|line| !line.starts_with("WARNING")).skip(1);
+    lines.filter_map(|line| line.trim().split(['=', ':']).next()).filter(|name| !name.is_empty()).collect()
+}
+
+#[test]
+fn exactly_the_values_without_effect_are_named() {
+    with_helm(|| {
+        assert_eq!(without_effect(&render(&[]).unwrap()), [""; 0]);
+        let values = "kubeProxyReplacement=true,routingMode=tunnel,hubble.relay.enabled=true,operator.replica=1,\
+                      operator.replicas=1,nodeSelector.disk=ssd,extraConfig.log-level=warn,encryption.enabled=false";
+        let expected = ["hubble.relay.enabled", "operator.replica", "kubeProxyReplacement"];
+        assert_eq!(without_effect(&render(&["--set", values]).unwrap()), expected);
+    });
+}
+
+#[test]
+fn wrong_values_are_refused_by_name() {
+    with_helm(|| {
+        for (values, expected) in [
+            ("cluster.id=600", "511"),
+            ("operator.replicas=two", "replicas"),
+            ("ipam.mode=eni", "cluster-pool"),
+            ("store.address=", "set store.nodeName and store.address"),
+            ("etcd.enabled=true", "needs etcd.endpoints"),
+            ("clustermesh.useAPIServer=true", "needs cluster.name and cluster.id"),
+            (&format!("{MESH},clustermesh.config.clusters[0].name=west"), "west needs ips or an address"),
+            (&format!("{MESH},clustermesh.apiserver.tls.auto.method=certmanager"), "certManagerIssuerRef"),
+        ] {
+            let error = render(&["--set", values]).unwrap_err().to_string();
+            assert!(error.contains(expected), "{values}: {error}");
+        }
+    });
+}
+
+#[test]
+fn objects_for_other_operators_are_there_on_request() {
+    with_helm(|| {
+        let auto = "clustermesh.apiserver.tls.auto";
+        let values = format!(
+            "{MESH},store.tls.method=certmanager,{auto}.method=certmanager,{auto}.certManagerIssuerRef.name=company,\
+             dashboards.enabled=true,prometheus.serviceMonitor.enabled=true,prometheus.rules.enabled=true"
+        );
+        let rendered = render(&["--set", &values]).unwrap();
+        for (text, count) in [
+            ("kind: Certificate\n", 6),
+            (r#"issuerRef: {"name":"company"}"#, 2),
+            ("kubernetes.io/tls", 0),
+            ("kind: PodMonitor", 1),
+            ("alert: CausewayAlarm", 1),
+            ("causeway-mesh.json:", 1),
+        ] {
+            assert_eq!(rendered.matches(text).count(), count, "{text}");
+        }
+    });
+}
+
+#[test]
+fn the_whole_values_file_of_cilium_is_accepted() {
+    let mut go = Command::new("go");
+    go.args(["list", "-m", "-f", "{{.Dir}}", "github.com/cilium/cilium"]);
+    let found = go.current_dir(concat!(env!("CARGO_MANIFEST_DIR"), "/interop/cilium-kvstore")).output();
+    let Some(found) = found.ok().filter(|found| found.status.success()) else {
+        return println!("SKIP chart: Cilium's chart is in its module (cargo xtask test fetches it with Go)");
+    };
+    with_helm(|| {
+        let file = format!("{}/install/kubernetes/cilium/values.yaml", String::from_utf8_lossy(&found.stdout).trim());
+        let rendered = render(&["-f", &file, "--set", MESH]).unwrap();
+        assert!(
+            rendered.contains("identity-allocation-mode: \"crd\"") && rendered.contains("ipv4-cidr: \"10.0.0.0/8\"")
+        );
+        assert!(!rendered.contains("cilium/cilium"), "pods would run Cilium's image");
+        let named = without_effect(&rendered);
+        assert!(
+            named.contains(&"hubble.enabled") && named.contains(&"image") && !named.contains(&"cluster.name"),
+            "{named:?}"
+        );
+    });
+}

@@ -1,0 +1,62 @@
+//! Agents and operators with a real Kubernetes API server, and the rights that the Helm chart gives them. There is no kubelet
+//! and no controller: the tests create every object. `cargo xtask test --kubernetes` has real nodes.
+
+mod identities;
+mod objects;
+mod release;
+mod rights;
+mod source;
+mod writes;
+
+use anyhow::{Context, Result};
+use testbed::{Mesh, Plan};
+
+type Step = (&'static str, fn(&mut Mesh) -> Result<()>);
+
+/// The steps share one cluster, because its start takes longer than most of them.
+fn run(kubernetes: bool, steps: &[Step]) {
+    let Some(_machine) = crate::lock_machine("kubernetes_api") else { return };
+    let folder = tempfile::tempdir().expect("a temporary folder");
+    let flags = ["--ipam=kubernetes", "--annotate-k8s-node"].into_iter().filter(|_| kubernetes);
+    let plan = Plan { kubernetes, agent_flags: flags.map(str::to_owned).collect(), ..crate::plan(folder.path(), 1) };
+    let mut mesh = crate::mesh(plan).expect("the mesh comes up");
+    for (name, step) in steps {
+        step(&mut mesh).context(*name).unwrap_or_else(|error| panic!("{error:#}"));
+    }
+}
+
+#[test]
+fn objects_of_a_directory_take_effect() {
+    run(false, &[("objects", source::objects_take_effect)]);
+}
+
+#[test]
+fn agents_follow_a_kubernetes_api_server_and_outlive_it() {
+    run(
+        true,
+        &[
+            ("ranges", source::nodes_have_the_ranges_of_their_objects),
+            ("objects", source::objects_take_effect),
+            ("outage", source::an_outage_changes_nothing),
+            ("restore", source::a_restored_api_server_deletes_nothing_and_is_followed),
+        ],
+    );
+}
+
+#[test]
+fn kubernetes_gets_status_events_and_objects_with_the_rights_of_the_chart() {
+    run(
+        true,
+        &[
+            ("pods", writes::pods_get_objects),
+            ("nodes", writes::a_node_is_opened_when_its_agent_is_ready),
+            ("verdicts", writes::authors_learn_what_became_of_their_objects),
+            ("schemas", release::nonsense_is_no_policy),
+            ("certificates", release::certificates_outlive_upgrades),
+            ("warnings", writes::lost_and_unmanaged_pods_are_found),
+            ("optional kinds", rights::install_optional_kinds),
+            ("identities", identities::existing_objects_keep_their_numbers),
+            ("rights", rights::each_right_is_used_and_none_is_missing),
+        ],
+    );
+}

@@ -1,0 +1,80 @@
+//! Compares the rights of the chart with what the processes have called. A right that a process does not use only helps
+//! whoever takes the process over.
+
+use std::collections::BTreeSet;
+
+use anyhow::{Result, ensure};
+use serde_json::{Value, json};
+use testbed::{Mesh, wait_until};
+
+use super::objects::{WITHIN, api, apply};
+
+const RBAC: &str = "/apis/rbac.authorization.k8s.io/v1";
+
+/// The kinds of the Multi-Cluster Services API, which the chart does not install.
+pub(super) fn install_optional_kinds(mesh: &mut Mesh) -> Result<()> {
+    for (kind, plural) in [("ServiceExport", "serviceexports"), ("ServiceImport", "serviceimports")] {
+        let version = json!({"name": "v1alpha1", "served": true, "storage": true, "schema": {"openAPIV3Schema": {"type": "object"}}});
+        let definition = json!({
+            "apiVersion": "apiextensions.k8s.io/v1", "kind": "CustomResourceDefinition",
+            "metadata": {"name": format!("{plural}.multicluster.x-k8s.io")},
+            "spec": {
+                "group": "multicluster.x-k8s.io", "scope": "Namespaced", "versions": [version],
+                "names": {"kind": kind, "plural": plural},
+            },
+        });
+        apply(mesh, "/apis/apiextensions.k8s.io/v1/customresourcedefinitions", definition)?;
+    }
+    Ok(())
+}
+
+pub(super) fn each_right_is_used_and_none_is_missing(mesh: &mut Mesh) -> Result<()> {
+    for account in ["causeway", "causeway-operator"] {
+        let granted = granted(mesh, account);
+        ensure!(!granted.is_empty(), "{account} has no role");
+        wait_until(&format!("{account} has used its rights"), WITHIN, || {
+            let called = called(mesh, account)?;
+            ensure!(called == granted, "unused: {:?}; missing: {:?}", &granted - &called, &called - &granted);
+            Ok(())
+        })?;
+        println!("{account} called: {granted:?}");
+    }
+    Ok(())
+}
+
+fn granted(mesh: &Mesh, account: &str) -> BTreeSet<String> {
+    let items = |list: &Value| list.as_array().cloned().unwrap_or_default();
+    let roles =
+        ["clusterroles", "namespaces/kube-system/roles"].map(|kind| api(mesh).get(&format!("{RBAC}/{kind}/{account}")));
+    let mut granted = BTreeSet::new();
+    for rule in roles.iter().flatten().flat_map(|role| items(&role["rules"])) {
+        for resource in items(&rule["resources"]) {
+            granted.extend(items(&rule["verbs"]).iter().map(|verb| format!("{} {}", text(verb), text(&resource))));
+        }
+    }
+    granted
+}
+
+fn called(mesh: &Mesh, account: &str) -> Result<BTreeSet<String>> {
+    let mut called = BTreeSet::new();
+    for line in std::fs::read_to_string(api(mesh).home.join("audit.log"))?.lines() {
+        let request: Value = serde_json::from_str(line)?;
+        if request["user"]["username"] != format!("system:serviceaccount:kube-system:{account}") {
+            continue;
+        }
+        ensure!(request["annotations"]["authorization.k8s.io/decision"] != "forbid", "forbidden: {line}");
+        let resource =
+            format!("{}/{}", text(&request["objectRef"]["resource"]), text(&request["objectRef"]["subresource"]));
+        let resource = resource.trim_end_matches('/');
+        called.insert(format!("{} {resource}", text(&request["verb"])));
+        // A server-side apply that creates an object needs both rights.
+        if request["responseStatus"]["code"] == 201 {
+            called.insert(format!("create {resource}"));
+        }
+    }
+    Ok(called)
+}
+
+fn text(value: &Value) -> &str {
+    value.as_str().unwrap_or_default()
+}

@@ -1,0 +1,102 @@
+//! What Kubernetes gets back.
+
+use anyhow::{Result, ensure};
+use serde_json::{Value, json};
+use testbed::{Mesh, wait_until};
+
+use super::objects::{self, PODS, POLICIES, SERVICES, WITHIN, api, apply, causeway, shows};
+
+const TAINT: &str = "node.cilium.io/agent-not-ready";
+
+/// Also sets up what [`lost_and_unmanaged_pods_are_found`] checks, because agents need time for that.
+pub(super) fn pods_get_objects(mesh: &mut Mesh) -> Result<()> {
+    objects::create_namespace(mesh)?;
+    objects::start_pod(mesh, 0, "web", "web")?;
+    let (ip, uid) = (mesh.pod("web")?.ipv4.to_string(), mesh.pod("web")?.spec.uid.clone());
+    let endpoint = shows(&ip, || api(mesh).get("/apis/cilium.io/v2/namespaces/shop/ciliumendpoints/web"))?;
+    ensure!(endpoint["metadata"]["ownerReferences"][0]["uid"] == json!(uid), "it would outlive its pod: {endpoint}");
+    shows("app=web", || causeway(mesh, 0, &format!("identity get {}", endpoint["status"]["identity"]["id"])))?;
+
+    for (name, ip) in [("web", ip.as_str()), ("older", "10.244.0.9")] {
+        with_status(mesh, PODS, objects::pod(0, name, name), json!({"phase": "Running", "podIP": ip}))?;
+    }
+    objects::start_pod(mesh, 1, "lost", "lost")?;
+    shows("shop/lost", || causeway(mesh, 0, "statedb show ips"))?;
+    testbed::run(&mesh.pod("lost")?.netns, &["ip", "link", "delete", "eth0"]).map(drop)
+}
+
+pub(super) fn lost_and_unmanaged_pods_are_found(mesh: &mut Mesh) -> Result<()> {
+    let alarms = shows("Pod shop/older: another network plugin", || causeway(mesh, 0, "statedb show alarms"))?;
+    ensure!(!alarms.contains("Pod shop/web"), "{alarms}");
+    has_event(mesh, "Pod", "delete the pod")?;
+    has_event(mesh, "Node", "does not masquerade")?;
+    wait_until("the endpoint without a sandbox is deleted", WITHIN, || {
+        let ips = causeway(mesh, 0, "statedb show ips")?;
+        ensure!(!ips.contains("shop/lost") && ips.contains("shop/web"), "{ips}");
+        Ok(())
+    })
+}
+
+pub(super) fn a_node_is_opened_when_its_agent_is_ready(mesh: &mut Mesh) -> Result<()> {
+    for (index, ready) in ["False", "True"].into_iter().enumerate() {
+        let name = format!("east-{}", index + 1);
+        let spec = json!({"taints": [{"key": TAINT, "effect": "NoExecute"}, {"key": "gpu", "effect": "NoSchedule"}]});
+        apply(
+            mesh,
+            "/api/v1/nodes",
+            json!({"apiVersion": "v1", "kind": "Node", "metadata": {"name": name}, "spec": spec}),
+        )?;
+        let mut agent = objects::pod(index, &name, "agent");
+        agent["metadata"]["labels"]["k8s-app"] = "causeway".into();
+        agent["spec"]["serviceAccountName"] = "causeway".into();
+        with_status(
+            mesh,
+            "/api/v1/namespaces/kube-system/pods",
+            agent,
+            json!({"conditions": [{"type": "Ready", "status": ready}]}),
+        )?;
+    }
+    let node = |name: &str| api(mesh).get(&format!("/api/v1/nodes/{name}"));
+    let opened = shows("CiliumIsUp", || node("east-2"))?;
+    ensure!(opened["spec"]["taints"] == json!([{"key": "gpu", "effect": "NoSchedule"}]), "{opened}");
+    ensure!(node("east-1")?["spec"]["taints"][0]["key"] == TAINT, "the agent of east-1 is not ready");
+    shows(r#""network.cilium.io/ipv4-pod-cidr":"10.1.2.0/24""#, || node("east-2"))?;
+    shows(r#"{"ip":"10.1.2.1","type":"CiliumInternalIP"}"#, || api(mesh).get("/apis/cilium.io/v2/ciliumnodes/east-2"))
+        .map(drop)
+}
+
+pub(super) fn authors_learn_what_became_of_their_objects(mesh: &mut Mesh) -> Result<()> {
+    let mut clusterwide = objects::unsupported_policy();
+    clusterwide["kind"] = "CiliumClusterwideNetworkPolicy".into();
+    for (path, policy, valid, message) in [
+        (POLICIES, objects::unsupported_policy(), "False", "fromGroups"),
+        (POLICIES, objects::policy_for("client"), "True", "enforce"),
+        ("/apis/cilium.io/v2/ciliumclusterwidenetworkpolicies", clusterwide, "False", "not supported"),
+    ] {
+        let kind = apply(mesh, path, policy)?["kind"].take();
+        let conditions = shows(message, || Ok(api(mesh).get(&format!("{path}/web"))?["status"]["conditions"].take()))?;
+        ensure!(
+            conditions[0]["type"] == "Valid" && conditions[0]["status"] == valid && conditions[1].is_null(),
+            "{conditions}"
+        );
+        if valid == "False" {
+            has_event(mesh, kind.as_str().unwrap_or_default(), message)?;
+        }
+    }
+    let object = |version: &str, kind: &str, spec: Value| json!({"apiVersion": version, "kind": kind, "metadata": {"name": "web"}, "spec": spec});
+    apply(mesh, SERVICES, object("v1", "Service", json!({"type": "NodePort", "ports": [{"port": 80}]})))?;
+    has_event(mesh, "Service", "NodePort has no effect")?;
+    let policy = object("networking.k8s.io/v1", "NetworkPolicy", json!({"podSelector": {}}));
+    apply(mesh, "/apis/networking.k8s.io/v1/namespaces/shop/networkpolicies", policy)?;
+    has_event(mesh, "NetworkPolicy", "not supported yet")
+}
+
+fn with_status(mesh: &Mesh, path: &str, mut object: Value, status: Value) -> Result<()> {
+    api(mesh).apply(path, &object)?;
+    object["status"] = status;
+    api(mesh).apply_status(path, &object).map(drop)
+}
+
+fn has_event(mesh: &Mesh, kind: &str, text: &str) -> Result<()> {
+    shows(text, || api(mesh).get(&format!("/api/v1/events?fieldSelector=involvedObject.kind={kind}"))).map(drop)
+}

@@ -1,0 +1,62 @@
+//! Derives two files of the Helm chart from its `values.yaml`: the schema, and the names of the values that have an effect.
+//! Templates can read neither the defaults nor the schema.
+
+use std::fs;
+use std::path::{Path, PathBuf};
+
+use anyhow::{Context, Result};
+use serde_json::{Value, json};
+
+const CHART: &str = "deploy/helm/causeway";
+
+/// The generated files with their contents.
+pub(super) fn files(root: &Path) -> Result<[(PathBuf, String); 2]> {
+    let chart = root.join(CHART);
+    let text = fs::read_to_string(chart.join("values.yaml")).context("read the chart's values.yaml")?;
+    let values: Value = serde_saphyr::from_str(&text).context("parse the chart's values.yaml")?;
+    let mut schema = schema("", &values);
+    schema["$schema"] = "http://json-schema.org/draft-07/schema#".into();
+    schema["$comment"] = "Generated from values.yaml by `cargo xtask codegen`.".into();
+    let files = [("values.schema.json", schema), ("files/known-values.json", known("", &values))];
+    Ok(files.map(|(name, value)| (chart.join(name), format!("{value:#}\n"))))
+}
+
+/// Applies `each` to the values of a section; `None` for a single value, and for a map whose keys the user chooses.
+fn section(path: &str, value: &Value, each: fn(&str, &Value) -> Value) -> Option<Value> {
+    let fields = value.as_object().filter(|fields| !fields.is_empty() && !path.ends_with(".nodeSelector"))?;
+    Some(fields.iter().map(|(name, value)| (name.clone(), each(&format!("{path}.{name}"), value))).collect())
+}
+
+fn known(path: &str, value: &Value) -> Value {
+    section(path, value, known).unwrap_or(true.into())
+}
+
+/// A value has the type of its default, unless it is listed here.
+fn schema(path: &str, value: &Value) -> Value {
+    if let Some(properties) = section(path, value, schema) {
+        return json!({"type": "object", "properties": properties});
+    }
+    match (path, value) {
+        (".cluster.name", _) => json!({"type": "string", "pattern": "^[a-z0-9]([-a-z0-9]{0,30}[a-z0-9])?$"}),
+        (".cluster.id", _) => json!({"type": "integer", "minimum": 0, "maximum": 511}),
+        (".clustermesh.maxConnectedClusters", _) => json!({"enum": [255, 511]}),
+        (".clustermesh.config.clusters", _) => json!({"type": ["array", "object"]}),
+        (".clustermesh.apiserver.service.type", _) => json!({"enum": ["NodePort", "LoadBalancer", "ClusterIP"]}),
+        (".clustermesh.apiserver.tls.authMode", _) => json!({"enum": ["legacy", "migration", "cluster"]}),
+        (".clustermesh.apiserver.tls.auto.method" | ".store.tls.method", _) => {
+            json!({"enum": ["helm", "cronJob", "certmanager"]})
+        }
+        (".identityAllocationMode", _) => {
+            json!({"enum": ["kvstore", "doublewrite-readkvstore", "doublewrite-readcrd", "crd"]})
+        }
+        (".ipam.mode", _) => json!({"enum": ["cluster-pool", "multi-pool", "kubernetes"]}),
+        (".policyEnforcementMode", _) => json!({"enum": ["default", "always", "never"]}),
+        (".k8sServicePort", _) => json!({"type": ["string", "integer"]}),
+        _ if path == ".devices" || path.ends_with("CIDRList") => json!({"type": ["string", "array"]}),
+        (_, Value::Bool(_)) => json!({"type": "boolean"}),
+        (_, Value::Number(_)) => json!({"type": "integer", "minimum": 0}),
+        (_, Value::Array(_)) => json!({"type": "array"}),
+        (_, Value::Object(_)) => json!({"type": "object"}),
+        (_, Value::String(_) | Value::Null) => json!({"type": "string"}),
+    }
+}

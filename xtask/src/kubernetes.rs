@@ -1,0 +1,92 @@
+//! Installs Kubernetes for tests and for the demo, below `target/kubernetes/`.
+//!
+//! conda-forge has its programs as packages, which `micromamba` installs in seconds. Without `micromamba` the API server and
+//! Helm are built from their Go modules, which takes minutes, once.
+
+use std::path::{Path, PathBuf};
+use std::process::Command;
+
+use anyhow::{Context, Result, ensure};
+
+use crate::image::{self, Image};
+use crate::{peers, repo, setup};
+
+/// A package, and a file that it has.
+type Package = (&'static str, &'static str);
+
+const CONTROL_PLANE: [Package; 2] =
+    [("kubernetes-server=1.34.3", "bin/kube-apiserver"), ("kubernetes-helm=4.2.0", "bin/helm")];
+const NODES: [Package; 4] = [
+    ("kubernetes-server=1.34.3", "bin/kubelet"),
+    ("kubernetes-client=1.34.3", "bin/kubectl"),
+    ("runc=1.4.1", "bin/runc"),
+    ("cni-plugins=1.3.0", "lib/cni/portmap"),
+];
+const HELM_MODULE: &str = "helm.sh/helm/v3/cmd/helm@v3.22.0";
+
+/// Installs the API server and Helm, if they are missing.
+pub(crate) fn install() -> Result<()> {
+    if has_micromamba() {
+        return install_packages(&CONTROL_PLANE);
+    }
+    peers::build_kube_api_server()?;
+    if !peers::binary("helm").exists() {
+        repo::run(Command::new("go").args(["install", HELM_MODULE]).env("GOBIN", peers::binary("")))?;
+    }
+    Ok(())
+}
+
+/// Installs and builds everything that real nodes need. Returns the command that runs them.
+pub(crate) fn stage() -> Result<Command> {
+    ensure!(has_micromamba(), "kubelet, kubectl and runc come from conda-forge: install micromamba, and repeat");
+    setup::run(setup::Purpose::Test)?;
+    setup::run(setup::Purpose::Kubernetes)?;
+    install_packages(&[&CONTROL_PLANE[..], &NODES].concat())?;
+    let containerd = peers::build_these(&["containerd", "containerd-shim-runc-v2", "ctr"])?;
+    ensure!(containerd == peers::Peers::Built, "containerd is built from its Go module: install Go, and repeat");
+    repo::build_binaries()?;
+    let built = |name: &str| repo::target().join("debug").join(name);
+    let write = |file: &str, name, programs: &[(&str, &Path)], entrypoint| {
+        Image { name, programs, entrypoint, is_compressed: false }.write(&directory().join("images").join(file))
+    };
+    for (binary, name) in [("causeway", image::NAME), ("causeway-next", "localhost/causeway:next")] {
+        let programs = [("causeway", &*built(binary)), ("causeway-cni", &*built("causeway-cni"))];
+        write(&format!("{binary}.tar"), name, &programs, &["causeway"])?;
+    }
+    write(
+        "busybox.tar",
+        "localhost/busybox:1",
+        &[("busybox", Path::new("/bin/busybox"))],
+        &["busybox", "sleep", "9999999"],
+    )?;
+    Ok(stage_command())
+}
+
+/// The command that runs real nodes.
+pub(crate) fn stage_command() -> Command {
+    let mut command = Command::new(repo::target().join("debug/testbed"));
+    command.arg("kubernetes").arg("--dir").arg(repo::target().join("demo-kubernetes"));
+    command
+}
+
+fn has_micromamba() -> bool {
+    Command::new("micromamba").arg("--version").output().is_ok()
+}
+
+fn install_packages(packages: &[Package]) -> Result<()> {
+    let directory = directory();
+    let missing: Vec<_> =
+        packages.iter().filter(|(_, file)| !directory.join(file).exists()).map(|(name, _)| *name).collect();
+    if missing.is_empty() {
+        return Ok(());
+    }
+    eprintln!("setup: installing {}", missing.join(" "));
+    let mut command = Command::new("micromamba");
+    command.arg(if directory.exists() { "install" } else { "create" });
+    command.args(["--yes", "--quiet", "--channel", "conda-forge", "--prefix"]).arg(&directory).args(missing);
+    repo::run(&mut command).context("install Kubernetes from conda-forge")
+}
+
+fn directory() -> PathBuf {
+    repo::target().join("kubernetes")
+}
