@@ -4,12 +4,12 @@
 //! from numbers logged at both ends, and witnesses are not ours: etcdctl for the store, a raw socket for the wire, the
 //! pinned maps for the kernel.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::net::{IpAddr, SocketAddr};
 use std::path::Path;
 use std::time::Duration;
 
-use anyhow::{Context, Result, bail};
+use anyhow::{Context, Result, bail, ensure};
 
 use crate::server::{self, Server};
 use crate::{Binaries, Mesh, Plan, Pod, PodSpec, wait_until};
@@ -28,6 +28,8 @@ pub mod talk;
 
 /// How long a change may take until traffic shows it.
 pub const SETTLE: Duration = Duration::from_secs(10);
+/// How long new clusters may take to connect to each other.
+const MESHED: Duration = Duration::from_secs(90);
 /// A connection without an answer after this time counts as blocked.
 const SILENCE: Duration = Duration::from_millis(700);
 /// How long an expected answer may take on a busy machine.
@@ -72,7 +74,26 @@ impl Demo {
             servers.insert(name.to_owned(), Server::start(mesh.pod(name)?)?);
         }
         progress(&format!("{} pods joined through CNI", PODS.len()));
-        Ok(Self { mesh, servers })
+        let demo = Self { mesh, servers };
+        demo.wait_for_mesh()?;
+        Ok(demo)
+    }
+
+    /// Waits until every node with pods reports its remote clusters as ready and has all pods in its kernel. Neither a ready
+    /// agent nor a finished CNI ADD waits for other nodes.
+    fn wait_for_mesh(&self) -> Result<()> {
+        let nodes: BTreeSet<&str> = self.mesh.pods.values().map(|pod| pod.node.as_str()).collect();
+        nodes.into_iter().try_for_each(|name| {
+            let node = self.mesh.node(name)?;
+            wait_until(&format!("{name} knows the whole mesh"), MESHED, || {
+                self.mesh.causeway(node, &["clustermesh", "status"])?;
+                let known = self.mesh.causeway(node, &["bpf", "ipcache", "list"])?;
+                for address in self.mesh.pods.values().flat_map(|pod| [pod.ip(false), pod.ip(true)]) {
+                    ensure!(known.contains(&format!("{address}/")), "its ipcache lacks {address}");
+                }
+                Ok(())
+            })
+        })
     }
 
     /// A pod by name.

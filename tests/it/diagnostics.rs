@@ -15,7 +15,7 @@ fn a_node_explains_itself() {
     let mut demo = crate::demo(folder.path()).expect("the mesh comes up");
     let (ips, annotations) = (["10.101.0.10".to_owned()], [("service.cilium.io/global", "true")]);
     demo.mesh.add_service("east", "web", "web", &ips, &annotations).expect("a service");
-    status(&demo).expect("status says how everything stands");
+    wait_until("the service has taken effect", SETTLE, || status(&demo)).expect("status says how everything stands");
     verdicts(&demo).expect("policy explain says what the traffic does");
     events(&demo).expect("monitor, endpoint log and map events tell what happened");
     maps(&demo).expect("the kernel's maps are shown");

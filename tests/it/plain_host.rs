@@ -92,8 +92,11 @@ fn scenario(mesh: &mut Mesh) -> Result<()> {
     let nobody = Endpoint::add(mesh, here, "nobody", &[])?;
     let warning = nobody.show(mesh, here)?["status"]["warning"].to_string();
     ensure!(warning.contains("no Pod object default/nobody") && warning.contains("K8S_POD_LABELS"), "{warning}");
-    let status = mesh.causeway(here, &["status"]).unwrap_or_else(|error| format!("{error:#}"));
-    ensure!(status.contains("no Pod object default/nobody"), "{status}");
+    wait_until("the status names the endpoint without labels", SETTLE, || {
+        let status = mesh.causeway(here, &["status"]).unwrap_or_else(|error| format!("{error:#}"));
+        ensure!(status.contains("no Pod object default/nobody"), "{status}");
+        Ok(())
+    })?;
 
     // Invalid input must cause a clear error, and must create nothing.
     let refused = mesh.causeway(here, &["endpoint", "add", "x", "--netns", &web.netns, "-l", "reserved:host"]);

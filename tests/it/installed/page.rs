@@ -16,9 +16,11 @@ pub(super) struct Block {
 }
 
 impl Block {
-    /// Whether it only sends requests from pods, and so can be repeated.
+    /// Whether it only lists things or sends requests from pods, and so can be repeated.
     pub(super) fn is_question(&self) -> bool {
-        self.lines.lines().all(|line| line.starts_with("ip netns exec ") && line.contains(" curl "))
+        let is_request = |line: &str| line.starts_with("ip netns exec ") && line.contains(" curl ");
+        let is_list = |line: &str| line.starts_with("causeway ") && line.ends_with(" list");
+        self.lines.lines().all(|line| is_request(line) || is_list(line))
     }
 }
 
