@@ -32,18 +32,21 @@ const TIMEOUT: Duration = Duration::from_secs(10);
 
 /// Serves the pages until the tasks stop. Handlers can extract the client's address with `ConnectInfo<SocketAddr>`.
 pub fn serve_pages(tasks: &Tasks, name: &'static str, listener: TcpListener, pages: Router) {
-    serve_within(tasks, name, listener, pages, TIMEOUT);
+    tasks.spawn(name, serve_http(name, listener, pages));
 }
 
-fn serve_within(tasks: &Tasks, name: &'static str, listener: TcpListener, pages: Router, timeout: Duration) {
+/// As [`serve_pages`], until the future is dropped.
+pub async fn serve_http(name: &'static str, listener: TcpListener, pages: Router) {
+    serve_within(name, listener, pages, TIMEOUT).await;
+}
+
+async fn serve_within(name: &'static str, listener: TcpListener, pages: Router, timeout: Duration) {
     let callers = Callers { listener, seats: Arc::default(), timeout };
-    tasks.spawn(name, async move {
-        // axum provides the client's address only for its own listener types; `tap_io` wraps ours in one.
-        let pages = pages.into_make_service_with_connect_info::<SocketAddr>();
-        if let Err(error) = axum::serve(callers.tap_io(|_| ()), pages).await {
-            tracing::error!(%error, server = name, "the HTTP server ended");
-        }
-    });
+    // axum provides the client's address only for its own listener types; `tap_io` wraps ours in one.
+    let pages = pages.into_make_service_with_connect_info::<SocketAddr>();
+    if let Err(error) = axum::serve(callers.tap_io(|_| ()), pages).await {
+        tracing::error!(%error, server = name, "the HTTP server ended");
+    }
 }
 
 struct Callers {

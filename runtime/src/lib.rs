@@ -34,7 +34,7 @@ pub use config_directory::{ConfigDirError, read_config_dir};
 pub use config_file::{ConfigFileError, read_options as read_config_file};
 pub use directory_watch::{Changed, DirectoryWatch};
 pub use error_chain::chain;
-pub use http_server::serve_pages;
+pub use http_server::{serve_http, serve_pages};
 pub use logging::{LogError, LogFormat, LogOptions, init as init_logging, replace_passwords, without_passwords};
 pub use option_values::{listen_address, pairs};
 pub use private_directory::{Folder, FolderError};

@@ -13,7 +13,7 @@ async fn port(tasks: &Tasks, timeout: Duration) -> SocketAddr {
     let address = listener.local_addr().unwrap();
     let pages = Router::new()
         .route("/", get(|ConnectInfo(caller): ConnectInfo<SocketAddr>| async move { format!("{}\n", caller.ip()) }));
-    serve_within(tasks, "pages", listener, pages, timeout);
+    tasks.spawn("pages", serve_within("pages", listener, pages, timeout));
     address
 }
 
