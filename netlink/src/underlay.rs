@@ -20,10 +20,6 @@ impl Netlink {
     /// [`crate::Error::Request`] when the kernel refuses, and when there is no device of this name.
     pub fn underlay(&mut self, device: Option<&str>) -> Result<Option<Underlay>> {
         // The kernel lists the route that it prefers first.
-        // Some kernels have an IPv6 one that leads nowhere, without a gateway.
-        let is_default = |route: &Route| {
-            route.destination.prefix_len() == 0 && (route.destination.addr().is_ipv4() || route.via.is_some())
-        };
         let default = self.routes(None)?.into_iter().find(is_default);
         let link = match (device, &default) {
             (Some(name), _) => self.link(name)?,
@@ -33,6 +29,26 @@ impl Netlink {
             },
             (None, None) => return Ok(None),
         };
+        self.with_addresses(link, default.as_ref()).map(Some)
+    }
+
+    /// The devices that `choose` takes. It is also told whether a device has a default route.
+    ///
+    /// # Errors
+    /// [`crate::Error::Request`] when the kernel refuses.
+    pub fn underlays(&mut self, choose: impl Fn(&Link, bool) -> bool) -> Result<Vec<Underlay>> {
+        let defaults: Vec<Route> = self.routes(None)?.into_iter().filter(is_default).collect();
+        let mut found = Vec::new();
+        for link in self.links()? {
+            let default = defaults.iter().find(|route| route.link == link.index);
+            if choose(&link, default.is_some()) {
+                found.push(self.with_addresses(link, default)?);
+            }
+        }
+        Ok(found)
+    }
+
+    fn with_addresses(&mut self, link: Link, default: Option<&Route>) -> Result<Underlay> {
         let addresses = self.lasting_addresses(link.index)?;
         // What the kernel itself would send from.
         let source = default.filter(|route| route.link == link.index).and_then(|route| route.source);
@@ -45,6 +61,11 @@ impl Netlink {
             IpAddr::V6(ip) if !ip.is_loopback() && !ip.is_unicast_link_local() => Some(*ip),
             _ => None,
         });
-        Ok(Some(Underlay { link, ipv4, ipv6 }))
+        Ok(Underlay { link, ipv4, ipv6 })
     }
+}
+
+/// Some kernels have an IPv6 default route that leads nowhere, without a gateway.
+fn is_default(route: &Route) -> bool {
+    route.destination.prefix_len() == 0 && (route.destination.addr().is_ipv4() || route.via.is_some())
 }
