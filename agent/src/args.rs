@@ -62,6 +62,9 @@ pub struct Args {
     /// in its zone
     #[arg(long, default_value_t = false, num_args = 0..=1, default_missing_value = "true", action = clap::ArgAction::Set)]
     pub enable_service_topology: bool,
+    /// Services and masquerading
+    #[command(flatten)]
+    pub traffic: crate::traffic::TrafficOptions,
     /// Directory of Kubernetes objects in YAML or JSON; changes apply at once
     #[arg(long)]
     pub k8s_manifests: Option<PathBuf>,
@@ -97,7 +100,8 @@ pub struct Args {
     /// This node's IPv6 address on the underlay [default: without --ipv4-node, the device's global one]
     #[arg(long)]
     pub ipv6_node: Option<Ipv6Addr>,
-    /// Network device for traffic to other nodes. Of several, or of a pattern such as eth+, the default route's, else the first
+    /// Network device for traffic to other nodes. Of several, or of a pattern such as eth+, the default route's, else the first.
+    /// Node ports and masquerading use all of them
     /// [default: the one with the node's address, else the default route's]
     #[arg(long, value_name = "DEVICE,...")]
     pub devices: Option<String>,

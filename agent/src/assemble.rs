@@ -22,7 +22,7 @@ use crate::propagation::{self, Arrivals};
 use crate::{
     Args, alarms, cni_configuration, controllers, defaults, disk_space, exports, kubernetes, monitor, node,
     node_events, node_health, own_node, pod_ranges, preflight, range_check, readiness, refused_policies, restore,
-    snapshots, status, store,
+    snapshots, status, store, traffic,
 };
 
 /// A running agent. While this value lives, no other agent can use its directories.
@@ -46,6 +46,7 @@ pub(crate) async fn assemble(process: &Process, args: &Args) -> Result<Agent> {
     let Process { tasks, readiness: ready, registry } = process;
     let layout = preflight::layout(args)?;
     let mut netlink = Netlink::open().context("reach the kernel's routing tables")?;
+    let given_devices = args.devices.clone();
     let args = &defaults::complete(args, &mut netlink)?;
     let mut held = preflight::check(args, &mut netlink)?;
     // After the checks: an agent that cannot start must not get ranges from the operator.
@@ -74,6 +75,13 @@ pub(crate) async fn assemble(process: &Process, args: &Args) -> Result<Agent> {
     let datapath = datapath::Datapath::start(config.clone()).context("start the datapath")?;
     let attachment = datapath.attachment().to_string();
     held.take("--bpf-root", &args.bpf_root)?;
+    traffic::start(
+        tasks,
+        &args.traffic,
+        traffic::Devices { list: given_devices, node_ip: args.node_ip()? },
+        &datapath,
+        &tables,
+    );
     let ranges = args.ipv4_range.into_iter().chain(args.ipv6_range);
     let mut ipam = ipam::Ipam::open(ranges, &args.state_dir.join("ipam.json"))?;
     let files = args.state_dir.join("endpoints");
@@ -120,9 +128,13 @@ pub(crate) async fn assemble(process: &Process, args: &Args) -> Result<Agent> {
     );
     snapshots::save(tasks, &saved, &tables);
     if let Some(connection) = objects.connection() {
-        let lacks_host_ports = cni_file.as_ref().is_some_and(|file| !file.has_host_ports());
+        let lacks = kubernetes::Lacks {
+            host_ports: cni_file.as_ref().is_some_and(|file| !file.has_host_ports()),
+            masquerading: !config.masquerade.ipv4 && !config.masquerade.ipv6,
+            host_services: !config.replaces_kube_proxy,
+        };
         let (options, own, tables) = (args.kubernetes.clone(), own.clone(), tables.clone());
-        kubernetes::start(tasks, &database, kubernetes::Inputs { connection, options, own, tables, lacks_host_ports });
+        kubernetes::start(tasks, &database, kubernetes::Inputs { connection, options, own, tables, lacks });
     }
     controllers::start(tasks, args, &own, &tables, objects);
     let journal = datapath::Journal::default();
@@ -219,6 +231,7 @@ fn datapath_config(args: &Args, own: &model::Node, netlink: &mut Netlink) -> Res
     config.device_mtu = node::underlay(args, netlink)?.mtu;
     config.tunnel_port = args.tunnel_port;
     config.enable_tcx = args.enable_tcx;
+    args.traffic.apply(&mut config);
     config.audit = args.policy_audit_mode;
     config.policy_max = args.bpf_policy_map_max;
     if args.own.layout == ClusterIdLayout::Max511 {

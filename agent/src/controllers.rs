@@ -22,6 +22,7 @@ pub(crate) fn start(tasks: &Tasks, args: &Args, own: &Node, tables: &Tables, sou
         default_local_cluster: args.policy_default_local_cluster,
         families,
         derive_services: true,
+        serves_outside: args.traffic.kube_proxy_replacement || args.api_server.is_enabled(),
     };
     let objects = k8s::Tables {
         nodes: tables.node_objects.write.clone(),
@@ -64,7 +65,9 @@ pub(crate) fn start(tasks: &Tasks, args: &Args, own: &Node, tables: &Tables, sou
         frontends: tables.frontends.write.clone(),
         alarms: tables.alarms.write.clone(),
         precedence: args.lib_dir.join("service-precedence.snap"),
-        own_node: args.enable_service_topology.then(|| loadbalancer::OwnNode {
+        own_node: Some(loadbalancer::OwnNode {
+            follows_topology: args.enable_service_topology,
+            serves_outside: args.traffic.kube_proxy_replacement,
             nodes: tables.nodes.read.clone(),
             key: (own.cluster.clone(), own.name.clone()),
         }),

@@ -1,14 +1,12 @@
 //! Fills in options that the user did not set: the node's addresses, its device, and where pod ranges come from.
 
-mod devices;
-
 use std::net::IpAddr;
 
 use anyhow::{Context, Result};
 use netlink::Netlink;
 use tracing::field::display;
 
-use crate::{Args, pod_ranges};
+use crate::{Args, device_list, pod_ranges};
 
 /// Returns the options with defaults derived from this machine and from the other options.
 ///
@@ -22,7 +20,7 @@ pub(crate) fn complete(args: &Args, netlink: &mut Netlink) -> Result<Args> {
         .clone()
         .unwrap_or_else(|| if ranged { pod_ranges::STATIC } else { pod_ranges::CLUSTER_POOL }.to_owned());
     let mut args = Args { ipam: Some(ipam), ..args.clone() };
-    if let Some(list) = args.devices.clone().filter(|list| devices::is_pattern(list)) {
+    if let Some(list) = args.devices.clone().filter(|list| device_list::is_pattern(list)) {
         args.devices = Some(device(&list, args.ipv4_node.map(IpAddr::V4), netlink)?);
     }
     if args.ipv4_node.is_some() {
@@ -53,7 +51,7 @@ fn device(list: &str, node: Option<IpAddr>, netlink: &mut Netlink) -> Result<Str
         None => netlink.underlay(None).context("look up the default route")?.map(|found| found.link.name),
     };
     let names: Vec<&str> = links.iter().map(|link| link.name.as_str()).collect();
-    let chosen = devices::choose(list, &names, preferred.as_deref());
+    let chosen = device_list::choose(list, &names, preferred.as_deref());
     let chosen =
         chosen.with_context(|| format!("--devices {list}: there is no such device, only {}", names.join(", ")))?;
     Ok(chosen.to_owned())

@@ -12,6 +12,7 @@ use runtime::Tasks;
 use statedb::{Database, Row, Snapshot, Writer};
 use tables::{Endpoint, EndpointState, NodeObjectKind};
 
+pub(crate) use self::warnings::Lacks;
 use crate::database::Tables;
 
 /// Shortest interval between two updates. Each looks at all pods of the node, and pods often come many at a time.
@@ -36,8 +37,7 @@ pub(crate) struct Inputs {
     pub(crate) options: KubernetesOptions,
     pub(crate) own: Node,
     pub(crate) tables: Tables,
-    /// Whether the node's network configuration is known to have no plugin for host ports.
-    pub(crate) lacks_host_ports: bool,
+    pub(crate) lacks: Lacks,
 }
 
 pub(crate) fn start(tasks: &Tasks, database: &Database, inputs: Inputs) {
@@ -47,7 +47,7 @@ pub(crate) fn start(tasks: &Tasks, database: &Database, inputs: Inputs) {
     tasks.spawn("k8s-write-objects", reconcile("objects", rows));
     let (events, rows) = statedb::table();
     tasks.spawn("k8s-write-events", reconcile("events", rows));
-    tasks.spawn("k8s-warnings", warnings::run(inputs.tables.clone(), inputs.lacks_host_ports, events));
+    tasks.spawn("k8s-warnings", warnings::run(inputs.tables.clone(), inputs.lacks, events));
     tasks.spawn("k8s-objects", inputs.run(objects));
 }
 

@@ -17,6 +17,7 @@ mod cni_configuration;
 mod controllers;
 mod database;
 mod defaults;
+mod device_list;
 mod disk_space;
 mod endpoint_history;
 mod exports;
@@ -42,6 +43,7 @@ mod stale_addresses;
 mod status;
 mod store;
 mod store_access;
+mod traffic;
 
 use std::process::ExitCode;
 

@@ -13,7 +13,7 @@ pub struct Service {
     pub namespace: String,
     /// The service's name.
     pub name: String,
-    /// Always `ClusterIP` for now.
+    /// `ClusterIP`, `NodePort`, `ExternalIPs` or `LoadBalancer`.
     pub service_type: String,
     /// The address.
     pub frontend_address: FrontendAddress,

@@ -1,6 +1,6 @@
 //! Converts addresses between Rust's types and those of the eBPF maps and of netlink.
 
-use ebpf_abi::{Addr4, Addr6};
+use ebpf_abi::{Addr4, Addr6, Listed, LpmKey, Plain};
 use ipnet::IpNet;
 use std::net::{IpAddr, Ipv4Addr, Ipv6Addr};
 
@@ -33,8 +33,26 @@ pub(crate) fn ip6(addr: Addr6) -> Ipv6Addr {
     Ipv6Addr::from(octets)
 }
 
+/// An address as maps of both families hold it.
+pub(crate) fn widen(ip: IpAddr) -> Addr6 {
+    addr6(match ip {
+        IpAddr::V4(ip) => ip.to_ipv6_mapped(),
+        IpAddr::V6(ip) => ip,
+    })
+}
+
+/// The value in maps of which only the keys matter.
+pub(crate) const MEMBER: [u8; 4] = [0; 4];
+
+/// The key of a range in the list of `rev_nat`.
+pub(crate) fn range_key(rev_nat: u16, range: model::Prefix) -> Vec<u8> {
+    let host_bits = u32::from(net(range).max_prefix_len() - range.bits());
+    let addr = Listed { rev_nat, v6: u16::from(!range.is_ipv4()), addr: widen(range.addr()) };
+    LpmKey { prefix_len: Listed::BITS - host_bits, addr }.as_bytes().to_vec()
+}
+
 /// An address of either family, as the maps of that family hold it.
-pub(crate) trait Address: ebpf_abi::Plain {
+pub(crate) trait Address: Plain {
     fn ip(self) -> IpAddr;
 }
 

@@ -6,11 +6,12 @@
 //! ```
 //! Both replace a program in one step. An agent that changes from one to the other attaches first and detaches then. In
 //! between a hook has two programs, but a packet meets one of them: tcx comes first, and goes on to clsact only after
-//! `TCX_NEXT`, which no program of ours returns.
+//! `TCX_NEXT`, which only the programs at [`uplink`]s return.
 
 mod filter;
 mod link;
 mod place;
+pub(crate) mod uplink;
 
 use crate::{
     pins::{self, HOST_DEVICE, VXLAN_DEVICE},

@@ -4,6 +4,7 @@ use crate::{
     Error,
     attach::{self, Attacher, Attachment},
     pins::{self, HOST_DEVICE, VXLAN_DEVICE},
+    socket_lb,
 };
 use netlink::Netlink;
 use std::{
@@ -42,13 +43,15 @@ pub fn cleanup(bpf_root: &Path) -> Result<Cleaned, Error> {
         pins::remove_link(&link.path).map_err(failed(link.path))?;
         cleaned.links += 1;
     }
+    attach::uplink::retain(bpf_root, &[]).map_err(Error::DetachUplinks)?;
+    socket_lb::detach(bpf_root)?;
     cleaned.filters = attach::remove_filters().map_err(Error::RemoveFilters)?;
     // By directory, not by name: pins of other versions go too.
-    for path in entries(&pins::maps(bpf_root)).map_err(failed(pins::maps(bpf_root)))? {
+    for path in pins::entries(&pins::maps(bpf_root)).map_err(failed(pins::maps(bpf_root)))? {
         fs::remove_file(&path).map_err(failed(path))?;
         cleaned.maps += 1;
     }
-    for dir in [pins::maps(bpf_root), pins::links(bpf_root)] {
+    for dir in [pins::maps(bpf_root), pins::links(bpf_root), pins::uplinks(bpf_root), pins::sockets(bpf_root)] {
         remove_dir(&dir).map_err(failed(dir))?;
     }
     cleaned.unmounted = release(bpf_root).map_err(failed(bpf_root.to_owned()))?;
@@ -63,14 +66,6 @@ pub fn cleanup(bpf_root: &Path) -> Result<Cleaned, Error> {
         }
     }
     Ok(cleaned)
-}
-
-fn entries(dir: &Path) -> io::Result<Vec<PathBuf>> {
-    match fs::read_dir(dir) {
-        Ok(entries) => entries.map(|entry| entry.map(|entry| entry.path())).collect(),
-        Err(error) if error.kind() == io::ErrorKind::NotFound => Ok(Vec::new()),
-        Err(error) => Err(error),
-    }
 }
 
 /// Removes the root; where it is a mount of our own making, outside `/sys/fs/bpf`, that goes first.

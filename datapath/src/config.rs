@@ -2,7 +2,7 @@
 
 use crate::addr;
 use ipnet::IpNet;
-use model::Prefix;
+use model::{Families, Prefix};
 use std::{
     net::{Ipv4Addr, Ipv6Addr},
     path::PathBuf,
@@ -34,12 +34,18 @@ pub struct Config {
     pub loopback_ipv6: Ipv6Addr,
     /// Lives of flows (`--bpf-ct-timeout-*`).
     pub timeouts: Timeouts,
-    /// Rows of each conntrack map (`--bpf-ct-global-any-max` and its siblings are one value here).
+    /// Rows of each conntrack and NAT map (`--bpf-ct-global-any-max` and its siblings are one value here).
     pub conntrack_max: u32,
     /// Rows of each exact ipcache map.
     pub ipcache_max: u32,
     /// `--bpf-policy-map-max`: rows of each policy set that is made from now on.
     pub policy_max: u32,
+    /// `--kube-proxy-replacement`: services are also served to the outside and to the node's own processes.
+    pub replaces_kube_proxy: bool,
+    /// `--service-no-backend-response=reject`.
+    pub rejects_without_backend: bool,
+    /// The families in which pods reach the outside with an address of the node.
+    pub masquerade: Families,
 }
 
 /// How long a flow may stay silent, in seconds. The defaults are Cilium 1.20's.
@@ -83,7 +89,15 @@ impl Config {
             conntrack_max: ebpf_abi::maps::CT_MAX as u32,
             ipcache_max: ebpf_abi::maps::IPCACHE_MAX as u32,
             policy_max: ebpf_abi::maps::POLICY_MAX as u32,
+            replaces_kube_proxy: false,
+            rejects_without_backend: true,
+            masquerade: Families { ipv4: false, ipv6: false },
         }
+    }
+
+    /// Whether the node's own devices need programs.
+    pub(crate) fn uses_uplinks(&self) -> bool {
+        self.replaces_kube_proxy || self.masquerade.ipv4 || self.masquerade.ipv6
     }
 
     /// MTU of pods' routes.

@@ -34,6 +34,8 @@ pub enum Scope {
     Out,
     In,
     Service,
+    /// It names the source port that the flow was given.
+    Port,
 }
 
 /// What a collection found.
@@ -157,6 +159,7 @@ where
         scope: match key.scope {
             CtScope::IN => Scope::In,
             CtScope::SERVICE => Scope::Service,
+            CtScope::PORT => Scope::Port,
             _ => Scope::Out,
         },
         source: SocketAddr::new(key.saddr.ip(), u16::from_be(key.sport)),

@@ -2,14 +2,15 @@
 
 use crate::{
     MapId,
-    addr::{Address, ip4},
+    addr::{Address, ip4, ip6},
 };
 use ebpf_abi::{
-    Addr4, Addr6, Backend, BackendState, CtEntry, CtKey, CtScope, Endpoint, EndpointFlags, IpcacheEntry, LpmKey, Plain,
-    PolicyEntry, PolicyLpmKey, ReverseNat, ServiceEntry, ServiceKey,
+    Addr4, Addr6, AffinityEntry, AffinityKey, AffinityMatch, Backend, BackendState, CtEntry, CtKey, CtScope, Endpoint,
+    EndpointFlags, FragmentEntry, FragmentKey, IpcacheEntry, Listed, LpmKey, NatEntry, Plain, PolicyEntry,
+    PolicyLpmKey, ReverseNat, ServiceEntry, ServiceKey, ServiceScope, SocketKey, Uplink,
 };
 use model::{L3n4Addr, Prefix, Protocol};
-use std::net::SocketAddr;
+use std::net::{IpAddr, SocketAddr};
 
 /// What a row of a map is about.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -29,13 +30,24 @@ pub(crate) fn row(map: MapId, key: &[u8], value: Option<&[u8]>) -> (String, Stri
         MapId::IpcacheLpm6 => cidr::<Addr6>(key),
         MapId::Services4 => service::<Addr4>(key),
         MapId::Services6 => service::<Addr6>(key),
-        MapId::Ct4 => flow::<Addr4>(key),
-        MapId::Ct6 => flow::<Addr6>(key),
+        MapId::Ct4 | MapId::Nat4 => flow::<Addr4>(key),
+        MapId::Ct6 | MapId::Nat6 => flow::<Addr6>(key),
         MapId::PolicySet(set) => policy(set, key),
-        MapId::Backends4 | MapId::Backends6 | MapId::Ifaces | MapId::Policy => {
+        MapId::Backends4 | MapId::Backends6 | MapId::Ifaces | MapId::Policy | MapId::Uplinks => {
             u32::from_bytes(key).map(|number| number.to_string())
         }
         MapId::ReverseNat4 | MapId::ReverseNat6 => u16::from_bytes(key).map(|number| number.to_string()),
+        MapId::Affinity => {
+            AffinityKey::from_bytes(key).map(|key| format!("{} revnat={}", either(key.client), key.rev_nat))
+        }
+        MapId::AffinityMatch => AffinityMatch::from_bytes(key)
+            .map(|key| format!("revnat={} backend={}{}", key.rev_nat, key.backend_id, scope(key.scope))),
+        MapId::SourceRanges | MapId::NoMasquerade => range(key),
+        MapId::Fragments => FragmentKey::from_bytes(key)
+            .map(|key| format!("{} {} -> {} id={}", protocol(key.proto), either(key.saddr), either(key.daddr), key.id)),
+        MapId::Sockets => {
+            SocketKey::from_bytes(key).map(|key| format!("cookie={} {}", key.cookie, socket(key.addr, key.port)))
+        }
         MapId::Metrics | MapId::Config => None,
     };
     let value = value.map(|value| value_of(map, value).unwrap_or_else(|| hex(value)));
@@ -91,12 +103,28 @@ fn value_of(map: MapId, value: &[u8]) -> Option<String> {
         }
         MapId::Services4 | MapId::Services6 => {
             let entry = ServiceEntry::from_bytes(value)?;
-            format!("backend={} count={} revnat={}", entry.backend_id, entry.count, entry.rev_nat)
+            match entry.affinity_secs().filter(|_| entry.rev_nat != 0) {
+                Some(secs) => format!("affinity={secs}s count={} revnat={}", entry.count, entry.rev_nat),
+                None => format!("backend={} count={} revnat={}", entry.backend_id, entry.count, entry.rev_nat),
+            }
         }
         MapId::Backends4 => backend::<Addr4>(value)?,
         MapId::Backends6 => backend::<Addr6>(value)?,
         MapId::ReverseNat4 => reverse::<Addr4>(value)?,
-        MapId::ReverseNat6 => reverse::<Addr6>(value)?,
+        MapId::ReverseNat6 | MapId::Sockets => reverse::<Addr6>(value)?,
+        MapId::Nat4 => ends(NatEntry::<Addr4>::from_bytes(value)?.to),
+        MapId::Nat6 => ends(NatEntry::<Addr6>::from_bytes(value)?.to),
+        MapId::Affinity => format!("backend={}", AffinityEntry::from_bytes(value)?.backend_id),
+        MapId::AffinityMatch | MapId::SourceRanges | MapId::NoMasquerade => String::new(),
+        MapId::Fragments => match FragmentEntry::from_bytes(value)? {
+            FragmentEntry { waiting: 0, sport, dport, .. } => {
+                format!("{} -> {}", u16::from_be(sport), u16::from_be(dport))
+            }
+            FragmentEntry { waiting, .. } => format!("unknown: {waiting} came without the first fragment"),
+        },
+        MapId::Uplinks => {
+            Uplink::from_bytes(value).map(|uplink| format!("{} {}", ip4(uplink.addr4), ip6(uplink.addr6)))?
+        }
         MapId::Ct4 | MapId::Ct6 => {
             let entry = CtEntry::from_bytes(value)?;
             let (packets, bytes, source) = (entry.packets, entry.bytes, entry.src_identity);
@@ -125,7 +153,7 @@ where
 {
     let key = ServiceKey::<A>::from_bytes(key)?;
     let at = SocketAddr::new(key.addr.ip(), u16::from_be(key.port));
-    Some(format!("{at}/{} slot={}", protocol(key.proto), key.slot))
+    Some(format!("{at}/{} slot={}{}", protocol(key.proto), key.slot, scope(key.scope)))
 }
 
 fn flow<A: Address>(key: &[u8]) -> Option<String>
@@ -136,11 +164,34 @@ where
     let scope = match key.scope {
         CtScope::IN => "IN",
         CtScope::SERVICE => "SVC",
+        CtScope::PORT => "PORT",
         _ => "OUT",
     };
-    let source = SocketAddr::new(key.saddr.ip(), u16::from_be(key.sport));
-    let destination = SocketAddr::new(key.daddr.ip(), u16::from_be(key.dport));
-    Some(format!("{} {scope} {source} -> {destination}", protocol(key.proto)))
+    Some(format!("{} {scope} {}", protocol(key.proto), ends(key)))
+}
+
+fn ends<A: Address>(tuple: CtKey<A>) -> String {
+    format!("{} -> {}", socket(tuple.saddr, tuple.sport), socket(tuple.daddr, tuple.dport))
+}
+
+fn socket<A: Address>(addr: A, port: u16) -> SocketAddr {
+    SocketAddr::new(addr.ip().to_canonical(), u16::from_be(port))
+}
+
+/// An address from a map of both families.
+fn either(addr: Addr6) -> IpAddr {
+    ip6(addr).to_canonical()
+}
+
+fn scope(scope: u8) -> &'static str {
+    if scope == ServiceScope::OUTSIDE { " outside" } else { "" }
+}
+
+fn range(key: &[u8]) -> Option<String> {
+    let LpmKey { prefix_len, addr: listed } = LpmKey::<Listed>::from_bytes(key)?;
+    let bits = (prefix_len + if listed.v6 == 0 { 32 } else { 128 }).checked_sub(Listed::BITS)?;
+    let frontend = if listed.rev_nat == 0 { String::new() } else { format!(" revnat={}", listed.rev_nat) };
+    Some(format!("{}/{bits}{frontend}", either(listed.addr)))
 }
 
 fn policy(set: u32, key: &[u8]) -> Option<String> {
@@ -165,7 +216,7 @@ where
     ReverseNat<A>: Plain,
 {
     let row = ReverseNat::<A>::from_bytes(value)?;
-    Some(SocketAddr::new(row.addr.ip(), u16::from_be(row.port)).to_string())
+    Some(socket(row.addr, row.port).to_string())
 }
 
 fn protocol(number: u8) -> String {

@@ -3,6 +3,7 @@
 use crate::{
     Datapath, Journal, Reconciler, Status, Tables, conntrack,
     kernel::Pinned,
+    nat,
     return_path::{self, ReturnPath},
     routes::Routes,
 };
@@ -128,7 +129,7 @@ fn set_routes(routes: &mut Routes, nodes: &mut Changes<NodeRow>) -> Result<(), c
 
 /// Deletes expired flows; `None`, and a line in the log, when that fails.
 fn collect(kernel: &mut Pinned) -> Option<conntrack::Collected> {
-    let result = conntrack::now().map(|now| conntrack::collect(kernel, now));
+    let result = conntrack::now().map(|now| nat::collect(kernel, now).and_then(|_| conntrack::collect(kernel, now)));
     let collected = match result {
         Ok(Ok(collected)) => collected,
         Ok(Err(error)) => {

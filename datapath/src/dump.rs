@@ -10,7 +10,7 @@ use crate::{
 };
 use ebpf_abi::{
     Addr4, Addr6, Backend, BackendState, Counter, Endpoint, IpcacheEntry, LpmKey, METRIC_CELLS, Plain, PolicyEntry,
-    PolicyKey, PolicyLpmKey, Reason, ReverseNat, ServiceEntry, ServiceKey,
+    PolicyKey, PolicyLpmKey, Reason, ReverseNat, ServiceEntry, ServiceKey, ServiceScope,
 };
 use model::{Direction, L3n4Addr, PortProto, Prefix, Protocol};
 use std::{
@@ -253,7 +253,7 @@ pub fn verdict(
     Ok(Some(chosen.is_some_and(|row| !row.is_deny())))
 }
 
-/// Services with their slots, sorted by frontend.
+/// Services with their slots for clients on this node, sorted by frontend.
 ///
 /// # Errors
 /// As above.
@@ -276,8 +276,10 @@ pub fn services(kernel: &mut impl Kernel) -> Result<Vec<ServiceDump>> {
             let (Some(key), Some(entry)) = (ServiceKey::<A>::from_bytes(key), ServiceEntry::from_bytes(value)) else {
                 continue;
             };
-            // The rows of proto 0 only say that the address is a ClusterIP.
-            let Some(proto) = Protocol::from_number(key.proto).filter(|proto| *proto != Protocol::Any) else {
+            // The rows of proto 0 only say that the address has frontends.
+            let Some(proto) = Protocol::from_number(key.proto)
+                .filter(|proto| *proto != Protocol::Any && key.scope == ServiceScope::CLUSTER)
+            else {
                 continue;
             };
             let frontend = L3n4Addr::new(key.addr.ip(), u16::from_be(key.port), proto);
@@ -308,12 +310,20 @@ pub fn rows(kernel: &mut impl Kernel, name: &str) -> Result<Option<Vec<(String, 
     if maps.is_empty() && name != "policy_set" {
         return Ok(None);
     }
+    rows_of(kernel, &maps).map(Some)
+}
+
+/// Every row of these maps in words.
+///
+/// # Errors
+/// As above.
+pub fn rows_of(kernel: &mut impl Kernel, maps: &[MapId]) -> Result<Vec<(String, String)>> {
     let mut rows = Vec::new();
-    for map in maps {
+    for &map in maps {
         rows.extend(kernel.dump(map)?.iter().map(|(key, value)| describe::row(map, key, Some(value))));
     }
     rows.sort();
-    Ok(Some(rows))
+    Ok(rows)
 }
 
 /// How full every map with a bound is; of the policy sets the fullest, as `policy_set`.

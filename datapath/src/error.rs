@@ -25,6 +25,12 @@ pub enum Error {
     Tcx(#[source] io::Error),
     #[error("attach to {interface}")]
     Attach { interface: String, source: io::Error },
+    #[error("detach from the node's devices")]
+    DetachUplinks(#[source] io::Error),
+    #[error("attach to cgroup {path}")]
+    Cgroup { path: PathBuf, source: io::Error },
+    #[error("abort sockets whose backend is gone")]
+    Sockets(#[source] netlink::Error),
     #[error("set up device {device}")]
     Device { device: String, source: netlink::Error },
     #[error("set kernel parameters")]

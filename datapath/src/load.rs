@@ -3,20 +3,16 @@
 use crate::{
     Config, Error,
     addr::{addr4, addr6},
-    attach::{Attacher, Attachment, Place},
     conntrack,
-    devices::{self, Devices},
-    kernel::{Pinned, pinned::PodPrograms},
+    kernel::pinned::PodPrograms,
     old_conntrack::{self, OldConntrack},
-    pins,
-    sys::{self, Hook},
+    pins, socket_lb, sys,
 };
-use aya::{Ebpf, EbpfLoader, programs::SchedClassifier};
-use ebpf_abi::{ConfigCell, MapSpec, Plain, maps, tick_shift, ticks};
-use parking_lot::Mutex;
+use aya::{Ebpf, EbpfLoader, programs::Program as Loadable};
+use ebpf_abi::{ConfigCell, MapKind, MapSpec, Plain, maps, tick_shift, ticks};
 use std::{
     fs, io,
-    os::fd::{AsFd, BorrowedFd, OwnedFd},
+    os::fd::{AsFd, OwnedFd},
     path::Path,
     sync::Arc,
     time::{Duration, Instant},
@@ -29,37 +25,15 @@ static OBJECT: &[u8] = aya::include_bytes_aligned!(concat!(env!("CARGO_MANIFEST_
 static OBJECT: &[u8] =
     aya::include_bytes_aligned!(concat!(env!("CARGO_MANIFEST_DIR"), "/../ebpf/objects/causeway-next.o"));
 
-/// The loaded datapath of one node. Dropping it detaches nothing.
-pub struct Datapath {
-    config: Config,
-    devices: Devices,
-    programs: Programs,
-    attachment: Attachment,
-    replaced_maps: Vec<&'static str>,
-    /// Conntrack maps of another version, until our programs have taken over.
-    old_conntrack_maps: Mutex<Vec<OldConntrack>>,
-    costs: Vec<Cost>,
-}
-
-/// The programs of the object.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum Program {
-    /// What a pod sends.
-    LxcIn,
-    /// What the host's stack sends to a pod.
-    LxcOut,
-    /// What other nodes send.
-    OverlayIn,
-    /// What the host's stack sends to pods.
-    FromHost,
-}
-
 /// Descriptors of the loaded programs.
 #[derive(Clone)]
 pub(crate) struct Programs {
     pub(crate) pod: PodPrograms,
     pub(crate) overlay_in: Arc<OwnedFd>,
     pub(crate) from_host: Arc<OwnedFd>,
+    /// These are loaded only if the configuration needs them.
+    pub(crate) uplink: Option<[Arc<OwnedFd>; 2]>,
+    pub(crate) sockets: Option<Vec<Arc<OwnedFd>>>,
 }
 
 /// What loading a program cost.
@@ -68,139 +42,6 @@ pub struct Cost {
     pub program: &'static str,
     pub verified_instructions: u32,
     pub duration: Duration,
-}
-
-impl Datapath {
-    /// Makes the devices, loads the programs onto the pinned maps, attaches the node's own programs
-    /// and replaces those of pods that an earlier process left. Runs in the calling thread's network
-    /// namespace.
-    ///
-    /// # Errors
-    /// Whatever is refused; programs that were attached before stay.
-    pub fn start(config: Config) -> Result<Self, Error> {
-        sys::lift_memory_limit();
-        let devices = devices::ensure(&config)?;
-        let root = config.bpf_root.clone();
-        prepare(&root)?;
-        let mut old_conntrack_maps = old_conntrack::find(&root)?;
-        let replaced_maps = remove_unusable_pins(&config, &mut old_conntrack_maps)?;
-        let (programs, costs) = load(&config, devices.vxlan)?;
-        let attachment = Attachment::choose(config.enable_tcx, sys::has_tcx().map_err(Error::Tcx)?);
-        let cost = |cost: &Cost| format!("{} ({} instructions)", cost.program, cost.verified_instructions);
-        let loaded = costs.iter().map(cost).collect::<Vec<_>>().join(", ");
-        tracing::info!(programs = loaded, replaced = replaced_maps.join(", "), %attachment, "programs loaded");
-        // An earlier process may have died with a listener.
-        set_cell(&root, ConfigCell::Monitor, 0)?;
-        for old in &old_conntrack_maps {
-            let flows = old.copy(&root)?;
-            tracing::info!(flows, from = old.name(), "tracked flows copied from the conntrack map of another version");
-        }
-        let old_conntrack_maps = Mutex::new(old_conntrack_maps);
-        let datapath = Self { config, devices, programs, attachment, replaced_maps, old_conntrack_maps, costs };
-        // Programs that would start on emptied maps wait until these are filled again.
-        if datapath.replaced_maps.is_empty() {
-            datapath.attach_programs()?;
-        }
-        Ok(datapath)
-    }
-
-    /// Attaches the loaded programs in place of those of an earlier process. [`Self::start`] does so unless maps had to be
-    /// made anew; then the caller does it once they are filled.
-    ///
-    /// # Errors
-    /// [`Error::Attach`], [`Error::CopyFlows`].
-    pub fn attach_programs(&self) -> Result<(), Error> {
-        let root = &self.config.bpf_root;
-        let mut old_maps = self.old_conntrack_maps.lock();
-        set_cell(root, ConfigCell::CopyingFlows, u64::from(!old_maps.is_empty()))?;
-        self.attach_node()?;
-        self.replace_pods()?;
-        for old in old_maps.drain(..) {
-            // Flows that began while the programs were replaced.
-            let flows = old.copy(root)?;
-            tracing::info!(flows, from = old.name(), "tracked flows copied that began during the change of programs");
-        }
-        set_cell(root, ConfigCell::CopyingFlows, 0)?;
-        old_conntrack::remove_old_pins(root)
-    }
-
-    /// The kernel for [`crate::Reconciler`].
-    #[must_use]
-    pub fn kernel(&self) -> Pinned {
-        let programs = self.programs.pod.clone();
-        Pinned::with_programs(&self.config.bpf_root, programs, self.attacher(), self.config.policy_max)
-    }
-
-    /// How programs are attached to interfaces.
-    #[must_use]
-    pub fn attachment(&self) -> Attachment {
-        self.attachment
-    }
-
-    #[must_use]
-    pub fn config(&self) -> &Config {
-        &self.config
-    }
-
-    #[must_use]
-    pub fn devices(&self) -> Devices {
-        self.devices
-    }
-
-    /// A loaded program, to be run on packets with [`crate::test_run`].
-    #[must_use]
-    pub fn program(&self, program: Program) -> BorrowedFd<'_> {
-        match program {
-            Program::LxcIn => self.programs.pod.ingress.as_fd(),
-            Program::LxcOut => self.programs.pod.egress.as_fd(),
-            Program::OverlayIn => self.programs.overlay_in.as_fd(),
-            Program::FromHost => self.programs.from_host.as_fd(),
-        }
-    }
-
-    /// What loading the programs cost.
-    #[must_use]
-    pub fn costs(&self) -> &[Cost] {
-        &self.costs
-    }
-
-    /// Maps whose pins had another layout and were made anew.
-    #[must_use]
-    pub fn replaced_maps(&self) -> &[&'static str] {
-        &self.replaced_maps
-    }
-
-    fn attacher(&self) -> Attacher {
-        Attacher::new(&self.config.bpf_root, self.attachment)
-    }
-
-    fn attach_node(&self) -> Result<(), Error> {
-        for (interface, ifindex, hook, program) in [
-            (pins::VXLAN_DEVICE, self.devices.vxlan, Hook::Ingress, &self.programs.overlay_in),
-            (pins::HOST_DEVICE, self.devices.host, Hook::Egress, &self.programs.from_host),
-        ] {
-            self.put(Place { interface: interface.to_owned(), ifindex, hook }, program)?;
-        }
-        Ok(())
-    }
-
-    fn replace_pods(&self) -> Result<(), Error> {
-        let root = &self.config.bpf_root;
-        let places = self.attacher().pods();
-        for place in places.map_err(|source| Error::PinDirectory { path: pins::links(root), source })? {
-            let program = match place.hook {
-                Hook::Ingress => &self.programs.pod.ingress,
-                Hook::Egress => &self.programs.pod.egress,
-            };
-            self.put(place, program)?;
-        }
-        Ok(())
-    }
-
-    fn put(&self, place: Place, program: &OwnedFd) -> Result<(), Error> {
-        let attached = self.attacher().put(&place, program);
-        attached.map_err(|source| Error::Attach { interface: place.interface, source })
-    }
 }
 
 /// Loads the programs and pins the maps; attaches nothing.
@@ -218,6 +59,10 @@ pub(crate) fn load(config: &Config, vxlan_ifindex: u32) -> Result<(Programs, Vec
     let times = &config.timeouts;
     let (tcp, syn, close) = (life(times.tcp_secs), life(times.syn_secs), life(times.close_secs));
     let (any, report) = (life(times.any_secs), life(times.report_secs));
+    let [reject, outside, masquerade4, masquerade6] =
+        [config.rejects_without_backend, config.replaces_kube_proxy, config.masquerade.ipv4, config.masquerade.ipv6]
+            .map(u8::from);
+    let (hz, netns) = (hz as u32, sys::netns_cookie().unwrap_or(0));
     let mut loader = EbpfLoader::new();
     loader
         .override_global("VXLAN_IFINDEX", &vxlan_ifindex, true)
@@ -231,6 +76,12 @@ pub(crate) fn load(config: &Config, vxlan_ifindex: u32) -> Result<(Programs, Vec
         .override_global("LOOPBACK4", &loopback4, true)
         .override_global("LOOPBACK6", &loopback6, true)
         .override_global("DUAL_STACK", &dual_stack, true)
+        .override_global("HZ", &hz, true)
+        .override_global("REJECT", &reject, true)
+        .override_global("SERVES_OUTSIDE", &outside, true)
+        .override_global("MASQUERADE4", &masquerade4, true)
+        .override_global("MASQUERADE6", &masquerade6, true)
+        .override_global("NETNS_COOKIE", &netns, true)
         .override_global("AUDIT", &audit, true)
         .override_global("CT_TICK_SHIFT", &shift, true)
         .override_global("CT_TCP", &tcp, true)
@@ -250,11 +101,16 @@ pub(crate) fn load(config: &Config, vxlan_ifindex: u32) -> Result<(Programs, Vec
         pod: PodPrograms { ingress: program("lxc_in")?, egress: program("lxc_out")? },
         overlay_in: program("overlay_in")?,
         from_host: program("from_host")?,
+        uplink: if config.uses_uplinks() { Some([program("netdev_in")?, program("netdev_out")?]) } else { None },
+        sockets: config
+            .replaces_kube_proxy
+            .then(|| socket_lb::PROGRAMS.iter().map(|(name, _)| program(name)).collect())
+            .transpose()?,
     };
     Ok((programs, costs))
 }
 
-fn set_cell(root: &Path, cell: ConfigCell, value: u64) -> Result<(), Error> {
+pub(crate) fn set_cell(root: &Path, cell: ConfigCell, value: u64) -> Result<(), Error> {
     let path = pins::map(root, &maps::CONFIG);
     sys::object_get(&path)
         .and_then(|map| sys::update_elem(&map, (cell as u32).as_bytes(), value.as_bytes()))
@@ -277,11 +133,14 @@ fn ensure_policy(root: &Path) -> Result<(), Error> {
 }
 
 fn load_program(object: &mut Ebpf, name: &'static str, costs: &mut Vec<Cost>) -> Result<Arc<OwnedFd>, Error> {
-    let program: &mut SchedClassifier =
-        object.program_mut(name).and_then(|program| program.try_into().ok()).ok_or(Error::NoProgram(name))?;
+    let program = object.program_mut(name).ok_or(Error::NoProgram(name))?;
     let failed = |source| Error::Program { name, source: Box::new(source) };
     let started = Instant::now();
-    program.load().map_err(failed)?;
+    match program {
+        Loadable::SchedClassifier(program) => program.load().map_err(failed)?,
+        Loadable::CgroupSockAddr(program) => program.load().map_err(failed)?,
+        _ => return Err(Error::NoProgram(name)),
+    }
     let duration = started.elapsed();
     let info = program.info().map_err(failed)?;
     let verified_instructions = info.verified_instruction_count().unwrap_or_default();
@@ -300,7 +159,11 @@ pub(crate) fn prepare(root: &Path) -> Result<(), Error> {
 
 fn max_entries(config: &Config, spec: &MapSpec) -> u32 {
     match spec.name {
-        "ct4" | "ct6" => config.conntrack_max,
+        // The kernel allocates all rows of these at once.
+        "nat4" if !config.uses_uplinks() || config.router_ipv4.is_none() => 1,
+        "nat6" if !config.uses_uplinks() || config.router_ipv6.is_none() => 1,
+        "sockets" if !config.replaces_kube_proxy => 1,
+        "ct4" | "ct6" | "nat4" | "nat6" => config.conntrack_max,
         "ipcache4" | "ipcache6" => config.ipcache_max,
         _ => spec.max_entries,
     }
@@ -310,7 +173,7 @@ fn max_entries(config: &Config, spec: &MapSpec) -> u32 {
 /// read wrongly, and the loader does not look. Old programs keep the old map until they are replaced.
 ///
 /// Conntrack maps are kept open instead, so that their flows can be copied: no table could fill them again.
-fn remove_unusable_pins(
+pub(crate) fn remove_unusable_pins(
     config: &Config,
     old_conntrack_maps: &mut Vec<OldConntrack>,
 ) -> Result<Vec<&'static str>, Error> {
@@ -342,7 +205,8 @@ fn remove_unusable_pins(
             fs::remove_file(&path).map_err(failed)?;
             if old_conntrack::is_conntrack(spec) {
                 old_conntrack_maps.extend(OldConntrack::new(spec, map, None).map_err(failed)?);
-            } else {
+            } else if spec.kind != MapKind::LruHash {
+                // Tables fill it, and the programs wait for that.
                 dropped.push(spec.name);
             }
         }

@@ -25,6 +25,15 @@ pub enum MapId {
     Backends6,
     ReverseNat4,
     ReverseNat6,
+    Affinity,
+    AffinityMatch,
+    SourceRanges,
+    NoMasquerade,
+    Fragments,
+    Nat4,
+    Nat6,
+    Sockets,
+    Uplinks,
     Metrics,
     Config,
 }
@@ -36,8 +45,8 @@ impl MapId {
     /// The maps of flows, which the programs write.
     pub const CONNTRACK: [Self; 2] = [Self::Ct4, Self::Ct6];
 
-    /// The pinned maps whose rows come and go.
-    pub const BOUNDED: [Self; 16] = [
+    /// The pinned maps whose rows come and go. Caches, which are full in normal use, are left out.
+    pub const BOUNDED: [Self; 22] = [
         Self::Ifaces,
         Self::Endpoints4,
         Self::Endpoints6,
@@ -54,6 +63,12 @@ impl MapId {
         Self::Backends6,
         Self::ReverseNat4,
         Self::ReverseNat6,
+        Self::AffinityMatch,
+        Self::SourceRanges,
+        Self::NoMasquerade,
+        Self::Nat4,
+        Self::Nat6,
+        Self::Uplinks,
     ];
 
     /// The layout.
@@ -76,6 +91,15 @@ impl MapId {
             Self::Backends6 => &maps::BACKENDS6,
             Self::ReverseNat4 => &maps::REVERSE_NAT4,
             Self::ReverseNat6 => &maps::REVERSE_NAT6,
+            Self::Affinity => &maps::AFFINITY,
+            Self::AffinityMatch => &maps::AFFINITY_MATCH,
+            Self::SourceRanges => &maps::SOURCE_RANGES,
+            Self::NoMasquerade => &maps::NO_MASQUERADE,
+            Self::Fragments => &maps::FRAGMENTS,
+            Self::Nat4 => &maps::NAT4,
+            Self::Nat6 => &maps::NAT6,
+            Self::Sockets => &maps::SOCKETS,
+            Self::Uplinks => &maps::UPLINKS,
             Self::Metrics => &maps::METRICS,
             Self::Config => &maps::CONFIG,
         }

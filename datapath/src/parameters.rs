@@ -1,9 +1,6 @@
 //! The kernel parameters that the programs assume.
 
-use crate::{
-    Config,
-    pins::{HOST_DEVICE, NET_DEVICE, VXLAN_DEVICE},
-};
+use crate::{Config, pins::is_for_pods};
 use netlink::{read_sysctl, write_sysctl, write_sysctl_if_exists};
 
 /// Parameters of the namespace. Devices of pods copy `default` when they are made; what becomes of them then is
@@ -38,11 +35,6 @@ fn forward_ipv6() -> netlink::Result<()> {
         }
     }
     write_sysctl_if_exists("net/ipv6/conf/all/forwarding", "1").map(drop)
-}
-
-/// Whether a device is ours, or the host's end of a pod.
-fn is_for_pods(device: &str) -> bool {
-    [HOST_DEVICE, NET_DEVICE, VXLAN_DEVICE].contains(&device) || device.starts_with("lxc")
 }
 
 /// Parameters of a device of ours.

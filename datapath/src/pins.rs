@@ -1,4 +1,5 @@
-//! Where pins lie below the bpf root: `maps/<name>_v<n>` and `links/<interface>_<hook>`.
+//! Where pins lie below the bpf root: `maps/<name>_v<n>`, `links/<interface>_<hook>`, `uplinks/<ifindex>_<hook>` and
+//! `sockets/<program>`.
 
 use crate::sys::{self, Hook};
 use ebpf_abi::MapSpec;
@@ -13,6 +14,12 @@ pub const VXLAN_DEVICE: &str = "causeway_vxlan";
 pub const HOST_DEVICE: &str = "causeway_host";
 /// Its other end.
 pub const NET_DEVICE: &str = "causeway_net";
+
+/// Whether a device is ours, or the host's end of a pod.
+#[must_use]
+pub fn is_for_pods(device: &str) -> bool {
+    [HOST_DEVICE, NET_DEVICE, VXLAN_DEVICE].contains(&device) || device.starts_with("lxc")
+}
 
 pub(crate) fn maps(root: &Path) -> PathBuf {
     root.join("maps")
@@ -29,6 +36,27 @@ pub(crate) fn map(root: &Path, spec: &MapSpec) -> PathBuf {
 pub(crate) fn link(root: &Path, interface: &str, hook: Hook) -> PathBuf {
     // bpffs refuses dots in names; interfaces may have them.
     links(root).join(format!("{}{}", interface.replace('.', ":"), suffix(hook)))
+}
+
+pub(crate) fn uplinks(root: &Path) -> PathBuf {
+    root.join("uplinks")
+}
+
+pub(crate) fn uplink(root: &Path, ifindex: u32, hook: Hook) -> PathBuf {
+    uplinks(root).join(format!("{ifindex}{}", suffix(hook)))
+}
+
+pub(crate) fn sockets(root: &Path) -> PathBuf {
+    root.join("sockets")
+}
+
+/// The pins in a directory that need not exist.
+pub(crate) fn entries(dir: &Path) -> io::Result<Vec<PathBuf>> {
+    match fs::read_dir(dir) {
+        Ok(entries) => entries.map(|entry| entry.map(|entry| entry.path())).collect(),
+        Err(error) if error.kind() == io::ErrorKind::NotFound => Ok(Vec::new()),
+        Err(error) => Err(error),
+    }
 }
 
 fn suffix(hook: Hook) -> &'static str {
@@ -48,14 +76,8 @@ pub(crate) struct PinnedLink {
 
 /// Every pinned link.
 pub(crate) fn pinned_links(root: &Path) -> io::Result<Vec<PinnedLink>> {
-    let entries = match fs::read_dir(links(root)) {
-        Ok(entries) => entries,
-        Err(error) if error.kind() == io::ErrorKind::NotFound => return Ok(Vec::new()),
-        Err(error) => return Err(error),
-    };
     let mut found = Vec::new();
-    for entry in entries {
-        let path = entry?.path();
+    for path in entries(&links(root))? {
         let name = path.file_name().unwrap_or_default().to_string_lossy().into_owned();
         let found_at = Hook::ALL.iter().find_map(|hook| Some((name.strip_suffix(suffix(*hook))?, *hook)));
         if let Some((interface, hook)) = found_at {

@@ -12,6 +12,7 @@ use self::strays::Strays;
 use crate::{
     conntrack,
     kernel::{Kernel, KernelError},
+    nat,
     plan::{
         Op, apply,
         round::{Input, Planner},
@@ -320,6 +321,7 @@ impl<K: Kernel> Reconciler<K> {
             ips.extend(row.ips());
         }
         conntrack::delete_flows_of(&mut self.kernel, &ips)?;
+        nat::delete_flows_of(&mut self.kernel, &ips)?;
         for id in std::mem::take(&mut self.leaving).into_keys() {
             self.realized.delete(&id);
         }

@@ -7,18 +7,20 @@ mod bpffs;
 mod call;
 mod link;
 mod map;
+mod namespace;
 mod one_by_one;
 mod program;
 mod readable;
 
 pub(crate) use batch::{delete_batch, dump, update_batch};
 pub(crate) use bpffs::{ensure_bpffs, fault as bpffs_fault};
-pub(crate) use link::{Hook, has_tcx, link_create, link_detach, link_info, link_update};
+pub(crate) use link::{Hook, cgroup_link_create, has_tcx, link_create, link_detach, link_info, link_update};
 pub(crate) use map::{
     Existing, MapInfo, create_hash_of_maps, create_map, delete_elem, lookup_elem, lookup_per_cpu, map_by_id, map_info,
     update_elem, update_elem_if,
 };
-pub use program::{TestRun, test_run};
+pub(crate) use namespace::netns_cookie;
+pub use program::{TestRun, test_run, test_run_summed};
 pub(crate) use program::{jiffies, load_classifier};
 pub(crate) use readable::readable;
 

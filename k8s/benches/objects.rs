@@ -62,6 +62,7 @@ impl Bench {
             default_local_cluster: true,
             families: Families { ipv4: true, ipv6: true },
             derive_services: true,
+            serves_outside: false,
         };
         let follower = Follower::new(folder.clone(), None, options, tables);
         let mut bench = Self { folder, objects, follower, costs: Vec::new() };

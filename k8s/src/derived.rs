@@ -136,6 +136,8 @@ fn derive(
         (None, None) => return None,
     };
     service.name = name;
+    // Node ports and external addresses stay with the exported Service.
+    service.traits.exposure = Default::default();
     service.labels.insert(IMPORT_LABEL.to_owned(), import_name.name().to_owned());
     service.sharing.global = true;
     service.sharing.shared = export.is_some();

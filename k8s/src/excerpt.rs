@@ -30,6 +30,7 @@ pub fn excerpt(file: &str, text: &str) -> Option<Excerpt> {
         default_local_cluster: true,
         families: Families { ipv4: true, ipv6: true },
         derive_services: false,
+        serves_outside: false,
     };
     let mut excerpt = Excerpt::default();
     let reading = document::read(&file.into(), &Text { text: text.to_owned(), is_whole: true });

@@ -90,6 +90,8 @@ pub struct ParseOptions {
     pub families: Families,
     /// Whether ServiceExports and ServiceImports get derived Services (Multi-Cluster Services API).
     pub derive_services: bool,
+    /// Whether nodes serve Services to the outside, by their agent or by kube-proxy. If not, Services that ask for it get a remark.
+    pub serves_outside: bool,
 }
 
 /// Parses a document. Returns its key, if it is valid, and the result.
@@ -150,7 +152,7 @@ fn object(key: &ObjectKey, document: &Document, options: &ParseOptions) -> Resul
         "Pod" => {
             pod::parse(value, namespace, name).map(|(pod, remarks)| Verdict::Taken(Box::new(Object::Pod(pod)), remarks))
         }
-        "Service" => service::parse(value, service_name()?),
+        "Service" => service::parse(value, service_name()?, options.serves_outside),
         "EndpointSlice" => endpoint_slice::parse(value, &options.cluster, &namespace, name),
         "CiliumIdentity" => plain(Object::Mesh(exported::identity(value, name)?)),
         "CiliumEndpoint" => plain(Object::Mesh(exported::endpoint(value, namespace, name)?)),
@@ -173,6 +175,7 @@ impl ParseOptions {
             default_local_cluster: true,
             families: Families { ipv4: true, ipv6: true },
             derive_services: true,
+            serves_outside: false,
         }
     }
 }

@@ -63,6 +63,7 @@ fn read(name: &str, content: &[u8]) -> Read {
         default_local_cluster: true,
         families: Families { ipv4: true, ipv6: true },
         derive_services: false,
+        serves_outside: false,
     };
     let folder = tempfile::tempdir().unwrap();
     fs::write(folder.path().join(name), content).unwrap();

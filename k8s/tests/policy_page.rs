@@ -18,6 +18,7 @@ fn refusals(text: &str) -> Vec<String> {
         default_local_cluster: true,
         families: model::Families { ipv4: true, ipv6: true },
         derive_services: false,
+        serves_outside: false,
     };
     let file = "policy.yaml".into();
     let reading = k8s::read(&file, &Text { text: text.to_owned(), is_whole: true });

@@ -76,7 +76,7 @@ impl AddressConflicts {
         }
         for (name, (addr, holder)) in &refused {
             let message = format!(
-                "service {name} wants {addr}, which {holder} has: it is not served there; give one of them another clusterIP"
+                "service {name} wants {addr}, which {holder} has: it is not served there; give one of them another clusterIP or port"
             );
             if !self.alarmed.contains(*name) {
                 tracing::warn!("{message}");

@@ -3,12 +3,12 @@
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use std::path::PathBuf;
 
-use model::{ClusterName, L3n4Addr, NodeName, Prefers, ServiceName};
+use model::{L3n4Addr, ServiceName};
 use statedb::{Change, Initializer, Reader, Row, Snapshot, Writer};
-use tables::{Alarm, BackendSet, Frontend, NodeRow, RemoteService, RemoteSlice, ServiceAddresses, ServiceRow};
+use tables::{Alarm, BackendSet, Frontend, RemoteService, RemoteSlice, ServiceAddresses, ServiceRow};
 
 use crate::address_conflicts::AddressConflicts;
-use crate::{ClientLocation, frontends, missing_address, precedence};
+use crate::{Location, OwnNode, frontends, missing_address, precedence};
 
 /// The tables that [`run_frontends`] reads and writes, and its settings.
 pub struct FrontendInputs {
@@ -28,16 +28,8 @@ pub struct FrontendInputs {
     pub alarms: Writer<Alarm>,
     /// The file with the services that hold contested addresses. A restart does not change the holders.
     pub precedence: PathBuf,
-    /// The node whose clients are served. `None` if services cannot prefer near backends.
+    /// The node whose clients are served. Without one, no backend is local.
     pub own_node: Option<OwnNode>,
-}
-
-/// This node, for reading its zone.
-pub struct OwnNode {
-    /// All nodes.
-    pub nodes: Reader<NodeRow>,
-    /// The key of this node in the table.
-    pub key: (ClusterName, NodeName),
 }
 
 /// Computes the frontends; runs until the future is dropped.
@@ -62,7 +54,7 @@ async fn balance(tables: FrontendInputs, announced: Initializer<Frontend>) {
     let mut remote = tables.remote.changes();
     let mut slices = tables.remote_slices.changes();
     let mut own_node = tables.own_node.as_ref().map(|own| own.nodes.watch());
-    let mut here = None;
+    let mut here = Location::default();
     let mut of_slice = BTreeMap::new();
     let mut held: BTreeMap<ServiceName, BTreeSet<L3n4Addr>> = BTreeMap::new();
     let mut conflicts = AddressConflicts::default();
@@ -90,10 +82,10 @@ async fn balance(tables: FrontendInputs, announced: Initializer<Frontend>) {
                 None => of_slice.remove(&key),
             });
         }
-        let now = tables.own_node.as_ref().map(OwnNode::here);
+        let now = tables.own_node.as_ref().map(OwnNode::location).unwrap_or_default();
         if here != now {
             here = now;
-            look_at.extend(all_services.iter().filter(|row| row.service.prefers != Prefers::Any).map(|row| row.key()));
+            look_at.extend(all_services.iter().map(|row| row.key()));
         }
         // Services that held a contested address before the restart come first, so that they keep it.
         let mut queue: VecDeque<ServiceName> = std::mem::take(&mut first).into();
@@ -108,7 +100,7 @@ async fn balance(tables: FrontendInputs, announced: Initializer<Frontend>) {
                     let shared = all_remote.by("service", key.as_str()).map(|row| &**row);
                     let sliced = all_slices.by("service", key.as_str()).map(|row| &**row);
                     let given = all_addresses.get(&name).map_or(&[][..], |row| &row.ips);
-                    frontends(&row.service, given, local, shared, sliced, here.as_ref())
+                    frontends(&row.service, given, local, shared, sliced, &here)
                 });
                 let made = made.unwrap_or_default();
                 let now: BTreeSet<L3n4Addr> = made.iter().map(|frontend| frontend.addr).collect();
@@ -158,16 +150,6 @@ async fn balance(tables: FrontendInputs, announced: Initializer<Frontend>) {
                 }
             } => {}
         }
-    }
-}
-
-// === impl OwnNode ===
-
-impl OwnNode {
-    fn here(&self) -> ClientLocation {
-        let nodes = self.nodes.snapshot();
-        let zone = nodes.get(&self.key).and_then(|row| row.node.labels.get(model::ZONE).cloned());
-        ClientLocation { node: self.key.1.to_string(), zone: zone.filter(|zone| !zone.is_empty()) }
     }
 }
 

@@ -19,15 +19,16 @@ mod departed_nodes;
 mod driver;
 mod frontends;
 mod global;
+mod location;
 mod missing_address;
 mod nearest;
 mod precedence;
 mod selector_backends;
 
-pub use balance::{FrontendInputs, OwnNode, run_frontends};
+pub use balance::{FrontendInputs, run_frontends};
 pub use departed_nodes::{PresentInputs, run_present};
 pub use driver::{BackendInputs, run_selector_backends};
 pub use frontends::frontends;
 pub use global::{add_topology, global_service};
-pub use nearest::ClientLocation;
+pub use location::{Location, OwnNode};
 pub use selector_backends::SelectorBackends;

@@ -5,24 +5,17 @@
 
 use model::{Backend, BackendState, Prefers};
 
-/// The location of the clients.
-#[derive(Debug, Clone, PartialEq, Eq, Default)]
-pub struct ClientLocation {
-    /// The node.
-    pub node: String,
-    /// The node's zone, if it has one.
-    pub zone: Option<String>,
-}
+use crate::Location;
 
 /// Keeps only the near backends, if the service prefers them and there are any.
-pub(crate) fn nearest(prefers: Prefers, here: Option<&ClientLocation>, backends: &mut Vec<Backend>) {
-    let Some(here) = here else { return };
+pub(crate) fn nearest(prefers: Prefers, here: &Location, backends: &mut Vec<Backend>) {
+    if !here.follows_topology {
+        return;
+    }
     let active = |backend: &&Backend| backend.state == BackendState::Active;
     match (prefers, &here.zone) {
         (Prefers::SameNode, _) => {
-            let on_node = |backend: &Backend| {
-                backend.state == BackendState::Active && backend.place.node.as_ref() == Some(&here.node)
-            };
+            let on_node = |backend: &Backend| backend.state == BackendState::Active && here.hosts(backend);
             if backends.iter().any(on_node) {
                 backends.retain(on_node);
             }

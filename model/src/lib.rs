@@ -12,6 +12,7 @@ mod cluster;
 mod drop_reason;
 mod endpoint_slice;
 mod event;
+mod exposure;
 mod fixed_identity;
 mod given_labels;
 mod global_service;
@@ -42,6 +43,7 @@ pub use cluster::{ClusterId, ClusterIdLayout, ClusterName, InvalidCluster, check
 pub use drop_reason::DropReason;
 pub use endpoint_slice::{EndpointSlice, SERVICE_NAME, SliceEndpoint, SlicePort};
 pub use event::{DatapathEvent, EventKind, EventTuple, MatchType, TracePoint, TraceReason, Verdict};
+pub use exposure::Exposure;
 pub use fixed_identity::{FixedIdentities, InvalidFixedIdentity};
 pub use given_labels::{GivenLabels, InvalidGivenLabel};
 pub use global_service::{GlobalService, PortMap, ZoneHints};

@@ -2,7 +2,7 @@
 
 use std::{collections::BTreeMap, net::IpAddr};
 
-use crate::{Families, IpFamily, Protocol, ServiceName};
+use crate::{Exposure, Families, IpFamily, Protocol, ServiceName};
 
 /// Label of a derived Service of the Multi-Cluster Services API, with the name of its ServiceImport or ServiceExport.
 pub const IMPORTED_SERVICE: &str = "multicluster.kubernetes.io/service-name";
@@ -34,7 +34,7 @@ pub enum Prefers {
     SameNode,
 }
 
-/// Other settings of a Service, which are exported through the MCS API. Values are those of Kubernetes; an empty text
+/// Other settings of a Service, most of which the MCS API exports. Values are those of Kubernetes; an empty text
 /// means that the field is not set.
 #[derive(Debug, Clone, PartialEq, Eq, Default)]
 pub struct ServiceTraits {
@@ -46,6 +46,7 @@ pub struct ServiceTraits {
     pub ip_family_policy: String,
     pub internal_traffic_policy: String,
     pub traffic_distribution: String,
+    pub exposure: Exposure,
 }
 
 #[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord)]
@@ -87,6 +88,11 @@ pub enum Affinity {
 // === impl Service ===
 
 impl Service {
+    /// How long a client keeps its backend, in seconds. The default and the limit are those of Kubernetes.
+    pub fn affinity_secs(&self) -> Option<u32> {
+        self.traits.client_ip_affinity.map(|secs| secs.filter(|secs| *secs > 0).unwrap_or(10_800).min(86_400))
+    }
+
     /// Whether the cluster must assign an address to the Service.
     ///
     /// That is not the case for derived Services of the Multi-Cluster Services API: the ServiceImport has their

@@ -38,6 +38,7 @@ pub(crate) fn follow(
         default_local_cluster: true,
         families: model::Families { ipv4: true, ipv6: true },
         derive_services: config.service_exports.is_some(),
+        serves_outside: true,
     };
     let objects = k8s::run(objects, config.objects.clone(), parse);
     let selected = loadbalancer::run_selector_backends(BackendInputs {

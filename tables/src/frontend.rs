@@ -3,7 +3,7 @@
 //! Written by `loadbalancer`. Read by the API, by `clustermesh`, and by `datapath`, which assigns the service numbers.
 //! These are local to a node, and after a restart they are restored from its maps.
 
-use model::{Backend, L3n4Addr, ServiceName};
+use model::{Backend, L3n4Addr, Prefix, ServiceName};
 use statedb::{Index, Row};
 
 /// A service address and its backends.
@@ -17,6 +17,47 @@ pub struct Frontend {
     pub backends: Vec<Backend>,
     /// Backends that keep their existing connections but get no new ones.
     pub draining: Vec<Backend>,
+    /// Which of the service's addresses it is.
+    pub kind: FrontendKind,
+    /// Session affinity: for how many seconds after a connection its client gets the same backend.
+    pub affinity_secs: Option<u32>,
+    /// How clients that are not on this node are served; `None` for a cluster IP.
+    pub outside: Option<Outside>,
+}
+
+/// The kinds of addresses that a service has.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Default)]
+pub enum FrontendKind {
+    /// An address that only the service has.
+    #[default]
+    ClusterIp,
+    /// A port at an address of this node.
+    NodePort,
+    /// One of `spec.externalIPs`.
+    ExternalIp,
+    /// The address of a load balancer.
+    LoadBalancer,
+}
+
+/// A frontend for packets that arrive at the node's own devices.
+#[derive(Debug, Clone, PartialEq)]
+pub struct Outside {
+    /// The backends for new connections.
+    pub backends: Vec<Backend>,
+    /// The clients that are served; all if it is empty.
+    pub source_ranges: Vec<Prefix>,
+}
+
+impl FrontendKind {
+    /// Cilium's name for it.
+    pub fn as_str(self) -> &'static str {
+        match self {
+            Self::ClusterIp => "ClusterIP",
+            Self::NodePort => "NodePort",
+            Self::ExternalIp => "ExternalIPs",
+            Self::LoadBalancer => "LoadBalancer",
+        }
+    }
 }
 
 impl Row for Frontend {

@@ -49,7 +49,7 @@ pub use cidr_identity::CidrIdentity;
 pub use departed::Departed;
 pub use endpoint::{Endpoint, EndpointState, InvalidMac, MacAddr};
 pub use export::Export;
-pub use frontend::Frontend;
+pub use frontend::{Frontend, FrontendKind, Outside};
 pub use global_service::RemoteService;
 pub use identity::Identity;
 pub use identity_request::{Grant, IdentityGrant, IdentityRequest};

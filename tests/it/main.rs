@@ -44,6 +44,7 @@ mod secrets;
 mod service_addresses;
 mod service_import;
 mod store_switch;
+mod traffic;
 mod troubleshoot;
 mod two_clusters;
 

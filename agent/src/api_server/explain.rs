@@ -72,7 +72,8 @@ fn behind_service(
     let frontends = shared.tables.frontends.read.snapshot();
     let at = party.ip.map(|ip| model::L3n4Addr::new(ip, port.port, port.proto));
     let Some(frontend) = at.and_then(|at| frontends.get(&at)) else {
-        let service = frontends.iter().find(|row| Some(row.addr.ip) == party.ip);
+        let service =
+            frontends.iter().find(|row| row.kind == tables::FrontendKind::ClusterIp && Some(row.addr.ip) == party.ip);
         return match service {
             Some(row) => Err(format!(
                 "{} is the address of service {}, which has no port {port}: such packets are dropped",
@@ -92,9 +93,10 @@ fn behind_service(
         }
     }
     match found.is_empty() {
-        true => {
-            Err(format!("service {} at {} has no backends: its packets are dropped", frontend.service, frontend.addr))
-        }
+        true => Err(format!(
+            "service {} at {} has no backends for this node: connections to it fail",
+            frontend.service, frontend.addr
+        )),
         false => Ok(found),
     }
 }

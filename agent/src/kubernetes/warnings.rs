@@ -23,21 +23,30 @@ const UNMANAGED: Warning = (
 );
 const HOST_PORT: Warning =
     ("NoHostPort", "its hostPort has no effect: add the plugin portmap (Helm value cni.chainingMode=portmap)");
-const OF_EVERY_NODE: [Warning; 2] = [
-    (
-        "NoMasquerading",
-        "Causeway does not masquerade: pods reach the outside only with a route back, or a NAT rule of yours",
-    ),
-    ("NoHostServices", "Causeway serves Services to pods only: the node and pods with hostNetwork need kube-proxy"),
-];
+const NO_MASQUERADING: Warning = (
+    "NoMasquerading",
+    "it does not masquerade, so pods reach the outside only with a route back (Helm value enableIPv4Masquerade)",
+);
+const NO_HOST_SERVICES: Warning = (
+    "NoHostServices",
+    "node ports, and Services for pods with hostNetwork, need kube-proxy (Helm value kubeProxyReplacement)",
+);
+
+/// What the node's configuration leaves out.
+#[derive(Clone, Copy)]
+pub(crate) struct Lacks {
+    pub(crate) host_ports: bool,
+    pub(crate) masquerading: bool,
+    pub(crate) host_services: bool,
+}
 
 /// Runs until the future is dropped.
-pub(super) async fn run(tables: Tables, lacks_host_ports: bool, events: Writer<Write>) {
+pub(super) async fn run(tables: Tables, lacks: Lacks, events: Writer<Write>) {
     let alarms = &tables.alarms.write;
     // The keys of the alarms and Events that the last check found.
     let mut before: BTreeSet<(Arc<str>, Arc<str>)> = BTreeSet::new();
     loop {
-        let found = check(&tables, lacks_host_ports);
+        let found = check(&tables, lacks);
         let now = found.iter().map(|(alarm, event)| (alarm.key(), event.key())).collect();
         for (alarm, event) in before.difference(&now) {
             alarms.delete(alarm);
@@ -55,7 +64,7 @@ pub(super) async fn run(tables: Tables, lacks_host_ports: bool, events: Writer<W
     }
 }
 
-fn check(tables: &Tables, lacks_host_ports: bool) -> Vec<(Alarm, Write)> {
+fn check(tables: &Tables, lacks: Lacks) -> Vec<(Alarm, Write)> {
     let mut found = Vec::new();
     let mut warn = |about: ObjectRef<'_>, name: &str, (reason, text): Warning| {
         let alarm =
@@ -65,7 +74,8 @@ fn check(tables: &Tables, lacks_host_ports: bool) -> Vec<(Alarm, Write)> {
     for node in tables.node_objects.read.snapshot().iter() {
         let about =
             ObjectRef { api_version: "v1", kind: "Node", namespace: "", name: node.name.as_str(), uid: &node.uid };
-        OF_EVERY_NODE.into_iter().for_each(|warning| warn(about, about.name, warning));
+        let warnings = [lacks.masquerading.then_some(NO_MASQUERADING), lacks.host_services.then_some(NO_HOST_SERVICES)];
+        warnings.into_iter().flatten().for_each(|warning| warn(about, about.name, warning));
     }
     let endpoints = tables.endpoints.read.snapshot();
     for pod in tables.pods.read.snapshot().iter().filter(|pod| pod.details.is_on_pod_network) {
@@ -74,7 +84,7 @@ fn check(tables: &Tables, lacks_host_ports: bool) -> Vec<(Alarm, Write)> {
         let name = format!("{namespace}/{name}");
         if endpoints.count("pod", name.as_str()) == 0 {
             warn(about, &name, UNMANAGED);
-        } else if details.has_host_port && lacks_host_ports {
+        } else if details.has_host_port && lacks.host_ports {
             warn(about, &name, HOST_PORT);
         }
     }

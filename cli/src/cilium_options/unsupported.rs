@@ -11,9 +11,6 @@ pub(super) enum Wish {
 use Wish::{On, OtherThan};
 
 const NO_ENCRYPTION: &str = "nothing is encrypted between nodes";
-const NO_MASQUERADING: &str =
-    "pods reach what is outside the cluster with their own addresses: there is no masquerading";
-const NO_KUBE_PROXY: &str = "kube-proxy is not replaced: let it run";
 const NO_PROXY: &str = "there is no proxy for HTTP";
 const NO_KUBERNETES: &str =
     "this process does not read the Kubernetes API: set k8s-manifests to a directory of its objects";
@@ -36,9 +33,8 @@ pub(super) const LACKING: &[(&str, Wish, &str)] = &[
     ("datapath-mode", OtherThan(&["veth", "auto"]), "pods are connected by veth pairs"),
     ("mtu", On, "the MTU is that of the device to other nodes, less the tunnel's header"),
     ("enable-ipv4", OtherThan(&["true", "t", "1"]), "pods have IPv4 wherever an IPv4 range is given: give none"),
-    ("enable-ipv4-masquerade", On, NO_MASQUERADING),
-    ("enable-bpf-masquerade", On, NO_MASQUERADING),
-    ("enable-ip-masq-agent", On, NO_MASQUERADING),
+    ("egress-masquerade-interfaces", On, "the option devices says where packets are masqueraded"),
+    ("enable-remote-node-masquerade", On, "packets to nodes are never masqueraded"),
     ("enable-egress-gateway", On, "there is no egress gateway"),
     ("enable-bandwidth-manager", On, "the CNI plugin limits the bandwidth of pods, by their annotations"),
     ("enable-nat46x64-gateway", On, "there is no gateway between IPv4 and IPv6"),
@@ -47,8 +43,17 @@ pub(super) const LACKING: &[(&str, Wish, &str)] = &[
     ("multicast-enabled", On, "there is no multicast between nodes"),
     ("cni-chaining-mode", On, "the option read-cni-conf adds further plugins, such as portmap"),
     // Services
-    ("kube-proxy-replacement", OtherThan(&["false", "f", "0", "disabled", "probe", ""]), NO_KUBE_PROXY),
-    ("enable-node-port", On, NO_KUBE_PROXY),
+    ("enable-node-port", On, "the option kube-proxy-replacement serves node ports"),
+    ("nodeport-addresses", On, "node ports are served at the node's InternalIP and ExternalIP"),
+    (
+        "bpf-lb-mode",
+        OtherThan(&["snat", ""]),
+        "replies return through the node that chose the backend: there is no DSR",
+    ),
+    ("bpf-lb-algorithm", OtherThan(&["random", ""]), "backends are chosen at random"),
+    ("bpf-lb-acceleration", On, "there is no XDP program"),
+    ("bpf-lb-external-clusterip", On, "cluster IPs are not served to the outside"),
+    ("bpf-lb-source-range-all-types", On, "source ranges apply to the addresses of load balancers alone"),
     ("enable-local-redirect-policy", On, "there are no local redirect policies"),
     ("enable-bgp-control-plane", On, "no routes are announced by BGP"),
     ("enable-l2-announcements", On, "no addresses are announced to the local network"),

@@ -2,6 +2,7 @@
 
 mod ct;
 mod endpoint;
+mod entries;
 mod ipcache;
 mod lb;
 mod metrics;
@@ -11,8 +12,8 @@ use std::path::PathBuf;
 use std::process::ExitCode;
 
 use anyhow::{Context, Result, bail};
-use datapath::dump;
 use datapath::kernel::Pinned;
+use datapath::{MapId, dump};
 use model::Protocol;
 
 use crate::output::Output;
@@ -48,6 +49,21 @@ enum Command {
     /// Local endpoints by address
     #[command(subcommand)]
     Endpoint(List),
+    /// Flows that the node translates: from outside to services, and masqueraded ones
+    #[command(subcommand)]
+    Nat(List),
+    /// Sockets of the node's processes that were given a backend
+    #[command(subcommand)]
+    Socknat(List),
+    /// Destinations that are not masqueraded
+    #[command(subcommand)]
+    Ipmasq(List),
+    /// The last backend of each client of a service with session affinity
+    #[command(subcommand)]
+    Affinity(List),
+    /// Recent datagrams that came in fragments
+    #[command(subcommand)]
+    Frag(List),
 }
 
 #[derive(clap::Subcommand)]
@@ -86,6 +102,23 @@ pub(crate) async fn run(args: Args) -> Result<ExitCode> {
         }
         Command::Lb(command) => lb::run(output, &mut kernel, &command).with_context(from)?,
         Command::Ct(command) => ct::run(output, &mut kernel, &command).with_context(from)?,
+        Command::Nat(List::List) => {
+            entries::show(output, &mut kernel, &[MapId::Nat4, MapId::Nat6], &["FLOW", "TRANSLATED TO"])
+                .with_context(from)?
+        }
+        Command::Socknat(List::List) => {
+            entries::show(output, &mut kernel, &[MapId::Sockets], &["SOCKET AND BACKEND", "FRONTEND"])
+                .with_context(from)?
+        }
+        Command::Ipmasq(List::List) => {
+            entries::show(output, &mut kernel, &[MapId::NoMasquerade], &["IP PREFIX/ADDRESS"]).with_context(from)?
+        }
+        Command::Affinity(List::List) => {
+            entries::show(output, &mut kernel, &[MapId::Affinity], &["CLIENT", "BACKEND"]).with_context(from)?
+        }
+        Command::Frag(List::List) => {
+            entries::show(output, &mut kernel, &[MapId::Fragments], &["DATAGRAM", "PORTS"]).with_context(from)?
+        }
         Command::Metrics(List::List) => metrics::show(output, dump::metrics(&mut kernel).with_context(from)?)?,
         Command::Endpoint(List::List) => endpoint::show(output, dump::endpoints(&mut kernel).with_context(from)?)?,
     }

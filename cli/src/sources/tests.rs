@@ -47,16 +47,23 @@ fn an_agent_reads_the_whole_stock_config_map() {
     mount(folder.path(), STOCK);
     let (args, gathered) = read("agent", folder.path());
     assert_eq!(gathered.unknown, [""; 0]);
-    let lacking = ["enable-hubble", "enable-ipv4-masquerade"];
+    let lacking = ["enable-hubble"];
     assert_eq!(names(&gathered.lacking), lacking);
     let Command::Agent(agent) = args.command else { panic!("another process") };
     assert_eq!((agent.devices, agent.ipam.as_deref()), (None, Some("cluster-pool")));
     assert_eq!((agent.bpf_policy_map_max, agent.enable_tcx, agent.enable_service_topology), (16_384, true, false));
+    assert!(agent.traffic.enable_ipv4_masquerade && !agent.traffic.kube_proxy_replacement);
+    mount(folder.path(), "ipv4-native-routing-cidr \nenable-ipv6-masquerade True\n");
+    for (word, is_on) in [("strict", true), ("disabled", false)] {
+        mount(folder.path(), &format!("kube-proxy-replacement {word}\n"));
+        let Command::Agent(agent) = read("agent", folder.path()).0.command else { panic!("another process") };
+        assert_eq!(agent.traffic.kube_proxy_replacement, is_on);
+    }
     assert_eq!(agent.shown["bpf-policy-map-max"], "16384");
 
     mount(folder.path(), ETCD);
     let (args, gathered) = read("agent", folder.path());
-    assert_eq!(names(&gathered.lacking), ["enable-hubble", "enable-ipv4-masquerade"]);
+    assert_eq!(names(&gathered.lacking), ["enable-hubble"]);
     let Command::Agent(agent) = args.command else { panic!("another process") };
     assert_eq!(agent.kvstore_opt, "etcd.config=/var/lib/etcd-config/etcd.config");
     assert_eq!(agent.prometheus_serve_addr.unwrap().port(), 9962);

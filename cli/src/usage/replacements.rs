@@ -1,7 +1,5 @@
 //! Commands of Cilium's tools that do not exist here, each with its replacement or the reason why there is none.
 
-const NO_ADDRESS_TRANSLATION: &str =
-    "addresses are translated for Services alone: `causeway bpf lb list --revnat` shows them";
 const NO_PROXY: &str = "there is no proxy for HTTP";
 const NO_DNS: &str = "there is no DNS proxy: policies with DNS names are refused";
 const NO_ENCRYPTION: &str = "nothing is encrypted between nodes, so there are no keys";
@@ -20,24 +18,22 @@ pub(super) const INSTEAD: &[(&str, &str)] = &[
     ("bpf config", "`causeway config` shows the options that the agent runs with"),
     ("bpf egress", "there is no egress gateway"),
     ("bpf endpoint delete", THE_AGENT_S_MAP),
-    ("bpf frag", "there is no map of fragments"),
     ("bpf fs", "`findmnt /sys/fs/bpf` shows whether the file system is mounted"),
     ("bpf ipcache delete", THE_AGENT_S_MAP),
     ("bpf ipcache update", THE_AGENT_S_MAP),
-    ("bpf ipmasq", NO_ADDRESS_TRANSLATION),
     ("bpf lb maglev", "backends are not chosen by Maglev: `causeway bpf lb list` shows them"),
     (
         "bpf metrics flush",
         "counters only grow: what came between two calls of `causeway bpf metrics list` is their difference",
     ),
     ("bpf multicast", "there is no multicast between nodes"),
-    ("bpf nat", NO_ADDRESS_TRANSLATION),
+    ("bpf nat flush", "translations end with their flows: `causeway bpf nat list` shows them"),
+    ("bpf nat retries", "`causeway bpf metrics list` counts the packets for which no port was free"),
     ("bpf nodeid", NO_NODE_NUMBERS),
     ("bpf policy add", THE_AGENT_S_MAP),
     ("bpf policy delete", THE_AGENT_S_MAP),
     ("bpf recorder", "`causeway monitor` shows packets"),
     ("bpf sha", "programs are not kept by their hash"),
-    ("bpf socknat", NO_ADDRESS_TRANSLATION),
     ("bpf srv6", "there is no SRv6"),
     ("bpf tunnel", "`causeway bpf ipcache list` shows the tunnel endpoint behind each address"),
     ("bpf vtep", "there are no tunnels to other endpoints than nodes"),

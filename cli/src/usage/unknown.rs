@@ -101,7 +101,8 @@ mod tests {
 
     #[test]
     fn commands_of_ciliums_that_are_not_there_say_what_is() {
-        for line in ["debuginfo", "endpoint labels 7", "config PolicyAuditMode=true", "bpf nat list", "fqdn cache list"]
+        for line in
+            ["debuginfo", "endpoint labels 7", "config PolicyAuditMode=true", "bpf nat flush", "fqdn cache list"]
         {
             let told = told(line).unwrap_or_default();
             assert!(!told.contains("did you mean") && told.contains("`: "), "{line}: {told}");

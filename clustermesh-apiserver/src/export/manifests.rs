@@ -82,6 +82,7 @@ pub(super) fn start(
         families: model::Families { ipv4: true, ipv6: true },
         // The objects come from a cluster that has already derived these Services.
         derive_services: false,
+        serves_outside: true,
     };
     let source = k8s::Manifests { directory: Some(manifests.directory.clone()), copies: manifests.copies.clone() };
     // `k8s::run` registers as a source of each table when it is called, not when the task first runs.

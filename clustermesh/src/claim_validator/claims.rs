@@ -9,7 +9,7 @@ use std::sync::Arc;
 use model::{ClusterName, L3n4Addr, Node, Prefix, Protocol};
 use reflector::{AddressError, AddressOwner, ClaimsVersion};
 use statedb::{Change, Changes, Row};
-use tables::{Frontend, NodeRow};
+use tables::{Frontend, FrontendKind, NodeRow};
 
 /// Others' claims inside a wide prefix that are looked at to name one of them, ours if possible. The cluster's own do not count:
 /// there are as many as it likes.
@@ -81,8 +81,9 @@ impl Claims {
         }
         for change in self.frontends.as_mut().map(Changes::drain).unwrap_or_default() {
             let differs = match &change {
-                Change::Upsert(row) => self.vips.insert(row.addr),
-                Change::Delete(row) => self.vips.remove(&row.addr),
+                // Other addresses are not ours alone, and a Service could name those of a remote cluster.
+                Change::Upsert(row) if row.kind == FrontendKind::ClusterIp => self.vips.insert(row.addr),
+                Change::Upsert(row) | Change::Delete(row) => self.vips.remove(&row.addr),
             };
             // Service addresses are no prefixes that anything is looked up under: what was admitted stays.
             self.version.any += u64::from(differs);

@@ -67,6 +67,7 @@ fn walks(node: &mut Node, family: usize) {
         ("local reply", Program::LxcIn, other, server, client, REDIRECT),
         ("vxlan", Program::LxcIn, ifindex, client, remote, REDIRECT),
         ("service local", Program::LxcIn, ifindex, at(client.ip(), 40_001), at(vip, 80), REDIRECT),
+        ("service reply", Program::LxcIn, other, server, at(client.ip(), 40_001), REDIRECT),
         ("service remote", Program::LxcIn, ifindex, at(client.ip(), 40_002), at(remote_vip, 80), REDIRECT),
         ("drop", Program::LxcIn, ifindex, client, at(server.ip(), 9999), DROP),
         ("world", Program::LxcIn, ifindex, client, at(world_ip(family), 443), PASS),
@@ -88,6 +89,9 @@ fn walks(node: &mut Node, family: usize) {
 fn frontend(addr: L3n4Addr, backend: std::net::SocketAddr) -> Frontend {
     Frontend {
         addr,
+        kind: Default::default(),
+        affinity_secs: None,
+        outside: None,
         service: "default/web".parse().unwrap(),
         backends: vec![Backend {
             addr: L3n4Addr::new(backend.ip(), backend.port(), Protocol::Tcp),

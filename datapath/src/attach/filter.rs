@@ -94,7 +94,7 @@ fn ours() -> Filter {
     Filter { priority: PRIORITY, handle: HANDLE, name: NAME.to_owned() }
 }
 
-fn side(hook: Hook) -> FilterSide {
+pub(super) fn side(hook: Hook) -> FilterSide {
     match hook {
         Hook::Ingress => FilterSide::Ingress,
         Hook::Egress => FilterSide::Egress,

@@ -1,20 +1,19 @@
 //! Plans the rows of services. Their numbers are local to the node and are read back from the maps after a restart.
 
 mod numbers;
+mod realized;
 mod rows;
 
 use crate::{
     kernel::Pair,
     plan::{Op, Rows, difference},
 };
-use ebpf_abi::BackendState as State;
+use ebpf_abi::{BackendState as State, ServiceFlags};
 use model::{BackendState, L3n4Addr, Protocol};
 use numbers::Numbers;
-use std::{
-    collections::{BTreeMap, BTreeSet},
-    net::IpAddr,
-};
-use tables::Frontend;
+use realized::{Realized, Steps};
+use std::{collections::BTreeMap, net::IpAddr};
+use tables::{Frontend, FrontendKind};
 
 pub use rows::MAPS;
 
@@ -24,16 +23,6 @@ pub use rows::MAPS;
 pub struct Exhausted {
     what: &'static str,
     addr: L3n4Addr,
-}
-
-/// What the kernel holds of a frontend.
-#[derive(Clone, Debug, Default, PartialEq, Eq)]
-struct Realized {
-    number: u16,
-    /// Backends by slot, the first being slot 1.
-    slots: Vec<u32>,
-    /// Every backend it refers to, draining ones included, with the state it gives them.
-    uses: BTreeMap<L3n4Addr, u8>,
 }
 
 /// Numbers services and backends, and knows what the maps hold.
@@ -46,7 +35,7 @@ pub struct Services {
     users: BTreeMap<L3n4Addr, BTreeMap<L3n4Addr, u8>>,
     /// What state the map gives a backend.
     states: BTreeMap<L3n4Addr, u8>,
-    addresses: BTreeMap<IpAddr, BTreeSet<L3n4Addr>>,
+    addresses: BTreeMap<IpAddr, BTreeMap<L3n4Addr, FrontendKind>>,
 }
 
 impl Services {
@@ -75,48 +64,32 @@ impl Services {
         for backend in &frontend.draining {
             uses.insert(backend.addr, State::TERMINATING);
         }
-        for backend in &frontend.backends {
-            uses.insert(backend.addr, state(backend.state));
+        let outside = frontend.outside.as_ref().map_or(&[][..], |outside| &outside.backends);
+        let mut slots = [Vec::new(), Vec::new()];
+        for (slots, backends) in slots.iter_mut().zip([&frontend.backends[..], outside]) {
+            for backend in backends {
+                uses.insert(backend.addr, state(backend.state));
+                slots.push(
+                    self.backend_numbers.take(backend.addr).ok_or(Exhausted { what: "backend", addr: backend.addr })?,
+                );
+            }
         }
-        let mut slots = Vec::with_capacity(frontend.backends.len());
-        for backend in &frontend.backends {
-            let Some(id) = self.backend_numbers.take(backend.addr) else {
-                return Err(Exhausted { what: "backend", addr: backend.addr });
-            };
-            slots.push(id);
-        }
-        let wanted = Realized { number, slots, uses };
-        let known = self.frontends.get(&addr).cloned();
-        if known.as_ref() == Some(&wanted) {
+        let wanted = Realized::new(frontend, number, slots, uses);
+        if self.frontends.get(&addr) == Some(&wanted) {
             return Ok(Vec::new());
         }
-        let old = known.clone().unwrap_or_default();
         let mut ops = Vec::new();
         for (backend, state) in &wanted.uses {
             self.users.entry(*backend).or_default().insert(addr, *state);
             self.write_backend(*backend, &mut ops)?;
         }
-        let changed_slots = wanted.slots.iter().enumerate().filter(|(slot, id)| old.slots.get(*slot) != Some(*id));
-        let slot_ops: Vec<Op> = changed_slots.map(|(slot, id)| rows::slot(addr, slot + 1, *id)).collect();
-        let master = rows::master(addr, wanted.slots.len(), number);
-        let count_changed = known.is_none() || old.slots.len() != wanted.slots.len();
-        if wanted.slots.len() < old.slots.len() {
-            ops.push(master);
-            ops.extend(slot_ops);
-            ops.extend((wanted.slots.len()..old.slots.len()).map(|slot| rows::delete_slot(addr, slot + 1)));
-        } else {
-            ops.extend(slot_ops);
-            if known.is_none() {
-                ops.push(rows::reverse(addr, number));
-                if self.addresses.entry(addr.ip).or_default().is_empty() {
-                    ops.push(rows::address(addr.ip));
-                }
-            }
-            if count_changed {
-                ops.push(master);
-            }
-        }
-        self.addresses.entry(addr.ip).or_default().insert(addr);
+        let known = self.frontends.remove(&addr);
+        let reverse = known.is_none().then(|| rows::reverse(addr, number));
+        let old = known.unwrap_or_default();
+        let steps = wanted.steps_from(&old, addr);
+        ops.extend(steps.before.into_iter().chain(reverse));
+        ops.extend(self.set_kind(addr, Some(frontend.kind)));
+        ops.extend(steps.heads.into_iter().chain(steps.after));
         for backend in old.uses.keys().filter(|backend| !wanted.uses.contains_key(backend)) {
             self.release(addr, *backend, &mut ops)?;
         }
@@ -127,21 +100,14 @@ impl Services {
     /// The steps that remove a frontend, the reverse order.
     pub fn remove(&mut self, addr: L3n4Addr) -> Vec<Op> {
         let Some(old) = self.frontends.remove(&addr) else { return Vec::new() };
-        let mut ops = vec![rows::delete_slot(addr, 0)];
-        ops.extend((0..old.slots.len()).map(|slot| rows::delete_slot(addr, slot + 1)));
-        ops.push(rows::delete_reverse(addr, old.number));
-        if let Some(ports) = self.addresses.get_mut(&addr.ip) {
-            ports.remove(&addr);
-            if ports.is_empty() {
-                self.addresses.remove(&addr.ip);
-                ops.push(rows::delete_address(addr.ip));
-            }
-        }
+        let Steps { heads: mut ops, after, .. } = Realized::default().steps_from(&old, addr);
+        ops.extend(after);
+        ops.extend(self.numbers.release(addr).map(|number| rows::delete_reverse(addr, number)));
+        ops.extend(self.set_kind(addr, None));
         for backend in old.uses.keys() {
             // Releasing needs no new number, the only thing that can fail.
             let _ = self.release(addr, *backend, &mut ops);
         }
-        self.numbers.release(addr);
         ops
     }
 
@@ -180,10 +146,12 @@ impl Services {
             }
         };
         for (addr, realized) in &self.frontends {
-            realized.slots.iter().enumerate().for_each(|(slot, id)| add(rows::slot(*addr, slot + 1, *id)));
-            add(rows::reverse(*addr, realized.number));
-            add(rows::master(*addr, realized.slots.len(), realized.number));
-            add(rows::address(addr.ip));
+            let steps = realized.steps_from(&Realized::default(), *addr);
+            let reverse = self.numbers.get(addr).map(|number| rows::reverse(*addr, number));
+            steps.before.into_iter().chain(steps.heads).chain(reverse).for_each(&mut add);
+        }
+        for ip in self.addresses.keys() {
+            add(rows::address(*ip, self.address_flags(*ip)));
         }
         for (addr, state) in &self.states {
             if let Some(id) = self.backend_numbers.get(addr) {
@@ -191,6 +159,26 @@ impl Services {
             }
         }
         wanted
+    }
+
+    /// Notes a frontend at its address, or that it is gone. Returns the step if the address's own row changes.
+    fn set_kind(&mut self, addr: L3n4Addr, kind: Option<FrontendKind>) -> Option<Op> {
+        let before = self.address_flags(addr.ip);
+        let ports = self.addresses.entry(addr.ip).or_default();
+        match kind {
+            Some(kind) => ports.insert(addr, kind),
+            None => ports.remove(&addr),
+        };
+        if ports.is_empty() {
+            self.addresses.remove(&addr.ip);
+        }
+        let flags = self.address_flags(addr.ip);
+        (flags != before).then(|| rows::address(addr.ip, flags))
+    }
+
+    fn address_flags(&self, ip: IpAddr) -> Option<u16> {
+        let is_shared = self.addresses.get(&ip)?.values().any(|kind| *kind != FrontendKind::ClusterIp);
+        Some(if is_shared { ServiceFlags::SHARED_ADDRESS } else { 0 })
     }
 
     /// Writes a backend's row when it is new or its state changed.

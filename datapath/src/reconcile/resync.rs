@@ -6,6 +6,7 @@ use crate::{
     addr::Address,
     conntrack,
     kernel::{Kernel, KernelError},
+    nat,
     plan::{Op, apply, difference, endpoint, ipcache, policy, service, service::Services},
 };
 use ebpf_abi::{Addr4, Addr6, Plain};
@@ -186,6 +187,7 @@ impl<K: Kernel> Reconciler<K> {
                 apply(&mut self.kernel, orphans)?;
                 // These endpoints were removed while no agent ran; their addresses may have new owners.
                 conntrack::delete_flows_of(&mut self.kernel, &ips)?;
+                nat::delete_flows_of(&mut self.kernel, &ips)?;
             }
         }
         if prune {

@@ -1,4 +1,4 @@
-//! Creates, replaces, detaches and reads tcx links.
+//! Creates, replaces, detaches and reads links.
 #![expect(unsafe_code, reason = "system calls with pointers")]
 
 use super::call::{Command, bpf, bpf_fd, pointer, raw};
@@ -26,7 +26,8 @@ pub(crate) struct LinkInfo {
 #[derive(Default)]
 struct CreateAttr {
     program_fd: u32,
-    ifindex: u32,
+    /// An interface index, or the descriptor of a cgroup.
+    target: u32,
     attach_type: u32,
     flags: u32,
     relative: u32,
@@ -79,12 +80,16 @@ impl Hook {
 
 /// Attaches a program to an interface of the calling thread's namespace.
 pub(crate) fn link_create(program: impl AsFd, ifindex: u32, hook: Hook) -> io::Result<OwnedFd> {
-    let mut attr = CreateAttr {
-        program_fd: raw(program.as_fd()),
-        ifindex,
-        attach_type: hook.attach_type(),
-        ..CreateAttr::default()
-    };
+    create(program, ifindex, hook.attach_type())
+}
+
+/// Attaches a program to a cgroup, beside those that it has.
+pub(crate) fn cgroup_link_create(program: impl AsFd, cgroup: impl AsFd, attach_type: u32) -> io::Result<OwnedFd> {
+    create(program, raw(cgroup.as_fd()), attach_type)
+}
+
+fn create(program: impl AsFd, target: u32, attach_type: u32) -> io::Result<OwnedFd> {
+    let mut attr = CreateAttr { program_fd: raw(program.as_fd()), target, attach_type, ..CreateAttr::default() };
     // SAFETY: no pointers.
     unsafe { bpf_fd(Command::LinkCreate, &mut attr) }
 }

@@ -90,6 +90,19 @@ struct RunAttr {
 /// # Errors
 /// The kernel's answer.
 pub fn test_run(program: impl AsFd, packet: &[u8], ifindex: u32, mark: u32, repeat: u32) -> io::Result<TestRun> {
+    run(program, packet, ifindex, mark, repeat, 0)
+}
+
+/// Runs `program` once, on a packet for which a network card has supplied the sum of all bytes (`CHECKSUM_COMPLETE`).
+///
+/// # Errors
+/// `EBADMSG` if the sum is wrong afterwards; `EINVAL` before Linux 6.11.
+pub fn test_run_summed(program: impl AsFd, packet: &[u8], ifindex: u32) -> io::Result<TestRun> {
+    const BPF_F_TEST_SKB_CHECKSUM_COMPLETE: u32 = 1 << 2;
+    run(program, packet, ifindex, 0, 1, BPF_F_TEST_SKB_CHECKSUM_COMPLETE)
+}
+
+fn run(program: impl AsFd, packet: &[u8], ifindex: u32, mark: u32, repeat: u32, flags: u32) -> io::Result<TestRun> {
     let mut context_in = [0u8; CONTEXT];
     context_in[MARK..MARK + 4].copy_from_slice(&mark.to_ne_bytes());
     context_in[IFINDEX..IFINDEX + 4].copy_from_slice(&ifindex.to_ne_bytes());
@@ -109,7 +122,7 @@ pub fn test_run(program: impl AsFd, packet: &[u8], ifindex: u32, mark: u32, repe
         ctx_size_out: CONTEXT as u32,
         ctx_in: pointer(context_in.as_ptr()),
         ctx_out: pointer(context_out.as_mut_ptr()),
-        flags: 0,
+        flags,
         cpu: 0,
         batch_size: 0,
         pad: 0,

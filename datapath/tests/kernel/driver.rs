@@ -129,7 +129,7 @@ fn expired_flows_are_collected_soon_after_the_start() {
         let mut kernel = Pinned::new(&node.datapath.config().bpf_root);
         driven(node, &intent, nodes_reader, async |mut changed| {
             changed.wait_for(|status| status.pruned).await.unwrap();
-            let key = CtKey { daddr: 9u32, saddr: 8, dport: 1, sport: 2, proto: 6, scope: 0, pad: 0 };
+            let key = CtKey { daddr: 9u32, saddr: 8, dport: 1, sport: 2, proto: 6, scope: 0, rev_nat: 0 };
             let expired = (key.as_bytes().to_vec(), CtEntry::default().as_bytes().to_vec());
             kernel.update(MapId::Ct4, &[expired]).unwrap();
             let collected = |status: &Status| status.gc.completed == 1 && status.gc.last.deleted == 1;

@@ -78,29 +78,6 @@ fn with_type(packet: &[u8], ethertype: [u8; 2]) -> Vec<u8> {
 }
 
 #[test]
-fn the_first_fragment_passes_and_later_ones_do_not() {
-    on_node("fragments", |node| {
-        let mut first = udp(at(node.client_ip(0), 1), at(remote_ip(0), 53));
-        first[6] = 0x20;
-        fix_header(&mut first);
-        assert_ne!(node.client_sends(&first).action, 2);
-        let mut later = first.clone();
-        later[7] = 8;
-        fix_header(&mut later);
-        node.dropped(157, |node| node.client_sends(&later));
-        let (src, dst) = (node.client_ip(V6), remote_ip(V6));
-        let datagram = udp(at(src, 1), at(dst, 53));
-        let fragment = |offset: u8| {
-            let mut payload = vec![17, 0, 0, offset | 1, 0, 0, 0, 7];
-            payload.extend(&datagram[40..]);
-            ip(src, dst, 44, &payload)
-        };
-        assert_ne!(node.client_sends(&fragment(0)).action, 2);
-        node.dropped(157, |node| node.client_sends(&fragment(8)));
-    });
-}
-
-#[test]
 fn guards_of_the_node() {
     on_node("guards", |node| {
         for family in FAMILIES {

@@ -1,7 +1,7 @@
 //! Starting again, other layouts, cleaning up, and what loading costs.
 
 use crate::{
-    fixture::{CLIENT, Node, REDIRECT, SERVER, at, config, emulated, on_node, tcp_port},
+    fixture::{CLIENT, Node, REDIRECT, SERVER, at, config, emulated, on_node, on_node_with, tcp_port},
     packet::{ACK, SYN, tcp},
 };
 use datapath::{Datapath, MapId, Program, kernel::Kernel, test_run};
@@ -16,9 +16,10 @@ const LOAD: Duration = Duration::from_secs(5);
 
 #[test]
 fn programs_stay_within_their_budget() {
-    on_node("budget", |node| {
+    on_node_with("budget", crate::nat::with_everything, |node| {
         let costs = node.datapath.costs();
-        assert_eq!(costs.len(), 4);
+        assert_eq!(costs.len(), 14);
+        println!("{costs:?}");
         for cost in costs {
             // Linux says it since 5.16; before, it is 0.
             assert!(cost.verified_instructions < BUDGET, "{cost:?}");

@@ -185,3 +185,57 @@ pub(crate) fn look(frame: &[u8]) -> Seen {
         ttl,
     }
 }
+
+/// The sender of an ICMP error, and source and destination of the packet that it quotes.
+pub(crate) fn quoted(frame: &[u8]) -> (IpAddr, SocketAddr, SocketAddr) {
+    let outer = look(frame);
+    let size = header_size(&frame[14..]);
+    let mut inner = frame[14 + size + 8..].to_vec();
+    let [sport, dport] = [size, size + 2].map(|at| u16::from_be_bytes([inner[at], inner[at + 1]]));
+    // The quote is cut short, so only its IP header can be checked.
+    if size == 20 {
+        assert_eq!(fold(sum(&inner[..20])), 0xffff, "quoted header checksum");
+        inner[9] = 0;
+        fix_header(&mut inner);
+    } else {
+        inner[6] = 0;
+    }
+    let inner = look(&self::frame(&inner));
+    assert_eq!(outer.dst.ip(), inner.src.ip());
+    (outer.src.ip(), SocketAddr::new(inner.src.ip(), sport), SocketAddr::new(inner.dst.ip(), dport))
+}
+
+/// Cuts the last 8 to 15 bytes of a packet into a second fragment.
+pub(crate) fn fragments(packet: &[u8], id: u16) -> [Vec<u8>; 2] {
+    let (header, l4) = packet.split_at(header_size(packet));
+    let cut = (l4.len() - 8) & !7;
+    [(&l4[..cut], 0, 1), (&l4[cut..], cut as u16, 0)].map(|(piece, offset, more)| {
+        let (mut header, size) = (header.to_vec(), piece.len() as u16);
+        if header.len() == 20 {
+            header[2..8]
+                .copy_from_slice([20 + size, id, more << 13 | offset >> 3].map(u16::to_be_bytes).as_flattened());
+            fix_header(&mut header);
+        } else {
+            header[4..6].copy_from_slice(&(8 + size).to_be_bytes());
+            let proto = u16::from(std::mem::replace(&mut header[6], 44));
+            header.extend([proto << 8, offset | more, 0, id].map(u16::to_be_bytes).as_flattened());
+        }
+        [&header, piece].concat()
+    })
+}
+
+/// One frame of the two of [`fragments`], for [`look`].
+pub(crate) fn reassemble([first, second]: [Vec<u8>; 2]) -> Vec<u8> {
+    let end = 14 + header_size(&first[14..]);
+    let (addresses, l4) = if end == 34 { (26, end) } else { (22, end + 8) };
+    assert_eq!(first[addresses..end], second[addresses..end]);
+    let mut whole = [&first[..end], &first[l4..], &second[l4..]].concat();
+    if l4 != end {
+        whole[20] = first[end];
+    }
+    whole
+}
+
+fn header_size(packet: &[u8]) -> usize {
+    if packet[0] >> 4 == 4 { 20 } else { 40 }
+}

@@ -148,7 +148,7 @@ fn an_endpoint_runs_once_policy_and_addresses_are_there_and_leaves_nothing() {
             sport: 2,
             proto: 6,
             scope: 0,
-            pad: 0,
+            rev_nat: 0,
         };
         let entry = CtEntry::default().as_bytes().to_vec();
         reconciler.kernel().update(MapId::Ct4, &[(key.as_bytes().to_vec(), entry)]).unwrap();

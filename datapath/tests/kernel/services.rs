@@ -28,13 +28,22 @@ pub(crate) fn frontend(addr: SocketAddr, backends: &[SocketAddr], draining: &[So
     };
     Frontend {
         addr: L3n4Addr::new(addr.ip(), addr.port(), Protocol::Tcp),
+        kind: Default::default(),
+        affinity_secs: None,
+        outside: None,
         service: "default/web".parse().unwrap(),
         backends: backends.iter().map(|addr| backend(addr, BackendState::Active)).collect(),
         draining: draining.iter().map(|addr| backend(addr, BackendState::Terminating)).collect(),
     }
 }
 
-fn serve(node: &mut Node, services: &mut Services, frontend: &Frontend) {
+pub(crate) fn udp_of(mut frontend: Frontend) -> Frontend {
+    frontend.addr.proto = Protocol::Udp;
+    frontend.backends.iter_mut().for_each(|backend| backend.addr.proto = Protocol::Udp);
+    frontend
+}
+
+pub(crate) fn serve(node: &mut Node, services: &mut Services, frontend: &Frontend) {
     let ops = services.upsert(frontend).unwrap();
     node.apply(ops);
 }
@@ -166,7 +175,7 @@ fn flows_keep_their_backend_until_it_is_gone() {
             serve(node, &mut services, &frontend(front, &[], &[]));
             node.dropped(158, |node| {
                 let client = at(node.client_ip(family), 31_000);
-                node.client_sends(&tcp(client, front, SYN))
+                node.client_sends(&tcp(client, front, ACK))
             });
             // No service any more: an address like any other.
             let ops = services.remove(frontend(front, &[], &[]).addr);

@@ -30,6 +30,8 @@ impl CtScope {
     pub const IN: u8 = 1;
     /// Stores the backend that a client was given. Policy does not use it.
     pub const SERVICE: u8 = 4;
+    /// Stores the source port that a flow was given because its tuple was taken.
+    pub const PORT: u8 = 5;
 }
 
 /// State bits of an entry.
@@ -48,6 +50,8 @@ impl CtFlags {
     pub const SEEN_NON_SYN: u16 = 1 << 4;
     /// The first packet came from the tunnel.
     pub const FROM_TUNNEL: u16 = 1 << 10;
+    /// The first packet came from the host's stack, which may have translated it. Replies go back the same way.
+    pub const FROM_STACK: u16 = 1 << 11;
 }
 
 /// The tuple of the original direction. For ICMP echo, the identifier is in `dport`, so that the
@@ -62,7 +66,18 @@ pub struct CtKey<A> {
     pub proto: u8,
     /// A [`CtScope`].
     pub scope: u8,
-    pub pad: u16,
+    /// With [`CtScope::PORT`], the frontend that the flow was sent to; otherwise 0.
+    pub rev_nat: u16,
+}
+
+impl<A: Copy> CtKey<A> {
+    /// The tuple of the other direction.
+    #[inline(always)]
+    #[must_use]
+    pub const fn reversed(&self, scope: u8) -> Self {
+        let Self { daddr, saddr, dport, sport, proto, .. } = *self;
+        Self { daddr: saddr, saddr: daddr, dport: sport, sport: dport, proto, scope, rev_nat: 0 }
+    }
 }
 
 pub type Ct4Key = CtKey<Addr4>;
@@ -99,7 +114,8 @@ pub struct CtEntry {
     /// TCP flags reported so far, by direction.
     pub tcp_forward: u8,
     pub tcp_reply: u8,
-    pub pad: u16,
+    /// 0 unless the flow's source port is translated. With [`CtScope::PORT`] the new port, otherwise the client's own.
+    pub other_port: u16,
     /// Tick of the first packet.
     #[cfg(feature = "next-layout")]
     pub created: u32,

@@ -78,6 +78,12 @@ pub enum SourceFile {
     Lb = 8,
     Encap = 9,
     Deliver = 10,
+    Rewrite = 11,
+    Nat = 12,
+    NetdevIn = 13,
+    NetdevOut = 14,
+    Fragment = 15,
+    SourcePort = 16,
 }
 
 impl SourceFile {
@@ -95,6 +101,12 @@ impl SourceFile {
             8 => "lb.rs",
             9 => "encap.rs",
             10 => "deliver.rs",
+            11 => "rewrite.rs",
+            12 => "nat.rs",
+            13 => "netdev_in.rs",
+            14 => "netdev_out.rs",
+            15 => "fragment.rs",
+            16 => "source_port.rs",
             _ => "?",
         }
     }

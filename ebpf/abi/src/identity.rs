@@ -18,6 +18,13 @@ pub const fn is_local(identity: u32) -> bool {
     identity >> 24 != 0
 }
 
+/// Whether an identity is that of addresses outside of every cluster.
+#[inline(always)]
+#[must_use]
+pub const fn is_world(identity: u32) -> bool {
+    is_local(identity) || matches!(identity, reserved::WORLD | reserved::WORLD_IPV4 | reserved::WORLD_IPV6)
+}
+
 /// Whether a sender with this identity may forward packets of others, and so may send ICMP errors about their flows:
 /// hosts and the world, but not pods.
 #[inline(always)]

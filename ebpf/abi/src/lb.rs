@@ -6,8 +6,8 @@ use crate::{Addr4, Addr6, layout};
 /// A frontend or one of its slots.
 ///
 /// Rules: slot 0 is the frontend itself; slots `1..=count` name one backend each. Every frontend
-/// address also has a row with port, proto and slot 0: "this is a ClusterIP", which saves the
-/// port lookup for all other addresses and drops what no frontend claims.
+/// address also has a row with port, proto and slot 0: "this address has frontends", which saves the
+/// port lookup for all other addresses. What no frontend of a ClusterIP claims is dropped.
 #[repr(C)]
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash, PartialOrd, Ord)]
 pub struct ServiceKey<A> {
@@ -15,7 +15,7 @@ pub struct ServiceKey<A> {
     pub port: u16,
     pub slot: u16,
     pub proto: u8,
-    /// 0: external. 1 (internal) is reserved for two-scope services.
+    /// A [`ServiceScope`].
     pub scope: u8,
     pub pad: u16,
 }
@@ -25,18 +25,51 @@ pub type Service6Key = ServiceKey<Addr6>;
 layout!(Service4Key, 12, 4);
 layout!(Service6Key, 24, 4);
 
-/// Slot 0: `count` and `rev_nat`. Other slots: `backend_id`.
+/// Whom the rows of a frontend serve.
+pub struct ServiceScope;
+
+impl ServiceScope {
+    /// The node's pods and processes.
+    pub const CLUSTER: u8 = 0;
+    /// Whoever sends to one of the node's devices. A ClusterIP has no such rows.
+    pub const OUTSIDE: u8 = 1;
+}
+
+/// Bits of slot 0.
+pub struct ServiceFlags;
+
+impl ServiceFlags {
+    /// One of a Service's `externalIPs`.
+    pub const EXTERNAL_IP: u16 = 1;
+    /// Only clients in the map `source_ranges` are served.
+    pub const SOURCE_RANGES: u16 = 1 << 1;
+    /// There are no slots, but other nodes have backends.
+    pub const BACKENDS_ELSEWHERE: u16 = 1 << 2;
+    /// In the row of an address: it is no ClusterIP, so its other ports are left alone.
+    pub const SHARED_ADDRESS: u16 = 1 << 3;
+}
+
+/// Slot 0: `count`, `rev_nat`, `flags` and [`Self::affinity_secs`]. Other slots: `backend_id`.
 #[repr(C)]
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub struct ServiceEntry {
     pub backend_id: u32,
     pub count: u16,
     pub rev_nat: u16,
-    /// Cilium's service flags.
+    /// [`ServiceFlags`].
     pub flags: u16,
     pub pad: u16,
 }
 layout!(ServiceEntry, 12, 4);
+
+impl ServiceEntry {
+    /// The timeout of session affinity. Slot 0 has it in place of a backend.
+    #[inline(always)]
+    #[must_use]
+    pub const fn affinity_secs(&self) -> Option<u32> {
+        if self.backend_id == 0 { None } else { Some(self.backend_id) }
+    }
+}
 
 /// Cilium's backend states.
 pub struct BackendState;

@@ -8,6 +8,10 @@
 //!   ct*         CtKey          -> CtEntry         one row per flow, direction and local end
 //!   services*   ServiceKey     -> ServiceEntry    slot 0 is the frontend, 1.. name backends
 //!   backends*   id             -> Backend         reverse_nat*  rev_nat id -> ReverseNat
+//!   affinity    AffinityKey    -> AffinityEntry   affinity_match has the backends that still count
+//!   nat*        CtKey          -> NatEntry        sockets       SocketKey  -> ReverseNat
+//!   fragments   FragmentKey    -> FragmentEntry   uplinks       ifindex    -> Uplink
+//!   source_ranges, no_masquerade: LPM(Listed)
 //!   metrics     reason*4+dir   -> Counter (per CPU)      events  ring of Event      config  u64 cells
 //! ```
 //! `*` is `4` or `6`. Every type is `repr(C)`, has explicit padding that is zeroed
@@ -17,33 +21,43 @@
 //! Deliberately absent: aya, files, and when which process writes a map.
 #![no_std]
 
+mod affinity;
 mod config;
 mod ct;
 mod endpoint;
 mod event;
+mod fragment;
 mod identity;
 mod ipcache;
 mod lb;
 mod map;
 mod mark;
 mod metrics;
+mod nat;
 mod plain;
 mod policy;
 mod reason;
+mod uplink;
 
+pub use affinity::{AffinityEntry, AffinityKey, AffinityMatch};
 pub use config::{ConfigCell, MonitorLevel};
 pub use ct::{Ct4Key, Ct6Key, CtEntry, CtFlags, CtKey, CtScope, tick_shift, ticks};
 pub use endpoint::{Endpoint, EndpointFlags};
 pub use event::{CAPTURE_BYTES, Event, EventFlags, EventKind, FlowState, MatchKind, SourceFile, TracePoint};
-pub use identity::{forwards, is_local, reserved};
+pub use fragment::{FragmentEntry, FragmentKey};
+pub use identity::{forwards, is_local, is_world, reserved};
 pub use ipcache::{IpcacheEntry, IpcacheFlags, LpmKey};
-pub use lb::{Backend, BackendState, ReverseNat, Service4Key, Service6Key, ServiceEntry, ServiceKey};
+pub use lb::{
+    Backend, BackendState, ReverseNat, Service4Key, Service6Key, ServiceEntry, ServiceFlags, ServiceKey, ServiceScope,
+};
 pub use map::{MapKind, MapSpec, maps};
 pub use mark::Mark;
 pub use metrics::{Counter, Direction, METRIC_CELLS, metric_index};
+pub use nat::{NatEntry, SocketKey};
 pub use plain::Plain;
 pub use policy::{POLICY_FULL_PREFIX, POLICY_STATIC_PREFIX, PolicyEntry, PolicyKey, PolicyLpmKey};
 pub use reason::{EVENT_LOST, FORWARDED, Reason};
+pub use uplink::{Listed, Uplink};
 
 /// An IPv4 address as it lies in a packet.
 pub type Addr4 = u32;

@@ -39,8 +39,9 @@ pub mod maps {
     pub use super::{FIXED_RO, HASH_RO};
     use super::{MapKind, MapSpec};
     use crate::{
-        Addr4, Addr6, Backend, ConfigCell, Counter, Ct4Key, Ct6Key, CtEntry, Endpoint, IpcacheEntry, LpmKey,
-        METRIC_CELLS, PolicyEntry, PolicyLpmKey, ReverseNat, Service4Key, Service6Key, ServiceEntry,
+        Addr4, Addr6, AffinityEntry, AffinityKey, AffinityMatch, Backend, ConfigCell, Counter, Ct4Key, Ct6Key, CtEntry,
+        Endpoint, FragmentEntry, FragmentKey, IpcacheEntry, Listed, LpmKey, METRIC_CELLS, NatEntry, PolicyEntry,
+        PolicyLpmKey, ReverseNat, Service4Key, Service6Key, ServiceEntry, SocketKey, Uplink,
     };
     use core::mem::size_of;
 
@@ -57,6 +58,11 @@ pub mod maps {
     /// Flows per family.
     pub const CT_MAX: usize = 262_144;
     pub const LB_MAX: usize = 65_536;
+    /// Datagrams whose fragments are under way, Cilium's default.
+    pub const FRAGMENTS_MAX: usize = 8192;
+    /// Two for each translated flow of a family.
+    pub const NAT_MAX: usize = 262_144;
+    pub const UPLINKS_MAX: usize = 64;
     /// Bytes of the ring buffer.
     pub const EVENTS_BYTES: usize = 4 << 20;
 
@@ -94,6 +100,15 @@ pub mod maps {
         BACKENDS6: "backends6", "backends6_v1", Hash, u32, Backend<Addr6>, LB_MAX, HASH_RO;
         REVERSE_NAT4: "reverse_nat4", "reverse_nat4_v1", Hash, u16, ReverseNat<Addr4>, LB_MAX, HASH_RO;
         REVERSE_NAT6: "reverse_nat6", "reverse_nat6_v1", Hash, u16, ReverseNat<Addr6>, LB_MAX, HASH_RO;
+        AFFINITY: "affinity", "affinity_v1", LruHash, AffinityKey, AffinityEntry, LB_MAX, 0;
+        AFFINITY_MATCH: "affinity_match", "affinity_match_v1", Hash, AffinityMatch, u32, LB_MAX, HASH_RO;
+        SOURCE_RANGES: "source_ranges", "source_ranges_v1", LpmTrie, LpmKey<Listed>, u32, LB_MAX, HASH_RO;
+        NO_MASQUERADE: "no_masquerade", "no_masquerade_v1", LpmTrie, LpmKey<Listed>, u32, LB_MAX, HASH_RO;
+        FRAGMENTS: "fragments", "fragments_v1", LruHash, FragmentKey, FragmentEntry, FRAGMENTS_MAX, 0;
+        NAT4: "nat4", "nat4_v1", LruHash, Ct4Key, NatEntry<Addr4>, NAT_MAX, 0;
+        NAT6: "nat6", "nat6_v1", LruHash, Ct6Key, NatEntry<Addr6>, NAT_MAX, 0;
+        SOCKETS: "sockets", "sockets_v1", LruHash, SocketKey, ReverseNat<Addr6>, LB_MAX, 0;
+        UPLINKS: "uplinks", "uplinks_v1", Hash, u32, Uplink, UPLINKS_MAX, HASH_RO;
         METRICS: "metrics", "metrics_v1", PerCpuArray, u32, Counter, METRIC_CELLS, 0;
         EVENTS: "events", "events_v1", RingBuf, [u8; 0], [u8; 0], EVENTS_BYTES, 0;
         CONFIG: "config", "config_v1", Array, u32, u64, ConfigCell::COUNT, FIXED_RO;

@@ -50,8 +50,12 @@ reasons! {
     NO_TUNNEL = 160, "NO_TUNNEL_OR_ENCAPSULATION_ENDPOINT", "No tunnel/encapsulation endpoint (datapath BUG!)";
     NO_POLICY_CONFIG = 165, "NO_CONFIGURATION_AVAILABLE_TO_PERFORM_POLICY_DECISION", "No configuration available to perform policy decision";
     UNSUPPORTED_L2 = 166, "UNSUPPORTED_L2_PROTOCOL", "Unsupported L2 protocol";
+    NAT_NO_MAPPING = 167, "NO_MAPPING_FOR_NAT_MASQUERADE", "No mapping for NAT masquerade";
+    NAT_UNSUPPORTED_PROTOCOL = 168, "UNSUPPORTED_PROTOCOL_FOR_NAT_MASQUERADE", "Unsupported protocol for NAT masquerade";
     ENCAP_PROHIBITED = 170, "ENCAPSULATION_TRAFFIC_IS_PROHIBITED", "Encapsulation traffic is prohibited";
     INVALID_IDENTITY = 171, "INVALID_IDENTITY", "Invalid identity";
+    NO_FIRST_FRAGMENT = 175, "FIRST_LOGICAL_DATAGRAM_FRAGMENT_NOT_FOUND", "First logical datagram fragment not found";
+    SOURCE_RANGE = 177, "DENIED_BY_LB_SRC_RANGE_CHECK", "Denied by LB src range check";
     POLICY_DENY = 181, "POLICY_DENY", "Policy denied by denylist";
     TTL_EXCEEDED = 196, "TTL_EXCEEDED", "TTL exceeded";
     ENDPOINT_NOT_READY = 203, "DROP_EP_NOT_READY", "Endpoint not ready";

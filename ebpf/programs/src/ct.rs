@@ -5,24 +5,16 @@
 //! an entry is made only when both lookups missed.
 
 use crate::{
+    family_maps::FamilyMaps,
     fault::{Fault, fault},
-    globals::{CT_ANY, CT_CLOSE, CT_REPORT, CT_SYN, CT_TCP, CT_TICK_SHIFT},
+    globals::{CT_ANY, CT_CLOSE, CT_REPORT, CT_SYN, CT_TCP},
     maps::{CONFIG, CT_SCRATCH},
     packet::{FIN, Icmp, Packet, RST, SYN, TCP},
-    parse::Parse,
     skb::Skb,
 };
-use aya_ebpf::helpers::generated::bpf_jiffies64;
 use ebpf_abi::{ConfigCell, CtEntry, CtFlags, CtScope, FlowState, SourceFile};
 
 const FILE: SourceFile = SourceFile::Ct;
-
-/// The clock: jiffies, because the kernel inlines this helper.
-#[inline(always)]
-pub fn now() -> u32 {
-    // SAFETY: no arguments.
-    (unsafe { bpf_jiffies64() } >> CT_TICK_SHIFT.load()) as u32
-}
 
 /// What the verdict on an allowed packet depends on.
 #[derive(Clone, Copy)]
@@ -47,8 +39,6 @@ pub struct Flow {
     pub state: u8,
     /// This packet is reported to monitors at medium aggregation.
     pub report: bool,
-    /// The reverse translation that the entry names.
-    pub rev_nat: u16,
     /// The cached verdict on an earlier packet is still valid.
     pub decided: bool,
 }
@@ -66,41 +56,27 @@ impl Flow {
     }
 }
 
-/// Looks the packet up at the endpoint it reaches (`ingress`) or leaves. `rev_nat` is the service
-/// it was just translated for; an established flow takes it over, because the same tuple may be
-/// used through a service now and directly then.
+/// Looks the packet up at the endpoint it reaches (`ingress`) or leaves. A reply gets the translation of its flow, in
+/// [`Packet::rev_nat`] and [`Packet::client_port`].
 #[inline(always)]
-pub fn lookup<F: Parse>(
-    skb: Skb,
-    packet: &mut Packet<F>,
-    ingress: bool,
-    rev_nat: u16,
-    verdict: &Verdict,
-    now: u32,
-) -> Flow {
-    let flow = find(skb, packet, ingress, rev_nat, verdict, now);
+pub fn lookup<F: FamilyMaps>(skb: Skb, packet: &mut Packet<F>, ingress: bool, verdict: &Verdict, now: u32) -> Flow {
+    let flow = find(skb, packet, ingress, verdict, now);
     Flow {
         state: skb.forget(u32::from(flow.state)) as u8,
         report: skb.forget(u32::from(flow.report)) & 1 != 0,
-        rev_nat: skb.forget(u32::from(flow.rev_nat)) as u16,
         decided: skb.forget(u32::from(flow.decided)) & 1 != 0,
     }
 }
 
 #[inline(always)]
-fn find<F: Parse>(skb: Skb, packet: &mut Packet<F>, ingress: bool, rev_nat: u16, verdict: &Verdict, now: u32) -> Flow {
+fn find<F: FamilyMaps>(skb: Skb, packet: &mut Packet<F>, ingress: bool, verdict: &Verdict, now: u32) -> Flow {
     let (forward, reverse) = if ingress { (CtScope::IN, CtScope::OUT) } else { (CtScope::OUT, CtScope::IN) };
+    if packet.icmp == Icmp::Error && related(packet, ingress, !ingress || !ebpf_abi::forwards(verdict.remote), now) {
+        return Flow { state: FlowState::RELATED, report: true, decided: false };
+    }
     if let Some(entry) = F::ct().get_ptr_mut(packet.key(forward)) {
-        if live(entry, now) && !reopens(entry, packet) {
+        if live(entry, now) && !reopens(entry, packet) && (ingress || belongs_to(entry, packet.rev_nat, 0)) {
             let report = touch(skb, entry, packet, false, false, now);
-            if !ingress {
-                // SAFETY: a live map value.
-                unsafe {
-                    if (*entry).rev_nat != rev_nat {
-                        (*entry).rev_nat = rev_nat;
-                    }
-                }
-            }
             // The ICMP type is not part of the tuple, but policy compares it: every such packet needs its own verdict.
             // SAFETY: a live map value.
             let decided = packet.proto != F::ICMP
@@ -109,7 +85,7 @@ fn find<F: Parse>(skb: Skb, packet: &mut Packet<F>, ingress: bool, rev_nat: u16,
                         && (*entry).verdict_set == verdict.set
                         && (*entry).verdict_remote == verdict.remote
                 };
-            return Flow { state: FlowState::ESTABLISHED, report, rev_nat, decided };
+            return Flow { state: FlowState::ESTABLISHED, report, decided };
         }
     }
     if let Some(entry) = F::ct().get_ptr_mut(packet.reverse_key(reverse)) {
@@ -119,39 +95,44 @@ fn find<F: Parse>(skb: Skb, packet: &mut Packet<F>, ingress: bool, rev_nat: u16,
                 let _ = F::ct().remove(packet.reverse_key(reverse));
             } else {
                 let report = touch(skb, entry, packet, true, false, now);
-                // SAFETY: a live map value.
-                return Flow { state: FlowState::REPLY, report, rev_nat: unsafe { (*entry).rev_nat }, decided: false };
+                note_reply(packet, entry);
+                return Flow { state: FlowState::REPLY, report, decided: false };
             }
         }
     }
-    let by_pod = !ingress || !ebpf_abi::forwards(verdict.remote);
-    if packet.icmp == Icmp::Error && related::<F>(skb, packet, ingress, by_pod, now) {
-        return Flow { state: FlowState::RELATED, report: true, rev_nat: 0, decided: false };
-    }
-    Flow { state: FlowState::NEW, report: true, rev_nat: 0, decided: false }
+    Flow { state: FlowState::NEW, report: true, decided: false }
 }
 
-/// Whether this endpoint has a flow to which the header in an ICMP error belongs. That packet travelled against
-/// the error, hence the opposite direction. `by_pod`: no router reports it.
-#[inline(always)]
-fn related<F: Parse>(skb: Skb, packet: &mut Packet<F>, ingress: bool, by_pod: bool, now: u32) -> bool {
-    // An ICMP error's own header is 8 bytes in both families.
-    let Some((saddr, daddr, sport, dport, proto)) = F::embedded(skb, packet.l4 + 8) else { return false };
-    // An error goes to the sender of the packet, and a pod may report only on packets sent to it. With other flows it could
-    // bypass policy.
-    if !F::equal(saddr, packet.daddr()) || (by_pod && !F::equal(daddr, packet.saddr())) {
+/// Whether this endpoint has the flow that an ICMP error is about. `by_pod`: no router reports it.
+#[inline(never)]
+fn related<F: FamilyMaps>(packet: &mut Packet<F>, ingress: bool, by_pod: bool, now: u32) -> bool {
+    // A pod may report only on packets sent to it. With other flows it could bypass policy.
+    if by_pod && !F::equal(packet.flow.saddr, packet.saddr()) {
         return false;
     }
-    let (forward, reverse) = if ingress { (CtScope::OUT, CtScope::IN) } else { (CtScope::IN, CtScope::OUT) };
-    if let Some(entry) = F::ct().get_ptr_mut(packet.tuple(saddr, daddr, sport, dport, proto, forward)) {
-        if live(entry, now) {
-            return true;
-        }
+    let (forward, reverse) = if ingress { (CtScope::IN, CtScope::OUT) } else { (CtScope::OUT, CtScope::IN) };
+    packet.key = packet.flow.reversed(reverse);
+    if let Some(entry) = F::ct().get_ptr_mut(&packet.key).filter(|entry| live(*entry, now)) {
+        note_reply(packet, entry);
+        return true;
     }
-    match F::ct().get_ptr_mut(packet.tuple(daddr, saddr, dport, sport, proto, reverse)) {
-        Some(entry) => live(entry, now),
-        None => false,
-    }
+    (packet.flow.scope, packet.rev_nat, packet.client_port) = (forward, 0, 0);
+    F::ct().get_ptr_mut(&packet.flow).is_some_and(|entry| live(entry, now))
+}
+
+/// Copies what a reply needs of its flow's entry.
+#[inline(always)]
+pub fn note_reply<F: FamilyMaps>(packet: &mut Packet<F>, entry: *mut CtEntry) {
+    // SAFETY: as in `live`.
+    let entry = unsafe { &*entry };
+    (packet.reply_flags, packet.rev_nat, packet.client_port) = (entry.flags, entry.rev_nat, entry.other_port);
+}
+
+/// Whether an entry is that of a flow with this translation. Different flows can have the same tuple after theirs.
+#[inline(always)]
+pub fn belongs_to(entry: *mut CtEntry, rev_nat: u16, client_port: u16) -> bool {
+    // SAFETY: as in `live`.
+    unsafe { (*entry).rev_nat == rev_nat && (*entry).other_port == client_port }
 }
 
 /// The values of a new entry.
@@ -160,15 +141,25 @@ pub struct Seed {
     pub scope: u8,
     pub flags: u16,
     pub rev_nat: u16,
+    pub other_port: u16,
     pub backend_id: u32,
     pub src_identity: u32,
     /// The verdict to cache.
     pub verdict: Verdict,
 }
 
+impl Seed {
+    /// An entry without translation and verdict.
+    #[inline(always)]
+    pub const fn new(scope: u8) -> Self {
+        let verdict = Verdict { revision: 0, set: 0, remote: 0 };
+        Self { scope, flags: 0, rev_nat: 0, other_port: 0, backend_id: 0, src_identity: 0, verdict }
+    }
+}
+
 /// Creates the entry of a new flow.
 #[inline(always)]
-pub fn create<F: Parse>(skb: Skb, packet: &mut Packet<F>, now: u32, seed: Seed) -> Result<(), Fault> {
+pub fn create<F: FamilyMaps>(skb: Skb, packet: &mut Packet<F>, now: u32, seed: Seed) -> Result<(), Fault> {
     // The connection's entry may be about to be copied. Without it, this segment would go to another backend or arrive
     // with the backend's address, and cause a reset. A dropped segment is sent again.
     if packet.proto == TCP && !packet.is_syn() && CONFIG.get(ConfigCell::CopyingFlows as u32) == Some(&1) {
@@ -184,6 +175,7 @@ pub fn create<F: Parse>(skb: Skb, packet: &mut Packet<F>, now: u32, seed: Seed) 
     entry.lifetime = now + life;
     entry.flags = flags;
     entry.rev_nat = seed.rev_nat;
+    entry.other_port = seed.other_port;
     entry.backend_id = seed.backend_id;
     entry.src_identity = seed.src_identity;
     entry.reported_forward = now;
@@ -197,7 +189,11 @@ pub fn create<F: Parse>(skb: Skb, packet: &mut Packet<F>, now: u32, seed: Seed) 
     entry.verdict_revision = seed.verdict.revision;
     entry.verdict_set = seed.verdict.set;
     entry.verdict_remote = seed.verdict.remote;
-    match F::ct().insert(packet.key(seed.scope), &*entry, 0) {
+    packet.key(seed.scope);
+    if seed.scope == CtScope::PORT {
+        packet.key.rev_nat = seed.rev_nat;
+    }
+    match F::ct().insert(&packet.key, &*entry, 0) {
         Ok(()) => Ok(()),
         Err(_) => Err(fault!(CT_INSERTION_FAILED)),
     }
@@ -206,7 +202,7 @@ pub fn create<F: Parse>(skb: Skb, packet: &mut Packet<F>, now: u32, seed: Seed) 
 /// Remembers that this packet of an established flow was allowed. Policy changed, or a relabelled
 /// endpoint: rare enough for a lookup of its own.
 #[inline(always)]
-pub fn remember<F: Parse>(packet: &mut Packet<F>, scope: u8, verdict: &Verdict) {
+pub fn remember<F: FamilyMaps>(packet: &mut Packet<F>, scope: u8, verdict: &Verdict) {
     if let Some(entry) = F::ct().get_ptr_mut(packet.key(scope)) {
         // SAFETY: a live map value.
         unsafe {
@@ -226,7 +222,7 @@ pub fn live(entry: *mut CtEntry, now: u32) -> bool {
 
 /// A SYN on a closing connection is a new connection.
 #[inline(always)]
-pub fn reopens<F: Parse>(entry: *mut CtEntry, packet: &Packet<F>) -> bool {
+pub fn reopens<F: FamilyMaps>(entry: *mut CtEntry, packet: &Packet<F>) -> bool {
     // SAFETY: as in `live`.
     packet.is_syn() && unsafe { (*entry).flags } & CtFlags::CLOSED != 0
 }
@@ -234,7 +230,7 @@ pub fn reopens<F: Parse>(entry: *mut CtEntry, packet: &Packet<F>) -> bool {
 /// Counts a packet of a known flow. Returns whether to report it to monitors. `one_sided` entries
 /// see the opening side only, so its FIN ends them.
 #[inline(always)]
-pub fn touch<F: Parse>(
+pub fn touch<F: FamilyMaps>(
     skb: Skb,
     entry: *mut CtEntry,
     packet: &Packet<F>,
@@ -274,7 +270,7 @@ pub fn touch<F: Parse>(
 
 /// Updates the TCP state and returns the new timeout of the flow.
 #[inline(always)]
-fn advance<F: Parse>(skb: Skb, flags: &mut u16, packet: &Packet<F>, reply: bool, one_sided: bool) -> u32 {
+pub fn advance<F: FamilyMaps>(skb: Skb, flags: &mut u16, packet: &Packet<F>, reply: bool, one_sided: bool) -> u32 {
     if packet.proto != TCP {
         return CT_ANY.load();
     }

@@ -5,18 +5,19 @@ use crate::{
     event::{self, TraceContext},
     fault::{Fault, fault},
     lb, metrics,
-    nat::{self, Rewrite},
     packet::Packet,
     parse::Parse,
     policy,
+    rewrite::{self, Rewrite},
     skb::Skb,
 };
 use aya_ebpf::helpers::generated::bpf_redirect_peer;
-use ebpf_abi::{CtFlags, CtScope, Direction, Endpoint, EndpointFlags, FORWARDED, FlowState, SourceFile, TracePoint};
+use ebpf_abi::{CtScope, Direction, Endpoint, EndpointFlags, FORWARDED, SourceFile, TracePoint};
 
 const FILE: SourceFile = SourceFile::Deliver;
 
 /// Conntrack and policy of the receiving pod; rewrites replies of services. Returns whether to report to monitors.
+/// `origin` has the [`ebpf_abi::CtFlags`] that say where the packet came from.
 #[inline(always)]
 pub fn admit<F: Parse + Rewrite>(
     skb: Skb,
@@ -24,7 +25,7 @@ pub fn admit<F: Parse + Rewrite>(
     packet: &mut Packet<F>,
     endpoint: &Endpoint,
     source: u32,
-    from_tunnel: bool,
+    origin: u16,
     now: u32,
 ) -> Result<bool, Fault> {
     trace.direction = Direction::INGRESS;
@@ -34,19 +35,20 @@ pub fn admit<F: Parse + Rewrite>(
         return Err(fault!(ENDPOINT_NOT_READY));
     }
     let verdict = Verdict::new(endpoint.identity, source);
-    let flow = ct::lookup(skb, packet, true, 0, &verdict, now);
+    let flow = ct::lookup(skb, packet, true, &verdict, now);
     trace.state = flow.state;
     if flow.is_forward() {
         policy::enforce(skb, trace, packet, &flow, CtScope::IN, &verdict)?;
         if flow.is_new() {
-            let flags = if from_tunnel { CtFlags::FROM_TUNNEL } else { 0 };
-            let seed = Seed { scope: CtScope::IN, flags, rev_nat: 0, backend_id: 0, src_identity: source, verdict };
-            ct::create(skb, packet, now, seed)?;
+            ct::create(
+                skb,
+                packet,
+                now,
+                Seed { flags: origin, src_identity: source, verdict, ..Seed::new(CtScope::IN) },
+            )?;
         }
-    } else if flow.state == FlowState::REPLY {
-        if flow.rev_nat != 0 {
-            lb::untranslate(skb, packet, flow.rev_nat)?;
-        }
+    } else {
+        lb::untranslate(skb, packet)?;
     }
     metrics::count(FORWARDED, Direction::INGRESS, packet.len);
     Ok(flow.report)
@@ -60,10 +62,10 @@ pub fn local<F: Parse + Rewrite>(
     packet: &mut Packet<F>,
     endpoint: &Endpoint,
     source: u32,
-    from_tunnel: bool,
+    origin: u16,
     now: u32,
 ) -> Result<i32, Fault> {
-    let report = admit(skb, trace, packet, endpoint, source, from_tunnel, now)?;
+    let report = admit(skb, trace, packet, endpoint, source, origin, now)?;
     enter(skb, trace, packet, endpoint, report)
 }
 
@@ -76,12 +78,12 @@ pub fn enter<F: Parse + Rewrite>(
     endpoint: &Endpoint,
     report: bool,
 ) -> Result<i32, Fault> {
-    if !F::decrement(&mut packet.header) {
+    if !F::decrement(skb, &mut packet.header) {
         return Err(fault!(TTL_EXCEEDED));
     }
     packet.dirty = true;
-    nat::flush(skb, packet)?;
-    nat::write_macs(skb, endpoint)?;
+    rewrite::flush(skb, packet)?;
+    rewrite::write_macs(skb, endpoint)?;
     event::handed_on(skb, trace, TracePoint::TO_LXC, report);
     // SAFETY: the arguments are numbers; this is an ingress hook.
     Ok(unsafe { bpf_redirect_peer(endpoint.ifindex, 0) } as i32)

@@ -3,15 +3,26 @@
 use crate::{
     event::{self, TraceContext},
     fault::Fault,
+    globals::REJECT,
     metrics,
-    skb::{ACT_SHOT, Skb},
+    skb::{ACT_SHOT, ACT_STOLEN, Skb},
 };
 
-/// Counts, reports and drops.
+/// In place of an action: what the hook has left to do.
+pub const THEN_ANSWER: i32 = 100;
+pub const THEN_RELEASE: i32 = 101;
+
+/// Counts, reports and drops, unless the fault is no drop.
 #[inline(always)]
 pub fn drop_packet(skb: Skb, trace: &TraceContext, fault: Fault) -> i32 {
-    let fault = fault.forget(skb);
-    metrics::count(fault.code(), trace.direction, skb.len());
-    event::dropped(skb, trace, fault);
-    ACT_SHOT
+    match fault.forget(skb) {
+        Fault::ANSWER => THEN_ANSWER,
+        Fault::RELEASE => THEN_RELEASE,
+        Fault::WAIT => ACT_STOLEN,
+        fault => {
+            metrics::count(fault.code(), trace.direction, skb.len());
+            event::dropped(skb, trace, fault);
+            if fault.is_refused() && REJECT.load() != 0 { THEN_ANSWER } else { ACT_SHOT }
+        }
+    }
 }

@@ -4,6 +4,7 @@ use crate::{
     family::Family,
     fault::{Fault, fault},
     globals::VXLAN_IFINDEX,
+    packet::{Fragment, Packet},
     skb::Skb,
 };
 use aya_ebpf::{
@@ -19,7 +20,7 @@ const KEY_BYTES: u32 = 28;
 const TTL: u8 = 64;
 
 /// The tunnel key when there is none: no VNI has more than 24 bits.
-const NO_KEY: u32 = u32::MAX;
+pub const NO_VNI: u32 = u32::MAX;
 
 /// Sends the packet to the node at `tunnel`.
 #[inline(always)]
@@ -33,9 +34,10 @@ pub fn send(skb: Skb, tunnel: u32, identity: u32) -> Result<i32, Fault> {
 
 /// The identity that the sending node wrote.
 #[inline(always)]
-pub fn received<F: Family>(skb: Skb) -> Result<u32, Fault> {
-    match key(skb.0) {
-        NO_KEY => Err(fault!(NO_TUNNEL_KEY)),
+pub fn received<F: Family>(skb: Skb, packet: &Packet<F>) -> Result<u32, Fault> {
+    // Fragments that had to wait have lost their tunnel key.
+    match if packet.fragment == Fragment::Whole { vni(skb) } else { packet.fragment_vni } {
+        NO_VNI => Err(fault!(NO_TUNNEL_KEY)),
         // A host has the identity `host` only for its own pods; 0 is not an identity.
         reserved::HOST | reserved::UNKNOWN => Err(fault!(INVALID_IDENTITY)),
         reserved::WORLD => Ok(F::world()),
@@ -56,13 +58,13 @@ fn set_key(skb: *mut __sk_buff, tunnel: u32, vni: u32) -> i32 {
     unsafe { bpf_skb_set_tunnel_key(skb, &raw mut key, KEY_BYTES, u64::from(BPF_F_ZERO_CSUM_TX)) as i32 }
 }
 
-/// The VNI, or `NO_KEY`.
+/// The VNI, or `NO_VNI`.
 #[inline(never)]
-fn key(skb: *mut __sk_buff) -> u32 {
+pub fn vni(skb: Skb) -> u32 {
     // SAFETY: as in `set_key`.
     let mut key: bpf_tunnel_key = unsafe { core::mem::zeroed() };
     // SAFETY: as in `set_key`.
-    if unsafe { bpf_skb_get_tunnel_key(skb, &raw mut key, KEY_BYTES, 0) } == 0 { key.tunnel_id } else { NO_KEY }
+    if unsafe { bpf_skb_get_tunnel_key(skb.0, &raw mut key, KEY_BYTES, 0) } == 0 { key.tunnel_id } else { NO_VNI }
 }
 
 /// The identity as other nodes know it: a single world, and remote-node for a host.

@@ -1,10 +1,17 @@
 //! What differs between IPv4 and IPv6: headers, addresses and a few constants. Their maps: `family_maps`.
 
-use crate::globals::{DUAL_STACK, LOOPBACK4, LOOPBACK6, POD_MASK4, POD_MASK6, POD_NET4, POD_NET6, ROUTER4, ROUTER6};
-use ebpf_abi::{Addr4, Addr6, Endpoint, reserved};
+use crate::checksum;
+use crate::globals::{
+    DUAL_STACK, LOOPBACK4, LOOPBACK6, MASQUERADE4, MASQUERADE6, POD_MASK4, POD_MASK6, POD_NET4, POD_NET6, ROUTER4,
+    ROUTER6,
+};
+use core::mem::offset_of;
+use ebpf_abi::{Addr4, Addr6, Endpoint, Uplink, reserved};
 
 /// Length of an Ethernet header.
 pub const ETH: u32 = 14;
+/// The hop limit of our own packets.
+const HOPS: u8 = 64;
 
 pub trait Family: Copy + 'static {
     type Addr: Copy;
@@ -13,7 +20,17 @@ pub trait Family: Copy + 'static {
     const V6: bool;
     const ETHERTYPE: u16;
     const ICMP: u8;
+    const ECHO_REQUEST: u8;
+    const ECHO_REPLY: u8;
+    /// Offset of the source address in the header. The destination follows it.
+    const SADDR: u32;
 
+    /// A new header for `payload` bytes.
+    fn header(saddr: Self::Addr, daddr: Self::Addr, proto: u8, payload: u16) -> Self::Header;
+    /// The address as maps of both families have it.
+    fn widen(addr: Self::Addr) -> Addr6;
+    fn of_uplink(uplink: &Uplink) -> Self::Addr;
+    fn masquerades() -> bool;
     fn saddr(header: &Self::Header) -> Self::Addr;
     fn daddr(header: &Self::Header) -> Self::Addr;
     /// The address this endpoint may send from.
@@ -71,7 +88,29 @@ impl Family for V4 {
     const V6: bool = false;
     const ETHERTYPE: u16 = 0x0800;
     const ICMP: u8 = 1;
+    const ECHO_REQUEST: u8 = 8;
+    const ECHO_REPLY: u8 = 0;
+    const SADDR: u32 = offset_of!(Header4, saddr) as u32;
 
+    #[inline(always)]
+    fn header(saddr: Addr4, daddr: Addr4, proto: u8, payload: u16) -> Header4 {
+        let len = (payload + size_of::<Header4>() as u16).to_be();
+        let header =
+            Header4 { version_ihl: 0x45, tos: 0, len, id: 0, fragment: 0, ttl: HOPS, proto, check: 0, saddr, daddr };
+        Header4 { check: checksum::fold(checksum::add(0, &header)), ..header }
+    }
+    #[inline(always)]
+    fn widen(addr: Addr4) -> Addr6 {
+        [0, 0, 0xffffu32.to_be(), addr]
+    }
+    #[inline(always)]
+    fn of_uplink(uplink: &Uplink) -> Addr4 {
+        uplink.addr4
+    }
+    #[inline(always)]
+    fn masquerades() -> bool {
+        MASQUERADE4.load() != 0
+    }
     #[inline(always)]
     fn saddr(header: &Header4) -> Addr4 {
         header.saddr
@@ -126,7 +165,26 @@ impl Family for V6 {
     const V6: bool = true;
     const ETHERTYPE: u16 = 0x86dd;
     const ICMP: u8 = 58;
+    const ECHO_REQUEST: u8 = 128;
+    const ECHO_REPLY: u8 = 129;
+    const SADDR: u32 = offset_of!(Header6, saddr) as u32;
 
+    #[inline(always)]
+    fn header(saddr: Addr6, daddr: Addr6, proto: u8, payload: u16) -> Header6 {
+        Header6 { flow: (6u32 << 28).to_be(), payload_len: payload.to_be(), next: proto, hops: HOPS, saddr, daddr }
+    }
+    #[inline(always)]
+    fn widen(addr: Addr6) -> Addr6 {
+        addr
+    }
+    #[inline(always)]
+    fn of_uplink(uplink: &Uplink) -> Addr6 {
+        uplink.addr6
+    }
+    #[inline(always)]
+    fn masquerades() -> bool {
+        MASQUERADE6.load() != 0
+    }
     #[inline(always)]
     fn saddr(header: &Header6) -> Addr6 {
         header.saddr

@@ -2,7 +2,7 @@
 
 use crate::{
     family::{Family, V4, V6},
-    maps::{self, Backends, Ct, Endpoints, Ipcache, IpcacheLpm, ReverseNats, Services},
+    maps::{self, Backends, Ct, Endpoints, Ipcache, IpcacheLpm, Nat, ReverseNats, Services},
     packet::Packet,
 };
 use ebpf_abi::{Addr4, Addr6, CtKey, ServiceKey};
@@ -17,10 +17,15 @@ pub trait FamilyMaps: Family {
     fn services() -> &'static Services<ServiceKey<Self::Addr>>;
     fn backends() -> &'static Backends<Self::Addr>;
     fn reverse_nats() -> &'static ReverseNats<Self::Addr>;
+    fn nat() -> &'static Nat<Self::Addr>;
 }
 
 macro_rules! map_accessors {
-    ($addr:ty, $endpoints:ident, $ipcache:ident, $lpm:ident, $ct:ident, $services:ident, $backends:ident, $reverse:ident, $packet:ident) => {
+    ($addr:ty, $endpoints:ident, $ipcache:ident, $lpm:ident, $ct:ident, $services:ident, $backends:ident, $reverse:ident, $nat:ident, $packet:ident) => {
+        #[inline(always)]
+        fn nat() -> &'static Nat<$addr> {
+            &maps::$nat
+        }
         #[inline(always)]
         fn packet() -> Option<*mut Packet<Self>> {
             maps::$packet.get_ptr_mut(0)
@@ -57,9 +62,9 @@ macro_rules! map_accessors {
 }
 
 impl FamilyMaps for V4 {
-    map_accessors!(Addr4, ENDPOINTS4, IPCACHE4, IPCACHE_LPM4, CT4, SERVICES4, BACKENDS4, REVERSE_NAT4, PACKET4);
+    map_accessors!(Addr4, ENDPOINTS4, IPCACHE4, IPCACHE_LPM4, CT4, SERVICES4, BACKENDS4, REVERSE_NAT4, NAT4, PACKET4);
 }
 
 impl FamilyMaps for V6 {
-    map_accessors!(Addr6, ENDPOINTS6, IPCACHE6, IPCACHE_LPM6, CT6, SERVICES6, BACKENDS6, REVERSE_NAT6, PACKET6);
+    map_accessors!(Addr6, ENDPOINTS6, IPCACHE6, IPCACHE_LPM6, CT6, SERVICES6, BACKENDS6, REVERSE_NAT6, NAT6, PACKET6);
 }

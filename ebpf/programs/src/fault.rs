@@ -1,16 +1,35 @@
-//! Why a packet is dropped, and where in the source that was decided.
+//! Why a packet is not forwarded, and where in the source that was decided.
 
 use crate::skb::Skb;
 use ebpf_abi::{Reason, SourceFile};
 
 /// Reason, file and line in one register, so that an error path costs only one constant load.
-#[derive(Clone, Copy)]
+#[derive(Clone, Copy, PartialEq, Eq)]
 pub struct Fault(u32);
 
 impl Fault {
+    /// No drop: the packet is a ping that the hook answers.
+    pub const ANSWER: Self = Self(1);
+    /// No drop: the packet is a fragment that waits for the first one.
+    pub const WAIT: Self = Self(2);
+    /// No drop: the packet is the first fragment, for which others wait.
+    pub const RELEASE: Self = Self(3);
+    const REFUSED: u32 = 1 << 15;
+
     #[inline(always)]
     pub const fn new(reason: Reason, file: SourceFile, line: u32) -> Self {
         Self(reason.0 as u32 | (file as u32) << 8 | (line & 0xffff) << 16)
+    }
+
+    /// The same drop, of which the sender is told.
+    #[inline(always)]
+    pub const fn refused(self) -> Self {
+        Self(self.0 | Self::REFUSED)
+    }
+
+    #[inline(always)]
+    pub const fn is_refused(self) -> bool {
+        self.0 & Self::REFUSED != 0
     }
 
     /// The same fault, but the verifier no longer knows it: see [`Skb::forget`].
@@ -26,7 +45,7 @@ impl Fault {
 
     #[inline(always)]
     pub const fn file(self) -> u8 {
-        (self.0 >> 8) as u8
+        ((self.0 & !Self::REFUSED) >> 8) as u8
     }
 
     #[inline(always)]

@@ -7,33 +7,34 @@ use crate::{
     family::Family,
     family_maps::FamilyMaps,
     fault::{Fault, fault},
+    globals::SERVES_OUTSIDE,
     hook::{hook, pass},
-    ipcache, metrics,
-    nat::{self, Rewrite},
+    ipcache, metrics, nat,
     packet::Packet,
     parse::Parse,
+    rewrite::{self, Rewrite},
     skb::{ACT_OK, Skb},
 };
 use aya_ebpf::helpers::generated::bpf_redirect;
-use ebpf_abi::{Direction, FORWARDED, Mark, SourceFile, TracePoint, reserved};
+use ebpf_abi::{CtScope, Direction, FORWARDED, Mark, SourceFile, TracePoint, reserved};
 
 const FILE: SourceFile = SourceFile::FromHost;
 
-hook!(from_host, Direction::EGRESS, pass);
+hook!(from_host, Egress, Direction::EGRESS, pass);
 
 #[inline(always)]
 fn walk<F: Parse + Rewrite>(skb: Skb, trace: &mut TraceContext) -> Result<i32, Fault> {
-    let packet = F::parse(skb)?;
+    let packet = F::parse(skb, ATTACHED)?;
     if F::on_link(&packet.daddr()) {
         return Ok(ACT_OK);
     }
-    let source = identity::<F>(skb, packet)?;
+    let source = identity::<F>(skb, packet);
     trace.src_identity = source;
     event::entered(skb, trace, TracePoint::FROM_HOST);
     // SAFETY: the row is replaced, not rewritten, and lives until the program ends.
     if let Some(endpoint) = unsafe { F::endpoints().get(packet.daddr()) } {
         trace.dst_identity = endpoint.identity;
-        nat::write_macs(skb, endpoint)?;
+        rewrite::write_macs(skb, endpoint)?;
         skb.set_mark(Mark::identity(source).0);
         // SAFETY: plain numbers. Not `redirect_peer`: that is for ingress hooks, and `lxc_out` must see it.
         return Ok(unsafe { bpf_redirect(endpoint.ifindex, 0) } as i32);
@@ -44,6 +45,9 @@ fn walk<F: Parse + Rewrite>(skb: Skb, trace: &mut TraceContext) -> Result<i32, F
         // If it passed, it would come back here until its TTL reaches 0.
         return Err(fault!(UNKNOWN_L3_TARGET));
     }
+    if SERVES_OUTSIDE.load() != 0 && !nat::translate(skb, packet, CtScope::OUT)? && nat::is_balanced_here(packet) {
+        nat::begin_from(skb, packet, F::router())?;
+    }
     metrics::count(FORWARDED, Direction::EGRESS, packet.len);
     event::handed_on(skb, trace, TracePoint::TO_OVERLAY, true);
     encap::send(skb, entry.tunnel, source)
@@ -51,16 +55,13 @@ fn walk<F: Parse + Rewrite>(skb: Skb, trace: &mut TraceContext) -> Result<i32, F
 
 /// Who sent a packet that comes from the stack: the mark if a program set it, else the source address.
 #[inline(always)]
-pub fn identity<F: FamilyMaps>(skb: Skb, packet: &Packet<F>) -> Result<u32, Fault> {
+pub fn identity<F: FamilyMaps>(skb: Skb, packet: &Packet<F>) -> u32 {
     if let Some(identity) = Mark(skb.mark()).to_identity() {
-        return Ok(identity);
+        return identity;
     }
     // Only the host itself can send from an address that is never routed.
     let identity =
         if F::unbound(&packet.saddr()) { reserved::HOST } else { ipcache::resolve::<F>(&packet.saddr()).identity };
-    // IPv6 also forwards packets from outside that use the host's address, so only local packets get the identity of the host.
-    if identity == reserved::HOST && skb.ingress_ifindex() != 0 {
-        return Err(fault!(INVALID_SOURCE_IP));
-    }
-    Ok(identity)
+    // A forwarded packet has the host's address if kube-proxy masqueraded it, or if somebody forged it. It is not the host's.
+    if identity == reserved::HOST && skb.ingress_ifindex() != 0 { F::world() } else { identity }
 }

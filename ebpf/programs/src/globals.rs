@@ -37,4 +37,15 @@ globals! {
     CT_REPORT: u32 = 5;
     /// 1: policy verdicts are reported, not enforced.
     AUDIT: u8 = 0;
+    /// Jiffies a second.
+    HZ: u32 = 250;
+    /// 1: a client of a service without backends is told so.
+    REJECT: u8 = 1;
+    /// 1: clients outside of the cluster reach services through this node.
+    SERVES_OUTSIDE: u8 = 0;
+    /// 1: pods reach the outside with an address of the node.
+    MASQUERADE4: u8 = 0;
+    MASQUERADE6: u8 = 0;
+    /// The node's network namespace; 0 for the machine's first.
+    NETNS_COOKIE: u64 = 0;
 }

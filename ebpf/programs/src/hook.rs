@@ -1,6 +1,6 @@
-//! The common part of all hooks: the packet's family, the context of its events, and the drop of refused packets.
+//! The common part of all hooks: the packet's family, the context of its events, and the end of packets that are not forwarded.
 
-use crate::skb::{ACT_OK, Skb};
+use crate::skb::{ACT_NEXT, ACT_OK, Skb};
 
 /// For hooks that let all other packets pass.
 #[inline(always)]
@@ -8,33 +8,42 @@ pub fn pass(_skb: Skb, _ethertype: u16) -> i32 {
     ACT_OK
 }
 
+/// For hooks that leave all other packets to the device's next program.
+#[inline(always)]
+pub fn next(_skb: Skb, _ethertype: u16) -> i32 {
+    ACT_NEXT
+}
+
 /// Makes the program `$name` of a hook. IPv4 and IPv6 packets take `walk::<F>`, which is in the same file; `$other` decides
-/// on all others by their EtherType.
+/// on all others by their EtherType. A hook that answers packets names the helper that sends them back.
 macro_rules! hook {
-    ($name:ident, $direction:expr, $other:expr) => {
+    ($name:ident, $attached:ident, $direction:expr, $other:expr $(, answer by $redirect:ident)?) => {
+        const ATTACHED: crate::skb::Attached = crate::skb::Attached::$attached;
+
         #[aya_ebpf::macros::classifier]
         pub fn $name(ctx: aya_ebpf::programs::TcContext) -> i32 {
-            use crate::family::{V4, V6};
+            use crate::{drop_packet, family::{V4, V6}};
             let skb = Skb(ctx.skb.skb);
-            match skb.ethertype() {
-                V4::ETHERTYPE => run4(skb.0),
-                V6::ETHERTYPE => run6(skb.0),
+            let action = match skb.ethertype() {
+                V4::ETHERTYPE => run::<V4>(skb),
+                V6::ETHERTYPE => run::<V6>(skb),
                 other => $other(skb, other),
+            };
+            // Done here, where the stack of the walk is free again.
+            match action {
+                drop_packet::THEN_RELEASE => crate::fragment::release(skb),
+                $(drop_packet::THEN_ANSWER => {
+                    use crate::answer::write;
+                    let written = if skb.ethertype() == V4::ETHERTYPE { write::<V4>(skb) } else { write::<V6>(skb) };
+                    // SAFETY: plain numbers.
+                    if written { unsafe { $redirect(skb.ifindex(), 0) as i32 } } else { crate::skb::ACT_SHOT }
+                })?
+                action => action,
             }
         }
 
         // Each family has a stack frame of its own, because one for both would be too large.
         #[inline(never)]
-        fn run4(skb: *mut aya_ebpf::bindings::__sk_buff) -> i32 {
-            run::<crate::family::V4>(Skb(skb))
-        }
-
-        #[inline(never)]
-        fn run6(skb: *mut aya_ebpf::bindings::__sk_buff) -> i32 {
-            run::<crate::family::V6>(Skb(skb))
-        }
-
-        #[inline(always)]
         fn run<F: Parse + Rewrite>(skb: Skb) -> i32 {
             let mut trace = TraceContext::new($direction, F::V6);
             match walk::<F>(skb, &mut trace) {

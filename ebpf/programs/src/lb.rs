@@ -1,75 +1,80 @@
-//! Translates packets to ClusterIP services.
+//! Translates what pods send to services, and the replies and ICMP errors of those flows.
 
 use crate::{
-    ct::{self, Seed, Verdict},
+    clock,
+    ct::{self, Seed},
     family_maps::FamilyMaps,
     fault::{Fault, fault},
-    nat::{self, Rewrite, Side},
-    packet::{Packet, TCP, UDP},
-    parse::Parse,
+    packet::{Fragment, Icmp, Packet},
+    rewrite::{self, Rewrite, Side},
+    select,
     skb::Skb,
+    source_port,
+    subprogram::subprogram,
 };
-use aya_ebpf::helpers::generated::bpf_get_prandom_u32;
-use ebpf_abi::{Backend, BackendState, CtScope, ServiceEntry, ServiceKey, SourceFile};
+use ebpf_abi::{
+    Backend, BackendState, CtFlags, CtScope, ServiceEntry, ServiceFlags, ServiceKey, ServiceScope, SourceFile,
+};
 
 const FILE: SourceFile = SourceFile::Lb;
 
-/// The result of the translation.
-pub struct Translation {
-    /// 0: the destination is not a service.
-    pub rev_nat: u16,
-    /// The backend is the client itself.
-    pub hairpin: bool,
-}
-
-/// Replaces a ClusterIP by a backend.
+/// Replaces a frontend by a backend, and sets [`Packet::rev_nat`]. Returns whether the backend is the client itself.
 #[inline(always)]
-pub fn translate<F: Parse + Rewrite>(skb: Skb, packet: &mut Packet<F>, now: u32) -> Result<Translation, Fault> {
-    if F::in_pod_cidr(&packet.daddr()) == Some(true) {
-        return Ok(Translation { rev_nat: 0, hairpin: false });
+pub fn translate<F: FamilyMaps + Rewrite>(skb: Skb, packet: &mut Packet<F>, now: u32) -> Result<bool, Fault> {
+    if packet.icmp == Icmp::Error {
+        if subprogram!(translate_error4, translate_error6, translate_error(skb, packet)) == 0 {
+            return Err(fault!(WRITE_ERROR));
+        }
+        if packet.rev_nat != 0 {
+            return Ok(F::equal(packet.saddr(), F::loopback()));
+        }
     }
-    let mut key = ServiceKey { addr: packet.daddr(), port: 0, slot: 0, proto: 0, scope: 0, pad: 0 };
-    // SAFETY: values are copied before any other operation on the map.
-    if unsafe { F::services().get(&key) }.is_none() {
-        return Ok(Translation { rev_nat: 0, hairpin: false });
-    }
-    if packet.proto != TCP && packet.proto != UDP {
-        return Err(fault!(NO_BACKEND));
-    }
-    key.port = packet.dport;
-    key.proto = packet.proto;
-    // SAFETY: as above.
-    let Some(service) = (unsafe { F::services().get(&key) }) else { return Err(fault!(NO_BACKEND)) };
-    let service = *service;
-    let backend = match remembered(skb, packet, &service, now) {
+    let Some(service) = find(packet)? else { return Ok(false) };
+    packet.rev_nat = service.rev_nat;
+    let backend = match remembered(skb, packet, now) {
         Some(backend) => backend,
-        None => choose(skb, packet, &mut key, &service, now)?,
+        None => choose(skb, packet, service, now)?,
     };
-    let hairpin = F::equal(backend.addr, packet.saddr());
-    nat::rewrite(skb, packet, Side::Destination, backend.addr, backend.port)?;
+    rewrite::side(skb, packet, Side::Destination, &backend.addr, backend.port)?;
+    let hairpin = F::equal(packet.daddr(), packet.saddr());
     if hairpin {
         let port = packet.sport;
-        nat::rewrite(skb, packet, Side::Source, F::loopback(), port)?;
+        rewrite::side(skb, packet, Side::Source, &F::loopback(), port)?;
     }
-    Ok(Translation { rev_nat: service.rev_nat, hairpin })
+    Ok(hairpin)
+}
+
+/// The frontend that a packet is for. Its key is left in [`Packet::service`].
+#[inline(always)]
+fn find<F: FamilyMaps>(packet: &mut Packet<F>) -> Result<Option<&'static ServiceEntry>, Fault> {
+    if F::in_pod_cidr(&packet.daddr()) == Some(true) {
+        return Ok(None);
+    }
+    packet.service =
+        ServiceKey { addr: packet.daddr(), port: 0, slot: 0, proto: 0, scope: ServiceScope::CLUSTER, pad: 0 };
+    // SAFETY: rows are replaced, not rewritten, and live until the program ends.
+    let Some(address) = (unsafe { F::services().get(&packet.service) }) else { return Ok(None) };
+    let is_cluster_ip = address.flags & ServiceFlags::SHARED_ADDRESS == 0;
+    (packet.service.port, packet.service.proto) = (packet.dport, packet.proto);
+    // SAFETY: as above.
+    match unsafe { F::services().get(&packet.service) } {
+        None if is_cluster_ip && packet.is_echo_request() && packet.fragment == Fragment::Whole => Err(Fault::ANSWER),
+        None if is_cluster_ip => Err(fault!(NO_BACKEND)),
+        found => Ok(found),
+    }
 }
 
 /// The backend of this flow, if it still exists and may be used.
 #[inline(always)]
-fn remembered<F: Parse>(
-    skb: Skb,
-    packet: &mut Packet<F>,
-    service: &ServiceEntry,
-    now: u32,
-) -> Option<Backend<F::Addr>> {
+fn remembered<F: FamilyMaps>(skb: Skb, packet: &mut Packet<F>, now: u32) -> Option<&'static Backend<F::Addr>> {
     let entry = F::ct().get_ptr_mut(packet.key(CtScope::SERVICE))?;
     // SAFETY: a live map value.
     let (rev_nat, id) = unsafe { ((*entry).rev_nat, (*entry).backend_id) };
-    if !ct::live(entry, now) || rev_nat != service.rev_nat || ct::reopens(entry, packet) {
+    if !ct::live(entry, now) || rev_nat != packet.rev_nat || ct::reopens(entry, packet) {
         return None;
     }
-    // SAFETY: the value is copied at once.
-    let backend = *unsafe { F::backends().get(id) }?;
+    // SAFETY: as in `find`.
+    let backend = unsafe { F::backends().get(id) }?;
     // A terminating backend keeps its flows but gets no new ones.
     if backend.state != BackendState::ACTIVE && packet.is_syn() {
         return None;
@@ -78,40 +83,75 @@ fn remembered<F: Parse>(
     Some(backend)
 }
 
-/// Chooses a random slot and stores the choice.
+/// Selects a backend and stores the choice.
 #[inline(always)]
-fn choose<F: Parse>(
+fn choose<F: FamilyMaps>(
     skb: Skb,
     packet: &mut Packet<F>,
-    key: &mut ServiceKey<F::Addr>,
     service: &ServiceEntry,
     now: u32,
-) -> Result<Backend<F::Addr>, Fault> {
-    // SAFETY: no arguments.
-    let random = unsafe { bpf_get_prandom_u32() };
-    let Some(slot) = random.checked_rem(u32::from(service.count)) else { return Err(fault!(NO_BACKEND)) };
-    key.slot = slot as u16 + 1;
-    // SAFETY: values are copied before any other operation on the map.
-    let Some(slot) = (unsafe { F::services().get(&*key) }) else { return Err(fault!(NO_BACKEND)) };
-    let id = slot.backend_id;
-    // SAFETY: as above.
-    let Some(backend) = (unsafe { F::backends().get(id) }) else { return Err(fault!(NO_BACKEND)) };
-    let backend = *backend;
-    let verdict = Verdict { revision: 0, set: 0, remote: 0 };
-    let seed =
-        Seed { scope: CtScope::SERVICE, flags: 0, rev_nat: service.rev_nat, backend_id: id, src_identity: 0, verdict };
-    ct::create(skb, packet, now, seed)?;
+) -> Result<&'static Backend<F::Addr>, Fault> {
+    if service.count == 0 {
+        return Err(fault!(NO_BACKEND).refused());
+    }
+    packet.flow.saddr = packet.saddr();
+    let backend_id = select::backend::<F>(&mut packet.service, service, &packet.flow.saddr, select::random());
+    // SAFETY: as in `find`.
+    let Some(backend) = (unsafe { F::backends().get(backend_id) }) else { return Err(fault!(NO_BACKEND)) };
+    ct::create(skb, packet, now, Seed { rev_nat: packet.rev_nat, backend_id, ..Seed::new(CtScope::SERVICE) })?;
     Ok(backend)
 }
 
-/// Replaces the source of a reply by the service's address.
+/// Translates a client's ICMP error about a reply as the packets of its flow are.
 #[inline(always)]
-pub fn untranslate<F: FamilyMaps + Rewrite>(skb: Skb, packet: &mut Packet<F>, rev_nat: u16) -> Result<(), Fault> {
-    // SAFETY: the value is copied at once. If the service is gone, the reply is not changed.
-    let Some(original) = (unsafe { F::reverse_nats().get(rev_nat) }) else { return Ok(()) };
-    let original = *original;
-    if packet.proto == TCP || packet.proto == UDP {
-        nat::rewrite(skb, packet, Side::Source, original.addr, original.port)?;
+fn translate_error<F: FamilyMaps + Rewrite>(skb: Skb, packet: &mut Packet<F>) -> bool {
+    if !F::equal(packet.flow.saddr, packet.saddr()) {
+        return true;
     }
-    Ok(())
+    packet.target = packet.flow;
+    packet.flow.scope = CtScope::SERVICE;
+    // SAFETY: the values are read before any map is changed.
+    if let Some(entry) = unsafe { F::ct().get(&packet.flow) }.filter(|entry| entry.lifetime > clock::now())
+        && let Some(backend) = unsafe { F::backends().get(entry.backend_id) }
+    {
+        packet.rev_nat = entry.rev_nat;
+        (packet.target.daddr, packet.target.dport) = (backend.addr, backend.port);
+        if F::equal(backend.addr, packet.saddr()) {
+            packet.target.saddr = F::loopback();
+        }
+    }
+    source_port::recall(packet);
+    rewrite::to_target(skb, packet)
+}
+
+/// Gives a reply, or an ICMP error, the addresses and ports that the client knows.
+#[inline(always)]
+pub fn untranslate<F: FamilyMaps + Rewrite>(skb: Skb, packet: &mut Packet<F>) -> Result<(), Fault> {
+    if packet.rev_nat | packet.client_port == 0 {
+        return Ok(());
+    }
+    if packet.client_port != 0 || !packet.has_ports() || packet.reply_flags & CtFlags::LOOPBACK != 0 {
+        let is_restored = subprogram!(restore4, restore6, restore(skb, packet)) != 0;
+        return if is_restored { Ok(()) } else { Err(fault!(WRITE_ERROR)) };
+    }
+    // SAFETY: as in `find`. If the service is gone, the source stays.
+    let Some(frontend) = (unsafe { F::reverse_nats().get(packet.rev_nat) }) else { return Ok(()) };
+    rewrite::side(skb, packet, Side::Source, &frontend.addr, frontend.port)
+}
+
+/// The rare cases, in which more than the source changes.
+#[inline(always)]
+fn restore<F: FamilyMaps + Rewrite>(skb: Skb, packet: &mut Packet<F>) -> bool {
+    packet.begin_rewrite();
+    // SAFETY: as in `find`.
+    if let Some(frontend) = unsafe { F::reverse_nats().get(packet.rev_nat) } {
+        (packet.target.saddr, packet.target.sport) = (frontend.addr, frontend.port);
+    }
+    if packet.client_port != 0 {
+        packet.target.dport = packet.client_port;
+    }
+    if F::equal(packet.flow.daddr, F::loopback()) {
+        packet.target.daddr = packet.flow.saddr;
+    }
+    rewrite::to_target(skb, packet)
 }

@@ -1,6 +1,7 @@
 //! Handles all packets from a pod (ingress of its host veth).
 
 use crate::{
+    clock,
     ct::{self, Seed, Verdict},
     deliver,
     drop_packet::drop_packet,
@@ -13,12 +14,14 @@ use crate::{
     ipcache, lb,
     maps::IFACES,
     metrics,
-    nat::{self, Rewrite, Side},
-    packet::{Icmp, Packet, TCP, UDP},
+    packet::{Icmp, Packet, UDP},
     parse::Parse,
     policy,
-    skb::{ACT_OK, Skb},
+    rewrite::{self, Rewrite},
+    skb::{ACT_OK, Skb, reread},
+    source_port,
 };
+use aya_ebpf::helpers::generated::bpf_redirect_peer;
 use ebpf_abi::{
     CtFlags, CtScope, Direction, Endpoint, EndpointFlags, FORWARDED, FlowState, Mark, SourceFile, TracePoint, reserved,
 };
@@ -28,7 +31,7 @@ const ETHERTYPE_ARP: u16 = 0x0806;
 /// Smaller values are lengths, not EtherTypes.
 const ETHERTYPE_MIN: u16 = 0x0600;
 
-hook!(lxc_in, Direction::EGRESS, other);
+hook!(lxc_in, Ingress, Direction::EGRESS, other, answer by bpf_redirect_peer);
 
 /// ARP passes, because the pod needs it to find its gateway.
 #[inline(always)]
@@ -55,7 +58,7 @@ fn walk<F: Parse + Rewrite>(skb: Skb, trace: &mut TraceContext) -> Result<i32, F
     if F::is_none(&F::own(me)) {
         return Err(fault!(UNSUPPORTED_L3));
     }
-    let packet = F::parse(skb)?;
+    let packet = F::parse(skb, ATTACHED)?;
     // On its own link, a pod may also use the source addresses that every host has there.
     if !F::equal(packet.saddr(), F::own(me)) && !(F::unbound(&packet.saddr()) && F::on_link(&packet.daddr())) {
         return Err(fault!(INVALID_SOURCE_IP));
@@ -68,15 +71,14 @@ fn walk<F: Parse + Rewrite>(skb: Skb, trace: &mut TraceContext) -> Result<i32, F
     if packet.icmp == Icmp::Neighbour && (F::on_link(&packet.daddr()) || F::equal(packet.daddr(), F::router())) {
         return Ok(ACT_OK);
     }
-    let now = ct::now();
+    let now = clock::now();
     if F::equal(packet.daddr(), F::loopback()) {
         if let Some(action) = hairpin_reply(skb, trace, packet, me, now)? {
             return Ok(action);
         }
     }
-    let service = lb::translate(skb, packet, now)?;
-    if service.hairpin {
-        return hairpin(skb, trace, packet, me, service.rev_nat, now);
+    if lb::translate(skb, packet, now)? {
+        return hairpin(skb, trace, packet, me, now);
     }
     // Checked after the translation, because a service may lead to this port.
     if packet.proto == UDP && packet.dport == TUNNEL_PORT.load().to_be() {
@@ -98,28 +100,25 @@ fn walk<F: Parse + Rewrite>(skb: Skb, trace: &mut TraceContext) -> Result<i32, F
     };
     trace.dst_identity = identity;
     let verdict = Verdict::new(me.identity, identity);
-    let flow = ct::lookup(skb, packet, false, service.rev_nat, &verdict, now);
+    let mut flow = ct::lookup(skb, packet, false, &verdict, now);
+    if flow.is_new() {
+        flow.state = skb.forget(source_port::assign(skb, packet, CtScope::OUT)?.into()) as u8;
+        flow.report = skb.forget(flow.is_new().into()) & 1 != 0;
+    }
     trace.state = flow.state;
     if flow.is_forward() {
         policy::enforce(skb, trace, packet, &flow, CtScope::OUT, &verdict)?;
         if flow.is_new() {
-            let seed = Seed {
-                scope: CtScope::OUT,
-                flags: 0,
-                rev_nat: service.rev_nat,
-                backend_id: 0,
-                src_identity: me.identity,
-                verdict,
-            };
-            ct::create(skb, packet, now, seed)?;
+            ct::create(skb, packet, now, Seed { verdict, ..seed(packet, CtScope::OUT, me) })?;
         }
     }
     metrics::count(FORWARDED, Direction::EGRESS, packet.len);
-    if let Some(endpoint) = local {
-        return deliver::local(skb, trace, packet, endpoint, me.identity, false, now);
+    let may_skip_stack = packet.reply_flags & CtFlags::FROM_STACK == 0;
+    if may_skip_stack && let Some(endpoint) = reread(local) {
+        return deliver::local(skb, trace, packet, endpoint, me.identity, 0, now);
     }
-    nat::flush(skb, packet)?;
-    if tunnel != 0 {
+    rewrite::flush(skb, packet)?;
+    if tunnel != 0 && may_skip_stack {
         event::handed_on(skb, trace, TracePoint::TO_OVERLAY, flow.report);
         return encap::send(skb, tunnel, me.identity);
     }
@@ -129,6 +128,11 @@ fn walk<F: Parse + Rewrite>(skb: Skb, trace: &mut TraceContext) -> Result<i32, F
     Ok(ACT_OK)
 }
 
+#[inline(always)]
+fn seed<F: Family>(packet: &Packet<F>, scope: u8, me: &Endpoint) -> Seed {
+    Seed { rev_nat: packet.rev_nat, other_port: packet.client_port, src_identity: me.identity, ..Seed::new(scope) }
+}
+
 /// The service's backend is the pod itself: no policy applies, and one entry is created for the reply.
 #[inline(always)]
 fn hairpin<F: Parse + Rewrite>(
@@ -136,31 +140,22 @@ fn hairpin<F: Parse + Rewrite>(
     trace: &mut TraceContext,
     packet: &mut Packet<F>,
     me: &Endpoint,
-    rev_nat: u16,
     now: u32,
 ) -> Result<i32, Fault> {
     trace.dst_identity = me.identity;
     trace.to_endpoint = me.id;
     let report = match F::ct().get_ptr_mut(packet.key(CtScope::IN)) {
-        // SAFETY: a live map value.
         Some(entry)
-            if ct::live(entry, now) && unsafe { (*entry).rev_nat } == rev_nat && !ct::reopens(entry, packet) =>
+            if ct::live(entry, now) && ct::belongs_to(entry, packet.rev_nat, 0) && !ct::reopens(entry, packet) =>
         {
             trace.state = FlowState::ESTABLISHED;
             ct::touch(skb, entry, packet, false, false, now)
         }
         _ => {
-            trace.state = FlowState::NEW;
-            let verdict = Verdict { revision: 0, set: 0, remote: 0 };
-            let seed = Seed {
-                scope: CtScope::IN,
-                flags: CtFlags::LOOPBACK,
-                rev_nat,
-                backend_id: 0,
-                src_identity: me.identity,
-                verdict,
-            };
-            ct::create(skb, packet, now, seed)?;
+            trace.state = source_port::assign(skb, packet, CtScope::IN)?;
+            if trace.state == FlowState::NEW {
+                ct::create(skb, packet, now, Seed { flags: CtFlags::LOOPBACK, ..seed(packet, CtScope::IN, me) })?;
+            }
             true
         }
     };
@@ -177,22 +172,22 @@ fn hairpin_reply<F: Parse + Rewrite>(
     me: &Endpoint,
     now: u32,
 ) -> Result<Option<i32>, Fault> {
-    if packet.proto != TCP && packet.proto != UDP {
-        return Ok(None);
-    }
-    let Some(entry) = F::ct().get_ptr_mut(packet.reverse_key(CtScope::IN)) else { return Ok(None) };
+    packet.begin_rewrite();
+    packet.key = packet.flow.reversed(CtScope::IN);
+    let Some(entry) = F::ct().get_ptr_mut(&packet.key) else { return Ok(None) };
     // SAFETY: a live map value.
-    let (flags, rev_nat) = unsafe { ((*entry).flags, (*entry).rev_nat) };
-    if !ct::live(entry, now) || flags & CtFlags::LOOPBACK == 0 {
+    if !ct::live(entry, now)
+        || unsafe { (*entry).flags } & CtFlags::LOOPBACK == 0
+        || !F::equal(packet.flow.saddr, packet.saddr())
+    {
         return Ok(None);
     }
     trace.state = FlowState::REPLY;
     trace.dst_identity = me.identity;
     trace.to_endpoint = me.id;
-    let report = ct::touch(skb, entry, packet, true, false, now);
-    lb::untranslate(skb, packet, rev_nat)?;
-    let port = packet.dport;
-    nat::rewrite(skb, packet, Side::Destination, F::own(me), port)?;
+    let report = packet.icmp == Icmp::Error || ct::touch(skb, entry, packet, true, false, now);
+    ct::note_reply(packet, entry);
+    lb::untranslate(skb, packet)?;
     metrics::count(FORWARDED, Direction::EGRESS, packet.len);
     deliver::enter(skb, trace, packet, me, report).map(Some)
 }

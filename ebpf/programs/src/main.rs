@@ -6,13 +6,18 @@
 //!                    └─ node, world: host stack (mark carries the identity)
 //!   host stack ──> causeway_host ──> from_host ──┬─ local pod ──> lxc_out ──> pod
 //!                                                └─ other node: VXLAN
+//!   outside ──> netdev_in ──> host stack ──> netdev_out ──> outside
+//!   process of the node ──> sockets ──> host stack
 //! ```
-//! User space writes every map but conntrack and metrics; a restart of it changes nothing here.
-//! Deliberately absent: NodePort, masquerading, proxies and host policy.
+//! The programs write the maps of flows and the metrics, and user space all others; a restart of it changes nothing here.
+//! Deliberately absent: proxies and host policy.
 #![no_std]
 #![no_main]
 #![feature(asm_experimental_arch)]
 
+mod answer;
+mod checksum;
+mod clock;
 mod ct;
 mod deliver;
 mod drop_packet;
@@ -21,6 +26,7 @@ mod event;
 mod family;
 mod family_maps;
 mod fault;
+mod fragment;
 mod from_host;
 mod globals;
 mod hook;
@@ -31,11 +37,19 @@ mod lxc_out;
 mod maps;
 mod metrics;
 mod nat;
+mod netdev_in;
+mod netdev_out;
 mod overlay_in;
 mod packet;
 mod parse;
 mod policy;
+mod ranges;
+mod rewrite;
+mod select;
 mod skb;
+mod sockets;
+mod source_port;
+mod subprogram;
 
 #[panic_handler]
 fn panic(_info: &core::panic::PanicInfo<'_>) -> ! {

@@ -9,8 +9,9 @@ use aya_ebpf::{
     macros::btf_map,
 };
 use ebpf_abi::{
-    Addr4, Addr6, Backend, ConfigCell, Counter, Ct4Key, Ct6Key, CtEntry, Endpoint, Event, IpcacheEntry, METRIC_CELLS,
-    PolicyEntry, PolicyKey, ReverseNat, Service4Key, Service6Key, ServiceEntry, maps::*,
+    Addr4, Addr6, AffinityEntry, AffinityKey, AffinityMatch, Backend, ConfigCell, Counter, Ct4Key, Ct6Key, CtEntry,
+    CtKey, Endpoint, Event, FragmentEntry, FragmentKey, IpcacheEntry, Listed, METRIC_CELLS, NatEntry, PolicyEntry,
+    PolicyKey, ReverseNat, Service4Key, Service6Key, ServiceEntry, SocketKey, Uplink, maps::*,
 };
 
 /// A hash map that only user space writes.
@@ -23,6 +24,26 @@ pub type Ct<K> = LruHashMap<K, CtEntry, CT_MAX>;
 pub type Services<K> = ReadHash<K, ServiceEntry, LB_MAX>;
 pub type Backends<A> = ReadHash<u32, Backend<A>, LB_MAX>;
 pub type ReverseNats<A> = ReadHash<u16, ReverseNat<A>, LB_MAX>;
+pub type Nat<A> = LruHashMap<CtKey<A>, NatEntry<A>, NAT_MAX>;
+pub type Ranges = LpmTrie<Listed, u32, LB_MAX, HASH_RO>;
+
+/// A fragment that came before the first one, from its IP header on.
+#[repr(C)]
+pub struct EarlyFragment {
+    pub len: u32,
+    /// As long as a jumbo frame.
+    pub bytes: [u8; 9216],
+}
+
+/// What does not fit on the stack while a fragment is tracked.
+#[repr(C)]
+pub struct FragmentScratch {
+    pub key: FragmentKey,
+    pub entry: FragmentEntry,
+    /// How many fragments waited before this one came.
+    pub waiting: u16,
+    pub early: EarlyFragment,
+}
 
 macro_rules! maps {
     ($($(#[$doc:meta])* $name:ident $symbol:literal: $ty:ty;)*) => {
@@ -46,6 +67,18 @@ maps! {
     BACKENDS6 "backends6": Backends<Addr6>;
     REVERSE_NAT4 "reverse_nat4": ReverseNats<Addr4>;
     REVERSE_NAT6 "reverse_nat6": ReverseNats<Addr6>;
+    AFFINITY "affinity": LruHashMap<AffinityKey, AffinityEntry, LB_MAX>;
+    AFFINITY_MATCH "affinity_match": ReadHash<AffinityMatch, u32, LB_MAX>;
+    SOURCE_RANGES "source_ranges": Ranges;
+    NO_MASQUERADE "no_masquerade": Ranges;
+    NAT4 "nat4": Nat<Addr4>;
+    NAT6 "nat6": Nat<Addr6>;
+    SOCKETS "sockets": LruHashMap<SocketKey, ReverseNat<Addr6>, LB_MAX>;
+    UPLINKS "uplinks": ReadHash<u32, Uplink, UPLINKS_MAX>;
+    FRAGMENTS "fragments": LruHashMap<FragmentKey, FragmentEntry, FRAGMENTS_MAX>;
+    /// 5 MB. Not pinned, and neither is the scratch space.
+    EARLY_FRAGMENTS "early_fragments": LruHashMap<FragmentKey, EarlyFragment, 512>;
+    FRAGMENT_SCRATCH "fragment_scratch": PerCpuArray<FragmentScratch, 1>;
     METRICS "metrics": PerCpuArray<Counter, METRIC_CELLS>;
     EVENTS "events": RingBuf<Event, EVENTS_BYTES>;
     /// The entry being created, because its 48 bytes do not fit on the stack. Not pinned.

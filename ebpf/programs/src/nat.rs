@@ -1,165 +1,169 @@
-//! Rewrites addresses and ports. The L4 checksum is updated at once, while the IP header is only
-//! changed in `Packet` and written once, when the packet is forwarded.
+//! Translates flows that cross the host's stack: destinations where packets enter it, sources where they leave it.
+//!
+//! So the stack sees the real ends of a flow in both directions. It routes, finds neighbours, and reports packets that are
+//! too large.
 
 use crate::{
-    family::{ETH, Family, Header4, Header6, V4, V6},
+    clock, ct,
+    family_maps::FamilyMaps,
     fault::{Fault, fault},
-    packet::{Packet, UDP},
+    packet::{Icmp, Packet},
+    rewrite::{self, Rewrite},
     skb::Skb,
+    source_port,
+    subprogram::subprogram,
 };
-use aya_ebpf::{
-    bindings::{BPF_F_MARK_MANGLED_0, BPF_F_PSEUDO_HDR},
-    helpers::generated::{bpf_csum_diff, bpf_l4_csum_replace},
-};
-use ebpf_abi::{Endpoint, SourceFile};
+use aya_ebpf::bindings::{BPF_ANY, BPF_NOEXIST};
+use ebpf_abi::{BackendState, CtFlags, CtKey, CtScope, NatEntry, SourceFile};
 
-const FILE: SourceFile = SourceFile::Lb;
+const FILE: SourceFile = SourceFile::Nat;
 
-/// Offsets below this are written in place; a power of two, so that a mask bounds them.
-const NEAR: u32 = 256;
+/// How many ports are tried. The later half of the tries also takes ports of connections that have just closed.
+const TRIES: u32 = 32;
 
-#[derive(Clone, Copy, PartialEq)]
-pub enum Side {
-    Source,
-    Destination,
-}
-
-pub trait Rewrite: Family {
-    /// Replaces an address in the header (checksum included) and corrects L4 checksum at `check`.
-    fn set_addr(skb: Skb, header: &mut Self::Header, side: Side, new: Self::Addr, check: u32, flags: u64) -> bool;
-    fn flush(skb: Skb, header: &Self::Header) -> bool;
-    /// Decrements the hop limit; false if it reaches 0.
-    fn decrement(header: &mut Self::Header) -> bool;
-}
-
-/// Replaces address and port of one side. TCP and UDP only.
+/// Translates a packet of a known flow. Returns whether it is one.
 #[inline(always)]
-pub fn rewrite<F: Rewrite>(
-    skb: Skb,
-    packet: &mut Packet<F>,
-    side: Side,
-    addr: F::Addr,
-    port: u16,
-) -> Result<(), Fault> {
-    let (check, zero_means_none) =
-        if packet.proto == UDP { (packet.l4 + 6, u64::from(BPF_F_MARK_MANGLED_0)) } else { (packet.l4 + 16, 0) };
-    if !F::set_addr(skb, &mut packet.header, side, addr, check, zero_means_none) {
-        return Err(fault!(CSUM_L4));
+pub fn translate<F: FamilyMaps + Rewrite>(skb: Skb, packet: &mut Packet<F>, scope: u8) -> Result<bool, Fault> {
+    packet.begin_rewrite();
+    packet.flow.scope = scope;
+    if subprogram!(find_nat4, find_nat6, find(skb, packet)) == 0 {
+        return Ok(false);
     }
-    packet.dirty = true;
-    let (old, offset) = match side {
-        Side::Source => (core::mem::replace(&mut packet.sport, port), packet.l4),
-        Side::Destination => (core::mem::replace(&mut packet.dport, port), packet.l4 + 2),
-    };
-    if old != port {
-        // SAFETY: the verifier checks the context; offsets are checked by the kernel.
-        let err = unsafe { bpf_l4_csum_replace(skb.0, check, u64::from(old), u64::from(port), zero_means_none | 2) };
-        if err != 0 {
-            return Err(fault!(CSUM_L4));
-        }
-        // Extension headers rarely reach further.
-        let offset = skb.forget(offset);
-        let written = if offset < NEAR { skb.store_near(offset & (NEAR - 1), &port) } else { skb.store(offset, &port) };
-        if !written {
-            return Err(fault!(WRITE_ERROR));
-        }
-    }
-    Ok(())
+    apply(skb, packet).map(|()| true)
 }
 
-/// The MACs of a frame that enters the pod. They are stored straight from the map value.
+/// Begins to translate a flow that [`translate`] did not know, to [`Packet::target`] or to another source port.
 #[inline(always)]
-pub fn write_macs(skb: Skb, endpoint: &Endpoint) -> Result<(), Fault> {
-    if skb.store_near(0, &endpoint.macs) { Ok(()) } else { Err(fault!(WRITE_ERROR)) }
+pub fn begin<F: FamilyMaps + Rewrite>(skb: Skb, packet: &mut Packet<F>, backend_id: u32) -> Result<(), Fault> {
+    if !packet.has_ports() && !packet.is_echo_request() {
+        return Err(fault!(NAT_UNSUPPORTED_PROTOCOL));
+    }
+    if subprogram!(create_nat4, create_nat6, create(skb, packet, backend_id)) == 0 {
+        return Err(fault!(NAT_NO_MAPPING));
+    }
+    apply(skb, packet)
 }
 
-/// Writes a changed header back. For packets that keep their L2 header.
+/// As [`begin`], to a source address of the node.
 #[inline(always)]
-pub fn flush<F: Rewrite>(skb: Skb, packet: &Packet<F>) -> Result<(), Fault> {
-    if packet.dirty && !F::flush(skb, &packet.header) {
-        return Err(fault!(WRITE_ERROR));
+pub fn begin_from<F: FamilyMaps + Rewrite>(skb: Skb, packet: &mut Packet<F>, source: F::Addr) -> Result<(), Fault> {
+    packet.target.saddr = source;
+    // Lower ports are those of the node's servers, and some peers trust them.
+    if packet.has_ports() && u16::from_be(packet.sport) < source_port::LOWEST {
+        packet.target.sport = source_port::random();
     }
-    Ok(())
+    begin(skb, packet, 0)
+}
+
+/// Whether this node gave the flow its backend. Then replies must come back through this node.
+#[inline(always)]
+pub fn is_balanced_here<F: FamilyMaps>(packet: &mut Packet<F>) -> bool {
+    packet.key = packet.flow.reversed(CtScope::OUT);
+    // SAFETY: the value is read at once.
+    unsafe { F::nat().get(&packet.key) }.is_some_and(|entry| entry.backend_id != 0 && entry.lifetime > clock::now())
 }
 
 #[inline(always)]
-fn fold(mut sum: u32) -> u16 {
-    sum = (sum & 0xffff) + (sum >> 16);
-    sum = (sum & 0xffff) + (sum >> 16);
-    !(sum as u16)
+fn apply<F: Rewrite>(skb: Skb, packet: &mut Packet<F>) -> Result<(), Fault> {
+    if rewrite::to_target(skb, packet) { rewrite::flush(skb, packet) } else { Err(fault!(WRITE_ERROR)) }
 }
 
-/// RFC 1624 with 16-bit words, for which the byte order is irrelevant.
+/// Sets the target from the flow's entry, and keeps the entries of both directions alive.
 #[inline(always)]
-fn recheck(check: u16, old: u32, new: u32) -> u16 {
-    let sum = u32::from(!check) + (!old & 0xffff) + (!old >> 16) + (new & 0xffff) + (new >> 16);
-    fold(sum)
-}
-
-impl Rewrite for V4 {
-    #[inline(always)]
-    fn set_addr(skb: Skb, header: &mut Header4, side: Side, new: u32, check: u32, flags: u64) -> bool {
-        let slot = match side {
-            Side::Source => &mut header.saddr,
-            Side::Destination => &mut header.daddr,
-        };
-        let old = core::mem::replace(slot, new);
-        header.check = recheck(header.check, old, new);
-        // SAFETY: as in `rewrite`.
-        unsafe {
-            bpf_l4_csum_replace(skb.0, check, u64::from(old), u64::from(new), u64::from(BPF_F_PSEUDO_HDR) | flags | 4)
-                == 0
-        }
+fn find<F: FamilyMaps>(skb: Skb, packet: &mut Packet<F>) -> bool {
+    let Some(entry) = F::nat().get_ptr_mut(&packet.flow) else { return false };
+    // SAFETY: a live map value. A race with another CPU loses a tick.
+    let entry = unsafe { &mut *entry };
+    let now = clock::now();
+    if entry.lifetime <= now || (entry.reply == 0 && needs_new_entry(packet, entry)) {
+        return false;
     }
-
-    #[inline(always)]
-    fn flush(skb: Skb, header: &Header4) -> bool {
-        skb.store_near(ETH, header)
+    packet.target = entry.to;
+    if packet.icmp == Icmp::Error || is_closed(entry) {
+        return true;
     }
-
-    #[inline(always)]
-    fn decrement(header: &mut Header4) -> bool {
-        if header.ttl <= 1 {
-            return false;
-        }
-        let old = u16::from_ne_bytes([header.ttl, header.proto]);
-        header.ttl -= 1;
-        let new = u16::from_ne_bytes([header.ttl, header.proto]);
-        header.check = recheck(header.check, u32::from(old), u32::from(new));
-        true
-    }
-}
-
-impl Rewrite for V6 {
-    #[inline(always)]
-    fn set_addr(skb: Skb, header: &mut Header6, side: Side, new: [u32; 4], check: u32, flags: u64) -> bool {
-        let slot = match side {
-            Side::Source => &mut header.saddr,
-            Side::Destination => &mut header.daddr,
-        };
-        let mut old = core::mem::replace(slot, new);
-        let mut new = new;
-        // SAFETY: both buffers are 16 bytes, as said; then as in `rewrite`.
-        unsafe {
-            let diff = bpf_csum_diff(old.as_mut_ptr(), 16, new.as_mut_ptr(), 16, 0);
-            if diff < 0 {
+    let mut flags = entry.flags;
+    let lifetime = now + ct::advance(skb, &mut flags, packet, entry.reply != 0, false);
+    if (flags, lifetime) != (entry.flags, entry.lifetime) {
+        (entry.flags, entry.lifetime) = (flags, lifetime);
+        packet.nat = NatEntry { to: packet.flow.reversed(0), reply: entry.reply ^ 1, ..*entry };
+        match opposite(packet) {
+            Some(other) if is_same::<F>(&other.to, &packet.nat.to) => (other.flags, other.lifetime) = (flags, lifetime),
+            // The map was full, and the tuple has gone to another flow.
+            Some(_) => {
+                entry.lifetime = 0;
+                packet.target = packet.flow;
                 return false;
             }
-            bpf_l4_csum_replace(skb.0, check, 0, diff as u64, u64::from(BPF_F_PSEUDO_HDR) | flags) == 0
+            None => drop(F::nat().insert(&packet.key, &packet.nat, BPF_NOEXIST.into())),
         }
     }
+    true
+}
 
-    #[inline(always)]
-    fn flush(skb: Skb, header: &Header6) -> bool {
-        skb.store_near(ETH, header)
+/// A new connection has the tuple of an old one, or the flow's backend is gone.
+#[inline(always)]
+fn needs_new_entry<F: FamilyMaps>(packet: &Packet<F>, entry: &NatEntry<F::Addr>) -> bool {
+    if packet.is_syn() && entry.flags & CtFlags::CLOSED != 0 {
+        return true;
     }
+    // SAFETY: the value is read at once.
+    entry.backend_id != 0
+        && unsafe { F::backends().get(entry.backend_id) }
+            .is_none_or(|backend| backend.state != BackendState::ACTIVE && packet.is_syn())
+}
 
-    #[inline(always)]
-    fn decrement(header: &mut Header6) -> bool {
-        if header.hops <= 1 {
-            return false;
+/// Creates the entry for replies, which claims the port, and then that for this direction.
+#[inline(always)]
+fn create<F: FamilyMaps>(skb: Skb, packet: &mut Packet<F>, backend_id: u32) -> bool {
+    let (now, mut flags) = (clock::now(), 0);
+    let lifetime = now + ct::advance(skb, &mut flags, packet, false, false);
+    packet.nat = NatEntry { to: packet.flow.reversed(0), lifetime, backend_id, flags, reply: 1, pad: 0 };
+    if !(0..TRIES).any(|tried| claim(packet, now, tried >= TRIES / 2)) {
+        return false;
+    }
+    (packet.nat.to, packet.nat.reply) = (packet.target, 0);
+    F::nat().insert(&packet.flow, &packet.nat, BPF_ANY.into()).is_ok()
+}
+
+/// Claims the target's tuple, or else draws another port.
+#[inline(never)]
+fn claim<F: FamilyMaps>(packet: &mut Packet<F>, now: u32, takes_closed: bool) -> bool {
+    let flags = match opposite(packet) {
+        Some(other)
+            if other.lifetime <= now
+                || (takes_closed && is_closed(other))
+                || is_same::<F>(&other.to, &packet.nat.to) =>
+        {
+            BPF_ANY
         }
-        header.hops -= 1;
-        true
+        _ => BPF_NOEXIST,
+    };
+    if F::nat().insert(&packet.key, &packet.nat, flags.into()).is_ok() {
+        return true;
     }
+    // A tuple has the identifier of an echo request as its destination port.
+    let port = if packet.proto == F::ICMP { &mut packet.target.dport } else { &mut packet.target.sport };
+    *port = source_port::random();
+    false
+}
+
+/// The entry for packets that answer the target. Its key is left in the packet.
+#[inline(always)]
+fn opposite<F: FamilyMaps>(packet: &mut Packet<F>) -> Option<&'static mut NatEntry<F::Addr>> {
+    packet.key = packet.target.reversed(packet.flow.scope ^ CtScope::IN ^ CtScope::OUT);
+    // SAFETY: a live map value.
+    F::nat().get_ptr_mut(&packet.key).map(|entry| unsafe { &mut *entry })
+}
+
+#[inline(always)]
+fn is_closed<A>(entry: &NatEntry<A>) -> bool {
+    entry.flags & CtFlags::CLOSED == CtFlags::CLOSED
+}
+
+#[inline(always)]
+fn is_same<F: FamilyMaps>(one: &CtKey<F::Addr>, other: &CtKey<F::Addr>) -> bool {
+    (one.sport, one.dport) == (other.sport, other.dport)
+        && F::equal(one.saddr, other.saddr)
+        && F::equal(one.daddr, other.daddr)
 }

@@ -1,11 +1,14 @@
 //! A parsed packet: the fields that the programs read and rewrite.
 
 use crate::family::Family;
-use ebpf_abi::CtKey;
+use ebpf_abi::{CtKey, NatEntry, ServiceKey};
 
 pub const TCP: u8 = 6;
 pub const UDP: u8 = 17;
 pub const SCTP: u8 = 132;
+
+/// Length of an ICMP header, in both families.
+pub const ICMP_HEADER: u32 = 8;
 
 pub const FIN: u8 = 1;
 pub const SYN: u8 = 2;
@@ -25,6 +28,14 @@ pub enum Icmp {
     Router,
 }
 
+/// Which part of a datagram a packet is.
+#[derive(Clone, Copy, PartialEq)]
+pub enum Fragment {
+    Whole,
+    First,
+    Later,
+}
+
 #[repr(C)]
 pub struct Packet<F: Family> {
     /// Ports as conntrack sees them, network order.
@@ -41,11 +52,56 @@ pub struct Packet<F: Family> {
     pub header: F::Header,
     /// The header differs from the packet's.
     pub dirty: bool,
-    /// Scratch space for conntrack keys.
-    key: CtKey<F::Addr>,
+    pub fragment: Fragment,
+    /// The flags of the conntrack entry, if the packet is a reply.
+    pub reply_flags: u16,
+    /// The frontend of the packet's flow; 0 for none.
+    pub rev_nat: u16,
+    /// The client's own source port, if its flow was given another; otherwise 0.
+    pub client_port: u16,
+    /// Scratch space for keys and entries.
+    pub key: CtKey<F::Addr>,
+    pub service: ServiceKey<F::Addr>,
+    pub nat: NatEntry<F::Addr>,
+    /// The tuple before a rewrite. That of an ICMP error is the reverse of the packet that it quotes.
+    pub flow: CtKey<F::Addr>,
+    /// The tuple after a rewrite.
+    pub target: CtKey<F::Addr>,
+    /// Of an ICMP error: the offset of the quoted L4 header.
+    pub quoted_l4: u32,
+    /// Of a fragment: the datagram's identification, and the VNI of its first fragment.
+    pub fragment_id: u32,
+    pub fragment_vni: u32,
 }
 
 impl<F: Family> Packet<F> {
+    /// Whether the L4 header is in this packet.
+    #[inline(always)]
+    pub fn has_l4(&self) -> bool {
+        self.fragment != Fragment::Later
+    }
+
+    /// Whether it has ports that can be translated.
+    #[inline(always)]
+    pub fn has_ports(&self) -> bool {
+        self.proto == TCP || self.proto == UDP
+    }
+
+    #[inline(always)]
+    pub fn is_echo_request(&self) -> bool {
+        self.proto == F::ICMP && self.icmp_type == F::ECHO_REQUEST
+    }
+
+    /// Sets both [`Self::flow`] and [`Self::target`] to the present tuple.
+    #[inline(always)]
+    pub fn begin_rewrite(&mut self) {
+        if self.icmp != Icmp::Error {
+            let (saddr, daddr, sport, dport, proto) = (self.saddr(), self.daddr(), self.sport, self.dport, self.proto);
+            self.flow = CtKey { daddr, saddr, dport, sport, proto, scope: 0, rev_nat: 0 };
+        }
+        self.target = self.flow;
+    }
+
     #[inline(always)]
     pub fn saddr(&self) -> F::Addr {
         F::saddr(&self.header)
@@ -84,7 +140,7 @@ impl<F: Family> Packet<F> {
 
     /// A key of any tuple. All keys share the same scratch space.
     #[inline(always)]
-    pub fn tuple(
+    fn tuple(
         &mut self,
         saddr: F::Addr,
         daddr: F::Addr,
@@ -93,7 +149,7 @@ impl<F: Family> Packet<F> {
         proto: u8,
         scope: u8,
     ) -> &CtKey<F::Addr> {
-        self.key = CtKey { daddr, saddr, dport, sport, proto, scope, pad: 0 };
+        self.key = CtKey { daddr, saddr, dport, sport, proto, scope, rev_nat: 0 };
         &self.key
     }
 }

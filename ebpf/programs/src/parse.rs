@@ -1,13 +1,16 @@
-//! Parses headers into a `Packet`. Fragments other than the first have no ports and are refused.
+//! Parses headers into a `Packet`.
 
 use crate::{
     family::{ETH, Family, Header4, Header6, V4, V6},
     family_maps::FamilyMaps,
     fault::{Fault, fault},
-    packet::{Icmp, Packet, SCTP, TCP, UDP},
-    skb::Skb,
+    fragment,
+    globals::TUNNEL_PORT,
+    packet::{Fragment, ICMP_HEADER, Icmp, Packet, SCTP, TCP, UDP},
+    skb::{Attached, Skb},
+    subprogram::subprogram,
 };
-use ebpf_abi::SourceFile;
+use ebpf_abi::{CtKey, SourceFile};
 
 const FILE: SourceFile = SourceFile::Parse;
 
@@ -20,40 +23,44 @@ const AUTH: u8 = 51;
 const NO_NEXT: u8 = 59;
 const DESTINATION: u8 = 60;
 
+/// Bits of the fields that place a fragment in its datagram.
+const OFFSET4: u16 = 0x1fff;
+const MORE4: u16 = 0x2000;
+const OFFSET6: u16 = 0xfff8;
+
 pub trait Parse: FamilyMaps {
-    fn parse(skb: Skb) -> Result<&'static mut Packet<Self>, Fault>;
-    /// The tuple of the packet that an ICMP error carries: saddr, daddr, sport, dport, proto.
-    fn embedded(skb: Skb, offset: u32) -> Option<(Self::Addr, Self::Addr, u16, u16, u8)>;
+    fn parse(skb: Skb, attached: Attached) -> Result<&'static mut Packet<Self>, Fault>;
+    /// Protocol and L4 offset of the packet whose `header` an ICMP error quotes at `offset`.
+    fn quoted(skb: Skb, header: &Self::Header, offset: u32) -> Option<(u8, u32)>;
 }
 
 impl Parse for V4 {
     #[inline(always)]
-    fn parse(skb: Skb) -> Result<&'static mut Packet<V4>, Fault> {
+    fn parse(skb: Skb, attached: Attached) -> Result<&'static mut Packet<V4>, Fault> {
         let packet = begin::<V4>(skb)?;
         let header = &packet.header;
         let ihl = u32::from(header.version_ihl & 0xf) * 4;
         if header.version_ihl >> 4 != 4 || ihl < 20 {
             return Err(fault!(INVALID_PACKET));
         }
-        if u16::from_be(header.fragment) & 0x1fff != 0 {
-            return Err(fault!(FRAGMENT));
+        if header.fragment & (OFFSET4 | MORE4).to_be() != 0 {
+            packet.fragment = if header.fragment & OFFSET4.to_be() == 0 { Fragment::First } else { Fragment::Later };
+            packet.fragment_id = u16::from_be(header.id).into();
         }
-        parse_l4(skb, packet, header.proto, ETH + ihl)?;
+        finish(skb, packet, header.proto, ETH + ihl, attached)?;
         Ok(packet)
     }
 
     #[inline(always)]
-    fn embedded(skb: Skb, offset: u32) -> Option<(u32, u32, u16, u16, u8)> {
-        let header = skb.load_far::<Header4>(offset)?;
-        let l4 = offset + u32::from(header.version_ihl & 0xf) * 4;
-        let (sport, dport) = embedded_ports::<V4>(skb, header.proto, l4)?;
-        Some((header.saddr, header.daddr, sport, dport, header.proto))
+    fn quoted(_skb: Skb, header: &Header4, offset: u32) -> Option<(u8, u32)> {
+        let ihl = u32::from(header.version_ihl & 0xf) * 4;
+        (ihl >= 20 && header.fragment & OFFSET4.to_be() == 0).then_some((header.proto, offset + ihl))
     }
 }
 
 impl Parse for V6 {
     #[inline(always)]
-    fn parse(skb: Skb) -> Result<&'static mut Packet<V6>, Fault> {
+    fn parse(skb: Skb, attached: Attached) -> Result<&'static mut Packet<V6>, Fault> {
         let packet = begin::<V6>(skb)?;
         let header = &packet.header;
         if u32::from_be(header.flow) >> 28 != 6 {
@@ -66,15 +73,15 @@ impl Parse for V6 {
                 HOP_BY_HOP | ROUTING | DESTINATION => 3,
                 AUTH => 2,
                 FRAGMENT => {
-                    let Some(fragment) = skb.load::<[u16; 2]>(offset) else {
+                    let Some(fragment) = skb.load::<FragmentHeader>(offset) else {
                         return Err(fault!(INVALID_IPV6_EXTENSION));
                     };
-                    if u16::from_be(fragment[1]) & 0xfff8 != 0 {
-                        return Err(fault!(FRAGMENT));
-                    }
-                    next = fragment[0].to_ne_bytes()[0];
+                    packet.fragment = if fragment.is_first() { Fragment::First } else { Fragment::Later };
+                    packet.fragment_id = u32::from_be(fragment.id);
+                    next = fragment.next;
                     offset += 8;
-                    continue;
+                    // Later fragments would not know the protocol behind further headers.
+                    break;
                 }
                 _ => break,
             };
@@ -86,15 +93,50 @@ impl Parse for V6 {
         if next == NO_NEXT {
             return Err(fault!(INVALID_IPV6_EXTENSION));
         }
-        parse_l4(skb, packet, next, offset)?;
+        // Four headers are shorter than the mask.
+        finish(skb, packet, skb.forget(next.into()) as u8, skb.forget(offset) & 0x3fff, attached)?;
         Ok(packet)
     }
 
     #[inline(always)]
-    fn embedded(skb: Skb, offset: u32) -> Option<([u32; 4], [u32; 4], u16, u16, u8)> {
-        let header = skb.load_far::<Header6>(offset)?;
-        let (sport, dport) = embedded_ports::<V6>(skb, header.next, offset + 40)?;
-        Some((header.saddr, header.daddr, sport, dport, header.next))
+    fn quoted(skb: Skb, header: &Header6, offset: u32) -> Option<(u8, u32)> {
+        if header.next != FRAGMENT {
+            return Some((header.next, offset + 40));
+        }
+        let fragment = skb.load_far::<FragmentHeader>(offset + 40)?;
+        fragment.is_first().then_some((fragment.next, offset + 48))
+    }
+}
+
+#[repr(C)]
+#[derive(Clone, Copy)]
+struct FragmentHeader {
+    next: u8,
+    reserved: u8,
+    offset: u16,
+    id: u32,
+}
+
+impl FragmentHeader {
+    #[inline(always)]
+    fn is_first(self) -> bool {
+        self.offset & OFFSET6.to_be() == 0
+    }
+}
+
+/// Parses a packet at a device of the node. `None` for what is never translated there: what we do not understand, the
+/// tunnel, multicast, a family that pods lack, and frames of a VLAN, which has a device of its own.
+#[inline(always)]
+pub fn at_uplink<F: Parse>(skb: Skb, attached: Attached) -> Result<Option<&'static mut Packet<F>>, Fault> {
+    if skb.vlan_present() != 0 || F::is_none(&F::router()) {
+        return Ok(None);
+    }
+    match F::parse(skb, attached) {
+        Ok(packet) if packet.proto == UDP && packet.dport == TUNNEL_PORT.load().to_be() => Ok(None),
+        Ok(packet) if F::on_link(&packet.daddr()) => Ok(None),
+        Ok(packet) => Ok(Some(packet)),
+        Err(fault @ (Fault::WAIT | Fault::RELEASE)) => Err(fault),
+        Err(_) => Ok(None),
     }
 }
 
@@ -115,11 +157,14 @@ fn begin<F: FamilyMaps>(skb: Skb) -> Result<&'static mut Packet<F>, Fault> {
     if !skb.load_words(ETH, &mut packet.header) {
         return Err(fault!(INVALID_PACKET));
     }
+    (packet.dirty, packet.fragment) = (false, Fragment::Whole);
+    (packet.reply_flags, packet.rev_nat, packet.client_port) = (0, 0, 0);
     Ok(packet)
 }
 
+/// Finds the ports: in the L4 header at `offset`, or in the datagram's first fragment.
 #[inline(always)]
-fn parse_l4<F: Family>(skb: Skb, packet: &mut Packet<F>, proto: u8, offset: u32) -> Result<(), Fault> {
+fn finish<F: Parse>(skb: Skb, packet: &mut Packet<F>, proto: u8, offset: u32, attached: Attached) -> Result<(), Fault> {
     packet.proto = proto;
     packet.l4 = offset;
     packet.len = skb.len();
@@ -128,7 +173,23 @@ fn parse_l4<F: Family>(skb: Skb, packet: &mut Packet<F>, proto: u8, offset: u32)
     packet.tcp_flags = 0;
     packet.icmp = Icmp::Tracked;
     packet.icmp_type = 0;
-    packet.dirty = false;
+    if packet.has_l4() {
+        parse_l4(skb, packet, proto, offset)?;
+    } else if !packet.has_ports() && proto != SCTP && proto != F::ICMP {
+        return Err(fault!(CT_UNKNOWN_PROTOCOL));
+    }
+    if packet.fragment == Fragment::Whole {
+        return Ok(());
+    }
+    // These messages may pass without policy, and no host sends them in fragments (RFC 6980).
+    if packet.icmp != Icmp::Tracked {
+        return Err(fault!(FRAGMENT));
+    }
+    fragment::track(skb, packet, attached)
+}
+
+#[inline(always)]
+fn parse_l4<F: Parse>(skb: Skb, packet: &mut Packet<F>, proto: u8, offset: u32) -> Result<(), Fault> {
     match proto {
         TCP => {
             let Some(words) = skb.load::<[u16; 8]>(offset) else { return Err(fault!(CT_TRUNCATED)) };
@@ -147,10 +208,12 @@ fn parse_l4<F: Family>(skb: Skb, packet: &mut Packet<F>, proto: u8, offset: u32)
             match icmp_role::<F>(packet.icmp_type) {
                 IcmpRole::Request => packet.dport = words[2],
                 IcmpRole::Reply => packet.sport = words[2],
-                IcmpRole::Error => packet.icmp = Icmp::Error,
+                IcmpRole::Error if subprogram!(parse_quote4, parse_quote6, parse_quote(skb, packet)) != 0 => {
+                    packet.icmp = Icmp::Error
+                }
                 IcmpRole::Neighbour => packet.icmp = Icmp::Neighbour,
                 IcmpRole::Router => packet.icmp = Icmp::Router,
-                IcmpRole::Other => {}
+                IcmpRole::Error | IcmpRole::Other => {}
             }
         }
         _ => return Err(fault!(CT_UNKNOWN_PROTOCOL)),
@@ -188,8 +251,21 @@ fn icmp_role<F: Family>(kind: u8) -> IcmpRole {
     }
 }
 
+/// Sets the flow of an ICMP error; false if it names none.
 #[inline(always)]
-fn embedded_ports<F: Family>(skb: Skb, proto: u8, offset: u32) -> Option<(u16, u16)> {
+fn parse_quote<F: Parse>(skb: Skb, packet: &mut Packet<F>) -> bool {
+    let offset = packet.l4 + ICMP_HEADER;
+    let Some(header) = skb.load_far::<F::Header>(offset) else { return false };
+    let Some((proto, l4)) = F::quoted(skb, &header, offset) else { return false };
+    (packet.flow.saddr, packet.flow.daddr, packet.quoted_l4) = (F::daddr(&header), F::saddr(&header), l4);
+    let Some((dport, sport)) = quoted_ports::<F>(skb, proto, l4) else { return false };
+    packet.flow = CtKey { sport, dport, proto, scope: 0, rev_nat: 0, ..packet.flow };
+    // An error goes to the sender of the packet. With other flows it could bypass policy.
+    F::equal(packet.flow.daddr, packet.daddr())
+}
+
+#[inline(always)]
+fn quoted_ports<F: Family>(skb: Skb, proto: u8, offset: u32) -> Option<(u16, u16)> {
     let words = skb.load_far::<[u16; 4]>(offset)?;
     if proto == TCP || proto == UDP || proto == SCTP {
         return Some((words[0], words[1]));

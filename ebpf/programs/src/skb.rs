@@ -1,8 +1,11 @@
 //! The kernel's packet buffer, with checked access to its fields and data.
 
 use aya_ebpf::{
-    bindings::__sk_buff,
-    helpers::generated::{bpf_skb_change_type, bpf_skb_load_bytes, bpf_skb_pull_data, bpf_skb_store_bytes},
+    bindings::{__sk_buff, BPF_F_RECOMPUTE_CSUM},
+    helpers::generated::{
+        bpf_csum_update, bpf_l4_csum_replace, bpf_skb_change_tail, bpf_skb_change_type, bpf_skb_load_bytes,
+        bpf_skb_pull_data, bpf_skb_store_bytes,
+    },
 };
 use core::{
     ffi::c_void,
@@ -12,8 +15,20 @@ use core::{
 
 pub const ACT_OK: i32 = 0;
 pub const ACT_SHOT: i32 = 2;
+/// The packet is consumed, but not lost.
+pub const ACT_STOLEN: i32 = 4;
+/// The device's next program decides. Without one, the packet passes.
+pub const ACT_NEXT: i32 = -1;
+
+/// The side of its device at which a program runs.
+#[derive(Clone, Copy)]
+pub enum Attached {
+    Egress = 0,
+    Ingress = 1,
+}
 
 #[derive(Clone, Copy)]
+#[repr(transparent)]
 pub struct Skb(pub *mut __sk_buff);
 
 /// Field accesses are volatile, because the compiler would merge adjacent ones into one wide access,
@@ -29,7 +44,7 @@ macro_rules! fields {
 }
 
 impl Skb {
-    fields!(len, protocol, ifindex, ingress_ifindex, mark);
+    fields!(len, protocol, ifindex, ingress_ifindex, mark, vlan_present);
 
     /// EtherType in host order.
     #[inline(always)]
@@ -133,6 +148,35 @@ impl Skb {
         }
     }
 
+    /// As [`Self::store`], and corrects the sum that a network card may have supplied.
+    #[inline(always)]
+    pub fn store_summed<T>(self, offset: u32, value: &T) -> bool {
+        let (from, size) = (core::ptr::from_ref(value).cast(), size_of::<T>() as u32);
+        // SAFETY: as in `store`.
+        unsafe { bpf_skb_store_bytes(self.0, offset, from, size, BPF_F_RECOMPUTE_CSUM.into()) == 0 }
+    }
+
+    /// Adds to the sum that a network card may have supplied (`CHECKSUM_COMPLETE`).
+    #[inline(always)]
+    pub fn add_to_sum(self, difference: u32) {
+        // SAFETY: plain numbers.
+        unsafe { bpf_csum_update(self.0, difference) };
+    }
+
+    /// Corrects the checksum at `offset`. `flags` has the size of the changed field; without one, `new` is a difference.
+    #[inline(always)]
+    pub fn replace_checksum(self, offset: u32, old: u32, new: u32, flags: u32) -> bool {
+        // SAFETY: the helper checks the offset.
+        unsafe { bpf_l4_csum_replace(self.0, offset, old.into(), new.into(), flags.into()) == 0 }
+    }
+
+    /// Cuts or extends the frame at its end.
+    #[inline(always)]
+    pub fn resize(self, len: u32) -> bool {
+        // SAFETY: the helper checks the length.
+        unsafe { bpf_skb_change_tail(self.0, len, 0) == 0 }
+    }
+
     /// Returns the same number, but the verifier no longer knows its value. It tracks every known value through
     /// the rest of the program. Where branches meet again, hiding the value that distinguished them lets it
     /// verify the rest once instead of once per branch. Two reads of one field cost about 1 ns.
@@ -156,4 +200,12 @@ pub fn opaque(mut value: u64) -> u64 {
     // SAFETY: adds zero to a register.
     unsafe { core::arch::asm!("{0} += 0", inout(reg) value, options(nomem, nostack, pure)) };
     value
+}
+
+/// Makes the compiler test the pointer itself. It would keep the result of an earlier test in a flag, which the verifier of
+/// Linux 6.1 cannot relate to the pointer.
+#[inline(always)]
+pub fn reread<T>(pointer: Option<&T>) -> Option<&T> {
+    // SAFETY: a local variable.
+    unsafe { read_volatile(&raw const pointer) }
 }

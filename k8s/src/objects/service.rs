@@ -6,20 +6,20 @@ use std::sync::Arc;
 
 use k8s_openapi::api::core::v1;
 use k8s_openapi::apimachinery::pkg::util::intstr::IntOrString;
-use model::{Prefers, Service, ServiceName, ServicePort, ServiceTraits, Sharing, TargetPort};
+use model::{Exposure, Prefers, Service, ServiceName, ServicePort, ServiceTraits, Sharing, TargetPort};
 use serde_json::Value;
 
 use super::{Object, Verdict, metadata};
 use crate::spelling::unknown;
 use crate::{Refused, Remark, label};
 
-mod unserved;
+mod exposure;
 
 /// Label of Services and EndpointSlices that another proxy handles. Like Cilium, the agent ignores them.
 const OTHER_PROXY: &str = "service.kubernetes.io/service-proxy-name";
 
 /// Parses cluster IPs, ports, selector, and the settings for other clusters.
-pub(super) fn parse(value: &Value, name: ServiceName) -> Result<Verdict, Refused> {
+pub(super) fn parse(value: &Value, name: ServiceName, serves_outside: bool) -> Result<Verdict, Refused> {
     let object: v1::Service = metadata::typed(value)?;
     let labels = object.metadata.labels.unwrap_or_default();
     if is_of_another_proxy(&labels) {
@@ -28,7 +28,8 @@ pub(super) fn parse(value: &Value, name: ServiceName) -> Result<Verdict, Refused
     let annotations: BTreeMap<_, _> = object.metadata.annotations.unwrap_or_default();
     let spec = object.spec.unwrap_or_default();
     let mut remarks = misspelt(value);
-    remarks.extend(unserved::fields(&spec));
+    let (exposure, unserved) = exposure::parse(&spec, object.status, &annotations, serves_outside);
+    remarks.extend(unserved.into_iter().chain(unknown_words(&spec)));
     let (sharing, odd) = Sharing::from_annotations(&annotations);
     if let Some(odd) = odd {
         let path = format!("metadata.annotations[{:?}]", Sharing::AFFINITY[0]);
@@ -38,7 +39,7 @@ pub(super) fn parse(value: &Value, name: ServiceName) -> Result<Verdict, Refused
             degrades: true,
         });
     }
-    let traits = traits(&spec);
+    let traits = traits(&spec, exposure);
     let prefers = Prefers::new(&traits.traffic_distribution, &annotations);
     let mut written = spec.cluster_ips.unwrap_or_default();
     if written.is_empty() {
@@ -119,12 +120,28 @@ fn misspelt(value: &Value) -> Vec<Remark> {
     remarks
 }
 
-fn traits(spec: &v1::ServiceSpec) -> ServiceTraits {
+/// Remarks on values that an API server would refuse. They count as the default, which is the first of each list.
+fn unknown_words(spec: &v1::ServiceSpec) -> impl Iterator<Item = Remark> {
+    let fields: [(_, _, &[&str]); 4] = [
+        ("type", &spec.type_, &["ClusterIP", "NodePort", "LoadBalancer", "ExternalName"]),
+        ("sessionAffinity", &spec.session_affinity, &["None", "ClientIP"]),
+        ("internalTrafficPolicy", &spec.internal_traffic_policy, &["Cluster", "Local"]),
+        ("externalTrafficPolicy", &spec.external_traffic_policy, &["Cluster", "Local"]),
+    ];
+    fields.into_iter().filter_map(|(field, word, known)| {
+        let word = word.as_deref().filter(|word| !word.is_empty() && !known.contains(word))?;
+        let rule = format!("{word:?} is none of {}: taken as {}", known.join(", "), known[0]);
+        Some(Remark { path: format!("spec.{field}"), rule, degrades: false })
+    })
+}
+
+fn traits(spec: &v1::ServiceSpec, exposure: Exposure) -> ServiceTraits {
     let timeout = || {
         let config = spec.session_affinity_config.as_ref()?.client_ip.as_ref()?;
         config.timeout_seconds.and_then(|secs| u32::try_from(secs).ok())
     };
     ServiceTraits {
+        exposure,
         is_external_name: spec.type_.as_deref() == Some("ExternalName"),
         client_ip_affinity: (spec.session_affinity.as_deref() == Some("ClientIP")).then(timeout),
         ip_families: spec.ip_families.clone().unwrap_or_default(),

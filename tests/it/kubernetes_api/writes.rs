@@ -84,8 +84,8 @@ pub(super) fn authors_learn_what_became_of_their_objects(mesh: &mut Mesh) -> Res
         }
     }
     let object = |version: &str, kind: &str, spec: Value| json!({"apiVersion": version, "kind": kind, "metadata": {"name": "web"}, "spec": spec});
-    apply(mesh, SERVICES, object("v1", "Service", json!({"type": "NodePort", "ports": [{"port": 80}]})))?;
-    has_event(mesh, "Service", "NodePort has no effect")?;
+    apply(mesh, SERVICES, object("v1", "Service", json!({"type": "LoadBalancer", "ports": [{"port": 80}]})))?;
+    has_event(mesh, "Service", "LoadBalancer has no address yet")?;
     let policy = object("networking.k8s.io/v1", "NetworkPolicy", json!({"podSelector": {}}));
     apply(mesh, "/apis/networking.k8s.io/v1/namespaces/shop/networkpolicies", policy)?;
     has_event(mesh, "NetworkPolicy", "not supported yet")

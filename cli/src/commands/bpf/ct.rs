@@ -94,6 +94,7 @@ fn show(output: Output, flows: Vec<Flow>, words: bool) -> Result<()> {
             conntrack::Scope::Out => "OUT",
             conntrack::Scope::In => "IN",
             conntrack::Scope::Service => "SVC",
+            conntrack::Scope::Port => "PORT",
         },
         source: flow.source.to_string(),
         destination: flow.destination.to_string(),

@@ -20,11 +20,17 @@ pub(super) enum Lb {
         /// Show only the reverse NAT entries
         #[arg(long, group = "what")]
         revnat: bool,
+        /// Show only the ranges of clients that load balancers admit
+        #[arg(long, group = "what")]
+        source_ranges: bool,
     },
 }
 
 pub(super) fn run(output: Output, kernel: &mut Pinned, command: &Lb) -> Result<()> {
-    let Lb::List { frontends, backends, revnat } = command;
+    let Lb::List { frontends, backends, revnat, source_ranges } = command;
+    if *source_ranges {
+        return super::entries::show(output, kernel, &[datapath::MapId::SourceRanges], &["SOURCE RANGE"]);
+    }
     if *backends {
         return show_backends(output, dump::backends(kernel)?);
     }

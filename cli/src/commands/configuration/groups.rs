@@ -30,6 +30,7 @@ const GROUPS: &[(&str, &[&str])] = &[
             "set-cilium-is-up-condition",
         ],
     ),
+    ("Masquerading", &["*-masquerade", "*-native-routing-cidr", "enable-ip-masq-agent", "ip-masq-*"]),
     ("Addresses of pods", &["ipam*", "ipv4-*", "ipv6-*", "cluster-pool-*", "nodes-gc-interval"]),
     (
         "Policy and identities",
@@ -57,7 +58,17 @@ const GROUPS: &[(&str, &[&str])] = &[
     ),
     (
         "Services and other clusters",
-        &["clustermesh-*", "kvstoremesh*", "enable-service-topology", "*-ready-timeout", "disable-drain-*"],
+        &[
+            "clustermesh-*",
+            "kvstoremesh*",
+            "enable-service-topology",
+            "kube-proxy-replacement",
+            "cgroup-root",
+            "enable-health-check-nodeport",
+            "service-no-backend-response",
+            "*-ready-timeout",
+            "disable-drain-*",
+        ],
     ),
     (
         "Files and sockets",
@@ -93,8 +104,10 @@ const EXAMPLES: &[(&str, &str)] = &[
     ("devices", "eth0"),
     ("enable-k8s", "true"),
     ("ipam", "cluster-pool"),
+    ("ipv4-native-routing-cidr", "10.0.0.0/8"),
     ("ipv4-node", "192.0.2.1"),
     ("ipv4-range", "10.1.1.0/24"),
+    ("ipv6-native-routing-cidr", "fd00::/8"),
     ("ipv6-node", "2001:db8::1"),
     ("ipv6-range", "fd00:1:1::/112"),
     ("k8s-api-server-urls", "https://192.0.2.1:6443"),

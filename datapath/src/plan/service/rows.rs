@@ -6,13 +6,23 @@ use crate::{
     kernel::Pair,
     plan::Op,
 };
-use ebpf_abi::{Addr4, Addr6, Backend, Plain, ReverseNat, Service4Key, Service6Key, ServiceEntry, ServiceKey};
+use ebpf_abi::{
+    Addr4, Addr6, Backend, Plain, ReverseNat, Service4Key, Service6Key, ServiceEntry, ServiceKey, ServiceScope,
+};
 use model::{L3n4Addr, Protocol};
 use std::{collections::BTreeMap, net::IpAddr};
 
-/// The six maps in writer order.
-pub const MAPS: [MapId; 6] =
-    [MapId::Backends4, MapId::Backends6, MapId::ReverseNat4, MapId::ReverseNat6, MapId::Services4, MapId::Services6];
+/// The maps in writer order.
+pub const MAPS: [MapId; 8] = [
+    MapId::Backends4,
+    MapId::Backends6,
+    MapId::ReverseNat4,
+    MapId::ReverseNat6,
+    MapId::AffinityMatch,
+    MapId::SourceRanges,
+    MapId::Services4,
+    MapId::Services6,
+];
 
 pub(super) fn backend(addr: L3n4Addr, id: u32, state: u8) -> Op {
     let (port, proto) = (addr.port.to_be(), addr.proto.number());
@@ -42,47 +52,31 @@ pub(super) fn delete_reverse(addr: L3n4Addr, number: u16) -> Op {
     Op::Delete { map, key: number.as_bytes().to_vec() }
 }
 
-/// "This address is a ClusterIP."
-pub(super) fn address(ip: IpAddr) -> Op {
-    let (map, key) = key(ip, 0, 0, 0);
-    Op::Update { map, key, value: ServiceEntry::default().as_bytes().to_vec() }
+/// "This address has frontends", with these flags; `None` deletes the row.
+pub(super) fn address(ip: IpAddr, flags: Option<u16>) -> Op {
+    write(key(ip, 0, 0, ServiceScope::CLUSTER, 0), flags.map(|flags| ServiceEntry { flags, ..ServiceEntry::default() }))
 }
 
-pub(super) fn delete_address(ip: IpAddr) -> Op {
-    let (map, key) = key(ip, 0, 0, 0);
-    Op::Delete { map, key }
+/// Slot 0 is the frontend. `None` deletes the row.
+pub(super) fn slot(addr: L3n4Addr, scope: u8, slot: usize, entry: Option<ServiceEntry>) -> Op {
+    write(key(addr.ip, addr.port, addr.proto.number(), scope, u16::try_from(slot).unwrap_or(u16::MAX)), entry)
 }
 
-pub(super) fn master(addr: L3n4Addr, count: usize, number: u16) -> Op {
-    let (map, key) = key(addr.ip, addr.port, addr.proto.number(), 0);
-    let count = u16::try_from(count).unwrap_or(u16::MAX);
-    let entry = ServiceEntry { count, rev_nat: number, ..ServiceEntry::default() };
-    Op::Update { map, key, value: entry.as_bytes().to_vec() }
+fn write((map, key): (MapId, Vec<u8>), entry: Option<ServiceEntry>) -> Op {
+    match entry {
+        Some(entry) => Op::Update { map, key, value: entry.as_bytes().to_vec() },
+        None => Op::Delete { map, key },
+    }
 }
 
-pub(super) fn slot(addr: L3n4Addr, slot: usize, backend_id: u32) -> Op {
-    let (map, key) = slot_key(addr, slot);
-    Op::Update { map, key, value: ServiceEntry { backend_id, ..ServiceEntry::default() }.as_bytes().to_vec() }
-}
-
-/// Slot 0 is the frontend.
-pub(super) fn delete_slot(addr: L3n4Addr, slot: usize) -> Op {
-    let (map, key) = slot_key(addr, slot);
-    Op::Delete { map, key }
-}
-
-fn slot_key(addr: L3n4Addr, slot: usize) -> (MapId, Vec<u8>) {
-    key(addr.ip, addr.port, addr.proto.number(), u16::try_from(slot).unwrap_or(u16::MAX))
-}
-
-fn key(ip: IpAddr, port: u16, proto: u8, slot: u16) -> (MapId, Vec<u8>) {
+fn key(ip: IpAddr, port: u16, proto: u8, scope: u8, slot: u16) -> (MapId, Vec<u8>) {
     let port = port.to_be();
     match ip {
         IpAddr::V4(ip) => {
-            (MapId::Services4, ServiceKey { addr: addr4(ip), port, slot, proto, scope: 0, pad: 0 }.as_bytes().to_vec())
+            (MapId::Services4, ServiceKey { addr: addr4(ip), port, slot, proto, scope, pad: 0 }.as_bytes().to_vec())
         }
         IpAddr::V6(ip) => {
-            (MapId::Services6, ServiceKey { addr: addr6(ip), port, slot, proto, scope: 0, pad: 0 }.as_bytes().to_vec())
+            (MapId::Services6, ServiceKey { addr: addr6(ip), port, slot, proto, scope, pad: 0 }.as_bytes().to_vec())
         }
     }
 }

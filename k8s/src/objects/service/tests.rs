@@ -4,7 +4,7 @@ use super::*;
 
 fn check(spec: Value) -> Result<(Arc<Service>, String), String> {
     let value = json!({"metadata": {"name": "web", "namespace": "shop"}, "spec": spec});
-    match parse(&value, "shop/web".parse().unwrap()).map_err(|refused| refused.to_string())? {
+    match parse(&value, "shop/web".parse().unwrap(), false).map_err(|refused| refused.to_string())? {
         Verdict::Taken(object, remarks) => match *object {
             Object::Service(service) => Ok((service, remarks.iter().map(|it| format!("{it}\n")).collect())),
             other => panic!("{other:?}"),
@@ -46,14 +46,14 @@ fn several_ports_have_names_of_their_own() {
 #[test]
 fn what_has_no_effect_is_said() {
     for (spec, path) in [
-        (json!({"type": "LoadBalancer"}), "spec.type: LoadBalancer has no effect yet"),
+        (json!({"type": "LoadBalancer"}), "spec.type: LoadBalancer has no effect without"),
         (
             json!({"type": "NodePort", "ports": [{"port": 80, "nodePort": 30080}]}),
-            "spec.type: NodePort has no effect yet",
+            "spec.type: NodePort has no effect without",
         ),
         (json!({"externalIPs": ["192.0.2.1"]}), "spec.externalIPs: "),
-        (json!({"sessionAffinity": "ClientIP"}), "spec.sessionAffinity: "),
-        (json!({"internalTrafficPolicy": "Local"}), "spec.internalTrafficPolicy: "),
+        (json!({"sessionAffinity": "clientIP"}), "spec.sessionAffinity: "),
+        (json!({"internalTrafficPolicy": "local"}), "spec.internalTrafficPolicy: "),
         (json!({"ports": [{"port": 80, "targetport": 8080}]}), "spec.ports[0].targetport: "),
     ] {
         let (_, remarks) = check(spec).unwrap();
@@ -65,10 +65,52 @@ fn what_has_no_effect_is_said() {
 }
 
 #[test]
+fn ways_in_from_outside_are_read_and_a_mistake_closes_them() {
+    let read = |change: fn(&mut Value)| {
+        let mut value = json!({
+            "metadata": {"name": "web"},
+            "spec": {
+                "type": "LoadBalancer", "ports": [{"port": 80, "nodePort": 30080}], "externalTrafficPolicy": "Local",
+                "healthCheckNodePort": 30999, "loadBalancerSourceRanges": [" 192.0.2.7/24 "],
+            },
+            "status": {"loadBalancer": {"ingress": [{"ip": "203.0.113.1"}, {"ip": "203.0.113.2", "ipMode": "Proxy"}]}},
+        });
+        change(&mut value);
+        let Ok(Verdict::Taken(object, remarks)) = parse(&value, "shop/web".parse().unwrap(), true) else {
+            panic!("refused")
+        };
+        let Object::Service(service) = *object else { panic!("no Service") };
+        (service.traits.exposure.clone(), remarks.iter().map(ToString::to_string).collect::<String>())
+    };
+    let expected = Exposure {
+        node_ports: [(model::PortProto::new(80, model::Protocol::Tcp), 30080)].into(),
+        external_ips: Vec::new(),
+        load_balancer_ips: vec!["203.0.113.1".parse().unwrap()],
+        source_ranges: vec!["192.0.2.0/24".parse().unwrap()],
+        is_local: true,
+        health_check_port: Some(30999),
+    };
+    assert_eq!(read(|_| {}), (expected, String::new()));
+    for (exposure, remarks) in [
+        read(|it| it["spec"]["loadBalancerSourceRanges"][0] = json!("office")),
+        read(|it| it["spec"]["externalIPs"] = json!(["127.0.0.1"])),
+        read(|it| it["spec"]["ports"][0]["nodePort"] = json!(70_000)),
+    ] {
+        assert!(exposure == Exposure::default() && remarks.ends_with("only the cluster IP is served"), "{remarks}");
+    }
+    assert!(read(|it| it["status"] = json!({})).1.contains("has no address yet"));
+    assert!(
+        read(|it| it["spec"] = json!({"type": "NodePort", "ports": [{"port": 80}]}))
+            .1
+            .contains("give each port a nodePort")
+    );
+}
+
+#[test]
 fn a_service_of_another_proxy_is_none_of_ours() {
     let labels = json!({"service.kubernetes.io/service-proxy-name": "other"});
     let value = json!({"metadata": {"name": "web", "labels": labels}, "spec": {}});
-    assert_eq!(parse(&value, "shop/web".parse().unwrap()), Ok(Verdict::NotOurs));
+    assert_eq!(parse(&value, "shop/web".parse().unwrap(), false), Ok(Verdict::NotOurs));
 }
 
 #[test]

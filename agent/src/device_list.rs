@@ -1,12 +1,12 @@
 //! Parses `--devices`: names or Cilium's patterns. `eth+` matches names that begin with `eth`; `!eth1` excludes eth1.
 
 /// Returns whether the list is more than a single name.
-pub(super) fn is_pattern(list: &str) -> bool {
+pub(crate) fn is_pattern(list: &str) -> bool {
     list.contains([',', '+', '!'])
 }
 
 /// Returns the device to use: the preferred one if the list matches it, else the first that matches.
-pub(super) fn choose<'a>(list: &str, devices: &[&'a str], preferred: Option<&str>) -> Option<&'a str> {
+pub(crate) fn choose<'a>(list: &str, devices: &[&'a str], preferred: Option<&str>) -> Option<&'a str> {
     let mut meant = devices.iter().copied().filter(|device| means(list, device));
     let first = meant.next()?;
     std::iter::once(first).chain(meant).find(|device| Some(*device) == preferred).or(Some(first))
@@ -14,7 +14,7 @@ pub(super) fn choose<'a>(list: &str, devices: &[&'a str], preferred: Option<&str
 
 /// Returns whether the list matches a device. The first part that fits its name decides. A list of exclusions alone
 /// matches every other device except `lo`.
-fn means(list: &str, device: &str) -> bool {
+pub(crate) fn means(list: &str, device: &str) -> bool {
     let parts: Vec<&str> = list.split(',').filter(|part| !part.is_empty()).collect();
     for part in &parts {
         let (wanted, pattern) = part.strip_prefix('!').map_or((true, *part), |pattern| (false, pattern));

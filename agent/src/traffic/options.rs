@@ -1,0 +1,60 @@
+//! The options for services and masquerading, with Cilium's names.
+
+use std::path::PathBuf;
+
+use clap::ArgAction::Set;
+use model::Prefix;
+
+/// Options for services and masquerading.
+#[derive(Debug, Clone, clap::Args)]
+pub struct TrafficOptions {
+    /// Do the work of kube-proxy: serve node ports, external IPs and addresses of load balancers, and all Services to the
+    /// node's own processes
+    #[arg(long, default_value = "false", num_args = 0..=1, default_missing_value = "true", action = Set, value_parser = replacement)]
+    pub kube_proxy_replacement: bool,
+    /// With --kube-proxy-replacement: the cgroup (v2) whose processes reach Services
+    #[arg(long, default_value = "/sys/fs/cgroup", value_name = "DIRECTORY")]
+    pub cgroup_root: PathBuf,
+    /// With --kube-proxy-replacement: answer load balancers on the healthCheckNodePort of Services
+    #[arg(long, default_value_t = true, num_args = 0..=1, default_missing_value = "true", action = Set)]
+    pub enable_health_check_nodeport: bool,
+    /// What happens to packets for a Service without backends: reject (TCP reset, ICMP port unreachable) or drop
+    #[arg(long, default_value = "reject", value_parser = ["reject", "drop"])]
+    pub service_no_backend_response: String,
+    /// Give IPv4 packets of pods the node's address when they leave the mesh
+    #[arg(long, default_value_t = false, num_args = 0..=1, default_missing_value = "true", action = Set)]
+    pub enable_ipv4_masquerade: bool,
+    /// Give IPv6 packets of pods the node's address when they leave the mesh
+    #[arg(long, default_value_t = false, num_args = 0..=1, default_missing_value = "true", action = Set)]
+    pub enable_ipv6_masquerade: bool,
+    /// IPv4 range that has routes to pods, so that packets to it are not masqueraded
+    #[arg(long, value_name = "CIDR")]
+    pub ipv4_native_routing_cidr: Option<Prefix>,
+    /// IPv6 range that has routes to pods, so that packets to it are not masqueraded
+    #[arg(long, value_name = "CIDR")]
+    pub ipv6_native_routing_cidr: Option<Prefix>,
+    /// Do not masquerade packets to the ranges in --ip-masq-agent-config-path; without that file, to private ranges
+    #[arg(long, default_value_t = false, num_args = 0..=1, default_missing_value = "true", action = Set)]
+    pub enable_ip_masq_agent: bool,
+    /// File in the format of Kubernetes' ip-masq-agent; changes apply within seconds
+    #[arg(long, default_value = "/etc/config/ip-masq-agent", value_name = "FILE")]
+    pub ip_masq_agent_config_path: PathBuf,
+}
+
+impl TrafficOptions {
+    pub(crate) fn apply(&self, config: &mut datapath::Config) {
+        config.replaces_kube_proxy = self.kube_proxy_replacement;
+        config.rejects_without_backend = self.service_no_backend_response == "reject";
+        config.masquerade.ipv4 = self.enable_ipv4_masquerade && config.router_ipv4.is_some();
+        config.masquerade.ipv6 = self.enable_ipv6_masquerade && config.router_ipv6.is_some();
+    }
+}
+
+/// ConfigMaps of older Ciliums have words in place of a switch.
+fn replacement(text: &str) -> Result<bool, &'static str> {
+    match text.to_lowercase().as_str() {
+        "true" | "t" | "1" | "strict" => Ok(true),
+        "false" | "f" | "0" | "" | "disabled" | "partial" | "probe" => Ok(false),
+        _ => Err("it is true or false"),
+    }
+}

@@ -1,0 +1,46 @@
+//! Keeps the programs for the node's own processes attached, and tells UDP sockets when their backend has gone.
+
+use std::path::PathBuf;
+
+use anyhow::{Context, Result};
+use datapath::SocketLb;
+use statedb::Reader;
+use tables::Frontend;
+
+pub(super) struct Sockets {
+    kernel: SocketLb,
+    cgroup: PathBuf,
+    is_attached: bool,
+    frontends: Reader<Frontend>,
+    /// Revisions of the frontends at the last two updates. The kernel may not have had a change at the first update after it.
+    seen: [u64; 2],
+}
+
+impl Sockets {
+    pub(super) fn new(kernel: SocketLb, cgroup: PathBuf, frontends: Reader<Frontend>) -> Self {
+        Self { kernel, cgroup, is_attached: false, frontends, seen: [0; 2] }
+    }
+
+    pub(super) fn update(&mut self) -> Result<()> {
+        if !self.is_attached {
+            self.kernel
+                .attach(&self.cgroup)
+                .context("the node's own processes reach no Service: check --cgroup-root")?;
+            self.is_attached = true;
+        }
+        let revision = self.frontends.snapshot().revision();
+        if self.seen != [revision; 2] {
+            self.seen = [self.seen[1], revision];
+            match self.kernel.abort_orphans() {
+                Ok(0) => {}
+                Ok(sockets) => tracing::info!(sockets, "aborted UDP sockets whose backend is gone"),
+                // Many kernels are built without the means, and everything else works there.
+                Err(error) => tracing::warn!(
+                    error = format!("{:#}", anyhow::Error::new(error)),
+                    "UDP sockets may keep a backend that is gone"
+                ),
+            }
+        }
+        Ok(())
+    }
+}

@@ -1,0 +1,86 @@
+//! The rows of one frontend, and the steps from one version of them to the next.
+
+use super::rows;
+use crate::{MapId, addr, plan::Op};
+use ebpf_abi::{AffinityMatch, Plain, ServiceEntry, ServiceFlags, ServiceScope};
+use model::L3n4Addr;
+use std::collections::{BTreeMap, BTreeSet};
+use tables::{Frontend, FrontendKind};
+
+const SCOPES: [u8; 2] = [ServiceScope::CLUSTER, ServiceScope::OUTSIDE];
+
+/// What the kernel holds of a frontend. The default is nothing.
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
+pub(super) struct Realized {
+    /// In the order of [`SCOPES`].
+    scopes: [Scope; 2],
+    /// Keys in the maps `affinity_match` and `source_ranges`.
+    members: BTreeSet<(MapId, Vec<u8>)>,
+    /// Every backend it refers to, draining ones included, with the state it gives them.
+    pub(super) uses: BTreeMap<L3n4Addr, u8>,
+}
+
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
+struct Scope {
+    /// Slot 0.
+    head: Option<ServiceEntry>,
+    /// Backends by slot, the first being slot 1.
+    slots: Vec<u32>,
+}
+
+/// Steps in three groups, which are applied in this order.
+#[derive(Default)]
+pub(super) struct Steps {
+    /// What slot 0 is going to refer to.
+    pub(super) before: Vec<Op>,
+    pub(super) heads: Vec<Op>,
+    /// What it no longer refers to.
+    pub(super) after: Vec<Op>,
+}
+
+impl Realized {
+    /// `slots` has the backends' numbers for clients in the cluster, and for those outside.
+    pub(super) fn new(frontend: &Frontend, number: u16, slots: [Vec<u32>; 2], uses: BTreeMap<L3n4Addr, u8>) -> Self {
+        let flag = |is_set: bool, flag: u16| if is_set { flag } else { 0 };
+        let inside = flag(frontend.kind == FrontendKind::ExternalIp, ServiceFlags::EXTERNAL_IP);
+        let outside = frontend.outside.as_ref().map(|outside| {
+            flag(!outside.source_ranges.is_empty(), ServiceFlags::SOURCE_RANGES)
+                | flag(outside.backends.is_empty() && !frontend.backends.is_empty(), ServiceFlags::BACKENDS_ELSEWHERE)
+        });
+        let ranges = frontend.outside.iter().flat_map(|outside| &outside.source_ranges);
+        let members = ranges.map(|range| (MapId::SourceRanges, addr::range_key(number, *range))).collect();
+        let mut realized = Self { members, uses, ..Self::default() };
+        for ((scope, slots), flags) in SCOPES.into_iter().zip(slots).zip([Some(inside), outside]) {
+            if frontend.affinity_secs.is_some() {
+                let key =
+                    |id: &u32| AffinityMatch { backend_id: *id, rev_nat: number, scope, pad: 0 }.as_bytes().to_vec();
+                realized.members.extend(slots.iter().map(|id| (MapId::AffinityMatch, key(id))));
+            }
+            let (backend_id, count) =
+                (frontend.affinity_secs.unwrap_or(0), u16::try_from(slots.len()).unwrap_or(u16::MAX));
+            let head = flags.map(|flags| ServiceEntry { backend_id, count, rev_nat: number, flags, pad: 0 });
+            realized.scopes[usize::from(scope)] = Scope { head, slots };
+        }
+        realized
+    }
+
+    /// The steps from `old` to this. Slot 0 never counts a slot that is missing.
+    pub(super) fn steps_from(&self, old: &Self, addr: L3n4Addr) -> Steps {
+        let mut steps = Steps::default();
+        for (map, key) in self.members.difference(&old.members).cloned() {
+            steps.before.push(Op::Update { map, key, value: addr::MEMBER.to_vec() });
+        }
+        for ((scope, new), old) in SCOPES.into_iter().zip(&self.scopes).zip(&old.scopes) {
+            if new.head != old.head {
+                steps.heads.push(rows::slot(addr, scope, 0, new.head));
+            }
+            let group = if new.slots.len() < old.slots.len() { &mut steps.after } else { &mut steps.before };
+            for at in (0..new.slots.len().max(old.slots.len())).filter(|at| new.slots.get(*at) != old.slots.get(*at)) {
+                let entry = new.slots.get(at).map(|id| ServiceEntry { backend_id: *id, ..ServiceEntry::default() });
+                group.push(rows::slot(addr, scope, at + 1, entry));
+            }
+        }
+        steps.after.extend(old.members.difference(&self.members).cloned().map(|(map, key)| Op::Delete { map, key }));
+        steps
+    }
+}

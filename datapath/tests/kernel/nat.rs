@@ -1,0 +1,149 @@
+//! The programs at the node's own devices, on packets made by hand.
+
+use crate::{
+    fixture::{FAMILIES, NEXT, Node, at, emulated, on_node_with, remote_ip, world_ip},
+    packet::{ACK, RST, SYN, echo, frame, ip, look, quoted, tcp, udp, unreachable},
+    services::{frontend, serve, udp_of},
+};
+use datapath::{Config, MapId, Program, TestRun, conntrack, kernel::Kernel, nat, plan::service::Services};
+use netlink::{Netlink, Underlay};
+use std::{
+    collections::BTreeSet,
+    net::{IpAddr, SocketAddr},
+};
+use tables::{Frontend, FrontendKind, Outside};
+
+const NODE: [&str; 2] = ["192.168.77.1", "fd77::1"];
+/// The loopback device stands for the uplink.
+const UPLINK: u32 = 1;
+
+fn node_ip(family: usize) -> IpAddr {
+    NODE[family].parse().unwrap()
+}
+
+pub(crate) fn with_everything(config: &mut Config) {
+    (config.replaces_kube_proxy, config.masquerade.ipv4, config.masquerade.ipv6) = (true, true, true);
+    config.conntrack_max = 100_000;
+}
+
+fn on_uplink(test: &str, body: impl Fn(&mut Node, usize) + Send + Sync) {
+    on_node_with(test, with_everything, |node| {
+        let link = Netlink::open().unwrap().link("lo").unwrap();
+        let device = Underlay { link, ipv4: NODE[0].parse().ok(), ipv6: NODE[1].parse().ok() };
+        node.datapath.uplinks().unwrap().set_devices(&[device]).unwrap();
+        FAMILIES.into_iter().for_each(|family| body(node, family));
+    });
+}
+
+fn run(node: &mut Node, program: Program, packet: &[u8]) -> TestRun {
+    node.run(program, &frame(packet), UPLINK, 0)
+}
+
+#[track_caller]
+fn passes(node: &mut Node, program: Program, packet: &[u8]) -> Vec<u8> {
+    let run = run(node, program, packet);
+    assert_eq!(run.action, NEXT);
+    run.packet
+}
+
+#[test]
+fn pods_and_the_host_share_the_ports_of_the_node() {
+    on_uplink("masquerading", |node, family| {
+        let (far, own) = (at(world_ip(family), 443), node_ip(family));
+        let clients = [node.client_ip(family), own, node.server_ip(family)].map(|ip| at(ip, 40_000));
+        let seen = clients.map(|client| look(&passes(node, Program::NetdevOut, &udp(client, far))).src);
+        assert_eq!((seen[0].port(), seen.map(|it| it.ip()), BTreeSet::from(seen).len()), (40_000, [own; 3], 3));
+        for (client, seen) in clients.into_iter().zip(seen) {
+            assert_eq!(look(&passes(node, Program::NetdevIn, &udp(far, seen))).dst, client);
+            let error = passes(node, Program::NetdevIn, &unreachable(far.ip(), own, &udp(seen, far)));
+            assert_eq!(quoted(&error), (far.ip(), client, far));
+            let error = passes(node, Program::NetdevOut, &unreachable(client.ip(), far.ip(), &udp(far, client)));
+            assert_eq!(quoted(&error), (own, far, seen));
+            let ping = passes(node, Program::NetdevOut, &echo(client.ip(), far.ip(), true, 7));
+            let id = u16::from_be_bytes(*ping[ping.len() - 36..].first_chunk().unwrap());
+            assert_eq!(ping, frame(&echo(own, far.ip(), true, id)));
+            let reply = passes(node, Program::NetdevIn, &echo(far.ip(), own, false, id));
+            assert_eq!(reply, frame(&echo(far.ip(), client.ip(), false, 7)));
+        }
+        assert!(look(&passes(node, Program::NetdevOut, &udp(at(clients[0].ip(), 22), far))).src.port() > 32_767);
+        assert_eq!(nat::delete_flows_of(&mut node.kernel, &[clients[0].ip()]).unwrap(), 6);
+        let now = conntrack::now().unwrap();
+        assert_eq!(nat::collect(&mut node.kernel, now).unwrap(), 0);
+        assert_eq!(nat::collect(&mut node.kernel, conntrack::Now { tick: now.tick + 200, ..now }).unwrap(), 8);
+    });
+}
+
+#[test]
+fn what_is_not_ours_passes_unchanged() {
+    on_uplink("not translated", |node, family| {
+        let (far, own, pod) = (world_ip(family), node_ip(family), at(node.client_ip(family), 40_000));
+        for packet in [
+            tcp(at(far, 40_000), at(own, 22), SYN),
+            tcp(at(own, 22), at(far, 40_000), ACK),
+            ip(far, own, 50, &[0; 32]),
+            udp(pod, at(remote_ip(family), 53)),
+        ] {
+            for program in [Program::NetdevIn, Program::NetdevOut] {
+                assert_eq!(passes(node, program, &packet), frame(&packet));
+            }
+        }
+        assert_eq!(node.kernel.dump([MapId::Nat4, MapId::Nat6][family]).unwrap(), []);
+    });
+}
+
+#[test]
+fn when_ports_run_out_new_flows_are_dropped_and_counted() {
+    // Too slow for an emulated processor.
+    if emulated() {
+        return;
+    }
+    on_uplink("port exhaustion", |node, family| {
+        let (far, first, late) =
+            (at(world_ip(family), 443), node.client_ip(family), at(node.server_ip(family), 40_000));
+        (32_768..=65_535).for_each(|port| drop(passes(node, Program::NetdevOut, &tcp(at(first, port), far, ACK))));
+        node.dropped(167, |node| run(node, Program::NetdevOut, &tcp(late, far, SYN)));
+        assert_eq!(look(&passes(node, Program::NetdevIn, &tcp(far, at(node_ip(family), 40_000), ACK))).dst.ip(), first);
+        (32_768..=65_535).for_each(|port| drop(passes(node, Program::NetdevOut, &tcp(at(first, port), far, RST))));
+        assert_eq!(look(&passes(node, Program::NetdevOut, &tcp(late, far, SYN))).src.ip(), node_ip(family));
+    });
+}
+
+fn node_port(plain: Frontend) -> Frontend {
+    let outside = Some(Outside { backends: plain.backends.clone(), source_ranges: Vec::new() });
+    Frontend { kind: FrontendKind::NodePort, outside, ..plain }
+}
+
+#[test]
+fn the_outside_reaches_neither_the_tunnel_nor_a_cluster_ip() {
+    on_uplink("guards of uplinks", |node, family| {
+        let mut services = Services::default();
+        let (client, front) = (at(world_ip(family), 5000), at(node_ip(family), 30_080));
+        let service = udp_of(frontend(front, &[at(node_ip(family), 8472)], &[]));
+        serve(node, &mut services, &node_port(service.clone()));
+        node.dropped(170, |node| run(node, Program::NetdevIn, &udp(client, front)));
+        serve(node, &mut services, &service);
+        assert_eq!(passes(node, Program::NetdevIn, &udp(client, front)), frame(&udp(client, front)));
+    });
+}
+
+#[test]
+fn a_connection_from_outside_keeps_its_backend_while_that_drains() {
+    on_uplink("node ports", |node, family| {
+        let mut services = Services::default();
+        let mut expose = |node: &mut Node, front, backend, draining: &[SocketAddr]| {
+            serve(node, &mut services, &node_port(frontend(front, &[backend], draining)));
+        };
+        let (client, fronts) = (at(world_ip(family), 5000), [30_080, 30_081].map(|port| at(node_ip(family), port)));
+        let (old, new) = (at(node.server_ip(family), 8000), at(node.server_ip(family), 8001));
+        fronts.into_iter().for_each(|front| expose(node, front, old, &[]));
+        let seen = fronts.map(|front| look(&passes(node, Program::NetdevIn, &tcp(client, front, SYN))).src);
+        for (front, seen) in fronts.into_iter().zip(seen) {
+            assert_eq!(passes(node, Program::NetdevOut, &tcp(old, seen, ACK)), frame(&tcp(front, client, ACK)));
+            expose(node, front, new, &[old]);
+        }
+        assert_eq!(look(&passes(node, Program::NetdevIn, &tcp(client, fronts[0], ACK))).dst, old);
+        assert_eq!(look(&passes(node, Program::NetdevIn, &tcp(client, fronts[1], SYN))).dst, new);
+        fronts.into_iter().for_each(|front| expose(node, front, new, &[]));
+        assert_eq!(look(&passes(node, Program::NetdevIn, &tcp(client, fronts[0], ACK))).dst, new);
+    });
+}

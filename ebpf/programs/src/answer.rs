@@ -1,0 +1,104 @@
+//! Answers in the name of a service: refuses a connection when there is no backend, and replies to a ping.
+//!
+//! The packet itself becomes the answer. So there is at most one answer to each packet, and it is hardly longer.
+
+use crate::{
+    checksum,
+    family::{ETH, Family},
+    family_maps::FamilyMaps,
+    packet::{ACK, Packet, RST, TCP, UDP},
+    skb::Skb,
+};
+
+#[repr(C)]
+struct Reset {
+    sport: u16,
+    dport: u16,
+    sequence: u32,
+    acknowledged: u32,
+    offset: u8,
+    flags: u8,
+    window: u16,
+    check: u16,
+    urgent: u16,
+}
+
+#[repr(C)]
+struct Unreachable<F: Family> {
+    kind: [u8; 2],
+    check: u16,
+    unused: u32,
+    header: F::Header,
+    udp: [u32; 2],
+}
+
+/// Turns the packet that was parsed last into its answer; false if it gets none.
+#[inline(never)]
+pub fn write<F: FamilyMaps>(skb: Skb) -> bool {
+    let Some(packet) = F::packet() else { return false };
+    // SAFETY: this CPU's scratch space.
+    let packet = unsafe { &*packet };
+    if !packet.has_l4() || F::on_link(&packet.saddr()) {
+        return false;
+    }
+    let written = match packet.proto {
+        TCP => reset(skb, packet),
+        UDP => port_unreachable(skb, packet),
+        _ => echo_reply(skb, packet),
+    };
+    written && skb.load_far::<[[u16; 3]; 2]>(0).is_some_and(|[to, from]| skb.store(0, &[from, to]))
+}
+
+/// Only a SYN is reset. An open connection may go on when its backend is back.
+#[inline(always)]
+fn reset<F: Family>(skb: Skb, packet: &Packet<F>) -> bool {
+    let Some(sequence) = skb.load_far::<u32>(packet.l4 + 4).filter(|_| packet.is_syn()) else { return false };
+    let mut reset = Reset {
+        sport: packet.dport,
+        dport: packet.sport,
+        sequence: 0,
+        acknowledged: u32::from_be(sequence).wrapping_add(1).to_be(),
+        offset: (size_of::<Reset>() as u8 / 4) << 4,
+        flags: RST | ACK,
+        window: 0,
+        check: 0,
+        urgent: 0,
+    };
+    reset.check = checksum_of(packet, TCP, &reset);
+    replace_with(skb, packet, TCP, &reset)
+}
+
+#[inline(always)]
+fn port_unreachable<F: Family>(skb: Skb, packet: &Packet<F>) -> bool {
+    let Some(udp) = skb.load_far::<[u32; 2]>(packet.l4) else { return false };
+    // A new header, because options and extension headers are not quoted.
+    let header = F::header(packet.saddr(), packet.daddr(), UDP, (packet.len - packet.l4) as u16);
+    let mut error = Unreachable::<F> { kind: if F::V6 { [1, 4] } else { [3, 3] }, check: 0, unused: 0, header, udp };
+    error.check = checksum_of(packet, F::ICMP, &error);
+    replace_with(skb, packet, F::ICMP, &error)
+}
+
+#[inline(always)]
+fn echo_reply<F: Family>(skb: Skb, packet: &Packet<F>) -> bool {
+    let [request, reply] = [F::ECHO_REQUEST, F::ECHO_REPLY].map(|kind| u32::from(u16::from_ne_bytes([kind, 0])));
+    // Swapping the addresses changes no checksum.
+    skb.replace_checksum(packet.l4 + 2, request, reply, 2)
+        && skb.store(packet.l4, &F::ECHO_REPLY)
+        && skb.store(ETH + F::SADDR, &[packet.daddr(), packet.saddr()])
+}
+
+#[inline(always)]
+fn checksum_of<F: Family, T>(packet: &Packet<F>, proto: u8, l4: &T) -> u16 {
+    let mut sum = 0;
+    if F::V6 || proto != F::ICMP {
+        sum = checksum::add((u32::from(proto) + size_of::<T>() as u32).to_be(), &[packet.saddr(), packet.daddr()]);
+    }
+    checksum::fold(checksum::add(sum, l4))
+}
+
+#[inline(always)]
+fn replace_with<F: Family, T>(skb: Skb, packet: &Packet<F>, proto: u8, l4: &T) -> bool {
+    let header = F::header(packet.daddr(), packet.saddr(), proto, size_of::<T>() as u16);
+    let l4_at = ETH + size_of::<F::Header>() as u32;
+    skb.resize(l4_at + size_of::<T>() as u32) && skb.store_summed(ETH, &header) && skb.store_summed(l4_at, l4)
+}

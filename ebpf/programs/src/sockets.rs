@@ -1,0 +1,151 @@
+//! Services for the node's own processes: a socket that names a frontend gets a backend, and still sees the frontend.
+//!
+//! The programs are attached to a cgroup, but act only in the node's network namespace. Pods are served per packet, so that
+//! a proxy within a pod sees the service's address. Unlike the other hooks these can be preempted: they use no scratch space.
+
+use crate::{
+    family::{Family, V4, V6},
+    family_maps::FamilyMaps,
+    globals::NETNS_COOKIE,
+    ipcache,
+    maps::SOCKETS,
+    packet::{TCP, UDP},
+    select,
+};
+use aya_ebpf::{
+    bindings::bpf_sock_addr,
+    helpers::generated::{bpf_get_netns_cookie, bpf_get_socket_cookie},
+    macros::cgroup_sock_addr,
+    programs::SockAddrContext,
+};
+use core::ptr::{null_mut, read_volatile, write_volatile};
+use ebpf_abi::{Addr6, ReverseNat, ServiceFlags, ServiceKey, ServiceScope, SocketKey, reserved};
+
+const ALLOW: i32 = 1;
+/// The system call fails with EPERM.
+const DENY: i32 = 0;
+
+macro_rules! programs {
+    ($($name:ident: $function:ident::<$family:ty>;)*) => {$(
+        #[cgroup_sock_addr($name)]
+        pub fn $name(context: SockAddrContext) -> i32 {
+            let call = Call(context.sock_addr);
+            if call.is_of_node() { $function::<$family>(call) } else { ALLOW }
+        }
+    )*};
+}
+programs! {
+    connect4: to_backend::<V4>;
+    connect6: to_backend::<V6>;
+    sendmsg4: to_backend::<V4>;
+    sendmsg6: to_backend::<V6>;
+    recvmsg4: to_frontend::<V4>;
+    recvmsg6: to_frontend::<V6>;
+    getpeername4: to_frontend::<V4>;
+    getpeername6: to_frontend::<V6>;
+}
+
+/// `S` is the family of the socket. One of IPv6 can name an IPv4 address.
+#[inline(always)]
+fn to_backend<S: Family>(call: Call) -> i32 {
+    let addr = call.addr::<S>();
+    if V6::equal(addr, V4::widen(addr[3])) { balance::<S, V4>(call, addr[3]) } else { balance::<S, V6>(call, addr) }
+}
+
+#[inline(always)]
+fn balance<S: Family, F: FamilyMaps>(call: Call, addr: F::Addr) -> i32 {
+    let Some(proto) = call.protocol() else { return ALLOW };
+    let mut key = ServiceKey { addr, port: call.port(), slot: 0, proto, scope: ServiceScope::CLUSTER, pad: 0 };
+    // SAFETY: rows are replaced, not rewritten, and live until the program ends.
+    let Some(service) = (unsafe { F::services().get(&key) }) else { return ALLOW };
+    // Otherwise whoever may create a Service could intercept the node's connections to any address (CVE-2020-8554).
+    if service.flags & ServiceFlags::EXTERNAL_IP != 0 && ipcache::resolve::<F>(&key.addr).identity != reserved::HOST {
+        return ALLOW;
+    }
+    let cookie = call.cookie();
+    // All datagrams of a socket go to one backend. Multiplied, because cookies are consecutive.
+    let draw = if proto == TCP { select::random() } else { (cookie as u32).wrapping_mul(0x9e37_79b1) >> 16 };
+    let id = select::backend::<F>(&mut key, service, &F::router(), draw);
+    // SAFETY: as above.
+    let Some(backend) = (unsafe { F::backends().get(id) }) else {
+        // Nobody listens on port 0, so the connection is refused. Only Linux 5.18 could choose the error itself.
+        call.set_peer::<S>(F::widen(F::router()), 0);
+        return if proto == TCP { ALLOW } else { DENY };
+    };
+    let socket = SocketKey { cookie, addr: F::widen(backend.addr), port: backend.port, pad: [0; 3] };
+    if SOCKETS.insert(&socket, &ReverseNat { addr: F::widen(key.addr), port: key.port, pad: 0 }, 0).is_err() {
+        return DENY;
+    }
+    call.set_peer::<S>(socket.addr, socket.port);
+    ALLOW
+}
+
+#[inline(always)]
+fn to_frontend<S: Family>(call: Call) -> i32 {
+    let socket = SocketKey { cookie: call.cookie(), addr: call.addr::<S>(), port: call.port(), pad: [0; 3] };
+    // SAFETY: the value is copied at once.
+    if let Some(frontend) = unsafe { SOCKETS.get(&socket) } {
+        call.set_peer::<S>(frontend.addr, frontend.port);
+    }
+    ALLOW
+}
+
+/// A system call with a peer's address. Accesses are volatile for the same reason as those of a packet's fields.
+#[derive(Clone, Copy)]
+struct Call(*mut bpf_sock_addr);
+
+impl Call {
+    #[inline(always)]
+    fn is_of_node(self) -> bool {
+        // SAFETY: the helper takes the context, or null for the first namespace.
+        unsafe {
+            let node = if NETNS_COOKIE.load() == 0 { bpf_get_netns_cookie(null_mut()) } else { NETNS_COOKIE.load() };
+            bpf_get_netns_cookie(self.0.cast()) == node
+        }
+    }
+
+    #[inline(always)]
+    fn cookie(self) -> u64 {
+        // SAFETY: the helper takes the context.
+        unsafe { bpf_get_socket_cookie(self.0.cast()) }
+    }
+
+    #[inline(always)]
+    fn protocol(self) -> Option<u8> {
+        // SAFETY: the kernel passes a valid context; the verifier checks offset and size.
+        let protocol = unsafe { read_volatile(&raw const (*self.0).protocol) };
+        (protocol == TCP.into() || protocol == UDP.into()).then_some(protocol as u8)
+    }
+
+    #[inline(always)]
+    fn port(self) -> u16 {
+        // SAFETY: as in `protocol`.
+        unsafe { read_volatile(&raw const (*self.0).user_port) as u16 }
+    }
+
+    #[inline(always)]
+    fn addr<S: Family>(self) -> Addr6 {
+        // SAFETY: as in `protocol`.
+        unsafe {
+            let word = |index: usize| read_volatile(&raw const (*self.0).user_ip6[index]);
+            if S::V6 {
+                [word(0), word(1), word(2), word(3)]
+            } else {
+                V4::widen(read_volatile(&raw const (*self.0).user_ip4))
+            }
+        }
+    }
+
+    #[inline(always)]
+    fn set_peer<S: Family>(self, addr: Addr6, port: u16) {
+        // SAFETY: as in `protocol`; these fields are writable.
+        unsafe {
+            if S::V6 {
+                (0..4).for_each(|index| write_volatile(&raw mut (*self.0).user_ip6[index], addr[index]));
+            } else {
+                write_volatile(&raw mut (*self.0).user_ip4, addr[3]);
+            }
+            write_volatile(&raw mut (*self.0).user_port, port.into());
+        }
+    }
+}

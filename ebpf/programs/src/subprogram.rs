@@ -1,0 +1,35 @@
+//! Functions that the verifier checks once.
+//!
+//! It checks an ordinary function anew for each state of each caller, which on Linux 6.1 comes near its limit. A global
+//! function is checked by itself, but on Linux 5.10 it can take only the context and numbers. So it finds the packet's
+//! scratch space again.
+
+/// Calls `$function::<F>(skb, packet, numbers..)` as the global function `$v4` or `$v6`. The result is cast to `u32`, and 0
+/// must be safe as a failure.
+macro_rules! subprogram {
+    ($v4:ident, $v6:ident, $function:ident($skb:ident, $packet:ident $(, $number:ident)*)) => {{
+        subprogram!(@define $v4, V4, $function $(, $number)*);
+        subprogram!(@define $v6, V6, $function $(, $number)*);
+        crate::subprogram::expose($packet);
+        let result = if F::V6 { $v6($skb.0 $(, $number as u32)*) } else { $v4($skb.0 $(, $number as u32)*) };
+        crate::subprogram::expose($packet);
+        result
+    }};
+    (@define $name:ident, $family:ident, $function:ident $(, $number:ident)*) => {
+        #[unsafe(no_mangle)]
+        #[inline(never)]
+        extern "C" fn $name(skb: *mut aya_ebpf::bindings::__sk_buff $(, $number: u32)*) -> u32 {
+            let Some(packet) = <crate::family::$family as crate::family_maps::FamilyMaps>::packet() else { return 0 };
+            // SAFETY: this CPU's scratch space, which the caller has exposed and does not use meanwhile.
+            $function(crate::skb::Skb(skb), unsafe { &mut *packet } $(, $number as _)*) as u32
+        }
+    };
+}
+pub(crate) use subprogram;
+
+/// Tells the compiler that other code reads and changes the value.
+#[inline(always)]
+pub fn expose<T>(value: &mut T) {
+    // SAFETY: adds zero to a register.
+    unsafe { core::arch::asm!("{0} += 0", inout(reg) core::ptr::from_mut(value) => _, options(nostack)) };
+}

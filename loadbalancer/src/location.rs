@@ -1,0 +1,64 @@
+//! The node for which frontends are computed.
+
+use std::net::IpAddr;
+
+use model::{AddressKind, Backend, ClusterName, NodeName, Prefix, Source};
+use statedb::Reader;
+use tables::NodeRow;
+
+/// Where to read this node, and what its options turn on.
+pub struct OwnNode {
+    /// All nodes.
+    pub nodes: Reader<NodeRow>,
+    /// The key of this node in the table.
+    pub key: (ClusterName, NodeName),
+    /// Whether services may prefer near backends.
+    pub follows_topology: bool,
+    /// Whether node ports, external IPs and addresses of load balancers are served.
+    pub serves_outside: bool,
+}
+
+/// What frontends need to know of their node.
+#[derive(Debug, Clone, PartialEq, Eq, Default)]
+pub struct Location {
+    /// The node's name.
+    pub node: String,
+    /// The node's zone, if it has one.
+    pub zone: Option<String>,
+    /// The ranges of its pods.
+    pub pod_cidrs: Vec<Prefix>,
+    /// Its own addresses, at which node ports are served.
+    pub ips: Vec<IpAddr>,
+    /// As in [`OwnNode`].
+    pub follows_topology: bool,
+    /// As in [`OwnNode`].
+    pub serves_outside: bool,
+}
+
+// === impl OwnNode ===
+
+impl OwnNode {
+    pub(crate) fn location(&self) -> Location {
+        let Self { follows_topology, serves_outside, .. } = *self;
+        let mut here =
+            Location { node: self.key.1.to_string(), follows_topology, serves_outside, ..Location::default() };
+        if let Some(NodeRow { node }) = self.nodes.snapshot().get(&self.key).map(|row| &**row) {
+            here.zone = node.labels.get(model::ZONE).filter(|zone| !zone.is_empty()).cloned();
+            here.pod_cidrs = node.pod_cidrs().collect();
+            here.ips = node.ips(AddressKind::InternalIp).chain(node.ips(AddressKind::ExternalIp)).collect();
+        }
+        here
+    }
+}
+
+// === impl Location ===
+
+impl Location {
+    /// Whether a backend runs on this node. Only EndpointSlices name the node, and another cluster may use the same names.
+    pub(crate) fn hosts(&self, backend: &Backend) -> bool {
+        let ip = backend.addr.ip;
+        let by_address = || self.ips.contains(&ip) || self.pod_cidrs.iter().any(|cidr| cidr.contains(ip));
+        backend.source != Source::ClusterMesh
+            && backend.place.node.as_ref().map_or_else(by_address, |node| *node == self.node)
+    }
+}

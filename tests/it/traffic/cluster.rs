@@ -1,0 +1,132 @@
+//! Two nodes, three pods, and a host outside that has no route to pods.
+
+use std::cell::Cell;
+use std::net::SocketAddr;
+use std::path::PathBuf;
+
+use anyhow::{Result, ensure};
+use serde_json::{Value, json};
+use testbed::demo::SETTLE;
+use testbed::{Mesh, Plan, PodSpec, wait_until};
+
+use super::peer::{PORT, Peer};
+
+pub(super) struct Cluster {
+    /// Pods on the first node. Each pod has its name as the label `app`; `near` and `far` also have `tier=web`.
+    pub(super) client: Peer,
+    pub(super) near: Peer,
+    /// A pod on the second node.
+    pub(super) far: Peer,
+    pub(super) nodes: [Peer; 2],
+    pub(super) outside: Peer,
+    pub(super) mesh: Mesh,
+    pub(super) ip_masq_file: PathBuf,
+    services: Cell<u16>,
+    _folder: tempfile::TempDir,
+}
+
+/// A Service with one port for TCP and UDP.
+pub(super) struct Service {
+    pub(super) name: String,
+    pub(super) cluster_ip: SocketAddr,
+    pub(super) node_port: u16,
+    /// The address of its load balancer, if its type says so.
+    pub(super) balancer: SocketAddr,
+}
+
+impl Cluster {
+    pub(super) fn start(flags: &[&str]) -> Result<Self> {
+        let folder = tempfile::tempdir()?;
+        let ip_masq_file = folder.path().join("ip-masq-agent");
+        std::fs::write(&ip_masq_file, "nonMasqueradeCIDRs: []")?;
+        let file = format!("--ip-masq-agent-config-path={}", ip_masq_file.display());
+        let agent_flags = flags.iter().chain(&["--enable-ip-masq-agent", &file]).map(ToString::to_string).collect();
+        let mut mesh = crate::mesh(Plan { agent_flags, ..crate::plan(folder.path(), 1) })?;
+        let plan = mesh.cluster("east")?.clone();
+        let mut pod = |node, name, tier: &str| {
+            let mut spec = PodSpec::new("demo", name, name);
+            spec.labels.insert("tier".to_owned(), tier.to_owned());
+            let pod = mesh.add_pod("east", node, spec)?;
+            Peer::start(name, &pod.netns, [pod.ip(false), pod.ip(true)])
+        };
+        let (client, near, far) = (pod(0, "client", "none")?, pod(0, "near", "web")?, pod(1, "far", "web")?);
+        let node =
+            |name, plan: &testbed::NodePlan| Peer::start(name, &plan.netns, [plan.ipv4.into(), plan.ipv6.into()]);
+        let nodes = [node("east-1", &plan.nodes[0])?, node("east-2", &plan.nodes[1])?];
+        let outside = Peer::start("outside", &plan.store_netns, [plan.store_ip.into(), "fd00:240::99".parse()?])?;
+        let (via4, via6) = (nodes[0].ip(false), nodes[0].ip(true));
+        outside.run(&format!(
+            "ip address add fd00:240::99/64 dev eth0 nodad
+             ip route add 203.0.113.0/24 via {via4}; ip route add 2001:db8::/64 via {via6}"
+        ))?;
+        for (from, ipv6) in [&client, &near, &nodes[0]].into_iter().flat_map(|from| [(from, false), (from, true)]) {
+            wait_until("the nodes know each other's pods", SETTLE * 2, || from.connect(far.at(ipv6, PORT)))?;
+        }
+        Ok(Self { client, near, far, nodes, outside, mesh, ip_masq_file, services: Cell::new(0), _folder: folder })
+    }
+
+    /// Adds a Service for the pods with a label such as `app=far`. `more` has further fields of its spec.
+    pub(super) fn service(&self, ipv6: bool, label: &str, more: &Value) -> Result<Service> {
+        self.services.update(|number| number + 1);
+        let number = self.services.get();
+        let at = |v4, v6| if ipv6 { format!("[{v6}{number}]:80") } else { format!("{v4}{number}:80") }.parse();
+        let (cluster_ip, balancer) = (at("10.96.0.", "fd96::")?, at("203.0.113.", "2001:db8::")?);
+        let service = Service { name: format!("s{number}"), cluster_ip, balancer, node_port: 30_000 + number };
+        let node_port = more.get("type").map(|_| service.node_port);
+        let port = |name: &str| json!({"name": name, "protocol": name.to_uppercase(), "port": 80, "targetPort": PORT, "nodePort": node_port});
+        let selector = label.split_once('=').map(|(key, value)| json!({key: value}));
+        let mut spec = json!({"clusterIP": cluster_ip.ip(), "selector": selector, "ports": [port("tcp"), port("udp")]});
+        more.as_object().into_iter().flatten().for_each(|(key, value)| spec[key] = value.clone());
+        let object = json!({
+            "apiVersion": "v1", "kind": "Service", "metadata": {"namespace": "demo", "name": service.name},
+            "spec": spec, "status": {"loadBalancer": {"ingress": [{"ip": balancer.ip()}]}},
+        });
+        self.mesh.manifests("east")?.write(&format!("{}.yaml", service.name), &object.to_string())?;
+        // An agent may write a frontend before its selector has found the backends.
+        let has_backends = !["", "app=nobody"].contains(&label);
+        self.wait_for(&service, if has_backends { "slot 1" } else { "" })?;
+        Ok(service)
+    }
+
+    /// Gives a Service without a selector this backend alone.
+    pub(super) fn set_backend(&self, service: &Service, backend: SocketAddr) -> Result<()> {
+        let port = |name: &str| json!({"name": name, "protocol": name.to_uppercase(), "port": backend.port()});
+        let slice = json!({
+            "apiVersion": "discovery.k8s.io/v1", "kind": "EndpointSlice",
+            "metadata": {"namespace": "demo", "name": service.name, "labels": {"kubernetes.io/service-name": service.name}},
+            "addressType": if backend.is_ipv6() { "IPv6" } else { "IPv4" },
+            "endpoints": [{"addresses": [backend.ip()]}], "ports": [port("tcp"), port("udp")],
+        });
+        self.mesh.manifests("east")?.write(&format!("{}-slice.yaml", service.name), &slice.to_string())?;
+        self.wait_for(service, &backend.to_string())
+    }
+
+    /// Runs a command on the first node.
+    pub(super) fn causeway(&self, line: &str) -> Result<String> {
+        self.mesh.causeway(self.mesh.node("east-1")?, &line.split(' ').collect::<Vec<_>>())
+    }
+
+    pub(super) fn shows(&self, line: &str, part: &str) -> Result<()> {
+        wait_until(&format!("`{line}` shows {part:?}"), SETTLE, || {
+            let text = self.causeway(line).unwrap_or_else(|error| error.to_string());
+            ensure!(text.contains(part), "{text}");
+            Ok(())
+        })
+    }
+
+    /// Waits until the kernels of both nodes have all of a Service, with this text among its backends.
+    fn wait_for(&self, service: &Service, backend: &str) -> Result<()> {
+        self.mesh.cluster("east")?.nodes.iter().try_for_each(|node| {
+            wait_until(&format!("{} serves {}", node.name, service.name), SETTLE, || {
+                let rows: Vec<Value> =
+                    serde_json::from_str(&self.mesh.causeway(node, &["bpf", "lb", "list", "-o", "json"])?)?;
+                let row = rows.iter().find(|row| row["frontend"] == format!("{}/UDP", service.cluster_ip));
+                ensure!(row.is_some_and(|row| row["backends"].to_string().contains(backend)), "{row:?}");
+                let status =
+                    self.mesh.causeway(node, &["status", "--verbose"]).unwrap_or_else(|error| error.to_string());
+                ensure!(status.contains("datapath-services: 0 waiting"), "{status}");
+                Ok(())
+            })
+        })
+    }
+}

@@ -1,0 +1,139 @@
+//! Traffic between the cluster and a host outside of it.
+
+use std::net::SocketAddr;
+
+use anyhow::{Result, ensure};
+use serde_json::json;
+use testbed::demo::SETTLE;
+use testbed::wait_until;
+
+use super::cluster::Cluster;
+use super::peer::PORT;
+
+/// Rules like kube-proxy's: it masquerades, unless the external traffic policy is Local.
+pub(super) fn through_netfilter(cluster: &Cluster, ipv6: bool) -> Result<()> {
+    let (node, near, far) = (&cluster.nodes[0], cluster.near.at(ipv6, PORT), cluster.far.at(ipv6, PORT));
+    let family = if ipv6 { "ip6" } else { "ip" };
+    node.run(&format!(
+        "nft 'table {family} proxy {{
+            chain services {{
+                type nat hook prerouting priority dstnat
+                tcp dport 31001 meta mark set mark or 0x4000 dnat to {near}
+                tcp dport 31002 meta mark set mark or 0x4000 dnat to {far}
+                tcp dport 31003 dnat to {near}
+            }}
+            chain masquerading {{
+                type nat hook postrouting priority srcnat
+                mark and 0x4000 != 0 meta mark set mark xor 0x4000 masquerade
+            }}
+        }}'"
+    ))?;
+    for client in [&cluster.outside, &cluster.client, &cluster.far] {
+        (31_001..=31_003).try_for_each(|port| client.connect(node.at(ipv6, port))?.echo())?;
+    }
+    // The node may always reach its pods, but what it masquerades does not come from the node.
+    let manifests = cluster.mesh.manifests("east")?;
+    let spec = json!({"endpointSelector": {"matchLabels": {"app": "near"}}, "ingress": [{"fromEntities": ["host"]}]});
+    manifests.policy("demo", "near", &spec)?;
+    wait_until("policy applies", SETTLE, || cluster.outside.is_dropped(node.at(ipv6, 31_001)))?;
+    node.connect(near)?;
+    manifests.remove_policy("demo", "near")
+}
+
+pub(super) fn node_ports(cluster: &Cluster, ipv6: bool) -> Result<()> {
+    let Cluster { outside, client, far, nodes, .. } = cluster;
+    let service = cluster.service(ipv6, "app=far", &json!({"type": "NodePort"}))?;
+    for from in [outside, client, far, &nodes[0], &nodes[1]] {
+        for node in nodes {
+            ensure!(from.exchange(node.at(ipv6, service.node_port))?.server == "far");
+        }
+    }
+    ensure!(
+        outside.connect(nodes[1].at(ipv6, service.node_port))?.seen_as == outside.ip(ipv6),
+        "a local backend sees the client"
+    );
+    ensure!(client.connect(nodes[0].at(ipv6, PORT))?.server == "east-1", "the node's other ports stay its own");
+    cluster.shows(&format!("service get {}", nodes[0].at(ipv6, service.node_port)), "NodePort")?;
+    cluster.shows("bpf nat list", &format!("TCP OUT {} -> ", far.at(ipv6, PORT)))?;
+
+    let manifests = cluster.mesh.manifests("east")?;
+    let spec = json!({"endpointSelector": {"matchLabels": {"app": "far"}}, "ingress": [{"fromEntities": ["cluster"]}]});
+    manifests.policy("demo", "far", &spec)?;
+    for to in nodes.iter().map(|node| node.at(ipv6, service.node_port)) {
+        wait_until("policy sees the world, whichever node forwards", SETTLE, || outside.is_dropped(to))?;
+        client.connect(to)?;
+    }
+    manifests.remove_policy("demo", "far")
+}
+
+pub(super) fn host_backends(cluster: &Cluster, ipv6: bool) -> Result<()> {
+    let service = cluster.service(ipv6, "", &json!({"type": "LoadBalancer"}))?;
+    cluster.outside.is_refused(service.balancer)?;
+    cluster.set_backend(&service, cluster.far.at(ipv6, 9))?;
+    cluster.outside.is_refused(service.balancer)?;
+    for node in &cluster.nodes {
+        cluster.set_backend(&service, node.at(ipv6, PORT))?;
+        cluster.outside.exchange(service.balancer)?;
+        cluster.client.connect(service.cluster_ip)?.echo()?;
+    }
+    // As the Service `kubernetes` is, where the API server's host has no agent.
+    cluster.set_backend(&service, cluster.outside.at(ipv6, PORT))?;
+    cluster.client.connect(service.cluster_ip)?.echo()
+}
+
+pub(super) fn load_balancers(cluster: &Cluster, ipv6: bool) -> Result<()> {
+    let Cluster { outside, nodes, .. } = cluster;
+    let health = 32_000 + u16::from(ipv6);
+    let spec = json!({"type": "LoadBalancer", "externalTrafficPolicy": "Local", "healthCheckNodePort": health});
+    let local = cluster.service(ipv6, "app=near", &spec)?;
+    ensure!(outside.exchange(local.balancer)?.seen_as == outside.ip(ipv6), "the backend sees the client");
+    outside.is_dropped(nodes[1].at(ipv6, local.node_port))?;
+    ensure!(cluster.far.connect(local.balancer)?.server == "near", "the policy is for clients outside");
+    for (node, count, code) in [(&nodes[0], 1, 200), (&nodes[1], 0, 503)] {
+        let ask = format!("curl -sS --noproxy '*' -w '%{{http_code}}' 'http://{}/healthz'", node.at(ipv6, health));
+        let answer = wait_until("the health check port is open", SETTLE, || outside.run(&ask))?;
+        ensure!(
+            answer.contains(&format!("\"localEndpoints\":{count}")) && answer.ends_with(&code.to_string()),
+            "{answer}"
+        );
+    }
+
+    let (range, other_family, external) = match ipv6 {
+        true => ("fd00:240::/64", "0.0.0.0/0", "[2001:db8::200]:80"),
+        false => ("192.168.240.0/24", "::/0", "203.0.113.200:80"),
+    };
+    let external: SocketAddr = external.parse()?;
+    let open =
+        cluster.service(ipv6, "app=far", &json!({"type": "LoadBalancer", "loadBalancerSourceRanges": [range]}))?;
+    outside.exchange(open.balancer)?;
+    cluster.shows("bpf lb list --source-ranges", range)?;
+    let ranges = [other_family, "192.168.241.0/24", "fd00:241::/64"];
+    let spec = json!({"type": "LoadBalancer", "loadBalancerSourceRanges": ranges, "externalIPs": [external.ip()]});
+    outside.is_dropped(cluster.service(ipv6, "app=far", &spec)?.balancer)?;
+    outside.exchange(external).map(drop)
+}
+
+pub(super) fn masquerading(cluster: &Cluster, ipv6: bool) -> Result<()> {
+    let Cluster { outside, client, nodes, .. } = cluster;
+    let (to, pod, node) = (outside.at(ipv6, PORT), client.ip(ipv6), nodes[0].ip(ipv6));
+    wait_until("a reply that is too large teaches its sender the MTU", SETTLE * 2, || client.exchange(to))?;
+    ensure!(client.connect(to)?.seen_as == node, "the outside sees the node");
+    client.is_refused(outside.at(ipv6, 9))?;
+    ensure!(client.connect(nodes[1].at(ipv6, PORT))?.seen_as == pod, "other nodes see the pod");
+
+    outside.run(&format!("ip route add {pod} via {node}"))?;
+    outside.connect(client.at(ipv6, PORT))?.echo()?;
+    let write = |text: &str| {
+        let new = cluster.ip_masq_file.with_extension("new");
+        std::fs::write(&new, text).and_then(|()| std::fs::rename(&new, &cluster.ip_masq_file))
+    };
+    let range = format!("{}/{}", to.ip(), if ipv6 { 128 } else { 32 });
+    write(&format!("nonMasqueradeCIDRs: ['{range}']"))?;
+    cluster.shows("bpf ipmasq list", &range)?;
+    write("nonMasqueradeCIDRs: [office]")?;
+    cluster.shows("status --verbose", "\"office\" is no range")?;
+    ensure!(client.connect(to)?.seen_as == pod, "the last valid file stays in force");
+    write("nonMasqueradeCIDRs: [198.18.0.0/15]")?;
+    outside.run(&format!("ip route del {pod}"))?;
+    cluster.shows("bpf ipmasq list", "198.18.0.0/15")
+}

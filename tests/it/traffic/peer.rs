@@ -1,0 +1,150 @@
+//! A network namespace with a client and an echo server, which tells each TCP client its name and the client's address.
+
+use std::io::{self, BufRead, BufReader, ErrorKind, Read, Write};
+use std::net::{IpAddr, Ipv6Addr, SocketAddr, TcpListener, TcpStream, UdpSocket};
+use std::sync::Arc;
+use std::thread;
+use std::time::Duration;
+
+use anyhow::{Context, Result, ensure};
+use netlink::Namespace;
+
+pub(super) const PORT: u16 = 8080;
+/// How long an expected answer may take.
+pub(super) const ANSWER: Duration = Duration::from_secs(5);
+/// A connection without an answer after this time counts as dropped.
+const SILENCE: Duration = Duration::from_millis(300);
+
+pub(super) struct Peer {
+    pub(super) netns: String,
+    ips: [IpAddr; 2],
+    /// The server ends when this is dropped.
+    _alive: Arc<()>,
+}
+
+pub(super) struct Connection {
+    pub(super) stream: TcpStream,
+    pub(super) server: String,
+    /// The client's address as the server sees it.
+    pub(super) seen_as: IpAddr,
+}
+
+// === impl Peer ===
+
+impl Peer {
+    pub(super) fn start(name: &'static str, netns: &str, ips: [IpAddr; 2]) -> Result<Self> {
+        let alive = Arc::new(());
+        let owner = Arc::downgrade(&alive);
+        let peer = Self { netns: netns.to_owned(), ips, _alive: alive };
+        let any = (Ipv6Addr::UNSPECIFIED, PORT);
+        let (tcp, udp) = peer.enter(|| Ok((TcpListener::bind(any)?, UdpSocket::bind(any)?)))?;
+        tcp.set_nonblocking(true)?;
+        udp.set_read_timeout(Some(Duration::from_millis(2)))?;
+        thread::spawn(move || {
+            let mut buffer = vec![0; 1 << 16];
+            while owner.upgrade().is_some() {
+                udp.recv_from(&mut buffer).and_then(|(length, from)| udp.send_to(&buffer[..length], from)).ok();
+                if let Ok((stream, from)) = tcp.accept() {
+                    let greeting = format!("{name} {}\n", from.ip().to_canonical());
+                    thread::spawn(move || {
+                        stream.set_read_timeout(Some(Duration::from_secs(120)))?;
+                        io::copy(&mut greeting.as_bytes().chain(&stream), &mut &stream)
+                    });
+                }
+            }
+        });
+        Ok(peer)
+    }
+
+    pub(super) fn ip(&self, ipv6: bool) -> IpAddr {
+        self.ips[usize::from(ipv6)]
+    }
+
+    pub(super) fn at(&self, ipv6: bool, port: u16) -> SocketAddr {
+        SocketAddr::new(self.ip(ipv6), port)
+    }
+
+    pub(super) fn enter<T: Send>(&self, work: impl FnOnce() -> io::Result<T> + Send) -> Result<T> {
+        Ok(Namespace::open(&self.netns)?.enter(work)??)
+    }
+
+    pub(super) fn run(&self, script: &str) -> Result<String> {
+        testbed::run(&self.netns, &["sh", "-ec", script])
+    }
+
+    pub(super) fn connect(&self, to: SocketAddr) -> Result<Connection> {
+        let stream = self.enter(|| TcpStream::connect_timeout(&to, ANSWER));
+        stream.and_then(Connection::new).with_context(|| format!("from {} to {to}", self.netns))
+    }
+
+    /// A connected UDP socket.
+    pub(super) fn udp(&self, to: SocketAddr) -> Result<UdpSocket> {
+        let socket = self.enter(|| UdpSocket::bind(if to.is_ipv6() { "[::]:0" } else { "0.0.0.0:0" }))?;
+        socket.set_read_timeout(Some(ANSWER))?;
+        socket.connect(to)?;
+        Ok(socket)
+    }
+
+    /// Sends datagrams of several sizes and a long stream there and back.
+    pub(super) fn exchange(&self, to: SocketAddr) -> Result<Connection> {
+        // TCP first: it makes both ends learn the path's MTU, which would cost a datagram.
+        let connection = self.connect(to)?;
+        connection.echo().with_context(|| format!("a stream from {} to {to}", self.netns))?;
+        let socket = self.udp(to)?;
+        for size in [1, 1400, 1500, 20_000] {
+            let (sent, mut back) = (pattern(size), vec![0; size + 1]);
+            // A client that agreed on small segments has not learnt it yet.
+            let mut ask = || socket.send(&sent).and_then(|_| socket.recv(&mut back));
+            let mut answers = std::iter::repeat_with(&mut ask).take(20);
+            let length = answers
+                .find(|answer| !answer.as_ref().is_err_and(|error| error.raw_os_error() == Some(nix::libc::EMSGSIZE)));
+            let length = length
+                .context("the MTU is never learnt")?
+                .with_context(|| format!("{size} bytes from {} to {to}", self.netns))?;
+            ensure!(back[..length] == sent, "{size} bytes come back changed");
+        }
+        Ok(connection)
+    }
+
+    pub(super) fn is_refused(&self, to: SocketAddr) -> Result<()> {
+        let socket = self.udp(to)?;
+        let udp = socket.send(b"x").and_then(|_| socket.recv(&mut [0])).err().map(|error| error.kind());
+        let errors = [self.failure(to, ANSWER)?, udp];
+        ensure!(errors == [Some(ErrorKind::ConnectionRefused); 2], "TCP and UDP to {to}: {errors:?}");
+        Ok(())
+    }
+
+    pub(super) fn is_dropped(&self, to: SocketAddr) -> Result<()> {
+        let error = self.failure(to, SILENCE)?;
+        ensure!(error == Some(ErrorKind::TimedOut), "{to} should not answer: {error:?}");
+        Ok(())
+    }
+
+    pub(super) fn failure(&self, to: SocketAddr, within: Duration) -> Result<Option<ErrorKind>> {
+        self.enter(|| Ok(TcpStream::connect_timeout(&to, within).err().map(|error| error.kind())))
+    }
+}
+
+// === impl Connection ===
+
+impl Connection {
+    pub(super) fn new(stream: TcpStream) -> Result<Self> {
+        stream.set_read_timeout(Some(ANSWER))?;
+        stream.set_write_timeout(Some(ANSWER))?;
+        let line = BufReader::new(&stream).lines().next().context("no greeting")??;
+        let (server, ip) = line.split_once(' ').context("no address in the greeting")?;
+        Ok(Self { server: server.to_owned(), seen_as: ip.parse()?, stream })
+    }
+
+    pub(super) fn echo(&self) -> Result<()> {
+        let (sent, mut back) = (pattern(50_000), vec![0; 50_000]);
+        (&self.stream).write_all(&sent)?;
+        (&self.stream).read_exact(&mut back)?;
+        ensure!(back == sent, "the stream comes back changed");
+        Ok(())
+    }
+}
+
+pub(super) fn pattern(size: usize) -> Vec<u8> {
+    (0..size).map(|at| (at % 251) as u8).collect()
+}
