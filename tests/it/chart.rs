@@ -35,9 +35,9 @@ fn without_effect(rendered: &str) -> Vec<&str> {
 fn exactly_the_values_without_effect_are_named() {
     with_helm(|| {
         assert_eq!(without_effect(&render(&[]).unwrap()), [""; 0]);
-        let values = "kubeProxyReplacement=true,routingMode=tunnel,hubble.relay.enabled=true,operator.replica=1,\
+        let values = "l7Proxy=true,kubeProxyReplacement=true,routingMode=tunnel,hubble.relay.enabled=true,operator.replica=1,\
                       operator.replicas=1,nodeSelector.disk=ssd,extraConfig.log-level=warn,encryption.enabled=false";
-        let expected = ["hubble.relay.enabled", "operator.replica", "kubeProxyReplacement"];
+        let expected = ["hubble.relay.enabled", "operator.replica", "l7Proxy"];
         assert_eq!(without_effect(&render(&["--set", values]).unwrap()), expected);
     });
 }

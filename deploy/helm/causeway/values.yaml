@@ -75,6 +75,24 @@ cni:
   # Write no configuration, unless configMap has one.
   customConf: false
 
+# Serve node ports and load balancers, and Services to the nodes' own processes. Without kube-proxy, set k8sServiceHost too.
+kubeProxyReplacement: false
+cgroup:
+  # Where nodes have their cgroups mounted.
+  hostRoot: /sys/fs/cgroup
+# reject or drop.
+serviceNoBackendResponse: reject
+
+# Pods reach the outside with an address of their node, except in these two ranges and in those of ipMasqAgent.
+enableIPv4Masquerade: true
+enableIPv6Masquerade: true
+ipv4NativeRoutingCIDR: ""
+ipv6NativeRoutingCIDR: ""
+ipMasqAgent:
+  enabled: false
+  # nonMasqueradeCIDRs and masqLinkLocal. Empty: the key `config` of your ConfigMap ip-masq-agent, else all private ranges.
+  config: {}
+
 # default, always or never.
 policyEnforcementMode: default
 policyAuditMode: false

@@ -7,8 +7,10 @@
 //! | pod ranges | of the Node objects | from the operator |
 //! | identities | also objects | in the store only |
 //! | the other cluster | mirrored | read by each agent |
+//! | kube-proxy | missing | replaced |
 
 use std::fs;
+use std::path::Path;
 
 use anyhow::Result;
 use base64::prelude::{BASE64_STANDARD, Engine};
@@ -31,6 +33,10 @@ pub(super) fn east(east: &Cluster, west: &Cluster, mesh: &Authority) -> Value {
 pub(super) fn west(west: &Cluster, east: &Cluster, mesh: &Authority, ledger: &mut Ledger) -> Result<Value> {
     let mut values = common(west, east, mesh);
     values["k8sServiceHost"] = json!(west.plan.store_ip);
+    values["kubeProxyReplacement"] = true.into();
+    // The cgroup of the nodes' containers, not that of the whole machine.
+    let hierarchy = Some(Path::new("/sys/fs/cgroup/unified")).filter(|path| path.exists());
+    values["cgroup"]["hostRoot"] = json!(hierarchy.unwrap_or(Path::new("/sys/fs/cgroup")).join("k8s.io"));
     values["etcd"] = json!({"enabled": true, "ssl": true, "endpoints": [start_etcd(west, ledger)?]});
     values["clustermesh"]["apiserver"]["kvstoremesh"]["enabled"] = false.into();
     values["clustermesh"]["apiserver"]["tls"] = json!({"authMode": "cluster", "auto": {"method": "cronJob"}});

@@ -51,6 +51,8 @@ fn schema(path: &str, value: &Value) -> Value {
         }
         (".ipam.mode", _) => json!({"enum": ["cluster-pool", "multi-pool", "kubernetes"]}),
         (".policyEnforcementMode", _) => json!({"enum": ["default", "always", "never"]}),
+        (".serviceNoBackendResponse", _) => json!({"enum": ["reject", "drop"]}),
+        (".kubeProxyReplacement", _) => json!({"type": ["boolean", "string"]}),
         (".k8sServicePort", _) => json!({"type": ["string", "integer"]}),
         _ if path == ".devices" || path.ends_with("CIDRList") => json!({"type": ["string", "array"]}),
         (_, Value::Bool(_)) => json!({"type": "boolean"}),

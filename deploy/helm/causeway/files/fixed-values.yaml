@@ -1,11 +1,10 @@
 # Values of Cilium's chart that Causeway has no choice for: how it behaves, and what follows if a user asks for something else.
-kubeProxyReplacement: {is: false, otherwise: "keep kube-proxy: Causeway serves only ClusterIPs, and only to pods"}
 encryption.enabled: {is: false, otherwise: "traffic between nodes is NOT encrypted"}
 hostFirewall.enabled: {is: false, otherwise: "policies do NOT protect nodes"}
 k8sNetworkPolicy.enabled: {is: false, otherwise: "NetworkPolicy objects are NOT enforced: write CiliumNetworkPolicy objects"}
-enableIPv4Masquerade: {is: false, otherwise: "pods reach the outside with their own addresses"}
-enableIPv6Masquerade: {is: false, otherwise: "pods reach the outside with their own addresses"}
-bpf.masquerade: {is: false, otherwise: "pods reach the outside with their own addresses"}
+bpf.masquerade: {is: true, otherwise: "eBPF programs masquerade, not iptables"}
+loadBalancer.mode: {is: snat, otherwise: "replies return through the node that chose the backend"}
+loadBalancer.algorithm: {is: random, otherwise: "backends are chosen at random"}
 ipv4.enabled: {is: true, otherwise: "pods have IPv4 addresses"}
 routingMode: {is: tunnel, otherwise: "traffic between nodes goes through VXLAN"}
 tunnelProtocol: {is: vxlan, otherwise: "traffic between nodes goes through VXLAN"}

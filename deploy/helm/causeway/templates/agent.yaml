@@ -25,6 +25,8 @@ spec:
           command: [causeway, agent]
           args:
             - --config-dir=/etc/causeway/config
+            - --cgroup-root=/host/cgroup
+            - --ip-masq-agent-config-path=/etc/causeway/ip-masq-agent/config
             - --ipv4-node=$(NODE_IP)
             # Kubernetes has decided which machine is this node. A dead one must not keep the name until its lease ends.
             - --take-over
@@ -54,6 +56,8 @@ spec:
             - {name: run, mountPath: /var/run/causeway}
             - {name: lib, mountPath: /var/lib/causeway}
             - {name: bpf, mountPath: /sys/fs/bpf, mountPropagation: Bidirectional}
+            - {name: cgroup, mountPath: /host/cgroup}
+            - {name: ip-masq-agent, mountPath: /etc/causeway/ip-masq-agent, readOnly: true}
             {{- include "causeway.storeMounts" . | nindent 12 }}
             {{- include "causeway.items" .Values.extraVolumeMounts | nindent 12 }}
       volumes:
@@ -64,5 +68,7 @@ spec:
         - {name: run, hostPath: {path: /var/run/causeway, type: DirectoryOrCreate}}
         - {name: lib, hostPath: {path: /var/lib/causeway, type: DirectoryOrCreate}}
         - {name: bpf, hostPath: {path: {{ quote .Values.bpf.root }}, type: DirectoryOrCreate}}
+        - {name: cgroup, hostPath: {path: {{ quote .Values.cgroup.hostRoot }}}}
+        - {name: ip-masq-agent, configMap: {name: ip-masq-agent, optional: true}}
         {{- include "causeway.storeVolumes" (list . false) | nindent 8 }}
         {{- include "causeway.items" .Values.extraVolumes | nindent 8 }}

@@ -26,6 +26,13 @@
   "enable-endpoint-health-checking" .Values.endpointHealthChecking.enabled
   "agent-health-addr" (print "127.0.0.1:" .Values.healthPort)
   "enable-service-topology" .Values.loadBalancer.serviceTopology
+  "kube-proxy-replacement" .Values.kubeProxyReplacement
+  "service-no-backend-response" .Values.serviceNoBackendResponse
+  "enable-ipv4-masquerade" .Values.enableIPv4Masquerade
+  "enable-ipv6-masquerade" .Values.enableIPv6Masquerade
+  "ipv4-native-routing-cidr" .Values.ipv4NativeRoutingCIDR
+  "ipv6-native-routing-cidr" .Values.ipv6NativeRoutingCIDR
+  "enable-ip-masq-agent" .Values.ipMasqAgent.enabled
   "enable-tcx" .Values.bpf.enableTCX
   "bpf-policy-map-max" .Values.bpf.policyMapMax
   "monitor-aggregation" .Values.bpf.monitorAggregation
@@ -65,6 +72,14 @@ kind: ConfigMap
 metadata: {{- include "causeway.metadata" (list . "causeway-store-client") | nindent 2 }}
 data:
   client.yaml: | {{- include "causeway.storeClient" . | nindent 4 }}
+{{- with and .Values.ipMasqAgent.enabled .Values.ipMasqAgent.config }}
+---
+apiVersion: v1
+kind: ConfigMap
+metadata: {{- include "causeway.metadata" (list $ "ip-masq-agent") | nindent 2 }}
+data:
+  config: {{ toJson . | quote }}
+{{- end }}
 {{- if not .Values.cni.configMap }}
 ---
 apiVersion: v1
