@@ -21,6 +21,8 @@ spec:
 
 /// If an operator is killed, its leader lock ends with its lease, 25 s after the last renewal.
 const ANOTHER_LEADS: Duration = Duration::from_secs(60);
+/// How long an agent waits for its store before it computes Services without it.
+const STORE_TIMEOUT: Duration = Duration::from_secs(10);
 
 #[test]
 fn a_service_without_an_address_has_the_same_one_everywhere_and_after_every_restart() {
@@ -56,7 +58,7 @@ fn scenario(mesh: &mut Mesh) -> Result<()> {
     for node in &nodes {
         mesh.wait_ready(node)?;
     }
-    keeps(mesh, &given).context("after the agents' restart, without an operator")?;
+    wait_until("restarted agents serve them without an operator", SETTLE, || keeps(mesh, &given))?;
     mesh.restart(|parts| parts.operators.get_mut("east"))?;
     // The old lock must end before an operator can lead and assign addresses again. This Service shows when it does.
     manifests.write("late.yaml", &SERVICE.replace("name: web", "name: late"))?;
@@ -70,7 +72,8 @@ fn scenario(mesh: &mut Mesh) -> Result<()> {
     mesh.store("east")?.0.process.kill()?;
     mesh.agents.get_mut(&nodes[1].name).context("the node has an agent")?.kill()?;
     mesh.restart(|parts| parts.agents.get_mut(&nodes[1].name))?;
-    wait_until("the agent serves them without the store", SETTLE, || keeps(mesh, &given))?;
+    answers(mesh, &given).context("while the agent waits for its store")?;
+    wait_until("the agent serves them without the store", STORE_TIMEOUT + SETTLE, || keeps(mesh, &given))?;
     let (store, ledger) = mesh.store("east")?;
     store.restart(ledger)?;
     mesh.wait_ready(&nodes[1])?;
