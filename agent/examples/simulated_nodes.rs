@@ -132,6 +132,7 @@ impl Fleet {
             details: tables::PodDetails::default(),
         };
         let request = endpoint::CreateRequest {
+            host_ports: Vec::new(),
             container_id: format!("{node}-{pod}").into(),
             netns: "".into(),
             container_ifname: "eth0".into(),

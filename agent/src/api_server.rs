@@ -34,6 +34,8 @@ pub(crate) struct Shared {
     /// The agent's options by name.
     pub(crate) options: std::collections::BTreeMap<String, String>,
     pub(crate) policy: policy::Options,
+    /// The node, if policies protect it.
+    pub(crate) host: Option<policy::Host>,
     pub(crate) journal: datapath::Journal,
     pub(crate) registry: prometheus::Registry,
     pub(crate) history: crate::endpoint_history::History,

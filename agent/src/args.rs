@@ -105,7 +105,7 @@ pub struct Args {
     /// [default: the one with the node's address, else the default route's]
     #[arg(long, value_name = "DEVICE,...")]
     pub devices: Option<String>,
-    /// IP version of the tunnel's outer packets: ipv4
+    /// IP version of the tunnel's outer packets, the same in the whole mesh: ipv4 or ipv6
     #[arg(long, default_value = "ipv4", value_parser = underlay)]
     pub underlay_protocol: String,
     /// UDP port of the VXLAN tunnel, the same on every node
@@ -117,6 +117,9 @@ pub struct Args {
     /// When policy is enforced: default, always, never
     #[arg(long, default_value = "default")]
     pub enable_policy: policy::EnablePolicy,
+    /// Protect the node itself by CiliumClusterwideNetworkPolicies with a nodeSelector
+    #[arg(long, default_value_t = false, num_args = 0..=1, default_missing_value = "true", action = clap::ArgAction::Set)]
+    pub enable_host_firewall: bool,
     /// Let packets pass that policy denies; `causeway monitor` shows the verdicts
     #[arg(long, default_value_t = false, num_args = 0..=1, default_missing_value = "true", action = clap::ArgAction::Set)]
     pub policy_audit_mode: bool,
@@ -218,9 +221,13 @@ impl Args {
         Ok(all)
     }
 
-    /// What names this node in slave keys: IPv4 where there is one.
+    pub(crate) fn has_ipv6_underlay(&self) -> bool {
+        self.underlay_protocol == "ipv6"
+    }
+
+    /// The address at which other nodes reach this one. It also names the node in slave keys.
     pub fn node_ip(&self) -> anyhow::Result<IpAddr> {
-        let ip = self.ipv4_node.map(IpAddr::V4).or(self.ipv6_node.map(IpAddr::V6));
-        ip.ok_or_else(|| anyhow::anyhow!("the node's address is unknown: set --ipv4-node"))
+        let ip = if self.has_ipv6_underlay() { self.ipv6_node.map(IpAddr::V6) } else { self.ipv4_node.map(IpAddr::V4) };
+        ip.ok_or_else(|| anyhow::anyhow!("the node's address is unknown: set --{}-node", self.underlay_protocol))
     }
 }

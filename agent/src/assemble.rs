@@ -19,16 +19,18 @@ use crate::database::Tables;
 use crate::endpoint_history::History;
 use crate::metrics::StatusMetrics;
 use crate::propagation::{self, Arrivals};
+use crate::underlay_change::Underlay;
 use crate::{
     Args, alarms, cni_configuration, controllers, defaults, disk_space, exports, kubernetes, monitor, node,
-    node_events, node_health, own_node, pod_ranges, preflight, range_check, readiness, refused_policies, restore,
-    snapshots, status, store, traffic,
+    node_events, node_health, own_node, pod_mtu, pod_ranges, preflight, range_check, readiness, refused_policies,
+    restore, snapshots, status, store, traffic,
 };
 
 /// A running agent. While this value lives, no other agent can use its directories.
 pub(crate) struct Agent {
     tables: Tables,
     saved: PathBuf,
+    pub(crate) underlay: Underlay,
     _held: preflight::Held,
 }
 
@@ -70,18 +72,13 @@ pub(crate) async fn assemble(process: &Process, args: &Args) -> Result<Agent> {
     snapshots::restore(&saved, &tables);
 
     // The kernel, and the state that an earlier run left in it.
+    let underlay = Underlay::read(args, &mut netlink)?;
     let config = datapath_config(args, &own, &mut netlink)?;
     let cni_config = cni_config(args, &config);
     let datapath = datapath::Datapath::start(config.clone()).context("start the datapath")?;
     let attachment = datapath.attachment().to_string();
     held.take("--bpf-root", &args.bpf_root)?;
-    traffic::start(
-        tasks,
-        &args.traffic,
-        traffic::Devices { list: given_devices, node_ip: args.node_ip()? },
-        &datapath,
-        &tables,
-    );
+    let uplinks = traffic::start(tasks, args, given_devices, &datapath, &tables)?;
     let ranges = args.ipv4_range.into_iter().chain(args.ipv6_range);
     let mut ipam = ipam::Ipam::open(ranges, &args.state_dir.join("ipam.json"))?;
     let files = args.state_dir.join("endpoints");
@@ -89,6 +86,7 @@ pub(crate) async fn assemble(process: &Process, args: &Args) -> Result<Agent> {
     let rows = restore::endpoints(&files, &delete_queue, &mut ipam, &mut netlink)?;
     tracing::info!(endpoints = rows.len(), "restored the endpoints of the last run");
 
+    pod_mtu::update(&rows, &config, &mut netlink);
     let endpoints = controllers::endpoints(tasks, args, &tables, files, rows);
     let ipam = Arc::new(Mutex::new(ipam));
     let (hand_out, handed_out) = watch::channel(handed_out);
@@ -137,6 +135,7 @@ pub(crate) async fn assemble(process: &Process, args: &Args) -> Result<Agent> {
         kubernetes::start(tasks, &database, kubernetes::Inputs { connection, options, own, tables, lacks });
     }
     controllers::start(tasks, args, &own, &tables, objects);
+    traffic::follow_tables(tasks, args, &own, &tables, Arc::clone(&store.cluster.backend), uplinks);
     let journal = datapath::Journal::default();
     journal.listen(Arc::new(Arrivals(store.propagation.clone())));
     let (datapath_status, events) = drive_datapath(tasks, args, &tables, datapath, journal.clone(), registry)?;
@@ -171,11 +170,12 @@ pub(crate) async fn assemble(process: &Process, args: &Args) -> Result<Agent> {
     };
     let health = Arc::new(health);
     registry.register(Box::new(StatusMetrics { health: Arc::clone(&health), journal: journal.clone() }))?;
-    let agent = Agent { tables: tables.clone(), saved, _held: held };
+    let agent = Agent { tables: tables.clone(), saved, underlay, _held: held };
     let shared = Shared {
         config: cni_config,
         options: args.by_name()?,
         policy: controllers::policy_options(args),
+        host: args.enable_host_firewall.then(|| controllers::host(&own, &tables)),
         journal,
         registry: registry.clone(),
         history,
@@ -232,6 +232,8 @@ fn datapath_config(args: &Args, own: &model::Node, netlink: &mut Netlink) -> Res
     config.tunnel_port = args.tunnel_port;
     config.enable_tcx = args.enable_tcx;
     args.traffic.apply(&mut config);
+    config.ipv6_underlay = args.has_ipv6_underlay();
+    config.host_firewall = args.enable_host_firewall;
     config.audit = args.policy_audit_mode;
     config.policy_max = args.bpf_policy_map_max;
     if args.own.layout == ClusterIdLayout::Max511 {

@@ -92,6 +92,9 @@ impl File {
 /// ready whenever its agent restarts.
 fn own(args: &Args) -> Value {
     let mut plugin = json!({"type": "causeway-cni", "capabilities": {"bandwidth": true}});
+    if args.traffic.kube_proxy_replacement {
+        plugin["capabilities"]["portMappings"] = true.into();
+    }
     if args.socket_path.as_os_str() != api::paths::SOCKET {
         plugin["socket-path"] = args.socket_path.display().to_string().into();
     }
@@ -107,7 +110,9 @@ fn with_own_bandwidth(mut conf: Value) -> Value {
             "causeway-cni limits the bandwidth of pods by their annotations, in place of the plugin bandwidth"
         );
         for ours in plugins.iter_mut().filter(|plugin| plugin["type"] == "causeway-cni") {
-            ours["capabilities"] = json!({"bandwidth": true});
+            let mut capabilities = ours["capabilities"].as_object().cloned().unwrap_or_default();
+            capabilities.insert("bandwidth".to_owned(), true.into());
+            ours["capabilities"] = capabilities.into();
         }
     }
     conf

@@ -28,6 +28,7 @@ pub(crate) fn start(tasks: &Tasks, args: &Args, own: &Node, tables: &Tables, sou
         nodes: tables.node_objects.write.clone(),
         // Only the operator uses IP pools.
         ip_pools: statedb::table().0,
+        traffic_objects: tables.traffic_objects.write.clone(),
         pods: tables.pods.write.clone(),
         namespaces: tables.namespaces.write.clone(),
         services: tables.services.write.clone(),
@@ -59,6 +60,8 @@ pub(crate) fn start(tasks: &Tasks, args: &Args, own: &Node, tables: &Tables, sou
     let frontends = loadbalancer::FrontendInputs {
         services: tables.services.read.clone(),
         addresses: tables.service_addresses.read.clone(),
+        exposures: tables.service_exposures.read.clone(),
+        endpoints: tables.endpoints.read.clone(),
         backends: left,
         remote: tables.global_services.read.clone(),
         remote_slices: tables.remote_slices.read.clone(),
@@ -68,6 +71,7 @@ pub(crate) fn start(tasks: &Tasks, args: &Args, own: &Node, tables: &Tables, sou
         own_node: Some(loadbalancer::OwnNode {
             follows_topology: args.enable_service_topology,
             serves_outside: args.traffic.kube_proxy_replacement,
+            balancing: args.traffic.balancing.get(),
             nodes: tables.nodes.read.clone(),
             key: (own.cluster.clone(), own.name.clone()),
         }),
@@ -91,6 +95,7 @@ pub(crate) fn start(tasks: &Tasks, args: &Args, own: &Node, tables: &Tables, sou
         map: tables.policy_map.write.clone(),
         progress: tables.progress.write.clone(),
         selectors: tables.selectors.write.clone(),
+        host: args.enable_host_firewall.then(|| host(own, tables)),
         mesh_sync: args.clustermesh_sync_timeout,
     };
     tasks.spawn("policy", policy::run(inputs, policy_options(args)));
@@ -106,11 +111,17 @@ pub(crate) fn start(tasks: &Tasks, args: &Args, own: &Node, tables: &Tables, sou
             cluster: own.cluster.clone(),
             name: own.name.clone(),
             ips: own.addresses.iter().map(|address| address.ip).collect(),
+            ipv6_underlay: args.has_ipv6_underlay(),
             dual_stack: own.ipv4_alloc_cidr.is_some() && own.ipv6_alloc_cidr.is_some(),
         },
         further: local_addresses::follow(tasks),
     };
     tasks.spawn("ipcache", ipcache::run(claims));
+}
+
+/// This node, as selectors see it.
+pub(crate) fn host(own: &Node, tables: &Tables) -> policy::Host {
+    policy::Host { name: own.name.clone(), objects: tables.node_objects.read.clone() }
 }
 
 /// Returns the options for computing and explaining policy.

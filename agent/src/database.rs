@@ -5,7 +5,8 @@ use statedb::{Database, Table};
 use tables::{
     Alarm, BackendSet, CidrIdentity, Departed, Endpoint, Export, Frontend, Identity, IdentityGrant, IdentityRequest,
     IpClaim, IpcacheRow, Namespace, NodeHealth, NodeObject, NodeRow, Pod, PolicyMapRow, PolicyProgress, PolicyRule,
-    Realized, RefusedPolicy, Rejected, RemoteCluster, RemoteService, RemoteSlice, ServiceAddresses, ServiceRow,
+    Realized, RefusedPolicy, Rejected, RemoteCluster, RemoteService, RemoteSlice, ServiceAddresses, ServiceExposure,
+    ServiceRow, TrafficObject,
 };
 
 /// The tables, in the order in which state flows through them.
@@ -25,6 +26,8 @@ pub(crate) struct Tables {
     pub(crate) namespaces: Table<Namespace>,
     pub(crate) services: Table<ServiceRow>,
     pub(crate) service_addresses: Table<ServiceAddresses>,
+    pub(crate) service_exposures: Table<ServiceExposure>,
+    pub(crate) traffic_objects: Table<TrafficObject>,
     pub(crate) backends: Table<BackendSet>,
     pub(crate) departed: Table<Departed>,
     pub(crate) rules: Table<PolicyRule>,
@@ -59,6 +62,8 @@ impl Tables {
             namespaces: database.make(),
             services: database.make(),
             service_addresses: database.make(),
+            service_exposures: database.make(),
+            traffic_objects: database.make(),
             backends: database.make(),
             departed: database.make(),
             rules: database.make(),

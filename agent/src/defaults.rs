@@ -21,19 +21,22 @@ pub(crate) fn complete(args: &Args, netlink: &mut Netlink) -> Result<Args> {
         .unwrap_or_else(|| if ranged { pod_ranges::STATIC } else { pod_ranges::CLUSTER_POOL }.to_owned());
     let mut args = Args { ipam: Some(ipam), ..args.clone() };
     if let Some(list) = args.devices.clone().filter(|list| device_list::is_pattern(list)) {
-        args.devices = Some(device(&list, args.ipv4_node.map(IpAddr::V4), netlink)?);
+        args.devices = Some(device(&list, args.node_ip().ok(), netlink)?);
     }
-    if args.ipv4_node.is_some() {
+    if args.node_ip().is_ok() {
         // A user who sets one address means it alone, so no other address is published.
         return Ok(args);
     }
+    let (option, family) = if args.has_ipv6_underlay() { ("--ipv6-node", "IPv6") } else { ("--ipv4-node", "IPv4") };
     let found = netlink.underlay(args.devices.as_deref()).context("--devices: look up the node's address")?;
-    let found = found.context("the node's address is unknown, because there is no default route: set --ipv4-node")?;
+    let found = found
+        .with_context(|| format!("the node's address is unknown, because there is no default route: set {option}"))?;
     let name = &found.link.name;
-    args.ipv4_node = Some(found.ipv4.with_context(|| {
-        format!("device {name} has no IPv4 address, and the tunnel runs over IPv4: give --ipv4-node or --devices")
-    })?);
-    args.ipv6_node = args.ipv6_node.or(found.ipv6);
+    (args.ipv4_node, args.ipv6_node) = (args.ipv4_node.or(found.ipv4), args.ipv6_node.or(found.ipv6));
+    anyhow::ensure!(
+        args.node_ip().is_ok(),
+        "device {name} has no {family} address, and the tunnel runs over {family}: give {option} or --devices"
+    );
     let (ipv4, ipv6) = (args.ipv4_node.map(display), args.ipv6_node.map(display));
     tracing::info!(device = name, ipv4, ipv6, "found the node's addresses");
     Ok(args)

@@ -217,6 +217,7 @@ mod tests {
             pod_uid: None,
             service_account: "".into(),
             named_ports: Vec::new(),
+            host_ports: Vec::new(),
             given_labels: Default::default(),
             labels: "k8s:app=cart".parse().map(|label: model::Label| [label].into_iter().collect()).unwrap(),
             identity: identity.map(NumericIdentity::new),

@@ -29,6 +29,7 @@ mod node;
 mod node_events;
 mod node_health;
 mod own_node;
+mod pod_mtu;
 mod pod_ranges;
 pub mod preflight;
 mod propagation;
@@ -44,6 +45,7 @@ mod status;
 mod store;
 mod store_access;
 mod traffic;
+mod underlay_change;
 
 use std::process::ExitCode;
 
@@ -62,7 +64,12 @@ pub async fn run(args: Args) -> anyhow::Result<ExitCode> {
     let process = Process::start(&args.log, &ids)?;
     let agent = assemble::assemble(&process, &args).await?;
     // The kernel keeps forwarding packets after the agent has ended.
-    let code = process.until_end().await?;
+    let mut change = None;
+    let changed = async {
+        change = Some(agent.underlay.changed().await);
+        "the node's address or MTU has changed, so the agent starts over"
+    };
+    let code = process.until_end_or(changed).await?;
     agent.end();
-    Ok(code)
+    change.map_or(Ok(code), |change| Err(change.start_over()))
 }

@@ -174,6 +174,14 @@ impl StatusMetrics {
         ];
         let took = vec![(any("completed"), gc.last_duration.as_secs_f64())];
         let labels = &["family", "protocol", "status"];
+        let mut nat = Vec::new();
+        for (family, found) in ["ipv4", "ipv6"].into_iter().zip(gc.last_nat) {
+            for (direction, found) in ["egress", "ingress"].into_iter().zip(found) {
+                let sample =
+                    |status, count: usize| ([family, direction, status].map(str::to_owned).to_vec(), count as f64);
+                nat.extend([sample("alive", found.live), sample("deleted", found.deleted)]);
+            }
+        }
         vec![
             gauge("cilium_bpf_map_pressure", "Share of a map that is used, 0 to 1", &["map_name"], pressure),
             gauge("cilium_bpf_map_capacity", "Rows that a map holds at most", &["map_group"], capacity),
@@ -187,6 +195,12 @@ impl StatusMetrics {
             counter("cilium_ipcache_errors_total", "Rows of the ipcache that failed", &["type", "error"], errors),
             counter("cilium_datapath_conntrack_gc_runs_total", "Collections of expired flows", labels, runs),
             gauge("cilium_datapath_conntrack_gc_entries", "Flows that the last collection saw", labels, entries),
+            gauge(
+                "cilium_datapath_nat_gc_entries",
+                "NAT entries that the last collection saw",
+                &["family", "direction", "status"],
+                nat,
+            ),
             gauge("causeway_conntrack_gc_last_duration_seconds", "Seconds of the last collection", labels, took),
         ]
     }

@@ -1,6 +1,6 @@
 //! Serves `monitor.sock`: packet events with the labels of their identities, and the agent's events, as JSON lines.
 
-use std::net::IpAddr;
+use std::net::{IpAddr, SocketAddr};
 use std::sync::Arc;
 
 use datapath::events::Events;
@@ -96,6 +96,10 @@ fn describe(event: &Arc<DatapathEvent>, identities: &Snapshot<Identity>, endpoin
         EventKind::Trace { point, reason } => {
             detail.push(format!("state {}", reason.as_str()));
             ("trace", point.as_str().to_owned(), 0, None)
+        }
+        EventKind::Translation(to) => {
+            let (source, destination) = (SocketAddr::new(to.src, to.src_port), SocketAddr::new(to.dst, to.dst_port));
+            ("trace", format!("translated to {source} -> {destination}"), 0, None)
         }
         EventKind::PolicyVerdict { verdict, direction, match_type, audited } => {
             detail.push(format!("match {}", match_type.as_str()));

@@ -4,15 +4,9 @@ use std::net::IpAddr;
 
 use anyhow::{Context, Result, bail};
 use model::{AddressKind, Node, NodeAddress, Prefix, Source};
-use netlink::Netlink;
+use netlink::{Link, Netlink};
 
 use crate::Args;
-
-/// The device that carries the tunnel.
-pub(crate) struct Underlay {
-    /// The device's MTU.
-    pub(crate) mtu: u32,
-}
 
 /// Returns the first address of a range, which is the router's.
 pub(crate) fn router(range: Prefix) -> IpAddr {
@@ -25,9 +19,7 @@ pub(crate) fn own(args: &Args) -> Result<Node> {
     if args.ipv4_range.is_none() && args.ipv6_range.is_none() {
         bail!("no range of pod addresses: give --ipv4-range, --ipv6-range or both");
     }
-    if args.ipv4_node.is_none() {
-        bail!("--ipv4-node is required: the tunnel runs over IPv4");
-    }
+    args.node_ip()?;
     let address = |kind, ip| NodeAddress { kind, ip };
     node.addresses.extend(args.ipv4_node.map(|ip| address(AddressKind::InternalIp, ip.into())));
     node.addresses.extend(args.ipv6_node.map(|ip| address(AddressKind::InternalIp, ip.into())));
@@ -44,17 +36,18 @@ pub(crate) fn own(args: &Args) -> Result<Node> {
 }
 
 /// Returns the device that carries the tunnel.
-pub(crate) fn underlay(args: &Args, netlink: &mut Netlink) -> Result<Underlay> {
+pub(crate) fn underlay(args: &Args, netlink: &mut Netlink) -> Result<Link> {
     let links = netlink.links().context("list network devices")?;
     if let Some(name) = &args.devices {
         let link = links.iter().find(|link| link.name == *name);
         let link = link.with_context(|| format!("--devices {name}: there is no such device"))?;
-        return Ok(Underlay { mtu: link.mtu });
+        return Ok(link.clone());
     }
     let ip = args.node_ip()?;
     let addresses = netlink.addresses(None).context("list addresses")?;
     let holder = addresses.into_iter().find(|(_, net)| net.addr() == ip);
-    let (index, _) = holder.with_context(|| format!("no device has the node's address {ip}: check --ipv4-node"))?;
+    let (index, _) = holder
+        .with_context(|| format!("no device has the node's address {ip}: check --{}-node", args.underlay_protocol))?;
     let link = links.iter().find(|link| link.index == index);
-    Ok(Underlay { mtu: link.map_or(1500, |link| link.mtu) })
+    link.cloned().with_context(|| format!("the device with the node's address {ip} is gone"))
 }

@@ -65,6 +65,10 @@ fn options(args: &Args) -> Result<()> {
         length <= MAX_SOCKET_PATH,
         "--socket-path has {length} bytes, and the kernel takes at most {MAX_SOCKET_PATH}: choose a shorter one"
     );
+    ensure!(
+        args.traffic.kube_proxy_replacement || !args.traffic.announcements.enable_l2_announcements,
+        "--enable-l2-announcements needs --kube-proxy-replacement, which serves the announced addresses"
+    );
     range_check::check_options(args)
 }
 

@@ -31,6 +31,7 @@ pub(crate) fn restore(folder: &Path, tables: &Tables) {
     report(reflector::restore(folder, &tables.global_services.write));
     report(reflector::restore(folder, &tables.remote_slices.write));
     report(reflector::restore(folder, &tables.service_addresses.write));
+    report(reflector::restore(folder, &tables.service_exposures.write));
 }
 
 /// Saves the current rows. An agent that ends calls this, because its last changes may not be on disk yet, and the
@@ -51,6 +52,7 @@ pub(crate) fn save_all(folder: &Path, tables: &Tables) {
     one(folder, &tables.global_services);
     one(folder, &tables.remote_slices);
     one(folder, &tables.service_addresses);
+    one(folder, &tables.service_exposures);
 }
 
 /// Starts the tasks that save rows.
@@ -64,6 +66,7 @@ pub(crate) fn save(tasks: &Tasks, folder: &Path, tables: &Tables) {
     one(tasks, folder, &tables.global_services);
     one(tasks, folder, &tables.remote_slices);
     one(tasks, folder, &tables.service_addresses);
+    one(tasks, folder, &tables.service_exposures);
     tasks.spawn_finite("save-own-cluster", save_own(folder.to_owned(), tables.clone()));
     tasks.spawn("save-remote-clusters", save_remotes(folder.to_owned(), tables.clone()));
 }
@@ -74,6 +77,7 @@ async fn save_own(folder: PathBuf, tables: Tables) {
     readiness::own_store_listed(&tables.identities.read).await;
     readiness::own_store_listed(&tables.ips.read).await;
     readiness::own_store_listed(&tables.service_addresses.read).await;
+    readiness::own_store_listed(&tables.service_exposures.read).await;
     save_now(&folder, &tables).await;
 }
 

@@ -70,6 +70,12 @@ pub(crate) async fn start(
     cluster.import_nodes(Some(own.name.clone()), tables.nodes.write.clone());
     identities::import(tasks, args, tables, &cluster);
     cluster.import_service_addresses(tables.service_addresses.write.clone());
+    if args.traffic.kube_proxy_replacement && !args.api_server.is_enabled() {
+        tasks.spawn(
+            "import-service-exposures",
+            cluster.import.clone().service_exposures(tables.service_exposures.write.clone()),
+        );
+    }
     cluster.import_ips(tables.ips.write.clone());
 
     let allocator = identity_allocator::Inputs {

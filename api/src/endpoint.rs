@@ -42,6 +42,9 @@ pub struct EndpointChangeRequest {
     /// The named ports of the pod, as `name:port/protocol`. Used only while there is no Pod object.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub named_ports: Vec<String>,
+    /// Ports of the node that lead to the pod, as `[address:]port:port/protocol`.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub host_ports: Vec<String>,
 }
 
 /// An endpoint.

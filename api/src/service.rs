@@ -13,7 +13,7 @@ pub struct Service {
     pub namespace: String,
     /// The service's name.
     pub name: String,
-    /// `ClusterIP`, `NodePort`, `ExternalIPs` or `LoadBalancer`.
+    /// `ClusterIP`, `NodePort`, `ExternalIPs`, `LoadBalancer` or `HostPort`.
     pub service_type: String,
     /// The address.
     pub frontend_address: FrontendAddress,

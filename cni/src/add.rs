@@ -29,6 +29,7 @@ pub(crate) fn run(call: &Call) -> Result<String, Error> {
         if let Some(bandwidth) = call.conf.runtime_config.as_ref().and_then(|config| config.bandwidth.as_ref()) {
             bandwidth.apply(netns, ifname)?;
         }
+        let port_mappings = call.conf.runtime_config.iter().flat_map(|config| config.port_mappings.iter().flatten());
         let request = EndpointChangeRequest {
             container_id: call.attachment.container_id.clone(),
             container_netns_path: netns.display().to_string(),
@@ -41,6 +42,7 @@ pub(crate) fn run(call: &Call) -> Result<String, Error> {
             k8s_namespace: call.namespace.clone(),
             k8s_pod_name: call.pod_name.clone(),
             k8s_uid: call.pod_uid.clone(),
+            host_ports: port_mappings.map(ToString::to_string).collect(),
             labels: call.pod.labels.clone(),
             named_ports: call.pod.named_ports.clone(),
         };

@@ -9,6 +9,7 @@ use crate::attachment::{self, Attachment};
 use crate::bandwidth::Bandwidth;
 use crate::error::Error;
 use crate::pod_arguments::PodArguments;
+use crate::port_mapping::PortMapping;
 use crate::result;
 
 /// A call of the plugin.
@@ -71,6 +72,8 @@ pub(crate) struct Conf {
 #[derive(Debug, Deserialize)]
 pub(crate) struct RuntimeConfig {
     pub(crate) bandwidth: Option<Bandwidth>,
+    #[serde(rename = "portMappings")]
+    pub(crate) port_mappings: Option<Vec<PortMapping>>,
 }
 
 /// The result of an earlier ADD.

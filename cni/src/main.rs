@@ -29,6 +29,7 @@ mod interface;
 mod loopback;
 mod network;
 mod pod_arguments;
+mod port_mapping;
 mod result;
 mod sandbox;
 mod status;

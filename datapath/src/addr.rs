@@ -44,11 +44,14 @@ pub(crate) fn widen(ip: IpAddr) -> Addr6 {
 /// The value in maps of which only the keys matter.
 pub(crate) const MEMBER: [u8; 4] = [0; 4];
 
+pub(crate) fn host_bits(range: model::Prefix) -> u32 {
+    u32::from(net(range).max_prefix_len() - range.bits())
+}
+
 /// The key of a range in the list of `rev_nat`.
 pub(crate) fn range_key(rev_nat: u16, range: model::Prefix) -> Vec<u8> {
-    let host_bits = u32::from(net(range).max_prefix_len() - range.bits());
     let addr = Listed { rev_nat, v6: u16::from(!range.is_ipv4()), addr: widen(range.addr()) };
-    LpmKey { prefix_len: Listed::BITS - host_bits, addr }.as_bytes().to_vec()
+    LpmKey { prefix_len: Listed::BITS - host_bits(range), addr }.as_bytes().to_vec()
 }
 
 /// An address of either family, as the maps of that family hold it.

@@ -60,6 +60,7 @@ pub fn cleanup(bpf_root: &Path) -> Result<Cleaned, Error> {
         move |source| Error::RemoveDevice { device, source }
     };
     let mut nl = Netlink::open().map_err(removing(HOST_DEVICE))?;
+    nl.delete_node_routes().map_err(Error::Routes)?;
     for device in [VXLAN_DEVICE, HOST_DEVICE].into_iter().chain(pods) {
         if nl.delete_link_if_exists(device).map_err(removing(device))? {
             cleaned.devices.push(device.to_owned());

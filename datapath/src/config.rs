@@ -8,8 +8,11 @@ use std::{
     path::PathBuf,
 };
 
-/// Bytes that VXLAN over IPv4 adds to a packet.
-const OVERHEAD: u32 = 50;
+/// Bytes that VXLAN adds to a packet, over IPv4 and over IPv6.
+const OVERHEAD: [u32; 2] = [50, 70];
+/// The sources with which the node reaches backends if its sockets are not balanced.
+pub(crate) const HOST_ALIAS4: Ipv4Addr = Ipv4Addr::new(169, 254, 42, 2);
+pub(crate) const HOST_ALIAS6: Ipv6Addr = Ipv6Addr::new(0xfd42, 0xa9fe, 0x2a, 0, 0, 0, 0, 2);
 
 /// The node's side of the datapath.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -46,6 +49,26 @@ pub struct Config {
     pub rejects_without_backend: bool,
     /// The families in which pods reach the outside with an address of the node.
     pub masquerade: Families,
+    /// The host's routes lead to the pods of other nodes, and not the tunnel.
+    pub native_routing: bool,
+    /// The agent keeps such routes. If not, those of an earlier one are removed.
+    pub direct_routes: bool,
+    pub ipv6_underlay: bool,
+    /// Other nodes may ask this one to answer their clients.
+    pub direct_return: bool,
+    pub maglev_size: u32,
+    pub acceleration: Acceleration,
+    pub egress_gateway: bool,
+    pub host_firewall: bool,
+}
+
+/// Whether the node's devices get the XDP program.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Acceleration {
+    Disabled,
+    /// It is an error if a driver refuses.
+    Native,
+    BestEffort,
 }
 
 /// How long a flow may stay silent, in seconds. The defaults are Cilium 1.20's.
@@ -92,18 +115,34 @@ impl Config {
             replaces_kube_proxy: false,
             rejects_without_backend: true,
             masquerade: Families { ipv4: false, ipv6: false },
+            native_routing: false,
+            direct_routes: false,
+            ipv6_underlay: false,
+            direct_return: false,
+            maglev_size: model::Maglev::default().size,
+            acceleration: Acceleration::Disabled,
+            egress_gateway: false,
+            host_firewall: false,
         }
     }
 
     /// Whether the node's own devices need programs.
     pub(crate) fn uses_uplinks(&self) -> bool {
-        self.replaces_kube_proxy || self.masquerade.ipv4 || self.masquerade.ipv6
+        self.translates() || self.host_firewall
+    }
+
+    pub(crate) fn translates(&self) -> bool {
+        self.replaces_kube_proxy || self.masquerade.ipv4 || self.masquerade.ipv6 || self.egress_gateway
+    }
+
+    pub(crate) fn uses_tunnel(&self) -> bool {
+        !self.native_routing || self.egress_gateway
     }
 
     /// MTU of pods' routes.
     #[must_use]
     pub fn route_mtu(&self) -> u32 {
-        self.device_mtu.saturating_sub(OVERHEAD)
+        self.device_mtu.saturating_sub(if self.uses_tunnel() { OVERHEAD[usize::from(self.ipv6_underlay)] } else { 0 })
     }
 
     /// Network and mask of the first IPv4 pod CIDR. Later ones are served too, a little slower.

@@ -168,7 +168,7 @@ where
         closing: entry.flags & CtFlags::CLOSED != 0,
         loopback: entry.flags & CtFlags::LOOPBACK != 0,
         rev_nat: entry.rev_nat,
-        backend_id: entry.backend_id,
+        backend_id: if key.scope == CtScope::SERVICE { entry.backend_id } else { 0 },
         source_identity: entry.src_identity,
         packets: entry.packets,
         bytes: entry.bytes,

@@ -5,9 +5,10 @@ use crate::{
     addr::{Address, ip4, ip6},
 };
 use ebpf_abi::{
-    Addr4, Addr6, AffinityEntry, AffinityKey, AffinityMatch, Backend, BackendState, CtEntry, CtKey, CtScope, Endpoint,
-    EndpointFlags, FragmentEntry, FragmentKey, IpcacheEntry, Listed, LpmKey, NatEntry, Plain, PolicyEntry,
-    PolicyLpmKey, ReverseNat, ServiceEntry, ServiceKey, ServiceScope, SocketKey, Uplink,
+    Addr4, Addr6, AffinityEntry, AffinityKey, AffinityMatch, Backend, BackendState, CtEntry, CtKey, CtScope,
+    EgressEntry, EgressKey, Endpoint, EndpointFlags, FragmentEntry, FragmentKey, IpcacheEntry, Listed, LpmKey,
+    MaglevKey, MaglevPart, NatEntry, Plain, PolicyEntry, PolicyLpmKey, ReverseNat, ServiceEntry, ServiceKey,
+    ServiceScope, SocketKey, Uplink,
 };
 use model::{L3n4Addr, Prefix, Protocol};
 use std::net::{IpAddr, SocketAddr};
@@ -24,7 +25,7 @@ pub enum RowSubject {
 /// Key and value; bytes in hexadecimal where they are not understood. No value: a deleted row's.
 pub(crate) fn row(map: MapId, key: &[u8], value: Option<&[u8]>) -> (String, String) {
     let told = match map {
-        MapId::Ipcache4 | MapId::Endpoints4 => address::<Addr4>(key),
+        MapId::Ipcache4 | MapId::Endpoints4 | MapId::Tunnels => address::<Addr4>(key),
         MapId::Ipcache6 | MapId::Endpoints6 => address::<Addr6>(key),
         MapId::IpcacheLpm4 => cidr::<Addr4>(key),
         MapId::IpcacheLpm6 => cidr::<Addr6>(key),
@@ -48,6 +49,8 @@ pub(crate) fn row(map: MapId, key: &[u8], value: Option<&[u8]>) -> (String, Stri
         MapId::Sockets => {
             SocketKey::from_bytes(key).map(|key| format!("cookie={} {}", key.cookie, socket(key.addr, key.port)))
         }
+        MapId::Maglev => MaglevKey::from_bytes(key).map(|key| format!("revnat={} part={}", key.rev_nat, key.part)),
+        MapId::Egress => egress(key),
         MapId::Metrics | MapId::Config => None,
     };
     let value = value.map(|value| value_of(map, value).unwrap_or_else(|| hex(value)));
@@ -130,6 +133,14 @@ fn value_of(map: MapId, value: &[u8]) -> Option<String> {
             let (packets, bytes, source) = (entry.packets, entry.bytes, entry.src_identity);
             format!("packets={packets} bytes={bytes} source-identity={source} revnat={}", entry.rev_nat)
         }
+        MapId::Maglev => format!("{:?}", MaglevPart::from_bytes(value)?.0),
+        MapId::Tunnels => address::<Addr6>(value)?,
+        MapId::Egress => match EgressEntry::from_bytes(value)? {
+            EgressEntry { action: EgressEntry::VIA, addr, .. } => format!("gateway {}", either(addr)),
+            EgressEntry { action: EgressEntry::HERE, addr, .. } => format!("egress IP {}", either(addr)),
+            EgressEntry { action: EgressEntry::EXCLUDED, .. } => "excluded".to_owned(),
+            _ => "no gateway".to_owned(),
+        },
         MapId::Policy => format!("map-id={}", u32::from_bytes(value)?),
         MapId::Metrics | MapId::Config => return None,
     })
@@ -192,6 +203,12 @@ fn range(key: &[u8]) -> Option<String> {
     let bits = (prefix_len + if listed.v6 == 0 { 32 } else { 128 }).checked_sub(Listed::BITS)?;
     let frontend = if listed.rev_nat == 0 { String::new() } else { format!(" revnat={}", listed.rev_nat) };
     Some(format!("{}/{bits}{frontend}", either(listed.addr)))
+}
+
+fn egress(key: &[u8]) -> Option<String> {
+    let LpmKey { prefix_len, addr: EgressKey { pod, destination } } = LpmKey::<EgressKey>::from_bytes(key)?;
+    let bits = (prefix_len + if either(pod).is_ipv4() { 32 } else { 128 }).checked_sub(EgressKey::BITS)?;
+    Some(format!("{} -> {}/{bits}", either(pod), either(destination)))
 }
 
 fn policy(set: u32, key: &[u8]) -> Option<String> {

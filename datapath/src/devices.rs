@@ -3,6 +3,7 @@
 use crate::{
     Config, Error,
     addr::net,
+    config::{HOST_ALIAS4, HOST_ALIAS6},
     parameters,
     pins::{HOST_DEVICE, NET_DEVICE, VXLAN_DEVICE},
 };
@@ -15,6 +16,7 @@ use std::net::IpAddr;
 pub struct Devices {
     pub vxlan: u32,
     pub host: u32,
+    pub host_mac: [u8; 6],
 }
 
 /// Creates the interfaces, or corrects those that exist.
@@ -33,7 +35,16 @@ pub fn ensure(config: &Config) -> Result<Devices, Error> {
         let route = pod_route(config, host, net(*cidr));
         nl.ensure_route(&route).map_err(Error::Routes)?;
     }
-    Ok(Devices { vxlan, host })
+    let aliases = [config.router_ipv4.map(|_| IpAddr::V4(HOST_ALIAS4)), config.router_ipv6.map(|_| HOST_ALIAS6.into())];
+    for alias in aliases.into_iter().flatten().filter(|_| config.replaces_kube_proxy) {
+        // Backends outside of the cluster answer with packets of full size.
+        nl.ensure_route(&Route { mtu: None, ..pod_route(config, host, alias.into()) }).map_err(Error::Routes)?;
+    }
+    if !config.direct_routes {
+        nl.delete_node_routes().map_err(Error::Routes)?;
+    }
+    let host_mac = nl.link(HOST_DEVICE).map_err(|source| failed(HOST_DEVICE, source))?.mac.map_or([0; 6], |mac| mac.0);
+    Ok(Devices { vxlan, host, host_mac })
 }
 
 /// The route by which the host's stack reaches a node's pods, its own included.

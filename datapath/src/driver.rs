@@ -96,7 +96,7 @@ pub async fn run(inputs: Inputs, status: watch::Sender<Status>) {
                 let start = Instant::now();
                 let collected = collect(reconciler.kernel());
                 reconciler.note_collection(collected, start.elapsed());
-                gc = collected.map_or(gc, |collected| next_interval(gc, collected));
+                gc = collected.map_or(gc, |(collected, _)| next_interval(gc, collected));
                 gc_at = runtime::now() + gc;
             }
         }
@@ -128,9 +128,10 @@ fn set_routes(routes: &mut Routes, nodes: &mut Changes<NodeRow>) -> Result<(), c
 }
 
 /// Deletes expired flows; `None`, and a line in the log, when that fails.
-fn collect(kernel: &mut Pinned) -> Option<conntrack::Collected> {
-    let result = conntrack::now().map(|now| nat::collect(kernel, now).and_then(|_| conntrack::collect(kernel, now)));
-    let collected = match result {
+fn collect(kernel: &mut Pinned) -> Option<(conntrack::Collected, nat::NatCollected)> {
+    let result = conntrack::now()
+        .map(|now| nat::collect(kernel, now).and_then(|nat| Ok((conntrack::collect(kernel, now)?, nat))));
+    let (collected, nat) = match result {
         Ok(Ok(collected)) => collected,
         Ok(Err(error)) => {
             tracing::warn!(%error, "cannot delete expired flows from the conntrack maps");
@@ -142,7 +143,7 @@ fn collect(kernel: &mut Pinned) -> Option<conntrack::Collected> {
         }
     };
     tracing::debug!(live = collected.live, deleted = collected.deleted, "expired flows collected");
-    Some(collected)
+    Some((collected, nat))
 }
 
 fn next_interval(interval: Duration, collected: conntrack::Collected) -> Duration {

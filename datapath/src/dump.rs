@@ -9,13 +9,14 @@ use crate::{
     kernel::{Kernel, KernelError, Pair, Pinned},
 };
 use ebpf_abi::{
-    Addr4, Addr6, Backend, BackendState, Counter, Endpoint, IpcacheEntry, LpmKey, METRIC_CELLS, Plain, PolicyEntry,
-    PolicyKey, PolicyLpmKey, Reason, ReverseNat, ServiceEntry, ServiceKey, ServiceScope,
+    Addr4, Addr6, Backend, BackendState, Counter, Endpoint, IpcacheEntry, LpmKey, METRIC_CELLS, MaglevKey, MaglevPart,
+    Plain, PolicyEntry, PolicyKey, PolicyLpmKey, Reason, ReverseNat, ServiceEntry, ServiceKey, ServiceScope,
+    is_numbered_tunnel,
 };
 use model::{Direction, L3n4Addr, PortProto, Prefix, Protocol};
 use std::{
     collections::BTreeMap,
-    net::{IpAddr, Ipv4Addr, SocketAddr},
+    net::{IpAddr, SocketAddr},
 };
 
 type Result<T> = std::result::Result<T, KernelError>;
@@ -24,7 +25,7 @@ type Result<T> = std::result::Result<T, KernelError>;
 pub struct IpcacheDump {
     pub prefix: Prefix,
     pub identity: u32,
-    pub tunnel_endpoint: Option<Ipv4Addr>,
+    pub tunnel_endpoint: Option<IpAddr>,
     pub encrypt_key: u8,
 }
 
@@ -106,7 +107,7 @@ pub fn ipcache(kernel: &mut impl Kernel) -> Result<Vec<IpcacheDump>> {
         Some(IpcacheDump {
             prefix,
             identity: entry.identity,
-            tunnel_endpoint: (entry.tunnel != 0).then(|| ip4(entry.tunnel)),
+            tunnel_endpoint: (entry.tunnel != 0).then(|| ip4(entry.tunnel).into()),
             encrypt_key: entry.key,
         })
     }
@@ -116,7 +117,33 @@ pub fn ipcache(kernel: &mut impl Kernel) -> Result<Vec<IpcacheDump>> {
         .chain(cidr::<Addr6>(kernel.dump(MapId::IpcacheLpm6)?))
         .collect();
     rows.sort_by_key(|row| row.prefix);
+    // An agent of version 1 has no such map.
+    if rows
+        .iter()
+        .any(|row| matches!(row.tunnel_endpoint, Some(IpAddr::V4(ip)) if is_numbered_tunnel(crate::addr::addr4(ip))))
+    {
+        let read = |(key, value): Pair| Some((Addr4::from_bytes(&key)?.ip(), Addr6::from_bytes(&value)?.ip()));
+        let nodes: BTreeMap<_, _> = kernel.dump(MapId::Tunnels)?.into_iter().filter_map(read).collect();
+        for endpoint in rows.iter_mut().filter_map(|row| row.tunnel_endpoint.as_mut()) {
+            *endpoint = *nodes.get(endpoint).unwrap_or(endpoint);
+        }
+    }
     Ok(rows)
+}
+
+/// The numbers of backends in the Maglev table of each frontend.
+///
+/// # Errors
+/// As above.
+pub fn maglev(kernel: &mut impl Kernel) -> Result<BTreeMap<u16, Vec<u32>>> {
+    let read = |(key, value): Pair| Some((MaglevKey::from_bytes(&key)?, MaglevPart::from_bytes(&value)?));
+    let mut parts: Vec<_> = kernel.dump(MapId::Maglev)?.into_iter().filter_map(read).collect();
+    parts.sort_by_key(|(key, _)| key.part);
+    let mut tables: BTreeMap<u16, Vec<u32>> = BTreeMap::new();
+    for (key, MaglevPart(ids)) in parts {
+        tables.entry(key.rev_nat).or_default().extend(ids.into_iter().filter(|id| *id != 0));
+    }
+    Ok(tables)
 }
 
 /// Local endpoints by address.

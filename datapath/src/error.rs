@@ -25,6 +25,8 @@ pub enum Error {
     Tcx(#[source] io::Error),
     #[error("attach to {interface}")]
     Attach { interface: String, source: io::Error },
+    #[error("{interface} does not take an XDP program")]
+    Xdp { interface: String, source: io::Error },
     #[error("detach from the node's devices")]
     DetachUplinks(#[source] io::Error),
     #[error("attach to cgroup {path}")]

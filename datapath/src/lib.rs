@@ -10,6 +10,7 @@
 //! labels and decides no policy.
 
 mod addr;
+pub mod announcer;
 mod attach;
 mod cleanup;
 mod config;
@@ -18,6 +19,7 @@ mod describe;
 pub mod devices;
 pub mod driver;
 pub mod dump;
+pub mod egress;
 mod error;
 pub mod events;
 mod features;
@@ -44,7 +46,7 @@ mod uplinks;
 
 pub use attach::Attachment;
 pub use cleanup::{Cleaned, cleanup};
-pub use config::{Config, Timeouts};
+pub use config::{Acceleration, Config, Timeouts};
 pub use describe::RowSubject;
 pub use error::Error;
 pub use features::{Feature, features};

@@ -1,9 +1,11 @@
 //! Loads the programs into the kernel and pins their maps.
 
 use crate::{
-    Config, Error,
+    Acceleration, Config, Error,
     addr::{addr4, addr6},
+    config::{HOST_ALIAS4, HOST_ALIAS6},
     conntrack,
+    devices::Devices,
     kernel::pinned::PodPrograms,
     old_conntrack::{self, OldConntrack},
     pins, socket_lb, sys,
@@ -33,6 +35,7 @@ pub(crate) struct Programs {
     pub(crate) from_host: Arc<OwnedFd>,
     /// These are loaded only if the configuration needs them.
     pub(crate) uplink: Option<[Arc<OwnedFd>; 2]>,
+    pub(crate) xdp: Option<Arc<OwnedFd>>,
     pub(crate) sockets: Option<Vec<Arc<OwnedFd>>>,
 }
 
@@ -45,12 +48,12 @@ pub struct Cost {
 }
 
 /// Loads the programs and pins the maps; attaches nothing.
-pub(crate) fn load(config: &Config, vxlan_ifindex: u32) -> Result<(Programs, Vec<Cost>), Error> {
+pub(crate) fn load(config: &Config, devices: Devices) -> Result<(Programs, Vec<Cost>), Error> {
     let router4 = config.router_ipv4.map_or(0, addr4);
     let router6 = config.router_ipv6.map_or([0; 4], addr6);
     let loopback4 = addr4(config.loopback_ipv4);
     let loopback6 = addr6(config.loopback_ipv6);
-    let (dual_stack, audit) = (u8::from(config.dual_stack()), u8::from(config.audit));
+    let (alias4, alias6) = (addr4(HOST_ALIAS4), addr6(HOST_ALIAS6));
     let (pod_net4, pod_mask4) = config.pod_cidr4().map_or((0, 0), |(net, mask)| (addr4(net), addr4(mask)));
     let (pod_net6, pod_mask6) = config.pod_cidr6().map_or(([0; 4], [0; 4]), |(net, mask)| (addr6(net), addr6(mask)));
     let hz = conntrack::hz().map_err(Error::Clock)?;
@@ -59,13 +62,15 @@ pub(crate) fn load(config: &Config, vxlan_ifindex: u32) -> Result<(Programs, Vec
     let times = &config.timeouts;
     let (tcp, syn, close) = (life(times.tcp_secs), life(times.syn_secs), life(times.close_secs));
     let (any, report) = (life(times.any_secs), life(times.report_secs));
-    let [reject, outside, masquerade4, masquerade6] =
-        [config.rejects_without_backend, config.replaces_kube_proxy, config.masquerade.ipv4, config.masquerade.ipv6]
-            .map(u8::from);
     let (hz, netns) = (hz as u32, sys::netns_cookie().unwrap_or(0));
     let mut loader = EbpfLoader::new();
     loader
-        .override_global("VXLAN_IFINDEX", &vxlan_ifindex, true)
+        .override_global("VXLAN_IFINDEX", &devices.vxlan, true)
+        .override_global("HOST_IFINDEX", &devices.host, true)
+        .override_global("HOST_MAC", &devices.host_mac, true)
+        .override_global("HOST_ALIAS4", &alias4, true)
+        .override_global("HOST_ALIAS6", &alias6, true)
+        .override_global("MAGLEV_SIZE", &config.maglev_size, true)
         .override_global("TUNNEL_PORT", &config.tunnel_port, true)
         .override_global("ROUTER4", &router4, true)
         .override_global("ROUTER6", &router6, true)
@@ -75,20 +80,17 @@ pub(crate) fn load(config: &Config, vxlan_ifindex: u32) -> Result<(Programs, Vec
         .override_global("POD_MASK6", &pod_mask6, true)
         .override_global("LOOPBACK4", &loopback4, true)
         .override_global("LOOPBACK6", &loopback6, true)
-        .override_global("DUAL_STACK", &dual_stack, true)
         .override_global("HZ", &hz, true)
-        .override_global("REJECT", &reject, true)
-        .override_global("SERVES_OUTSIDE", &outside, true)
-        .override_global("MASQUERADE4", &masquerade4, true)
-        .override_global("MASQUERADE6", &masquerade6, true)
         .override_global("NETNS_COOKIE", &netns, true)
-        .override_global("AUDIT", &audit, true)
         .override_global("CT_TICK_SHIFT", &shift, true)
         .override_global("CT_TCP", &tcp, true)
         .override_global("CT_SYN", &syn, true)
         .override_global("CT_CLOSE", &close, true)
         .override_global("CT_ANY", &any, true)
         .override_global("CT_REPORT", &report, true);
+    for (name, is_on) in switches(config) {
+        loader.override_global(name, if is_on { &1u8 } else { &0 }, true);
+    }
     for spec in maps::ALL {
         loader.map_pin_path(spec.name, pins::map(&config.bpf_root, spec));
         loader.map_max_entries(spec.name, max_entries(config, spec));
@@ -102,12 +104,30 @@ pub(crate) fn load(config: &Config, vxlan_ifindex: u32) -> Result<(Programs, Vec
         overlay_in: program("overlay_in")?,
         from_host: program("from_host")?,
         uplink: if config.uses_uplinks() { Some([program("netdev_in")?, program("netdev_out")?]) } else { None },
+        xdp: (config.acceleration != Acceleration::Disabled).then(|| program("xdp_in")).transpose()?,
         sockets: config
             .replaces_kube_proxy
             .then(|| socket_lb::PROGRAMS.iter().map(|(name, _)| program(name)).collect())
             .transpose()?,
     };
     Ok((programs, costs))
+}
+
+/// The globals that turn a part of the programs on.
+fn switches(config: &Config) -> [(&'static str, bool); 11] {
+    [
+        ("DUAL_STACK", config.dual_stack()),
+        ("AUDIT", config.audit),
+        ("REJECT", config.rejects_without_backend),
+        ("SERVES_OUTSIDE", config.replaces_kube_proxy),
+        ("MASQUERADE4", config.masquerade.ipv4),
+        ("MASQUERADE6", config.masquerade.ipv6),
+        ("NATIVE_ROUTING", config.native_routing),
+        ("USES_TUNNEL", config.uses_tunnel()),
+        ("DIRECT_RETURN", config.direct_return),
+        ("EGRESS_GATEWAY", config.egress_gateway),
+        ("HOST_FIREWALL", config.host_firewall),
+    ]
 }
 
 pub(crate) fn set_cell(root: &Path, cell: ConfigCell, value: u64) -> Result<(), Error> {
@@ -138,6 +158,7 @@ fn load_program(object: &mut Ebpf, name: &'static str, costs: &mut Vec<Cost>) ->
     let started = Instant::now();
     match program {
         Loadable::SchedClassifier(program) => program.load().map_err(failed)?,
+        Loadable::Xdp(program) => program.load().map_err(failed)?,
         Loadable::CgroupSockAddr(program) => program.load().map_err(failed)?,
         _ => return Err(Error::NoProgram(name)),
     }
@@ -160,8 +181,8 @@ pub(crate) fn prepare(root: &Path) -> Result<(), Error> {
 fn max_entries(config: &Config, spec: &MapSpec) -> u32 {
     match spec.name {
         // The kernel allocates all rows of these at once.
-        "nat4" if !config.uses_uplinks() || config.router_ipv4.is_none() => 1,
-        "nat6" if !config.uses_uplinks() || config.router_ipv6.is_none() => 1,
+        "nat4" if !config.translates() || config.router_ipv4.is_none() => 1,
+        "nat6" if !config.translates() || config.router_ipv6.is_none() => 1,
         "sockets" if !config.replaces_kube_proxy => 1,
         "ct4" | "ct6" | "nat4" | "nat6" => config.conntrack_max,
         "ipcache4" | "ipcache6" => config.ipcache_max,

@@ -34,6 +34,9 @@ pub enum MapId {
     Nat6,
     Sockets,
     Uplinks,
+    Maglev,
+    Tunnels,
+    Egress,
     Metrics,
     Config,
 }
@@ -46,7 +49,7 @@ impl MapId {
     pub const CONNTRACK: [Self; 2] = [Self::Ct4, Self::Ct6];
 
     /// The pinned maps whose rows come and go. Caches, which are full in normal use, are left out.
-    pub const BOUNDED: [Self; 22] = [
+    pub const BOUNDED: [Self; 25] = [
         Self::Ifaces,
         Self::Endpoints4,
         Self::Endpoints6,
@@ -69,6 +72,9 @@ impl MapId {
         Self::Nat4,
         Self::Nat6,
         Self::Uplinks,
+        Self::Maglev,
+        Self::Tunnels,
+        Self::Egress,
     ];
 
     /// The layout.
@@ -100,6 +106,9 @@ impl MapId {
             Self::Nat6 => &maps::NAT6,
             Self::Sockets => &maps::SOCKETS,
             Self::Uplinks => &maps::UPLINKS,
+            Self::Maglev => &maps::MAGLEV,
+            Self::Tunnels => &maps::TUNNELS,
+            Self::Egress => &maps::EGRESS,
             Self::Metrics => &maps::METRICS,
             Self::Config => &maps::CONFIG,
         }

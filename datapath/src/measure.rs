@@ -14,8 +14,10 @@ use std::{
 /// Bytes put back: all headers of both families.
 const RESTORED: usize = 96;
 /// Runs in one test run.
-const REPEAT: u32 = 200_000;
-/// Test runs, of which the quickest counts.
+const REPEAT: u32 = 100_000;
+/// Each run takes one of this many frames, at random. A power of two.
+pub const FRAMES: u32 = 1024;
+/// Test runs, of which the median counts.
 const ROUNDS: usize = 7;
 
 const ARRAY: u32 = 2;
@@ -44,52 +46,57 @@ impl Stopwatch {
     /// # Errors
     /// The kernel's answer.
     pub fn new(ifindex: u32) -> io::Result<Self> {
-        let packet = sys::create_map(ARRAY, 4, RESTORED as u32, 1, 0)?;
+        let packet = sys::create_map(ARRAY, 4, RESTORED as u32 * FRAMES, 1, 0)?;
         let target = sys::create_map(PROGRAM_ARRAY, 4, 4, 1, 0)?;
         let wrapper = sys::load_classifier(&wrapper(packet.as_fd(), target.as_fd()))?;
         // mov r0, 0; exit
         let empty = sys::load_classifier(&[instruction(0xb7, 0, 0, 0, 0), instruction(0x95, 0, 0, 0, 0)])?;
         let mut stopwatch = Self { wrapper, packet, target, overhead: Duration::ZERO, ifindex };
-        stopwatch.overhead = stopwatch.run(empty.as_fd(), &[0; 128])?.1;
+        stopwatch.overhead = stopwatch.run(empty.as_fd(), &[vec![0; 128]])?.1;
         Ok(stopwatch)
     }
 
-    /// The mean time of `program` on `frame`, which must be at least 96 bytes long.
+    /// The mean time of `program` on `frames`, which must be equal after their first 96 bytes.
     ///
     /// # Errors
     /// The kernel's answer; [`io::ErrorKind::InvalidInput`] for a short frame.
-    pub fn measure(&self, program: impl AsFd, frame: &[u8]) -> io::Result<Measured> {
-        let (action, time) = self.run(program.as_fd(), frame)?;
+    pub fn measure(&self, program: impl AsFd, frames: &[Vec<u8>]) -> io::Result<Measured> {
+        let (action, time) = self.run(program.as_fd(), frames)?;
         Ok(Measured { action, nanos_per_packet: time.saturating_sub(self.overhead).as_nanos() as f64 })
     }
 
-    fn run(&self, program: BorrowedFd<'_>, frame: &[u8]) -> io::Result<(u32, Duration)> {
-        let head = frame.get(..RESTORED).ok_or(io::ErrorKind::InvalidInput)?;
-        sys::update_elem(&self.packet, &[0; 4], head)?;
+    fn run(&self, program: BorrowedFd<'_>, frames: &[Vec<u8>]) -> io::Result<(u32, Duration)> {
+        let first = frames.first().ok_or(io::ErrorKind::InvalidInput)?;
+        let heads: Option<Vec<_>> =
+            frames.iter().cycle().take(FRAMES as usize).map(|frame| frame.get(..RESTORED)).collect();
+        sys::update_elem(&self.packet, &[0; 4], &heads.ok_or(io::ErrorKind::InvalidInput)?.concat())?;
         sys::update_elem(&self.target, &[0; 4], &program.as_raw_fd().to_ne_bytes())?;
-        let mut best = (0, Duration::MAX);
-        for _ in 0..ROUNDS {
-            let run = sys::test_run(&self.wrapper, frame, self.ifindex, 0, REPEAT)?;
-            if run.duration < best.1 {
-                best = (run.action, run.duration);
-            }
-        }
-        Ok(best)
+        let runs = (0..ROUNDS).map(|_| sys::test_run(&self.wrapper, first, self.ifindex, 0, REPEAT));
+        let mut runs = runs.collect::<io::Result<Vec<_>>>()?;
+        runs.sort_by_key(|run| run.duration);
+        Ok((runs[ROUNDS / 2].action, runs[ROUNDS / 2].duration))
     }
 }
 
-/// `skb_store_bytes(skb, 0, &packet[0], 96, 0); tail_call(skb, target, 0); return -1`
+/// `skb_store_bytes(skb, 0, &packet[random], 96, 0); tail_call(skb, target, 0); return -1`
 fn wrapper(packet: BorrowedFd<'_>, target: BorrowedFd<'_>) -> Vec<u64> {
     const MAP_FD: u8 = 1;
     const MAP_VALUE: u8 = 2;
+
     let mut code = vec![
-        // r6 = r1; r2 = 0
+        // r6 = r1; call get_prandom_u32; r0 &= FRAMES - 1; r0 *= 96
         instruction(0xbf, 6, 1, 0, 0),
-        instruction(0xb7, 2, 0, 0, 0),
+        instruction(0x85, 0, 0, 0, 7),
+        instruction(0x57, 0, 0, 0, FRAMES as i32 - 1),
+        instruction(0x27, 0, 0, 0, RESTORED as i32),
     ];
     // r3 = &packet[0]
     code.extend([instruction(0x18, 3, MAP_VALUE, 0, packet.as_raw_fd()), 0]);
     code.extend([
+        // r3 += r0; r1 = r6; r2 = 0
+        instruction(0x0f, 3, 0, 0, 0),
+        instruction(0xbf, 1, 6, 0, 0),
+        instruction(0xb7, 2, 0, 0, 0),
         // r4 = 96; r5 = 0; call skb_store_bytes
         instruction(0xb7, 4, 0, 0, RESTORED as i32),
         instruction(0xb7, 5, 0, 0, 0),

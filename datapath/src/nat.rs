@@ -3,17 +3,20 @@
 use crate::{
     MapId,
     addr::Address,
-    conntrack::Now,
+    conntrack::{Collected, Now},
     kernel::{Kernel, KernelError},
 };
-use ebpf_abi::{Addr4, Addr6, CtKey, NatEntry, Plain};
+use ebpf_abi::{Addr4, Addr6, CtKey, CtScope, NatEntry, Plain};
 use std::net::IpAddr;
 
-/// Deletes expired entries; how many there were.
+/// What a collection found: for IPv4 and IPv6, each of packets that leave and of those that enter.
+pub type NatCollected = [[Collected; 2]; 2];
+
+/// Deletes expired entries.
 ///
 /// # Errors
 /// The kernel's refusal.
-pub fn collect(kernel: &mut impl Kernel, now: Now) -> Result<usize, KernelError> {
+pub fn collect(kernel: &mut impl Kernel, now: Now) -> Result<NatCollected, KernelError> {
     delete_where(kernel, &|_, lifetime| lifetime <= now.tick)
 }
 
@@ -25,28 +28,37 @@ pub fn delete_flows_of(kernel: &mut impl Kernel, ips: &[IpAddr]) -> Result<usize
     if ips.is_empty() {
         return Ok(0);
     }
-    delete_where(kernel, &|ends, _| ends.iter().any(|ip| ips.contains(ip)))
+    let found = delete_where(kernel, &|ends, _| ends.iter().any(|ip| ips.contains(ip)))?;
+    Ok(found.as_flattened().iter().map(|part| part.deleted).sum())
 }
 
 /// Decides by the addresses of an entry, and the tick at which it expires.
 type Condition<'a> = &'a dyn Fn([IpAddr; 4], u32) -> bool;
 
-fn delete_where(kernel: &mut impl Kernel, condition: Condition<'_>) -> Result<usize, KernelError> {
-    Ok(delete_from::<Addr4>(kernel, MapId::Nat4, condition)? + delete_from::<Addr6>(kernel, MapId::Nat6, condition)?)
+fn delete_where(kernel: &mut impl Kernel, condition: Condition<'_>) -> Result<NatCollected, KernelError> {
+    Ok([delete_from::<Addr4>(kernel, MapId::Nat4, condition)?, delete_from::<Addr6>(kernel, MapId::Nat6, condition)?])
 }
 
-fn delete_from<A: Address>(kernel: &mut impl Kernel, map: MapId, condition: Condition<'_>) -> Result<usize, KernelError>
+fn delete_from<A: Address>(
+    kernel: &mut impl Kernel,
+    map: MapId,
+    condition: Condition<'_>,
+) -> Result<[Collected; 2], KernelError>
 where
     CtKey<A>: Plain,
     NatEntry<A>: Plain,
 {
+    let mut found = [Collected::default(); 2];
     let doomed = |(key, value): (Vec<u8>, Vec<u8>)| {
         let (from, NatEntry { to, lifetime, .. }) = (CtKey::<A>::from_bytes(&key)?, NatEntry::<A>::from_bytes(&value)?);
-        condition([from.saddr, from.daddr, to.saddr, to.daddr].map(A::ip), lifetime).then_some(key)
+        let goes = condition([from.saddr, from.daddr, to.saddr, to.daddr].map(A::ip), lifetime);
+        let Collected { live, deleted } = &mut found[usize::from(from.scope == CtScope::IN)];
+        *(if goes { deleted } else { live }) += 1;
+        goes.then_some(key)
     };
     let keys: Vec<_> = kernel.dump(map)?.into_iter().filter_map(doomed).collect();
     if !keys.is_empty() {
         kernel.delete(map, &keys)?;
     }
-    Ok(keys.len())
+    Ok(found)
 }

@@ -58,7 +58,7 @@ impl Datapath {
         prepare(&root)?;
         let mut old_conntrack_maps = old_conntrack::find(&root)?;
         let replaced_maps = remove_unusable_pins(&config, &mut old_conntrack_maps)?;
-        let (programs, costs) = load(&config, devices.vxlan)?;
+        let (programs, costs) = load(&config, devices)?;
         let attachment = Attachment::choose(config.enable_tcx, sys::has_tcx().map_err(Error::Tcx)?);
         let cost = |cost: &Cost| format!("{} ({} instructions)", cost.program, cost.verified_instructions);
         let loaded = costs.iter().map(cost).collect::<Vec<_>>().join(", ");
@@ -114,7 +114,7 @@ impl Datapath {
     /// The programs for the node's own devices, if the configuration needs them. The caller attaches them.
     #[must_use]
     pub fn uplinks(&self) -> Option<Uplinks> {
-        Some(Uplinks::new(self.config.bpf_root.clone(), self.attachment, self.programs.uplink.clone()?))
+        Some(Uplinks::new(&self.config, self.attachment, self.programs.uplink.clone()?, self.programs.xdp.clone()))
     }
 
     /// Likewise those for the node's own processes.

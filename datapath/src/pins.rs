@@ -46,6 +46,10 @@ pub(crate) fn uplink(root: &Path, ifindex: u32, hook: Hook) -> PathBuf {
     uplinks(root).join(format!("{ifindex}{}", suffix(hook)))
 }
 
+pub(crate) fn xdp(root: &Path, ifindex: u32) -> PathBuf {
+    uplinks(root).join(format!("{ifindex}_xdp"))
+}
+
 pub(crate) fn sockets(root: &Path) -> PathBuf {
     root.join("sockets")
 }

@@ -12,6 +12,7 @@ pub mod ipcache;
 pub mod policy;
 pub mod round;
 pub mod service;
+pub mod tunnels;
 
 use crate::{
     MapId,
@@ -62,6 +63,14 @@ pub fn difference(map: MapId, wanted: &Rows, actual: Vec<Pair>) -> Difference {
     gone.sort();
     let deletes = gone.into_iter().map(|key| Op::Delete { map, key }).collect();
     Difference { updates, deletes }
+}
+
+/// Makes a map hold these rows and no others.
+pub(crate) fn replace(kernel: &mut impl Kernel, map: MapId, rows: &Rows) -> Result<()> {
+    let steps = difference(map, rows, kernel.dump(map)?);
+    // Also if the map is full: the deletes make room for the next try.
+    let updated = apply(kernel, steps.updates);
+    apply(kernel, steps.deletes).and(updated)
 }
 
 /// Executes a plan in order; neighbours of the same kind and map become one batch.

@@ -71,6 +71,7 @@ pub struct GcStatus {
     pub failed: u64,
     /// What the last one left and deleted.
     pub last: conntrack::Collected,
+    pub last_nat: nat::NatCollected,
     /// How long the last one took.
     pub last_duration: std::time::Duration,
 }
@@ -181,10 +182,16 @@ impl<K: Kernel> Reconciler<K> {
     }
 
     /// A collection of expired flows ended; `None`: it failed.
-    pub(crate) fn note_collection(&mut self, collected: Option<conntrack::Collected>, took: std::time::Duration) {
+    pub(crate) fn note_collection(
+        &mut self,
+        collected: Option<(conntrack::Collected, nat::NatCollected)>,
+        took: std::time::Duration,
+    ) {
         let gc = &mut self.status.gc;
         match collected {
-            Some(collected) => (gc.completed, gc.last, gc.last_duration) = (gc.completed + 1, collected, took),
+            Some(collected) => {
+                (gc.completed, (gc.last, gc.last_nat), gc.last_duration) = (gc.completed + 1, collected, took)
+            }
             None => gc.failed += 1,
         }
     }

@@ -60,6 +60,9 @@ impl Routes {
     /// A node came, changed or went.
     pub(crate) fn handle(&mut self, change: &Change<NodeRow>) {
         let row = change.row();
+        if self.config.native_routing && row.node.source != model::Source::Local {
+            return;
+        }
         let (now, before) = match change {
             Change::Upsert(_) => (Some(row), self.nodes.insert(row.key(), row.clone())),
             Change::Delete(_) => (None, self.nodes.remove(&row.key())),

@@ -1,10 +1,10 @@
 //! The node's own devices, at which services are served to the outside and pods are masqueraded.
 
 use crate::{
-    Error, MapId, addr,
+    Acceleration, Config, Error, MapId, addr,
     attach::{Attachment, Place, uplink},
-    kernel::{Kernel, KernelError, Pinned},
-    plan::{Rows, apply, difference},
+    kernel::{Kernel, KernelError, Pair, Pinned},
+    plan,
     sys::Hook,
 };
 use ebpf_abi::{Plain, Uplink};
@@ -18,14 +18,22 @@ pub struct Uplinks {
     attachment: Attachment,
     /// In the order of [`Hook::ALL`].
     programs: [Arc<OwnedFd>; 2],
+    xdp: Option<Arc<OwnedFd>>,
+    acceleration: Acceleration,
     kernel: Pinned,
     /// The devices that have this process's programs.
     attached: Vec<u32>,
 }
 
 impl Uplinks {
-    pub(crate) fn new(root: PathBuf, attachment: Attachment, programs: [Arc<OwnedFd>; 2]) -> Self {
-        Self { kernel: Pinned::new(&root), root, attachment, programs, attached: Vec::new() }
+    pub(crate) fn new(
+        config: &Config,
+        attachment: Attachment,
+        programs: [Arc<OwnedFd>; 2],
+        xdp: Option<Arc<OwnedFd>>,
+    ) -> Self {
+        let (root, acceleration) = (config.bpf_root.clone(), config.acceleration);
+        Self { kernel: Pinned::new(&root), root, attachment, programs, xdp, acceleration, attached: Vec::new() }
     }
 
     /// Makes these the devices with our programs. New flows get the addresses that they have now.
@@ -38,7 +46,7 @@ impl Uplinks {
                 Uplink { addr4: device.ipv4.map_or(0, addr::addr4), addr6: device.ipv6.map_or([0; 4], addr::addr6) };
             (device.link.index.as_bytes().to_vec(), uplink.as_bytes().to_vec())
         };
-        self.write(MapId::Uplinks, &devices.iter().map(row).collect())?;
+        plan::replace(&mut self.kernel, MapId::Uplinks, &devices.iter().map(row).collect())?;
         let indexes: Vec<u32> = devices.iter().map(|device| device.link.index).collect();
         if indexes == self.attached {
             return Ok(());
@@ -60,15 +68,31 @@ impl Uplinks {
     /// # Errors
     /// What the kernel refuses.
     pub fn set_not_masqueraded(&mut self, ranges: &[Prefix]) -> Result<(), KernelError> {
-        self.write(
-            MapId::NoMasquerade,
-            &ranges.iter().map(|range| (addr::range_key(0, *range), addr::MEMBER.to_vec())).collect(),
-        )
+        plan::replace(&mut self.kernel, MapId::NoMasquerade, &ranges.iter().map(exemption).collect())
     }
 
-    fn write(&mut self, map: MapId, rows: &Rows) -> Result<(), KernelError> {
-        let steps = difference(map, rows, self.kernel.dump(map)?);
-        apply(&mut self.kernel, steps.updates)?;
-        apply(&mut self.kernel, steps.deletes)
+    /// Adds to them.
+    ///
+    /// # Errors
+    /// What the kernel refuses.
+    pub fn add_not_masqueraded(&mut self, ranges: &[Prefix]) -> Result<(), KernelError> {
+        self.kernel.update(MapId::NoMasquerade, &ranges.iter().map(exemption).collect::<Vec<_>>())
     }
+
+    /// Attaches the XDP program to the devices, or takes that of an earlier process off.
+    ///
+    /// # Errors
+    /// [`Error::Xdp`] for the first device that refuses. Its packets take the usual way.
+    pub fn accelerate(&self, devices: &[Underlay]) -> Result<(), Error> {
+        let attach = |Underlay { link, .. }: &Underlay| {
+            uplink::set_xdp(&self.root, link.index, self.xdp.as_deref())
+                .map_err(|source| Error::Xdp { interface: link.name.clone(), source })
+        };
+        let results: Vec<_> = devices.iter().map(attach).collect();
+        results.into_iter().filter(|_| self.acceleration != Acceleration::BestEffort).collect()
+    }
+}
+
+fn exemption(range: &Prefix) -> Pair {
+    (addr::range_key(0, *range), addr::MEMBER.to_vec())
 }

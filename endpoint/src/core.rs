@@ -133,6 +133,7 @@ impl Core {
             pod_uid: request.pod_uid,
             service_account: "".into(),
             named_ports: request.named_ports,
+            host_ports: request.host_ports,
             given_labels: request.labels,
             labels: Labels::default(),
             identity: None,

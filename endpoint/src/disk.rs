@@ -59,6 +59,9 @@ struct File {
     /// Absent in files of versions that did not know it, and of pods without one.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pod_uid: Option<String>,
+    /// Likewise.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    host_ports: Vec<String>,
 }
 
 const VERSION: u32 = 1;
@@ -159,6 +162,7 @@ impl File {
             labels: row.labels.iter().map(ToString::to_string).collect(),
             identity: row.identity.map(NumericIdentity::get),
             given_labels: row.given_labels.iter().map(|(key, value)| (key.to_owned(), value.to_owned())).collect(),
+            host_ports: row.host_ports.iter().map(ToString::to_string).collect(),
             pod_uid: row.pod_uid.as_ref().map(ToString::to_string),
         }
     }
@@ -171,6 +175,7 @@ impl File {
             let proto = proto.parse().map_err(|_| format!("protocol {proto:?}"))?;
             Ok::<_, String>(NamedPort { name: name.into(), port, proto })
         };
+        let host_port = |text: &String| text.parse().map_err(|_| format!("host port {text:?}"));
         let label = |text: &String| text.parse().map_err(|_| format!("label {text:?}"));
         Ok(Endpoint {
             id: EndpointId(self.id),
@@ -185,6 +190,7 @@ impl File {
             ipv6: self.ipv6,
             namespace: self.namespace.into(),
             pod_name: self.pod_name.into(),
+            host_ports: self.host_ports.iter().map(host_port).collect::<Result<_, _>>()?,
             pod_uid: self.pod_uid.map(Into::into),
             service_account: self.service_account.into(),
             named_ports: self.named_ports.into_iter().map(named).collect::<Result<_, _>>()?,
@@ -212,6 +218,7 @@ mod tests {
     fn round_trip_and_a_damaged_file_is_reported_by_name() {
         let folder = tempfile::tempdir().unwrap();
         let row = Endpoint {
+            host_ports: vec!["8080:80/TCP".parse().unwrap()],
             id: EndpointId(7),
             container_id: "abc".into(),
             netns: "/run/netns/p".into(),

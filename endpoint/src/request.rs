@@ -3,7 +3,7 @@
 use std::net::{Ipv4Addr, Ipv6Addr};
 use std::sync::Arc;
 
-use model::{GivenLabels, NamedPort};
+use model::{GivenLabels, HostPort, NamedPort};
 use tables::MacAddr;
 
 /// A sandbox that shall become an endpoint; its interfaces exist, its addresses are taken.
@@ -37,4 +37,6 @@ pub struct CreateRequest {
     pub labels: GivenLabels,
     /// The pod's named ports, which count while there is no Pod object.
     pub named_ports: Vec<NamedPort>,
+    /// The ports of the node that lead to it.
+    pub host_ports: Vec<HostPort>,
 }

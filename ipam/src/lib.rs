@@ -7,16 +7,20 @@
 //!
 //! Services are another matter: one address each, out of a [`ServiceRange`], as a [`ServiceAllocator`] decides.
 
+mod balancer_ips;
 mod cluster_pool;
 mod ipam;
+mod node_ports;
 mod pool;
 mod pool_names;
 mod range_allocator;
 mod service_allocator;
 mod service_range;
 
+pub use balancer_ips::BalancerIps;
 pub use cluster_pool::{ClusterPool, InvalidClusterPool};
 pub use ipam::{Ipam, IpamError, Lease};
+pub use node_ports::assign_node_ports;
 pub use pool::{Exhausted, Pool};
 pub use pool_names::PoolNames;
 pub use range_allocator::{RangeAllocator, RangeDecision, RangeState};

@@ -434,7 +434,8 @@ mod tests {
         node.ipv4_alloc_cidr = Some(prefix("10.0.2.0/24"));
         node.ipv4_secondary_alloc_cidrs = vec![prefix("10.7.0.0/24")];
         let name = model::NodeName::try_new("a").unwrap();
-        let own = crate::Own { cluster: cluster("east"), name, ips: Vec::new(), dual_stack: true };
+        let own =
+            crate::Own { cluster: cluster("east"), name, ips: Vec::new(), ipv6_underlay: false, dual_stack: true };
         let claims = crate::node_claims(&node, &own);
         bench.core.handle_node(Vec::new(), claims.clone());
         let text = bench.resolve();
@@ -466,6 +467,7 @@ mod tests {
         node.ipv4_alloc_cidr = Some(prefix("10.0.2.0/24"));
         node.ipv4_health_ip = "10.0.2.9".parse().ok();
         let own = |name: &str, dual_stack| crate::Own {
+            ipv6_underlay: false,
             cluster: cluster("east"),
             name: model::NodeName::try_new(name).unwrap(),
             ips: Vec::new(),

@@ -18,6 +18,8 @@ pub struct Own {
     pub ips: Vec<IpAddr>,
     /// Whether its pods have addresses of both families. Each family then has a world identity of its own.
     pub dual_stack: bool,
+    /// Whether it reaches other nodes at their IPv6 addresses.
+    pub ipv6_underlay: bool,
 }
 
 /// Claims the identity host for addresses of our own node that its record does not contain. Otherwise a pod that may
@@ -37,7 +39,7 @@ pub fn own_claims<'a>(ips: impl IntoIterator<Item = &'a IpAddr>, own: &Own) -> V
 ///   that has no row yet goes to the right node.
 pub fn node_claims(node: &Node, own: &Own) -> Vec<(Prefix, Claim)> {
     let is_own = node.cluster == own.cluster && node.name == own.name;
-    let tunnel = if is_own { None } else { node.tunnel_ip() };
+    let tunnel = if is_own { None } else { node.tunnel_ip_preferring(own.ipv6_underlay) };
     let source = if is_own { Source::Local } else { node.source };
     let claim = |identity, tunnel_endpoint, source| Claim {
         identity,

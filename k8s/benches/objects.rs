@@ -49,6 +49,7 @@ impl Bench {
             pods: table().0,
             namespaces: table().0,
             ip_pools: table().0,
+            traffic_objects: table().0,
             services: table().0,
             backends: table().0,
             rules: table().0,

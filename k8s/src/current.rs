@@ -8,6 +8,7 @@ use std::sync::Arc;
 use statedb::{Row, Writer};
 use tables::{
     Alarm, BackendSet, IpPool, MeshObject, Namespace, NodeObject, Pod, PolicyRule, RefusedPolicy, ServiceRow,
+    TrafficObject,
 };
 
 use crate::derived::Derived;
@@ -26,6 +27,8 @@ pub struct Tables {
     pub namespaces: Writer<Namespace>,
     /// Pools of pod addresses.
     pub ip_pools: Writer<IpPool>,
+    /// Pools for load balancers, and policies for announcements and egress gateways.
+    pub traffic_objects: Writer<TrafficObject>,
     /// Services.
     pub services: Writer<ServiceRow>,
     /// Backends by EndpointSlice.
@@ -55,6 +58,7 @@ struct Rows {
     namespaces: Vec<Namespace>,
     nodes: Vec<NodeObject>,
     ip_pools: Vec<IpPool>,
+    traffic_objects: Vec<TrafficObject>,
     rules: Vec<PolicyRule>,
     pods: Vec<Pod>,
     services: Vec<ServiceRow>,
@@ -123,6 +127,7 @@ fn write(changes: &[Change], tables: &Tables) {
     replace(&tables.namespaces, &before.namespaces, now.namespaces);
     replace(&tables.nodes, &before.nodes, now.nodes);
     replace(&tables.ip_pools, &before.ip_pools, now.ip_pools);
+    replace(&tables.traffic_objects, &before.traffic_objects, now.traffic_objects);
     replace(&tables.rules, &before.rules, now.rules);
     replace(&tables.pods, &before.pods, now.pods);
     replace(&tables.services, &before.services, now.services);
@@ -154,6 +159,7 @@ impl Rows {
             Object::Namespace(namespace) => self.namespaces.push(namespace.clone()),
             Object::Node(node) => self.nodes.push(node.clone()),
             Object::IpPool(pool) => self.ip_pools.push(pool.clone()),
+            Object::Traffic(object) => self.traffic_objects.push(object.clone()),
             Object::Pod(pod) => self.pods.push(pod.clone()),
             Object::Service(service) => self.services.push(ServiceRow { service: Arc::clone(service) }),
             // Its derived Service is among them.

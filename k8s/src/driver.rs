@@ -34,6 +34,7 @@ pub fn run(tables: Tables, source: Source, options: ParseOptions) -> impl Future
     let name = "k8s";
     let nodes = tables.nodes.announce(name);
     let ip_pools = tables.ip_pools.announce(name);
+    let traffic_objects = tables.traffic_objects.announce(name);
     let pods = tables.pods.announce(name);
     let namespaces = tables.namespaces.announce(name);
     let services = tables.services.announce(name);
@@ -44,6 +45,7 @@ pub fn run(tables: Tables, source: Source, options: ParseOptions) -> impl Future
     let complete = move || {
         nodes.done();
         ip_pools.done();
+        traffic_objects.done();
         pods.done();
         namespaces.done();
         services.done();

@@ -16,7 +16,7 @@ pub(crate) enum KindSupport {
 }
 
 /// The kinds that are used, with API groups and versions.
-const SUPPORTED: [(&str, &[&str], &str); 14] = [
+const SUPPORTED: [(&str, &[&str], &str); 17] = [
     ("", &["v1"], "Namespace"),
     ("", &["v1"], "Node"),
     ("", &["v1"], "Pod"),
@@ -26,6 +26,9 @@ const SUPPORTED: [(&str, &[&str], &str); 14] = [
     ("cilium.io", &["v2", "v2alpha1"], "CiliumPodIPPool"),
     ("cilium.io", &["v2"], "CiliumNetworkPolicy"),
     ("cilium.io", &["v2"], "CiliumIdentity"),
+    ("cilium.io", &["v2alpha1", "v2"], BALANCER_POOL),
+    ("cilium.io", &["v2alpha1"], ANNOUNCEMENT_POLICY),
+    ("cilium.io", &["v2"], EGRESS_POLICY),
     ("cilium.io", &["v2"], "CiliumEndpoint"),
     ("cilium.io", &["v2", "v2alpha1"], "CiliumEndpointSlice"),
     ("multicluster.x-k8s.io", &["v1alpha1", "v1beta1"], "ServiceExport"),
@@ -39,9 +42,23 @@ pub(crate) const NETWORK_POLICY: &str = "NetworkPolicy";
 /// See [`NETWORK_POLICY`].
 pub(crate) const CLUSTERWIDE: &str = "CiliumClusterwideNetworkPolicy";
 
+pub(crate) const BALANCER_POOL: &str = "CiliumLoadBalancerIPPool";
+pub(crate) const ANNOUNCEMENT_POLICY: &str = "CiliumL2AnnouncementPolicy";
+pub(crate) const EGRESS_POLICY: &str = "CiliumEgressGatewayPolicy";
+
 /// Kinds without a namespace.
-const CLUSTER_WIDE: [&str; 7] =
-    ["Namespace", "Node", "CiliumNode", "CiliumPodIPPool", "CiliumIdentity", "CiliumEndpointSlice", CLUSTERWIDE];
+const CLUSTER_WIDE: [&str; 10] = [
+    "Namespace",
+    "Node",
+    "CiliumNode",
+    "CiliumPodIPPool",
+    "CiliumIdentity",
+    "CiliumEndpointSlice",
+    CLUSTERWIDE,
+    BALANCER_POOL,
+    ANNOUNCEMENT_POLICY,
+    EGRESS_POLICY,
+];
 
 pub(crate) fn is_namespaced(kind: &str) -> bool {
     !CLUSTER_WIDE.contains(&kind)

@@ -5,11 +5,16 @@ use std::sync::Arc;
 
 use model::{Families, Rule, Selector, Service, ServiceName};
 use serde_json::Value;
-use tables::{BackendSet, IpPool, MeshObject, Namespace, NodeObject, Pod};
+use tables::{BackendSet, IpPool, MeshObject, Namespace, NodeObject, Pod, TrafficObject, TrafficSpec};
 
-use crate::kinds::{KindSupport, is_namespaced, support_of};
+use crate::kinds::{
+    ANNOUNCEMENT_POLICY, BALANCER_POOL, CLUSTERWIDE, EGRESS_POLICY, KindSupport, is_namespaced, support_of,
+};
 use crate::{Document, Refused, Remark};
 
+mod announcement_policy;
+mod balancer_pool;
+mod egress_policy;
 mod endpoint_slice;
 mod exported;
 mod ip_pool;
@@ -30,6 +35,8 @@ pub enum Object {
     Node(NodeObject),
     /// A CiliumPodIPPool.
     IpPool(IpPool),
+    /// A pool for load balancers, or a policy for announcements or egress gateways.
+    Traffic(TrafficObject),
     /// A Pod.
     Pod(Pod),
     /// A Service.
@@ -117,6 +124,7 @@ pub fn parse(document: &Document, options: &ParseOptions) -> (Option<ObjectKey>,
     }
     let (kind, refused) = match support_of(version, kind) {
         KindSupport::Used(kind) => (kind, None),
+        KindSupport::Refused(CLUSTERWIDE, _) if policy::is_for_nodes(&document.value) => (CLUSTERWIDE, None),
         KindSupport::Refused(kind, why) => (kind, Some(Refused::at("", why))),
         KindSupport::WithoutEffect(why) => return (None, Verdict::WithoutEffect(Refused::at("", why))),
         KindSupport::Ignored => return (None, Verdict::NotOurs),
@@ -144,7 +152,11 @@ fn object(key: &ObjectKey, document: &Document, options: &ParseOptions) -> Resul
         ServiceName::try_new(&key.namespace, &key.name).map_err(|error| Refused::at("metadata.name", error.to_string()))
     };
     let plain = |object| Ok(Verdict::Taken(Box::new(object), Vec::new()));
+    let traffic = |spec| plain(Object::Traffic(TrafficObject { kind: key.kind, name: Arc::clone(&key.name), spec }));
     match key.kind {
+        BALANCER_POOL => traffic(TrafficSpec::Pool(balancer_pool::parse(value)?)),
+        ANNOUNCEMENT_POLICY => traffic(TrafficSpec::Announcement(announcement_policy::parse(value)?)),
+        EGRESS_POLICY => traffic(TrafficSpec::Egress(egress_policy::parse(value)?)),
         "Namespace" => plain(Object::Namespace(namespace::parse(value, name)?)),
         "Node" => plain(Object::Node(node::parse(value, &name)?)),
         "CiliumNode" => plain(Object::Node(node::parse_cilium(value, &name)?)),
@@ -152,7 +164,7 @@ fn object(key: &ObjectKey, document: &Document, options: &ParseOptions) -> Resul
         "Pod" => {
             pod::parse(value, namespace, name).map(|(pod, remarks)| Verdict::Taken(Box::new(Object::Pod(pod)), remarks))
         }
-        "Service" => service::parse(value, service_name()?, options.serves_outside),
+        "Service" => service::parse(value, service_name()?, options.serves_outside, document.place().is_some()),
         "EndpointSlice" => endpoint_slice::parse(value, &options.cluster, &namespace, name),
         "CiliumIdentity" => plain(Object::Mesh(exported::identity(value, name)?)),
         "CiliumEndpoint" => plain(Object::Mesh(exported::endpoint(value, namespace, name)?)),

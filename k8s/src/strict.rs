@@ -22,6 +22,19 @@ pub(crate) struct Fields<'a> {
 // === impl At ===
 
 impl<'a> PathValue<'a> {
+    /// The `spec` of an object that has no other content.
+    pub(crate) fn spec(value: &'a Value) -> Result<Self, Refused> {
+        let root = Self { path: String::new(), value };
+        let mut fields = root.fields()?;
+        let [.., spec] = ["apiVersion", "kind", "metadata", "status", "spec"].map(|known| fields.take(known));
+        let Some(spec) = spec else { return root.refuse("spec is required") };
+        fields.finish().map(|()| spec)
+    }
+
+    pub(crate) fn parse<T: std::str::FromStr<Err: ToString>>(&self) -> Result<T, Refused> {
+        self.text()?.parse().or_else(|error: T::Err| self.refuse(error.to_string()))
+    }
+
     pub(crate) fn refuse<T>(&self, rule: impl Into<String>) -> Result<T, Refused> {
         Err(Refused { path: self.path.clone(), rule: rule.into() })
     }
@@ -79,6 +92,20 @@ impl<'a> Fields<'a> {
         let value = self.object.get(name).filter(|value| !value.is_null())?;
         let path = if self.path.is_empty() { name.to_owned() } else { format!("{}.{name}", self.path) };
         Some(PathValue { path, value })
+    }
+
+    /// Takes a list, which is empty if it is missing.
+    pub(crate) fn list<T>(
+        &mut self,
+        name: &'static str,
+        item: impl Fn(&PathValue<'a>) -> Result<T, Refused>,
+    ) -> Result<Vec<T>, Refused> {
+        self.take(name).map_or(Ok(Vec::new()), |list| list.items()?.iter().map(item).collect())
+    }
+
+    /// Takes a boolean, which is false if it is missing.
+    pub(crate) fn switch(&mut self, name: &'static str) -> Result<bool, Refused> {
+        self.take(name).map_or(Ok(false), |at| at.boolean())
     }
 
     /// Refuses fields that were not taken.

@@ -5,6 +5,7 @@
 //! ```
 //! Pods and the datapath never wait for these writes, so an API server that refuses them or hangs harms no traffic.
 
+mod balancer_status;
 pub mod cilium_objects;
 mod condition;
 mod event;
@@ -13,6 +14,7 @@ mod reconcile;
 mod row;
 pub(crate) mod verdicts;
 
+pub use balancer_status::balancer_status;
 pub use event::{ObjectRef, warning};
 pub use node_status::{NodeStatusOptions, follow_nodes};
 pub use reconcile::reconcile;

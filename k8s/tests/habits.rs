@@ -46,6 +46,7 @@ fn read(name: &str, content: &[u8]) -> Read {
     let ((mesh_objects, mesh_read), (refused_policies, refused), (alarms, alarms_read)) = (table(), table(), table());
     let (nodes, namespaces, ip_pools) = (hidden(), hidden(), hidden());
     let tables = Tables {
+        traffic_objects: table().0,
         nodes,
         pods,
         namespaces,

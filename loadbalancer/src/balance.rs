@@ -1,14 +1,17 @@
 //! The task that computes the frontends.
 
+use std::borrow::Cow;
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use std::path::PathBuf;
 
 use model::{L3n4Addr, ServiceName};
 use statedb::{Change, Initializer, Reader, Row, Snapshot, Writer};
-use tables::{Alarm, BackendSet, Frontend, RemoteService, RemoteSlice, ServiceAddresses, ServiceRow};
+use tables::{
+    Alarm, BackendSet, Endpoint, Frontend, RemoteService, RemoteSlice, ServiceAddresses, ServiceExposure, ServiceRow,
+};
 
 use crate::address_conflicts::AddressConflicts;
-use crate::{Location, OwnNode, frontends, missing_address, precedence};
+use crate::{Location, OwnNode, frontends, host_ports, missing_address, precedence};
 
 /// The tables that [`run_frontends`] reads and writes, and its settings.
 pub struct FrontendInputs {
@@ -16,6 +19,10 @@ pub struct FrontendInputs {
     pub services: Reader<ServiceRow>,
     /// Addresses assigned to services that name none.
     pub addresses: Reader<ServiceAddresses>,
+    /// Likewise node ports and addresses of load balancers.
+    pub exposures: Reader<ServiceExposure>,
+    /// The pods of this node, for their host ports.
+    pub endpoints: Reader<Endpoint>,
     /// Local backends by source.
     pub backends: Reader<BackendSet>,
     /// Services that remote clusters share.
@@ -48,6 +55,9 @@ async fn balance(tables: FrontendInputs, announced: Initializer<Frontend>) {
     let mut announced = Some(announced);
     tables.services.wait_for(Snapshot::is_initialised).await;
     tables.backends.wait_for(Snapshot::is_initialised).await;
+    tables.endpoints.wait_for(Snapshot::is_initialised).await;
+    let (mut exposures, mut endpoints) = (tables.exposures.changes(), tables.endpoints.changes());
+    let mut of_pods = BTreeMap::new();
     let mut services = tables.services.changes();
     let mut addresses = tables.addresses.changes();
     let mut backends = tables.backends.changes();
@@ -67,6 +77,8 @@ async fn balance(tables: FrontendInputs, announced: Initializer<Frontend>) {
         look_at.extend(in_order.iter().cloned());
         let (changed, all_addresses) = addresses.drain_with_snapshot();
         look_at.extend(changed.iter().map(|change| change.row().key()));
+        let (changed, all_exposures) = exposures.drain_with_snapshot();
+        look_at.extend(changed.iter().map(|change| change.row().key()));
         let (changed, all_backends) = backends.drain_with_snapshot();
         look_at.extend(changed.iter().map(|change| change.row().service.clone()));
         let (changed, all_remote) = remote.drain_with_snapshot();
@@ -83,6 +95,11 @@ async fn balance(tables: FrontendInputs, announced: Initializer<Frontend>) {
             });
         }
         let now = tables.own_node.as_ref().map(OwnNode::location).unwrap_or_default();
+        let (changed, pods) = endpoints.drain_with_snapshot();
+        if here != now || changed.iter().any(|change| !change.row().host_ports.is_empty()) {
+            let before = std::mem::replace(&mut of_pods, host_ports::frontends(&pods, &now));
+            look_at.extend(before.into_keys().chain(of_pods.keys().cloned()));
+        }
         if here != now {
             here = now;
             look_at.extend(all_services.iter().map(|row| row.key()));
@@ -100,9 +117,13 @@ async fn balance(tables: FrontendInputs, announced: Initializer<Frontend>) {
                     let shared = all_remote.by("service", key.as_str()).map(|row| &**row);
                     let sliced = all_slices.by("service", key.as_str()).map(|row| &**row);
                     let given = all_addresses.get(&name).map_or(&[][..], |row| &row.ips);
-                    frontends(&row.service, given, local, shared, sliced, &here)
+                    let mut service = Cow::Borrowed(&*row.service);
+                    if let Some(exposure) = all_exposures.get(&name) {
+                        service.to_mut().traits.exposure.complete(&exposure.assigned);
+                    }
+                    frontends(&service, given, local, shared, sliced, &here)
                 });
-                let made = made.unwrap_or_default();
+                let made: Vec<Frontend> = made.into_iter().chain(of_pods.get(&name).cloned()).flatten().collect();
                 let now: BTreeSet<L3n4Addr> = made.iter().map(|frontend| frontend.addr).collect();
                 let before = if now.is_empty() { held.remove(&name) } else { held.insert(name.clone(), now.clone()) };
                 for addr in before.unwrap_or_default().difference(&now) {
@@ -133,6 +154,11 @@ async fn balance(tables: FrontendInputs, announced: Initializer<Frontend>) {
             && all_backends.is_initialised()
             && (all_addresses.is_initialised()
                 || missing_address::lacking(&all_services, &all_addresses).next().is_none())
+            && (all_exposures.is_initialised()
+                || !here.serves_outside
+                || all_services
+                    .iter()
+                    .all(|row| !row.service.wants_exposure() || all_exposures.get(&row.key()).is_some()))
             && let Some(announced) = announced.take()
         {
             announced.done();
@@ -141,6 +167,8 @@ async fn balance(tables: FrontendInputs, announced: Initializer<Frontend>) {
             () = services.wait() => {}
             () = addresses.wait() => {}
             () = backends.wait() => {}
+            () = exposures.wait() => {}
+            () = endpoints.wait() => {}
             () = remote.wait() => {}
             () = slices.wait() => {}
             () = async {
@@ -154,173 +182,4 @@ async fn balance(tables: FrontendInputs, announced: Initializer<Frontend>) {
 }
 
 #[cfg(test)]
-pub(crate) mod tests {
-    use std::sync::Arc;
-    use std::time::Duration;
-
-    use model::{Protocol, Service, ServicePort, TargetPort};
-    use statedb::table;
-
-    use super::*;
-
-    pub(crate) fn service(name: &str, ip: Option<&str>) -> ServiceRow {
-        let target = TargetPort::Number(8080);
-        let port = ServicePort { name: String::new(), port: 80, proto: Protocol::Tcp, target, app_protocol: None };
-        let service = Service {
-            name: name.parse().unwrap(),
-            cluster_ips: ip.into_iter().map(|ip| ip.parse().unwrap()).collect(),
-            ports: vec![port],
-            selector: Default::default(),
-            labels: Default::default(),
-            headless: false,
-            sharing: Default::default(),
-            prefers: Default::default(),
-            traits: Default::default(),
-        };
-        ServiceRow { service: Arc::new(service) }
-    }
-
-    /// Regression: the second service took over the address. When it was deleted, the first one did not get it back.
-    #[tokio::test(start_paused = true)]
-    async fn a_second_service_with_the_same_address_waits_until_the_first_one_lets_go() {
-        let folder = tempfile::tempdir().unwrap();
-        let (services, service_rows) = table();
-        let (frontends, seen) = table::<Frontend>();
-        let (alarms, told) = table::<Alarm>();
-        let inputs = || FrontendInputs {
-            services: service_rows.clone(),
-            addresses: table().1,
-            backends: table().1,
-            remote: table().1,
-            remote_slices: table().1,
-            frontends: frontends.clone(),
-            alarms: alarms.clone(),
-            precedence: folder.path().join("precedence.snap"),
-            own_node: None,
-        };
-        let holder = |name: &'static str| {
-            seen.wait_for(move |rows| rows.len() == 1 && rows.iter().all(|row| row.service.to_string() == name))
-        };
-        services.upsert(service("shop/web", Some("10.96.0.9")));
-        let story = async {
-            holder("shop/web").await;
-            services.upsert(service("shop/cart", Some("10.96.0.9")));
-            told.wait_for(|alarms| alarms.text().contains("shop/cart wants 10.96.0.9:80/TCP, which shop/web has"))
-                .await;
-            holder("shop/web").await;
-        };
-        tokio::select! {
-            () = run_frontends(inputs()) => panic!("it ended"),
-            done = tokio::time::timeout(Duration::from_secs(5), story) => done.unwrap(),
-        }
-        // After a restart, the same service must still have the address.
-        frontends.write(|txn| seen.snapshot().iter().for_each(|row| drop(txn.delete(&row.addr))));
-        let story = async {
-            holder("shop/web").await;
-            services.delete(&"shop/web".parse().unwrap());
-            holder("shop/cart").await;
-            told.wait_for(|alarms| alarms.is_empty()).await;
-        };
-        tokio::select! {
-            () = run_frontends(inputs()) => panic!("it ended"),
-            done = tokio::time::timeout(Duration::from_secs(5), story) => done.unwrap(),
-        }
-    }
-
-    #[tokio::test(start_paused = true)]
-    async fn a_service_that_names_no_address_has_the_one_that_it_was_given() {
-        let (services, service_rows) = table();
-        let (addresses, given) = table();
-        let (frontends, seen) = table::<Frontend>();
-        let (alarms, told) = table::<Alarm>();
-        let store = addresses.announce("kvstore");
-        let inputs = FrontendInputs {
-            services: service_rows,
-            addresses: given,
-            backends: table().1,
-            remote: table().1,
-            remote_slices: table().1,
-            frontends,
-            alarms,
-            precedence: PathBuf::new(),
-            own_node: None,
-        };
-        let give = |service: &str, ip: &str| {
-            let (cluster, service) = ("east".parse().unwrap(), service.parse().unwrap());
-            addresses.upsert(ServiceAddresses { cluster, service, ips: vec![ip.parse().unwrap()] });
-        };
-        let shown = |text: &'static str| seen.wait_for(move |rows| rows.text().contains(text));
-        services.upsert(service("shop/web", None));
-        let story = async {
-            runtime::sleep(Duration::from_secs(1)).await;
-            assert!(
-                !seen.snapshot().is_initialised(),
-                "the kernel may still serve it, by an address that is in the store"
-            );
-            give("shop/web", "172.30.179.96");
-            shown("172.30.179.96:80").await;
-            seen.wait_for(Snapshot::is_initialised).await;
-            store.done();
-            services.upsert(service("shop/cart", Some("172.30.179.96")));
-            told.wait_for(|alarms| alarms.text().contains("shop/cart wants 172.30.179.96:80/TCP, which shop/web has"))
-                .await;
-            // If the object names an address, the assigned one is not used.
-            services.upsert(service("shop/web", Some("10.96.0.9")));
-            seen.wait_for(|rows| rows.len() == 2 && rows.text().contains("10.96.0.9:80")).await;
-            assert!(told.snapshot().is_empty());
-        };
-        tokio::select! {
-            () = run_frontends(inputs) => panic!("it ended"),
-            done = tokio::time::timeout(Duration::from_secs(5), story) => done.unwrap(),
-        }
-    }
-
-    /// The order in the file decides, also after each restart.
-    #[tokio::test(start_paused = true)]
-    async fn of_services_that_come_together_the_first_has_the_address() {
-        let ((services, rows), (frontends, seen)) = (table(), table::<Frontend>());
-        services.upsert(service("shop/web", Some("10.96.0.9")));
-        services.upsert(service("shop/counter", Some("10.96.0.9")));
-        let inputs = FrontendInputs {
-            services: rows,
-            addresses: table().1,
-            backends: table().1,
-            remote: table().1,
-            remote_slices: table().1,
-            frontends,
-            alarms: table().0,
-            precedence: PathBuf::new(),
-            own_node: None,
-        };
-        tokio::select! {
-            () = run_frontends(inputs) => panic!("it ended"),
-            rows = seen.wait_for(Snapshot::is_initialised) => {
-                assert_eq!(rows.iter().map(|row| row.service.to_string()).collect::<Vec<_>>(), ["shop/web"]);
-            }
-        }
-    }
-
-    #[tokio::test(start_paused = true)]
-    async fn a_silent_remote_cluster_does_not_hold_up_what_is_known_here() {
-        let (remote, remote_rows) = table::<RemoteService>();
-        let _silent = remote.announce("clustermesh/west");
-        let (frontends, seen) = table::<Frontend>();
-        let inputs = FrontendInputs {
-            services: table().1,
-            addresses: table().1,
-            backends: table().1,
-            remote: remote_rows,
-            remote_slices: table().1,
-            frontends,
-            alarms: table().0,
-            precedence: PathBuf::new(),
-            own_node: None,
-        };
-        tokio::select! {
-            () = run_frontends(inputs) => panic!("it ended"),
-            done = tokio::time::timeout(Duration::from_secs(5), seen.wait_for(Snapshot::is_initialised)) => {
-                done.expect("deleted services leave the kernel");
-            }
-        }
-    }
-}
+pub(crate) mod tests;

@@ -61,6 +61,10 @@ pub fn frontends<'a>(
                     draining.extend(leaving);
                     let is_restricted = kind == FrontendKind::LoadBalancer;
                     Outside {
+                        maglev: here.balancing.maglev_for(exposure),
+                        // The nodes of another cluster may not be set up for it.
+                        returns_directly: here.balancing.returns_directly(exposure, port.proto)
+                            && backends.iter().all(|backend| backend.source != Source::ClusterMesh),
                         backends,
                         source_ranges: if is_restricted { exposure.source_ranges.clone() } else { Vec::new() },
                     }

@@ -19,6 +19,7 @@ mod departed_nodes;
 mod driver;
 mod frontends;
 mod global;
+mod host_ports;
 mod location;
 mod missing_address;
 mod nearest;

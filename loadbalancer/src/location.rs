@@ -2,7 +2,7 @@
 
 use std::net::IpAddr;
 
-use model::{AddressKind, Backend, ClusterName, NodeName, Prefix, Source};
+use model::{AddressKind, Backend, Balancing, ClusterName, NodeName, Prefix, Source};
 use statedb::Reader;
 use tables::NodeRow;
 
@@ -16,6 +16,8 @@ pub struct OwnNode {
     pub follows_topology: bool,
     /// Whether node ports, external IPs and addresses of load balancers are served.
     pub serves_outside: bool,
+    /// How they are served.
+    pub balancing: Balancing,
 }
 
 /// What frontends need to know of their node.
@@ -33,6 +35,8 @@ pub struct Location {
     pub follows_topology: bool,
     /// As in [`OwnNode`].
     pub serves_outside: bool,
+    /// As in [`OwnNode`].
+    pub balancing: Balancing,
 }
 
 // === impl OwnNode ===
@@ -40,8 +44,13 @@ pub struct Location {
 impl OwnNode {
     pub(crate) fn location(&self) -> Location {
         let Self { follows_topology, serves_outside, .. } = *self;
-        let mut here =
-            Location { node: self.key.1.to_string(), follows_topology, serves_outside, ..Location::default() };
+        let mut here = Location {
+            node: self.key.1.to_string(),
+            follows_topology,
+            serves_outside,
+            balancing: self.balancing.clone(),
+            ..Location::default()
+        };
         if let Some(NodeRow { node }) = self.nodes.snapshot().get(&self.key).map(|row| &**row) {
             here.zone = node.labels.get(model::ZONE).filter(|zone| !zone.is_empty()).cloned();
             here.pod_cidrs = node.pod_cidrs().collect();

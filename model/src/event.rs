@@ -34,6 +34,8 @@ pub enum EventKind {
         point: TracePoint,
         reason: TraceReason,
     },
+    /// The packets of a new flow get this tuple.
+    Translation(EventTuple),
     PolicyVerdict {
         direction: Direction,
         verdict: Verdict,

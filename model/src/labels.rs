@@ -12,6 +12,11 @@ pub struct Labels(Arc<[Label]>);
 // === impl Labels ===
 
 impl Labels {
+    /// The labels of a Kubernetes object, without those that no selector can name.
+    pub fn of_object(labels: &std::collections::BTreeMap<String, String>) -> Self {
+        labels.iter().filter_map(|(key, value)| Label::k8s(key, value).ok()).collect()
+    }
+
     pub fn iter(&self) -> std::slice::Iter<'_, Label> {
         self.0.iter()
     }

@@ -6,16 +6,21 @@
 //! This crate has no serde (only `wire` and `api` know encodings), no async code, no I/O and no clocks. It does not
 //! know etcd's keys or the layouts of eBPF maps.
 
+mod announcement_policy;
 mod backend;
+mod balancer_pool;
+mod balancing;
 mod cidr;
 mod cluster;
 mod drop_reason;
+mod egress_policy;
 mod endpoint_slice;
 mod event;
 mod exposure;
 mod fixed_identity;
 mod given_labels;
 mod global_service;
+mod host_port;
 mod identity;
 mod ip_entry;
 mod ip_family;
@@ -37,16 +42,21 @@ mod selector;
 mod service;
 mod source;
 
+pub use announcement_policy::{AnnouncementPolicy, DevicePattern};
 pub use backend::{Backend, BackendState, Place};
+pub use balancer_pool::{BalancerPool, BalancerRequest};
+pub use balancing::{Algorithm, Balancing, ForwardingMode, Maglev};
 pub use cidr::{CidrPeer, Families, prefix_of};
 pub use cluster::{ClusterId, ClusterIdLayout, ClusterName, InvalidCluster, check_cluster};
 pub use drop_reason::DropReason;
+pub use egress_policy::{EgressPolicy, EgressSource, Gateway};
 pub use endpoint_slice::{EndpointSlice, SERVICE_NAME, SliceEndpoint, SlicePort};
 pub use event::{DatapathEvent, EventKind, EventTuple, MatchType, TracePoint, TraceReason, Verdict};
-pub use exposure::Exposure;
+pub use exposure::{Assigned, Exposure};
 pub use fixed_identity::{FixedIdentities, InvalidFixedIdentity};
 pub use given_labels::{GivenLabels, InvalidGivenLabel};
 pub use global_service::{GlobalService, PortMap, ZoneHints};
+pub use host_port::{HostPort, InvalidHostPort};
 pub use identity::{IdentityScope, NumericIdentity};
 pub use ip_entry::IpEntry;
 pub use ip_family::IpFamily;

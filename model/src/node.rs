@@ -106,6 +106,11 @@ impl Node {
         self.internal_ipv4().map(IpAddr::V4).or(self.internal_ipv6().map(IpAddr::V6))
     }
 
+    /// The same, but IPv6 if that is asked for and there is one.
+    pub fn tunnel_ip_preferring(&self, ipv6: bool) -> Option<IpAddr> {
+        self.internal_ipv6().filter(|_| ipv6).map(IpAddr::V6).or_else(|| self.tunnel_ip())
+    }
+
     /// All pod CIDRs of both families, the primary ones first.
     pub fn pod_cidrs(&self) -> impl Iterator<Item = Prefix> + '_ {
         let primary = self.ipv4_alloc_cidr.into_iter().chain(self.ipv6_alloc_cidr);

@@ -2,7 +2,7 @@
 
 use std::{collections::BTreeMap, net::IpAddr};
 
-use crate::{Exposure, Families, IpFamily, Protocol, ServiceName};
+use crate::{Exposure, Families, IpFamily, Labels, PortProto, Protocol, ServiceName};
 
 /// Label of a derived Service of the Multi-Cluster Services API, with the name of its ServiceImport or ServiceExport.
 pub const IMPORTED_SERVICE: &str = "multicluster.kubernetes.io/service-name";
@@ -91,6 +91,26 @@ impl Service {
     /// How long a client keeps its backend, in seconds. The default and the limit are those of Kubernetes.
     pub fn affinity_secs(&self) -> Option<u32> {
         self.traits.client_ip_affinity.map(|secs| secs.filter(|secs| *secs > 0).unwrap_or(10_800).min(86_400))
+    }
+
+    /// The labels that a `serviceSelector` sees: its own, its namespace and its name.
+    pub fn selectable_labels(&self) -> Labels {
+        let mut labels = self.labels.clone();
+        labels.insert("io.kubernetes.service.namespace".to_owned(), self.name.namespace().to_owned());
+        labels.insert("io.kubernetes.service.name".to_owned(), self.name.name().to_owned());
+        Labels::of_object(&labels)
+    }
+
+    /// The ports that are to be given a node port.
+    pub fn ports_without_node_port(&self) -> impl Iterator<Item = PortProto> {
+        let exposure = &self.traits.exposure;
+        let ports = self.ports.iter().map(|port| PortProto::new(port.port, port.proto));
+        ports.filter(|port| exposure.wants_node_ports && !exposure.node_ports.contains_key(port))
+    }
+
+    /// Whether it lacks a node port, or the address of a load balancer.
+    pub fn wants_exposure(&self) -> bool {
+        self.traits.exposure.wants_balancer_ips() || self.ports_without_node_port().next().is_some()
     }
 
     /// Whether the cluster must assign an address to the Service.

@@ -60,7 +60,10 @@ impl Netlink {
     }
 
     /// The link's addresses that are neither on their way out, nor secondary, nor temporary, nor in doubt.
-    pub(crate) fn lasting_addresses(&mut self, link: u32) -> Result<Vec<IpAddr>> {
+    ///
+    /// # Errors
+    /// As above.
+    pub fn lasting_addresses(&mut self, link: u32) -> Result<Vec<IpAddr>> {
         let passing = AddressHeaderFlags::Secondary | AddressHeaderFlags::Deprecated | AddressHeaderFlags::Dadfailed;
         let rows = self.address_rows()?.into_iter();
         let rows = rows.filter(|(index, _, flags)| *index == link && !flags.intersects(passing));

@@ -17,6 +17,7 @@ mod link;
 mod mac;
 mod namespace;
 mod neighbour;
+mod node_route;
 mod parameters;
 mod route;
 mod shaping;

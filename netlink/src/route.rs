@@ -102,19 +102,24 @@ impl Netlink {
     /// # Errors
     /// As above.
     pub fn routes(&mut self, link: Option<u32>) -> Result<Vec<Route>> {
+        let mut found = self.routes_of(None)?;
+        found.retain(|route| link.is_none_or(|link| link == route.link));
+        Ok(found)
+    }
+
+    pub(crate) fn routes_of(&mut self, origin: Option<RouteProtocol>) -> Result<Vec<Route>> {
         let mut found = Vec::new();
         for family in [AddressFamily::Inet, AddressFamily::Inet6] {
             let mut message = RouteMessage::default();
             message.header.address_family = family;
             let rows = self.dump("list routes", RouteNetlinkMessage::GetRoute(message))?;
-            found.extend(rows.into_iter().filter_map(|row| as_route(family, row)));
+            found.extend(rows.into_iter().filter_map(|row| as_route(family, row, origin)));
         }
-        found.retain(|route| link.is_none_or(|link| link == route.link));
         Ok(found)
     }
 }
 
-fn message(destination: IpNet, link: u32) -> RouteMessage {
+pub(crate) fn message(destination: IpNet, link: u32) -> RouteMessage {
     let mut message = RouteMessage::default();
     message.header.address_family = match destination.addr() {
         IpAddr::V4(_) => AddressFamily::Inet,
@@ -127,9 +132,12 @@ fn message(destination: IpNet, link: u32) -> RouteMessage {
     message
 }
 
-fn as_route(family: AddressFamily, row: RouteNetlinkMessage) -> Option<Route> {
+fn as_route(family: AddressFamily, row: RouteNetlinkMessage, origin: Option<RouteProtocol>) -> Option<Route> {
     let RouteNetlinkMessage::NewRoute(row) = row else { return None };
-    if row.header.kind != RouteType::Unicast || row.header.table != RouteHeader::RT_TABLE_MAIN {
+    if origin.is_some_and(|origin| origin != row.header.protocol)
+        || row.header.kind != RouteType::Unicast
+        || row.header.table != RouteHeader::RT_TABLE_MAIN
+    {
         return None;
     }
     let any: IpAddr = if family == AddressFamily::Inet { IpAddr::from([0; 4]) } else { IpAddr::from([0; 16]) };

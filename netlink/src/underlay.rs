@@ -32,7 +32,8 @@ impl Netlink {
         self.with_addresses(link, default.as_ref()).map(Some)
     }
 
-    /// The devices that `choose` takes. It is also told whether a device has a default route.
+    /// The devices that `choose` takes. It is also told whether a device has a default route. That of the
+    /// preferred one comes first.
     ///
     /// # Errors
     /// [`crate::Error::Request`] when the kernel refuses.
@@ -45,6 +46,7 @@ impl Netlink {
                 found.push(self.with_addresses(link, default)?);
             }
         }
+        found.sort_by_key(|device| defaults.first().is_none_or(|route| route.link != device.link.index));
         Ok(found)
     }
 

@@ -3,7 +3,7 @@
 use statedb::{Database, Table};
 use tables::{
     Alarm, BackendSet, Departed, Export, Identity, IpClaim, IpPool, MeshObject, Namespace, NodeObject, NodeRow, Pod,
-    PolicyRule, Rejected, ServiceRow,
+    PolicyRule, Rejected, ServiceRow, TrafficObject,
 };
 
 /// The tables, in the order in which data flows through them. The first four hold the state of the cluster's store, the
@@ -16,6 +16,7 @@ pub(crate) struct Tables {
     pub(crate) departed: Table<Departed>,
     pub(crate) node_objects: Table<NodeObject>,
     pub(crate) ip_pools: Table<IpPool>,
+    pub(crate) traffic_objects: Table<TrafficObject>,
     pub(crate) pods: Table<Pod>,
     pub(crate) namespaces: Table<Namespace>,
     pub(crate) services: Table<ServiceRow>,
@@ -42,6 +43,7 @@ impl Tables {
             departed: database.make(),
             node_objects: database.make(),
             ip_pools: database.make(),
+            traffic_objects: database.make(),
             pods: database.make(),
             namespaces: database.make(),
             services: database.make(),

@@ -9,7 +9,7 @@ use reflector::{ClusterStore, Exporter};
 use statedb::reconciler::{Handle, Options};
 
 use crate::database::Tables;
-use crate::{Config, identity_gc, lock_gc, node_gc, pod_ranges, service_addresses};
+use crate::{Config, exposure, identity_gc, lock_gc, node_gc, pod_ranges, service_addresses};
 
 /// Everything that only one operator of a cluster may do at a time.
 #[derive(Clone)]
@@ -22,6 +22,9 @@ pub(crate) struct Duties {
     pod_ranges: pod_ranges::Inputs,
     service_addresses: service_addresses::Inputs,
     nodes_gc_interval: Duration,
+    tables: Tables,
+    /// Whether objects come from a directory, so that nobody else assigns node ports.
+    has_directory: bool,
 }
 
 // === impl Duties ===
@@ -65,6 +68,8 @@ impl Duties {
                 alarms: tables.alarms.write.clone(),
             },
             nodes_gc_interval: config.nodes_gc_interval,
+            tables: tables.clone(),
+            has_directory: config.objects.is_directory(),
         }
     }
 
@@ -79,6 +84,7 @@ impl Duties {
             () = reflector::keep_heartbeat(store(), Arc::clone(&self.cluster.leases)) => {}
             () = identity_gc::run(self.identities.clone()) => {}
             () = lock_gc::run(store()) => {}
+            () = exposure::store::run(&*self.cluster.backend, &self.identities.cluster, &self.tables), if self.has_directory => {}
             () = node_gc::run(store(), self.identities.cluster.clone(), self.nodes_gc_interval) => {}
             () = pod_ranges::run(self.pod_ranges.clone()) => {}
             () = service_addresses::run(self.service_addresses.clone()) => {}

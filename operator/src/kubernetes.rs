@@ -12,6 +12,7 @@ use reflector::ClusterStore;
 use runtime::Tasks;
 
 use crate::database::Tables;
+use crate::exposure;
 
 const LEASE: &str = "causeway-operator";
 
@@ -53,12 +54,16 @@ pub(crate) fn start(
         alarms: tables.alarms.write.clone(),
     };
     let (verdicts, alarms) = (tables.verdicts.read.clone(), tables.alarms.write.clone());
+    let tables = tables.clone();
     let stop = tasks.stopping().cancelled_owned();
     tasks.spawn_draining("kubernetes-leader", async move {
         let lead = || async {
             // Nodes have a queue of their own, so that a webhook for policies that hangs keeps no node tainted.
             let (node_writer, node_writes) = statedb::table();
+            let (balancer_writer, balancer_writes) = statedb::table();
             tokio::select! {
+                () = exposure::status::run(&tables, balancer_writer) => {}
+                () = write::reconcile("load-balancers", connection.clone(), balancer_writes, alarms.clone()) => {}
                 () = write::reconcile("verdicts", connection.clone(), verdicts.clone(), alarms.clone()) => {}
                 () = write::follow_nodes(connection.clone(), &options.k8s_namespace, &options.nodes, node_writer) => {}
                 () = write::reconcile("nodes", connection.clone(), node_writes, alarms.clone()) => {}

@@ -23,6 +23,7 @@ mod cluster_config;
 mod config;
 mod database;
 mod duties;
+mod exposure;
 mod identity_gc;
 mod kubernetes;
 mod leader;

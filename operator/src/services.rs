@@ -22,6 +22,7 @@ pub(crate) fn follow(
     let objects = k8s::Tables {
         nodes: tables.node_objects.write.clone(),
         ip_pools: tables.ip_pools.write.clone(),
+        traffic_objects: tables.traffic_objects.write.clone(),
         pods: tables.pods.write.clone(),
         namespaces: tables.namespaces.write.clone(),
         services: tables.services.write.clone(),

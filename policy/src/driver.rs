@@ -7,7 +7,7 @@ use model::NumericIdentity;
 use statedb::{Change, Initializer, Reader, Snapshot, Writer};
 use tables::{Endpoint, Identity, IpcacheRow, PolicyMapRow, PolicyProgress, PolicyRule};
 
-use crate::{Core, Options, RowOp, SelectorRow};
+use crate::{Core, Host, Options, RowOp, SelectorRow};
 
 /// The tables that policy reads and writes, and a time limit.
 pub struct Inputs {
@@ -28,6 +28,8 @@ pub struct Inputs {
     /// How long to wait for the identities of remote clusters after a start. Until then, rows in the kernel are not
     /// pruned.
     pub mesh_sync: Duration,
+    /// The node, if policies protect it too.
+    pub host: Option<Host>,
 }
 
 /// Minimum interval between updates of the selectors shown to people. A selector is stored with all identities that it
@@ -48,6 +50,11 @@ async fn resolve(tables: Inputs, options: Options, announced: Initializer<Policy
     let mut announced = Some(announced);
     tables.rules.wait_for(Snapshot::is_initialised).await;
     tables.endpoints.wait_for(Snapshot::is_initialised).await;
+    // Without a host firewall, a table that never changes.
+    let (_unused, no_nodes) = statedb::table();
+    let nodes = tables.host.as_ref().map_or(&no_nodes, |host| &host.objects);
+    nodes.wait_for(Snapshot::is_initialised).await;
+    let (mut nodes, mut host_labels) = (nodes.watch(), None);
     let mesh_sync = runtime::now() + tables.mesh_sync;
     let mut core = Core::new(options);
     let mut rules = tables.rules.changes();
@@ -101,6 +108,11 @@ async fn resolve(tables: Inputs, options: Options, announced: Initializer<Policy
                 }
             }
         }
+        let labels = tables.host.as_ref().map(Host::labels);
+        if labels != host_labels {
+            core.handle_local(NumericIdentity::HOST, labels.clone());
+            host_labels = labels;
+        }
         let addresses = tables.ipcache.snapshot();
         for id in core.leaving() {
             if addresses.count("identity", id.get()) == 0 {
@@ -133,6 +145,7 @@ async fn resolve(tables: Inputs, options: Options, announced: Initializer<Policy
         }
         tokio::select! {
             () = rules.wait() => {}
+            () = nodes.changed() => {}
             () = identities.wait() => {}
             () = endpoints.wait() => {}
             () = ipcache.changed(), if !core.leaving().is_empty() => {}

@@ -15,6 +15,7 @@
 mod core;
 mod driver;
 pub mod explain;
+mod host;
 mod options;
 mod peer;
 mod resolved_rules;
@@ -23,6 +24,7 @@ mod selector_row;
 
 pub use self::core::{Core, RowOp};
 pub use driver::{Inputs, run};
+pub use host::Host;
 pub use options::{EnablePolicy, Options};
 pub use peer::PeerKey;
 pub use selector_cache::SelectorCache;

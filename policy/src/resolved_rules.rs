@@ -48,7 +48,8 @@ pub(crate) fn resolve_rules<'a>(
             // There are rules, but none enables default deny. So nothing is denied.
             resolved.any.push(allow(direction, &[], ""));
         }
-        if direction == Direction::Ingress && options.allow_localhost {
+        // This also keeps the node's set from being empty. It would be deleted, and a node without one is open.
+        if direction == Direction::Ingress && (options.allow_localhost || subject == NumericIdentity::HOST) {
             let host = PeerKey::Entity(model::Entity::Host);
             resolved.peers.entry(host).or_default().push(allow(direction, &[], "reserved:host"));
         }

@@ -34,6 +34,7 @@ mod nodes;
 mod propagation;
 mod service_addresses;
 mod service_exports;
+mod service_exposures;
 mod services;
 mod shared;
 mod slices;

@@ -10,7 +10,7 @@ use model::{ClusterName, NumericIdentity, Source};
 use parking_lot::Mutex;
 use statedb::disk::{self, DiskError};
 use statedb::{Reader, Row, RowRef, Writer};
-use tables::{Identity, IpClaim, NodeRow, Origin, RemoteService, RemoteSlice, ServiceAddresses};
+use tables::{Identity, IpClaim, NodeRow, Origin, RemoteService, RemoteSlice, ServiceAddresses, ServiceExposure};
 
 /// Snapshots are written at most this often.
 const INTERVAL: Duration = Duration::from_secs(10);
@@ -175,5 +175,16 @@ impl Persist for ServiceAddresses {
     fn restored(cluster: ClusterName, name: &str, value: &[u8]) -> Option<Self> {
         let ips = wire::own::decode_service_addresses("snapshot", value).ok()?;
         Some(Self { cluster, service: name.parse().ok()?, ips })
+    }
+}
+
+impl Persist for ServiceExposure {
+    fn record(&self) -> Option<(ClusterName, String, Vec<u8>)> {
+        Some((self.cluster.clone(), self.service.to_string(), wire::own::encode_service_exposure(&self.assigned)))
+    }
+
+    fn restored(cluster: ClusterName, name: &str, value: &[u8]) -> Option<Self> {
+        let assigned = wire::own::decode_service_exposure("snapshot", value).ok()?;
+        Some(Self { cluster, service: name.parse().ok()?, assigned })
     }
 }

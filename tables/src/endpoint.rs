@@ -7,7 +7,7 @@ use std::fmt;
 use std::net::{IpAddr, Ipv4Addr, Ipv6Addr};
 use std::sync::Arc;
 
-use model::{EndpointId, GivenLabels, Labels, NamedPort, NumericIdentity};
+use model::{EndpointId, GivenLabels, HostPort, Labels, NamedPort, NumericIdentity};
 use statedb::{Index, Row};
 
 use crate::cell;
@@ -45,6 +45,8 @@ pub struct Endpoint {
     pub service_account: Arc<str>,
     /// The pod's named ports.
     pub named_ports: Vec<NamedPort>,
+    /// The ports of the node that lead to it.
+    pub host_ports: Vec<HostPort>,
     /// The labels that were passed through CNI. Empty once the Pod object has been seen, because its labels take
     /// precedence.
     pub given_labels: GivenLabels,

@@ -3,7 +3,7 @@
 //! Written by `loadbalancer`. Read by the API, by `clustermesh`, and by `datapath`, which assigns the service numbers.
 //! These are local to a node, and after a restart they are restored from its maps.
 
-use model::{Backend, L3n4Addr, Prefix, ServiceName};
+use model::{Backend, L3n4Addr, Maglev, Prefix, ServiceName};
 use statedb::{Index, Row};
 
 /// A service address and its backends.
@@ -37,15 +37,28 @@ pub enum FrontendKind {
     ExternalIp,
     /// The address of a load balancer.
     LoadBalancer,
+    /// A port of this node that leads to one of its pods.
+    HostPort,
 }
 
 /// A frontend for packets that arrive at the node's own devices.
-#[derive(Debug, Clone, PartialEq)]
+#[derive(Debug, Clone, PartialEq, Default)]
 pub struct Outside {
     /// The backends for new connections.
     pub backends: Vec<Backend>,
     /// The clients that are served; all if it is empty.
     pub source_ranges: Vec<Prefix>,
+    /// Without it, backends are chosen at random.
+    pub maglev: Option<Maglev>,
+    /// Whether backends on other nodes answer the client directly.
+    pub returns_directly: bool,
+}
+
+impl Frontend {
+    /// Whether this node has nothing for clients outside, but another one has.
+    pub fn has_backends_only_elsewhere(&self) -> bool {
+        self.outside.as_ref().is_some_and(|outside| outside.backends.is_empty()) && !self.backends.is_empty()
+    }
 }
 
 impl FrontendKind {
@@ -56,6 +69,7 @@ impl FrontendKind {
             Self::NodePort => "NodePort",
             Self::ExternalIp => "ExternalIPs",
             Self::LoadBalancer => "LoadBalancer",
+            Self::HostPort => "HostPort",
         }
     }
 }

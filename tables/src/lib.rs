@@ -42,6 +42,8 @@ mod remote_cluster;
 mod remote_slice;
 mod service;
 mod service_address;
+mod service_exposure;
+mod traffic_object;
 
 pub use alarm::Alarm;
 pub use backends::{BackendSet, BackendSource};
@@ -74,6 +76,8 @@ pub use remote_cluster::{RemoteCluster, RemoteConfig, Synced};
 pub use remote_slice::RemoteSlice;
 pub use service::ServiceRow;
 pub use service_address::ServiceAddresses;
+pub use service_exposure::ServiceExposure;
+pub use traffic_object::{TrafficObject, TrafficSpec};
 
 /// The source name under which our own cluster's store reports that an imported table is initialised. Remote clusters
 /// use `clustermesh/<cluster>`.

@@ -12,6 +12,7 @@ mod authority;
 pub mod balance;
 mod binaries;
 pub mod capture;
+mod cgroup;
 pub mod command;
 pub mod demo;
 mod etcdctl;
@@ -33,6 +34,7 @@ pub mod stream;
 
 pub use authority::{Authority, authority_file, client_file};
 pub use binaries::{Binaries, HOW_TO_GET_NEXT};
+pub use cgroup::Cgroup;
 pub use kubernetes::KubeApiServer;
 pub use ledger::{Ledger, Leftovers, take_down};
 pub use limit::TimeLimit;

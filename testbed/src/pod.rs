@@ -30,6 +30,9 @@ pub struct PodSpec {
     /// Its UID at the API server.
     #[serde(default)]
     pub uid: Option<String>,
+    /// What its runtime passes for the capabilities of the plugin.
+    #[serde(default)]
+    pub runtime_config: Value,
 }
 
 /// A connected sandbox.
@@ -63,7 +66,7 @@ impl PodSpec {
     /// A pod with label `app`.
     pub fn new(namespace: &str, name: &str, app: &str) -> Self {
         let labels = [("app".to_owned(), app.to_owned())].into();
-        Self { namespace: namespace.to_owned(), name: name.to_owned(), labels, uid: None }
+        Self { namespace: namespace.to_owned(), name: name.to_owned(), labels, uid: None, runtime_config: Value::Null }
     }
 }
 
@@ -162,6 +165,7 @@ impl Pod {
 pub(crate) fn call(plugin: &Path, command: &str, node: &NodePlan, netns: &str, spec: &PodSpec) -> Result<String> {
     let conf = serde_json::json!({
         "cniVersion": "1.0.0", "name": "causeway", "type": "causeway-cni", "socket-path": node.socket,
+        "runtimeConfig": spec.runtime_config,
     });
     let mut args = format!("IgnoreUnknown=1;K8S_POD_NAMESPACE={};K8S_POD_NAME={}", spec.namespace, spec.name);
     args.extend(spec.uid.iter().flat_map(|uid| [";K8S_POD_UID=", uid]));

@@ -111,7 +111,7 @@ fn accept(listener: &TcpListener, name: &str, count: &AtomicU64, stop: &AtomicBo
 }
 
 fn echo(socket: &UdpSocket, stop: &AtomicBool) {
-    let mut buffer = [0; 2048];
+    let mut buffer = vec![0; 1 << 16];
     while !stop.load(Ordering::Relaxed) {
         if let Ok((length, peer)) = socket.recv_from(&mut buffer) {
             socket.send_to(&buffer[..length], peer).ok();

@@ -3,6 +3,7 @@
 
 mod identities;
 mod objects;
+mod pools;
 mod release;
 mod rights;
 mod source;
@@ -50,6 +51,7 @@ fn kubernetes_gets_status_events_and_objects_with_the_rights_of_the_chart() {
         &[
             ("pods", writes::pods_get_objects),
             ("nodes", writes::a_node_is_opened_when_its_agent_is_ready),
+            ("pools", pools::services_get_addresses_and_foreign_ones_stay),
             ("verdicts", writes::authors_learn_what_became_of_their_objects),
             ("schemas", release::nonsense_is_no_policy),
             ("certificates", release::certificates_outlive_upgrades),

@@ -1,12 +1,16 @@
 //! Tests Services of every kind and the ways out of a cluster, with real sockets and in both families.
 
-mod cgroup;
+mod announcements;
+mod balancing;
 mod cluster;
+mod egress_gateway;
 mod fragments;
+mod host_firewall;
 mod node;
 mod outside;
 mod peer;
 mod pods;
+mod underlay;
 
 use anyhow::{Context, Result};
 
@@ -25,17 +29,21 @@ fn beside_kube_proxy_pods_get_what_services_promise() {
             ("large datagrams", fragments::large_datagrams),
             ("fragments in any order", fragments::in_any_order),
             ("refusals", pods::refusals),
+            ("translations in the monitor", pods::monitor),
             ("affinity and internal traffic policy", pods::selection),
             ("one port for two services", pods::one_port_for_two_services),
             ("node ports of kube-proxy", outside::through_netfilter),
         ],
     );
+    underlay::mtu_follows(&cluster, 50)
+        .and_then(|()| underlay::address_changes(&cluster, false))
+        .expect("the underlay changes");
 }
 
 #[test]
 fn a_node_needs_neither_kube_proxy_nor_iptables() {
     let Some(_machine) = crate::lock_machine("traffic") else { return };
-    let cgroup = cgroup::Cgroup::enter().expect("a cgroup for this test");
+    let cgroup = testbed::Cgroup::enter().expect("a cgroup for this test");
     let root = format!("--cgroup-root={}", cgroup.path().display());
     let flags = ["--kube-proxy-replacement", "--enable-ipv4-masquerade", "--enable-ipv6-masquerade", &root];
     let mut cluster = Cluster::start(&flags).expect("the cluster comes up");
@@ -45,12 +53,68 @@ fn a_node_needs_neither_kube_proxy_nor_iptables() {
             ("node ports", outside::node_ports),
             ("backends on the host's network", outside::host_backends),
             ("load balancers", outside::load_balancers),
+            ("host ports", outside::host_ports),
             ("masquerading", outside::masquerading),
             ("the node's own processes", node::sockets),
         ],
     );
     node::new_device(&cluster).unwrap_or_else(|error| panic!("a new device: {error:#}"));
     node::restarts(&mut cluster).unwrap_or_else(|error| panic!("restarts: {error:#}"));
+}
+
+/// The cgroup is missing on purpose.
+const EDGE: [&str; 6] = [
+    "--kube-proxy-replacement",
+    "--cgroup-root=/nonexistent",
+    "--enable-ipv4-masquerade",
+    "--enable-ipv6-masquerade",
+    "--bpf-lb-mode-annotation",
+    "--bpf-lb-acceleration=native",
+];
+const AT_THE_EDGE: [Check; 3] = [
+    ("DSR", balancing::direct_return),
+    ("XDP", balancing::xdp),
+    ("the node's processes, per packet", node::per_packet),
+];
+
+#[test]
+fn nodes_are_load_balancers_gateways_and_their_own_firewalls() {
+    let Some(_machine) = crate::lock_machine("traffic") else { return };
+    let more = [
+        "--bpf-lb-algorithm-annotation",
+        "--enable-egress-gateway",
+        "--enable-host-firewall",
+        "--enable-l2-announcements",
+        "--l2-announcements-lease-duration=3s",
+        "--l2-announcements-retry-period=200ms",
+    ];
+    let mut cluster = Cluster::start(&[EDGE, more].concat()).expect("the cluster comes up");
+    balancing::prepare_for_xdp(&cluster).expect("ethtool works");
+    let checks: [Check; 3] = [
+        ("Maglev", balancing::maglev),
+        ("egress gateway", egress_gateway::selected_pods_get_its_address),
+        ("host firewall", host_firewall::only_allowed_peers_pass),
+    ];
+    check(&cluster, &[AT_THE_EDGE, checks].concat());
+    announcements::an_address_from_a_pool_moves_when_its_node_dies(&mut cluster).expect("announcements");
+}
+
+#[test]
+fn native_routing_needs_no_tunnel() {
+    let Some(_machine) = crate::lock_machine("traffic") else { return };
+    let cluster = Cluster::start(&[&EDGE[..], &["--routing-mode=native", "--auto-direct-node-routes"]].concat())
+        .expect("the cluster comes up");
+    balancing::prepare_for_xdp(&cluster).expect("ethtool works");
+    check(&cluster, &[("pods", underlay::native)]);
+    check(&cluster, &AT_THE_EDGE);
+}
+
+#[test]
+fn the_tunnel_runs_over_ipv6() {
+    let Some(_machine) = crate::lock_machine("traffic") else { return };
+    let cluster = Cluster::start(&["--underlay-protocol=ipv6"]).expect("the cluster comes up");
+    check(&cluster, &[("pods", underlay::over_ipv6)]);
+    underlay::address_changes(&cluster, true).expect("the node gets another address");
 }
 
 fn check(cluster: &Cluster, checks: &[Check]) {

@@ -1,5 +1,6 @@
 //! Causeway's own keys, outside Cilium's tree. They are never exported or mirrored.
 
+mod exposure;
 mod services;
 
 use std::collections::BTreeSet;
@@ -8,6 +9,10 @@ use std::sync::Arc;
 
 use model::{ClusterName, DEFAULT_POOL, NodeName, NumericIdentity, PodRange, RangeDemand, Wanted};
 
+pub use exposure::{
+    announcers_prefix, decode_service_exposure, encode_service_exposure, exposure_prefix, exposure_turn_key,
+    service_exposures_prefix,
+};
 pub use services::{
     decode_service_addresses, encode_service_addresses, service_addresses_key, service_addresses_prefix,
     services_prefix, services_turn_key,

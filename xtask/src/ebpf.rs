@@ -13,7 +13,10 @@ use crate::repo;
 
 /// BTF for maps and programs. CPU version 3 has 32-bit jumps (Linux 5.1). It also has atomic operations that return the
 /// old value (Linux 5.12), but our oldest kernel lacks them: a test in `datapath` fails if the objects contain one.
-const FLAGS: &str = "-C link-arg=--btf -C debuginfo=2 -C target-cpu=v3";
+///
+/// Without the two limits, even a few words are cleared or moved by a loop over bytes.
+const FLAGS: &str = "-C link-arg=--btf -C debuginfo=2 -C target-cpu=v3 \
+    -C link-arg=--llvm-args=--max-store-memset=32 -C link-arg=--llvm-args=--max-store-memmove=8";
 
 const HASH: &str = "sources.hash";
 

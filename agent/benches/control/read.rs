@@ -204,6 +204,7 @@ fn merge(tasks: &Tasks, tables: &Tables, cluster: ClusterName) -> Result<()> {
         map: tables.policy.0.clone(),
         progress: tables.progress.0.clone(),
         selectors: table().0,
+        host: None,
         mesh_sync: Duration::from_secs(60),
     };
     let options = policy::Options {
@@ -220,7 +221,13 @@ fn merge(tasks: &Tasks, tables: &Tables, cluster: ClusterName) -> Result<()> {
         identities: tables.identities.1.clone(),
         progress: tables.progress.1.clone(),
         ipcache: tables.ipcache.0.clone(),
-        own: ipcache::Own { cluster, name: "bench".parse()?, ips: vec![OWN.into()], dual_stack: false },
+        own: ipcache::Own {
+            cluster,
+            name: "bench".parse()?,
+            ips: vec![OWN.into()],
+            ipv6_underlay: false,
+            dual_stack: false,
+        },
         further: watch::channel(Default::default()).1,
     };
     tasks.spawn("ipcache", ipcache::run(inputs));

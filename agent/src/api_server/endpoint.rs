@@ -8,8 +8,8 @@ use axum::extract::{Path, State};
 use axum::http::StatusCode;
 use endpoint::{CreateError, CreateRequest};
 use model::{
-    Direction, EndpointId, GivenLabels, InvalidGivenLabel, InvalidNamedPort, NamedPort, NumericIdentity, PortProto,
-    Protocol,
+    Direction, EndpointId, GivenLabels, InvalidGivenLabel, InvalidHostPort, InvalidNamedPort, NamedPort,
+    NumericIdentity, PortProto, Protocol,
 };
 use tables::{Endpoint, EndpointState, MacAddr, PolicyKey};
 
@@ -40,7 +40,9 @@ pub(super) async fn create(
     // A delete that CNI queued for this interface was meant for an earlier endpoint.
     super::delete_queue::forget(&shared.delete_queue, &request.interface_name);
     let mac = |text: &str| text.parse::<MacAddr>().map_err(|error| Failure::new(StatusCode::BAD_REQUEST, error));
+    let host_ports: Result<_, InvalidHostPort> = request.host_ports.iter().map(|port| port.parse()).collect();
     let request = CreateRequest {
+        host_ports: host_ports.map_err(|error| Failure::new(StatusCode::BAD_REQUEST, error))?,
         container_id: request.container_id.into(),
         netns: request.container_netns_path.into(),
         container_ifname: request.container_interface_name.into(),

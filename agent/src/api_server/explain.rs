@@ -2,6 +2,7 @@
 
 mod entity;
 mod party;
+mod service;
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -10,7 +11,7 @@ use api::{PolicyTrace, TraceDirection, TraceParty, TraceVerdict};
 use axum::Json;
 use axum::extract::{Query, State};
 use axum::http::StatusCode;
-use model::{Direction, NumericIdentity, PortProto, Protocol, RuleResource};
+use model::{Direction, Entity, NumericIdentity, PortProto, Protocol, RuleResource};
 use policy::explain::{Explanation, Party, Question, Reason, explain};
 use tables::RefusedPolicy;
 
@@ -33,15 +34,20 @@ pub(super) async fn trace(
     let bad = |message: String| Failure::new(StatusCode::BAD_REQUEST, message);
     let port = port(get("port")?).map_err(bad)?;
     let sources = find_each(&shared, get("src")?).map_err(bad)?;
-    let mut destinations = Vec::new();
-    for destination in find_each(&shared, get("dst")?).map_err(bad)? {
-        destinations.extend(behind_service(&shared, destination, port).map_err(bad)?);
+    let mut pairs = Vec::new();
+    for source in &sources {
+        for destination in find_each(&shared, get("dst")?).map_err(bad)? {
+            pairs.extend(
+                behind_service(&shared, source, destination, port)
+                    .map_err(bad)?
+                    .into_iter()
+                    .map(|behind| (source, behind)),
+            );
+        }
     }
     let mut kernel = datapath::kernel::Pinned::new(&shared.bpf_root);
     let mut traces = Vec::new();
-    for (source, (destination, port, note)) in
-        sources.iter().flat_map(|source| destinations.iter().map(move |destination| (source, destination)))
-    {
+    for (source, (destination, port, note)) in &pairs {
         let port = *port;
         let egress = direction(&shared, &mut kernel, source, Direction::Egress, destination, port);
         let ingress = direction(&shared, &mut kernel, destination, Direction::Ingress, source, port);
@@ -66,6 +72,7 @@ fn port(text: &str) -> Result<PortProto, String> {
 /// Returns the parties behind a service's address, or the party itself if it is not a service.
 fn behind_service(
     shared: &Shared,
+    source: &Found,
     party: Found,
     port: PortProto,
 ) -> Result<Vec<(Found, PortProto, Option<String>)>, String> {
@@ -83,22 +90,20 @@ fn behind_service(
         };
     };
     let mut found: Vec<(Found, PortProto, Option<String>)> = Vec::new();
-    for backend in &frontend.backends {
+    let is_outside = Entity::World.selects(source.party.identity, &source.party.labels, &shared.policy.cluster);
+    let (backends, how) = service::reach(frontend, is_outside.then_some(source.ip))?;
+    for backend in backends {
         let port = PortProto::new(backend.addr.port, backend.addr.proto);
         let party = find(shared, &backend.addr.ip.to_string())?;
         if found.len() < BACKENDS && !found.iter().any(|(other, at, _)| other.party == party.party && *at == port) {
-            let note =
-                format!("{} is service {}; policy sees its backend {}", frontend.addr, frontend.service, backend.addr);
+            let note = format!(
+                "{} is service {}; policy sees its backend {} ({how})",
+                frontend.addr, frontend.service, backend.addr
+            );
             found.push((party, port, Some(note)));
         }
     }
-    match found.is_empty() {
-        true => Err(format!(
-            "service {} at {} has no backends for this node: connections to it fail",
-            frontend.service, frontend.addr
-        )),
-        false => Ok(found),
-    }
+    Ok(found)
 }
 
 fn show(found: &Found) -> TraceParty {
@@ -133,7 +138,12 @@ fn direction(
     let identity = subject.party.identity;
     let pod = !identity.is_reserved() || identity == NumericIdentity::INIT || !subject.party.labels.is_empty();
     let reserved = identity.reserved().filter(|_| identity != NumericIdentity::INIT && identity.get() != 0);
-    if let Some(reserved) = reserved {
+    let host = shared
+        .host
+        .as_ref()
+        .filter(|_| identity == NumericIdentity::HOST)
+        .map(|host| Party { identity, labels: host.labels() });
+    if let Some(reserved) = reserved.filter(|_| host.is_none()) {
         return plain(TraceVerdict::Allowed, format!("{reserved} is not a pod, so policy does not apply to it"));
     }
     if !pod {
@@ -147,12 +157,17 @@ fn direction(
     }
     let rules = shared.tables.rules.read.snapshot();
     let rules: Vec<_> = rules.iter().map(|row| Arc::clone(&row.rule)).collect();
-    let question = Question { subject: subject.party.clone(), direction, remote: remote.party.clone(), port };
+    let question = Question {
+        subject: host.clone().unwrap_or_else(|| subject.party.clone()),
+        direction,
+        remote: remote.party.clone(),
+        port,
+    };
     let explained = explain(&question, &rules, &shared.policy);
     let refused = shared.tables.refused_policies.read.snapshot();
     let refused = refused.iter().map(|row| &**row).filter(|row| is_meant_for(row, &subject.party.labels, direction));
     let mut answer = in_words(&question, explained, &refused.collect::<Vec<_>>());
-    if subject.endpoint.is_some() {
+    if subject.endpoint.is_some() || host.is_some() {
         let verdict = |allowed| if allowed { TraceVerdict::Allowed } else { TraceVerdict::Denied };
         let found = datapath::dump::verdict(kernel, identity.get(), direction, remote.party.identity.get(), port);
         answer.kernel = found.ok().flatten().map(verdict);

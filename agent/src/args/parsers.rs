@@ -8,8 +8,8 @@ use clap::builder::{PossibleValue, PossibleValuesParser, TypedValueParser};
 pub(super) fn underlay(text: &str) -> Result<String, String> {
     match text {
         "ipv4" | "auto" => Ok("ipv4".to_owned()),
-        "ipv6" => Err("an IPv6 underlay is not supported yet; IPv6 traffic of pods is tunnelled over ipv4".to_owned()),
-        other => Err(format!("{other:?} is not ipv4")),
+        "ipv6" => Ok(text.to_owned()),
+        other => Err(format!("{other:?} is neither ipv4 nor ipv6")),
     }
 }
 

@@ -22,7 +22,7 @@ const UNMANAGED: Warning = (
     "another network plugin has connected it, so no policy protects it: delete the pod, and its controller creates a new one",
 );
 const HOST_PORT: Warning =
-    ("NoHostPort", "its hostPort has no effect: add the plugin portmap (Helm value cni.chainingMode=portmap)");
+    ("NoHostPort", "its hostPort has no effect: set the Helm value kubeProxyReplacement, or cni.chainingMode=portmap");
 const NO_MASQUERADING: Warning = (
     "NoMasquerading",
     "it does not masquerade, so pods reach the outside only with a route back (Helm value enableIPv4Masquerade)",

@@ -131,6 +131,7 @@ impl Inputs {
             pod_uid: None,
             service_account: "".into(),
             named_ports: Vec::new(),
+            host_ports: Vec::new(),
             given_labels: Default::default(),
             labels: ReservedIdentity::Health.labels(),
             identity: Some(NumericIdentity::HEALTH),

@@ -29,6 +29,7 @@ fn pod(id: u16, name: &str, app: &str) -> Endpoint {
         pod_uid: None,
         service_account: "".into(),
         named_ports: Vec::new(),
+        host_ports: Vec::new(),
         given_labels: Default::default(),
         labels: labels(&format!("k8s:app={app},k8s:io.kubernetes.pod.namespace=shop")),
         identity: Some(NumericIdentity::new(70_000 + u32::from(id))),

@@ -10,24 +10,30 @@ use axum::response::{IntoResponse, Response};
 use axum::{Json, Router};
 use model::{BackendState, ServiceName};
 use serde_json::json;
-use statedb::{Reader, Snapshot, Writer};
+use statedb::Snapshot;
 use tables::{Alarm, Frontend, ServiceRow};
 use tokio::net::TcpListener;
 use tokio::task::{AbortHandle, JoinSet};
+
+use crate::database::Tables;
 
 const ALARM: &str = "traffic/health-check-node-ports";
 /// The pause after a change, and before a port that was taken is tried again.
 const PAUSE: Duration = Duration::from_secs(1);
 
 /// Runs until the future is dropped.
-pub(super) async fn run(services: Reader<ServiceRow>, frontends: Reader<Frontend>, alarms: Writer<Alarm>) {
+pub(super) async fn run(tables: Tables) {
+    let (services, frontends, alarms) = (&tables.services.read, &tables.frontends.read, &tables.alarms.write);
     frontends.wait_for(Snapshot::is_initialised).await;
-    let mut changes = services.watch();
+    let (mut changes, mut assignments) = (services.watch(), tables.service_exposures.read.watch());
     let mut servers = JoinSet::new();
     let mut open: BTreeMap<(u16, ServiceName), AbortHandle> = BTreeMap::new();
     loop {
-        let port_of =
-            |row: &ServiceRow| Some((row.service.traits.exposure.health_check_port?, row.service.name.clone()));
+        let given = tables.service_exposures.read.snapshot();
+        let port_of = |ServiceRow { service }: &ServiceRow| {
+            let assigned = || given.get(&service.name)?.assigned.health_check_port;
+            Some((service.traits.exposure.health_check_port.or_else(assigned)?, service.name.clone()))
+        };
         let mut missing: BTreeSet<_> = services.snapshot().iter().filter_map(|row| port_of(row)).collect();
         for (_, server) in
             open.extract_if(.., |key, server| server.is_finished() || !missing.remove(key)).collect::<Vec<_>>()
@@ -56,7 +62,10 @@ pub(super) async fn run(services: Reader<ServiceRow>, frontends: Reader<Frontend
             Some(message) => drop(alarms.upsert(Alarm::notice(ALARM, message))),
             None => {
                 alarms.delete(&ALARM.into());
-                changes.changed().await;
+                tokio::select! {
+                    () = changes.changed() => {}
+                    () = assignments.changed() => {}
+                }
             }
         }
         runtime::sleep(PAUSE).await;

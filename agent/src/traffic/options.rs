@@ -1,5 +1,8 @@
 //! The options for services and masquerading, with Cilium's names.
 
+mod balancing;
+mod routing;
+
 use std::path::PathBuf;
 
 use clap::ArgAction::Set;
@@ -12,7 +15,7 @@ pub struct TrafficOptions {
     /// node's own processes
     #[arg(long, default_value = "false", num_args = 0..=1, default_missing_value = "true", action = Set, value_parser = replacement)]
     pub kube_proxy_replacement: bool,
-    /// With --kube-proxy-replacement: the cgroup (v2) whose processes reach Services
+    /// With --kube-proxy-replacement: the cgroup (v2) whose sockets are given backends; other processes are served per packet
     #[arg(long, default_value = "/sys/fs/cgroup", value_name = "DIRECTORY")]
     pub cgroup_root: PathBuf,
     /// With --kube-proxy-replacement: answer load balancers on the healthCheckNodePort of Services
@@ -39,6 +42,15 @@ pub struct TrafficOptions {
     /// File in the format of Kubernetes' ip-masq-agent; changes apply within seconds
     #[arg(long, default_value = "/etc/config/ip-masq-agent", value_name = "FILE")]
     pub ip_masq_agent_config_path: PathBuf,
+    /// How clients outside are served
+    #[command(flatten)]
+    pub balancing: balancing::BalancingOptions,
+    /// How they find the addresses
+    #[command(flatten)]
+    pub announcements: balancing::AnnouncementOptions,
+    /// How other nodes are reached
+    #[command(flatten)]
+    pub routing: routing::RoutingOptions,
 }
 
 impl TrafficOptions {
@@ -47,6 +59,8 @@ impl TrafficOptions {
         config.rejects_without_backend = self.service_no_backend_response == "reject";
         config.masquerade.ipv4 = self.enable_ipv4_masquerade && config.router_ipv4.is_some();
         config.masquerade.ipv6 = self.enable_ipv6_masquerade && config.router_ipv6.is_some();
+        self.balancing.apply(config);
+        self.routing.apply(config);
     }
 }
 

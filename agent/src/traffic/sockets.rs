@@ -7,6 +7,8 @@ use datapath::SocketLb;
 use statedb::Reader;
 use tables::Frontend;
 
+use super::alarm::Notice;
+
 pub(super) struct Sockets {
     kernel: SocketLb,
     cgroup: PathBuf,
@@ -23,9 +25,9 @@ impl Sockets {
 
     pub(super) fn update(&mut self) -> Result<()> {
         if !self.is_attached {
-            self.kernel
-                .attach(&self.cgroup)
-                .context("the node's own processes reach no Service: check --cgroup-root")?;
+            self.kernel.attach(&self.cgroup).with_context(|| {
+                Notice("the node's own processes reach Services per packet: check --cgroup-root".to_owned())
+            })?;
             self.is_attached = true;
         }
         let revision = self.frontends.snapshot().revision();

@@ -7,7 +7,9 @@ use std::time::{Duration, Instant};
 use anyhow::{Context, Result, ensure};
 use ipnet::IpNet;
 use netlink::{Netlink, Underlay};
+use tokio::sync::watch;
 
+use super::alarm::Notice;
 use super::ip_masq_file;
 use super::options::TrafficOptions;
 use crate::device_list::means;
@@ -20,6 +22,8 @@ pub(crate) struct Devices {
     /// `--devices` as it was given. Without it: the default route's device, and the one with the node's address.
     pub(crate) list: Option<String>,
     pub(crate) node_ip: IpAddr,
+    /// Is told those that have our programs.
+    pub(crate) in_use: watch::Sender<Vec<Underlay>>,
 }
 
 pub(super) struct Uplinks {
@@ -28,18 +32,22 @@ pub(super) struct Uplinks {
     options: TrafficOptions,
     /// The node's addresses when its devices were last set, and when that was.
     known: Option<(Vec<(u32, IpNet)>, Instant)>,
+    without_xdp: Option<String>,
 }
 
 // === impl Uplinks ===
 
 impl Uplinks {
     pub(super) fn new(kernel: datapath::Uplinks, devices: Devices, options: TrafficOptions) -> Self {
-        Self { kernel, devices, options, known: None }
+        Self { kernel, devices, options, known: None, without_xdp: None }
     }
 
     pub(super) fn update(&mut self) -> Result<()> {
         let ranges = self.update_ranges().context("the ranges that are not masqueraded stay as they were");
-        self.update_devices().and(ranges)
+        self.update_devices().and(ranges)?;
+        self.without_xdp
+            .as_ref()
+            .map_or(Ok(()), |why| Err(Notice(format!("{why}; --bpf-lb-acceleration=best-effort accepts that")).into()))
     }
 
     fn update_devices(&mut self) -> Result<()> {
@@ -55,6 +63,9 @@ impl Uplinks {
         // A device may be without address and routes for a moment. Its programs stay meanwhile.
         ensure!(!usable.is_empty(), "no Ethernet device leads out of this node: name one with --devices");
         self.kernel.set_devices(&usable)?;
+        self.devices.in_use.send_replace(usable.clone());
+        // Not tried again at once, because a driver may reset its queues for each try.
+        self.without_xdp = self.kernel.accelerate(&usable).err().map(|error| runtime::chain(&error));
         let others: Vec<_> = others.into_iter().map(|device| device.link.name).collect();
         ensure!(
             others.is_empty(),
@@ -70,7 +81,13 @@ impl Uplinks {
         let mut ranges: Vec<_> =
             options.ipv4_native_routing_cidr.into_iter().chain(options.ipv6_native_routing_cidr).collect();
         if options.enable_ip_masq_agent {
-            ranges.extend(ip_masq_file::read(&options.ip_masq_agent_config_path)?);
+            match ip_masq_file::read(&options.ip_masq_agent_config_path) {
+                Ok(listed) => ranges.extend(listed),
+                Err(error) => {
+                    self.kernel.add_not_masqueraded(&ranges)?;
+                    return Err(error);
+                }
+            }
         }
         Ok(self.kernel.set_not_masqueraded(&ranges)?)
     }

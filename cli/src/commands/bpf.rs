@@ -5,6 +5,7 @@ mod endpoint;
 mod entries;
 mod ipcache;
 mod lb;
+mod maglev;
 mod metrics;
 mod policy;
 
@@ -64,6 +65,12 @@ enum Command {
     /// Recent datagrams that came in fragments
     #[command(subcommand)]
     Frag(List),
+    /// Lookup tables of services that select backends by Maglev
+    #[command(subcommand)]
+    Maglev(maglev::Maglev),
+    /// The egress gateway of each pod and destination
+    #[command(subcommand)]
+    Egress(List),
 }
 
 #[derive(clap::Subcommand)]
@@ -101,6 +108,11 @@ pub(crate) async fn run(args: Args) -> Result<ExitCode> {
             policy::show(output, dump::policy(&mut kernel, Some(set)).with_context(from)?)?;
         }
         Command::Lb(command) => lb::run(output, &mut kernel, &command).with_context(from)?,
+        Command::Maglev(command) => maglev::run(output, &mut kernel, &command).with_context(from)?,
+        Command::Egress(List::List) => {
+            entries::show(output, &mut kernel, &[MapId::Egress], &["SOURCE IP AND DESTINATION CIDR", "WAY OUT"])
+                .with_context(from)?
+        }
         Command::Ct(command) => ct::run(output, &mut kernel, &command).with_context(from)?,
         Command::Nat(List::List) => {
             entries::show(output, &mut kernel, &[MapId::Nat4, MapId::Nat6], &["FLOW", "TRANSLATED TO"])

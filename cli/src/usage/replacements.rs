@@ -16,12 +16,10 @@ pub(super) const INSTEAD: &[(&str, &str)] = &[
     ("bpf auth", "there is no mutual authentication"),
     ("bpf bandwidth", "the bandwidth of pods is not limited"),
     ("bpf config", "`causeway config` shows the options that the agent runs with"),
-    ("bpf egress", "there is no egress gateway"),
     ("bpf endpoint delete", THE_AGENT_S_MAP),
     ("bpf fs", "`findmnt /sys/fs/bpf` shows whether the file system is mounted"),
     ("bpf ipcache delete", THE_AGENT_S_MAP),
     ("bpf ipcache update", THE_AGENT_S_MAP),
-    ("bpf lb maglev", "backends are not chosen by Maglev: `causeway bpf lb list` shows them"),
     (
         "bpf metrics flush",
         "counters only grow: what came between two calls of `causeway bpf metrics list` is their difference",

@@ -11,6 +11,7 @@ mod cluster;
 mod fixture;
 #[path = "../../tests/kernel/packet.rs"]
 mod packet;
+mod sizes;
 
 use datapath::{Program, measure::Stopwatch, plan::service::Services};
 use fixture::{CLIENT, DROP, FAMILIES, Node, PASS, REDIRECT, REMOTE, SERVER, at, remote_ip, tcp_port, world_ip};
@@ -36,6 +37,7 @@ fn main() {
             walks(node, family);
         }
     });
+    sizes::compare();
     attachments::compare();
 }
 
@@ -76,7 +78,7 @@ fn walks(node: &mut Node, family: usize) {
     for (name, program, ifindex, src, dst, action) in cases {
         node.run(program, &frame(&tcp(src, dst, SYN)), ifindex, 0);
         let stopwatch = Stopwatch::new(ifindex).unwrap();
-        let measured = stopwatch.measure(node.datapath.program(program), &frame(&tcp(src, dst, ACK))).unwrap();
+        let measured = stopwatch.measure(node.datapath.program(program), &[frame(&tcp(src, dst, ACK))]).unwrap();
         assert_eq!(measured.action, action, "{name}");
         println!(
             "{}",

@@ -6,9 +6,19 @@ use std::{fs, io, os::fd::OwnedFd, path::Path};
 
 /// Puts `program` into the pinned link if that still holds on to the same interface, otherwise makes a new link.
 pub(super) fn put(pin: &Path, place: &Place, program: &OwnedFd) -> io::Result<()> {
+    put_by(pin, place.ifindex, program, || sys::link_create(program, place.ifindex, place.hook))
+}
+
+/// The same for any kind of link at an interface.
+pub(super) fn put_by(
+    pin: &Path,
+    ifindex: u32,
+    program: &OwnedFd,
+    create: impl FnOnce() -> io::Result<OwnedFd>,
+) -> io::Result<()> {
     match sys::object_get(pin) {
         Ok(link) => {
-            if sys::link_info(&link)?.ifindex == place.ifindex {
+            if sys::link_info(&link)?.ifindex == ifindex {
                 return sys::link_update(&link, program);
             }
             // The interface went and took the link's hold with it.
@@ -17,7 +27,7 @@ pub(super) fn put(pin: &Path, place: &Place, program: &OwnedFd) -> io::Result<()
         Err(error) if error.kind() == io::ErrorKind::NotFound => {}
         Err(error) => return Err(error),
     }
-    let link = sys::link_create(program, place.ifindex, place.hook)?;
+    let link = create()?;
     sys::object_pin(&link, pin)
 }
 

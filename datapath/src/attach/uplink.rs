@@ -3,7 +3,10 @@
 //! Their pins and filters are named apart from all others, which every version of the agent takes for those of pods.
 
 use super::{filter, link, place::Place};
-use crate::{pins, sys::Hook};
+use crate::{
+    pins,
+    sys::{self, Hook},
+};
 use netlink::{Filter, Netlink};
 use std::{
     fs, io,
@@ -26,10 +29,21 @@ pub(crate) fn put(root: &Path, by_tcx: bool, place: &Place, program: &OwnedFd) -
     }
 }
 
+/// Attaches a program in a device's driver, or detaches ours.
+pub(crate) fn set_xdp(root: &Path, ifindex: u32, program: Option<&OwnedFd>) -> io::Result<()> {
+    let pin = pins::xdp(root, ifindex);
+    let Some(program) = program else { return pins::remove_link(&pin) };
+    fs::create_dir_all(pins::uplinks(root))?;
+    link::put_by(&pin, ifindex, program, || sys::xdp_link_create(program, ifindex))
+}
+
 /// Takes our programs off all devices but these.
 pub(crate) fn retain(root: &Path, ifindexes: &[u32]) -> io::Result<()> {
-    let kept: Vec<_> =
-        ifindexes.iter().flat_map(|index| Hook::ALL.map(|hook| pins::uplink(root, *index, hook))).collect();
+    let kept: Vec<_> = ifindexes
+        .iter()
+        .flat_map(|index| Hook::ALL.map(|hook| pins::uplink(root, *index, hook)))
+        .chain(ifindexes.iter().map(|index| pins::xdp(root, *index)))
+        .collect();
     for pin in pins::entries(&pins::uplinks(root))?.iter().filter(|pin| !kept.contains(pin)) {
         pins::remove_link(pin)?;
     }

@@ -1,6 +1,7 @@
 //! One record of the ring as a `DatapathEvent`.
 
-use ebpf_abi::{Event, EventFlags, EventKind as Kind};
+use crate::addr::ip6;
+use ebpf_abi::{Ct6Key, Event, EventFlags, EventKind as Kind, Plain, Translation};
 use model::{
     DatapathEvent, Direction, DropReason, EndpointId, EventKind, EventTuple, MatchType, NumericIdentity, TracePoint,
     TraceReason, Verdict,
@@ -20,7 +21,14 @@ const EXTENSIONS: usize = 4;
 #[must_use]
 pub fn decode(event: &Event) -> Option<DatapathEvent> {
     let direction = if event.flags & EventFlags::EGRESS != 0 { Direction::Egress } else { Direction::Ingress };
+    let captured = event.data.get(..usize::from(event.captured)).unwrap_or(&event.data);
+    let mut tuple = captured.get(ETHERNET..).and_then(tuple);
     let kind = match event.kind {
+        Kind::TRANSLATION => {
+            let Translation { before, after } = Translation::from_bytes(&event.data[..size_of::<Translation>()])?;
+            tuple = Some(of_flow(before));
+            EventKind::Translation(of_flow(after))
+        }
         Kind::DROP => EventKind::Drop {
             reason: DropReason(event.code),
             direction: Some(direction),
@@ -38,7 +46,6 @@ pub fn decode(event: &Event) -> Option<DatapathEvent> {
         },
         _ => return None,
     };
-    let captured = event.data.get(..usize::from(event.captured)).unwrap_or(&event.data);
     Some(DatapathEvent {
         endpoint: EndpointId(event.endpoint),
         src_identity: NumericIdentity::new(event.src_identity),
@@ -46,9 +53,15 @@ pub fn decode(event: &Event) -> Option<DatapathEvent> {
         dst_endpoint: EndpointId(event.to_endpoint),
         ifindex: event.ifindex,
         packet_len: event.len,
-        tuple: captured.get(ETHERNET..).and_then(tuple),
+        tuple,
         kind,
     })
+}
+
+fn of_flow(Ct6Key { daddr, saddr, dport, sport, proto, .. }: Ct6Key) -> EventTuple {
+    let ([src, dst], [src_port, dst_port]) =
+        ([saddr, daddr].map(|ip| ip6(ip).to_canonical()), [sport, dport].map(u16::from_be));
+    EventTuple { src, dst, proto, src_port, dst_port, tcp_flags: 0 }
 }
 
 /// Addresses and ports of a captured packet, from its IP header on.

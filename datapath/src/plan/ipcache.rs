@@ -3,7 +3,7 @@
 use crate::{
     MapId,
     addr::{addr4, addr6},
-    plan::Op,
+    plan::{Op, tunnels::Tunnels},
 };
 use ebpf_abi::{IpcacheEntry, LpmKey, Plain};
 use model::Prefix;
@@ -25,20 +25,15 @@ pub fn locate(prefix: Prefix) -> (MapId, Vec<u8>) {
     }
 }
 
-/// The value of a row. The underlay is IPv4, so an IPv6 tunnel endpoint cannot be reached and counts as none.
-#[must_use]
-pub fn entry(row: &IpcacheRow) -> IpcacheEntry {
-    let tunnel = match row.tunnel_endpoint {
-        Some(IpAddr::V4(node)) => addr4(node),
-        _ => 0,
-    };
+/// The value of a row. A step that must precede it is added to `ops`.
+pub fn entry(row: &IpcacheRow, tunnels: &mut Tunnels, ops: &mut Vec<Op>) -> IpcacheEntry {
+    let tunnel = tunnels.endpoint(row.tunnel_endpoint, ops);
     IpcacheEntry { identity: row.identity.get(), tunnel, key: row.encrypt_key, flags: 0, pad: 0 }
 }
 
-#[must_use]
-pub fn upsert(row: &IpcacheRow) -> Op {
-    let (map, key) = locate(row.prefix);
-    Op::Update { map, key, value: entry(row).as_bytes().to_vec() }
+pub fn upsert(row: &IpcacheRow, tunnels: &mut Tunnels, ops: &mut Vec<Op>) {
+    let ((map, key), entry) = (locate(row.prefix), entry(row, tunnels, ops));
+    ops.push(Op::Update { map, key, value: entry.as_bytes().to_vec() });
 }
 
 #[must_use]

@@ -1,6 +1,6 @@
 //! One round: what changed in the tables becomes one ordered list of steps.
 
-use crate::plan::{Op, endpoint, ipcache, policy, service, service::Services};
+use crate::plan::{Op, endpoint, ipcache, policy, service, service::Services, tunnels::Tunnels};
 use statedb::{Change, Snapshot};
 use std::collections::{BTreeMap, BTreeSet};
 use tables::{Endpoint, Frontend, IpcacheRow, PolicyKey, PolicyMapRow};
@@ -29,6 +29,7 @@ pub struct Running {
 #[derive(Default)]
 pub struct Planner {
     pub(crate) services: Services,
+    pub(crate) tunnels: Tunnels,
     /// Policy rows that go with the next round.
     pub(crate) held: BTreeSet<PolicyKey>,
     /// Sets the kernel has.
@@ -84,10 +85,13 @@ impl Planner {
             self.ensure_set(set, &mut round.grow);
             round.grow.extend(policy::upserts(row));
         }
-        round.grow.extend(input.ipcache.iter().map(|change| match change {
-            Change::Upsert(row) => ipcache::upsert(row),
-            Change::Delete(row) => ipcache::delete(row.prefix),
-        }));
+        round.grow.reserve(input.ipcache.len());
+        for change in &input.ipcache {
+            match change {
+                Change::Upsert(row) => ipcache::upsert(row, &mut self.tunnels, &mut round.grow),
+                Change::Delete(row) => round.grow.push(ipcache::delete(row.prefix)),
+            }
+        }
         for change in &input.frontends {
             match change {
                 Change::Upsert(row) if service::supported(&row.addr) => match self.services.upsert(row) {

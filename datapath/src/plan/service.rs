@@ -1,5 +1,6 @@
 //! Plans the rows of services. Their numbers are local to the node and are read back from the maps after a restart.
 
+mod maglev;
 mod numbers;
 mod realized;
 mod rows;
@@ -222,7 +223,7 @@ fn state(state: BackendState) -> u8 {
 /// Whether the programs can translate it.
 #[must_use]
 pub fn supported(addr: &L3n4Addr) -> bool {
-    matches!(addr.proto, Protocol::Tcp | Protocol::Udp)
+    matches!(addr.proto, Protocol::Tcp | Protocol::Udp | Protocol::Sctp)
 }
 
 impl Services {

@@ -7,7 +7,7 @@ use crate::{
     conntrack,
     kernel::{Kernel, KernelError},
     nat,
-    plan::{Op, apply, difference, endpoint, ipcache, policy, service, service::Services},
+    plan::{Op, apply, difference, endpoint, ipcache, policy, service, service::Services, tunnels::Tunnels},
 };
 use ebpf_abi::{Addr4, Addr6, Plain};
 use std::{
@@ -120,22 +120,25 @@ impl<K: Kernel> Reconciler<K> {
         for map in ipcache::MAPS {
             actual.insert(map, self.kernel.dump(map)?.into_iter().collect::<HashMap<_, _>>());
         }
-        let mut updates = Vec::new();
+        self.planner.tunnels = Tunnels::restored(&self.kernel.dump(MapId::Tunnels)?);
+        let (mut tunnels, mut updates) = (Vec::new(), Vec::new());
         for row in versions.ipcache.iter() {
             let (map, key) = ipcache::locate(row.prefix);
-            let value = ipcache::entry(row);
+            let value = ipcache::entry(row, &mut self.planner.tunnels, &mut tunnels);
             if actual.get_mut(&map).and_then(|rows| rows.remove(&key)).as_deref() != Some(value.as_bytes()) {
                 updates.push(Op::Update { map, key, value: value.as_bytes().to_vec() });
             }
         }
         // Deletes of one map that follow one another become one batch.
         updates.sort_by_key(Op::map);
+        apply(&mut self.kernel, tunnels)?;
         apply(&mut self.kernel, updates)?;
         let rest = actual.into_iter().flat_map(|(map, rows)| rows.into_keys().map(move |key| (map, key)));
         self.strays = Strays::new(rest);
         if prune {
             let strays = self.strays.take();
             apply(&mut self.kernel, strays)?;
+            apply(&mut self.kernel, self.planner.tunnels.prune())?;
         }
         Ok(())
     }

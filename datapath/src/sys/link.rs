@@ -80,16 +80,23 @@ impl Hook {
 
 /// Attaches a program to an interface of the calling thread's namespace.
 pub(crate) fn link_create(program: impl AsFd, ifindex: u32, hook: Hook) -> io::Result<OwnedFd> {
-    create(program, ifindex, hook.attach_type())
+    create(program, ifindex, hook.attach_type(), 0)
 }
 
 /// Attaches a program to a cgroup, beside those that it has.
 pub(crate) fn cgroup_link_create(program: impl AsFd, cgroup: impl AsFd, attach_type: u32) -> io::Result<OwnedFd> {
-    create(program, raw(cgroup.as_fd()), attach_type)
+    create(program, raw(cgroup.as_fd()), attach_type, 0)
 }
 
-fn create(program: impl AsFd, target: u32, attach_type: u32) -> io::Result<OwnedFd> {
-    let mut attr = CreateAttr { program_fd: raw(program.as_fd()), target, attach_type, ..CreateAttr::default() };
+/// Attaches a program in a device's driver. It fails if the device has another one.
+pub(crate) fn xdp_link_create(program: impl AsFd, ifindex: u32) -> io::Result<OwnedFd> {
+    const BPF_XDP: u32 = 37;
+    const XDP_FLAGS_DRV_MODE: u32 = 1 << 2;
+    create(program, ifindex, BPF_XDP, XDP_FLAGS_DRV_MODE)
+}
+
+fn create(program: impl AsFd, target: u32, attach_type: u32, flags: u32) -> io::Result<OwnedFd> {
+    let mut attr = CreateAttr { program_fd: raw(program.as_fd()), target, attach_type, flags, ..CreateAttr::default() };
     // SAFETY: no pointers.
     unsafe { bpf_fd(Command::LinkCreate, &mut attr) }
 }

@@ -5,8 +5,13 @@ use netlink::ParameterChanges;
 use std::io;
 use tokio::io::unix::AsyncFd;
 
-/// Registers the changes with tokio.
-pub(crate) fn readable(changes: ParameterChanges) -> io::Result<AsyncFd<ParameterChanges>> {
-    // SAFETY: it owns its socket, which stays the same and open until it is dropped.
-    Ok(unsafe { AsyncFd::register(changes) }?)
+/// Owns a socket, which stays the same and open until it is dropped.
+pub(crate) trait OwnsSocket: std::os::fd::AsRawFd {}
+impl OwnsSocket for ParameterChanges {}
+impl OwnsSocket for socket2::Socket {}
+
+/// Registers it with tokio.
+pub(crate) fn readable<T: OwnsSocket>(owner: T) -> io::Result<AsyncFd<T>> {
+    // SAFETY: the trait is implemented only above, for types that keep its promise.
+    Ok(unsafe { AsyncFd::register(owner) }?)
 }

@@ -2,7 +2,7 @@
 
 use crate::{
     fixture::{CLIENT, FAMILIES, Node, REDIRECT, SERVER, at, on_node, tcp_port},
-    packet::{ACK, FIN, RST, SYN, tcp, udp},
+    packet::{ACK, FIN, RST, SYN, numbered_tcp, tcp, udp},
 };
 use datapath::conntrack::{self, Flow, Scope};
 use ebpf_abi::CtFlags;
@@ -130,5 +130,44 @@ fn a_verdict_is_remembered_only_while_policy_stands() {
         node.allow(1003, Direction::Egress, 0, PortProto::new(0, Protocol::Any));
         node.set_endpoint(&relabelled, false);
         node.dropped(133, |node| node.client_sends(&tcp(client, server, ACK)));
+    });
+}
+
+#[test]
+fn only_a_reset_within_the_window_closes() {
+    on_node("resets", |node| {
+        node.allow(SERVER, Direction::Ingress, CLIENT, tcp_port(8000));
+        for family in FAMILIES {
+            let (client, server) = (at(node.client_ip(family), 40_000), at(node.server_ip(family), 8000));
+            // The window wraps around. The second SYN finds the connection half open, as after a crash of the client.
+            for next in [0x4000_0000, u32::MAX - 9] {
+                node.client_sends(&numbered_tcp(client, server, SYN, next - 1, 0));
+                assert_eq!(node.server_sends(&numbered_tcp(server, client, SYN | ACK, 7, next)).action, REDIRECT);
+            }
+            for (sequence, closes) in [(0x4000_0000, false), (0xfff0_0000, false), (5000, true)] {
+                assert_eq!(node.client_sends(&numbered_tcp(client, server, RST, sequence, 0)).action, REDIRECT);
+                assert_eq!(entry(node, client, server).unwrap().closing, closes, "{sequence:#x}");
+            }
+        }
+    });
+}
+
+#[test]
+fn in_a_full_table_active_flows_go_on_and_stay_policed() {
+    on_node("full table", |node| {
+        for family in FAMILIES {
+            node.allow(SERVER, Direction::Ingress, CLIENT, tcp_port(8000));
+            let (client, server) = (at(node.client_ip(family), 40_000), at(node.server_ip(family), 8000));
+            node.client_sends(&tcp(client, server, SYN));
+            // Three times as many entries as fit.
+            for port in 1..6144 {
+                assert_eq!(node.client_sends(&tcp(at(client.ip(), port), server, SYN)).action, REDIRECT);
+                // The client's policy admits nothing, so only its entry lets this pass.
+                assert!(port % 16 != 1 || node.server_sends(&tcp(server, client, ACK)).action == REDIRECT, "{port}");
+            }
+            node.dropped(133, |node| node.server_sends(&tcp(server, at(client.ip(), 2), ACK)));
+            node.revoke(SERVER, Direction::Ingress, CLIENT, tcp_port(8000));
+            node.dropped(133, |node| node.client_sends(&tcp(client, server, ACK)));
+        }
     });
 }

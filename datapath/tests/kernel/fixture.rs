@@ -153,7 +153,9 @@ impl Node {
             policy_revision: 0,
             origin: Origin::new(model::Source::Local, "east".parse().unwrap()),
         };
-        self.apply(vec![ipcache::upsert(&row)]);
+        let mut ops = Vec::new();
+        ipcache::upsert(&row, &mut Default::default(), &mut ops);
+        self.apply(ops);
     }
 
     pub(crate) fn allow(&mut self, set: u32, direction: Direction, remote: u32, port: PortProto) {
@@ -295,6 +297,7 @@ pub(crate) fn endpoint(
         pod_uid: None,
         service_account: Arc::from("default"),
         named_ports: Vec::new(),
+        host_ports: Vec::new(),
         given_labels: Default::default(),
         labels: Labels::default(),
         identity: Some(NumericIdentity::new(identity)),

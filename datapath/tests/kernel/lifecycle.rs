@@ -18,7 +18,7 @@ const LOAD: Duration = Duration::from_secs(5);
 fn programs_stay_within_their_budget() {
     on_node_with("budget", crate::nat::with_everything, |node| {
         let costs = node.datapath.costs();
-        assert_eq!(costs.len(), 14);
+        assert_eq!(costs.len(), 15);
         println!("{costs:?}");
         for cost in costs {
             // Linux says it since 5.16; before, it is 0.

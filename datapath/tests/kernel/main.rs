@@ -20,6 +20,7 @@ mod older;
 mod packet;
 mod plan;
 mod random_packets;
+mod sctp;
 mod services;
 mod translation;
 mod walks;

@@ -41,6 +41,7 @@ fn kinds(events: &[DatapathEvent]) -> Vec<String> {
     events
         .iter()
         .map(|event| match event.kind {
+            EventKind::Translation(to) => format!("translated to {}", to.dst),
             EventKind::Drop { reason, .. } => format!("drop {reason}"),
             EventKind::Trace { point, reason } => format!("{} {}", point.as_str(), reason.as_str()),
             EventKind::PolicyVerdict { verdict, match_type, .. } => {

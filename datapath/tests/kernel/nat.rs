@@ -2,7 +2,7 @@
 
 use crate::{
     fixture::{FAMILIES, NEXT, Node, at, emulated, on_node_with, remote_ip, world_ip},
-    packet::{ACK, RST, SYN, echo, frame, ip, look, quoted, tcp, udp, unreachable},
+    packet::{ACK, RST, SYN, echo, frame, ip, look, numbered_tcp, quoted, sctp, tcp, udp, unreachable},
     services::{frontend, serve, udp_of},
 };
 use datapath::{Config, MapId, Program, TestRun, conntrack, kernel::Kernel, nat, plan::service::Services};
@@ -23,6 +23,8 @@ fn node_ip(family: usize) -> IpAddr {
 
 pub(crate) fn with_everything(config: &mut Config) {
     (config.replaces_kube_proxy, config.masquerade.ipv4, config.masquerade.ipv6) = (true, true, true);
+    (config.direct_return, config.egress_gateway, config.host_firewall) = (true, true, true);
+    config.acceleration = datapath::Acceleration::BestEffort;
     config.conntrack_max = 100_000;
 }
 
@@ -68,8 +70,15 @@ fn pods_and_the_host_share_the_ports_of_the_node() {
         assert!(look(&passes(node, Program::NetdevOut, &udp(at(clients[0].ip(), 22), far))).src.port() > 32_767);
         assert_eq!(nat::delete_flows_of(&mut node.kernel, &[clients[0].ip()]).unwrap(), 6);
         let now = conntrack::now().unwrap();
-        assert_eq!(nat::collect(&mut node.kernel, now).unwrap(), 0);
-        assert_eq!(nat::collect(&mut node.kernel, conntrack::Now { tick: now.tick + 200, ..now }).unwrap(), 8);
+        assert_eq!(
+            nat::collect(&mut node.kernel, now).unwrap()[family].map(|found| (found.live, found.deleted)),
+            [(4, 0); 2]
+        );
+        assert_eq!(
+            nat::collect(&mut node.kernel, conntrack::Now { tick: now.tick + 200, ..now }).unwrap()[family]
+                .map(|found| found.deleted),
+            [4; 2]
+        );
     });
 }
 
@@ -109,7 +118,7 @@ fn when_ports_run_out_new_flows_are_dropped_and_counted() {
 }
 
 fn node_port(plain: Frontend) -> Frontend {
-    let outside = Some(Outside { backends: plain.backends.clone(), source_ranges: Vec::new() });
+    let outside = Some(Outside { backends: plain.backends.clone(), ..Outside::default() });
     Frontend { kind: FrontendKind::NodePort, outside, ..plain }
 }
 
@@ -145,5 +154,30 @@ fn a_connection_from_outside_keeps_its_backend_while_that_drains() {
         assert_eq!(look(&passes(node, Program::NetdevIn, &tcp(client, fronts[1], SYN))).dst, new);
         fronts.into_iter().for_each(|front| expose(node, front, new, &[]));
         assert_eq!(look(&passes(node, Program::NetdevIn, &tcp(client, fronts[0], ACK))).dst, new);
+    });
+}
+
+#[test]
+fn a_forged_reset_ends_no_translation() {
+    on_uplink("resets of translated flows", |node, family| {
+        let (pod, far) = (at(node.client_ip(family), 40_000), at(world_ip(family), 443));
+        let [_, seen] = [SYN, ACK]
+            .map(|flags| look(&passes(node, Program::NetdevOut, &numbered_tcp(pod, far, flags, 1, 1 << 30))).src);
+        let now = conntrack::now().unwrap();
+        for (sequence, deleted) in [(1 << 31, 0), (1 << 30, 1)] {
+            passes(node, Program::NetdevIn, &numbered_tcp(far, seen, RST, sequence, 0));
+            let found = nat::collect(&mut node.kernel, conntrack::Now { tick: now.tick + 200, ..now }).unwrap();
+            assert_eq!(found[family].map(|found| found.deleted), [deleted; 2]);
+        }
+    });
+}
+
+#[test]
+fn sctp_is_masqueraded() {
+    on_uplink("sctp at uplinks", |node, family| {
+        let (pod, far) = (at(node.client_ip(family), 2905), at(world_ip(family), 2905));
+        let seen = look(&passes(node, Program::NetdevOut, &sctp(pod, far, 40))).src;
+        assert!(seen.ip() == node_ip(family) && seen.port() != pod.port());
+        assert_eq!(look(&passes(node, Program::NetdevIn, &sctp(far, seen, 80))).dst, pod);
     });
 }

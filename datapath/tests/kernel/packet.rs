@@ -20,8 +20,13 @@ pub(crate) fn frame(packet: &[u8]) -> Vec<u8> {
 }
 
 pub(crate) fn tcp(src: SocketAddr, dst: SocketAddr, flags: u8) -> Vec<u8> {
+    numbered_tcp(src, dst, flags, 1, 0)
+}
+
+pub(crate) fn numbered_tcp(src: SocketAddr, dst: SocketAddr, flags: u8, sequence: u32, acknowledged: u32) -> Vec<u8> {
     let mut l4 = ports(src, dst);
-    l4.extend([0, 0, 0, 1, 0, 0, 0, 0, 0x50, flags, 0xff, 0xff, 0, 0, 0, 0]);
+    l4.extend([sequence, acknowledged].map(u32::to_be_bytes).as_flattened());
+    l4.extend([0x50, flags, 0xff, 0xff, 0, 0, 0, 0]);
     l4.extend([0x41; 64]);
     ip(src.ip(), dst.ip(), 6, &l4)
 }
@@ -31,6 +36,17 @@ pub(crate) fn udp(src: SocketAddr, dst: SocketAddr) -> Vec<u8> {
     l4.extend([0, 24, 0, 0]);
     l4.extend([0x42; 16]);
     ip(src.ip(), dst.ip(), 17, &l4)
+}
+
+pub(crate) fn sctp(src: SocketAddr, dst: SocketAddr, size: usize) -> Vec<u8> {
+    let mut l4 = [ports(src, dst), vec![0x44; 8 + size]].concat();
+    let crc = sctp_crc(&l4);
+    l4[8..12].copy_from_slice(&crc);
+    ip(src.ip(), dst.ip(), 132, &l4)
+}
+
+fn sctp_crc(l4: &[u8]) -> [u8; 4] {
+    crc32c::crc32c(&[&l4[..8], &[0; 4], &l4[12..]].concat()).to_le_bytes()
 }
 
 /// An echo request, or its reply.
@@ -177,7 +193,8 @@ pub(crate) fn look(frame: &[u8]) -> Seen {
         copy[at + offset..at + offset + 2].copy_from_slice(&[0, 0]);
         assert_eq!(l4_checksum(&copy, at, proto), word(at + offset), "L4 checksum");
     }
-    let (sport, dport) = if proto == 6 || proto == 17 { (word(at), word(at + 2)) } else { (0, 0) };
+    assert!(proto != 132 || packet[at + 8..at + 12] == sctp_crc(&packet[at..]), "SCTP checksum");
+    let (sport, dport) = if [6, 17, 132].contains(&proto) { (word(at), word(at + 2)) } else { (0, 0) };
     Seen {
         macs: frame[..12].try_into().unwrap(),
         src: SocketAddr::new(src, sport),

@@ -82,6 +82,24 @@ cgroup:
   hostRoot: /sys/fs/cgroup
 # reject or drop.
 serviceNoBackendResponse: reject
+# Needs kubeProxyReplacement.
+l2announcements:
+  enabled: false
+  leaseDuration: 15s
+  leaseRetryPeriod: 2s
+
+# tunnel or native.
+routingMode: tunnel
+autoDirectNodeRoutes: false
+directRoutingSkipUnreachable: false
+# ipv4 or ipv6.
+underlayProtocol: ipv4
+# 0: that of the node's device.
+MTU: 0
+egressGateway:
+  enabled: false
+hostFirewall:
+  enabled: false
 
 # Pods reach the outside with an address of their node, except in these two ranges and in those of ipMasqAgent.
 enableIPv4Masquerade: true
@@ -106,9 +124,19 @@ endpointHealthChecking:
 healthPort: 9879
 loadBalancer:
   serviceTopology: false
+  # For clients outside: random or maglev; snat, dsr or hybrid; XDP disabled, native or best-effort.
+  algorithm: random
+  mode: snat
+  acceleration: disabled
+maglev:
+  tableSize: 16381
+  hashSeed: ""
 bpf:
   root: /sys/fs/bpf
   enableTCX: true
+  # Annotations of a Service override loadBalancer.algorithm and loadBalancer.mode.
+  lbAlgorithmAnnotation: false
+  lbModeAnnotation: false
   policyMapMax: 16384
   monitorAggregation: medium
 debug:

@@ -52,6 +52,8 @@ impl CtFlags {
     pub const FROM_TUNNEL: u16 = 1 << 10;
     /// The first packet came from the host's stack, which may have translated it. Replies go back the same way.
     pub const FROM_STACK: u16 = 1 << 11;
+    /// Of a NAT entry: replies go from the backend's node straight to the client.
+    pub const DIRECT_RETURN: u16 = 1 << 12;
 }
 
 /// The tuple of the original direction. For ICMP echo, the identifier is in `dport`, so that the
@@ -99,7 +101,7 @@ pub struct CtEntry {
     pub flags: u16,
     /// Which reverse translation a reply needs; 0 for none.
     pub rev_nat: u16,
-    /// Only in [`CtScope::SERVICE`] entries.
+    /// Only in [`CtScope::SERVICE`] entries. The others keep [`Self::acknowledged`] here.
     pub backend_id: u32,
     /// Identity of the side that opened the flow.
     pub src_identity: u32,
@@ -126,6 +128,23 @@ pub struct CtEntry {
 layout!(CtEntry, 56, 8);
 #[cfg(feature = "next-layout")]
 layout!(CtEntry, 64, 8);
+
+impl CtEntry {
+    /// The upper half of the last TCP acknowledgement number in a direction, in network order; 0 if it is unknown.
+    #[inline(always)]
+    #[must_use]
+    pub const fn acknowledged(&self, reply: bool) -> u16 {
+        (self.backend_id >> (reply as u32 * 16)) as u16
+    }
+
+    #[inline(always)]
+    pub const fn set_acknowledged(&mut self, reply: bool, upper_half: u16) {
+        let change = self.acknowledged(reply) ^ upper_half;
+        if change != 0 {
+            self.backend_id ^= (change as u32) << (reply as u32 * 16);
+        }
+    }
+}
 
 #[cfg(test)]
 mod tests {

@@ -1,7 +1,7 @@
 //! The records in the ring buffer: one type for drops, traces and verdicts.
 #![expect(unsafe_code, reason = "Plain is an unsafe trait")]
 
-use crate::layout;
+use crate::{Ct6Key, layout};
 
 /// Maximum number of bytes of the packet in an event, from the Ethernet header on.
 pub const CAPTURE_BYTES: usize = 128;
@@ -13,6 +13,8 @@ impl EventKind {
     pub const DROP: u8 = 1;
     pub const TRACE: u8 = 4;
     pub const VERDICT: u8 = 5;
+    /// Ours: a new flow is translated. The data is a [`Translation`].
+    pub const TRANSLATION: u8 = 64;
 }
 
 /// Cilium's trace points.
@@ -84,6 +86,9 @@ pub enum SourceFile {
     NetdevOut = 14,
     Fragment = 15,
     SourcePort = 16,
+    Dsr = 17,
+    Egress = 18,
+    HostServices = 19,
 }
 
 impl SourceFile {
@@ -107,6 +112,9 @@ impl SourceFile {
             14 => "netdev_out.rs",
             15 => "fragment.rs",
             16 => "source_port.rs",
+            17 => "dsr.rs",
+            18 => "egress.rs",
+            19 => "host_services.rs",
             _ => "?",
         }
     }
@@ -152,3 +160,12 @@ pub struct Event {
     pub data: [u8; CAPTURE_BYTES],
 }
 layout!(Event, 176, 8);
+
+/// The tuples of a flow. IPv4 addresses are mapped into IPv6.
+#[repr(C)]
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub struct Translation {
+    pub before: Ct6Key,
+    pub after: Ct6Key,
+}
+layout!(Translation, 80, 4);

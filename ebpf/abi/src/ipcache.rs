@@ -16,7 +16,7 @@ impl IpcacheFlags {
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub struct IpcacheEntry {
     pub identity: u32,
-    /// IPv4 address of the node that hosts it; 0: local or reached through the stack.
+    /// The node that hosts it: its IPv4 address, or [a number](is_numbered_tunnel). 0: local, or outside of the mesh.
     pub tunnel: Addr4,
     /// Encryption key index.
     pub key: u8,
@@ -35,3 +35,10 @@ pub struct LpmKey<A> {
 }
 layout!(LpmKey<Addr4>, 8, 4);
 layout!(LpmKey<Addr6>, 20, 4);
+
+/// Whether a tunnel endpoint is a key of the map `tunnels`, which has IPv6 addresses. These keys lie in 0.0.0.0/8.
+#[inline(always)]
+#[must_use]
+pub const fn is_numbered_tunnel(tunnel: Addr4) -> bool {
+    u32::from_be(tunnel) >> 24 == 0
+}

@@ -6,8 +6,8 @@ use crate::{Addr4, Addr6, layout};
 /// A frontend or one of its slots.
 ///
 /// Rules: slot 0 is the frontend itself; slots `1..=count` name one backend each. Every frontend
-/// address also has a row with port, proto and slot 0: "this address has frontends", which saves the
-/// port lookup for all other addresses. What no frontend of a ClusterIP claims is dropped.
+/// address also has a row with port, proto and slot 0: "this address has frontends".
+/// What no frontend of a ClusterIP claims is dropped.
 #[repr(C)]
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash, PartialOrd, Ord)]
 pub struct ServiceKey<A> {
@@ -47,6 +47,10 @@ impl ServiceFlags {
     pub const BACKENDS_ELSEWHERE: u16 = 1 << 2;
     /// In the row of an address: it is no ClusterIP, so its other ports are left alone.
     pub const SHARED_ADDRESS: u16 = 1 << 3;
+    /// The map `maglev` selects the backend.
+    pub const MAGLEV: u16 = 1 << 4;
+    /// Backends on other nodes answer the client directly.
+    pub const DIRECT_RETURN: u16 = 1 << 5;
 }
 
 /// Slot 0: `count`, `rev_nat`, `flags` and [`Self::affinity_secs`]. Other slots: `backend_id`.

@@ -11,6 +11,8 @@
 //!   affinity    AffinityKey    -> AffinityEntry   affinity_match has the backends that still count
 //!   nat*        CtKey          -> NatEntry        sockets       SocketKey  -> ReverseNat
 //!   fragments   FragmentKey    -> FragmentEntry   uplinks       ifindex    -> Uplink
+//!   maglev      MaglevKey      -> MaglevPart      tunnels       number     -> IPv6 address of a node
+//!   egress      LPM(EgressKey) -> EgressEntry
 //!   source_ranges, no_masquerade: LPM(Listed)
 //!   metrics     reason*4+dir   -> Counter (per CPU)      events  ring of Event      config  u64 cells
 //! ```
@@ -24,12 +26,14 @@
 mod affinity;
 mod config;
 mod ct;
+mod egress;
 mod endpoint;
 mod event;
 mod fragment;
 mod identity;
 mod ipcache;
 mod lb;
+mod maglev;
 mod map;
 mod mark;
 mod metrics;
@@ -42,14 +46,18 @@ mod uplink;
 pub use affinity::{AffinityEntry, AffinityKey, AffinityMatch};
 pub use config::{ConfigCell, MonitorLevel};
 pub use ct::{Ct4Key, Ct6Key, CtEntry, CtFlags, CtKey, CtScope, tick_shift, ticks};
+pub use egress::{EgressEntry, EgressKey};
 pub use endpoint::{Endpoint, EndpointFlags};
-pub use event::{CAPTURE_BYTES, Event, EventFlags, EventKind, FlowState, MatchKind, SourceFile, TracePoint};
+pub use event::{
+    CAPTURE_BYTES, Event, EventFlags, EventKind, FlowState, MatchKind, SourceFile, TracePoint, Translation,
+};
 pub use fragment::{FragmentEntry, FragmentKey};
 pub use identity::{forwards, is_local, is_world, reserved};
-pub use ipcache::{IpcacheEntry, IpcacheFlags, LpmKey};
+pub use ipcache::{IpcacheEntry, IpcacheFlags, LpmKey, is_numbered_tunnel};
 pub use lb::{
     Backend, BackendState, ReverseNat, Service4Key, Service6Key, ServiceEntry, ServiceFlags, ServiceKey, ServiceScope,
 };
+pub use maglev::{MaglevKey, MaglevPart};
 pub use map::{MapKind, MapSpec, maps};
 pub use mark::Mark;
 pub use metrics::{Counter, Direction, METRIC_CELLS, metric_index};

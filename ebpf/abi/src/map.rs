@@ -40,8 +40,9 @@ pub mod maps {
     use super::{MapKind, MapSpec};
     use crate::{
         Addr4, Addr6, AffinityEntry, AffinityKey, AffinityMatch, Backend, ConfigCell, Counter, Ct4Key, Ct6Key, CtEntry,
-        Endpoint, FragmentEntry, FragmentKey, IpcacheEntry, Listed, LpmKey, METRIC_CELLS, NatEntry, PolicyEntry,
-        PolicyLpmKey, ReverseNat, Service4Key, Service6Key, ServiceEntry, SocketKey, Uplink,
+        EgressEntry, EgressKey, Endpoint, FragmentEntry, FragmentKey, IpcacheEntry, Listed, LpmKey, METRIC_CELLS,
+        MaglevKey, MaglevPart, NatEntry, PolicyEntry, PolicyLpmKey, ReverseNat, Service4Key, Service6Key, ServiceEntry,
+        SocketKey, Uplink,
     };
     use core::mem::size_of;
 
@@ -63,6 +64,12 @@ pub mod maps {
     /// Two for each translated flow of a family.
     pub const NAT_MAX: usize = 262_144;
     pub const UPLINKS_MAX: usize = 64;
+    /// Parts of Maglev tables: 2,048 tables of the default size.
+    pub const MAGLEV_MAX: usize = 131_072;
+    /// Nodes of all clusters that are reached over IPv6.
+    pub const TUNNELS_MAX: usize = 65_536;
+    /// Pairs of a pod's address and a range of an egress gateway policy.
+    pub const EGRESS_MAX: usize = 262_144;
     /// Bytes of the ring buffer.
     pub const EVENTS_BYTES: usize = 4 << 20;
 
@@ -109,6 +116,9 @@ pub mod maps {
         NAT6: "nat6", "nat6_v1", LruHash, Ct6Key, NatEntry<Addr6>, NAT_MAX, 0;
         SOCKETS: "sockets", "sockets_v1", LruHash, SocketKey, ReverseNat<Addr6>, LB_MAX, 0;
         UPLINKS: "uplinks", "uplinks_v1", Hash, u32, Uplink, UPLINKS_MAX, HASH_RO;
+        MAGLEV: "maglev", "maglev_v1", Hash, MaglevKey, MaglevPart, MAGLEV_MAX, HASH_RO;
+        TUNNELS: "tunnels", "tunnels_v1", Hash, Addr4, Addr6, TUNNELS_MAX, HASH_RO;
+        EGRESS: "egress", "egress_v1", LpmTrie, LpmKey<EgressKey>, EgressEntry, EGRESS_MAX, HASH_RO;
         METRICS: "metrics", "metrics_v1", PerCpuArray, u32, Counter, METRIC_CELLS, 0;
         EVENTS: "events", "events_v1", RingBuf, [u8; 0], [u8; 0], EVENTS_BYTES, 0;
         CONFIG: "config", "config_v1", Array, u32, u64, ConfigCell::COUNT, FIXED_RO;

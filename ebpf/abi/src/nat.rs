@@ -10,7 +10,7 @@ use crate::{Addr4, Addr6, CtKey, layout};
 #[repr(C)]
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct NatEntry<A> {
-    /// The tuple that the packet gets.
+    /// [`Self::target`], with [`Self::acknowledged`] in the field `rev_nat`.
     pub to: CtKey<A>,
     /// Conntrack tick at which the entry expires.
     pub lifetime: u32,
@@ -24,6 +24,29 @@ pub struct NatEntry<A> {
 }
 layout!(NatEntry<Addr4>, 28, 4);
 layout!(NatEntry<Addr6>, 52, 4);
+
+impl<A: Copy> NatEntry<A> {
+    /// The tuple that the packet gets.
+    #[inline(always)]
+    #[must_use]
+    pub const fn target(&self) -> CtKey<A> {
+        CtKey { rev_nat: 0, ..self.to }
+    }
+
+    /// As [`crate::CtEntry::acknowledged`], for this entry's direction.
+    #[inline(always)]
+    #[must_use]
+    pub const fn acknowledged(&self) -> u16 {
+        self.to.rev_nat
+    }
+
+    #[inline(always)]
+    pub const fn set_acknowledged(&mut self, upper_half: u16) {
+        if self.to.rev_nat != upper_half {
+            self.to.rev_nat = upper_half;
+        }
+    }
+}
 
 /// A socket of the node, and a backend that it was given in place of a frontend.
 #[repr(C)]

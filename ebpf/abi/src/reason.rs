@@ -57,6 +57,7 @@ reasons! {
     NO_FIRST_FRAGMENT = 175, "FIRST_LOGICAL_DATAGRAM_FRAGMENT_NOT_FOUND", "First logical datagram fragment not found";
     SOURCE_RANGE = 177, "DENIED_BY_LB_SRC_RANGE_CHECK", "Denied by LB src range check";
     POLICY_DENY = 181, "POLICY_DENY", "Policy denied by denylist";
+    NO_EGRESS_GATEWAY = 194, "NO_EGRESS_GATEWAY", "No egress gateway found";
     TTL_EXCEEDED = 196, "TTL_EXCEEDED", "TTL exceeded";
     ENDPOINT_NOT_READY = 203, "DROP_EP_NOT_READY", "Endpoint not ready";
 }

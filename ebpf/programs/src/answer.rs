@@ -6,7 +6,7 @@ use crate::{
     checksum,
     family::{ETH, Family},
     family_maps::FamilyMaps,
-    packet::{ACK, Packet, RST, TCP, UDP},
+    packet::{ACK, Packet, RST, SCTP, TCP, UDP},
     skb::Skb,
 };
 
@@ -43,7 +43,7 @@ pub fn write<F: FamilyMaps>(skb: Skb) -> bool {
     }
     let written = match packet.proto {
         TCP => reset(skb, packet),
-        UDP => port_unreachable(skb, packet),
+        UDP | SCTP => port_unreachable(skb, packet),
         _ => echo_reply(skb, packet),
     };
     written && skb.load_far::<[[u16; 3]; 2]>(0).is_some_and(|[to, from]| skb.store(0, &[from, to]))
@@ -72,7 +72,7 @@ fn reset<F: Family>(skb: Skb, packet: &Packet<F>) -> bool {
 fn port_unreachable<F: Family>(skb: Skb, packet: &Packet<F>) -> bool {
     let Some(udp) = skb.load_far::<[u32; 2]>(packet.l4) else { return false };
     // A new header, because options and extension headers are not quoted.
-    let header = F::header(packet.saddr(), packet.daddr(), UDP, (packet.len - packet.l4) as u16);
+    let header = F::header(packet.saddr(), packet.daddr(), packet.proto, (packet.len - packet.l4) as u16);
     let mut error = Unreachable::<F> { kind: if F::V6 { [1, 4] } else { [3, 3] }, check: 0, unused: 0, header, udp };
     error.check = checksum_of(packet, F::ICMP, &error);
     replace_with(skb, packet, F::ICMP, &error)

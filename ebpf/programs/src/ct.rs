@@ -1,7 +1,7 @@
 //! Connection tracking: finds the flow of an endpoint that a packet belongs to.
 //!
 //! An entry belongs to one end of a flow: scope OUT where the local end opened it, IN where it
-//! answered. The forward key is looked up first: at one end only one of the two can exist, because
+//! answered. Either key may be looked up first: at one end only one of the two can exist, because
 //! an entry is made only when both lookups missed.
 
 use crate::{
@@ -74,7 +74,14 @@ fn find<F: FamilyMaps>(skb: Skb, packet: &mut Packet<F>, ingress: bool, verdict:
     if packet.icmp == Icmp::Error && related(packet, ingress, !ingress || !ebpf_abi::forwards(verdict.remote), now) {
         return Flow { state: FlowState::RELATED, report: true, decided: false };
     }
-    if let Some(entry) = F::ct().get_ptr_mut(packet.key(forward)) {
+    // Servers usually have the lower port. The right guess saves a reply one lookup.
+    let mut replied = None;
+    if u16::from_be(packet.sport) < u16::from_be(packet.dport) && !packet.is_syn() {
+        replied = F::ct().get_ptr_mut(packet.reverse_key(reverse)).filter(|entry| live(*entry, now));
+    }
+    if replied.is_none()
+        && let Some(entry) = F::ct().get_ptr_mut(packet.key(forward))
+    {
         if live(entry, now) && !reopens(entry, packet) && (ingress || belongs_to(entry, packet.rev_nat, 0)) {
             let report = touch(skb, entry, packet, false, false, now);
             // The ICMP type is not part of the tuple, but policy compares it: every such packet needs its own verdict.
@@ -88,7 +95,7 @@ fn find<F: FamilyMaps>(skb: Skb, packet: &mut Packet<F>, ingress: bool, verdict:
             return Flow { state: FlowState::ESTABLISHED, report, decided };
         }
     }
-    if let Some(entry) = F::ct().get_ptr_mut(packet.reverse_key(reverse)) {
+    if let Some(entry) = replied.or_else(|| F::ct().get_ptr_mut(packet.reverse_key(reverse))) {
         if live(entry, now) {
             if reopens(entry, packet) {
                 // Otherwise, replies of the new flow would match the entry of the old one.
@@ -242,6 +249,14 @@ pub fn touch<F: FamilyMaps>(
     let entry = unsafe { &mut *entry };
     entry.packets += 1;
     entry.bytes += u64::from(packet.len);
+    if !one_sided {
+        if packet.tcp_flags & RST == 0 {
+            entry.set_acknowledged(reply, packet.acknowledged);
+        } else if !packet.is_in_window(entry.acknowledged(!reply)) {
+            // The receiver will ignore it, and the connection goes on.
+            return true;
+        }
+    }
     let was_closed = entry.flags & CtFlags::CLOSED == CtFlags::CLOSED;
     let mut flags = entry.flags;
     let life = now + advance(skb, &mut flags, packet, reply, one_sided);

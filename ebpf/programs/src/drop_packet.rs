@@ -19,6 +19,7 @@ pub fn drop_packet(skb: Skb, trace: &TraceContext, fault: Fault) -> i32 {
         Fault::ANSWER => THEN_ANSWER,
         Fault::RELEASE => THEN_RELEASE,
         Fault::WAIT => ACT_STOLEN,
+        Fault::REPORTED => ACT_SHOT,
         fault => {
             metrics::count(fault.code(), trace.direction, skb.len());
             event::dropped(skb, trace, fault);

@@ -1,35 +1,53 @@
 //! Sends packets to other nodes: VXLAN with the sender's identity as VNI.
 
 use crate::{
-    family::Family,
+    family::{Family, V4},
     fault::{Fault, fault},
-    globals::VXLAN_IFINDEX,
+    globals::{NATIVE_ROUTING, VXLAN_IFINDEX},
+    maps::TUNNELS,
     packet::{Fragment, Packet},
     skb::Skb,
 };
 use aya_ebpf::{
-    bindings::{__sk_buff, BPF_F_ZERO_CSUM_TX, bpf_tunnel_key},
+    bindings::{BPF_F_TUNINFO_IPV6, BPF_F_ZERO_CSUM_TX},
     helpers::generated::{bpf_redirect, bpf_skb_get_tunnel_key, bpf_skb_set_tunnel_key},
 };
-use ebpf_abi::{SourceFile, is_local, reserved};
+use core::mem::MaybeUninit;
+use ebpf_abi::{Addr6, IpcacheEntry, SourceFile, is_local, is_numbered_tunnel, reserved};
 
 const FILE: SourceFile = SourceFile::Encap;
 
-/// `struct bpf_tunnel_key` up to and including `local_ipv4`.
-const KEY_BYTES: u32 = 28;
 const TTL: u8 = 64;
 
 /// The tunnel key when there is none: no VNI has more than 24 bits.
 pub const NO_VNI: u32 = u32::MAX;
 
+/// `struct bpf_tunnel_key` without the local address. It has whole words, because the compiler clears anything else in a loop.
+#[repr(C)]
+struct Key {
+    vni: u32,
+    remote: Addr6,
+    tos_and_ttl: u32,
+    label: u32,
+}
+
+/// The tunnel endpoint behind which an address is; 0 if the host's routes lead to it.
+#[inline(always)]
+pub fn node_of(entry: &IpcacheEntry) -> u32 {
+    if NATIVE_ROUTING.load() == 0 { entry.tunnel } else { 0 }
+}
+
 /// Sends the packet to the node at `tunnel`.
 #[inline(always)]
 pub fn send(skb: Skb, tunnel: u32, identity: u32) -> Result<i32, Fault> {
-    if set_key(skb.0, tunnel, to_wire(identity)) != 0 {
-        return Err(fault!(WRITE_ERROR));
-    }
+    if set_tunnel(skb, tunnel, identity) { Ok(redirect()) } else { Err(fault!(NO_TUNNEL)) }
+}
+
+/// Sends a packet that has its tunnel key.
+#[inline(always)]
+pub fn redirect() -> i32 {
     // SAFETY: plain numbers.
-    Ok(unsafe { bpf_redirect(VXLAN_IFINDEX.load(), 0) } as i32)
+    unsafe { bpf_redirect(VXLAN_IFINDEX.load(), 0) as i32 }
 }
 
 /// The identity that the sending node wrote.
@@ -47,24 +65,38 @@ pub fn received<F: Family>(skb: Skb, packet: &Packet<F>) -> Result<u32, Fault> {
 
 /// Not inlined, because the callers need their stack.
 #[inline(never)]
-fn set_key(skb: *mut __sk_buff, tunnel: u32, vni: u32) -> i32 {
-    // SAFETY: integers only, zero is a valid value.
-    let mut key: bpf_tunnel_key = unsafe { core::mem::zeroed() };
-    key.tunnel_id = vni;
-    key.tunnel_ttl = TTL;
-    // The helper expects this address in host order, unlike all others.
-    key.__bindgen_anon_1.remote_ipv4 = u32::from_be(tunnel);
-    // SAFETY: the key is at least KEY_BYTES long.
-    unsafe { bpf_skb_set_tunnel_key(skb, &raw mut key, KEY_BYTES, u64::from(BPF_F_ZERO_CSUM_TX)) as i32 }
+fn set_tunnel(skb: Skb, tunnel: u32, identity: u32) -> bool {
+    if !is_numbered_tunnel(tunnel) {
+        return set_node(skb, &V4::widen(tunnel), identity);
+    }
+    // SAFETY: the value is read at once.
+    unsafe { TUNNELS.get(tunnel) }.is_some_and(|node| set_node(skb, node, identity))
+}
+
+/// Gives the packet the tunnel key for a node's address of either family.
+#[inline(always)]
+pub fn set_node(skb: Skb, node: &Addr6, identity: u32) -> bool {
+    let (remote, flags) = match node[0] {
+        // The helper expects this address in host order, unlike all others.
+        0 => ([u32::from_be(node[3]), 0, 0, 0], BPF_F_ZERO_CSUM_TX),
+        _ => (*node, BPF_F_TUNINFO_IPV6),
+    };
+    let mut key = Key { vni: to_wire(identity), remote, tos_and_ttl: u32::from_ne_bytes([0, TTL, 0, 0]), label: 0 };
+    // SAFETY: the size is the key's.
+    unsafe { bpf_skb_set_tunnel_key(skb.0, (&raw mut key).cast(), size_of::<Key>() as u32, flags.into()) == 0 }
 }
 
 /// The VNI, or `NO_VNI`.
 #[inline(never)]
 pub fn vni(skb: Skb) -> u32 {
-    // SAFETY: as in `set_key`.
-    let mut key: bpf_tunnel_key = unsafe { core::mem::zeroed() };
-    // SAFETY: as in `set_key`.
-    if unsafe { bpf_skb_get_tunnel_key(skb.0, &raw mut key, KEY_BYTES, 0) } == 0 { key.tunnel_id } else { NO_VNI }
+    let mut key = MaybeUninit::<Key>::uninit();
+    // SAFETY: the size is the key's, and the helper fills it.
+    unsafe {
+        let mut get = |flags: u32| {
+            bpf_skb_get_tunnel_key(skb.0, key.as_mut_ptr().cast(), size_of::<Key>() as u32, flags.into()) == 0
+        };
+        if get(0) || get(BPF_F_TUNINFO_IPV6) { (*key.as_ptr()).vni } else { NO_VNI }
+    }
 }
 
 /// The identity as other nodes know it: a single world, and remote-node for a host.

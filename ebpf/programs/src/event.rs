@@ -1,10 +1,13 @@
 //! Events for monitors. While none is connected, the programs read one array element and write nothing.
 
 use crate::{
+    family::Family,
     fault::Fault,
     maps::{CONFIG, EVENTS},
     metrics,
+    packet::Packet,
     skb::{Skb, opaque},
+    subprogram::subprogram,
 };
 use aya_ebpf::{
     bindings::{__sk_buff, BPF_RB_NO_WAKEUP},
@@ -14,7 +17,8 @@ use aya_ebpf::{
 };
 use core::ffi::c_void;
 use ebpf_abi::{
-    CAPTURE_BYTES, ConfigCell, Direction, EVENT_LOST, Event, EventFlags, EventKind, FlowState, MonitorLevel,
+    CAPTURE_BYTES, ConfigCell, CtKey, Direction, EVENT_LOST, Event, EventFlags, EventKind, FlowState, MonitorLevel,
+    Translation,
 };
 
 /// The values that all events of a packet have in common.
@@ -130,17 +134,62 @@ pub fn verdict(
     }
 }
 
+/// A new flow is translated from [`Packet::flow`] to [`Packet::target`].
+#[inline(always)]
+pub fn translated<F: Family>(skb: Skb, packet: &mut Packet<F>) {
+    subprogram!(translated4, translated6, emit_translation(skb, packet));
+}
+
+#[inline(always)]
+fn emit_translation<F: Family>(skb: Skb, packet: &mut Packet<F>) -> bool {
+    let trace = TraceContext::new(Direction::SERVICE, F::V6);
+    if trace.monitor == 0 {
+        return false;
+    }
+    let event = reserve(skb, &trace);
+    if event.is_null() {
+        return false;
+    }
+    let widen = |&CtKey { daddr, saddr, dport, sport, proto, .. }: &CtKey<F::Addr>| CtKey {
+        daddr: F::widen(daddr),
+        saddr: F::widen(saddr),
+        dport,
+        sport,
+        proto,
+        scope: 0,
+        rev_nat: 0,
+    };
+    // SAFETY: as in `emit`; the data is long enough, and aligned.
+    unsafe {
+        event.cast::<[u64; core::mem::offset_of!(Event, data) / 8]>().write_volatile([0; _]);
+        ((*event).kind, (*event).len, (*event).ifindex) = (EventKind::TRANSLATION, packet.len, skb.ifindex());
+        let translation = (&raw mut (*event).data).cast::<Translation>();
+        (*translation).before = widen(&packet.flow);
+        (*translation).after = widen(&packet.target);
+        bpf_ringbuf_submit(event.cast(), BPF_RB_NO_WAKEUP.into());
+    }
+    true
+}
+
+/// Room in the ring; null if it is full.
+#[inline(always)]
+fn reserve(skb: Skb, trace: &TraceContext) -> *mut Event {
+    // SAFETY: the size is a constant.
+    let event = unsafe { bpf_ringbuf_reserve((&raw const EVENTS) as *mut c_void, size_of::<Event>() as u64, 0) };
+    if event.is_null() {
+        metrics::count(EVENT_LOST, trace.direction, skb.len());
+    }
+    event.cast()
+}
+
 /// Not inlined: the callers stay small, and this costs nothing until it is called.
 #[inline(never)]
 fn emit(skb: *mut __sk_buff, trace: &TraceContext, detail: &Detail) -> i32 {
-    // SAFETY: the ring is one of maps, the size a constant; a null result is checked.
-    let event =
-        unsafe { bpf_ringbuf_reserve((&raw const EVENTS) as *mut c_void, size_of::<Event>() as u64, 0) } as *mut Event;
+    let skb = Skb(skb);
+    let event = reserve(skb, trace);
     if event.is_null() {
-        metrics::count(EVENT_LOST, trace.direction, Skb(skb).len());
         return 0;
     }
-    let skb = Skb(skb);
     let len = skb.len();
     // From 1 to CAPTURE_BYTES. The compiler makes one comparison of `captured - 1` out of two of `captured`, which tells
     // verifiers before Linux 6.11 nothing about `captured`; they follow the mask and the addition.

@@ -2,8 +2,8 @@
 
 use crate::checksum;
 use crate::globals::{
-    DUAL_STACK, LOOPBACK4, LOOPBACK6, MASQUERADE4, MASQUERADE6, POD_MASK4, POD_MASK6, POD_NET4, POD_NET6, ROUTER4,
-    ROUTER6,
+    DUAL_STACK, HOST_ALIAS4, HOST_ALIAS6, LOOPBACK4, LOOPBACK6, MASQUERADE4, MASQUERADE6, POD_MASK4, POD_MASK6,
+    POD_NET4, POD_NET6, ROUTER4, ROUTER6,
 };
 use core::mem::offset_of;
 use ebpf_abi::{Addr4, Addr6, Endpoint, Uplink, reserved};
@@ -12,6 +12,7 @@ use ebpf_abi::{Addr4, Addr6, Endpoint, Uplink, reserved};
 pub const ETH: u32 = 14;
 /// The hop limit of our own packets.
 const HOPS: u8 = 64;
+pub const DESTINATION_OPTIONS: u8 = 60;
 
 pub trait Family: Copy + 'static {
     type Addr: Copy;
@@ -29,6 +30,16 @@ pub trait Family: Copy + 'static {
     fn header(saddr: Self::Addr, daddr: Self::Addr, proto: u8, payload: u16) -> Self::Header;
     /// The address as maps of both families have it.
     fn widen(addr: Self::Addr) -> Addr6;
+    fn narrow(addr: Addr6) -> Self::Addr;
+    fn host_alias() -> Self::Addr;
+    /// The packet's length from its IP header on.
+    fn total_len(header: &Self::Header) -> u32;
+    /// What follows the fixed header, if the packet may be forwarded and is whole as far as that header tells.
+    fn plain_protocol(header: &Self::Header) -> Option<u8>;
+    /// Replaces the addresses, and counts a hop.
+    fn forward(header: &mut Self::Header, saddr: Self::Addr, daddr: Self::Addr);
+    /// Announces an option of `len` bytes for the destination, whose words add up to `sum`.
+    fn count_option(header: &mut Self::Header, len: u16, sum: u32);
     fn of_uplink(uplink: &Uplink) -> Self::Addr;
     fn masquerades() -> bool;
     fn saddr(header: &Self::Header) -> Self::Addr;
@@ -104,6 +115,35 @@ impl Family for V4 {
         [0, 0, 0xffffu32.to_be(), addr]
     }
     #[inline(always)]
+    fn narrow(addr: Addr6) -> Addr4 {
+        addr[3]
+    }
+    #[inline(always)]
+    fn host_alias() -> Addr4 {
+        HOST_ALIAS4.load()
+    }
+    #[inline(always)]
+    fn total_len(header: &Header4) -> u32 {
+        u16::from_be(header.len).into()
+    }
+    #[inline(always)]
+    fn plain_protocol(header: &Header4) -> Option<u8> {
+        (header.version_ihl == 0x45 && header.fragment & 0x3fffu16.to_be() == 0 && header.ttl > 1)
+            .then_some(header.proto)
+    }
+    #[inline(always)]
+    fn forward(header: &mut Header4, saddr: Addr4, daddr: Addr4) {
+        let moved = checksum::replace(checksum::replace(header.check, header.saddr, saddr), header.daddr, daddr);
+        header.check = checksum::replace(moved, u16::from_ne_bytes([1, 0]).into(), 0);
+        (header.ttl, header.saddr, header.daddr) = (header.ttl - 1, saddr, daddr);
+    }
+    #[inline(always)]
+    fn count_option(header: &mut Header4, len: u16, sum: u32) {
+        header.version_ihl += len as u8 / 4;
+        (header.len, header.check) = ((u16::from_be(header.len) + len).to_be(), 0);
+        header.check = checksum::fold(checksum::add(sum, header));
+    }
+    #[inline(always)]
     fn of_uplink(uplink: &Uplink) -> Addr4 {
         uplink.addr4
     }
@@ -176,6 +216,30 @@ impl Family for V6 {
     #[inline(always)]
     fn widen(addr: Addr6) -> Addr6 {
         addr
+    }
+    #[inline(always)]
+    fn narrow(addr: Addr6) -> Addr6 {
+        addr
+    }
+    #[inline(always)]
+    fn host_alias() -> Addr6 {
+        HOST_ALIAS6.load()
+    }
+    #[inline(always)]
+    fn total_len(header: &Header6) -> u32 {
+        u32::from(u16::from_be(header.payload_len)) + size_of::<Header6>() as u32
+    }
+    #[inline(always)]
+    fn plain_protocol(header: &Header6) -> Option<u8> {
+        (u32::from_be(header.flow) >> 28 == 6 && header.hops > 1).then_some(header.next)
+    }
+    #[inline(always)]
+    fn forward(header: &mut Header6, saddr: Addr6, daddr: Addr6) {
+        (header.hops, header.saddr, header.daddr) = (header.hops - 1, saddr, daddr);
+    }
+    #[inline(always)]
+    fn count_option(header: &mut Header6, len: u16, _sum: u32) {
+        (header.next, header.payload_len) = (DESTINATION_OPTIONS, (u16::from_be(header.payload_len) + len).to_be());
     }
     #[inline(always)]
     fn of_uplink(uplink: &Uplink) -> Addr6 {

@@ -14,6 +14,8 @@ impl Fault {
     pub const WAIT: Self = Self(2);
     /// No drop: the packet is the first fragment, for which others wait.
     pub const RELEASE: Self = Self(3);
+    /// A drop that has been counted and reported.
+    pub const REPORTED: Self = Self(4);
     const REFUSED: u32 = 1 << 15;
 
     #[inline(always)]

@@ -9,7 +9,7 @@ use crate::{
     fault::{Fault, fault},
     globals::SERVES_OUTSIDE,
     hook::{hook, pass},
-    ipcache, metrics, nat,
+    host_firewall, host_services, ipcache, metrics, nat,
     packet::Packet,
     parse::Parse,
     rewrite::{self, Rewrite},
@@ -28,6 +28,10 @@ fn walk<F: Parse + Rewrite>(skb: Skb, trace: &mut TraceContext) -> Result<i32, F
     if F::on_link(&packet.daddr()) {
         return Ok(ACT_OK);
     }
+    if host_services::is_alias::<F>(packet.daddr()) {
+        return host_services::reply(skb, packet);
+    }
+    host_firewall::egress(skb, packet)?;
     let source = identity::<F>(skb, packet);
     trace.src_identity = source;
     event::entered(skb, trace, TracePoint::FROM_HOST);
@@ -41,11 +45,14 @@ fn walk<F: Parse + Rewrite>(skb: Skb, trace: &mut TraceContext) -> Result<i32, F
     }
     let entry = ipcache::resolve::<F>(&packet.daddr());
     trace.dst_identity = entry.identity;
-    if entry.tunnel == 0 {
+    if encap::node_of(&entry) == 0 {
         // If it passed, it would come back here until its TTL reaches 0.
         return Err(fault!(UNKNOWN_L3_TARGET));
     }
-    if SERVES_OUTSIDE.load() != 0 && !nat::translate(skb, packet, CtScope::OUT)? && nat::is_balanced_here(packet) {
+    if SERVES_OUTSIDE.load() != 0
+        && !nat::translate(skb, packet, CtScope::OUT)?
+        && (nat::is_balanced_here(packet) || host_services::is_translated(skb, packet))
+    {
         nat::begin_from(skb, packet, F::router())?;
     }
     metrics::count(FORWARDED, Direction::EGRESS, packet.len);
@@ -58,6 +65,9 @@ fn walk<F: Parse + Rewrite>(skb: Skb, trace: &mut TraceContext) -> Result<i32, F
 pub fn identity<F: FamilyMaps>(skb: Skb, packet: &Packet<F>) -> u32 {
     if let Some(identity) = Mark(skb.mark()).to_identity() {
         return identity;
+    }
+    if host_services::is_translated(skb, packet) {
+        return reserved::HOST;
     }
     // Only the host itself can send from an address that is never routed.
     let identity =

@@ -48,4 +48,20 @@ globals! {
     MASQUERADE6: u8 = 0;
     /// The node's network namespace; 0 for the machine's first.
     NETNS_COOKIE: u64 = 0;
+    /// Interface and MAC address of causeway_host.
+    HOST_IFINDEX: u32 = 0;
+    HOST_MAC: [u8; 6] = [0; 6];
+    /// The node's source addresses in `host_services`.
+    HOST_ALIAS4: u32 = 0;
+    HOST_ALIAS6: [u32; 4] = [0; 4];
+    /// 1: the network routes packets to the pods of other nodes.
+    NATIVE_ROUTING: u8 = 0;
+    /// 0: nothing is accepted from the tunnel.
+    USES_TUNNEL: u8 = 1;
+    /// Entries of a Maglev table.
+    MAGLEV_SIZE: u32 = 16_381;
+    /// 1: the feature is on.
+    DIRECT_RETURN: u8 = 0;
+    EGRESS_GATEWAY: u8 = 0;
+    HOST_FIREWALL: u8 = 0;
 }

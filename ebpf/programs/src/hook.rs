@@ -35,8 +35,10 @@ macro_rules! hook {
                 $(drop_packet::THEN_ANSWER => {
                     use crate::answer::write;
                     let written = if skb.ethertype() == V4::ETHERTYPE { write::<V4>(skb) } else { write::<V6>(skb) };
+                    // The answer takes the other side of the device; BPF_F_INGRESS is 1.
+                    let side = ATTACHED as u64 ^ 1;
                     // SAFETY: plain numbers.
-                    if written { unsafe { $redirect(skb.ifindex(), 0) as i32 } } else { crate::skb::ACT_SHOT }
+                    if written { unsafe { $redirect(skb.ifindex(), side) as i32 } } else { crate::skb::ACT_SHOT }
                 })?
                 action => action,
             }

@@ -3,6 +3,7 @@
 use crate::{
     clock,
     ct::{self, Seed},
+    event,
     family_maps::FamilyMaps,
     fault::{Fault, fault},
     packet::{Fragment, Icmp, Packet},
@@ -29,7 +30,7 @@ pub fn translate<F: FamilyMaps + Rewrite>(skb: Skb, packet: &mut Packet<F>, now:
             return Ok(F::equal(packet.saddr(), F::loopback()));
         }
     }
-    let Some(service) = find(packet)? else { return Ok(false) };
+    let Some(service) = find(packet) else { return Ok(false) };
     packet.rev_nat = service.rev_nat;
     let backend = match remembered(skb, packet, now) {
         Some(backend) => backend,
@@ -46,21 +47,30 @@ pub fn translate<F: FamilyMaps + Rewrite>(skb: Skb, packet: &mut Packet<F>, now:
 
 /// The frontend that a packet is for. Its key is left in [`Packet::service`].
 #[inline(always)]
-fn find<F: FamilyMaps>(packet: &mut Packet<F>) -> Result<Option<&'static ServiceEntry>, Fault> {
+fn find<F: FamilyMaps>(packet: &mut Packet<F>) -> Option<&'static ServiceEntry> {
     if F::in_pod_cidr(&packet.daddr()) == Some(true) {
-        return Ok(None);
+        return None;
+    }
+    packet.set_service(ServiceScope::CLUSTER);
+    // SAFETY: rows are replaced, not rewritten, and live until the program ends.
+    unsafe { F::services().get(&packet.service) }
+}
+
+/// Ends a new flow to a cluster IP that no frontend has claimed, unless it is a ping.
+#[inline(always)]
+pub fn check_unclaimed<F: FamilyMaps>(packet: &mut Packet<F>) -> Result<(), Fault> {
+    if packet.rev_nat != 0 {
+        return Ok(());
     }
     packet.service =
         ServiceKey { addr: packet.daddr(), port: 0, slot: 0, proto: 0, scope: ServiceScope::CLUSTER, pad: 0 };
-    // SAFETY: rows are replaced, not rewritten, and live until the program ends.
-    let Some(address) = (unsafe { F::services().get(&packet.service) }) else { return Ok(None) };
-    let is_cluster_ip = address.flags & ServiceFlags::SHARED_ADDRESS == 0;
-    (packet.service.port, packet.service.proto) = (packet.dport, packet.proto);
-    // SAFETY: as above.
-    match unsafe { F::services().get(&packet.service) } {
-        None if is_cluster_ip && packet.is_echo_request() && packet.fragment == Fragment::Whole => Err(Fault::ANSWER),
-        None if is_cluster_ip => Err(fault!(NO_BACKEND)),
-        found => Ok(found),
+    // SAFETY: as in `find`.
+    match unsafe { F::services().get(&packet.service) }
+        .filter(|address| address.flags & ServiceFlags::SHARED_ADDRESS == 0)
+    {
+        None => Ok(()),
+        Some(_) if packet.is_echo_request() && packet.fragment == Fragment::Whole => Err(Fault::ANSWER),
+        Some(_) => Err(fault!(NO_BACKEND)),
     }
 }
 
@@ -94,11 +104,13 @@ fn choose<F: FamilyMaps>(
     if service.count == 0 {
         return Err(fault!(NO_BACKEND).refused());
     }
-    packet.flow.saddr = packet.saddr();
+    packet.begin_rewrite();
     let backend_id = select::backend::<F>(&mut packet.service, service, &packet.flow.saddr, select::random());
     // SAFETY: as in `find`.
     let Some(backend) = (unsafe { F::backends().get(backend_id) }) else { return Err(fault!(NO_BACKEND)) };
     ct::create(skb, packet, now, Seed { rev_nat: packet.rev_nat, backend_id, ..Seed::new(CtScope::SERVICE) })?;
+    (packet.target.daddr, packet.target.dport) = (backend.addr, backend.port);
+    event::translated(skb, packet);
     Ok(backend)
 }
 

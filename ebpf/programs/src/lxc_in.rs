@@ -5,16 +5,16 @@ use crate::{
     ct::{self, Seed, Verdict},
     deliver,
     drop_packet::drop_packet,
-    encap,
+    egress, encap,
     event::{self, TraceContext},
     family::Family,
     fault::{Fault, fault},
-    globals::TUNNEL_PORT,
+    globals::NATIVE_ROUTING,
     hook::hook,
-    ipcache, lb,
+    host_firewall, ipcache, lb,
     maps::IFACES,
     metrics,
-    packet::{Icmp, Packet, UDP},
+    packet::{Icmp, Packet},
     parse::Parse,
     policy,
     rewrite::{self, Rewrite},
@@ -81,7 +81,7 @@ fn walk<F: Parse + Rewrite>(skb: Skb, trace: &mut TraceContext) -> Result<i32, F
         return hairpin(skb, trace, packet, me, now);
     }
     // Checked after the translation, because a service may lead to this port.
-    if packet.proto == UDP && packet.dport == TUNNEL_PORT.load().to_be() {
+    if packet.is_tunnel() {
         return Err(fault!(ENCAP_PROHIBITED));
     }
     let local = if F::in_pod_cidr(&packet.daddr()) == Some(false) {
@@ -102,10 +102,15 @@ fn walk<F: Parse + Rewrite>(skb: Skb, trace: &mut TraceContext) -> Result<i32, F
     let verdict = Verdict::new(me.identity, identity);
     let mut flow = ct::lookup(skb, packet, false, &verdict, now);
     if flow.is_new() {
+        lb::check_unclaimed(packet)?;
         flow.state = skb.forget(source_port::assign(skb, packet, CtScope::OUT)?.into()) as u8;
         flow.report = skb.forget(flow.is_new().into()) & 1 != 0;
     }
     trace.state = flow.state;
+    if !flow.decided && packet.rev_nat != 0 {
+        // Events copy the packet, and must show the address that policy sees.
+        rewrite::flush(skb, packet)?;
+    }
     if flow.is_forward() {
         policy::enforce(skb, trace, packet, &flow, CtScope::OUT, &verdict)?;
         if flow.is_new() {
@@ -118,10 +123,15 @@ fn walk<F: Parse + Rewrite>(skb: Skb, trace: &mut TraceContext) -> Result<i32, F
         return deliver::local(skb, trace, packet, endpoint, me.identity, 0, now);
     }
     rewrite::flush(skb, packet)?;
-    if tunnel != 0 && may_skip_stack {
+    if tunnel != 0 && may_skip_stack && NATIVE_ROUTING.load() == 0 {
         event::handed_on(skb, trace, TracePoint::TO_OVERLAY, flow.report);
         return encap::send(skb, tunnel, me.identity);
     }
+    if tunnel == 0 && flow.is_forward() && egress::divert(skb, packet, me.identity, identity)? {
+        event::handed_on(skb, trace, TracePoint::TO_OVERLAY, flow.report);
+        return Ok(encap::redirect());
+    }
+    host_firewall::ingress(skb, packet, me.identity)?;
     let point = if identity == reserved::HOST { TracePoint::TO_HOST } else { TracePoint::TO_STACK };
     event::handed_on(skb, trace, point, flow.report);
     skb.set_mark(Mark::identity(me.identity).0);

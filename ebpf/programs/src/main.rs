@@ -6,11 +6,11 @@
 //!                    └─ node, world: host stack (mark carries the identity)
 //!   host stack ──> causeway_host ──> from_host ──┬─ local pod ──> lxc_out ──> pod
 //!                                                └─ other node: VXLAN
-//!   outside ──> netdev_in ──> host stack ──> netdev_out ──> outside
+//!   outside ──> (xdp) ──> netdev_in ──> host stack ──> netdev_out ──> outside
 //!   process of the node ──> sockets ──> host stack
 //! ```
 //! The programs write the maps of flows and the metrics, and user space all others; a restart of it changes nothing here.
-//! Deliberately absent: proxies and host policy.
+//! Deliberately absent: proxies.
 #![no_std]
 #![no_main]
 #![feature(asm_experimental_arch)]
@@ -21,6 +21,8 @@ mod clock;
 mod ct;
 mod deliver;
 mod drop_packet;
+mod dsr;
+mod egress;
 mod encap;
 mod event;
 mod family;
@@ -30,6 +32,8 @@ mod fragment;
 mod from_host;
 mod globals;
 mod hook;
+mod host_firewall;
+mod host_services;
 mod ipcache;
 mod lb;
 mod lxc_in;
@@ -45,11 +49,13 @@ mod parse;
 mod policy;
 mod ranges;
 mod rewrite;
+mod sctp;
 mod select;
 mod skb;
 mod sockets;
 mod source_port;
 mod subprogram;
+mod xdp;
 
 #[panic_handler]
 fn panic(_info: &core::panic::PanicInfo<'_>) -> ! {

@@ -10,8 +10,9 @@ use aya_ebpf::{
 };
 use ebpf_abi::{
     Addr4, Addr6, AffinityEntry, AffinityKey, AffinityMatch, Backend, ConfigCell, Counter, Ct4Key, Ct6Key, CtEntry,
-    CtKey, Endpoint, Event, FragmentEntry, FragmentKey, IpcacheEntry, Listed, METRIC_CELLS, NatEntry, PolicyEntry,
-    PolicyKey, ReverseNat, Service4Key, Service6Key, ServiceEntry, SocketKey, Uplink, maps::*,
+    CtKey, EgressEntry, EgressKey, Endpoint, Event, FragmentEntry, FragmentKey, IpcacheEntry, Listed, METRIC_CELLS,
+    MaglevKey, MaglevPart, NatEntry, PolicyEntry, PolicyKey, ReverseNat, Service4Key, Service6Key, ServiceEntry,
+    SocketKey, Uplink, maps::*,
 };
 
 /// A hash map that only user space writes.
@@ -71,6 +72,9 @@ maps! {
     AFFINITY_MATCH "affinity_match": ReadHash<AffinityMatch, u32, LB_MAX>;
     SOURCE_RANGES "source_ranges": Ranges;
     NO_MASQUERADE "no_masquerade": Ranges;
+    MAGLEV "maglev": ReadHash<MaglevKey, MaglevPart, MAGLEV_MAX>;
+    TUNNELS "tunnels": ReadHash<Addr4, Addr6, TUNNELS_MAX>;
+    EGRESS "egress": LpmTrie<EgressKey, EgressEntry, EGRESS_MAX, HASH_RO>;
     NAT4 "nat4": Nat<Addr4>;
     NAT6 "nat6": Nat<Addr6>;
     SOCKETS "sockets": LruHashMap<SocketKey, ReverseNat<Addr6>, LB_MAX>;

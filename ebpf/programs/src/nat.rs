@@ -4,10 +4,11 @@
 //! too large.
 
 use crate::{
-    clock, ct,
+    clock, ct, event,
     family_maps::FamilyMaps,
     fault::{Fault, fault},
-    packet::{Icmp, Packet},
+    globals::{EGRESS_GATEWAY, SERVES_OUTSIDE},
+    packet::{Icmp, Packet, RST, UNKNOWN},
     rewrite::{self, Rewrite},
     skb::Skb,
     source_port,
@@ -21,11 +22,21 @@ const FILE: SourceFile = SourceFile::Nat;
 /// How many ports are tried. The later half of the tries also takes ports of connections that have just closed.
 const TRIES: u32 = 32;
 
+/// Whether a packet at one of the node's devices may need a translation.
+#[inline(always)]
+pub fn applies<F: FamilyMaps>(packet: &Packet<F>) -> bool {
+    (SERVES_OUTSIDE.load() | EGRESS_GATEWAY.load() != 0 || F::masquerades())
+        && !F::is_none(&F::router())
+        && packet.proto != UNKNOWN
+        && !packet.is_tunnel()
+        && !F::on_link(&packet.daddr())
+}
+
 /// Translates a packet of a known flow. Returns whether it is one.
 #[inline(always)]
 pub fn translate<F: FamilyMaps + Rewrite>(skb: Skb, packet: &mut Packet<F>, scope: u8) -> Result<bool, Fault> {
     packet.begin_rewrite();
-    packet.flow.scope = scope;
+    (packet.flow.scope, packet.nat_flags) = (scope, 0);
     if subprogram!(find_nat4, find_nat6, find(skb, packet)) == 0 {
         return Ok(false);
     }
@@ -55,12 +66,26 @@ pub fn begin_from<F: FamilyMaps + Rewrite>(skb: Skb, packet: &mut Packet<F>, sou
     begin(skb, packet, 0)
 }
 
-/// Whether this node gave the flow its backend. Then replies must come back through this node.
+/// Whether this node gave the flow its backend, and its replies must come back through this node.
 #[inline(always)]
 pub fn is_balanced_here<F: FamilyMaps>(packet: &mut Packet<F>) -> bool {
     packet.key = packet.flow.reversed(CtScope::OUT);
     // SAFETY: the value is read at once.
-    unsafe { F::nat().get(&packet.key) }.is_some_and(|entry| entry.backend_id != 0 && entry.lifetime > clock::now())
+    unsafe { F::nat().get(&packet.key) }.is_some_and(|entry| {
+        entry.backend_id != 0 && entry.flags & CtFlags::DIRECT_RETURN == 0 && entry.lifetime > clock::now()
+    })
+}
+
+/// Makes [`Packet::nat`] the entry for replies to [`Packet::target`], whichever flow had that tuple.
+#[inline(always)]
+pub fn set_reply<F: FamilyMaps>(packet: &mut Packet<F>) -> bool {
+    if let Some(entry) = opposite(packet).filter(|entry| !packet.is_syn() && is_same::<F>(&entry.to, &packet.nat.to)) {
+        entry.lifetime = entry.lifetime.max(packet.nat.lifetime);
+        return true;
+    }
+    // This node may once have given the same tuple another backend.
+    let _ = F::nat().remove(&packet.flow);
+    F::nat().insert(&packet.key, &packet.nat, BPF_ANY.into()).is_ok()
 }
 
 #[inline(always)]
@@ -78,8 +103,13 @@ fn find<F: FamilyMaps>(skb: Skb, packet: &mut Packet<F>) -> bool {
     if entry.lifetime <= now || (entry.reply == 0 && needs_new_entry(packet, entry)) {
         return false;
     }
-    packet.target = entry.to;
+    (packet.target, packet.nat_flags) = (entry.target(), entry.flags);
     if packet.icmp == Icmp::Error || is_closed(entry) {
+        return true;
+    }
+    if packet.tcp_flags & RST == 0 {
+        entry.set_acknowledged(packet.acknowledged);
+    } else if opposite(packet).is_some_and(|other| !packet.is_in_window(other.acknowledged())) {
         return true;
     }
     let mut flags = entry.flags;
@@ -92,7 +122,7 @@ fn find<F: FamilyMaps>(skb: Skb, packet: &mut Packet<F>) -> bool {
             // The map was full, and the tuple has gone to another flow.
             Some(_) => {
                 entry.lifetime = 0;
-                packet.target = packet.flow;
+                (packet.target, packet.nat_flags) = (packet.flow, 0);
                 return false;
             }
             None => drop(F::nat().insert(&packet.key, &packet.nat, BPF_NOEXIST.into())),
@@ -116,13 +146,16 @@ fn needs_new_entry<F: FamilyMaps>(packet: &Packet<F>, entry: &NatEntry<F::Addr>)
 /// Creates the entry for replies, which claims the port, and then that for this direction.
 #[inline(always)]
 fn create<F: FamilyMaps>(skb: Skb, packet: &mut Packet<F>, backend_id: u32) -> bool {
-    let (now, mut flags) = (clock::now(), 0);
+    let (now, mut flags) = (clock::now(), packet.nat_flags);
     let lifetime = now + ct::advance(skb, &mut flags, packet, false, false);
     packet.nat = NatEntry { to: packet.flow.reversed(0), lifetime, backend_id, flags, reply: 1, pad: 0 };
     if !(0..TRIES).any(|tried| claim(packet, now, tried >= TRIES / 2)) {
         return false;
     }
-    (packet.nat.to, packet.nat.reply) = (packet.target, 0);
+    (packet.nat.to, packet.nat.reply, packet.nat_flags) = (packet.target, 0, packet.nat.flags);
+    if !is_same::<F>(&packet.flow, &packet.target) {
+        event::translated(skb, packet);
+    }
     F::nat().insert(&packet.flow, &packet.nat, BPF_ANY.into()).is_ok()
 }
 
@@ -145,6 +178,8 @@ fn claim<F: FamilyMaps>(packet: &mut Packet<F>, now: u32, takes_closed: bool) ->
     // A tuple has the identifier of an echo request as its destination port.
     let port = if packet.proto == F::ICMP { &mut packet.target.dport } else { &mut packet.target.sport };
     *port = source_port::random();
+    // The backend's node would not know the client's own port.
+    packet.nat.flags &= !CtFlags::DIRECT_RETURN;
     false
 }
 
@@ -162,7 +197,7 @@ fn is_closed<A>(entry: &NatEntry<A>) -> bool {
 }
 
 #[inline(always)]
-fn is_same<F: FamilyMaps>(one: &CtKey<F::Addr>, other: &CtKey<F::Addr>) -> bool {
+pub fn is_same<F: FamilyMaps>(one: &CtKey<F::Addr>, other: &CtKey<F::Addr>) -> bool {
     (one.sport, one.dport) == (other.sport, other.dport)
         && F::equal(one.saddr, other.saddr)
         && F::equal(one.daddr, other.daddr)

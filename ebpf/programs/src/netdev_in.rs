@@ -1,15 +1,17 @@
 //! What arrives at one of the node's own devices: packets to services, and replies to flows whose source was translated.
-//! Everything else is the host's business, and passes.
+//! Everything else is the host's business.
 
 use crate::{
+    dsr,
     event::TraceContext,
     family::Family,
     fault::{Fault, fault},
     globals::TUNNEL_PORT,
     hook::{hook, next},
+    host_firewall,
     maps::SOURCE_RANGES,
     nat,
-    packet::UDP,
+    packet::{Packet, UDP},
     parse::{self, Parse},
     ranges,
     rewrite::Rewrite,
@@ -17,7 +19,7 @@ use crate::{
     skb::{ACT_NEXT, Skb},
 };
 use aya_ebpf::helpers::generated::bpf_redirect;
-use ebpf_abi::{CtScope, Direction, ServiceFlags, ServiceKey, ServiceScope, SourceFile};
+use ebpf_abi::{CtFlags, CtScope, Direction, ServiceFlags, ServiceScope, SourceFile};
 
 const FILE: SourceFile = SourceFile::NetdevIn;
 
@@ -27,13 +29,23 @@ hook!(netdev_in, Ingress, Direction::INGRESS, next, answer by bpf_redirect);
 fn walk<F: Parse + Rewrite>(skb: Skb, trace: &mut TraceContext) -> Result<i32, Fault> {
     let Some(packet) = parse::at_uplink::<F>(skb, ATTACHED)? else { return Ok(ACT_NEXT) };
     trace.src_identity = F::world();
-    if nat::translate(skb, packet, CtScope::IN)? {
-        return Ok(ACT_NEXT);
+    if nat::applies(packet) {
+        dsr::accept(skb, packet);
+        packet.set_service(ServiceScope::OUTSIDE);
+        if !nat::translate(skb, packet, CtScope::IN)? {
+            balance(skb, packet)?;
+        }
+        dsr::name_frontend(skb, packet)?;
     }
-    let (addr, port, proto) = (packet.daddr(), packet.dport, packet.proto);
-    packet.service = ServiceKey { addr, port, slot: 0, proto, scope: ServiceScope::OUTSIDE, pad: 0 };
+    host_firewall::ingress(skb, packet, host_firewall::BY_ADDRESS)?;
+    Ok(ACT_NEXT)
+}
+
+/// Gives a new flow a backend, if it is for a service.
+#[inline(always)]
+fn balance<F: Parse + Rewrite>(skb: Skb, packet: &mut Packet<F>) -> Result<(), Fault> {
     // SAFETY: rows are replaced, not rewritten, and live until the program ends.
-    let Some(service) = (unsafe { F::services().get(&packet.service) }) else { return Ok(ACT_NEXT) };
+    let Some(service) = (unsafe { F::services().get(&packet.service) }) else { return Ok(()) };
     if service.flags & ServiceFlags::SOURCE_RANGES != 0
         && !ranges::contain::<F>(&SOURCE_RANGES, service.rev_nat, packet.saddr())
     {
@@ -44,7 +56,11 @@ fn walk<F: Parse + Rewrite>(skb: Skb, trace: &mut TraceContext) -> Result<i32, F
         let has_some_elsewhere = service.flags & ServiceFlags::BACKENDS_ELSEWHERE != 0;
         return Err(if has_some_elsewhere { fault!(NO_BACKEND) } else { fault!(NO_BACKEND).refused() });
     }
-    let id = select::backend::<F>(&mut packet.service, service, &packet.flow.saddr, select::random());
+    let draw = match service.flags & ServiceFlags::MAGLEV {
+        0 => select::random(),
+        _ => select::hash::<F>(&packet.flow, service.affinity_secs().is_none()),
+    };
+    let id = select::backend::<F>(&mut packet.service, service, &packet.flow.saddr, draw);
     // SAFETY: as above.
     let Some(backend) = (unsafe { F::backends().get(id) }) else { return Err(fault!(NO_BACKEND)) };
     // A pod could send there through another node, with any identity.
@@ -52,6 +68,8 @@ fn walk<F: Parse + Rewrite>(skb: Skb, trace: &mut TraceContext) -> Result<i32, F
         return Err(fault!(ENCAP_PROHIBITED));
     }
     (packet.target.daddr, packet.target.dport) = (backend.addr, backend.port);
-    nat::begin(skb, packet, id)?;
-    Ok(ACT_NEXT)
+    if service.flags & ServiceFlags::DIRECT_RETURN != 0 && dsr::is_possible(packet) {
+        packet.nat_flags = CtFlags::DIRECT_RETURN;
+    }
+    nat::begin(skb, packet, id)
 }

@@ -2,12 +2,12 @@
 //! replies would not find their way back get the device's.
 
 use crate::{
-    clock, ct,
+    clock, ct, egress,
     event::TraceContext,
     family::Family,
     fault::{Fault, fault},
     hook::{hook, next},
-    ipcache,
+    host_firewall, host_services, ipcache,
     maps::{NO_MASQUERADE, UPLINKS},
     nat,
     packet::Packet,
@@ -17,18 +17,35 @@ use crate::{
     skb::{ACT_NEXT, Skb},
     source_port,
 };
-use ebpf_abi::{CtScope, Direction, SourceFile, is_world};
+use aya_ebpf::helpers::generated::{bpf_redirect, bpf_redirect_neigh};
+use ebpf_abi::{CtScope, Direction, EgressEntry, SourceFile, is_world};
 
 const FILE: SourceFile = SourceFile::NetdevOut;
 
-hook!(netdev_out, Egress, Direction::EGRESS, next);
+hook!(netdev_out, Egress, Direction::EGRESS, next, answer by bpf_redirect);
 
 #[inline(always)]
 fn walk<F: Parse + Rewrite>(skb: Skb, trace: &mut TraceContext) -> Result<i32, Fault> {
     let Some(packet) = parse::at_uplink::<F>(skb, ATTACHED)? else { return Ok(ACT_NEXT) };
     trace.dst_identity = F::world();
-    if nat::translate(skb, packet, CtScope::OUT)? {
+    host_firewall::egress(skb, packet)?;
+    if !nat::applies(packet) {
         return Ok(ACT_NEXT);
+    }
+    if let Some(gateway) = egress::leaves_here(packet)
+        && opens_to_world(packet)
+    {
+        return as_gateway(skb, packet, gateway);
+    }
+    if nat::translate(skb, packet, CtScope::OUT)? {
+        return if host_services::is_alias::<F>(packet.saddr()) {
+            host_services::back_to_stack(skb)
+        } else {
+            Ok(ACT_NEXT)
+        };
+    }
+    if let Some(service) = host_services::find(skb, packet) {
+        return host_services::begin(skb, packet, service);
     }
     // SAFETY: the row is replaced, not rewritten, and lives until the program ends.
     let Some(uplink) = (unsafe { UPLINKS.get(skb.ifindex()) }) else { return Ok(ACT_NEXT) };
@@ -36,7 +53,7 @@ fn walk<F: Parse + Rewrite>(skb: Skb, trace: &mut TraceContext) -> Result<i32, F
         // The host's own flows compete for the same ports.
         packet.is_echo_request() || (packet.has_ports() && u16::from_be(packet.sport) >= source_port::LOWEST)
     } else {
-        nat::is_balanced_here(packet) || is_masqueraded(packet, trace)
+        nat::is_balanced_here(packet) || host_services::is_translated(skb, packet) || is_masqueraded(packet, trace)
     };
     if needs_entry {
         if F::is_none(&F::of_uplink(uplink)) {
@@ -47,15 +64,33 @@ fn walk<F: Parse + Rewrite>(skb: Skb, trace: &mut TraceContext) -> Result<i32, F
     Ok(ACT_NEXT)
 }
 
-/// Whether a pod of this node opened the flow, to an address that no meshed cluster has and that is not exempt.
+#[inline(always)]
+fn as_gateway<F: Parse + Rewrite>(skb: Skb, packet: &mut Packet<F>, gateway: &EgressEntry) -> Result<i32, Fault> {
+    if gateway.ifindex != 0 && gateway.ifindex != skb.ifindex() {
+        // SAFETY: without a next hop the helper looks for one. This program runs again at that device.
+        return Ok(unsafe { bpf_redirect_neigh(gateway.ifindex, core::ptr::null_mut(), 0, 0) } as i32);
+    }
+    if !nat::translate(skb, packet, CtScope::OUT)? {
+        nat::begin_from(skb, packet, F::narrow(gateway.addr))?;
+    }
+    Ok(ACT_NEXT)
+}
+
+/// Whether a pod of this node opened the flow, to an address outside that is not exempt.
 #[inline(never)]
 fn is_masqueraded<F: Parse>(packet: &mut Packet<F>, trace: &mut TraceContext) -> bool {
     // SAFETY: as above.
     let Some(pod) = (unsafe { F::endpoints().get(packet.saddr()) }).filter(|_| F::masquerades()) else { return false };
     (trace.src_identity, trace.endpoint) = (pod.identity, pod.id);
+    opens_to_world(packet) && !ranges::contain::<F>(&NO_MASQUERADE, 0, packet.daddr())
+}
+
+/// Whether a pod's packet is no reply, and goes to an address that no meshed cluster has.
+#[inline(never)]
+fn opens_to_world<F: Parse>(packet: &mut Packet<F>) -> bool {
+    packet.begin_rewrite();
     packet.key = packet.flow.reversed(CtScope::IN);
     let is_reply = F::ct().get_ptr_mut(&packet.key).is_some_and(|entry| ct::live(entry, clock::now()));
-    !is_reply
-        && is_world(ipcache::resolve::<F>(&packet.daddr()).identity)
-        && !ranges::contain::<F>(&NO_MASQUERADE, 0, packet.daddr())
+    let destination = ipcache::resolve::<F>(&packet.daddr());
+    !is_reply && is_world(destination.identity) && destination.tunnel == 0
 }

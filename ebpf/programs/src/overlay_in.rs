@@ -3,18 +3,18 @@
 use crate::{
     clock, deliver,
     drop_packet::drop_packet,
-    encap,
+    dsr, egress, encap,
     event::{self, TraceContext},
     family::Family,
     fault::{Fault, fault},
-    globals::SERVES_OUTSIDE,
+    globals::{SERVES_OUTSIDE, USES_TUNNEL},
     hook::hook,
-    ipcache, metrics, nat,
+    host_firewall, ipcache, metrics, nat,
     parse::Parse,
     rewrite::Rewrite,
     skb::{ACT_OK, Skb},
 };
-use ebpf_abi::{CtFlags, CtScope, Direction, FORWARDED, Mark, SourceFile, TracePoint, reserved};
+use ebpf_abi::{CtFlags, CtScope, Direction, FORWARDED, Mark, SourceFile, TracePoint, is_world, reserved};
 
 const FILE: SourceFile = SourceFile::OverlayIn;
 
@@ -27,6 +27,9 @@ fn other(skb: Skb, _ethertype: u16) -> i32 {
 
 #[inline(always)]
 fn walk<F: Parse + Rewrite>(skb: Skb, trace: &mut TraceContext) -> Result<i32, Fault> {
+    if USES_TUNNEL.load() == 0 {
+        return Err(fault!(ENCAP_PROHIBITED));
+    }
     let packet = F::parse(skb, ATTACHED)?;
     let identity = encap::received(skb, packet)?;
     trace.src_identity = identity;
@@ -35,17 +38,20 @@ fn walk<F: Parse + Rewrite>(skb: Skb, trace: &mut TraceContext) -> Result<i32, F
     if let Some(endpoint) = unsafe { F::endpoints().get(packet.daddr()) } {
         // The frame has a MAC address of the sender's node, and with Linux 5.10 the pod would drop it.
         skb.set_to_host();
+        dsr::accept(skb, packet);
         return deliver::local(skb, trace, packet, endpoint, identity, CtFlags::FROM_TUNNEL, clock::now());
     }
-    // Not a pod: the address belongs to the node, or to nobody.
+    // Not a pod: the address belongs to the node, lies behind it as an egress gateway, or is nobody's.
     trace.dst_identity = ipcache::resolve::<F>(&packet.daddr()).identity;
-    if trace.dst_identity != reserved::HOST && !F::equal(packet.daddr(), F::router()) {
+    let is_own = trace.dst_identity == reserved::HOST || F::equal(packet.daddr(), F::router());
+    if !is_own && !(is_world(trace.dst_identity) && egress::leaves_here(packet).is_some()) {
         return Err(fault!(NO_LOCAL_CONTAINER));
     }
     if SERVES_OUTSIDE.load() != 0 {
         // A backend's reply to a client outside.
         nat::translate(skb, packet, CtScope::IN)?;
     }
+    host_firewall::ingress(skb, packet, identity)?;
     metrics::count(FORWARDED, Direction::INGRESS, packet.len);
     event::handed_on(skb, trace, TracePoint::TO_HOST, true);
     skb.set_to_host();

@@ -1,11 +1,13 @@
 //! A parsed packet: the fields that the programs read and rewrite.
 
-use crate::family::Family;
-use ebpf_abi::{CtKey, NatEntry, ServiceKey};
+use crate::{family::Family, globals::TUNNEL_PORT};
+use ebpf_abi::{CtKey, EgressKey, LpmKey, NatEntry, ServiceKey};
 
 pub const TCP: u8 = 6;
 pub const UDP: u8 = 17;
 pub const SCTP: u8 = 132;
+/// In place of the protocol of a packet that cannot be parsed.
+pub const UNKNOWN: u8 = 255;
 
 /// Length of an ICMP header, in both families.
 pub const ICMP_HEADER: u32 = 8;
@@ -45,6 +47,9 @@ pub struct Packet<F: Family> {
     pub tcp_flags: u8,
     pub icmp: Icmp,
     pub icmp_type: u8,
+    /// The upper halves of TCP's two numbers, in network order.
+    pub sequence: u16,
+    pub acknowledged: u16,
     /// Offset of the L4 header.
     pub l4: u32,
     pub len: u32,
@@ -72,6 +77,9 @@ pub struct Packet<F: Family> {
     /// Of a fragment: the datagram's identification, and the VNI of its first fragment.
     pub fragment_id: u32,
     pub fragment_vni: u32,
+    pub egress: LpmKey<EgressKey>,
+    /// The flags of the flow's NAT entry, or those that a new one is to have.
+    pub nat_flags: u16,
 }
 
 impl<F: Family> Packet<F> {
@@ -84,7 +92,25 @@ impl<F: Family> Packet<F> {
     /// Whether it has ports that can be translated.
     #[inline(always)]
     pub fn has_ports(&self) -> bool {
-        self.proto == TCP || self.proto == UDP
+        self.proto == TCP || self.proto == UDP || self.proto == SCTP
+    }
+
+    #[inline(always)]
+    pub fn is_tunnel(&self) -> bool {
+        self.proto == UDP && self.dport == TUNNEL_PORT.load().to_be()
+    }
+
+    /// Whether its sequence number is within a megabyte after what the receiver has acknowledged, or that is unknown.
+    #[inline(always)]
+    pub fn is_in_window(&self, acknowledged: u16) -> bool {
+        acknowledged == 0 || u16::from_be(self.sequence).wrapping_sub(u16::from_be(acknowledged)) <= 16
+    }
+
+    /// Sets [`Self::service`] to the packet's destination.
+    #[inline(always)]
+    pub fn set_service(&mut self, scope: u8) {
+        self.service.addr = self.daddr();
+        write_tail(&mut self.service, [self.dport, 0], self.proto, scope);
     }
 
     #[inline(always)]
@@ -149,7 +175,20 @@ impl<F: Family> Packet<F> {
         proto: u8,
         scope: u8,
     ) -> &CtKey<F::Addr> {
-        self.key = CtKey { daddr, saddr, dport, sport, proto, scope, rev_nat: 0 };
+        (self.key.daddr, self.key.saddr) = (daddr, saddr);
+        write_tail(&mut self.key, [dport, sport], proto, scope);
         &self.key
+    }
+}
+
+/// Writes what follows the addresses in a [`CtKey`] or a [`ServiceKey`]. A map hashes whole words, and the processor stalls
+/// when it reads one that was just written in pieces.
+#[inline(always)]
+fn write_tail<K>(key: &mut K, [first, second]: [u16; 2], proto: u8, scope: u8) {
+    // SAFETY: both keys are aligned to words, and end with these two.
+    unsafe {
+        let tail = core::ptr::from_mut(key).add(1).cast::<u32>().sub(2);
+        tail.write_volatile(u32::from(first) | u32::from(second) << 16);
+        tail.add(1).write_volatile(u32::from(proto) | u32::from(scope) << 8);
     }
 }

@@ -1,12 +1,12 @@
 //! Parses headers into a `Packet`.
 
 use crate::{
-    family::{ETH, Family, Header4, Header6, V4, V6},
+    family::{DESTINATION_OPTIONS, ETH, Family, Header4, Header6, V4, V6},
     family_maps::FamilyMaps,
     fault::{Fault, fault},
     fragment,
-    globals::TUNNEL_PORT,
-    packet::{Fragment, ICMP_HEADER, Icmp, Packet, SCTP, TCP, UDP},
+    globals::HOST_FIREWALL,
+    packet::{Fragment, ICMP_HEADER, Icmp, Packet, SCTP, TCP, UDP, UNKNOWN},
     skb::{Attached, Skb},
     subprogram::subprogram,
 };
@@ -21,7 +21,6 @@ const ROUTING: u8 = 43;
 const FRAGMENT: u8 = 44;
 const AUTH: u8 = 51;
 const NO_NEXT: u8 = 59;
-const DESTINATION: u8 = 60;
 
 /// Bits of the fields that place a fragment in its datagram.
 const OFFSET4: u16 = 0x1fff;
@@ -70,7 +69,7 @@ impl Parse for V6 {
         let mut offset = ETH + 40;
         for _ in 0..EXTENSIONS {
             let unit = match next {
-                HOP_BY_HOP | ROUTING | DESTINATION => 3,
+                HOP_BY_HOP | ROUTING | DESTINATION_OPTIONS => 3,
                 AUTH => 2,
                 FRAGMENT => {
                     let Some(fragment) = skb.load::<FragmentHeader>(offset) else {
@@ -124,19 +123,21 @@ impl FragmentHeader {
     }
 }
 
-/// Parses a packet at a device of the node. `None` for what is never translated there: what we do not understand, the
-/// tunnel, multicast, a family that pods lack, and frames of a VLAN, which has a device of its own.
+/// Parses a packet at a device of the node. What we do not understand is the host's business, and gets the protocol
+/// [`UNKNOWN`]. `None` for frames of a VLAN, which has a device of its own, and for a family in which there is nothing to do.
 #[inline(always)]
 pub fn at_uplink<F: Parse>(skb: Skb, attached: Attached) -> Result<Option<&'static mut Packet<F>>, Fault> {
-    if skb.vlan_present() != 0 || F::is_none(&F::router()) {
+    if skb.vlan_present() != 0 || (F::is_none(&F::router()) && HOST_FIREWALL.load() == 0) {
         return Ok(None);
     }
     match F::parse(skb, attached) {
-        Ok(packet) if packet.proto == UDP && packet.dport == TUNNEL_PORT.load().to_be() => Ok(None),
-        Ok(packet) if F::on_link(&packet.daddr()) => Ok(None),
         Ok(packet) => Ok(Some(packet)),
         Err(fault @ (Fault::WAIT | Fault::RELEASE)) => Err(fault),
-        Err(_) => Ok(None),
+        Err(_) => {
+            let Some(packet) = place::<F>() else { return Ok(None) };
+            clear_l4(skb, packet, UNKNOWN, 0);
+            Ok(Some(packet))
+        }
     }
 }
 
@@ -165,17 +166,10 @@ fn begin<F: FamilyMaps>(skb: Skb) -> Result<&'static mut Packet<F>, Fault> {
 /// Finds the ports: in the L4 header at `offset`, or in the datagram's first fragment.
 #[inline(always)]
 fn finish<F: Parse>(skb: Skb, packet: &mut Packet<F>, proto: u8, offset: u32, attached: Attached) -> Result<(), Fault> {
-    packet.proto = proto;
-    packet.l4 = offset;
-    packet.len = skb.len();
-    packet.sport = 0;
-    packet.dport = 0;
-    packet.tcp_flags = 0;
-    packet.icmp = Icmp::Tracked;
-    packet.icmp_type = 0;
+    clear_l4(skb, packet, proto, offset);
     if packet.has_l4() {
         parse_l4(skb, packet, proto, offset)?;
-    } else if !packet.has_ports() && proto != SCTP && proto != F::ICMP {
+    } else if !packet.has_ports() && proto != F::ICMP {
         return Err(fault!(CT_UNKNOWN_PROTOCOL));
     }
     if packet.fragment == Fragment::Whole {
@@ -189,12 +183,20 @@ fn finish<F: Parse>(skb: Skb, packet: &mut Packet<F>, proto: u8, offset: u32, at
 }
 
 #[inline(always)]
+fn clear_l4<F: Family>(skb: Skb, packet: &mut Packet<F>, proto: u8, offset: u32) {
+    (packet.proto, packet.l4, packet.len) = (proto, offset, skb.len());
+    (packet.sport, packet.dport, packet.tcp_flags, packet.acknowledged) = (0, 0, 0, 0);
+    (packet.icmp, packet.icmp_type) = (Icmp::Tracked, 0);
+}
+
+#[inline(always)]
 fn parse_l4<F: Parse>(skb: Skb, packet: &mut Packet<F>, proto: u8, offset: u32) -> Result<(), Fault> {
     match proto {
         TCP => {
             let Some(words) = skb.load::<[u16; 8]>(offset) else { return Err(fault!(CT_TRUNCATED)) };
             packet.sport = words[0];
             packet.dport = words[1];
+            (packet.sequence, packet.acknowledged) = (words[2], words[4]);
             packet.tcp_flags = words[6].to_ne_bytes()[1];
         }
         UDP | SCTP => {

@@ -58,6 +58,17 @@ pub fn enforce<F: Parse>(
     }
 }
 
+#[inline(always)]
+pub fn has_set(set: u32) -> bool {
+    !rows_of(set).is_null()
+}
+
+#[inline(always)]
+fn rows_of(set: u32) -> *mut c_void {
+    // SAFETY: the map is one of maps, and the verifier knows what the lookup returns.
+    unsafe { bpf_map_lookup_elem((&raw const POLICY) as *mut c_void, (&raw const set) as *mut c_void) }
+}
+
 /// The [`MatchKind`] that an event names.
 #[inline(always)]
 fn matched(row: u8) -> u8 {
@@ -76,8 +87,7 @@ fn matched(row: u8) -> u8 {
 /// longer L4 prefix, then the specific identity.
 #[inline(always)]
 fn decide(set: u32, remote: u32, egress: bool, proto: u8, dport: u16) -> Verdict {
-    // SAFETY: the map is one of maps; the verifier knows what the lookup returns.
-    let rows = unsafe { bpf_map_lookup_elem((&raw const POLICY) as *mut c_void, (&raw const set) as *mut c_void) };
+    let rows = rows_of(set);
     if rows.is_null() {
         return Verdict { fault: Some(fault!(NO_POLICY_CONFIG)), row: NO_ROW };
     }

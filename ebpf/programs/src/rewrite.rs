@@ -5,7 +5,8 @@ use crate::{
     checksum,
     family::{ETH, Family, Header4, Header6, V4, V6},
     fault::{Fault, fault},
-    packet::{ICMP_HEADER, Icmp, Packet, UDP},
+    packet::{Fragment, ICMP_HEADER, Icmp, Packet, SCTP, UDP},
+    sctp::sctp_change_ports,
     skb::Skb,
     subprogram::subprogram,
 };
@@ -33,12 +34,12 @@ pub trait Rewrite: Family {
     fn decrement(skb: Skb, header: &mut Self::Header) -> bool;
 }
 
-/// Replaces address and port of one side of a TCP or UDP packet.
+/// Replaces address and port of one side of a packet with ports.
 #[inline(always)]
 pub fn side<F: Rewrite>(skb: Skb, packet: &mut Packet<F>, side: Side, addr: &F::Addr, port: u16) -> Result<(), Fault> {
     let (check, zero_means_none) =
         if packet.proto == UDP { (packet.l4 + 6, BPF_F_MARK_MANGLED_0) } else { (packet.l4 + 16, 0) };
-    let check = if packet.has_l4() { check } else { NO_CHECKSUM };
+    let check = if packet.has_l4() && packet.proto != SCTP { check } else { NO_CHECKSUM };
     if !F::set_addr(skb, &mut packet.header, side, addr, check, zero_means_none) {
         return Err(fault!(CSUM_L4));
     }
@@ -57,11 +58,18 @@ pub fn side<F: Rewrite>(skb: Skb, packet: &mut Packet<F>, side: Side, addr: &F::
         if !written {
             return Err(fault!(WRITE_ERROR));
         }
+    } else if old != port && packet.proto == SCTP {
+        let change = u32::from(old ^ port) << if side == Side::Source { 0 } else { 16 };
+        let len = F::total_len(&packet.header) + ETH - packet.l4;
+        // A fragment does not tell the length of its datagram.
+        if packet.fragment != Fragment::Whole || sctp_change_ports(skb.0, packet.l4, len, change) == 0 {
+            return Err(fault!(CSUM_L4));
+        }
     }
     Ok(())
 }
 
-/// Makes a packet of [`Packet::flow`] one of [`Packet::target`]: TCP, UDP, an ICMP echo, or an ICMP error about one of them.
+/// Makes a packet of [`Packet::flow`] one of [`Packet::target`]: one with ports, an ICMP echo, or an ICMP error about one of them.
 #[inline(always)]
 pub fn to_target<F: Rewrite>(skb: Skb, packet: &mut Packet<F>) -> bool {
     subprogram!(to_target4, to_target6, both_sides(skb, packet)) != 0

@@ -3,8 +3,8 @@
 use aya_ebpf::{
     bindings::{__sk_buff, BPF_F_RECOMPUTE_CSUM},
     helpers::generated::{
-        bpf_csum_update, bpf_l4_csum_replace, bpf_skb_change_tail, bpf_skb_change_type, bpf_skb_load_bytes,
-        bpf_skb_pull_data, bpf_skb_store_bytes,
+        bpf_csum_update, bpf_l4_csum_replace, bpf_skb_adjust_room, bpf_skb_change_tail, bpf_skb_change_type,
+        bpf_skb_load_bytes, bpf_skb_pull_data, bpf_skb_store_bytes,
     },
 };
 use core::{
@@ -168,6 +168,13 @@ impl Skb {
     pub fn replace_checksum(self, offset: u32, old: u32, new: u32, flags: u32) -> bool {
         // SAFETY: the helper checks the offset.
         unsafe { bpf_l4_csum_replace(self.0, offset, old.into(), new.into(), flags.into()) == 0 }
+    }
+
+    /// Inserts zeros behind the fixed IP header.
+    #[inline(always)]
+    pub fn insert_after_ip_header(self, len: u32) -> bool {
+        // SAFETY: the helper checks the length; 0 is BPF_ADJ_ROOM_NET.
+        unsafe { bpf_skb_adjust_room(self.0, len as i32, 0, 0) == 0 }
     }
 
     /// Cuts or extends the frame at its end.

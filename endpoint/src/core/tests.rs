@@ -15,6 +15,7 @@ struct Bench {
 
 fn request(container: &str, ip: &str) -> CreateRequest {
     CreateRequest {
+        host_ports: Vec::new(),
         container_id: container.into(),
         netns: "/run/netns/pod".into(),
         container_ifname: "eth0".into(),

@@ -3,7 +3,7 @@
 use model::NodeName;
 
 use crate::identity_mode::IdentityMode;
-use crate::kinds::{CLUSTERWIDE, NETWORK_POLICY, is_namespaced};
+use crate::kinds::{ANNOUNCEMENT_POLICY, BALANCER_POOL, CLUSTERWIDE, EGRESS_POLICY, NETWORK_POLICY, is_namespaced};
 
 /// A kind to read.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -35,6 +35,8 @@ impl WatchedKind {
         kinds.extend([
             Self { fields: Some(format!("spec.nodeName={node}")), ..Self::built_in("Pod", &["v1"], "pods") },
             Self { fields: Some(format!("metadata.name={node}")), ..Self::nodes() },
+            Self::custom(ANNOUNCEMENT_POLICY, &["cilium.io/v2alpha1"], "ciliuml2announcementpolicies"),
+            Self::custom(EGRESS_POLICY, &["cilium.io/v2"], "ciliumegressgatewaypolicies"),
         ]);
         kinds
     }
@@ -45,6 +47,7 @@ impl WatchedKind {
         kinds.extend([
             Self::custom("CiliumNode", &["cilium.io/v2"], "ciliumnodes"),
             Self::custom("CiliumPodIPPool", &["cilium.io/v2", "cilium.io/v2alpha1"], "ciliumpodippools"),
+            Self::custom(BALANCER_POOL, &["cilium.io/v2", "cilium.io/v2alpha1"], "ciliumloadbalancerippools"),
             Self::custom("ServiceExport", MULTI_CLUSTER, "serviceexports"),
         ]);
         if identities.writes_objects() {
@@ -103,7 +106,7 @@ impl WatchedKind {
 
     /// Whether objects of a kind protect pods. Their last valid version must survive a restart.
     pub(crate) fn is_policy(kind: &str) -> bool {
-        kind.ends_with("NetworkPolicy")
+        kind.ends_with("NetworkPolicy") || kind == EGRESS_POLICY
     }
 }
 

@@ -11,14 +11,7 @@ use crate::strict::PathValue;
 
 /// Parses CIDRs and mask sizes. Selectors in pools are not supported, and refused.
 pub(super) fn parse(value: &Value, name: Arc<str>) -> Result<IpPool, Refused> {
-    let root = PathValue { path: String::new(), value };
-    let mut fields = root.fields()?;
-    for known in ["apiVersion", "kind", "metadata", "status"] {
-        fields.take(known);
-    }
-    let Some(spec) = fields.take("spec") else { return root.refuse("spec is required") };
-    fields.finish()?;
-    let mut fields = spec.fields()?;
+    let mut fields = PathValue::spec(value)?.fields()?;
     let (ipv4, ipv6) = (fields.take("ipv4"), fields.take("ipv6"));
     fields.finish()?;
     let ipv4 = ipv4.map(|at| ranges(&at)).transpose()?;

@@ -1,4 +1,4 @@
-//! Parses the L3 and L4 allow rules of CiliumNetworkPolicies. Everything else is refused.
+//! Parses the L3 and L4 allow rules of CiliumNetworkPolicies, and of cluster-wide policies for nodes. Everything else is refused.
 
 use std::sync::Arc;
 
@@ -13,7 +13,7 @@ use crate::strict::PathValue;
 use crate::{Document, Refused, Remark};
 
 mod cidr;
-mod selector;
+pub(super) mod selector;
 
 /// Maximum number of ports in an element, as in Cilium.
 const MAX_PORTS: usize = 40;
@@ -66,6 +66,14 @@ pub(super) fn parse(
     Ok((rules, remarks))
 }
 
+/// Whether it is a cluster-wide policy whose rules all protect nodes.
+pub(super) fn is_for_nodes(value: &Value) -> bool {
+    let mut specs = value.get("spec").into_iter().chain(value["specs"].as_array().into_iter().flatten()).peekable();
+    (value["apiVersion"] == "cilium.io/v2" && value["kind"] == CLUSTERWIDE)
+        && specs.peek().is_some()
+        && specs.all(|spec| spec["nodeSelector"].is_object())
+}
+
 /// The pods that a refused or unsupported policy selects.
 pub(super) fn policy_target(key: &ObjectKey, value: &Value) -> Option<PolicyTarget> {
     let (field, ingress, egress) = match key.kind {
@@ -108,7 +116,9 @@ fn rule(
 ) -> Result<Rule, Refused> {
     let mut fields = spec.fields()?;
     fields.take("description");
-    let subject = match fields.take("endpointSelector") {
+    let is_for_nodes = resource.namespace.is_empty();
+    let subject = match fields.take(if is_for_nodes { "nodeSelector" } else { "endpointSelector" }) {
+        Some(selector) if is_for_nodes => selector::nodes(&selector)?,
         Some(selector) => selector::subject(&selector, &resource.namespace, remarks)?,
         None => return spec.refuse("endpointSelector is required; {} selects every pod of the namespace"),
     };

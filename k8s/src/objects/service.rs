@@ -13,13 +13,19 @@ use super::{Object, Verdict, metadata};
 use crate::spelling::unknown;
 use crate::{Refused, Remark, label};
 
+mod balancer;
 mod exposure;
 
 /// Label of Services and EndpointSlices that another proxy handles. Like Cilium, the agent ignores them.
 const OTHER_PROXY: &str = "service.kubernetes.io/service-proxy-name";
 
 /// Parses cluster IPs, ports, selector, and the settings for other clusters.
-pub(super) fn parse(value: &Value, name: ServiceName, serves_outside: bool) -> Result<Verdict, Refused> {
+pub(super) fn parse(
+    value: &Value,
+    name: ServiceName,
+    serves_outside: bool,
+    is_in_file: bool,
+) -> Result<Verdict, Refused> {
     let object: v1::Service = metadata::typed(value)?;
     let labels = object.metadata.labels.unwrap_or_default();
     if is_of_another_proxy(&labels) {
@@ -30,6 +36,14 @@ pub(super) fn parse(value: &Value, name: ServiceName, serves_outside: bool) -> R
     let mut remarks = misspelt(value);
     let (exposure, unserved) = exposure::parse(&spec, object.status, &annotations, serves_outside);
     remarks.extend(unserved.into_iter().chain(unknown_words(&spec)));
+    // A file does not show the address that a pool gives it.
+    let lacks_address =
+        value["status"]["loadBalancer"]["ingress"][0].is_null() && !(is_in_file && exposure.wants_balancer_ips());
+    if serves_outside && spec.type_.as_deref() == Some("LoadBalancer") && lacks_address {
+        let rule =
+            "LoadBalancer has no address yet: it comes from a CiliumLoadBalancerIPPool, or the controller of its class";
+        remarks.push(Remark { path: "spec.type".to_owned(), rule: rule.to_owned(), degrades: false });
+    }
     let (sharing, odd) = Sharing::from_annotations(&annotations);
     if let Some(odd) = odd {
         let path = format!("metadata.annotations[{:?}]", Sharing::AFFINITY[0]);

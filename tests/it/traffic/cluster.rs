@@ -4,12 +4,15 @@ use std::cell::Cell;
 use std::net::SocketAddr;
 use std::path::PathBuf;
 
-use anyhow::{Result, ensure};
+use anyhow::{Context, Result, ensure};
 use serde_json::{Value, json};
 use testbed::demo::SETTLE;
 use testbed::{Mesh, Plan, PodSpec, wait_until};
 
 use super::peer::{PORT, Peer};
+
+/// It leads to the pod `near`.
+pub(super) const HOST_PORT: u16 = 8443;
 
 pub(super) struct Cluster {
     /// Pods on the first node. Each pod has its name as the label `app`; `near` and `far` also have `tier=web`.
@@ -46,6 +49,11 @@ impl Cluster {
         let mut pod = |node, name, tier: &str| {
             let mut spec = PodSpec::new("demo", name, name);
             spec.labels.insert("tier".to_owned(), tier.to_owned());
+            if name == "near" {
+                // As the specification writes it, and as containerd does.
+                let udp = json!({"HostPort": HOST_PORT, "ContainerPort": PORT, "Protocol": "udp", "HostIP": ""});
+                spec.runtime_config = json!({"portMappings": [{"hostPort": HOST_PORT, "containerPort": PORT}, udp]});
+            }
             let pod = mesh.add_pod("east", node, spec)?;
             Peer::start(name, &pod.netns, [pod.ip(false), pod.ip(true)])
         };
@@ -65,7 +73,7 @@ impl Cluster {
         Ok(Self { client, near, far, nodes, outside, mesh, ip_masq_file, services: Cell::new(0), _folder: folder })
     }
 
-    /// Adds a Service for the pods with a label such as `app=far`. `more` has further fields of its spec.
+    /// Adds a Service for the pods with a label such as `app=far`. `more` has further fields of its spec, or `annotations`.
     pub(super) fn service(&self, ipv6: bool, label: &str, more: &Value) -> Result<Service> {
         self.services.update(|number| number + 1);
         let number = self.services.get();
@@ -77,8 +85,9 @@ impl Cluster {
         let selector = label.split_once('=').map(|(key, value)| json!({key: value}));
         let mut spec = json!({"clusterIP": cluster_ip.ip(), "selector": selector, "ports": [port("tcp"), port("udp")]});
         more.as_object().into_iter().flatten().for_each(|(key, value)| spec[key] = value.clone());
+        let annotations = spec.as_object_mut().and_then(|spec| spec.remove("annotations"));
         let object = json!({
-            "apiVersion": "v1", "kind": "Service", "metadata": {"namespace": "demo", "name": service.name},
+            "apiVersion": "v1", "kind": "Service", "metadata": {"namespace": "demo", "name": service.name, "annotations": annotations},
             "spec": spec, "status": {"loadBalancer": {"ingress": [{"ip": balancer.ip()}]}},
         });
         self.mesh.manifests("east")?.write(&format!("{}.yaml", service.name), &object.to_string())?;
@@ -101,13 +110,38 @@ impl Cluster {
         self.wait_for(service, &backend.to_string())
     }
 
+    /// Writes the one object of a kind that a test has.
+    pub(super) fn apply(&self, version: &str, kind: &str, spec: &Value) -> Result<()> {
+        let object = json!({"apiVersion": version, "kind": kind, "metadata": {"namespace": "demo", "name": "test"}, "spec": spec});
+        self.mesh.manifests("east")?.write(&format!("{kind}.yaml"), &object.to_string())
+    }
+
+    pub(super) fn delete(&self, kind: &str) -> Result<()> {
+        self.mesh.manifests("east")?.remove(&format!("{kind}.yaml"))
+    }
+
+    pub(super) fn restart_agent(&mut self, node: &str) -> Result<()> {
+        self.mesh.agents.get_mut(node).context("the node has an agent")?.stop()?;
+        self.mesh.restart(|parts| parts.agents.get_mut(node))
+    }
+
+    /// A sample of the first node; 0 if there is none.
+    pub(super) fn metric(&self, name: &str) -> Result<f64> {
+        let page = self.nodes[0].run("curl -fsS --noproxy '*' http://127.0.0.1:9962/metrics")?;
+        Ok(page.lines().find_map(|line| line.strip_prefix(name)).unwrap_or("0").trim().parse()?)
+    }
+
+    pub(super) fn explains(&self, from: &Peer, to: SocketAddr, part: &str) -> Result<()> {
+        self.shows(&format!("policy explain {} {} {}", from.ip(to.is_ipv6()), to.ip(), to.port()), part)
+    }
+
     /// Runs a command on the first node.
     pub(super) fn causeway(&self, line: &str) -> Result<String> {
         self.mesh.causeway(self.mesh.node("east-1")?, &line.split(' ').collect::<Vec<_>>())
     }
 
     pub(super) fn shows(&self, line: &str, part: &str) -> Result<()> {
-        wait_until(&format!("`{line}` shows {part:?}"), SETTLE, || {
+        wait_until(&format!("`{line}` shows {part:?}"), SETTLE * 2, || {
             let text = self.causeway(line).unwrap_or_else(|error| error.to_string());
             ensure!(text.contains(part), "{text}");
             Ok(())

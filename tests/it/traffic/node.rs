@@ -8,7 +8,7 @@ use serde_json::json;
 use testbed::demo::SETTLE;
 use testbed::wait_until;
 
-use super::cluster::Cluster;
+use super::cluster::{Cluster, HOST_PORT};
 use super::peer::{ANSWER, Connection, PORT};
 
 pub(super) fn sockets(cluster: &Cluster, ipv6: bool) -> Result<()> {
@@ -34,6 +34,19 @@ pub(super) fn sockets(cluster: &Cluster, ipv6: bool) -> Result<()> {
     wait_until("the socket is told that its backend is gone", SETTLE, || orphan.take_error()?.context("no error"))?;
     ensure!(direct.take_error()?.is_none(), "a socket that named no Service is aborted");
     Ok(())
+}
+
+pub(super) fn per_packet(cluster: &Cluster, ipv6: bool) -> Result<()> {
+    let Cluster { nodes: [node, other], near, far, outside, .. } = cluster;
+    node.run(&format!("ip route add default via {}", outside.ip(ipv6)))?;
+    let service = cluster.service(ipv6, "", &json!({}))?;
+    node.is_refused(service.cluster_ip)?;
+    for backend in [near, far, other, outside, node] {
+        cluster.set_backend(&service, backend.at(ipv6, PORT))?;
+        node.connect(service.cluster_ip)?.echo().with_context(|| backend.netns.clone())?;
+    }
+    cluster.set_backend(&service, far.at(ipv6, PORT))?;
+    node.exchange(service.cluster_ip).map(drop)
 }
 
 /// A second device gets the default route while the agent runs, and then another address.
@@ -65,6 +78,7 @@ pub(super) fn restarts(cluster: &mut Cluster) -> Result<()> {
         Ok([
             cluster.outside.connect(node_port)?,
             cluster.client.connect(outside)?,
+            cluster.outside.connect(cluster.nodes[0].at(false, HOST_PORT))?,
             cluster.nodes[0].connect(service.cluster_ip)?,
         ])
     };

@@ -7,7 +7,7 @@ use serde_json::json;
 use testbed::demo::SETTLE;
 use testbed::wait_until;
 
-use super::cluster::Cluster;
+use super::cluster::{Cluster, HOST_PORT};
 use super::peer::PORT;
 
 /// Rules like kube-proxy's: it masquerades, unless the external traffic policy is Local.
@@ -64,6 +64,15 @@ pub(super) fn node_ports(cluster: &Cluster, ipv6: bool) -> Result<()> {
         client.connect(to)?;
     }
     manifests.remove_policy("demo", "far")
+}
+
+pub(super) fn host_ports(cluster: &Cluster, ipv6: bool) -> Result<()> {
+    let Cluster { outside, client, near, far, nodes, .. } = cluster;
+    for from in [outside, client, near, far, &nodes[0]] {
+        ensure!(from.exchange(nodes[0].at(ipv6, HOST_PORT))?.server == "near");
+    }
+    cluster.shows("service list", "HostPort")?;
+    outside.is_refused(nodes[1].at(ipv6, HOST_PORT))
 }
 
 pub(super) fn host_backends(cluster: &Cluster, ipv6: bool) -> Result<()> {

@@ -8,6 +8,7 @@ use std::time::Duration;
 
 use anyhow::{Context, Result, ensure};
 use netlink::Namespace;
+use socket2::{Domain, Socket, Type};
 
 pub(super) const PORT: u16 = 8080;
 /// How long an expected answer may take.
@@ -75,6 +76,14 @@ impl Peer {
     pub(super) fn connect(&self, to: SocketAddr) -> Result<Connection> {
         let stream = self.enter(|| TcpStream::connect_timeout(&to, ANSWER));
         stream.and_then(Connection::new).with_context(|| format!("from {} to {to}", self.netns))
+    }
+
+    pub(super) fn connect_from(&self, port: u16, to: SocketAddr) -> Result<Connection> {
+        let socket = self.enter(|| Socket::new(Domain::for_address(to), Type::STREAM, None))?;
+        socket.set_reuse_address(true)?;
+        socket.bind(&self.at(to.is_ipv6(), port).into())?;
+        socket.connect_timeout(&to.into(), ANSWER)?;
+        Connection::new(socket.into())
     }
 
     /// A connected UDP socket.

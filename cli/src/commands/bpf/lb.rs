@@ -5,10 +5,14 @@ use datapath::dump;
 use datapath::kernel::Pinned;
 use serde::Serialize;
 
+use super::maglev;
 use crate::output::Output;
 
 #[derive(clap::Subcommand)]
 pub(super) enum Lb {
+    /// The same as `bpf maglev`
+    #[command(subcommand)]
+    Maglev(maglev::Maglev),
     /// List services with their backends, or the content of one map
     List {
         /// Show only the frontends
@@ -27,7 +31,10 @@ pub(super) enum Lb {
 }
 
 pub(super) fn run(output: Output, kernel: &mut Pinned, command: &Lb) -> Result<()> {
-    let Lb::List { frontends, backends, revnat, source_ranges } = command;
+    let (frontends, backends, revnat, source_ranges) = match command {
+        Lb::Maglev(command) => return maglev::run(output, kernel, command),
+        Lb::List { frontends, backends, revnat, source_ranges } => (frontends, backends, revnat, source_ranges),
+    };
     if *source_ranges {
         return super::entries::show(output, kernel, &[datapath::MapId::SourceRanges], &["SOURCE RANGE"]);
     }

@@ -1,11 +1,14 @@
 //! The rows of one frontend, and the steps from one version of them to the next.
 
-use super::rows;
-use crate::{MapId, addr, plan::Op};
+use super::{maglev, rows};
+use crate::{
+    MapId, addr,
+    plan::{Op, Rows},
+};
 use ebpf_abi::{AffinityMatch, Plain, ServiceEntry, ServiceFlags, ServiceScope};
 use model::L3n4Addr;
 use std::collections::{BTreeMap, BTreeSet};
-use tables::{Frontend, FrontendKind};
+use tables::{Frontend, FrontendKind, Outside};
 
 const SCOPES: [u8; 2] = [ServiceScope::CLUSTER, ServiceScope::OUTSIDE];
 
@@ -16,6 +19,8 @@ pub(super) struct Realized {
     scopes: [Scope; 2],
     /// Keys in the maps `affinity_match` and `source_ranges`.
     members: BTreeSet<(MapId, Vec<u8>)>,
+    /// Rows of the map `maglev`.
+    table: Rows,
     /// Every backend it refers to, draining ones included, with the state it gives them.
     pub(super) uses: BTreeMap<L3n4Addr, u8>,
 }
@@ -45,11 +50,17 @@ impl Realized {
         let inside = flag(frontend.kind == FrontendKind::ExternalIp, ServiceFlags::EXTERNAL_IP);
         let outside = frontend.outside.as_ref().map(|outside| {
             flag(!outside.source_ranges.is_empty(), ServiceFlags::SOURCE_RANGES)
-                | flag(outside.backends.is_empty() && !frontend.backends.is_empty(), ServiceFlags::BACKENDS_ELSEWHERE)
+                | flag(frontend.has_backends_only_elsewhere(), ServiceFlags::BACKENDS_ELSEWHERE)
+                | flag(outside.maglev.is_some(), ServiceFlags::MAGLEV)
+                | flag(outside.returns_directly, ServiceFlags::DIRECT_RETURN)
         });
         let ranges = frontend.outside.iter().flat_map(|outside| &outside.source_ranges);
         let members = ranges.map(|range| (MapId::SourceRanges, addr::range_key(number, *range))).collect();
         let mut realized = Self { members, uses, ..Self::default() };
+        if let Some(Outside { maglev: Some(parameters), backends, .. }) = &frontend.outside {
+            let numbered = backends.iter().zip(&slots[1]).map(|(backend, id)| (backend.addr, *id));
+            realized.table.extend(maglev::rows(parameters, number, numbered));
+        }
         for ((scope, slots), flags) in SCOPES.into_iter().zip(slots).zip([Some(inside), outside]) {
             if frontend.affinity_secs.is_some() {
                 let key =
@@ -70,6 +81,9 @@ impl Realized {
         for (map, key) in self.members.difference(&old.members).cloned() {
             steps.before.push(Op::Update { map, key, value: addr::MEMBER.to_vec() });
         }
+        let table = crate::plan::difference(MapId::Maglev, &self.table, old.table.clone().into_iter().collect());
+        steps.before.extend(table.updates);
+        steps.after.extend(table.deletes);
         for ((scope, new), old) in SCOPES.into_iter().zip(&self.scopes).zip(&old.scopes) {
             if new.head != old.head {
                 steps.heads.push(rows::slot(addr, scope, 0, new.head));

@@ -13,13 +13,14 @@ use model::{L3n4Addr, Protocol};
 use std::{collections::BTreeMap, net::IpAddr};
 
 /// The maps in writer order.
-pub const MAPS: [MapId; 8] = [
+pub const MAPS: [MapId; 9] = [
     MapId::Backends4,
     MapId::Backends6,
     MapId::ReverseNat4,
     MapId::ReverseNat6,
     MapId::AffinityMatch,
     MapId::SourceRanges,
+    MapId::Maglev,
     MapId::Services4,
     MapId::Services6,
 ];

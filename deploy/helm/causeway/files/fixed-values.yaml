@@ -1,12 +1,8 @@
 # Values of Cilium's chart that Causeway has no choice for: how it behaves, and what follows if a user asks for something else.
 encryption.enabled: {is: false, otherwise: "traffic between nodes is NOT encrypted"}
-hostFirewall.enabled: {is: false, otherwise: "policies do NOT protect nodes"}
 k8sNetworkPolicy.enabled: {is: false, otherwise: "NetworkPolicy objects are NOT enforced: write CiliumNetworkPolicy objects"}
 bpf.masquerade: {is: true, otherwise: "eBPF programs masquerade, not iptables"}
-loadBalancer.mode: {is: snat, otherwise: "replies return through the node that chose the backend"}
-loadBalancer.algorithm: {is: random, otherwise: "backends are chosen at random"}
 ipv4.enabled: {is: true, otherwise: "pods have IPv4 addresses"}
-routingMode: {is: tunnel, otherwise: "traffic between nodes goes through VXLAN"}
 tunnelProtocol: {is: vxlan, otherwise: "traffic between nodes goes through VXLAN"}
 hubble.enabled: {is: false, otherwise: "there is no Hubble: `causeway monitor` shows packets"}
 l7Proxy: {is: false, otherwise: "policies with HTTP or DNS rules are refused"}

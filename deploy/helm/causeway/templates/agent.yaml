@@ -27,7 +27,9 @@ spec:
             - --config-dir=/etc/causeway/config
             - --cgroup-root=/host/cgroup
             - --ip-masq-agent-config-path=/etc/causeway/ip-masq-agent/config
+            {{- if ne .Values.underlayProtocol "ipv6" }}
             - --ipv4-node=$(NODE_IP)
+            {{- end }}
             # Kubernetes has decided which machine is this node. A dead one must not keep the name until its lease ends.
             - --take-over
             {{- if and $cni.install (or $cni.configMap (not $cni.customConf)) }}
@@ -56,6 +58,7 @@ spec:
             - {name: run, mountPath: /var/run/causeway}
             - {name: lib, mountPath: /var/lib/causeway}
             - {name: bpf, mountPath: /sys/fs/bpf, mountPropagation: Bidirectional}
+            - {name: netns, mountPath: /var/run/netns, mountPropagation: HostToContainer}
             - {name: cgroup, mountPath: /host/cgroup}
             - {name: ip-masq-agent, mountPath: /etc/causeway/ip-masq-agent, readOnly: true}
             {{- include "causeway.storeMounts" . | nindent 12 }}
@@ -68,6 +71,7 @@ spec:
         - {name: run, hostPath: {path: /var/run/causeway, type: DirectoryOrCreate}}
         - {name: lib, hostPath: {path: /var/lib/causeway, type: DirectoryOrCreate}}
         - {name: bpf, hostPath: {path: {{ quote .Values.bpf.root }}, type: DirectoryOrCreate}}
+        - {name: netns, hostPath: {path: /var/run/netns, type: DirectoryOrCreate}}
         - {name: cgroup, hostPath: {path: {{ quote .Values.cgroup.hostRoot }}}}
         - {name: ip-masq-agent, configMap: {name: ip-masq-agent, optional: true}}
         {{- include "causeway.storeVolumes" (list . false) | nindent 8 }}

@@ -28,6 +28,23 @@
   "enable-service-topology" .Values.loadBalancer.serviceTopology
   "kube-proxy-replacement" .Values.kubeProxyReplacement
   "service-no-backend-response" .Values.serviceNoBackendResponse
+  "bpf-lb-algorithm" .Values.loadBalancer.algorithm
+  "bpf-lb-algorithm-annotation" .Values.bpf.lbAlgorithmAnnotation
+  "bpf-lb-maglev-table-size" .Values.maglev.tableSize
+  "bpf-lb-maglev-hash-seed" .Values.maglev.hashSeed
+  "bpf-lb-mode" .Values.loadBalancer.mode
+  "bpf-lb-mode-annotation" .Values.bpf.lbModeAnnotation
+  "bpf-lb-acceleration" .Values.loadBalancer.acceleration
+  "enable-l2-announcements" .Values.l2announcements.enabled
+  "l2-announcements-lease-duration" .Values.l2announcements.leaseDuration
+  "l2-announcements-retry-period" .Values.l2announcements.leaseRetryPeriod
+  "routing-mode" .Values.routingMode
+  "auto-direct-node-routes" .Values.autoDirectNodeRoutes
+  "direct-routing-skip-unreachable" .Values.directRoutingSkipUnreachable
+  "underlay-protocol" .Values.underlayProtocol
+  "mtu" .Values.MTU
+  "enable-egress-gateway" .Values.egressGateway.enabled
+  "enable-host-firewall" .Values.hostFirewall.enabled
   "enable-ipv4-masquerade" .Values.enableIPv4Masquerade
   "enable-ipv6-masquerade" .Values.enableIPv6Masquerade
   "ipv4-native-routing-cidr" .Values.ipv4NativeRoutingCIDR
@@ -89,7 +106,8 @@ data:
   # With version 1.1.0 a runtime would report the node as not ready whenever its agent restarts.
   {{ .Values.cni.configMapKey }}: |
     {"cniVersion": "1.0.0", "name": "causeway", "plugins": [
-      {"type": "causeway-cni", "capabilities": {"bandwidth": true}}
+      {"type": "causeway-cni", "capabilities": {"bandwidth": true
+        {{- if and (eq (toString .Values.kubeProxyReplacement) "true") (ne (toString .Values.cni.chainingMode) "portmap") }}, "portMappings": true{{ end }}}}
       {{- if eq (toString .Values.cni.chainingMode) "portmap" }},
       {"type": "portmap", "capabilities": {"portMappings": true}}
       {{- end }}

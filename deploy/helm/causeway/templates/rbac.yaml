@@ -13,6 +13,7 @@
 rules:
   {{- include "causeway.commonRules" . | nindent 2 }}
   - {apiGroups: [""], resources: [pods], verbs: [list, watch]}
+  - {apiGroups: [cilium.io], resources: [ciliuml2announcementpolicies, ciliumegressgatewaypolicies], verbs: [list, watch]}
   - {apiGroups: [cilium.io], resources: [ciliumnodes], verbs: [create, patch]}
   {{- if not .Values.disableEndpointCRD }}
   - {apiGroups: [cilium.io], resources: [ciliumendpoints], verbs: [create, patch]}
@@ -29,7 +30,8 @@ rules:
 {{ include "causeway.role" (dict "root" . "kind" "ClusterRole" "name" "causeway-operator") }}
 rules:
   {{- include "causeway.commonRules" . | nindent 2 }}
-  - {apiGroups: [cilium.io], resources: [ciliumnodes, ciliumpodippools], verbs: [list, watch]}
+  - {apiGroups: [cilium.io], resources: [ciliumnodes, ciliumpodippools, ciliumloadbalancerippools], verbs: [list, watch]}
+  - {apiGroups: [""], resources: [services/status], verbs: [patch]}
   - {apiGroups: [multicluster.x-k8s.io], resources: [serviceexports], verbs: [list, watch]}
   - {apiGroups: [cilium.io], resources: [ciliumnetworkpolicies/status, ciliumclusterwidenetworkpolicies/status], verbs: [patch]}
   {{- if .Values.operator.removeNodeTaints }}

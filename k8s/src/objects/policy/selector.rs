@@ -56,7 +56,9 @@ pub(super) fn peer(at: &PathValue<'_>, namespace: &str, options: &ParseOptions) 
     }
     let named_namespace = names(&|key| key == keys::POD_NAMESPACE || key.starts_with(keys::NAMESPACE_LABELS));
     let named_cluster = names(&|key| key == keys::POLICY_CLUSTER);
-    if !named_namespace {
+    if namespace.is_empty() {
+        requirements.push(Requirement::exists(SelectorKey::k8s(keys::POD_NAMESPACE)));
+    } else if !named_namespace {
         requirements.push(Requirement::is(SelectorKey::k8s(keys::POD_NAMESPACE), namespace));
     }
     if options.default_local_cluster && !named_cluster {
@@ -72,7 +74,17 @@ pub(super) fn all(at: &PathValue<'_>) -> Result<Vec<Requirement>, Refused> {
     Ok(labels)
 }
 
-pub(super) fn build(at: &PathValue<'_>, requirements: Vec<Requirement>) -> Result<Selector, Refused> {
+/// Parses the selector of the nodes that a policy protects.
+pub(super) fn nodes(at: &PathValue<'_>) -> Result<Selector, Refused> {
+    build(at, [all(at)?, vec![Requirement::exists(SelectorKey::new(Label::RESERVED, "host"))]].concat())
+}
+
+/// Parses a selector as it is written. A missing one selects everything.
+pub(crate) fn plain(at: Option<PathValue<'_>>) -> Result<Selector, Refused> {
+    at.map_or(Ok(Selector::all()), |at| build(&at, all(&at)?))
+}
+
+pub(crate) fn build(at: &PathValue<'_>, requirements: Vec<Requirement>) -> Result<Selector, Refused> {
     Selector::try_new(requirements).or_else(|error| at.refuse(error.to_string()))
 }
 

@@ -6,6 +6,7 @@ use std::net::IpAddr;
 use k8s_openapi::api::core::v1::{ServiceSpec, ServiceStatus};
 use model::{Exposure, PortProto};
 
+use super::balancer;
 use crate::{Refused, Remark};
 
 /// The annotation that preceded `spec.loadBalancerSourceRanges`.
@@ -20,25 +21,22 @@ pub(super) fn parse(
     is_served: bool,
 ) -> (Exposure, Vec<Remark>) {
     let notice = |path: &str, rule: String| Remark { path: path.to_owned(), rule, degrades: false };
-    let exposure = match read(spec, status.as_ref(), annotations) {
+    let mut exposure = match read(spec, status.as_ref(), annotations) {
         Ok(exposure) => exposure,
         Err(Refused { path, rule, .. }) => {
             return (Exposure::default(), vec![notice(&path, format!("{rule}: only the cluster IP is served"))]);
         }
     };
-    let has_balancer = status.and_then(|status| status.load_balancer?.ingress).is_some_and(|all| !all.is_empty());
     let mut remarks = Vec::new();
+    let wishes = [
+        balancer::request(spec, status.as_ref(), annotations).map(|request| exposure.balancer = request),
+        balancer::word(annotations, balancer::ALGORITHM).map(|word| exposure.algorithm = word),
+        balancer::word(annotations, balancer::MODE).map(|word| exposure.mode = word),
+    ];
+    remarks.extend(wishes.into_iter().filter_map(Result::err).map(|Refused { path, rule }| notice(&path, rule)));
     match spec.type_.as_deref() {
         Some(kind @ ("NodePort" | "LoadBalancer")) if !is_served => {
             remarks.push(notice("spec.type", format!("{kind} {NOT_SERVED}")))
-        }
-        Some("NodePort") if exposure.node_ports.len() < spec.ports.iter().flatten().count() => {
-            remarks
-                .push(notice("spec.ports", "only Kubernetes assigns node ports: give each port a nodePort".to_owned()));
-        }
-        Some("LoadBalancer") if !has_balancer => {
-            let rule = "LoadBalancer has no address yet: its controller writes one to status.loadBalancer.ingress";
-            remarks.push(notice("spec.type", rule.to_owned()));
         }
         Some("NodePort" | "LoadBalancer") => {}
         _ if spec.ports.iter().flatten().any(|port| port.node_port.unwrap_or(0) != 0) => {
@@ -64,6 +62,7 @@ fn read(
     };
     let kind = spec.type_.as_deref().unwrap_or_default();
     if ["NodePort", "LoadBalancer"].contains(&kind) {
+        exposure.wants_node_ports = kind == "NodePort" || spec.allocate_load_balancer_node_ports != Some(false);
         for (index, written) in spec.ports.iter().flatten().enumerate() {
             let node_port = port(&format!("spec.ports[{index}].nodePort"), written.node_port)?;
             let proto = written.protocol.as_deref().unwrap_or("TCP").parse();
@@ -79,6 +78,8 @@ fn read(
         exposure.load_balancer_ips = addresses("status.loadBalancer.ingress", ips.filter(|ip| !ip.is_empty()))?;
         exposure.health_check_port =
             port("spec.healthCheckNodePort", spec.health_check_node_port)?.filter(|_| exposure.is_local);
+        exposure.wants_health_check_port = exposure.is_local && exposure.health_check_port.is_none();
+        exposure.class.clone_from(&spec.load_balancer_class);
         let mut ranges: Vec<&str> = spec.load_balancer_source_ranges.iter().flatten().map(String::as_str).collect();
         if ranges.is_empty() {
             ranges

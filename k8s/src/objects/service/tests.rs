@@ -4,7 +4,7 @@ use super::*;
 
 fn check(spec: Value) -> Result<(Arc<Service>, String), String> {
     let value = json!({"metadata": {"name": "web", "namespace": "shop"}, "spec": spec});
-    match parse(&value, "shop/web".parse().unwrap(), false).map_err(|refused| refused.to_string())? {
+    match parse(&value, "shop/web".parse().unwrap(), false, true).map_err(|refused| refused.to_string())? {
         Verdict::Taken(object, remarks) => match *object {
             Object::Service(service) => Ok((service, remarks.iter().map(|it| format!("{it}\n")).collect())),
             other => panic!("{other:?}"),
@@ -76,7 +76,7 @@ fn ways_in_from_outside_are_read_and_a_mistake_closes_them() {
             "status": {"loadBalancer": {"ingress": [{"ip": "203.0.113.1"}, {"ip": "203.0.113.2", "ipMode": "Proxy"}]}},
         });
         change(&mut value);
-        let Ok(Verdict::Taken(object, remarks)) = parse(&value, "shop/web".parse().unwrap(), true) else {
+        let Ok(Verdict::Taken(object, remarks)) = parse(&value, "shop/web".parse().unwrap(), true, true) else {
             panic!("refused")
         };
         let Object::Service(service) = *object else { panic!("no Service") };
@@ -89,6 +89,9 @@ fn ways_in_from_outside_are_read_and_a_mistake_closes_them() {
         source_ranges: vec!["192.0.2.0/24".parse().unwrap()],
         is_local: true,
         health_check_port: Some(30999),
+        wants_node_ports: true,
+        balancer: Some(model::BalancerRequest { has_ingress: true, ..Default::default() }),
+        ..Exposure::default()
     };
     assert_eq!(read(|_| {}), (expected, String::new()));
     for (exposure, remarks) in [
@@ -98,19 +101,17 @@ fn ways_in_from_outside_are_read_and_a_mistake_closes_them() {
     ] {
         assert!(exposure == Exposure::default() && remarks.ends_with("only the cluster IP is served"), "{remarks}");
     }
-    assert!(read(|it| it["status"] = json!({})).1.contains("has no address yet"));
-    assert!(
-        read(|it| it["spec"] = json!({"type": "NodePort", "ports": [{"port": 80}]}))
-            .1
-            .contains("give each port a nodePort")
-    );
+    assert!(read(|it| it["status"] = json!({})).0.wants_balancer_ips());
+    assert_eq!(read(|it| it["spec"]["loadBalancerClass"] = json!("example.org/other")).0.balancer, None);
+    let (exposure, remarks) = read(|it| it["metadata"]["annotations"] = json!({"lbipam.cilium.io/ips": "${IP}"}));
+    assert!(exposure.balancer.is_none() && exposure.node_ports.len() == 1 && remarks.contains("is not an address"));
 }
 
 #[test]
 fn a_service_of_another_proxy_is_none_of_ours() {
     let labels = json!({"service.kubernetes.io/service-proxy-name": "other"});
     let value = json!({"metadata": {"name": "web", "labels": labels}, "spec": {}});
-    assert_eq!(parse(&value, "shop/web".parse().unwrap(), false), Ok(Verdict::NotOurs));
+    assert_eq!(parse(&value, "shop/web".parse().unwrap(), false, true), Ok(Verdict::NotOurs));
 }
 
 #[test]

@@ -6,21 +6,25 @@ use std::path::{Path, PathBuf};
 use anyhow::{Context, Result};
 
 /// This process is in it until it is dropped.
-pub(super) struct Cgroup(PathBuf);
+#[derive(Debug)]
+pub struct Cgroup(PathBuf);
 
 impl Cgroup {
-    pub(super) fn enter() -> Result<Self> {
+    /// Creates it below the process's cgroup, and moves there.
+    pub fn enter() -> Result<Self> {
         let memberships = fs::read_to_string("/proc/self/cgroup")?;
         let own = memberships.lines().find_map(|line| line.strip_prefix("0::/")).context("there is no cgroup v2")?;
         let mounts = fs::read_to_string("/proc/self/mounts")?;
         let mount = mounts.lines().find_map(|line| line.split_once(" cgroup2 ")?.0.split(' ').nth(1));
         let parent = Path::new(mount.context("cgroup v2 is not mounted")?).join(own);
-        let cgroup = Self(tempfile::Builder::new().prefix("causeway-test-").tempdir_in(parent)?.keep());
+        let cgroup = Self(parent.join(format!("causeway-test-{:08x}", rand::random::<u32>())));
+        fs::create_dir(&cgroup.0)?;
         fs::write(cgroup.0.join("cgroup.procs"), "0")?;
         Ok(cgroup)
     }
 
-    pub(super) fn path(&self) -> &Path {
+    /// Its directory.
+    pub fn path(&self) -> &Path {
         &self.0
     }
 }

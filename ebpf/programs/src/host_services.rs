@@ -1,0 +1,72 @@
+//! Services for processes of the node that the programs at the cgroup do not see.
+//!
+//! ```text
+//!   node → frontend ──netdev_out──> alias → backend ──> host stack, which routes it like a packet from outside
+//!   backend → alias ──from_host───> frontend → node ──> host stack, which delivers it
+//! ```
+//! The alias is an address with a route to `causeway_host`. It makes every reply pass a program, wherever the backend is.
+
+use crate::{
+    family::Family,
+    family_maps::FamilyMaps,
+    fault::{Fault, fault},
+    globals::{HOST_IFINDEX, HOST_MAC, SERVES_OUTSIDE},
+    nat,
+    packet::Packet,
+    rewrite::Rewrite,
+    select,
+    skb::Skb,
+};
+use aya_ebpf::{bindings::BPF_F_INGRESS, helpers::generated::bpf_redirect};
+use ebpf_abi::{CtScope, ServiceEntry, ServiceFlags, ServiceScope, SourceFile};
+
+const FILE: SourceFile = SourceFile::HostServices;
+
+/// The frontend to which the node itself sends a packet.
+#[inline(always)]
+pub fn find<F: FamilyMaps>(skb: Skb, packet: &mut Packet<F>) -> Option<&'static ServiceEntry> {
+    if SERVES_OUTSIDE.load() == 0 || skb.ingress_ifindex() != 0 || !packet.has_ports() {
+        return None;
+    }
+    packet.set_service(ServiceScope::CLUSTER);
+    // SAFETY: rows are replaced, not rewritten, and live until the program ends.
+    // External IPs are left alone for the same reason as in `sockets`.
+    unsafe { F::services().get(&packet.service) }.filter(|service| service.flags & ServiceFlags::EXTERNAL_IP == 0)
+}
+
+/// Gives a new flow a backend.
+#[inline(always)]
+pub fn begin<F: FamilyMaps + Rewrite>(skb: Skb, packet: &mut Packet<F>, service: &ServiceEntry) -> Result<i32, Fault> {
+    let id = select::backend::<F>(&mut packet.service, service, &packet.flow.saddr, select::random());
+    // SAFETY: as in `find`.
+    let Some(backend) = (unsafe { F::backends().get(id) }) else { return Err(fault!(NO_BACKEND).refused()) };
+    (packet.target.saddr, packet.target.daddr, packet.target.dport) = (F::host_alias(), backend.addr, backend.port);
+    nat::begin(skb, packet, id)?;
+    back_to_stack(skb)
+}
+
+/// Handles a packet to the alias.
+#[inline(always)]
+pub fn reply<F: FamilyMaps + Rewrite>(skb: Skb, packet: &mut Packet<F>) -> Result<i32, Fault> {
+    if nat::translate(skb, packet, CtScope::IN)? { back_to_stack(skb) } else { Err(fault!(NAT_NO_MAPPING)) }
+}
+
+#[inline(always)]
+pub fn is_alias<F: Family>(addr: F::Addr) -> bool {
+    SERVES_OUTSIDE.load() != 0 && F::equal(addr, F::host_alias())
+}
+
+/// Whether a packet is the node's own, on its way to a backend. Anybody could forge the address alone.
+#[inline(always)]
+pub fn is_translated<F: Family>(skb: Skb, packet: &Packet<F>) -> bool {
+    is_alias::<F>(packet.saddr()) && skb.ingress_ifindex() == HOST_IFINDEX.load()
+}
+
+#[inline(always)]
+pub fn back_to_stack(skb: Skb) -> Result<i32, Fault> {
+    if !skb.store_near(0, &HOST_MAC.load()) {
+        return Err(fault!(WRITE_ERROR));
+    }
+    // SAFETY: plain numbers.
+    Ok(unsafe { bpf_redirect(HOST_IFINDEX.load(), BPF_F_INGRESS.into()) } as i32)
+}

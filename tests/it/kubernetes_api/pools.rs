@@ -1,0 +1,38 @@
+//! The operator writes addresses from pools to the status of Services.
+
+use anyhow::{Result, ensure};
+use serde_json::{Value, json};
+use testbed::{Mesh, wait_until};
+
+use super::objects::{WITHIN, api};
+
+const SERVICES: &str = "/api/v1/namespaces/default/services";
+const POOLS: &str = "/apis/cilium.io/v2/ciliumloadbalancerippools";
+
+pub(super) fn services_get_addresses_and_foreign_ones_stay(mesh: &mut Mesh) -> Result<()> {
+    let object = |name: &str, field: &str, value| json!({"apiVersion": "v1", "kind": "Service", "metadata": {"name": name}, field: value});
+    let status = |ip: &str| json!({"loadBalancer": {"ingress": [{"ip": ip}]}});
+    for name in ["cloud", "first", "second"] {
+        api(mesh).apply(SERVICES, &object(name, "spec", json!({"type": "LoadBalancer", "ports": [{"port": 80}]})))?;
+    }
+    api(mesh).apply_status(SERVICES, &object("cloud", "status", status("192.0.2.0")))?;
+    let has = |name: &str, ip: Value, condition: Value| {
+        wait_until(&format!("{name} has the address {ip}"), WITHIN, || {
+            let status = api(mesh).get(&format!("{SERVICES}/{name}"))?["status"].take();
+            ensure!(
+                status["loadBalancer"]["ingress"][0]["ip"] == ip && status["conditions"][0]["status"] == condition,
+                "{status}"
+            );
+            Ok(())
+        })
+    };
+    let spec = json!({"blocks": [{"cidr": "192.0.2.0/31"}]});
+    api(mesh).apply(POOLS, &json!({"apiVersion": "cilium.io/v2", "kind": "CiliumLoadBalancerIPPool", "metadata": {"name": "p"}, "spec": spec}))?;
+    has("first", json!("192.0.2.1"), json!("True"))?;
+    has("second", Value::Null, json!("False"))?;
+    api(mesh).delete(&format!("{SERVICES}/first"))?;
+    has("second", json!("192.0.2.1"), json!("True"))?;
+    api(mesh).delete(&format!("{POOLS}/p"))?;
+    has("second", Value::Null, Value::Null)?;
+    has("cloud", json!("192.0.2.0"), Value::Null)
+}

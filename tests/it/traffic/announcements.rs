@@ -1,0 +1,58 @@
+//! A Service that names neither address nor node port gets both, and its address is found on the local network.
+
+use std::net::SocketAddr;
+
+use anyhow::{Context, Result, ensure};
+use serde_json::json;
+use testbed::demo::SETTLE;
+use testbed::wait_until;
+
+use super::cluster::Cluster;
+use super::peer::PORT;
+
+pub(super) fn an_address_from_a_pool_moves_when_its_node_dies(cluster: &mut Cluster) -> Result<()> {
+    let addresses: [SocketAddr; 2] = ["192.168.240.201:80".parse()?, "[fd00:240::201]:80".parse()?];
+    let spec = json!({
+        "type": "LoadBalancer", "ipFamilyPolicy": "RequireDualStack", "externalTrafficPolicy": "Local",
+        "selector": {"tier": "web"}, "ports": [{"port": 80, "targetPort": PORT}],
+    });
+    cluster.apply("v1", "Service", &spec)?;
+    cluster.shows("status --verbose", "no CiliumLoadBalancerIPPool has a free")?;
+    let blocks = json!([{"cidr": "192.168.240.200/29"}, {"start": "fd00:240::201", "stop": "fd00:240::209"}]);
+    cluster.apply("cilium.io/v2", "CiliumLoadBalancerIPPool", &json!({"allowFirstLastIPs": "No", "blocks": blocks}))?;
+    cluster.shows("service list", &addresses[1].to_string())?;
+    cluster.outside.connect(cluster.nodes[0].at(false, 32_767)).context("the assigned node port")?;
+    let health = format!("curl -fsS --noproxy '*' http://{}", cluster.nodes[0].at(false, 32_766));
+    wait_until("the assigned health check port answers", SETTLE, || cluster.outside.run(&health))?;
+    cluster.outside.is_dropped(addresses[0]).context("control: nobody announces it yet")?;
+
+    let policy =
+        |nodes| json!({"loadBalancerIPs": true, "interfaces": ["^eth[0-9]"], "nodeSelector": {"matchLabels": nodes}});
+    let announce =
+        |cluster: &Cluster, nodes| cluster.apply("cilium.io/v2alpha1", "CiliumL2AnnouncementPolicy", &policy(nodes));
+    let answers = |cluster: &Cluster, pod: &str| {
+        addresses.iter().try_for_each(|to| {
+            wait_until(&format!("{pod} answers at {to}"), SETTLE * 3, || {
+                ensure!(cluster.outside.is_dropped(*to).is_err() && cluster.outside.connect(*to)?.server == pod);
+                Ok(())
+            })
+        })
+    };
+    announce(cluster, json!({"kubernetes.io/hostname": "east-2"}))?;
+    answers(cluster, "far")?;
+    announce(cluster, json!({}))?;
+
+    cluster.mesh.network.set_store_blackhole(cluster.mesh.cluster("east")?, true)?;
+    cluster.restart_agent("east-2")?;
+    for to in addresses {
+        // The first node only asks here: its pods and sockets would be served without that.
+        let ask = format!("ip neigh replace {0} dev eth0 use; ip neigh show {0} | grep lladdr", to.ip());
+        cluster.nodes[0].run("ip neigh flush dev eth0")?;
+        wait_until("a restarted agent answers without its store", SETTLE * 4, || cluster.nodes[0].run(&ask))?;
+    }
+    cluster.mesh.network.set_store_blackhole(cluster.mesh.cluster("east")?, false)?;
+
+    // The client still has the neighbour entries of the second node, whose kernel still serves.
+    cluster.mesh.agents.get_mut("east-2").context("the node has an agent")?.kill()?;
+    answers(cluster, "near")
+}
