@@ -181,3 +181,31 @@ fn sctp_is_masqueraded() {
         assert_eq!(look(&passes(node, Program::NetdevIn, &sctp(far, seen, 80))).dst, pod);
     });
 }
+
+#[test]
+fn only_a_node_names_the_frontend_for_direct_return() {
+    on_uplink("direct return", |node, family| {
+        // The first node's own output stands for a client that adds the option itself.
+        let (client, front) = (at(world_ip(family), 5000), at(remote_ip(family), 80));
+        let mut service = node_port(frontend(front, &[front], &[]));
+        service.outside.as_mut().unwrap().returns_directly = true;
+        serve(node, &mut Services::default(), &service);
+        let syn = tcp(client, front, SYN);
+        let named = passes(node, Program::NetdevIn, &syn).split_off(14);
+        assert_eq!(named.len() - syn.len(), [8, 24][family]);
+        node.dropped(134, |node| run(node, Program::NetdevIn, &named));
+    });
+}
+
+#[test]
+fn what_the_firewall_cannot_parse_does_not_pass_it() {
+    on_uplink("host firewall", |node, family| {
+        node.announce(NODE[family], 1, None);
+        node.apply(vec![datapath::plan::Op::CreateSet(1)]);
+        let packet = ip(world_ip(family), node_ip(family), 112, &[0; 32]);
+        node.dropped(133, |node| run(node, Program::NetdevIn, &packet));
+        let mut tagged = frame(&packet);
+        tagged.splice(12..12, [0x81, 0, 0, 0]);
+        node.dropped(166, |node| node.run(Program::NetdevIn, &tagged, UPLINK, 0));
+    });
+}

@@ -57,7 +57,7 @@ pub fn is_possible<F: FamilyMaps>(packet: &Packet<F>) -> bool {
 pub fn name_frontend<F: Family>(skb: Skb, packet: &mut Packet<F>) -> Result<(), Fault> {
     let is_done = packet.nat_flags & CtFlags::DIRECT_RETURN == 0
         || subprogram!(add_option4, add_option6, add_option(skb, packet)) != 0;
-    if is_done { Ok(()) } else { Err(fault!(WRITE_ERROR)) }
+    if is_done { Ok(()) } else { Err(fault!(INVALID_PACKET)) }
 }
 
 /// Prepares the translation of replies, if a packet names its frontend.
@@ -88,7 +88,8 @@ fn takes_option<F: Family>(packet: &Packet<F>) -> bool {
 #[inline(always)]
 fn add_option<F: Family>(skb: Skb, packet: &mut Packet<F>) -> bool {
     if !takes_option(packet) {
-        return true;
+// An option of the client's own would be believed.
+return packet.l4 == option_at::<F>() || frontend::<F>(skb).is_none();
     }
     let (addr, port) = (F::widen(packet.service.addr), packet.service.port);
     match F::V6 {

@@ -6,8 +6,8 @@ use crate::{
     event::TraceContext,
     family::Family,
     fault::{Fault, fault},
-    globals::TUNNEL_PORT,
-    hook::{hook, next},
+    globals::{HOST_FIREWALL, NATIVE_ROUTING, TUNNEL_PORT},
+    hook::hook, drop_packet::drop_packet,
     host_firewall,
     maps::SOURCE_RANGES,
     nat,
@@ -23,14 +23,23 @@ use ebpf_abi::{CtFlags, CtScope, Direction, ServiceFlags, ServiceScope, SourceFi
 
 const FILE: SourceFile = SourceFile::NetdevIn;
 
-hook!(netdev_in, Ingress, Direction::INGRESS, next, answer by bpf_redirect);
+hook!(netdev_in, Ingress, Direction::INGRESS, other, answer by bpf_redirect);
+
+/// The stack removes any number of priority tags, and would find a packet behind them that the firewall has not seen.
+#[inline(always)]
+fn other(skb: Skb, ethertype: u16) -> i32 {
+if HOST_FIREWALL.load() != 0 && matches!(ethertype, 0x8100 | 0x88a8) && !skb.is_of_vlan() {
+return drop_packet(skb, &TraceContext::new(Direction::INGRESS, false), fault!(UNSUPPORTED_L2));
+}
+ACT_NEXT
+}
 
 #[inline(always)]
 fn walk<F: Parse + Rewrite>(skb: Skb, trace: &mut TraceContext) -> Result<i32, Fault> {
     let Some(packet) = parse::at_uplink::<F>(skb, ATTACHED)? else { return Ok(ACT_NEXT) };
     trace.src_identity = F::world();
     if nat::applies(packet) {
-        dsr::accept(skb, packet);
+        if NATIVE_ROUTING.load() != 0 { dsr::accept(skb, packet); }
         packet.set_service(ServiceScope::OUTSIDE);
         if !nat::translate(skb, packet, CtScope::IN)? {
             balance(skb, packet)?;
