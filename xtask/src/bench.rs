@@ -17,6 +17,7 @@ mod one_more;
 mod packet;
 mod record;
 mod store;
+mod traffic;
 
 use record::Figure;
 
@@ -24,7 +25,7 @@ use record::Figure;
 #[derive(clap::Args)]
 pub(crate) struct Args {
     /// Only the benchmarks whose name contains this: packet, manifests, list, memory, control, propagation, cni, restart, store, growth, mesh,
-    /// clusters, failover, kubernetes
+    /// clusters, failover, kubernetes, traffic
     name: Option<String>,
 }
 
@@ -35,8 +36,9 @@ struct Bench {
     run: fn() -> Result<Vec<Figure>>,
 }
 
-const BENCHES: [Bench; 14] = [
+const BENCHES: [Bench; 15] = [
     Bench { name: "packet", root: true, run: packet::run },
+    Bench { name: "traffic", root: true, run: traffic::run },
     Bench { name: "memory", root: false, run: || binary::run("statedb", "memory") },
     Bench { name: "manifests", root: false, run: || binary::run("k8s", "objects") },
     Bench { name: "list", root: false, run: || binary::run("reflector", "list") },

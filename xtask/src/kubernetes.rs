@@ -36,6 +36,13 @@ pub(crate) fn install() -> Result<()> {
     Ok(())
 }
 
+/// Does the same, and installs kube-proxy with what it calls.
+pub(crate) fn install_proxy() -> Result<()> {
+    ensure!(has_micromamba(), "kube-proxy comes from conda-forge: install micromamba, and repeat");
+    setup::run(setup::Purpose::Kubernetes)?;
+    install_packages(&[&CONTROL_PLANE[..], &[("kubernetes-node=1.34.3", "bin/kube-proxy")]].concat())
+}
+
 /// Installs and builds everything that real nodes need. Returns the command that runs them.
 pub(crate) fn stage() -> Result<Command> {
     ensure!(has_micromamba(), "kubelet, kubectl and runc come from conda-forge: install micromamba, and repeat");

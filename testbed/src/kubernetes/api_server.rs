@@ -152,6 +152,20 @@ impl KubeApiServer {
         )
     }
 
+    /// Creates many objects over one connection.
+    pub fn create_all(&self, path: &str, objects: impl Iterator<Item = Value>) -> Result<()> {
+        let headers =
+            format!("header \"Authorization: Bearer {}\"\nheader \"Content-Type: application/json\"", self.token);
+        let request = |object: Value| {
+            format!("url {}{path}\ninsecure\nfail\n{headers}\ndata {:?}\n", self.url, object.to_string())
+        };
+        let file = self.home.join("requests");
+        fs::write(&file, objects.map(request).collect::<Vec<_>>().join("next\n"))?;
+        let words =
+            ["curl", "-sS", "--fail-early", "--parallel", "--parallel-max", "16", "--config", &file.to_string_lossy()];
+        process::run(&self.netns, &words).map(drop)
+    }
+
     /// Deletes an object at once.
     pub fn delete(&self, path: &str) -> Result<()> {
         self.request("DELETE", &format!("{path}?gracePeriodSeconds=0"), None).map(drop)

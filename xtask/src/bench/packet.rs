@@ -7,13 +7,23 @@ use super::record::{Aim, Figure};
 
 /// Nanoseconds per packet. The prototype needed 91 to 317.
 const AIM: f64 = 200.0;
+const AIM_LOCAL: f64 = 150.0;
 
 pub(super) fn run() -> Result<Vec<Figure>> {
+    Ok(figures(&binary::lines("datapath", "packet")?))
+}
+
+pub(super) fn figures(lines: &[serde_json::Value]) -> Vec<Figure> {
     let mut figures = Vec::new();
-    for line in binary::lines("datapath", "packet")? {
+    for line in lines {
         let text = |field: &str| line[field].as_str().unwrap_or_default().to_owned();
         let (name, value, unit, aim) = if let Some(nanos) = line["ns_per_packet"].as_f64() {
-            (format!("{}, {}", text("walk"), text("family")), nanos, "ns/packet", Some(Aim::AtMost(AIM)))
+            (
+                format!("{}, {}", text("walk"), text("family")),
+                nanos,
+                "ns/packet",
+                Some(Aim::AtMost(if text("walk").starts_with("local") { AIM_LOCAL } else { AIM })),
+            )
         } else if let Some(nanos) = line["ns_per_datagram"].as_f64() {
             (format!("pod to pod over the overlay, {}", text("kind")), nanos, "ns/datagram", None)
         } else if let Some(ratio) = line["clsact_to_tcx"].as_f64() {
@@ -24,5 +34,5 @@ pub(super) fn run() -> Result<Vec<Figure>> {
         let command = "cargo bench -p datapath --bench packet".to_owned();
         figures.push(Figure { name, value, unit: unit.to_owned(), aim, command });
     }
-    Ok(figures)
+    figures
 }
