@@ -42,10 +42,9 @@ mod tests {
         for (option, value) in [
             ("enable-hubble", "false"),
             ("enable-wireguard", "0"),
-            ("kube-proxy-replacement", "disabled"),
-            ("routing-mode", "tunnel"),
+            ("enable-wireguard", "disabled"),
+            ("tunnel-protocol", "vxlan"),
             ("enable-ipv4", "True"),
-            ("mtu", "0"),
             ("proxy-connect-timeout", "2"),
             ("hubble-listen-address", ":4244"),
         ] {
@@ -54,9 +53,8 @@ mod tests {
         for (option, value) in [
             ("enable-hubble", "true"),
             ("enable-wireguard", "1"),
-            ("routing-mode", "native"),
+            ("tunnel-protocol", "geneve"),
             ("enable-ipv4", "false"),
-            ("mtu", "1400"),
         ] {
             assert!(matches!(meaning(option, value), Some(Foreign::Lacking(_))), "{option}={value}");
         }

@@ -31,7 +31,7 @@ fn options_of_processes_are_checked_before_anything_is_done() {
         refused(&[process, "--kvstore-lease-ttl", "1s"], "1s");
         refused(&[process, "--config-dir", "/nowhere"], "/nowhere");
     }
-    refused(&["agent", "--underlay-protocol", "ipv6"], "not supported yet");
+    refused(&["agent", "--underlay-protocol", "ipv5"], "neither ipv4 nor ipv6");
     refused(&["agent", "--enable-policy", "sometimes"], "sometimes");
     refused(&["agent", "--ipv4-range", "10.0.0.0/8/8"], "10.0.0.0/8/8");
     refused(&["agent", "--ipv4-node", "192.0.2.1", "--ipam", "static"], "--ipv4-range");

@@ -76,7 +76,7 @@ mod tests {
         assert_eq!(parse("--enable-policy=Always").enable_policy, policy::EnablePolicy::Always);
         assert_eq!(parse("--prometheus-serve-addr=:9962").prometheus_serve_addr.unwrap().port(), 9962);
         assert_eq!(parse("--bpf-root=/run/bpf").bpf_root, Path::new("/run/bpf"));
-        for bad in ["--monitor-aggregation=5", "--tunnel-port=65536", "--underlay-protocol=ipv6"] {
+        for bad in ["--monitor-aggregation=5", "--tunnel-port=65536", "--underlay-protocol=ipv5"] {
             assert!(Command::try_parse_from(["agent", bad]).is_err(), "{bad}");
         }
     }
