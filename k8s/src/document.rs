@@ -106,10 +106,12 @@ fn begin(text: &str) -> u32 {
 /// Splits the text at `---` and `...`, and returns the documents with the lines in which they begin. The markers are
 /// replaced by spaces, so that an object on the same line is parsed, too.
 fn parts(text: &str) -> Vec<(u32, String)> {
+    // YAML also ends a line at a lone CR, so a marker can follow one.
+    let text = text.replace("\r\n", "\n").replace('\r', "\n");
     let mut parts = vec![(1, String::new())];
     for (number, line) in (1u32..).zip(text.split_inclusive('\n')) {
         let rest = line.strip_prefix("---").or_else(|| line.strip_prefix("..."));
-        if let Some(rest) = rest.filter(|rest| rest.is_empty() || rest.starts_with([' ', '\t', '\r', '\n'])) {
+        if let Some(rest) = rest.filter(|rest| rest.is_empty() || rest.starts_with([' ', '\t', '\n'])) {
             // A tab here would count as indentation, which is an error.
             parts.push((number, format!("   {}", rest.replacen('\t', " ", 1))));
         } else if let Some((_, part)) = parts.last_mut() {

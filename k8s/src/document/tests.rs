@@ -24,6 +24,7 @@ fn objects_are_parted_in_every_way_that_people_use() {
     check("%YAML 1.2\n---\nn: a\n", &[(3, "a")], &[]);
     check("n: a\r\n---\r\nn: b\r\n", &[(1, "a"), (3, "b")], &[]);
     check("{\"n\": \"a\"}\n{\"n\": \"b\"}\n---\n{\"n\": \"c\"}", &[(1, "a"), (2, "b"), (4, "c")], &[]);
+    check("n: a\r---\rn: b\r", &[(1, "a"), (3, "b")], &[]);
     check("n: a\n----\n", &[], &[2]);
 }
 
