@@ -88,8 +88,8 @@ fn takes_option<F: Family>(packet: &Packet<F>) -> bool {
 #[inline(always)]
 fn add_option<F: Family>(skb: Skb, packet: &mut Packet<F>) -> bool {
     if !takes_option(packet) {
-// An option of the client's own would be believed.
-return packet.l4 == option_at::<F>() || frontend::<F>(skb).is_none();
+        // An option of the client's own would be believed.
+        return packet.l4 == option_at::<F>() || frontend::<F>(skb).is_none();
     }
     let (addr, port) = (F::widen(packet.service.addr), packet.service.port);
     match F::V6 {

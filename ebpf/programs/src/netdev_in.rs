@@ -2,12 +2,13 @@
 //! Everything else is the host's business.
 
 use crate::{
+    drop_packet::drop_packet,
     dsr,
     event::TraceContext,
     family::Family,
     fault::{Fault, fault},
     globals::{HOST_FIREWALL, NATIVE_ROUTING, TUNNEL_PORT},
-    hook::hook, drop_packet::drop_packet,
+    hook::hook,
     host_firewall,
     maps::SOURCE_RANGES,
     nat,
@@ -28,10 +29,10 @@ hook!(netdev_in, Ingress, Direction::INGRESS, other, answer by bpf_redirect);
 /// The stack removes any number of priority tags, and would find a packet behind them that the firewall has not seen.
 #[inline(always)]
 fn other(skb: Skb, ethertype: u16) -> i32 {
-if HOST_FIREWALL.load() != 0 && matches!(ethertype, 0x8100 | 0x88a8) && !skb.is_of_vlan() {
-return drop_packet(skb, &TraceContext::new(Direction::INGRESS, false), fault!(UNSUPPORTED_L2));
-}
-ACT_NEXT
+    if HOST_FIREWALL.load() != 0 && matches!(ethertype, 0x8100 | 0x88a8) && !skb.is_of_vlan() {
+        return drop_packet(skb, &TraceContext::new(Direction::INGRESS, false), fault!(UNSUPPORTED_L2));
+    }
+    ACT_NEXT
 }
 
 #[inline(always)]
@@ -39,7 +40,9 @@ fn walk<F: Parse + Rewrite>(skb: Skb, trace: &mut TraceContext) -> Result<i32, F
     let Some(packet) = parse::at_uplink::<F>(skb, ATTACHED)? else { return Ok(ACT_NEXT) };
     trace.src_identity = F::world();
     if nat::applies(packet) {
-        if NATIVE_ROUTING.load() != 0 { dsr::accept(skb, packet); }
+        if NATIVE_ROUTING.load() != 0 {
+            dsr::accept(skb, packet);
+        }
         packet.set_service(ServiceScope::OUTSIDE);
         if !nat::translate(skb, packet, CtScope::IN)? {
             balance(skb, packet)?;

@@ -46,9 +46,11 @@ macro_rules! fields {
 impl Skb {
     fields!(len, protocol, ifindex, ingress_ifindex, mark, vlan_present, vlan_tci);
 
-/// Whether the frame is for another device. A tag with the number 0 has only a priority, and the stack ignores it.
-#[inline(always)]
-pub fn is_of_vlan(self) -> bool { self.vlan_present() != 0 && self.vlan_tci() & 0xfff != 0 }
+    /// Whether the frame is for another device. A tag with the number 0 has only a priority, and the stack ignores it.
+    #[inline(always)]
+    pub fn is_of_vlan(self) -> bool {
+        self.vlan_present() != 0 && self.vlan_tci() & 0xfff != 0
+    }
 
     /// EtherType in host order.
     #[inline(always)]
