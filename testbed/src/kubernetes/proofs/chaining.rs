@@ -21,14 +21,14 @@ pub(super) fn host_port(stage: &mut Stage) -> Result<String> {
         pod["spec"]["containers"][0]["ports"] = json!([{"containerPort": server::PORT, "hostPort": 8888}]);
         cluster.apply(pod)?;
     }
-    let east = &stage.east;
-    let connect = ["busybox", "nc", "-w", "2", &east.nodes[0].plan.ipv4.to_string(), "8888"];
-    for netns in [&east.plan.store_netns, &east.nodes[1].plan.netns] {
-        wait_for_text("exposed", || process::run(netns, &connect))?;
+    for cluster in stage.clusters() {
+        let connect = ["busybox", "nc", "-w", "2", &cluster.nodes[0].plan.ipv4.to_string(), "8888"];
+        for netns in [&cluster.plan.store_netns, &cluster.nodes[1].plan.netns] {
+            wait_for_text("exposed", || process::run(netns, &connect))?;
+        }
     }
-    stage.west.shows("events --for=pod/exposed", "hostPort has no effect")?;
     stage.clusters().iter().try_for_each(|cluster| workload::remove(cluster, "exposed"))?;
-    Ok("with portmap it answers other machines; without, the pod gets an Event".to_owned())
+    Ok("it answers other machines, with portmap and with kubeProxyReplacement".to_owned())
 }
 
 pub(super) fn bandwidth(stage: &mut Stage) -> Result<String> {
