@@ -18,7 +18,8 @@ type Step = (&'static str, fn(&mut Mesh) -> Result<()>);
 fn run(kubernetes: bool, steps: &[Step]) {
     let Some(_machine) = crate::lock_machine("kubernetes_api") else { return };
     let folder = tempfile::tempdir().expect("a temporary folder");
-    let flags = ["--ipam=kubernetes", "--annotate-k8s-node"].into_iter().filter(|_| kubernetes);
+    let cni = format!("--write-cni-conf-when-ready={}/cni.conflist", folder.path().display());
+    let flags = ["--ipam=kubernetes", "--annotate-k8s-node", &cni].into_iter().filter(|_| kubernetes);
     let plan = Plan { kubernetes, agent_flags: flags.map(str::to_owned).collect(), ..crate::plan(folder.path(), 1) };
     let mut mesh = crate::mesh(plan).expect("the mesh comes up");
     for (name, step) in steps {

@@ -17,7 +17,9 @@ pub(super) fn pods_get_objects(mesh: &mut Mesh) -> Result<()> {
     ensure!(endpoint["metadata"]["ownerReferences"][0]["uid"] == json!(uid), "it would outlive its pod: {endpoint}");
     shows("app=web", || causeway(mesh, 0, &format!("identity get {}", endpoint["status"]["identity"]["id"])))?;
 
-    for (name, ip) in [("web", ip.as_str()), ("older", "10.244.0.9")] {
+    objects::start_pod(mesh, 0, "exposed", "exposed")?;
+    let exposed = mesh.pod("exposed")?.ipv4.to_string();
+    for (name, ip) in [("web", ip.as_str()), ("exposed", &exposed), ("older", "10.244.0.9")] {
         with_status(mesh, PODS, objects::pod(0, name, name), json!({"phase": "Running", "podIP": ip}))?;
     }
     objects::start_pod(mesh, 1, "lost", "lost")?;
@@ -29,6 +31,7 @@ pub(super) fn lost_and_unmanaged_pods_are_found(mesh: &mut Mesh) -> Result<()> {
     let alarms = shows("Pod shop/older: another network plugin", || causeway(mesh, 0, "statedb show alarms"))?;
     ensure!(!alarms.contains("Pod shop/web"), "{alarms}");
     has_event(mesh, "Pod", "delete the pod")?;
+    has_event(mesh, "Pod", "hostPort has no effect")?;
     has_event(mesh, "Node", "does not masquerade")?;
     wait_until("the endpoint without a sandbox is deleted", WITHIN, || {
         let ips = causeway(mesh, 0, "statedb show ips")?;
