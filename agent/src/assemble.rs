@@ -234,6 +234,7 @@ fn datapath_config(args: &Args, own: &model::Node, netlink: &mut Netlink) -> Res
     args.traffic.apply(&mut config);
     config.ipv6_underlay = args.has_ipv6_underlay();
     config.host_firewall = args.enable_host_firewall;
+    config.aggregates = controllers::policy_options(args).aggregates;
     config.audit = args.policy_audit_mode;
     config.policy_max = args.bpf_policy_map_max;
     if args.own.layout == ClusterIdLayout::Max511 {

@@ -23,6 +23,7 @@ pub(crate) fn start(tasks: &Tasks, args: &Args, own: &Node, tables: &Tables, sou
         families,
         derive_services: true,
         serves_outside: args.traffic.kube_proxy_replacement || args.api_server.is_enabled(),
+        on_unsupported: args.policy_on_unsupported,
     };
     let objects = k8s::Tables {
         nodes: tables.node_objects.write.clone(),
@@ -77,21 +78,27 @@ pub(crate) fn start(tasks: &Tasks, args: &Args, own: &Node, tables: &Tables, sou
         }),
     };
     tasks.spawn("frontends", loadbalancer::run_frontends(frontends));
-    let ranges = identity_allocator::CidrInputs {
+    let further = local_addresses::follow(tasks);
+    let ranges = identity_allocator::LocalInputs {
         rules: tables.rules.read.clone(),
+        names: tables.fqdn_addresses.read.clone(),
+        nodes: tables.nodes.read.clone(),
+        backends: tables.backends.read.clone(),
+        further: further.clone(),
         identities: tables.identities.write.clone(),
         cidrs: tables.cidr_identities.write.clone(),
-        cluster: args.own.name.clone(),
+        own: (own.cluster.clone(), own.name.clone()),
         families,
         file: args.lib_dir.join("cidr-identities.snap"),
     };
     // Start this before the tasks that wait for complete tables: it reads its rows from disk at once.
-    tasks.spawn("cidr-identities", identity_allocator::run_cidrs(ranges));
+    tasks.spawn("cidr-identities", identity_allocator::run_local(ranges));
     let inputs = policy::Inputs {
         rules: tables.rules.read.clone(),
         identities: tables.identities.read.clone(),
         endpoints: tables.endpoints.read.clone(),
         ipcache: tables.ipcache.read.clone(),
+        ips: tables.ips.read.clone(),
         map: tables.policy_map.write.clone(),
         progress: tables.progress.write.clone(),
         selectors: tables.selectors.write.clone(),
@@ -114,7 +121,7 @@ pub(crate) fn start(tasks: &Tasks, args: &Args, own: &Node, tables: &Tables, sou
             ipv6_underlay: args.has_ipv6_underlay(),
             dual_stack: own.ipv4_alloc_cidr.is_some() && own.ipv6_alloc_cidr.is_some(),
         },
-        further: local_addresses::follow(tasks),
+        further,
     };
     tasks.spawn("ipcache", ipcache::run(claims));
 }
@@ -128,8 +135,8 @@ pub(crate) fn host(own: &Node, tables: &Tables) -> policy::Host {
 pub(crate) fn policy_options(args: &Args) -> policy::Options {
     policy::Options {
         enable: args.enable_policy,
-        cluster: args.own.name.to_string().into(),
         allow_localhost: args.allow_localhost != "policy",
+        ..policy::Options::new(args.own.name.as_str(), model::Aggregates::new(args.own.layout, args.own.id))
     }
 }
 

@@ -3,10 +3,10 @@
 use policy::SelectorRow;
 use statedb::{Database, Table};
 use tables::{
-    Alarm, BackendSet, CidrIdentity, Departed, Endpoint, Export, Frontend, Identity, IdentityGrant, IdentityRequest,
-    IpClaim, IpcacheRow, Namespace, NodeHealth, NodeObject, NodeRow, Pod, PolicyMapRow, PolicyProgress, PolicyRule,
-    Realized, RefusedPolicy, Rejected, RemoteCluster, RemoteService, RemoteSlice, ServiceAddresses, ServiceExposure,
-    ServiceRow, TrafficObject,
+    Alarm, BackendSet, CidrIdentity, Departed, Endpoint, Export, FqdnAddress, Frontend, Identity, IdentityGrant,
+    IdentityRequest, IpClaim, IpcacheRow, Namespace, NodeHealth, NodeObject, NodeRow, Pod, PolicyMapRow,
+    PolicyProgress, PolicyRule, Realized, RefusedPolicy, Rejected, RemoteCluster, RemoteService, RemoteSlice,
+    ServiceAddresses, ServiceExposure, ServiceRow, TrafficObject,
 };
 
 /// The tables, in the order in which state flows through them.
@@ -35,6 +35,7 @@ pub(crate) struct Tables {
     pub(crate) endpoints: Table<Endpoint>,
     pub(crate) requests: Table<IdentityRequest>,
     pub(crate) grants: Table<IdentityGrant>,
+    pub(crate) fqdn_addresses: Table<FqdnAddress>,
     pub(crate) cidr_identities: Table<CidrIdentity>,
     pub(crate) policy_map: Table<PolicyMapRow>,
     pub(crate) progress: Table<PolicyProgress>,
@@ -71,6 +72,7 @@ impl Tables {
             endpoints: database.make(),
             requests: database.make(),
             grants: database.make(),
+            fqdn_addresses: database.make(),
             cidr_identities: database.make(),
             policy_map: database.make(),
             progress: database.make(),

@@ -112,7 +112,7 @@ impl<'a> Node<'a> {
     fn is_restricted(&mut self, row: &Endpoint, direction: Direction) -> bool {
         *self.restricted.entry((row.id, direction)).or_insert_with(|| {
             let identity = row.identity.unwrap_or(NumericIdentity::UNKNOWN);
-            let subject = Party { identity, labels: row.labels.clone() };
+            let subject = Party::new(identity, row.labels.clone());
             is_restricted(&subject, direction, &self.rules, self.options)
         })
     }

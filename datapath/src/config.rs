@@ -2,7 +2,7 @@
 
 use crate::addr;
 use ipnet::IpNet;
-use model::{Families, Prefix};
+use model::{Aggregates, Families, Prefix};
 use std::{
     net::{Ipv4Addr, Ipv6Addr},
     path::PathBuf,
@@ -32,6 +32,8 @@ pub struct Config {
     pub enable_tcx: bool,
     /// `--policy-audit-mode`: verdicts are reported, not enforced.
     pub audit: bool,
+    /// The identities of our own cluster.
+    pub aggregates: Aggregates,
     /// Source that a pod sees when a service leads it back to itself.
     pub loopback_ipv4: Ipv4Addr,
     pub loopback_ipv6: Ipv6Addr,
@@ -105,6 +107,7 @@ impl Config {
             tunnel_port: 8472,
             enable_tcx: true,
             audit: false,
+            aggregates: Aggregates::default(),
             loopback_ipv4: Ipv4Addr::new(169, 254, 42, 1),
             // Not link-local, as its IPv4 sibling is: a link-local source would be answered on the link.
             loopback_ipv6: Ipv6Addr::new(0xfd42, 0xa9fe, 0x2a, 0, 0, 0, 0, 1),

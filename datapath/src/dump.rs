@@ -261,22 +261,22 @@ pub fn verdict(
     set: u32,
     direction: Direction,
     identity: u32,
+    aggregates: model::Aggregates,
     port: PortProto,
 ) -> Result<Option<bool>> {
     if !kernel.sets()?.contains(&set) {
         return Ok(None);
     }
-    let mut row = |identity: u32| {
+    let mut rows = Vec::new();
+    for identity in aggregates.lookups(model::NumericIdentity::new(identity)) {
         let egress = u8::from(direction == Direction::Egress);
-        let key = PolicyKey { identity, egress, proto: port.proto.number(), dport: port.port.to_be() };
+        let key = PolicyKey { identity: identity.get(), egress, proto: port.proto.number(), dport: port.port.to_be() };
         let key = PolicyLpmKey { prefix_len: ebpf_abi::POLICY_FULL_PREFIX, key };
-        Ok(kernel.lookup(MapId::PolicySet(set), key.as_bytes())?.and_then(|value| PolicyEntry::from_bytes(&value)))
-    };
-    let rank = |row: &PolicyEntry| (row.precedence, row.l4_prefix());
-    let chosen = match (row(identity)?, row(0)?) {
-        (Some(exact), Some(any)) => Some(if rank(&any) > rank(&exact) { any } else { exact }),
-        (exact, any) => exact.or(any),
-    };
+        rows.extend(
+            kernel.lookup(MapId::PolicySet(set), key.as_bytes())?.and_then(|row| PolicyEntry::from_bytes(&row)),
+        );
+    }
+    let chosen = rows.iter().max_by_key(|row| (row.precedence, row.l4_prefix()));
     Ok(Some(chosen.is_some_and(|row| !row.is_deny())))
 }
 

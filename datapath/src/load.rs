@@ -80,6 +80,8 @@ pub(crate) fn load(config: &Config, devices: Devices) -> Result<(Programs, Vec<C
         .override_global("POD_MASK6", &pod_mask6, true)
         .override_global("LOOPBACK4", &loopback4, true)
         .override_global("LOOPBACK6", &loopback6, true)
+        .override_global("FIRST_IDENTITY", &config.aggregates.first, true)
+        .override_global("LAST_IDENTITY", &config.aggregates.last, true)
         .override_global("HZ", &hz, true)
         .override_global("NETNS_COOKIE", &netns, true)
         .override_global("CT_TICK_SHIFT", &shift, true)

@@ -289,7 +289,7 @@ impl<K: Kernel> Reconciler<K> {
     fn overflows(&self, versions: &Versions) -> Vec<Overflow> {
         let overflow = |set: &u32| {
             let rows = versions.policy.range(|key| key.set.get().cmp(set));
-            let needed = rows.map(|row| crate::plan::policy::keys(&row.key).count()).sum();
+            let needed = rows.count();
             Overflow { set: *set, needed, max: self.kernel.policy_max() }
         };
         self.planner.overflowed.iter().map(overflow).collect()

@@ -244,7 +244,10 @@ impl Core {
     }
 
     fn relabel(&mut self, now: Instant, entry: &mut Entry, pods: &Snapshot<Pod>, namespaces: &Snapshot<Namespace>) {
-        let Some((labels, details)) = self.labelling.describe(&entry.row, pods, namespaces) else { return };
+        let Some((labels, details)) = self.labelling.describe(&entry.row, entry.wanted.as_ref(), pods, namespaces)
+        else {
+            return;
+        };
         let described = details.write_to(&mut entry.row);
         let fixed = self.labelling.fixed.of(&labels);
         let unchanged = match &fixed {

@@ -46,10 +46,11 @@ pub fn without_labels(row: &Endpoint) -> Option<String> {
 
 impl Labelling {
     /// The labels of an endpoint's identity, and the rest. `None` leaves the endpoint as it is: nobody describes it, or
-    /// its Pod object is gone while the sandbox still runs.
+    /// its Pod object is gone while the sandbox still runs. `wanted` are the labels that it has asked an identity for.
     pub(crate) fn describe(
         &self,
         row: &Endpoint,
+        wanted: Option<&Labels>,
         pods: &Snapshot<Pod>,
         namespaces: &Snapshot<Namespace>,
     ) -> Option<(Labels, PodDetails)> {
@@ -77,7 +78,12 @@ impl Labelling {
                 (row.given_labels.as_map(), namespace, details)
             }
         };
+        // Earlier versions had no labels for named ports. As in Cilium, running pods keep their identities at an upgrade.
+        let predates_port_labels = row.identity.is_some_and(NumericIdentity::is_allocated)
+            && row.named_ports == details.named_ports
+            && NamedPort::of_labels(wanted.unwrap_or(&row.labels)).is_empty();
         let facts = PodFacts {
+            named_ports: if predates_port_labels { &[] } else { &details.named_ports },
             cluster: &self.cluster,
             namespace: &row.namespace,
             namespace_labels: &namespace_labels,

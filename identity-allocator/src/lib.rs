@@ -10,21 +10,19 @@
 //! used, as in Cilium. Nodes that allocate for the same labels at the same time try the same number first, so each of
 //! them needs only one request. Attempts that arrive during a request are combined in the next one.
 //!
-//! CIDRs that policies name also get identity numbers ([`Cidrs`]). These are valid on this node only, so they need no
-//! store.
+//! CIDRs, DNS names and nodes that policies name also get identity numbers ([`LocalIdentities`]). These are valid on this
+//! node only, so they need no store.
 //!
 //! This crate never deletes a master key: the operator deletes unused numbers. It does not watch the store either:
 //! `reflector` fills table `identities` with a single watch for all readers.
 
 mod batch;
-mod cidr;
-mod cidr_driver;
 mod core;
 mod driver;
+mod local;
 mod numbers_file;
 mod txn;
 
-pub use self::cidr::{CidrOp, Cidrs};
 pub use self::core::{Attempt, Core, Effect, Mode, Outcome, Users};
-pub use cidr_driver::{CidrInputs, run_cidrs};
 pub use driver::{Inputs, run};
+pub use local::{LocalIdentities, LocalInputs, LocalOp, run_local};

@@ -3,7 +3,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::net::IpAddr;
 
-use model::{EndpointId, NumericIdentity, Prefix, Source};
+use model::{EndpointId, IdentityScope, NumericIdentity, Prefix, Source};
 use statedb::{RowRef, Snapshot};
 use tables::{Endpoint, Identity, IpClaim, IpcacheRow, Origin, PolicyProgress};
 
@@ -59,6 +59,11 @@ impl Claim {
             policy_revision,
             origin: self.origin,
         }
+    }
+
+    fn is_of_node(&self) -> bool {
+        matches!(self.identity, NumericIdentity::REMOTE_NODE | NumericIdentity::KUBE_APISERVER)
+            || self.identity.scope() == IdentityScope::RemoteNode
     }
 
     /// Whether the row already has the same content.
@@ -227,7 +232,7 @@ impl Core {
         };
         let Some(best) = claims.iter().map(|claim| claim.origin.source).max() else {
             self.conflicts.remove(&prefix);
-            return self.cidrs.get(&prefix).map(|cidr| self.behind(prefix, cidr));
+            return self.cidrs.get(&prefix).filter(|cidr| !cidr.is_of_node()).map(|cidr| self.behind(prefix, cidr));
         };
         let mut rivals: Vec<Claim> = claims.into_iter().filter(|claim| claim.origin.source == best).collect();
         let contested = rivals.iter().any(|claim| claim.origin.cluster != rivals[0].origin.cluster);
@@ -241,10 +246,14 @@ impl Core {
         Some(self.named(prefix, winner))
     }
 
-    /// A node's pod CIDR has the world's identity, unless a policy names the same range.
+    /// A node's pod CIDR has the world's identity, unless a policy names the same range. Likewise another node has the
+    /// identity `remote-node`, unless policy tells it from the rest.
     fn named(&self, prefix: Prefix, claim: Claim) -> Claim {
         match self.cidrs.get(&prefix) {
-            Some(cidr) if claim.origin.source <= Source::Generated => Claim { identity: cidr.identity, ..claim },
+            Some(node) if node.is_of_node() && claim.is_of_node() => Claim { identity: node.identity, ..claim },
+            Some(cidr) if !cidr.is_of_node() && claim.origin.source <= Source::Generated => {
+                Claim { identity: cidr.identity, ..claim }
+            }
             _ => claim,
         }
     }

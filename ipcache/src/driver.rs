@@ -40,6 +40,8 @@ pub fn run(tables: Inputs) -> impl Future<Output = ()> + Send + 'static {
 }
 
 async fn merge(mut tables: Inputs, announced: Initializer<IpcacheRow>) {
+    // Otherwise, after a restart, addresses would lose the identities that policies gave them for a moment.
+    tables.cidrs.wait_for(statedb::Snapshot::is_initialised).await;
     let mut core = Core::new(tables.own.ips.clone());
     let mut endpoints = tables.endpoints.changes();
     let mut nodes = tables.nodes.changes();

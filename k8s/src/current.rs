@@ -2,7 +2,7 @@
 //!
 //! A change writes only the rows of the changed objects.
 
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeSet;
 use std::sync::Arc;
 
 use statedb::{Row, Writer};
@@ -14,7 +14,7 @@ use tables::{
 use crate::derived::Derived;
 use crate::source::{Change, ObjectEvent};
 use crate::write::Write;
-use crate::{Object, ObjectKey};
+use crate::{Object, ObjectKey, Objects, ParseOptions, references};
 
 /// The tables for the objects.
 #[derive(Clone)]
@@ -47,7 +47,10 @@ pub struct Tables {
 
 /// The current objects of a source.
 pub(crate) struct Current {
-    objects: BTreeMap<ObjectKey, Arc<Object>>,
+    options: ParseOptions,
+    objects: Objects,
+    /// The policies that refer to other objects, with the peers of these.
+    resolved: Objects,
     /// Derived Services of the Multi-Cluster Services API, if enabled.
     derived: Option<Derived>,
 }
@@ -69,15 +72,16 @@ struct Rows {
 // === impl Current ===
 
 impl Current {
-    pub(crate) fn new(derives_services: bool) -> Self {
-        Self { objects: BTreeMap::new(), derived: derives_services.then(Derived::default) }
+    pub(crate) fn new(options: ParseOptions) -> Self {
+        let derived = options.derive_services.then(Derived::default);
+        Self { options, objects: Objects::new(), resolved: Objects::new(), derived }
     }
 
     /// Brings the tables up to date.
     pub(crate) fn handle(&mut self, events: Vec<ObjectEvent>, tables: &Tables) {
         // Each object that may have changed, in the order of the events, with its version before all of them.
         let (mut touched, mut seen) = (Vec::new(), BTreeSet::new());
-        let mut names = Vec::new();
+        let (mut names, mut unresolved) = (Vec::new(), BTreeSet::new());
         for event in events {
             let (key, now) = match event {
                 ObjectEvent::Upsert(key, object) => (key, Some(object)),
@@ -91,6 +95,10 @@ impl Current {
                 Some(object) => self.objects.insert(key.clone(), Arc::clone(object)),
                 None => self.objects.remove(&key),
             };
+            for object in before.iter().chain(&now).filter(|_| before != now) {
+                unresolved.extend(references::has_references(object).then(|| key.clone()));
+                unresolved.extend(references::users(&key, object, &self.objects, self.resolved.keys()));
+            }
             if let Some(derived) = self.derived.as_mut().filter(|_| before != now) {
                 names.extend(derived.note(&key, &Change { before, now }));
             }
@@ -103,6 +111,12 @@ impl Current {
                 }
             }
         }
+        for key in unresolved {
+            if seen.insert(key.clone()) {
+                touched.push((key.clone(), self.get(&key).cloned()));
+            }
+            self.resolve(key);
+        }
         let change = |(key, before): (ObjectKey, Option<Arc<Object>>)| Change { before, now: self.get(&key).cloned() };
         let changes: Vec<Change> =
             touched.into_iter().map(change).filter(|change| change.before != change.now).collect();
@@ -111,9 +125,19 @@ impl Current {
         }
     }
 
+    fn resolve(&mut self, key: ObjectKey) {
+        match self.objects.get(&key).map(|object| &**object).filter(|object| references::has_references(object)) {
+            Some(Object::Policy(rules)) => {
+                let resolve = |rule| references::resolve_references(rule, &self.objects, &self.options);
+                self.resolved.insert(key, Arc::new(Object::Policy(rules.iter().map(resolve).collect())))
+            }
+            _ => self.resolved.remove(&key),
+        };
+    }
+
     /// The object in force. A written one has precedence over a derived one, because it has an address.
     fn get(&self, key: &ObjectKey) -> Option<&Arc<Object>> {
-        self.objects.get(key).or_else(|| self.derived.as_ref()?.get(key))
+        self.resolved.get(key).or_else(|| self.objects.get(key)).or_else(|| self.derived.as_ref()?.get(key))
     }
 }
 
@@ -164,6 +188,8 @@ impl Rows {
             Object::Service(service) => self.services.push(ServiceRow { service: Arc::clone(service) }),
             // Its derived Service is among them.
             Object::Import(_) => {}
+            // Its ranges are in the rules that refer to it.
+            Object::CidrGroup(_) => {}
             Object::Slice(set, whole) => {
                 self.backends.push(set.clone());
                 self.mesh_objects.push(whole.clone());

@@ -4,7 +4,6 @@
 //! The same file may have Secrets and ConfigMaps, and pods may have passwords in their environment. So only fields that
 //! are known to be harmless are kept. Unknown annotations are removed, because they may contain a copy of the object.
 
-use model::Families;
 use serde_json::{Map, Value, json};
 
 use crate::{ParseOptions, Text, Verdict, document, parse};
@@ -25,13 +24,7 @@ const SECTIONS: [&str; 8] =
 /// Reads a manifest; `None` if it is not valid YAML.
 pub fn excerpt(file: &str, text: &str) -> Option<Excerpt> {
     // The name of the cluster does not affect whether an object is valid.
-    let options = ParseOptions {
-        cluster: "".into(),
-        default_local_cluster: true,
-        families: Families { ipv4: true, ipv6: true },
-        derive_services: false,
-        serves_outside: false,
-    };
+    let options = ParseOptions::new("");
     let mut excerpt = Excerpt::default();
     let reading = document::read(&file.into(), &Text { text: text.to_owned(), is_whole: true });
     if !reading.unreadable.is_empty() {

@@ -64,6 +64,7 @@ impl Files {
             match (key, verdict) {
                 (Some(key), Verdict::Taken(object, remarks)) => {
                     file.findings.extend(remarks.iter().map(|remark| Finding::remark(document, &key, remark)));
+                    file.findings.extend(Finding::unsupported(document, &key, &object));
                     if file.objects.insert(key.clone(), Arc::new(*object)).is_some() {
                         file.findings.push(Finding::duplicate(document, &key));
                         order.retain(|known| *known != key);

@@ -3,13 +3,13 @@
 use std::collections::BTreeSet;
 use std::sync::Arc;
 
-use model::RuleResource;
+use model::{Missing, PolicyKind, Rule, RuleResource};
 use tables::{Alarm, RefusedPolicy};
 
 use crate::document::Unreadable;
 use crate::objects::{PolicyTarget, policy_target};
 use crate::refused::cause;
-use crate::{Document, ObjectKey, Refused, Remark};
+use crate::{Document, Object, ObjectKey, Refused, Remark};
 
 /// A finding.
 #[derive(Debug, Clone, PartialEq)]
@@ -24,11 +24,21 @@ pub(crate) struct Finding {
     degrades: bool,
     /// The refused policy.
     policy: Option<PolicyTarget>,
-    /// Whether the object is invalid. Otherwise a part of it has no effect.
-    is_refusal: bool,
+    pub(crate) kind: FindingKind,
     is_held: bool,
     /// Groups findings with the same cause. Needed if the message contains a value of the object.
     cause: Option<&'static str>,
+}
+
+/// What a finding means for its object.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(crate) enum FindingKind {
+    /// It is invalid.
+    Refused,
+    /// It is a policy, and a part of it allows nothing because it cannot be enforced.
+    Unsupported,
+    /// Anything else.
+    Remark,
 }
 
 impl Finding {
@@ -41,7 +51,7 @@ impl Finding {
             meanwhile: String::new(),
             degrades: true,
             policy: None,
-            is_refusal: false,
+            kind: FindingKind::Remark,
             is_held: false,
             cause: None,
         }
@@ -55,12 +65,27 @@ impl Finding {
             None => String::new(),
         };
         let policy = key.and_then(|key| policy_target(key, document));
-        Self { key: key.cloned(), policy, is_refusal: true, ..Self::new(Some(line), format!("{refused}{hint}")) }
+        Self {
+            key: key.cloned(),
+            policy,
+            kind: FindingKind::Refused,
+            ..Self::new(Some(line), format!("{refused}{hint}"))
+        }
     }
 
     pub(crate) fn remark(document: &Document, key: &ObjectKey, remark: &Remark) -> Self {
         let line = document.line_of(&remark.path);
         Self { key: Some(key.clone()), degrades: remark.degrades, ..Self::new(Some(line), remark.to_string()) }
+    }
+
+    /// The parts of an object that cannot be enforced, each with the pods that it concerns.
+    pub(crate) fn unsupported(document: &Document, key: &ObjectKey, object: &Object) -> Vec<Self> {
+        let Object::Policy(rules) = object else { return Vec::new() };
+        let finding = |(rule, missing): (&Arc<Rule>, &Missing)| {
+            let why = format!("{missing} ({} of {})", missing.direction, rule.subject);
+            Self { key: Some(key.clone()), kind: FindingKind::Unsupported, ..Self::new(Some(document.line), why) }
+        };
+        rules.iter().flat_map(|rule| rule.missing.iter().map(move |missing| (rule, missing))).map(finding).collect()
     }
 
     pub(crate) fn without_effect(document: &Document, why: &Refused) -> Self {
@@ -102,10 +127,6 @@ impl Finding {
         }
     }
 
-    pub(crate) fn is_refusal(&self) -> bool {
-        self.is_refusal
-    }
-
     pub(crate) fn why(&self) -> &str {
         &self.why
     }
@@ -116,6 +137,7 @@ impl Finding {
         let resource = RuleResource {
             namespace: Arc::clone(&key.namespace),
             name: Arc::clone(&key.name),
+            kind: PolicyKind::from_name(key.kind)?,
             file: self.line.map(|_| Arc::clone(file)),
             line: self.line,
         };

@@ -7,7 +7,7 @@ use crate::spelling::most_similar;
 pub(crate) enum KindSupport {
     /// Used.
     Used(&'static str),
-    /// A policy that is not supported yet.
+    /// A misspelt kind or version, with the kind that is probably meant.
     Refused(&'static str, String),
     /// Configures a feature of Cilium that does not exist here, so it has no effect.
     WithoutEffect(String),
@@ -16,7 +16,7 @@ pub(crate) enum KindSupport {
 }
 
 /// The kinds that are used, with API groups and versions.
-const SUPPORTED: [(&str, &[&str], &str); 17] = [
+const SUPPORTED: [(&str, &[&str], &str); 19] = [
     ("", &["v1"], "Namespace"),
     ("", &["v1"], "Node"),
     ("", &["v1"], "Pod"),
@@ -33,21 +33,20 @@ const SUPPORTED: [(&str, &[&str], &str); 17] = [
     ("cilium.io", &["v2", "v2alpha1"], "CiliumEndpointSlice"),
     ("multicluster.x-k8s.io", &["v1alpha1", "v1beta1"], "ServiceExport"),
     ("multicluster.x-k8s.io", &["v1alpha1", "v1beta1"], "ServiceImport"),
-    // Only its selector is read, to report which pods it would protect.
+    ("cilium.io", &["v2"], CLUSTERWIDE),
+    ("cilium.io", &["v2alpha1", "v2"], CIDR_GROUP),
     ("networking.k8s.io", &["v1"], NETWORK_POLICY),
 ];
 
-/// Policies that are not supported yet. Without them pods are unprotected.
-pub(crate) const NETWORK_POLICY: &str = "NetworkPolicy";
-/// See [`NETWORK_POLICY`].
-pub(crate) const CLUSTERWIDE: &str = "CiliumClusterwideNetworkPolicy";
-
+pub(crate) const NETWORK_POLICY: &str = model::PolicyKind::Kubernetes.name();
+pub(crate) const CLUSTERWIDE: &str = model::PolicyKind::Clusterwide.name();
+pub(crate) const CIDR_GROUP: &str = "CiliumCIDRGroup";
 pub(crate) const BALANCER_POOL: &str = "CiliumLoadBalancerIPPool";
 pub(crate) const ANNOUNCEMENT_POLICY: &str = "CiliumL2AnnouncementPolicy";
 pub(crate) const EGRESS_POLICY: &str = "CiliumEgressGatewayPolicy";
 
 /// Kinds without a namespace.
-const CLUSTER_WIDE: [&str; 10] = [
+const CLUSTER_WIDE: [&str; 11] = [
     "Namespace",
     "Node",
     "CiliumNode",
@@ -55,6 +54,7 @@ const CLUSTER_WIDE: [&str; 10] = [
     "CiliumIdentity",
     "CiliumEndpointSlice",
     CLUSTERWIDE,
+    CIDR_GROUP,
     BALANCER_POOL,
     ANNOUNCEMENT_POLICY,
     EGRESS_POLICY,
@@ -66,14 +66,11 @@ pub(crate) fn is_namespaced(kind: &str) -> bool {
 
 pub(crate) fn support_of(api_version: &str, kind: &str) -> KindSupport {
     let (group, version) = api_version.rsplit_once('/').unwrap_or(("", api_version));
-    let instead = |instead: &str| format!("{kind} is not supported yet: write a CiliumNetworkPolicy {instead}");
     let same = |(ours, versions, name): &(&str, &[&str], &'static str)| {
         *ours == group && versions.contains(&version) && *name == kind
     };
     match (SUPPORTED.iter().find(|known| same(known)), group, kind) {
-        (Some((.., NETWORK_POLICY)), ..) => KindSupport::Refused(NETWORK_POLICY, instead("with the same rules")),
         (Some((.., name)), ..) => KindSupport::Used(name),
-        (None, "cilium.io", CLUSTERWIDE) => KindSupport::Refused(CLUSTERWIDE, instead("in each namespace")),
         (None, "", "Endpoints") => {
             KindSupport::WithoutEffect("Endpoints is not read: write an EndpointSlice".to_owned())
         }
@@ -91,8 +88,7 @@ const SIMILAR_KINDS: [&str; 2] = ["Endpoints", "PodTemplate"];
 
 /// Detects a misspelt kind, or one with another version or API group.
 fn misspelt(group: &str, kind: &str) -> Option<KindSupport> {
-    let clusterwide: (&str, &[&str], &'static str) = ("cilium.io", &["v2"], CLUSTERWIDE);
-    let known = SUPPORTED.iter().chain(std::iter::once(&clusterwide));
+    let known = SUPPORTED.iter();
     let is_kubernetes =
         group.is_empty() || ["apps", "extensions"].contains(&group) || known.clone().any(|known| known.0 == group);
     let names: Vec<&str> = known.clone().map(|known| known.2).collect();
@@ -132,8 +128,8 @@ mod tests {
         ] {
             check(version, kind, "none");
         }
-        check("networking.k8s.io/v1", "NetworkPolicy", "not supported yet");
-        check("cilium.io/v2", "CiliumClusterwideNetworkPolicy", "not supported yet");
+        check("networking.k8s.io/v1", "NetworkPolicy", "ours");
+        check("cilium.io/v2", "CiliumClusterwideNetworkPolicy", "ours");
         check("cilium.io/v2alpha1", "CiliumBGPPeerConfig", "has no effect");
         check("v1", "service", "write apiVersion: v1 and kind: Service");
         check("v1", "Service.", "write apiVersion: v1 and kind: Service");

@@ -14,7 +14,7 @@
 //!
 //! [`write`] has the other direction: what an API server gets back.
 //!
-//! A policy with an unsupported field is refused, because without the field it might allow too much.
+//! A policy with an unknown field is refused, because without the field it might allow too much.
 
 mod api_objects;
 mod api_server;
@@ -34,6 +34,7 @@ mod last_valid;
 mod lease;
 mod manifests;
 mod objects;
+mod references;
 mod refused;
 mod report;
 mod sink;
@@ -53,5 +54,6 @@ pub use excerpt::{Excerpt, excerpt};
 pub use identity_mode::IdentityMode;
 pub use lease::Lease;
 pub use manifests::{Follower, Manifests};
-pub use objects::{Object, ObjectKey, ParseOptions, PolicyTarget, Verdict, parse};
+pub use objects::{CidrGroup, Object, ObjectKey, OnUnsupported, ParseOptions, PolicyTarget, Verdict, parse};
+pub use references::{Objects, resolve_references};
 pub use refused::{Refused, Remark};

@@ -8,23 +8,30 @@ use serde_json::Value;
 use tables::{BackendSet, IpPool, MeshObject, Namespace, NodeObject, Pod, TrafficObject, TrafficSpec};
 
 use crate::kinds::{
-    ANNOUNCEMENT_POLICY, BALANCER_POOL, CLUSTERWIDE, EGRESS_POLICY, KindSupport, is_namespaced, support_of,
+    ANNOUNCEMENT_POLICY, BALANCER_POOL, CIDR_GROUP, EGRESS_POLICY, KindSupport, NETWORK_POLICY, is_namespaced,
+    support_of,
 };
 use crate::{Document, Refused, Remark};
 
 mod announcement_policy;
 mod balancer_pool;
+mod cidr_group;
 mod egress_policy;
 mod endpoint_slice;
 mod exported;
 mod ip_pool;
 mod metadata;
 mod namespace;
+mod network_policy;
 mod node;
 mod pod;
 mod policy;
 mod service;
 mod service_import;
+
+pub use cidr_group::CidrGroup;
+pub(crate) use policy::cidr::peer as cidr_peer;
+pub(crate) use policy::selector::limit_to_cluster;
 
 /// A parsed object.
 #[derive(Debug, Clone, PartialEq)]
@@ -47,8 +54,10 @@ pub enum Object {
     Slice(BackendSet, MeshObject),
     /// An object that is only exported to other clusters.
     Mesh(MeshObject),
-    /// The rules of a CiliumNetworkPolicy.
+    /// The rules of a network policy of any kind.
     Policy(Vec<Arc<Rule>>),
+    /// A CiliumCIDRGroup.
+    CidrGroup(CidrGroup),
 }
 
 /// The key of an object.
@@ -99,6 +108,18 @@ pub struct ParseOptions {
     pub derive_services: bool,
     /// Whether nodes serve Services to the outside, by their agent or by kube-proxy. If not, Services that ask for it get a remark.
     pub serves_outside: bool,
+    /// What becomes of a policy that can be enforced only in part.
+    pub on_unsupported: OnUnsupported,
+}
+
+/// `--policy-on-unsupported`.
+#[derive(Debug, Clone, Copy, Default, PartialEq, Eq, clap::ValueEnum)]
+pub enum OnUnsupported {
+    /// The policy is in force, and the parts that cannot be enforced allow nothing
+    #[default]
+    Closed,
+    /// The whole policy is refused, which may leave its pods open
+    Open,
 }
 
 /// Parses a document. Returns its key, if it is valid, and the result.
@@ -124,7 +145,6 @@ pub fn parse(document: &Document, options: &ParseOptions) -> (Option<ObjectKey>,
     }
     let (kind, refused) = match support_of(version, kind) {
         KindSupport::Used(kind) => (kind, None),
-        KindSupport::Refused(CLUSTERWIDE, _) if policy::is_for_nodes(&document.value) => (CLUSTERWIDE, None),
         KindSupport::Refused(kind, why) => (kind, Some(Refused::at("", why))),
         KindSupport::WithoutEffect(why) => return (None, Verdict::WithoutEffect(Refused::at("", why))),
         KindSupport::Ignored => return (None, Verdict::NotOurs),
@@ -171,24 +191,34 @@ fn object(key: &ObjectKey, document: &Document, options: &ParseOptions) -> Resul
         "CiliumEndpointSlice" => plain(Object::Mesh(exported::endpoint_slice(value, name)?)),
         "ServiceExport" => plain(Object::Mesh(exported::service_export(value, namespace, name)?)),
         "ServiceImport" => plain(Object::Import(Arc::new(service_import::parse(value, service_name()?)?))),
-        _ => {
-            let (rules, remarks) = policy::parse(document, &namespace, &name, options)?;
+        CIDR_GROUP => plain(Object::CidrGroup(cidr_group::parse(value)?)),
+        kind => {
+            let parse = if kind == NETWORK_POLICY { network_policy::parse } else { policy::parse };
+            let (rules, remarks) = parse(document, key, options)?;
             Ok(Verdict::Taken(Box::new(Object::Policy(rules)), remarks))
         }
     }
 }
 
-#[cfg(test)]
+// === impl ParseOptions ===
+
 impl ParseOptions {
-    /// Options of a cluster `east` with both address families.
-    pub(crate) fn test() -> Self {
+    /// The defaults for a cluster with both address families, whose nodes serve the outside. No Services are derived.
+    pub fn new(cluster: &str) -> Self {
         Self {
-            cluster: "east".into(),
+            cluster: cluster.into(),
             default_local_cluster: true,
             families: Families { ipv4: true, ipv6: true },
-            derive_services: true,
-            serves_outside: false,
+            derive_services: false,
+            serves_outside: true,
+            on_unsupported: OnUnsupported::default(),
         }
+    }
+
+    /// Options of a cluster `east`.
+    #[cfg(test)]
+    pub(crate) fn test() -> Self {
+        Self { derive_services: true, serves_outside: false, ..Self::new("east") }
     }
 }
 

@@ -8,7 +8,7 @@ use std::sync::Arc;
 use statedb::{Row, Writer};
 use tables::{Alarm, RefusedPolicy};
 
-use crate::finding::Finding;
+use crate::finding::{Finding, FindingKind};
 
 /// Maximum number of files in an alarm.
 const MAX_NAMED: usize = 3;
@@ -36,7 +36,8 @@ impl Report {
     /// Replaces the reports of a file.
     pub(crate) fn file(&mut self, name: &Arc<str>, findings: &[Finding]) {
         let mut now = FileReport::default();
-        for finding in findings {
+        // The agent reports policies that are in force in part, together with their pods.
+        for finding in findings.iter().filter(|finding| finding.kind != FindingKind::Unsupported) {
             if let Some(policy) = finding.refused_policy(name) {
                 now.policies.insert(policy.key(), policy);
                 continue;

@@ -29,7 +29,7 @@ impl ObjectSink {
             opened.inspect_err(|error| tracing::warn!(%error, "valid objects are not kept for after a restart")).ok()
         };
         Self {
-            current: Current::new(options.derive_services),
+            current: Current::new(options.clone()),
             files: Files::new(options),
             report: Report::new(tables.alarms.clone(), tables.refused_policies.clone()),
             copies: copies.and_then(open),

@@ -98,7 +98,7 @@ impl<'a> Fields<'a> {
     pub(crate) fn list<T>(
         &mut self,
         name: &'static str,
-        item: impl Fn(&PathValue<'a>) -> Result<T, Refused>,
+        item: impl FnMut(&PathValue<'a>) -> Result<T, Refused>,
     ) -> Result<Vec<T>, Refused> {
         self.take(name).map_or(Ok(Vec::new()), |list| list.items()?.iter().map(item).collect())
     }

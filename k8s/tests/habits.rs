@@ -65,6 +65,7 @@ fn read(name: &str, content: &[u8]) -> Read {
         families: Families { ipv4: true, ipv6: true },
         derive_services: false,
         serves_outside: false,
+        on_unsupported: k8s::OnUnsupported::Closed,
     };
     let folder = tempfile::tempdir().unwrap();
     fs::write(folder.path().join(name), content).unwrap();

@@ -75,7 +75,7 @@ impl Families {
 impl Label {
     /// `cidr:<address>/<bits>`. The colons of IPv6 are written as `-`, and a 0 is added if one would be at the start or
     /// end.
-    fn cidr(prefix: Prefix) -> Self {
+    pub fn cidr(prefix: Prefix) -> Self {
         let address = prefix.addr().to_string().replace(':', "-");
         let lead = if address.starts_with('-') { "0" } else { "" };
         let tail = if address.ends_with('-') { "0" } else { "" };

@@ -11,7 +11,7 @@ pub struct NumericIdentity(u32);
 pub enum IdentityScope {
     /// In the whole mesh, like the reserved identities. Only this scope is stored in etcd.
     Global,
-    /// On this node: identities of CIDRs.
+    /// On this node: identities of CIDRs and of DNS names.
     Cidr,
     /// On this node: identities of remote nodes.
     RemoteNode,
@@ -33,6 +33,14 @@ impl NumericIdentity {
     pub const INGRESS: Self = Self(8);
     pub const WORLD_IPV4: Self = Self(9);
     pub const WORLD_IPV6: Self = Self(10);
+    /// In policy maps: every pod of this cluster.
+    pub const AGGREGATE_CLUSTER: Self = Self(11);
+    /// Every pod of other clusters.
+    pub const AGGREGATE_MESH: Self = Self(12);
+    /// Every identity of a CIDR or of DNS names.
+    pub const AGGREGATE_WORLD: Self = Self(13);
+    /// Every identity of nodes with labels.
+    pub const AGGREGATE_REMOTE_NODE: Self = Self(14);
 
     /// The first number for fixed identities, which users assign.
     pub const MIN_USER_RESERVED: u32 = 128;
@@ -42,6 +50,17 @@ impl NumericIdentity {
 
     pub const fn new(number: u32) -> Self {
         Self(number)
+    }
+
+    /// The identity with this number in a scope.
+    pub fn local(scope: IdentityScope, number: u32) -> Self {
+        let scope = match scope {
+            IdentityScope::Global => 0,
+            IdentityScope::Cidr => 1,
+            IdentityScope::RemoteNode => 2,
+            IdentityScope::Unknown(other) => u32::from(other),
+        };
+        Self(scope << 24 | number)
     }
 
     pub const fn get(self) -> u32 {
@@ -61,6 +80,16 @@ impl NumericIdentity {
     /// Whether it is below 256. These numbers mean the same in all clusters; they include fixed identities.
     pub fn is_reserved(self) -> bool {
         self.0 < Self::MIN_ALLOCATED
+    }
+
+    /// Whether a cluster has allocated it for pods.
+    pub fn is_allocated(self) -> bool {
+        !self.is_reserved() && self.scope() == IdentityScope::Global
+    }
+
+    /// Whether it stands for other identities in policy maps. No packet and no selector has such a number.
+    pub fn is_aggregate(self) -> bool {
+        (Self::AGGREGATE_CLUSTER..=Self::AGGREGATE_REMOTE_NODE).contains(&self)
     }
 
     /// Whether it is in the range of fixed identities, 128 to 255.

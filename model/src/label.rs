@@ -1,12 +1,13 @@
 //! A label: source, key and value.
 
 use std::{
+    borrow::Cow,
     fmt,
     str::FromStr,
     sync::{Arc, LazyLock},
 };
 
-use crate::keys;
+use crate::{NamePattern, keys};
 
 /// A label of an identity. Ordered by key first: sets of labels are sorted by key only.
 ///
@@ -47,6 +48,9 @@ impl Label {
     pub const K8S: &'static str = "k8s";
     pub const RESERVED: &'static str = "reserved";
     pub const CIDR: &'static str = "cidr";
+    pub const FQDN: &'static str = "fqdn";
+    pub const NODE: &'static str = "node";
+    pub const GENERATED: &'static str = "gen";
     pub const ANY: &'static str = "any";
     pub const UNSPEC: &'static str = "unspec";
 
@@ -78,6 +82,16 @@ impl Label {
     /// A strategy for keys of digits, letters, dots, dashes and one slash, without separators.
     pub(crate) fn of_cidr(key: &str) -> Self {
         Self { key: key.into(), source: Self::CIDR.into(), value: Arc::default() }
+    }
+
+    /// The label of addresses whose names match this pattern.
+    pub fn fqdn(pattern: &NamePattern) -> Self {
+        Self { key: Self::fqdn_key(pattern).into(), source: Self::FQDN.into(), value: Arc::default() }
+    }
+
+    /// A name without a dot gets its final one, so that `world` does not replace the label `reserved:world`.
+    pub(crate) fn fqdn_key(pattern: &NamePattern) -> Cow<'_, str> {
+        if pattern.as_str().contains(['.', '*']) { pattern.as_str().into() } else { format!("{pattern}.").into() }
     }
 
     pub fn source(&self) -> &str {

@@ -74,6 +74,11 @@ impl fmt::Display for NodeName {
 // === impl ServiceName ===
 
 impl ServiceName {
+    /// `default/kubernetes`, whose backends are the Kubernetes API servers.
+    pub fn api_server() -> Self {
+        Self::try_new("default", "kubernetes").expect("both are names")
+    }
+
     pub fn try_new(namespace: &str, name: &str) -> Result<Self, InvalidName> {
         check("service namespace", namespace)?;
         check("service name", name)?;

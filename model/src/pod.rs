@@ -2,9 +2,9 @@
 
 use std::collections::BTreeMap;
 
-use crate::{ClusterName, InvalidLabel, Label, LabelFilter, Labels, keys};
+use crate::{ClusterName, InvalidLabel, Label, LabelFilter, Labels, NamedPort, keys};
 
-/// The facts that determine the identity of a pod. All its labels get the source `k8s`.
+/// The facts that determine the identity of a pod. Its labels get the source `k8s`, its named ports `gen`.
 #[derive(Debug, Clone)]
 pub struct PodFacts<'a> {
     pub cluster: &'a ClusterName,
@@ -13,6 +13,7 @@ pub struct PodFacts<'a> {
     /// Empty means `default`, as in Kubernetes.
     pub service_account: &'a str,
     pub labels: &'a BTreeMap<String, String>,
+    pub named_ports: &'a [NamedPort],
     pub filter: &'a LabelFilter,
 }
 
@@ -40,6 +41,7 @@ impl PodFacts<'_> {
         own.chain(namespace)
             .chain(fixed)
             .filter(|label| label.as_ref().map_or(true, |label| self.filter.keeps(label)))
+            .chain(NamedPort::labels(self.named_ports).into_iter().map(Ok))
             .collect()
     }
 }
@@ -64,6 +66,7 @@ mod tests {
             namespace_labels: &map(&[("team", "a"), ("kubernetes.io/metadata.name", "lies")]),
             service_account: "",
             labels: &map(&[("app", "cart"), ("pod-template-hash", "7d9"), (keys::POLICY_CLUSTER, "east")]),
+            named_ports: &[],
             filter: &LabelFilter::default(),
         };
         assert_eq!(
@@ -82,6 +85,7 @@ mod tests {
             namespace_labels: &map(&[]),
             service_account: "x;y",
             labels: &map(&[]),
+            named_ports: &[],
             filter: &LabelFilter::default(),
         };
         assert!(facts.identity_labels().is_err());

@@ -63,6 +63,11 @@ impl Prefix {
         addr.is_ipv4() == self.addr.is_ipv4() && mask(addr, self.len) == self.addr
     }
 
+    /// This prefix and all that cover it, the longest first.
+    pub fn widening(self) -> impl Iterator<Item = Self> {
+        (0..=self.len).rev().map(move |len| Self { addr: mask(self.addr, len), len })
+    }
+
     pub fn covers(self, other: Self) -> bool {
         self.len <= other.len && self.contains(other.addr)
     }

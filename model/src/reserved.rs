@@ -17,14 +17,17 @@ pub enum ReservedIdentity {
     Ingress,
     WorldIpv4,
     WorldIpv6,
-    OverlayToEncrypt,
+    AggregateCluster,
+    AggregateMesh,
+    AggregateWorld,
+    AggregateRemoteNode,
 }
 
 // === impl ReservedIdentity ===
 
 impl ReservedIdentity {
     /// In the order of their numbers, which start at 0.
-    pub const ALL: [Self; 12] = [
+    pub const ALL: [Self; 15] = [
         Self::Unknown,
         Self::Host,
         Self::World,
@@ -36,7 +39,10 @@ impl ReservedIdentity {
         Self::Ingress,
         Self::WorldIpv4,
         Self::WorldIpv6,
-        Self::OverlayToEncrypt,
+        Self::AggregateCluster,
+        Self::AggregateMesh,
+        Self::AggregateWorld,
+        Self::AggregateRemoteNode,
     ];
 
     pub fn number(self) -> NumericIdentity {
@@ -60,14 +66,22 @@ impl ReservedIdentity {
             Self::Ingress => "ingress",
             Self::WorldIpv4 => "world-ipv4",
             Self::WorldIpv6 => "world-ipv6",
-            Self::OverlayToEncrypt => "overlay-to-encrypt",
+            Self::AggregateCluster => "aggregate-cluster",
+            Self::AggregateMesh => "aggregate-cluster-mesh",
+            Self::AggregateWorld => "aggregate-world",
+            Self::AggregateRemoteNode => "aggregate-remote-node",
         }
     }
 
-    /// `reserved:<name>`. The API server also has the label of a remote node, because it runs on one.
+    /// `reserved:<name>`.
+    pub fn label(self) -> Label {
+        Label::reserved(self.name())
+    }
+
+    /// The labels of the identity. The API server also has the label of a remote node, because it runs on one.
     pub fn labels(self) -> Labels {
-        let also = (self == Self::KubeApiserver).then(|| Label::reserved(Self::RemoteNode.name()));
-        also.into_iter().chain([Label::reserved(self.name())]).collect()
+        let also = (self == Self::KubeApiserver).then(|| Self::RemoteNode.label());
+        also.into_iter().chain([self.label()]).collect()
     }
 }
 
@@ -102,7 +116,7 @@ mod tests {
             ReservedIdentity::KubeApiserver.labels().to_string(),
             "reserved:kube-apiserver,reserved:remote-node"
         );
-        assert_eq!(NumericIdentity::new(12).reserved(), None);
+        assert_eq!(NumericIdentity::new(15).reserved(), None);
         assert_eq!(NumericIdentity::new(u32::MAX).reserved(), None);
     }
 }

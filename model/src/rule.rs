@@ -2,17 +2,19 @@
 
 use std::{fmt, sync::Arc};
 
-use crate::{CidrPeer, Label, Labels, NumericIdentity, PortProto, Selector};
+use crate::{NamePattern, Peer, PortRule, Selector};
 
-/// The traffic that is allowed from and to the endpoints that `subject` selects.
+/// The traffic that is allowed and denied from and to the endpoints that `subject` selects.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Rule {
     pub resource: RuleResource,
     pub subject: Selector,
-    /// Empty: the rule allows nothing in this direction.
+    /// Empty: the rule says nothing about this direction.
     pub ingress: Vec<RuleEntry>,
     pub egress: Vec<RuleEntry>,
     pub default_deny: DefaultDeny,
+    /// The parts that cannot be enforced. They allow nothing.
+    pub missing: Vec<Missing>,
 }
 
 /// The origin of the rule, for messages.
@@ -20,37 +22,46 @@ pub struct Rule {
 pub struct RuleResource {
     pub namespace: Arc<str>,
     pub name: Arc<str>,
+    pub kind: PolicyKind,
     pub file: Option<Arc<str>>,
     pub line: Option<u32>,
+}
+
+#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash)]
+pub enum PolicyKind {
+    Cilium,
+    Clusterwide,
+    Kubernetes,
 }
 
 /// Peer and port must both match. An empty element `{}` of a policy allows nothing: its entry has `Some(empty)` as
 /// peers.
 #[derive(Debug, Clone, PartialEq, Eq, Default)]
 pub struct RuleEntry {
+    pub action: Action,
     /// `None`: any peer. `Some(empty)`: no peer at all.
     pub peers: Option<Vec<Peer>>,
-    /// Empty: all ports.
-    pub ports: Vec<PortProto>,
+    /// Empty: every packet.
+    pub ports: Vec<PortRule>,
 }
 
-#[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord, Hash)]
-pub enum Peer {
-    Endpoints(Selector),
-    Entity(Entity),
-    /// Never a pod.
-    Cidr(CidrPeer),
+/// What an entry does with the packets that it matches. Deny wins, whichever policy allows them.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Default)]
+pub enum Action {
+    #[default]
+    Allow,
+    Deny,
 }
 
-#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash)]
-pub enum Entity {
-    All,
-    World,
-    Host,
-    RemoteNode,
-    /// The health endpoints of nodes.
-    Health,
-    Cluster,
+/// A part of a policy that Cilium enforces and we cannot.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub struct Missing {
+    pub direction: Direction,
+    /// The path of the field: `spec.ingress[0].toPorts[0].rules.http`.
+    pub path: String,
+    pub what: &'static str,
+    /// What happens instead.
+    pub instead: &'static str,
 }
 
 /// Whether this rule causes traffic of the selected endpoints to be dropped if no rule allows it.
@@ -83,10 +94,33 @@ impl Rule {
             Direction::Egress => self.default_deny.egress,
         }
     }
+
+    /// The peers of all its entries.
+    pub fn peers(&self) -> impl Iterator<Item = &Peer> {
+        self.ingress.iter().chain(&self.egress).flat_map(|entry| entry.peers.iter().flatten())
+    }
+
+    /// The patterns of its `toFQDNs`.
+    pub fn name_patterns(&self) -> impl Iterator<Item = &NamePattern> {
+        self.peers().filter_map(|peer| if let Peer::Name(pattern) = peer { Some(pattern) } else { None })
+    }
 }
 
+// === impl RuleResource ===
+
+impl RuleResource {
+    /// A CiliumNetworkPolicy that is in no file.
+    pub fn new(namespace: &str, name: &str) -> Self {
+        Self { namespace: namespace.into(), name: name.into(), kind: PolicyKind::Cilium, file: None, line: None }
+    }
+}
+
+/// A NetworkPolicy is shown with its kind, because a CiliumNetworkPolicy may have the same name.
 impl fmt::Display for RuleResource {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        if self.kind == PolicyKind::Kubernetes {
+            write!(f, "{} ", self.kind.name())?;
+        }
         let slash = if self.namespace.is_empty() { "" } else { "/" };
         write!(f, "{}{slash}{}", self.namespace, self.name)?;
         match (&self.file, self.line) {
@@ -97,56 +131,30 @@ impl fmt::Display for RuleResource {
     }
 }
 
-// === impl Entity ===
+// === impl PolicyKind ===
 
-impl Entity {
-    pub const ALL: [Self; 6] = [Self::All, Self::World, Self::Host, Self::RemoteNode, Self::Health, Self::Cluster];
+impl PolicyKind {
+    pub const ALL: [Self; 3] = [Self::Cilium, Self::Clusterwide, Self::Kubernetes];
 
-    /// Parses the name that policies use.
-    pub fn as_str(self) -> &'static str {
+    /// The `kind` of its objects.
+    pub const fn name(self) -> &'static str {
         match self {
-            Self::All => "all",
-            Self::World => "world",
-            Self::Host => "host",
-            Self::RemoteNode => "remote-node",
-            Self::Health => "health",
-            Self::Cluster => "cluster",
+            Self::Cilium => "CiliumNetworkPolicy",
+            Self::Clusterwide => "CiliumClusterwideNetworkPolicy",
+            Self::Kubernetes => "NetworkPolicy",
         }
     }
 
-    pub fn from_text(text: &str) -> Option<Self> {
-        Self::ALL.into_iter().find(|e| e.as_str() == text)
-    }
-
-    /// Whether the entity includes this identity, in cluster `own`.
-    ///
-    /// `cluster` includes everything that the cluster manages: its pods, and the reserved identities of nodes, health,
-    /// init, ingress, unmanaged pods and the API server.
-    pub fn selects(self, identity: NumericIdentity, labels: &Labels, own: &str) -> bool {
-        use NumericIdentity as Id;
-        match self {
-            Self::All => true,
-            // CIDRs in policies have their own identities, which are part of the world.
-            Self::World => {
-                let world = |name| labels.get(Some(Label::RESERVED), name).is_some();
-                matches!(identity, Id::WORLD | Id::WORLD_IPV4 | Id::WORLD_IPV6)
-                    || ["world", "world-ipv4", "world-ipv6"].into_iter().any(world)
-            }
-            Self::Host => identity == Id::HOST,
-            Self::RemoteNode => matches!(identity, Id::REMOTE_NODE | Id::KUBE_APISERVER),
-            Self::Health => identity == Id::HEALTH,
-            Self::Cluster => match identity {
-                Id::HOST | Id::UNMANAGED | Id::HEALTH | Id::INIT => true,
-                Id::REMOTE_NODE | Id::KUBE_APISERVER | Id::INGRESS => true,
-                _ => labels.cluster() == Some(own),
-            },
-        }
+    pub fn from_name(name: &str) -> Option<Self> {
+        Self::ALL.into_iter().find(|kind| kind.name() == name)
     }
 }
 
-impl fmt::Display for Entity {
+// === impl Missing ===
+
+impl fmt::Display for Missing {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        f.pad(self.as_str())
+        write!(f, "{}: {}, so {}", self.path, self.what, self.instead)
     }
 }
 
@@ -174,37 +182,13 @@ mod tests {
     use super::*;
 
     #[test]
-    fn entities_stand_for_identities() {
-        fn check(entity: Entity, identity: u32, labels: &str, selects: bool) {
-            let labels: Labels = labels.split(',').filter(|l| !l.is_empty()).map(|l| l.parse().unwrap()).collect();
-            assert_eq!(entity.selects(NumericIdentity::new(identity), &labels, "east"), selects, "{entity} {identity}");
-        }
-        let east = "k8s:io.cilium.k8s.policy.cluster=east";
-        let west = "k8s:io.cilium.k8s.policy.cluster=west";
-        check(Entity::All, 70000, west, true);
-        check(Entity::World, 2, "", true);
-        check(Entity::World, 9, "", true);
-        check(Entity::World, 6, "", false);
-        check(Entity::World, 0x100_0001, "cidr:10.0.0.0/8,reserved:world-ipv4", true);
-        check(Entity::Cluster, 0x100_0001, "cidr:10.0.0.0/8,reserved:world-ipv4", false);
-        check(Entity::Host, 1, "", true);
-        check(Entity::Host, 6, "", false);
-        check(Entity::RemoteNode, 6, "", true);
-        check(Entity::Health, 4, "", true);
-        check(Entity::Health, 6, "", false);
-        check(Entity::Cluster, 1, "", true);
-        check(Entity::Cluster, 6, "", true);
-        check(Entity::Cluster, 9, "", false);
-        check(Entity::Cluster, 70000, east, true);
-        check(Entity::Cluster, 140000, west, false);
-    }
-
-    #[test]
     fn a_rule_names_its_place() {
-        let mut resource = RuleResource { namespace: "shop".into(), name: "cart".into(), file: None, line: None };
+        let mut resource = RuleResource::new("shop", "cart");
         assert_eq!(resource.to_string(), "shop/cart");
         resource.file = Some("p.yaml".into());
         resource.line = Some(7);
         assert_eq!(resource.to_string(), "shop/cart (p.yaml:7)");
+        resource.kind = PolicyKind::Kubernetes;
+        assert_eq!(resource.to_string(), "NetworkPolicy shop/cart (p.yaml:7)");
     }
 }

@@ -35,11 +35,8 @@ pub(crate) fn follow(
         alarms: tables.alarms.write.clone(),
     };
     let parse = k8s::ParseOptions {
-        cluster: config.own.name.as_str().into(),
-        default_local_cluster: true,
-        families: model::Families { ipv4: true, ipv6: true },
         derive_services: config.service_exports.is_some(),
-        serves_outside: true,
+        ..k8s::ParseOptions::new(config.own.name.as_str())
     };
     let objects = k8s::run(objects, config.objects.clone(), parse);
     let selected = loadbalancer::run_selector_backends(BackendInputs {

@@ -1,16 +1,18 @@
 //! Computes the changes of policy rows that follow from changes of rules, identities and local endpoints.
+//!
+//! The rows of one set for one peer depend on nothing but the terms of the selectors that select this peer. So every
+//! change only marks such pairs, and [`Core::resolve`] computes each marked pair anew.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
-use model::{Direction, Labels, NumericIdentity, PortProto, Protocol, Rule};
-use tables::{PolicyKey, PolicyMapRow};
+use model::{Labels, NamedPort, NumericIdentity, Rule};
+use tables::{PolicyKey, PolicyMapRow, RuleKey};
 
-use crate::resolved_rules::{ALLOW, Allow, ResolvedRules, port_keys, resolve_rules};
-use crate::{Options, PeerKey, SelectorCache};
-
-/// Identity 0 as a row's peer means any peer.
-const ANY: NumericIdentity = NumericIdentity::UNKNOWN;
+use crate::resolved_rules::{ResolvedRules, Subject, Term, resolve_rules};
+use crate::rows::rows_for;
+use crate::selector_cache::SelectorId;
+use crate::{Options, SelectorCache};
 
 /// A change of table `policy-map`.
 #[derive(Debug, Clone, PartialEq)]
@@ -21,29 +23,30 @@ pub enum RowOp {
     Delete(PolicyKey),
 }
 
-/// The key of a rule: namespace, name and position in its object.
-type RuleKey = (Arc<str>, Arc<str>, usize);
-
 /// The policy of this node.
 pub struct Core {
     options: Options,
     cache: SelectorCache,
     rules: BTreeMap<RuleKey, Arc<Rule>>,
     sets: BTreeMap<NumericIdentity, Set>,
-    /// For each selector, the sets that use it.
-    users: BTreeMap<PeerKey, BTreeSet<NumericIdentity>>,
+    /// The named ports of identities whose labels do not tell them.
+    named_ports: BTreeMap<NumericIdentity, Vec<NamedPort>>,
     /// Deleted identities. Their rows stay until no address has the identity any more.
     leaving: BTreeSet<NumericIdentity>,
     /// Rows of deleted sets that are still to be deleted.
     gone: Vec<PolicyKey>,
     dirty_sets: BTreeSet<NumericIdentity>,
+    /// Set and peer.
     dirty_pairs: BTreeSet<(NumericIdentity, NumericIdentity)>,
 }
 
+#[derive(Default)]
 struct Set {
     labels: Labels,
-    resolved: ResolvedRules,
-    rows: BTreeMap<PolicyKey, PolicyMapRow>,
+    fixed: BTreeMap<NumericIdentity, Vec<Term>>,
+    peers: BTreeMap<SelectorId, Vec<Term>>,
+    /// By peer, each list sorted by key.
+    rows: BTreeMap<NumericIdentity, Vec<PolicyMapRow>>,
 }
 
 // === impl Core ===
@@ -51,18 +54,9 @@ struct Set {
 impl Core {
     /// Creates the state of a node without rules, identities and endpoints.
     pub fn new(options: Options) -> Self {
-        let cache = SelectorCache::new(Arc::clone(&options.cluster));
-        Self {
-            options,
-            cache,
-            rules: BTreeMap::new(),
-            sets: BTreeMap::new(),
-            users: BTreeMap::new(),
-            leaving: BTreeSet::new(),
-            gone: Vec::new(),
-            dirty_sets: BTreeSet::new(),
-            dirty_pairs: BTreeSet::new(),
-        }
+        let cache = SelectorCache::new(options.aggregates);
+        let (rules, sets, named_ports, leaving, gone, dirty_sets, dirty_pairs) = Default::default();
+        Self { options, cache, rules, sets, named_ports, leaving, gone, dirty_sets, dirty_pairs }
     }
 
     /// Adds or replaces a rule, or removes it (`None`).
@@ -81,8 +75,9 @@ impl Core {
     /// Adds an identity or changes its labels.
     pub fn handle_identity(&mut self, id: NumericIdentity, labels: Labels) {
         self.leaving.remove(&id);
-        let changed = self.cache.upsert(id, labels);
-        self.touch(id, changed);
+        if let Some(before) = self.cache.upsert(id, labels) {
+            self.touch(id, &before);
+        }
     }
 
     /// Marks an identity as deleted. Its rows stay until [`handle_unused`](Self::handle_unused) is called.
@@ -98,57 +93,59 @@ impl Core {
     /// Removes a deleted identity, because no address has it any more.
     pub fn handle_unused(&mut self, id: NumericIdentity) {
         if self.leaving.remove(&id) {
-            let changed = self.cache.remove(id);
-            self.touch(id, changed);
+            let before = self.cache.remove(id);
+            self.touch(id, &before);
         }
+    }
+
+    /// Sets the named ports of all pods with this identity. They count only if its labels name none.
+    pub fn handle_named_ports(&mut self, id: NumericIdentity, ports: Vec<NamedPort>) {
+        if self.named_ports.get(&id).map_or(&[][..], Vec::as_slice) == ports {
+            return;
+        }
+        if ports.is_empty() {
+            self.named_ports.remove(&id)
+        } else {
+            self.named_ports.insert(id, ports)
+        };
+        self.dirty_sets.extend(self.sets.contains_key(&id).then_some(id));
+        self.touch(id, &[]);
     }
 
     /// Records that a local endpoint has this identity, or that none has it any more (`None`).
     pub fn handle_local(&mut self, id: NumericIdentity, labels: Option<Labels>) {
         match labels {
+            Some(labels) if self.sets.get(&id).is_some_and(|set| set.labels == labels) => {}
             Some(labels) => {
-                let set = self.sets.entry(id).or_insert_with(|| {
-                    let (resolved, rows) = Default::default();
-                    Set { labels: labels.clone(), resolved, rows }
-                });
-                set.labels = labels;
+                self.sets.entry(id).or_default().labels = labels;
                 self.dirty_sets.insert(id);
             }
             None => {
                 let Some(set) = self.sets.remove(&id) else { return };
-                for key in set.resolved.peers.keys() {
-                    self.cache.release(key);
-                    self.forget(key, id);
-                }
-                self.dirty_sets.remove(&id);
-                self.gone.extend(set.rows.into_keys());
+                set.peers.keys().for_each(|selector| self.cache.release(*selector, id));
+                self.gone.extend(set.rows.values().flatten().map(|row| row.key));
             }
         }
     }
 
     /// Returns the changes of rows that result from all calls since the last one.
     pub fn resolve(&mut self) -> Vec<RowOp> {
-        let mut ops: Vec<RowOp> = std::mem::take(&mut self.gone).into_iter().map(RowOp::Delete).collect();
+        let mut ops: Vec<RowOp> = self.gone.drain(..).map(RowOp::Delete).collect();
         for id in std::mem::take(&mut self.dirty_sets) {
             self.resolve_again(id);
-            self.dirty_pairs.retain(|(set, _)| *set != id);
-            let Some(set) = self.sets.get(&id) else { continue };
-            let wanted = self.expand(id, set);
-            if let Some(set) = self.sets.get_mut(&id) {
-                let present = set.rows.keys().copied().collect();
-                ops.extend(diff(&mut set.rows, present, wanted));
-            }
         }
         for (id, remote) in std::mem::take(&mut self.dirty_pairs) {
-            let Some(set) = self.sets.get(&id) else { continue };
-            let wanted = self.expand_pair(id, set, remote);
-            if let Some(set) = self.sets.get_mut(&id) {
-                let present = Direction::BOTH
-                    .into_iter()
-                    .flat_map(|direction| rows_of(&set.rows, id, direction, remote))
-                    .collect();
-                ops.extend(diff(&mut set.rows, present, wanted));
-            }
+            let Some(set) = self.sets.get_mut(&id) else { continue };
+            let selected = self.cache.selected_by(remote).iter().filter_map(|selector| set.peers.get(selector));
+            let terms = set.fixed.get(&remote).into_iter().chain(selected).flatten();
+            let now =
+                rows_for(id, remote, terms, || named_ports(self.cache.labels(remote), self.named_ports.get(&remote)));
+            diff(set.rows.get(&remote).map_or(&[], Vec::as_slice), &now, &mut ops);
+            if now.is_empty() {
+                set.rows.remove(&remote)
+            } else {
+                set.rows.insert(remote, now)
+            };
         }
         ops
     }
@@ -158,120 +155,49 @@ impl Core {
         &self.cache
     }
 
-    fn touch(&mut self, id: NumericIdentity, changed: Vec<PeerKey>) {
-        for key in changed {
-            for set in self.users.get(&key).into_iter().flatten() {
-                self.dirty_pairs.insert((*set, id));
-            }
-        }
+    /// Marks a peer in the sets that use a selector that selects it, or selected it `before`.
+    fn touch(&mut self, remote: NumericIdentity, before: &[SelectorId]) {
+        let selectors = before.iter().chain(self.cache.selected_by(remote));
+        self.dirty_pairs.extend(selectors.flat_map(|selector| self.cache.users(*selector)).map(|set| (set, remote)));
     }
 
-    fn resolve_again(&mut self, id: NumericIdentity) {
-        let Some(set) = self.sets.get_mut(&id) else { return };
-        let fresh = resolve_rules(id, &set.labels, self.rules.values(), &self.options);
-        let before = std::mem::take(&mut set.resolved);
-        for key in fresh.peers.keys() {
-            self.cache.acquire(key);
-            self.users.entry(key.clone()).or_default().insert(id);
+    /// Combines the rules for a set anew, and marks the peers of all terms that differ from before.
+    fn resolve_again(&mut self, identity: NumericIdentity) {
+        let Some(set) = self.sets.get_mut(&identity) else { return };
+        let named_ports = named_ports(Some(&set.labels), self.named_ports.get(&identity));
+        let subject = Subject { identity, labels: &set.labels, named_ports: &named_ports };
+        let ResolvedRules { fixed, peers } = resolve_rules(&subject, self.rules.values(), &self.options);
+        let peers: BTreeMap<_, _> =
+            peers.into_iter().map(|(key, terms)| (self.cache.acquire(key, identity), terms)).collect();
+        let selected = differing(&set.peers, &peers).flat_map(|selector| self.cache.members(selector));
+        self.dirty_pairs.extend(differing(&set.fixed, &fixed).chain(selected).map(|remote| (identity, remote)));
+        for unused in set.peers.keys().filter(|selector| !peers.contains_key(selector)) {
+            self.cache.release(*unused, identity);
         }
-        set.resolved = fresh;
-        // Release old selectors only now. Otherwise, selectors that are still used would be evaluated again.
-        let kept: BTreeSet<PeerKey> = set.resolved.peers.keys().cloned().collect();
-        for key in before.peers.keys() {
-            self.cache.release(key);
-            if !kept.contains(key) {
-                self.forget(key, id);
-            }
-        }
-    }
-
-    fn forget(&mut self, key: &PeerKey, id: NumericIdentity) {
-        if let Some(users) = self.users.get_mut(key) {
-            users.remove(&id);
-            if users.is_empty() {
-                self.users.remove(key);
-            }
-        }
-    }
-
-    fn expand(&self, id: NumericIdentity, set: &Set) -> BTreeMap<PolicyKey, PolicyMapRow> {
-        let mut rows = BTreeMap::new();
-        add(&mut rows, id, ANY, &set.resolved.any);
-        for (key, allows) in &set.resolved.peers {
-            for remote in self.cache.members(key) {
-                add(&mut rows, id, remote, allows);
-            }
-        }
-        rows
-    }
-
-    fn expand_pair(
-        &self,
-        id: NumericIdentity,
-        set: &Set,
-        remote: NumericIdentity,
-    ) -> BTreeMap<PolicyKey, PolicyMapRow> {
-        let mut rows = BTreeMap::new();
-        for (key, allows) in &set.resolved.peers {
-            if self.cache.selects(key, remote) {
-                add(&mut rows, id, remote, allows);
-            }
-        }
-        rows
+        (set.fixed, set.peers) = (fixed, peers);
     }
 }
 
-fn add(rows: &mut BTreeMap<PolicyKey, PolicyMapRow>, set: NumericIdentity, remote: NumericIdentity, allows: &[Allow]) {
-    for allow in allows {
-        for port in port_keys(&allow.ports) {
-            let key = PolicyKey { set, direction: allow.direction, remote, port };
-            let row = rows.entry(key).or_insert_with(|| PolicyMapRow {
-                key,
-                deny: false,
-                precedence: ALLOW,
-                derived_from: Arc::default(),
-            });
-            if !allow.origin.is_empty() && !row.derived_from.contains(&allow.origin) {
-                let mut origins = row.derived_from.to_vec();
-                origins.push(Arc::clone(&allow.origin));
-                origins.sort();
-                row.derived_from = origins.into();
-            }
-        }
-    }
+fn named_ports(labels: Option<&Labels>, of_pods: Option<&Vec<NamedPort>>) -> Vec<NamedPort> {
+    let labelled = labels.map(NamedPort::of_labels).filter(|ports| !ports.is_empty());
+    labelled.or_else(|| of_pods.cloned()).unwrap_or_default()
 }
 
-/// The keys for one peer in one direction. They are contiguous in the map.
-fn rows_of(
-    rows: &BTreeMap<PolicyKey, PolicyMapRow>,
-    set: NumericIdentity,
-    direction: Direction,
-    remote: NumericIdentity,
-) -> impl Iterator<Item = PolicyKey> {
-    let key = |port| PolicyKey { set, direction, remote, port };
-    let (first, last) = (PortProto::new(0, Protocol::ALL[0]), PortProto::new(u16::MAX, Protocol::ALL[5]));
-    rows.range(key(first)..=key(last)).map(|(key, _)| *key)
+/// The keys that only one map has, or that have different values.
+fn differing<'a, K: Ord + Copy, V: PartialEq>(
+    before: &'a BTreeMap<K, V>,
+    now: &'a BTreeMap<K, V>,
+) -> impl Iterator<Item = K> + 'a {
+    let changed = now.iter().filter(|(key, value)| before.get(key) != Some(value)).map(|(key, _)| key);
+    changed.chain(before.keys().filter(|key| !now.contains_key(key))).copied()
 }
 
-/// Makes the rows with the keys `present` equal to `wanted`; returns the necessary changes.
-fn diff(
-    rows: &mut BTreeMap<PolicyKey, PolicyMapRow>,
-    present: Vec<PolicyKey>,
-    wanted: BTreeMap<PolicyKey, PolicyMapRow>,
-) -> Vec<RowOp> {
-    let mut ops = Vec::new();
-    let gone: Vec<PolicyKey> = present.into_iter().filter(|key| !wanted.contains_key(key)).collect();
-    for (key, row) in wanted {
-        if rows.get(&key) != Some(&row) {
-            rows.insert(key, row.clone());
-            ops.push(RowOp::Upsert(row));
-        }
-    }
-    for key in gone {
-        rows.remove(&key);
-        ops.push(RowOp::Delete(key));
-    }
-    ops
+/// Adds the changes from one sorted list of rows to another.
+fn diff(before: &[PolicyMapRow], now: &[PolicyMapRow], ops: &mut Vec<RowOp>) {
+    let find = |rows: &[PolicyMapRow], row: &PolicyMapRow| rows.binary_search_by_key(&row.key, |other| other.key).ok();
+    let changed = now.iter().filter(|row| find(before, row).is_none_or(|at| before[at] != **row));
+    ops.extend(changed.cloned().map(RowOp::Upsert));
+    ops.extend(before.iter().filter(|row| find(now, row).is_none()).map(|row| RowOp::Delete(row.key)));
 }
 
 #[cfg(test)]

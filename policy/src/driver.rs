@@ -1,12 +1,15 @@
 //! The task that runs [`Core`] on the tables.
 
-use std::collections::BTreeMap;
+mod named_ports;
+
+use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
-use model::NumericIdentity;
-use statedb::{Change, Initializer, Reader, Snapshot, Writer};
-use tables::{Endpoint, Identity, IpcacheRow, PolicyMapRow, PolicyProgress, PolicyRule};
+use model::{NumericIdentity, PortRule, Rule};
+use statedb::{Change, Changes, Initializer, Reader, Row, Snapshot, Writer};
+use tables::{Endpoint, Identity, IpClaim, IpcacheRow, PolicyMapRow, PolicyProgress, PolicyRule};
 
+use self::named_ports::{NamedPorts, Pod};
 use crate::{Core, Host, Options, RowOp, SelectorRow};
 
 /// The tables that policy reads and writes, and a time limit.
@@ -19,6 +22,8 @@ pub struct Inputs {
     pub endpoints: Reader<Endpoint>,
     /// Used to check whether any address still has a deleted identity.
     pub ipcache: Reader<IpcacheRow>,
+    /// The addresses of all pods, for their named ports.
+    pub ips: Reader<IpClaim>,
     /// The resulting policy rows.
     pub map: Writer<PolicyMapRow>,
     /// The revisions of the input tables that have been processed.
@@ -63,6 +68,9 @@ async fn resolve(tables: Inputs, options: Options, announced: Initializer<Policy
     let mut ipcache = tables.ipcache.watch();
     let mut local: BTreeMap<NumericIdentity, usize> = BTreeMap::new();
     let mut identity_of = BTreeMap::new();
+    let mut named_ports = NamedPorts::default();
+    // Addresses change often, so they are followed only while these rules need their ports.
+    let (mut rules_with_peer_ports, mut ips) = (BTreeSet::new(), None::<Changes<IpClaim>>);
     let (mut unpublished, mut publish_at) = (false, runtime::now());
     loop {
         let mut progress = PolicyProgress::default();
@@ -70,7 +78,21 @@ async fn resolve(tables: Inputs, options: Options, announced: Initializer<Policy
         progress.rules = snapshot.revision();
         for change in &changed {
             let rule = matches!(change, Change::Upsert(_)).then(|| change.row().rule.clone());
-            core.handle_rule(statedb::Row::key(&**change.row()), rule);
+            let key = change.row().key();
+            match rule.as_deref().is_some_and(names_port_of_peer) {
+                true => rules_with_peer_ports.insert(key.clone()),
+                false => rules_with_peer_ports.remove(&key),
+            };
+            core.handle_rule(key, rule);
+        }
+        if !rules_with_peer_ports.is_empty() {
+            for change in ips.get_or_insert_with(|| tables.ips.changes()).drain() {
+                let entry = &change.row().entry;
+                let now = matches!(change, Change::Upsert(_)).then_some((entry.identity, &*entry.named_ports));
+                named_ports.handle(Pod::Published(change.row().key()), now);
+            }
+        } else if ips.take().is_some() {
+            named_ports.forget_published();
         }
         let rules_changed = !changed.is_empty();
         let (changed, known) = identities.drain_with_snapshot();
@@ -90,6 +112,7 @@ async fn resolve(tables: Inputs, options: Options, announced: Initializer<Policy
                 Change::Upsert(row) => row.identity,
                 Change::Delete(_) => None,
             };
+            named_ports.handle(Pod::Local(row.id), now.map(|identity| (identity, &*row.named_ports)));
             let before = match now {
                 Some(identity) => identity_of.insert(row.id, identity),
                 None => identity_of.remove(&row.id),
@@ -108,6 +131,7 @@ async fn resolve(tables: Inputs, options: Options, announced: Initializer<Policy
                 }
             }
         }
+        named_ports.tell(&mut core);
         let labels = tables.host.as_ref().map(Host::labels);
         if labels != host_labels {
             core.handle_local(NumericIdentity::HOST, labels.clone());
@@ -148,6 +172,7 @@ async fn resolve(tables: Inputs, options: Options, announced: Initializer<Policy
             () = nodes.changed() => {}
             () = identities.wait() => {}
             () = endpoints.wait() => {}
+            Some(()) = async { ips.as_mut()?.wait().await; Some(()) } => {}
             () = ipcache.changed(), if !core.leaving().is_empty() => {}
             () = runtime::sleep_until(Some(publish_at)), if unpublished => {}
             () = runtime::sleep_until(Some(mesh_sync)), if announced.is_some() && !waited => {}
@@ -155,12 +180,22 @@ async fn resolve(tables: Inputs, options: Options, announced: Initializer<Policy
     }
 }
 
+fn names_port_of_peer(rule: &Rule) -> bool {
+    rule.egress.iter().flat_map(|entry| &entry.ports).any(PortRule::is_named)
+}
+
 fn publish_selectors(core: &Core, table: &Writer<SelectorRow>) {
     table.write(|txn| {
         let rows = core.selectors().selectors().map(|(key, users, identities)| SelectorRow {
             selector: key.to_string().into(),
             users,
-            identities: identities.iter().copied().collect(),
+            identities: identities
+                .iter()
+                .chain(key.aggregates())
+                .copied()
+                .collect::<BTreeSet<_>>()
+                .into_iter()
+                .collect(),
         });
         let rows: BTreeMap<_, _> = rows.map(|row| (row.selector.clone(), row)).collect();
         txn.retain(|row| rows.contains_key(&row.selector));

@@ -11,13 +11,13 @@ mod restricted;
 
 use std::sync::Arc;
 
-use model::{Direction, NumericIdentity, Rule, RuleResource};
+use model::{Action, Direction, NumericIdentity, Rule, RuleResource};
 
 use crate::{EnablePolicy, Options};
-use matching::{Match, best, matches};
+use matching::{Match, matches};
 
 pub use explanation::{Explanation, NearMiss, Reason};
-pub use question::{Party, Question};
+pub use question::{Party, Question, Request};
 pub use restricted::is_restricted;
 
 /// Explains the verdict for a packet under the given rules.
@@ -61,20 +61,33 @@ fn verdict(question: &Question, rules: &[&Rule], options: &Options) -> Explanati
     if !always && !init && !rules.iter().any(|rule| speaks(&rule)) {
         return answer(true, Reason::NotEnforced);
     }
-    let found: Vec<Match> = rules.iter().flat_map(|rule| matches(question, rule, &options.cluster)).collect();
-    if let Some(first) = best(&found) {
-        let (deciding, others): (Vec<_>, Vec<_>) = found.iter().partition(|other| other.rank() == first.rank());
-        let mut explanation = answer(true, Reason::Rule);
-        explanation.decided_by = resources(&deciding);
+    let is_closed = always || init || !enforced_by.is_empty();
+    let mut found: Vec<Match<'_>> = rules.iter().flat_map(|rule| matches(question, rule, options)).collect();
+    let is_denied = found.iter().any(|found| found.action == Action::Deny);
+    let proxied: Vec<&Match<'_>> = found.iter().filter(|found| found.requests.is_some()).collect();
+    let host = direction == Direction::Ingress && question.remote.identity == NumericIdentity::HOST;
+    let is_local_host = host && options.allow_localhost;
+    if let Some(request) = question.request.as_ref().filter(|_| !is_denied && !proxied.is_empty()) {
+        let refusing = resources(&proxied);
+        found.retain(|found| found.allows(request));
+        if found.is_empty() && is_closed && !is_local_host {
+            return Explanation { decided_by: refusing, ..answer(false, Reason::Request) };
+        }
+    }
+    if let Some(best) = found.iter().map(Match::rank).max() {
+        let (deciding, others): (Vec<_>, Vec<_>) = found.iter().partition(|other| other.rank() == best);
+        let mut explanation = if is_denied { answer(false, Reason::DenyRule) } else { answer(true, Reason::Rule) };
+        // Every deny rule has to go before a packet passes.
+        let (denying, others): (Vec<_>, Vec<_>) = others.into_iter().partition(|other| other.action == Action::Deny);
+        explanation.decided_by = resources(&[deciding, denying].concat());
         explanation.also = resources(&others);
         explanation.also.retain(|resource| !explanation.decided_by.contains(resource));
         return explanation;
     }
-    let host = direction == Direction::Ingress && question.remote.identity == NumericIdentity::HOST;
-    if host && options.allow_localhost {
+    if is_local_host {
         return answer(true, Reason::LocalHost);
     }
-    if !always && !init && enforced_by.is_empty() {
+    if !is_closed {
         return answer(true, Reason::NoDefaultDeny);
     }
     let reason = match (init, always) {
@@ -83,11 +96,11 @@ fn verdict(question: &Question, rules: &[&Rule], options: &Options) -> Explanati
         (false, _) => Reason::Always,
     };
     let mut explanation = answer(false, reason);
-    explanation.near = rules.iter().flat_map(|rule| advice::near(question, rule, &options.cluster)).collect();
+    explanation.near = rules.iter().flat_map(|rule| advice::near(question, rule, options)).collect();
     explanation
 }
 
-fn resources(matches: &[&Match]) -> Vec<RuleResource> {
+fn resources(matches: &[&Match<'_>]) -> Vec<RuleResource> {
     let mut found: Vec<RuleResource> = matches.iter().map(|found| found.rule.clone()).collect();
     found.sort();
     found.dedup();

@@ -16,8 +16,7 @@ pub struct Host {
 impl Host {
     /// The labels that a `nodeSelector` sees.
     pub fn labels(&self) -> Labels {
-        let mut labels =
-            std::collections::BTreeMap::from([("kubernetes.io/hostname".to_owned(), self.name.to_string())]);
+        let mut labels = std::collections::BTreeMap::from([(keys::HOSTNAME.to_owned(), self.name.to_string())]);
         for object in self.objects.snapshot().range(|(name, _)| name.cmp(&self.name)) {
             labels.extend(object.labels.clone());
         }

@@ -8,7 +8,9 @@
 //! them are updated. So the cost depends on the change, not on the number of identities. A set contains the policy of
 //! one local identity; all endpoints with this identity share it.
 //!
-//! This crate handles rules that allow traffic at L3 and L4. It knows nothing of BPF layouts, Kubernetes objects (`k8s`
+//! An entity takes one row for each of its [aggregates](model::Aggregates), however many identities these have.
+//!
+//! This crate knows nothing of BPF layouts, Kubernetes objects (`k8s`
 //! converts them) or the kvstore. Policy fails closed: in an enforced direction, the datapath denies everything that no
 //! row allows.
 
@@ -19,13 +21,14 @@ mod host;
 mod options;
 mod peer;
 mod resolved_rules;
+mod rows;
 mod selector_cache;
 mod selector_row;
 
 pub use self::core::{Core, RowOp};
 pub use driver::{Inputs, run};
 pub use host::Host;
-pub use options::{EnablePolicy, Options};
+pub use options::{EnablePolicy, HttpRules, Options};
 pub use peer::PeerKey;
 pub use selector_cache::SelectorCache;
 pub use selector_row::SelectorRow;

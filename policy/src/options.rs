@@ -3,7 +3,7 @@
 use std::str::FromStr;
 use std::sync::Arc;
 
-use model::NumericIdentity;
+use model::{Aggregates, NumericIdentity};
 
 /// `--enable-policy`: when policy is enforced for one direction of an endpoint.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Default)]
@@ -17,13 +17,26 @@ pub enum EnablePolicy {
     Never,
 }
 
+/// What a port allows whose rules need Envoy.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum HttpRules {
+    /// Nothing, because there is no Envoy. This is what agents do.
+    Closed,
+    /// What Envoy would allow.
+    Proxied,
+}
+
 /// Options for computing policy on this node.
 #[derive(Debug, Clone)]
 pub struct Options {
     /// When policy is enforced.
     pub enable: EnablePolicy,
-    /// The name of our own cluster, which entity `cluster` stands for.
+    /// The name of our own cluster.
     pub cluster: Arc<str>,
+    /// Its identities, which entity `cluster` stands for.
+    pub aggregates: Aggregates,
+    /// What HTTP rules allow.
+    pub http: HttpRules,
     /// Whether the local host may always reach local endpoints, like Cilium's `--allow-localhost=auto` with Kubernetes.
     pub allow_localhost: bool,
 }
@@ -31,6 +44,12 @@ pub struct Options {
 // === impl Options ===
 
 impl Options {
+    /// The defaults of an agent.
+    pub fn new(cluster: &str, aggregates: Aggregates) -> Self {
+        let (enable, http) = (EnablePolicy::Default, HttpRules::Closed);
+        Self { enable, cluster: cluster.into(), aggregates, http, allow_localhost: true }
+    }
+
     /// Whether policy is enforced even if no rule selects the endpoint. This never applies to the node's health
     /// endpoint: if it did not respond, all other nodes would consider the tunnel broken.
     pub(crate) fn enforces_always(&self, subject: NumericIdentity) -> bool {

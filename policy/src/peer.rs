@@ -2,36 +2,34 @@
 
 use std::fmt;
 
-use model::{CidrPeer, Entity, Labels, NumericIdentity, Peer, Selector};
+use model::{Aggregates, Entity, Labels, NumericIdentity, Peer};
 
-/// A peer selector. Rules for any peer have no key, because they become rows for identity 0.
+/// A peer selector.
 #[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub enum PeerKey {
-    /// Selects identities by labels.
-    Endpoints(Selector),
-    /// A predefined group, such as `world`.
-    Entity(Entity),
-    /// Selects a CIDR, with exceptions.
-    Cidr(CidrPeer),
+    /// Every identity that the peer selects.
+    Each(Peer),
+    /// The identities of an entity that its aggregates leave out.
+    Rest(Entity),
 }
 
 impl PeerKey {
-    /// Returns the key for a rule's peer; `None` for entity `all`, which includes unknown identities.
-    pub fn of(peer: &Peer) -> Option<Self> {
-        match peer {
-            Peer::Endpoints(selector) => Some(Self::Endpoints(selector.clone())),
-            Peer::Entity(Entity::All) => None,
-            Peer::Entity(entity) => Some(Self::Entity(*entity)),
-            Peer::Cidr(cidr) => Some(Self::Cidr(cidr.clone())),
+    /// Whether it selects an identity.
+    pub fn selects(&self, identity: NumericIdentity, labels: &Labels, aggregates: Aggregates) -> bool {
+        match self {
+            Self::Each(peer) => peer.selects(identity, labels, aggregates),
+            Self::Rest(entity) => {
+                aggregates.of(identity).is_none_or(|aggregate| !entity.aggregates().contains(&aggregate))
+                    && entity.selects(identity, labels, aggregates)
+            }
         }
     }
 
-    /// Whether it selects an identity. `own` is the name of our cluster.
-    pub fn selects(&self, identity: NumericIdentity, labels: &Labels, own: &str) -> bool {
+    /// The aggregates that have rows in place of further identities.
+    pub fn aggregates(&self) -> &'static [NumericIdentity] {
         match self {
-            Self::Endpoints(selector) => selector.matches(labels),
-            Self::Entity(entity) => entity.selects(identity, labels, own),
-            Self::Cidr(cidr) => cidr.selects(labels),
+            Self::Each(_) => &[],
+            Self::Rest(entity) => entity.aggregates(),
         }
     }
 }
@@ -39,9 +37,8 @@ impl PeerKey {
 impl fmt::Display for PeerKey {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         match self {
-            Self::Endpoints(selector) => selector.fmt(f),
-            Self::Entity(entity) => write!(f, "entity:{entity}"),
-            Self::Cidr(cidr) => cidr.fmt(f),
+            Self::Rest(entity) => write!(f, "entity:{entity}"),
+            Self::Each(peer) => peer.fmt(f),
         }
     }
 }

@@ -1,71 +1,81 @@
-//! The policy of one local identity: the rules that select it, and what they allow.
+//! The policy of one local identity: the rules that select it, and what they allow and deny.
 
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeMap;
 use std::sync::Arc;
 
-use model::{Direction, Labels, NumericIdentity, PortProto, Protocol, Rule};
+use model::{
+    Action, Direction, Entity, Labels, NamePattern, NamedPort, NumericIdentity, Peer, PortPrefix, PortRule, Requests,
+    Rule, RuleEntry,
+};
+use tables::PolicyVerdict;
 
-use crate::{EnablePolicy, Options, PeerKey};
+use crate::{EnablePolicy, HttpRules, Options, PeerKey};
 
-/// Precedence of an allow rule without tiers: priority 0 in the high bytes, and verdict 1 in the low byte.
-pub(crate) const ALLOW: u32 = 1;
-
-/// The traffic that the rules for one local identity allow. Selectors are not yet expanded to identities.
-#[derive(Debug, Default, PartialEq)]
-pub(crate) struct ResolvedRules {
-    /// Traffic that is allowed for any peer.
-    pub(crate) any: Vec<Allow>,
-    /// Traffic that is allowed for each peer selector.
-    pub(crate) peers: BTreeMap<PeerKey, Vec<Allow>>,
+/// The endpoints that share a set of rows.
+pub(crate) struct Subject<'a> {
+    pub(crate) identity: NumericIdentity,
+    pub(crate) labels: &'a Labels,
+    pub(crate) named_ports: &'a [NamedPort],
 }
 
-/// Allowed traffic: the direction, the ports (empty for all) and the policy object that allows it.
+/// What the rules for one local identity say. Selectors are not yet expanded to identities.
+#[derive(Debug, Default, PartialEq)]
+pub(crate) struct ResolvedRules {
+    /// For any peer (identity 0), and for aggregates.
+    pub(crate) fixed: BTreeMap<NumericIdentity, Vec<Term>>,
+    pub(crate) peers: BTreeMap<PeerKey, Vec<Term>>,
+}
+
+/// The verdict of one rule on some ports.
 #[derive(Debug, Clone, PartialEq)]
-pub(crate) struct Allow {
+pub(crate) struct Term {
     pub(crate) direction: Direction,
-    pub(crate) ports: Vec<PortProto>,
+    pub(crate) ports: TermPorts,
+    pub(crate) verdict: PolicyVerdict,
+    /// The names that DNS rules allow.
+    pub(crate) names: Arc<[NamePattern]>,
+    /// The policy object; empty if there is none.
     pub(crate) origin: Arc<str>,
+}
+
+#[derive(Debug, Clone, PartialEq)]
+pub(crate) enum TermPorts {
+    Known(Arc<[PortPrefix]>),
+    /// A name, whose number depends on the peer.
+    OfPeer(Arc<PortRule>, Action),
 }
 
 /// Finds the rules that select a subject, and combines them.
 pub(crate) fn resolve_rules<'a>(
-    subject: NumericIdentity,
-    labels: &Labels,
+    subject: &Subject<'_>,
     rules: impl Iterator<Item = &'a Arc<Rule>>,
     options: &Options,
 ) -> ResolvedRules {
-    let rules: Vec<_> = rules.filter(|rule| rule.subject.matches(labels)).collect();
+    let is_enforced = options.enable != EnablePolicy::Never;
+    let rules: Vec<_> = rules.filter(|rule| is_enforced && rule.subject.matches(subject.labels)).collect();
+    let is_always_closed =
+        is_enforced && (options.enforces_always(subject.identity) || subject.identity == NumericIdentity::INIT);
     let mut resolved = ResolvedRules::default();
     for direction in Direction::BOTH {
-        if !enforced(subject, direction, &rules, options) {
-            resolved.any.push(allow(direction, &[], ""));
-            continue;
-        }
-        if !options.enforces_always(subject)
-            && subject != NumericIdentity::INIT
-            && !rules.iter().any(|rule| rule.denies_by_default(direction))
+        let is_closed = is_always_closed || rules.iter().any(|rule| rule.denies_by_default(direction));
+        if !is_closed {
+            resolved.add(None, &Term::everything(direction, Action::Allow, "".into()));
+        } else if direction == Direction::Ingress
+            && (options.allow_localhost || subject.identity == NumericIdentity::HOST)
         {
-            // There are rules, but none enables default deny. So nothing is denied.
-            resolved.any.push(allow(direction, &[], ""));
+            // This also keeps the node's set from being empty. It would be deleted, and a node without one is open.
+            let host = [Peer::Entity(Entity::Host)];
+            resolved.add(Some(&host), &Term::everything(direction, Action::Allow, "reserved:host".into()));
         }
-        // This also keeps the node's set from being empty. It would be deleted, and a node without one is open.
-        if direction == Direction::Ingress && (options.allow_localhost || subject == NumericIdentity::HOST) {
-            let host = PeerKey::Entity(model::Entity::Host);
-            resolved.peers.entry(host).or_default().push(allow(direction, &[], "reserved:host"));
-        }
-        for rule in &rules {
-            let origin = rule.resource.to_string();
+        for rule in rules.iter().filter(|rule| !rule.entries(direction).is_empty()) {
+            let origin: Arc<str> = rule.resource.to_string().into();
             for entry in rule.entries(direction) {
-                let allow = allow(direction, &entry.ports, &origin);
-                let Some(peers) = &entry.peers else {
-                    resolved.any.push(allow);
-                    continue;
-                };
-                for peer in peers {
-                    match PeerKey::of(peer) {
-                        Some(key) => resolved.peers.entry(key).or_default().push(allow.clone()),
-                        None => resolved.any.push(allow.clone()),
-                    }
+                let whole = Term::everything(direction, entry.action, Arc::clone(&origin));
+                if entry.ports.is_empty() {
+                    resolved.add(entry.peers.as_deref(), &whole);
+                }
+                for term in entry.ports.iter().filter_map(|port| whole.on(port, entry, subject, is_closed, options)) {
+                    resolved.add(entry.peers.as_deref(), &term);
                 }
             }
         }
@@ -73,34 +83,56 @@ pub(crate) fn resolve_rules<'a>(
     resolved
 }
 
-/// Whether policy is enforced for the subject in this direction.
-fn enforced(subject: NumericIdentity, direction: Direction, rules: &[&Arc<Rule>], options: &Options) -> bool {
-    match options.enable {
-        EnablePolicy::Never => false,
-        _ if options.enforces_always(subject) => true,
-        EnablePolicy::Always | EnablePolicy::Default => {
-            let speaks = |rule: &&Arc<Rule>| rule.denies_by_default(direction) || !rule.entries(direction).is_empty();
-            subject == NumericIdentity::INIT || rules.iter().any(speaks)
+// === impl ResolvedRules ===
+
+impl ResolvedRules {
+    fn add(&mut self, peers: Option<&[Peer]>, term: &Term) {
+        for peer in peers.unwrap_or(&[Peer::Entity(Entity::All)]) {
+            let key = match (peer, &term.ports) {
+                (Peer::Reference(_), _) => continue,
+                (Peer::Entity(Entity::All), TermPorts::Known(_)) => {
+                    self.fixed.entry(NumericIdentity::UNKNOWN).or_default().push(term.clone());
+                    continue;
+                }
+                (Peer::Entity(entity), TermPorts::Known(_)) => PeerKey::Rest(*entity),
+                _ => PeerKey::Each(peer.clone()),
+            };
+            for aggregate in key.aggregates() {
+                self.fixed.entry(*aggregate).or_default().push(term.clone());
+            }
+            self.peers.entry(key).or_default().push(term.clone());
         }
     }
 }
 
-fn allow(direction: Direction, ports: &[PortProto], origin: &str) -> Allow {
-    Allow { direction, ports: ports.to_vec(), origin: origin.into() }
-}
+// === impl Term ===
 
-/// The map keys for a list of ports. A port with any protocol becomes one key per protocol that has ports. The
-/// datapath's longest-prefix match cannot ignore the protocol while matching the port.
-pub(crate) fn port_keys(ports: &[PortProto]) -> BTreeSet<PortProto> {
-    if ports.is_empty() {
-        return BTreeSet::from([PortProto::new(0, Protocol::Any)]);
+impl Term {
+    fn everything(direction: Direction, action: Action, origin: Arc<str>) -> Self {
+        let verdict = if action == Action::Deny { PolicyVerdict::Deny } else { PolicyVerdict::Allow };
+        Self { direction, ports: TermPorts::Known([PortPrefix::ALL].into()), verdict, names: Arc::default(), origin }
     }
-    let expand = |port: &PortProto| match (port.port, port.proto) {
-        (1.., Protocol::Any) => {
-            [Protocol::Tcp, Protocol::Udp, Protocol::Sctp].map(|proto| PortProto::new(port.port, proto)).into()
-        }
-        // For ICMP, the port number is the ICMP type.
-        _ => vec![*port],
-    };
-    ports.iter().flat_map(expand).collect()
+
+    /// This term for one port of its entry; `None` if the port needs a proxy that is not there.
+    fn on(
+        &self,
+        port: &PortRule,
+        entry: &RuleEntry,
+        subject: &Subject<'_>,
+        is_closed: bool,
+        options: &Options,
+    ) -> Option<Self> {
+        let (verdict, names) = match &port.requests {
+            Some(Requests::Http(_)) if options.http == HttpRules::Closed => return None,
+            None | Some(Requests::Http(_)) => (self.verdict, Arc::default()),
+            Some(Requests::Dns(names)) if is_closed => (PolicyVerdict::Dns, Arc::clone(names)),
+            // Without default deny the proxy only learns addresses.
+            Some(Requests::Dns(_)) => (PolicyVerdict::Dns, [NamePattern::any()].into()),
+        };
+        let ports = match self.direction {
+            Direction::Egress if port.is_named() => TermPorts::OfPeer(Arc::new(port.clone()), entry.action),
+            _ => TermPorts::Known(port.prefixes(subject.named_ports, entry.action).into()),
+        };
+        Some(Self { direction: self.direction, ports, verdict, names, origin: Arc::clone(&self.origin) })
+    }
 }

@@ -1,4 +1,5 @@
-//! Table `cidr-identities`: the CIDRs that policies name, with their identities on this node.
+//! Table `cidr-identities`: the prefixes that policies tell apart, with their identities on this node: CIDRs,
+//! addresses of DNS names and of the Kubernetes API server, and nodes that rules select by their labels.
 //!
 //! Written by `identity-allocator`, after the identity itself; read by `ipcache`.
 
@@ -10,7 +11,7 @@ use statedb::Row;
 pub struct CidrIdentity {
     /// The CIDR.
     pub prefix: Prefix,
-    /// Its identity number, which is valid on this node only.
+    /// Its identity number, which is valid on this node only, or the reserved one of an API server's node.
     pub identity: NumericIdentity,
 }
 

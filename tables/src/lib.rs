@@ -9,7 +9,7 @@
 //!   global_services     services, backends, rules  policy_progress
 //! ```
 //!
-//! This crate has only the types: no logic and no I/O. A table that only one crate uses is defined in that crate.
+//! This crate has only the types and how to look rows up: no other logic, and no I/O. A table that only one crate uses is defined in that crate.
 
 mod alarm;
 mod backends;
@@ -17,6 +17,7 @@ mod cidr_identity;
 mod departed;
 mod endpoint;
 mod export;
+mod fqdn_address;
 mod frontend;
 mod global_service;
 mod identity;
@@ -31,6 +32,7 @@ mod node_health;
 mod node_object;
 mod origin;
 mod pod;
+mod policy_lookup;
 mod policy_map;
 mod policy_progress;
 mod policy_rule;
@@ -51,6 +53,7 @@ pub use cidr_identity::CidrIdentity;
 pub use departed::Departed;
 pub use endpoint::{Endpoint, EndpointState, InvalidMac, MacAddr};
 pub use export::Export;
+pub use fqdn_address::FqdnAddress;
 pub use frontend::{Frontend, FrontendKind, Outside};
 pub use global_service::RemoteService;
 pub use identity::Identity;
@@ -65,9 +68,10 @@ pub use node_health::{Answer, NodeHealth, PathHealth, Reach};
 pub use node_object::{NodeObject, NodeObjectKind};
 pub use origin::Origin;
 pub use pod::{Pod, PodDetails};
-pub use policy_map::{PolicyKey, PolicyMapRow};
+pub use policy_lookup::PolicyLookup;
+pub use policy_map::{PolicyKey, PolicyMapRow, PolicyVerdict};
 pub use policy_progress::PolicyProgress;
-pub use policy_rule::PolicyRule;
+pub use policy_rule::{PolicyRule, RuleKey};
 pub use pool_choice::PoolChoice;
 pub use realized::Realized;
 pub use refused_policy::RefusedPolicy;

@@ -5,20 +5,20 @@
 
 use std::sync::Arc;
 
-use model::{Direction, NumericIdentity, PortProto};
+use model::{Direction, NamePattern, NumericIdentity, PortPrefix};
 use statedb::{Index, Row};
 
-/// The key of a policy row. There are no port ranges. Port 0 with `Protocol::Any` matches every packet.
+/// The key of a policy row.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub struct PolicyKey {
     /// The policy set: the identity of the endpoints it protects.
     pub set: NumericIdentity,
     /// The direction of the packet, seen from the endpoint.
     pub direction: Direction,
-    /// The peer's identity; 0 for any.
+    /// The peer's identity or an [aggregate](model::Aggregates); 0 for any.
     pub remote: NumericIdentity,
-    /// The protocol and destination port. Port 0 means any port, and then `Any` means any protocol.
-    pub port: PortProto,
+    /// The protocol and destination ports.
+    pub port: PortPrefix,
 }
 
 /// Whether packets that match a key are allowed.
@@ -26,12 +26,41 @@ pub struct PolicyKey {
 pub struct PolicyMapRow {
     /// The packets that this row matches.
     pub key: PolicyKey,
-    /// Whether they are dropped.
-    pub deny: bool,
-    /// The row with the highest value wins. The low byte is 255 for deny and 1 for allow.
-    pub precedence: u32,
+    /// What happens to them.
+    pub verdict: PolicyVerdict,
+    /// For [`PolicyVerdict::Dns`], the names that may be asked for.
+    pub names: Arc<[NamePattern]>,
     /// The policy objects that caused this row, for explanations. Empty for rows that no policy requested.
     pub derived_from: Arc<[Arc<str>]>,
+}
+
+/// What happens to a packet. Of the rows that match it, the one with the last verdict of this list decides.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
+pub enum PolicyVerdict {
+    /// It passes.
+    Allow,
+    /// It goes to the DNS proxy.
+    Dns,
+    /// It is dropped.
+    Deny,
+}
+
+impl PolicyVerdict {
+    /// Its precedence in the kernel, where the highest wins. The upper three bytes are kept for tiers, as in Cilium.
+    pub fn precedence(self) -> u32 {
+        match self {
+            Self::Allow => 1,
+            Self::Dns => 0x80,
+            Self::Deny => 0xff,
+        }
+    }
+}
+
+impl PolicyMapRow {
+    /// A row that no policy requested.
+    pub fn new(key: PolicyKey, verdict: PolicyVerdict) -> Self {
+        Self { key, verdict, names: Arc::default(), derived_from: Arc::default() }
+    }
 }
 
 impl Row for PolicyMapRow {
@@ -49,11 +78,11 @@ impl Row for PolicyMapRow {
     fn cells(&self) -> Vec<String> {
         vec![
             self.key.set.to_string(),
-            if self.deny { "Deny" } else { "Allow" }.to_owned(),
+            format!("{:?}", self.verdict),
             self.key.direction.to_string(),
             self.key.remote.to_string(),
             self.key.port.to_string(),
-            format!("{:#x}", self.precedence),
+            format!("{:#x}", self.verdict.precedence()),
             self.derived_from.join(","),
         ]
     }

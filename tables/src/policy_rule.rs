@@ -4,7 +4,7 @@
 
 use std::sync::Arc;
 
-use model::Rule;
+use model::{PolicyKind, Rule};
 use statedb::Row;
 
 /// One rule of a policy object. All rules of an object are replaced together.
@@ -16,15 +16,17 @@ pub struct PolicyRule {
     pub index: usize,
 }
 
+/// Namespace, name and kind of a rule's object, and its position there.
+pub type RuleKey = (Arc<str>, Arc<str>, PolicyKind, usize);
+
 impl Row for PolicyRule {
-    /// Namespace, name, position.
-    type Key = (Arc<str>, Arc<str>, usize);
+    type Key = RuleKey;
     const TABLE: &'static str = "policy-rules";
     const COLUMNS: &'static [&'static str] = &["POLICY", "RULE", "SUBJECT", "INGRESS", "EGRESS"];
 
     fn key(&self) -> Self::Key {
         let resource = &self.rule.resource;
-        (Arc::clone(&resource.namespace), Arc::clone(&resource.name), self.index)
+        (Arc::clone(&resource.namespace), Arc::clone(&resource.name), resource.kind, self.index)
     }
 
     fn cells(&self) -> Vec<String> {

@@ -201,17 +201,14 @@ fn merge(tasks: &Tasks, tables: &Tables, cluster: ClusterName) -> Result<()> {
         identities: tables.identities.1.clone(),
         endpoints: tables.endpoints.1.clone(),
         ipcache: tables.ipcache.1.clone(),
+        ips: tables.ips.1.clone(),
         map: tables.policy.0.clone(),
         progress: tables.progress.0.clone(),
         selectors: table().0,
         host: None,
         mesh_sync: Duration::from_secs(60),
     };
-    let options = policy::Options {
-        enable: "default".parse().map_err(anyhow::Error::msg)?,
-        cluster: cluster.to_string().into(),
-        allow_localhost: true,
-    };
+    let options = policy::Options::new(cluster.as_str(), model::Aggregates::default());
     tasks.spawn("policy", policy::run(inputs, options));
     let inputs = ipcache::Inputs {
         endpoints: tables.endpoints.1.clone(),

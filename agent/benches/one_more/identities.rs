@@ -33,10 +33,12 @@ impl Identities {
             cluster_id: ClusterId::try_new(2).unwrap(),
             layout: ClusterIdLayout::Max255,
         };
-        let enable = "default".parse().unwrap();
-        let mut policy = policy::Core::new(policy::Options { enable, cluster: "west".into(), allow_localhost: true });
+        let mut policy = policy::Core::new(policy::Options::new("west", model::Aggregates::default()));
         for number in 0..RULES {
-            policy.handle_rule(("shop".into(), "rules".into(), number), Some(Arc::new(rule(number))));
+            policy.handle_rule(
+                ("shop".into(), "rules".into(), model::PolicyKind::Cilium, number),
+                Some(Arc::new(rule(number))),
+            );
         }
         let local = wire::labels::decode("", &key_value(0).value).unwrap();
         policy.handle_local(LOCAL, Some(local));
@@ -76,9 +78,10 @@ fn rule(team: usize) -> Rule {
     let is = |key: &str, value: &str| Selector::try_new([Requirement::is(SelectorKey::any(key), value)]).unwrap();
     let peer = Peer::Endpoints(is("team", &format!("team-{team}")));
     Rule {
-        resource: RuleResource { namespace: "shop".into(), name: "rules".into(), file: None, line: None },
+        resource: RuleResource::new("shop", "rules"),
+        missing: Vec::new(),
         subject: is("app", "app-0"),
-        ingress: vec![RuleEntry { peers: Some(vec![peer]), ports: Vec::new() }],
+        ingress: vec![RuleEntry { peers: Some(vec![peer]), ..RuleEntry::default() }],
         egress: Vec::new(),
         default_deny: DefaultDeny { ingress: true, egress: false },
     }

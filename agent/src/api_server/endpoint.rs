@@ -9,9 +9,9 @@ use axum::http::StatusCode;
 use endpoint::{CreateError, CreateRequest};
 use model::{
     Direction, EndpointId, GivenLabels, InvalidGivenLabel, InvalidHostPort, InvalidNamedPort, NamedPort,
-    NumericIdentity, PortProto, Protocol,
+    NumericIdentity, PortPrefix,
 };
-use tables::{Endpoint, EndpointState, MacAddr, PolicyKey};
+use tables::{Endpoint, EndpointState, MacAddr, PolicyKey, PolicyVerdict};
 
 use super::{Failure, Shared};
 use crate::database::Tables;
@@ -243,9 +243,10 @@ fn show(shared: &Shared, row: &Endpoint) -> api::Endpoint {
     }
 }
 
-/// Returns whether policy is enforced in a direction: it is, unless one rule allows all packets of all peers.
+/// Returns whether policy is enforced in a direction: it is, unless all packets of all peers are allowed.
 pub(crate) fn enforced(tables: &Tables, set: NumericIdentity, direction: Direction) -> bool {
-    let port = PortProto::new(0, Protocol::Any);
-    let key = PolicyKey { set, direction, remote: NumericIdentity::UNKNOWN, port };
-    tables.policy_map.read.snapshot().get(&key).is_none()
+    let rows = tables.policy_map.read.snapshot();
+    let mut own = rows.range(|key| (key.set, key.direction).cmp(&(set, direction)));
+    rows.get(&PolicyKey { set, direction, remote: NumericIdentity::UNKNOWN, port: PortPrefix::ALL }).is_none()
+        || own.any(|row| row.verdict != PolicyVerdict::Allow)
 }

@@ -90,7 +90,7 @@ fn behind_service(
         };
     };
     let mut found: Vec<(Found, PortProto, Option<String>)> = Vec::new();
-    let is_outside = Entity::World.selects(source.party.identity, &source.party.labels, &shared.policy.cluster);
+    let is_outside = Entity::World.selects(source.party.identity, &source.party.labels, shared.policy.aggregates);
     let (backends, how) = service::reach(frontend, is_outside.then_some(source.ip))?;
     for backend in backends {
         let port = PortProto::new(backend.addr.port, backend.addr.proto);
@@ -142,9 +142,15 @@ fn direction(
         .host
         .as_ref()
         .filter(|_| identity == NumericIdentity::HOST)
-        .map(|host| Party { identity, labels: host.labels() });
+        .map(|host| Party::new(identity, host.labels()));
     if let Some(reserved) = reserved.filter(|_| host.is_none()) {
         return plain(TraceVerdict::Allowed, format!("{reserved} is not a pod, so policy does not apply to it"));
+    }
+    if identity.scope() != model::IdentityScope::Global {
+        return plain(
+            TraceVerdict::Allowed,
+            format!("identity {identity} is not a pod, so policy does not apply to it"),
+        );
     }
     if !pod {
         return plain(TraceVerdict::Allowed, "its identity and its policy are unknown".to_owned());
@@ -162,6 +168,7 @@ fn direction(
         direction,
         remote: remote.party.clone(),
         port,
+        request: None,
     };
     let explained = explain(&question, &rules, &shared.policy);
     let refused = shared.tables.refused_policies.read.snapshot();
@@ -169,7 +176,14 @@ fn direction(
     let mut answer = in_words(&question, explained, &refused.collect::<Vec<_>>());
     if subject.endpoint.is_some() || host.is_some() {
         let verdict = |allowed| if allowed { TraceVerdict::Allowed } else { TraceVerdict::Denied };
-        let found = datapath::dump::verdict(kernel, identity.get(), direction, remote.party.identity.get(), port);
+        let found = datapath::dump::verdict(
+            kernel,
+            identity.get(),
+            direction,
+            remote.party.identity.get(),
+            shared.policy.aggregates,
+            port,
+        );
         answer.kernel = found.ok().flatten().map(verdict);
         if shared.health.datapath.borrow().overflowed.iter().any(|overflow| overflow.set == identity.get()) {
             answer.verdict = TraceVerdict::Denied;
@@ -202,6 +216,8 @@ fn in_words(question: &Question, explained: Explanation, refused: &[&RefusedPoli
         Reason::NoDefaultDeny => format!("the rules that select it for {direction} deny nothing by default"),
         Reason::LocalHost => "the host reaches its own pods (--allow-localhost)".to_owned(),
         Reason::Rule => format!("a rule allows {peer} on {port}"),
+        Reason::DenyRule => format!("a deny rule matches {peer} on {port}"),
+        Reason::Request => format!("no rule allows this request on {port}"),
         Reason::Init => {
             "its labels are not known yet (identity 5, init): everything is denied until they are".to_owned()
         }

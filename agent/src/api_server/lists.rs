@@ -120,15 +120,10 @@ pub(super) async fn policy(State(shared): State<Arc<Shared>>) -> Json<Vec<api::P
 
 /// Formats a rule as `PEERS on PORTS`.
 fn line_of(entry: &RuleEntry) -> String {
-    let peer = |peer: &model::Peer| match peer {
-        model::Peer::Endpoints(selector) => selector.to_string(),
-        model::Peer::Entity(entity) => format!("entity {entity}"),
-        model::Peer::Cidr(cidr) => cidr.to_string(),
-    };
     let peers = match &entry.peers {
         None => "any".to_owned(),
         Some(peers) if peers.is_empty() => "nobody".to_owned(),
-        Some(peers) => peers.iter().map(peer).collect::<Vec<_>>().join(" or "),
+        Some(peers) => peers.iter().map(ToString::to_string).collect::<Vec<_>>().join(" or "),
     };
     match entry.ports.is_empty() {
         true => peers,

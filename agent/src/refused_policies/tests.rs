@@ -43,11 +43,18 @@ fn app(value: &str) -> Selector {
 
 /// Returns a rule in force that denies all ingress.
 fn closes(subject: &str) -> PolicyRule {
-    let resource = RuleResource { namespace: "shop".into(), name: subject.into(), file: None, line: None };
-    let ingress = vec![RuleEntry { peers: Some(Vec::new()), ports: Vec::new() }];
+    let resource = RuleResource::new("shop", subject);
+    let ingress = vec![RuleEntry { peers: Some(Vec::new()), ..RuleEntry::default() }];
     let default_deny = DefaultDeny { ingress: true, egress: false };
     PolicyRule {
-        rule: Arc::new(Rule { resource, subject: app(subject), ingress, egress: vec![], default_deny }),
+        rule: Arc::new(Rule {
+            resource,
+            subject: app(subject),
+            ingress,
+            egress: vec![],
+            default_deny,
+            missing: vec![],
+        }),
         index: 0,
     }
 }
@@ -58,6 +65,7 @@ pub(crate) fn refused(name: &str, subject: Option<&str>) -> RefusedPolicy {
         resource: RuleResource {
             namespace: "shop".into(),
             name: name.into(),
+            kind: model::PolicyKind::Kubernetes,
             file: Some("web.yaml".into()),
             line: Some(3),
         },
@@ -79,7 +87,10 @@ struct World {
 
 impl World {
     fn new() -> Self {
-        let options = policy::Options { enable: EnablePolicy::Default, cluster: "east".into(), allow_localhost: true };
+        let options = policy::Options {
+            enable: EnablePolicy::Default,
+            ..policy::Options::new("east", model::Aggregates::default())
+        };
         let world = Self { endpoints: statedb::table(), rules: statedb::table(), options };
         for row in [pod(1, "web", "web"), pod(2, "web-2", "web"), pod(3, "client", "client")] {
             world.endpoints.0.upsert(row);

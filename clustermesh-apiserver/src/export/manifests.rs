@@ -77,14 +77,8 @@ pub(super) fn start(
         refused_policies: statedb::table().0,
         verdicts: None,
     };
-    let parse = k8s::ParseOptions {
-        cluster: own.name.as_str().into(),
-        default_local_cluster: true,
-        families: model::Families { ipv4: true, ipv6: true },
-        // The objects come from a cluster that has already derived these Services.
-        derive_services: false,
-        serves_outside: true,
-    };
+    // The objects come from a cluster that has already derived its Services.
+    let parse = k8s::ParseOptions::new(own.name.as_str());
     let source = k8s::Manifests { directory: Some(manifests.directory.clone()), copies: manifests.copies.clone() };
     // `k8s::run` registers as a source of each table when it is called, not when the task first runs.
     tasks.spawn("k8s", k8s::run(objects, source.into(), parse));

@@ -76,14 +76,17 @@ impl Planner {
                 }
             }
         }
-        for row in upserts.values() {
+        // A row that allows must not be in force before the deny rows that restrict it.
+        let mut upserts: Vec<_> = upserts.into_values().collect();
+        upserts.sort_by_key(|row| std::cmp::Reverse(row.verdict));
+        for row in &upserts {
             let set = row.key.set.get();
             if self.overflowed.contains(&set) {
                 round.recheck.insert(set);
                 continue;
             }
             self.ensure_set(set, &mut round.grow);
-            round.grow.extend(policy::upserts(row));
+            round.grow.push(policy::upsert(row));
         }
         round.grow.reserve(input.ipcache.len());
         for change in &input.ipcache {
@@ -108,7 +111,7 @@ impl Planner {
             if self.overflowed.contains(&key.set.get()) {
                 round.recheck.insert(key.set.get());
             } else {
-                round.shrink.extend(policy::deletes(key));
+                round.shrink.push(policy::delete(key));
             }
         }
         for set in touched {

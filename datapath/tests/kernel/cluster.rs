@@ -14,7 +14,6 @@ use std::{
     io::{Read, Write},
     net::{IpAddr, Ipv4Addr, SocketAddr, SocketAddrV4, SocketAddrV6, TcpListener, TcpStream, UdpSocket},
     os::fd::AsRawFd,
-    sync::Arc,
     time::Duration,
 };
 use tables::{Endpoint, Frontend, IpcacheRow, Origin, PolicyKey, PolicyMapRow, PolicyProgress, Realized};
@@ -64,7 +63,7 @@ impl Intent {
 
     pub(crate) fn allow(&self, set: u32, direction: Direction, remote: u32, port: PortProto) {
         let key = policy_key(set, direction, remote, port);
-        self.policy.upsert(PolicyMapRow { key, deny: false, precedence: 1, derived_from: Arc::from([]) });
+        self.policy.upsert(PolicyMapRow::new(key, tables::PolicyVerdict::Allow));
     }
 
     pub(crate) fn revoke(&self, set: u32, direction: Direction, remote: u32, port: PortProto) {
@@ -84,7 +83,7 @@ impl Intent {
 }
 
 fn policy_key(set: u32, direction: Direction, remote: u32, port: PortProto) -> PolicyKey {
-    PolicyKey { set: NumericIdentity::new(set), direction, remote: NumericIdentity::new(remote), port }
+    PolicyKey { set: NumericIdentity::new(set), direction, remote: NumericIdentity::new(remote), port: port.into() }
 }
 
 pub(crate) struct ClusterNode {

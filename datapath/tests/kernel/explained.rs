@@ -12,8 +12,8 @@ use datapath::{
 };
 use ebpf_abi::{Mark, Plain, PolicyEntry, PolicyKey, PolicyLpmKey};
 use model::{
-    DefaultDeny, Direction, Entity, Labels, NumericIdentity, Peer, PortProto, Protocol, Requirement, Rule, RuleEntry,
-    RuleResource, Selector, SelectorKey,
+    Action, Aggregates, DefaultDeny, Direction, Entity, Labels, NumericIdentity, Peer, PortProto, Protocol,
+    Requirement, Rule, RuleEntry, RuleResource, Selector, SelectorKey,
 };
 use policy::{
     Core, EnablePolicy, Options, RowOp,
@@ -34,11 +34,11 @@ const PEERS: [(u32, &str); 14] = [
     (2, "reserved:world"),
     (6, "reserved:remote-node"),
     (9, "reserved:world-ipv4"),
-    (65_537, "k8s:app=a0,k8s:tier=t0,k8s:io.cilium.k8s.policy.cluster=east"),
-    (65_538, "k8s:app=a1,k8s:tier=t0,k8s:io.cilium.k8s.policy.cluster=east"),
-    (65_539, "k8s:app=a2,k8s:tier=t1,k8s:io.cilium.k8s.policy.cluster=east"),
-    (65_540, "k8s:app=a3,k8s:io.cilium.k8s.policy.cluster=east"),
-    (65_541, "k8s:tier=t1,k8s:io.cilium.k8s.policy.cluster=east"),
+    (537, "k8s:app=a0,k8s:tier=t0,k8s:io.cilium.k8s.policy.cluster=east"),
+    (538, "k8s:app=a1,k8s:tier=t0,k8s:io.cilium.k8s.policy.cluster=east"),
+    (539, "k8s:app=a2,k8s:tier=t1,k8s:io.cilium.k8s.policy.cluster=east"),
+    (540, "k8s:app=a3,k8s:io.cilium.k8s.policy.cluster=east"),
+    (541, "k8s:tier=t1,k8s:io.cilium.k8s.policy.cluster=east"),
     (131_073, "k8s:app=a0,k8s:tier=t0,k8s:io.cilium.k8s.policy.cluster=west"),
     (131_074, "k8s:app=a1,k8s:tier=t1,k8s:io.cilium.k8s.policy.cluster=west"),
     (131_075, "k8s:app=a2,k8s:io.cilium.k8s.policy.cluster=west"),
@@ -112,8 +112,8 @@ impl Dice {
         };
         let entry = |dice: &mut Self| {
             let peers = (!dice.one_in(6)).then(|| (0..dice.below(3)).map(|_| peer(dice)).collect());
-            let ports = (0..dice.below(4)).map(|_| dice.pick(&PORTS)).collect();
-            RuleEntry { peers, ports }
+            let ports = (0..dice.below(4)).map(|_| dice.pick(&PORTS).into()).collect();
+            RuleEntry { peers, ports, action: if dice.one_in(8) { Action::Deny } else { Action::Allow } }
         };
         (0..count).map(|_| entry(self)).collect()
     }
@@ -124,9 +124,9 @@ impl Dice {
             ingress: !self.one_in(4) && !ingress.is_empty(),
             egress: !self.one_in(4) && !egress.is_empty(),
         };
-        let resource = RuleResource { namespace: "n".into(), name: number.to_string().into(), file: None, line: None };
+        let resource = RuleResource::new("n", &number.to_string());
         let subject = if self.one_in(2) { Selector::all() } else { self.selector() };
-        Arc::new(Rule { resource, subject, ingress, egress, default_deny })
+        Arc::new(Rule { resource, subject, ingress, egress, default_deny, missing: Vec::new() })
     }
 }
 
@@ -146,8 +146,8 @@ impl World {
         let text = "k8s:app=a0,k8s:tier=t1,k8s:io.cilium.k8s.policy.cluster=east";
         let subject = match number % 10 {
             // Only an endpoint whose labels are not known yet has this number.
-            9 => Party { identity: NumericIdentity::INIT, labels: labels("reserved:init") },
-            _ => Party { identity: NumericIdentity::new(70_000 + number as u32), labels: labels(text) },
+            9 => Party::new(NumericIdentity::INIT, labels("reserved:init")),
+            _ => Party::new(NumericIdentity::new(7_000 + number as u32), labels(text)),
         };
         let enable = match number % 8 {
             6 => EnablePolicy::Always,
@@ -155,7 +155,8 @@ impl World {
             _ => EnablePolicy::Default,
         };
         let rules = (0..dice.below(5)).map(|number| dice.rule(number)).collect();
-        let options = Options { enable, cluster: "east".into(), allow_localhost: !dice.one_in(4) };
+        let options =
+            Options { enable, allow_localhost: !dice.one_in(4), ..Options::new("east", Aggregates::default()) };
         Self { subject, rules, options }
     }
 
@@ -167,14 +168,17 @@ impl World {
         }
         for rule in &self.rules {
             let resource = &rule.resource;
-            core.handle_rule((Arc::clone(&resource.namespace), Arc::clone(&resource.name), 0), Some(Arc::clone(rule)));
+            core.handle_rule(
+                (Arc::clone(&resource.namespace), Arc::clone(&resource.name), resource.kind, 0),
+                Some(Arc::clone(rule)),
+            );
         }
         core.handle_local(self.subject.identity, Some(self.subject.labels.clone()));
         let ops = core.resolve();
         ops.iter()
-            .flat_map(|op| match op {
-                RowOp::Upsert(row) => rows::upserts(row).collect::<Vec<_>>(),
-                RowOp::Delete(key) => rows::deletes(key).collect(),
+            .map(|op| match op {
+                RowOp::Upsert(row) => rows::upsert(row),
+                RowOp::Delete(key) => rows::delete(key),
             })
             .collect()
     }
@@ -206,8 +210,8 @@ impl World {
         for direction in Direction::BOTH {
             for (number, (identity, text)) in PEERS.into_iter().enumerate() {
                 for port in PACKETS {
-                    let remote = Party { identity: NumericIdentity::new(identity), labels: labels(text) };
-                    let question = Question { subject: self.subject.clone(), direction, remote, port };
+                    let remote = Party::new(NumericIdentity::new(identity), labels(text));
+                    let question = Question { subject: self.subject.clone(), direction, remote, port, request: None };
                     let explained = explain(&question, &self.rules, &self.options);
                     let packet = sends(node, direction, number, identity, port);
                     let row = looks_up(node, self.set(), direction, identity, port);
@@ -221,7 +225,11 @@ impl World {
                         ));
                     }
                     let names_rules = !explained.decided_by.is_empty();
-                    assert_eq!(names_rules, explained.reason == Reason::Rule, "{explained:?}");
+                    assert_eq!(
+                        names_rules,
+                        matches!(explained.reason, Reason::Rule | Reason::DenyRule),
+                        "{explained:?}"
+                    );
                 }
             }
         }
@@ -259,7 +267,7 @@ fn sends(node: &mut Node, direction: Direction, number: usize, identity: u32, po
 
 /// What the rows of the kernel's own map say.
 fn looks_up(node: &mut Node, set: u32, direction: Direction, identity: u32, port: PortProto) -> bool {
-    dump::verdict(&mut node.kernel, set, direction, identity, port).unwrap().unwrap()
+    dump::verdict(&mut node.kernel, set, direction, identity, Aggregates::default(), port).unwrap().unwrap()
 }
 
 #[test]
@@ -288,7 +296,17 @@ fn explanations_are_what_the_kernel_does_for_random_rules_peers_and_ports() {
         );
         assert!(pairs > 10_000 && passed > 1000 && pairs - passed > 1000, "{pairs} pairs of which {passed} pass");
         assert!(broken.iter().all(|noticed| *noticed >= 10), "the comparison notices broken rows: {broken:?}");
-        let all = ["Always", "DefaultDeny", "Disabled", "Init", "LocalHost", "NoDefaultDeny", "NotEnforced", "Rule"];
+        let all = [
+            "Always",
+            "DefaultDeny",
+            "DenyRule",
+            "Disabled",
+            "Init",
+            "LocalHost",
+            "NoDefaultDeny",
+            "NotEnforced",
+            "Rule",
+        ];
         for reason in all {
             assert!(reasons.contains_key(reason), "{reason} never came up: {reasons:?}");
         }
@@ -321,7 +339,7 @@ fn break_rows(node: &mut Node, world: &World) -> [usize; 3] {
         }
         let mut pairs = PEERS.iter().flat_map(|(peer, _)| PACKETS.map(|port| (*peer, port)));
         if pairs.any(|(peer, port)| !looks_up(node, world.set(), direction, peer, port)) {
-            let entry = PolicyEntry { precedence: 1, ..PolicyEntry::default() };
+            let entry = PolicyEntry { precedence: u32::MAX, ..PolicyEntry::default() };
             node.kernel.update(set, &[(key.clone(), entry.as_bytes().to_vec())]).unwrap();
             assert!(differs(node), "a row too many is not noticed: {:#?}", world.rules);
             noticed[2] += 1;

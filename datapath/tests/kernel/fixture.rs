@@ -15,7 +15,7 @@ use std::{
     sync::Arc,
     sync::atomic::{AtomicU32, Ordering},
 };
-use tables::{Endpoint, EndpointState, IpcacheRow, MacAddr, Origin, PolicyKey, PolicyMapRow};
+use tables::{Endpoint, EndpointState, IpcacheRow, MacAddr, Origin, PolicyKey, PolicyMapRow, PolicyVerdict};
 
 /// Identities of the fixture.
 pub(crate) const CLIENT: u32 = 1001;
@@ -171,14 +171,29 @@ impl Node {
         deny: bool,
         precedence: u32,
     ) {
-        let key = PolicyKey { set: NumericIdentity::new(set), direction, remote: NumericIdentity::new(remote), port };
-        let row = PolicyMapRow { key, deny, precedence, derived_from: Arc::from([]) };
-        self.apply(policy::upserts(&row).collect());
+        let key = PolicyKey {
+            set: NumericIdentity::new(set),
+            direction,
+            remote: NumericIdentity::new(remote),
+            port: port.into(),
+        };
+        let mut row =
+            policy::upsert(&PolicyMapRow::new(key, if deny { PolicyVerdict::Deny } else { PolicyVerdict::Allow }));
+        // The kernel compares any precedence, also those that no rule has yet.
+        if let Op::Update { value, .. } = &mut row {
+            value[..4].copy_from_slice(&precedence.to_ne_bytes());
+        }
+        self.apply(vec![row]);
     }
 
     pub(crate) fn revoke(&mut self, set: u32, direction: Direction, remote: u32, port: PortProto) {
-        let key = PolicyKey { set: NumericIdentity::new(set), direction, remote: NumericIdentity::new(remote), port };
-        self.apply(policy::deletes(&key).collect());
+        let key = PolicyKey {
+            set: NumericIdentity::new(set),
+            direction,
+            remote: NumericIdentity::new(remote),
+            port: port.into(),
+        };
+        self.apply(vec![policy::delete(&key)]);
     }
 
     /// The client sends an IP packet.

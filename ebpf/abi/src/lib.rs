@@ -52,7 +52,7 @@ pub use event::{
     CAPTURE_BYTES, Event, EventFlags, EventKind, FlowState, MatchKind, SourceFile, TracePoint, Translation,
 };
 pub use fragment::{FragmentEntry, FragmentKey};
-pub use identity::{forwards, is_local, is_world, reserved};
+pub use identity::{aggregate, forwards, is_local, is_remote_node, is_world, reserved};
 pub use ipcache::{IpcacheEntry, IpcacheFlags, LpmKey, is_numbered_tunnel};
 pub use lb::{
     Backend, BackendState, ReverseNat, Service4Key, Service6Key, ServiceEntry, ServiceFlags, ServiceKey, ServiceScope,

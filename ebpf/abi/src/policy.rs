@@ -12,7 +12,7 @@ pub const POLICY_FULL_PREFIX: u32 = 64;
 #[repr(C)]
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash, PartialOrd, Ord)]
 pub struct PolicyKey {
-    /// The remote's identity; 0 stands for any.
+    /// The remote's identity or its aggregate; 0 stands for any.
     pub identity: u32,
     /// 1: the endpoint sends. 0: it receives.
     pub egress: u8,

@@ -2,7 +2,9 @@
 
 use crate::{
     family::{Family, V4},
+    family_maps::FamilyMaps,
     fault::{Fault, fault},
+    ipcache,
     globals::{NATIVE_ROUTING, VXLAN_IFINDEX},
     maps::TUNNELS,
     packet::{Fragment, Packet},
@@ -13,7 +15,7 @@ use aya_ebpf::{
     helpers::generated::{bpf_redirect, bpf_skb_get_tunnel_key, bpf_skb_set_tunnel_key},
 };
 use core::mem::MaybeUninit;
-use ebpf_abi::{Addr6, IpcacheEntry, SourceFile, is_local, is_numbered_tunnel, reserved};
+use ebpf_abi::{Addr6, IpcacheEntry, SourceFile, is_local, is_numbered_tunnel, is_remote_node, is_world, reserved};
 
 const FILE: SourceFile = SourceFile::Encap;
 
@@ -52,14 +54,26 @@ pub fn redirect() -> i32 {
 
 /// The identity that the sending node wrote.
 #[inline(always)]
-pub fn received<F: Family>(skb: Skb, packet: &Packet<F>) -> Result<u32, Fault> {
+pub fn received<F: FamilyMaps>(skb: Skb, packet: &Packet<F>) -> Result<u32, Fault> {
     // Fragments that had to wait have lost their tunnel key.
     match if packet.fragment == Fragment::Whole { vni(skb) } else { packet.fragment_vni } {
         NO_VNI => Err(fault!(NO_TUNNEL_KEY)),
         // A host has the identity `host` only for its own pods; 0 is not an identity.
         reserved::HOST | reserved::UNKNOWN => Err(fault!(INVALID_IDENTITY)),
-        reserved::WORLD => Ok(F::world()),
+        vni @ (reserved::WORLD | reserved::REMOTE_NODE) => Ok(refine::<F>(vni, &packet.saddr())),
         identity => Ok(identity),
+    }
+}
+
+/// The tunnel has one number for all nodes and one for the world. Which node or which CIDR it is, only our ipcache knows.
+#[inline(never)]
+fn refine<F: FamilyMaps>(vni: u32, source: &F::Addr) -> u32 {
+    let known = ipcache::resolve::<F>(source).identity;
+    match vni {
+        reserved::WORLD if is_world(known) => known,
+        reserved::WORLD => F::world(),
+        _ if is_remote_node(known) => known,
+        _ => vni,
     }
 }
 
@@ -104,6 +118,7 @@ pub fn vni(skb: Skb) -> u32 {
 fn to_wire(identity: u32) -> u32 {
     match identity {
         reserved::WORLD_IPV4 | reserved::WORLD_IPV6 => reserved::WORLD,
+        node if is_remote_node(node) => reserved::REMOTE_NODE,
         // The identity of a CIDR, which is local to this node.
         local if is_local(local) => reserved::WORLD,
         reserved::HOST => reserved::REMOTE_NODE,

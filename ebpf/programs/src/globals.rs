@@ -35,6 +35,9 @@ globals! {
     CT_ANY: u32 = 60;
     /// Interval at which a flow without new TCP flags is reported to monitors.
     CT_REPORT: u32 = 5;
+    /// The first and the last identity of our own cluster.
+    FIRST_IDENTITY: u32 = 256;
+    LAST_IDENTITY: u32 = 65_535;
     /// 1: policy verdicts are reported, not enforced.
     AUDIT: u8 = 0;
     /// Jiffies a second.

@@ -15,7 +15,7 @@ use crate::{
     skb::Skb,
     subprogram::subprogram,
 };
-use ebpf_abi::{CtScope, Direction, reserved};
+use ebpf_abi::{CtScope, Direction, is_remote_node, reserved};
 
 /// In place of the peer's identity: the ipcache knows it.
 pub const BY_ADDRESS: u32 = reserved::UNKNOWN;
@@ -75,7 +75,7 @@ fn identity<F: Parse>(addr: &F::Addr) -> u32 {
 #[inline(always)]
 fn is_essential<F: Family>(packet: &Packet<F>, peer: u32) -> bool {
     (F::V6 && packet.proto == F::ICMP && matches!(packet.icmp_type, 130..=137 | 143))
-        || (packet.is_tunnel() && matches!(peer, reserved::REMOTE_NODE | reserved::KUBE_APISERVER))
+        || (packet.is_tunnel() && is_remote_node(peer))
 }
 
 #[inline(always)]

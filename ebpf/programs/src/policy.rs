@@ -4,7 +4,7 @@ use crate::{
     ct::{self, Flow, Verdict as Decided},
     event::{self, TraceContext},
     fault::{Fault, fault},
-    globals::AUDIT,
+    globals::{AUDIT, FIRST_IDENTITY, LAST_IDENTITY},
     maps::POLICY,
     packet::Packet,
     parse::Parse,
@@ -12,11 +12,11 @@ use crate::{
 };
 use aya_ebpf::helpers::generated::bpf_map_lookup_elem;
 use core::ffi::c_void;
-use ebpf_abi::{CtScope, MatchKind, POLICY_FULL_PREFIX, PolicyEntry, PolicyKey, PolicyLpmKey, SourceFile};
+use ebpf_abi::{CtScope, MatchKind, POLICY_FULL_PREFIX, PolicyEntry, PolicyKey, PolicyLpmKey, SourceFile, aggregate};
 
 const FILE: SourceFile = SourceFile::Policy;
 
-/// The entry is for any identity.
+/// The entry is for an aggregate, or for any identity.
 const ANY: u8 = 0x80;
 const NO_ROW: u8 = 0xff;
 
@@ -83,42 +83,53 @@ fn matched(row: u8) -> u8 {
     }
 }
 
-/// Two lookups: the identity itself, then any. The higher precedence wins; between equals the
-/// longer L4 prefix, then the specific identity.
 #[inline(always)]
 fn decide(set: u32, remote: u32, egress: bool, proto: u8, dport: u16) -> Verdict {
+    match policy_rank(set, remote, u32::from(egress), u32::from(proto), u32::from(dport)) {
+        NO_SET => Verdict { fault: Some(fault!(NO_POLICY_CONFIG)), row: NO_ROW },
+        0 => Verdict { fault: Some(fault!(POLICY_DENIED)), row: NO_ROW },
+        rank => Verdict {
+            fault: if rank & IS_DENY != 0 { Some(fault!(POLICY_DENY)) } else { None },
+            row: (rank as u8 >> 3) | if rank & IS_EXACT != 0 { 0 } else { ANY },
+        },
+    }
+}
+
+/// A rank is a row's precedence, then the five bits of its L4 prefix, then these three bits.
+const IS_EXACT: u64 = 4;
+const IS_DENY: u64 = 2;
+const IS_ROW: u64 = 1;
+/// No row has this rank.
+const NO_SET: u64 = IS_DENY;
+
+/// The highest rank of three lookups: the identity itself, its aggregate, and any. So the higher precedence wins;
+/// between equals the longer L4 prefix, then the identity itself. 0: no row matches.
+///
+/// It is a global function, which the verifier checks once for all callers.
+#[unsafe(no_mangle)]
+#[inline(never)]
+extern "C" fn policy_rank(set: u32, remote: u32, egress: u32, proto: u32, dport: u32) -> u64 {
     let rows = rows_of(set);
     if rows.is_null() {
-        return Verdict { fault: Some(fault!(NO_POLICY_CONFIG)), row: NO_ROW };
+        return NO_SET;
     }
     let mut key = PolicyLpmKey {
         prefix_len: POLICY_FULL_PREFIX,
-        key: PolicyKey { identity: remote, egress: egress as u8, proto, dport },
+        key: PolicyKey { identity: remote, egress: egress as u8, proto: proto as u8, dport: dport as u16 },
     };
-    let exact = row(rows, &key);
-    key.key.identity = 0;
-    let any = row(rows, &key);
-    let (chosen, specific) = match (exact, any) {
-        (None, None) => return Verdict { fault: Some(fault!(POLICY_DENIED)), row: NO_ROW },
-        (Some(row), None) => (row, true),
-        (None, Some(row)) => (row, false),
-        (Some(exact), Some(any)) => {
-            // SAFETY: rows of a live policy set, valid while the program runs.
-            let any_wins = unsafe {
-                (*any).precedence > (*exact).precedence
-                    || ((*any).precedence == (*exact).precedence && (*any).l4_prefix() > (*exact).l4_prefix())
-            };
-            if any_wins { (any, false) } else { (exact, true) }
-        }
-    };
-    // SAFETY: as above.
-    let (deny, l4) = unsafe { ((*chosen).is_deny(), (*chosen).l4_prefix()) };
-    Verdict { fault: if deny { Some(fault!(POLICY_DENY)) } else { None }, row: if specific { l4 } else { l4 | ANY } }
+    let mut best = rank(rows, &key, IS_EXACT);
+    key.key.identity = aggregate(remote, FIRST_IDENTITY.load(), LAST_IDENTITY.load());
+    if key.key.identity != 0 {
+        best = best.max(rank(rows, &key, 0));
+        key.key.identity = 0;
+    }
+    best.max(rank(rows, &key, 0))
 }
 
 #[inline(always)]
-fn row(rows: *mut c_void, key: &PolicyLpmKey) -> Option<*const PolicyEntry> {
-    // SAFETY: `rows` came from the outer map; the key has the inner map's key size.
-    let row = unsafe { bpf_map_lookup_elem(rows, core::ptr::from_ref(key) as *mut c_void) };
-    if row.is_null() { None } else { Some(row as *const PolicyEntry) }
+fn rank(rows: *mut c_void, key: &PolicyLpmKey, exact: u64) -> u64 {
+    // SAFETY: `rows` came from the outer map, the key has the inner map's key size, and a row is valid while the program runs.
+    let row = unsafe { bpf_map_lookup_elem(rows, core::ptr::from_ref(key) as *mut c_void).cast::<PolicyEntry>().as_ref() };
+    let Some(row) = row else { return 0 };
+    u64::from(row.precedence) << 8 | u64::from(row.l4_prefix()) << 3 | exact | u64::from(row.is_deny()) * IS_DENY | IS_ROW
 }

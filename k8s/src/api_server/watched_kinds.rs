@@ -3,7 +3,9 @@
 use model::NodeName;
 
 use crate::identity_mode::IdentityMode;
-use crate::kinds::{ANNOUNCEMENT_POLICY, BALANCER_POOL, CLUSTERWIDE, EGRESS_POLICY, NETWORK_POLICY, is_namespaced};
+use crate::kinds::{
+    ANNOUNCEMENT_POLICY, BALANCER_POOL, CIDR_GROUP, CLUSTERWIDE, EGRESS_POLICY, NETWORK_POLICY, is_namespaced,
+};
 
 /// A kind to read.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -36,6 +38,7 @@ impl WatchedKind {
             Self { fields: Some(format!("spec.nodeName={node}")), ..Self::built_in("Pod", &["v1"], "pods") },
             Self { fields: Some(format!("metadata.name={node}")), ..Self::nodes() },
             Self::custom(ANNOUNCEMENT_POLICY, &["cilium.io/v2alpha1"], "ciliuml2announcementpolicies"),
+            Self::custom(CIDR_GROUP, &["cilium.io/v2", "cilium.io/v2alpha1"], "ciliumcidrgroups"),
             Self::custom(EGRESS_POLICY, &["cilium.io/v2"], "ciliumegressgatewaypolicies"),
         ]);
         kinds
@@ -106,7 +109,7 @@ impl WatchedKind {
 
     /// Whether objects of a kind protect pods. Their last valid version must survive a restart.
     pub(crate) fn is_policy(kind: &str) -> bool {
-        kind.ends_with("NetworkPolicy") || kind == EGRESS_POLICY
+        kind.ends_with("NetworkPolicy") || kind == EGRESS_POLICY || kind == CIDR_GROUP
     }
 }
 

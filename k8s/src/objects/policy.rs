@@ -1,51 +1,47 @@
-//! Parses the L3 and L4 allow rules of CiliumNetworkPolicies, and of cluster-wide policies for nodes. Everything else is refused.
+//! Parses CiliumNetworkPolicies and CiliumClusterwideNetworkPolicies.
+//!
+//! What Cilium 1.20 refuses is refused. What it accepts and we cannot enforce allows nothing, and is noted as
+//! [`Missing`] in its rule.
 
 use std::sync::Arc;
 
-use model::{
-    DefaultDeny, Entity, Peer, PortProto, Protocol, Requirement, Rule, RuleEntry, RuleResource, SelectorKey, keys,
-};
+use model::{Action, DefaultDeny, Direction, Label, Missing, PolicyKind, Rule, RuleResource, Selector};
 use serde_json::Value;
 
-use super::{ObjectKey, ParseOptions, PolicyTarget};
-use crate::kinds::{CLUSTERWIDE, NETWORK_POLICY};
-use crate::strict::PathValue;
+use super::{ObjectKey, OnUnsupported, ParseOptions};
+use crate::strict::{Fields, PathValue};
 use crate::{Document, Refused, Remark};
 
-mod cidr;
+pub(super) mod cidr;
+mod element;
+mod icmp;
+mod peers;
+pub(super) mod ports;
+mod requests;
 pub(super) mod selector;
+mod target;
 
-/// Maximum number of ports in an element, as in Cilium.
-const MAX_PORTS: usize = 40;
+pub(super) use target::policy_target;
 
-/// The names of the fields for a direction.
-struct Names {
-    list: &'static str,
-    endpoints: &'static str,
-    entities: &'static str,
-    cidrs: &'static str,
-    cidr_sets: &'static str,
+/// What the parts of a rule need to know of it, and what they note.
+struct Context<'a> {
+    /// Empty for a clusterwide policy.
+    namespace: &'a str,
+    options: &'a ParseOptions,
+    subject: Selector,
+    is_for_nodes: bool,
+    direction: Direction,
+    action: Action,
+    missing: Vec<Missing>,
+    remarks: &'a mut Vec<Remark>,
 }
-
-const INGRESS: Names = Names {
-    list: "ingress",
-    endpoints: "fromEndpoints",
-    entities: "fromEntities",
-    cidrs: "fromCIDR",
-    cidr_sets: "fromCIDRSet",
-};
-const EGRESS: Names =
-    Names { list: "egress", endpoints: "toEndpoints", entities: "toEntities", cidrs: "toCIDR", cidr_sets: "toCIDRSet" };
 
 /// Parses the rules of an object: one for `spec`, one for each of `specs`.
 pub(super) fn parse(
     document: &Document,
-    namespace: &str,
-    name: &str,
+    key: &ObjectKey,
     options: &ParseOptions,
 ) -> Result<(Vec<Arc<Rule>>, Vec<Remark>), Refused> {
-    let (file, line) = document.place().unzip();
-    let resource = RuleResource { namespace: namespace.into(), name: name.into(), file, line };
     let (root, mut remarks) = (PathValue { path: String::new(), value: &document.value }, Vec::new());
     let mut fields = root.fields()?;
     // Old examples have the policy's description outside of `spec`.
@@ -59,53 +55,21 @@ pub(super) fn parse(
     }
     fields.finish()?;
     if specs.is_empty() {
-        return Err(Refused { path: "spec".to_owned(), rule: "spec or specs is required".to_owned() });
+        return Err(Refused::at("spec", "spec or specs is required"));
     }
+    let resource = resource(document, key);
     let rule = |spec| rule(spec, &resource, options, &mut remarks).map(Arc::new);
-    let rules = specs.iter().map(rule).collect::<Result<_, _>>()?;
-    Ok((rules, remarks))
+    let rules: Vec<Arc<Rule>> = specs.iter().map(rule).collect::<Result<_, _>>()?;
+    match rules.iter().flat_map(|rule| &rule.missing).next() {
+        Some(missing) if options.on_unsupported == OnUnsupported::Open => Err(Refused::at(&missing.path, missing.what)),
+        _ => Ok((rules, remarks)),
+    }
 }
 
-/// Whether it is a cluster-wide policy whose rules all protect nodes.
-pub(super) fn is_for_nodes(value: &Value) -> bool {
-    let mut specs = value.get("spec").into_iter().chain(value["specs"].as_array().into_iter().flatten()).peekable();
-    (value["apiVersion"] == "cilium.io/v2" && value["kind"] == CLUSTERWIDE)
-        && specs.peek().is_some()
-        && specs.all(|spec| spec["nodeSelector"].is_object())
-}
-
-/// The pods that a refused or unsupported policy selects.
-pub(super) fn policy_target(key: &ObjectKey, value: &Value) -> Option<PolicyTarget> {
-    let (field, ingress, egress) = match key.kind {
-        "CiliumNetworkPolicy" | CLUSTERWIDE => ("endpointSelector", "ingress", "egress"),
-        NETWORK_POLICY => ("podSelector", "Ingress", "Egress"),
-        _ => return None,
-    };
-    let spec = value.get("spec").or_else(|| match value.get("specs")?.as_array()?.as_slice() {
-        [one] => Some(one),
-        _ => None,
-    });
-    let subject = spec.and_then(|spec| {
-        let at = PathValue { path: String::new(), value: spec.get(field)? };
-        let mut requirements = selector::all(&at).ok()?;
-        if !key.namespace.is_empty() {
-            requirements.push(Requirement::is(SelectorKey::k8s(keys::POD_NAMESPACE), &key.namespace));
-        }
-        selector::build(&at, requirements).ok()
-    });
-    let says = |direction: &str| match spec {
-        Some(spec) if key.kind == NETWORK_POLICY => {
-            let types = spec.get("policyTypes").and_then(Value::as_array);
-            types.map_or(direction == "Ingress" || spec.get("egress").is_some(), |types| {
-                types.iter().any(|one| one == direction)
-            })
-        }
-        // A misspelt `ingres` also counts as a direction.
-        Some(spec) => spec.as_object().is_some_and(|spec| spec.keys().any(|key| key.starts_with(&direction[..4]))),
-        None => true,
-    };
-    let (ingress, egress) = (says(ingress), says(egress));
-    Some(PolicyTarget { subject, ingress: ingress || !egress, egress: egress || !ingress })
+pub(super) fn resource(document: &Document, key: &ObjectKey) -> RuleResource {
+    let (file, line) = document.place().unzip();
+    let kind = PolicyKind::from_name(key.kind).unwrap_or(PolicyKind::Cilium);
+    RuleResource { namespace: Arc::clone(&key.namespace), name: Arc::clone(&key.name), kind, file, line }
 }
 
 fn rule(
@@ -115,132 +79,68 @@ fn rule(
     remarks: &mut Vec<Remark>,
 ) -> Result<Rule, Refused> {
     let mut fields = spec.fields()?;
-    fields.take("description");
-    let is_for_nodes = resource.namespace.is_empty();
-    let subject = match fields.take(if is_for_nodes { "nodeSelector" } else { "endpointSelector" }) {
-        Some(selector) if is_for_nodes => selector::nodes(&selector)?,
-        Some(selector) => selector::subject(&selector, &resource.namespace, remarks)?,
-        None => return spec.refuse("endpointSelector is required; {} selects every pod of the namespace"),
+    for without_effect in ["description", "labels", "log"] {
+        fields.take(without_effect);
+    }
+    let namespace = &*resource.namespace;
+    let (subject, is_for_nodes) = match (fields.take("endpointSelector"), fields.take("nodeSelector")) {
+        (_, Some(nodes)) if !namespace.is_empty() => {
+            return nodes.refuse("only a CiliumClusterwideNetworkPolicy can select nodes");
+        }
+        (Some(_), Some(_)) => return spec.refuse("a rule has either an endpointSelector or a nodeSelector"),
+        (None, Some(nodes)) => (selector::nodes(&nodes)?, true),
+        (Some(pods), None) => (selector::subject(&pods, namespace, remarks)?, false),
+        (None, None) => return spec.refuse("endpointSelector is required; {} selects every pod of the namespace"),
     };
-    let ingress = entries(fields.take(INGRESS.list), &INGRESS, &resource.namespace, options)?;
-    let egress = entries(fields.take(EGRESS.list), &EGRESS, &resource.namespace, options)?;
-    for list in [INGRESS.list, EGRESS.list] {
-        if spec.value.get(list).is_some_and(Value::is_null) {
-            let rule = format!("nothing stands below it, so it closes nothing: `{list}: [{{}}]` lets nobody through");
-            remarks.push(Remark { path: format!("{}.{list}", spec.path), rule, degrades: true });
+    let (direction, action, missing) = (Direction::Ingress, Action::Allow, Vec::new());
+    let mut context = Context { namespace, options, subject, is_for_nodes, direction, action, missing, remarks };
+    let (mut ingress, mut egress) = (Vec::new(), Vec::new());
+    for (name, direction, action) in [
+        ("ingress", Direction::Ingress, Action::Allow),
+        ("egress", Direction::Egress, Action::Allow),
+        ("ingressDeny", Direction::Ingress, Action::Deny),
+        ("egressDeny", Direction::Egress, Action::Deny),
+    ] {
+        (context.direction, context.action) = (direction, action);
+        let entries = if direction == Direction::Ingress { &mut ingress } else { &mut egress };
+        entries.extend(fields.list(name, |at| element::parse(at, &mut context))?);
+        if action == Action::Allow && spec.value.get(name).is_some_and(Value::is_null) {
+            let rule = format!("nothing stands below it, so it closes nothing: `{name}: [{{}}]` lets nobody through");
+            context.remarks.push(Remark { path: format!("{}.{name}", spec.path), rule, degrades: true });
         }
     }
-    let mut default_deny = DefaultDeny { ingress: !ingress.is_empty(), egress: !egress.is_empty() };
-    if let Some(asked) = fields.take("enableDefaultDeny") {
-        let mut asked = asked.fields()?;
-        if let Some(ingress) = asked.take("ingress") {
-            default_deny.ingress = ingress.boolean()?;
-        }
-        if let Some(egress) = asked.take("egress") {
-            default_deny.egress = egress.boolean()?;
-        }
-        asked.finish()?;
-    }
+    let default_deny =
+        default_deny(&mut fields, DefaultDeny { ingress: !ingress.is_empty(), egress: !egress.is_empty() })?;
     fields.finish()?;
     if ingress.is_empty() && egress.is_empty() {
         return spec.refuse(
             "at least one rule is required below ingress or egress; `ingress: [{}]` closes the pods for everybody",
         );
     }
-    Ok(Rule { resource: resource.clone(), subject, ingress, egress, default_deny })
+    let Context { subject, missing, .. } = context;
+    Ok(Rule { resource: resource.clone(), subject, ingress, egress, default_deny, missing })
 }
 
-fn entries(
-    list: Option<PathValue<'_>>,
-    names: &Names,
-    namespace: &str,
-    options: &ParseOptions,
-) -> Result<Vec<RuleEntry>, Refused> {
-    let Some(list) = list else { return Ok(Vec::new()) };
-    list.items()?.iter().map(|element| entry(element, names, namespace, options)).collect()
+fn default_deny(fields: &mut Fields<'_>, default: DefaultDeny) -> Result<DefaultDeny, Refused> {
+    let Some(asked) = fields.take("enableDefaultDeny") else { return Ok(default) };
+    let mut asked = asked.fields()?;
+    let mut switch = |name, default| asked.take(name).map_or(Ok(default), |at| at.boolean());
+    let (ingress, egress) = (switch("ingress", default.ingress)?, switch("egress", default.egress)?);
+    asked.finish().map(|()| DefaultDeny { ingress, egress })
 }
 
-fn entry(
-    element: &PathValue<'_>,
-    names: &Names,
-    namespace: &str,
-    options: &ParseOptions,
-) -> Result<RuleEntry, Refused> {
-    let mut fields = element.fields()?;
-    let kinds = [names.endpoints, names.entities, names.cidrs, names.cidr_sets];
-    let [endpoints, entities, cidrs, cidr_sets] = kinds.map(|name| fields.take(name));
-    let ports = fields.take("toPorts");
-    fields.finish()?;
-    let given: Vec<&str> = kinds
-        .into_iter()
-        .zip([&endpoints, &entities, &cidrs, &cidr_sets])
-        .filter_map(|(name, at)| at.as_ref().map(|_| name))
-        .collect();
-    if let [first, second, ..] = given[..] {
-        return element.refuse(format!("combining {first} and {second} is not supported"));
+// === impl Context ===
+
+impl Context<'_> {
+    /// Notes that a field cannot be enforced.
+    fn miss(&mut self, at: &PathValue<'_>, what: &'static str, instead: &'static str) {
+        self.missing.push(Missing { direction: self.direction, path: at.path.clone(), what, instead });
     }
-    // An element with only ports matches any peer; an empty one matches none.
-    let mut peers = (!given.is_empty() || ports.is_none()).then(Vec::new);
-    let endpoint = |at: PathValue<'_>| selector::peer(&at, namespace, options).map(Peer::Endpoints);
-    let mut add = |list: Option<PathValue<'_>>, peer: &dyn Fn(PathValue<'_>) -> Result<Peer, Refused>| {
-        for item in list.map(|list| list.items()).transpose()?.into_iter().flatten() {
-            peers.get_or_insert_default().push(peer(item)?);
-        }
-        Ok::<(), Refused>(())
-    };
-    add(endpoints, &endpoint)?;
-    add(entities, &|at| entity(&at))?;
-    add(cidrs, &|at| cidr::plain(&at, options))?;
-    add(cidr_sets, &|at| cidr::set(&at, options))?;
-    let mut numbers = Vec::new();
-    for list in ports.map(|ports| ports.items()).transpose()?.into_iter().flatten() {
-        numbers.extend(port_list(&list)?);
-    }
-    Ok(RuleEntry { peers, ports: numbers })
-}
 
-fn entity(at: &PathValue<'_>) -> Result<Peer, Refused> {
-    let text = at.text()?;
-    match Entity::from_text(text) {
-        Some(entity) => Ok(Peer::Entity(entity)),
-        None => {
-            let known = Entity::ALL.map(Entity::as_str).join(", ");
-            at.refuse(format!("entity {text:?} is not supported; supported are {known}"))
-        }
-    }
-}
-
-fn port_list(at: &PathValue<'_>) -> Result<Vec<PortProto>, Refused> {
-    let mut fields = at.fields()?;
-    let Some(ports) = fields.take("ports") else { return at.refuse("ports is required") };
-    fields.finish()?;
-    let items = ports.items()?;
-    if items.len() > MAX_PORTS {
-        return ports.refuse(format!("{} ports, more than {MAX_PORTS}: split the element", items.len()));
-    }
-    items.iter().map(port).collect()
-}
-
-fn port(at: &PathValue<'_>) -> Result<PortProto, Refused> {
-    let mut fields = at.fields()?;
-    let Some(number) = fields.take("port") else { return at.refuse("port is required; \"0\" means every port") };
-    let proto = match fields.take("protocol") {
-        None => Protocol::Any,
-        Some(proto) => match proto.text()?.to_ascii_uppercase().as_str() {
-            "TCP" => Protocol::Tcp,
-            "UDP" => Protocol::Udp,
-            "ANY" => Protocol::Any,
-            other => return proto.refuse(format!("protocol {other:?} is not supported; supported are TCP, UDP, ANY")),
-        },
-    };
-    fields.finish()?;
-    let text = match number.value {
-        Value::Number(number) => number.to_string(),
-        _ => number.text()?.to_owned(),
-    };
-    match text.parse() {
-        Ok(port) => Ok(PortProto::new(port, proto)),
-        Err(_) => number.refuse(format!("port {text:?} is not a number from 0 to 65535; names are not supported")),
+    /// Whether the rule is for endpoints that have no labels yet. Their peers may be such endpoints, too.
+    fn is_for_init(&self) -> bool {
+        let mut keys = self.subject.requirements().iter().map(|requirement| &requirement.key);
+        keys.any(|key| key.source.as_deref() == Some(Label::RESERVED) && &*key.key == "init")
     }
 }
 

@@ -10,7 +10,7 @@ use statedb::{Row, Writer};
 use super::condition;
 use super::event::{ObjectRef, warning};
 use super::row::Write;
-use crate::finding::Finding;
+use crate::finding::{Finding, FindingKind};
 use crate::kinds::CLUSTERWIDE;
 
 /// Limit of Events for one object. A policy may repeat a mistake in each of its rules.
@@ -47,7 +47,11 @@ impl Verdicts {
 }
 
 fn reason(finding: &Finding) -> &'static str {
-    if finding.is_refusal() { "Refused" } else { "NoEffect" }
+    match finding.kind {
+        FindingKind::Refused => "Refused",
+        FindingKind::Unsupported => "PartlyEnforced",
+        FindingKind::Remark => "NoEffect",
+    }
 }
 
 fn policy_status(object: &Value, findings: &[Finding], now: SystemTime) -> Option<Write> {
@@ -57,8 +61,13 @@ fn policy_status(object: &Value, findings: &[Finding], now: SystemTime) -> Optio
         CLUSTERWIDE => format!("/apis/cilium.io/v2/ciliumclusterwidenetworkpolicies/{name}"),
         _ => return None,
     };
-    let valid = match findings.iter().find(|finding| finding.is_refusal()) {
+    let of_kind = |kind| findings.iter().filter(move |finding| finding.kind == kind);
+    let missing: Vec<&str> = of_kind(FindingKind::Unsupported).map(Finding::why).take(MAX_EVENTS).collect();
+    let valid = match of_kind(FindingKind::Refused).next() {
         Some(refusal) => json!({"type": "Valid", "status": "False", "reason": "Refused", "message": refusal.why()}),
+        None if !missing.is_empty() => {
+            json!({"type": "Valid", "status": "True", "reason": "PartlyEnforced", "message": missing.join("; ")})
+        }
         None => {
             json!({"type": "Valid", "status": "True", "reason": "Accepted", "message": "agents enforce this policy"})
         }

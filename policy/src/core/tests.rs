@@ -1,7 +1,11 @@
 //! Checks which packets each form of L3 and L4 policy allows. The verdicts must be those of Cilium. Rows are looked up
 //! as in the datapath.
 
-use model::{DefaultDeny, Entity, Peer, RuleEntry, RuleResource, Selector, SelectorKey};
+use model::{
+    Action, Aggregates, DefaultDeny, Direction, Entity, Peer, PortPrefix, PortProto, PortRule, Ports, RuleEntry,
+    RuleResource, Selector, SelectorKey,
+};
+use tables::PolicyVerdict;
 
 use super::*;
 use crate::EnablePolicy;
@@ -24,6 +28,8 @@ const FIXTURE: [(&str, u32, &str); 9] = [
     ("BE2", 131_074, "k8s:app=backend,k8s:io.kubernetes.pod.namespace=prod,k8s:io.cilium.k8s.policy.cluster=c2"),
 ];
 
+const C1: Aggregates = Aggregates { first: 65_536, last: 131_071 };
+
 fn id(name: &str) -> NumericIdentity {
     let found = FIXTURE.iter().find(|(fixture, ..)| *fixture == name);
     NumericIdentity::new(found.expect("a name of the fixture").1)
@@ -34,7 +40,7 @@ fn labels(text: &str) -> Labels {
 }
 
 fn core(enable: EnablePolicy) -> Core {
-    let mut core = Core::new(Options { enable, cluster: "c1".into(), allow_localhost: true });
+    let mut core = Core::new(Options { enable, ..Options::new("c1", C1) });
     for (_, number, text) in FIXTURE {
         core.handle_identity(NumericIdentity::new(number), labels(text));
     }
@@ -72,7 +78,12 @@ fn ports(text: &str) -> Vec<PortProto> {
 }
 
 fn rule(name: &str, subject: &str, direction: Direction, entries: Vec<(Option<Vec<Peer>>, &str)>) -> Arc<Rule> {
-    let entries: Vec<_> = entries.into_iter().map(|(peers, text)| RuleEntry { peers, ports: ports(text) }).collect();
+    let entry = |(peers, text): (_, &str)| RuleEntry {
+        peers,
+        ports: ports(text).into_iter().map(Into::into).collect(),
+        action: Action::Allow,
+    };
+    let entries: Vec<_> = entries.into_iter().map(entry).collect();
     let denies = !entries.is_empty();
     let (ingress, egress) = match direction {
         Direction::Ingress => (entries, Vec::new()),
@@ -82,12 +93,12 @@ fn rule(name: &str, subject: &str, direction: Direction, entries: Vec<(Option<Ve
         ingress: denies && direction == Direction::Ingress,
         egress: denies && direction == Direction::Egress,
     };
-    let resource = RuleResource { namespace: "default".into(), name: name.into(), file: None, line: None };
-    Arc::new(Rule { resource, subject: selector(subject), ingress, egress, default_deny })
+    let resource = RuleResource::new("default", name);
+    Arc::new(Rule { resource, subject: selector(subject), ingress, egress, default_deny, missing: Vec::new() })
 }
 
 fn install(core: &mut Core, rule: &Arc<Rule>) {
-    let key = (Arc::clone(&rule.resource.namespace), Arc::clone(&rule.resource.name), 0);
+    let key = (Arc::clone(&rule.resource.namespace), Arc::clone(&rule.resource.name), rule.resource.kind, 0);
     core.handle_rule(key, Some(Arc::clone(rule)));
 }
 
@@ -103,7 +114,7 @@ fn apply(rows: &mut BTreeMap<PolicyKey, PolicyMapRow>, ops: Vec<RowOp>) -> usize
     count
 }
 
-/// Looks up a packet as the datapath does: the longest port match for the exact identity, then for identity 0.
+/// Looks up a packet as the datapath does: the longest port match for the identity, its aggregate and identity 0.
 fn allowed(
     rows: &BTreeMap<PolicyKey, PolicyMapRow>,
     set: NumericIdentity,
@@ -111,9 +122,9 @@ fn allowed(
     remote: NumericIdentity,
     packet: PortProto,
 ) -> bool {
-    let levels = [packet, PortProto::new(0, packet.proto), PortProto::new(0, Protocol::Any)];
-    let find = |remote| levels.iter().find_map(|port| rows.get(&PolicyKey { set, direction, remote, port: *port }));
-    [find(remote), find(ANY)].into_iter().flatten().any(|row| !row.deny)
+    let find =
+        |remote| PortPrefix::covering(packet).find_map(|port| rows.get(&PolicyKey { set, direction, remote, port }));
+    C1.lookups(remote).filter_map(find).map(|row| row.verdict).max() == Some(PolicyVerdict::Allow)
 }
 
 /// Checks verdicts for packets to BE. Cases are separated by commas: `FE:8080/TCP A` means that a packet from FE is
@@ -244,4 +255,59 @@ fn egress_rule_allows_its_peers_only_and_the_last_endpoint_takes_its_set_along()
     apply(&mut rows, core.resolve());
     assert!(rows.is_empty());
     assert_eq!(core.selectors().selectors().count(), 0);
+}
+
+/// With a row for each identity, a cluster of more than 16,384 identities locked such pods down.
+#[test]
+fn a_whole_cluster_takes_one_row() {
+    let mut core = core(EnablePolicy::Default);
+    install(&mut core, &ingress(vec![(entity(Entity::Cluster), "")]));
+    core.handle_local(id("BE"), Some(labels(FIXTURE[5].2)));
+    let mut rows = BTreeMap::new();
+    apply(&mut rows, core.resolve());
+    for number in 70_000..90_000 {
+        core.handle_identity(
+            NumericIdentity::new(number),
+            labels(&format!("k8s:app=a{number},k8s:io.cilium.k8s.policy.cluster=c1")),
+        );
+    }
+    assert_eq!(core.resolve(), []);
+    let peers: Vec<u32> =
+        rows.keys().filter(|key| key.direction == Direction::Ingress).map(|key| key.remote.get()).collect();
+    assert_eq!(peers, [1, 6, 11, 14]);
+}
+
+#[test]
+fn a_narrow_allow_does_not_hide_a_wide_deny_and_is_back_when_that_goes() {
+    let allow = ingress(vec![(endpoints("app=frontend"), "8080/TCP,53/UDP")]);
+    let mut deny =
+        Rule::clone(&rule("deny", "app=backend", Direction::Ingress, vec![(endpoints("ns=default"), "1/TCP")]));
+    deny.ingress[0].action = Action::Deny;
+    deny.ingress[0].ports[0].ports = Ports::Range(8000, 8191);
+    let deny = Arc::new(deny);
+    check(EnablePolicy::Default, &[Arc::clone(&allow), Arc::clone(&deny)], "FE D, FEp A, FE:53/UDP A");
+    let (mut core, mut rows) = (core(EnablePolicy::Default), BTreeMap::new());
+    [&allow, &deny].into_iter().for_each(|rule| install(&mut core, rule));
+    core.handle_local(id("BE"), Some(labels(FIXTURE[5].2)));
+    apply(&mut rows, core.resolve());
+    core.handle_rule(("default".into(), "deny".into(), deny.resource.kind, 0), None);
+    apply(&mut rows, core.resolve());
+    assert!(allowed(&rows, id("BE"), Direction::Ingress, id("FE"), ports("8080/TCP")[0]));
+}
+
+/// Identities of pods that ran before an upgrade, and those of Cilium 1.19, have no labels for their ports.
+#[test]
+fn a_named_port_without_a_label_opens_only_if_all_pods_of_the_identity_agree() {
+    let mut out =
+        Rule::clone(&rule("out", "app=frontend", Direction::Egress, vec![(entity(Entity::Cluster), "1/TCP")]));
+    out.egress[0].ports = vec![PortRule { ports: Ports::Named("http".into()), ..out.egress[0].ports[0].clone() }];
+    let (mut core, mut rows) = (core(EnablePolicy::Default), BTreeMap::new());
+    install(&mut core, &Arc::new(out));
+    core.handle_local(id("FE"), Some(labels(FIXTURE[3].2)));
+    for (named, open) in [("http:80", [true, false]), ("http:80 http:81", [false, false]), ("http:81", [false, true])] {
+        core.handle_named_ports(id("BE"), named.split(' ').map(|port| port.parse().unwrap()).collect());
+        apply(&mut rows, core.resolve());
+        let is_open = |port| allowed(&rows, id("FE"), Direction::Egress, id("BE"), ports(port)[0]);
+        assert_eq!(["80/TCP", "81/TCP"].map(is_open), open, "{named}");
+    }
 }

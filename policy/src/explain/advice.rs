@@ -1,18 +1,25 @@
 //! Suggests changes that would change a verdict.
 
-use model::{Direction, NumericIdentity, Peer, Rule, RuleResource};
+use model::{Action, Direction, NumericIdentity, Peer, Rule, RuleResource};
 
 use super::explanation::{Explanation, NearMiss, Reason};
-use super::matching::{names_peer, port_bits};
+use super::matching::{is_closed, names_peer, port_bits};
 use super::question::{Party, Question};
+use crate::Options;
+
+/// A near miss names at most this many peers. A CIDR group may have thousands.
+const MAX_PEERS: usize = 20;
 
 /// Finds entries of a rule that match either only the peer or only the port.
-pub(super) fn near(question: &Question, rule: &Rule, own: &str) -> Vec<NearMiss> {
+pub(super) fn near(question: &Question, rule: &Rule, options: &Options) -> Vec<NearMiss> {
     let mut found = Vec::new();
-    for entry in rule.entries(question.direction) {
-        let peer = names_peer(entry, &question.remote, own).is_some();
-        let port = port_bits(&entry.ports, question.port).is_some();
-        let why = match (peer, port) {
+    for entry in rule.entries(question.direction).iter().filter(|entry| entry.action == Action::Allow) {
+        let peer = names_peer(entry, &question.remote, options).is_some();
+        let mut ports = entry.ports.iter().filter(|port| port_bits(port, entry.action, question).is_some());
+        let why = match (peer, entry.ports.is_empty() || ports.clone().next().is_some()) {
+            (true, true) if ports.any(|port| is_closed(port, options)) => {
+                "allows this peer on this port only through Envoy, which is not supported yet".to_owned()
+            }
             (true, false) => {
                 let ports = entry.ports.iter().map(ToString::to_string).collect::<Vec<_>>().join(", ");
                 format!("allows this peer on {ports} only, not on {}", question.port)
@@ -22,7 +29,8 @@ pub(super) fn near(question: &Question, rule: &Rule, own: &str) -> Vec<NearMiss>
                 if peers.is_empty() {
                     continue;
                 }
-                let peers = peers.iter().map(|peer| lacking(peer, &question.remote)).collect::<Vec<_>>().join("; or ");
+                let peers = peers.iter().map(|peer| lacking(peer, &question.remote)).take(MAX_PEERS);
+                let peers = peers.collect::<Vec<_>>().join("; or ");
                 format!("allows this port {} other peers: {peers}", preposition(question.direction))
             }
             _ => continue,
@@ -36,7 +44,8 @@ pub(super) fn near(question: &Question, rule: &Rule, own: &str) -> Vec<NearMiss>
 fn lacking(peer: &Peer, remote: &Party) -> String {
     match peer {
         Peer::Entity(entity) => format!("entity {entity}, which identity {} is not", remote.identity),
-        Peer::Cidr(cidr) => format!("{cidr}, which {} is not", labels(remote)),
+        Peer::Cidr(_) | Peer::Nodes(_) | Peer::Reference(_) => format!("{peer}, which {} is not", labels(remote)),
+        Peer::Name(_) => format!("{peer}, for which no DNS answer has had this address"),
         Peer::Endpoints(selector) => {
             let unmet = selector.requirements().iter().filter(|requirement| {
                 let alone = model::Selector::try_new([(*requirement).clone()]);
@@ -73,6 +82,15 @@ pub(super) fn advice(
             vec!["its Pod object with its labels is not there yet: when it is, its policy holds".to_owned()]
         }
         Reason::Rule => removal(explanation, without),
+        Reason::Request => vec![format!("add a rule for this request to {}", list(&explanation.decided_by))],
+        Reason::DenyRule => {
+            let then =
+                if without(&explanation.decided_by).allowed { "be allowed" } else { "still be denied by default" };
+            vec![format!(
+                "no allow rule overrides a deny rule; without {} it would {then}",
+                list(&explanation.decided_by)
+            )]
+        }
         Reason::Always | Reason::DefaultDeny => {
             let mut sentences = vec![addition(question, explanation)];
             if explanation.reason == Reason::DefaultDeny && without(&explanation.enforced_by).allowed {

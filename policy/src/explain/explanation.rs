@@ -11,7 +11,7 @@ pub struct Explanation {
     pub reason: Reason,
     /// The rules that produce the deciding row; empty if no rule decides.
     pub decided_by: Vec<RuleResource>,
-    /// Other rules that also allow the packet.
+    /// Other rules that allow the packet, or would without the deny rules.
     pub also: Vec<RuleResource>,
     /// The rules that enable default deny.
     pub enforced_by: Vec<RuleResource>,
@@ -34,6 +34,10 @@ pub enum Reason {
     LocalHost,
     /// A rule allows it.
     Rule,
+    /// A rule denies it.
+    DenyRule,
+    /// The connection goes through a proxy, and no rule allows the request.
+    Request,
     /// The endpoint has no labels yet. It is closed until they are known.
     Init,
     /// No rule allows the packet, and the agent runs with `--enable-policy=always`.

@@ -1,13 +1,18 @@
-//! Finds the entries of a rule that allow a packet, and the one whose row the kernel uses.
+//! Finds the entries of a rule that match a packet, and ranks them as the kernel ranks their rows.
 
-use model::{Entity, Peer, PortProto, Protocol, Rule, RuleEntry, RuleResource};
+use model::{
+    Action, Direction, Entity, NumericIdentity, Peer, PortPrefix, PortRule, Requests, Rule, RuleEntry, RuleResource,
+};
 
-use super::question::{Party, Question};
+use super::question::{Party, Question, Request};
+use crate::{HttpRules, Options};
 
-/// An entry that allows the packet.
-pub(super) struct Match {
+/// An entry that matches the packet.
+pub(super) struct Match<'a> {
     /// Its rule.
-    pub(super) rule: RuleResource,
+    pub(super) rule: &'a RuleResource,
+    pub(super) action: Action,
+    pub(super) requests: Option<&'a Requests>,
     /// Number of bits of protocol and port that the entry specifies.
     l4_bits: u8,
     /// Whether the entry specifies the peer, instead of allowing any.
@@ -16,63 +21,71 @@ pub(super) struct Match {
 
 // === impl Match ===
 
-impl Match {
-    /// The kernel prefers the longer match of protocol and port, and then a row for the specific peer.
-    pub(super) fn rank(&self) -> (u8, bool) {
-        (self.l4_bits, self.specific)
+impl Match<'_> {
+    /// The kernel prefers deny, then a proxy, then the longer match of protocol and port, then a specific peer.
+    pub(super) fn rank(&self) -> (Action, bool, u8, bool) {
+        (self.action, self.requests.is_some(), self.l4_bits, self.specific)
+    }
+
+    /// Whether it lets a request through the proxy. A rule without layer 7 lets every HTTP request through, but every
+    /// DNS query only if it is for this very port, as in Cilium.
+    pub(super) fn allows(&self, request: &Request) -> bool {
+        match (self.requests, request) {
+            (None, Request::Http(_)) => true,
+            (None, Request::Dns(_)) => self.l4_bits == PortPrefix::EXACT_LENGTH,
+            (Some(Requests::Dns(names)), Request::Dns(name)) => names.iter().any(|pattern| pattern.matches(name)),
+            (Some(Requests::Http(rules)), Request::Http(request)) => {
+                rules.is_empty() || rules.iter().any(|rule| rule.matches(request))
+            }
+            (Some(_), _) => false,
+        }
     }
 }
 
-/// Returns the entry whose row the kernel uses.
-pub(super) fn best(found: &[Match]) -> Option<&Match> {
-    found.iter().max_by_key(|found| found.rank())
+/// Returns the entries of a rule that match the packet, once for each of their ports that does.
+pub(super) fn matches<'a>(question: &Question, rule: &'a Rule, options: &Options) -> Vec<Match<'a>> {
+    let mut found = Vec::new();
+    for entry in rule.entries(question.direction) {
+        let Some(specific) = names_peer(entry, &question.remote, options) else { continue };
+        let on = |requests, l4_bits| Match { rule: &rule.resource, action: entry.action, requests, l4_bits, specific };
+        if entry.ports.is_empty() {
+            found.push(on(None, 0));
+        }
+        let ports = entry.ports.iter().filter(|port| !is_closed(port, options));
+        found.extend(
+            ports.filter_map(|port| Some(on(port.requests.as_ref(), port_bits(port, entry.action, question)?))),
+        );
+    }
+    found
 }
 
-/// Returns the entries of a rule that allow the packet.
-pub(super) fn matches(question: &Question, rule: &Rule, own: &str) -> Vec<Match> {
-    let entries = rule.entries(question.direction).iter();
-    entries.filter_map(|entry| matched(question, rule, entry, own)).collect()
-}
-
-fn matched(question: &Question, rule: &Rule, entry: &RuleEntry, own: &str) -> Option<Match> {
-    let specific = names_peer(entry, &question.remote, own)?;
-    let l4_bits = port_bits(&entry.ports, question.port)?;
-    Some(Match { rule: rule.resource.clone(), l4_bits, specific })
+/// Whether a port allows nothing, because it needs a proxy that is not there.
+pub(super) fn is_closed(port: &PortRule, options: &Options) -> bool {
+    options.http == HttpRules::Closed && matches!(port.requests, Some(Requests::Http(_)))
 }
 
 /// Whether an entry matches a peer: `None` if not, `Some(true)` if it names the peer, `Some(false)` if it matches any
 /// peer.
-pub(super) fn names_peer(entry: &RuleEntry, remote: &Party, own: &str) -> Option<bool> {
+pub(super) fn names_peer(entry: &RuleEntry, remote: &Party, options: &Options) -> Option<bool> {
     let Some(peers) = &entry.peers else { return Some(false) };
-    let meant = peers.iter().filter(|peer| selects(peer, remote, own));
-    let by_name = meant.map(|peer| !matches!(peer, Peer::Entity(Entity::All)));
-    by_name.max()
+    let meant = peers.iter().filter(|peer| peer.selects(number(remote, options), &remote.labels, options.aggregates));
+    meant.map(|peer| !matches!(peer, Peer::Entity(Entity::All))).max()
 }
 
-/// Whether a peer in a rule matches this party.
-pub(super) fn selects(peer: &Peer, remote: &Party, own: &str) -> bool {
-    match peer {
-        Peer::Endpoints(selector) => selector.matches(&remote.labels),
-        Peer::Entity(entity) => entity.selects(remote.identity, &remote.labels, own),
-        Peer::Cidr(cidr) => cidr.selects(&remote.labels),
+/// A party's identity. Labels of a pod that does not exist get a number of their cluster.
+fn number(party: &Party, options: &Options) -> NumericIdentity {
+    let own = options.aggregates;
+    match party.labels.cluster().filter(|_| party.identity == NumericIdentity::UNKNOWN) {
+        None => party.identity,
+        Some(cluster) if *cluster == *options.cluster => NumericIdentity::new(own.first),
+        Some(_) if own.first > NumericIdentity::MIN_ALLOCATED => NumericIdentity::new(own.first - 1),
+        Some(_) => NumericIdentity::new(own.last + 1),
     }
 }
 
-/// The number of protocol and port bits that the most specific matching port specifies; `None` if no port matches.
-pub(super) fn port_bits(ports: &[PortProto], packet: PortProto) -> Option<u8> {
-    if ports.is_empty() {
-        return Some(0);
-    }
-    let bits = |port: &PortProto| match (port.port, port.proto) {
-        (0, Protocol::Any) => Some(0),
-        (0, proto) => (proto == packet.proto).then_some(8),
-        // A port number with any protocol applies to all protocols that have ports.
-        (number, Protocol::Any) => (number == packet.port && has_ports(packet.proto)).then_some(24),
-        (number, proto) => (number == packet.port && proto == packet.proto).then_some(24),
-    };
-    ports.iter().filter_map(bits).max()
-}
-
-fn has_ports(proto: Protocol) -> bool {
-    matches!(proto, Protocol::Tcp | Protocol::Udp | Protocol::Sctp)
+/// The number of protocol and port bits with which a port matches the packet; `None` if it does not.
+pub(super) fn port_bits(port: &PortRule, action: Action, question: &Question) -> Option<u8> {
+    let receiver = if question.direction == Direction::Ingress { &question.subject } else { &question.remote };
+    let prefixes = port.prefixes(&receiver.named_ports, action).into_iter();
+    prefixes.filter(|prefix| prefix.covers(PortPrefix::exact(question.port))).map(PortPrefix::length).max()
 }

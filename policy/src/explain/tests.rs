@@ -7,7 +7,7 @@ fn labels(text: &str) -> Labels {
 }
 
 fn party(identity: u32, text: &str) -> Party {
-    Party { identity: NumericIdentity::new(identity), labels: labels(text) }
+    Party::new(NumericIdentity::new(identity), labels(text))
 }
 
 fn app(value: &str) -> Selector {
@@ -15,20 +15,24 @@ fn app(value: &str) -> Selector {
 }
 
 fn rule(name: &str, subject: &str, ingress: Vec<RuleEntry>, denies: bool) -> Arc<Rule> {
-    let resource =
-        RuleResource { namespace: "shop".into(), name: name.into(), file: Some("p.yaml".into()), line: Some(3) };
+    let resource = RuleResource { file: Some("p.yaml".into()), line: Some(3), ..RuleResource::new("shop", name) };
     let default_deny = DefaultDeny { ingress: denies, egress: false };
-    Arc::new(Rule { resource, subject: app(subject), ingress, egress: Vec::new(), default_deny })
+    Arc::new(Rule { resource, subject: app(subject), ingress, egress: Vec::new(), default_deny, missing: Vec::new() })
 }
 
 fn from(peers: Option<Vec<Peer>>, ports: &[u16]) -> RuleEntry {
-    RuleEntry { peers, ports: ports.iter().map(|port| PortProto::new(*port, Protocol::Tcp)).collect() }
+    RuleEntry {
+        peers,
+        ports: ports.iter().map(|port| PortProto::new(*port, Protocol::Tcp).into()).collect(),
+        action: Action::Allow,
+    }
 }
 
 fn ask(remote: Party, port: u16, rules: &[Arc<Rule>], enable: EnablePolicy) -> Explanation {
-    let options = Options { enable, cluster: "east".into(), allow_localhost: true };
+    let options = Options { enable, ..Options::new("east", model::Aggregates::default()) };
     let port = PortProto::new(port, Protocol::Tcp);
-    let question = Question { subject: party(70_000, "k8s:app=cart"), direction: Direction::Ingress, remote, port };
+    let question =
+        Question { subject: party(70_000, "k8s:app=cart"), direction: Direction::Ingress, remote, port, request: None };
     explain(&question, rules, &options)
 }
 
@@ -103,7 +107,7 @@ fn an_endpoint_is_restricted_where_a_stranger_is_denied() {
     let other = rule("till", "till", vec![from(Some(Vec::new()), &[])], true);
     for rules in [vec![], vec![nobody(true)], vec![nobody(false)], vec![other]] {
         for enable in [EnablePolicy::Default, EnablePolicy::Always, EnablePolicy::Never] {
-            let options = Options { enable, cluster: "east".into(), allow_localhost: true };
+            let options = Options { enable, ..Options::new("east", model::Aggregates::default()) };
             let subject = party(70_000, "k8s:app=cart");
             let restricted = is_restricted(&subject, Direction::Ingress, &rules, &options);
             assert_eq!(restricted, !ask(client(), 80, &rules, enable).allowed, "{enable:?} {rules:?}");

@@ -131,6 +131,7 @@ fn cluster_configs() {
 fn an_identity_from_a_pod() {
     let cluster = west().0;
     let facts = model::PodFacts {
+        named_ports: &[],
         cluster: &cluster,
         namespace: "bank",
         namespace_labels: &BTreeMap::new(),

@@ -62,7 +62,7 @@ fn by_endpoint(shared: &Shared, text: &str) -> Result<Found, String> {
         name: format!("{}/{}", row.namespace, row.pod_name),
         endpoint: Some(id),
         ip: row.ips().next(),
-        party: Party { identity, labels: row.labels.clone() },
+        party: Party { identity, labels: row.labels.clone(), named_ports: row.named_ports.clone() },
     })
 }
 
@@ -94,6 +94,7 @@ fn by_pod(shared: &Shared, text: &str) -> Result<Found, String> {
     let mut found = by_identity(shared, &row.entry.identity.to_string())?;
     found.name = format!("{}/{namespace}/{name}", row.origin.cluster);
     found.ip = Some(row.entry.prefix.addr());
+    found.party.named_ports = row.entry.named_ports.to_vec();
     Ok(found)
 }
 
@@ -130,12 +131,16 @@ fn by_ip(shared: &Shared, text: &str) -> Result<Found, String> {
 
 /// Returns the reserved identity that a word means in rules.
 pub(super) fn entity(word: &str) -> Option<ReservedIdentity> {
-    ReservedIdentity::ALL.into_iter().skip(1).find(|reserved| reserved.name() == word)
+    entities().find(|reserved| reserved.name() == word)
+}
+
+fn entities() -> impl Iterator<Item = ReservedIdentity> {
+    ReservedIdentity::ALL.into_iter().skip(1).filter(|reserved| !reserved.number().is_aggregate())
 }
 
 pub(super) fn by_entity(shared: &Shared, text: &str) -> Result<Found, String> {
     let reserved = entity(text).ok_or_else(|| {
-        let known: Vec<_> = ReservedIdentity::ALL.into_iter().skip(1).map(ReservedIdentity::name).collect();
+        let known: Vec<_> = entities().map(ReservedIdentity::name).collect();
         format!("{text:?} is no entity; there are all, cluster, {}", known.join(", "))
     })?;
     Ok(Found { name: text.to_owned(), ..by_identity(shared, &reserved.number().to_string())? })
@@ -148,7 +153,7 @@ fn by_identity(shared: &Shared, text: &str) -> Result<Found, String> {
     let labels = known.or(reserved);
     let labels =
         labels.ok_or_else(|| format!("there is no identity {identity}; `causeway identity list` shows them"))?;
-    Ok(Found { name: format!("identity {identity}"), endpoint: None, ip: None, party: Party { identity, labels } })
+    Ok(Found { name: format!("identity {identity}"), endpoint: None, ip: None, party: Party::new(identity, labels) })
 }
 
 /// Returns the identity with exactly these labels; if there is none, a party without an identity.
@@ -169,5 +174,5 @@ pub(super) fn by_labels(shared: &Shared, text: &str) -> Result<Found, String> {
     let exact = identities.iter().find(|row| row.labels == labels).map(|row| row.id);
     let reserved = ReservedIdentity::ALL.into_iter().find(|reserved| reserved.labels() == labels);
     let identity = exact.or(reserved.map(|reserved| reserved.number())).unwrap_or(NumericIdentity::UNKNOWN);
-    Ok(Found { name: text.to_owned(), endpoint: None, ip: None, party: Party { identity, labels } })
+    Ok(Found { name: text.to_owned(), endpoint: None, ip: None, party: Party::new(identity, labels) })
 }

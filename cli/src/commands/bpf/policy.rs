@@ -25,6 +25,9 @@ pub(super) fn show(output: Output, rows: Vec<dump::PolicyDump>) -> Result<()> {
         identity: row.identity,
         port_proto: match (row.port, row.proto) {
             (_, 0) => "ANY".to_owned(),
+            (port, proto) if (9..24).contains(&row.l4_prefix) => {
+                format!("{port}-{}/{}", port | u16::MAX >> (row.l4_prefix - 8), super::protocol(proto))
+            }
             (port, proto) => format!("{port}/{}", super::protocol(proto)),
         },
         prefix: row.l4_prefix,

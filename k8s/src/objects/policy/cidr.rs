@@ -1,40 +1,52 @@
 //! Parses CIDRs as peers.
 
-use model::{CidrPeer, Peer, Prefix};
+use model::{CidrPeer, Peer, Prefix, Reference, Which};
 
+use super::selector;
 use crate::Refused;
 use crate::objects::ParseOptions;
-use crate::strict::PathValue;
+use crate::strict::{Fields, PathValue};
 
 /// Parses an element of `toCIDR` and `fromCIDR`.
 pub(super) fn plain(at: &PathValue<'_>, options: &ParseOptions) -> Result<Peer, Refused> {
-    Ok(peer(prefix(at)?, Vec::new(), options))
+    Ok(peer(at.parse()?, Vec::new(), options))
 }
 
 /// Parses an element of `toCIDRSet` and `fromCIDRSet`.
 pub(super) fn set(at: &PathValue<'_>, options: &ParseOptions) -> Result<Peer, Refused> {
     let mut fields = at.fields()?;
-    let Some(cidr) = fields.take("cidr") else { return at.refuse("cidr is required; groups are not supported") };
-    let listed = fields.take("except");
+    let given = ["cidr", "cidrGroupRef", "cidrGroupSelector"].map(|name| fields.take(name));
+    let cidr = given[0].as_ref().map(PathValue::parse).transpose()?;
+    let except = except(&mut fields, cidr)?;
     fields.finish()?;
-    let cidr = prefix(&cidr)?;
-    let mut except = Vec::new();
-    for item in listed.map(|listed| listed.items()).transpose()?.into_iter().flatten() {
-        let prefix = prefix(&item)?;
-        if !cidr.covers(prefix) {
-            return item.refuse(format!("{prefix} is not within {cidr}"));
+    let which = match (cidr, given) {
+        (Some(cidr), [_, None, None]) => return Ok(peer(cidr, except, options)),
+        (None, [_, Some(name), None]) => Which::Named(name.text()?.into()),
+        (None, [_, None, Some(labels)]) => Which::Labelled(selector::plain(Some(labels))?),
+        _ => return at.refuse("exactly one of cidr, cidrGroupRef and cidrGroupSelector is required"),
+    };
+    Ok(Peer::Reference(Reference::CidrGroups { which, except }))
+}
+
+/// Takes the ranges that are left out of `cidr`, or out of groups.
+pub(crate) fn except(fields: &mut Fields<'_>, cidr: Option<Prefix>) -> Result<Vec<Prefix>, Refused> {
+    let mut except = fields.list("except", |item| {
+        let prefix: Prefix = item.parse()?;
+        match cidr.filter(|cidr| !cidr.covers(prefix)) {
+            Some(cidr) => item.refuse(format!("{prefix} is not within {cidr}")),
+            None => Ok(prefix),
         }
-        except.push(prefix);
-    }
+    })?;
     except.sort();
     except.dedup();
-    Ok(peer(cidr, except, options))
+    Ok(except)
 }
 
-fn prefix(at: &PathValue<'_>) -> Result<Prefix, Refused> {
-    at.text()?.parse().or_else(|error: model::InvalidPrefix| at.refuse(error.to_string()))
-}
-
-fn peer(cidr: Prefix, except: Vec<Prefix>, options: &ParseOptions) -> Peer {
+/// A range without those parts of `except` that lie within it.
+pub(crate) fn peer(cidr: Prefix, except: Vec<Prefix>, options: &ParseOptions) -> Peer {
+    if except.iter().any(|except| except.covers(cidr)) {
+        return Peer::Entity(model::Entity::None);
+    }
+    let except = except.into_iter().filter(|except| cidr.covers(*except)).collect();
     Peer::Cidr(CidrPeer { cidr, except, world: options.families.world(cidr.is_ipv4()) })
 }

@@ -2,6 +2,7 @@
 
 use model::{Label, Operator, Requirement, Selector, SelectorKey, keys};
 
+use super::Context;
 use crate::objects::ParseOptions;
 use crate::strict::PathValue;
 use crate::{Refused, Remark, label};
@@ -12,11 +13,18 @@ struct ParsedSelector {
     expressions: Vec<Requirement>,
 }
 
-/// Parses the selector of the pods that a policy protects, which are always in its own namespace.
+/// Parses the selector of the pods that a policy protects, which are in its own namespace if it has one.
 ///
 /// A namespace in `matchLabels` with the source `k8s` is replaced by that of the policy, as in Cilium. With any other
 /// source it is an additional requirement, and matches nothing.
 pub(super) fn subject(at: &PathValue<'_>, namespace: &str, remarks: &mut Vec<Remark>) -> Result<Selector, Refused> {
+    if namespace.is_empty() {
+        // Only a nodeSelector selects the node.
+        return build(
+            at,
+            [all(at)?, vec![Requirement::does_not_exist(SelectorKey::new(Label::RESERVED, "host"))]].concat(),
+        );
+    }
     let ParsedSelector { mut labels, expressions } = parse_selector(at)?;
     let names_another = |asked: &&Requirement| {
         &*asked.key.key == keys::POD_NAMESPACE
@@ -47,28 +55,43 @@ pub(super) fn subject(at: &PathValue<'_>, namespace: &str, remarks: &mut Vec<Rem
 }
 
 /// Parses the selector of a peer: limited to the policy's namespace and cluster, unless it names others.
-pub(super) fn peer(at: &PathValue<'_>, namespace: &str, options: &ParseOptions) -> Result<Selector, Refused> {
+pub(super) fn peer(at: &PathValue<'_>, context: &Context<'_>) -> Result<Selector, Refused> {
     let mut requirements = all(at)?;
-    let source = |requirement: &Requirement| requirement.key.source.clone();
-    let names = |wanted: &dyn Fn(&str) -> bool| requirements.iter().any(|requirement| wanted(&requirement.key.key));
-    if requirements.iter().any(|requirement| source(requirement).as_deref() == Some("reserved")) {
+    let names = |wanted: &dyn Fn(&SelectorKey) -> bool| requirements.iter().any(|requirement| wanted(&requirement.key));
+    if names(&|key| key.source.as_deref() == Some(Label::RESERVED)) {
         return build(at, requirements);
     }
-    let named_namespace = names(&|key| key == keys::POD_NAMESPACE || key.starts_with(keys::NAMESPACE_LABELS));
-    let named_cluster = names(&|key| key == keys::POLICY_CLUSTER);
-    if namespace.is_empty() {
-        requirements.push(Requirement::exists(SelectorKey::k8s(keys::POD_NAMESPACE)));
-    } else if !named_namespace {
-        requirements.push(Requirement::is(SelectorKey::k8s(keys::POD_NAMESPACE), namespace));
+    let names_namespace = names(&|key| is_kubernetes(key) && &*key.key == keys::POD_NAMESPACE);
+    let names_its_labels = names(&|key| is_kubernetes(key) && key.key.starts_with(keys::NAMESPACE_LABELS));
+    let key = SelectorKey::k8s(keys::POD_NAMESPACE);
+    match context.namespace {
+        _ if names_namespace => {}
+        "" if context.is_for_init() => {}
+        "" => requirements.push(Requirement::exists(key)),
+        _ if names_its_labels => {}
+        namespace => requirements.push(Requirement::is(key, namespace)),
     }
-    if options.default_local_cluster && !named_cluster {
-        requirements.push(Requirement::is(SelectorKey::k8s(keys::POLICY_CLUSTER), &options.cluster));
-    }
+    limit_to_cluster(&mut requirements, context.options);
     build(at, requirements)
 }
 
-/// Parses a selector without adding a namespace, for kinds of which only the selector is read.
-pub(super) fn all(at: &PathValue<'_>) -> Result<Vec<Requirement>, Refused> {
+/// Parses an element of `fromNodes` or `toNodes`.
+pub(super) fn peer_nodes(at: &PathValue<'_>, options: &ParseOptions) -> Result<Selector, Refused> {
+    let mut requirements = all(at)?;
+    limit_to_cluster(&mut requirements, options);
+    build(at, requirements)
+}
+
+/// Adds this cluster to the requirements of a peer, unless they name one or `--policy-default-local-cluster` is off.
+pub(crate) fn limit_to_cluster(requirements: &mut Vec<Requirement>, options: &ParseOptions) {
+    let names_cluster = |one: &Requirement| is_kubernetes(&one.key) && &*one.key.key == keys::POLICY_CLUSTER;
+    if options.default_local_cluster && !requirements.iter().any(names_cluster) {
+        requirements.push(Requirement::is(SelectorKey::k8s(keys::POLICY_CLUSTER), &options.cluster));
+    }
+}
+
+/// Parses a selector without adding a namespace.
+pub(crate) fn all(at: &PathValue<'_>) -> Result<Vec<Requirement>, Refused> {
     let ParsedSelector { mut labels, expressions } = parse_selector(at)?;
     labels.extend(expressions);
     Ok(labels)

@@ -1,6 +1,9 @@
 use std::sync::Arc;
 
+use model::{Peer, PortProto, Protocol};
+
 use super::*;
+use crate::kinds::{CLUSTERWIDE, NETWORK_POLICY};
 
 fn parse(spec: &str) -> Result<Vec<Arc<Rule>>, String> {
     with_remarks(spec).map(|(rules, _)| rules)
@@ -11,7 +14,8 @@ fn with_remarks(spec: &str) -> Result<(Vec<Arc<Rule>>, Vec<Remark>), String> {
         "apiVersion: cilium.io/v2\nkind: CiliumNetworkPolicy\nmetadata: {{name: p, namespace: shop}}\nspec:\n{spec}"
     );
     let reading = crate::read(&"p.yaml".into(), &crate::Text { text, is_whole: true });
-    super::parse(&reading.documents[0], "shop", "p", &ParseOptions::test()).map_err(|refused| refused.to_string())
+    let key = ObjectKey { kind: "CiliumNetworkPolicy", namespace: "shop".into(), name: "p".into() };
+    super::parse(&reading.documents[0], &key, &ParseOptions::test()).map_err(|refused| refused.to_string())
 }
 
 #[track_caller]
@@ -26,11 +30,7 @@ const SUBJECT: &str = "  endpointSelector: {matchLabels: {app: cart}}\n";
 fn peers_are_scoped_to_namespace_and_cluster_unless_they_say_otherwise() {
     let scoped = |peer: &str| {
         let rules = parse(&format!("{SUBJECT}  ingress: [{{fromEndpoints: [{peer}]}}]")).unwrap();
-        match &rules[0].ingress[0].peers.as_ref().unwrap()[0] {
-            Peer::Endpoints(selector) => selector.to_string(),
-            Peer::Entity(entity) => entity.to_string(),
-            Peer::Cidr(cidr) => cidr.to_string(),
-        }
+        rules[0].ingress[0].peers.as_ref().unwrap()[0].to_string()
     };
     let own = scoped("{}");
     assert!(own.contains("io.kubernetes.pod.namespace=shop") && own.contains("policy.cluster=east"), "{own}");
@@ -48,7 +48,11 @@ fn absent_peers_with_ports_mean_any_and_empty_ones_nobody() {
     assert_eq!(peers("{}").peers, Some(Vec::new()));
     assert_eq!(peers("{fromEndpoints: [], toPorts: [{ports: [{port: '80'}]}]}").peers, Some(Vec::new()));
     let ports = peers("{toPorts: [{ports: [{port: '80'}, {port: 53, protocol: udp}]}]}").ports;
-    assert_eq!(ports, [PortProto::new(80, Protocol::Any), PortProto::new(53, Protocol::Udp)]);
+    assert_eq!(ports, [PortProto::new(80, Protocol::Any), PortProto::new(53, Protocol::Udp)].map(Into::into));
+    // The release read the first of these as "every port, from everybody".
+    for nothing in ["{toPorts: []}", "{toPorts: [{ports: []}]}", "{fromEntities: [all], icmps: [{fields: []}]}"] {
+        assert_eq!(peers(nothing).peers, Some(Vec::new()), "{nothing}");
+    }
 }
 
 #[test]
@@ -78,30 +82,61 @@ fn default_deny_follows_the_lists_and_can_be_turned_off() {
 }
 
 #[test]
-fn what_is_not_supported_is_refused_with_its_path() {
+fn what_cilium_refuses_is_refused_with_its_path() {
     refused("  ingress: []", "spec: endpointSelector is required");
-    refused(&format!("{SUBJECT}  ingressDeny: []"), "spec.ingressDeny: not supported");
-    refused(&format!("{SUBJECT}  egress: [{{toFQDNs: []}}]"), "spec.egress[0].toFQDNs: not supported");
     refused(
         &format!("{SUBJECT}  ingress: [{{fromCIDR: [10.0.0.0/33]}}]"),
         "spec.ingress[0].fromCIDR[0]: prefix length",
     );
-    let group = "  egress: [{toCIDRSet: [{cidrGroupRef: a}]}]";
-    refused(&format!("{SUBJECT}{group}"), "spec.egress[0].toCIDRSet[0]: cidr is required");
+    let group = "  egress: [{toCIDRSet: [{cidrGroupRef: a, cidr: 10.0.0.0/8}]}]";
+    refused(&format!("{SUBJECT}{group}"), "spec.egress[0].toCIDRSet[0]: exactly one of cidr");
     let outside = "  egress: [{toCIDRSet: [{cidr: 10.0.0.0/8, except: [11.0.0.0/16]}]}]";
     refused(&format!("{SUBJECT}{outside}"), "toCIDRSet[0].except[0]: 11.0.0.0/16 is not within 10.0.0.0/8");
     let mixed = "  egress: [{toCIDRSet: [{cidr: 10.0.0.0/8}], toCIDR: [10.0.0.0/8]}]";
     refused(&format!("{SUBJECT}{mixed}"), "combining toCIDR and toCIDRSet");
-    let http = "  ingress: [{toPorts: [{ports: [{port: '80'}], rules: {http: [{}]}}]}]";
-    refused(&format!("{SUBJECT}{http}"), "spec.ingress[0].toPorts[0].rules: not supported");
-    let range = "  ingress: [{toPorts: [{ports: [{port: '80', endPort: 90}]}]}]";
-    refused(&format!("{SUBJECT}{range}"), "spec.ingress[0].toPorts[0].ports[0].endPort: not supported");
-    refused(&format!("{SUBJECT}  ingress: [{{toPorts: [{{ports: [{{port: http}}]}}]}}]"), "names are not supported");
+    let port = |port: &str, rest: &str| format!("egress: [{{toPorts: [{{ports: [{{{port}}}], {rest}}}]}}]");
+    let (http, dns) = ("rules: {http: [{}]}", "rules: {dns: [{matchName: a}]}");
+    for (rules, expected) in [
+        (port("port: '80'", http), "spec.egress[0].toPorts[0].ports[0]: HTTP rules need `protocol: TCP`"),
+        (port("port: '0', protocol: TCP", http), "rules.http needs a port other than 0"),
+        (port("port: '80', protocol: TCP", "rules: {http: [{path: '('}]}"), "http[0].path: \"(\" is not a regular"),
+        (port("port: '53', endPort: 54", dns), "DNS rules cannot have a range"),
+        (port("port: '53'", dns).replace("egress", "ingress"), "DNS rules are allowed only in egress"),
+        (port("port: '53'", dns).replace("egress", "egressDeny"), "spec.egressDeny[0].toPorts[0].rules: not supported"),
+        (port("port: '9092'", "rules: {kafka: [{}]}"), "rules.kafka: Cilium 1.20 has removed"),
+        (port("port: 'http_2'", ""), "neither a number from 0 to 65535 nor a name"),
+        (port("port: '80', endPort: 65536", ""), "endPort: 65536 is not a number"),
+        (port("port: '1', protocol: GRE", ""), "protocol GRE has no ports"),
+        ("egressDeny: [{toFQDNs: [{matchName: a}]}]".to_owned(), "DNS names cannot be denied"),
+        ("egress: [{toFQDNs: [{matchName: '*.a'}]}]".to_owned(), "belongs into matchPattern"),
+        ("egress: [{toServices: [{}]}]".to_owned(), "k8sService or k8sServiceSelector is required"),
+        ("ingress: [{fromRequires: [{}]}]".to_owned(), "Cilium 1.19 has removed it"),
+        ("ingress: [{icmps: [{fields: [{type: Ech}]}]}]".to_owned(), "a name such as Echo"),
+        ("ingress: [{icmps: [{}], toPorts: [{}]}]".to_owned(), "icmps and toPorts cannot be in one element"),
+        ("nodeSelector: {}".to_owned(), "only a CiliumClusterwideNetworkPolicy can select nodes"),
+    ] {
+        refused(&format!("{SUBJECT}  {rules}"), expected);
+    }
     refused(&format!("{SUBJECT}  ingress: [{{fromEntities: [moon]}}]"), "spec.ingress[0].fromEntities[0]: entity");
     let both = "  ingress: [{fromEntities: [all], fromEndpoints: [{}]}]";
     refused(&format!("{SUBJECT}{both}"), "combining fromEndpoints and fromEntities");
     let bad = "  ingress: [{fromEndpoints: [{matchExpressions: [{key: a, operator: In}]}]}]";
     refused(&format!("{SUBJECT}{bad}"), "matchExpressions[0]: operator In needs values");
+}
+
+#[test]
+fn what_cannot_be_enforced_allows_nothing_or_denies_to_everybody() {
+    let check = |rules: &str, missing: &str, peers: &str| {
+        let rule = parse(&format!("{SUBJECT}  {rules}")).unwrap().remove(0);
+        assert!(rule.missing.len() == 1 && rule.missing[0].to_string().contains(missing), "{:?}", rule.missing);
+        assert_eq!(rule.peers().map(ToString::to_string).collect::<String>(), peers);
+        assert!(rule.default_deny.egress && rule.egress[0].peers.is_some());
+    };
+    let authenticated = "egress: [{toEntities: [all], authentication: {mode: required}}]";
+    check(authenticated, "spec.egress[0].authentication: mutual authentication is not supported, so this element", "");
+    check("egress: [{toGroups: [{aws: {}}]}]", "allows nothing", "entity none");
+    check("egressDeny: [{toGroups: [{aws: {}}]}]", "denies its ports to everybody", "entity all");
+    check("egress: [{toPorts: [{ports: [{port: '0', protocol: VRRP}]}]}]", "ports[0].protocol: protocols other", "");
 }
 
 #[test]

@@ -1,0 +1,33 @@
+//! Parses CiliumCIDRGroups.
+
+use model::{Labels, Prefix};
+use serde_json::Value;
+
+use super::metadata;
+use crate::Refused;
+use crate::strict::PathValue;
+
+/// Ranges that policies refer to by the group's name or labels.
+#[derive(Debug, Clone, PartialEq)]
+pub struct CidrGroup {
+    /// The labels of the object.
+    pub labels: Labels,
+    /// Its ranges.
+    pub cidrs: Vec<Prefix>,
+}
+
+#[derive(serde::Deserialize)]
+struct Object {
+    metadata: k8s_openapi::apimachinery::pkg::apis::meta::v1::ObjectMeta,
+}
+
+pub(super) fn parse(value: &Value) -> Result<CidrGroup, Refused> {
+    let labels = metadata::labels(metadata::typed::<Object>(value)?.metadata.labels)?;
+    let spec = PathValue::spec(value)?;
+    let mut fields = spec.fields()?;
+    let list = fields.take("externalCIDRs");
+    fields.finish()?;
+    let Some(list) = list else { return spec.refuse("externalCIDRs is required; [] is an empty group") };
+    let cidrs = list.items()?.iter().map(PathValue::parse).collect::<Result<_, _>>()?;
+    Ok(CidrGroup { labels: Labels::of_object(&labels), cidrs })
+}

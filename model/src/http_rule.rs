@@ -1,0 +1,149 @@
+//! A rule for HTTP requests, and the requests that it matches.
+
+use std::{fmt, str::FromStr};
+
+use regex::{Regex, RegexBuilder};
+
+/// The most memory that a compiled expression may take.
+const MAX_COMPILED: usize = 1 << 20;
+
+/// All parts must match; a missing part matches everything.
+#[derive(Debug, Clone, Default, PartialEq, Eq)]
+pub struct HttpRule {
+    pub method: Option<HttpPattern>,
+    /// Compared with the path and its query.
+    pub path: Option<HttpPattern>,
+    pub host: Option<HttpPattern>,
+    /// Headers that must be present, and their values where these are given.
+    pub headers: Vec<(String, Option<String>)>,
+}
+
+#[derive(Debug, Clone, Default, PartialEq, Eq)]
+pub struct HttpRequest {
+    pub method: String,
+    pub path: String,
+    pub host: String,
+    pub headers: Vec<(String, String)>,
+}
+
+/// A regular expression in the syntax of RE2 that must match a whole text. It is kept as text, because agents never
+/// evaluate it.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub struct HttpPattern(String);
+
+#[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
+#[error("{0:?} is not a regular expression: {1}")]
+pub struct InvalidHttpPattern(String, String);
+
+// === impl HttpRule ===
+
+impl HttpRule {
+    pub fn matches(&self, request: &HttpRequest) -> bool {
+        let parts = [(&self.method, &request.method), (&self.path, &request.path), (&self.host, &request.host)];
+        let has = |(name, wanted): &(String, Option<String>)| {
+            let mut sent = request.headers.iter().filter(|(other, _)| other.eq_ignore_ascii_case(name));
+            sent.any(|(_, value)| wanted.as_ref().is_none_or(|wanted| wanted == value))
+        };
+        parts.iter().all(|(pattern, text)| pattern.as_ref().is_none_or(|pattern| pattern.matches(text)))
+            && self.headers.iter().all(has)
+    }
+}
+
+impl fmt::Display for HttpRequest {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        write!(f, "{} {}", self.method, self.path)
+    }
+}
+
+// === impl HttpPattern ===
+
+impl HttpPattern {
+    fn matches(&self, text: &str) -> bool {
+        compile(&format!("^(?:{})$", self.0)).is_ok_and(|expression| expression.is_match(text))
+    }
+}
+
+impl FromStr for HttpPattern {
+    type Err = InvalidHttpPattern;
+
+    fn from_str(text: &str) -> Result<Self, InvalidHttpPattern> {
+        let translated = translate(text);
+        compile(&translated).map_err(|error| {
+            let error = error.to_string();
+            let reason = error.lines().last().unwrap_or_default().trim_start_matches("error: ");
+            InvalidHttpPattern(text.to_owned(), reason.to_owned())
+        })?;
+        Ok(Self(translated))
+    }
+}
+
+fn compile(text: &str) -> Result<Regex, regex::Error> {
+    RegexBuilder::new(text).size_limit(MAX_COMPILED).build()
+}
+
+/// Writes out what RE2 reads differently from the crate `regex`: a brace that starts no repetition is a letter, as in
+/// `/users/{id}`, `\Q...\E` quotes, and `\w` is ASCII.
+fn translate(mut text: &str) -> String {
+    let mut translated = String::new();
+    while let Some(first) = text.chars().next() {
+        let mut rest = &text[first.len_utf8()..];
+        match (first, rest.chars().next()) {
+            ('\\', Some('Q')) => {
+                let quoted;
+                (quoted, rest) = rest[1..].split_once("\\E").unwrap_or((&rest[1..], ""));
+                translated.push_str(&regex::escape(quoted));
+            }
+            ('\\', Some('w')) => {
+                translated.push_str("[[:word:]]");
+                rest = &rest[1..];
+            }
+            ('\\', Some(second)) => {
+                let has_braces = "pPx".contains(second) && rest[1..].starts_with('{');
+                let end = rest.find('}').filter(|_| has_braces).map_or(second.len_utf8(), |brace| brace + 1);
+                translated.push_str(&text[..=end]);
+                rest = &rest[end..];
+            }
+            ('{', _) if !starts_with_count(rest) => translated.push_str("\\{"),
+            _ => translated.push(first),
+        }
+        text = rest;
+    }
+    translated
+}
+
+/// Whether the text begins with `3}`, `3,}` or `3,5}`.
+fn starts_with_count(text: &str) -> bool {
+    let is_digit = |c: char| c.is_ascii_digit();
+    let rest = text.trim_start_matches(is_digit);
+    rest.len() < text.len() && rest.strip_prefix(',').unwrap_or(rest).trim_start_matches(is_digit).starts_with('}')
+}
+
+#[cfg(test)]
+mod tests {
+    use proptest::prelude::*;
+
+    use super::*;
+
+    #[test]
+    fn a_pattern_matches_the_whole_text_as_re2_reads_it() {
+        let matches = |pattern: &str, text: &str| pattern.parse::<HttpPattern>().unwrap().matches(text);
+        assert!(matches("/public(/.*)?", "/public/x") && !matches("/public(/.*)?", "/public?q=1"));
+        assert!(matches("GET|PUT", "PUT") && !matches("GET|PUT", "GETS"));
+        assert!(
+            matches("/users/{id}", "/users/{id}")
+                && matches("a{2,}", "aaa")
+                && matches(r"\p{Lu}\w{64}", &"A".repeat(65))
+        );
+        assert!(matches(r"\Q/a.b\E+", "/a.bb") && !matches(r"\Q/a.b", "/axb"));
+        assert!("/a(".parse::<HttpPattern>().unwrap_err().to_string().ends_with("unclosed group"));
+    }
+
+    proptest! {
+        #[test]
+        fn no_pattern_panics(text in r"[\\QEpxw{},1aä(]{0,12}") {
+            if let Ok(pattern) = text.parse::<HttpPattern>() {
+                pattern.matches("a");
+            }
+        }
+    }
+}
