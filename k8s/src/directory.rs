@@ -100,6 +100,11 @@ pub(crate) fn read(path: &Path) -> Result<Text, String> {
     if !meta.is_file() {
         return Err("not a regular file".to_owned());
     }
+    read_stream(path)
+}
+
+/// Like [`read`], and it also waits for the end of a pipe.
+pub(crate) fn read_stream(path: &Path) -> Result<Text, String> {
     let bytes = read_up_to(path, MAX_FILE + 1).map_err(|error| error.to_string())?;
     if bytes.len() as u64 > MAX_FILE {
         return Err(format!("more than {MAX_FILE} bytes: split the file"));

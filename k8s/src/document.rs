@@ -5,7 +5,7 @@ use std::sync::Arc;
 
 use serde_json::Value;
 
-use crate::{json, yaml};
+use crate::{Refused, json, yaml};
 
 /// Limit of nested lists.
 const MAX_LISTS: usize = 4;
@@ -180,8 +180,19 @@ impl Document {
         line.map_or(self.line, |line| self.first + line - 1)
     }
 
+    /// The line of a refused field, and the refusal with a hint at its probable cause.
+    pub fn describe(&self, refused: &Refused) -> (u32, String) {
+        let line = self.line_of(&refused.path);
+        let hint = match self.odd_space(line) {
+            Some(hint) => format!("; {hint}"),
+            None if refused.rule.contains("${") => "; it has a variable that was not filled in".to_owned(),
+            None => String::new(),
+        };
+        (line, format!("{refused}{hint}"))
+    }
+
     /// Reports a Unicode space, which YAML treats as a letter.
-    pub(crate) fn odd_space(&self, line: u32) -> Option<String> {
+    fn odd_space(&self, line: u32) -> Option<String> {
         yaml::odd_space(self.text.lines().nth(line.checked_sub(self.first)? as usize)?)
     }
 }

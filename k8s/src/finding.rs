@@ -58,19 +58,9 @@ impl Finding {
     }
 
     pub(crate) fn refused(document: &Document, key: Option<&ObjectKey>, refused: &Refused) -> Self {
-        let line = document.line_of(&refused.path);
-        let hint = match document.odd_space(line) {
-            Some(hint) => format!("; {hint}"),
-            None if refused.rule.contains("${") => "; it has a variable that was not filled in".to_owned(),
-            None => String::new(),
-        };
+        let (line, why) = document.describe(refused);
         let policy = key.and_then(|key| policy_target(key, document));
-        Self {
-            key: key.cloned(),
-            policy,
-            kind: FindingKind::Refused,
-            ..Self::new(Some(line), format!("{refused}{hint}"))
-        }
+        Self { key: key.cloned(), policy, kind: FindingKind::Refused, ..Self::new(Some(line), why) }
     }
 
     pub(crate) fn remark(document: &Document, key: &ObjectKey, remark: &Remark) -> Self {

@@ -25,7 +25,8 @@ pub struct Remark {
 // === impl Refused ===
 
 impl Refused {
-    pub(crate) fn at(path: impl Into<String>, rule: impl Into<String>) -> Self {
+    /// A refusal of the value at a path.
+    pub fn at(path: impl Into<String>, rule: impl Into<String>) -> Self {
         Self { path: path.into(), rule: rule.into() }
     }
 }

@@ -7,13 +7,13 @@ use crate::spelling::most_similar;
 
 /// A value with its path.
 #[derive(Debug, Clone)]
-pub(crate) struct PathValue<'a> {
-    pub(crate) path: String,
-    pub(crate) value: &'a Value,
+pub struct PathValue<'a> {
+    pub path: String,
+    pub value: &'a Value,
 }
 
 /// The fields of an object. Fields that were not taken at the end are unknown.
-pub(crate) struct Fields<'a> {
+pub struct Fields<'a> {
     path: String,
     object: &'a Map<String, Value>,
     taken: Vec<&'static str>,
@@ -23,7 +23,7 @@ pub(crate) struct Fields<'a> {
 
 impl<'a> PathValue<'a> {
     /// The `spec` of an object that has no other content.
-    pub(crate) fn spec(value: &'a Value) -> Result<Self, Refused> {
+    pub fn spec(value: &'a Value) -> Result<Self, Refused> {
         let root = Self { path: String::new(), value };
         let mut fields = root.fields()?;
         let [.., spec] = ["apiVersion", "kind", "metadata", "status", "spec"].map(|known| fields.take(known));
@@ -31,22 +31,22 @@ impl<'a> PathValue<'a> {
         fields.finish().map(|()| spec)
     }
 
-    pub(crate) fn parse<T: std::str::FromStr<Err: ToString>>(&self) -> Result<T, Refused> {
+    pub fn parse<T: std::str::FromStr<Err: ToString>>(&self) -> Result<T, Refused> {
         self.text()?.parse().or_else(|error: T::Err| self.refuse(error.to_string()))
     }
 
-    pub(crate) fn refuse<T>(&self, rule: impl Into<String>) -> Result<T, Refused> {
+    pub fn refuse<T>(&self, rule: impl Into<String>) -> Result<T, Refused> {
         Err(Refused { path: self.path.clone(), rule: rule.into() })
     }
 
-    pub(crate) fn fields(&self) -> Result<Fields<'a>, Refused> {
+    pub fn fields(&self) -> Result<Fields<'a>, Refused> {
         match self.value {
             Value::Object(object) => Ok(Fields { path: self.path.clone(), object, taken: Vec::new() }),
             other => self.refuse(format!("expected an object, found {}", kind(other))),
         }
     }
 
-    pub(crate) fn items(&self) -> Result<Vec<PathValue<'a>>, Refused> {
+    pub fn items(&self) -> Result<Vec<PathValue<'a>>, Refused> {
         match self.value {
             Value::Array(items) => {
                 let item = |(index, value)| PathValue { path: format!("{}[{index}]", self.path), value };
@@ -56,7 +56,7 @@ impl<'a> PathValue<'a> {
         }
     }
 
-    pub(crate) fn text(&self) -> Result<&'a str, Refused> {
+    pub fn text(&self) -> Result<&'a str, Refused> {
         match self.value.as_str() {
             Some(text) => Ok(text),
             None => self.refuse(format!("expected a string, found {}", kind(self.value))),
@@ -64,7 +64,7 @@ impl<'a> PathValue<'a> {
     }
 
     /// Also accepts the booleans of YAML 1.1, as `kubectl` does.
-    pub(crate) fn boolean(&self) -> Result<bool, Refused> {
+    pub fn boolean(&self) -> Result<bool, Refused> {
         match (self.value, self.value.as_str().map(str::to_lowercase).as_deref()) {
             (Value::Bool(value), _) => Ok(*value),
             (_, Some("yes" | "on" | "y")) => Ok(true),
@@ -74,7 +74,7 @@ impl<'a> PathValue<'a> {
     }
 
     /// The entries of an object with arbitrary keys.
-    pub(crate) fn entries(&self) -> Result<Vec<(&'a str, PathValue<'a>)>, Refused> {
+    pub fn entries(&self) -> Result<Vec<(&'a str, PathValue<'a>)>, Refused> {
         let fields = self.fields()?;
         let entry = |(key, value): (&'a String, &'a Value)| {
             (key.as_str(), PathValue { path: format!("{}[{key:?}]", self.path), value })
@@ -87,7 +87,7 @@ impl<'a> PathValue<'a> {
 
 impl<'a> Fields<'a> {
     /// Takes a field; `null` counts as missing, as in Go.
-    pub(crate) fn take(&mut self, name: &'static str) -> Option<PathValue<'a>> {
+    pub fn take(&mut self, name: &'static str) -> Option<PathValue<'a>> {
         self.taken.push(name);
         let value = self.object.get(name).filter(|value| !value.is_null())?;
         let path = if self.path.is_empty() { name.to_owned() } else { format!("{}.{name}", self.path) };
@@ -95,7 +95,7 @@ impl<'a> Fields<'a> {
     }
 
     /// Takes a list, which is empty if it is missing.
-    pub(crate) fn list<T>(
+    pub fn list<T>(
         &mut self,
         name: &'static str,
         item: impl FnMut(&PathValue<'a>) -> Result<T, Refused>,
@@ -104,12 +104,12 @@ impl<'a> Fields<'a> {
     }
 
     /// Takes a boolean, which is false if it is missing.
-    pub(crate) fn switch(&mut self, name: &'static str) -> Result<bool, Refused> {
+    pub fn switch(&mut self, name: &'static str) -> Result<bool, Refused> {
         self.take(name).map_or(Ok(false), |at| at.boolean())
     }
 
     /// Refuses fields that were not taken.
-    pub(crate) fn finish(self) -> Result<(), Refused> {
+    pub fn finish(self) -> Result<(), Refused> {
         let unknown = self.object.iter().find(|(key, value)| !self.taken.contains(&key.as_str()) && !value.is_null());
         match unknown {
             None => Ok(()),

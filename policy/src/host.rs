@@ -1,5 +1,7 @@
 //! The node itself as a subject of policy.
 
+use std::collections::BTreeMap;
+
 use model::{Labels, NodeName, ReservedIdentity, keys};
 use statedb::Reader;
 use tables::NodeObject;
@@ -16,12 +18,17 @@ pub struct Host {
 impl Host {
     /// The labels that a `nodeSelector` sees.
     pub fn labels(&self) -> Labels {
-        let mut labels = std::collections::BTreeMap::from([(keys::HOSTNAME.to_owned(), self.name.to_string())]);
-        for object in self.objects.snapshot().range(|(name, _)| name.cmp(&self.name)) {
-            labels.extend(object.labels.clone());
-        }
-        // With it, the policies of a namespace would select the node.
-        labels.remove(keys::POD_NAMESPACE);
-        Labels::of_object(&labels).iter().chain(ReservedIdentity::Host.labels().iter()).cloned().collect()
+        let objects = self.objects.snapshot();
+        let own = objects.range(|(name, _)| name.cmp(&self.name));
+        host_labels(&self.name, &own.flat_map(|object| object.labels.clone()).collect())
     }
+}
+
+/// The labels that a `nodeSelector` sees of a node with this name and these labels.
+pub fn host_labels(name: &NodeName, labels: &BTreeMap<String, String>) -> Labels {
+    let mut labels = labels.clone();
+    labels.entry(keys::HOSTNAME.to_owned()).or_insert_with(|| name.to_string());
+    // With it, the policies of a namespace would select the node.
+    labels.remove(keys::POD_NAMESPACE);
+    Labels::of_object(&labels).iter().cloned().chain([ReservedIdentity::Host.label()]).collect()
 }

@@ -27,7 +27,7 @@ mod selector_row;
 
 pub use self::core::{Core, RowOp};
 pub use driver::{Inputs, run};
-pub use host::Host;
+pub use host::{Host, host_labels};
 pub use options::{EnablePolicy, HttpRules, Options};
 pub use peer::PeerKey;
 pub use selector_cache::SelectorCache;

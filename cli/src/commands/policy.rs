@@ -1,5 +1,6 @@
 //! `causeway policy`.
 
+mod check;
 mod explain;
 mod get;
 
@@ -30,6 +31,10 @@ enum Command {
     Explain(explain::Explain),
     /// Like `explain`, with the flags of cilium-dbg
     Trace(explain::Trace),
+    /// Say of each object in some files whether agents would enforce it; needs no agent
+    Validate(check::Validate),
+    /// Compare the verdicts of the policies in some files with the expected ones; needs no agent
+    Test(check::Test),
 }
 
 pub(crate) async fn run(args: Args) -> Result<ExitCode> {
@@ -42,6 +47,8 @@ async fn list(view: &View, command: &Command) -> Result<ExitCode> {
         Command::Refused => get::refused(view).await?,
         Command::Explain(question) => return question.run(view).await,
         Command::Trace(question) => return question.run(view).await,
+        Command::Validate(files) => return files.run(view.output),
+        Command::Test(files) => return files.run(view.output),
         Command::Selectors => {
             let selectors: Vec<Selector> = view.socket.get(paths::SELECTORS).await?;
             view.output.list(&["SELECTOR", "USERS", "IDENTITIES"], &selectors, |selector| {

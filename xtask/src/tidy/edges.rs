@@ -12,7 +12,7 @@ const RUNTIME: &str = "runtime";
 type Uses<'a> = (&'a str, &'a [&'a str]);
 
 /// Every crate, lowest first.
-const EDGES: [Uses<'_>; 32] = [
+const EDGES: [Uses<'_>; 33] = [
     ("model", &[]),
     ("ebpf-abi", &[]),
     ("runtime", &[]),
@@ -33,6 +33,7 @@ const EDGES: [Uses<'_>; 32] = [
     ("health", &["model", "statedb", "tables"]),
     ("ipcache", &["model", "statedb", "tables"]),
     ("policy", &["model", "statedb", "tables"]),
+    ("policy-check", &["identity-allocator", "k8s", "model", "policy", "statedb", "tables"]),
     ("loadbalancer", &["model", "statedb", "tables"]),
     ("ipam", &["model"]),
     ("k8s", &["model", "statedb", "tables"]),
@@ -104,6 +105,7 @@ const EDGES: [Uses<'_>; 32] = [
             "clustermesh",
             "clustermesh-apiserver",
             "operator",
+            "policy-check",
             "api",
             "model",
             "wire",

@@ -1,0 +1,25 @@
+//! Checks manifests without an agent, a kernel or a cluster: `causeway policy validate` and `causeway policy test`.
+//!
+//! ```text
+//!   files ──k8s──> documents ─┬─> validate: the state of each object
+//!                             ├─> World: pods, nodes, rules ──> Agent: what one node would know ─┐
+//!                             └─> PolicyTest: flows with the expected verdicts ──────────────────┴─> Report
+//! ```
+//! It has no policy logic of its own. Objects are parsed, addresses get their identities and rules are evaluated by the
+//! code that agents run.
+
+mod agent;
+mod flow;
+mod policy_test;
+mod report;
+mod validate;
+mod world;
+
+pub use agent::Agent;
+pub use flow::{End, Flow};
+pub use report::{FlowResult, Report, run_tests};
+pub use validate::{ObjectState, State, validate};
+pub use world::{Judgement, Pod, Settings, World};
+
+/// A file's name, and its documents or why it cannot be read.
+pub type File = (std::sync::Arc<str>, Result<k8s::Reading, String>);
