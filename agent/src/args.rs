@@ -129,9 +129,9 @@ pub struct Args {
     /// Selectors of peers that name no cluster match pods of this cluster only
     #[arg(long, default_value_t = true, num_args = 0..=1, default_missing_value = "true", action = clap::ArgAction::Set)]
     pub policy_default_local_cluster: bool,
-    /// What becomes of a policy with parts that cannot be enforced, such as HTTP rules
-    #[arg(long, default_value = "closed")]
-    pub policy_on_unsupported: k8s::OnUnsupported,
+    /// Which policies are in force
+    #[command(flatten)]
+    pub policy: k8s::PolicyOptions,
     /// Whether this node always reaches its own pods: always, policy (as policies say), auto (the same as always)
     #[arg(long, default_value = "auto", value_parser = ["auto", "always", "policy"])]
     pub allow_localhost: String,

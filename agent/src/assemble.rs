@@ -142,7 +142,7 @@ pub(crate) async fn assemble(process: &Process, args: &Args) -> Result<Agent> {
     let arriving = propagation::identities(tables.clone(), datapath_status.clone(), store.propagation.clone());
     tasks.spawn("arrivals", arriving);
     readiness::start(tasks, ready, &tables, Arc::clone(&store.client), datapath_status.clone());
-    raise_alarms(tasks, args, &tables, datapath_status.clone());
+    raise_alarms(tasks, args, &own, &tables, datapath_status.clone());
 
     let monitor_socket = args.socket_path.with_file_name(api::paths::MONITOR_SOCKET);
     let history = History::default();
@@ -205,7 +205,13 @@ pub(crate) async fn assemble(process: &Process, args: &Args) -> Result<Agent> {
 }
 
 /// Starts the tasks that only look for what is wrong.
-fn raise_alarms(tasks: &Tasks, args: &Args, tables: &Tables, datapath_status: watch::Receiver<datapath::Status>) {
+fn raise_alarms(
+    tasks: &Tasks,
+    args: &Args,
+    own: &model::Node,
+    tables: &Tables,
+    datapath_status: watch::Receiver<datapath::Status>,
+) {
     let twins = alarms::identity_twins(tables.identities.read.clone(), tables.alarms.write.clone());
     tasks.spawn("identity-alarms", twins);
     let unlabelled = alarms::endpoints_without_labels(tables.endpoints.read.clone(), tables.alarms.write.clone());
@@ -216,6 +222,7 @@ fn raise_alarms(tasks: &Tasks, args: &Args, tables: &Tables, datapath_status: wa
         rules: tables.rules.read.clone(),
         alarms: tables.alarms.write.clone(),
         options: controllers::policy_options(args),
+        host: args.enable_host_firewall.then(|| controllers::host(own, tables)),
     };
     tasks.spawn("policy-alarms", refused_policies::run(refusals));
     tasks.spawn("datapath-alarms", alarms::policy_overflows(datapath_status, tables.alarms.write.clone()));

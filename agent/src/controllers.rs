@@ -23,7 +23,7 @@ pub(crate) fn start(tasks: &Tasks, args: &Args, own: &Node, tables: &Tables, sou
         families,
         derive_services: true,
         serves_outside: args.traffic.kube_proxy_replacement || args.api_server.is_enabled(),
-        on_unsupported: args.policy_on_unsupported,
+        policy: args.policy,
     };
     let objects = k8s::Tables {
         nodes: tables.node_objects.write.clone(),

@@ -29,6 +29,7 @@ mod node;
 mod node_events;
 mod node_health;
 mod own_node;
+mod partial_policies;
 mod pod_mtu;
 mod pod_ranges;
 pub mod preflight;

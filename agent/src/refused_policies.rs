@@ -16,7 +16,7 @@ use statedb::Snapshot;
 use tables::{Endpoint, PolicyRule, RefusedPolicy};
 
 pub(crate) use alarms::{Inputs, run};
-pub(crate) use messages::{full_name, place, sentence, title};
+pub(crate) use messages::{full_name, names, place, sentence, title};
 
 /// The effect of a refused policy on this node.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -118,7 +118,8 @@ impl<'a> Node<'a> {
     }
 }
 
-fn name(row: &Endpoint) -> String {
+/// The name of an endpoint in messages.
+pub(crate) fn name(row: &Endpoint) -> String {
     match &*row.pod_name {
         "" => format!("endpoint {}", row.id),
         pod => format!("{}/{pod}", row.namespace),

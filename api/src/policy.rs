@@ -9,15 +9,24 @@ use serde::{Deserialize, Serialize};
 pub struct PolicyEntry {
     /// Namespace and name of its object.
     pub policy: String,
+    /// The kind of its object; empty if the agent is of an earlier version.
+    #[serde(default)]
+    pub kind: String,
     /// The file and line it was read from.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub place: Option<String>,
     /// The selector of the protected endpoints.
     pub subject: String,
-    /// Allowed incoming traffic, one line each.
+    /// Allowed and denied incoming traffic, one line each.
     pub ingress: Vec<String>,
-    /// Allowed outgoing traffic, one line each.
+    /// The same for outgoing traffic.
     pub egress: Vec<String>,
+    /// The parts that cannot be enforced, each with what happens instead.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub missing: Vec<String>,
+    /// The pods of this node that these parts concern.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub concerns: Vec<String>,
 }
 
 /// A refused policy.

@@ -70,6 +70,9 @@ pub struct TraceDirection {
     /// Refused policies that would apply, with the reason.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub refused: Vec<String>,
+    /// Parts of the endpoint's policies that cannot be enforced.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub missing: Vec<String>,
     /// Rules that almost allow it, with the difference.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub near: Vec<String>,

@@ -64,7 +64,7 @@ impl Bench {
             families: Families { ipv4: true, ipv6: true },
             derive_services: true,
             serves_outside: false,
-            on_unsupported: k8s::OnUnsupported::Closed,
+            policy: k8s::PolicyOptions::default(),
         };
         let follower = Follower::new(folder.clone(), None, options, tables);
         let mut bench = Self { folder, objects, follower, costs: Vec::new() };

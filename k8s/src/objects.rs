@@ -11,7 +11,7 @@ use crate::kinds::{
     ANNOUNCEMENT_POLICY, BALANCER_POOL, CIDR_GROUP, EGRESS_POLICY, KindSupport, NETWORK_POLICY, is_namespaced,
     support_of,
 };
-use crate::{Document, Refused, Remark};
+use crate::{Document, PolicyOptions, Refused, Remark};
 
 mod announcement_policy;
 mod balancer_pool;
@@ -108,18 +108,8 @@ pub struct ParseOptions {
     pub derive_services: bool,
     /// Whether nodes serve Services to the outside, by their agent or by kube-proxy. If not, Services that ask for it get a remark.
     pub serves_outside: bool,
-    /// What becomes of a policy that can be enforced only in part.
-    pub on_unsupported: OnUnsupported,
-}
-
-/// `--policy-on-unsupported`.
-#[derive(Debug, Clone, Copy, Default, PartialEq, Eq, clap::ValueEnum)]
-pub enum OnUnsupported {
-    /// The policy is in force, and the parts that cannot be enforced allow nothing
-    #[default]
-    Closed,
-    /// The whole policy is refused, which may leave its pods open
-    Open,
+    /// Which policies are in force.
+    pub policy: PolicyOptions,
 }
 
 /// Parses a document. Returns its key, if it is valid, and the result.
@@ -144,6 +134,9 @@ pub fn parse(document: &Document, options: &ParseOptions) -> (Option<ObjectKey>,
         }
     }
     let (kind, refused) = match support_of(version, kind) {
+        KindSupport::Used(NETWORK_POLICY) if !options.policy.enable_k8s_networkpolicy => {
+            return (None, Verdict::NotOurs);
+        }
         KindSupport::Used(kind) => (kind, None),
         KindSupport::Refused(kind, why) => (kind, Some(Refused::at("", why))),
         KindSupport::WithoutEffect(why) => return (None, Verdict::WithoutEffect(Refused::at("", why))),
@@ -211,7 +204,7 @@ impl ParseOptions {
             families: Families { ipv4: true, ipv6: true },
             derive_services: false,
             serves_outside: true,
-            on_unsupported: OnUnsupported::default(),
+            policy: PolicyOptions::default(),
         }
     }
 

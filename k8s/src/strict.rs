@@ -24,10 +24,13 @@ pub struct Fields<'a> {
 impl<'a> PathValue<'a> {
     /// The `spec` of an object that has no other content.
     pub fn spec(value: &'a Value) -> Result<Self, Refused> {
-        let root = Self { path: String::new(), value };
-        let mut fields = root.fields()?;
+        Self::optional_spec(value)?.ok_or_else(|| Refused::at("", "spec is required"))
+    }
+
+    /// Like [`Self::spec`], for a kind that may have none.
+    pub fn optional_spec(value: &'a Value) -> Result<Option<Self>, Refused> {
+        let mut fields = Self { path: String::new(), value }.fields()?;
         let [.., spec] = ["apiVersion", "kind", "metadata", "status", "spec"].map(|known| fields.take(known));
-        let Some(spec) = spec else { return root.refuse("spec is required") };
         fields.finish().map(|()| spec)
     }
 

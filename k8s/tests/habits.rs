@@ -65,7 +65,7 @@ fn read(name: &str, content: &[u8]) -> Read {
         families: Families { ipv4: true, ipv6: true },
         derive_services: false,
         serves_outside: false,
-        on_unsupported: k8s::OnUnsupported::Closed,
+        policy: k8s::PolicyOptions::default(),
     };
     let folder = tempfile::tempdir().unwrap();
     fs::write(folder.path().join(name), content).unwrap();
@@ -171,10 +171,10 @@ fn what_is_not_in_force_is_named_by_line_with_what_to_write() {
     check(&SERVICE.replace("port: 80,", "port: '80',"), [0, 0, 0, 1], "4", "write it without quotes");
     check(&SERVICE.replace("targetPort", "targetport"), [1, 0, 0, 1], "4", "is targetPort meant?");
     check(
-        "apiVersion: networking.k8s.io/v1\nkind: NetworkPolicy\nmetadata: {name: a}\n",
+        "apiVersion: networking.k8s.io/v1\nkind: NetworkPolicy\nmetadata: {name: a}\nspec: {ingress: [{ports: [{port: '80'}]}]}\n",
         [0, 0, 1, 0],
-        "1",
-        "not supported yet",
+        "4",
+        "a number has no quotes",
     );
     check(&SERVICE.replace("v1", "v2"), [0, 0, 0, 1], "1", "write apiVersion: v1 and kind: Service");
     check("replicas: 3\n", [0, 0, 0, 1], "1", "not a Kubernetes object");

@@ -19,7 +19,7 @@ fn refusals(text: &str) -> Vec<String> {
         families: model::Families { ipv4: true, ipv6: true },
         derive_services: false,
         serves_outside: false,
-        on_unsupported: k8s::OnUnsupported::Closed,
+        policy: k8s::PolicyOptions::default(),
     };
     let file = "policy.yaml".into();
     let reading = k8s::read(&file, &Text { text: text.to_owned(), is_whole: true });

@@ -84,6 +84,9 @@ pub struct Args {
     /// Where to read Kubernetes objects instead
     #[command(flatten)]
     pub api_server: k8s::ApiServerOptions,
+    /// Which policies agents enforce
+    #[command(flatten)]
+    pub policy: k8s::PolicyOptions,
     /// What to write there
     #[command(flatten)]
     pub kubernetes: KubernetesOptions,

@@ -32,6 +32,8 @@ pub struct Config {
     pub global_by_default: bool,
     /// Where Kubernetes objects come from.
     pub objects: k8s::Source,
+    /// Which policies agents enforce.
+    pub policy: k8s::PolicyOptions,
     /// What to write back, if they come from an API server.
     pub kubernetes: Option<KubernetesOptions>,
     /// The name of this operator in logs.
@@ -79,6 +81,7 @@ impl Config {
             }),
             global_by_default: args.clustermesh_default_global_namespace,
             objects: k8s::Source::open(&args.api_server, manifests, kinds).await?,
+            policy: args.policy,
             kubernetes: args.api_server.is_enabled().then(|| args.kubernetes.clone()),
             identity: format!("{}-{}", host.trim(), std::process::id()),
         })

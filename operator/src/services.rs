@@ -36,6 +36,7 @@ pub(crate) fn follow(
     };
     let parse = k8s::ParseOptions {
         derive_services: config.service_exports.is_some(),
+        policy: config.policy,
         ..k8s::ParseOptions::new(config.own.name.as_str())
     };
     let objects = k8s::run(objects, config.objects.clone(), parse);

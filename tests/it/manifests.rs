@@ -71,9 +71,9 @@ fn broken(demo: &mut Demo) -> Result<()> {
 fn refused(demo: &Demo) -> Result<()> {
     let (node, manifests) = (demo.node_of("echo-b")?, demo.mesh.manifests("east")?);
     let kind = "apiVersion: networking.k8s.io/v1\nkind: NetworkPolicy\n";
-    let rest = "metadata: {name: echo, namespace: demo}\nspec: {podSelector: {matchLabels: {app: echo}}}\n";
+    let rest = "metadata: {name: echo, namespace: demo}\nspec: {podSelector: {matchLabels: {app: echo}}, ingres: []}\n";
     manifests.write("np.yaml", &format!("{kind}{rest}"))?;
-    let parts = ["NetworkPolicy demo/echo", "np.yaml:1", "not supported yet"];
+    let parts = ["NetworkPolicy demo/echo", "np.yaml:4", "is ingress meant?"];
     shown(demo, node, "status", &[&parts[..], &["open without it on this node: ingress of demo/echo-b"]].concat())?;
     shown(demo, node, "policy get", &parts)?;
     shown(demo, node, "policy explain demo/client-a demo/echo-b 8080", &parts)?;

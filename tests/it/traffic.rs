@@ -10,6 +10,7 @@ mod node;
 mod outside;
 mod peer;
 mod pods;
+mod policy;
 mod underlay;
 
 use anyhow::{Context, Result};
@@ -38,6 +39,23 @@ fn beside_kube_proxy_pods_get_what_services_promise() {
     underlay::mtu_follows(&cluster, 50)
         .and_then(|()| underlay::address_changes(&cluster, false))
         .expect("the underlay changes");
+}
+
+#[test]
+fn policies_follow_services_groups_nodes_and_the_api_server() {
+    let Some(_machine) = crate::lock_machine("traffic") else { return };
+    let cluster = Cluster::start(&[]).expect("the cluster comes up");
+    check(
+        &cluster,
+        &[
+            ("kinds of policies", policy::kinds_add_up_and_deny_wins),
+            ("references", policy::references_follow_their_objects),
+            ("kube-apiserver", policy::the_api_server_is_where_its_endpoints_are),
+            ("fromNodes", policy::nodes_are_selected_by_labels),
+            ("named ports", policy::named_ports_are_those_of_each_pod),
+        ],
+    );
+    policy::http_rules_close_their_port(&cluster).unwrap_or_else(|error| panic!("HTTP rules: {error:#}"));
 }
 
 #[test]

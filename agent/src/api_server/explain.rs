@@ -131,6 +131,7 @@ fn direction(
         also_allowed_by: Vec::new(),
         enforced_by: Vec::new(),
         refused: Vec::new(),
+        missing: Vec::new(),
         near: Vec::new(),
         advice: Vec::new(),
         kernel: None,
@@ -162,7 +163,6 @@ fn direction(
         return plain(TraceVerdict::Elsewhere, reason);
     }
     let rules = shared.tables.rules.read.snapshot();
-    let rules: Vec<_> = rules.iter().map(|row| Arc::clone(&row.rule)).collect();
     let question = Question {
         subject: host.clone().unwrap_or_else(|| subject.party.clone()),
         direction,
@@ -170,10 +170,11 @@ fn direction(
         port,
         request: None,
     };
-    let explained = explain(&question, &rules, &shared.policy);
+    let explained = explain(&question, rules.iter().map(|row| &row.rule), &shared.policy);
     let refused = shared.tables.refused_policies.read.snapshot();
     let refused = refused.iter().map(|row| &**row).filter(|row| is_meant_for(row, &subject.party.labels, direction));
     let mut answer = in_words(&question, explained, &refused.collect::<Vec<_>>());
+    answer.missing = crate::partial_policies::lines(&rules, &question.subject.labels, direction);
     if subject.endpoint.is_some() || host.is_some() {
         let verdict = |allowed| if allowed { TraceVerdict::Allowed } else { TraceVerdict::Denied };
         let found = datapath::dump::verdict(
@@ -232,6 +233,7 @@ fn in_words(question: &Question, explained: Explanation, refused: &[&RefusedPoli
         also_allowed_by: texts(explained.also),
         enforced_by: texts(explained.enforced_by),
         refused: refused.iter().map(|policy| refused::line(policy)).collect(),
+        missing: Vec::new(),
         near: explained.near.iter().map(|near| format!("{} {}", near.rule, near.why)).collect(),
         advice: explained.advice,
         kernel: None,

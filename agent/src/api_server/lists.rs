@@ -104,11 +104,15 @@ fn backend_of(backend: &model::Backend) -> api::Backend {
 }
 
 pub(super) async fn policy(State(shared): State<Arc<Shared>>) -> Json<Vec<api::PolicyEntry>> {
+    let (endpoints, host) = (shared.tables.endpoints.read.snapshot(), shared.host.as_ref().map(policy::Host::labels));
     let entry = |row: &tables::PolicyRule| {
         let resource = &row.rule.resource;
         let line = |file: &Arc<str>| format!("{file}:{}", resource.line.unwrap_or(1));
         api::PolicyEntry {
             policy: format!("{}/{}", resource.namespace, resource.name),
+            kind: resource.kind.name().to_owned(),
+            missing: row.rule.missing.iter().map(ToString::to_string).collect(),
+            concerns: crate::partial_policies::pods(&row.rule, &endpoints, host.as_ref()),
             place: resource.file.as_ref().map(line),
             subject: row.rule.subject.to_string(),
             ingress: row.rule.entries(Direction::Ingress).iter().map(line_of).collect(),
@@ -125,6 +129,7 @@ fn line_of(entry: &RuleEntry) -> String {
         Some(peers) if peers.is_empty() => "nobody".to_owned(),
         Some(peers) => peers.iter().map(ToString::to_string).collect::<Vec<_>>().join(" or "),
     };
+    let peers = if entry.action == model::Action::Deny { format!("deny {peers}") } else { peers };
     match entry.ports.is_empty() {
         true => peers,
         false => {

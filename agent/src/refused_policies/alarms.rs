@@ -1,4 +1,5 @@
-//! Keeps an alarm for each refused policy. It names the pods of this node that are unprotected without it.
+//! Keeps an alarm for each policy that is refused, or in force only in part. It names the pods of this node that this
+//! concerns.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -9,6 +10,7 @@ use tables::{Alarm, Endpoint, PolicyRule, RefusedPolicy};
 
 use super::messages::place;
 use super::{Node, sentence, title};
+use crate::partial_policies;
 
 /// Pause before the tables are read again. Rules, refusals and pods often change together, and one pass takes up to 100
 /// ms with 500 refused policies, 250 pods and 5,000 rules.
@@ -21,17 +23,26 @@ pub(crate) struct Inputs {
     pub(crate) rules: Reader<PolicyRule>,
     pub(crate) alarms: Writer<Alarm>,
     pub(crate) options: policy::Options,
+    /// The node, if policies protect it too.
+    pub(crate) host: Option<policy::Host>,
 }
 
 /// Keeps the alarms up to date. Runs until the future is dropped.
 pub(crate) async fn run(inputs: Inputs) {
-    let Inputs { policies, endpoints, rules, alarms, options } = inputs;
+    let Inputs { policies, endpoints, rules, alarms, options, host } = inputs;
     let (mut refused, mut pods, mut in_force) = (policies.watch(), endpoints.watch(), rules.watch());
     let mut others = alarms.reader().watch();
     let mut told: BTreeMap<Arc<str>, Alarm> = BTreeMap::new();
     loop {
         let node = Node::new(endpoints.snapshot(), &rules.snapshot(), &options);
-        let now = wanted(&policies.snapshot(), node, &told, &alarms.reader().snapshot());
+        let mut now = wanted(&policies.snapshot(), node, &told, &alarms.reader().snapshot());
+        let host = host.as_ref().map(policy::Host::labels);
+        for alarm in partial_policies::alarms(&rules.snapshot(), &endpoints.snapshot(), host.as_ref()) {
+            if !told.contains_key(&alarm.name) {
+                tracing::warn!("{}", alarm.message);
+            }
+            now.insert(Arc::clone(&alarm.name), alarm);
+        }
         alarms.write(|txn| {
             for (name, alarm) in &told {
                 // Another part may have written its own alarm under this name since.
@@ -47,7 +58,7 @@ pub(crate) async fn run(inputs: Inputs) {
         tokio::select! {
             () = refused.changed() => {}
             () = pods.changed(), if !told.is_empty() => {}
-            () = in_force.changed(), if !told.is_empty() => {}
+            () = in_force.changed() => {}
             () = others.changed(), if !told.is_empty() => {}
         }
         tokio::time::sleep(PAUSE).await;

@@ -58,7 +58,8 @@ fn pods(open: &Open) -> String {
     parts.map(|(pods, direction)| format!("{direction} of {}", names(pods))).collect::<Vec<_>>().join("; ")
 }
 
-fn names(pods: &[String]) -> String {
+/// Lists pods, the first ten by name.
+pub(crate) fn names(pods: &[String]) -> String {
     let named = &pods[..pods.len().min(NAMED)];
     match pods.len() - named.len() {
         0 => named.join(", "),

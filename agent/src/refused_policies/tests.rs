@@ -160,6 +160,7 @@ async fn an_alarm_stays_while_a_policy_is_refused_and_follows_its_pods() {
         rules: world.rules.1.clone(),
         alarms: alarms.clone(),
         options: world.options.clone(),
+        host: None,
     };
     let says = async |text: &str, degrades: bool| {
         let said = |alarm: &Alarm| alarm.message.contains(text) && alarm.degrades == degrades;

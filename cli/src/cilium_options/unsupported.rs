@@ -54,7 +54,8 @@ pub(super) const LACKING: &[(&str, Wish, &str)] = &[
     ("loadbalancer-l7", On, NO_PROXY),
     // Policy and identities
     ("identity-management-mode", OtherThan(&["agent", ""]), "agents allocate identities, not the operator"),
-    ("enable-node-selector-labels", On, "policies cannot select nodes by their labels"),
+    ("enable-k8s-cluster-network-policy", On, "ClusterNetworkPolicy objects are not enforced"),
+    ("enable-non-default-deny-policies", OtherThan(&["true"]), "enableDefaultDeny of policies always takes effect"),
     ("enable-well-known-identities", On, "there are no well-known identities"),
     ("label-prefix-file", On, "the option labels says which labels count"),
     ("policy-cidr-match-mode", On, "rules with CIDRs never mean nodes or pods"),

@@ -114,6 +114,10 @@ ipMasqAgent:
 # default, always or never.
 policyEnforcementMode: default
 policyAuditMode: false
+# closed: parts of a policy that cannot be enforced, such as HTTP rules, allow nothing. open: the whole policy is refused.
+policyOnUnsupported: closed
+k8sNetworkPolicy:
+  enabled: true
 labels: ""
 devices: ""
 # 0: 8472.

@@ -334,3 +334,26 @@ fn a_pod_waits_for_its_own_object_and_not_that_of_its_predecessor() {
         bench.core.requests.keys().map(|labels| labels.value(None, "app").unwrap().to_owned()).collect();
     assert_eq!(wanted, ["new"]);
 }
+
+/// Otherwise an upgrade would give nearly every pod of a cluster a new identity at once.
+#[test]
+fn named_ports_are_labels_except_for_a_pod_that_ran_before_they_were() {
+    let labelling = Bench::new().core.labelling;
+    let mut bench = Bench::new();
+    bench.pod("cart", "cart");
+    bench.create("cart", "10.0.0.2").unwrap();
+    bench.grant("cart", ID);
+    let mut effects = std::iter::from_fn(|| bench.core.poll_effect()).collect::<Vec<_>>();
+    let Some(Effect::Upsert(running)) = effects.pop() else { panic!("{effects:?}") };
+    let named_ports = vec!["http:80".parse().unwrap()];
+    let pod = Pod::clone(bench.pods.reader().snapshot().iter().next().unwrap());
+    bench.pods.upsert(Pod { named_ports: named_ports.clone(), ..pod });
+    let ports = |row: &Endpoint| {
+        let (pods, namespaces) = (bench.pods.reader().snapshot(), bench.namespaces.reader().snapshot());
+        model::NamedPort::of_labels(&labelling.describe(row, None, &pods, &namespaces).unwrap().0)
+    };
+    let upgraded = Endpoint { named_ports: named_ports.clone(), ..*running.clone() };
+    assert_eq!(ports(&upgraded), []);
+    assert_eq!(ports(&Endpoint { identity: None, ..upgraded }), named_ports, "a new pod");
+    assert_eq!(ports(&running), named_ports, "its ports have changed");
+}

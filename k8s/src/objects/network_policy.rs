@@ -6,6 +6,8 @@ use model::{
     DefaultDeny, Operator, Peer, PortRule, Ports, Prefix, Protocol, Requirement, Rule, RuleEntry, SelectorKey, keys,
 };
 
+use serde_json::Value;
+
 use super::policy::{cidr, ports, resource, selector};
 use super::{ObjectKey, ParseOptions};
 use crate::strict::PathValue;
@@ -16,7 +18,10 @@ pub(super) fn parse(
     key: &ObjectKey,
     options: &ParseOptions,
 ) -> Result<(Vec<Arc<Rule>>, Vec<Remark>), Refused> {
-    let spec = PathValue::spec(&document.value)?;
+    // Kubernetes reads a missing spec as an empty one, which closes the ingress of the whole namespace.
+    let empty = Value::Object(Default::default());
+    let spec =
+        PathValue::optional_spec(&document.value)?.unwrap_or(PathValue { path: "spec".to_owned(), value: &empty });
     let mut fields = spec.fields()?;
     let subject = requirements(fields.take("podSelector"), "")?;
     let subject = selector::build(&spec, in_namespace(subject, &key.namespace))?;

@@ -8,9 +8,9 @@ use std::sync::Arc;
 use model::{Action, DefaultDeny, Direction, Label, Missing, PolicyKind, Rule, RuleResource, Selector};
 use serde_json::Value;
 
-use super::{ObjectKey, OnUnsupported, ParseOptions};
+use super::{ObjectKey, ParseOptions};
 use crate::strict::{Fields, PathValue};
-use crate::{Document, Refused, Remark};
+use crate::{Document, OnUnsupported, Refused, Remark};
 
 pub(super) mod cidr;
 mod element;
@@ -61,7 +61,9 @@ pub(super) fn parse(
     let rule = |spec| rule(spec, &resource, options, &mut remarks).map(Arc::new);
     let rules: Vec<Arc<Rule>> = specs.iter().map(rule).collect::<Result<_, _>>()?;
     match rules.iter().flat_map(|rule| &rule.missing).next() {
-        Some(missing) if options.on_unsupported == OnUnsupported::Open => Err(Refused::at(&missing.path, missing.what)),
+        Some(missing) if options.policy.policy_on_unsupported == OnUnsupported::Open => {
+            Err(Refused::at(&missing.path, missing.what))
+        }
         _ => Ok((rules, remarks)),
     }
 }
@@ -79,9 +81,7 @@ fn rule(
     remarks: &mut Vec<Remark>,
 ) -> Result<Rule, Refused> {
     let mut fields = spec.fields()?;
-    for without_effect in ["description", "labels", "log"] {
-        fields.take(without_effect);
-    }
+    fields.take("description");
     let namespace = &*resource.namespace;
     let (subject, is_for_nodes) = match (fields.take("endpointSelector"), fields.take("nodeSelector")) {
         (_, Some(nodes)) if !namespace.is_empty() => {
@@ -111,6 +111,10 @@ fn rule(
     }
     let default_deny =
         default_deny(&mut fields, DefaultDeny { ingress: !ingress.is_empty(), egress: !egress.is_empty() })?;
+    // They only label flows in Hubble.
+    for without_effect in ["labels", "log"] {
+        fields.take(without_effect);
+    }
     fields.finish()?;
     if ingress.is_empty() && egress.is_empty() {
         return spec.refuse(

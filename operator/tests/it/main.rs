@@ -74,6 +74,7 @@ impl Bench {
     fn operator(&self, name: &str, id: u32) -> Operator {
         let process = Process::default();
         let config = Config {
+            policy: Default::default(),
             own: clustermesh::Own {
                 name: "east".parse().unwrap(),
                 id: ClusterId::try_new(id).unwrap(),

@@ -74,6 +74,13 @@ pub(super) fn policy_for(app: &str) -> Value {
 }
 
 /// A policy that the schema accepts, and Causeway refuses.
+pub(super) fn invalid_policy() -> Value {
+    let mut policy = policy_for("");
+    policy["spec"]["ingress"] = json!([{"fromEntities": ["host"], "fromCIDR": ["192.0.2.0/24"]}]);
+    policy
+}
+
+/// A policy that is in force in part.
 pub(super) fn unsupported_policy() -> Value {
     let mut policy = policy_for("");
     policy["spec"]["ingress"] = json!([{"fromGroups": [{"aws": {"region": "eu-west-1"}}]}]);

@@ -57,8 +57,8 @@ pub(super) fn objects_take_effect(mesh: &mut Mesh) -> Result<()> {
 
     apply(mesh, POLICIES, policy_for("friend"))?;
     answers(mesh, false).context("a policy for others alone")?;
-    apply(mesh, POLICIES, objects::unsupported_policy())?;
-    ensure!(shows("fromGroups", || causeway(mesh, 0, "policy refused"))?.contains("shop/web"), "the policy is named");
+    apply(mesh, POLICIES, objects::invalid_policy())?;
+    ensure!(shows("combining", || causeway(mesh, 0, "policy refused"))?.contains("shop/web"), "the policy is named");
     answers(mesh, false).context("its last valid version stays in force")?;
     objects::delete(mesh, POLICIES, "web")?;
     answers(mesh, true).context("the policy is deleted")

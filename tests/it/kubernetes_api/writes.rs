@@ -72,9 +72,9 @@ pub(super) fn authors_learn_what_became_of_their_objects(mesh: &mut Mesh) -> Res
     let mut clusterwide = objects::unsupported_policy();
     clusterwide["kind"] = "CiliumClusterwideNetworkPolicy".into();
     for (path, policy, valid, message) in [
-        (POLICIES, objects::unsupported_policy(), "False", "fromGroups"),
+        (POLICIES, objects::invalid_policy(), "False", "combining"),
         (POLICIES, objects::policy_for("client"), "True", "enforce"),
-        ("/apis/cilium.io/v2/ciliumclusterwidenetworkpolicies", clusterwide, "False", "not supported"),
+        ("/apis/cilium.io/v2/ciliumclusterwidenetworkpolicies", clusterwide, "True", "fromGroups[0]: groups of cloud"),
     ] {
         let kind = apply(mesh, path, policy)?["kind"].take();
         let conditions = shows(message, || Ok(api(mesh).get(&format!("{path}/web"))?["status"]["conditions"].take()))?;
@@ -82,16 +82,20 @@ pub(super) fn authors_learn_what_became_of_their_objects(mesh: &mut Mesh) -> Res
             conditions[0]["type"] == "Valid" && conditions[0]["status"] == valid && conditions[1].is_null(),
             "{conditions}"
         );
-        if valid == "False" {
+        if message != "enforce" {
             has_event(mesh, kind.as_str().unwrap_or_default(), message)?;
         }
     }
     let object = |version: &str, kind: &str, spec: Value| json!({"apiVersion": version, "kind": kind, "metadata": {"name": "web"}, "spec": spec});
     apply(mesh, SERVICES, object("v1", "Service", json!({"type": "LoadBalancer", "ports": [{"port": 80}]})))?;
     has_event(mesh, "Service", "LoadBalancer has no address yet")?;
-    let policy = object("networking.k8s.io/v1", "NetworkPolicy", json!({"podSelector": {}}));
+    let policy = object(
+        "networking.k8s.io/v1",
+        "NetworkPolicy",
+        json!({"podSelector": {"matchLabels": {"app": "none"}}, "policyTypes": ["Egress"], "ingress": [{}]}),
+    );
     apply(mesh, "/apis/networking.k8s.io/v1/namespaces/shop/networkpolicies", policy)?;
-    has_event(mesh, "NetworkPolicy", "not supported yet")
+    has_event(mesh, "NetworkPolicy", "although policyTypes does not have Ingress")
 }
 
 fn with_status(mesh: &Mesh, path: &str, mut object: Value, status: Value) -> Result<()> {

@@ -50,6 +50,7 @@ fn schema(path: &str, value: &Value) -> Value {
             json!({"enum": ["kvstore", "doublewrite-readkvstore", "doublewrite-readcrd", "crd"]})
         }
         (".ipam.mode", _) => json!({"enum": ["cluster-pool", "multi-pool", "kubernetes"]}),
+        (".policyOnUnsupported", _) => json!({"enum": ["closed", "open"]}),
         (".policyEnforcementMode", _) => json!({"enum": ["default", "always", "never"]}),
         (".serviceNoBackendResponse", _) => json!({"enum": ["reject", "drop"]}),
         (".kubeProxyReplacement", _) => json!({"type": ["boolean", "string"]}),

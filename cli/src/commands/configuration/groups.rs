@@ -43,6 +43,7 @@ const GROUPS: &[(&str, &[&str])] = &[
         "Policy and identities",
         &[
             "enable-policy",
+            "enable-k8s-networkpolicy",
             "enable-host-firewall",
             "policy-*",
             "bpf-policy-map-max",

@@ -15,9 +15,8 @@ pub(super) struct Validate {
     /// Manifests, or directories with manifests; - is standard input
     #[arg(required = true, value_name = "PATH")]
     paths: Vec<PathBuf>,
-    /// What becomes of a policy with parts that cannot be enforced, as for the agent
-    #[arg(long, default_value = "closed")]
-    policy_on_unsupported: k8s::OnUnsupported,
+    #[command(flatten)]
+    policy: k8s::PolicyOptions,
 }
 
 /// Exits with 1 if a flow has another verdict than expected, or a file is wrong
@@ -44,7 +43,7 @@ fn read(paths: &[PathBuf]) -> Vec<File> {
 impl Validate {
     pub(super) fn run(&self, output: Output) -> Result<ExitCode> {
         let defaults = k8s::ParseOptions::new(model::ClusterName::DEFAULT);
-        let options = k8s::ParseOptions { on_unsupported: self.policy_on_unsupported, ..defaults };
+        let options = k8s::ParseOptions { policy: self.policy, ..defaults };
         let objects = policy_check::validate(&read(&self.paths), &options);
         match output.output {
             Form::Table => print(&(objects.iter().map(object_lines).collect::<String>() + &totals(&objects)))?,

@@ -147,6 +147,7 @@ fn direction(name: &str, direction: &TraceDirection) -> String {
         ("also by", &direction.also_allowed_by),
         ("enforced by", &direction.enforced_by),
         ("refused", &direction.refused),
+        ("missing", &direction.missing),
         ("nearly", &direction.near),
         ("to change it", &direction.advice),
     ] {
@@ -182,6 +183,7 @@ mod tests {
             also_allowed_by: Vec::new(),
             enforced_by: Vec::new(),
             refused: (1..=200).map(|n| format!("NetworkPolicy shop/{n}: not supported")).collect(),
+            missing: Vec::new(),
             near: Vec::new(),
             advice: Vec::new(),
             kernel: None,

@@ -14,13 +14,20 @@ pub(super) async fn rules(view: &View) -> Result<()> {
     let refused: Vec<RefusedPolicy> = view.socket.find(paths::REFUSED_POLICIES).await?.unwrap_or_default();
     view.output.list(&["POLICY", "FROM FILE", "SUBJECT", "INGRESS", "EGRESS"], &rules, |rule| {
         vec![
-            rule.policy.clone(),
+            title(rule),
             rule.place.clone().unwrap_or_default(),
             rule.subject.replace(',', "\n"),
             rule.ingress.join("\n"),
             rule.egress.join("\n"),
         ]
     })?;
+    let partial: Vec<&PolicyEntry> = rules.iter().filter(|rule| !rule.missing.is_empty()).collect();
+    if !partial.is_empty() && view.output.output == Form::Table {
+        print("\n")?;
+        view.output.list(&["IN FORCE IN PART", "MISSING", "CONCERNS ON THIS NODE"], &partial, |rule| {
+            vec![title(rule), rule.missing.join("\n"), rule.concerns.join("\n")]
+        })?;
+    }
     match (refused.len(), view.output.output) {
         (0, _) => Ok(()),
         (_, Form::Table) => {
@@ -31,6 +38,14 @@ pub(super) async fn rules(view: &View) -> Result<()> {
             eprintln!("refused policies, which are not in this list: {count}; see causeway policy refused");
             Ok(())
         }
+    }
+}
+
+/// A NetworkPolicy is shown with its kind, because a CiliumNetworkPolicy may have the same name.
+fn title(rule: &PolicyEntry) -> String {
+    match model::PolicyKind::from_name(&rule.kind) {
+        Some(model::PolicyKind::Kubernetes) => format!("{} {}", rule.kind, rule.policy),
+        _ => rule.policy.trim_start_matches('/').to_owned(),
     }
 }
 

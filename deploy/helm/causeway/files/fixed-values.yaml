@@ -1,6 +1,5 @@
 # Values of Cilium's chart that Causeway has no choice for: how it behaves, and what follows if a user asks for something else.
 encryption.enabled: {is: false, otherwise: "traffic between nodes is NOT encrypted"}
-k8sNetworkPolicy.enabled: {is: false, otherwise: "NetworkPolicy objects are NOT enforced: write CiliumNetworkPolicy objects"}
 bpf.masquerade: {is: true, otherwise: "eBPF programs masquerade, not iptables"}
 ipv4.enabled: {is: true, otherwise: "pods have IPv4 addresses"}
 tunnelProtocol: {is: vxlan, otherwise: "traffic between nodes goes through VXLAN"}

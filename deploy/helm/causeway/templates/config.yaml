@@ -17,6 +17,8 @@
   "ipam" .Values.ipam.mode
   "ipam-multi-pool-pre-allocation" .Values.ipam.multiPoolPreAllocation
   "enable-policy" .Values.policyEnforcementMode
+  "policy-on-unsupported" .Values.policyOnUnsupported
+  "enable-k8s-networkpolicy" .Values.k8sNetworkPolicy.enabled
   "policy-audit-mode" .Values.policyAuditMode
   "policy-default-local-cluster" .Values.clustermesh.policyDefaultLocalCluster
   "labels" .Values.labels

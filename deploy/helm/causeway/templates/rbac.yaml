@@ -13,7 +13,7 @@
 rules:
   {{- include "causeway.commonRules" . | nindent 2 }}
   - {apiGroups: [""], resources: [pods], verbs: [list, watch]}
-  - {apiGroups: [cilium.io], resources: [ciliuml2announcementpolicies, ciliumegressgatewaypolicies], verbs: [list, watch]}
+  - {apiGroups: [cilium.io], resources: [ciliumcidrgroups, ciliuml2announcementpolicies, ciliumegressgatewaypolicies], verbs: [list, watch]}
   - {apiGroups: [cilium.io], resources: [ciliumnodes], verbs: [create, patch]}
   {{- if not .Values.disableEndpointCRD }}
   - {apiGroups: [cilium.io], resources: [ciliumendpoints], verbs: [create, patch]}

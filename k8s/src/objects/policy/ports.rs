@@ -52,7 +52,7 @@ fn port(at: &PathValue<'_>, context: &mut Context<'_>) -> Result<Option<PortRule
         Ok(first) => Ports::Range(first, last.max(first)),
         Err(_) if is_name(&text) => Ports::Named(text.as_str().into()),
         Err(_) => {
-            return port.refuse(format!("port {text:?} is neither a number from 0 to 65535 nor a name; {NAME_RULE}"));
+            return port.refuse(format!("port {text:?} is not a number from 0 to 65535, nor a name: {NAME_RULE}"));
         }
     };
     if let Some(end) = end.filter(|_| last > 0 && !matches!(ports, Ports::Range(_, end) if end == last)) {

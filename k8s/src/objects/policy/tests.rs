@@ -104,7 +104,7 @@ fn what_cilium_refuses_is_refused_with_its_path() {
         (port("port: '53'", dns).replace("egress", "ingress"), "DNS rules are allowed only in egress"),
         (port("port: '53'", dns).replace("egress", "egressDeny"), "spec.egressDeny[0].toPorts[0].rules: not supported"),
         (port("port: '9092'", "rules: {kafka: [{}]}"), "rules.kafka: Cilium 1.20 has removed"),
-        (port("port: 'http_2'", ""), "neither a number from 0 to 65535 nor a name"),
+        (port("port: 'http_2'", ""), "not a number from 0 to 65535, nor a name"),
         (port("port: '80', endPort: 65536", ""), "endPort: 65536 is not a number"),
         (port("port: '1', protocol: GRE", ""), "protocol GRE has no ports"),
         ("egressDeny: [{toFQDNs: [{matchName: a}]}]".to_owned(), "DNS names cannot be denied"),
