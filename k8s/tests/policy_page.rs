@@ -48,24 +48,25 @@ fn every_example_does_what_the_page_says() {
     assert!(accepted >= 4 && refused >= 2, "{accepted} accepted, {refused} refused");
 }
 
-/// Fields that the page lists as refused are; one that becomes supported must leave the list.
+/// A field that becomes supported must leave the page's list.
 #[test]
-fn every_field_that_is_called_refused_is() {
-    let list = PAGE.split_once("Refused by name: ").unwrap().1.split_once("port names").unwrap().0;
-    let names: Vec<_> = list.split('`').skip(1).step_by(2).collect();
-    assert!(names.len() > 10, "{names:?}");
-    for name in names {
-        let spec = |place: &str| {
-            let head = "apiVersion: cilium.io/v2\nkind: CiliumNetworkPolicy\nmetadata: {name: p, namespace: demo}\n";
-            refusals(&format!("{head}spec: {{endpointSelector: {{}}, {place}}}\n"))
-        };
-        for place in [
-            format!("{name}: [{{}}]"),
-            format!("ingress: [{{{name}: [{{}}]}}]"),
-            format!("egress: [{{{name}: [{{}}]}}]"),
-            format!("egress: [{{toCIDRSet: [{{{name}: a}}]}}]"),
-        ] {
-            assert_eq!(spec(&place).len(), 1, "{place} is accepted");
-        }
+fn every_field_that_is_called_not_enforced_is_missing() {
+    let table = PAGE.split_once("### What is not enforced").unwrap().1.split_once("Other rules").unwrap().0;
+    let port = |more: &str| format!("toPorts: [{{ports: [{{port: '443', protocol: TCP}}], {more}}}]");
+    for (name, element) in [
+        ("rules.http", port("rules: {http: [{}]}")),
+        ("terminatingTLS", port("terminatingTLS: {secret: {name: a}}")),
+        ("originatingTLS", port("originatingTLS: {secret: {name: a}}")),
+        ("serverNames", port("serverNames: [example.com]")),
+        ("listener", port("listener: {name: a, envoyConfig: {name: a}}")),
+        ("authentication", "authentication: {mode: required}".to_owned()),
+        ("toGroups", "toGroups: [{aws: {}}]".to_owned()),
+    ] {
+        let head = "apiVersion: cilium.io/v2\nkind: CiliumNetworkPolicy\nmetadata: {name: p}\n";
+        let text = format!("{head}spec: {{endpointSelector: {{}}, egress: [{{{element}}}]}}\n");
+        let reading = k8s::read(&"p.yaml".into(), &Text { text, is_whole: true });
+        let Verdict::Taken(object, _) = k8s::parse(&reading.documents[0], &ParseOptions::new("east")).1 else { panic!("{name}") };
+        let k8s::Object::Policy(rules) = *object else { panic!("{name}") };
+        assert!(rules[0].missing[0].path.contains(name) && table.contains(&format!("`{name}`")), "{name}");
     }
 }

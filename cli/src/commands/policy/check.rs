@@ -109,3 +109,17 @@ fn report_text(report: &Report) -> String {
     let failed = report.flows.iter().filter(|flow| flow.verdict != flow.expected).count();
     text + &format!("flows: {} passed, {failed} failed; errors: {}\n", report.flows.len() - failed, report.errors.len())
 }
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn the_example_of_the_manual_prints_what_it_says() {
+        let page = include_str!("../../../../docs/policy-tests.md");
+        let block = |language: &str| page.split_once(&format!("```{language}\n")).unwrap().1.split_once("```").unwrap().0;
+        let name = "shop.yaml".into();
+        let reading = k8s::read(&name, &k8s::Text { text: block("yaml").to_owned(), is_whole: true });
+        assert_eq!(report_text(&policy_check::run_tests(&[(name, Ok(reading))])), block("text"));
+    }
+}
