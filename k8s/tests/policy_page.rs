@@ -65,7 +65,9 @@ fn every_field_that_is_called_not_enforced_is_missing() {
         let head = "apiVersion: cilium.io/v2\nkind: CiliumNetworkPolicy\nmetadata: {name: p}\n";
         let text = format!("{head}spec: {{endpointSelector: {{}}, egress: [{{{element}}}]}}\n");
         let reading = k8s::read(&"p.yaml".into(), &Text { text, is_whole: true });
-        let Verdict::Taken(object, _) = k8s::parse(&reading.documents[0], &ParseOptions::new("east")).1 else { panic!("{name}") };
+        let Verdict::Taken(object, _) = k8s::parse(&reading.documents[0], &ParseOptions::new("east")).1 else {
+            panic!("{name}")
+        };
         let k8s::Object::Policy(rules) = *object else { panic!("{name}") };
         assert!(rules[0].missing[0].path.contains(name) && table.contains(&format!("`{name}`")), "{name}");
     }

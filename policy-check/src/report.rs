@@ -1,11 +1,14 @@
 //! Runs the PolicyTests of some files against all other objects in them.
 
+use std::collections::BTreeMap;
+
 use k8s::{Document, ParseOptions, Refused, Verdict};
 use model::{Direction, RuleResource};
 use policy::explain::{Explanation, Reason};
 use serde::Serialize;
 
 use crate::policy_test::{self, PolicyTest};
+use crate::world::CLUSTER;
 use crate::{File, Judgement, World};
 
 /// The annotation of an object that must be refused.
@@ -55,6 +58,7 @@ pub fn run_tests(files: &[File]) -> Report {
     }
     let (tests, mut objects): (Vec<&Document>, _) = documents.into_iter().partition(|one| policy_test::is_test(one));
     objects.retain(|document| report.check(document));
+    report.notes.extend(replaced(&objects));
     if tests.is_empty() {
         report.errors.push("the files have no document of the kind PolicyTest, so nothing was tested".to_owned());
     }
@@ -65,6 +69,23 @@ pub fn run_tests(files: &[File]) -> Report {
         }
     }
     report
+}
+
+/// Names the objects that a later, different one replaces. Files that were each written to be tested alone have them.
+fn replaced<'a>(objects: &[&'a Document]) -> Vec<String> {
+    let mut seen: BTreeMap<_, &Document> = BTreeMap::new();
+    let note = |document: &&'a Document| {
+        let document = *document;
+        let (metadata, kind) = (&document.value["metadata"], document.value["kind"].as_str()?);
+        let name = metadata["name"].as_str()?;
+        let key = (kind, metadata["namespace"].as_str(), name, metadata["annotations"][CLUSTER].as_str());
+        let earlier = seen.insert(key, document).filter(|earlier| earlier.value != document.value)?;
+        Some(format!(
+            "{}:{}: {kind} {name} replaces that of {}:{}",
+            document.file, document.line, earlier.file, earlier.line
+        ))
+    };
+    objects.iter().filter_map(note).collect()
 }
 
 // === impl Report ===

@@ -18,7 +18,7 @@ pub use judge::Judgement;
 pub use pods::Pod;
 
 /// The annotation of an object of another cluster.
-const CLUSTER: &str = "causeway.io/cluster";
+pub(crate) const CLUSTER: &str = "causeway.io/cluster";
 const LAYOUT: ClusterIdLayout = ClusterIdLayout::Max255;
 
 /// The options of the agents. The defaults are Cilium's.

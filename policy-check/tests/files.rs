@@ -25,7 +25,7 @@ fn each_flow_gets_its_verdict_and_the_rule_that_decides() {
     let report = run_tests(&files(SHOP));
     let failed: Vec<_> = report.flows.iter().filter(|flow| flow.verdict != flow.expected).collect();
     assert!(report.has_passed() && report.flows.len() == 32, "{failed:#?} {:?}", report.errors);
-    let policy = format!("shop/web (shop.yaml:{})", line_of("metadata: {namespace: shop, name: web}") + 7);
+    let policy = format!("shop/web (shop.yaml:{})", line_of("kind: CiliumNetworkPolicy") - 1);
     assert_eq!(report.flows[0].reason, format!("egress: no policy; ingress: allowed by {policy}"));
     assert_eq!(report.flows[1].reason, format!("ingress: default deny of {policy}"));
     assert!(report.notes.len() == 1 && report.notes[0].contains("in agents, spec.ingress[0].toPorts[1].rules.http"));
@@ -58,6 +58,16 @@ fn a_mistake_in_the_files_never_passes() {
         assert!(!report.has_passed() && report.errors[0].contains(error), "{to}: {:?}", report.errors);
     }
     assert!(run_tests(&files("")).errors[0].contains("nothing was tested"));
+}
+
+#[test]
+fn an_object_that_replaces_another_is_named() {
+    let report = changed("name: probe", "name: client");
+    assert!(
+        report.notes.iter().any(|note| note == "shop.yaml:11: Pod client replaces that of shop.yaml:9"),
+        "{:?}",
+        report.notes
+    );
 }
 
 #[test]

@@ -82,6 +82,6 @@ fn of_workload(document: &Document) -> Option<Document> {
     let metadata =
         json!({"name": own["name"], "namespace": own["namespace"], "labels": template["metadata"]["labels"]});
     let mut pod = document.clone();
-    pod.value = json!({"apiVersion": "v1", "kind": "Pod", "metadata": metadata, "spec": template["spec"]});
+    pod.value = json!({"apiVersion": "v1", "kind": "Pod", "metadata": metadata, "spec": template.get("spec").unwrap_or(&json!({}))});
     Some(pod)
 }

@@ -117,7 +117,8 @@ mod tests {
     #[test]
     fn the_example_of_the_manual_prints_what_it_says() {
         let page = include_str!("../../../../docs/policy-tests.md");
-        let block = |language: &str| page.split_once(&format!("```{language}\n")).unwrap().1.split_once("```").unwrap().0;
+        let block =
+            |language: &str| page.split_once(&format!("```{language}\n")).unwrap().1.split_once("```").unwrap().0;
         let name = "shop.yaml".into();
         let reading = k8s::read(&name, &k8s::Text { text: block("yaml").to_owned(), is_whole: true });
         assert_eq!(report_text(&policy_check::run_tests(&[(name, Ok(reading))])), block("text"));
