@@ -110,8 +110,10 @@ impl StatusMetrics {
     fn policy(&self) -> Vec<MetricFamily> {
         let tables = &self.health.tables;
         let rules = tables.rules.read.snapshot();
-        let objects: std::collections::BTreeSet<_> =
-            rules.iter().map(|row| (&row.rule.resource.namespace, &row.rule.resource.name)).collect();
+        let objects: std::collections::BTreeSet<_> = rules
+            .iter()
+            .map(|row| (row.rule.resource.kind, &row.rule.resource.namespace, &row.rule.resource.name))
+            .collect();
         let endpoints = tables.endpoints.read.snapshot();
         let enforcement = |row: &tables::Endpoint| {
             let on = |direction| row.identity.is_some_and(|set| crate::api_server::enforced(tables, set, direction));
