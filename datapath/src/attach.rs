@@ -14,7 +14,7 @@ mod place;
 pub(crate) mod uplink;
 
 use crate::{
-    pins::{self, HOST_DEVICE, VXLAN_DEVICE},
+    pins::{self, HOST_DEVICE, NET_DEVICE, VXLAN_DEVICE},
     sys::Hook,
 };
 use std::{
@@ -99,7 +99,7 @@ impl Attacher {
     pub(crate) fn pods(&self) -> io::Result<Vec<Place>> {
         let mut places: BTreeSet<Place> = link::places(&self.root)?.into_iter().collect();
         places.extend(filter::places()?);
-        let of_node = |place: &Place| [VXLAN_DEVICE, HOST_DEVICE].contains(&place.interface.as_str());
+        let of_node = |place: &Place| [VXLAN_DEVICE, HOST_DEVICE, NET_DEVICE].contains(&place.interface.as_str());
         Ok(places.into_iter().filter(|place| !of_node(place)).collect())
     }
 }

@@ -16,6 +16,7 @@ use std::net::IpAddr;
 pub struct Devices {
     pub vxlan: u32,
     pub host: u32,
+    pub net: u32,
     pub host_mac: [u8; 6],
 }
 
@@ -44,7 +45,8 @@ pub fn ensure(config: &Config) -> Result<Devices, Error> {
         nl.delete_node_routes().map_err(Error::Routes)?;
     }
     let host_mac = nl.link(HOST_DEVICE).map_err(|source| failed(HOST_DEVICE, source))?.mac.map_or([0; 6], |mac| mac.0);
-    Ok(Devices { vxlan, host, host_mac })
+    let net = nl.link(NET_DEVICE).map_err(|source| failed(NET_DEVICE, source))?.index;
+    Ok(Devices { vxlan, host, net, host_mac })
 }
 
 /// The route by which the host's stack reaches a node's pods, its own included.

@@ -4,6 +4,7 @@ use crate::{
     Datapath, Journal, Reconciler, Status, Tables, conntrack,
     kernel::Pinned,
     nat,
+    proxy::RoutingRule,
     return_path::{self, ReturnPath},
     routes::Routes,
 };
@@ -50,8 +51,13 @@ pub async fn run(inputs: Inputs, status: watch::Sender<Status>) {
     let mut routes_due = true;
     let (mut gc, mut gc_at) = (GC, runtime::now() + FIRST_GC);
     let mut return_path = ReturnPath::watch();
+    let mut proxy_rule = RoutingRule::new(&tables.policy);
     loop {
         let mut retry_at = None;
+        if let Err(error) = proxy_rule.ensure(datapath.config()) {
+            // Only DNS depends on it, so this must not delay the maps. The next round tries again.
+            tracing::error!(%error, source = cause(&error), "cannot add the routing rule for the DNS proxy: queries under DNS rules are lost");
+        }
         match reconciler.round() {
             Ok(now) if now.pruned && !attached => match datapath.attach_programs() {
                 Ok(()) => attached = true,
@@ -90,6 +96,7 @@ pub async fn run(inputs: Inputs, status: watch::Sender<Status>) {
             () = feeds.frontends.wait(), if retry_at.is_none() => {}
             () = feeds.progress.wait(), if retry_at.is_none() => {}
             () = node_changes.wait(), if retry_at.is_none() => routes_due = true,
+            () = proxy_rule.wait(), if retry_at.is_none() => {}
             changed = return_path.changed() => return_path::open_changed(&changed, reconciler.interfaces()),
             () = runtime::sleep_until(Some(retry)) => {}
             () = runtime::sleep_until(Some(gc_at)) => {
@@ -104,6 +111,7 @@ pub async fn run(inputs: Inputs, status: watch::Sender<Status>) {
             compare_at = runtime::now() + COMPARE;
             reconciler.compare_next();
             routes.compare_next();
+            proxy_rule.compare_next();
             routes_due = true;
             return_path::open_all(reconciler.interfaces());
         }

@@ -49,6 +49,8 @@ pub struct PolicyDump {
     /// Bits of protocol and port that count: 0, 8 or up to 24.
     pub l4_prefix: u8,
     pub deny: bool,
+    /// Its packets go to the DNS proxy.
+    pub is_redirect: bool,
     pub precedence: u32,
 }
 
@@ -195,6 +197,7 @@ pub fn policy(kernel: &mut impl Kernel, only: Option<u32>) -> Result<Vec<PolicyD
                     port: u16::from_be(key.dport),
                     l4_prefix: entry.l4_prefix(),
                     deny: entry.is_deny(),
+                    is_redirect: entry.proxy_port != 0,
                     precedence: entry.precedence,
                 })
             })

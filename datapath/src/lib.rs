@@ -35,6 +35,7 @@ mod old_conntrack;
 mod parameters;
 mod pins;
 pub mod plan;
+pub mod proxy;
 mod reconcile;
 #[cfg(test)]
 mod requirements;

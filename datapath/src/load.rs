@@ -33,6 +33,7 @@ pub(crate) struct Programs {
     pub(crate) pod: PodPrograms,
     pub(crate) overlay_in: Arc<OwnedFd>,
     pub(crate) from_host: Arc<OwnedFd>,
+    pub(crate) to_proxy: Arc<OwnedFd>,
     /// These are loaded only if the configuration needs them.
     pub(crate) uplink: Option<[Arc<OwnedFd>; 2]>,
     pub(crate) xdp: Option<Arc<OwnedFd>>,
@@ -67,6 +68,7 @@ pub(crate) fn load(config: &Config, devices: Devices) -> Result<(Programs, Vec<C
     loader
         .override_global("VXLAN_IFINDEX", &devices.vxlan, true)
         .override_global("HOST_IFINDEX", &devices.host, true)
+        .override_global("NET_IFINDEX", &devices.net, true)
         .override_global("HOST_MAC", &devices.host_mac, true)
         .override_global("HOST_ALIAS4", &alias4, true)
         .override_global("HOST_ALIAS6", &alias6, true)
@@ -105,6 +107,7 @@ pub(crate) fn load(config: &Config, devices: Devices) -> Result<(Programs, Vec<C
         pod: PodPrograms { ingress: program("lxc_in")?, egress: program("lxc_out")? },
         overlay_in: program("overlay_in")?,
         from_host: program("from_host")?,
+        to_proxy: program("to_proxy")?,
         uplink: if config.uses_uplinks() { Some([program("netdev_in")?, program("netdev_out")?]) } else { None },
         xdp: (config.acceleration != Acceleration::Disabled).then(|| program("xdp_in")).transpose()?,
         sockets: config

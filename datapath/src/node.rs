@@ -174,6 +174,8 @@ impl Datapath {
 
     fn attach_node(&self) -> Result<(), Error> {
         for (interface, ifindex, hook, program) in [
+            // First, because the others send packets there.
+            (pins::NET_DEVICE, self.devices.net, Hook::Ingress, &self.programs.to_proxy),
             (pins::VXLAN_DEVICE, self.devices.vxlan, Hook::Ingress, &self.programs.overlay_in),
             (pins::HOST_DEVICE, self.devices.host, Hook::Egress, &self.programs.from_host),
         ] {

@@ -41,6 +41,11 @@ impl Error {
         self.errno() == Some(libc::EEXIST)
     }
 
+    /// The kernel was built without the feature or the address family.
+    pub(crate) fn is_unsupported(&self) -> bool {
+        matches!(self.errno(), Some(libc::EAFNOSUPPORT | libc::EOPNOTSUPP))
+    }
+
     /// It is not there: link, address, route or neighbour.
     #[must_use]
     pub fn is_not_found(&self) -> bool {

@@ -14,6 +14,7 @@ mod blackhole;
 mod error;
 mod filter;
 mod link;
+mod local_delivery;
 mod mac;
 mod namespace;
 mod neighbour;

@@ -30,7 +30,8 @@ fn key(key: &PolicyKey) -> Vec<u8> {
 
 fn value(row: &PolicyMapRow) -> Vec<u8> {
     let flags = PolicyEntry::flags(row.verdict == PolicyVerdict::Deny, row.key.port.length());
-    PolicyEntry { precedence: row.verdict.precedence(), proxy_port: 0, flags, auth: 0, cookie: 0 }.as_bytes().to_vec()
+    let proxy_port = if row.verdict == PolicyVerdict::Dns { PolicyEntry::DNS_PROXY } else { 0 };
+    PolicyEntry { precedence: row.verdict.precedence(), proxy_port, flags, auth: 0, cookie: 0 }.as_bytes().to_vec()
 }
 
 /// The whole content of every set; `used` sets are there even when no row is in them, because an

@@ -11,7 +11,7 @@ fn attached(node: &Node) -> (usize, usize) {
     let devices = node.datapath.devices();
     let mut nl = Netlink::open().unwrap();
     let mut filters = 0;
-    for interface in [devices.vxlan, devices.host, node.client.host_ifindex] {
+    for interface in [devices.vxlan, devices.host, devices.net, node.client.host_ifindex] {
         for side in [FilterSide::Ingress, FilterSide::Egress] {
             filters += nl.filters(interface, side).unwrap().iter().filter(|filter| filter.name == "causeway").count();
         }
@@ -31,21 +31,21 @@ fn a_node_changes_from_filters_to_links_and_back_and_keeps_its_pods_attached() {
         |node| {
             assert_eq!(node.datapath.attachment(), Attachment::Clsact);
             node.kernel.attach("lxc101", node.client.host_ifindex).unwrap();
-            assert_eq!((attached(node), node.kernel.attached().unwrap()), ((0, 4), vec!["lxc101".to_owned()]));
+            assert_eq!((attached(node), node.kernel.attached().unwrap()), ((0, 5), vec!["lxc101".to_owned()]));
             let again = restart(node, false);
-            assert_eq!(attached(node), (0, 4), "a restart replaces filters, it does not add any");
+            assert_eq!(attached(node), (0, 5), "a restart replaces filters, it does not add any");
             let other = restart(node, true);
             // A kernel without tcx goes on with filters, and says why.
             let has_tcx = other.attachment() == Attachment::Tcx;
             assert!(has_tcx || other.attachment() == Attachment::ClsactForLackOfTcx);
-            assert_eq!(attached(node), if has_tcx { (4, 0) } else { (0, 4) });
+            assert_eq!(attached(node), if has_tcx { (5, 0) } else { (0, 5) });
             assert_eq!(other.kernel().attached().unwrap(), ["lxc101"]);
             restart(node, false);
-            assert_eq!(attached(node), (0, 4));
+            assert_eq!(attached(node), (0, 5));
             again.kernel().detach("lxc101").unwrap();
-            assert_eq!((attached(node), again.kernel().attached().unwrap()), ((0, 2), Vec::new()));
+            assert_eq!((attached(node), again.kernel().attached().unwrap()), ((0, 3), Vec::new()));
             let cleaned = datapath::cleanup(&node.datapath.config().bpf_root).unwrap();
-            assert_eq!((cleaned.links, cleaned.filters), (0, 2));
+            assert_eq!((cleaned.links, cleaned.filters), (0, 3));
         },
     );
 }

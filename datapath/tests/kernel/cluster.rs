@@ -19,7 +19,7 @@ use std::{
 use tables::{Endpoint, Frontend, IpcacheRow, Origin, PolicyKey, PolicyMapRow, PolicyProgress, Realized};
 
 /// How long to wait for an answer before it counts as denied. Emulated machines need longer for a megabyte.
-fn timeout() -> Duration {
+pub(crate) fn timeout() -> Duration {
     Duration::from_millis(if emulated() { 5000 } else { 700 })
 }
 
@@ -82,7 +82,7 @@ impl Intent {
     }
 }
 
-fn policy_key(set: u32, direction: Direction, remote: u32, port: PortProto) -> PolicyKey {
+pub(crate) fn policy_key(set: u32, direction: Direction, remote: u32, port: PortProto) -> PolicyKey {
     PolicyKey { set: NumericIdentity::new(set), direction, remote: NumericIdentity::new(remote), port: port.into() }
 }
 
@@ -93,7 +93,7 @@ pub(crate) struct ClusterNode {
     pub(crate) pod: Namespace,
     pub(crate) endpoint: Endpoint,
     address: Ipv4Addr,
-    routers: [IpAddr; 2],
+    pub(crate) routers: [IpAddr; 2],
     pub(crate) intent: Intent,
     pub(crate) datapath: Datapath,
     reconciler: Reconciler<Pinned>,
@@ -105,7 +105,7 @@ impl ClusterNode {
         self.namespace.enter(move || reconciler.round().map(drop).unwrap()).unwrap();
     }
 
-    fn counted(&self, reason: u8) -> u64 {
+    pub(crate) fn counted(&self, reason: u8) -> u64 {
         let mut kernel = self.datapath.kernel();
         let rows = datapath::dump::metrics(&mut kernel).unwrap();
         rows.iter().filter(|row| row.code == reason).map(|row| row.packets).sum()

@@ -18,7 +18,7 @@ const LOAD: Duration = Duration::from_secs(5);
 fn programs_stay_within_their_budget() {
     on_node_with("budget", crate::nat::with_everything, |node| {
         let costs = node.datapath.costs();
-        assert_eq!(costs.len(), 15);
+        assert_eq!(costs.len(), 16);
         println!("{costs:?}");
         for cost in costs {
             // Linux says it since 5.16; before, it is 0.
@@ -101,7 +101,7 @@ fn cleanup_leaves_nothing_and_may_be_repeated() {
         node.kernel.attach("lxc101", node.client.host_ifindex).unwrap();
         let cleaned = datapath::cleanup(&root).unwrap();
         let attachments = cleaned.links + cleaned.filters;
-        assert_eq!((attachments, cleaned.maps, cleaned.unmounted), (4, ebpf_abi::maps::ALL.len(), true));
+        assert_eq!((attachments, cleaned.maps, cleaned.unmounted), (5, ebpf_abi::maps::ALL.len(), true));
         assert_eq!(cleaned.devices, [datapath::VXLAN_DEVICE, datapath::HOST_DEVICE, "lxc101"]);
         assert!(!root.exists());
         assert_eq!(datapath::cleanup(&root).unwrap(), datapath::Cleaned::default());

@@ -19,6 +19,7 @@ mod nat;
 mod older;
 mod packet;
 mod plan;
+mod proxy;
 mod random_packets;
 mod sctp;
 mod services;

@@ -12,6 +12,8 @@ pub enum ConfigCell {
     PolicyRevision = 2,
     /// 1 while flows are copied from another conntrack map. Only a SYN creates the entry of a TCP connection then.
     CopyingFlows = 3,
+    /// The port at which the DNS proxy listens, on the loopback addresses.
+    DnsProxyPort = 4,
 }
 
 impl ConfigCell {

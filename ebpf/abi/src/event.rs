@@ -22,6 +22,7 @@ pub struct TracePoint;
 
 impl TracePoint {
     pub const TO_LXC: u8 = 0;
+    pub const TO_PROXY: u8 = 1;
     pub const TO_HOST: u8 = 2;
     pub const TO_STACK: u8 = 3;
     pub const TO_OVERLAY: u8 = 4;
@@ -89,6 +90,7 @@ pub enum SourceFile {
     Dsr = 17,
     Egress = 18,
     HostServices = 19,
+    ToProxy = 20,
 }
 
 impl SourceFile {
@@ -115,6 +117,7 @@ impl SourceFile {
             17 => "dsr.rs",
             18 => "egress.rs",
             19 => "host_services.rs",
+            20 => "to_proxy.rs",
             _ => "?",
         }
     }

@@ -10,6 +10,15 @@ impl Mark {
     const MAGIC_MASK: u32 = 0x0f00;
     const IDENTITY: u32 = 0x0f00;
 
+    /// Of the DNS proxy's sockets and their packets: Cilium's "from the egress proxy", without an identity.
+    pub const PROXY: Self = Self(0x0b00);
+
+    #[inline(always)]
+    #[must_use]
+    pub const fn is_of_proxy(self) -> bool {
+        self.0 & Self::MAGIC_MASK == Self::PROXY.0
+    }
+
     /// A mark with an identity. There is none for an identity that is local to this node, because 24 bits cannot hold it:
     /// programs then look up the source address again, with the same result.
     #[inline(always)]
@@ -40,6 +49,7 @@ mod tests {
         }
         assert_eq!(Mark(0).to_identity(), None);
         assert_eq!(Mark::identity(1 << 24 | 1).to_identity(), None, "not the host's");
+        assert_eq!(Mark::PROXY.to_identity(), None);
         assert_eq!(Mark(0x0c00).to_identity(), None);
     }
 }

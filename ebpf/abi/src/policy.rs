@@ -8,6 +8,10 @@ pub const POLICY_STATIC_PREFIX: u32 = 40;
 /// All bits.
 pub const POLICY_FULL_PREFIX: u32 = 64;
 
+/// The DNS proxy asks servers from this port and those above. They are outside of the range from which kernels choose
+/// by default, so the proxy's flow and the pod's own do not have the same tuple in netfilter's connection tracking.
+pub const PROXY_LOWEST_PORT: u16 = 61_000;
+
 /// The properties of a packet that policy compares.
 #[repr(C)]
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash, PartialOrd, Ord)]
@@ -36,7 +40,7 @@ layout!(PolicyLpmKey, 12, 4);
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub struct PolicyEntry {
     pub precedence: u32,
-    /// Network order; 0 for none.
+    /// [`Self::DNS_PROXY`], or 0 for none.
     pub proxy_port: u16,
     /// Bit 0: deny. Bits 3..8: length of the L4 prefix, 0..=24.
     pub flags: u8,
@@ -47,6 +51,8 @@ layout!(PolicyEntry, 12, 4);
 
 impl PolicyEntry {
     pub const DENY: u8 = 1;
+    /// Stands for the DNS proxy. Its real port is in the `config` map, so that no row changes when the agent restarts.
+    pub const DNS_PROXY: u16 = 53u16.to_be();
 
     /// The flags byte.
     #[must_use]

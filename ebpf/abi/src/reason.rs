@@ -56,6 +56,8 @@ reasons! {
     INVALID_IDENTITY = 171, "INVALID_IDENTITY", "Invalid identity";
     NO_FIRST_FRAGMENT = 175, "FIRST_LOGICAL_DATAGRAM_FRAGMENT_NOT_FOUND", "First logical datagram fragment not found";
     SOURCE_RANGE = 177, "DENIED_BY_LB_SRC_RANGE_CHECK", "Denied by LB src range check";
+    SOCKET_LOOKUP_FAILED = 178, "SOCKET_LOOKUP_FAILED", "Socket lookup failed";
+    SOCKET_ASSIGN_FAILED = 179, "SOCKET_ASSIGN_FAILED", "Socket assign failed";
     POLICY_DENY = 181, "POLICY_DENY", "Policy denied by denylist";
     NO_EGRESS_GATEWAY = 194, "NO_EGRESS_GATEWAY", "No egress gateway found";
     TTL_EXCEEDED = 196, "TTL_EXCEEDED", "TTL exceeded";

@@ -7,17 +7,17 @@ use crate::{
     lb, metrics,
     packet::Packet,
     parse::Parse,
-    policy,
+    policy, proxy,
     rewrite::{self, Rewrite},
     skb::Skb,
 };
 use aya_ebpf::helpers::generated::bpf_redirect_peer;
-use ebpf_abi::{CtScope, Direction, Endpoint, EndpointFlags, FORWARDED, SourceFile, TracePoint};
+use ebpf_abi::{CtFlags, CtScope, Direction, Endpoint, EndpointFlags, FORWARDED, SourceFile, TracePoint};
 
 const FILE: SourceFile = SourceFile::Deliver;
 
 /// Conntrack and policy of the receiving pod; rewrites replies of services. Returns whether to report to monitors.
-/// `origin` has the [`ebpf_abi::CtFlags`] that say where the packet came from.
+/// `origin` has the [`CtFlags`] that say where the packet came from.
 #[inline(always)]
 pub fn admit<F: Parse + Rewrite>(
     skb: Skb,
@@ -37,6 +37,21 @@ pub fn admit<F: Parse + Rewrite>(
     let verdict = Verdict::new(endpoint.identity, source);
     let flow = ct::lookup(skb, packet, true, &verdict, now);
     trace.state = flow.state;
+    if proxy::may_await(packet)
+        && (flow.is_forward() || packet.reply_flags & CtFlags::PROXY != 0)
+        && proxy::awaits(skb, packet)
+    {
+        rewrite::flush(skb, packet)?;
+        event::handed_on(skb, trace, TracePoint::TO_PROXY, true);
+        return Err(Fault::TO_PROXY);
+    }
+    // A late answer, to the proxy or from it, must not open a flow. The pod's queries would pass as its replies.
+    if flow.is_new()
+        && (proxy::may_await(packet) || proxy::is_sender(skb))
+        && policy::redirects(endpoint.identity, source, packet.proto, packet.sport)
+    {
+        return Err(fault!(SOCKET_LOOKUP_FAILED));
+    }
     if flow.is_forward() {
         policy::enforce(skb, trace, packet, &flow, CtScope::IN, &verdict)?;
         if flow.is_new() {

@@ -3,10 +3,11 @@
 use crate::{
     event::{self, TraceContext},
     fault::Fault,
-    globals::REJECT,
+    globals::{NET_IFINDEX, REJECT},
     metrics,
     skb::{ACT_SHOT, ACT_STOLEN, Skb},
 };
+use aya_ebpf::{bindings::BPF_F_INGRESS, helpers::generated::bpf_redirect};
 
 /// In place of an action: what the hook has left to do.
 pub const THEN_ANSWER: i32 = 100;
@@ -20,6 +21,8 @@ pub fn drop_packet(skb: Skb, trace: &TraceContext, fault: Fault) -> i32 {
         Fault::RELEASE => THEN_RELEASE,
         Fault::WAIT => ACT_STOLEN,
         Fault::REPORTED => ACT_SHOT,
+        // SAFETY: plain numbers.
+        Fault::TO_PROXY => unsafe { bpf_redirect(NET_IFINDEX.load(), BPF_F_INGRESS.into()) as i32 },
         fault => {
             metrics::count(fault.code(), trace.direction, skb.len());
             event::dropped(skb, trace, fault);

@@ -16,6 +16,8 @@ impl Fault {
     pub const RELEASE: Self = Self(3);
     /// A drop that has been counted and reported.
     pub const REPORTED: Self = Self(4);
+    /// No drop: the packet is for the DNS proxy.
+    pub const TO_PROXY: Self = Self(5);
     const REFUSED: u32 = 1 << 15;
 
     #[inline(always)]

@@ -12,6 +12,7 @@ use crate::{
     host_firewall, host_services, ipcache, metrics, nat,
     packet::Packet,
     parse::Parse,
+    proxy,
     rewrite::{self, Rewrite},
     skb::{ACT_OK, Skb},
 };
@@ -39,7 +40,10 @@ fn walk<F: Parse + Rewrite>(skb: Skb, trace: &mut TraceContext) -> Result<i32, F
     if let Some(endpoint) = unsafe { F::endpoints().get(packet.daddr()) } {
         trace.dst_identity = endpoint.identity;
         rewrite::write_macs(skb, endpoint)?;
-        skb.set_mark(Mark::identity(source).0);
+        // `lxc_out` needs the proxy's mark, and finds the same identity by the address.
+        if !proxy::is_sender(skb) {
+            skb.set_mark(Mark::identity(source).0);
+        }
         // SAFETY: plain numbers. Not `redirect_peer`: that is for ingress hooks, and `lxc_out` must see it.
         return Ok(unsafe { bpf_redirect(endpoint.ifindex, 0) } as i32);
     }

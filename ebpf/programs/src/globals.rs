@@ -54,6 +54,8 @@ globals! {
     /// Interface and MAC address of causeway_host.
     HOST_IFINDEX: u32 = 0;
     HOST_MAC: [u8; 6] = [0; 6];
+    /// Interface of causeway_net.
+    NET_IFINDEX: u32 = 0;
     /// The node's source addresses in `host_services`.
     HOST_ALIAS4: u32 = 0;
     HOST_ALIAS6: [u32; 4] = [0; 4];

@@ -11,7 +11,7 @@ use crate::{
     host_services, ipcache,
     packet::{Icmp, Packet},
     parse::Parse,
-    policy,
+    policy, proxy,
     skb::Skb,
     subprogram::subprogram,
 };
@@ -48,7 +48,8 @@ fn to_host<F: Parse>(skb: Skb, packet: &mut Packet<F>, source: u32) -> bool {
 
 #[inline(always)]
 fn of_host<F: Parse>(skb: Skb, packet: &mut Packet<F>) -> bool {
-    if HOST_FIREWALL.load() == 0 {
+    // The proxy speaks for pods, whose policies apply. A server on the node answers it without a conntrack entry.
+    if HOST_FIREWALL.load() == 0 || proxy::is_sender(skb) || (proxy::may_await(packet) && proxy::awaits(skb, packet)) {
         return true;
     }
     let is_own = skb.ingress_ifindex() == 0 || host_services::is_translated(skb, packet);

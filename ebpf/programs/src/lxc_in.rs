@@ -114,10 +114,23 @@ fn walk<F: Parse + Rewrite>(skb: Skb, trace: &mut TraceContext) -> Result<i32, F
     if flow.is_forward() {
         policy::enforce(skb, trace, packet, &flow, CtScope::OUT, &verdict)?;
         if flow.is_new() {
-            ct::create(skb, packet, now, Seed { verdict, ..seed(packet, CtScope::OUT, me) })?;
+            // A cached verdict means "pass", so a redirect has none. No endpoint has the set 0.
+            let verdict = Verdict { set: skb.forget(if packet.redirect == 0 { verdict.set } else { 0 }), ..verdict };
+            ct::create(skb, packet, now, Seed { verdict, flags: packet.redirect, ..seed(packet, CtScope::OUT, me) })?;
         }
     }
+    if packet.redirect != 0 && F::on_link(&packet.daddr()) {
+        // The proxy cannot ask there, and `to_proxy` lets such packets pass.
+        return Err(fault!(UNKNOWN_L3_TARGET));
+    }
     metrics::count(FORWARDED, Direction::EGRESS, packet.len);
+    if packet.redirect != 0 {
+        rewrite::flush(skb, packet)?;
+        // The proxy reaches a server on the node through the loopback device, which has no program.
+        host_firewall::ingress(skb, packet, me.identity)?;
+        event::handed_on(skb, trace, TracePoint::TO_PROXY, flow.report);
+        return Err(Fault::TO_PROXY);
+    }
     let may_skip_stack = packet.reply_flags & CtFlags::FROM_STACK == 0;
     if may_skip_stack && let Some(endpoint) = reread(local) {
         return deliver::local(skb, trace, packet, endpoint, me.identity, 0, now);

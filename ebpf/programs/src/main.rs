@@ -3,6 +3,7 @@
 //! ```text
 //!   pod ──> lxc_in ──┬─ local pod: its ingress policy, redirect_peer
 //!                    ├─ other node: VXLAN, identity as VNI ──> overlay_in ──> pod
+//!                    ├─ DNS rule: causeway_net ──> to_proxy ──> the agent's proxy
 //!                    └─ node, world: host stack (mark carries the identity)
 //!   host stack ──> causeway_host ──> from_host ──┬─ local pod ──> lxc_out ──> pod
 //!                                                └─ other node: VXLAN
@@ -10,7 +11,6 @@
 //!   process of the node ──> sockets ──> host stack
 //! ```
 //! The programs write the maps of flows and the metrics, and user space all others; a restart of it changes nothing here.
-//! Deliberately absent: proxies.
 #![no_std]
 #![no_main]
 #![feature(asm_experimental_arch)]
@@ -47,6 +47,7 @@ mod overlay_in;
 mod packet;
 mod parse;
 mod policy;
+mod proxy;
 mod ranges;
 mod rewrite;
 mod sctp;
@@ -55,6 +56,7 @@ mod skb;
 mod sockets;
 mod source_port;
 mod subprogram;
+mod to_proxy;
 mod xdp;
 
 #[panic_handler]

@@ -2,17 +2,18 @@
 //! replies would not find their way back get the device's.
 
 use crate::{
-    clock, ct, egress,
+    clock, ct, egress, encap,
     event::TraceContext,
     family::Family,
     fault::{Fault, fault},
+    globals::EGRESS_GATEWAY,
     hook::{hook, next},
     host_firewall, host_services, ipcache,
     maps::{NO_MASQUERADE, UPLINKS},
     nat,
     packet::Packet,
     parse::{self, Parse},
-    ranges,
+    proxy, ranges,
     rewrite::Rewrite,
     skb::{ACT_NEXT, Skb},
     source_port,
@@ -36,6 +37,9 @@ fn walk<F: Parse + Rewrite>(skb: Skb, trace: &mut TraceContext) -> Result<i32, F
         && opens_to_world(packet)
     {
         return as_gateway(skb, packet, gateway);
+    }
+    if EGRESS_GATEWAY.load() != 0 && proxy::is_sender(skb) && is_diverted(skb, packet)? {
+        return Ok(encap::redirect());
     }
     if nat::translate(skb, packet, CtScope::OUT)? {
         return if host_services::is_alias::<F>(packet.saddr()) {
@@ -74,6 +78,14 @@ fn as_gateway<F: Parse + Rewrite>(skb: Skb, packet: &mut Packet<F>, gateway: &Eg
         nat::begin_from(skb, packet, F::narrow(gateway.addr))?;
     }
     Ok(ACT_NEXT)
+}
+
+/// A query that the DNS proxy forwards takes the pod's egress gateway, as the pod's own packets do in `lxc_in`.
+#[inline(always)]
+fn is_diverted<F: Parse>(skb: Skb, packet: &mut Packet<F>) -> Result<bool, Fault> {
+    // SAFETY: as above.
+    let Some(pod) = (unsafe { F::endpoints().get(packet.saddr()) }) else { return Ok(false) };
+    if opens_to_world(packet) { egress::divert(skb, packet, pod.identity, F::world()) } else { Ok(false) }
 }
 
 /// Whether a pod of this node opened the flow, to an address outside that is not exempt.

@@ -64,6 +64,8 @@ pub struct Packet<F: Family> {
     pub rev_nat: u16,
     /// The client's own source port, if its flow was given another; otherwise 0.
     pub client_port: u16,
+    /// `CtFlags::PROXY` if policy sends the packet to the DNS proxy; otherwise 0.
+    pub redirect: u16,
     /// Scratch space for keys and entries.
     pub key: CtKey<F::Addr>,
     pub service: ServiceKey<F::Addr>,

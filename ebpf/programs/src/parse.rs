@@ -159,7 +159,7 @@ fn begin<F: FamilyMaps>(skb: Skb) -> Result<&'static mut Packet<F>, Fault> {
         return Err(fault!(INVALID_PACKET));
     }
     (packet.dirty, packet.fragment) = (false, Fragment::Whole);
-    (packet.reply_flags, packet.rev_nat, packet.client_port) = (0, 0, 0);
+    (packet.reply_flags, packet.rev_nat, packet.client_port, packet.redirect) = (0, 0, 0, 0);
     Ok(packet)
 }
 

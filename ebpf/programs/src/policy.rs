@@ -12,7 +12,9 @@ use crate::{
 };
 use aya_ebpf::helpers::generated::bpf_map_lookup_elem;
 use core::ffi::c_void;
-use ebpf_abi::{CtScope, MatchKind, POLICY_FULL_PREFIX, PolicyEntry, PolicyKey, PolicyLpmKey, SourceFile, aggregate};
+use ebpf_abi::{
+    CtFlags, CtScope, MatchKind, POLICY_FULL_PREFIX, PolicyEntry, PolicyKey, PolicyLpmKey, SourceFile, aggregate,
+};
 
 const FILE: SourceFile = SourceFile::Policy;
 
@@ -25,6 +27,8 @@ struct Verdict {
     fault: Option<Fault>,
     /// The chosen row's L4 prefix, with `ANY` for identity 0; or `NO_ROW`.
     row: u8,
+    /// For [`Packet::redirect`].
+    redirect: u16,
 }
 
 /// Checks a packet of the opening side against the policy set of the endpoint it leaves (scope OUT)
@@ -43,6 +47,7 @@ pub fn enforce<F: Parse>(
     }
     let port = packet.policy_port();
     let verdict = decide(decided.set, decided.remote, scope == CtScope::OUT, packet.proto, port);
+    packet.redirect = verdict.redirect;
     let audited = verdict.fault.is_some() && AUDIT.load() != 0;
     if flow.is_new() || verdict.fault.is_some() {
         let matched = matched(skb.forget(u32::from(verdict.row)) as u8);
@@ -50,12 +55,19 @@ pub fn enforce<F: Parse>(
     }
     match verdict.fault {
         Some(fault) if !audited => Err(fault),
-        None if !flow.is_new() => {
+        // A cached verdict means "pass", so a redirect has none.
+        None if !flow.is_new() && verdict.redirect == 0 => {
             ct::remember(packet, scope, decided);
             Ok(())
         }
         _ => Ok(()),
     }
+}
+
+/// Whether the set's endpoints reach this port of `remote` only through the DNS proxy.
+#[inline(always)]
+pub fn redirects(set: u32, remote: u32, proto: u8, port: u16) -> bool {
+    policy_rank(set, remote, 1, u32::from(proto), u32::from(port)) & IS_PROXY != 0
 }
 
 #[inline(always)]
@@ -86,16 +98,18 @@ fn matched(row: u8) -> u8 {
 #[inline(always)]
 fn decide(set: u32, remote: u32, egress: bool, proto: u8, dport: u16) -> Verdict {
     match policy_rank(set, remote, u32::from(egress), u32::from(proto), u32::from(dport)) {
-        NO_SET => Verdict { fault: Some(fault!(NO_POLICY_CONFIG)), row: NO_ROW },
-        0 => Verdict { fault: Some(fault!(POLICY_DENIED)), row: NO_ROW },
+        NO_SET => Verdict { fault: Some(fault!(NO_POLICY_CONFIG)), row: NO_ROW, redirect: 0 },
+        0 => Verdict { fault: Some(fault!(POLICY_DENIED)), row: NO_ROW, redirect: 0 },
         rank => Verdict {
             fault: if rank & IS_DENY != 0 { Some(fault!(POLICY_DENY)) } else { None },
             row: (rank as u8 >> 3) | if rank & IS_EXACT != 0 { 0 } else { ANY },
+            redirect: u16::from(rank & IS_PROXY != 0) * CtFlags::PROXY,
         },
     }
 }
 
-/// A rank is a row's precedence, then the five bits of its L4 prefix, then these three bits.
+/// A rank is a row's precedence, then this bit, then the five bits of its L4 prefix, then the three bits below.
+const IS_PROXY: u64 = 1 << 8;
 const IS_EXACT: u64 = 4;
 const IS_DENY: u64 = 2;
 const IS_ROW: u64 = 1;
@@ -129,7 +143,13 @@ extern "C" fn policy_rank(set: u32, remote: u32, egress: u32, proto: u32, dport:
 #[inline(always)]
 fn rank(rows: *mut c_void, key: &PolicyLpmKey, exact: u64) -> u64 {
     // SAFETY: `rows` came from the outer map, the key has the inner map's key size, and a row is valid while the program runs.
-    let row = unsafe { bpf_map_lookup_elem(rows, core::ptr::from_ref(key) as *mut c_void).cast::<PolicyEntry>().as_ref() };
+    let row =
+        unsafe { bpf_map_lookup_elem(rows, core::ptr::from_ref(key) as *mut c_void).cast::<PolicyEntry>().as_ref() };
     let Some(row) = row else { return 0 };
-    u64::from(row.precedence) << 8 | u64::from(row.l4_prefix()) << 3 | exact | u64::from(row.is_deny()) * IS_DENY | IS_ROW
+    u64::from(row.precedence) << 9
+        | u64::from(row.proxy_port != 0) * IS_PROXY
+        | u64::from(row.l4_prefix()) << 3
+        | exact
+        | u64::from(row.is_deny()) * IS_DENY
+        | IS_ROW
 }

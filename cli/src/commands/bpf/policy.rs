@@ -20,7 +20,11 @@ struct PolicyRow {
 pub(super) fn show(output: Output, rows: Vec<dump::PolicyDump>) -> Result<()> {
     let row = |row: dump::PolicyDump| PolicyRow {
         set: row.set,
-        policy: if row.deny { "Deny" } else { "Allow" },
+        policy: match (row.deny, row.is_redirect) {
+            (true, _) => "Deny",
+            (false, true) => "Redirect",
+            (false, false) => "Allow",
+        },
         direction: row.direction.to_string(),
         identity: row.identity,
         port_proto: match (row.port, row.proto) {
