@@ -19,6 +19,7 @@ pub(crate) mod deletes;
 mod endpoint;
 pub(crate) mod endpoint_gc;
 mod explain;
+mod fqdn;
 mod ipam;
 mod lists;
 mod map;
@@ -47,6 +48,7 @@ pub(crate) struct Shared {
     /// Whether pods may name address pools, and the operator adds ranges when pods need them.
     pub(crate) of_pools: bool,
     pub(crate) endpoints: ::endpoint::Manager,
+    pub(crate) names: dns::Names,
     pub(crate) tables: Tables,
     pub(crate) health: Arc<crate::status::Health>,
 }
@@ -100,6 +102,8 @@ pub(crate) async fn serve(listener: tokio::net::UnixListener, shared: Arc<Shared
         .route(paths::POLICY, get(lists::policy))
         .route(paths::REFUSED_POLICIES, get(refused::list))
         .route(paths::POLICY_EXPLAIN, get(explain::trace))
+        .route(paths::FQDN_CACHE, get(fqdn::list).delete(fqdn::clean))
+        .route(&by(paths::FQDN_CACHE, "id"), get(fqdn::list))
         .route(paths::METRICS, get(metrics::list))
         .route(paths::SELECTORS, get(lists::selectors))
         .with_state(shared);

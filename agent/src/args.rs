@@ -135,6 +135,9 @@ pub struct Args {
     /// Whether this node always reaches its own pods: always, policy (as policies say), auto (the same as always)
     #[arg(long, default_value = "auto", value_parser = ["auto", "always", "policy"])]
     pub allow_localhost: String,
+    /// The DNS proxy
+    #[command(flatten)]
+    pub dns: crate::dns_proxy::DnsOptions,
     /// How much to reduce trace events of forwarded packets: none, low, medium, maximum
     #[arg(long, default_value = "medium", ignore_case = true, value_parser = monitor_aggregation())]
     pub monitor_aggregation: String,

@@ -21,7 +21,7 @@ use crate::metrics::StatusMetrics;
 use crate::propagation::{self, Arrivals};
 use crate::underlay_change::Underlay;
 use crate::{
-    Args, alarms, cni_configuration, controllers, defaults, disk_space, exports, kubernetes, monitor, node,
+    Args, alarms, cni_configuration, controllers, defaults, disk_space, dns_proxy, exports, kubernetes, monitor, node,
     node_events, node_health, own_node, pod_mtu, pod_ranges, preflight, range_check, readiness, refused_policies,
     restore, snapshots, status, store, traffic,
 };
@@ -30,6 +30,7 @@ use crate::{
 pub(crate) struct Agent {
     tables: Tables,
     saved: PathBuf,
+    names: dns::Names,
     pub(crate) underlay: Underlay,
     _held: preflight::Held,
 }
@@ -40,6 +41,7 @@ impl Agent {
     /// Saves the state that the next agent starts from. Call it after the tasks have ended.
     pub(crate) fn end(self) {
         snapshots::save_all(&self.saved, &self.tables);
+        self.names.save();
     }
 }
 
@@ -78,6 +80,7 @@ pub(crate) async fn assemble(process: &Process, args: &Args) -> Result<Agent> {
     let datapath = datapath::Datapath::start(config.clone()).context("start the datapath")?;
     let attachment = datapath.attachment().to_string();
     held.take("--bpf-root", &args.bpf_root)?;
+    let dns_listeners = dns_proxy::listen(args);
     let uplinks = traffic::start(tasks, args, given_devices, &datapath, &tables)?;
     let ranges = args.ipv4_range.into_iter().chain(args.ipv6_range);
     let mut ipam = ipam::Ipam::open(ranges, &args.state_dir.join("ipam.json"))?;
@@ -134,11 +137,13 @@ pub(crate) async fn assemble(process: &Process, args: &Args) -> Result<Agent> {
         let (options, own, tables) = (args.kubernetes.clone(), own.clone(), tables.clone());
         kubernetes::start(tasks, &database, kubernetes::Inputs { connection, options, own, tables, lacks });
     }
+    let names = dns_proxy::start_cache(process, args, &tables);
     controllers::start(tasks, args, &own, &tables, objects);
     traffic::follow_tables(tasks, args, &own, &tables, Arc::clone(&store.cluster.backend), uplinks);
     let journal = datapath::Journal::default();
     journal.listen(Arc::new(Arrivals(store.propagation.clone())));
     let (datapath_status, events) = drive_datapath(tasks, args, &tables, datapath, journal.clone(), registry)?;
+    dns_proxy::start(process, args, &tables, dns_listeners, names.clone(), datapath_status.clone());
     let arriving = propagation::identities(tables.clone(), datapath_status.clone(), store.propagation.clone());
     tasks.spawn("arrivals", arriving);
     readiness::start(tasks, ready, &tables, Arc::clone(&store.client), datapath_status.clone());
@@ -170,7 +175,7 @@ pub(crate) async fn assemble(process: &Process, args: &Args) -> Result<Agent> {
     };
     let health = Arc::new(health);
     registry.register(Box::new(StatusMetrics { health: Arc::clone(&health), journal: journal.clone() }))?;
-    let agent = Agent { tables: tables.clone(), saved, underlay, _held: held };
+    let agent = Agent { tables: tables.clone(), saved, names: names.clone(), underlay, _held: held };
     let shared = Shared {
         config: cni_config,
         options: args.by_name()?,
@@ -185,6 +190,7 @@ pub(crate) async fn assemble(process: &Process, args: &Args) -> Result<Agent> {
         ipam,
         of_pools: pod_ranges::of_pools(args),
         endpoints,
+        names,
         tables,
         health,
     };

@@ -19,6 +19,7 @@ mod database;
 mod defaults;
 mod device_list;
 mod disk_space;
+mod dns_proxy;
 mod endpoint_history;
 mod exports;
 mod kubernetes;

@@ -12,6 +12,7 @@ mod config;
 mod endpoint;
 mod endpoint_log;
 mod event;
+mod fqdn;
 mod healthz;
 mod identity;
 mod ip;
@@ -35,6 +36,7 @@ pub use endpoint::{
 };
 pub use endpoint_log::{EndpointChange, EndpointHealth};
 pub use event::{Event, EventTuple, LabelledIdentity};
+pub use fqdn::DnsLookup;
 pub use healthz::{
     Controller, Healthz, IpamStatus, KvstoreDetail, MapUse, RejectedCount, SourceStaleness, State, Status, Versions,
 };

@@ -39,6 +39,9 @@ pub const REFUSED_POLICIES: &str = "/v1/policy/refused";
 pub const SELECTORS: &str = "/v1/policy/selectors";
 /// `GET ?src=&dst=&port=`: a list of [`crate::PolicyTrace`].
 pub const POLICY_EXPLAIN: &str = "/v1/policy/explain";
+/// `GET ?matchpattern=&cidr=&source=`: a list of [`crate::DnsLookup`]; with `/{id}` those of one endpoint.
+/// `DELETE ?matchpattern=`: the number of addresses that were removed.
+pub const FQDN_CACHE: &str = "/v1/fqdn/cache";
 /// `GET`: a list of [`crate::Table`]. With `/{table}`: its rows; `?format=text` as aligned text.
 pub const STATEDB: &str = "/v1/statedb";
 /// `GET ?pattern=`: a list of [`crate::Metric`].

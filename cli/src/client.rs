@@ -5,7 +5,7 @@ use std::path::{Path, PathBuf};
 use anyhow::{Context, Result, bail};
 use bytes::Bytes;
 use http_body_util::{BodyExt, Empty};
-use hyper::{Request, StatusCode};
+use hyper::{Method, Request, StatusCode};
 use hyper_util::rt::TokioIo;
 use serde::de::DeserializeOwned;
 use tokio::io::{AsyncRead, AsyncWrite};
@@ -41,6 +41,12 @@ impl Socket {
         }
     }
 
+    /// `DELETE path`, with the response as JSON.
+    pub(crate) async fn delete<T: DeserializeOwned>(&self, path: &str) -> Result<T> {
+        let bytes = request(connect(&self.socket_path).await?, "the agent", Method::DELETE, path).await?;
+        serde_json::from_slice(&bytes).with_context(|| format!("parse the agent's response to DELETE {path}"))
+    }
+
     /// `GET path` as text.
     pub(crate) async fn text(&self, path: &str) -> Result<String> {
         Ok(String::from_utf8_lossy(&self.bytes(path).await?).into_owned())
@@ -74,8 +80,18 @@ pub(crate) async fn call(
     whom: &str,
     path: &str,
 ) -> Result<Bytes> {
+    request(stream, whom, Method::GET, path).await
+}
+
+async fn request(
+    stream: impl AsyncRead + AsyncWrite + Unpin + Send + 'static,
+    whom: &str,
+    method: Method,
+    path: &str,
+) -> Result<Bytes> {
     let (mut sender, connection) = hyper::client::conn::http1::handshake(TokioIo::new(stream)).await?;
-    let request = Request::get(path).header("host", "localhost").body(Empty::<Bytes>::new())?;
+    let request =
+        Request::builder().method(&method).uri(path).header("host", "localhost").body(Empty::<Bytes>::new())?;
     // This task drives the connection, and ends with its only request.
     let call = async {
         let response = sender.send_request(request).await?;
@@ -84,12 +100,12 @@ pub(crate) async fn call(
         Ok::<_, hyper::Error>((status, body))
     };
     let (status, body) = tokio::select! {
-        done = call => done.with_context(|| format!("GET {path}"))?,
-        Err(error) = connection => return Err(error).with_context(|| format!("GET {path}")),
+        done = call => done.with_context(|| format!("{method} {path}"))?,
+        Err(error) = connection => return Err(error).with_context(|| format!("{method} {path}")),
     };
     if !status.is_success() {
         let message = serde_json::from_slice::<api::Error>(&body).map(|error| error.message);
-        let message = message.unwrap_or_else(|_| format!("{whom} answers {status} to GET {path}"));
+        let message = message.unwrap_or_else(|_| format!("{whom} answers {status} to {method} {path}"));
         if status == StatusCode::NOT_FOUND {
             return Err(NotFound(message).into());
         }

@@ -65,6 +65,8 @@ enum Command {
     Service(commands::service::Args),
     /// Show network policies, and explain why a connection is allowed or denied
     Policy(commands::policy::Args),
+    /// Show the DNS names that pods have resolved
+    Fqdn(commands::fqdn::Args),
     /// Read the eBPF maps in the kernel
     Bpf(commands::bpf::Args),
     /// Show the eBPF maps that the agent manages, and its recent writes to them
@@ -208,6 +210,7 @@ async fn run(command: Command) -> anyhow::Result<ExitCode> {
         Command::Node(args) => commands::node::run(args).await,
         Command::Service(args) => commands::service::run(args).await,
         Command::Policy(args) => commands::policy::run(args).await,
+        Command::Fqdn(args) => commands::fqdn::run(args).await,
         Command::Bpf(args) => commands::bpf::run(args).await,
         Command::Map(args) => commands::map::run(args).await,
         Command::Monitor(args) => commands::monitor::run(args).await,

@@ -20,7 +20,7 @@ const PREFIXES: [(&str, &str); 3] = [
 
 /// Returns the name and type of each metric on the page.
 fn described() -> BTreeMap<&'static str, &'static str> {
-    let row = Regex::new(r"(?m)^\| `([a-z_]+)`(?: †)? \| (gauge|counter|histogram) \|").unwrap();
+    let row = Regex::new(r"(?m)^\| `([a-z0-9_]+)`(?: †)? \| (gauge|counter|histogram) \|").unwrap();
     row.captures_iter(PAGE).map(|found| found.extract::<2>().1.into()).collect()
 }
 

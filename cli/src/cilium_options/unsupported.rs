@@ -60,6 +60,9 @@ pub(super) const LACKING: &[(&str, Wish, &str)] = &[
     ("label-prefix-file", On, "the option labels says which labels count"),
     ("policy-cidr-match-mode", On, "rules with CIDRs never mean nodes or pods"),
     ("policy-deny-response", On, "denied packets are dropped without an answer"),
+    ("enable-standalone-dns-proxy", On, "the DNS proxy runs in the agent"),
+    ("dns-policy-unload-on-shutdown", On, "DNS rules stay in force while the agent is down"),
+    ("tofqdns-pre-cache", On, "the DNS cache has only what pods have resolved"),
     ("static-cnp-path", On, "policies are read from the directory in k8s-manifests"),
     // Kubernetes
     ("k8s-api-server-urls", On, NO_KUBERNETES),

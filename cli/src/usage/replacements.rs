@@ -1,7 +1,6 @@
 //! Commands of Cilium's tools that do not exist here, each with its replacement or the reason why there is none.
 
 const NO_PROXY: &str = "there is no proxy for HTTP";
-const NO_DNS: &str = "there is no DNS proxy: policies with DNS names are refused";
 const NO_ENCRYPTION: &str = "nothing is encrypted between nodes, so there are no keys";
 const NO_FILTER: &str = "there is no filter before the node's own stack";
 const NO_NODE_NUMBERS: &str = "nodes have no numbers: `causeway node list` shows them by address";
@@ -62,7 +61,7 @@ pub(super) const INSTEAD: &[(&str, &str)] = &[
     ("endpoint regenerate", "programs are the same for all endpoints, and never built on the node"),
     ("envoy", NO_PROXY),
     ("features", "`causeway config` shows the agent's options, `causeway metrics list` what it counts"),
-    ("fqdn", NO_DNS),
+    ("fqdn names", "`causeway statedb show fqdn-addresses` shows the patterns that each address matches"),
     ("hubble", "`causeway monitor` shows the packets of this node"),
     ("install", "`causeway up` begins a cluster on this host, and `causeway join` adds others"),
     ("loadinfo", "`uptime` shows the load of the machine, `causeway status --verbose` what the agent does"),

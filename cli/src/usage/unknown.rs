@@ -101,9 +101,7 @@ mod tests {
 
     #[test]
     fn commands_of_ciliums_that_are_not_there_say_what_is() {
-        for line in
-            ["debuginfo", "endpoint labels 7", "config PolicyAuditMode=true", "bpf nat flush", "fqdn cache list"]
-        {
+        for line in ["debuginfo", "endpoint labels 7", "config PolicyAuditMode=true", "bpf nat flush", "fqdn names"] {
             let told = told(line).unwrap_or_default();
             assert!(!told.contains("did you mean") && told.contains("`: "), "{line}: {told}");
         }

@@ -118,6 +118,17 @@ policyAuditMode: false
 policyOnUnsupported: closed
 k8sNetworkPolicy:
   enabled: true
+# The proxy that enforces DNS rules and learns the addresses for toFQDNs.
+dnsProxy:
+  # refused or nameError.
+  dnsRejectResponseCode: refused
+  endpointMaxIpPerHostname: 1000
+  idleConnectionGracePeriod: 0s
+  maxDeferredConnectionDeletes: 10000
+  minTtl: 0
+  # 0: a free one.
+  proxyPort: 0
+  proxyResponseMaxDelay: 100ms
 labels: ""
 devices: ""
 # 0: 8472.

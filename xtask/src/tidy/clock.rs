@@ -8,10 +8,11 @@ use anyhow::{Context, Result};
 use crate::repo;
 
 /// Crates that make decisions by time.
-const CRATES: [&str; 15] = [
+const CRATES: [&str; 16] = [
     "agent",
     "clustermesh",
     "datapath",
+    "dns",
     "endpoint",
     "health",
     "identity-allocator",

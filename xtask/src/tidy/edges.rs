@@ -12,7 +12,7 @@ const RUNTIME: &str = "runtime";
 type Uses<'a> = (&'a str, &'a [&'a str]);
 
 /// Every crate, lowest first.
-const EDGES: [Uses<'_>; 33] = [
+const EDGES: [Uses<'_>; 34] = [
     ("model", &[]),
     ("ebpf-abi", &[]),
     ("runtime", &[]),
@@ -30,6 +30,7 @@ const EDGES: [Uses<'_>; 33] = [
     ("identity-allocator", &["model", "wire", "kvstore", "statedb", "tables"]),
     ("reflector", &["model", "kvstore", "wire", "statedb", "tables"]),
     ("endpoint", &["model", "statedb", "tables"]),
+    ("dns", &["model", "statedb", "tables"]),
     ("health", &["model", "statedb", "tables"]),
     ("ipcache", &["model", "statedb", "tables"]),
     ("policy", &["model", "statedb", "tables"]),
@@ -48,6 +49,7 @@ const EDGES: [Uses<'_>; 33] = [
             "kvstore",
             "statedb",
             "tables",
+            "dns",
             "endpoint",
             "health",
             "ipcache",

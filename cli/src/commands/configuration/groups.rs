@@ -53,6 +53,7 @@ const GROUPS: &[(&str, &[&str])] = &[
             "identity-*",
         ],
     ),
+    ("DNS proxy", &["tofqdns-*"]),
     (
         "Serving other clusters",
         &[

@@ -4,7 +4,7 @@ bpf.masquerade: {is: true, otherwise: "eBPF programs masquerade, not iptables"}
 ipv4.enabled: {is: true, otherwise: "pods have IPv4 addresses"}
 tunnelProtocol: {is: vxlan, otherwise: "traffic between nodes goes through VXLAN"}
 hubble.enabled: {is: false, otherwise: "there is no Hubble: `causeway monitor` shows packets"}
-l7Proxy: {is: false, otherwise: "policies with HTTP or DNS rules are refused"}
+l7Proxy: {is: false, otherwise: "there is no proxy for HTTP: ports with HTTP rules are closed. The DNS proxy always runs"}
 rollOutCiliumPods: {is: true, otherwise: "agents restart when their configuration changes"}
 operator.rollOutPods: {is: true, otherwise: "operators restart when their configuration changes"}
 clustermesh.apiserver.kvstoremesh.kvstoreMode: {is: external, otherwise: "other clusters are mirrored into this cluster's store"}

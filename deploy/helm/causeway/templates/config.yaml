@@ -21,6 +21,13 @@
   "enable-k8s-networkpolicy" .Values.k8sNetworkPolicy.enabled
   "policy-audit-mode" .Values.policyAuditMode
   "policy-default-local-cluster" .Values.clustermesh.policyDefaultLocalCluster
+  "tofqdns-dns-reject-response-code" .Values.dnsProxy.dnsRejectResponseCode
+  "tofqdns-endpoint-max-ip-per-hostname" .Values.dnsProxy.endpointMaxIpPerHostname
+  "tofqdns-idle-connection-grace-period" .Values.dnsProxy.idleConnectionGracePeriod
+  "tofqdns-max-deferred-connection-deletes" .Values.dnsProxy.maxDeferredConnectionDeletes
+  "tofqdns-min-ttl" .Values.dnsProxy.minTtl
+  "tofqdns-proxy-port" .Values.dnsProxy.proxyPort
+  "tofqdns-proxy-response-max-delay" .Values.dnsProxy.proxyResponseMaxDelay
   "labels" .Values.labels
   "devices" (join "," .Values.devices)
   "tunnel-port" (.Values.tunnelPort | default "")
