@@ -16,6 +16,7 @@ use crate::{Binaries, Mesh, Plan, Pod, PodSpec, wait_until};
 
 pub mod chaos;
 pub mod cluster_policy;
+pub mod dns;
 pub mod dump;
 pub mod explain;
 pub mod global_service;

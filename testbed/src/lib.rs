@@ -15,6 +15,7 @@ pub mod capture;
 mod cgroup;
 pub mod command;
 pub mod demo;
+pub mod dns;
 mod etcdctl;
 pub mod flow;
 pub mod hostile;

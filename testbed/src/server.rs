@@ -28,8 +28,17 @@ impl Server {
     ///
     /// When the port is taken.
     pub fn start(pod: &Pod) -> Result<Self> {
-        let (tcp, udp) = pod.enter(bind)??;
-        let name = pod.spec.name.clone();
+        Self::start_in(&pod.netns, &pod.spec.name)
+    }
+
+    /// Starts a server in any namespace.
+    ///
+    /// # Errors
+    ///
+    /// When the port is taken.
+    pub fn start_in(netns: &str, name: &str) -> Result<Self> {
+        let (tcp, udp) = netlink::Namespace::open(netns)?.enter(bind)??;
+        let name = name.to_owned();
         let connections = Arc::new(AtomicU64::new(0));
         let stop = Arc::new(AtomicBool::new(false));
         let (count, stopped) = (Arc::clone(&connections), Arc::clone(&stop));

@@ -5,7 +5,7 @@ use serde_json::Value;
 use testbed::demo::Demo;
 
 /// List commands, each with a column heading and a word that the output must contain.
-const LISTS: [(&str, &str, &str); 23] = [
+const LISTS: [(&str, &str, &str); 24] = [
     ("endpoint list", "IDENTITY", "app=client"),
     ("identity list", "LABELS", "reserved:host"),
     ("ip list", "IDENTITY", "10.1.1.1/32"),
@@ -19,6 +19,7 @@ const LISTS: [(&str, &str, &str); 23] = [
     ("bpf ipcache match 10.1.1.1/32", "TUNNELENDPOINT", "10.1.1.1/32"),
     ("policy get", "SUBJECT", ""),
     ("policy selectors", "IDENTITIES", ""),
+    ("fqdn cache list", "EXPIRATION TIME", ""),
     ("bpf ipcache list", "TUNNELENDPOINT", "10.1.1.1/32"),
     ("bpf policy list", "PORT/PROTO", "ingress"),
     ("bpf lb list", "BACKEND ADDRESS", "10.101.0.10:80/TCP"),

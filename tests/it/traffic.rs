@@ -3,6 +3,7 @@
 mod announcements;
 mod balancing;
 mod cluster;
+mod dns;
 mod egress_gateway;
 mod fragments;
 mod host_firewall;
@@ -80,6 +81,32 @@ fn a_node_needs_neither_kube_proxy_nor_iptables() {
     node::restarts(&mut cluster).unwrap_or_else(|error| panic!("restarts: {error:#}"));
 }
 
+#[test]
+fn the_dns_proxy_serves_pods() {
+    let Some(_machine) = crate::lock_machine("DNS") else { return };
+    let cluster = Cluster::start(&[]).expect("the cluster comes up");
+    let checks: [Check; 3] = [
+        ("servers everywhere", dns::is_transparent),
+        ("unreadable messages", dns::messages::unreadable),
+        ("many at once", dns::messages::many_at_once),
+    ];
+    check(&cluster, &checks);
+}
+
+#[test]
+fn names_open_their_addresses_and_outlive_the_agent() {
+    let Some(_machine) = crate::lock_machine("DNS") else { return };
+    let mut cluster = Cluster::start(&dns::names::FLAGS).expect("the cluster comes up");
+    let server = dns::names::prepare(&cluster).expect("the hosts outside come up");
+    check(&cluster, &[("toFQDNs", dns::names::answers_open_their_addresses)]);
+    dns::names::with_glibc_and_dnsmasq(&mut cluster).unwrap_or_else(|error| panic!("glibc: {error:#}"));
+    dns::names::outlive_the_agent(&mut cluster, &server).unwrap_or_else(|error| panic!("restart: {error:#}"));
+    dns::names::a_taken_port_is_an_alarm_until_it_is_free(&mut cluster).unwrap_or_else(|error| panic!("{error:#}"));
+    if std::env::var_os("CAUSEWAY_TEST_LONG").is_some() {
+        dns::names::expire_unless_in_use(&cluster).unwrap_or_else(|error| panic!("expiry: {error:#}"));
+    }
+}
+
 /// The cgroup is missing on purpose.
 const EDGE: [&str; 6] = [
     "--kube-proxy-replacement",
@@ -108,12 +135,13 @@ fn nodes_are_load_balancers_gateways_and_their_own_firewalls() {
     ];
     let mut cluster = Cluster::start(&[EDGE, more].concat()).expect("the cluster comes up");
     balancing::prepare_for_xdp(&cluster).expect("ethtool works");
-    let checks: [Check; 3] = [
+    let checks: [Check; 4] = [
         ("Maglev", balancing::maglev),
         ("egress gateway", egress_gateway::selected_pods_get_its_address),
         ("host firewall", host_firewall::only_allowed_peers_pass),
+        ("DNS proxy", dns::passes_gateways_and_firewalls),
     ];
-    check(&cluster, &[AT_THE_EDGE, checks].concat());
+    check(&cluster, &[&AT_THE_EDGE[..], &checks].concat());
     announcements::an_address_from_a_pool_moves_when_its_node_dies(&mut cluster).expect("announcements");
 }
 
@@ -123,7 +151,7 @@ fn native_routing_needs_no_tunnel() {
     let cluster = Cluster::start(&[&EDGE[..], &["--routing-mode=native", "--auto-direct-node-routes"]].concat())
         .expect("the cluster comes up");
     balancing::prepare_for_xdp(&cluster).expect("ethtool works");
-    check(&cluster, &[("pods", underlay::native)]);
+    check(&cluster, &[("pods", underlay::native), ("DNS proxy", dns::is_transparent)]);
     check(&cluster, &AT_THE_EDGE);
 }
 

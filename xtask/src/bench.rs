@@ -25,7 +25,7 @@ use record::Figure;
 #[derive(clap::Args)]
 pub(crate) struct Args {
     /// Only the benchmarks whose name contains this: packet, manifests, list, memory, control, propagation, cni, restart, store, growth, mesh,
-    /// clusters, failover, kubernetes, traffic
+    /// clusters, failover, kubernetes, traffic, dns
     name: Option<String>,
 }
 
@@ -36,7 +36,7 @@ struct Bench {
     run: fn() -> Result<Vec<Figure>>,
 }
 
-const BENCHES: [Bench; 15] = [
+const BENCHES: [Bench; 16] = [
     Bench { name: "packet", root: true, run: packet::run },
     Bench { name: "traffic", root: true, run: traffic::run },
     Bench { name: "memory", root: false, run: || binary::run("statedb", "memory") },
@@ -45,6 +45,7 @@ const BENCHES: [Bench; 15] = [
     Bench { name: "control", root: true, run: control::run },
     Bench { name: "propagation", root: true, run: || in_mesh("propagation") },
     Bench { name: "cni", root: true, run: || in_mesh("cni") },
+    Bench { name: "dns", root: true, run: || in_mesh("dns") },
     Bench { name: "restart", root: true, run: || in_mesh("restart") },
     Bench { name: "store", root: false, run: store::run },
     Bench { name: "growth", root: false, run: growth::run },

@@ -25,13 +25,14 @@ pub(crate) enum Purpose {
 }
 
 /// Every package, with the reason it is needed.
-const PACKAGES: [(Purpose, &str, &str); 23] = [
+const PACKAGES: [(Purpose, &str, &str); 24] = [
     (Purpose::Demo, "etcd-client", "etcdctl, the witness in the demo's proofs"),
     (Purpose::Demo, "libprotobuf-dev", "the well-known types that etcd's API imports"),
     (Purpose::Demo, "make", "builds the allocator of `causeway`"),
     (Purpose::Demo, "protobuf-compiler", "protoc, for the build of crate etcd-client"),
     (Purpose::Demo, "util-linux", "nsenter, to enter a node of the demo"),
     (Purpose::Test, "curl", "what docs/install.md asks pods with"),
+    (Purpose::Test, "dnsmasq-base", "the DNS server behind the proxy"),
     (Purpose::Test, "etcd-server", "the other store of meshes"),
     (Purpose::Test, "iproute2", "ip, which makes what tests find on a host"),
     (Purpose::Test, "ethtool", "makes a veth pair carry XDP"),
