@@ -20,6 +20,9 @@ import (
 	"github.com/cilium/cilium/pkg/option"
 )
 
+// longestCommand in bytes: one has the labels of 65,000 identities.
+const longestCommand = 64 << 20
+
 // options of a part that Cilium's packages play beside ours.
 type options struct {
 	endpoint, cluster, mesh string
@@ -38,8 +41,8 @@ type part interface {
 }
 
 // act plays one part: "publish" is a cluster that Cilium writes, "stock" is its agent's remote-cluster code, "inside"
-// reads the store as an agent of the same cluster does, "race" takes identities as one of many; "read" and "allocate" are
-// what ours is measured beside.
+// reads the store as an agent of the same cluster does, "race" takes identities as one of many; "policy" judges packets;
+// "read", "allocate" and "selectors" are what ours is measured beside.
 func act(name string, args []string) {
 	var o options
 	flags := flag.NewFlagSet(name, flag.ExitOnError)
@@ -62,7 +65,7 @@ func act(name string, args []string) {
 	ctx := context.Background()
 	parts := map[string]func(context.Context, options, *slog.Logger) (part, error){
 		"publish": newPublisher, "stock": newStock, "inside": newInside, "race": newRacer,
-		"read": newReader, "allocate": newTaker,
+		"read": newReader, "allocate": newTaker, "policy": newJudge, "selectors": newSelectors,
 	}
 	create, known := parts[name]
 	if !known {
@@ -75,9 +78,11 @@ func act(name string, args []string) {
 		os.Exit(1)
 	}
 	fmt.Println("end")
-	for lines := bufio.NewScanner(os.Stdin); lines.Scan(); {
+	lines := bufio.NewScanner(os.Stdin)
+	lines.Buffer(nil, longestCommand)
+	for lines.Scan() {
 		if err := part.do(lines.Text()); err != nil {
-			fmt.Printf("error: %s: %v\n", lines.Text(), err)
+			fmt.Printf("error: %.80s: %v\n", lines.Text(), err)
 		}
 		complaints.print(os.Stdout)
 		fmt.Println("end")
