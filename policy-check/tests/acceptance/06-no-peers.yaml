@@ -1,0 +1,18 @@
+apiVersion: cilium.io/v2
+kind: CiliumNetworkPolicy
+metadata: {namespace: default, name: policy}
+spec:
+  endpointSelector: {matchLabels: {app: backend}}
+  ingress:
+  - fromEndpoints: []
+    toPorts: [{ports: [{port: "8080", protocol: TCP}]}]
+---
+apiVersion: causeway.io/v1alpha1
+kind: PolicyTest
+metadata: {name: no-peers}
+spec:
+  cluster: c1
+  flows:
+  - {from: default/frontend, to: default/backend, port: 8080, verdict: denied}
+  - {from: 198.51.100.7, to: default/backend, port: 8080, verdict: denied}
+  - {from: host, to: default/backend, port: 8080, verdict: allowed}

@@ -1,0 +1,20 @@
+apiVersion: cilium.io/v2
+kind: CiliumClusterwideNetworkPolicy
+metadata: {name: policy}
+spec:
+  endpointSelector: {matchLabels: {app: backend}}
+  ingress:
+  - fromEndpoints: [{}]
+---
+apiVersion: causeway.io/v1alpha1
+kind: PolicyTest
+metadata: {name: clusterwide}
+spec:
+  cluster: c1
+  flows:
+  - {from: default/frontend, to: default/backend, port: 8080, verdict: allowed}
+  - {from: prod/frontend, to: default/backend, port: 8080, verdict: allowed}
+  - {from: kube-system/dns, to: default/backend, port: 8080, verdict: allowed}
+  - {from: default/frontend-c2, to: default/backend, port: 8080, verdict: denied}
+  - {from: 198.51.100.7, to: default/backend, port: 8080, verdict: denied}
+  - {from: remote-node, to: default/backend, port: 8080, verdict: denied}

@@ -1,0 +1,27 @@
+apiVersion: cilium.io/v2
+kind: CiliumNetworkPolicy
+metadata: {namespace: default, name: deny}
+spec:
+  endpointSelector: {matchLabels: {app: backend}}
+  enableDefaultDeny: {ingress: false}
+  ingressDeny:
+  - fromCIDR: [198.51.100.7/32]
+---
+apiVersion: cilium.io/v2
+kind: CiliumNetworkPolicy
+metadata: {namespace: default, name: policy}
+spec:
+  endpointSelector: {matchLabels: {app: backend}}
+  ingress:
+  - fromEndpoints: [{matchLabels: {app: frontend}}]
+    toPorts: [{ports: [{port: "8080", protocol: TCP}]}]
+---
+apiVersion: causeway.io/v1alpha1
+kind: PolicyTest
+metadata: {name: deny-and-default-deny}
+spec:
+  cluster: c1
+  flows:
+  - {from: 198.51.100.99, to: default/backend, port: 8080, verdict: denied}
+  - {from: default/frontend, to: default/backend, port: 8080, verdict: allowed}
+  - {from: 198.51.100.7, to: default/backend, port: 8080, verdict: denied}
