@@ -16,6 +16,7 @@ mod image;
 mod interop;
 mod kubernetes;
 mod metadata;
+mod mutants;
 mod package;
 mod peers;
 mod repo;
@@ -45,6 +46,8 @@ enum Command {
     Bench(bench::Args),
     /// The store beside etcd 3.6: differential test, and stock clients; builds etcd from its Go module
     Interop(interop::Args),
+    /// Plant mistakes in a copy of the policy engine, one at a time, and check that the proof catches each
+    Mutants(mutants::Args),
     /// A Debian package and a tar archive under target/package/, for glibc 2.31 and newer
     Package(package::Args),
     /// The container image, as an OCI archive under target/image/
@@ -63,6 +66,7 @@ fn main() -> ExitCode {
         Command::Test(args) => test::run(&args),
         Command::Bench(args) => bench::run(&args),
         Command::Interop(args) => interop::run(&args),
+        Command::Mutants(args) => mutants::run(&args),
         Command::Package(args) => package::run(&args),
         Command::Image(args) => image::run(&args),
         Command::Codegen => codegen::write(),
