@@ -15,6 +15,7 @@ mod growth;
 mod mesh;
 mod one_more;
 mod packet;
+mod policy;
 mod record;
 mod store;
 mod traffic;
@@ -25,7 +26,7 @@ use record::Figure;
 #[derive(clap::Args)]
 pub(crate) struct Args {
     /// Only the benchmarks whose name contains this: packet, manifests, list, memory, control, propagation, cni, restart, store, growth, mesh,
-    /// clusters, failover, kubernetes, traffic, dns
+    /// clusters, failover, kubernetes, traffic, dns, policy
     name: Option<String>,
 }
 
@@ -36,9 +37,10 @@ struct Bench {
     run: fn() -> Result<Vec<Figure>>,
 }
 
-const BENCHES: [Bench; 16] = [
+const BENCHES: [Bench; 17] = [
     Bench { name: "packet", root: true, run: packet::run },
     Bench { name: "traffic", root: true, run: traffic::run },
+    Bench { name: "policy", root: true, run: policy::run },
     Bench { name: "memory", root: false, run: || binary::run("statedb", "memory") },
     Bench { name: "manifests", root: false, run: || binary::run("k8s", "objects") },
     Bench { name: "list", root: false, run: || binary::run("reflector", "list") },

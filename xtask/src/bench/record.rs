@@ -25,32 +25,37 @@ pub(super) struct Figure {
 #[derive(Debug, Clone, Copy, PartialEq)]
 pub(super) enum Aim {
     AtMost(f64),
+    AtLeast(f64),
 }
 
 // === impl Figure ===
 
 impl Figure {
-    /// Reads a line that a bench target printed: `{"name":..,"value":..,"unit":..}` and possibly `"aim"`.
+    /// Reads a line that a bench target printed: `{"name":..,"value":..,"unit":..}` and possibly `"aim"`, which is an
+    /// upper bound, or `"at_least"`.
     pub(super) fn read(line: &Value, command: &str) -> Option<Self> {
         Some(Self {
             name: line["name"].as_str()?.to_owned(),
             value: line["value"].as_f64()?,
             unit: line["unit"].as_str()?.to_owned(),
-            aim: line["aim"].as_f64().map(Aim::AtMost),
+            aim: line["aim"].as_f64().map(Aim::AtMost).or(line["at_least"].as_f64().map(Aim::AtLeast)),
             command: command.to_owned(),
         })
     }
 
     fn met(&self) -> Option<bool> {
-        self.aim.map(|Aim::AtMost(aim)| self.value <= aim)
+        self.aim.map(|aim| match aim {
+            Aim::AtMost(most) => self.value <= most,
+            Aim::AtLeast(least) => self.value >= least,
+        })
     }
 
     fn line(&self) -> String {
-        let verdict = match (self.aim, self.met()) {
-            (Some(Aim::AtMost(aim)), Some(met)) => {
-                format!("  (aim: at most {aim}: {})", if met { "met" } else { "NOT met" })
-            }
-            _ => String::new(),
+        let met = if self.met() == Some(true) { "met" } else { "NOT met" };
+        let verdict = match self.aim {
+            Some(Aim::AtMost(most)) => format!("  (aim: at most {most}: {met})"),
+            Some(Aim::AtLeast(least)) => format!("  (aim: at least {least}: {met})"),
+            None => String::new(),
         };
         format!("{}: {} {}{verdict}", self.name, self.value, self.unit)
     }
@@ -73,7 +78,7 @@ pub(super) fn record(bench: &str, figures: &[Figure]) -> Result<()> {
         println!("{bench}: {}", figure.line());
         let line = json!({
             "bench": bench, "name": figure.name, "value": figure.value, "unit": figure.unit,
-            "aim": figure.aim.map(|Aim::AtMost(aim)| aim), "met": figure.met(), "command": figure.command,
+            "aim": figure.aim.map(|(Aim::AtMost(aim) | Aim::AtLeast(aim))| aim), "met": figure.met(), "command": figure.command,
             "date": date, "commit": format!("{}{dirty}", git(&["rev-parse", "--short=12", "HEAD"])), "host": host,
         });
         writeln!(file, "{line}").with_context(|| format!("write {}", path.display()))?;
@@ -112,6 +117,8 @@ mod tests {
         check(0.5, Some(1.0), "list: 0.5 s  (aim: at most 1: met)");
         check(1.5, Some(1.0), "list: 1.5 s  (aim: at most 1: NOT met)");
         check(1.5, None, "list: 1.5 s");
+        let ratio = Figure::read(&json!({"name": "ratio", "value": 4.0, "unit": "x", "at_least": 5.0}), "c");
+        assert_eq!(ratio.map(|figure| figure.line()).as_deref(), Some("ratio: 4 x  (aim: at least 5: NOT met)"));
         assert_eq!(Figure::read(&json!({"name": "no value"}), "c"), None);
     }
 }
