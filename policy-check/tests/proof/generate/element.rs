@@ -148,9 +148,9 @@ fn port(dice: &mut Dice) -> Value {
             let (first, last) = range(dice);
             json!({"port": first.to_string(), "endPort": last})
         }
-        // Ranges that are none, and that Cilium takes all the same.
+        // Ranges that are none, and that Cilium takes all the same. Never from a name: Cilium gives the `endPort` of
+        // whichever rule it meets first to every rule with that name.
         22..=23 => dice.pick(&[json!({"port": "0", "endPort": 443}), json!({"port": "443", "endPort": 80})]),
-        24 => json!({"port": "http", "endPort": 8081}),
         _ => json!({"port": dice.pick(&PORTS).to_string()}),
     };
     if !dice.one_in(5) {
