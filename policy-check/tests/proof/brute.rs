@@ -58,6 +58,8 @@ struct Question<'a> {
     subject: &'a Party<'a>,
     peer: &'a Party<'a>,
     flow: Flow,
+    /// The peer is taken without its labels and named ports, like Cilium's aggregate identities.
+    peer_is_blank: bool,
 }
 
 impl<'a> Brute<'a> {
@@ -90,14 +92,22 @@ impl<'a> Brute<'a> {
     pub(crate) fn judge(&self, flow: Flow, dialect: Dialect) -> [Judged; 2] {
         let (from, to) = (&self.parties[&flow.from], &self.parties[&flow.to]);
         [(true, from, to), (false, to, from)].map(|(egress, subject, peer)| {
-            self.side(&Question { case: self.case, dialect, egress, subject, peer, flow })
+            self.side(&Question { case: self.case, dialect, egress, subject, peer, flow, peer_is_blank: false })
         })
     }
 
     /// Whether the DNS proxy passes a query on, which the source's policy has redirected to it.
     pub(crate) fn may_ask(&self, flow: Flow, name: &str) -> bool {
         let (subject, peer) = (&self.parties[&flow.from], &self.parties[&flow.to]);
-        let q = &Question { case: self.case, dialect: Dialect::OURS, egress: true, subject, peer, flow };
+        let q = &Question {
+            case: self.case,
+            dialect: Dialect::OURS,
+            egress: true,
+            subject,
+            peer,
+            flow,
+            peer_is_blank: false,
+        };
         let specs = || self.specs.iter().filter(|spec| spec.subjects.contains(&flow.from));
         let allowing =
             |spec: &Spec<'_>| self.elements[spec.elements.clone()].iter().filter(|element| element.section == "egress");
@@ -166,11 +176,10 @@ impl Question<'_> {
 
     /// What one element says of the packet, if anything.
     fn says(&self, element: &Element<'_>) -> Option<Verdict> {
-        let verdict = ports::verdict(self, element)?;
-        peers::selects(self, element).then_some(if element.section.ends_with("Deny") {
-            Verdict::Denied
-        } else {
-            verdict
-        })
+        let of = |q: &Self| ports::verdict(q, element).filter(|_| peers::selects(q, element));
+        let has_aggregate = self.peer.pod().is_some() || self.peer.is("remote-node");
+        let also_blank = has_aggregate && self.dialect.has(Difference::NegationSelectsAggregates);
+        let verdict = of(self).max(also_blank.then(|| of(&Self { peer_is_blank: true, ..*self })).flatten())?;
+        Some(if element.section.ends_with("Deny") { Verdict::Denied } else { verdict })
     }
 }

@@ -64,12 +64,9 @@ pub(super) fn selects(q: &Question<'_>, element: &Element<'_>) -> bool {
 
 /// Applies a selector to the peer.
 fn by_labels(q: &Question<'_>, selects: impl Fn(&[Label<'_>]) -> bool) -> bool {
-    let has_aggregate = q.peer.pod().is_some() || q.peer.is("remote-node");
-    let mut labels = q.peer.labels.clone();
-    if q.peer.pod().is_none() && !q.dialect.has(Difference::EndpointsSeeNodeLabels) {
-        labels.retain(|label| label.0 == "reserved");
-    }
-    selects(&labels) || (q.dialect.has(Difference::NegationSelectsAggregates) && has_aggregate && selects(&[]))
+    let sees_nodes = q.dialect.has(Difference::EndpointsSeeNodeLabels);
+    let is_seen = |label: &&Label<'_>| q.peer.pod().is_some() || sees_nodes || label.0 == "reserved";
+    selects(&q.peer.labels.iter().filter(|label| !q.peer_is_blank && is_seen(label)).cloned().collect::<Vec<_>>())
 }
 
 fn value<'a>(labels: &[Label<'a>], key: &str) -> Option<&'a str> {

@@ -90,7 +90,7 @@ fn name_of(protocol: u8) -> Option<&'static str> {
 
 /// The number that a name stands for in the pod that receives the packet.
 fn named(q: &Question<'_>, name: &str) -> Option<u64> {
-    let pod = if q.egress { q.peer } else { q.subject }.pod()?;
+    let pod = if q.egress { q.peer.pod().filter(|_| !q.peer_is_blank) } else { q.subject.pod() }?;
     let mut ports = list(&pod["spec"]["containers"]).iter().flat_map(|container| list(&container["ports"]));
     let has_protocol = |port: &Value| port["protocol"].as_str().or(Some("TCP")) == name_of(q.flow.protocol);
     ports.find(|port| port["name"] == name && has_protocol(port))?["containerPort"].as_u64()
