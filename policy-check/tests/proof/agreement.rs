@@ -8,7 +8,7 @@ use policy::HttpRules;
 use crate::brute::Brute;
 use crate::case::{Case, Sides, Verdict, text};
 use crate::cilium::Cilium;
-use crate::differences::{Dialect, Difference};
+use crate::differences::{Dialect, Difference, Redirects};
 use crate::engine::Engine;
 use crate::forms::Forms;
 use crate::{generate, kernel};
@@ -69,7 +69,7 @@ fn explanations_agree_with_brute_force() {
             0 => (HttpRules::Closed, Dialect::OURS),
             _ => (HttpRules::Proxied, Dialect::OURS.with(Difference::HttpIsProxied)),
         };
-        check(seed, &case, dialect.blind_to_redirects(), "World::judge", |case| {
+        check(seed, &case, dialect.seeing(Redirects::None), "World::judge", |case| {
             Engine::new(case, http).by_explanations()
         });
     }
@@ -79,7 +79,9 @@ fn explanations_agree_with_brute_force() {
 fn the_kernel_agrees_with_brute_force() {
     kernel::on_node("the_kernel_agrees_with_brute_force", |node| {
         for (seed, case) in cases() {
-            check(seed, &case, Dialect::OURS.blind_to_redirects(), "the kernel", |case| node.judge(case));
+            check(seed, &case, Dialect::OURS.seeing(Redirects::UnlessTheNodeDrops), "the kernel", |case| {
+                node.judge(case)
+            });
         }
     });
 }

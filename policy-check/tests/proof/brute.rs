@@ -86,7 +86,7 @@ impl<'a> Brute<'a> {
     }
 
     pub(crate) fn verdicts(&self, flow: Flow, dialect: Dialect) -> Sides {
-        self.judge(flow, dialect).map(|side| dialect.shows(side.verdict))
+        dialect.shows(self.judge(flow, dialect).map(|side| side.verdict), self.parties[&flow.to].is_host)
     }
 
     pub(crate) fn judge(&self, flow: Flow, dialect: Dialect) -> [Judged; 2] {

@@ -7,7 +7,7 @@ use policy::HttpRules;
 use serde_json::{Value, json};
 
 use crate::brute::Brute;
-use crate::case::{Case, Flow, ICMP, TCP, Verdict, ip, text};
+use crate::case::{Case, Flow, ICMP, Sides, TCP, Verdict, ip, text};
 use crate::cilium::Cilium;
 use crate::engine::Engine;
 use crate::generate;
@@ -47,7 +47,15 @@ pub(crate) enum Difference {
 #[derive(Debug, Clone, Copy)]
 pub(crate) struct Dialect {
     differences: u32,
-    shows_redirects: bool,
+    redirects: Redirects,
+}
+
+/// Which redirects an evaluator can tell from a plain allow.
+#[derive(Debug, Clone, Copy)]
+pub(crate) enum Redirects {
+    All,
+    UnlessTheNodeDrops,
+    None,
 }
 
 /// The smallest case of a difference: the spec of a policy, a flow, and whether Cilium lets it pass.
@@ -186,7 +194,7 @@ impl Difference {
 }
 
 impl Dialect {
-    pub(crate) const OURS: Self = Self { differences: 0, shows_redirects: true };
+    pub(crate) const OURS: Self = Self { differences: 0, redirects: Redirects::All };
 
     /// Only a difference with an example counts.
     pub(crate) fn cilium() -> Self {
@@ -205,12 +213,17 @@ impl Dialect {
         Self { differences: self.differences & !(1 << difference as u32), ..self }
     }
 
-    /// For an evaluator that cannot tell a redirect from a plain allow.
-    pub(crate) fn blind_to_redirects(self) -> Self {
-        Self { shows_redirects: false, ..self }
+    pub(crate) fn seeing(self, redirects: Redirects) -> Self {
+        Self { redirects, ..self }
     }
 
-    pub(crate) fn shows(self, verdict: Verdict) -> Verdict {
-        if verdict == Verdict::Dns && !self.shows_redirects { Verdict::Allowed } else { verdict }
+    /// What an evaluator of this dialect can see of the verdicts.
+    pub(crate) fn shows(self, [egress, ingress]: Sides, to_node: bool) -> Sides {
+        let is_hidden = match self.redirects {
+            Redirects::All => false,
+            Redirects::UnlessTheNodeDrops => to_node && !ingress.passes(),
+            Redirects::None => true,
+        };
+        [if egress == Verdict::Dns && is_hidden { Verdict::Allowed } else { egress }, ingress]
     }
 }

@@ -47,7 +47,7 @@ pub(crate) fn on_node(test: &str, body: impl FnOnce(&mut Node<'_>) + Send) {
 }
 
 impl Node<'_> {
-    /// A redirect counts as allowed.
+    /// A redirect does not show if the host firewall then drops the packet.
     pub(crate) fn judge(&mut self, case: &Case) -> Vec<Sides> {
         let mut engine = Engine::new(case, HttpRules::Closed);
         self.load(&mut engine);
@@ -97,8 +97,7 @@ impl Node<'_> {
         if let Some([Verdict::Allowed, on_the_way]) = left.filter(|_| source.is_some() && to_here) {
             assert_eq!(Some(on_the_way), arrived.map(|sides| sides[1]), "{flow}: the two ways in differ");
         }
-        let left = left.map(|sides| if sides[0] == Verdict::Dns { Verdict::Allowed } else { sides[0] });
-        [left.unwrap_or(Verdict::Elsewhere), arrived.map_or(Verdict::Elsewhere, |sides| sides[1])]
+        [left.map_or(Verdict::Elsewhere, |sides| sides[0]), arrived.map_or(Verdict::Elsewhere, |sides| sides[1])]
     }
 
     /// Runs the first packet of a new connection. A side that did not drop it counts as allowed.
