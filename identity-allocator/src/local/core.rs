@@ -76,6 +76,11 @@ impl LocalIdentities {
         self.numbers.held()
     }
 
+    /// Whether a rule selects nodes by their labels.
+    pub fn selects_nodes(&self) -> bool {
+        !self.node_keys.is_empty()
+    }
+
     /// Adds or replaces a rule, or removes it (`None`).
     pub fn handle_rule(&mut self, key: RuleKey, rule: Option<Arc<Rule>>) {
         let rule = rule.filter(|rule| rule.peers().any(|peer| matches!(peer, Peer::Cidr(_) | Peer::Nodes(_))));

@@ -64,7 +64,7 @@ async fn follow(
     inputs.names.wait_for(Snapshot::is_initialised).await;
     let (mut rules, mut names, mut nodes) = (inputs.rules.changes(), inputs.names.changes(), inputs.nodes.changes());
     let mut backends = inputs.backends.watch();
-    let mut known = BTreeMap::new();
+    let (mut known, mut follows_mesh) = (BTreeMap::new(), false);
     loop {
         for change in rules.drain() {
             let rule = matches!(change, Change::Upsert(_)).then(|| Arc::clone(&change.row().rule));
@@ -75,11 +75,13 @@ async fn follow(
             core.handle_name(change.row().address, patterns);
         }
         let (changed, all_nodes) = nodes.drain_with_snapshot();
-        for change in changed.iter().filter(|change| change.row().key() != inputs.own) {
-            let now = matches!(change, Change::Upsert(_)).then(|| &change.row().node);
-            let before = known.remove(&change.row().key());
-            known.extend(now.map(|node| (change.row().key(), Arc::clone(node))));
-            core.handle_node(before.as_ref(), now);
+        // A mesh may have 50,000 nodes. Those of other clusters matter only to rules for nodes, so only then they are kept.
+        let is_switched = std::mem::replace(&mut follows_mesh, core.selects_nodes()) != follows_mesh;
+        let rows = changed.iter().map(Change::row).chain(all_nodes.iter().take_while(|_| is_switched));
+        for key in rows.map(|row| row.key()).filter(|key| *key != inputs.own) {
+            let now = all_nodes.get(&key).map(|row| &row.node).filter(|_| follows_mesh || key.0 == inputs.own.0);
+            core.handle_node(known.remove(&key).as_ref(), now);
+            known.extend(now.map(|node| (key, Arc::clone(node))));
         }
         let mut own = inputs.further.borrow_and_update().clone();
         own.extend(all_nodes.get(&inputs.own).iter().flat_map(|row| &row.node.addresses).map(|address| address.ip));
@@ -149,6 +151,54 @@ impl LocalInputs {
                 error = runtime::chain(&error),
                 "cannot save the identity numbers of CIDRs: they may change at a restart"
             );
+        }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use model::{
+        AddressKind, ClusterId, DefaultDeny, Node, NodeAddress, Peer, Rule, RuleEntry, RuleResource, Selector,
+    };
+    use statedb::table;
+
+    use super::*;
+
+    #[tokio::test(start_paused = true)]
+    async fn nodes_of_other_clusters_have_identities_while_a_rule_selects_nodes() {
+        let ((rules, rules_read), (nodes, nodes_read), (cidrs, given)) = (table(), table(), table());
+        let folder = tempfile::tempdir().unwrap();
+        let mut node = Node::new("n1".parse().unwrap(), "west".parse().unwrap(), ClusterId::NONE);
+        node.addresses.push(NodeAddress { kind: AddressKind::InternalIp, ip: [192, 0, 2, 1].into() });
+        nodes.upsert(NodeRow { node: Arc::new(node) });
+        let egress = vec![RuleEntry { peers: Some(vec![Peer::Nodes(Selector::all())]), ..RuleEntry::default() }];
+        let (resource, default_deny) = (RuleResource::new("shop", "nodes"), DefaultDeny::default());
+        let rule = Rule { resource, subject: Selector::all(), ingress: vec![], egress, default_deny, missing: vec![] };
+        let row = PolicyRule { rule: Arc::new(rule), index: 0 };
+        let ((_names, names), (_backends, backends)) = (table(), table());
+        let running = run_local(LocalInputs {
+            rules: rules_read,
+            names,
+            nodes: nodes_read,
+            backends,
+            further: watch::channel(BTreeSet::new()).1,
+            identities: table().0,
+            cidrs,
+            own: ("east".parse().unwrap(), "n1".parse().unwrap()),
+            families: Families { ipv4: true, ipv6: false },
+            file: folder.path().join("numbers"),
+        });
+        let steps = async {
+            given.wait_for(Snapshot::is_initialised).await;
+            assert!(given.snapshot().is_empty());
+            rules.upsert(row.clone());
+            given.wait_for(|rows| rows.len() == 1).await;
+            rules.delete(&row.key());
+            given.wait_for(Snapshot::is_empty).await;
+        };
+        tokio::select! {
+            () = running => {}
+            done = tokio::time::timeout(std::time::Duration::from_secs(1), steps) => done.unwrap(),
         }
     }
 }
