@@ -329,16 +329,16 @@ fn break_rows(node: &mut Node, world: &World) -> [usize; 3] {
             // Other rows may say the same of each peer: then nothing is wrong without this one.
             node.kernel.delete(set, std::slice::from_ref(&key)).unwrap();
             noticed[0] += usize::from(differs(node));
+            node.kernel.update(set, &[(key.clone(), value.clone())]).unwrap();
             let mut entry = PolicyEntry::from_bytes(&value).unwrap();
-            (entry.flags, entry.precedence) = (entry.flags | PolicyEntry::DENY, u32::MAX);
-            node.kernel.update(set, &[(key.clone(), entry.as_bytes().to_vec())]).unwrap();
-            assert!(differs(node), "a row turned round is not noticed: {:#?}", world.rules);
-            noticed[1] += 1;
-            node.kernel.update(set, &[(key, value)]).unwrap();
-            continue;
-        }
-        let mut pairs = PEERS.iter().flat_map(|(peer, _)| PACKETS.map(|port| (*peer, port)));
-        if pairs.any(|(peer, port)| !looks_up(node, world.set(), direction, peer, port)) {
+            (entry.flags, entry.precedence) = (entry.flags ^ PolicyEntry::DENY, u32::MAX);
+            if decides(node, world, direction, !entry.is_deny()) {
+                node.kernel.update(set, &[(key.clone(), entry.as_bytes().to_vec())]).unwrap();
+                assert!(differs(node), "a row turned round is not noticed: {:#?}", world.rules);
+                noticed[1] += 1;
+                node.kernel.update(set, &[(key, value)]).unwrap();
+            }
+        } else if decides(node, world, direction, true) {
             let entry = PolicyEntry { precedence: u32::MAX, ..PolicyEntry::default() };
             node.kernel.update(set, &[(key.clone(), entry.as_bytes().to_vec())]).unwrap();
             assert!(differs(node), "a row too many is not noticed: {:#?}", world.rules);
@@ -347,4 +347,17 @@ fn break_rows(node: &mut Node, world: &World) -> [usize; 3] {
         }
     }
     noticed
+}
+
+/// Whether a new row for all packets of any peer changes a verdict. Rows of any peer for single protocols or ports hide it.
+fn decides(node: &mut Node, world: &World, direction: Direction, allows: bool) -> bool {
+    let rows = dump::policy(&mut node.kernel, Some(world.set())).unwrap();
+    let hiding: Vec<_> =
+        rows.iter().filter(|row| (row.identity, row.direction) == (0, direction) && row.proto != 0).collect();
+    let is_hidden = |port: &PortProto| {
+        hiding.iter().any(|row| row.proto == port.proto.number() && [0, port.port].contains(&row.port))
+    };
+    let mut packets =
+        PACKETS.into_iter().filter(|port| !is_hidden(port)).flat_map(|port| PEERS.map(|(peer, _)| (peer, port)));
+    packets.any(|(peer, port)| looks_up(node, world.set(), direction, peer, port) != allows)
 }
