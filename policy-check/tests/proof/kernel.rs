@@ -116,7 +116,10 @@ impl Node<'_> {
         } else if program == Program::LxcIn && run.action == fixture::REDIRECT && run.packet == frame {
             // No address has a tunnel here, and a packet for a local pod gets its MAC address.
             sides[0] = Verdict::Dns;
-        } else if ![TCP, UDP, SCTP].contains(&flow.protocol) {
+        }
+        // A packet that its receiver drops has an entry at its sender all the same.
+        let has_entry = sides == [Verdict::Allowed; 2] || (program != Program::LxcOut && sides[0] == Verdict::Allowed);
+        if has_entry && ![TCP, UDP, SCTP].contains(&flow.protocol) {
             // Without ports the next such packet, or one in the other direction, would belong to this connection.
             conntrack::flush(&mut self.kernel).unwrap();
         }
