@@ -10,6 +10,7 @@ use clap::{CommandFactory, FromArgMatches, Parser, Subcommand};
 mod cilium_options;
 mod client;
 mod commands;
+mod kubernetes;
 mod labels;
 mod output;
 mod retry;

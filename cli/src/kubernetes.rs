@@ -1,0 +1,129 @@
+//! A Kubernetes cluster, as a person reaches it: through a context of a kubeconfig file.
+//!
+//! Objects are plain JSON and are named by their paths. Commands read a few fields of many kinds, and a type for each
+//! kind would only add to the binary.
+
+mod pods;
+
+use std::path::PathBuf;
+use std::time::Duration;
+
+use anyhow::{Context, Result, anyhow};
+use kube::config::{KubeConfigOptions, Kubeconfig};
+use serde_json::Value;
+
+pub(crate) use self::pods::{AGENT, Pod};
+
+/// Time limit for one request.
+const REQUEST: Duration = Duration::from_secs(30);
+
+/// Where Causeway runs on Kubernetes
+#[derive(Debug, Clone, clap::Args)]
+#[group(id = "kubernetes")]
+pub(crate) struct Options {
+    /// Context of the kubeconfig file that names the cluster
+    #[arg(long, global = true)]
+    pub(crate) context: Option<String>,
+    /// Kubeconfig file [default: those of KUBECONFIG, else ~/.kube/config]
+    #[arg(long, global = true, value_name = "FILE")]
+    pub(crate) kubeconfig: Option<PathBuf>,
+    /// Namespace in which Causeway is installed
+    #[arg(long, short = 'n', global = true, default_value = "kube-system", value_parser = name)]
+    pub(crate) namespace: String,
+}
+
+/// A connection to the API server of one context.
+#[derive(Clone)]
+pub(crate) struct Cluster {
+    client: kube::Client,
+    /// The name of the context.
+    pub(crate) context: String,
+    /// The namespace in which Causeway is installed.
+    pub(crate) namespace: String,
+}
+
+// === impl Options ===
+
+impl Options {
+    /// Whether the command line names a Kubernetes cluster. If not, a command is about the host that it runs on.
+    pub(crate) fn is_given(&self) -> bool {
+        self.context.is_some() || self.kubeconfig.is_some()
+    }
+
+    /// The cluster of `--context`, or of the current context.
+    pub(crate) async fn cluster(&self) -> Result<Cluster> {
+        self.cluster_of(self.context.as_deref()).await
+    }
+
+    /// The cluster of another context of the same file.
+    pub(crate) async fn cluster_of(&self, context: Option<&str>) -> Result<Cluster> {
+        let file = match &self.kubeconfig {
+            Some(path) => Kubeconfig::read_from(path),
+            None => Kubeconfig::read(),
+        };
+        let file = file.context("read the kubeconfig file (--kubeconfig or KUBECONFIG names one)")?;
+        let known = file.contexts.iter().map(|context| context.name.as_str()).collect::<Vec<_>>().join(", ");
+        let context = context.map(str::to_owned).or_else(|| file.current_context.clone());
+        let context =
+            context.with_context(|| format!("there is no current context: give --context, one of {known}"))?;
+        let is_known = file.contexts.iter().any(|other| other.name == context);
+        anyhow::ensure!(is_known, "the kubeconfig file has no context {context:?}; it has: {known}");
+        let options = KubeConfigOptions { context: Some(context.clone()), ..KubeConfigOptions::default() };
+        let config = kube::Config::from_custom_kubeconfig(file, &options).await;
+        let client = config.map_err(anyhow::Error::new).and_then(|config| Ok(kube::Client::try_from(config)?));
+        let client = client.with_context(|| format!("use context {context}"))?;
+        Ok(Cluster { client, context, namespace: self.namespace.clone() })
+    }
+}
+
+// === impl Cluster ===
+
+impl Cluster {
+    /// The path of the core objects of a kind, such as `secrets`, in Causeway's namespace.
+    pub(crate) fn path(&self, plural: &str) -> String {
+        format!("/api/v1/namespaces/{}/{plural}", self.namespace)
+    }
+
+    /// An object, or `None` if there is none.
+    pub(crate) async fn get(&self, path: &str) -> Result<Option<Value>> {
+        self.request("GET", path, None).await
+    }
+
+    /// The objects of a list; none if the cluster does not know their kind.
+    pub(crate) async fn list(&self, path: &str) -> Result<Vec<Value>> {
+        Ok(match self.get(path).await?.map(|mut list| list["items"].take()) {
+            Some(Value::Array(items)) => items,
+            _ => Vec::new(),
+        })
+    }
+
+    /// Sends a request, with a body of a content type. `None` stands for the answer 404.
+    pub(crate) async fn request(
+        &self,
+        method: &str,
+        path: &str,
+        body: Option<(&str, &Value)>,
+    ) -> Result<Option<Value>> {
+        let request = hyper::Request::builder().method(method).uri(path);
+        let request = match body {
+            Some((kind, body)) => request.header("content-type", kind).body(body.to_string().into_bytes()),
+            None => request.body(Vec::new()),
+        };
+        let answer = match tokio::time::timeout(REQUEST, self.client.request(request?)).await {
+            Ok(Ok(object)) => Ok(Some(object)),
+            Ok(Err(kube::Error::Api(status))) if status.code == 404 => Ok(None),
+            Ok(Err(kube::Error::Api(status))) => Err(anyhow!("{}", status.message)),
+            Ok(Err(error)) => Err(error.into()),
+            Err(_) => Err(anyhow!("no answer within {REQUEST:?}")),
+        };
+        answer.with_context(|| format!("context {}: {method} {path}", self.context))
+    }
+}
+
+/// Checks the name of an object, which becomes a part of paths.
+pub(crate) fn name(text: &str) -> Result<String, String> {
+    let is_allowed = |c: char| c.is_ascii_lowercase() || c.is_ascii_digit() || c == '-';
+    let is_name = (1..=63).contains(&text.len()) && text.chars().all(is_allowed) && text.trim_matches('-') == text;
+    let rule = "a name has 1 to 63 lower-case letters, digits and hyphens, and no hyphen at its ends";
+    is_name.then(|| text.to_owned()).ok_or_else(|| rule.to_owned())
+}
