@@ -1,6 +1,9 @@
 //! A certificate authority, for clusters without a PKI of their own. Functions on text only: the caller reads and
 //! writes the files.
 
+mod keys;
+mod rotation;
+
 use std::time::{Duration, SystemTime};
 
 use rcgen::{
@@ -8,13 +11,13 @@ use rcgen::{
     Issuer, KeyPair, KeyUsagePurpose,
 };
 
-use crate::Purpose;
+use crate::{Details, Purpose};
 
-/// Validity of certificates. They are not renewed automatically, so they are valid as long as their authority.
-const VALIDITY: Duration = Duration::from_secs(10 * 365 * 86_400);
+/// Validity of authorities, and of certificates that nothing renews.
+pub const VALIDITY: Duration = Duration::from_secs(10 * 365 * 86_400);
 
 /// Certificates are valid from an hour before their creation, because the clocks of hosts differ.
-const SKEW: Duration = Duration::from_secs(3600);
+pub(crate) const SKEW: Duration = Duration::from_secs(3600);
 
 /// An error in creating or loading certificates.
 #[derive(Debug, thiserror::Error)]
@@ -22,6 +25,12 @@ pub enum AuthorityError {
     /// Certificate and key of the authority cannot be used.
     #[error("the authority's certificate and key cannot be used")]
     Load(#[source] rcgen::Error),
+    /// The key is not that of the authority's certificate.
+    #[error("the key does not belong to the first certificate of the authority's file")]
+    Mismatch,
+    /// The certificate to renew cannot be read.
+    #[error("this is no certificate in PEM")]
+    Certificate,
     /// The certificate signing request is invalid.
     #[error("this is no certificate signing request in PEM")]
     Request(#[source] rcgen::Error),
@@ -48,7 +57,10 @@ pub struct CertifiedKey {
 /// Signs certificates.
 pub struct Authority {
     issuer: Issuer<'static, KeyPair>,
+    /// Our own certificate first. During a rotation those of [`Authority::rotate`] follow.
     certificate: String,
+    /// How long the certificates that we sign are valid.
+    validity: Duration,
 }
 
 // === impl Authority ===
@@ -60,32 +72,50 @@ impl Authority {
     ///
     /// [`AuthorityError::Make`].
     pub fn create(name: &str) -> Result<(Self, CertifiedKey), AuthorityError> {
+        Self::create_for(name, VALIDITY)
+    }
+
+    /// Creates an authority that is valid for this long.
+    ///
+    /// # Errors
+    ///
+    /// [`AuthorityError::Make`].
+    pub fn create_for(name: &str, validity: Duration) -> Result<(Self, CertifiedKey), AuthorityError> {
         let failed = |source| AuthorityError::Make { name: name.to_owned(), source };
-        let mut params = CertificateParams::default();
-        params.distinguished_name.push(DnType::CommonName, name);
-        params.is_ca = IsCa::Ca(BasicConstraints::Unconstrained);
-        params.key_usages = vec![KeyUsagePurpose::KeyCertSign, KeyUsagePurpose::CrlSign];
-        date(&mut params);
         let key = KeyPair::generate().map_err(failed)?;
-        let certificate = params.self_signed(&key).map_err(failed)?.pem();
+        let certificate = authority_params(name, validity).self_signed(&key).map_err(failed)?.pem();
         let made = CertifiedKey { certificate, key: key.serialize_pem() };
         Ok((Self::load(&made)?, made))
     }
 
-    /// Loads an existing authority.
+    /// Loads an existing authority. Of several certificates, the first one is its own.
     ///
     /// # Errors
     ///
-    /// [`AuthorityError::Load`].
+    /// [`AuthorityError::Load`], and [`AuthorityError::Mismatch`].
     pub fn load(made: &CertifiedKey) -> Result<Self, AuthorityError> {
-        let key = KeyPair::from_pem(&made.key).map_err(AuthorityError::Load)?;
+        let key = keys::parse(&made.key).map_err(AuthorityError::Load)?;
+        let is_its_key = Details::first(&made.certificate).is_some_and(|own| own.public_key == key.public_key_raw());
         let issuer = Issuer::from_ca_cert_pem(&made.certificate, key).map_err(AuthorityError::Load)?;
-        Ok(Self { issuer, certificate: made.certificate.clone() })
+        let authority = Self { issuer, certificate: made.certificate.clone(), validity: VALIDITY };
+        is_its_key.then_some(authority).ok_or(AuthorityError::Mismatch)
     }
 
-    /// The certificate of the authority, which others trust.
+    /// Sets how long the certificates are valid that it signs from now on.
+    #[must_use]
+    pub fn valid_for(self, validity: Duration) -> Self {
+        Self { validity, ..self }
+    }
+
+    /// The certificates that others trust.
     pub fn certificate(&self) -> &str {
         &self.certificate
+    }
+
+    /// Whether the first certificate of a text was signed with this authority's key.
+    pub fn has_issued(&self, certificate: &str) -> bool {
+        let both = Details::first(certificate).zip(Details::first(&self.certificate));
+        both.is_some_and(|(certificate, own)| certificate.is_signed_by(&own))
     }
 
     /// Creates a certificate and key for a name. `hosts` are names and addresses of a server; empty for a client.
@@ -94,12 +124,17 @@ impl Authority {
     ///
     /// [`AuthorityError::Make`].
     pub fn issue(&self, name: &str, hosts: &[String], usage: Purpose) -> Result<CertifiedKey, AuthorityError> {
-        let failed = |source| AuthorityError::Make { name: name.to_owned(), source };
-        let mut params = CertificateParams::new(hosts).map_err(failed)?;
-        shape(&mut params, name, usage);
-        let key = KeyPair::generate().map_err(failed)?;
-        let certificate = params.signed_by(&key, &self.issuer).map_err(failed)?;
-        Ok(CertifiedKey { certificate: certificate.pem(), key: key.serialize_pem() })
+        self.issue_for(name, hosts, &[usage], self.validity)
+    }
+
+    /// Creates a successor of a certificate, with a new key: the same names and uses, and valid for as long.
+    ///
+    /// # Errors
+    ///
+    /// [`AuthorityError::Certificate`], and [`AuthorityError::Make`].
+    pub fn renew(&self, certificate: &str) -> Result<CertifiedKey, AuthorityError> {
+        let old = Details::first(certificate).ok_or(AuthorityError::Certificate)?;
+        self.issue_for(&old.common_name, &old.hosts, &old.purposes, old.validity())
     }
 
     /// Signs a client's certificate. Only the key of the request is used: a client must not choose its own name.
@@ -110,10 +145,34 @@ impl Authority {
     pub fn sign(&self, request: &str, name: &str) -> Result<String, AuthorityError> {
         let mut request = CertificateSigningRequestParams::from_pem(request).map_err(AuthorityError::Request)?;
         request.params = CertificateParams::default();
-        shape(&mut request.params, name, Purpose::Client);
+        shape(&mut request.params, name, &[Purpose::Client], self.validity);
         let certificate = request.signed_by(&self.issuer);
-        Ok(certificate.map_err(|source| AuthorityError::Make { name: name.to_owned(), source })?.pem())
+        Ok(self.with_chain(certificate.map_err(|source| AuthorityError::Make { name: name.to_owned(), source })?.pem()))
     }
+
+    fn issue_for(
+        &self,
+        name: &str,
+        hosts: &[String],
+        purposes: &[Purpose],
+        validity: Duration,
+    ) -> Result<CertifiedKey, AuthorityError> {
+        let failed = |source| AuthorityError::Make { name: name.to_owned(), source };
+        let mut params = CertificateParams::new(hosts).map_err(failed)?;
+        shape(&mut params, name, purposes, validity);
+        let key = KeyPair::generate().map_err(failed)?;
+        let certificate = params.signed_by(&key, &self.issuer).map_err(failed)?;
+        Ok(CertifiedKey { certificate: self.with_chain(certificate.pem()), key: key.serialize_pem() })
+    }
+}
+
+/// Checks a certificate signing request, and that it was signed with its own key.
+///
+/// # Errors
+///
+/// [`AuthorityError::Request`].
+pub fn check_request(request: &str) -> Result<(), AuthorityError> {
+    CertificateSigningRequestParams::from_pem(request).map(drop).map_err(AuthorityError::Request)
 }
 
 /// Creates a key and its certificate signing request, both as PEM.
@@ -133,54 +192,32 @@ pub fn fingerprint(der: &[u8]) -> String {
     ring::digest::digest(&ring::digest::SHA256, der).as_ref().iter().map(|byte| format!("{byte:02x}")).collect()
 }
 
-fn shape(params: &mut CertificateParams, name: &str, usage: Purpose) {
+fn authority_params(name: &str, validity: Duration) -> CertificateParams {
+    let mut params = CertificateParams::default();
     params.distinguished_name.push(DnType::CommonName, name);
-    params.extended_key_usages = vec![match usage {
-        Purpose::Server => ExtendedKeyUsagePurpose::ServerAuth,
-        Purpose::Client => ExtendedKeyUsagePurpose::ClientAuth,
-    }];
-    params.use_authority_key_identifier_extension = true;
-    date(params);
+    params.is_ca = IsCa::Ca(BasicConstraints::Unconstrained);
+    params.key_usages = vec![KeyUsagePurpose::KeyCertSign, KeyUsagePurpose::CrlSign];
+    date(&mut params, validity);
+    params
 }
 
-fn date(params: &mut CertificateParams) {
+fn shape(params: &mut CertificateParams, name: &str, purposes: &[Purpose], validity: Duration) {
+    params.distinguished_name.push(DnType::CommonName, name);
+    let usage = |purpose: &Purpose| match purpose {
+        Purpose::Server => ExtendedKeyUsagePurpose::ServerAuth,
+        Purpose::Client => ExtendedKeyUsagePurpose::ClientAuth,
+    };
+    params.extended_key_usages = purposes.iter().map(usage).collect();
+    params.use_authority_key_identifier_extension = true;
+    date(params, validity);
+}
+
+fn date(params: &mut CertificateParams, validity: Duration) {
     let now = SystemTime::now();
     params.not_before = (now - SKEW).into();
-    params.not_after = (now + VALIDITY).into();
+    // The limit keeps the date within what a certificate can say, whatever the validity of one that is renewed.
+    params.not_after = (now + validity.min(10 * VALIDITY)).into();
 }
 
 #[cfg(test)]
-mod tests {
-    use super::*;
-    use crate::names_of;
-
-    fn der(pem: &str) -> Vec<u8> {
-        x509_parser::pem::parse_x509_pem(pem.as_bytes()).unwrap().1.contents
-    }
-
-    /// A client must not choose the name in its certificate.
-    #[test]
-    fn who_asks_gets_the_name_that_the_authority_gives() {
-        let (_, made) = Authority::create("east").unwrap();
-        let authority = Authority::load(&made).unwrap();
-        let key = KeyPair::generate().unwrap();
-        let mut greedy = CertificateParams::new(vec!["store.example".to_owned()]).unwrap();
-        greedy.distinguished_name.push(DnType::CommonName, "root");
-        let greedy = greedy.serialize_request(&key).unwrap().pem().unwrap();
-        let signed = der(&authority.sign(&greedy, "node").unwrap());
-        let (_, parsed) = x509_parser::parse_x509_certificate(&signed).unwrap();
-        assert_eq!(parsed.subject().to_string(), "CN=node");
-        assert_eq!(names_of(&parsed), ["no name"]);
-        let (_, issuer) = x509_parser::pem::parse_x509_pem(made.certificate.as_bytes()).unwrap();
-        let issuer = issuer.parse_x509().unwrap();
-        parsed.verify_signature(Some(issuer.public_key())).unwrap();
-    }
-
-    #[test]
-    fn what_is_no_request_is_refused() {
-        let (authority, _) = Authority::create("east").unwrap();
-        let error = authority.sign("-----BEGIN NONSENSE-----", "node").unwrap_err();
-        assert_eq!(error.to_string(), "this is no certificate signing request in PEM");
-        assert_eq!(fingerprint(b"").len(), 64);
-    }
-}
+mod tests;

@@ -10,7 +10,7 @@ use std::{
 use rustls::pki_types::{CertificateDer, CertificateRevocationListDer, PrivateKeyDer, pem::PemObject};
 use x509_parser::prelude::{ASN1Time, ExtendedKeyUsage, FromDer, X509Certificate, X509Version};
 
-use crate::{CertificateError, Purpose};
+use crate::{CertificateError, Details, Purpose};
 
 /// Size limit for a file. Certificate chains are much smaller.
 const MAX_FILE: u64 = 1 << 20;
@@ -128,6 +128,14 @@ impl Authorities {
             None => Ok(Self { text, certificates: holding, left_out }),
         }
     }
+}
+
+/// Reads all certificates of a file, whatever their dates.
+///
+/// # Errors
+/// The message has the problem.
+pub fn details(path: &Path) -> Result<Vec<Details>, CertificateError> {
+    Ok(certificates(path, &text(path, "x509")?)?.iter().filter_map(|der| Details::of(der)).collect())
 }
 
 /// Reads a list of revoked certificates, as PEM or DER, as etcd does.

@@ -3,18 +3,20 @@
 //! ```text
 //!  files ──Pair, Authorities, revocations──> what a client or a server shows and believes
 //!  a handshake that failed ──Shown──>           one sentence: whose certificate, which rule
-//!  a cluster without a PKI ──Authority──>       certificates for its servers and for who joins
+//!  a cluster without a PKI ──Authority──>       certificates for its servers and for who joins; their renewal and rotation
 //! ```
 //! A failed handshake only reports "unknown certificate" on one side, and nothing on the other. This crate uses no
 //! sockets and makes no trust decisions: rustls does.
 
 pub mod authority;
+mod details;
 mod error;
 mod files;
 mod purpose;
 mod refusals;
 
+pub use details::Details;
 pub use error::CertificateError;
-pub use files::{Authorities, Pair, revocations, usage_of, without_mark};
+pub use files::{Authorities, Pair, details, revocations, usage_of, without_mark};
 pub use purpose::Purpose;
 pub use refusals::{Shown, name_text, names_of, subject_and_issuer, subject_of};
