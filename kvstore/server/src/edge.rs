@@ -50,5 +50,5 @@ pub(crate) use outbox::{Framer, Outbox};
 pub(crate) use peer::Peer;
 pub(crate) use request_memory::RequestMemory;
 pub(crate) use tls::{REASONS as HANDSHAKE_FAILURES, Tls, generate};
-pub use tls::{TlsConfig, TlsError, TlsVersion};
+pub use tls::{SideProtocol, TlsConfig, TlsError, TlsVersion};
 pub(crate) use workers::Workers;

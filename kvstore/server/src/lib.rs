@@ -37,7 +37,7 @@ mod version;
 pub use backups::Backups;
 pub use config::{Config, TlsSource};
 pub use driver::{AutoCompaction, RecoverError, Stopped};
-pub use edge::{ClientOptions, ListenError, TlsConfig, TlsError, TlsVersion};
+pub use edge::{ClientOptions, ListenError, SideProtocol, TlsConfig, TlsError, TlsVersion};
 pub use server::{Server, StartError};
 pub use tokens::TokenError;
 pub use version::ETCD_VERSION;

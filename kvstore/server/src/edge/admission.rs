@@ -71,7 +71,8 @@ impl Admission {
             let (socket, mut peer) = match incoming.options.tls {
                 None => (incoming.socket, Peer { common_name: incoming.options.user, ..Peer::default() }),
                 Some(tls) => match tls.accept(incoming.socket).await {
-                    Ok((stream, peer)) => {
+                    Ok(None) => return Err(None),
+                    Ok(Some((stream, peer))) => {
                         self.metrics.tls_handshake();
                         (Box::pin(stream) as BoxedSocket, peer)
                     }

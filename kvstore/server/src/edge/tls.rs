@@ -12,6 +12,7 @@ mod common_name;
 mod handshake_error;
 mod identity;
 mod options;
+mod side_protocol;
 mod watched_files;
 
 use std::{
@@ -24,9 +25,9 @@ use parking_lot::Mutex;
 use rustls::{
     ServerConfig,
     pki_types::ServerName,
-    server::{NoServerSessionStorage, ParsedCertificate},
+    server::{Acceptor, NoServerSessionStorage, ParsedCertificate},
 };
-use tokio_rustls::{TlsAcceptor, server::TlsStream};
+use tokio_rustls::{LazyConfigAcceptor, server::TlsStream};
 
 use super::{Peer, socket::BoxedSocket};
 use crate::metrics::Connections;
@@ -38,6 +39,7 @@ pub(crate) use auto::generate;
 pub(super) use handshake_error::HandshakeError;
 pub(crate) use handshake_error::REASONS;
 pub use options::{TlsConfig, TlsError, TlsVersion};
+pub use side_protocol::SideProtocol;
 
 /// ALPN protocols. Pages are also read by programs that only know HTTP/1.1.
 const PROTOCOLS: [&[u8]; 2] = [b"h2", b"http/1.1"];
@@ -97,20 +99,36 @@ impl Tls {
         self.identity.load().names.clone()
     }
 
-    /// Performs a TLS handshake.
+    /// Performs a TLS handshake. `None`: the client spoke the side protocol, and has its answer.
     ///
     /// # Errors
     /// Why the handshake failed: a sentence that names the certificate and the rule that it breaks.
-    pub(super) async fn accept(&self, socket: BoxedSocket) -> Result<(TlsStream<BoxedSocket>, Peer), HandshakeError> {
+    pub(super) async fn accept(
+        &self,
+        socket: BoxedSocket,
+    ) -> Result<Option<(TlsStream<BoxedSocket>, Peer)>, HandshakeError> {
         self.look();
         let identity = self.identity.load_full();
-        let client_verifier = Arc::new(ClientVerifier::new(identity.clients.clone(), &self.config.allowed_hostnames));
-        let config = identity.server_config(&client_verifier)?;
-        let stream = TlsAcceptor::from(Arc::new(config)).accept(socket).await;
+        let begun = LazyConfigAcceptor::new(Acceptor::default(), socket).await;
+        let begun = begun.map_err(|error| HandshakeError::of(&error, None, &identity.authorities))?;
+        let side = self.config.side_protocol.as_ref();
+        let side =
+            side.filter(|side| begun.client_hello().alpn().into_iter().flatten().any(|name| name == side.name()));
+        let client_verifier = ClientVerifier::new(identity.clients.clone(), &self.config.allowed_hostnames);
+        let client_verifier = Arc::new(if side.is_some() { client_verifier.optional() } else { client_verifier });
+        let mut config = identity.server_config(&client_verifier)?;
+        if let Some(side) = side {
+            config.alpn_protocols = vec![side.name().to_vec()];
+        }
+        let stream = begun.into_stream(Arc::new(config)).await;
         let stream = stream.map_err(|error| client_verifier.refusal(&error, &identity))?;
+        if let Some(side) = side {
+            side_protocol::serve(Arc::clone(side), stream).await;
+            return Ok(None);
+        }
         let leaf = stream.get_ref().1.peer_certificates().and_then(<[_]>::first);
         let common_name = leaf.and_then(common_name::common_name).map(Arc::from);
-        Ok((stream, Peer { common_name, secure: true, ..Peer::default() }))
+        Ok(Some((stream, Peer { common_name, secure: true, ..Peer::default() })))
     }
 }
 

@@ -24,6 +24,7 @@ use super::{
 pub(super) struct ClientVerifier {
     clients: Option<Arc<dyn ClientCertVerifier>>,
     hostnames: Vec<String>,
+    is_mandatory: bool,
     found: Mutex<Option<(CertificateDer<'static>, Error)>>,
 }
 
@@ -31,7 +32,12 @@ pub(super) struct ClientVerifier {
 
 impl ClientVerifier {
     pub(super) fn new(clients: Option<Arc<dyn ClientCertVerifier>>, hostnames: &[String]) -> Self {
-        Self { clients, hostnames: hostnames.to_vec(), found: Mutex::default() }
+        Self { clients, hostnames: hostnames.to_vec(), is_mandatory: true, found: Mutex::default() }
+    }
+
+    /// Admits clients without a certificate, too. One that is shown must still be valid.
+    pub(super) fn optional(self) -> Self {
+        Self { is_mandatory: false, ..self }
     }
 
     pub(super) fn refusal(&self, error: &io::Error, identity: &Identity) -> HandshakeError {
@@ -79,6 +85,10 @@ impl ClientVerifier {
 }
 
 impl ClientCertVerifier for ClientVerifier {
+    fn client_auth_mandatory(&self) -> bool {
+        self.is_mandatory
+    }
+
     fn root_hint_subjects(&self) -> &[DistinguishedName] {
         self.clients.as_ref().map_or(&[], |clients| clients.root_hint_subjects())
     }

@@ -1,9 +1,11 @@
 //! TLS options for `https://` URLs. Names are etcd's.
 
-use std::path::PathBuf;
+use std::{path::PathBuf, sync::Arc};
 
 use certificates::CertificateError;
 use rustls::{CipherSuite, SupportedProtocolVersion, crypto::CryptoProvider};
+
+use super::SideProtocol;
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
 pub enum TlsVersion {
@@ -26,6 +28,8 @@ pub struct TlsConfig {
     pub cipher_suites: Vec<String>,
     pub min_version: TlsVersion,
     pub max_version: TlsVersion,
+    /// What the program that embeds the store serves on the same ports.
+    pub side_protocol: Option<Arc<dyn SideProtocol>>,
 }
 
 /// Why TLS cannot be served.
@@ -61,6 +65,7 @@ impl TlsConfig {
             cipher_suites: Vec::new(),
             min_version: TlsVersion::Tls12,
             max_version: TlsVersion::Tls13,
+            side_protocol: None,
         }
     }
 

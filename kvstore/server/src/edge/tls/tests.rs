@@ -59,7 +59,7 @@ async fn meet(
     let (ours, theirs) = tokio::io::duplex(1 << 16);
     let dialled = TlsConnector::from(Arc::new(config)).connect("localhost".try_into().unwrap(), theirs);
     let (met, _) = tokio::join!(tls.accept(Box::pin(ours)), dialled);
-    met.map(|(_, peer)| peer.common_name.map(|name| name.to_string()))
+    met.map(|met| met.and_then(|(_, peer)| peer.common_name).map(|name| name.to_string()))
 }
 
 #[tokio::test]
