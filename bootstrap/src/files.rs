@@ -65,7 +65,11 @@ pub fn read(path: &Path) -> Result<Option<String>> {
 }
 
 /// Creates a folder and its parents, writable only by the owner whatever the umask is, because some contain keys.
-pub(crate) fn folder(path: &Path) -> Result<()> {
+///
+/// # Errors
+///
+/// When it cannot be created.
+pub fn folder(path: &Path) -> Result<()> {
     let made = DirBuilder::new().recursive(true).mode(0o755).create(path);
     made.with_context(|| format!("make the folder {}", path.display()))
 }

@@ -178,6 +178,11 @@ pub fn mesh_key(cluster: &ClusterName, remote: &ClusterName) -> String {
     format!("{}{remote}", mesh_prefix(cluster))
 }
 
+/// Remote clusters whose access the API server shall end. It deletes each key when it has done so.
+pub fn mesh_revocations_prefix(cluster: &ClusterName) -> String {
+    format!("{}mesh-revocations/", prefix(cluster))
+}
+
 #[cfg(test)]
 mod tests {
     use super::*;

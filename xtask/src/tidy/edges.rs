@@ -12,7 +12,7 @@ const RUNTIME: &str = "runtime";
 type Uses<'a> = (&'a str, &'a [&'a str]);
 
 /// Every crate, lowest first.
-const EDGES: [Uses<'_>; 34] = [
+const EDGES: [Uses<'_>; 35] = [
     ("model", &[]),
     ("ebpf-abi", &[]),
     ("runtime", &[]),
@@ -81,9 +81,11 @@ const EDGES: [Uses<'_>; 34] = [
         ],
     ),
     ("bootstrap", &["certificates", "clustermesh", "kvstore", "model", "netlink", "wire"]),
+    ("peering", &["bootstrap", "certificates", "clustermesh", "kvstore", "model", "statedb", "tables", "wire"]),
     (
         "clustermesh-apiserver",
         &[
+            "peering",
             "api",
             "model",
             "wire",
@@ -107,6 +109,7 @@ const EDGES: [Uses<'_>; 34] = [
             "clustermesh",
             "clustermesh-apiserver",
             "operator",
+            "peering",
             "policy-check",
             "api",
             "model",

@@ -6,7 +6,7 @@ use serde::{Deserialize, Serialize};
 
 /// The file of users. The API server ignores `revoked`.
 #[derive(Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
-pub(super) struct Users {
+pub struct Users {
     #[serde(default)]
     users: Vec<User>,
     /// Revoked users. Their certificates are still valid, so the names must not be used again.
@@ -23,7 +23,8 @@ struct User {
 // === impl Users ===
 
 impl Users {
-    pub(super) fn parse(text: &str) -> Result<Self> {
+    /// Parses the file.
+    pub fn parse(text: &str) -> Result<Self> {
         // A file with nothing but comments has no users.
         if text.lines().all(|line| line.trim().is_empty() || line.trim_start().starts_with('#')) {
             return Ok(Self::default());
@@ -31,16 +32,27 @@ impl Users {
         serde_saphyr::from_str(text).map_err(|error| anyhow::anyhow!("{}", error.without_snippet()))
     }
 
-    pub(super) fn text(&self) -> Result<String> {
+    /// The file.
+    pub fn text(&self) -> Result<String> {
         let head = "# Who may read this cluster; the API server looks every two seconds.\n\
-                    # `causeway clustermesh access` adds users, and with --revoke moves them to those that stay out.\n";
+                    # `causeway clustermesh` adds users; `disconnect` moves them to those that stay out.\n";
         Ok(format!("{head}{}", serde_saphyr::to_string(self)?))
     }
 
+    /// The names of the users that may read.
+    pub fn names(&self) -> impl Iterator<Item = &str> {
+        self.users.iter().map(|user| user.name.as_str())
+    }
+
+    /// The user of a cluster, if it has one.
+    pub fn of(&self, cluster: &ClusterName) -> Option<&str> {
+        self.names().find(|name| is_of(name, cluster))
+    }
+
     /// The user of a cluster. Adds one if there is none.
-    pub(super) fn admit(&mut self, cluster: &ClusterName) -> String {
-        if let Some(user) = self.users.iter().find(|user| is_of(&user.name, cluster)) {
-            return user.name.clone();
+    pub fn admit(&mut self, cluster: &ClusterName) -> String {
+        if let Some(user) = self.of(cluster) {
+            return user.to_owned();
         }
         let nth = self.revoked.iter().filter(|name| is_of(name, cluster)).count();
         let name = if nth == 0 { first(cluster) } else { format!("{}.{}", first(cluster), nth + 1) };
@@ -53,7 +65,7 @@ impl Users {
     /// # Errors
     ///
     /// If the cluster has no access.
-    pub(super) fn revoke(&mut self, cluster: &ClusterName) -> Result<()> {
+    pub fn revoke(&mut self, cluster: &ClusterName) -> Result<()> {
         let (gone, stay): (Vec<User>, _) = self.users.drain(..).partition(|user| is_of(&user.name, cluster));
         self.users = stay;
         if gone.is_empty() {

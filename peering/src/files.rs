@@ -1,0 +1,154 @@
+//! The two files that people carry between clusters: an invitation, and the reply to it. Functions on text only.
+//!
+//! Fields that a later version adds are ignored, and are not part of the fingerprint.
+
+mod introduction;
+
+use anyhow::{Context, Result, anyhow, bail, ensure};
+use certificates::authority::fingerprint;
+use ring::hmac;
+use serde::de::DeserializeOwned;
+use serde::{Deserialize, Serialize};
+
+pub use self::introduction::{Introduction, check_endpoints};
+
+/// The size limit of a file. A cluster of 5,000 nodes with both address families needs half of it.
+pub const MAX_BYTES: usize = 1 << 20;
+
+const INVITATION: &str = "ClusterMeshInvitation";
+const REPLY: &str = "ClusterMeshReply";
+
+/// What `invite` prints.
+#[derive(Clone, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "kebab-case")]
+pub struct Invitation {
+    /// The cluster that is invited.
+    pub to: String,
+    /// With it the invited cluster fetches its certificate, once.
+    pub token: String,
+    /// The cluster that invites.
+    pub from: Introduction,
+}
+
+/// What `join` prints.
+#[derive(Clone, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "kebab-case")]
+pub struct Reply {
+    /// The cluster that has invited.
+    pub to: String,
+    /// The id of its invitation.
+    pub invitation: String,
+    /// The cluster that joins.
+    pub from: Introduction,
+    /// The certificate for the request of the invitation.
+    pub certificate: String,
+    /// Shows that whoever wrote the other fields had the token.
+    pub proof: String,
+}
+
+// === impl Invitation ===
+
+impl Invitation {
+    /// Parses the file.
+    ///
+    /// # Errors
+    ///
+    /// When it is no invitation.
+    pub fn parse(text: &str) -> Result<Self> {
+        parse(text, INVITATION)
+    }
+
+    /// The file.
+    pub fn text(&self) -> Result<String> {
+        let (from, to) = (&self.from.cluster_name, &self.to);
+        let head = format!(
+            "# Cluster {from} invites cluster {to} to a mesh. Valid once, for a day. Show it to nobody else.\n\
+             # On the first host of {to}: causeway clustermesh join FILE > reply\n"
+        );
+        Ok(format!("{head}kind: {INVITATION}\n{}", serde_saphyr::to_string(self)?))
+    }
+
+    /// Names the invitation without giving its token away.
+    pub fn id(&self) -> String {
+        id_of(&self.token)
+    }
+
+    /// What people compare.
+    pub fn fingerprint(&self) -> String {
+        readable(&content(self))
+    }
+}
+
+// === impl Reply ===
+
+impl Reply {
+    /// Parses the file.
+    ///
+    /// # Errors
+    ///
+    /// When it is no reply.
+    pub fn parse(text: &str) -> Result<Self> {
+        parse(text, REPLY)
+    }
+
+    /// The file.
+    pub fn text(&self) -> Result<String> {
+        let (from, to) = (&self.from.cluster_name, &self.to);
+        let head = format!(
+            "# Cluster {from} replies to the invitation of cluster {to}.\n\
+             # On the first host of {to}: causeway clustermesh accept FILE\n"
+        );
+        Ok(format!("{head}kind: {REPLY}\n{}", serde_saphyr::to_string(self)?))
+    }
+
+    /// What people compare.
+    pub fn fingerprint(&self) -> String {
+        readable(&content(self))
+    }
+
+    /// The right value of the field `proof`.
+    pub(crate) fn proof_with(&self, token: &str) -> String {
+        let content = content(&Self { proof: String::new(), ..self.clone() });
+        fingerprint(hmac::sign(&hmac::Key::new(hmac::HMAC_SHA256, token.as_bytes()), content.as_bytes()).as_ref())
+    }
+}
+
+/// The id of the invitation with this token.
+pub(crate) fn id_of(token: &str) -> String {
+    fingerprint(token.as_bytes())[..32].to_owned()
+}
+
+fn parse<T: DeserializeOwned>(text: &str, kind: &str) -> Result<T> {
+    #[derive(Deserialize)]
+    struct Head {
+        kind: Option<String>,
+    }
+    ensure!(text.len() <= MAX_BYTES, "it has more than {MAX_BYTES} bytes: is it the right file?");
+    let command = if kind == REPLY { "join" } else { "invite" };
+    let other = || format!("it is not what `causeway clustermesh {command}` prints");
+    ensure!(!text.trim().is_empty(), "it is empty: did `causeway clustermesh {command}` fail?");
+    match yaml::<Head>(text).with_context(other)?.kind.as_deref() {
+        Some(found) if found == kind => yaml(text).with_context(other),
+        Some(INVITATION) => bail!("it is an invitation: give it to `causeway clustermesh join` in the invited cluster"),
+        Some(REPLY) => bail!("it is a reply: give it to `causeway clustermesh accept` in the cluster that has invited"),
+        _ => bail!("{}: it has no line `kind: {kind}`", other()),
+    }
+}
+
+fn yaml<T: DeserializeOwned>(text: &str) -> Result<T> {
+    // Without the snippet, which may contain the token.
+    let first_line = |error: String| anyhow!("{}", error.lines().next().unwrap_or_default());
+    serde_saphyr::from_str(text).map_err(|error| first_line(error.without_snippet().to_string()))
+}
+
+/// The fields of a file without blanks and line ends, which editors and mail programs change.
+fn content(file: &impl Serialize) -> String {
+    let json = serde_json::to_string(file).expect("texts and numbers are always JSON");
+    json.replace("\\n", "").replace("\\r", "").replace(' ', "")
+}
+
+/// 128 bits of a hash, in groups that can be read aloud.
+fn readable(content: &str) -> String {
+    let digits = fingerprint(content.as_bytes());
+    (0..8).map(|group| &digits[4 * group..][..4]).collect::<Vec<_>>().join("-")
+}
