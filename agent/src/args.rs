@@ -71,6 +71,9 @@ pub struct Args {
     /// Where to read Kubernetes objects instead
     #[command(flatten)]
     pub api_server: k8s::ApiServerOptions,
+    /// Secrets and ConfigMaps that are kept as files
+    #[command(flatten)]
+    pub k8s_files: k8s::ObjectFiles,
     /// What to write there
     #[command(flatten)]
     pub kubernetes: crate::kubernetes::KubernetesOptions,

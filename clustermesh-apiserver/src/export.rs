@@ -17,6 +17,7 @@ mod health;
 mod key_owners;
 mod listeners;
 mod manifests;
+mod mesh_certificates;
 mod objects;
 mod resources;
 mod server;
@@ -31,7 +32,7 @@ use std::process::ExitCode;
 use std::sync::Arc;
 
 use anyhow::{Context, Result, bail, ensure};
-use clustermesh::ServiceMode;
+use clustermesh::{CertificateFiles, ServiceMode};
 use runtime::{AdminPages, Process};
 
 pub use args::Args;
@@ -49,9 +50,13 @@ pub(crate) async fn run(args: Args) -> Result<ExitCode> {
     let mirrors = args.kvstoremesh;
     ensure!(mirrors || mirror.clustermesh_config.is_none(), "--clustermesh-config needs --kvstoremesh");
     let limits = kvstore::Options::parse(&args.kvstore_opt)?;
+    args.k8s_files.start(&process.tasks, &k8s::ApiServerOptions::default()).await?;
+    let mut certificates = CertificateFiles::of_store(&limits).with_remotes(mirror.clustermesh_config.clone());
+    certificates.files.extend([&args.cert_file, &args.trusted_ca_file].into_iter().flatten().cloned());
     let config = config(args).await?;
     let (own, lease_ttl) = (config.own.clone(), config.lease_ttl);
     let server = ApiServer::start(&process, config).await?;
+    certificates.watch(&process.tasks, &process.registry, server.alarms().clone());
     let mirror = if mirrors {
         let config = mirror.config(own, clustermesh::etcd_connector(limits), lease_ttl);
         let (store, address) = (Arc::clone(server.store()), mirror.api_serve_addr);
@@ -99,14 +104,23 @@ async fn config(args: Args) -> Result<Config> {
             SourceConfig::Kvstore(store.context("connect to the cluster's store")?)
         }
     };
+    let pki =
+        args.mesh_pki_dir.map(|directory| peering::Pki { directory, users: args.cluster_users_config_path.clone() });
+    ensure!(
+        pki.is_none() || args.cluster_users_enabled && matches!(source, SourceConfig::Kvstore(_)),
+        "--mesh-pki-dir needs --cluster-users-enabled, and the cluster's store in --kvstore-opt"
+    );
     Ok(Config {
         own: args.own,
         source,
         store: StoreConfig {
             urls: args.listen_client_urls,
             metrics_urls: args.listen_metrics_urls,
-            files: Files::try_new(args.cert_file, args.key_file, args.trusted_ca_file)?
-                .map(|files| Files { revoked: args.client_crl_file, ..files }),
+            files: Files::try_new(args.cert_file, args.key_file, args.trusted_ca_file)?.map(|files| Files {
+                revoked: args.client_crl_file,
+                pki,
+                ..files
+            }),
             data_dir: args.data_dir,
             state_dir: args.state_dir,
         },

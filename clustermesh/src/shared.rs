@@ -59,7 +59,7 @@ impl SharedRemote {
     /// # Errors
     ///
     /// In one sentence.
-    fn check(&self) -> Result<(), String> {
+    pub fn check(&self) -> Result<(), String> {
         let config = EtcdConfig {
             endpoints: self.endpoints.clone(),
             trusted_ca_file: Some("authority".into()),

@@ -84,6 +84,9 @@ pub struct Args {
     /// Where to read Kubernetes objects instead
     #[command(flatten)]
     pub api_server: k8s::ApiServerOptions,
+    /// Secrets and ConfigMaps that are kept as files
+    #[command(flatten)]
+    pub k8s_files: k8s::ObjectFiles,
     /// Which policies agents enforce
     #[command(flatten)]
     pub policy: k8s::PolicyOptions,

@@ -3,7 +3,7 @@
 use std::path::PathBuf;
 use std::time::Duration;
 
-use clustermesh::Connect;
+use clustermesh::{CertificateFiles, Connect};
 use ipam::ClusterPool;
 
 use crate::{Args, KubernetesOptions, Pace, ServiceRanges};
@@ -13,6 +13,8 @@ use crate::{Args, KubernetesOptions, Pace, ServiceRanges};
 pub struct Config {
     /// The cluster. With id 0 it is in no mesh, and exports nothing to other clusters.
     pub own: clustermesh::Own,
+    /// The certificates whose expiry is watched.
+    pub certificates: CertificateFiles,
     /// How long leased keys outlive their writer.
     pub lease_ttl: Duration,
     /// How often and how fast unused identities are deleted.
@@ -69,6 +71,7 @@ impl Config {
         let kinds = k8s::WatchedKind::of_operator(args.kubernetes.identity_allocation_mode);
         Ok(Self {
             own: args.own.clone(),
+            certificates: CertificateFiles::of_store(store).with_remotes(args.clustermesh_config.clone()),
             lease_ttl: args.kvstore_lease_ttl,
             identity_gc: args.identity_gc(),
             nodes_gc_interval: args.nodes_gc_interval,

@@ -27,6 +27,7 @@ use crate::{Args, Config, cluster_config, kubernetes, namespaces, service_import
 pub async fn run(args: Args) -> anyhow::Result<ExitCode> {
     let process = Process::start(&args.log, &[("clusterName", args.own.name.to_string())])?;
     args.own.check()?;
+    args.k8s_files.start(&process.tasks, &args.api_server).await?;
     let options = kvstore::Options::parse(&args.kvstore_opt)?;
     let store = options.connect().await.context("connect to the store")?;
     let config = Config::from_args(&args, &options).await?;
@@ -53,6 +54,7 @@ pub fn start(process: &Process, store: Arc<dyn Backend>, config: Config) -> Data
     let Process { tasks, readiness, registry } = process;
     let database = Database::default();
     let tables = Tables::new(&database);
+    config.certificates.clone().watch(tasks, registry, tables.alarms.write.clone());
     let reports = Reports {
         rejected: tables.rejected.write.clone(),
         alarms: tables.alarms.write.clone(),

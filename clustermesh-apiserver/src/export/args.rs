@@ -75,6 +75,10 @@ pub struct Args {
     /// File of additional users; changes apply at once
     #[arg(long, default_value = "/var/lib/cilium/etcd-config/users.yaml")]
     pub cluster_users_config_path: PathBuf,
+    /// Directory with the cluster's authorities, as `causeway clustermesh enable` sets it. With it the server renews its own
+    /// certificate, hands out and renews those of invited clusters, and fetches and renews ours from them
+    #[arg(long, value_name = "DIR", requires_all = ["cert_file", "key_file"])]
+    pub mesh_pki_dir: Option<PathBuf>,
     /// Also mirror remote clusters into this server's store, as the process kvstoremesh does
     #[arg(long, default_value_t = false, num_args = 0..=1, default_missing_value = "true", action = clap::ArgAction::Set)]
     pub kvstoremesh: bool,
@@ -90,6 +94,9 @@ pub struct Args {
     /// Address of /metrics, such as :9962; not served unless set
     #[arg(long, value_parser = runtime::listen_address)]
     pub prometheus_serve_addr: Option<SocketAddr>,
+    /// Secrets and ConfigMaps that are kept as files
+    #[command(flatten, next_help_heading = None)]
+    pub k8s_files: k8s::ObjectFiles,
     /// How it logs
     #[command(flatten)]
     pub log: runtime::LogOptions,

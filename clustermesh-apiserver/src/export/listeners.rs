@@ -17,6 +17,8 @@ pub struct Files {
     pub trusted_ca: PathBuf,
     /// A revocation list (CRL): clients with these certificates are refused.
     pub revoked: Option<PathBuf>,
+    /// The authorities with which certificates are handed out and renewed.
+    pub pki: Option<peering::Pki>,
 }
 
 /// Who can connect to a URL.
@@ -107,7 +109,9 @@ impl Files {
     ) -> Result<Option<Self>, ListenerError> {
         match (cert, key, trusted_ca) {
             (None, None, None) => Ok(None),
-            (Some(cert), Some(key), Some(trusted_ca)) => Ok(Some(Self { cert, key, trusted_ca, revoked: None })),
+            (Some(cert), Some(key), Some(trusted_ca)) => {
+                Ok(Some(Self { cert, key, trusted_ca, revoked: None, pki: None }))
+            }
             _ => Err(ListenerError::SomeFiles),
         }
     }
@@ -116,6 +120,7 @@ impl Files {
         TlsSource::Files(TlsConfig {
             trusted_ca_file: Some(self.trusted_ca),
             client_crl_file: self.revoked,
+            side_protocol: self.pki.map(super::mesh_certificates::protocol),
             ..TlsConfig::new(self.cert, self.key)
         })
     }

@@ -12,7 +12,7 @@ use prometheus::{GaugeVec, Opts};
 use reflector::{ClusterStore, Freshness, Metrics, Reports};
 use runtime::{Process, Tasks};
 use statedb::reconciler::{Handle, Options};
-use statedb::{Database, Reader};
+use statedb::{Database, Reader, Writer};
 use tables::{Alarm, Export, Rejected};
 use wire::{Source, cluster_config, heartbeat, synced};
 
@@ -55,6 +55,7 @@ pub enum SourceConfig {
 pub struct ApiServer {
     store: Store,
     health: SocketAddr,
+    alarms: Writer<Alarm>,
 }
 
 // === impl ApiServer ===
@@ -69,6 +70,11 @@ impl ApiServer {
         let Process { tasks, readiness, registry } = process;
         let Config { own, source, .. } = config;
         let listeners = listeners::check(&config.store.urls, config.store.files.as_ref(), config.insecure_allowed)?;
+        let own_pki = config.store.files.clone().and_then(|files| Some((files.pki?, (files.cert, files.key))));
+        if let Some((pki, files)) = &own_pki {
+            // The store does not start with a certificate that has expired while the host was off.
+            pki.renew_server_certificate(files).context("--mesh-pki-dir")?;
+        }
         let store = Store::start(config.store, &own.name).await?;
         reflector::observe_store(&store.client, "cilium_clustermesh_apiserver", registry);
 
@@ -99,6 +105,10 @@ impl ApiServer {
                     ready: readiness.condition("the cluster's configuration in its store"),
                 };
                 source::start(tasks, inputs);
+                if let Some((pki, files)) = own_pki {
+                    let store = Arc::clone(&source) as _;
+                    peering::Upkeep { pki, own: own.name.clone(), store, alarms: alarms.clone() }.start(tasks, files);
+                }
                 Origin::Kvstore(source)
             }
         };
@@ -118,7 +128,7 @@ impl ApiServer {
             promised.ready();
         });
         if let Some(path) = config.users {
-            tasks.spawn("users", users::follow(path, own.name.clone(), store.root.clone(), alarms));
+            tasks.spawn("users", users::follow(path, own.name.clone(), store.root.clone(), alarms.clone()));
         }
         let listeners = store.urls().iter().cloned().zip(listeners).map(|(url, (_, exposure))| (url, exposure));
         let status = Status {
@@ -134,7 +144,7 @@ impl ApiServer {
         };
         registry.register(Box::new(status.clone())).context("register the metrics")?;
         let health = health::serve(tasks, config.health, status).await?;
-        Ok(Self { store, health })
+        Ok(Self { store, health, alarms })
     }
 
     /// The URLs at which other clusters connect.
@@ -145,6 +155,11 @@ impl ApiServer {
     /// A client of the store with root rights.
     pub(crate) fn store(&self) -> &Arc<Client> {
         &self.store.client
+    }
+
+    /// The alarms that `/status` shows.
+    pub(crate) fn alarms(&self) -> &Writer<Alarm> {
+        &self.alarms
     }
 
     /// The address that serves `/readyz`.

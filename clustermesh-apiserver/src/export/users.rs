@@ -24,7 +24,7 @@ use wire::access;
 
 use super::store_roles;
 
-/// How often the file is read. Kubernetes replaces mounted files through symbolic links, which file
+/// How often the file is read without a file event. Kubernetes replaces mounted files through symbolic links, which file
 /// events do not report reliably.
 const LOOK: Duration = Duration::from_secs(2);
 
@@ -128,7 +128,9 @@ fn changes(there: &Users, wanted: &Users) -> Vec<Change> {
 pub(super) async fn follow(path: PathBuf, cluster: ClusterName, root: EtcdConfig, alarms: Writer<Alarm>) {
     let name = format!("users/{}", path.display());
     let mut there = Users::new();
+    let mut folder = runtime::DirectoryWatch::new(path.parent().unwrap_or(&path));
     loop {
+        folder.begin();
         if let Err(why) = apply_file(&path, &cluster, &root, &mut there).await {
             let message = format!("{}: {why}; the previous users stay in force", path.display());
             let alarm = Alarm::new(name.as_str(), message.as_str());
@@ -138,7 +140,7 @@ pub(super) async fn follow(path: PathBuf, cluster: ClusterName, root: EtcdConfig
         } else {
             alarms.delete(&name.as_str().into());
         }
-        tokio::time::sleep(LOOK).await;
+        tokio::time::timeout(LOOK, folder.changed()).await.ok();
     }
 }
 

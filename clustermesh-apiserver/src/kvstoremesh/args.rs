@@ -50,6 +50,9 @@ pub struct Args {
     /// What is mirrored
     #[command(flatten)]
     pub mirror: MirrorArgs,
+    /// Secrets and ConfigMaps that are kept as files
+    #[command(flatten, next_help_heading = None)]
+    pub k8s_files: k8s::ObjectFiles,
     /// How it logs
     #[command(flatten)]
     pub log: runtime::LogOptions,

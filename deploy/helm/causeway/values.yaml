@@ -220,6 +220,12 @@ tls:
   ca:
     cert: ""
     key: ""
+  # Further authorities that are trusted: those of clusters that have their own.
+  caBundle:
+    enabled: false
+    # PEM. If it is empty, the key ca.crt of the ConfigMap `name` is read.
+    content: ""
+    name: cilium-root-ca.crt
 
 clustermesh:
   # Let other clusters read this one.
@@ -256,8 +262,12 @@ clustermesh:
       auto:
         # false: you create the Secrets clustermesh-apiserver-server-cert and clustermesh-apiserver-remote-cert.
         enabled: true
-        # helm, cronJob (a Job in the cluster) or certmanager.
+        # helm (valid for ten years), cronJob (in the cluster) or certmanager.
         method: helm
+        # Days, for cronJob and certmanager.
+        certValidityDuration: 1095
+        # When the CronJob looks for certificates to renew.
+        schedule: "0 3 * * *"
         certManagerIssuerRef: {}
         server:
           extraDnsNames: []

@@ -247,8 +247,8 @@ impl Task {
     /// Fails if the API server is behind our revision, because its etcd was restored. It would accept the watch, and then
     /// leave out every change until it has caught up.
     async fn check_revision(&mut self, position: &str) -> Result<(), Failure> {
-        // The API server reads a single key for a list by name, and no object has this one.
-        let params = ListParams::default().fields("metadata.name=-").limit(1);
+        // The API server reads a single key for a list by name.
+        let params = ListParams::default().fields(self.kind.single_object()).limit(1);
         let list = self.page(self.kind.path_in_one_namespace(self.version), &params).await?;
         if number(&list.metadata.resource_version) < number(position) { Err(Failure::Expired) } else { Ok(()) }
     }

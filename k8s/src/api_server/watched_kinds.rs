@@ -70,6 +70,19 @@ impl WatchedKind {
         Self { namespace, labels, ..Self::built_in("Pod", &["v1"], "pods") }
     }
 
+    /// One Secret or ConfigMap. Rights for its name alone are enough.
+    pub(crate) fn one_of(is_secret: bool, namespace: &str, name: &str) -> Self {
+        let (kind, plural) = if is_secret { ("Secret", "secrets") } else { ("ConfigMap", "configmaps") };
+        let (namespace, fields) = (Some(namespace.to_owned()), Some(format!("metadata.name={name}")));
+        Self { namespace, fields, ..Self::built_in(kind, &["v1"], plural) }
+    }
+
+    /// A field selector for at most one object, which we have the right to list.
+    pub(super) fn single_object(&self) -> &str {
+        // No object has this name.
+        self.fields.as_deref().filter(|_| ["Secret", "ConfigMap"].contains(&self.kind)).unwrap_or("metadata.name=-")
+    }
+
     /// Namespaces, Services with their backends, and policies.
     fn of_both() -> Vec<Self> {
         vec![

@@ -53,6 +53,11 @@ impl ServiceRanges {
         };
         self.0.iter().filter(|choice| has(choice)).map(|choice| choice.range).collect()
     }
+
+    /// Both ranges, whether pods have their family or not.
+    pub fn prefixes(self) -> [Prefix; 2] {
+        self.0.map(|choice| choice.range.prefix())
+    }
 }
 
 impl Default for ServiceRanges {

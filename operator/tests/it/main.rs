@@ -87,6 +87,7 @@ impl Bench {
             identity_gc: operator::Pace { interval: ROUND, ..operator::Pace::default() },
             nodes_gc_interval: ROUND,
             service_exports: self.remotes.clone(),
+            certificates: Default::default(),
             global_by_default: true,
             objects: k8s::Manifests { directory: Some(self.folder.path().to_owned()), copies: None }.into(),
             kubernetes: None,

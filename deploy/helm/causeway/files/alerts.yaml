@@ -48,3 +48,15 @@ groups:
     expr: causeway_store_tls_files_refused == 1
     for: 5m
     annotations: {summary: "New certificate files of the store {{ $labels.instance }} are invalid; the old ones are in use"}
+  - alert: CausewayCertificateExpires
+    expr: causeway_certificate_expires_timestamp_seconds - time() < 30 * 86400 >= 7 * 86400
+    labels: {severity: info}
+    annotations: {summary: "Certificate {{ $labels.file }} of {{ $labels.instance }} expires within 30 days"}
+  - alert: CausewayCertificateExpires
+    expr: causeway_certificate_expires_timestamp_seconds - time() < 7 * 86400 >= 86400
+    labels: {severity: warning}
+    annotations: {summary: "Certificate {{ $labels.file }} of {{ $labels.instance }} expires within 7 days"}
+  - alert: CausewayCertificateExpires
+    expr: causeway_certificate_expires_timestamp_seconds - time() < 86400
+    labels: {severity: critical}
+    annotations: {summary: "Certificate {{ $labels.file }} of {{ $labels.instance }} expires within a day"}

@@ -8,3 +8,4 @@ l7Proxy: {is: false, otherwise: "there is no proxy for HTTP: ports with HTTP rul
 rollOutCiliumPods: {is: true, otherwise: "agents restart when their configuration changes"}
 operator.rollOutPods: {is: true, otherwise: "operators restart when their configuration changes"}
 clustermesh.apiserver.kvstoremesh.kvstoreMode: {is: external, otherwise: "other clusters are mirrored into this cluster's store"}
+tls.caBundle.key: {is: ca.crt, otherwise: "the key ca.crt of the bundle is read"}

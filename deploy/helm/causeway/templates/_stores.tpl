@@ -57,36 +57,21 @@ key-file: /etc/causeway/store/tls.key
 {{- if and .Values.clustermesh.useAPIServer .Values.clustermesh.apiserver.kvstoremesh.enabled }}true{{ end }}
 {{- end }}
 
-{{- define "causeway.storeMounts" -}}
+{{- define "causeway.storeMount" -}}
 - {name: store, mountPath: /etc/causeway/store, readOnly: true}
-- {name: mesh, mountPath: /etc/causeway/mesh, readOnly: true}
 {{- end }}
 
-{{/* Takes (list $ IS_MIRROR). Only who connects to other clusters gets the certificate for them. */}}
-{{- define "causeway.storeVolumes" -}}
-{{- $values := (first .).Values -}}
+{{- define "causeway.storeVolume" -}}
 - name: store
   projected:
     defaultMode: 0400
     sources:
       - configMap: {name: causeway-store-client}
-      {{- if not $values.etcd.enabled }}
+      {{- if not .Values.etcd.enabled }}
       - secret: {name: causeway-store-client-cert}
-      {{- else if $values.etcd.ssl }}
+      {{- else if .Values.etcd.ssl }}
       - secret:
           name: cilium-etcd-secrets
           items: [{key: etcd-client-ca.crt, path: ca.crt}, {key: etcd-client.crt, path: tls.crt}, {key: etcd-client.key, path: tls.key}]
-      {{- end }}
-- name: mesh
-  projected:
-    defaultMode: 0400
-    sources:
-      {{- if and (include "causeway.hasMirror" (first .)) (not (last .)) }}
-      - configMap: {name: causeway-mirrored-clusters}
-      {{- else }}
-      - secret: {name: causeway-remote-clusters}
-      - secret:
-          name: clustermesh-apiserver-remote-cert
-          optional: {{ not (and $values.clustermesh.config.enabled $values.clustermesh.apiserver.tls.auto.enabled) }}
       {{- end }}
 {{- end }}

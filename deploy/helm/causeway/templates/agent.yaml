@@ -36,6 +36,7 @@ spec:
             - --read-cni-conf=/etc/causeway/cni/{{ $cni.configMapKey }}
             - --write-cni-conf-when-ready=/host/cni-conf/05-causeway.conflist
             {{- end }}
+            {{- include "causeway.meshFileArgs" (list . "reader") | nindent 12 }}
             {{- include "causeway.items" .Values.extraArgs | nindent 12 }}
           env:
             - {name: K8S_NODE_NAME, valueFrom: {fieldRef: {fieldPath: spec.nodeName}}}
@@ -61,7 +62,8 @@ spec:
             - {name: netns, mountPath: /var/run/netns, mountPropagation: HostToContainer}
             - {name: cgroup, mountPath: /host/cgroup}
             - {name: ip-masq-agent, mountPath: /etc/causeway/ip-masq-agent, readOnly: true}
-            {{- include "causeway.storeMounts" . | nindent 12 }}
+            {{- include "causeway.storeMount" . | nindent 12 }}
+            {{- include "causeway.meshMounts" (list . "reader") | nindent 12 }}
             {{- include "causeway.items" .Values.extraVolumeMounts | nindent 12 }}
       volumes:
         - {name: config, configMap: {name: causeway-config}}
@@ -74,5 +76,6 @@ spec:
         - {name: netns, hostPath: {path: /var/run/netns, type: DirectoryOrCreate}}
         - {name: cgroup, hostPath: {path: {{ quote .Values.cgroup.hostRoot }}}}
         - {name: ip-masq-agent, configMap: {name: ip-masq-agent, optional: true}}
-        {{- include "causeway.storeVolumes" (list . false) | nindent 8 }}
+        {{- include "causeway.storeVolume" . | nindent 8 }}
+        {{- include "causeway.meshVolumes" (list . "reader") | nindent 8 }}
         {{- include "causeway.items" .Values.extraVolumes | nindent 8 }}

@@ -21,6 +21,12 @@
     {{- $users = append $users (dict "name" (print "remote-" $name) "role" "remote") }}
   {{- end }}
 {{- end }}
+{{- $roles := ternary (list . "server" "mirror") (list . "server") $server.kvstoremesh.enabled }}
+{{ include "causeway.serviceAccount" (dict "root" . "name" "clustermesh-apiserver") }}
+---
+{{ include "causeway.role" (dict "root" . "kind" "Role" "name" "clustermesh-apiserver") }}
+rules: {{- include "causeway.meshRules" $roles | nindent 2 }}
+---
 apiVersion: v1
 kind: ConfigMap
 metadata: {{- include "causeway.metadata" (list . "clustermesh-remote-users") | nindent 2 }}
@@ -53,8 +59,8 @@ spec:
     spec:
       {{- include "causeway.scheduling" (list . $server "system-cluster-critical") | nindent 6 }}
       {{- include "causeway.nonRoot" . | nindent 6 }}
-      # It reads the cluster's store, and nothing of Kubernetes.
-      automountServiceAccountToken: false
+      # Of Kubernetes it reads only what it has mounted anyway.
+      serviceAccountName: clustermesh-apiserver
       containers:
         - name: apiserver
           {{- include "causeway.unprivileged" . | nindent 10 }}
@@ -66,13 +72,16 @@ spec:
             - --key-file=/etc/causeway/server/tls.key
             - --trusted-ca-file=/etc/causeway/server/ca.crt
             - --cluster-users-enabled
-            - --cluster-users-config-path=/etc/causeway/users/users.yaml
+            - --cluster-users-config-path=/etc/causeway/server/users.yaml
+            {{- include "causeway.meshFileArgs" (list . "server") | nindent 12 }}
             - --health-port={{ $server.healthPort }}
             {{- if $server.metrics.enabled }}
             - --prometheus-serve-addr=:{{ $server.metrics.port }}
             {{- end }}
             {{- include "causeway.items" $server.extraArgs | nindent 12 }}
-          env: {{ toJson $server.extraEnv }}
+          env:
+            {{- include "causeway.apiServerEnv" . | nindent 12 }}
+            {{- include "causeway.items" $server.extraEnv | nindent 12 }}
           ports:
             - {name: etcd, containerPort: {{ $port }}}
             {{- if $server.metrics.enabled }}
@@ -81,9 +90,8 @@ spec:
           {{- include "causeway.probes" $server.healthPort | nindent 10 }}
           resources: {{ toJson $server.resources }}
           volumeMounts:
-            - {name: store, mountPath: /etc/causeway/store, readOnly: true}
-            - {name: server, mountPath: /etc/causeway/server, readOnly: true}
-            - {name: users, mountPath: /etc/causeway/users, readOnly: true}
+            {{- include "causeway.storeMount" . | nindent 12 }}
+            {{- include "causeway.meshMounts" (list . "server") | nindent 12 }}
             - {name: run, mountPath: /var/run/causeway}
             {{- include "causeway.items" $server.extraVolumeMounts | nindent 12 }}
         {{- if $server.kvstoremesh.enabled }}
@@ -93,24 +101,27 @@ spec:
           args:
             {{- include "causeway.meshArgs" . | nindent 12 }}
             - --clustermesh-config=/etc/causeway/mesh
+            {{- include "causeway.meshFileArgs" (list . "mirror") | nindent 12 }}
             - --clustermesh-cache-ttl={{ .Values.clustermesh.cacheTTL }}
             - --health-port={{ $server.kvstoremesh.healthPort }}
             {{- if $server.metrics.enabled }}
             - --prometheus-serve-addr=:{{ $server.metrics.kvstoremesh.port }}
             {{- end }}
             {{- include "causeway.items" $server.kvstoremesh.extraArgs | nindent 12 }}
+          env: {{- include "causeway.apiServerEnv" . | nindent 12 }}
           {{- if $server.metrics.enabled }}
           ports: [{name: mirror-metrics, containerPort: {{ $server.metrics.kvstoremesh.port }}}]
           {{- end }}
           # No readiness probe: a remote cluster that is down must not take this one's API server out of its Service.
           {{- include "causeway.liveness" $server.kvstoremesh.healthPort | nindent 10 }}
           resources: {{ toJson $server.kvstoremesh.resources }}
-          volumeMounts: {{- include "causeway.storeMounts" . | nindent 12 }}
+          volumeMounts:
+            {{- include "causeway.storeMount" . | nindent 12 }}
+            {{- include "causeway.meshMounts" (list . "mirror") | nindent 12 }}
         {{- end }}
       volumes:
-        - {name: server, secret: {secretName: clustermesh-apiserver-server-cert, defaultMode: 0400}}
-        - {name: users, configMap: {name: clustermesh-remote-users}}
         - {name: run, emptyDir: {}}
-        {{- include "causeway.storeVolumes" (list . true) | nindent 8 }}
+        {{- include "causeway.storeVolume" . | nindent 8 }}
+        {{- include "causeway.meshVolumes" $roles | nindent 8 }}
         {{- include "causeway.items" $server.extraVolumes | nindent 8 }}
 {{- end }}

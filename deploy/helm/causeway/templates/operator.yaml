@@ -18,6 +18,7 @@ spec:
           command: [causeway, operator]
           args:
             - --config-dir=/etc/causeway/config
+            {{- include "causeway.meshFileArgs" (list . "reader") | nindent 12 }}
             {{- include "causeway.items" $operator.extraArgs | nindent 12 }}
           env:
             {{- include "causeway.apiServerEnv" . | nindent 12 }}
@@ -32,9 +33,11 @@ spec:
           resources: {{ toJson $operator.resources }}
           volumeMounts:
             - {name: config, mountPath: /etc/causeway/config, readOnly: true}
-            {{- include "causeway.storeMounts" . | nindent 12 }}
+            {{- include "causeway.storeMount" . | nindent 12 }}
+            {{- include "causeway.meshMounts" (list . "reader") | nindent 12 }}
             {{- include "causeway.items" $operator.extraVolumeMounts | nindent 12 }}
       volumes:
         - {name: config, configMap: {name: causeway-config}}
-        {{- include "causeway.storeVolumes" (list . false) | nindent 8 }}
+        {{- include "causeway.storeVolume" . | nindent 8 }}
+        {{- include "causeway.meshVolumes" (list . "reader") | nindent 8 }}
         {{- include "causeway.items" $operator.extraVolumes | nindent 8 }}

@@ -24,6 +24,11 @@ rules:
   {{- if .Values.annotateK8sNode }}
   - {apiGroups: [""], resources: [nodes/status], verbs: [patch]}
   {{- end }}
+{{- with include "causeway.meshRules" (list . "reader") }}
+---
+{{ include "causeway.role" (dict "root" $ "kind" "Role" "name" "causeway") }}
+rules: {{- . | nindent 2 }}
+{{- end }}
 ---
 {{ include "causeway.serviceAccount" (dict "root" . "name" "causeway-operator") }}
 ---
@@ -49,3 +54,4 @@ rules:
   - {apiGroups: [""], resources: [pods], verbs: [list, watch]}
   - {apiGroups: [coordination.k8s.io], resources: [leases], verbs: [create]}
   - {apiGroups: [coordination.k8s.io], resources: [leases], resourceNames: [causeway-operator], verbs: [get, update]}
+  {{- include "causeway.meshRules" (list . "reader") | nindent 2 }}

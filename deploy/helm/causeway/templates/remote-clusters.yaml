@@ -26,6 +26,16 @@ data:
   {{- end }}
   {{ quote $name }}: {{ toYaml $file | b64enc }}
   {{- end }}
+{{- if or .Values.clustermesh.useAPIServer .Values.clustermesh.config.enabled }}
+---
+apiVersion: v1
+kind: ConfigMap
+metadata: {{- include "causeway.metadata" (list . "causeway-mesh-authorities") | nindent 2 }}
+data:
+  {{- with and .Values.tls.caBundle.enabled .Values.tls.caBundle.content }}
+  ca.crt: {{ quote . }}
+  {{- end }}
+{{- end }}
 {{- if include "causeway.hasMirror" . }}
 ---
 apiVersion: v1

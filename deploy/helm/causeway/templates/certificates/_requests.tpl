@@ -19,9 +19,10 @@ The store has an authority of its own. That of the mesh is shared with other clu
   {{- $name := "clustermesh-apiserver.cilium.io" }}
   {{- $hosts := list $name (print "*." $mesh.config.domain) (printf "clustermesh-apiserver.%s.svc" (first .).Release.Namespace) "127.0.0.1" }}
   {{- $hosts = concat $hosts $tls.auto.server.extraDnsNames $tls.auto.server.extraIpAddresses }}
+  {{- $days := int $tls.auto.certValidityDuration }}
   {{- $user := ternary (print "remote-" $values.cluster.name) "remote" (eq $tls.authMode "cluster") }}
-  {{- $all = append $all (dict "secret" "clustermesh-apiserver-server-cert" "authority" "cilium-ca" "commonName" $name "hosts" $hosts) }}
-  {{- $all = append $all (dict "secret" "clustermesh-apiserver-remote-cert" "authority" "cilium-ca" "commonName" $user) }}
+  {{- $all = append $all (dict "secret" "clustermesh-apiserver-server-cert" "authority" "cilium-ca" "commonName" $name "hosts" $hosts "days" $days) }}
+  {{- $all = append $all (dict "secret" "clustermesh-apiserver-remote-cert" "authority" "cilium-ca" "commonName" $user "days" $days) }}
 {{- end }}
 {{- toJson $all }}
 {{- end }}

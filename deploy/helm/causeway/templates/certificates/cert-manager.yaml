@@ -33,6 +33,9 @@ spec:
   commonName: {{ quote .commonName }}
   dnsNames: {{ toJson $hosts.names }}
   ipAddresses: {{ toJson $hosts.ips }}
+  {{- with .days }}
+  duration: {{ mul . 24 }}h
+  {{- end }}
   usages: [digital signature, {{ if .hosts }}server{{ else }}client{{ end }} auth]
   privateKey: {algorithm: ECDSA}
   issuerRef: {{ toJson $issuer }}

@@ -35,7 +35,8 @@ data: {{ toJson $old.data }}
 {{- $new := genSignedCertWithKey .commonName $hosts.ips $hosts.names $days $authority (genPrivateKey "ecdsa") }}
 data:
   ca.crt: {{ b64enc $authority.Cert }}
-  tls.crt: {{ b64enc $new.Cert }}
+  {{- /* During a rotation the authority has a chain, by which peers of its predecessor accept the certificate. */}}
+  tls.crt: {{ print $new.Cert (ternary $authority.Cert "" (gt (len (splitList "BEGIN" $authority.Cert)) 2)) | b64enc }}
   tls.key: {{ b64enc $new.Key }}
 {{- end }}
 {{- end }}

@@ -37,4 +37,16 @@ metadata: {{- include "causeway.metadata" (list . (print "causeway-certificates-
 spec:
   template:
     spec: {{- $pod | nindent 6 }}
+---
+# It renews the certificates of which half the validity has passed.
+apiVersion: batch/v1
+kind: CronJob
+metadata: {{- include "causeway.metadata" (list . "causeway-certificates") | nindent 2 }}
+spec:
+  schedule: {{ quote .Values.clustermesh.apiserver.tls.auto.schedule }}
+  concurrencyPolicy: Forbid
+  jobTemplate:
+    spec:
+      template:
+        spec: {{- $pod | nindent 10 }}
 {{- end }}
