@@ -2,6 +2,7 @@
 
 pub(crate) mod bpf;
 pub(crate) mod bugtool;
+pub(crate) mod certificates;
 pub(crate) mod chaos;
 pub(crate) mod chart;
 pub(crate) mod cleanup;

@@ -4,15 +4,18 @@
 //! kind would only add to the binary.
 
 mod pods;
+mod release;
 
 use std::path::PathBuf;
 use std::time::Duration;
 
 use anyhow::{Context, Result, anyhow};
+use base64::prelude::{BASE64_STANDARD, Engine};
 use kube::config::{KubeConfigOptions, Kubeconfig};
 use serde_json::Value;
 
 pub(crate) use self::pods::{AGENT, Pod};
+pub(crate) use self::release::Release;
 
 /// Time limit for one request.
 const REQUEST: Duration = Duration::from_secs(30);
@@ -27,15 +30,17 @@ pub(crate) struct Options {
     /// Kubeconfig file [default: those of KUBECONFIG, else ~/.kube/config]
     #[arg(long, global = true, value_name = "FILE")]
     pub(crate) kubeconfig: Option<PathBuf>,
-    /// Namespace in which Causeway is installed
-    #[arg(long, short = 'n', global = true, default_value = "kube-system", value_parser = name)]
-    pub(crate) namespace: String,
+    /// Namespace in which Causeway is installed [default: kube-system]
+    #[arg(long, short = 'n', global = true, value_parser = name)]
+    pub(crate) namespace: Option<String>,
 }
 
 /// A connection to the API server of one context.
 #[derive(Clone)]
 pub(crate) struct Cluster {
     client: kube::Client,
+    /// The file of `--kubeconfig`, for Helm.
+    kubeconfig: Option<PathBuf>,
     /// The name of the context.
     pub(crate) context: String,
     /// The namespace in which Causeway is installed.
@@ -72,7 +77,8 @@ impl Options {
         let config = kube::Config::from_custom_kubeconfig(file, &options).await;
         let client = config.map_err(anyhow::Error::new).and_then(|config| Ok(kube::Client::try_from(config)?));
         let client = client.with_context(|| format!("use context {context}"))?;
-        Ok(Cluster { client, context, namespace: self.namespace.clone() })
+        let namespace = self.namespace.clone().unwrap_or_else(|| "kube-system".to_owned());
+        Ok(Cluster { client, kubeconfig: self.kubeconfig.clone(), context, namespace })
     }
 }
 
@@ -82,6 +88,26 @@ impl Cluster {
     /// The path of the core objects of a kind, such as `secrets`, in Causeway's namespace.
     pub(crate) fn path(&self, plural: &str) -> String {
         format!("/api/v1/namespaces/{}/{plural}", self.namespace)
+    }
+
+    /// The namespace that the context names.
+    pub(crate) fn default_namespace(&self) -> &str {
+        self.client.default_namespace()
+    }
+
+    /// The ConfigMap with Causeway's options.
+    pub(crate) async fn config(&self) -> Result<Value> {
+        let (context, namespace) = (&self.context, &self.namespace);
+        self.get(&format!("{}/causeway-config", self.path("configmaps"))).await?.with_context(|| {
+            format!(
+                "context {context} has no Causeway in namespace {namespace}: install the chart, or give --namespace"
+            )
+        })
+    }
+
+    /// A Secret in Causeway's namespace.
+    pub(crate) async fn secret(&self, name: &str) -> Result<Option<Value>> {
+        self.get(&format!("{}/{name}", self.path("secrets"))).await
     }
 
     /// An object, or `None` if there is none.
@@ -118,6 +144,16 @@ impl Cluster {
         };
         answer.with_context(|| format!("context {}: {method} {path}", self.context))
     }
+}
+
+/// The text of one key of a Secret.
+pub(crate) fn secret_text(secret: &Value, key: &str) -> Option<String> {
+    String::from_utf8(BASE64_STANDARD.decode(secret["data"][key].as_str()?).ok()?).ok()
+}
+
+/// The Helm release that has installed the ConfigMap of [`Cluster::config`].
+pub(crate) fn release_name(config: &Value) -> String {
+    config["metadata"]["annotations"]["meta.helm.sh/release-name"].as_str().unwrap_or("causeway").to_owned()
 }
 
 /// Checks the name of an object, which becomes a part of paths.

@@ -80,6 +80,8 @@ enum Command {
     Kvstore(commands::kvstore::Args),
     /// Connect to other clusters, and show their status
     Clustermesh(commands::clustermesh::Args),
+    /// Create, show and rotate the certificates of a mesh
+    Certificates(commands::certificates::Args),
     /// Find out why a connection to a store fails
     Troubleshoot(commands::troubleshoot::Args),
     /// Collect diagnostics for a bug report into an archive, without secrets
@@ -218,6 +220,7 @@ async fn run(command: Command) -> anyhow::Result<ExitCode> {
         Command::Statedb(args) => commands::statedb::run(args).await,
         Command::Kvstore(args) => commands::kvstore::run(args).await,
         Command::Clustermesh(args) => commands::clustermesh::run(args).await,
+        Command::Certificates(args) => commands::certificates::run(args).await,
         Command::Demo(args) => commands::demo::run(&args),
         Command::Chaos(args) => tokio::task::block_in_place(|| commands::chaos::run(args)),
         Command::Troubleshoot(args) => commands::troubleshoot::run(args).await,

@@ -35,7 +35,8 @@ pub(crate) struct Output {
 
 fn form(text: &str) -> Result<Form, String> {
     match (text, text.strip_prefix("jsonpath=")) {
-        ("table", _) => Ok(Form::Table),
+        // Cilium's name for it.
+        ("table" | "summary", _) => Ok(Form::Table),
         ("json", _) => Ok(Form::Json),
         ("yaml", _) => Ok(Form::Yaml),
         (_, Some(template)) => {

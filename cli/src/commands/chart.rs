@@ -1,6 +1,7 @@
 //! `causeway chart`: what the containers of the Helm chart run besides the processes. The image has no shell.
 
 mod certificates;
+pub(crate) mod probe;
 mod uninstall;
 
 use std::path::PathBuf;
@@ -28,6 +29,11 @@ pub(crate) enum Command {
     CleanNode(uninstall::CleanNode),
     /// Wait until the DaemonSet that cleans the nodes is ready on all of them
     WaitForNodes(Object),
+    /// Open a TCP connection to each address, and print as JSON what became of them, with the time
+    Probe {
+        /// Addresses, each as IP:PORT
+        addresses: Vec<std::net::SocketAddr>,
+    },
     /// Do nothing until a signal arrives
     Pause,
 }
@@ -57,6 +63,7 @@ pub(crate) async fn run(command: Command) -> Result<ExitCode> {
         Command::WaitForNodes(Object { namespace, name, api_server }) => {
             uninstall::wait_for_nodes(&Connection::open(&api_server).await?, &namespace, &name).await?;
         }
+        Command::Probe { addresses } => probe::run(&addresses).await?,
         Command::Pause => drop(runtime::terminated().await?),
     }
     Ok(ExitCode::SUCCESS)

@@ -38,10 +38,6 @@ pub(super) const INSTEAD: &[(&str, &str)] = &[
     ("cgroups", "nothing is kept about cgroups"),
     ("clustermesh external-workload", "`causeway join` makes any host one of the cluster"),
     ("clustermesh vm", "`causeway join` makes any host one of the cluster"),
-    (
-        "clustermesh inspect-policy-default-local-cluster",
-        "`causeway policy selectors` shows whom each selector means, of which clusters too",
-    ),
     ("config", "options are read when the agent starts: change its configuration file or ConfigMap, and restart it"),
     (
         "connectivity",

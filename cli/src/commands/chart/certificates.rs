@@ -1,11 +1,14 @@
 //! Issues the chart's certificates in the cluster, so that no private key passes through Helm or a Git repository.
 //!
-//! An existing authority is used as it is. A certificate is issued again only if its request or its authority has changed.
+//! An existing authority is used as it is. A certificate is issued again if its request or its authority has changed,
+//! or if half of its validity has passed.
+
+use std::time::{Duration, SystemTime};
 
 use anyhow::{Context, Result};
 use base64::prelude::{BASE64_STANDARD, Engine};
-use certificates::Purpose;
-use certificates::authority::{Authority, CertifiedKey};
+use certificates::authority::{Authority, CertifiedKey, VALIDITY};
+use certificates::{Details, Purpose};
 use k8s::Connection;
 use serde::Deserialize;
 use serde_json::{Value, json};
@@ -26,6 +29,8 @@ struct Request {
     /// Names and addresses of a server; none for a client.
     #[serde(default)]
     hosts: Vec<String>,
+    /// How long it is valid; ten years if that is not said.
+    days: Option<u32>,
 }
 
 struct Secrets<'a> {
@@ -54,12 +59,15 @@ pub(super) async fn issue(connection: &Connection, namespace: &str, name: &str) 
 impl Secrets<'_> {
     /// Returns whether a certificate was issued.
     async fn ensure(&self, request: &Request) -> Result<bool> {
-        let authority = self.authority(&request.authority).await?;
+        let validity = request.days.map_or(VALIDITY, |days| days * Duration::from_secs(86_400));
+        let authority = self.authority(&request.authority).await?.valid_for(validity);
         let (path, issued_for) =
             (self.path(&request.secret), format!("{} {}", request.common_name, request.hosts.join(",")));
         if let Some(secret) = self.connection.get(&path).await?
             && secret["metadata"]["annotations"][ISSUED_FOR] == issued_for
             && text(&secret, "ca.crt").is_ok_and(|text| text == authority.certificate())
+            && Details::first(&text(&secret, "tls.crt").unwrap_or_default())
+                .is_some_and(|old| !old.is_due(SystemTime::now()))
         {
             return Ok(false);
         }
@@ -75,8 +83,7 @@ impl Secrets<'_> {
     async fn authority(&self, name: &str) -> Result<Authority> {
         if let Some(secret) = self.connection.get(&self.path(name)).await? {
             let pair = CertifiedKey { certificate: text(&secret, "ca.crt")?, key: text(&secret, "ca.key")? };
-            let hint = || format!("use Secret {name}, whose ca.key must be PKCS #8, as `openssl pkey` writes it");
-            return Authority::load(&pair).with_context(hint);
+            return Authority::load(&pair).with_context(|| format!("use Secret {name}"));
         }
         let (authority, CertifiedKey { certificate, key }) = Authority::create(name)?;
         let secret = self.secret(name, "Opaque", &[("ca.crt", &certificate), ("ca.key", &key)]);
@@ -96,7 +103,6 @@ impl Secrets<'_> {
 }
 
 fn text(secret: &Value, key: &str) -> Result<String> {
-    let bytes = secret["data"][key].as_str().and_then(|encoded| BASE64_STANDARD.decode(encoded).ok());
-    let text = bytes.and_then(|bytes| String::from_utf8(bytes).ok());
-    text.with_context(|| format!("Secret {} has no {key} in PEM", secret["metadata"]["name"]))
+    crate::kubernetes::secret_text(secret, key)
+        .with_context(|| format!("Secret {} has no {key} in PEM", secret["metadata"]["name"]))
 }

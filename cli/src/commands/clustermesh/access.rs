@@ -1,16 +1,14 @@
 //! `causeway clustermesh access`: grants and revokes the access of another cluster.
 
-use std::fs::File;
-
-use anyhow::{Context, Result, ensure};
-use bootstrap::{Layout, files};
+use anyhow::{Result, ensure};
+use bootstrap::Layout;
 use certificates::Purpose;
 use model::ClusterName;
+use peering::Pki;
 
 use super::access_file::AccessFile;
-use super::api_server::{self, clients_authority};
+use super::api_server;
 use super::host::first_host;
-use super::users::Users;
 use crate::output::print;
 
 #[derive(clap::Args)]
@@ -29,7 +27,8 @@ pub(super) fn run(layout: &Layout, args: &Args) -> Result<()> {
     let cluster = &args.cluster;
     ensure!(*cluster != own.name, "{cluster} is this host's own cluster: give the name of the other one");
     if args.revoke {
-        change(layout, |users| users.revoke(cluster))?;
+        let pki = Pki::of(layout);
+        pki.lock().and_then(|_turn| pki.change_users(|users| users.revoke(cluster)))?;
         eprintln!(
             "Cluster {cluster} can no longer read {}. It keeps what it knows until it runs `disconnect`.",
             own.name
@@ -44,11 +43,11 @@ pub(super) fn run(layout: &Layout, args: &Args) -> Result<()> {
 /// Gives a cluster access, with a new certificate.
 fn grant(layout: &Layout, cluster: &ClusterName) -> Result<AccessFile> {
     let own = first_host(layout)?.own;
-    let clients = api_server::authority(&clients_authority(layout))?;
-    let user = change(layout, |users| Ok(users.admit(cluster)))?;
+    let pki = Pki::of(layout);
+    let (_turn, clients) = (pki.lock()?, pki.authority(Pki::CLIENTS)?);
+    let user = pki.change_users(|users| Ok(users.admit(cluster)))?;
     let made = clients.issue(&user, &[], Purpose::Client)?;
-    let (authority, _) = layout.pair("ca");
-    let authority = files::read(&authority)?.with_context(|| format!("{} is missing", authority.display()))?;
+    let authority = pki.server_authority()?.certificate().to_owned();
     Ok(AccessFile {
         cluster_name: own.name.to_string(),
         cluster_id: own.id.get(),
@@ -59,22 +58,6 @@ fn grant(layout: &Layout, cluster: &ClusterName) -> Result<AccessFile> {
         certificate: made.certificate,
         key: made.key,
     })
-}
-
-/// Changes the file of users. A lock keeps out other commands.
-fn change<T>(layout: &Layout, change: impl FnOnce(&mut Users) -> Result<T>) -> Result<T> {
-    let (certificate, _) = clients_authority(layout);
-    let turn = File::open(&certificate).and_then(|file| file.lock().map(|()| file));
-    let _turn = turn.with_context(|| format!("lock {}", certificate.display()))?;
-    let path = api_server::users(layout);
-    let text = files::read(&path)?.unwrap_or_default();
-    let mut users = Users::parse(&text).with_context(|| format!("understand {}", path.display()))?;
-    let changed = change(&mut users)?;
-    let written = users.text()?;
-    if written != text {
-        files::write(&path, &written, files::PUBLIC)?;
-    }
-    Ok(changed)
 }
 
 #[cfg(test)]
@@ -99,7 +82,7 @@ mod tests {
         refused(&args("alpha", false), "this host's own cluster");
         refused(&args("beta", true), "cluster beta has no access");
         run(&layout, &args("beta", false)).unwrap();
-        let users = || files::read(&api_server::users(&layout)).unwrap().unwrap();
+        let users = || bootstrap::files::read(&Pki::of(&layout).users).unwrap().unwrap();
         assert!(users().contains("name: remote-beta\n"), "{}", users());
         run(&layout, &args("beta", true)).unwrap();
         assert!(!users().contains("name: remote-beta\n") && users().contains("remote-beta"), "{}", users());

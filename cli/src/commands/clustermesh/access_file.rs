@@ -10,8 +10,7 @@ use clustermesh::Own;
 use model::{ClusterId, ClusterIdLayout, ClusterName};
 use serde::Deserialize;
 
-/// Limits for the file: more addresses or bytes than this are an error.
-const MAX_ENDPOINTS: usize = 16;
+/// The size limit of the file.
 pub(super) const MAX_BYTES: u64 = 64 << 10;
 
 /// The file that `access` prints and `connect` reads.
@@ -112,22 +111,12 @@ impl AccessFile {
                 other.id
             );
         }
-        self.check_endpoints()?;
+        peering::check_endpoints(&self.endpoints)?;
         Authorities::parse(Path::new("authority"), self.authority.clone(), now)?;
         let (certificate, key) = (Path::new("certificate"), Path::new("key"));
         let (certificate, key) = ((certificate, self.certificate.clone()), (key, self.key.clone()));
         Pair::parse(certificate, key, Purpose::Client, now)?;
         Ok(Remote { name, id })
-    }
-
-    fn check_endpoints(&self) -> Result<()> {
-        let count = self.endpoints.len();
-        ensure!((1..=MAX_ENDPOINTS).contains(&count), "it names {count} endpoints, not 1 to {MAX_ENDPOINTS}");
-        let plain = self.endpoints.iter().find(|endpoint| !endpoint.starts_with("https://"));
-        ensure!(plain.is_none(), "endpoint {:?} is not https://", plain.map_or("", String::as_str));
-        let client = serde_json::json!({"endpoints": self.endpoints, "trusted-ca-file": "/"}).to_string();
-        kvstore::parse_config(Path::new("its list of endpoints"), &client)?;
-        Ok(())
     }
 }
 

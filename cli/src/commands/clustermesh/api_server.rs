@@ -8,13 +8,14 @@ use std::time::Duration;
 
 use anyhow::{Context, Result, bail};
 use bootstrap::{Layout, Membership, Started, files};
+use peering::Pki;
 use tokio::net::TcpStream;
 use tokio::time::Instant;
 
-use self::setup::{address_of, url, write};
-pub(super) use self::setup::{authority, clients_authority, urls, users};
+pub(super) use self::setup::urls;
+use self::setup::{address_of, complete, url, write};
 use super::host::first_host;
-use super::options;
+use super::{kubernetes, options};
 use crate::client::call;
 use crate::commands::troubleshoot::timeout;
 use crate::output::print;
@@ -31,22 +32,45 @@ const ASK: Duration = Duration::from_millis(300);
 
 #[derive(clap::Args)]
 pub(super) struct Enable {
-    /// Address at which other clusters reach this host [default: the address of the cluster's store]
+    /// On plain hosts: address at which other clusters reach this host [default: the address of the cluster's store]
     #[arg(long)]
-    address: Option<IpAddr>,
-    /// How long to wait until the API server is ready
-    #[arg(long, default_value = "60s", value_parser = timeout)]
-    timeout: Duration,
+    pub(super) address: Option<IpAddr>,
+    /// How long to wait until the API server is ready [default: 60s; on Kubernetes 5m]
+    #[arg(long, alias = "wait-duration", value_parser = timeout)]
+    pub(super) timeout: Option<Duration>,
+    #[command(flatten)]
+    pub(super) kubernetes: kubernetes::Enable,
+}
+
+/// An API server that is ready.
+pub(super) struct Running {
+    pub(super) urls: Vec<String>,
+    /// Its status, if nothing had to be changed.
+    unchanged: Option<String>,
 }
 
 pub(super) async fn enable(layout: &Layout, args: &Enable) -> Result<()> {
+    let Running { urls, unchanged } =
+        start(layout, args.address, args.timeout.unwrap_or(Duration::from_secs(60))).await?;
+    if let Some(status) = unchanged {
+        return print(&format!("Nothing was changed: the API server runs.\n{status}"));
+    }
+    print(&format!(
+        "Other clusters can read cluster {} at {} when you let them in:\n  causeway clustermesh invite --to CLUSTER > FILE\n",
+        first_host(layout)?.own.name,
+        urls.join(", ")
+    ))
+}
+
+/// Sets up and starts the API server unless it runs, and waits until it is ready.
+pub(super) async fn start(layout: &Layout, address: Option<IpAddr>, limit: Duration) -> Result<Running> {
     let Membership { own, endpoints, .. } = first_host(layout)?;
     let known = urls(layout)?;
     let was_enabled = known.is_some();
     let urls = match known {
         Some(urls) => {
             let differs = |address: &IpAddr| !urls.contains(&url(*address));
-            if let Some(address) = args.address.filter(differs) {
+            if let Some(address) = address.filter(differs) {
                 bail!(
                     "cluster {} is served at {} already: to serve it at {address}, run `causeway clustermesh disable` first, \
                      and give every cluster access anew",
@@ -58,14 +82,19 @@ pub(super) async fn enable(layout: &Layout, args: &Enable) -> Result<()> {
         }
         None => {
             own.check_meshed().with_context(|| format!("see cluster-id in {}", layout.cluster().display()))?;
-            let address = args.address.or_else(|| address_of(&endpoints));
+            let address = address.or_else(|| address_of(&endpoints));
             let address = address.context("the address of this host is not known: give --address")?;
             write(layout, own.name.as_str(), address)?;
             vec![url(address)]
         }
     };
+    let was_complete = !complete(layout)?;
+    if !was_complete {
+        // It reads its options when it starts.
+        bootstrap::disable(UNIT)?;
+    }
     let started = bootstrap::enable(&[UNIT])?;
-    let status = wait(args.timeout, started == Started::NotInstalled).await.with_context(|| match started {
+    let status = wait(limit, started == Started::NotInstalled).await.with_context(|| match started {
         Started::Yes => format!("the API server is not ready; `journalctl -u {UNIT}` has its log"),
         Started::NotInstalled => format!(
             "systemd has no unit {UNIT} here: start `causeway clustermesh-apiserver clustermesh --config {} --config {}` \
@@ -74,14 +103,7 @@ pub(super) async fn enable(layout: &Layout, args: &Enable) -> Result<()> {
             layout.process(PROCESS).display()
         ),
     })?;
-    if was_enabled {
-        return print(&format!("Nothing was changed: the API server runs.\n{status}"));
-    }
-    print(&format!(
-        "Other clusters can read cluster {} at {} when you let them in:\n  causeway clustermesh access CLUSTER > FILE\n",
-        own.name,
-        urls.join(", ")
-    ))
+    Ok(Running { urls, unchanged: (was_enabled && was_complete).then_some(status) })
 }
 
 pub(super) fn disable(layout: &Layout) -> Result<()> {
@@ -91,11 +113,11 @@ pub(super) fn disable(layout: &Layout) -> Result<()> {
         return print("Nothing was changed: `causeway clustermesh enable` did not run here.\n");
     }
     bootstrap::disable(UNIT)?;
-    let (authority, server) = (clients_authority(layout), layout.pair(PROCESS));
-    for path in [authority.0, authority.1, server.0, server.1, users(layout)] {
-        if path.exists() {
-            fs::remove_file(&path).with_context(|| format!("remove {}", path.display()))?;
-        }
+    let pki = Pki::of(layout);
+    let pairs = [Pki::CLIENTS, Pki::SERVER, PROCESS].into_iter().flat_map(|name| <[_; 2]>::from(pki.pair(name)));
+    for path in pairs.chain(pki.state()).filter(|path| path.exists()) {
+        let removed = if path.is_dir() { fs::remove_dir_all(&path) } else { fs::remove_file(&path) };
+        removed.with_context(|| format!("remove {}", path.display()))?;
     }
     // Last, so that an interrupted run can be repeated.
     match options::remove(&text) {

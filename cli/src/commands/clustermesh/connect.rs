@@ -18,9 +18,10 @@ use kvstore::{Backend, Etcd};
 use model::{ClusterId, ClusterName};
 use tokio::time::timeout as within;
 
-use self::connection_test::test_connection;
+pub(super) use self::connection_test::test_connection;
 use super::access_file::{AccessFile, MAX_BYTES, Remote};
 use super::host::member;
+use super::kubernetes;
 use super::status::{ask, wait};
 use crate::client::Socket;
 use crate::commands::troubleshoot::timeout;
@@ -30,21 +31,26 @@ use crate::output::{print, visible};
 pub(super) const ANSWERS: Duration = Duration::from_secs(10);
 
 #[derive(clap::Args)]
+#[group(id = "connect")]
 pub(super) struct Args {
-    /// File that `causeway clustermesh access` printed in the other cluster; - reads standard input
-    file: PathBuf,
-    /// Do not check that the other cluster is reachable, and do not wait for this host's agent
+    /// On plain hosts: file that `causeway clustermesh access` printed in the other cluster; - reads standard input
+    #[arg(required_unless_present = "destination_context")]
+    #[arg(conflicts_with_all = ["destination_context", "connection_mode", "dry_run", "helm_release_name"])]
+    pub(super) file: Option<PathBuf>,
+    /// Do not check that the other cluster is reachable, and wait for no agent and no API server
     #[arg(long)]
-    no_check: bool,
-    /// How long to wait until the agent has synchronized with the other cluster
-    #[arg(long, default_value = "60s", value_parser = timeout)]
-    timeout: Duration,
+    pub(super) no_check: bool,
+    /// How long to wait for agents and API servers [default: 60s; on Kubernetes 5m]
+    #[arg(long, alias = "wait-duration", value_parser = timeout)]
+    pub(super) timeout: Option<Duration>,
+    #[command(flatten)]
+    pub(super) kubernetes: kubernetes::Connect,
 }
 
-pub(super) async fn run(layout: &Layout, socket: &Socket, args: &Args) -> Result<()> {
+pub(super) async fn run(layout: &Layout, socket: &Socket, path: &Path, args: &Args) -> Result<()> {
     let own = member(layout)?.own;
-    let source = args.file.display();
-    let text = read(&args.file).with_context(|| format!("read {source}"))?;
+    let source = path.display();
+    let text = read(path, MAX_BYTES).with_context(|| format!("read {source}"))?;
     let unusable = || format!("{source} cannot be used");
     let file = AccessFile::parse(&text).with_context(unusable)?;
     let connected = match ask(socket).await {
@@ -62,24 +68,11 @@ pub(super) async fn run(layout: &Layout, socket: &Socket, args: &Args) -> Result
         key: file.key,
     };
     if !args.no_check {
-        let asked = test_connection(layout, &shared, &remote).await;
-        asked.with_context(|| {
-            let endpoints = shared.endpoints.join(", ");
-            format!(
-                "nothing was changed: cannot read cluster {} at {endpoints} (--no-check connects anyway)",
-                remote.name
-            )
-        })?;
+        test_connection(layout, &shared, &remote.name, remote.id).await?;
     }
-    let store = own_store(layout)?;
-    let key = wire::own::mesh_key(&own.name, &remote.name);
-    let put = within(ANSWERS, store.put(key.into(), shared.encode().into(), None)).await;
-    put.context("this cluster's store does not answer").and_then(|put| put.map_err(|error| anyhow!(error.full())))?;
+    share(layout, &own.name, &remote.name, &shared).await?;
     if !args.no_check {
-        let waited = wait(socket, args.timeout, |mesh| missing(mesh, &remote.name)).await;
-        waited.with_context(|| {
-            format!("cluster {} is connected, but this host is not synchronized with it yet", remote.name)
-        })?;
+        wait_until_read(socket, &remote.name, args.timeout.unwrap_or(Duration::from_secs(60))).await?;
     }
     print(&format!(
         "Cluster {own} reads {remote}, on every host and on those that join later.\n\
@@ -90,19 +83,32 @@ pub(super) async fn run(layout: &Layout, socket: &Socket, args: &Args) -> Result
     ))
 }
 
+/// Tells all hosts how to read another cluster.
+pub(super) async fn share(layout: &Layout, own: &ClusterName, name: &ClusterName, remote: &SharedRemote) -> Result<()> {
+    let (store, key) = (own_store(layout)?, wire::own::mesh_key(own, name));
+    let put = within(ANSWERS, store.put(key.into(), remote.encode().into(), None)).await;
+    put.context("this cluster's store does not answer")?.map(drop).map_err(|error| anyhow!(error.full()))
+}
+
+/// Waits until this host's agent has read another cluster.
+pub(super) async fn wait_until_read(socket: &Socket, name: &ClusterName, limit: Duration) -> Result<()> {
+    let waited = wait(socket, limit, |mesh| missing(mesh, name)).await;
+    waited.with_context(|| format!("cluster {name} is connected, but this host is not synchronized with it yet"))
+}
+
 /// Connects to this cluster's store.
 pub(super) fn own_store(layout: &Layout) -> Result<Etcd> {
     Ok(Etcd::connect(&kvstore::load_config(&layout.store_client())?, false)?)
 }
 
 /// Reads one byte more than the limit, so that the parser can tell that the file is too long.
-fn read(path: &Path) -> io::Result<String> {
+pub(super) fn read(path: &Path, limit: u64) -> io::Result<String> {
     let source: Box<dyn Read> = match path.to_str() {
         Some("-") => Box::new(io::stdin()),
         _ => Box::new(fs::File::open(path)?),
     };
     let mut bytes = Vec::new();
-    source.take(MAX_BYTES + 1).read_to_end(&mut bytes)?;
+    source.take(limit + 1).read_to_end(&mut bytes)?;
     runtime::text_of(bytes)
 }
 

@@ -19,5 +19,8 @@ pub(super) fn first_host(layout: &Layout) -> Result<Membership> {
 /// The cluster of this host.
 pub(super) fn member(layout: &Layout) -> Result<Membership> {
     let member = membership(layout)?;
-    member.context("this host is in no cluster yet: run `causeway up`, or `causeway join` as the first host printed it")
+    member.context(
+        "this host is in no cluster yet: run `causeway up`, or `causeway join` as the first host printed it; for \
+         Kubernetes give --context",
+    )
 }

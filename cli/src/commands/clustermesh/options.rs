@@ -11,10 +11,9 @@ const URLS: &str = "listen-client-urls";
 
 /// Adds these options to the text. None of them may be set already: in YAML a key may appear only once.
 pub(super) fn add(text: &str, options: &[(&str, String)]) -> Result<String> {
-    let is_set = |key: &str| text.lines().any(|line| line.strip_prefix(key).is_some_and(|rest| rest.starts_with(':')));
     // The API server exports the cluster's store, and cannot have a second source.
     let taken: Vec<&str> =
-        options.iter().map(|(key, _)| *key).chain(["k8s-manifests"]).filter(|key| is_set(key)).collect();
+        options.iter().map(|(key, _)| *key).chain(["k8s-manifests"]).filter(|key| is_set(text, key)).collect();
     ensure!(
         taken.is_empty(),
         "it sets {} already: remove these lines, and `enable` writes what fits",
@@ -26,6 +25,15 @@ pub(super) fn add(text: &str, options: &[(&str, String)]) -> Result<String> {
     }
     let lines: String = options.iter().map(|(key, value)| format!("{key}: {value}\n")).collect();
     Ok(format!("{written}{BEGIN}\n{lines}{END}\n"))
+}
+
+/// Adds one option to those of `enable`; `None` if it is set.
+pub(super) fn complete(text: &str, key: &str, value: &str) -> Option<String> {
+    (!is_set(text, key)).then(|| text.replacen(END, &format!("{key}: {value}\n{END}"), 1))
+}
+
+fn is_set(text: &str, key: &str) -> bool {
+    text.lines().any(|line| line.strip_prefix(key).is_some_and(|rest| rest.starts_with(':')))
 }
 
 /// Removes the options again. The result is empty if nobody else changed the text.
@@ -62,6 +70,8 @@ mod tests {
             assert_eq!(urls(&written).unwrap(), ["https://192.0.2.1:12479"]);
             assert_eq!(remove(&written), before);
             assert_eq!(urls(before), None);
+            let completed = complete(&written, "mesh-pki-dir", "/pki").unwrap();
+            assert_eq!((remove(&completed).as_str(), complete(&completed, "mesh-pki-dir", "/pki")), (before, None));
         }
         let behind = add("a: 1", &options).unwrap() + "b: 2\n";
         assert_eq!(remove(&behind), "a: 1\nb: 2\n");

@@ -16,10 +16,10 @@ use crate::view::View;
 pub(super) struct Args {
     /// Wait until the agent runs and every remote cluster is ready
     #[arg(long)]
-    wait: bool,
+    pub(super) wait: bool,
     /// Timeout for --wait
     #[arg(long, visible_alias = "wait-duration", default_value = "5m", value_parser = timeout)]
-    timeout: Duration,
+    pub(super) timeout: Duration,
 }
 
 pub(super) async fn run(view: &View, args: &Args) -> Result<ExitCode> {

@@ -4,28 +4,21 @@
 //! cluster's authority they would give access to its store, where every host can write.
 
 use std::net::{IpAddr, SocketAddr};
-use std::path::PathBuf;
 
 use anyhow::{Context, Result};
 use bootstrap::{Layout, files};
 use certificates::Purpose;
-use certificates::authority::{Authority, CertifiedKey};
+use certificates::authority::Authority;
+use peering::{Pki, Users};
 
-use super::super::{options, users::Users};
+use super::super::options;
 use super::{HEALTH, PROCESS};
 
 /// Port of the API server. The store on the same host uses 2379.
 const PORT: u16 = 12479;
 
-/// Certificate and key of the authority that signs the certificates of other clusters.
-pub(in super::super) fn clients_authority(layout: &Layout) -> (PathBuf, PathBuf) {
-    layout.pair("mesh-ca")
-}
-
-/// The file of users that have access.
-pub(in super::super) fn users(layout: &Layout) -> PathBuf {
-    layout.config.join("apiserver-users.yaml")
-}
+/// The option with which the API server takes part in invitations, and renews certificates.
+const PKI_DIR: &str = "mesh-pki-dir";
 
 /// The URLs at which the API server listens; `None` before `enable`.
 pub(in super::super) fn urls(layout: &Layout) -> Result<Option<Vec<String>>> {
@@ -45,10 +38,20 @@ pub(super) fn address_of(endpoints: &[String]) -> Option<IpAddr> {
     endpoints.iter().filter_map(address).find(|address| !address.is_loopback() && !address.is_unspecified())
 }
 
+/// Adds the option that `enable` of an earlier version did not write. Returns whether it was missing.
+pub(super) fn complete(layout: &Layout) -> Result<bool> {
+    let path = layout.process(PROCESS);
+    let completed =
+        options::complete(&files::read(&path)?.unwrap_or_default(), PKI_DIR, &layout.pki().display().to_string());
+    completed.as_ref().map(|text| files::write(&path, text, files::PUBLIC)).transpose()?;
+    Ok(completed.is_some())
+}
+
 /// Writes certificates, users and options. The options come last: their presence means that the rest is complete.
 pub(in super::super) fn write(layout: &Layout, cluster: &str, address: IpAddr) -> Result<()> {
     let path = layout.process(PROCESS);
-    let ((clients, _), (certificate, key), users) = (clients_authority(layout), layout.pair(PROCESS), users(layout));
+    let pki = Pki::of(layout);
+    let ((clients, _), (certificate, key), users) = (pki.pair(Pki::CLIENTS), layout.pair(PROCESS), &pki.users);
     let options = [
         ("listen-client-urls", url(address)),
         ("cert-file", certificate.display().to_string()),
@@ -56,26 +59,20 @@ pub(in super::super) fn write(layout: &Layout, cluster: &str, address: IpAddr) -
         ("trusted-ca-file", clients.display().to_string()),
         ("cluster-users-enabled", "true".to_owned()),
         ("cluster-users-config-path", users.display().to_string()),
+        (PKI_DIR, pki.directory.display().to_string()),
         ("health-address", HEALTH.ip().to_string()),
         ("health-port", HEALTH.port().to_string()),
     ];
     let text = options::add(&files::read(&path)?.unwrap_or_default(), &options);
     let text = text.with_context(|| format!("change {}", path.display()))?;
 
-    let authority = authority(&layout.pair("ca"))?;
+    let authority = pki.server_authority()?;
     let server = authority.issue(&format!("apiserver-{cluster}"), &[address.to_string()], Purpose::Server)?;
     let (_, clients) = Authority::create(&format!("{cluster}-mesh"))?;
-    for ((certificate, key), made) in [(layout.pair(PROCESS), server), (clients_authority(layout), clients)] {
+    for ((certificate, key), made) in [(layout.pair(PROCESS), server), (pki.pair(Pki::CLIENTS), clients)] {
         files::write(&key, &made.key, files::PRIVATE)?;
         files::write(&certificate, &made.certificate, files::PUBLIC)?;
     }
-    files::write(&users, &Users::default().text()?, files::PUBLIC)?;
+    files::write(users, &Users::default().text()?, files::PUBLIC)?;
     files::write(&path, &text, files::PUBLIC)
-}
-
-/// Loads the authority from these files.
-pub(in super::super) fn authority((certificate, key): &(PathBuf, PathBuf)) -> Result<Authority> {
-    let read = |path: &PathBuf| files::read(path)?.with_context(|| format!("{} is missing", path.display()));
-    let made = CertifiedKey { certificate: read(certificate)?, key: read(key)? };
-    Authority::load(&made).with_context(|| format!("use {} and its key", certificate.display()))
 }

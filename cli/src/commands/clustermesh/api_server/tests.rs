@@ -52,11 +52,11 @@ fn clients_of_other_clusters_have_an_authority_of_their_own() {
         certificates::subject_of(&read.certificates[0]).unwrap()
     };
     assert_eq!(subject(&layout.pair("ca").0), "CN=alpha");
-    assert_eq!(subject(&clients_authority(&layout).0), "CN=alpha-mesh");
+    assert_eq!(subject(&layout.pair(Pki::CLIENTS).0), "CN=alpha-mesh");
     let text = files::read(&layout.process(PROCESS)).unwrap().unwrap();
     assert!(text.contains("/pki/mesh-ca.crt\n") && !text.contains("/pki/ca.crt"), "{text}");
     let mode = |path: PathBuf| fs::metadata(path).unwrap().permissions().mode() & 0o777;
-    assert_eq!((mode(key), mode(clients_authority(&layout).1)), (0o600, 0o600));
+    assert_eq!((mode(key), mode(layout.pair(Pki::CLIENTS).1)), (0o600, 0o600));
 }
 
 #[test]

@@ -25,6 +25,12 @@ fn nobody() -> String {
     listener.local_addr().unwrap().to_string()
 }
 
+#[derive(clap::Parser)]
+struct Command {
+    #[command(flatten)]
+    args: Args,
+}
+
 /// Without an agent, and with a store that does not answer: whoever gets that far has passed every check of the file.
 #[tokio::test]
 async fn a_file_that_cannot_be_used_is_refused_before_anybody_is_asked() {
@@ -37,8 +43,8 @@ async fn a_file_that_cannot_be_used_is_refused_before_anybody_is_asked() {
         let path = folder.path().join("alpha.yaml");
         fs::write(&path, text).unwrap();
         let socket = Socket { socket_path: folder.path().join("agent.sock") };
-        let args = Args { file: path, no_check, timeout: Duration::from_secs(1) };
-        let error = format!("{:#}", run(&layout, &socket, &args).await.unwrap_err());
+        let Command { args } = clap::Parser::parse_from(["connect", "FILE", "--timeout=1s"]);
+        let error = format!("{:#}", run(&layout, &socket, &path, &Args { no_check, ..args }).await.unwrap_err());
         assert!(error.contains(part), "{part}: {error}");
         assert!(!layout.pki().exists(), "{part}: a key was left behind");
     };
@@ -63,8 +69,8 @@ async fn a_cluster_that_does_not_answer_is_refused_with_the_reason() {
         certificate: file.certificate,
         key: file.key,
     };
-    let remote = Remote { name: "alpha".parse().unwrap(), id: ClusterId::try_new(1).unwrap() };
-    let error = test_connection(&layout, &shared, &remote).await.unwrap_err().to_string();
+    let (name, id) = ("alpha".parse().unwrap(), ClusterId::try_new(1).unwrap());
+    let error = format!("{:#}", test_connection(&layout, &shared, &name, id).await.unwrap_err());
     assert!(error.contains("refused"), "{error}");
     assert_eq!(fs::read_dir(layout.pki()).unwrap().count(), 0, "the key of the trial is gone");
 }
