@@ -1,5 +1,5 @@
 //! `cargo install --git` must build the two binaries from a git URL outside of any checkout, and they must be
-//! sufficient for the demo.
+//! sufficient for the demo. Only `cargo xtask test --long` builds them.
 
 use std::path::Path;
 use std::process::{Command, Stdio};
@@ -30,10 +30,17 @@ fn scenario() -> Result<()> {
     git(&["add", "--all"])?;
     git(&["commit", "--quiet", "--message=the tree under test"])?;
 
+    let folder = tempfile::tempdir()?;
+    // The build compiles every dependency once more, which takes minutes. A short run ends where it would begin.
+    if !std::env::var("CAUSEWAY_TEST_LONG").is_ok_and(|value| value == "1") {
+        done(Command::new("git").args(["clone", "--quiet", repository]).arg(folder.path()))?;
+        let packages = ["tree", "--locked", "--edges=no-dev", "--package=causeway", "--package=causeway-cni"];
+        return done(Command::new("cargo").args(packages).current_dir(&folder)).map(drop);
+    }
+
     // Cargo assumes that sources below its home never change, so it would reuse our crates of an earlier run.
     done(Command::new("cargo").args(["clean", "--quiet", "--workspace", "--target-dir"]).arg(kept.join("target")))?;
 
-    let folder = tempfile::tempdir()?;
     let mut install = Command::new("cargo");
     // Remove the variables that Cargo sets for tests, as they would change this build.
     for (name, _) in std::env::vars_os() {
