@@ -32,11 +32,6 @@ impl Authority {
         Ok(Self { issuer, dir: dir.to_owned(), hosts })
     }
 
-    /// Its own certificate and key.
-    pub(crate) fn pem(&self) -> [String; 2] {
-        [self.issuer.pem(), self.issuer.key().serialize_pem()]
-    }
-
     /// A certificate for this name, and its key.
     ///
     /// # Errors

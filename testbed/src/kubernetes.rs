@@ -7,6 +7,7 @@
 //! ```
 //! [`KubeApiServer`] also works alone, for tests that need no kubelet.
 
+mod administrator;
 mod api_server;
 mod cluster;
 pub mod command;
@@ -19,5 +20,6 @@ mod traffic;
 mod values;
 mod workload;
 
+pub use administrator::Administrator;
 pub use api_server::KubeApiServer;
 pub use tools::{CHART, program};

@@ -1,7 +1,7 @@
 //! Tests the Debian package as its users do: installed by dpkg on separate hosts, used as described in
 //! `docs/install.md`, upgraded, removed and purged.
 
-mod page;
+pub(crate) mod page;
 
 use std::time::Instant;
 

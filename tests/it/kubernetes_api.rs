@@ -1,6 +1,7 @@
 //! Agents and operators with a real Kubernetes API server, and the rights that the Helm chart gives them. There is no kubelet
 //! and no controller: the tests create every object. `cargo xtask test --kubernetes` has real nodes.
 
+mod clustermesh;
 mod identities;
 mod objects;
 mod pools;
@@ -16,11 +17,16 @@ type Step = (&'static str, fn(&mut Mesh) -> Result<()>);
 
 /// The steps share one cluster, because its start takes longer than most of them.
 fn run(kubernetes: bool, steps: &[Step]) {
+    run_on(1, kubernetes, steps);
+}
+
+fn run_on(clusters: u32, kubernetes: bool, steps: &[Step]) {
     let Some(_machine) = crate::lock_machine("kubernetes_api") else { return };
     let folder = tempfile::tempdir().expect("a temporary folder");
     let cni = format!("--write-cni-conf-when-ready={}/cni.conflist", folder.path().display());
     let flags = ["--ipam=kubernetes", "--annotate-k8s-node", &cni].into_iter().filter(|_| kubernetes);
-    let plan = Plan { kubernetes, agent_flags: flags.map(str::to_owned).collect(), ..crate::plan(folder.path(), 1) };
+    let plan =
+        Plan { kubernetes, agent_flags: flags.map(str::to_owned).collect(), ..crate::plan(folder.path(), clusters) };
     let mut mesh = crate::mesh(plan).expect("the mesh comes up");
     for (name, step) in steps {
         step(&mut mesh).context(*name).unwrap_or_else(|error| panic!("{error:#}"));
@@ -60,6 +66,19 @@ fn kubernetes_gets_status_events_and_objects_with_the_rights_of_the_chart() {
             ("optional kinds", rights::install_optional_kinds),
             ("identities", identities::existing_objects_keep_their_numbers),
             ("rights", rights::each_right_is_used_and_none_is_missing),
+        ],
+    );
+}
+
+#[test]
+fn the_commands_of_a_mesh_change_two_helm_releases() {
+    run_on(
+        2,
+        true,
+        &[
+            ("refusals", clustermesh::clusters_that_do_not_fit_are_refused),
+            ("values", clustermesh::enable_and_connect_write_values_that_arrive_at_once),
+            ("policies", clustermesh::policies_that_name_no_cluster_are_listed),
         ],
     );
 }

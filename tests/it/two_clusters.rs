@@ -1,40 +1,63 @@
-//! Connects two clusters of one host each to a mesh, with the commands that users type.
+//! Connects two clusters on plain hosts to a mesh, with the commands that users type.
 
-use anyhow::{Result, ensure};
+mod invitation;
+
+use anyhow::{Context, Result, ensure};
 use testbed::wait_until;
 
 use crate::hosts::{Host, Hosts, WITHIN};
 
+type Step = (&'static str, fn(&Hosts) -> Result<()>);
+
 #[test]
 fn two_clusters_are_joined_without_a_certificate_made_by_hand() {
     let Some(_machine) = crate::lock_machine("joined") else { return };
-    join().unwrap_or_else(|error| panic!("{error:#}"));
+    let hosts = Hosts::with_package(&[("a1", 31), ("a2", 32), ("b1", 33)]).expect("the hosts start");
+    let steps: [Step; 7] = [
+        ("up", begin_both_clusters),
+        ("access and connect", each_direction_by_itself),
+        ("a second host", add_a_host),
+        ("docs/clustermesh.md", invitation::the_page_holds),
+        ("refusals", invitation::what_does_not_fit_changes_nothing),
+        ("renewal", invitation::certificates_are_renewed_and_rotated),
+        ("disconnect", invitation::any_host_ends_the_mesh),
+    ];
+    for (name, step) in steps {
+        step(&hosts).context(name).unwrap_or_else(|error| panic!("{error:#}"));
+    }
 }
 
-fn join() -> Result<()> {
-    let hosts = Hosts::with_package(&[("alpha", 31), ("beta", 32)])?;
-    let (alpha, beta) = (hosts.host("alpha")?, hosts.host("beta")?);
-    for host in hosts.all() {
-        host.run(&format!("causeway up --cluster-name {}", host.name))?;
-    }
+fn begin_both_clusters(hosts: &Hosts) -> Result<()> {
+    hosts.host("a1")?.run("causeway up --cluster-name alpha")?;
+    hosts.host("b1")?.run("causeway up --cluster-name beta").map(drop)
+}
 
+fn add_a_host(hosts: &Hosts) -> Result<()> {
+    let printed = hosts.host("a1")?.run("causeway token")?;
+    let token = printed.split_whitespace().find(|word| word.len() > 64).context("it prints a token")?;
+    hosts.host("a2")?.run(&format!("causeway join 192.168.50.31 {token}")).map(drop)
+}
+
+fn each_direction_by_itself(hosts: &Hosts) -> Result<()> {
+    let (alpha, beta) = (hosts.host("a1")?, hosts.host("b1")?);
+    let name = |host: &Host| if host.name == "a1" { "alpha" } else { "beta" };
     for (host, other) in [(alpha, beta), (beta, alpha)] {
-        let access = format!("causeway clustermesh access {}", other.name);
+        let access = format!("causeway clustermesh access {}", name(other));
         let refused = host.fails(&access)?;
         ensure!(refused.contains("run `causeway clustermesh enable`"), "{refused}");
         host.run("causeway clustermesh enable")?;
         let again = host.run("causeway clustermesh enable")?;
         ensure!(again.contains("Nothing was changed") && again.contains("Ready:      yes"), "{again}");
-        let file = format!("/mnt/{}-for-{}.yaml", host.name, other.name);
+        let file = format!("/mnt/{}-for-{}.yaml", name(host), name(other));
         let refused = host.fails(&format!("{access} >{file}; causeway clustermesh connect {file}"))?;
         ensure!(refused.contains("a cluster does not read itself"), "{refused}");
         other.run(&format!("causeway clustermesh connect - <{file}"))?;
     }
     for (host, other) in [(alpha, beta), (beta, alpha)] {
         let status = host.run("causeway clustermesh status --wait --timeout=30s")?;
-        ensure!(status.contains(&format!("{}: ready, 1 nodes", other.name)), "{status}");
+        ensure!(status.contains(&format!("{}: ready, 1 nodes", name(other))), "{status}");
         let healthy = host.run("causeway troubleshoot clustermesh")?;
-        ensure!(healthy.contains(&format!("cilium/cluster-config/{}: ", other.name)), "{healthy}");
+        ensure!(healthy.contains(&format!("cilium/cluster-config/{}: ", name(other))), "{healthy}");
     }
     what_was_handed_over_opens_the_api_server_alone(beta)?;
 
@@ -47,7 +70,9 @@ fn join() -> Result<()> {
     })?;
     alpha.run("causeway clustermesh status")?;
 
-    beta.run("causeway clustermesh disconnect alpha")?;
+    beta.run("causeway clustermesh disconnect alpha --keep-access")?;
+    alpha.run("causeway troubleshoot clustermesh")?;
+    alpha.run("causeway clustermesh disconnect beta")?;
     let status = beta.run("causeway clustermesh status")?;
     ensure!(status.contains("0/0 remote clusters ready"), "{status}");
     Ok(())

@@ -29,7 +29,7 @@ pub struct KubeApiServer {
     /// Its files. `audit.log` has the requests of service accounts.
     pub home: PathBuf,
     url: String,
-    netns: String,
+    pub(super) netns: String,
     token: String,
 }
 

@@ -95,6 +95,11 @@ fn run_steps(mut stage: Stage, steps: &[Step], options: &Options, print: impl Fn
             print_line(&format!("\nkubeconfig of {}: {file}", cluster.plan.name));
             print_line(&format!("  sudo nsenter --net=/run/netns/{netns} {kubectl} --kubeconfig={file} get pods -A"));
         }
+        let (file, netns) = (stage.administrator()?.kubeconfig, &stage.east.plan.store_netns);
+        print_line(&format!("\nkubeconfig with both as contexts: {file}"));
+        print_line(&format!(
+            "  sudo nsenter --net=/run/netns/{netns} causeway clustermesh status --kubeconfig={file} --context=east"
+        ));
         print_line("\nremove both with: cargo xtask demo --kubernetes --down");
     }
     Ok(())

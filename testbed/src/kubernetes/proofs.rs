@@ -1,6 +1,7 @@
 //! What must hold on real nodes, from the installation to its removal. Each proof builds on those before it.
 
 mod chaining;
+mod clustermesh;
 mod outside;
 
 use std::collections::BTreeSet;
@@ -16,13 +17,16 @@ use crate::{Pod, wait_until};
 /// A name, and a function that returns what it saw.
 pub(super) type Step = (&'static str, fn(&mut Stage) -> Result<String>);
 
-pub(super) const PROOFS: [Step; 11] = [
+pub(super) const PROOFS: [Step; 14] = [
     ("nodes", nodes),
+    ("clustermesh", clustermesh::meet),
     ("pods", pods),
     ("services", services),
     ("without-kube-proxy", outside::without_kube_proxy),
     ("policy", policy),
     ("store-access", store_access),
+    ("certificates", clustermesh::rotate),
+    ("disconnect", clustermesh::part_and_meet_again),
     ("host-port", chaining::host_port),
     ("bandwidth", chaining::bandwidth),
     ("rollout-restart", rollout_restart),
@@ -94,9 +98,13 @@ fn policy(stage: &mut Stage) -> Result<String> {
     let mut unsupported = workload::policy("cloud");
     unsupported["spec"]["ingress"] = json!([{"fromGroups": [{"aws": {"region": "eu-west-1"}}]}]);
     stage.east.apply(unsupported)?;
-    stage.east.shows("get cnp cloud", "False")?;
     stage.east.shows("events --for=cnp/cloud", "fromGroups")?;
-    workload::remove(&stage.east, "cloud")?;
+    let mut invalid = workload::policy("mixed");
+    invalid["spec"]["ingress"] = json!([{"fromEntities": ["host"], "fromCIDR": ["192.0.2.0/24"]}]);
+    stage.east.apply(invalid)?;
+    stage.east.shows("get cnp mixed", "False")?;
+    stage.east.shows("events --for=cnp/mixed", "combining")?;
+    workload::remove(&stage.east, "cloud mixed")?;
     Ok("intruders are kept out and clients are not; kubectl shows which policy is valid, and why another is not"
         .to_owned())
 }

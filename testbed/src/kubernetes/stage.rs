@@ -1,4 +1,4 @@
-//! Two Kubernetes clusters with Causeway installed, meshed.
+//! Two Kubernetes clusters with Causeway installed. They meet in the second proof.
 
 use std::collections::BTreeMap;
 
@@ -6,8 +6,8 @@ use anyhow::{Result, ensure};
 use serde::{Deserialize, Serialize};
 
 use super::cluster::{Cluster, SETTLE};
-use super::values;
-use crate::{Authority, Ledger, Network, Plan, Pod, wait_until};
+use super::{Administrator, values};
+use crate::{Ledger, Network, Plan, Pod, wait_until};
 
 #[derive(Debug, Serialize, Deserialize)]
 pub(super) struct Stage {
@@ -45,15 +45,18 @@ impl Stage {
             }
         }
         print("four nodes with containerd and a kubelet: not ready, for they have no pod network");
-        let mesh = Authority::new(&plan.dir.join("mesh"), Vec::new())?;
-        east.install(&values::east(&east, &west, &mesh))?;
-        west.install(&values::west(&west, &east, &mesh, &mut ledger)?)?;
+        east.install(&values::east(&east))?;
+        west.install(&values::west(&west, &mut ledger)?)?;
         print("helm install: east with the chart's store, west with an etcd of its own");
         Ok(Self { plan, east, west, inventories, ledger, is_long: false })
     }
 
     pub(super) fn clusters(&self) -> [&Cluster; 2] {
         [&self.east, &self.west]
+    }
+
+    pub(super) fn administrator(&self) -> Result<Administrator> {
+        Administrator::new(self.clusters().map(|cluster| (cluster.plan.name.as_str(), &cluster.api)))
     }
 
     /// The pods of an application that has one on each node, in the order of the nodes.

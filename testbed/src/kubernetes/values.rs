@@ -3,7 +3,7 @@
 //! | | east | west |
 //! |---|---|---|
 //! | store | the chart's | an etcd outside, with certificates from a Secret |
-//! | certificates | by Helm | by a Job |
+//! | certificates | by Helm | by a CronJob |
 //! | pod ranges | of the Node objects | from the operator |
 //! | identities | also objects | in the store only |
 //! | the other cluster | mirrored | read by each agent |
@@ -13,47 +13,41 @@ use std::fs;
 use std::path::Path;
 
 use anyhow::Result;
-use base64::prelude::{BASE64_STANDARD, Engine};
 use serde_json::{Value, json};
 
 use super::cluster::Cluster;
 use crate::{Authority, Ledger, Process, authority_file};
 
-pub(super) fn east(east: &Cluster, west: &Cluster, mesh: &Authority) -> Value {
-    let mut values = common(east, west, mesh);
+pub(super) fn east(east: &Cluster) -> Value {
+    let mut values = common(east);
     values["k8sServiceHost"] = "auto".into();
     values["ipam"]["mode"] = "kubernetes".into();
     values["identityAllocationMode"] = "crd".into();
     values["cni"]["chainingMode"] = "portmap".into();
+    values["clustermesh"]["apiserver"]["tls"] = json!({"auto": {"method": "helm"}});
     values["prometheus"]["enabled"] = true.into();
     values
 }
 
 /// Starts the etcd of west, too.
-pub(super) fn west(west: &Cluster, east: &Cluster, mesh: &Authority, ledger: &mut Ledger) -> Result<Value> {
-    let mut values = common(west, east, mesh);
+pub(super) fn west(west: &Cluster, ledger: &mut Ledger) -> Result<Value> {
+    let mut values = common(west);
     values["k8sServiceHost"] = json!(west.plan.store_ip);
     values["kubeProxyReplacement"] = true.into();
     // The cgroup of the nodes' containers, not that of the whole machine.
     let hierarchy = Some(Path::new("/sys/fs/cgroup/unified")).filter(|path| path.exists());
     values["cgroup"]["hostRoot"] = json!(hierarchy.unwrap_or(Path::new("/sys/fs/cgroup")).join("k8s.io"));
     values["etcd"] = json!({"enabled": true, "ssl": true, "endpoints": [start_etcd(west, ledger)?]});
-    values["clustermesh"]["apiserver"]["kvstoremesh"]["enabled"] = false.into();
-    values["clustermesh"]["apiserver"]["tls"] = json!({"authMode": "cluster", "auto": {"method": "cronJob"}});
+    values["clustermesh"]["apiserver"]["tls"] = json!({"authMode": "cluster"});
     Ok(values)
 }
 
-fn common(own: &Cluster, other: &Cluster, mesh: &Authority) -> Value {
-    let [cert, key] = mesh.pem().map(|text| BASE64_STANDARD.encode(text));
+fn common(own: &Cluster) -> Value {
     json!({
         "cluster": {"name": own.plan.name, "id": own.plan.id},
         "ipv6": {"enabled": true},
-        "tls": {"ca": {"cert": cert, "key": key}},
-        "clustermesh": {
-            "useAPIServer": true,
-            "apiserver": {"nodeSelector": {"kubernetes.io/hostname": own.nodes[0].plan.name}},
-            "config": {"enabled": true, "clusters": [{"name": other.plan.name, "ips": [other.nodes[0].plan.ipv4]}]},
-        },
+        // No kube-proxy would lead other clusters to another node.
+        "clustermesh": {"apiserver": {"nodeSelector": {"kubernetes.io/hostname": own.nodes[0].plan.name}}},
     })
 }
 

@@ -8,16 +8,16 @@ use anyhow::{Context, Result, bail, ensure};
 
 /// Commands to type on one or several hosts.
 #[derive(Debug, PartialEq, Eq)]
-pub(super) struct Block {
-    pub(super) hosts: Vec<String>,
-    pub(super) lines: String,
+pub(crate) struct Block {
+    pub(crate) hosts: Vec<String>,
+    pub(crate) lines: String,
     /// The expected output; empty if the page shows none.
-    pub(super) output: String,
+    pub(crate) output: String,
 }
 
 impl Block {
     /// Whether it only lists things or sends requests from pods, and so can be repeated.
-    pub(super) fn is_question(&self) -> bool {
+    pub(crate) fn is_question(&self) -> bool {
         let is_request = |line: &str| line.starts_with("ip netns exec ") && line.contains(" curl ");
         let is_list = |line: &str| line.starts_with("causeway ") && line.ends_with(" list");
         self.lines.lines().all(|line| is_request(line) || is_list(line))
@@ -25,7 +25,7 @@ impl Block {
 }
 
 /// The blocks of a page, in order.
-pub(super) fn blocks(page: &str) -> Result<Vec<Block>> {
+pub(crate) fn blocks(page: &str) -> Result<Vec<Block>> {
     let mut blocks: Vec<Block> = Vec::new();
     let mut fences = page.split("\n```");
     fences.next();
@@ -52,7 +52,7 @@ pub(super) fn blocks(page: &str) -> Result<Vec<Block>> {
 }
 
 /// Whether the output matches the one on the page.
-pub(super) fn is_as_shown(shown: &str, printed: &str) -> bool {
+pub(crate) fn is_as_shown(shown: &str, printed: &str) -> bool {
     plain(shown) == plain(printed)
 }
 
