@@ -7,13 +7,14 @@ use std::sync::Arc;
 
 use axum::http::StatusCode;
 use axum::response::{IntoResponse, Response};
-use axum::routing::{delete, get};
+use axum::routing::{delete, get, post};
 use axum::{Json, Router};
 use parking_lot::Mutex;
 use statedb::Database;
 
 use crate::database::Tables;
 
+mod cluster;
 pub(crate) mod delete_queue;
 pub(crate) mod deletes;
 mod endpoint;
@@ -51,6 +52,7 @@ pub(crate) struct Shared {
     pub(crate) names: dns::Names,
     pub(crate) tables: Tables,
     pub(crate) health: Arc<crate::status::Health>,
+    pub(crate) prober: crate::examination::Prober,
 }
 
 /// The answer to a failed request: an HTTP status and one sentence.
@@ -98,6 +100,9 @@ pub(crate) async fn serve(listener: tokio::net::UnixListener, shared: Arc<Shared
         .route(paths::IP, get(lists::ips))
         .route(paths::NODES, get(lists::nodes))
         .route(paths::CLUSTER_HEALTH, get(state::cluster_health))
+        .route(paths::MESH_VIEWS, get(cluster::mesh_views))
+        .route(paths::DATA_PATHS, get(cluster::data_paths))
+        .route(paths::EXAMINATION, post(cluster::examination))
         .route(paths::SERVICE, get(lists::services))
         .route(paths::POLICY, get(lists::policy))
         .route(paths::REFUSED_POLICIES, get(refused::list))

@@ -21,9 +21,9 @@ use crate::metrics::StatusMetrics;
 use crate::propagation::{self, Arrivals};
 use crate::underlay_change::Underlay;
 use crate::{
-    Args, alarms, cni_configuration, controllers, defaults, disk_space, dns_proxy, exports, kubernetes, monitor, node,
-    node_events, node_health, own_node, pod_mtu, pod_ranges, preflight, range_check, readiness, refused_policies,
-    restore, snapshots, status, store, traffic,
+    Args, alarms, cni_configuration, controllers, defaults, disk_space, dns_proxy, examination, exports, kubernetes,
+    monitor, node, node_events, node_health, own_node, pod_mtu, pod_ranges, preflight, range_check, readiness,
+    refused_policies, restore, snapshots, status, store, traffic,
 };
 
 /// A running agent. While this value lives, no other agent can use its directories.
@@ -118,7 +118,7 @@ pub(crate) async fn assemble(process: &Process, args: &Args) -> Result<Agent> {
         };
         tasks.spawn("pod-ranges", pod_ranges::run(follow));
     }
-    node_health::start(
+    let prober = node_health::start(
         tasks,
         args,
         &own,
@@ -193,9 +193,17 @@ pub(crate) async fn assemble(process: &Process, args: &Args) -> Result<Agent> {
         names,
         tables,
         health,
+        prober,
     };
     let shared = Arc::new(shared);
     tasks.spawn("api", api_server::serve(bind(&args.socket_path)?, Arc::clone(&shared)));
+    let requests = examination::Inputs {
+        store: Arc::clone(&shared.health.store.client) as _,
+        cluster: own.cluster.clone(),
+        node: own.name.clone(),
+        nodes: shared.tables.nodes.read.clone(),
+    };
+    tasks.spawn("examination", examination::answer(requests, args.socket_path.clone()));
     tasks.spawn("endpoint-gc", api_server::endpoint_gc::run(Arc::clone(&shared), netlink));
     // After the API's socket is served: from now on CNI queues a delete only if the agent answers too slowly.
     tasks.spawn("noted-deletes", api_server::deletes::run(shared));

@@ -18,8 +18,12 @@ use runtime::Tasks;
 
 use crate::Args;
 use crate::database::Tables;
+use crate::examination::Prober;
 
 pub(crate) use address::add_to;
+
+/// The network namespace of the health endpoint, while there is one.
+pub(crate) type EndpointNamespace = Arc<parking_lot::Mutex<std::sync::Weak<netlink::Namespace>>>;
 
 /// How nodes probe each other; the names are Cilium's.
 #[derive(Debug, Clone, clap::Args)]
@@ -55,7 +59,7 @@ impl NodeHealthOptions {
     }
 }
 
-/// Starts probing and answering. Does nothing if `--enable-health-checking` is false.
+/// Starts probing and answering, unless `--enable-health-checking` is false. Returns what probes on request.
 pub(crate) fn start(
     tasks: &Tasks,
     args: &Args,
@@ -64,12 +68,19 @@ pub(crate) fn start(
     store: Arc<dyn Backend>,
     datapath: &datapath::Config,
     registry: &Registry,
-) {
+) -> Prober {
     let options = &args.node_health;
-    if !options.enable_health_checking {
-        return;
-    }
     let key = (own.cluster.clone(), own.name.clone());
+    let (port, tunnel_port) = (options.cluster_health_port, args.tunnel_port);
+    let prober = Prober {
+        own: key.clone(),
+        options: health::PathOptions { port, tunnel_port, mtu: datapath.route_mtu() },
+        is_underlay_ipv6: datapath.ipv6_underlay,
+        pod: EndpointNamespace::default(),
+    };
+    if !options.enable_health_checking {
+        return prober;
+    }
     let inputs = health::Inputs {
         own: key.clone(),
         nodes: tables.nodes.read.clone(),
@@ -99,6 +110,7 @@ pub(crate) fn start(
     if options.has_endpoint() {
         let endpoint = endpoint::Inputs {
             own: key,
+            namespace: Arc::clone(&prober.pod),
             nodes: tables.nodes.read.clone(),
             endpoints: tables.endpoints.write.clone(),
             alarms: tables.alarms.write.clone(),
@@ -109,4 +121,5 @@ pub(crate) fn start(
         };
         tasks.spawn("health-endpoint", endpoint::run(endpoint));
     }
+    prober
 }

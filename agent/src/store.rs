@@ -15,7 +15,7 @@ use tables::Export;
 use tokio::sync::oneshot;
 
 use crate::database::Tables;
-use crate::{Args, exports, own_node, pod_ranges, registration, stale_addresses, store_access};
+use crate::{Args, exports, mesh_view, own_node, pod_ranges, registration, stale_addresses, store_access};
 
 /// The store's connections and counters, as the status shows them.
 pub(crate) struct Store {
@@ -125,12 +125,13 @@ fn publish_own(tasks: &Tasks, args: &Args, own: &Node, tables: &Tables, cluster:
         cluster: own.cluster.clone(),
         node: own.name.clone(),
     });
+    let view = mesh_view::publish(own.cluster.clone(), own.name.clone(), tables.clone(), cluster.freshness.clone());
     tasks.spawn("export-own", async move {
         // Publish nothing before this machine is registered as the node.
         if registered.await.is_err() {
             std::future::pending::<()>().await;
         }
-        tokio::join!(node, endpoints, leftovers);
+        tokio::join!(node, endpoints, leftovers, view);
     });
     Ok(())
 }

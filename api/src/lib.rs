@@ -9,15 +9,18 @@ mod alarms;
 mod cluster_health;
 mod cluster_mesh;
 mod config;
+mod data_path;
 mod endpoint;
 mod endpoint_log;
 mod event;
+mod examination;
 mod fqdn;
 mod healthz;
 mod identity;
 mod ip;
 mod ipam;
 mod map;
+mod mesh_view;
 mod metric;
 mod node;
 pub mod paths;
@@ -31,11 +34,13 @@ pub use alarms::{AlarmGroup, AlarmSummary};
 pub use cluster_health::{ClusterHealth, Connectivity, HealthSummary, HostHealth, NodeHealth, PathHealth, SelfName};
 pub use cluster_mesh::{ClusterMesh, RemoteCluster, RemoteConfig, RemoteSynced};
 pub use config::{Addressing, Config};
+pub use data_path::{DataPaths, Overlap, PeerPath};
 pub use endpoint::{
     BY_HAND, Endpoint, EndpointChangeRequest, EndpointNetworking, EndpointPolicy, EndpointStatus, ExternalIdentifiers,
 };
 pub use endpoint_log::{EndpointChange, EndpointHealth};
 pub use event::{Event, EventTuple, LabelledIdentity};
+pub use examination::{Examination, Examinations, Finding, Layer, Severity};
 pub use fqdn::DnsLookup;
 pub use healthz::{
     Controller, Healthz, IpamStatus, KvstoreDetail, MapUse, RejectedCount, SourceStaleness, State, Status, Versions,
@@ -44,6 +49,7 @@ pub use identity::Identity;
 pub use ip::{IpEntry, IpMetadata};
 pub use ipam::{IpamReservation, IpamResponse, IpamUse};
 pub use map::{Map, MapEvent, MapRow};
+pub use mesh_view::{AgentState, ClusterView, LATE_SECS, MeshView, MeshViews, NodeView};
 pub use metric::Metric;
 pub use node::Node;
 pub use policy::{PolicyEntry, RefusedPolicy, Selector};

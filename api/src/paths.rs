@@ -27,6 +27,12 @@ pub const IP: &str = "/v1/ip";
 pub const NODES: &str = "/v1/cluster/nodes";
 /// `GET`: [`crate::ClusterHealth`].
 pub const CLUSTER_HEALTH: &str = "/v1/cluster/health";
+/// `GET`: [`crate::MeshViews`].
+pub const MESH_VIEWS: &str = "/v1/cluster/mesh";
+/// `GET`: [`crate::DataPaths`]. It takes up to ten seconds.
+pub const DATA_PATHS: &str = "/v1/cluster/paths";
+/// `POST ?timeout=SECONDS`: [`crate::Examinations`].
+pub const EXAMINATION: &str = "/v1/cluster/examination";
 /// Of kvstoremesh, `GET`: a list of [`crate::RemoteCluster`].
 pub const CLUSTER: &str = "/v1/cluster";
 /// `GET`: a list of [`crate::Service`].

@@ -47,6 +47,12 @@ impl Socket {
         serde_json::from_slice(&bytes).with_context(|| format!("parse the agent's response to DELETE {path}"))
     }
 
+    /// `POST path` without a body, with the response as JSON.
+    pub(crate) async fn post<T: DeserializeOwned>(&self, path: &str) -> Result<T> {
+        let bytes = request(connect(&self.socket_path).await?, "the agent", Method::POST, path).await?;
+        serde_json::from_slice(&bytes).with_context(|| format!("parse the agent's response to POST {path}"))
+    }
+
     /// `GET path` as text.
     pub(crate) async fn text(&self, path: &str) -> Result<String> {
         Ok(String::from_utf8_lossy(&self.bytes(path).await?).into_owned())

@@ -80,6 +80,10 @@ enum Command {
     Kvstore(commands::kvstore::Args),
     /// Connect to other clusters, and show their status
     Clustermesh(commands::clustermesh::Args),
+    /// Examine the mesh and the data path from every node, and print commands that fix what is wrong
+    Doctor(commands::doctor::Args),
+    /// Test pods, Services and policies with real traffic
+    Connectivity(Box<commands::connectivity::Args>),
     /// Find out why a connection to a store fails
     Troubleshoot(commands::troubleshoot::Args),
     /// Collect diagnostics for a bug report into an archive, without secrets
@@ -220,6 +224,8 @@ async fn run(command: Command) -> anyhow::Result<ExitCode> {
         Command::Clustermesh(args) => commands::clustermesh::run(args).await,
         Command::Demo(args) => commands::demo::run(&args),
         Command::Chaos(args) => tokio::task::block_in_place(|| commands::chaos::run(args)),
+        Command::Doctor(args) => commands::doctor::run(args).await,
+        Command::Connectivity(args) => commands::connectivity::run(*args).await,
         Command::Troubleshoot(args) => commands::troubleshoot::run(args).await,
         Command::Bugtool(args) => commands::bugtool::run(args).await,
         Command::Metrics(args) => commands::metrics::run(args).await,

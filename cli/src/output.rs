@@ -84,13 +84,13 @@ impl Output {
 }
 
 /// The width of the terminal; `None` if the output is not a terminal, and lines are not wrapped.
-fn width() -> Option<u16> {
+pub(crate) fn width() -> Option<u16> {
     let stdout = io::stdout();
     stdout.is_terminal().then(|| terminal_size::terminal_size_of(stdout).map(|(width, _)| width.0)).flatten()
 }
 
 /// Formats aligned columns, wrapped to `width`, without blanks at line ends.
-fn columns(head: &[&str], rows: impl Iterator<Item = Vec<String>>, width: Option<u16>) -> String {
+pub(crate) fn columns(head: &[&str], rows: impl Iterator<Item = Vec<String>>, width: Option<u16>) -> String {
     let mut table = Table::new();
     table.load_preset(presets::NOTHING).set_content_arrangement(ContentArrangement::Disabled);
     if let Some(width) = width {

@@ -10,6 +10,7 @@
 //! counts as down after three failed probes in a row.
 //!
 //! A single node's reports do not prove that another node is down: [`lost`] combines the reports of a whole cluster.
+//! [`examine`] takes a closer look at the path to one node, when a person asks for it.
 //! This crate changes no routes, addresses or backends.
 
 mod core;
@@ -17,6 +18,7 @@ mod down_nodes;
 mod driver;
 mod interval;
 mod node;
+mod path;
 mod ping;
 mod probe;
 mod responder;
@@ -26,5 +28,7 @@ pub use self::core::{Core, Effect, Probe};
 pub use driver::{Inputs, Options, run};
 pub use interval::Frequency;
 pub use node::{Exchange, NodeKey, ProbeResult, Target};
+pub use path::{Path, PathOptions, examine};
+pub use ping::ping;
 pub use responder::answer;
 pub use verdict::lost;

@@ -15,8 +15,12 @@ const GAP: Duration = Duration::from_millis(100);
 const HEADER: usize = 8;
 
 /// Sends up to `requests` echo requests until one is answered. After the last one it waits without a time limit.
-pub(crate) async fn ping(ip: IpAddr, requests: u16) -> io::Result<()> {
-    let socket = open(ip)?;
+///
+/// # Errors
+///
+/// Without the right to open a raw socket, without a route, and for an ICMP error.
+pub async fn ping(ip: IpAddr, requests: u16) -> io::Result<()> {
+    let socket = UdpSocket::from_std(open(ip)?)?;
     let id = rand::random::<u16>();
     for number in 0..requests {
         socket.send(&request(ip, id, number)).await?;
@@ -33,16 +37,19 @@ pub(crate) async fn ping(ip: IpAddr, requests: u16) -> io::Result<()> {
     Ok(())
 }
 
-fn open(ip: IpAddr) -> io::Result<UdpSocket> {
-    let (family, protocol) = match ip {
-        IpAddr::V4(_) => (AddressFamily::Inet, SockProtocol::Icmp),
-        IpAddr::V6(_) => (AddressFamily::Inet6, SockProtocol::IcmpV6),
-    };
+/// Opens a socket for ICMP with one address.
+pub(crate) fn open(ip: IpAddr) -> io::Result<StdSocket> {
+    open_raw(ip, if ip.is_ipv4() { SockProtocol::Icmp } else { SockProtocol::IcmpV6 })
+}
+
+/// Opens a raw socket that receives the packets of one protocol from one address.
+pub(crate) fn open_raw(ip: IpAddr, protocol: SockProtocol) -> io::Result<StdSocket> {
+    let family = if ip.is_ipv4() { AddressFamily::Inet } else { AddressFamily::Inet6 };
     let raw = socket(family, SockType::Raw, SockFlag::SOCK_CLOEXEC | SockFlag::SOCK_NONBLOCK, protocol)?;
     // tokio has no raw socket. Its UDP socket works: `connect`, `send` and `recv` are the same system calls.
     let socket = StdSocket::from(raw);
     socket.connect((ip, 0))?;
-    UdpSocket::from_std(socket)
+    Ok(socket)
 }
 
 /// Returns when an answer to one of our requests arrives.
@@ -56,7 +63,7 @@ async fn answered(socket: &UdpSocket, ip: IpAddr, id: u16) -> io::Result<()> {
     }
 }
 
-fn request(ip: IpAddr, id: u16, number: u16) -> [u8; HEADER] {
+pub(crate) fn request(ip: IpAddr, id: u16, number: u16) -> [u8; HEADER] {
     let kind = if ip.is_ipv4() { 8 } else { 128 };
     let ([id0, id1], [number0, number1]) = (id.to_be_bytes(), number.to_be_bytes());
     let mut packet = [kind, 0, 0, 0, id0, id1, number0, number1];
@@ -72,12 +79,20 @@ fn request(ip: IpAddr, id: u16, number: u16) -> [u8; HEADER] {
 }
 
 fn is_answer(packet: &[u8], ipv4: bool, id: u16) -> bool {
-    // A raw socket delivers the IPv4 header, but not the IPv6 header.
-    let skipped = if ipv4 { packet.first().map_or(0, |first| usize::from(first & 15) * 4) } else { 0 };
+    answered_number(packet, ipv4, id).is_some()
+}
+
+/// The sequence number of an answer to one of our requests.
+pub(crate) fn answered_number(packet: &[u8], ipv4: bool, id: u16) -> Option<u16> {
+    let icmp = payload(packet, ipv4).get(..HEADER)?;
     let kind = if ipv4 { 0 } else { 129 };
-    packet
-        .get(skipped..)
-        .is_some_and(|icmp| icmp.len() >= HEADER && icmp[..2] == [kind, 0] && icmp[4..6] == id.to_be_bytes())
+    (icmp[..2] == [kind, 0] && icmp[4..6] == id.to_be_bytes()).then(|| u16::from_be_bytes([icmp[6], icmp[7]]))
+}
+
+/// What follows the IP header. A raw socket delivers the IPv4 header, but not the IPv6 header.
+pub(crate) fn payload(packet: &[u8], ipv4: bool) -> &[u8] {
+    let skipped = if ipv4 { packet.first().map_or(0, |first| usize::from(first & 15) * 4) } else { 0 };
+    packet.get(skipped..).unwrap_or_default()
 }
 
 #[cfg(test)]

@@ -26,7 +26,7 @@ pub(crate) async fn probe(target: Target, port: u16, pings: u16) -> ProbeResult 
     ProbeResult { host, endpoint }
 }
 
-async fn exchange(ip: IpAddr, port: u16, pings: u16) -> Exchange {
+pub(crate) async fn exchange(ip: IpAddr, port: u16, pings: u16) -> Exchange {
     let (icmp, http) = tokio::join!(timed(ping(ip, pings)), timed(greet((ip, port).into())));
     Exchange { icmp, http }
 }

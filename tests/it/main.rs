@@ -26,6 +26,7 @@ mod kvstoremesh;
 mod leftovers;
 mod manifests;
 mod mesh;
+mod mesh_diagnostics;
 mod metrics_page;
 mod migrate;
 mod node_health;

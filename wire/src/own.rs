@@ -1,5 +1,6 @@
 //! Causeway's own keys, outside Cilium's tree. They are never exported or mirrored.
 
+mod diagnostics;
 mod exposure;
 mod services;
 
@@ -9,6 +10,10 @@ use std::sync::Arc;
 
 use model::{ClusterName, DEFAULT_POOL, NodeName, NumericIdentity, PodRange, RangeDemand, Wanted};
 
+pub use diagnostics::{
+    doctor_answer_key, doctor_answers_prefix, doctor_request_key, doctor_requests_prefix, mesh_view_key,
+    mesh_views_prefix, parse_doctor_request_key,
+};
 pub use exposure::{
     announcers_prefix, decode_service_exposure, encode_service_exposure, exposure_prefix, exposure_turn_key,
     service_exposures_prefix,

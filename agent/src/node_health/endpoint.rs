@@ -5,6 +5,7 @@
 
 use std::io;
 use std::net::{IpAddr, TcpListener as StdListener};
+use std::sync::Arc;
 use std::time::Duration;
 
 use ipnet::IpNet;
@@ -25,6 +26,7 @@ const AGAIN: Duration = Duration::from_secs(5);
 
 pub(super) struct Inputs {
     pub(super) own: health::NodeKey,
+    pub(super) namespace: super::EndpointNamespace,
     pub(super) nodes: Reader<NodeRow>,
     pub(super) endpoints: Writer<Endpoint>,
     pub(super) alarms: Writer<Alarm>,
@@ -36,7 +38,7 @@ pub(super) struct Inputs {
 
 /// The created namespace and its listeners. Dropping it removes them.
 struct Sandbox {
-    _namespace: Namespace,
+    namespace: Arc<Namespace>,
     listeners: Vec<StdListener>,
     row: Endpoint,
 }
@@ -52,6 +54,7 @@ pub(super) async fn run(inputs: Inputs) {
             Some(Ok(sandbox)) => {
                 inputs.alarms.delete(&ALARM.into());
                 inputs.endpoints.upsert(sandbox.row);
+                *inputs.namespace.lock() = Arc::downgrade(&sandbox.namespace);
                 let moved = async {
                     while inputs.addresses() == ips {
                         changes.changed().await;
@@ -137,7 +140,7 @@ impl Inputs {
             identity: Some(NumericIdentity::HEALTH),
             state: EndpointState::Ready,
         };
-        Ok(Sandbox { _namespace: namespace, listeners, row })
+        Ok(Sandbox { namespace: Arc::new(namespace), listeners, row })
     }
 
     /// Sets up the inside as for a pod: addresses, and the router as the gateway for everything.

@@ -1,6 +1,6 @@
 //! `causeway endpoint`.
 
-mod connect;
+pub(super) mod connect;
 
 use std::process::ExitCode;
 

@@ -53,6 +53,19 @@ pub(crate) async fn run(args: Args) -> Result<ExitCode> {
     Ok(if prevented { ExitCode::FAILURE } else { ExitCode::SUCCESS })
 }
 
+/// Checks the firewall and the files of sysctl.d on a node whose agent runs. Returns message and fix of each finding,
+/// with its layer. `tunnel_port` is `None` without a tunnel.
+pub(crate) fn of_running_node(tunnel_port: Option<u16>, device: Option<&str>) -> Vec<(api::Layer, String, String)> {
+    let facts = facts::Facts {
+        firewall: tunnel_port.map(|port| collect::firewall(firewall::Packet { port, device })).unwrap_or_default(),
+        tunnel_port: tunnel_port.unwrap_or_default(),
+        rp_filter: sysctl_d::rp_filter_of_pods(),
+        ..facts::Facts::default()
+    };
+    let layer = |about| if about == "firewall" { api::Layer::Firewall } else { api::Layer::RpFilter };
+    checks::run(&facts).into_iter().map(|finding| (layer(finding.about), finding.message, finding.fix)).collect()
+}
+
 fn text(findings: &[Finding]) -> String {
     let mut text = String::new();
     for finding in findings {

@@ -10,7 +10,8 @@ use std::process::ExitCode;
 use std::time::Duration;
 
 use anyhow::{Context, Result};
-use kvstore::{EtcdConfig, load_config};
+use api::Layer;
+use kvstore::{Cause, EtcdConfig, load_config};
 
 pub(crate) use self::report::Report;
 use crate::output::{Form, Output, print};
@@ -95,11 +96,16 @@ pub(crate) async fn own(etcd_config: &Path, timeout: Duration) -> Report {
 
 /// Checks the store in these options of a process; `None` if it is usable.
 pub(crate) async fn fault(kvstore_opt: &str, timeout: Duration) -> Option<String> {
+    of_options(kvstore_opt, timeout).await.fault()
+}
+
+/// Checks the store in these options of a process.
+pub(crate) async fn of_options(kvstore_opt: &str, timeout: Duration) -> Report {
     let config = match kvstore::Options::parse(kvstore_opt) {
         Ok(options) => options.etcd_config().map_err(whole),
         Err(error) => Err(whole(error)),
     };
-    examine("own cluster", kvstore_opt, config, None, timeout).await.fault()
+    examine("own cluster", kvstore_opt, config, None, timeout).await
 }
 
 /// Prints the results. The exit code is a failure if a step failed.
@@ -109,6 +115,16 @@ pub(crate) fn show(output: Output, reports: &[Report]) -> Result<ExitCode> {
         _ => output.value(&reports)?,
     }
     Ok(if reports.iter().any(Report::failed) { ExitCode::FAILURE } else { ExitCode::SUCCESS })
+}
+
+/// The layer at which a request failed.
+fn layer(error: &kvstore::Error) -> Layer {
+    match &error.cause {
+        Cause::PermissionDenied(_) | Cause::Unauthenticated(_) => Layer::User,
+        // With TLS 1.3 a client learns only after the handshake that its certificate was refused.
+        Cause::Unavailable(why) if why.contains("certificate") => Layer::Tls,
+        _ => Layer::Store,
+    }
 }
 
 /// An error with its causes.
@@ -148,7 +164,7 @@ async fn examine(
     for address in &config.endpoints {
         is_served |= endpoint::check(&mut report, &config, address, timeout).await;
     }
-    certificates::check(&mut report, &config, is_served);
+    certificates::check(report.at(Layer::Tls), &config, is_served);
     store::check(&mut report, &config, remote, timeout).await;
     report
 }

@@ -43,10 +43,6 @@ pub(super) const INSTEAD: &[(&str, &str)] = &[
         "`causeway policy selectors` shows whom each selector means, of which clusters too",
     ),
     ("config", "options are read when the agent starts: change its configuration file or ConfigMap, and restart it"),
-    (
-        "connectivity",
-        "`causeway demo` proves a mesh on one machine; `causeway policy explain` and `monitor` look at a real one",
-    ),
     ("context", MANY_HOSTS),
     ("debuginfo", BUGTOOL),
     ("encrypt dump-xfrm", NO_ENCRYPTION),

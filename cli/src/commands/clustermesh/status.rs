@@ -1,10 +1,12 @@
-//! `causeway clustermesh status`.
+//! `causeway clustermesh status`: this node's remote clusters in detail, and the views of all nodes as a table.
+
+mod nodes;
 
 use std::process::ExitCode;
 use std::time::Duration;
 
 use anyhow::Result;
-use api::{ClusterMesh, Healthz, RemoteCluster, paths};
+use api::{ClusterMesh, Healthz, MeshViews, RemoteCluster, paths};
 
 use crate::client::Socket;
 use crate::commands::troubleshoot::timeout;
@@ -20,27 +22,55 @@ pub(super) struct Args {
     /// Timeout for --wait
     #[arg(long, visible_alias = "wait-duration", default_value = "5m", value_parser = timeout)]
     timeout: Duration,
+    /// Let every node of this cluster count for --wait and the exit code, and print the whole table of nodes
+    #[arg(long)]
+    all_nodes: bool,
+}
+
+/// What is shown.
+#[derive(serde::Serialize)]
+struct Status {
+    #[serde(flatten)]
+    mesh: ClusterMesh,
+    #[serde(flatten)]
+    views: MeshViews,
 }
 
 pub(super) async fn run(view: &View, args: &Args) -> Result<ExitCode> {
-    if args.wait
-        && let Err(error) = wait(&view.socket, args.timeout, unready).await
-    {
+    let socket = &view.socket;
+    let waited = match (args.wait, args.all_nodes) {
+        (false, _) => Ok(()),
+        (true, false) => wait(socket, args.timeout, unready).await,
+        (true, true) => retry::until(args.timeout, async || status(socket).await, |status| missing(status, args)).await,
+    };
+    if let Err(error) = waited {
         // The status of each cluster, if the agent answers.
-        if let Ok(mesh) = ask(&view.socket).await {
-            show(view, &mesh)?;
+        if let Ok(status) = status(socket).await {
+            show(view, &status, args)?;
         }
         return Err(error);
     }
-    view.show(async || show(view, &ask(&view.socket).await?)).await
+    view.show(async || show(view, &status(socket).await?, args)).await
 }
 
-fn show(view: &View, mesh: &ClusterMesh) -> Result<ExitCode> {
+/// Fails only without an agent. One of an earlier version has no views.
+async fn status(socket: &Socket) -> Result<Status> {
+    let (mesh, views) = tokio::join!(ask(socket), socket.get(paths::MESH_VIEWS));
+    let views = views.unwrap_or_else(|error| MeshViews { nodes: Vec::new(), nodes_error: Some(format!("{error:#}")) });
+    Ok(Status { mesh: mesh?, views })
+}
+
+fn show(view: &View, status: &Status, args: &Args) -> Result<ExitCode> {
     match view.output.output {
-        Form::Table => print(&block(mesh))?,
-        _ => view.output.value(mesh)?,
+        Form::Table => print(&(block(&status.mesh) + &nodes::text(&status.views, args.all_nodes, unix_time())))?,
+        _ => view.output.value(status)?,
     }
-    Ok(if unready(mesh).is_none() { ExitCode::SUCCESS } else { ExitCode::FAILURE })
+    Ok(if missing(status, args).is_none() { ExitCode::SUCCESS } else { ExitCode::FAILURE })
+}
+
+/// Why the command fails.
+fn missing(status: &Status, args: &Args) -> Option<String> {
+    unready(&status.mesh).or_else(|| nodes::unready(&status.views).filter(|_| args.all_nodes))
 }
 
 /// The first cluster that is not ready, with the reason.
@@ -139,8 +169,15 @@ fn freshness(cluster: &RemoteCluster) -> String {
 
 /// Formats how long ago a Unix time is.
 fn ago(at: u64) -> String {
-    let now = std::time::SystemTime::now().duration_since(std::time::UNIX_EPOCH).unwrap_or_default().as_secs();
-    match now.saturating_sub(at) {
+    span(unix_time().saturating_sub(at))
+}
+
+fn unix_time() -> u64 {
+    std::time::SystemTime::now().duration_since(std::time::UNIX_EPOCH).unwrap_or_default().as_secs()
+}
+
+fn span(seconds: u64) -> String {
+    match seconds {
         seconds @ 0..=119 => format!("{seconds} s"),
         seconds @ 120..=7199 => format!("{} min", seconds / 60),
         seconds => format!("{} h", seconds / 3600),

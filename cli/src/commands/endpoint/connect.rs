@@ -54,6 +54,19 @@ const INTERFACE: &str = "eth0";
 const PLUGINS: &str = "/opt/cni/bin";
 const PLUGIN: &str = "causeway-cni";
 
+/// Creates a network namespace in `/run/netns`, and connects it as the pod of a Pod object.
+pub(crate) async fn add_pod(socket: &Socket, namespace: &str, name: &str, netns: &str) -> Result<Endpoint> {
+    let (namespace, name) = (namespace.to_owned(), name.to_owned());
+    add(socket, &Add { name, netns: netns.into(), create: true, namespace, labels: Vec::new(), ports: Vec::new() })
+        .await
+}
+
+/// Undoes [`add_pod`], or as much as was done of it.
+pub(crate) fn remove_pod(socket: &Socket, namespace: &str, name: &str, netns: &str) -> Result<()> {
+    Call { socket, container: &container_id(namespace, name), namespace, name }.run("DEL", None, &[], "")?;
+    Ok(Namespace::delete_if_exists(netns).map(drop)?)
+}
+
 /// Connects a network namespace and returns its endpoint.
 pub(super) async fn add(socket: &Socket, add: &Add) -> Result<Endpoint> {
     let labels = add.labels.iter().map(|label| label.split_once('=').unwrap_or((label, "")));

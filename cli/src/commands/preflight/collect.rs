@@ -128,7 +128,7 @@ fn inotify() -> Option<(usize, usize)> {
 }
 
 /// Reads the firewall rules with the installed tools. Without a tool there are no rules of its kind.
-fn firewall(packet: Packet<'_>) -> Vec<Chain> {
+pub(super) fn firewall(packet: Packet<'_>) -> Vec<Chain> {
     let mut chains =
         run("nft", &["-j", "list", "ruleset"]).and_then(|text| parse_nft(&text, packet)).unwrap_or_default();
     chains.extend(run("iptables-save", &[]).map(|text| parse_iptables(&text, packet)).unwrap_or_default());

@@ -4,6 +4,7 @@ use std::net::SocketAddr;
 use std::sync::Arc;
 use std::time::{Duration, SystemTime};
 
+use api::Layer;
 use certificates::Authorities;
 use kvstore::{Address, Backend, Cause, Etcd, EtcdConfig};
 use tokio::net::{TcpStream, UnixStream};
@@ -14,16 +15,18 @@ use tokio_rustls::rustls::pki_types::{CertificateDer, PrivateKeyDer, ServerName}
 use tokio_rustls::rustls::{ClientConfig, RootCertStore, crypto::ring};
 
 use super::report::Report;
-use super::{certificates as files, whole};
+use super::{certificates as files, layer, whole};
 
 /// Whether the server took our certificate: then it answered, be it with a refusal.
 pub(super) async fn check(report: &mut Report, config: &EtcdConfig, endpoint: &str, timeout: Duration) -> bool {
     let part = format!("Endpoint {endpoint}");
     let addresses = config.addresses(endpoint);
+    report.at(Layer::Tcp);
     match Address::of(endpoint) {
         Address::Tcp { host, .. } => {
             let Some(stream) = reach(report, &part, &addresses, timeout).await else { return false };
             if endpoint.starts_with("https://") && !config.insecure_transport {
+                report.at(Layer::Tls);
                 match handshake(config, &host, stream, timeout).await {
                     Ok((text, chain)) => {
                         report.good(&part, text);
@@ -50,10 +53,11 @@ pub(super) async fn check(report: &mut Report, config: &EtcdConfig, endpoint: &s
     }
     let one = EtcdConfig { endpoints: vec![endpoint.to_owned()], ..config.clone() };
     let asked = within(timeout, async {
-        let etcd = Etcd::connect(&one, false).map_err(|error| (whole(error), false))?;
+        let etcd = Etcd::connect(&one, false).map_err(|error| (whole(error), Layer::Tls, false))?;
         let refused = |error: &kvstore::Error| matches!(error.cause, Cause::PermissionDenied(_));
-        etcd.status().await.map_err(|error| (error.full(), refused(&error)))
+        etcd.status().await.map_err(|error| (error.full(), layer(&error), refused(&error)))
     });
+    report.at(Layer::Store);
     let answered = match asked.await {
         Ok(Ok(status)) if status.has_leader => {
             report.good(&part, format!("etcd {}", status.version));
@@ -63,8 +67,8 @@ pub(super) async fn check(report: &mut Report, config: &EtcdConfig, endpoint: &s
             report.bad(&part, format!("etcd {} has no leader: its cluster has no quorum", status.version));
             true
         }
-        Ok(Err((error, refused))) => {
-            report.bad(&part, format!("etcd: {error}"));
+        Ok(Err((error, layer, refused))) => {
+            report.at(layer).bad(&part, format!("etcd: {error}"));
             refused
         }
         Err(_) => {
@@ -78,6 +82,7 @@ pub(super) async fn check(report: &mut Report, config: &EtcdConfig, endpoint: &s
 /// Resolves and connects; what worked and what did not is in the report.
 async fn reach(report: &mut Report, part: &str, addresses: &[Address], timeout: Duration) -> Option<TcpStream> {
     let mut found: Vec<SocketAddr> = Vec::new();
+    report.at(Layer::Name);
     for address in addresses {
         let Address::Tcp { authority, .. } = address else { continue };
         match within(timeout, tokio::net::lookup_host(authority)).await {
@@ -94,6 +99,7 @@ async fn reach(report: &mut Report, part: &str, addresses: &[Address], timeout: 
     }
     let ips = found.iter().map(|found| found.ip().to_string()).collect::<Vec<_>>().join(", ");
     report.good(part, format!("name resolved to {ips}"));
+    report.at(Layer::Tcp);
     let mut last = "it has no address".to_owned();
     for at in found {
         match within(timeout, TcpStream::connect(at)).await {

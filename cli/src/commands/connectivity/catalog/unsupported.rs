@@ -1,0 +1,58 @@
+//! Cilium's tests that are never run here, by reason.
+
+pub(super) const TESTS: [(&str, &[&str]); 11] = [
+    (
+        "there is no proxy for HTTP and TLS",
+        &[
+            "echo-ingress-l7",
+            "echo-ingress-l7-named-port",
+            "client-egress-l7",
+            "client-egress-l7-method",
+            "client-egress-l7-named-port",
+            "client-egress-l7-set-header",
+            "client-egress-l7-connect",
+            "client-egress-l7-tls-headers",
+            "client-egress-l7-tls-deny-without-headers",
+            "client-egress-tls-sni",
+            "north-south-loadbalancing-with-l7-policy",
+            "east-west-loadbalancing-with-l7-policy",
+            "egress-gateway-with-l7-policy",
+            "host-firewall-l7-ingress",
+        ],
+    ),
+    ("there is no Ingress controller", &["pod-to-ingress-service", "outside-to-ingress-service"]),
+    (
+        "nothing is encrypted between nodes",
+        &["pod-to-pod-encryption", "node-to-node-encryption", "ipsec-key-derivation", "no-ipsec-xfrm-errors"],
+    ),
+    ("there is no mutual authentication", &["echo-ingress-auth-always-fail", "echo-ingress-mutual-auth-spiffe"]),
+    ("no routes are announced by BGP", &["bgp-control-plane"]),
+    (
+        "CIDR rules never match nodes, and DNS names no rules for nodes",
+        &["pod-to-node-cidrpolicy", "host-firewall-egress-to-fqdns"],
+    ),
+    (
+        "this command sets no policy for a node, which could cut it off",
+        &["host-firewall-ingress", "host-firewall-egress"],
+    ),
+    (
+        "this command has no pod on a machine outside the mesh",
+        &[
+            "north-south-loadbalancing",
+            "egress-gateway",
+            "egress-gateway-excluded-cidrs",
+            "egress-gateway-multigateway",
+        ],
+    ),
+    ("this command restarts no agent; `causeway chaos` does", &["no-interrupted-connections", "fqdn-restore"]),
+    (
+        "this command does not test it yet",
+        &[
+            "allow-all-with-metrics-check",
+            "clustermesh-endpointslice-sync",
+            "clustermesh-ns-not-global",
+            "clustermesh-ns-not-global-pod-to-pod",
+        ],
+    ),
+    ("this command reads no logs; `causeway status` shows an agent's alarms", &["check-log-errors"]),
+];

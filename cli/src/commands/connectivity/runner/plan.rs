@@ -1,0 +1,42 @@
+//! What a test does with the pods that were deployed, or why it is skipped.
+
+use serde_json::Value;
+
+use super::super::catalog::{Form, Kind, Policy, Test};
+use super::super::scenario::Action;
+use super::super::topology::Topology;
+
+#[derive(Default)]
+pub(super) struct Plan<'a> {
+    pub(super) objects: Vec<Value>,
+    /// Each action, and whether it must pass.
+    pub(super) actions: Vec<(Action<'a>, bool)>,
+}
+
+impl<'a> Plan<'a> {
+    /// The error is the reason to skip the test.
+    pub(super) fn of(test: &Test, topology: &'a Topology, namespace: &str) -> Result<Self, &'static str> {
+        let traffic = match &test.kind {
+            Kind::Traffic(traffic) => traffic,
+            Kind::Health | Kind::Drops => return Ok(Self::default()),
+            Kind::Unsupported(reason) => return Err(reason),
+        };
+        if traffic.needs_remote && !topology.parties.iter().any(|party| party.is_remote) {
+            return Err("it needs --multi-cluster");
+        }
+        if matches!(traffic.policy, Some((Form::Kubernetes, _))) && !topology.has_network_policies {
+            return Err("the agents run with --enable-k8s-networkpolicy=false");
+        }
+        if let Some(first) = traffic.scenarios.first().filter(|first| first.actions(topology).is_empty()) {
+            return Err(first.needs());
+        }
+        let objects = traffic.policy.map(|(form, spec)| Policy { form, namespace, topology }.objects(&test.name, spec));
+        let objects = objects.unwrap_or_default();
+        // A pod of another plain host does not get the policy, so its ingress is not what the test expects.
+        let is_for_ingress = |spec: &Value| spec.get("ingress").is_some() || spec["policyTypes"][0] == "Ingress";
+        let is_ingress = objects.iter().any(|object| is_for_ingress(&object["spec"]));
+        let actions = traffic.scenarios.iter().flat_map(|scenario| scenario.actions(topology));
+        let actions = actions.filter(|action| !is_ingress || action.to.is_controlled || !action.to.role.is_echo());
+        Ok(Self { actions: actions.map(|action| (action.clone(), (traffic.allows)(&action))).collect(), objects })
+    }
+}

@@ -1,0 +1,147 @@
+//! Scenarios: who sends what to whom. The same scenario is run under many policies.
+
+use std::net::{IpAddr, SocketAddr};
+
+use super::dns;
+use super::echo::{OTHER_PORT, PORT};
+use super::objects::SERVICE_PORT;
+use super::probe::Probe;
+use super::topology::{Party, Role, Topology};
+
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(super) enum Scenario {
+    PodToPod,
+    ClientToClient,
+    /// Between the two namespaces, in both directions.
+    AcrossNamespaces,
+    PodToService,
+    PodToItself,
+    PodToNodePort,
+    PodToHost,
+    HostToPod,
+    PodToCidr,
+    FromCidrToPod,
+    PodToDns,
+    /// To the external addresses by their names.
+    PodToWorld,
+}
+
+/// One probe between two parties.
+#[derive(Debug, Clone)]
+pub(super) struct Action<'a> {
+    pub(super) scenario: Scenario,
+    pub(super) from: &'a Party,
+    /// Whom it reaches in the end: for a Service, the backend.
+    pub(super) to: &'a Party,
+    /// The port there; 0 for a ping.
+    pub(super) port: u16,
+    pub(super) probe: Probe,
+}
+
+impl Scenario {
+    pub(super) fn name(self) -> &'static str {
+        match self {
+            Self::PodToPod => "pod-to-pod",
+            Self::ClientToClient => "client-to-client",
+            Self::AcrossNamespaces => "across-namespaces",
+            Self::PodToService => "pod-to-service",
+            Self::PodToItself => "pod-to-itself-via-service",
+            Self::PodToNodePort => "pod-to-nodeport",
+            Self::PodToHost => "pod-to-host",
+            Self::HostToPod => "host-to-pod",
+            Self::PodToCidr => "pod-to-cidr",
+            Self::FromCidrToPod => "from-cidr-to-pod",
+            Self::PodToDns => "pod-to-dns",
+            Self::PodToWorld => "pod-to-world",
+        }
+    }
+
+    /// Why it may have no actions.
+    pub(super) fn needs(self) -> &'static str {
+        match self {
+            Self::PodToCidr | Self::PodToWorld => "it needs --external-ip and --external-other-ip",
+            Self::FromCidrToPod => {
+                "it needs a client outside the mesh, which only plain hosts without --external-ip have"
+            }
+            Self::PodToNodePort => "it needs agents with --kube-proxy-replacement",
+            _ => "its pods have no address of --ip-families",
+        }
+    }
+
+    pub(super) fn actions(self, topology: &Topology) -> Vec<Action<'_>> {
+        let mut actions = Vec::new();
+        for from in topology.parties.iter().filter(|party| party.is_controlled) {
+            for to in topology.parties.iter().filter(|to| self.connects(from, to)) {
+                let action = |(port, probe)| Action { scenario: self, from, to, port, probe };
+                actions.extend(self.probes(topology, from, to).into_iter().map(action));
+            }
+        }
+        actions
+    }
+
+    fn connects(self, from: &Party, to: &Party) -> bool {
+        let is_client = from.role.is_client();
+        match self {
+            Self::PodToPod | Self::PodToService | Self::PodToNodePort => is_client && to.role.is_echo(),
+            Self::ClientToClient => is_client && to.role.is_client() && from != to,
+            Self::AcrossNamespaces => {
+                is_client && to.role == Role::Foreign || from.role == Role::Foreign && to.role.is_echo()
+            }
+            Self::PodToItself => from.role == Role::Echo && from == to,
+            Self::PodToHost => is_client && to.role == Role::Node,
+            Self::HostToPod => from.role == Role::Node && !from.is_remote && to.role.is_echo(),
+            Self::PodToCidr | Self::PodToWorld => is_client && to.role.is_external(),
+            Self::FromCidrToPod => from.role == Role::External && to.role == Role::Echo,
+            Self::PodToDns => is_client && to.role == Role::Echo,
+        }
+    }
+
+    fn probes(self, topology: &Topology, from: &Party, to: &Party) -> Vec<(u16, Probe)> {
+        let has = |party: &Party, ip: &IpAddr| party.ips.iter().any(|own| own.is_ipv4() == ip.is_ipv4());
+        let usable = |ips: &[IpAddr]| ips.iter().copied().filter(|ip| has(from, ip) && has(to, ip)).collect::<Vec<_>>();
+        let echo = |ip, port, target| (target, Probe::Echo(SocketAddr::new(ip, port), to.name.clone()));
+        let each =
+            |probes: &dyn Fn(IpAddr) -> Vec<(u16, Probe)>| usable(&to.ips).into_iter().flat_map(probes).collect();
+        let services = topology.services.iter().filter(|service| service.backend == to.role);
+        let external = topology.external_port;
+        match self {
+            Self::PodToPod => each(&|ip| vec![echo(ip, PORT, PORT), echo(ip, OTHER_PORT, OTHER_PORT)]),
+            Self::ClientToClient => each(&|ip| vec![(0, Probe::Ping(ip)), echo(ip, PORT, PORT)]),
+            Self::AcrossNamespaces | Self::HostToPod | Self::FromCidrToPod => each(&|ip| vec![echo(ip, PORT, PORT)]),
+            Self::PodToHost => each(&|ip| vec![(0, Probe::Ping(ip))]),
+            Self::PodToCidr => each(&|ip| vec![(external, Probe::Connect((ip, external).into()))]),
+            Self::PodToService | Self::PodToItself => {
+                services.flat_map(|service| usable(&service.ips)).map(|ip| echo(ip, SERVICE_PORT, PORT)).collect()
+            }
+            Self::PodToNodePort => {
+                let nodes: Vec<_> =
+                    topology.agents().filter(|node| !node.is_remote).flat_map(|node| usable(&node.ips)).collect();
+                let is_served = |ips: &[IpAddr], node: &IpAddr| ips.iter().any(|ip| ip.is_ipv4() == node.is_ipv4());
+                let ports = services.filter_map(|service| Some((service.node_port?, &service.ips)));
+                let at_nodes = ports.flat_map(|(port, ips)| {
+                    nodes.iter().filter(move |node| is_served(ips, node)).map(move |ip| (*ip, port))
+                });
+                at_nodes.map(|(ip, port)| echo(ip, port, PORT)).collect()
+            }
+            Self::PodToDns => each(&|ip| {
+                [dns::EXTERNAL, dns::FORBIDDEN].map(|name| (53, Probe::Resolve(ip, name.into(), None))).into()
+            }),
+            Self::PodToWorld => {
+                // A name has one address, the first.
+                let name = if to.role == Role::External { dns::EXTERNAL } else { dns::OTHER_EXTERNAL };
+                let server = topology.find(Role::Echo).and_then(|echo| echo.ips.first());
+                let server = server.filter(|_| to.ips.first().is_some_and(|ip| has(from, ip)));
+                server
+                    .map(|server| (external, Probe::Resolve(*server, name.into(), Some(external))))
+                    .into_iter()
+                    .collect()
+            }
+        }
+    }
+}
+
+impl std::fmt::Display for Action<'_> {
+    fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
+        write!(f, "{}: {} -> {} ({})", self.scenario.name(), self.from.name, self.to.name, self.probe)
+    }
+}

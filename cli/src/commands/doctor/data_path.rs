@@ -1,0 +1,104 @@
+//! Turns the probes of other nodes into findings: for each node the first layer that fails.
+
+use api::{DataPaths, Finding, Layer, PeerPath};
+
+use super::fixes::Platform;
+use super::node::Options;
+use super::{error, warning};
+
+pub(super) fn findings(
+    paths: &DataPaths,
+    options: &Options,
+    config: &api::Config,
+    platform: &Platform,
+) -> Vec<Finding> {
+    let overlaps = paths.overlaps.iter();
+    let overlaps = overlaps.map(|overlap| error(Layer::Ranges, &overlap.cluster, &overlap.message, platform.ranges()));
+    overlaps.chain(paths.peers.iter().filter_map(|peer| finding(peer, options, config, platform))).collect()
+}
+
+fn finding(peer: &PeerPath, options: &Options, config: &api::Config, platform: &Platform) -> Option<Finding> {
+    let PeerPath { cluster, node, ip, .. } = peer;
+    let name = format!("{cluster}/{node} ({ip})");
+    let port = options.get("cluster-health-port");
+    let open = |what: &str, host: &str| {
+        format!("iptables -I INPUT {what} -j ACCEPT    # on {host}, and in each firewall between the nodes")
+    };
+    Some(match (peer.host, peer.overlay, peer.pod, peer.mtu_limit) {
+        (false, None | Some(false), ..) => {
+            let message = format!(
+                "{name} answers neither ping nor TCP port {port}: it is down, or the network between the nodes is"
+            );
+            error(
+                Layer::Node,
+                cluster,
+                message,
+                format!(
+                    "ip route get {ip}    # if the node is gone for good: causeway node remove {node}, in {cluster}"
+                ),
+            )
+        }
+        (_, None, ..) => {
+            let message = format!("{name} has no health endpoint, so the way to its pods was not tested");
+            warning(
+                Layer::Tunnel,
+                cluster,
+                message,
+                platform.set_option("enable-endpoint-health-checking", "true", cluster),
+            )
+        }
+        (_, Some(false), ..) if peer.is_agent_stopped => {
+            let message = format!("the agent of {name} does not run, so the way to its pods was not tested");
+            warning(Layer::Agent, cluster, message, platform.restart_agent())
+        }
+        (_, Some(false), ..) => match options.tunnel_port() {
+            Some(port) if peer.is_tunnel_heard => {
+                let message = format!(
+                    "UDP port {port} is closed towards {name}: its packets arrive here, and ours get no answer"
+                );
+                error(Layer::Tunnel, cluster, message, open(&format!("-p udp --dport {port}"), node))
+            }
+            Some(port) => {
+                let message = format!(
+                    "UDP port {port} is closed in one or both directions: {name} answers, but nothing from it arrives through the tunnel"
+                );
+                error(Layer::Tunnel, cluster, message, open(&format!("-p udp --dport {port}"), "both nodes"))
+            }
+            None => {
+                let message =
+                    format!("{name} answers, but its pod range does not: the network lacks a route to it or back");
+                error(
+                    Layer::Tunnel,
+                    cluster,
+                    message,
+                    platform.set_option("auto-direct-node-routes", "true", "clusters on one link"),
+                )
+            }
+        },
+        (_, _, Some(false), _) => {
+            let message = format!(
+                "the node reaches the health endpoint of {name}, but its own health endpoint, which is a pod, does not"
+            );
+            // With --enable-policy=always that is expected until a policy allows it.
+            let finding = if options.get("enable-policy") == "always" { warning } else { error };
+            finding(
+                Layer::Pod,
+                cluster,
+                message,
+                "causeway policy explain health health 4240; causeway monitor --type drop",
+            )
+        }
+        (.., Some(limit)) => {
+            let mtu = config.route_mtu;
+            let message = format!("pods send packets of up to {mtu} bytes, but only {limit} pass to {name} and back");
+            let carried = limit + config.device_mtu.saturating_sub(mtu);
+            error(Layer::Mtu, cluster, message, platform.set_option("mtu", &carried.to_string(), "every cluster"))
+        }
+        (false, ..) => {
+            let message =
+                format!("{name} answers through the tunnel, but neither ping nor TCP port {port} at its own address");
+            warning(Layer::Node, cluster, message, open(&format!("-p tcp --dport {port}"), node))
+        }
+        _ => return None,
+    })
+}

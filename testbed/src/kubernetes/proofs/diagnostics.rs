@@ -1,0 +1,91 @@
+//! `clustermesh status`, `doctor` and `connectivity test` on real nodes, run from outside as a user runs them.
+
+use std::fs;
+
+use anyhow::{Context, Result, ensure};
+use serde_json::{Value, json};
+
+use super::super::cluster::wait_for_text;
+use super::super::stage::Stage;
+use crate::{Binaries, process};
+
+/// The tests that run without `--long`: one of each form of policy and of each kind of peer.
+const SOME: &str = "^(no-policies|client-egress-knp|echo-ingress-ccnp|to-fqdns|client-egress-to-cidrgroup|clustermesh-policy-cnp|health)$";
+
+pub(super) fn doctor(stage: &mut Stage) -> Result<String> {
+    let status = "-n kube-system exec ds/causeway -c agent -- causeway clustermesh status --all-nodes";
+    stage.clusters().iter().try_for_each(|cluster| cluster.shows(status, "2/2 are up to date"))?;
+    let doctor = || causeway(stage, "doctor --multi-cluster=west");
+    let finds =
+        |text: &str| wait_for_text(text, || doctor().err().map(|error| error.to_string()).context("it finds nothing"));
+    wait_for_text("errors: 0", doctor)?;
+
+    // East reads west through its mirror, so no agent connects to this port.
+    let (first, second) = (&stage.west.nodes[0].plan.netns, &stage.west.nodes[1].plan.netns);
+    let mirror_nodes = stage.east.nodes.iter().map(|node| node.plan.ipv4.to_string()).collect::<Vec<_>>().join(", ");
+    blocked(first, &format!("ip saddr {{ {mirror_nodes} }} tcp dport 32379"), || {
+        finds("error: tcp: east -> west, on clustermesh-apiserver-")
+    })?;
+    blocked(second, "udp dport 8472", || finds("is closed towards west/west-2"))?;
+    wait_for_text("errors: 0", doctor)?;
+    Ok("4 nodes and a mirror find nothing, then a closed API server and a closed tunnel".to_owned())
+}
+
+pub(super) fn connectivity(stage: &mut Stage) -> Result<String> {
+    // The two Kubernetes API servers are outside the mesh, and accept connections.
+    let (one, other) = (stage.west.plan.store_ip, stage.east.plan.store_ip);
+    let external = format!("--external-ip={one} --external-other-ip={other} --external-port=6443");
+    let test = "connectivity test --connect-timeout=1s --retry-delay=1s";
+    let selection = if stage.is_long { "." } else { SOME };
+    let passed = causeway(stage, &format!("{test} --multi-cluster=west {external} --test={selection}"))?;
+    ensure!(passed.contains("echo-other-node on west/"), "{passed}");
+    let node_ports = causeway(stage, &format!("{test} --context=west --test=^no-policies"))?;
+    ensure!(
+        node_ports.lines().any(|line| line.starts_with("ok") && line.contains("no-policies-extra")),
+        "{node_ports}"
+    );
+
+    blocked(&stage.east.nodes[1].plan.netns, "udp dport 8472", || {
+        let failed = format!("{:?}", causeway(stage, &format!("{test} --test=^no-policies$ --ready-timeout=20s")));
+        ensure!(failed.contains("1/1 tests failed"), "with a blocked tunnel: {failed}");
+        Ok(())
+    })?;
+    stage.east.kubectl("create namespace taken")?;
+    let refused = format!("{:?}", causeway(stage, &format!("{test} --test-namespace=taken --cleanup")));
+    ensure!(refused.contains("was not made by this command"), "{refused}");
+    stage.east.kubectl("delete namespace taken --wait=false")?;
+    for cluster in stage.clusters() {
+        let left = cluster.kubectl("get namespaces,ccnp,ciliumcidrgroups -o name")?;
+        ensure!(!left.contains("causeway-test"), "{} still has\n{left}", cluster.plan.name);
+    }
+    Ok(format!("{}; it fails with a blocked tunnel, and leaves nothing", passed.lines().last().unwrap_or_default()))
+}
+
+/// Drops packets that arrive in a network namespace while `check` runs.
+fn blocked(netns: &str, packets: &str, check: impl FnOnce() -> Result<()>) -> Result<()> {
+    let chain = format!("chain planted {{ type filter hook prerouting priority -300; {packets} drop; }};");
+    process::run(netns, &["nft", &format!("table inet planted {{ {chain} }}")])?;
+    let checked = check();
+    process::run(netns, &["nft", "delete table inet planted"]).and(checked)
+}
+
+/// Runs a command with a kubeconfig file that has the contexts `east`, the current one, and `west`.
+fn causeway(stage: &Stage, command: &str) -> Result<String> {
+    let mut merged = json!({"apiVersion": "v1", "kind": "Config", "current-context": "east"});
+    let (mut clusters, mut users, mut contexts) = (Vec::new(), Vec::new(), Vec::new());
+    for cluster in stage.clusters() {
+        let (own, name): (Value, _) =
+            (serde_json::from_slice(&fs::read(cluster.api.kubeconfig("admin"))?)?, &cluster.plan.name);
+        clusters.push(json!({"name": name, "cluster": own["clusters"][0]["cluster"]}));
+        users.push(json!({"name": name, "user": own["users"][0]["user"]}));
+        contexts.push(json!({"name": name, "context": {"cluster": name, "user": name}}));
+    }
+    (merged["clusters"], merged["users"], merged["contexts"]) = (clusters.into(), users.into(), contexts.into());
+    let file = stage.plan.dir.join("diagnostics.kubeconfig");
+    fs::write(&file, merged.to_string())?;
+    let (binary, flag) =
+        (Binaries::beside_us()?.causeway.display().to_string(), format!("--kubeconfig={}", file.display()));
+    // Without the caller's environment, which may name a proxy.
+    let words: Vec<_> = ["env", "-i", &binary].into_iter().chain(command.split(' ')).chain([flag.as_str()]).collect();
+    process::run(&stage.east.plan.store_netns, &words)
+}

@@ -1,0 +1,158 @@
+//! `clustermesh status`, `doctor` and `connectivity test` pass on a whole mesh, and name each fault that is planted in it.
+//!
+//! Without `--long` one fault is planted for each command, and a few of the connectivity tests run.
+
+mod connectivity;
+mod connectivity_faults;
+mod data_path;
+mod installed;
+mod status;
+mod stores;
+
+use std::time::Duration;
+
+use anyhow::{Context, Result, ensure};
+use serde_json::Value;
+use testbed::{Mesh, Plan, run, wait_until};
+
+/// Time limit for a change to show.
+const WITHIN: Duration = Duration::from_secs(60);
+
+#[test]
+fn a_whole_mesh_passes_and_a_blocked_tunnel_does_not() {
+    with_mesh(
+        "mesh diagnostics",
+        |_| {},
+        |mesh| {
+            status::every_node_is_listed(mesh)?;
+            is_healthy(mesh)?;
+            data_path::firewall(mesh)?;
+            connectivity::briefly(mesh)?;
+            status::a_stopped_agent_keeps_its_view(mesh)
+        },
+    );
+}
+
+#[test]
+fn the_doctor_names_the_layer_at_which_a_store_fails() {
+    let with_third_store = |plan: &mut Plan| {
+        let mut north = Plan::new(&plan.run_id, plan.dir.parent().unwrap_or(&plan.dir), 3).clusters.remove(2);
+        north.nodes.clear();
+        plan.clusters.push(north);
+        plan.api_servers = true;
+    };
+    if is_long() {
+        with_mesh("doctor's stores", with_third_store, stores::every_layer);
+    }
+}
+
+#[test]
+fn the_doctor_names_each_fault_of_the_data_path() {
+    if is_long() {
+        with_mesh("doctor's data path", |_| {}, data_path::every_fault);
+    }
+}
+
+#[test]
+fn every_connectivity_test_passes_across_nodes_and_clusters() {
+    let with_node_ports = |plan: &mut Plan| plan.agent_flags.push("--kube-proxy-replacement".to_owned());
+    if is_long() {
+        with_mesh("connectivity", with_node_ports, connectivity::completely);
+    }
+}
+
+#[test]
+fn the_connectivity_test_fails_for_each_planted_fault() {
+    if is_long() {
+        with_mesh("connectivity faults", |_| {}, connectivity_faults::each);
+    }
+}
+
+#[test]
+fn installed_hosts_are_examined_with_the_rights_that_they_have() {
+    if is_long()
+        && let Some(_machine) = crate::lock_machine("installed diagnostics")
+    {
+        installed::check().unwrap_or_else(|error| panic!("{error:#}"));
+    }
+}
+
+fn is_long() -> bool {
+    std::env::var("CAUSEWAY_TEST_LONG").is_ok_and(|value| value == "1")
+}
+
+fn with_mesh(name: &str, change: impl FnOnce(&mut Plan), test: impl FnOnce(&mut Mesh) -> Result<()>) {
+    let Some(_machine) = crate::lock_machine(name) else { return };
+    let folder = tempfile::tempdir().expect("a folder for the mesh");
+    let mut plan = crate::plan(folder.path(), 2);
+    change(&mut plan);
+    let mut mesh = crate::mesh(plan).expect("the mesh comes up");
+    test(&mut mesh).unwrap_or_else(|error| panic!("{error:#}"));
+}
+
+/// Runs a command on a node. Returns whether it succeeded, and what it printed.
+fn causeway(mesh: &Mesh, node: &str, words: &str) -> Result<(bool, String)> {
+    Ok(match mesh.causeway(mesh.node(node)?, &words.split(' ').collect::<Vec<_>>()) {
+        Ok(text) => (true, text),
+        Err(error) => (false, error.to_string().split_once('\n').context("it did not start")?.1.to_owned()),
+    })
+}
+
+/// Runs a command on east-1 that must succeed, or must fail, and print these texts.
+fn expect(mesh: &Mesh, words: &str, is_success: bool, parts: &[&str]) -> Result<String> {
+    let (succeeded, text) = causeway(mesh, "east-1", words)?;
+    ensure!(succeeded == is_success, "`{words}` {}:\n{text}", if succeeded { "succeeds" } else { "fails" });
+    has(&text, parts).map(|()| text)
+}
+
+/// Blanks between words do not count, so that a part may span the columns of a table.
+fn has(text: &str, parts: &[&str]) -> Result<()> {
+    let plain = text.split_whitespace().collect::<Vec<_>>().join(" ");
+    parts
+        .iter()
+        .try_for_each(|part| plain.contains(part).then_some(()).with_context(|| format!("no {part:?} in:\n{text}")))
+}
+
+fn shell(mesh: &Mesh, node: &str, script: &str) -> Result<String> {
+    run(&mesh.node(node)?.netns, &["sh", "-ec", script])
+}
+
+/// Makes the firewall of a node drop some packets, until [`unblock`].
+fn block(mesh: &Mesh, node: &str, hook: &str, packets: &str) -> Result<()> {
+    let chain = format!("chain {hook} {{ type filter hook {hook} priority 0; {packets} drop; }};");
+    shell(mesh, node, &format!("nft 'table inet planted {{ {chain} }}'")).map(drop)
+}
+
+fn unblock(mesh: &Mesh, node: &str) -> Result<()> {
+    shell(mesh, node, "nft delete table inet planted").map(drop)
+}
+
+/// Sets the MTU of the network's port for east-2. The node does not notice.
+fn set_port_mtu(mesh: &Mesh, mtu: u32) -> Result<()> {
+    run(&mesh.plan.underlay, &["ip", "link", "set", &mesh.node("east-2")?.uplink, "mtu", &mtu.to_string()]).map(drop)
+}
+
+fn is_healthy(mesh: &Mesh) -> Result<()> {
+    wait_until("the doctor finds nothing", WITHIN, || {
+        expect(mesh, "doctor", true, &["nodes asked: 2, paths probed: 6, errors: 0"]).map(drop)
+    })
+}
+
+/// Waits until the doctor fails with an error at a layer towards a cluster, whose message has a text. Returns it.
+fn finds(mesh: &Mesh, layer: &str, to: &str, text: &str) -> Result<Value> {
+    let finding = wait_until(&format!("the doctor finds {layer}"), WITHIN, || {
+        let report: Value = serde_json::from_str(&expect(mesh, "doctor -o json --timeout=25s", false, &[])?)?;
+        let is_it = |finding: &&Value| {
+            let has_text = finding["message"].as_str().is_some_and(|message| message.contains(text));
+            has_text && finding["severity"] == "error" && finding["layer"] == layer && finding["to"] == to
+        };
+        report["findings"].as_array().into_iter().flatten().find(is_it).cloned().with_context(|| format!("{report:#}"))
+    })?;
+    println!("{finding}");
+    Ok(finding)
+}
+
+/// Runs the command of a finding on a node.
+fn fix(mesh: &Mesh, node: &str, finding: &Value) -> Result<()> {
+    shell(mesh, node, finding["fix"].as_str().context("it has no fix")?).map(drop)
+}

@@ -1,0 +1,98 @@
+//! `causeway connectivity test` on a whole mesh: it passes, reports, and leaves nothing behind.
+
+use std::fs;
+
+use anyhow::{Result, ensure};
+use testbed::{Mesh, Process, wait_until};
+
+use super::{WITHIN, block, causeway, expect, has, shell, unblock};
+
+/// With shorter waits than a user has.
+pub(super) const TEST: &str = "connectivity test --connect-timeout=500ms --retry-delay=300ms";
+
+/// Starts a command on a node, and waits until it prints a text.
+fn start(mesh: &mut Mesh, node: &str, command: &str, text: &str) -> Result<Process> {
+    let node = mesh.node(node)?.clone();
+    let mut words = vec![mesh.binaries.causeway.display().to_string()];
+    words.extend(command.split(' ').map(str::to_owned).chain([format!("--socket-path={}", node.socket.display())]));
+    let log = node.log.with_file_name("connectivity.log");
+    fs::remove_file(&log).ok();
+    let process = mesh.spawn(command, &node.netns, &log, &words)?;
+    wait_until(command, WITHIN, || has(&fs::read_to_string(&log)?, &[text]))?;
+    Ok(process)
+}
+
+/// Starts the echo pod on a node, and waits until east-1 knows its addresses.
+pub(super) fn serve(mesh: &mut Mesh, node: &str) -> Result<Process> {
+    let process = start(mesh, node, "connectivity serve", "until Ctrl-C")?;
+    wait_until("east-1 knows the pod", WITHIN, || {
+        let text = expect(mesh, "ip list -o json", true, &[])?;
+        ensure!(text.matches("echo-other-node").count() == 2, "{text}");
+        Ok(())
+    })?;
+    Ok(process)
+}
+
+/// What the test could leave on east-1.
+fn inventory(mesh: &Mesh) -> Result<String> {
+    let files = format!("ls -A /run/netns {}; ip -o link | cut -d: -f2", mesh.cluster("east")?.manifests.display());
+    Ok(shell(mesh, "east-1", &files)? + &causeway(mesh, "east-1", "endpoint list")?.1)
+}
+
+pub(super) fn briefly(mesh: &mut Mesh) -> Result<()> {
+    let before = inventory(mesh)?;
+    let mut served = serve(mesh, "west-1")?;
+    let junit = mesh.plan.dir.join("junit.xml");
+    let some = "^(no-policies|client-egress-knp|to-fqdns|clustermesh-policy-cnp|client-egress-l7|health)$";
+    let test = format!("{TEST} --multi-cluster=west --junit-file={}", junit.display());
+    let parts =
+        ["echo-other-node on west/west-1", "client-egress-l7: there is no proxy", "All 5 tests", "1 tests skipped"];
+    println!("{}", expect(mesh, &format!("{test} --test={some}"), true, &parts)?);
+    has(&fs::read_to_string(&junit)?, &[r#"tests="6" failures="0" errors="0" skipped="1""#])?;
+
+    // The policy of this test denies everything, and that must not hide the fault.
+    block(mesh, "west-1", "input", "udp dport 8472")?;
+    let parts = ["FAIL [1/1] all-egress-deny", "client -> echo-other-node", "without any policy, it gets no answer"];
+    expect(mesh, &format!("{test} --test=^all-egress-deny$ --ready-timeout=2s"), false, &parts)?;
+    has(&fs::read_to_string(&junit)?, &[r#"failures="1""#])?;
+    unblock(mesh, "west-1")?;
+    served.stop()?;
+
+    let mut interrupted = start(mesh, "east-1", "connectivity test --test=deny", "ok [1/")?;
+    expect(mesh, TEST, false, &["another `causeway connectivity test` runs"])?;
+    shell(mesh, "east-1", &format!("kill -INT {}", interrupted.pid()))?;
+    wait_until("it ends", WITHIN, || {
+        ensure!(!interrupted.is_alive(), "it runs");
+        has(&fs::read_to_string(interrupted.log())?, &["stopped by SIGINT"])
+    })?;
+    is_as(mesh, &before)
+}
+
+fn is_as(mesh: &Mesh, before: &str) -> Result<()> {
+    let after = inventory(mesh)?;
+    ensure!(after == before, "there was\n{before}\nand there is\n{after}");
+    Ok(())
+}
+
+pub(super) fn completely(mesh: &mut Mesh) -> Result<()> {
+    let before = inventory(mesh)?;
+    for (node, flags) in [("east-2", ""), ("west-1", " --multi-cluster=west")] {
+        let mut served = serve(mesh, node)?;
+        let text = expect(mesh, &format!("{TEST}{flags}"), true, &[])?;
+        println!("{text}");
+        let is_expected = |line: &str| flags.is_empty() && line.ends_with("--multi-cluster");
+        ensure!(
+            text.lines().filter(|line| line.contains("it needs")).all(is_expected) && !text.contains("note:"),
+            "{text}"
+        );
+        served.stop()?;
+        wait_until("the pod is gone", WITHIN, || {
+            ensure!(!expect(mesh, "ip list -o json", true, &[])?.contains("echo-other-node"), "it is known");
+            Ok(())
+        })?;
+    }
+    start(mesh, "east-1", "connectivity test --test=deny", "ok [1/")?.kill()?;
+    ensure!(inventory(mesh)? != before, "control: a killed run leaves its pods");
+    expect(mesh, "connectivity test --cleanup", true, &[])?;
+    is_as(mesh, &before)
+}
