@@ -55,7 +55,9 @@ fn the_doctor_names_each_fault_of_the_data_path() {
 
 #[test]
 fn every_connectivity_test_passes_across_nodes_and_clusters() {
-    let with_node_ports = |plan: &mut Plan| plan.agent_flags.push("--kube-proxy-replacement".to_owned());
+    // Without a cgroup, so that the agents leave the sockets of this machine alone.
+    let flags = ["--kube-proxy-replacement", "--cgroup-root=/nonexistent"];
+    let with_node_ports = |plan: &mut Plan| plan.agent_flags.extend(flags.map(str::to_owned));
     if is_long() {
         with_mesh("connectivity", with_node_ports, connectivity::completely);
     }

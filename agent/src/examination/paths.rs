@@ -34,7 +34,7 @@ impl Prober {
         let rejected = tables.rejected.read.snapshot();
         let is_overlap = |error: &str| ["overlaps", "belongs to", "holds"].iter().any(|word| error.contains(word));
         let refused = rejected.iter().filter(|row| is_overlap(&row.error));
-        let refused = refused.map(|row| (&row.cluster, format!("{} is ignored: {}", row.key, row.error)));
+        let refused = refused.map(|row| (&row.cluster, format!("a key is ignored: {}", row.error)));
         for (cluster, message) in
             nodes.iter().filter_map(|node| Some((&node.cluster, overlap(own, node)?))).chain(refused)
         {

@@ -46,8 +46,7 @@ fn pod(mesh: &Mesh) -> Result<()> {
     });
     mesh.manifests("east")?.write("planted.json", &policy.to_string())?;
     finds(mesh, "pod", "west", "which is a pod, does not")?;
-    expect(mesh, "policy explain health health 4240", false, &["planted"])
-        .or_else(|_| expect(mesh, "policy explain health health 4240", true, &["planted"]))?;
+    expect(mesh, "policy get", true, &["planted"])?;
     mesh.manifests("east")?.remove("planted.json")
 }
 

@@ -32,9 +32,9 @@ pub(super) fn a_stopped_agent_keeps_its_view(mesh: &mut Mesh) -> Result<()> {
     mesh.agents.get_mut("east-2").context("no agent")?.stop()?;
     expect(
         mesh,
-        "doctor --timeout=2s",
+        "doctor --timeout=6s",
         false,
-        &["error: agent: east -> east, on east-2", "systemctl restart causeway-agent"],
+        &["east-2 it does not answer within 6s", "systemctl restart causeway-agent"],
     )?;
     if super::is_long() {
         wait_until("the agent counts as stopped", WITHIN, || {

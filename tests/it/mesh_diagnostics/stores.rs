@@ -13,7 +13,7 @@ pub(super) fn every_layer(mesh: &mut Mesh) -> Result<()> {
     is_healthy(mesh)?;
     connection(mesh)?;
     mesh.api_servers.get_mut("east").context("no API server")?.pause()?;
-    finds(mesh, "tls", "west", "no answer")?;
+    finds(mesh, "store", "west", "TLS: no answer")?;
     mesh.api_servers.get_mut("east").context("no API server")?.resume()?;
     content(mesh)?;
     is_healthy(mesh)

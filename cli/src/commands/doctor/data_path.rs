@@ -6,6 +6,10 @@ use super::fixes::Platform;
 use super::node::Options;
 use super::{error, warning};
 
+/// Only a clusterwide policy selects health endpoints.
+const POLICY: &str =
+    "causeway policy get    # a clusterwide policy for every endpoint needs rules for the entity health";
+
 pub(super) fn findings(
     paths: &DataPaths,
     options: &Options,
@@ -81,12 +85,7 @@ fn finding(peer: &PeerPath, options: &Options, config: &api::Config, platform: &
             );
             // With --enable-policy=always that is expected until a policy allows it.
             let finding = if options.get("enable-policy") == "always" { warning } else { error };
-            finding(
-                Layer::Pod,
-                cluster,
-                message,
-                "causeway policy explain health health 4240; causeway monitor --type drop",
-            )
+            finding(Layer::Pod, cluster, message, POLICY)
         }
         (.., Some(limit)) => {
             let mtu = config.route_mtu;

@@ -61,11 +61,21 @@ impl Platform {
             Layer::Tcp => format!("{server}; if it runs, let the nodes of {own} reach its port"),
             Layer::Store => server,
             Layer::Canaries | Layer::Staleness => format!("{server}; its store and its operator must run"),
-            Layer::Configuration => {
-                let operator = self.restart("causeway-operator", "causeway-operator", remote);
-                format!("{operator}; it needs a cluster-id of its own, and the max-connected-clusters of {own}")
-            }
+            Layer::Configuration => self.restart("causeway-operator", "causeway-operator", remote),
             _ => connect,
+        }
+    }
+
+    /// For a remote cluster whose configuration is refused.
+    pub(super) fn renumber(&self, remote: &str) -> String {
+        let rule = "it needs a cluster ID of its own, and the same max-connected-clusters as all others";
+        match self {
+            Self::Host => format!(
+                "${{EDITOR:-vi}} /etc/causeway/cluster.yaml    # on the hosts of {remote}, then restart their units; {rule}"
+            ),
+            Self::Kubernetes(namespace) => format!(
+                "helm upgrade causeway CHART -n {namespace} --reuse-values --set cluster.id=ID    # in {remote}; {rule}"
+            ),
         }
     }
 
@@ -90,7 +100,7 @@ impl Platform {
     pub(super) fn set_option(&self, name: &str, value: &str, clusters: &str) -> String {
         match self {
             Self::Host => format!(
-                "echo '{name}: {value}' >> /etc/causeway/agent.yaml && systemctl restart causeway-agent    # on the nodes of {clusters}"
+                "sed -i -e '$a {name}: {value}' -e '/^{name}:/d' /etc/causeway/agent.yaml && systemctl restart causeway-agent    # on the nodes of {clusters}"
             ),
             Self::Kubernetes(namespace) => helm(namespace, &format!("extraConfig.{name}={value}"), clusters),
         }

@@ -9,6 +9,9 @@ use super::fixes::Platform;
 use super::{error, warning};
 use crate::commands::troubleshoot::Report;
 
+/// The beginning of the status of a cluster whose ID or size of mesh does not fit ours.
+const REFUSED: &str = "cluster configuration refused";
+
 /// Findings about the cluster's own store.
 pub(super) fn own(cluster: &str, report: &Report, heartbeat_age: Option<f64>, platform: &Platform) -> Vec<Finding> {
     let late = || {
@@ -27,7 +30,9 @@ pub(super) fn remotes(own: &str, reports: &[Report], states: &[RemoteCluster], p
         let cause = report.and_then(Report::cause).or_else(|| cause(state?));
         // A mirror has nothing of a cluster that it cannot read, so the cause may be one step further.
         let is_mirrored = state.is_some_and(|state| state.config.kvstoremesh);
+        let is_refused = cause.as_ref().is_some_and(|(_, message)| message.starts_with(REFUSED));
         let fix = |layer| match layer {
+            _ if is_refused => platform.renumber(name),
             Layer::Canaries | Layer::Staleness if is_mirrored => platform.mirror(),
             _ => platform.remote_store(layer, own, name),
         };
@@ -71,7 +76,7 @@ fn cause(state: &RemoteCluster) -> Option<(Layer, String)> {
     );
     let is_late = state.staleness.is_some_and(|age| age > LATE_SECS as f64);
     Some(match &state.status {
-        status if status.starts_with("cluster configuration refused") => (Layer::Configuration, status.clone()),
+        status if status.starts_with(REFUSED) => (Layer::Configuration, status.clone()),
         status if status.starts_with("no heartbeat") => late,
         status if !state.connected || !state.config.retrieved => {
             (Layer::Store, format!("a new connection works, but the running one does not yet: {status}"))

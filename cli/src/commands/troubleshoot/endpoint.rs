@@ -33,7 +33,9 @@ pub(super) async fn check(report: &mut Report, config: &EtcdConfig, endpoint: &s
                         files::server(report, &part, &chain);
                     }
                     Err(error) => {
-                        report.bad(&part, format!("TLS: {error}"));
+                        // A server that hangs is not mended by other certificates.
+                        let layer = if error.starts_with("no answer") { Layer::Store } else { Layer::Tls };
+                        report.at(layer).bad(&part, format!("TLS: {error}"));
                         return false;
                     }
                 }
