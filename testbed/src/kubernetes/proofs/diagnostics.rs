@@ -1,8 +1,10 @@
 //! `clustermesh status`, `doctor` and `connectivity test` on real nodes, run from outside as a user runs them.
 
 use std::fs;
+use std::net::TcpListener;
 
 use anyhow::{Context, Result, ensure};
+use netlink::Namespace;
 use serde_json::{Value, json};
 
 use super::super::cluster::wait_for_text;
@@ -10,7 +12,8 @@ use super::super::stage::Stage;
 use crate::{Binaries, process};
 
 /// The tests that run without `--long`: one of each form of policy and of each kind of peer.
-const SOME: &str = "^(no-policies|client-egress-knp|echo-ingress-ccnp|to-fqdns|client-egress-to-cidrgroup|clustermesh-policy-cnp|health)$";
+const SOME: &str = "^(no-policies|client-egress-knp|echo-ingress-ccnp|to-fqdns|client-egress-to-cidrgroup|\
+                    clustermesh-policy-cnp|health)$";
 
 pub(super) fn doctor(stage: &mut Stage) -> Result<String> {
     let status = "-n kube-system exec ds/causeway -c agent -- causeway clustermesh status --all-nodes";
@@ -32,9 +35,7 @@ pub(super) fn doctor(stage: &mut Stage) -> Result<String> {
 }
 
 pub(super) fn connectivity(stage: &mut Stage) -> Result<String> {
-    // The two Kubernetes API servers are outside the mesh, and accept connections.
-    let (one, other) = (stage.west.plan.store_ip, stage.east.plan.store_ip);
-    let external = format!("--external-ip={one} --external-other-ip={other} --external-port=6443");
+    let external = outside(stage)?;
     let test = "connectivity test --connect-timeout=1s --retry-delay=1s";
     let selection = if stage.is_long { "." } else { SOME };
     let passed = causeway(stage, &format!("{test} --multi-cluster=west {external} --test={selection}"))?;
@@ -59,6 +60,18 @@ pub(super) fn connectivity(stage: &mut Stage) -> Result<String> {
         ensure!(!left.contains("causeway-test"), "{} still has\n{left}", cluster.plan.name);
     }
     Ok(format!("{}; it fails with a blocked tunnel, and leaves nothing", passed.lines().last().unwrap_or_default()))
+}
+
+/// Accepts connections at two addresses outside the mesh, until this process ends. Returns the flags that name them.
+fn outside(stage: &Stage) -> Result<String> {
+    let (netns, [one, other]) = (&stage.west.plan.store_netns, ["192.168.240.28", "192.168.240.29"]);
+    for ip in [one, other] {
+        process::run(netns, &["ip", "address", "replace", &format!("{ip}/24"), "dev", "eth0"])?;
+    }
+    let listener = Namespace::open(netns)?.enter(|| TcpListener::bind("0.0.0.0:0"))??;
+    let port = listener.local_addr()?.port();
+    std::thread::spawn(move || listener.incoming().for_each(drop));
+    Ok(format!("--external-ip={one} --external-other-ip={other} --external-port={port}"))
 }
 
 /// Drops packets that arrive in a network namespace while `check` runs.

@@ -2,6 +2,7 @@
 
 use std::net::IpAddr;
 
+use ipnet::IpNet;
 use model::Prefix;
 use serde_json::{Value, json};
 
@@ -91,14 +92,14 @@ impl Policy<'_> {
 
     /// The addresses of an external party, as CIDRs.
     pub(super) fn hosts(&self, role: Role) -> Vec<String> {
-        self.ips(role).map(|ip| Prefix::host(ip).to_string()).collect()
+        self.ips(role).map(|ip| IpNet::from(ip).to_string()).collect()
     }
 
     /// For each family a CIDR with both external addresses, except the second.
     pub(super) fn external_except_other(&self) -> Vec<Value> {
         let set = |(one, other): (IpAddr, IpAddr)| {
             let cidr = Prefix::host(one).widening().find(|cidr| cidr.contains(other))?;
-            Some(json!({"cidr": cidr.to_string(), "except": [Prefix::host(other).to_string()]}))
+            Some(json!({"cidr": cidr.to_string(), "except": [IpNet::from(other).to_string()]}))
         };
         self.ips(Role::External).zip(self.ips(Role::OtherExternal)).filter_map(set).collect()
     }
