@@ -1,4 +1,4 @@
-//! `clustermesh status`, `doctor` and `connectivity test` pass on a whole mesh, and name each fault that is planted in it.
+//! `clustermesh status`, `doctor` and `connectivity test` pass on a whole mesh, and name each planted fault.
 //!
 //! Without `--long` one fault is planted for each command, and a few of the connectivity tests run.
 
@@ -56,10 +56,10 @@ fn the_doctor_names_each_fault_of_the_data_path() {
 #[test]
 fn every_connectivity_test_passes_across_nodes_and_clusters() {
     // Without a cgroup, so that the agents leave the sockets of this machine alone.
-    let flags = ["--kube-proxy-replacement", "--cgroup-root=/nonexistent"];
-    let with_node_ports = |plan: &mut Plan| plan.agent_flags.extend(flags.map(str::to_owned));
+    let flags = ["--kube-proxy-replacement", "--cgroup-root=/nonexistent", "--enable-host-firewall"];
+    let with_features = |plan: &mut Plan| plan.agent_flags.extend(flags.map(str::to_owned));
     if is_long() {
-        with_mesh("connectivity", with_node_ports, connectivity::completely);
+        with_mesh("connectivity", with_features, connectivity::completely);
     }
 }
 

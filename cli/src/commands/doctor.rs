@@ -84,7 +84,8 @@ async fn through_store(socket: &Socket, limit: Duration) -> Vec<Examination> {
     match ask.await {
         Ok((cluster, answers)) => {
             let why = format!(
-                "it does not answer within {limit:?}: its agent is stopped, is of an earlier version, or does not reach the store"
+                "it does not answer within {limit:?}: its agent is stopped, is of an earlier version, \
+                 or does not reach the store"
             );
             let examination = |(node, answer): (String, Option<Examination>)| match answer {
                 Some(answer) => Examination { cluster: cluster.clone(), node, ..answer },

@@ -59,7 +59,8 @@ fn forwarding(mesh: &Mesh) -> Result<()> {
 fn rp_filter(mesh: &Mesh) -> Result<()> {
     let other = mesh.node("west-2")?.ipv4;
     let detour = format!(
-        "ip link add detour type veth peer name detour2; ip link set detour up; ip link set detour2 up; ip route add {other} dev detour"
+        "ip link add detour type veth peer name detour2; ip link set detour up; \
+                 ip link set detour2 up; ip route add {other} dev detour"
     );
     shell(mesh, "east-1", &format!("{detour}; sysctl -w net.ipv4.conf.eth0.rp_filter=1"))?;
     fix(mesh, "east-1", &finds(mesh, "rp-filter", "east", "rp_filter dropped packets")?)?;

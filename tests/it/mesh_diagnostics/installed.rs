@@ -25,7 +25,8 @@ pub(super) fn check() -> Result<()> {
     has(&a2.run("causeway clustermesh status --all-nodes --wait")?, &["Nodes: 2/2"])?;
 
     b1.run("causeway connectivity serve >/mnt/served 2>&1 &")?;
-    let test = "causeway connectivity test --multi-cluster beta --test '^no-policies$' --test to-fqdns --test clustermesh-policy";
+    let test = "causeway connectivity test --multi-cluster beta --test '^no-policies$' \
+                 --test to-fqdns --test clustermesh-policy";
     println!("{}", wait_until("the test passes", WITHIN, || a2.run(test))?);
 
     b1.run("causeway clustermesh access --revoke alpha")?;

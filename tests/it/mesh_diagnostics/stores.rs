@@ -67,7 +67,8 @@ fn content(mesh: &mut Mesh) -> Result<()> {
     wait_until("the views show it", WITHIN, || expect(mesh, "clustermesh status", false, &["north yes no"]))?;
     config(3, false)?;
     let node = json!({
-        "Name": "n1", "Cluster": "north", "ClusterID": 3, "IPAddresses": [{"Type": "InternalIP", "IP": "192.168.240.31"}],
+        "Name": "n1", "Cluster": "north", "ClusterID": 3,
+        "IPAddresses": [{"Type": "InternalIP", "IP": "192.168.240.31"}],
         "IPv4AllocCIDR": {"IP": "10.1.0.0", "Mask": "//8AAA=="},
     });
     put("cilium/state/nodes/v1/north/n1", node)?;

@@ -5,7 +5,7 @@ mod deny;
 mod policy;
 mod unsupported;
 
-use serde_json::Value;
+use serde_json::{Value, json};
 
 pub(super) use self::policy::{Form, Policy};
 use super::scenario::Scenario::*;
@@ -20,6 +20,8 @@ pub(super) enum Kind {
     Traffic(Traffic),
     /// The agents' own probes of other nodes.
     Health,
+    /// Traffic that a policy allows, and the agents' counters of forwarded packets.
+    Metrics(Traffic),
     /// The agents' counters of dropped packets.
     Drops,
     /// Never run, for this reason.
@@ -35,7 +37,14 @@ pub(super) struct Traffic {
     pub(super) policy: Option<(Form, Spec)>,
     /// Whether an action must pass. If not, it must be denied.
     pub(super) allows: fn(&Action<'_>) -> bool,
-    pub(super) needs_remote: bool,
+    pub(super) needs: Option<Need>,
+}
+
+/// What a test needs beyond the parties of its scenarios.
+#[derive(Clone, Copy)]
+pub(super) enum Need {
+    RemoteCluster,
+    HostFirewall,
 }
 
 type Spec = fn(&Policy<'_>) -> Value;
@@ -63,6 +72,13 @@ pub(super) fn all() -> Vec<Test> {
     catalog.open("client-to-itself", &[PodToItself]);
     allow::add(&mut catalog);
     deny::add(&mut catalog);
+    let spec: Spec = |p| {
+        let (from, to) = (json!({"fromEntities": ["all"]}), json!({"toEntities": ["all"]}));
+        json!({"endpointSelector": p.subject(json!({})), "ingress": [from], "egress": [to]})
+    };
+    let traffic =
+        Traffic { scenarios: vec![PodToPod], policy: Some((Form::Namespaced, spec)), allows: |_| true, needs: None };
+    catalog.add("allow-all-with-metrics-check", Kind::Metrics(traffic));
     catalog.add("health", Kind::Health);
     catalog.add("no-unexpected-packet-drops", Kind::Drops);
     for (reason, names) in unsupported::TESTS {
@@ -80,12 +96,7 @@ impl Catalog {
     fn open(&mut self, name: &str, scenarios: &[Scenario]) {
         self.add(
             name,
-            Kind::Traffic(Traffic {
-                scenarios: scenarios.to_vec(),
-                policy: None,
-                allows: |_| true,
-                needs_remote: false,
-            }),
+            Kind::Traffic(Traffic { scenarios: scenarios.to_vec(), policy: None, allows: |_| true, needs: None }),
         );
     }
 
@@ -97,12 +108,8 @@ impl Catalog {
         allows: fn(&Action<'_>) -> bool,
         spec: Spec,
     ) -> Variants<'_> {
-        let traffic = Traffic {
-            scenarios: scenarios.to_vec(),
-            policy: Some((Form::Namespaced, spec)),
-            allows,
-            needs_remote: false,
-        };
+        let traffic =
+            Traffic { scenarios: scenarios.to_vec(), policy: Some((Form::Namespaced, spec)), allows, needs: None };
         self.add(name, Kind::Traffic(traffic.clone()));
         Variants { catalog: self, name: name.to_owned(), traffic, spec }
     }
@@ -134,10 +141,14 @@ impl Variants<'_> {
         self
     }
 
-    /// The test makes sense only with `--multi-cluster`.
-    fn needs_remote(self) {
+    /// The test is skipped without this.
+    fn needs(self, need: Need) {
         if let Some(Test { kind: Kind::Traffic(traffic), .. }) = self.catalog.0.last_mut() {
-            traffic.needs_remote = true;
+            traffic.needs = Some(need);
+            if matches!(need, Need::HostFirewall) {
+                // Only a clusterwide policy can select nodes.
+                traffic.policy = Some((Form::Clusterwide, self.spec));
+            }
         }
     }
 }

@@ -22,8 +22,12 @@ const EXPECTED: [&str; 8] = [
     "Unknown L3 target address",
 ];
 
-/// For each node, its dropped packets by reason.
-pub(super) type Drops = BTreeMap<String, BTreeMap<String, u64>>;
+/// Metrics, each with the label that its packets are summed by.
+pub(super) const DROPPED: (&str, &str) = ("cilium_drop_count_total", "reason");
+pub(super) const FORWARDED: (&str, &str) = ("cilium_forward_count_total", "direction");
+
+/// For each node, its packets by the value of a label.
+pub(super) type Counts = BTreeMap<String, BTreeMap<String, u64>>;
 
 /// Lets the agent of each node with test pods probe other nodes.
 pub(super) async fn health(site: &impl Site, topology: &Topology) -> Result<Vec<Check>> {
@@ -42,21 +46,21 @@ pub(super) async fn health(site: &impl Site, topology: &Topology) -> Result<Vec<
     Ok(of_nodes.flat_map(|(node, paths)| paths.peers.iter().map(|peer| check(&node.name, peer))).collect())
 }
 
-pub(super) async fn drops(site: &impl Site, topology: &Topology) -> Result<Drops> {
-    let path = format!("{}?pattern=cilium_drop_count_total", paths::METRICS);
+pub(super) async fn count(site: &impl Site, topology: &Topology, (name, label): (&str, &str)) -> Result<Counts> {
+    let path = format!("{}?pattern={name}", paths::METRICS);
     let answers = try_join_all(topology.agents().map(|node| site.ask::<Vec<Metric>>(node, &path))).await?;
-    let by_reason = |metrics: Vec<Metric>| {
+    let by_label = |metrics: Vec<Metric>| {
         let mut counts = BTreeMap::new();
         for metric in metrics {
-            *counts.entry(metric.labels.get("reason").cloned().unwrap_or_default()).or_default() += metric.value as u64;
+            *counts.entry(metric.labels.get(label).cloned().unwrap_or_default()).or_default() += metric.value as u64;
         }
         counts
     };
-    Ok(topology.agents().map(|node| node.name.clone()).zip(answers.into_iter().map(by_reason)).collect())
+    Ok(topology.agents().map(|node| node.name.clone()).zip(answers.into_iter().map(by_label)).collect())
 }
 
 /// A check for each node: it dropped nothing between two readings, except for the expected reasons.
-pub(super) fn unexpected(before: &Drops, after: &Drops) -> Vec<Check> {
+pub(super) fn unexpected(before: &Counts, after: &Counts) -> Vec<Check> {
     let check = |(node, counts): (&String, &BTreeMap<String, u64>)| {
         let earlier = |reason| before.get(node).and_then(|counts| counts.get(reason)).copied().unwrap_or(0);
         let grown =
@@ -68,13 +72,35 @@ pub(super) fn unexpected(before: &Drops, after: &Drops) -> Vec<Check> {
     after.iter().map(check).collect()
 }
 
+/// A check for each node: it counted packets in both directions between two readings.
+pub(super) fn forwarded(before: &Counts, after: &Counts) -> Vec<Check> {
+    let check = |(node, counts): (&String, &BTreeMap<String, u64>)| {
+        let is_grown =
+            |direction: &str| counts.get(direction) > before.get(node).and_then(|counts| counts.get(direction));
+        let still = ["INGRESS", "EGRESS"].into_iter().find(|direction| !is_grown(direction));
+        let failure = still.map(|direction| format!("{} did not grow for {direction}", FORWARDED.0));
+        Check { what: format!("metrics of {node}"), failure }
+    };
+    after.iter().map(check).collect()
+}
+
 #[cfg(test)]
 mod tests {
     use super::*;
 
     #[test]
+    fn both_directions_must_count() {
+        let counts = |ingress, egress| -> Counts {
+            [("a".into(), [("INGRESS".into(), ingress), ("EGRESS".into(), egress)].into())].into()
+        };
+        let failure = |after| forwarded(&counts(1, 5), &after).remove(0).failure;
+        assert_eq!(failure(counts(2, 6)), None);
+        assert_eq!(failure(counts(2, 5)).as_deref(), Some("cilium_forward_count_total did not grow for EGRESS"));
+    }
+
+    #[test]
     fn only_new_drops_for_unexpected_reasons_fail() {
-        let drops = |policy, missed| -> Drops {
+        let drops = |policy, missed| -> Counts {
             [("a".into(), [("Policy denied".into(), policy), ("Missed tail call".into(), missed)].into())].into()
         };
         let failure = |after| unexpected(&drops(1, 5), &after).remove(0).failure;

@@ -30,7 +30,7 @@ pub(super) fn select(mut tests: Vec<Test>, patterns: &[Pattern]) -> Vec<Test> {
             && !patterns.iter().filter(|pattern| pattern.is_negated).any(matches)
     };
     tests.retain_mut(|Test { name, kind }| match kind {
-        Kind::Traffic(traffic) => {
+        Kind::Traffic(traffic) | Kind::Metrics(traffic) => {
             traffic.scenarios.retain(|scenario| is_selected(name, scenario.name()));
             !traffic.scenarios.is_empty()
         }

@@ -57,8 +57,9 @@ fn xml(results: &Results, error: Option<&anyhow::Error>, properties: &[(String, 
         "tests=\"{tests}\" failures=\"{failures}\" errors=\"{errors}\" skipped=\"{skipped}\" time=\"{seconds:.3}\""
     );
     format!(
-        "<?xml version=\"1.0\" encoding=\"UTF-8\"?>\n<testsuites {counts}>\n  <testsuite name=\"{SUITE}\" {counts}>\n    \
-         <properties>\n{}    </properties>\n{}  </testsuite>\n</testsuites>\n",
+        "<?xml version=\"1.0\" encoding=\"UTF-8\"?>\n<testsuites {counts}>\n  \
+         <testsuite name=\"{SUITE}\" {counts}>\n    <properties>\n{}    </properties>\n{}  \
+         </testsuite>\n</testsuites>\n",
         properties.iter().map(property).collect::<String>(),
         cases.concat()
     )

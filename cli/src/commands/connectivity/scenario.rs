@@ -18,6 +18,8 @@ pub(super) enum Scenario {
     PodToItself,
     PodToNodePort,
     PodToHost,
+    /// Towards another node a pod may have the address of its own, by masquerading.
+    PodToOwnHost,
     HostToPod,
     PodToCidr,
     FromCidrToPod,
@@ -47,7 +49,7 @@ impl Scenario {
             Self::PodToService => "pod-to-service",
             Self::PodToItself => "pod-to-itself-via-service",
             Self::PodToNodePort => "pod-to-nodeport",
-            Self::PodToHost => "pod-to-host",
+            Self::PodToHost | Self::PodToOwnHost => "pod-to-host",
             Self::HostToPod => "host-to-pod",
             Self::PodToCidr => "pod-to-cidr",
             Self::FromCidrToPod => "from-cidr-to-pod",
@@ -89,6 +91,7 @@ impl Scenario {
             }
             Self::PodToItself => from.role == Role::Echo && from == to,
             Self::PodToHost => is_client && to.role == Role::Node,
+            Self::PodToOwnHost => Self::PodToHost.connects(from, to) && !to.is_remote && from.node == to.node,
             Self::HostToPod => from.role == Role::Node && !from.is_remote && to.role.is_echo(),
             Self::PodToCidr | Self::PodToWorld => is_client && to.role.is_external(),
             Self::FromCidrToPod => from.role == Role::External && to.role == Role::Echo,
@@ -108,7 +111,7 @@ impl Scenario {
             Self::PodToPod => each(&|ip| vec![echo(ip, PORT, PORT), echo(ip, OTHER_PORT, OTHER_PORT)]),
             Self::ClientToClient => each(&|ip| vec![(0, Probe::Ping(ip)), echo(ip, PORT, PORT)]),
             Self::AcrossNamespaces | Self::HostToPod | Self::FromCidrToPod => each(&|ip| vec![echo(ip, PORT, PORT)]),
-            Self::PodToHost => each(&|ip| vec![(0, Probe::Ping(ip))]),
+            Self::PodToHost | Self::PodToOwnHost => each(&|ip| vec![(0, Probe::Ping(ip))]),
             Self::PodToCidr => each(&|ip| vec![(external, Probe::Connect((ip, external).into()))]),
             Self::PodToService | Self::PodToItself => {
                 services.flat_map(|service| usable(&service.ips)).map(|ip| echo(ip, SERVICE_PORT, PORT)).collect()

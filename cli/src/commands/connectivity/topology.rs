@@ -10,6 +10,7 @@ pub(super) struct Topology {
     /// The TCP port of the parties outside the mesh.
     pub(super) external_port: u16,
     pub(super) has_network_policies: bool,
+    pub(super) has_host_firewall: bool,
     /// What is not tested with these parties, and how to change that.
     pub(super) remarks: Vec<String>,
 }

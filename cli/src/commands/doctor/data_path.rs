@@ -64,7 +64,8 @@ fn finding(peer: &PeerPath, options: &Options, config: &api::Config, platform: &
             }
             Some(port) => {
                 let message = format!(
-                    "UDP port {port} is closed in one or both directions: {name} answers, but nothing from it arrives through the tunnel"
+                    "UDP port {port} is closed in one or both directions: {name} answers, \
+                 but nothing from it arrives through the tunnel"
                 );
                 error(Layer::Tunnel, cluster, message, open(&format!("-p udp --dport {port}"), "both nodes"))
             }

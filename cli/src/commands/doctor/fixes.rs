@@ -50,10 +50,12 @@ impl Platform {
     pub(super) fn remote_store(&self, layer: Layer, own: &str, remote: &str) -> String {
         let connect = match self {
             Self::Host => format!(
-                "causeway clustermesh access {own} > {remote}.yaml    # in {remote}; then here: causeway clustermesh connect {remote}.yaml"
+                "causeway clustermesh access {own} > {remote}.yaml    # in {remote}; \
+                 then here: causeway clustermesh connect {remote}.yaml"
             ),
             Self::Kubernetes(_) => format!(
-                "causeway clustermesh connect --context CONTEXT --destination-context OTHER    # those of {own} and {remote}"
+                "causeway clustermesh connect --context CONTEXT --destination-context OTHER    \
+                 # those of {own} and {remote}"
             ),
         };
         let server = self.restart("causeway-apiserver", "clustermesh-apiserver", remote);
@@ -71,10 +73,12 @@ impl Platform {
         let rule = "it needs a cluster ID of its own, and the same max-connected-clusters as all others";
         match self {
             Self::Host => format!(
-                "${{EDITOR:-vi}} /etc/causeway/cluster.yaml    # on the hosts of {remote}, then restart their units; {rule}"
+                "${{EDITOR:-vi}} /etc/causeway/cluster.yaml    # on the hosts of {remote}, \
+                 then restart their units; {rule}"
             ),
             Self::Kubernetes(namespace) => format!(
-                "helm upgrade causeway CHART -n {namespace} --reuse-values --set cluster.id=ID    # in {remote}; {rule}"
+                "helm upgrade causeway CHART -n {namespace} --reuse-values --set cluster.id=ID    \
+                 # in {remote}; {rule}"
             ),
         }
     }
@@ -91,8 +95,15 @@ impl Platform {
 
     pub(super) fn ranges(&self) -> String {
         match self {
-            Self::Host => "${EDITOR:-vi} /etc/causeway/operator.yaml    # give one side another cluster-pool-ipv4-cidr, or its agent another ipv4-range; then add its pods again".to_owned(),
-            Self::Kubernetes(namespace) => helm(namespace, "ipam.operator.clusterPoolIPv4PodCIDRList[0]=CIDR", "one of the clusters") + "; then replace its nodes",
+            Self::Host => {
+                "${EDITOR:-vi} /etc/causeway/operator.yaml    # give one side another cluster-pool-ipv4-cidr, \
+                 or its agent another ipv4-range; then add its pods again"
+                    .to_owned()
+            }
+            Self::Kubernetes(namespace) => {
+                helm(namespace, "ipam.operator.clusterPoolIPv4PodCIDRList[0]=CIDR", "one of the clusters")
+                    + "; then replace its nodes"
+            }
         }
     }
 
@@ -100,7 +111,8 @@ impl Platform {
     pub(super) fn set_option(&self, name: &str, value: &str, clusters: &str) -> String {
         match self {
             Self::Host => format!(
-                "sed -i -e '$a {name}: {value}' -e '/^{name}:/d' /etc/causeway/agent.yaml && systemctl restart causeway-agent    # on the nodes of {clusters}"
+                "sed -i -e '$a {name}: {value}' -e '/^{name}:/d' /etc/causeway/agent.yaml && \
+                 systemctl restart causeway-agent    # on the nodes of {clusters}"
             ),
             Self::Kubernetes(namespace) => helm(namespace, &format!("extraConfig.{name}={value}"), clusters),
         }

@@ -8,8 +8,8 @@ use super::super::probe::Probe;
 use super::super::scenario::Action;
 use super::super::scenario::Scenario::*;
 use super::super::topology::Role;
-use super::Catalog;
 use super::policy::{ACCOUNT, CLUSTER, Policy, pings, tcp};
+use super::{Catalog, Need};
 
 pub(super) fn add(catalog: &mut Catalog) {
     ingress(catalog);
@@ -30,9 +30,12 @@ fn ingress(c: &mut Catalog) {
     let spec = |p: &Policy<'_>| into(p, "client", json!({"fromEndpoints": [client2(p)], "icmps": pings()}));
     c.test("client-ingress-icmp", &[ClientToClient], |a| a.from.role == Role::Client2 && a.port == 0, spec).ccnp();
     let spec = |p: &Policy<'_>| into(p, "echo", json!({"fromEndpoints": [client2(p)], "toPorts": tcp(PORT)}));
-    let allows = |a: &Action<'_>| a.from.role == Role::Client2 && a.port == PORT;
-    c.test("echo-ingress", &[PodToPod, PodToService, AcrossNamespaces], |a| a.to.role == Role::Foreign || a.from.role == Role::Client2 && a.port == PORT, spec)
-        .knp(|p| json!({"podSelector": kind(p, "echo"), "ingress": [{"from": [{"podSelector": client2(p)}], "ports": [{"port": PORT}]}]}))
+    let allows = |a: &Action<'_>| a.to.role == Role::Foreign || a.from.role == Role::Client2 && a.port == PORT;
+    c.test("echo-ingress", &[PodToPod, PodToService, AcrossNamespaces], allows, spec)
+        .knp(|p| {
+            let rule = json!({"from": [{"podSelector": client2(p)}], "ports": [{"port": PORT}]});
+            json!({"podSelector": kind(p, "echo"), "ingress": [rule]})
+        })
         .ccnp();
     c.test("echo-ingress-from-outside", &[FromCidrToPod, PodToPod], allows, spec);
     let spec = |p: &Policy<'_>| {
@@ -49,7 +52,9 @@ fn egress(c: &mut Catalog) {
         .knp(|p| knp_out(kind(p, "client"), json!({"to": [{"podSelector": echo(p)}], "ports": [{"port": PORT}]})))
         .ccnp();
     let only_client = |a: &Action<'_>| a.from.role != Role::Client || a.to.role.is_echo() && a.port == PORT;
-    let spec = |p: &Policy<'_>| json!({"endpointSelector": p.subject_by_expression(), "egress": [{"toEndpoints": [p.echo_by_expression()], "toPorts": tcp(PORT)}]});
+    let spec = |p: &Policy<'_>| {
+        egress_of(p.subject_by_expression(), json!({"toEndpoints": [p.echo_by_expression()], "toPorts": tcp(PORT)}))
+    };
     c.test("client-egress-expression", &[PodToPod, ClientToClient], only_client, spec)
         .knp(|p| {
             knp_out(
@@ -58,7 +63,9 @@ fn egress(c: &mut Catalog) {
             )
         })
         .ccnp();
-    let spec = |p: &Policy<'_>| json!({"endpointSelector": p.subject(json!({ACCOUNT: "client"})), "egress": [{"toEndpoints": [echo(p)], "toPorts": tcp(PORT)}]});
+    let spec = |p: &Policy<'_>| {
+        egress_of(p.subject(json!({ACCOUNT: "client"})), json!({"toEndpoints": [echo(p)], "toPorts": tcp(PORT)}))
+    };
     c.test("client-with-service-account-egress-to-echo", &[PodToPod], only_client, spec).ccnp();
     let spec = |p: &Policy<'_>| out(p, json!({"toEndpoints": [p.peer(json!({ACCOUNT: Role::Echo.name()}))]}));
     c.test("client-egress-to-echo-service-account", &[PodToPod, ClientToClient], |a| a.to.role == Role::Echo, spec)
@@ -69,13 +76,13 @@ fn egress(c: &mut Catalog) {
     let spec = |p: &Policy<'_>| {
         out(p, json!({"toEndpoints": [p.subject(json!({"kind": "echo", CLUSTER: p.remote_cluster()}))]}))
     };
-    c.test("clustermesh-policy-cnp", &[PodToPod, PodToService], |a| a.to.is_remote, spec).needs_remote();
+    c.test("clustermesh-policy-cnp", &[PodToPod, PodToService], |a| a.to.is_remote, spec).needs(Need::RemoteCluster);
 }
 
 fn entities(c: &mut Catalog) {
     let spec = |p: &Policy<'_>| {
-        let inside = ["cluster-mesh"];
-        json!({"endpointSelector": p.subject(json!({})), "ingress": [{"fromEntities": inside}], "egress": [{"toEntities": inside}]})
+        let (from, to) = (json!({"fromEntities": ["cluster-mesh"]}), json!({"toEntities": ["cluster-mesh"]}));
+        json!({"endpointSelector": p.subject(json!({})), "ingress": [from], "egress": [to]})
     };
     c.test(
         "allow-all-except-world",
@@ -87,7 +94,7 @@ fn entities(c: &mut Catalog) {
     let spec = |p: &Policy<'_>| out(p, json!({"toEntities": ["cluster"]}));
     let is_local = |a: &Action<'_>| !a.to.is_remote && !a.to.role.is_external();
     c.test("cluster-entity", &[ClientToClient, PodToCidr], is_local, spec).ccnp();
-    c.test("cluster-entity-multi-cluster", &[PodToPod], is_local, spec).needs_remote();
+    c.test("cluster-entity-multi-cluster", &[PodToPod], is_local, spec).needs(Need::RemoteCluster);
     let spec = |p: &Policy<'_>| out(p, json!({"toEntities": ["host", "remote-node"]}));
     c.test("host-entity-egress", &[PodToHost, PodToPod], |a| a.to.role == Role::Node, spec).ccnp();
     let spec = |p: &Policy<'_>| into(p, "echo", json!({"fromEntities": ["host", "remote-node"]}));
@@ -137,7 +144,11 @@ fn into(p: &Policy<'_>, pods: &str, rule: Value) -> Value {
 
 /// One egress rule for the clients.
 fn out(p: &Policy<'_>, rule: Value) -> Value {
-    json!({"endpointSelector": kind(p, "client"), "egress": [rule]})
+    egress_of(kind(p, "client"), rule)
+}
+
+fn egress_of(subject: Value, rule: Value) -> Value {
+    json!({"endpointSelector": subject, "egress": [rule]})
 }
 
 fn knp_out(subject: Value, rule: Value) -> Value {

@@ -7,14 +7,15 @@ use super::super::objects::PORT_NAME;
 use super::super::scenario::Action;
 use super::super::scenario::Scenario::*;
 use super::super::topology::Role;
-use super::Catalog;
 use super::allow::{client2, echo, kind};
 use super::policy::{ACCOUNT, Policy, pings, tcp};
+use super::{Catalog, Need};
 
 pub(super) fn add(catalog: &mut Catalog) {
     everything(catalog);
     pods(catalog);
     outside(catalog);
+    nodes(catalog);
 }
 
 fn everything(c: &mut Catalog) {
@@ -77,10 +78,25 @@ fn outside(c: &mut Catalog) {
     let spec = |p: &Policy<'_>| out(kind(p, "client"), json!({"toCIDRSet": p.external_except_other()}));
     c.test("client-egress-to-cidr-deny", &[PodToCidr], second, spec).ccnp();
     // Without a rule that allows, the exception is not allowed either.
-    let spec = |p: &Policy<'_>| json!({"endpointSelector": kind(p, "client"), "egressDeny": [{"toCIDRSet": p.external_except_other()}]});
+    let spec = |p: &Policy<'_>| {
+        let denied = json!({"toCIDRSet": p.external_except_other()});
+        json!({"endpointSelector": kind(p, "client"), "egressDeny": [denied]})
+    };
     c.test("client-egress-to-cidr-deny-default", &[PodToCidr], |_| false, spec).ccnp();
     let spec = |p: &Policy<'_>| out(kind(p, "client"), json!({"toCIDRSet": [{"cidrGroupRef": p.namespace}]}));
     c.test("client-egress-to-cidrgroup-deny", &[PodToCidr], second, spec);
+}
+
+/// These policies select every node. So they have no default deny, and deny only traffic with one of the test's pods.
+fn nodes(c: &mut Catalog) {
+    fn deny(rules: &str, denied: Value) -> Value {
+        json!({"nodeSelector": {}, "enableDefaultDeny": {"ingress": false, "egress": false}, rules: [denied]})
+    }
+    let spec = |p: &Policy<'_>| deny("ingressDeny", json!({"fromEndpoints": [client2(p)]}));
+    c.test("host-firewall-ingress", &[PodToOwnHost], |a| a.from.role != Role::Client2, spec).needs(Need::HostFirewall);
+    let spec =
+        |p: &Policy<'_>| deny("egressDeny", json!({"toEndpoints": [p.peer(json!({"name": Role::Echo.name()}))]}));
+    c.test("host-firewall-egress", &[HostToPod], |a| a.to.role != Role::Echo, spec).needs(Need::HostFirewall);
 }
 
 fn into(subject: Value, denied: Value) -> Value {

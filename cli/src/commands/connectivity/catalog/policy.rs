@@ -1,4 +1,4 @@
-//! Builds the policy of a test. In every form it selects pods of the test's namespace only.
+//! Builds the policy of a test. In every form it concerns pods of the test's namespaces only.
 
 use std::net::IpAddr;
 
@@ -58,7 +58,8 @@ impl Policy<'_> {
     /// The same by an expression: of the clients, it selects `client` alone.
     pub(super) fn subject_by_expression(&self) -> Value {
         let mut selector = self.subject(json!({}));
-        selector["matchExpressions"] = json!([{"key": "kind", "operator": "In", "values": ["client"]}, {"key": "other", "operator": "DoesNotExist"}]);
+        let is_client = json!({"key": "kind", "operator": "In", "values": ["client"]});
+        selector["matchExpressions"] = json!([is_client, {"key": "other", "operator": "DoesNotExist"}]);
         selector
     }
 
@@ -72,8 +73,8 @@ impl Policy<'_> {
     /// Selects the echo pods by an expression.
     pub(super) fn echo_by_expression(&self) -> Value {
         let mut selector = self.subject(json!({}));
-        selector["matchExpressions"] =
-            json!([{"key": CLUSTER, "operator": "Exists"}, {"key": "kind", "operator": "NotIn", "values": ["client"]}]);
+        let no_client = json!({"key": "kind", "operator": "NotIn", "values": ["client"]});
+        selector["matchExpressions"] = json!([{"key": CLUSTER, "operator": "Exists"}, no_client]);
         selector
     }
 

@@ -43,7 +43,15 @@ fn no_policy_selects_pods_of_other_namespaces() {
     let topology = topology();
     for (name, _, form, spec) in with_policy() {
         let policy = Policy { form, namespace: "test", topology: &topology }.objects(&name, spec).pop().unwrap();
-        let selected = &policy["spec"]["endpointSelector"]["matchLabels"]["io.kubernetes.pod.namespace"];
+        let spec = &policy["spec"];
+        let selector = match spec.get("nodeSelector") {
+            Some(_) => {
+                assert_eq!(spec["enableDefaultDeny"], json!({"ingress": false, "egress": false}), "{name}");
+                spec.pointer("/ingressDeny/0/fromEndpoints/0").unwrap_or(&spec["egressDeny"][0]["toEndpoints"][0])
+            }
+            None => &spec["endpointSelector"],
+        };
+        let selected = &selector["matchLabels"]["io.kubernetes.pod.namespace"];
         assert!(policy["metadata"]["namespace"] == "test" || selected == "test", "{policy}");
     }
 }

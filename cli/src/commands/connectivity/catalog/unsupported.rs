@@ -1,6 +1,6 @@
 //! Cilium's tests that are never run here, by reason.
 
-pub(super) const TESTS: [(&str, &[&str]); 11] = [
+pub(super) const TESTS: [(&str, &[&str]); 10] = [
     (
         "there is no proxy for HTTP and TLS",
         &[
@@ -32,10 +32,6 @@ pub(super) const TESTS: [(&str, &[&str]); 11] = [
         &["pod-to-node-cidrpolicy", "host-firewall-egress-to-fqdns"],
     ),
     (
-        "this command sets no policy for a node, which could cut it off",
-        &["host-firewall-ingress", "host-firewall-egress"],
-    ),
-    (
         "this command has no pod on a machine outside the mesh",
         &[
             "north-south-loadbalancing",
@@ -46,13 +42,8 @@ pub(super) const TESTS: [(&str, &[&str]); 11] = [
     ),
     ("this command restarts no agent; `causeway chaos` does", &["no-interrupted-connections", "fqdn-restore"]),
     (
-        "this command does not test it yet",
-        &[
-            "allow-all-with-metrics-check",
-            "clustermesh-endpointslice-sync",
-            "clustermesh-ns-not-global",
-            "clustermesh-ns-not-global-pod-to-pod",
-        ],
+        "this command does not test which objects a cluster exports",
+        &["clustermesh-endpointslice-sync", "clustermesh-ns-not-global", "clustermesh-ns-not-global-pod-to-pod"],
     ),
     ("this command reads no logs; `causeway status` shows an agent's alarms", &["check-log-errors"]),
 ];

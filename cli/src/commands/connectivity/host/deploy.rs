@@ -15,6 +15,7 @@ use crate::output::print;
 
 /// The name of the Service through which `serve` offers its pod to other clusters.
 const GLOBAL: &str = "echo-global";
+const SERVE: &str = "run `causeway connectivity serve`";
 /// The node port of `echo-same-node`. Operators assign node ports from the other end of their range.
 const NODE_PORT: u16 = 30001;
 
@@ -35,6 +36,7 @@ impl Host {
         let is_used = |ip: &IpAddr| has_family(ip) && options.has_family(*ip);
         let mut topology = Topology {
             has_network_policies: self.option("enable-k8s-networkpolicy") != "false",
+            has_host_firewall: self.option("enable-host-firewall") == "true",
             ..Topology::default()
         };
 
@@ -59,8 +61,11 @@ impl Host {
         match &other {
             Some((pod, _)) if !pod.is_remote => service(Role::OtherEcho.name(), Role::OtherEcho, 2, None),
             Some((_, true)) => service(GLOBAL, Role::OtherEcho, 3, None),
-            Some(_) => topology.remarks.push("no global Service is tested: run `causeway connectivity serve` on the host of the other cluster's operator".into()),
-            None => topology.remarks.push("no pod of another node takes part: run `causeway connectivity serve` on another host first".into()),
+            Some(_) => {
+                topology.remarks.push(format!("no global Service is tested: {SERVE} on the other cluster's first host"))
+            }
+            None if options.single_node => {}
+            None => topology.remarks.push(format!("no pod of another node takes part: {SERVE} on another host first")),
         }
         self.check_free(&topology.services).await?;
         let pods = self.roles().iter().map(|role| objects::pod(*role, &self.namespace, &external));
@@ -92,8 +97,8 @@ impl Host {
         let pod = self.start(Role::OtherEcho, &[]).await?;
         let ips: Vec<_> = pod.ips.iter().map(ToString::to_string).collect();
         print(&format!(
-            "{} runs at {} until Ctrl-C. On another host, run\n    causeway connectivity test\nor in another cluster\n    \
-             causeway connectivity test --multi-cluster {}\n",
+            "{} runs at {} until Ctrl-C. On another host, run\n    causeway connectivity test\nor in another \
+             cluster\n    causeway connectivity test --multi-cluster {}\n",
             pod.name,
             ips.join(", "),
             pod.cluster

@@ -51,8 +51,8 @@ pub(super) async fn find(host: &Host, options: &Options) -> Result<Option<(Party
     }
     if options.multi_cluster.is_some() {
         bail!(
-            "this node knows no echo pod of cluster {cluster}: run `causeway connectivity serve` on a host there. If it \
-             runs, `causeway doctor` says why its pod is not known here"
+            "this node knows no echo pod of cluster {cluster}: run `causeway connectivity serve` on a host there. \
+             If it runs, `causeway doctor` says why its pod is not known here"
         );
     }
     Ok(None)

@@ -68,6 +68,7 @@ impl Clusters {
         }
         topology.has_network_policies =
             (0..settings.len()).all(|cluster| setting(cluster, "enable-k8s-networkpolicy") != "false");
+        topology.has_host_firewall = setting(0, "enable-host-firewall") == "true";
         for (role, is_remote, _) in places.iter().filter(|(role, ..)| role.is_echo()) {
             let has_node_port = !is_remote && setting(0, "kube-proxy-replacement") == "true";
             topology.services.push(self.create_service(*role, *is_remote, has_node_port).await?);
@@ -123,7 +124,8 @@ async fn usable_agents(cluster: &Cluster, options: &Options) -> Result<Vec<Pod>>
     let Cluster { context, namespace, .. } = cluster;
     ensure!(
         !agents.is_empty(),
-        "context {context} has no schedulable node that fits --node-selector and has a ready agent in namespace {namespace}"
+        "context {context} has no schedulable node that fits --node-selector \
+         and has a ready agent in namespace {namespace}"
     );
     Ok(agents)
 }

@@ -2,7 +2,7 @@
 
 use serde_json::Value;
 
-use super::super::catalog::{Form, Kind, Policy, Test};
+use super::super::catalog::{Form, Kind, Need, Policy, Test};
 use super::super::scenario::Action;
 use super::super::topology::Topology;
 
@@ -17,12 +17,18 @@ impl<'a> Plan<'a> {
     /// The error is the reason to skip the test.
     pub(super) fn of(test: &Test, topology: &'a Topology, namespace: &str) -> Result<Self, &'static str> {
         let traffic = match &test.kind {
-            Kind::Traffic(traffic) => traffic,
+            Kind::Traffic(traffic) | Kind::Metrics(traffic) => traffic,
             Kind::Health | Kind::Drops => return Ok(Self::default()),
             Kind::Unsupported(reason) => return Err(reason),
         };
-        if traffic.needs_remote && !topology.parties.iter().any(|party| party.is_remote) {
-            return Err("it needs --multi-cluster");
+        match traffic.needs {
+            Some(Need::RemoteCluster) if topology.parties.iter().all(|party| !party.is_remote) => {
+                return Err("it needs --multi-cluster");
+            }
+            Some(Need::HostFirewall) if !topology.has_host_firewall => {
+                return Err("it needs agents with --enable-host-firewall");
+            }
+            _ => {}
         }
         if matches!(traffic.policy, Some((Form::Kubernetes, _))) && !topology.has_network_policies {
             return Err("the agents run with --enable-k8s-networkpolicy=false");
