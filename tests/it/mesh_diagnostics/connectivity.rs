@@ -3,7 +3,7 @@
 use std::fs;
 
 use anyhow::{Result, ensure};
-use testbed::{Mesh, Process, wait_until};
+use testbed::{Mesh, PodSpec, Process, wait_until};
 
 use super::{WITHIN, block, causeway, expect, has, shell, unblock};
 
@@ -40,7 +40,9 @@ fn inventory(mesh: &Mesh) -> Result<String> {
 }
 
 pub(super) fn briefly(mesh: &mut Mesh) -> Result<()> {
+    mesh.add_pod("east", 0, PodSpec::new("demo", "client", "client"))?;
     let before = inventory(mesh)?;
+    expect(mesh, "connectivity test --test-namespace=demo", false, &["pod demo/client is not one of the test's"])?;
     let mut served = serve(mesh, "west-1")?;
     let junit = mesh.plan.dir.join("junit.xml");
     let some = "^(no-policies|client-egress-knp|to-fqdns|clustermesh-policy-cnp|client-egress-l7|health)$";
@@ -53,7 +55,7 @@ pub(super) fn briefly(mesh: &mut Mesh) -> Result<()> {
     // The policy of this test denies everything, and that must not hide the fault.
     block(mesh, "west-1", "input", "udp dport 8472")?;
     let parts = ["FAIL [1/1] all-egress-deny", "client -> echo-other-node", "without any policy, it gets no answer"];
-    expect(mesh, &format!("{test} --test=^all-egress-deny$ --ready-timeout=2s"), false, &parts)?;
+    expect(mesh, &format!("{test} --test=^all-egress-deny$ --ready-timeout=3s"), false, &parts)?;
     has(&fs::read_to_string(&junit)?, &[r#"failures="1""#])?;
     unblock(mesh, "west-1")?;
     served.stop()?;

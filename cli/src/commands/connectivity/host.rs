@@ -11,7 +11,7 @@ use std::collections::BTreeMap;
 use std::fs::{self, File};
 use std::io::ErrorKind;
 use std::net::IpAddr;
-use std::path::PathBuf;
+use std::path::{Path, PathBuf};
 
 use anyhow::{Context, Result, anyhow, ensure};
 use api::paths;
@@ -22,7 +22,7 @@ use serde_json::{Value, json};
 use tokio::task::JoinSet;
 
 use super::echo::Server;
-use super::objects::namespace_of;
+use super::objects::{namespace_of, second_namespace};
 use super::options::Options;
 use super::probe::{Batch, Outcome};
 use super::site::Site;
@@ -60,7 +60,20 @@ impl Host {
         let file = File::create(&path).with_context(|| format!("create {}", path.display()))?;
         let lock = Flock::lock(file, FlockArg::LockExclusiveNonblock);
         let lock = lock.map_err(|_| anyhow!("another `causeway connectivity {name}` runs on this host"))?;
-        Ok(Self { socket, namespace: namespace.to_owned(), part, agent, servers: JoinSet::new(), _lock: lock })
+        let host = Self { socket, namespace: namespace.to_owned(), part, agent, servers: JoinSet::new(), _lock: lock };
+        host.refuse_other_pods().await.map(|()| host)
+    }
+
+    /// The tests' policies select every pod of their namespace, so it must have no real ones.
+    async fn refuse_other_pods(&self) -> Result<()> {
+        let endpoints: Vec<api::Endpoint> = self.socket.get(paths::ENDPOINT).await?;
+        let namespaces = [self.namespace.clone(), second_namespace(&self.namespace)];
+        let is_ours = |name: &str| Path::new(NETNS_DIR).join(format!("{}-{name}", self.namespace)).exists();
+        for pod in endpoints.iter().map(|endpoint| &endpoint.status.external_identifiers) {
+            let is_harmed = namespaces.contains(&pod.k8s_namespace) && !is_ours(&pod.k8s_pod_name);
+            ensure!(!is_harmed, "pod {} is not one of the test's: choose another --test-namespace", pod.pod_name);
+        }
+        Ok(())
     }
 
     fn option(&self, name: &str) -> &str {
@@ -148,8 +161,7 @@ impl Site for Host {
     async fn remove(&mut self) -> Result<()> {
         self.servers.shutdown().await;
         let mut removed = vec![self.write("policy", Vec::new())];
-        for role in self.roles().iter().filter(|role| std::path::Path::new(NETNS_DIR).join(self.netns(**role)).exists())
-        {
+        for role in self.roles().iter().filter(|role| Path::new(NETNS_DIR).join(self.netns(**role)).exists()) {
             removed.push(connect::remove_pod(
                 &self.socket,
                 &namespace_of(*role, &self.namespace),
