@@ -2,6 +2,7 @@
 
 mod chaining;
 mod clustermesh;
+mod diagnostics;
 mod outside;
 
 use std::collections::BTreeSet;
@@ -17,13 +18,15 @@ use crate::{Pod, wait_until};
 /// A name, and a function that returns what it saw.
 pub(super) type Step = (&'static str, fn(&mut Stage) -> Result<String>);
 
-pub(super) const PROOFS: [Step; 14] = [
+pub(super) const PROOFS: [Step; 16] = [
     ("nodes", nodes),
     ("clustermesh", clustermesh::meet),
     ("pods", pods),
     ("services", services),
     ("without-kube-proxy", outside::without_kube_proxy),
     ("policy", policy),
+    ("doctor", diagnostics::doctor),
+    ("connectivity", diagnostics::connectivity),
     ("store-access", store_access),
     ("certificates", clustermesh::rotate),
     ("disconnect", clustermesh::part_and_meet_again),
