@@ -6,6 +6,8 @@ use std::{
     time::Instant,
 };
 
+use parking_lot::Mutex;
+
 use crate::core::{Caller, Failure};
 
 /// Refusals logged per second, at most: a client that is refused thousands of times must not fill the disk.
@@ -17,13 +19,15 @@ pub(crate) struct Refusals {
     began: Instant,
     second: AtomicU64,
     lines: AtomicU64,
+    /// How many were refused for lack of permission, and the last one's user and method.
+    denied: Mutex<Option<(u64, String, String)>>,
 }
 
 // === impl Refusals ===
 
 impl Default for Refusals {
     fn default() -> Self {
-        Self { began: Instant::now(), second: AtomicU64::new(0), lines: AtomicU64::new(0) }
+        Self { began: Instant::now(), second: AtomicU64::new(0), lines: AtomicU64::new(0), denied: Mutex::default() }
     }
 }
 
@@ -37,11 +41,23 @@ impl Refusals {
             Failure::UserNotFound => !what.starts_with("Auth/User"),
             _ => false,
         };
-        if denied && self.has_room() {
-            let who = caller.name().unwrap_or_default();
+        if !denied {
+            return false;
+        }
+        let who = caller.name().unwrap_or_default();
+        let mut last = self.denied.lock();
+        *last = Some((last.as_ref().map_or(0, |(count, ..)| *count) + 1, who.to_owned(), what.to_owned()));
+        drop(last);
+        if self.has_room() {
             tracing::warn!(target: "audit", who, what, reason = %failure, "refused");
         }
-        denied
+        true
+    }
+
+    /// How many requests were refused for lack of permission, and whose was the last; `None` if none was.
+    pub(crate) fn summary(&self) -> Option<String> {
+        let (count, who, what) = self.denied.lock().clone()?;
+        Some(format!("{count} requests were denied, last {what} of user {who:?}"))
     }
 
     /// Logs a failed password check.

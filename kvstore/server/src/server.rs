@@ -65,6 +65,7 @@ pub struct Server {
     workers: Workers,
     backups: Option<Schedule>,
     urls: Vec<String>,
+    shared: Arc<SharedState>,
 }
 
 // === impl Server ===
@@ -142,7 +143,8 @@ impl Server {
             .map_err(StartError::Thread)?;
         let client = ClientContext::new(handle.clone(), shared.clone());
         let workers = Workers::new(tasks);
-        let mut server = Self { opened, handle, driver: Some(driver), workers, backups: None, urls };
+        let mut server =
+            Self { opened, handle, driver: Some(driver), workers, backups: None, urls, shared: Arc::clone(&shared) };
         server.wait_for_leader(&shared)?;
         server.workers.start(config.workers.max(1), &client, listeners).map_err(StartError::Thread)?;
         if let Some(backups) = config.backups {
@@ -156,6 +158,12 @@ impl Server {
     /// Starts to serve all clients.
     pub fn open(&self) {
         self.opened.send_replace(true);
+    }
+
+    /// Returns a function that says which clients were refused since the start, in a few sentences.
+    pub fn refusals(&self) -> impl Fn() -> Vec<String> + Send + Sync + use<> {
+        let shared = Arc::clone(&self.shared);
+        move || shared.refusals()
     }
 
     /// The URLs that the store listens on for clients.

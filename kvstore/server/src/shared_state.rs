@@ -93,6 +93,11 @@ impl SharedState {
         self.metrics.refused();
     }
 
+    /// Sentences about refused requests and closed connections; none if there were none.
+    pub(crate) fn refusals(&self) -> Vec<String> {
+        self.refusals.summary().into_iter().chain(self.metrics.connections.summary()).collect()
+    }
+
     pub(crate) fn has_leader(&self) -> bool {
         self.leader.load(Ordering::Relaxed) != 0
     }

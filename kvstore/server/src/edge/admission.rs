@@ -2,14 +2,15 @@
 //!
 //! ```text
 //!  accepted ──admit──> ConnectionPermit ──handshake (TLS, first bytes; one timeout)──> served
-//!     at the limit: closes the oldest connection in a handshake, else the oldest without a request, else the new one
+//!     at the limit: closes the oldest connection in a handshake, else the oldest without a request, else the new one;
+//!     those of an address with more than half of the places go first
 //! ```
 //! Silent clients cannot block others: real clients finish this phase in milliseconds.
 
 mod connection_limiter;
 mod first_bytes;
 
-use std::{sync::Arc, time::Duration};
+use std::{net::IpAddr, sync::Arc, time::Duration};
 
 use tokio::time::timeout;
 
@@ -56,8 +57,8 @@ impl Admission {
     }
 
     /// Admits a new connection; `None` if the limit is reached and all others are in use.
-    pub(super) fn admit(&self) -> Option<ConnectionPermit> {
-        ConnectionLimiter::admit(&self.connection_limiter)
+    pub(super) fn admit(&self, address: Option<IpAddr>) -> Option<ConnectionPermit> {
+        ConnectionLimiter::admit(&self.connection_limiter, address)
     }
 
     /// Completes the TLS handshake and detects the protocol from the first bytes.

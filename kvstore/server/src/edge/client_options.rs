@@ -17,6 +17,8 @@ pub struct ClientOptions {
     pub host_whitelist: Vec<String>,
     /// Origins whose web pages may use the gateway (CORS). Empty by default; etcd's default is `*`.
     pub cors: Vec<String>,
+    /// Only root may take and end leases. In etcd every user may, so one that may only read can fill the store with them.
+    pub leases_need_root: bool,
 }
 
 impl Default for ClientOptions {
@@ -28,6 +30,7 @@ impl Default for ClientOptions {
             gateway: true,
             host_whitelist: vec!["*".to_owned()],
             cors: Vec::new(),
+            leases_need_root: false,
         }
     }
 }

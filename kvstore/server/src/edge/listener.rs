@@ -2,7 +2,7 @@
 
 use std::{
     io,
-    net::{SocketAddr, TcpListener, TcpStream},
+    net::{IpAddr, SocketAddr, TcpListener, TcpStream},
     os::unix::{
         fs::PermissionsExt,
         net::{UnixListener, UnixStream},
@@ -52,6 +52,8 @@ enum Listening {
 /// An accepted connection, not yet registered with a runtime.
 pub(super) struct Accepted {
     socket: StdSocket,
+    /// The client's address; `None` at a Unix socket.
+    pub(super) address: Option<IpAddr>,
     options: ListenerOptions,
 }
 
@@ -195,15 +197,15 @@ impl Listener {
 
 impl ActiveListener {
     pub(super) async fn accept(&self) -> io::Result<Accepted> {
-        let socket = match &self.listening {
+        let (socket, address) = match &self.listening {
             Listening::Tcp(listener) => {
-                let (stream, _) = listener.accept().await?;
+                let (stream, client) = listener.accept().await?;
                 stream.set_nodelay(true)?;
-                StdSocket::Tcp(stream.into_std()?)
+                (StdSocket::Tcp(stream.into_std()?), Some(client.ip()))
             }
-            Listening::Unix(listener) => StdSocket::Unix(listener.accept().await?.0.into_std()?),
+            Listening::Unix(listener) => (StdSocket::Unix(listener.accept().await?.0.into_std()?), None),
         };
-        Ok(Accepted { socket, options: self.options.clone() })
+        Ok(Accepted { socket, address, options: self.options.clone() })
     }
 }
 

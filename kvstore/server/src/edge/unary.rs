@@ -107,6 +107,11 @@ impl tower_service::Service<Request<Bytes>> for UnaryService {
 }
 
 pub(super) async fn ask(client: &ClientContext, caller: Caller, method: Method, raw: Bytes) -> Result<Bytes, Status> {
+    // A lock or an election takes a lease for a client that has none.
+    let is_about_leases = matches!(method, Method::LeaseGrant | Method::LeaseRevoke | Method::Concurrency(_));
+    if is_about_leases && client.shared.clients.leases_need_root {
+        Box::pin(ask_and_audit(client, caller.clone(), || format!("{method:?}"), Ask::Header(Privilege::Root))).await?;
+    }
     let ask = match method {
         Method::Range => Ask::Range(decode(&raw)?),
         Method::Put => Ask::Put(decode(&raw)?, raw),

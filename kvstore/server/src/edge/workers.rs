@@ -114,7 +114,7 @@ async fn accept(mut listener: Listener, dispatcher: Dispatcher, admission: Admis
     loop {
         match listener.accept().await {
             Ok(accepted) => {
-                if let Some(permit) = admission.admit() {
+                if let Some(permit) = admission.admit(accepted.address) {
                     dispatcher.dispatch((accepted, permit));
                 }
             }

@@ -127,6 +127,14 @@ impl Connections {
         self.ended.with_label_values(&[reason]).inc();
     }
 
+    /// How many connections we closed, by reason; `None` if none was.
+    pub(crate) fn summary(&self) -> Option<String> {
+        let counts = CLOSE_REASONS.iter().map(|reason| (self.ended.with_label_values(&[reason]).get(), reason));
+        let closed: Vec<_> =
+            counts.filter(|(count, _)| *count > 0).map(|(count, why)| format!("{count} {why}")).collect();
+        (!closed.is_empty()).then(|| format!("connections were closed: {}", closed.join(", ")))
+    }
+
     /// Sets the memory that is reserved for incomplete requests.
     pub(crate) fn request_memory(&self, bytes: usize) {
         self.unfinished.set(bytes as i64);

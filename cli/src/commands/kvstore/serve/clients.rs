@@ -45,6 +45,7 @@ impl Args {
         let defaults = ClientOptions::default();
         let or = |given: Option<Duration>, default| given.filter(|given| !given.is_zero()).unwrap_or(default);
         ClientOptions {
+            leases_need_root: false,
             keepalive_min_time: or(self.grpc_keepalive_min_time, defaults.keepalive_min_time),
             keepalive_interval: or(self.grpc_keepalive_interval, defaults.keepalive_interval),
             keepalive_timeout: or(self.grpc_keepalive_timeout, defaults.keepalive_timeout),
