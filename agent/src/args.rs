@@ -58,6 +58,9 @@ pub struct Args {
     /// their client files), declared (what their nodes declare, and no other cluster has), compatible (all, as Cilium does)
     #[arg(long, default_value = "declared")]
     pub clustermesh_trust: clustermesh::Trust,
+    /// What else is demanded of remote clusters
+    #[command(flatten)]
+    pub guards: clustermesh::Guards,
     /// Honour spec.trafficDistribution and the annotation topology-mode of Services: prefer backends on the client's node or
     /// in its zone
     #[arg(long, default_value_t = false, num_args = 0..=1, default_missing_value = "true", action = clap::ArgAction::Set)]

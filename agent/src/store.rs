@@ -1,5 +1,6 @@
 //! Connects the agent to its own cluster's store, and to those of remote clusters.
 
+mod foreign_writes;
 mod identities;
 mod probe;
 
@@ -54,6 +55,7 @@ pub(crate) async fn start(
         metrics: reflector::Metrics::new(registry),
         freshness: reflector::Freshness::default(),
     };
+    reflector::observe_alarms(tables.alarms.read.clone(), registry);
     let place = Cluster { layout, ..args.own.of_store(args.kvstore_lease_ttl) };
     let mut cluster = ClusterStore::open(tasks, Arc::clone(&client) as _, place, &reports);
     let quorum = check_quorum(tasks, &cluster, tables);
@@ -61,6 +63,7 @@ pub(crate) async fn start(
     // The agent owns no prefix, so it deletes no unknown keys: its own keys are deleted with their lease.
     let exporter = cluster.exporter(tables.exports.read.clone(), Vec::new());
     let exports = reconciler::Handle::new(reconciler::Options::default());
+    tasks.spawn("foreign-writes", foreign_writes::run(exporter.foreign_writes(), tables.alarms.write.clone()));
     tasks.spawn("export", exporter.clone().run(exports.clone()));
     publish_own(tasks, args, own, tables, &cluster)?;
 
@@ -159,6 +162,7 @@ fn join_mesh(
             metrics: reports.metrics.clone(),
             service_mode: args.clustermesh_service_v2,
             trust: args.clustermesh_trust,
+            guards: args.guards,
             withdrawal: args.withdrawal,
         },
         clustermesh::Tables {

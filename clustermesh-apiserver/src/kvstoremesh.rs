@@ -5,16 +5,18 @@
 //!   directory ──clustermesh::Mesh──> a connection per cluster ──Gate──> Mirror ──Core──> 128 keys a transaction ──> our store
 //!                                                                                                    cilium/cache/, synced/
 //! ```
-//! Values are copied unchanged. A canary is written after the last key of its resource, so readers know when a resource
+//! Values are copied unchanged, unless agents would refuse them (`key_rules`).
+//! A canary is written after the last key of its resource, so readers know when a resource
 //! is complete. Only one mirror at a time writes into a store; the others wait for its lock.
 //!
 //! Mirrored keys are deleted when their cluster deletes them or the user removes the cluster. An outage of either
 //! store, or a restart of this process, deletes nothing: the keys are on leases, and the next mirror moves them to new
 //! ones. One exception is optional: services of a cluster that is lost for too long (`clustermesh::Withdrawal`).
 //!
-//! Deliberately absent: values in memory, and checks of values other than those in `key_rules`.
+//! Deliberately absent: values in memory, other than the addresses of nodes and a few refused keys.
 
 mod args;
+mod claims;
 mod core;
 mod key_loss;
 mod key_rules;
@@ -38,7 +40,7 @@ use std::sync::atomic::{AtomicU64, Ordering};
 use std::time::Duration;
 
 use bytes::Bytes;
-use clustermesh::{ClaimRegistry, Connect, Gate, Mesh, Own, Reads, Withdrawal};
+use clustermesh::{Connect, Gate, Guards, Mesh, Own, Quotas, Reads, Trust, Withdrawal};
 use jiff::Timestamp;
 use kvstore::{Backend, Leases};
 use model::{ClusterIdLayout, ClusterName};
@@ -46,10 +48,11 @@ use prometheus::Registry;
 use reflector::{Cluster, ClusterStore, Freshness, Import, Reports, StoreHealth};
 use runtime::{Ready, Tasks};
 use statedb::{Database, Writer};
-use tables::{Alarm, NodeRow};
+use tables::Alarm;
 use tokio::sync::{Semaphore, broadcast, oneshot, watch};
 
 pub(crate) use self::args::{Args, MirrorArgs};
+use self::claims::Claims;
 use self::key_loss::KeyLoss;
 use self::metrics::Metrics;
 use self::mirror::Mirror;
@@ -78,6 +81,8 @@ pub(crate) struct Config {
     withdrawal: Withdrawal,
     ready_timeouts: ReadyTimeouts,
     validate: bool,
+    trust: Trust,
+    guards: Guards,
     heartbeat: bool,
     keep_removed: bool,
 }
@@ -90,7 +95,8 @@ struct Shared {
     leases: Arc<Leases>,
     layout: ClusterIdLayout,
     /// The addresses of our own and other clusters, to check new ones against; `None`: values are not checked.
-    claims: Option<Arc<ClaimRegistry>>,
+    claims: Option<Claims>,
+    quotas: Quotas,
     withdrawal: Withdrawal,
     losses: broadcast::Sender<KeyLoss>,
     drains: Arc<Drains>,
@@ -125,11 +131,13 @@ fn start(
     let database = Database::default();
     let (mirrors, mirrors_reader) = database.table();
     let (remote_clusters, clusters_reader) = database.table();
-    let (alarms, _) = database.table::<Alarm>();
+    let (alarms, alarm_reader) = database.table::<Alarm>();
+    reflector::observe_alarms(alarm_reader.clone(), registry);
     let freshness = Freshness::default();
     let status = Status {
         remote_clusters: clusters_reader.clone(),
         mirrors: mirrors_reader,
+        alarms: alarm_reader,
         freshness: freshness.clone(),
         database,
     };
@@ -146,6 +154,7 @@ fn start(
     let mesh = Mesh {
         own: config.own.clone(),
         connect: Arc::clone(&config.connect),
+        guards: config.guards,
         lease_ttl: config.lease_ttl,
         freshness,
         reads: Reads::Everything,
@@ -170,12 +179,16 @@ fn start(
         let gate = Gate::new(watch::Sender::new(0));
         gate.open(Arc::clone(store));
         let (behind, store) = (store, Arc::new(gate.clone()) as Arc<dyn Backend>);
-        let (claims, known, own_nodes) = own_nodes(&store, &config, &cluster.import);
+        let claims = config.validate.then(|| Claims::new(config.own.clone(), config.trust));
+        let (own, health) = (Arc::clone(&store), StoreHealth::new(config.lease_ttl));
+        let import = Import { store: own, health, ..cluster.import.clone() };
+        let mut own_nodes = claims.as_ref().map(|claims| Box::pin(claims.follow(import)) as Task<()>);
         let (writes, write) = Writes::new(Arc::clone(&store));
         let shared = Arc::new(Shared {
             leases: Arc::clone(leases),
             layout: config.own.layout,
             claims,
+            quotas: config.guards.quotas,
             withdrawal: config.withdrawal,
             losses: broadcast::channel(MAX_LOSSES).0,
             generations: AtomicU64::new(0),
@@ -204,11 +217,17 @@ fn start(
             }
         };
         let (names, found) = oneshot::channel();
-        let listed = |known: Option<&BTreeSet<ClusterName>>| drop(names.send(known.cloned().unwrap_or_default()));
+        let listed = |known: Option<&BTreeSet<ClusterName>>| {
+            let known = known.cloned().unwrap_or_default();
+            shared.claims.iter().for_each(|claims| claims.release_others(&known));
+            drop(names.send(known));
+        };
         let mirrors = mesh
             .follow(all, config.directory, listed, |name, health, broken| Mirror::new(&shared, name, health, broken));
         let follow = async {
-            if tokio::time::timeout(OWN_NODES, known).await.is_err() {
+            if let Some(claims) = &shared.claims
+                && tokio::time::timeout(OWN_NODES, claims.restore(&*store)).await.is_err()
+            {
                 tracing::warn!("our own nodes are not known yet: others' addresses are judged without them");
             }
             mirrors.await;
@@ -232,7 +251,7 @@ fn start(
             () = follow => {}
             () = wait => {}
             () = beat => {}
-            () = own_nodes => {}
+            () = pending(&mut own_nodes) => {}
             () = key_loss::run(Arc::clone(&store), shared.losses.clone()) => {}
             () = hold => {}
             () = write => {}
@@ -240,29 +259,6 @@ fn start(
         drop(lock);
     });
     (status, opened)
-}
-
-/// Follows our own nodes in our store, so that no other cluster can claim their addresses. Returns the registry of
-/// addresses, a future that ends once the nodes are known, and a future that follows them.
-fn own_nodes(
-    store: &Arc<dyn Backend>,
-    config: &Config,
-    import: &Import,
-) -> (Option<Arc<ClaimRegistry>>, Task<()>, Task<()>) {
-    if !config.validate {
-        return (None, Box::pin(std::future::ready(())), Box::pin(std::future::pending()));
-    }
-    let (writer, nodes) = statedb::table::<NodeRow>();
-    let import = Import {
-        store: Arc::clone(store),
-        health: StoreHealth::new(config.lease_ttl),
-        quota: clustermesh::quota(wire::key::Resource::Nodes, config.own.layout),
-        ..import.clone()
-    };
-    let claims = ClaimRegistry::new(config.own.name.clone(), nodes.clone(), None);
-    let follow = import.nodes(config.own.id, None, writer);
-    let known = async move { drop(nodes.wait_for(|nodes| nodes.is_initialised()).await) };
-    (Some(claims), Box::pin(known), Box::pin(follow))
 }
 
 /// The value of a canary: the current time. No reader uses it.

@@ -11,7 +11,7 @@ use tables::{Alarm, Frontend, Identity, IpClaim, NodeRow, Rejected, RemoteCluste
 use wire::key::Resource;
 
 use crate::claim_validator::ClaimRegistry;
-use crate::{Connect, Own, ServiceMode, Trust, Withdrawal};
+use crate::{Connect, Guards, Own, ServiceMode, Trust, Withdrawal};
 
 /// How remote clusters are followed.
 #[derive(Clone)]
@@ -30,6 +30,8 @@ pub struct Options {
     pub service_mode: ServiceMode,
     /// How strictly the addresses that they claim are checked.
     pub trust: Trust,
+    /// What else is demanded of them.
+    pub guards: Guards,
     /// When the backends of a lost cluster are no longer used.
     pub withdrawal: Withdrawal,
 }

@@ -16,7 +16,7 @@ mod tests;
 use std::net::IpAddr;
 use std::sync::Arc;
 
-use model::{ClusterName, EndpointSlice, GlobalService, IpEntry, Node, Prefix};
+use model::{ClusterName, EndpointSlice, GlobalService, IpEntry, Node, Prefix, ServiceName};
 use parking_lot::Mutex;
 use reflector::{AddressError, Admitted, ClaimError, ClaimValidator, ClaimsVersion, LeftOut};
 use statedb::Reader;
@@ -29,10 +29,10 @@ use backend_counts::{BackendCounts, BackendOwner};
 pub use claim_registry::ClaimRegistry;
 use claims::Claims;
 
-/// BackendCounts of one service in one cluster: Kubernetes holds 100 in a slice and is tested to 5,000 nodes.
+/// Backends of one service in one cluster: Kubernetes holds 100 in a slice and is tested to 5,000 nodes.
 pub const MAX_SERVICE_BACKENDS: usize = 4096;
 
-/// BackendCounts of all services of one cluster: a third of what the kernel's map holds for all of them.
+/// Backends of all services of one cluster: a third of what the kernel's map holds for all of them.
 pub const MAX_CLUSTER_BACKENDS: usize = 20_000;
 
 /// Checks what one remote cluster claims.
@@ -40,8 +40,8 @@ pub(crate) struct RemoteClaimValidator {
     cluster: ClusterName,
     trust: Trust,
     registry: Arc<ClaimRegistry>,
-    services: Reader<RemoteService>,
-    slices: Reader<RemoteSlice>,
+    /// The tables that show which services and slices are gone. Without them, each is [forgotten](Self::forget) by name.
+    tables: Option<(Reader<RemoteService>, Reader<RemoteSlice>)>,
     backends: Mutex<BackendCounts>,
 }
 
@@ -52,10 +52,18 @@ impl RemoteClaimValidator {
         cluster: ClusterName,
         trust: Trust,
         registry: Arc<ClaimRegistry>,
-        services: Reader<RemoteService>,
-        slices: Reader<RemoteSlice>,
+        tables: Option<(Reader<RemoteService>, Reader<RemoteSlice>)>,
     ) -> Arc<Self> {
-        Arc::new(Self { cluster, trust, registry, services, slices, backends: Mutex::default() })
+        Arc::new(Self { cluster, trust, registry, tables, backends: Mutex::default() })
+    }
+
+    /// The backends of this service or slice count no longer; `None`: those of all.
+    pub(crate) fn forget(&self, name: Option<&ServiceName>) {
+        let mut backends = self.backends.lock();
+        match name {
+            Some(name) => backends.remove(name),
+            None => *backends = BackendCounts::default(),
+        }
     }
 
     /// Whether the cluster may have this at all.
@@ -100,11 +108,13 @@ impl RemoteClaimValidator {
             return Ok(());
         }
         // What has gone meanwhile counts no longer.
-        let (services, slices) = (self.services.snapshot(), self.slices.snapshot());
-        backends.forget(|owner| match owner {
-            BackendOwner::Service(name) => services.get(&(name.clone(), self.cluster.clone())).is_none(),
-            BackendOwner::Slice(name) => slices.get(&(name.clone(), self.cluster.clone())).is_none(),
-        });
+        if let Some((services, slices)) = &self.tables {
+            let (services, slices) = (services.snapshot(), slices.snapshot());
+            backends.forget(|owner| match owner {
+                BackendOwner::Service(name) => services.get(&(name.clone(), self.cluster.clone())).is_none(),
+                BackendOwner::Slice(name) => slices.get(&(name.clone(), self.cluster.clone())).is_none(),
+            });
+        }
         if backends.take(&owner, count, MAX_CLUSTER_BACKENDS) {
             return Ok(());
         }

@@ -22,6 +22,8 @@ pub type Connect =
 pub struct Connection {
     /// Asks the store.
     pub client: Arc<Client>,
+    /// `None` for a store in memory.
+    etcd: Option<Arc<Etcd>>,
     given_up: Arc<AtomicBool>,
 }
 
@@ -57,12 +59,19 @@ fn join(open: &mut Vec<Open>, store: &kvstore::Options, config: EtcdConfig) -> R
             (etcd, given_up)
         }
     };
-    Ok(Connection { client: Client::new(etcd, store.remote_client_options()), given_up })
+    Ok(Connection { client: Client::new(etcd.clone(), store.remote_client_options()), etcd: Some(etcd), given_up })
 }
 
 // === impl Connection ===
 
 impl Connection {
+    /// Drops all answers of a server for whose names `refusal` has a reason. Clusters that share a connection each check it.
+    pub(crate) fn check_names(&self, refusal: impl Fn(&[String]) -> Option<String> + Send + Sync + 'static) {
+        if let Some(etcd) = self.etcd.clone() {
+            self.client.check_server(move || refusal(&etcd.server_names()?));
+        }
+    }
+
     /// Keeps other clusters from joining this connection.
     pub(crate) fn give_up(&self) {
         self.given_up.store(true, Ordering::Relaxed);
@@ -71,7 +80,7 @@ impl Connection {
 
 impl From<Arc<Client>> for Connection {
     fn from(client: Arc<Client>) -> Self {
-        Self { client, given_up: Arc::default() }
+        Self { client, etcd: None, given_up: Arc::default() }
     }
 }
 

@@ -29,6 +29,12 @@ const CONFIG_LIMIT: Duration = Duration::from_secs(180);
 /// Pause between two connections, in the same way.
 const RECONNECT: (Duration, Duration) = (Duration::from_secs(1), Duration::from_secs(60));
 
+/// The configuration is unsteady from this many changes or deletes on, each within [`STEADY`] of the one before.
+const UNSTEADY: u32 = 3;
+
+/// A configuration that stays for this long is steady again.
+const STEADY: Duration = Duration::from_secs(120);
+
 /// Decides what to do about one remote cluster.
 #[derive(Debug)]
 pub struct Core {
@@ -41,6 +47,8 @@ pub struct Core {
     watchdog: HeartbeatWatchdog,
     reconnect: Backoff,
     config_retry: Backoff,
+    /// How often the configuration was changed or deleted in a row, and when last.
+    config_changes: Option<(u32, Instant)>,
     effects: VecDeque<Effect>,
 }
 
@@ -106,6 +114,7 @@ impl Core {
             watchdog: HeartbeatWatchdog::new(now),
             reconnect: Backoff::new(RECONNECT.0, RECONNECT.1),
             config_retry: Backoff::new(CONFIG_RETRY.0, CONFIG_RETRY.1),
+            config_changes: None,
             effects: VecDeque::new(),
         }
     }
@@ -229,8 +238,37 @@ impl Core {
     /// because the configuration may change constantly. `said` is `None` when it cannot be understood.
     pub fn handle_config_put(&mut self, now: Instant, said: Option<&ClusterConfig>, jitter: f64) {
         if self.phase == Phase::Running && said != self.config.as_ref() {
-            let until = now + self.reconnect.next(jitter);
-            self.start_over(until, ConnectionError::ConfigChanged);
+            // Every new connection succeeds and resets its backoff, so the pause grows by the changes.
+            let pause = self.reconnect.next(jitter).max(self.pause_for_change(now));
+            self.start_over(now + pause, ConnectionError::ConfigChanged);
+        }
+    }
+
+    /// The configuration was deleted. That changes nothing: a cluster does not leave its mesh because a key was lost.
+    pub fn handle_config_deleted(&mut self, now: Instant) {
+        self.count_change(now);
+    }
+
+    /// Whether the configuration is changed or deleted again and again.
+    pub fn is_unsteady(&self, now: Instant) -> bool {
+        self.recent_changes(now) >= UNSTEADY
+    }
+
+    fn recent_changes(&self, now: Instant) -> u32 {
+        self.config_changes.filter(|(_, at)| now < *at + STEADY).map_or(0, |(count, _)| count)
+    }
+
+    fn count_change(&mut self, now: Instant) -> u32 {
+        let count = self.recent_changes(now).saturating_add(1);
+        self.config_changes = Some((count, now));
+        count
+    }
+
+    /// Nothing for a steady configuration. Then 2 s, and twice as long each time, up to the longest pause between connections.
+    fn pause_for_change(&mut self, now: Instant) -> Duration {
+        match self.count_change(now).checked_sub(UNSTEADY) {
+            Some(beyond) => (RECONNECT.0 * (2 << beyond.min(8))).min(RECONNECT.1),
+            None => Duration::ZERO,
         }
     }
 

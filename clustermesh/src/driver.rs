@@ -28,12 +28,13 @@ pub fn run(
     let services = tables.global_services.announce(source);
     let slices = tables.remote_slices.announce(source);
     async move {
-        let Options { own, connect, lease_ttl, freshness, service_mode, .. } = options.clone();
+        let Options { own, connect, lease_ttl, freshness, service_mode, guards, .. } = options.clone();
         let registry = ClaimRegistry::new(own.name.clone(), tables.nodes.reader(), tables.frontends.clone());
         tasks.spawn_finite("clustermesh-claims", Arc::clone(&registry).run());
         let mesh = Mesh {
             own,
             connect,
+            guards,
             lease_ttl,
             freshness,
             reads: Reads::Agent(service_mode),

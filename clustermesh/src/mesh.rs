@@ -9,7 +9,7 @@ use reflector::Freshness;
 use statedb::Writer;
 use tables::{Alarm, RemoteCluster};
 
-use crate::{ClusterIds, Connect, Own, Reads};
+use crate::{ClusterIds, Connect, Guards, Own, Reads};
 
 /// What the remote clusters of a process have in common.
 #[derive(Clone)]
@@ -18,6 +18,8 @@ pub struct Mesh {
     pub own: Own,
     /// How a connection is made.
     pub connect: Connect,
+    /// What is demanded of the clusters and their files.
+    pub guards: Guards,
     /// How long keys outlive their writer.
     pub lease_ttl: Duration,
     /// Where the age of each source is kept.

@@ -4,21 +4,23 @@ pub(crate) mod imports;
 mod liveness_probe;
 mod status;
 
-use std::future::Future;
 use std::sync::Arc;
 use std::time::{Instant, UNIX_EPOCH};
 
-use kvstore::{Backend, Cause, Client, Event, Follower, Following, Range, follow};
+use kvstore::{Backend, Cause, Client, Event, Following, Range};
 use model::ClusterName;
 use reflector::StoreHealth;
-use tables::RemoteCluster;
+use tables::{Alarm, RemoteCluster};
 use tokio::sync::{mpsc, oneshot, watch};
 use tokio::time::Duration;
 use wire::cluster_config::{self, ClusterConfig};
 
 use crate::mesh::MeshState;
+use crate::quota::CONTROL;
 use crate::task::{Task, pending};
-use crate::{ConfigError, Connection, ConnectionError, Core, Effect, Gate, Phase, RemoteFile, RemoteSink};
+use crate::{
+    ConfigError, Connection, ConnectionError, Core, Effect, Gate, Phase, RemoteFile, RemoteSink, server_names,
+};
 use liveness_probe::LivenessProbe;
 
 /// The status is updated at least this often.
@@ -43,7 +45,10 @@ pub(crate) struct Remote<I> {
     request: Option<Task<Answer>>,
     /// Follows the cluster's configuration, once it was read.
     config: Option<Following>,
-    canaries: Option<(Follower, Task<()>)>,
+    canaries: Option<Following>,
+    heartbeats: Following,
+    /// The message of the alarm about the three, as it is shown.
+    alarm: Option<String>,
     probe: LivenessProbe,
     /// How many requests of the connection had failed when our access was last checked.
     checked_failures: u64,
@@ -74,6 +79,8 @@ impl<I: RemoteSink> Remote<I> {
         let control = Gate::new(broken);
         Self {
             probe: LivenessProbe::new(control.clone(), shared.mesh.noticed_within),
+            heartbeats: Following::new(Arc::new(control.clone()), wire::heartbeat::KEY).within(CONTROL),
+            alarm: None,
             control,
             health,
             connection: None,
@@ -94,8 +101,6 @@ impl<I: RemoteSink> Remote<I> {
     /// Runs until it is told to remove the cluster.
     pub(crate) async fn run(mut self, mut commands: mpsc::Receiver<Command>, mut broken: watch::Receiver<u64>) {
         let mut core = Core::new(runtime::now(), self.name.clone(), self.shared.mesh.reads);
-        let (mut heartbeats, mut heartbeat_driver) =
-            boxed(follow(Arc::new(self.control.clone()), wire::heartbeat::KEY));
         loop {
             core.handle_timeout(runtime::now(), rand::random());
             while let Some(effect) = core.poll_effect() {
@@ -125,15 +130,15 @@ impl<I: RemoteSink> Remote<I> {
                     self.request = None;
                     self.handle_answer(&mut core, answer);
                 }
-                events = heartbeats.next() => {
+                events = self.heartbeats.next() => {
                     let seen = |event: &Event| matches!(event, Event::Created(_) | Event::Modified(_));
-                    if events.is_some_and(|events| events.iter().any(seen)) {
+                    if events.iter().any(seen) {
                         core.handle_heartbeat(runtime::now());
                         self.health.handle_heartbeat(runtime::now());
                     }
                 }
-                events = next_config_events(&mut self.config) => self.handle_config_events(&mut core, &events),
-                events = next_canaries(&mut self.canaries) => {
+                events = next_events(&mut self.config) => self.handle_config_events(&mut core, &events),
+                events = next_events(&mut self.canaries) => {
                     self.handle_canaries(&mut core, &events);
                     if core.is_all_open() {
                         // One that goes later has no effect on what runs.
@@ -145,7 +150,6 @@ impl<I: RemoteSink> Remote<I> {
                 }
                 () = self.sink.run() => {}
                 () = self.probe.run() => {}
-                () = &mut heartbeat_driver => return,
                 () = runtime::sleep_until(timeout) => {}
                 () = tokio::time::sleep(STATUS) => {}
             }
@@ -155,6 +159,9 @@ impl<I: RemoteSink> Remote<I> {
     fn handle_answer(&mut self, core: &mut Core, answer: Answer) {
         match answer {
             Answer::Connected(Ok(connection)) => {
+                let (name, own) = (self.name.clone(), self.shared.mesh.own.name.clone());
+                let level = self.shared.mesh.guards.certificates;
+                connection.check_names(move |names| server_names::refusal(names, &name, &own, level));
                 self.control.open(connection.client.clone());
                 self.checked_failures = 0;
                 self.connection = Some(connection);
@@ -187,12 +194,16 @@ impl<I: RemoteSink> Remote<I> {
         }
     }
 
-    /// A deleted configuration changes nothing: a cluster does not leave its mesh because a key was lost.
     fn handle_config_events(&self, core: &mut Core, events: &[Event]) {
         for event in events {
-            let (Event::Created(kv) | Event::Modified(kv)) = event else { continue };
-            let said = cluster_config::decode(&cluster_config::key(&self.name), &kv.value).ok();
-            core.handle_config_put(runtime::now(), said.as_ref(), rand::random());
+            match event {
+                Event::Created(kv) | Event::Modified(kv) => {
+                    let said = cluster_config::decode(&cluster_config::key(&self.name), &kv.value).ok();
+                    core.handle_config_put(runtime::now(), said.as_ref(), rand::random());
+                }
+                Event::Deleted { .. } => core.handle_config_deleted(runtime::now()),
+                _ => {}
+            }
         }
     }
 
@@ -229,11 +240,12 @@ impl<I: RemoteSink> Remote<I> {
                 self.sink.drain();
             }
             Effect::WatchConfig => {
-                self.config = Some(Following::key(Arc::new(self.control.clone()), cluster_config::key(&self.name)));
+                let key = cluster_config::key(&self.name);
+                self.config = Some(Following::key(Arc::new(self.control.clone()), key).within(CONTROL));
             }
             Effect::WatchCanaries => {
                 let prefix = wire::synced::prefix(&self.name);
-                self.canaries = Some(boxed(follow(Arc::new(self.control.clone()), prefix)));
+                self.canaries = Some(Following::new(Arc::new(self.control.clone()), prefix).within(CONTROL));
             }
             Effect::Open(resource) => {
                 if let Some(client) = self.client().cloned() {
@@ -262,7 +274,43 @@ impl<I: RemoteSink> Remote<I> {
         self.connection.as_ref().map(|connection| &connection.client)
     }
 
+    fn alarm_name(&self) -> Arc<str> {
+        format!("clustermesh/{}/control", self.name).into()
+    }
+
+    /// Keeps an alarm while the keys by which the cluster is found misbehave.
+    fn show_control(&mut self, core: &Core) {
+        let followed = [
+            ("heartbeat", Some(&self.heartbeats)),
+            ("configuration", self.config.as_ref()),
+            ("list of canaries", self.canaries.as_ref()),
+        ];
+        let name = &self.name;
+        let violated = followed.into_iter().find_map(|(what, following)| Some((what, following?.violation()?)));
+        let message = match violated {
+            Some((what, violation)) => Some(format!("the {what} of cluster {name} is not followed: {violation}")),
+            None => core.is_unsteady(runtime::now()).then(|| {
+                format!(
+                    "the configuration of cluster {name} is changed or deleted again and again: it is read less and less \
+                     often. Look for two writers with different options in that cluster"
+                )
+            }),
+        };
+        if message == self.alarm {
+            return;
+        }
+        match &message {
+            Some(message) => {
+                tracing::warn!(message, "alarm");
+                self.shared.mesh.alarms.upsert(Alarm::notice(self.alarm_name(), message.as_str()));
+            }
+            None => drop(self.shared.mesh.alarms.delete(&self.alarm_name())),
+        }
+        self.alarm = message;
+    }
+
     fn remove(self) {
+        self.shared.mesh.alarms.delete(&self.alarm_name());
         tracing::info!(cluster = %self.name, "the client file was removed: removing all data of the remote cluster");
         self.sink.remove();
         self.shared.mesh.remote_clusters.delete(&self.name);
@@ -271,6 +319,7 @@ impl<I: RemoteSink> Remote<I> {
     }
 
     fn publish(&mut self, core: &Core) {
+        self.show_control(core);
         let silent = self.probe.lost();
         let mut connection = self.client().map(|client| client.connection_status());
         if let Some(status) = connection.as_mut().filter(|status| status.connected && silent.is_some()) {
@@ -281,7 +330,9 @@ impl<I: RemoteSink> Remote<I> {
         self.sink.unreachable(self.lost);
         let row = status::row(&self.name, core, self.sink.synced(), connection, self.file.config.is_tls());
         let (failures, last_failure) = (self.failures, self.last_failure);
-        self.shared.mesh.remote_clusters.upsert(RemoteCluster { failures, last_failure, ..row });
+        // Errors quote the other cluster's store.
+        let status = runtime::printable(&row.status).into();
+        self.shared.mesh.remote_clusters.upsert(RemoteCluster { failures, last_failure, status, ..row });
     }
 }
 
@@ -299,24 +350,9 @@ async fn check_access(client: Arc<Client>, key: String) -> Result<(), kvstore::E
     }
 }
 
-fn boxed((follower, driver): (Follower, impl Future<Output = ()> + Send + 'static)) -> (Follower, Task<()>) {
-    (follower, Box::pin(driver))
-}
-
-async fn next_config_events(following: &mut Option<Following>) -> Vec<Event> {
+async fn next_events(following: &mut Option<Following>) -> Vec<Event> {
     match following {
         Some(following) => following.next().await,
         None => std::future::pending().await,
-    }
-}
-
-async fn next_canaries(canaries: &mut Option<(Follower, Task<()>)>) -> Vec<Event> {
-    let Some((follower, driver)) = canaries else { return std::future::pending().await };
-    tokio::select! {
-        events = follower.next() => match events {
-            Some(events) => events,
-            None => std::future::pending().await,
-        },
-        () = driver => std::future::pending().await,
     }
 }

@@ -78,6 +78,9 @@ pub struct Args {
     /// --clustermesh-enable-mcs-api
     #[arg(long)]
     pub clustermesh_config: Option<PathBuf>,
+    /// What is demanded of remote clusters
+    #[command(flatten)]
+    pub guards: clustermesh::Guards,
     /// Directory of Kubernetes objects in YAML or JSON; changes apply at once
     #[arg(long)]
     pub k8s_manifests: Option<PathBuf>,

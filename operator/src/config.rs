@@ -47,6 +47,8 @@ pub struct Remotes {
     pub directory: Option<PathBuf>,
     /// Connects to a cluster.
     pub connect: Connect,
+    /// What is demanded of them.
+    pub guards: clustermesh::Guards,
 }
 
 impl std::fmt::Debug for Remotes {
@@ -78,6 +80,7 @@ impl Config {
             service_exports: args.clustermesh_enable_mcs_api.then(|| Remotes {
                 directory: args.clustermesh_config.clone(),
                 connect: clustermesh::etcd_connector(store.clone()),
+                guards: args.guards,
             }),
             global_by_default: args.clustermesh_default_global_namespace,
             objects: k8s::Source::open(&args.api_server, manifests, kinds).await?,

@@ -14,7 +14,7 @@ use std::collections::BTreeSet;
 use std::sync::Arc;
 use std::time::Duration;
 
-use clustermesh::{Gate, Mesh, Own, Reads, quota};
+use clustermesh::{Gate, Mesh, Own, Reads};
 use model::{ClusterName, ServiceName, Source};
 use reflector::{Cluster, ClusterStore, Import, RemoteExport, StoreHealth, service_export};
 use runtime::Tasks;
@@ -49,6 +49,7 @@ pub(crate) fn start(
     let mesh = Mesh {
         own: Own { name: name.clone(), id, layout },
         connect: remotes.connect,
+        guards: remotes.guards,
         lease_ttl,
         freshness: cluster.freshness.clone(),
         reads: Reads::ServiceExports,
@@ -59,8 +60,9 @@ pub(crate) fn start(
     let (listed, import) = (remote.announce("clustermesh"), cluster.import.clone());
     let intake = move |name: &ClusterName, health: Arc<StoreHealth>, broken: &watch::Sender<u64>| {
         let (gate, cluster) = (Gate::new(broken.clone()), name.clone());
-        let (store, quota) = (Arc::new(gate.clone()), quota(Resource::ServiceExports, layout));
-        let import = Import { store, cluster, source: Source::ClusterMesh, health, quota, ..import.clone() };
+        let (store, limits) =
+            (Arc::new(gate.clone()), Some(remotes.guards.quotas.of(Resource::ServiceExports, layout)));
+        let import = Import { store, cluster, source: Source::ClusterMesh, health, limits, ..import.clone() };
         Exports::new(gate, import, remote.clone())
     };
     tasks.spawn("clustermesh", mesh.follow(tasks.clone(), remotes.directory, move |_| listed.done(), intake));

@@ -35,7 +35,7 @@ impl Lister {
         let kvs = (start..).zip(keys).map(|(at, key)| entries::key_value(key, at as u64)).collect();
         let more = start + keys.len() < self.keys.len();
         self.nanos.fetch_add(on_cpu() - started, Ordering::Relaxed);
-        RangeResult { header: Header { cluster_id: 1, revision: self.keys.len() as i64 + 1 }, kvs, more }
+        RangeResult { header: Header { cluster_id: 1, revision: self.keys.len() as i64 + 1 }, kvs, more, count: 0 }
     }
 }
 
@@ -111,7 +111,7 @@ fn main() {
         health: StoreHealth::new(Duration::from_secs(900)),
         validator: None,
         exporter: None,
-        quota: usize::MAX,
+        limits: None,
     };
     let (writer, reader) = table();
     let before = resident();

@@ -94,9 +94,6 @@ pub enum AddressError {
         /// What it is.
         kind: &'static str,
     },
-    /// Only some reserved identities may be those of another cluster's addresses.
-    #[error("{0} is reserved")]
-    ReservedIdentity(NumericIdentity),
     /// Somebody else has it, or a part of it.
     #[error("{prefix} {} {owner}", match (.prefix.is_host(), .owned.is_host()) {
         (true, true) => "is".to_owned(),

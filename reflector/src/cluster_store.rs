@@ -95,7 +95,7 @@ impl ClusterStore {
             health: reports.freshness.store(&cluster.name, cluster.lease_ttl),
             validator: None,
             exporter: None,
-            quota: usize::MAX,
+            limits: None,
         };
         let freshness = reports.freshness.clone();
         Self { backend, leases, lock_leases, locks, import, freshness, cluster, tasks: tasks.clone() }

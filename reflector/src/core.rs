@@ -14,7 +14,9 @@ use std::fmt::Display;
 use std::sync::Arc;
 use std::time::Instant;
 
-use kvstore::{Event, KeyValue, Revision};
+use kvstore::{Event, KeyValue, Revision, Violation};
+use model::ClusterName;
+use runtime::printable;
 use statedb::{Row, RowRef, Snapshot};
 use tables::{Alarm, Rejected};
 
@@ -33,7 +35,6 @@ use crate::{BrokenRule, ClaimError, Decode, Decoded, DeleteHold, Evidence, KeyEr
 pub struct Core<D: Decode> {
     decode: D,
     prefix: String,
-    quota: usize,
     /// Keys that the store has.
     live: usize,
     quarantine: Quarantine<D::Row>,
@@ -43,6 +44,8 @@ pub struct Core<D: Decode> {
     leased: bool,
     /// The first list is complete. Changes are counted only after it: it reports each key once, and too many of them.
     listed: bool,
+    /// Claims were refused since the alarm about them was raised. It is raised once for a whole batch.
+    has_new_claims: bool,
     hold: Hold<D::Row>,
     absence: AbsenceProof,
     effects: VecDeque<Effect<D::Row>>,
@@ -82,17 +85,17 @@ pub enum Effect<R: Row> {
 // === impl Core ===
 
 impl<D: Decode> Core<D> {
-    /// `quota` bounds the keys that are accepted.
-    pub fn new(decode: D, prefix: String, quota: usize) -> Self {
+    /// Nothing is known of the prefix yet.
+    pub fn new(decode: D, prefix: String) -> Self {
         Self {
             decode,
             prefix,
-            quota,
             live: 0,
             quarantine: Quarantine::new(),
             damping: None,
             leased: false,
             listed: false,
+            has_new_claims: false,
             hold: Hold::new(),
             absence: AbsenceProof::default(),
             effects: VecDeque::new(),
@@ -117,6 +120,9 @@ impl<D: Decode> Core<D> {
 
     /// The next thing to do.
     pub fn poll_effect(&mut self) -> Option<Effect<D::Row>> {
+        if self.effects.is_empty() && std::mem::take(&mut self.has_new_claims) {
+            self.alarm_claims();
+        }
         let next = self.effects.pop_front();
         if next.is_none() {
             // The first list needed room for thousands, and hundreds of clusters would keep it.
@@ -139,6 +145,19 @@ impl<D: Decode> Core<D> {
     /// How many keys are in quarantine.
     pub fn quarantined(&self) -> usize {
         self.quarantine.len()
+    }
+
+    /// How many of them claim what is somebody else's.
+    pub fn refused_claims(&self) -> usize {
+        self.quarantine.count_claims()
+    }
+
+    /// The store has violated a limit, or no longer does.
+    pub fn handle_violation(&mut self, violation: Option<Violation>) {
+        let Some(violation) = violation else { return self.clear_alarm("frozen") };
+        let message = frozen(self.decode.cluster(), &self.prefix, violation);
+        // The fault is another cluster's, so this process is not degraded.
+        self.effects.push_back(Effect::Alarm(Alarm::notice(self.alarm_name("frozen"), message)));
     }
 
     /// Takes events of the store. `rows` is the table after all effects so far.
@@ -374,12 +393,7 @@ impl<D: Decode> Core<D> {
                 self.clear_alarm("mass-delete");
             }
         }
-        let decoded = match self.live > self.quota {
-            // New keys are refused, so that those from before stay usable.
-            true => Err(BrokenRule::Quota(self.quota).of(key)),
-            false => self.decode.decode(key, name, kv),
-        };
-        match decoded {
+        match self.decode.decode(key, name, kv) {
             Ok(Decoded::Row(row)) => match self.decode.admit(row) {
                 Ok((row, None)) => {
                     self.unquarantine(name);
@@ -449,7 +463,14 @@ impl<D: Decode> Core<D> {
     fn report_claim(&mut self, name: &str, why: &ClaimError) {
         let key = format!("{}{name}", self.prefix);
         self.report(&key, format_args!("{key}: {why}"));
+        self.has_new_claims = true;
+    }
+
+    fn alarm_claims(&mut self) {
         let (cluster, count) = (self.decode.cluster(), self.quarantine.count_claims());
+        if count == 0 {
+            return;
+        }
         let named = self.quarantine.claims().take(MAX_NAMED).map(|(name, why)| format!("{}{name}: {why}", self.prefix));
         let (list, more) = (named.collect::<Vec<_>>().join("; "), if count > MAX_NAMED { "; and more" } else { "" });
         let message = format!("{cluster} claims what is not its own, in {count} keys: {list}{more}");
@@ -458,14 +479,15 @@ impl<D: Decode> Core<D> {
 
     fn report(&mut self, key: &str, error: impl Display) {
         let cluster = self.decode.cluster().clone();
-        self.effects.push_back(Effect::Reject(Rejected { cluster, key: key.into(), error: error.to_string().into() }));
+        let (key, error) = (printable(key).into(), printable(&error.to_string()).into());
+        self.effects.push_back(Effect::Reject(Rejected { cluster, key, error }));
     }
 
     fn unquarantine(&mut self, name: &str) {
         let claims = self.quarantine.count_claims();
         if self.quarantine.remove(name) {
             let key = format!("{}{name}", self.prefix);
-            self.effects.push_back(Effect::Unquarantine((self.decode.cluster().clone(), key.into())));
+            self.effects.push_back(Effect::Unquarantine((self.decode.cluster().clone(), printable(&key).into())));
             if claims > 0 && self.quarantine.count_claims() == 0 {
                 self.clear_alarm("claims");
             }
@@ -474,7 +496,7 @@ impl<D: Decode> Core<D> {
 
     fn alarm(&mut self, what: &str, message: String) {
         let name = self.alarm_name(what);
-        self.effects.push_back(Effect::Alarm(Alarm::new(name, message)));
+        self.effects.push_back(Effect::Alarm(Alarm::new(name, printable(&message))));
     }
 
     fn clear_alarm(&mut self, what: &str) {
@@ -485,4 +507,14 @@ impl<D: Decode> Core<D> {
     fn alarm_name(&self, what: &str) -> Arc<str> {
         format!("kvstore/{}/{}/{what}", self.decode.cluster(), D::RESOURCE).into()
     }
+}
+
+/// The message of an alarm about a prefix of another cluster that is not followed.
+pub fn frozen(cluster: &ClusterName, prefix: &str, violation: Violation) -> String {
+    let (effect, remedy) = match violation {
+        Violation::Changes(_) => ("is read with pauses", "; --clustermesh-limits raises the limit"),
+        Violation::Keys(_) | Violation::Bytes(_) => ("is frozen", "; --clustermesh-limits raises the limit"),
+        _ => ("is frozen", ""),
+    };
+    format!("{prefix} of cluster {cluster} {effect}: {violation}. What was read stays in use{remedy}")
 }

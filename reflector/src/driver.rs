@@ -2,9 +2,9 @@
 
 use std::collections::BTreeSet;
 use std::sync::Arc;
-use std::time::Instant;
+use std::time::{Duration, Instant};
 
-use kvstore::{Backend, Event, Following};
+use kvstore::{Backend, Event, Following, Limits};
 use model::{ClusterName, Source};
 use statedb::{Initializer, Row, Txn, Writer};
 use tables::{Alarm, Rejected};
@@ -14,6 +14,12 @@ use crate::{ClaimValidator, ClaimsVersion, Core, Decode, Effect, Exporter, Metri
 
 /// At most this many quarantined keys of a cluster are shown in table `rejected`, to bound its size. All are counted.
 const MAX_REJECTED_ROWS: usize = 1000;
+
+/// After a batch of this many events, an import of another cluster lets other tasks run.
+const MANY: usize = 100;
+
+/// Refused claims that are judged again per second, at most: a cluster can cause that as often as it changes a node.
+const JUDGED_PER_SEC: f64 = 2000.0;
 
 /// Where an import reads and reports to; one serves all prefixes of a store.
 #[derive(Clone)]
@@ -40,8 +46,8 @@ pub struct Import {
     pub validator: Option<Arc<dyn ClaimValidator>>,
     /// Hears of every change, to write our own keys again when others changed them.
     pub exporter: Option<Exporter>,
-    /// Rows that this cluster may have of a table.
-    pub quota: usize,
+    /// What the prefix may cost; `None` for our own cluster.
+    pub limits: Option<Limits>,
 }
 
 // === impl Import ===
@@ -78,8 +84,11 @@ impl Import {
         prefix: String,
         writer: Writer<D::Row>,
     ) -> impl Future<Output = ()> + Send + 'static {
-        let following = Following::new(Arc::clone(&self.store), prefix.clone());
-        let mut core = Core::new(decode, prefix, self.quota);
+        let mut following = Following::new(Arc::clone(&self.store), prefix.clone());
+        if let Some(limits) = self.limits {
+            following = following.within(limits);
+        }
+        let mut core = Core::new(decode, prefix);
         if self.source == Source::ClusterMesh {
             core = core.with_flap_damping();
         }
@@ -108,19 +117,28 @@ impl<D: Decode> Running<D> {
         let mut versions = self.import.validator.as_ref().map(|validator| validator.versions());
         let is_nodes = D::RESOURCE == "nodes";
         let mut own = versions.as_mut().map_or(0, |versions| versions.borrow_and_update().own);
+        // When refused claims may be judged again.
+        let mut rested = None;
         loop {
             let timeout = self.core.poll_timeout(runtime::now());
-            let mut asked = false;
+            let (mut asked, mut crowded) = (false, false);
             tokio::select! {
                 events = following.next() => {
                     let at = runtime::now();
+                    if events.is_empty() {
+                        self.core.handle_violation(following.violation());
+                        self.apply(at);
+                        continue;
+                    }
                     self.import.health.handle_events(at, D::RESOURCE, &events);
                     if let Some(exporter) = &self.import.exporter {
                         report_to_exporter(exporter, &events);
                     }
+                    crowded = self.import.limits.is_some() && events.len() >= MANY;
                     self.core.handle_events(at, events, &reader.snapshot());
                 }
-                version = changed(&mut versions) => {
+                version = changed(&mut versions, rested) => {
+                    rested = rest_after(self.core.refused_claims());
                     let ours = std::mem::replace(&mut own, version.own) != version.own;
                     self.core.handle_claims_changed(ours, &reader.snapshot());
                 }
@@ -140,6 +158,10 @@ impl<D: Decode> Running<D> {
             }
             if accept {
                 following.accept_absence();
+            }
+            if crowded {
+                // The rest of a page is ready at once, and other clusters' imports wait for this thread and this table.
+                tokio::task::yield_now().await;
             }
         }
     }
@@ -225,7 +247,7 @@ impl Import {
         self.metrics.rejected.with_label_values(&[self.cluster.as_str(), resource]).inc();
         let table = self.rejected.reader().snapshot();
         let known = table.get(&rejected.key()).is_some();
-        if known || table.by("cluster", self.cluster.as_str()).take(MAX_REJECTED_ROWS).count() < MAX_REJECTED_ROWS {
+        if known || table.count("cluster", self.cluster.as_str()) < MAX_REJECTED_ROWS {
             if !known {
                 tracing::warn!(
                     cluster = %self.cluster, key = &*rejected.key, error = &*rejected.error,
@@ -237,7 +259,16 @@ impl Import {
     }
 }
 
-async fn changed(versions: &mut Option<watch::Receiver<ClaimsVersion>>) -> ClaimsVersion {
+/// Until when to rest after so many refused claims were judged again.
+pub fn rest_after(claims: usize) -> Option<Instant> {
+    (claims > 0).then(|| runtime::now() + Duration::from_secs_f64(claims as f64 / JUDGED_PER_SEC))
+}
+
+/// Waits until claims may be judged differently, and at least until `rested`. Cancel safe.
+pub async fn changed(versions: &mut Option<watch::Receiver<ClaimsVersion>>, rested: Option<Instant>) -> ClaimsVersion {
+    if rested.is_some() {
+        runtime::sleep_until(rested).await;
+    }
     match versions {
         Some(versions) => match versions.changed().await {
             Ok(()) => *versions.borrow_and_update(),

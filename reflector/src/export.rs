@@ -1,6 +1,6 @@
 //! Writes table `exports` to etcd, and again whenever somebody else changes or deletes these keys.
 
-use std::collections::{BTreeMap, HashMap};
+use std::collections::{BTreeMap, HashMap, HashSet};
 use std::sync::Arc;
 use std::time::{Duration, Instant};
 
@@ -10,7 +10,7 @@ use parking_lot::Mutex;
 use statedb::reconciler::{self, Handle, Op};
 use statedb::{Reader, RowRef, Snapshot};
 use tables::Export;
-use tokio::sync::{Mutex as AsyncMutex, Notify};
+use tokio::sync::{Mutex as AsyncMutex, Notify, watch};
 
 /// etcd's default limit of operations in a transaction.
 const MAX_OPS: usize = 128;
@@ -21,9 +21,21 @@ const JITTER: Duration = Duration::from_millis(250);
 /// Between two attempts to put a lost key again.
 const RETRY: Duration = Duration::from_secs(1);
 
+/// For this long after a restore of the store, old values of our keys are not taken for somebody else's writes.
+const AFTER_RESTORE: Duration = Duration::from_secs(60);
+
 /// Keeps the keys of table `exports`; clones are the same.
 #[derive(Clone)]
 pub struct Exporter(Arc<Inner>);
+
+/// Keys of ours that somebody else has changed or deleted.
+#[derive(Debug, Clone)]
+pub struct ForeignWrite {
+    /// The last one.
+    pub key: Arc<str>,
+    /// How many there were since the start.
+    pub count: u64,
+}
 
 struct Inner {
     store: Arc<dyn Backend>,
@@ -34,6 +46,11 @@ struct Inner {
     /// Keys to compare with the store, and when.
     to_verify: Mutex<BTreeMap<Arc<str>, Instant>>,
     verify_wanted: Notify,
+    /// Those of them that a watch reported with another value, or as deleted.
+    reported: Mutex<HashSet<Arc<str>>>,
+    /// When the store was last found restored or replaced.
+    restored: Mutex<Option<Instant>>,
+    foreign_writes: watch::Sender<Option<ForeignWrite>>,
     /// One writer at a time: a key put again must not overtake its own update.
     writing: AsyncMutex<Written>,
 }
@@ -55,8 +72,16 @@ impl Exporter {
             owned,
             to_verify: Mutex::default(),
             verify_wanted: Notify::new(),
+            reported: Mutex::default(),
+            restored: Mutex::default(),
+            foreign_writes: watch::Sender::new(None),
             writing: AsyncMutex::default(),
         }))
+    }
+
+    /// Changes whenever a key that somebody else changed or deleted is written again.
+    pub fn foreign_writes(&self) -> watch::Receiver<Option<ForeignWrite>> {
+        self.0.foreign_writes.subscribe()
     }
 
     /// Keeps the keys until the future is dropped.
@@ -106,12 +131,16 @@ impl Exporter {
         let Ok(key) = std::str::from_utf8(key) else { return };
         let key: Arc<str> = key.into();
         if exports.get(&key).is_some_and(|row| Some(&*row.value) != value) {
+            if self.0.restored.lock().is_none_or(|at| at + AFTER_RESTORE <= runtime::now()) {
+                self.0.reported.lock().insert(Arc::clone(&key));
+            }
             self.verify_soon([key]);
         }
     }
 
     /// The store was restored or replaced, and may have lost all our keys.
     pub fn handle_store_unknown(&self) {
+        *self.0.restored.lock() = Some(runtime::now());
         self.verify_soon(self.0.exports.snapshot().iter().map(|row| Arc::clone(&row.key)));
     }
 
@@ -157,6 +186,11 @@ impl Exporter {
             let rows: Vec<RowRef<Export>> = due.iter().filter_map(|key| exports.get(key).cloned()).collect();
             let results = self.verify(&rows, &mut written).await;
             drop(written);
+            let mut reported = self.0.reported.lock();
+            for key in &due {
+                reported.remove(key);
+            }
+            drop(reported);
             let failed = rows.iter().zip(results).filter(|(_, result)| result.is_err());
             let failed: Vec<Arc<str>> = failed.map(|(row, _)| Arc::clone(&row.key)).collect();
             if !failed.is_empty() {
@@ -178,7 +212,7 @@ impl Exporter {
         };
         let held = self.0.leases.held();
         let mut results: Vec<Result<(), Error>> = rows.iter().map(|_| Ok(())).collect();
-        let mut wrong = Vec::new();
+        let (mut wrong, mut suspects) = (Vec::new(), Vec::new());
         for (index, (row, found)) in rows.iter().zip(answer.results).enumerate() {
             let OpResult::Range(found) = found else { continue };
             let right = found.first().is_some_and(|kv| {
@@ -188,6 +222,14 @@ impl Exporter {
             if right {
                 written.insert(Arc::clone(&row.key), row.revision());
             } else {
+                let is_changed = found.first().is_none_or(|kv| kv.value[..] != row.value[..]);
+                // Our own update may not be written yet.
+                if is_changed
+                    && written.get(&row.key) == Some(&row.revision())
+                    && self.0.reported.lock().contains(&row.key)
+                {
+                    suspects.push((Arc::clone(&row.key), found.is_empty()));
+                }
                 wrong.push((index, Op::Update(row.clone())));
             }
         }
@@ -201,6 +243,13 @@ impl Exporter {
         let (indexes, ops): (Vec<usize>, Vec<Op<Export>>) = wrong.into_iter().unzip();
         for (index, result) in indexes.into_iter().zip(self.write(&ops, written).await) {
             results[index] = result;
+        }
+        // If we are on the same leases after the write, no lease has ended and deleted the keys.
+        let same_leases = !held.is_empty() && self.0.leases.held() == held && results.iter().all(Result::is_ok);
+        for (key, _) in suspects.into_iter().filter(|(_, is_deleted)| !is_deleted || same_leases) {
+            self.0.foreign_writes.send_modify(|last| {
+                *last = Some(ForeignWrite { key, count: last.as_ref().map_or(0, |last| last.count) + 1 });
+            });
         }
         results
     }

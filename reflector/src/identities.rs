@@ -60,6 +60,11 @@ impl Decode for IdentityDecode {
         if self.origin.source == Source::ClusterMesh && labels.cluster() != Some(cluster.as_str()) {
             return Err(BrokenRule::ClusterLabel(cluster.clone()).of(key));
         }
+        if self.origin.source == Source::ClusterMesh
+            && String::from_utf8_lossy(&kv.value).contains(runtime::is_unprintable)
+        {
+            return Err(BrokenRule::Unprintable("labels").of(key));
+        }
         let create_revision = kv.create_revision;
         Ok(Decoded::Row(Identity { id, labels, origin: self.origin.clone(), create_revision }))
     }

@@ -3,7 +3,7 @@
 use std::sync::Arc;
 
 use kvstore::KeyValue;
-use model::{ClusterId, ClusterIdLayout, ClusterName, NumericIdentity, Prefix, Source};
+use model::{ClusterId, ClusterIdLayout, ClusterName, IpEntry, NumericIdentity, Prefix, Source};
 use statedb::{Row, Writer};
 use tables::{IpClaim, Origin};
 
@@ -56,6 +56,11 @@ impl Decode for IpDecode {
             let (id, cluster) = (entry.identity, self.origin.cluster.clone());
             return Err(BrokenRule::AddressIdentity { id, cluster }.of(key));
         }
+        if self.origin.source == Source::ClusterMesh
+            && let Some(field) = unprintable(&entry)
+        {
+            return Err(BrokenRule::Unprintable(field).of(key));
+        }
         if entry.identity == NumericIdentity::HOST {
             // Another host than ours.
             entry.identity = NumericIdentity::REMOTE_NODE;
@@ -91,6 +96,18 @@ impl Decode for IpDecode {
     fn cluster(&self) -> &ClusterName {
         &self.origin.cluster
     }
+}
+
+/// The first name in an entry that has a control character.
+fn unprintable(entry: &IpEntry) -> Option<&'static str> {
+    let texts = &entry.texts;
+    let fields = [
+        ("Metadata", texts.metadata()),
+        ("K8sNamespace", texts.namespace()),
+        ("K8sPodName", texts.pod_name()),
+        ("K8sServiceAccount", texts.service_account()),
+    ];
+    fields.into_iter().find_map(|(field, text)| text?.contains(runtime::is_unprintable).then_some(field))
 }
 
 #[cfg(test)]

@@ -25,9 +25,9 @@ pub enum BrokenRule {
     /// The key itself cannot be read.
     #[error("the key is not UTF-8")]
     NotUtf8,
-    /// The prefix has more keys than the cluster may have.
-    #[error("the cluster has more than {0} keys here")]
-    Quota(usize),
+    /// Text that could forge a line of output, or control a terminal. No Kubernetes object has it.
+    #[error("{0}: has a control character")]
+    Unprintable(&'static str),
     /// The rest of the key must be the name of a Service.
     #[error(transparent)]
     ServiceName(InvalidName),

@@ -16,6 +16,7 @@
 //!
 //! [`Origin`]: tables::Origin
 
+mod alarm_metrics;
 mod claim_error;
 mod claim_validator;
 mod cluster_store;
@@ -42,14 +43,15 @@ mod snapshot;
 mod store_metrics;
 
 pub use self::core::{
-    AbsenceProof, Core, Decision, Effect, FLAP_MAX_CHANGES, FLAP_WINDOW, HOLD, HOLD_MIN_KEYS, HOLD_WINDOW,
+    AbsenceProof, Core, Decision, Effect, FLAP_MAX_CHANGES, FLAP_WINDOW, HOLD, HOLD_MIN_KEYS, HOLD_WINDOW, frozen,
 };
+pub use alarm_metrics::observe_alarms;
 pub use claim_error::{AddressError, AddressOwner, ClaimError, LeftOut};
 pub use claim_validator::{Admitted, ClaimValidator, ClaimsVersion};
 pub use cluster_store::{Cluster, ClusterStore, Reports};
 pub use decode::{Decode, Decoded, DeleteHold};
-pub use driver::Import;
-pub use export::Exporter;
+pub use driver::{Import, changed as claims_changed, rest_after};
+pub use export::{Exporter, ForeignWrite};
 pub use health::{Evidence, Freshness, SourceAge, StoreHealth};
 pub use heartbeat_writer::keep_heartbeat;
 pub use identities::IdentityDecode;

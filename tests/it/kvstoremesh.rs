@@ -11,6 +11,7 @@ use std::path::{Path, PathBuf};
 use std::process::{Child, Command, Stdio};
 use std::time::{Duration, Instant};
 
+use base64::prelude::{BASE64_STANDARD, Engine};
 use etcd_client::{Certificate, Client, ConnectOptions, GetOptions, Identity, Permission, TlsOptions, UserAddOptions};
 use testbed::Binaries;
 
@@ -124,7 +125,15 @@ pub(crate) fn free_port() -> u16 {
     portpicker::pick_unused_port().expect("a port is free")
 }
 
-/// Parses the keys and values of a dump. Binary values stay in base64, because kvstoremesh copies values unchanged.
+/// How a value of a dump begins that is not text.
+const BINARY: &str = "b64:";
+
+/// The bytes of a value of a dump.
+pub(crate) fn bytes(value: String) -> Vec<u8> {
+    value.strip_prefix(BINARY).map_or_else(|| value.clone().into(), |text| BASE64_STANDARD.decode(text).unwrap())
+}
+
+/// Parses the keys and values of a dump. Binary values stay in base64.
 pub(crate) fn dump(text: &str) -> BTreeMap<String, String> {
     let blocks = text.split("\n\n").filter_map(|block| {
         let field = |name: &str| block.lines().find_map(|line| line.strip_prefix(name)).map(str::trim);
@@ -203,7 +212,8 @@ async fn mirror(program: &Path, words: &[&str], dir: &Path, log: &Path) -> Proce
 
 async fn mirrored(client: &mut Client) -> BTreeMap<String, String> {
     let answer = client.get("cilium/cache/", Some(GetOptions::new().with_prefix())).await.unwrap();
-    let text = |bytes: &[u8]| String::from_utf8_lossy(bytes).into_owned();
+    let encoded = |bytes: &[u8]| format!("{BINARY}{}", BASE64_STANDARD.encode(bytes));
+    let text = |bytes: &[u8]| String::from_utf8(bytes.to_vec()).unwrap_or_else(|_| encoded(bytes));
     answer.kvs().iter().map(|kv| (text(kv.key()), text(kv.value()))).collect()
 }
 
@@ -271,7 +281,7 @@ fn an_api_server_mirrors_other_clusters_into_its_own_store() {
         let east = Store::start(&authority, dir.path().join("east"));
         let mut root = east.client(&authority, "root").await;
         for (key, value) in dump(SOURCE) {
-            root.put(key, value, None).await.unwrap();
+            root.put(key, bytes(value), None).await.unwrap();
         }
         for folder in ["mesh", "objects", "west"] {
             std::fs::create_dir(dir.path().join(folder)).unwrap();
@@ -328,7 +338,7 @@ fn mirrors_over_tls(program: &Path, words: &[&str]) {
         etcdinit(&mut root, "east").await;
         etcdinit(&mut local, "west").await;
         for (key, value) in dump(SOURCE) {
-            root.put(key, value, None).await.unwrap();
+            root.put(key, bytes(value), None).await.unwrap();
         }
         root.put("cilium/not-granted", "secret", None).await.unwrap();
 
@@ -356,7 +366,8 @@ fn mirrors_over_tls(program: &Path, words: &[&str]) {
         // Restart the source. Later changes must be copied, too.
         east.crash_and_start(&authority);
         let mut root = east.client(&authority, "root").await;
-        root.put("cilium/state/nodes/v1/east/late", "{}", None).await.unwrap();
+        let late = r#"{"Name":"late","Cluster":"east","ClusterID":2}"#;
+        root.put("cilium/state/nodes/v1/east/late", late, None).await.unwrap();
         let began = Instant::now();
         while !mirrored(&mut local).await.contains_key("cilium/cache/nodes/v1/east/late") {
             assert!(began.elapsed() < WITHIN, "the new node is not mirrored: {}", said());

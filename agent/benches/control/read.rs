@@ -190,7 +190,7 @@ pub(crate) fn import(store: Arc<dyn Backend>, cluster: ClusterName) -> Import {
         health: StoreHealth::new(Duration::from_secs(900)),
         validator: None,
         exporter: None,
-        quota: usize::MAX,
+        limits: None,
     }
 }
 

@@ -130,6 +130,7 @@ impl ApiServer {
             exports: export_reader,
             writer: handle,
             rejected: rejected_reader,
+            refusals: store.refusals(),
             alarms: alarm_reader,
         };
         registry.register(Box::new(status.clone())).context("register the metrics")?;

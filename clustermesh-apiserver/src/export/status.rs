@@ -43,6 +43,8 @@ pub(super) struct Status {
     pub(super) exports: Reader<Export>,
     pub(super) writer: Handle<Export>,
     pub(super) rejected: Reader<Rejected>,
+    /// Says which clients of the store were refused.
+    pub(super) refusals: Arc<dyn Fn() -> Vec<String> + Send + Sync>,
     pub(super) alarms: Reader<Alarm>,
 }
 
@@ -71,6 +73,7 @@ impl Status {
         for (url, exposure) in &self.listeners {
             line("Listener", format!("{url} ({exposure})"));
         }
+        (self.refusals)().into_iter().for_each(|refused| line("Clients", refused));
         line("Source", self.source());
         for (resource, count, age) in self.exported() {
             let age = age.map(|age| format!(", as of {} s ago", age.as_secs())).unwrap_or_default();

@@ -85,6 +85,11 @@ impl Store {
         self.server.client_urls()
     }
 
+    /// Returns a function that says which clients were refused.
+    pub(super) fn refusals(&self) -> Arc<dyn Fn() -> Vec<String> + Send + Sync> {
+        Arc::new(self.server.refusals())
+    }
+
     /// Returns if the store stops by itself.
     pub(super) async fn ended(&self) {
         while !self.server.has_ended() {
@@ -122,6 +127,8 @@ fn start(config: StoreConfig) -> Result<Server> {
         auto_compaction: AutoCompaction::periodic(HISTORY),
         // No later start reads this store, so its writes need not be synced to disk.
         unsafe_no_fsync: ephemeral,
+        // Everybody else only reads.
+        clients: kvstore_server::ClientOptions { leases_need_root: true, ..Default::default() },
         ..Config::default()
     };
     Server::start_closed(store).with_context(|| format!("start the store in {}", data_dir.display()))

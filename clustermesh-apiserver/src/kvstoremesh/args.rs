@@ -4,7 +4,7 @@ use std::net::{IpAddr, SocketAddr};
 use std::path::PathBuf;
 use std::time::Duration;
 
-use clustermesh::{Connect, Own, Withdrawal};
+use clustermesh::{Connect, Guards, Own, Trust, Withdrawal};
 
 use super::{Config, ReadyTimeouts};
 
@@ -73,9 +73,16 @@ pub struct MirrorArgs {
     /// Keep the mirrored data of a remote cluster after its client file is removed
     #[arg(long, default_value_t = false, num_args = 0..=1, default_missing_value = "true", action = clap::ArgAction::Set, hide = true)]
     pub disable_drain_on_disconnection: bool,
-    /// Check addresses and identities before they are mirrored, and leave out those that no cluster may claim
+    /// Check keys before they are mirrored, and leave out what agents would refuse
     #[arg(long, default_value_t = true, num_args = 0..=1, default_missing_value = "true", action = clap::ArgAction::Set)]
     pub kvstoremesh_validate: bool,
+    /// How far remote clusters are believed when they say whose an address is: pinned, declared or compatible. Give the
+    /// agents the same
+    #[arg(long, default_value = "declared")]
+    pub clustermesh_trust: Trust,
+    /// What else is demanded of remote clusters
+    #[command(flatten)]
+    pub guards: Guards,
     /// Address of the status API, which `kvstoremesh-dbg status` reads
     #[arg(long, default_value = "localhost:9889", value_parser = runtime::listen_address)]
     pub api_serve_addr: SocketAddr,
@@ -94,6 +101,8 @@ impl MirrorArgs {
             withdrawal: self.withdrawal,
             ready_timeouts: ReadyTimeouts { connected: self.per_cluster_ready_timeout, all: self.global_ready_timeout },
             validate: self.kvstoremesh_validate,
+            trust: self.clustermesh_trust,
+            guards: self.guards,
             heartbeat: false,
             keep_removed: self.disable_drain_on_disconnection,
         }

@@ -17,7 +17,7 @@ use std::hash::RandomState;
 use std::time::{Duration, Instant};
 
 use bytes::Bytes;
-use kvstore::{Cause, Event, Revision};
+use kvstore::{Cause, Event, KeyValue, Revision};
 use runtime::Backoff;
 use wire::cluster_config::{self, ClusterConfig};
 use wire::key::{Resource, name_after};
@@ -59,6 +59,8 @@ pub(super) struct Core {
     /// The time until which the writes so far have used up the rate.
     paid: Instant,
     retry: Option<Instant>,
+    /// Why the last key was refused.
+    last_refusal: String,
     backoff: Backoff,
 }
 
@@ -76,8 +78,22 @@ impl Core {
             leased: false,
             paid: now,
             retry: None,
+            last_refusal: String::new(),
             backoff: Backoff::new(RETRY.0, RETRY.1),
         }
+    }
+
+    /// Takes the place of a mirror whose keys our store has lost, and which has the same hasher. Readers have only their own
+    /// memory of these keys now. So if the cluster lacks some, too, their canary waits until the loss can be believed.
+    pub(super) fn succeed(&mut self, before: &Self) {
+        for (copy, before) in self.copies.iter_mut().zip(&before.copies) {
+            copy.expected = before.written.hashes().chain(before.expected.iter().copied()).collect();
+        }
+    }
+
+    /// The cluster is gone, or another one has its name: what its nodes claimed is free.
+    pub(super) fn release_claims(&mut self) {
+        self.rules.forget(Resource::Nodes, None);
     }
 
     /// Deletes the keys that another cluster of this name may have left in our store. Call it before everything else.
@@ -115,12 +131,15 @@ impl Core {
             match event {
                 Event::Created(kv) | Event::Modified(kv) => {
                     let Some(name) = name_after(source, &kv.key) else { continue };
-                    if let Err(why) = self.put(resource, name, &kv.value, matches!(event, Event::Created(_))) {
+                    if let Err(why) = self.put(resource, name, kv) {
+                        self.copies[resource as usize].refused += 1;
                         refused(name, &why);
                     }
                 }
                 Event::Deleted { key, .. } => {
                     let Some(name) = name_after(source, key) else { continue };
+                    self.rules.forget(resource, Some(name));
+                    self.copies[resource as usize].note(name, false);
                     let near = [index.wrapping_sub(1), index + 1].map(went);
                     self.delete(resource, name, went(index).filter(|revision| near.contains(&Some(*revision))));
                 }
@@ -130,29 +149,39 @@ impl Core {
         }
     }
 
-    fn put(&mut self, resource: Resource, name: &str, value: &Bytes, created: bool) -> Result<(), Refused> {
-        let quota = self.rules.quota(resource);
-        let judged = self.rules.check(resource, name, value);
+    /// The claims of others have changed, so keys that were refused for them may be valid now.
+    pub(super) fn judge_again(&mut self) {
+        for ((resource, name), kv) in self.rules.claims().clone() {
+            // It was counted when it came.
+            self.put(resource, &name, &kv).ok();
+        }
+    }
+
+    /// How many keys [`judge_again`](Self::judge_again) would look at.
+    pub(super) fn refused_claims(&self) -> usize {
+        self.rules.claims().len()
+    }
+
+    fn put(&mut self, resource: Resource, name: &str, kv: &KeyValue) -> Result<(), Refused> {
+        let judged = self.rules.check(resource, name, kv);
         let copy = &mut self.copies[resource as usize];
-        let judged = judged.and_then(|()| {
-            if copy.written.len() < quota || copy.written.has(name) {
-                return Ok(());
-            }
-            copy.beyond += usize::from(created);
-            Err(Refused { rule: "quota", why: format!("there are {quota} already") })
-        });
-        if let Err(refused) = judged {
-            copy.refused += 1;
-            if Rules::refusal_withdraws(resource) {
-                self.delete(resource, name, None);
-            }
-            return Err(refused);
+        copy.note(name, judged.is_err());
+        if let Err(Refused { why, .. }) = &judged {
+            // Some reasons begin with the key.
+            let why = why.split_once(&format!("/{name}: ")).map_or(why.as_str(), |(_, why)| why);
+            self.last_refusal = runtime::printable(&format!("{}/{name}: {why}", resource.path()));
         }
-        if let Some(slot) = copy.written.set(name, value, &mut self.slots) {
-            let action = Action::Put { value: value.clone(), slot };
-            self.queue.push(Change::new(Subject::Entry(resource), copy.key(name), action));
+        match judged.as_ref().map_or_else(|refused| refused.rest.as_ref(), |()| Some(&kv.value)) {
+            Some(value) => {
+                if let Some(slot) = copy.written.set(name, value, &mut self.slots) {
+                    let action = Action::Put { value: value.clone(), slot };
+                    self.queue.push(Change::new(Subject::Entry(resource), copy.key(name), action));
+                }
+            }
+            None if Rules::refusal_withdraws(resource) => self.delete(resource, name, None),
+            None => {}
         }
-        Ok(())
+        judged
     }
 
     fn delete(&mut self, resource: Resource, name: &str, together: Option<Revision>) {
@@ -169,7 +198,13 @@ impl Core {
     pub(super) fn handle_listed(&mut self, resource: Resource) {
         let copy = &mut self.copies[resource as usize];
         if copy.canary == Canary::Unlisted {
-            copy.canary = Canary::Behind(self.queue.await_all(resource));
+            copy.canary = match copy.expected.is_empty() {
+                true => Canary::Behind(self.queue.await_all(resource)),
+                false => Canary::Doubted(None),
+            };
+        }
+        if resource == Resource::Nodes {
+            self.rules.handle_nodes_listed();
         }
     }
 
@@ -178,7 +213,9 @@ impl Core {
     pub(super) fn revoke(&mut self, resource: Resource) {
         let copy = &mut self.copies[resource as usize];
         copy.written.clear(&mut self.slots);
-        copy.beyond = 0;
+        copy.expected.clear();
+        copy.left_out.clear();
+        self.rules.forget(resource, None);
         if let Canary::Behind(count) = &mut copy.canary {
             *count = 0;
         }
@@ -187,14 +224,28 @@ impl Core {
         self.queue.push(Change::new(Subject::Entry(resource), prefix, Action::DeletePrefix));
     }
 
-    /// Whether the resource has at least twice as many keys as its quota. Following it would cost too much.
-    pub(super) fn is_flooded(&self, resource: Resource) -> bool {
-        self.copies[resource as usize].beyond >= self.rules.quota(resource)
+    /// How many of the cluster's present keys are not copied, or not whole, and why the last one was refused.
+    pub(super) fn left_out(&self) -> Option<(usize, &str)> {
+        let count = self.copies.iter().map(|copy| copy.left_out.len()).sum();
+        (count > 0).then_some((count, &self.last_refusal))
+    }
+
+    /// How many keys hold back a canary, because both stores have lost them.
+    pub(super) fn doubted(&self) -> usize {
+        let doubted = self.copies.iter().filter(|copy| matches!(copy.canary, Canary::Doubted(_)));
+        doubted.map(|copy| copy.expected.len()).sum()
     }
 
     /// The next transaction; empty if none may be sent now. `time` returns the value of canaries.
     pub(super) fn poll_write(&mut self, now: Instant, time: impl Fn() -> Bytes) -> &[(u64, Change)] {
         for index in 0..self.copies.len() {
+            let copy = &mut self.copies[index];
+            if let Canary::Doubted(until) = &mut copy.canary
+                && (*until.get_or_insert(now + reflector::HOLD) <= now || copy.expected.is_empty())
+            {
+                copy.expected = Default::default();
+                copy.canary = Canary::Behind(self.queue.await_all(copy.resource));
+            }
             if self.copies[index].canary == Canary::Behind(0) {
                 self.copies[index].canary = Canary::Due;
                 let (cluster, resource) = (&self.rules.cluster, self.copies[index].resource);
@@ -250,7 +301,12 @@ impl Core {
     pub(super) fn poll_timeout(&self, now: Instant) -> Option<Instant> {
         let waits = self.queue.len() > 0 && !self.queue.is_out();
         let paced = self.is_ahead(now).then(|| self.paid - BURST);
-        self.retry.max(paced).filter(|_| waits)
+        let doubts = self.copies.iter().filter_map(|copy| match copy.canary {
+            // While a transaction is out, its answer comes first.
+            Canary::Doubted(until) if !self.queue.is_out() => until,
+            _ => None,
+        });
+        doubts.chain(self.retry.max(paced).filter(|_| waits)).min()
     }
 
     /// Whether to stop reading until something is written.

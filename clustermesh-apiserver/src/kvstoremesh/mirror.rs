@@ -4,25 +4,27 @@
 //! on new leases. The old leases keep their keys alive until that is complete. Then they end, together with all keys
 //! that were not written again. A restart of the process works the same way.
 
+mod alarms;
 mod follow;
 mod lease_names;
 mod list_permit;
 
 use std::hash::RandomState;
 use std::sync::Arc;
-use std::time::{Duration, Instant};
+use std::time::Instant;
 
 use bytes::Bytes;
 use clustermesh::{Gate, Reads, RemoteSink};
 use futures_util::stream::{FuturesUnordered, StreamExt};
 use kvstore::{Backend, Cause, Error, Header, Op};
 use model::{ClusterName, Prefix};
-use reflector::StoreHealth;
-use tables::{Alarm, Synced};
+use reflector::{ClaimsVersion, StoreHealth};
+use tables::Synced;
 use tokio::sync::{broadcast, mpsc, watch};
 use wire::cluster_config::ClusterConfig;
 use wire::key::Resource;
 
+use self::alarms::Alarms;
 use self::follow::{Follow, Told};
 use self::lease_names::LeaseNames;
 use self::list_permit::ListPermit;
@@ -30,9 +32,6 @@ use super::core::{Action, Change, Core};
 use super::key_loss::{self, KeyLoss};
 use super::key_rules::Rules;
 use super::{Shared, Task, pending};
-
-/// How long a resource with far too many keys is not followed.
-const FROZEN: Duration = Duration::from_secs(600);
 
 /// Resources that are deleted when their cluster is lost for too long: those with backends, whose pods may be gone.
 const REVOKED: [Resource; 3] = [Resource::Services, Resource::EndpointSlices, Resource::ServiceExports];
@@ -59,9 +58,13 @@ pub(super) struct Mirror {
     /// Ends an earlier deletion of this cluster, which may still be running, and returns the leases that it left.
     returning: Option<Task<Vec<Bytes>>>,
     outage: Outage,
-    frozen_until: Option<Instant>,
-    /// How many keys are missing from a restored or replaced store of the cluster, as shown in the alarm.
-    missing: usize,
+    alarms: Alarms,
+    /// The same for each core, so that a new one knows the keys of the one before.
+    hasher: RandomState,
+    /// Resources that wait for the first list of the cluster's nodes, by which they are judged; `None` once it is there.
+    after_nodes: Option<Vec<(Resource, Arc<dyn Backend>)>>,
+    /// Changes when refused claims may be valid, and when to look at them at the earliest.
+    versions: (Option<watch::Receiver<ClaimsVersion>>, Option<Instant>),
 }
 
 /// What our store has of the cluster.
@@ -126,21 +129,19 @@ impl Mirror {
             lost_keys: shared.losses.subscribe(),
             returning: Some(Box::pin(Arc::clone(&shared.drains).take_back(name.clone()))),
             outage: Outage::default(),
-            frozen_until: None,
-            missing: 0,
+            alarms: Alarms::new(name.clone(), shared.alarms.clone()),
+            hasher: RandomState::new(),
+            after_nodes: shared.claims.as_ref().map(|_| Vec::new()),
+            versions: (shared.claims.as_ref().map(|claims| claims.registry.versions()), None),
             name: name.clone(),
             shared: Arc::clone(shared),
         }
     }
 
     fn new_core(&self, config: &ClusterConfig) -> Core {
-        let rules = Rules {
-            cluster: self.name.clone(),
-            id: config.id,
-            layout: self.shared.layout,
-            claims: self.shared.claims.clone(),
-        };
-        Core::new(runtime::now(), rules, RandomState::new())
+        let Shared { layout, claims, .. } = &*self.shared;
+        let judge = claims.as_ref().map(|claims| claims.judge(&self.name, config.id));
+        Core::new(runtime::now(), Rules::new(self.name.clone(), config.id, *layout, judge), self.hasher.clone())
     }
 
     /// Follows each resource that the cluster exports, and marks all others as complete.
@@ -164,7 +165,9 @@ impl Mirror {
     fn begin_follow(&mut self, resource: Resource, config: &ClusterConfig) -> Follow {
         self.started += 1;
         let store = Arc::new(self.gates[resource as usize].clone());
-        let (follow, follower) = Follow::new(self.started, resource, store, config, &self.name, self.told.0.clone());
+        let limits = self.shared.quotas.of(resource, self.shared.layout);
+        let (follow, follower) =
+            Follow::new(self.started, resource, store, limits, config, &self.name, self.told.0.clone());
         self.followers.push(Box::pin(follower));
         follow
     }
@@ -175,40 +178,13 @@ impl Mirror {
         tracing::warn!(cluster = %self.name, why, "writing all keys of the remote cluster again");
         self.leases.renew(core.slots(), self.shared.next_generation());
         let config = config.clone();
-        self.frozen_until = None;
-        self.shared.alarms.delete(&self.alarm());
         self.follows.clear();
-        let mut core = self.new_core(&config);
+        let (before, mut core) = (core, self.new_core(&config));
+        core.succeed(before);
         core.configure(&config);
         self.content = Content::Mirrored { config: config.clone(), core: Box::new(core) };
         self.follow(&config);
         self.permit.ask(&self.shared.list_permits);
-    }
-
-    fn alarm(&self) -> Arc<str> {
-        format!("kvstoremesh/{}", self.name).into()
-    }
-
-    fn doubt_alarm(&self) -> Arc<str> {
-        format!("kvstoremesh/{}/store-unknown", self.name).into()
-    }
-
-    /// Keeps an alarm while keys that we hold are missing from a restored or replaced store.
-    fn show_doubt(&mut self) {
-        let missing = self.follows.iter().filter_map(|follow| follow.doubt.unproven()).sum();
-        if std::mem::replace(&mut self.missing, missing) == missing {
-            return;
-        }
-        if missing == 0 {
-            return drop(self.shared.alarms.delete(&self.doubt_alarm()));
-        }
-        let message = format!(
-            "the store of {} was restored or replaced: {missing} keys that it lacks are kept until it is clear that \
-             they were deleted",
-            self.name
-        );
-        tracing::warn!(message, "alarm");
-        self.shared.alarms.upsert(Alarm::new(self.doubt_alarm(), message));
     }
 
     fn begin_write(&mut self) {
@@ -253,11 +229,15 @@ impl Mirror {
         }
     }
 
-    fn handle_events(&mut self, number: u64, events: &[kvstore::Event]) {
+    fn handle_events(&mut self, (number, events, violation): &Told) {
         let now = runtime::now();
         // Ignore events of a follower that was ended meanwhile.
-        let Some(index) = self.follows.iter().position(|follow| follow.number == number) else { return };
+        let Some(index) = self.follows.iter().position(|follow| follow.number == *number) else { return };
         let (Some(core), follow) = (self.content.core_mut(), &mut self.follows[index]) else { return };
+        follow.violation = *violation;
+        if events.is_empty() {
+            return;
+        }
         follow.learn(now, events, &self.health);
         let (resource, name) = (follow.resource, &self.name);
         let rejected = &self.shared.metrics.rejected;
@@ -265,15 +245,10 @@ impl Mirror {
             rejected.with_label_values(&[name.as_str(), resource.path(), refused.rule]).inc();
             tracing::debug!(cluster = %name, resource = resource.path(), key, why = refused.why, "rejected a key");
         });
-        if core.is_flooded(resource) {
-            self.follows.swap_remove(index);
-            self.frozen_until = Some(now + FROZEN);
-            let message = format!(
-                "{name} has more keys under {} than a cluster may have: their mirrored copies are not updated for now",
-                resource.path()
-            );
-            tracing::warn!(message, "alarm");
-            self.shared.alarms.upsert(Alarm::new(self.alarm(), message));
+        if resource == Resource::Nodes && events.contains(&kvstore::Event::ListDone) {
+            for (resource, store) in self.after_nodes.take().into_iter().flatten() {
+                self.gates[resource as usize].open(store);
+            }
         }
     }
 
@@ -281,10 +256,6 @@ impl Mirror {
     fn handle_timeout(&mut self) {
         let now = runtime::now();
         self.follows.iter_mut().for_each(|follow| follow.decide(now, &self.health));
-        self.show_doubt();
-        if self.frozen_until.take_if(|at| *at <= now).is_some() {
-            self.start_anew("it had too many keys a while ago");
-        }
         self.permit.handle_timeout(now, self.content.core().is_some_and(Core::is_synced));
     }
 
@@ -309,14 +280,14 @@ impl Mirror {
         let now = runtime::now();
         let doubts = self.follows.iter().filter_map(|follow| follow.doubt.poll_timeout(now));
         let write = self.content.core().and_then(|core| core.poll_timeout(now));
-        doubts.chain(self.frozen_until).chain(write).chain(self.permit.poll_timeout()).min()
+        doubts.chain(write).chain(self.permit.poll_timeout()).min()
     }
 }
 
 impl RemoteSink for Mirror {
     fn pin(&mut self, cidrs: &[Prefix]) {
         if let Some(claims) = &self.shared.claims {
-            claims.pin(&self.name, cidrs);
+            claims.registry.pin(&self.name, cidrs);
         }
     }
 
@@ -338,7 +309,12 @@ impl RemoteSink for Mirror {
     fn open(&mut self, resource: Resource, store: Arc<dyn Backend>) {
         self.outage.closed = None;
         self.permit.ask_first(&self.shared.list_permits);
-        self.gates[resource as usize].open(store);
+        match (&mut self.after_nodes, resource) {
+            (Some(waiting), Resource::Ip | Resource::Services | Resource::EndpointSlices) => {
+                waiting.push((resource, store))
+            }
+            _ => self.gates[resource as usize].open(store),
+        }
     }
 
     fn unreachable(&mut self, since: Option<Instant>) {
@@ -354,24 +330,28 @@ impl RemoteSink for Mirror {
         if self.gates.iter().any(Gate::is_open) {
             self.outage.closed = Some(runtime::now());
         }
+        self.after_nodes.iter_mut().for_each(Vec::clear);
         self.gates.iter().for_each(Gate::close);
     }
 
     fn drain(&mut self) {
+        self.content.core_mut().into_iter().for_each(Core::release_claims);
+        self.after_nodes = self.shared.claims.as_ref().map(|_| Vec::new());
         self.content = Content::Foreign;
         self.follows.clear();
     }
 
-    fn remove(self) {
+    fn remove(mut self) {
         self.shared.mirrors.delete(&self.name);
-        self.shared.alarms.delete(&self.alarm());
-        self.shared.alarms.delete(&self.doubt_alarm());
+        self.alarms.update(&[], None);
+        self.shared.claims.iter().for_each(|claims| claims.release(&self.name));
         let leases = self.leases.all(self.content.core().into_iter().flat_map(Core::slots));
         self.shared.drains.begin(self.name.clone(), leases);
     }
 
     async fn run(&mut self) {
         let before = self.synced();
+        self.alarms.update(&self.follows, self.content.core());
         if let Some(core) = self.content.core() {
             self.shared.mirrors.upsert(core.status());
         }
@@ -379,6 +359,7 @@ impl RemoteSink for Mirror {
             self.begin_write();
             let timeout = self.poll_timeout();
             let full = self.content.core().is_none_or(Core::is_full);
+            let claims = self.content.core().map_or(0, Core::refused_claims);
             let lists = self.permit.allows();
             tokio::select! {
                 leases = pending(&mut self.returning) => {
@@ -391,7 +372,11 @@ impl RemoteSink for Mirror {
                 }
                 () = self.permit.granted() => {}
                 Some(()) = self.followers.next(), if lists => {}
-                Some((number, events)) = self.told.1.recv(), if !full => self.handle_events(number, &events),
+                Some(told) = self.told.1.recv(), if !full => self.handle_events(&told),
+                _ = reflector::claims_changed(&mut self.versions.0, self.versions.1), if claims > 0 => {
+                    self.versions.1 = reflector::rest_after(claims);
+                    self.content.core_mut().into_iter().for_each(Core::judge_again);
+                }
                 Some(lease) = self.lost_leases.recv() => {
                     if self.leases.is_current(&lease) {
                         self.start_anew("our store has lost one of its leases");

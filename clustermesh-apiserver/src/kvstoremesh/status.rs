@@ -10,7 +10,7 @@ use axum::{Json, Router};
 use model::ClusterName;
 use reflector::Freshness;
 use statedb::{Database, Reader, Row};
-use tables::RemoteCluster;
+use tables::{Alarm, RemoteCluster};
 use wire::key::Resource;
 
 /// What is copied of one cluster. Its mirror updates the row at least once per second.
@@ -30,6 +30,7 @@ pub(super) struct Mirrored {
 pub(super) struct Status {
     pub(super) remote_clusters: Reader<RemoteCluster>,
     pub(super) mirrors: Reader<Mirrored>,
+    pub(super) alarms: Reader<Alarm>,
     pub(super) freshness: Freshness,
     /// All tables of the process, to show them as text.
     pub(super) database: Database,
@@ -59,11 +60,16 @@ impl Status {
     pub(super) fn clusters(&self) -> Vec<api::RemoteCluster> {
         let now = runtime::now();
         let (ages, heartbeats) = (self.freshness.ages(now), self.freshness.heartbeats(now));
-        let mirrors = self.mirrors.snapshot();
+        let (mirrors, alarms) = (self.mirrors.snapshot(), self.alarms.snapshot());
         let cluster = |row: &RemoteCluster| {
             let mirrored = mirrors.get(&row.name);
             let count = |resource| mirrored.and_then(|mirrored| mirrored.entries.get(&resource)).copied().unwrap_or(0);
+            // Cilium's format has no field for alarms.
+            let is_about = |name: &str| name.split('/').nth(1) == Some(row.name.as_str());
+            let alarms = alarms.iter().filter(|alarm| is_about(&alarm.name));
+            let described = clustermesh::describe(row, &ages, &heartbeats);
             api::RemoteCluster {
+                status: alarms.fold(described.status.clone(), |status, alarm| format!("{status}; {}", alarm.message)),
                 num_nodes: count(Resource::Nodes),
                 num_endpoints: count(Resource::Ip),
                 num_identities: count(Resource::Identities),
@@ -71,7 +77,7 @@ impl Status {
                 num_endpoint_slices: count(Resource::EndpointSlices),
                 num_service_exports: count(Resource::ServiceExports),
                 num_rejected: mirrored.map_or(0, |mirrored| usize::try_from(mirrored.refused).unwrap_or(usize::MAX)),
-                ..clustermesh::describe(row, &ages, &heartbeats)
+                ..described
             }
         };
         self.remote_clusters.snapshot().iter().map(|row| cluster(row)).collect()

@@ -1,5 +1,6 @@
 //! Tests of whole mirrors, between stores in memory.
 
+mod lies;
 #[expect(dead_code, reason = "kvstore's own suite uses all of it")]
 #[path = "../../../kvstore/client/tests/it/server.rs"]
 mod server;
@@ -7,6 +8,7 @@ mod server;
 use std::collections::BTreeMap;
 use std::path::Path;
 
+use base64::prelude::{BASE64_STANDARD, Engine};
 use kvstore::fake::Fake;
 use kvstore::{Client, ClientOptions, KEY_LEASE_TTL, Range};
 use model::ClusterId;
@@ -17,6 +19,8 @@ use super::*;
 /// What Cilium 1.20.2 wrote for cluster east, and the copy that its own kvstoremesh made.
 const SOURCE: &str = include_str!("../../../wire/testdata/apiserver-mode.txt");
 const MIRROR: &str = include_str!("../../../wire/testdata/kvstoremesh-mirror.txt");
+
+const SERVICE: &str = r#"{"cluster":"east","namespace":"ns","name":"s","shared":true,"clusterID":2}"#;
 
 /// The mirror of cluster west, and the clusters in its directory.
 struct Bench {
@@ -72,7 +76,7 @@ impl Bench {
 
     async fn put(&self, cluster: &str, key: &str, value: &str) {
         let store = &self.remotes[cluster];
-        store.put(key.to_owned().into(), value.to_owned().into(), None).await.unwrap();
+        store.put(key.to_owned().into(), bytes(value), None).await.unwrap();
     }
 
     async fn delete(&self, cluster: &str, key: &str) {
@@ -83,7 +87,7 @@ impl Bench {
     async fn fill(&self, name: &str, id: u32, ips: u32) {
         let config = format!(r#"{{"id":{id},"capabilities":{{"maxConnectedClusters":255}}}}"#);
         self.put(name, &format!("cilium/cluster-config/{name}"), &config).await;
-        self.put(name, &format!("cilium/state/nodes/v1/{name}/n1"), "a node").await;
+        self.put(name, &format!("cilium/state/nodes/v1/{name}/n1"), &node(name, id)).await;
         for n in 0..ips {
             self.put_ip(name, id, n).await;
         }
@@ -160,9 +164,16 @@ fn config(directory: &Path, connect: Connect) -> Config {
         withdrawal: Withdrawal::default(),
         ready_timeouts: ReadyTimeouts { connected: Duration::from_secs(15), all: Duration::from_secs(600) },
         validate: true,
+        trust: Trust::Declared,
+        guards: Guards::default(),
         heartbeat: false,
         keep_removed: false,
     }
+}
+
+/// A node that declares no range.
+fn node(cluster: &str, id: u32) -> String {
+    format!(r#"{{"Name":"n1","Cluster":"{cluster}","ClusterID":{id}}}"#)
 }
 
 fn unlimited(fake: &Fake) -> Arc<Client> {
@@ -170,7 +181,8 @@ fn unlimited(fake: &Fake) -> Arc<Client> {
 }
 
 async fn held(store: &Fake, prefix: &str) -> BTreeMap<String, String> {
-    let text = |bytes: &[u8]| String::from_utf8_lossy(bytes).into_owned();
+    let encoded = |bytes: &[u8]| format!("{BINARY}{}", BASE64_STANDARD.encode(bytes));
+    let text = |bytes: &[u8]| String::from_utf8(bytes.to_vec()).unwrap_or_else(|_| encoded(bytes));
     let found = store.range(Range::prefix(format!("cilium/{prefix}"))).await.unwrap().kvs;
     found.iter().map(|kv| (text(&kv.key), text(&kv.value))).collect()
 }
@@ -182,7 +194,14 @@ fn write(path: &Path, text: &str) {
     std::fs::rename(temporary, path).unwrap();
 }
 
-/// Keys and values of a dump. Values that are not text stay in base64, which is enough to compare them.
+/// How a value of a dump begins that is not text.
+const BINARY: &str = "b64:";
+
+fn bytes(value: &str) -> Bytes {
+    value.strip_prefix(BINARY).map_or_else(|| value.into(), |text| BASE64_STANDARD.decode(text).unwrap()).into()
+}
+
+/// Keys and values of a dump.
 fn dump(text: &str) -> BTreeMap<String, String> {
     let blocks = text.split("\n\n").filter_map(|block| {
         let field = |name: &str| block.lines().find_map(|line| line.strip_prefix(name)).map(str::trim);
@@ -276,13 +295,13 @@ async fn an_api_server_that_lost_its_keys_is_believed_after_half_a_minute() {
     let bench = Bench::new(&["east"]).await;
     let config = r#"{"id":2,"capabilities":{"syncedCanaries":true,"maxConnectedClusters":255}}"#;
     let complete = async || {
-        bench.put("east", "cilium/state/nodes/v1/east/n1", "a node").await;
+        bench.put("east", "cilium/state/nodes/v1/east/n1", &node("east", 2)).await;
         for resource in ["nodes", "services", "ip", "identities"] {
             bench.put("east", &format!("cilium/synced/east/cilium/state/{resource}/v1"), "now").await;
         }
         bench.put("east", "cilium/cluster-config/east", config).await;
     };
-    bench.put("east", "cilium/state/services/v1/east/ns/s", "a service").await;
+    bench.put("east", "cilium/state/services/v1/east/ns/s", SERVICE).await;
     complete().await;
     let process = bench.run();
     process.ready().await;
@@ -357,7 +376,7 @@ async fn one_mirror_writes_and_the_other_stands_by_until_it_is_gone() {
 async fn revoked(withdrawal: Withdrawal, lose: fn(&Fake, bool), kept: u64, gone: u64) {
     let bench = Bench::new(&["east"]).await;
     bench.fill("east", 2, 20).await;
-    bench.put("east", "cilium/state/services/v1/east/ns/s", "a service").await;
+    bench.put("east", "cilium/state/services/v1/east/ns/s", SERVICE).await;
     let process = bench.run_with(|config| config.withdrawal = withdrawal);
     process.ready().await;
     assert_eq!(bench.count("cache/services/").await, 1);
@@ -446,7 +465,7 @@ async fn either_store_may_be_killed_on_every_server() {
         let (mut east, mut west) = (server::Server::start(kind).await, server::Server::start(kind).await);
         let (source, own) = (east.client().await, west.client().await);
         let put = async |key: &str, value: &str| {
-            let done = source.put(key.to_owned().into(), value.to_owned().into(), None).await;
+            let done = source.put(key.to_owned().into(), bytes(value), None).await;
             done.unwrap();
         };
         for (key, value) in dump(SOURCE) {

@@ -74,6 +74,7 @@ async fn a_reader_that_meets_another_replica_loses_nothing() {
         metrics: Metrics::unregistered(),
         service_mode: ServiceMode::PreferLegacy,
         trust: clustermesh::Trust::default(),
+        guards: Default::default(),
         withdrawal: clustermesh::Withdrawal::default(),
     };
     let (mut changes, forgotten) = (reader.changes(), Arc::new(AtomicUsize::new(0)));

@@ -16,7 +16,7 @@ const STATE: &str = "cilium/state/";
 const NODE: &str = "cilium/state/nodes/v1/east/east-node-0";
 
 /// The answer to each kind of request from a remote cluster: it can read the permitted keys, write nothing, and see no
-/// other users. As in etcd, any user may create leases and ask about those whose keys it may read.
+/// other users. Unlike in etcd it cannot create leases; it may ask about those whose keys it may read.
 const REMOTE: &str = "\
 range of the state: ok
 range of the heartbeats: ok
@@ -37,10 +37,10 @@ compact: denied
 watch of the state: ok
 watch of the mirror: denied
 watch of everything: denied
-lease grant: ok
+lease grant: denied
 lease time to live: ok
 lease time to live with keys: ok
-lease keep-alive: ok
+lease keep-alive: lease keep alive error: lease not found
 lease revoke of our keys: denied
 leases: ok
 lock: denied

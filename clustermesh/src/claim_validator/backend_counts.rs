@@ -36,6 +36,12 @@ impl BackendCounts {
         true
     }
 
+    pub(super) fn remove(&mut self, name: &ServiceName) {
+        for owner in [BackendOwner::Service(name.clone()), BackendOwner::Slice(name.clone())] {
+            self.total -= self.counts.remove(&owner).unwrap_or_default();
+        }
+    }
+
     pub(super) fn forget(&mut self, gone: impl Fn(&BackendOwner) -> bool) {
         self.counts.retain(|owner, _| !gone(owner));
         self.total = self.counts.values().sum();

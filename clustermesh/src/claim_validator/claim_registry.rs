@@ -3,14 +3,13 @@
 use std::sync::Arc;
 use std::time::Duration;
 
-use model::{ClusterName, NumericIdentity, Prefix};
+use model::{ClusterName, Prefix};
 use parking_lot::{Mutex, MutexGuard};
-use reflector::{AddressError, ClaimsVersion};
+use reflector::ClaimsVersion;
 use statedb::Reader;
 use tables::{Frontend, NodeRow};
 use tokio::sync::watch;
 
-use super::address_rules::{SHARED_IDENTITIES, usable};
 use super::claims::Claims;
 
 /// Claims are checked again at most this often.
@@ -36,7 +35,7 @@ impl ClaimRegistry {
     }
 
     /// Tells the imports when to check claims again. Runs until dropped.
-    pub(crate) async fn run(self: Arc<Self>) {
+    pub async fn run(self: Arc<Self>) {
         let mut nodes = self.nodes.watch();
         let mut frontends = self.frontends.as_ref().map(Reader::watch);
         loop {
@@ -60,21 +59,8 @@ impl ClaimRegistry {
         self.publish();
     }
 
-    /// Checks a cluster's claim by its address and its identity alone, without that cluster's nodes.
-    ///
-    /// # Errors
-    /// The rule that it breaks.
-    pub fn check(&self, cluster: &ClusterName, prefix: Prefix, identity: NumericIdentity) -> Result<(), AddressError> {
-        usable(prefix)?;
-        // Its host is another one than ours, and a remote node to us.
-        if identity.is_reserved() && identity != NumericIdentity::HOST && !SHARED_IDENTITIES.contains(&identity) {
-            return Err(AddressError::ReservedIdentity(identity));
-        }
-        self.claims().foreign(cluster, prefix, false)
-    }
-
     /// Marked changed when a judgement may come out differently.
-    pub(super) fn versions(&self) -> watch::Receiver<ClaimsVersion> {
+    pub fn versions(&self) -> watch::Receiver<ClaimsVersion> {
         self.versions.subscribe()
     }
 

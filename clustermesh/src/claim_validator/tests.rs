@@ -30,7 +30,12 @@ fn trusting(trust: Trust) -> (statedb::Writer<NodeRow>, Arc<RemoteClaimValidator
     let registry = ClaimRegistry::new("east".parse().unwrap(), nodes, None);
     (
         writer,
-        RemoteClaimValidator::new("evil".parse().unwrap(), trust, registry, statedb::table().1, statedb::table().1),
+        RemoteClaimValidator::new(
+            "evil".parse().unwrap(),
+            trust,
+            registry,
+            Some((statedb::table().1, statedb::table().1)),
+        ),
     )
 }
 

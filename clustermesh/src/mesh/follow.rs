@@ -15,7 +15,7 @@ use tokio::sync::{mpsc, oneshot, watch};
 use super::{Mesh, MeshState};
 use crate::directory::removal_detector::RemovalDetector;
 use crate::remote::{Command, Remote};
-use crate::{ClusterIds, Directory, RemoteFile, RemoteSink};
+use crate::{ClusterIds, Directory, RemoteFile, RemoteSink, file_rules};
 
 struct Running {
     file: RemoteFile,
@@ -55,7 +55,7 @@ impl Mesh {
         loop {
             watch.begin();
             let mut known = None;
-            match Directory::read(&path, &own.name) {
+            match file_rules::read(&path, &own.name, shared.mesh.guards.files) {
                 Ok(mut found) => {
                     keep_what_works(&running, &mut found);
                     let gone = removals.removed(runtime::now(), &found, running.keys());
@@ -144,7 +144,7 @@ async fn apply<I: RemoteSink>(
 }
 
 fn report(alarms: &Writer<Alarm>, reported: &mut BTreeSet<String>, problems: &BTreeMap<String, String>) {
-    let name = |file: &str| format!("clustermesh/config/{file}");
+    let name = |file: &str| format!("clustermesh/config/{}", runtime::printable(file));
     for file in reported.iter().filter(|file| !problems.contains_key(*file)) {
         alarms.delete(&name(file).into());
     }
@@ -152,7 +152,7 @@ fn report(alarms: &Writer<Alarm>, reported: &mut BTreeSet<String>, problems: &BT
         if !reported.contains(file) {
             tracing::warn!(message, "clustermesh configuration");
         }
-        alarms.upsert(Alarm::new(name(file), message.as_str()));
+        alarms.upsert(Alarm::new(name(file), runtime::printable(message)));
     }
     *reported = problems.keys().cloned().collect();
 }

@@ -16,7 +16,7 @@ use wire::key::Resource;
 use crate::agent_mesh::AgentMesh;
 use crate::claim_validator::RemoteClaimValidator;
 use crate::task::{Task, pending};
-use crate::{Gate, RemoteSink, quota};
+use crate::{Gate, RemoteSink};
 
 /// What is imported of a remote cluster; of the last two one at most.
 const RESOURCES: [Resource; 5] =
@@ -76,8 +76,7 @@ impl Imports {
                 name.clone(),
                 shared.options.trust,
                 Arc::clone(&shared.registry),
-                services,
-                slices,
+                Some((services, slices)),
             ),
             gates: RESOURCES.map(|resource| (resource, Gate::new(broken.clone()))),
             sources: Sources {
@@ -197,7 +196,7 @@ impl Imports {
             health: Arc::clone(&self.health),
             validator: Some(self.validator.clone()),
             exporter: None,
-            quota: quota(resource, options.own.layout),
+            limits: Some(options.guards.quotas.of(resource, options.own.layout)),
         }
     }
 }

@@ -68,6 +68,7 @@ impl Bench {
             metrics: Metrics::unregistered(),
             service_mode: ServiceMode::PreferLegacy,
             trust: Trust::default(),
+            guards: Default::default(),
             withdrawal: Withdrawal::default(),
         };
         change(&mut options);

@@ -39,7 +39,11 @@ pub struct Client {
     inflight: Semaphore,
     status: Mutex<ConnectionStatus>,
     observer: OnceLock<Observer>,
+    server_check: OnceLock<ServerCheck>,
 }
+
+/// Says why answers of the present server must not be used, if so.
+type ServerCheck = Box<dyn Fn() -> Option<String> + Send + Sync>;
 
 /// For `causeway status` and for readers who want to say how old their data is.
 #[derive(Debug, Clone, Default)]
@@ -84,12 +88,18 @@ impl Client {
             inflight: Semaphore::new(permits),
             status: Mutex::default(),
             observer: OnceLock::new(),
+            server_check: OnceLock::new(),
         })
     }
 
     /// Sets who hears of every request; once.
     pub fn observe(&self, observer: Observer) {
         let _ = self.observer.set(observer);
+    }
+
+    /// Sets a check that runs after every answer; once. An answer is dropped if the check returns a reason.
+    pub fn check_server(&self, check: impl Fn() -> Option<String> + Send + Sync + 'static) {
+        let _ = self.server_check.set(Box::new(check));
     }
 
     /// The first lists and writes are through: from now on the ordinary rate holds.
@@ -122,7 +132,10 @@ impl Client {
         }
         let limit = self.options.request_timeout;
         let answer = match timeout(limit, request).await {
-            Ok(answer) => answer,
+            Ok(answer) => match self.server_check.get().and_then(|check| check()) {
+                Some(why) => Err(Error::new(operation, key, Cause::Unauthenticated(why))),
+                None => answer,
+            },
             Err(_) => Err(Error::new(operation, key, Cause::Timeout(limit))),
         };
         self.status.lock().learn(Instant::now(), answer.as_ref().map(header));

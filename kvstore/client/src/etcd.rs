@@ -82,6 +82,11 @@ impl Etcd {
         })
     }
 
+    /// The names in the certificate of the server that answers; `None` without TLS, and before the first connection.
+    pub fn server_names(&self) -> Option<Vec<String>> {
+        self.services.connector().server_names()
+    }
+
     /// A lost connection with the fault of the handshake, where that is why: the transport alone does not say.
     async fn explained(&self, cause: Cause) -> Cause {
         let (Cause::Unavailable(text), Some(config)) = (&cause, &self.tls) else { return cause };
@@ -113,8 +118,13 @@ impl Backend for Etcd {
                 Err(cause) => return Err(failed(self.explained(cause).await)),
             };
             let header = self.cluster.check(answer.header()).map_err(failed)?;
-            let more = answer.more();
-            Ok(RangeResult { header, kvs: answer.take_kvs().into_iter().map(convert::key_value).collect(), more })
+            let (more, count) = (answer.more(), usize::try_from(answer.count()).unwrap_or_default());
+            Ok(RangeResult {
+                header,
+                kvs: answer.take_kvs().into_iter().map(convert::key_value).collect(),
+                more,
+                count,
+            })
         })
     }
 

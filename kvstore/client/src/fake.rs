@@ -221,7 +221,7 @@ impl State {
         let size: usize = kvs.iter().map(|kv| kv.key.len() + kv.value.len()).sum();
         match self.max_answer {
             Some(max) if size > max => Err(Cause::TooLarge(format!("{size} bytes, limit {max}"))),
-            _ => Ok(RangeResult { header: self.header(), kvs, more }),
+            _ => Ok(RangeResult { header: self.header(), kvs, more, count: 0 }),
         }
     }
 }

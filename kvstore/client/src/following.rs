@@ -8,7 +8,7 @@ use std::time::Duration;
 use bytes::Bytes;
 use tracing::debug;
 
-use crate::{Backend, Effect, Error, Event, ListWatch, RangeResult, WatchBatch, WatchStream};
+use crate::{Backend, Effect, Error, Event, Limits, ListWatch, RangeResult, Violation, WatchBatch, WatchStream};
 
 /// Follows a prefix until it is dropped. It works only while [`next`](Self::next) is awaited, except that the next page of a list
 /// is requested before the reader handles the one before.
@@ -45,6 +45,19 @@ impl Following {
         Self { backend, core, stream: None, request: None, told: VecDeque::new() }
     }
 
+    /// For a store that is not trusted. [`next`](Self::next) then returns no event whenever
+    /// [`violation`](Self::violation) has changed.
+    #[must_use]
+    pub fn within(mut self, limits: Limits) -> Self {
+        self.core.limit(limits);
+        self
+    }
+
+    /// The limit that the store has violated of late. The prefix is listed from time to time, and not watched.
+    pub fn violation(&self) -> Option<Violation> {
+        self.core.violation()
+    }
+
     /// The next events, in order. Cancel safe.
     pub async fn next(&mut self) -> Vec<Event> {
         loop {
@@ -68,10 +81,10 @@ impl Following {
             let timeout = self.core.poll_timeout();
             tokio::select! {
                 answer = next_batch(&mut self.stream) => {
-                    if answer.is_err() {
+                    self.core.handle_batch(runtime::now(), logged(answer), rand::random());
+                    if !self.core.is_watching() {
                         self.stream = None;
                     }
-                    self.core.handle_batch(runtime::now(), logged(answer), rand::random());
                 }
                 () = runtime::sleep_until(timeout) => self.core.handle_timeout(runtime::now()),
             }

@@ -41,7 +41,7 @@ pub use certificates::CertificateError;
 pub use client::{Client, ClientOptions, ConnectionStatus};
 pub use config::{Address, ConfigError, EtcdConfig, HostAlias, load_config, parse_config};
 pub use core::{
-    list_watch::{Effect, Event, ListWatch},
+    list_watch::{Effect, Event, Limits, ListWatch, Violation},
     watchdog::HeartbeatWatchdog,
 };
 pub use error::{Cause, Error, Operation};

@@ -45,6 +45,8 @@ pub struct RangeResult {
     pub kvs: Vec<KeyValue>,
     /// There are more keys than the limit let through.
     pub more: bool,
+    /// How many keys the range has without the limit; 0 if the store does not say.
+    pub count: usize,
 }
 
 /// What must hold for a transaction's first branch.

@@ -33,7 +33,11 @@ async fn clusters_offer_a_service_together_and_the_oldest_decides() {
         Box::pin(async move { Ok(client.into()) }) as std::pin::Pin<Box<_>>
     };
     let mut bench = Bench::new(Arc::new(Fake::new())).await;
-    bench.remotes = Some(Remotes { directory: Some(mesh.path().to_owned()), connect: Arc::new(connect) });
+    bench.remotes = Some(Remotes {
+        directory: Some(mesh.path().to_owned()),
+        connect: Arc::new(connect),
+        guards: Default::default(),
+    });
     std::fs::write(bench.folder.path().join("export.yaml"), EXPORT).unwrap();
     let operator = bench.operator("one", 2);
     bench.holds("cilium/state/serviceexports/v1/east/shop/cart", OURS).await;

@@ -1,6 +1,6 @@
 //! The keys of a prefix that are not used, and as much of refused claims as is needed to judge them again.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 
 use kvstore::KeyValue;
 
@@ -11,17 +11,11 @@ const MAX_KEPT_BYTES: usize = 8 << 20;
 
 /// Quarantined keys by name, which is the rest of the key after the prefix.
 pub(super) struct Quarantine<R> {
-    keys: BTreeMap<String, Refusal<R>>,
-    /// How many of them are claims.
-    claims: usize,
+    /// Keys that break a rule by themselves: only another value can change that.
+    invalid: BTreeSet<String>,
+    /// Keys that are well formed, but claim what is somebody else's: that may change with what others say.
+    claims: BTreeMap<String, (ClaimError, Kept<R>)>,
     kept_bytes: usize,
-}
-
-enum Refusal<R> {
-    /// The key breaks a rule by itself: only another value can change that.
-    Invalid,
-    /// The key is well formed, but claims what is somebody else's: that may change with what others say.
-    Claim { why: ClaimError, kept: Kept<R> },
 }
 
 /// What is kept of a refused claim.
@@ -39,72 +33,59 @@ pub(super) enum Kept<R> {
 
 impl<R> Quarantine<R> {
     pub(super) fn new() -> Self {
-        Self { keys: BTreeMap::new(), claims: 0, kept_bytes: 0 }
+        Self { invalid: BTreeSet::new(), claims: BTreeMap::new(), kept_bytes: 0 }
     }
 
     pub(super) fn len(&self) -> usize {
-        self.keys.len()
+        self.invalid.len() + self.claims.len()
     }
 
     pub(super) fn contains(&self, name: &str) -> bool {
-        self.keys.contains_key(name)
+        self.invalid.contains(name) || self.claims.contains_key(name)
     }
 
     pub(super) fn names(&self) -> impl Iterator<Item = &str> {
-        self.keys.keys().map(String::as_str)
+        self.invalid.iter().chain(self.claims.keys()).map(String::as_str)
     }
 
     /// How many keys claim what is somebody else's.
     pub(super) fn count_claims(&self) -> usize {
-        self.claims
+        self.claims.len()
     }
 
     /// The refused claims by name.
     pub(super) fn claims(&self) -> impl Iterator<Item = (&str, &ClaimError)> {
-        self.keys.iter().filter_map(|(name, refusal)| match refusal {
-            Refusal::Invalid => None,
-            Refusal::Claim { why, .. } => Some((name.as_str(), why)),
-        })
+        self.claims.iter().map(|(name, (why, _))| (name.as_str(), why))
     }
 
     /// A refused claim, to judge it again.
     pub(super) fn claim(&self, name: &str) -> Option<(&ClaimError, &Kept<R>)> {
-        match self.keys.get(name)? {
-            Refusal::Invalid => None,
-            Refusal::Claim { why, kept } => Some((why, kept)),
-        }
+        self.claims.get(name).map(|(why, kept)| (why, kept))
     }
 
     pub(super) fn add_invalid(&mut self, name: &str) {
         self.remove(name);
-        self.keys.insert(name.to_owned(), Refusal::Invalid);
+        self.invalid.insert(name.to_owned());
     }
 
     pub(super) fn add_claim(&mut self, name: &str, why: ClaimError, kept: Kept<R>) {
         self.remove(name);
         let kept = if self.kept_bytes + kept.size() > MAX_KEPT_BYTES { Kept::Nothing } else { kept };
         self.kept_bytes += kept.size();
-        self.claims += 1;
-        self.keys.insert(name.to_owned(), Refusal::Claim { why, kept });
+        self.claims.insert(name.to_owned(), (why, kept));
     }
 
     /// The claim is still refused, but for another reason.
     pub(super) fn change_reason(&mut self, name: &str, reason: ClaimError) {
-        if let Some(Refusal::Claim { why, .. }) = self.keys.get_mut(name) {
+        if let Some((why, _)) = self.claims.get_mut(name) {
             *why = reason;
         }
     }
 
     /// False if the key was not in quarantine.
     pub(super) fn remove(&mut self, name: &str) -> bool {
-        match self.keys.remove(name) {
-            None => return false,
-            Some(Refusal::Invalid) => {}
-            Some(Refusal::Claim { kept, .. }) => {
-                self.claims -= 1;
-                self.kept_bytes -= kept.size();
-            }
-        }
+        let Some((_, kept)) = self.claims.remove(name) else { return self.invalid.remove(name) };
+        self.kept_bytes -= kept.size();
         true
     }
 }

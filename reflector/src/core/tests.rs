@@ -42,7 +42,7 @@ impl Bench {
         let (writer, reader) = statedb::table();
         let lease_ttl = Duration::from_secs(900);
         let evidence = Evidence { nodes_back: None, fresh_since: None, lease_ttl, is_nodes: false };
-        Self { core: Core::new(decode, PREFIX.to_owned(), 10_000), writer, reader, start: Instant::now(), evidence }
+        Self { core: Core::new(decode, PREFIX.to_owned()), writer, reader, start: Instant::now(), evidence }
     }
 
     /// A store of copies: it passes on key by key what its writer lost at once.
@@ -166,7 +166,7 @@ fn in_a_copy_everything_may_go_with_a_lease() {
             cluster_id: ClusterId::try_new(2).unwrap(),
             layout: ClusterIdLayout::Max255,
         };
-        let core = Core::new(decode, "i/".to_owned(), 10);
+        let core = Core::new(decode, "i/".to_owned());
         let mut core = if leased { core.leased() } else { core };
         let (_, reader) = statedb::table();
         let labels = "k8s:io.cilium.k8s.policy.cluster=west;";
@@ -183,10 +183,10 @@ fn in_a_copy_everything_may_go_with_a_lease() {
 
 #[test]
 fn a_node_is_held_for_its_owner_to_come_back() {
-    let cluster: model::ClusterName = "east".parse().unwrap();
+    let cluster: ClusterName = "east".parse().unwrap();
     let id = ClusterId::try_new(1).unwrap();
     let decode = NodeDecode { cluster, cluster_id: id, source: Source::Kvstore, own: None, validator: None };
-    let mut core = Core::new(decode, "n/".to_owned(), 10);
+    let mut core = Core::new(decode, "n/".to_owned());
     let (_, reader) = statedb::table();
     let now = Instant::now();
     let valid = kv("n/a", r#"{"Name":"a","Cluster":"east","ClusterID":1}"#, 1);
@@ -247,10 +247,10 @@ fn a_refused_address_ends_the_claim_it_replaces_and_a_valid_one_ends_the_quarant
 
 #[test]
 fn a_refused_node_leaves_the_last_valid_row() {
-    let cluster: model::ClusterName = "east".parse().unwrap();
+    let cluster: ClusterName = "east".parse().unwrap();
     let id = ClusterId::try_new(1).unwrap();
     let decode = NodeDecode { cluster, cluster_id: id, source: Source::Kvstore, own: None, validator: None };
-    let mut core = Core::new(decode, "n/".to_owned(), 10);
+    let mut core = Core::new(decode, "n/".to_owned());
     let (_, reader) = statedb::table();
     let now = Instant::now();
     let valid = kv("n/a", r#"{"Name":"a","Cluster":"east","ClusterID":1}"#, 1);
@@ -299,14 +299,6 @@ fn nothing_is_in_doubt_when_everything_is_back() {
     bench.feed(0.0, created(0..5));
     let lines = bench.feed(10.0, vec![Event::StoreUnknown, Event::Relisted { unproven: 0 }]);
     assert_eq!(lines, ["alarm kvstore/east/ip/store-unknown", "proven", "clear kvstore/east/ip/store-unknown"]);
-}
-
-#[test]
-fn beyond_the_quota_keys_are_refused() {
-    let mut bench = Bench::new();
-    bench.core.quota = 3;
-    assert_eq!(bench.feed(0.0, created(0..4)), [format!("reject {PREFIX}{}", ip(3))]);
-    assert_eq!(bench.rows(), 3);
 }
 
 #[test]
@@ -362,7 +354,7 @@ fn claims_are_judged_again_when_others_say_more() {
         layout: ClusterIdLayout::Max255,
         validator: Some(wall.clone()),
     };
-    bench.core = Core::new(decode, PREFIX.to_owned(), 10_000);
+    bench.core = Core::new(decode, PREFIX.to_owned());
     bench.feed(0.0, created(0..2));
     let judge_again = |bench: &mut Bench, ours: bool| {
         let rows = bench.reader.snapshot();
@@ -374,7 +366,7 @@ fn claims_are_judged_again_when_others_say_more() {
     let (alarm, clear) = ("alarm kvstore/east/ip/claims".to_owned(), "clear kvstore/east/ip/claims".to_owned());
     wall.set(true);
     assert!(judge_again(&mut bench, false).is_empty(), "what others say takes nothing away");
-    assert_eq!(judge_again(&mut bench, true), [reject(0), alarm.clone(), reject(1), alarm.clone()]);
+    assert_eq!(judge_again(&mut bench, true), [reject(0), reject(1), alarm.clone()]);
     assert_eq!(bench.rows(), 0, "what has become ours is not theirs");
     assert_eq!(bench.feed(2.0, created(2..3)), [reject(2), alarm]);
     assert!(judge_again(&mut bench, true).is_empty(), "nothing is said twice");

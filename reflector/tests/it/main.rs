@@ -73,7 +73,7 @@ impl Bench {
             health: Freshness::default().store(&cluster(), Duration::from_secs(900)),
             validator: None,
             exporter: Some(self.exporter.clone()),
-            quota: usize::MAX,
+            limits: None,
         }
     }
 

@@ -125,7 +125,7 @@ fn our_kvstoremesh_reads_a_stock_one_and_a_stock_agent_reads_ours() {
         let (_north, north_url, mut north) = store(&at("north")).await;
         let (_west, west_url, mut west) = store(&at("west")).await;
         for (key, value) in dump(SOURCE) {
-            east.put(key, value, None).await.unwrap();
+            east.put(key, super::bytes(value), None).await.unwrap();
         }
         for (key, value) in ATTACKS {
             east.put(key, value, None).await.unwrap();

@@ -1,6 +1,8 @@
 //! What is copied of one resource, and the state of its canary.
 
+use std::collections::HashSet;
 use std::hash::RandomState;
+use std::time::Instant;
 
 use bytes::Bytes;
 use kvstore::Revision;
@@ -19,8 +21,10 @@ pub(super) struct Copied {
     pub(super) canary: Canary,
     /// Keys that were not copied, since the start.
     pub(super) refused: u64,
-    /// Of these, how many were beyond the quota.
-    pub(super) beyond: usize,
+    /// Hashes of the cluster's present keys that are not copied, or not whole.
+    pub(super) left_out: HashSet<u64>,
+    /// Hashes of keys that were copied before our store lost them, and that the cluster has not shown since.
+    pub(super) expected: HashSet<u64>,
 }
 
 /// The state of a canary, the key that tells readers that all keys of its resource are there.
@@ -28,6 +32,8 @@ pub(super) struct Copied {
 pub(super) enum Canary {
     /// The list of the resource is not complete yet.
     Unlisted,
+    /// The list lacks keys that are expected. They have until then to come back.
+    Doubted(Option<Instant>),
     /// This many changes must be written first.
     Behind(usize),
     /// The canary itself waits to be written.
@@ -46,13 +52,31 @@ impl Copied {
             written: Fingerprints::new(hasher),
             canary: Canary::Unlisted,
             refused: 0,
-            beyond: 0,
+            left_out: HashSet::new(),
+            expected: HashSet::new(),
         }
     }
 
     /// The key of this name in our store.
     pub(super) fn key(&self, name: &str) -> Bytes {
         [self.prefix.as_bytes(), name.as_bytes()].concat().into()
+    }
+
+    /// The cluster has put or deleted this key.
+    pub(super) fn note(&mut self, name: &str, is_left_out: bool) {
+        // Nearly always there is nothing to look up.
+        if !is_left_out && self.left_out.is_empty() && self.expected.is_empty() {
+            return;
+        }
+        let hash = self.written.hash(name);
+        if self.expected.remove(&hash) && self.expected.is_empty() {
+            self.expected = HashSet::new();
+        }
+        if is_left_out {
+            self.left_out.insert(hash);
+        } else {
+            self.left_out.remove(&hash);
+        }
     }
 
     /// A change that the canary waits for was written.

@@ -57,8 +57,14 @@ impl Fingerprints {
         }
     }
 
-    pub(super) fn has(&self, name: &str) -> bool {
-        self.entries.contains_key(&self.hasher.hash_one(name))
+    /// What stands for the key of this name.
+    pub(super) fn hash(&self, name: &str) -> u64 {
+        self.hasher.hash_one(name)
+    }
+
+    /// The same of all keys.
+    pub(super) fn hashes(&self) -> impl Iterator<Item = u64> {
+        self.entries.keys().copied()
     }
 
     /// Forgets a key. Returns false if it was not there.

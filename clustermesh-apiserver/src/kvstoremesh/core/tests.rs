@@ -1,7 +1,5 @@
 //! Tests which transactions the core writes for one cluster.
 
-use clustermesh::quota;
-use kvstore::KeyValue;
 use model::{ClusterId, ClusterIdLayout};
 
 use super::*;
@@ -15,12 +13,7 @@ impl Bench {
     /// The remote cluster is west, with id 2. Values are not checked.
     fn new() -> Self {
         let start = Instant::now();
-        let rules = Rules {
-            cluster: "west".parse().unwrap(),
-            id: ClusterId::try_new(2).unwrap(),
-            layout: ClusterIdLayout::Max255,
-            claims: None,
-        };
+        let rules = Rules::new("west".parse().unwrap(), ClusterId::try_new(2).unwrap(), ClusterIdLayout::Max255, None);
         Self { core: Core::new(start, rules, RandomState::new()), start }
     }
 
@@ -248,21 +241,6 @@ fn revoked_services_go_and_come_back() {
     bench.written(0);
     bench.tell(Resource::Services, "ns/a=1 done");
     assert_eq!(bench.take(0), "+services/v1/west/ns/a", "the value is the one from before");
-}
-
-#[test]
-fn keys_beyond_the_quota_are_left_out() {
-    let mut bench = Bench::new();
-    let quota = quota(Resource::Nodes, ClusterIdLayout::Max255);
-    let nodes = |range: std::ops::Range<usize>| range.map(|n| format!("n{n}=1")).collect::<Vec<_>>().join(" ");
-    bench.tell(Resource::Nodes, &nodes(0..quota + 5));
-    let status = bench.core.status();
-    assert_eq!((status.entries[&Resource::Nodes], status.refused), (quota, 5));
-    bench.tell(Resource::Nodes, "n0=2 -n1@5 new=1");
-    assert_eq!(bench.core.status().refused, 5, "there is room again, and who is there may change");
-    assert!(!bench.core.is_flooded(Resource::Nodes));
-    bench.tell(Resource::Nodes, &nodes(quota + 5..2 * quota + 5));
-    assert!(bench.core.is_flooded(Resource::Nodes));
 }
 
 #[test]

@@ -7,7 +7,7 @@ use std::sync::Arc;
 use std::time::Instant;
 
 use clustermesh::Gate;
-use kvstore::{Event, Following};
+use kvstore::{Event, Following, Limits, Violation};
 use model::ClusterName;
 use reflector::{AbsenceProof, Decision, StoreHealth};
 use tokio::sync::mpsc;
@@ -18,9 +18,9 @@ use wire::key::Resource;
 /// Capacity of the channel for orders to a follower. An order that does not fit repeats one that is already waiting.
 const ORDERS: usize = 4;
 
-/// Events, and the number of the follower that sends them. Only one message waits at a time,
+/// The number of a follower, its events, and the limit that the store has violated. Only one message waits at a time,
 /// because each may be a page of a list.
-pub(super) type Told = (u64, Vec<Event>);
+pub(super) type Told = (u64, Vec<Event>, Option<Violation>);
 
 pub(super) struct Follow {
     pub(super) number: u64,
@@ -28,6 +28,8 @@ pub(super) struct Follow {
     /// The prefix in the cluster's store.
     pub(super) source: String,
     pub(super) doubt: AbsenceProof,
+    /// Why the prefix is not followed at the moment.
+    pub(super) violation: Option<Violation>,
     /// Closing it ends the follower.
     orders: mpsc::Sender<Order>,
 }
@@ -46,15 +48,16 @@ impl Follow {
         number: u64,
         resource: Resource,
         store: Arc<Gate>,
+        limits: Limits,
         config: &ClusterConfig,
         cluster: &ClusterName,
         told: mpsc::Sender<Told>,
     ) -> (Self, impl Future<Output = ()> + Send + use<>) {
         let source = if config.cached { Source::Cache(cluster) } else { Source::State }.prefix(resource, cluster);
         let (orders, receiver) = mpsc::channel(ORDERS);
-        let following = Following::new(store, source.clone());
+        let following = Following::new(store, source.clone()).within(limits);
         let doubt = if config.synced_canaries { AbsenceProof::of_copies() } else { AbsenceProof::default() };
-        (Self { number, resource, source, doubt, orders }, run(number, following, told, receiver))
+        (Self { number, resource, source, doubt, violation: None, orders }, run(number, following, told, receiver))
     }
 
     /// Learns from these events whether the store is still the one we knew.
@@ -124,7 +127,7 @@ async fn run(number: u64, mut following: Following, told: mpsc::Sender<Told>, mu
     loop {
         tokio::select! {
             events = following.next() => {
-                if told.send((number, events)).await.is_err() {
+                if told.send((number, events, following.violation())).await.is_err() {
                     return;
                 }
             }

@@ -15,7 +15,10 @@
 //! Proof, because etcd's cluster id says little (a wiped store comes back with the same one): same
 //! cluster id, a revision not below ours, and the newest put that we know still there with its bytes,
 //! either as the key's present state or at its own revision.
+//!
+//! A store that is not trusted is followed within [`Limits`].
 
+mod guard;
 mod known;
 
 use std::{
@@ -26,6 +29,8 @@ use std::{
 use bytes::Bytes;
 use runtime::Backoff;
 
+use self::guard::{Guard, PROBATION, Size};
+pub use self::guard::{Limits, Violation};
 use self::known::Known;
 use super::pages::Pages;
 use crate::{Cause, Error, KeyEvent, KeyValue, Range, RangeResult, Revision, WatchBatch};
@@ -33,6 +38,9 @@ use crate::{Cause, Error, KeyEvent, KeyValue, Range, RangeResult, Revision, Watc
 /// Cilium's first wait for lists, and a lower bound than its minute: a store that is back shall be followed within
 /// seconds, and until then a try costs it nothing but a refused connection.
 const RETRY: Backoff = Backoff::new(Duration::from_millis(50), Duration::from_secs(3));
+
+/// Keys of a list that a reader with limits gets at once, so that readers of other stores take turns with it.
+const CHUNK: usize = 256;
 
 /// What a reader learns, in order.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -84,6 +92,12 @@ pub struct ListWatch {
     pages: Pages,
     backoff: Backoff,
     done: bool,
+    /// The reader asked for the next list, so it does not count against the store's rate.
+    is_wanted: bool,
+    /// `None` for a store that is trusted.
+    guard: Option<Guard>,
+    /// When the last violation is over, if the watch runs until then.
+    forgiven_at: Option<Instant>,
     effects: VecDeque<Effect>,
 }
 
@@ -131,6 +145,8 @@ struct Listing {
     /// The next page begins with that key, and not after it.
     again: bool,
     newest: Option<KeyValue>,
+    /// The limit for which keys of this list were left out: older keys, which it may yet delete, take their room.
+    crowded: Option<Violation>,
 }
 
 // === impl ListWatch ===
@@ -157,8 +173,21 @@ impl ListWatch {
             pages: Pages::new(),
             backoff: RETRY,
             done: false,
+            is_wanted: false,
+            guard: None,
+            forgiven_at: None,
             effects: VecDeque::new(),
         }
+    }
+
+    /// Follows within limits. Whenever [`violation`](Self::violation) changes, an empty list of events is emitted.
+    pub fn limit(&mut self, limits: Limits) {
+        self.guard = Some(Guard::new(limits));
+    }
+
+    /// The limit that the store has violated of late.
+    pub fn violation(&self) -> Option<Violation> {
+        self.guard.as_ref().and_then(Guard::violation)
     }
 
     pub fn poll_effect(&mut self) -> Option<Effect> {
@@ -171,6 +200,7 @@ impl ListWatch {
     pub fn poll_timeout(&self) -> Option<Instant> {
         match self.state {
             State::Waiting { until, .. } => Some(until),
+            State::Watching => self.forgiven_at,
             _ => None,
         }
     }
@@ -181,11 +211,19 @@ impl ListWatch {
         {
             self.resume(next);
         }
+        if matches!(self.state, State::Watching)
+            && self.forgiven_at.take_if(|at| *at <= now).is_some()
+            && let Some(guard) = &mut self.guard
+        {
+            guard.forgive();
+            self.effects.push_back(Effect::Emit(Vec::new()));
+        }
     }
 
     /// Tells everything again, if nothing else is going on.
     pub fn handle_relist(&mut self) {
         if matches!(self.state, State::Watching) {
+            self.is_wanted = true;
             self.resume(Next::List);
         }
     }
@@ -230,6 +268,10 @@ impl ListWatch {
             Ok(page) => page,
             Err(error) => return self.handle_no_page(now, &error, jitter),
         };
+        let asked = self.next_page();
+        if let Some(Err(violation)) = self.guard.as_mut().map(|guard| guard.check_page(now, &asked, &page)) {
+            return self.stop(now, violation, jitter);
+        }
         if let Some(store) = &self.store
             && (page.header.cluster_id != store.cluster_id || page.header.revision < store.revision)
         {
@@ -261,14 +303,7 @@ impl ListWatch {
         let newest = page.kvs.iter().chain(&listing.newest).max_by_key(|kv| kv.mod_revision).cloned();
         listing.newest = newest.clone();
         listing.last = page.kvs.last().or(listing.last.as_ref()).cloned();
-        let mut events = Vec::new();
-        for kv in page.kvs {
-            match self.known.see(&kv.key, kv.mod_revision) {
-                known::Was::Absent => events.push(Event::Created(kv)),
-                known::Was::Other => events.push(Event::Modified(kv)),
-                known::Was::Same => {}
-            }
-        }
+        let mut events = self.see_page(now, page.kvs, bytes);
         if more {
             self.emit(events);
             return self.ask_page();
@@ -278,15 +313,94 @@ impl ListWatch {
         self.done = true;
         self.emit(events);
         self.store = Some(Store { cluster_id: page.header.cluster_id, revision, newest });
-        self.listing = Listing::default();
+        self.is_wanted = false;
         self.backoff.reset();
+        if let Some(violation) = std::mem::take(&mut self.listing).crowded {
+            return self.stop(now, violation, jitter);
+        }
+        self.forgiven_at = self.violation().map(|_| now + PROBATION);
         self.watch();
+    }
+
+    /// The changes in a page. With limits, all but the last few are emitted at once.
+    fn see_page(&mut self, now: Instant, kvs: Vec<KeyValue>, bytes: usize) -> Vec<Event> {
+        // To read a key that has not changed costs a fraction of a change.
+        let mut cost = Size { keys: kvs.len(), bytes }.cost() / 4.0;
+        let mut events = Vec::new();
+        for kv in kvs {
+            match self.see(kv) {
+                Ok((known::Was::Absent, kv)) => events.push(Event::Created(kv)),
+                Ok((known::Was::Other, kv)) => events.push(Event::Modified(kv)),
+                Ok((known::Was::Same, _)) => continue,
+                Err(violation) => self.listing.crowded = Some(violation),
+            }
+            cost += 1.0;
+            if self.guard.is_some() && events.len() == CHUNK {
+                self.emit(std::mem::take(&mut events));
+            }
+        }
+        if let Some(guard) = self.guard.as_mut().filter(|_| self.done && !self.is_wanted) {
+            guard.spend(now, cost);
+        }
+        events
+    }
+
+    /// Notes a key, if the limits leave room for it.
+    fn see(&mut self, mut kv: KeyValue) -> Result<(known::Was, KeyValue), Violation> {
+        if let Some(guard) = &self.guard {
+            kv.key = guard::shorten(kv.key);
+            guard.check_size(self.known.size_with(&kv.key, kv.value.len()))?;
+        }
+        Ok((self.known.see(&kv.key, kv.mod_revision, kv.value.len()), kv))
+    }
+
+    /// Checks what a watch reported, and counts it against the rate.
+    fn check_batch(&mut self, now: Instant, answer: &Result<WatchBatch, Error>) -> Result<(), Violation> {
+        let Some(guard) = &mut self.guard else { return Ok(()) };
+        guard.spend(now, 0.0);
+        guard.check_rate(self.known.size())?;
+        let events = match answer {
+            Ok(batch) => &batch.events[..],
+            Err(Error { cause: Cause::TooLarge(_), .. }) => return Err(Violation::Answer),
+            Err(_) => &[],
+        };
+        // A batch without events costs something, too.
+        let mut size = Size { keys: events.len().max(1), bytes: 0 };
+        for event in events {
+            let (key, value, revision) = match event {
+                KeyEvent::Put(kv) => (&kv.key, kv.value.len(), kv.mod_revision),
+                KeyEvent::Delete { key, revision } => (key, 0, *revision),
+            };
+            guard::check_revision(revision)?;
+            if !self.whole.contains(key) {
+                return Err(Violation::Order);
+            }
+            size.bytes += key.len() + value;
+        }
+        guard.spend(now, size.cost());
+        Ok(())
+    }
+
+    /// Ends the list or the watch, and lists again after a pause.
+    fn stop(&mut self, now: Instant, violation: Violation, jitter: f64) {
+        let Some(guard) = &mut self.guard else { return };
+        if guard.violation() != Some(violation) {
+            self.effects.push_back(Effect::Emit(Vec::new()));
+        }
+        let pause = guard.violated(violation, self.known.size(), jitter);
+        self.state = State::Waiting { until: now + pause, next: Next::List };
+    }
+
+    /// Whether an open watch is still needed.
+    pub fn is_watching(&self) -> bool {
+        matches!(self.state, State::Watching)
     }
 
     /// What was told of the list is not asked for again, as long as the store has its revision.
     fn handle_no_page(&mut self, now: Instant, error: &Error, jitter: f64) {
         match error.cause {
             Cause::TooLarge(_) if self.pages.halve() => return self.ask_page(),
+            Cause::TooLarge(_) if self.guard.is_some() => return self.stop(now, Violation::Answer, jitter),
             Cause::Timeout(_) => {
                 self.pages.halve();
             }
@@ -297,7 +411,12 @@ impl ListWatch {
     }
 
     pub fn handle_batch(&mut self, now: Instant, answer: Result<WatchBatch, Error>, jitter: f64) {
-        let (State::Watching, Some(store)) = (&self.state, &mut self.store) else { return };
+        if self.is_watching()
+            && let Err(violation) = self.check_batch(now, &answer)
+        {
+            return self.stop(now, violation, jitter);
+        }
+        let (State::Watching, Some(store)) = (&self.state, &self.store) else { return };
         let batch = match answer {
             Ok(batch) => batch,
             Err(error) => {
@@ -315,23 +434,34 @@ impl ListWatch {
             return self.wait(now, jitter, Next::List);
         }
         let mut events = Vec::with_capacity(batch.events.len());
+        let (mut revision, mut newest, mut crowded) = (store.revision, None, None);
         for event in batch.events {
-            store.revision = store.revision.max(revision_of(&event));
+            revision = revision.max(revision_of(&event));
             match event {
                 KeyEvent::Put(kv) => {
-                    store.newest = Some(kv.clone());
-                    let created = self.known.see(&kv.key, kv.mod_revision) == known::Was::Absent;
-                    events.push(if created { Event::Created(kv) } else { Event::Modified(kv) });
+                    newest = Some(kv.clone());
+                    match self.see(kv) {
+                        Ok((known::Was::Absent, kv)) => events.push(Event::Created(kv)),
+                        Ok((_, kv)) => events.push(Event::Modified(kv)),
+                        Err(violation) => crowded = Some(violation),
+                    }
                 }
                 KeyEvent::Delete { key, revision } => {
+                    let key = if self.guard.is_some() { guard::shorten(key) } else { key };
                     if self.known.forget(&key) {
                         events.push(Event::Deleted { key, revision });
                     }
                 }
             }
         }
+        if let Some(store) = &mut self.store {
+            (store.revision, store.newest) = (revision, newest.or(store.newest.take()));
+        }
         self.backoff.reset();
         self.emit(events);
+        if let Some(violation) = crowded {
+            self.stop(now, violation, jitter);
+        }
     }
 
     fn emit(&mut self, events: Vec<Event>) {
@@ -375,12 +505,17 @@ impl ListWatch {
 
     fn list(&mut self) {
         self.known.start_list();
+        self.guard.iter_mut().for_each(Guard::start_list);
         self.listing = Listing::default();
         self.state = State::Listing;
         self.ask_page();
     }
 
     fn ask_page(&mut self) {
+        self.effects.push_back(Effect::List(self.next_page()));
+    }
+
+    fn next_page(&self) -> Range {
         let listing = &self.listing;
         let key = match &listing.last {
             None => self.whole.key.clone(),
@@ -389,7 +524,7 @@ impl ListWatch {
             Some(last) => Bytes::from([&last.key[..], b"\0"].concat()),
         };
         let limit = self.pages.limit().saturating_add(listing.again.into());
-        self.effects.push_back(Effect::List(Range { key, ..self.whole.clone() }.limit(limit).at(listing.revision)));
+        Range { key, ..self.whole.clone() }.limit(limit).at(listing.revision)
     }
 
     fn watch(&mut self) {
@@ -399,5 +534,7 @@ impl ListWatch {
     }
 }
 
+#[cfg(test)]
+mod limit_tests;
 #[cfg(test)]
 mod tests;

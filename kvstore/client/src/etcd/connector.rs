@@ -55,6 +55,8 @@ struct Inner {
     tls: Mutex<Option<Arc<ClientConfig>>>,
     /// Authorities of which the log says already that they are left out.
     left_out: Mutex<Vec<String>>,
+    /// The names in the certificate of the server that was connected last.
+    server_names: Mutex<Option<Vec<String>>>,
 }
 
 // === impl Connector ===
@@ -69,7 +71,8 @@ impl Connector {
         let mut endpoints: Vec<_> = config.endpoints.iter().flat_map(addresses).collect();
         rand::seq::SliceRandom::shuffle(endpoints.as_mut_slice(), &mut rand::rng());
         let (config, next) = (config.clone(), AtomicUsize::new(0));
-        let inner = Inner { config, endpoints, next, tls: Mutex::new(None), left_out: Mutex::default() };
+        let (tls, left_out, server_names) = Default::default();
+        let inner = Inner { config, endpoints, next, tls, left_out, server_names };
         *inner.tls.lock() = files.map(|files| inner.client_config(files).map(Arc::new)).transpose()?;
         Ok(Self(Arc::new(inner)))
     }
@@ -80,6 +83,10 @@ impl Connector {
 
     pub(super) fn is_tls(&self) -> bool {
         self.0.tls.lock().is_some()
+    }
+
+    pub(super) fn server_names(&self) -> Option<Vec<String>> {
+        self.0.server_names.lock().clone()
     }
 
     /// A channel that connects when it is first used, and again whenever its connection ended.
@@ -154,6 +161,9 @@ impl Inner {
         let Some(known) = known else { return Ok(Stream::Tcp(stream)) };
         let name = ServerName::try_from(host.clone()).map_err(io::Error::other)?;
         let tls = TlsConnector::from(self.files(known).await).connect(name, stream).await?;
+        let shown = tls.get_ref().1.peer_certificates().and_then(<[_]>::first);
+        let parsed = shown.and_then(|der| x509_parser::parse_x509_certificate(der).ok());
+        *self.server_names.lock() = Some(parsed.map(|(_, leaf)| certificates::names_of(&leaf)).unwrap_or_default());
         Ok(Stream::Tls(Box::new(tls)))
     }
 

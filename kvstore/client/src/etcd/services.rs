@@ -41,6 +41,10 @@ impl Services {
         Self { connector, user, parts, turn, failures: AtomicU32::new(0) }
     }
 
+    pub(super) fn connector(&self) -> &Connector {
+        &self.connector
+    }
+
     /// Makes a request. Not repeated here: whether that is safe the caller knows.
     pub(super) async fn call<T>(
         &self,

@@ -8,6 +8,7 @@ use std::hash::{BuildHasher, RandomState};
 use bytes::Bytes;
 use hashbrown::HashTable;
 
+use super::guard::Size;
 use crate::Revision;
 
 #[derive(Debug)]
@@ -15,10 +16,12 @@ pub(super) struct Known {
     prefix: Bytes,
     /// Where each record begins.
     places: HashTable<usize>,
-    /// Of each key its entry, its length, and what of it follows the prefix.
+    /// Of each key its entry, its length, the size of its value, and what of it follows the prefix.
     records: Vec<u8>,
     /// Bytes of records that are no longer in the table.
     gone: usize,
+    /// Bytes of all values, each rounded up to [`UNIT`].
+    values: usize,
     hasher: RandomState,
 }
 
@@ -32,8 +35,11 @@ const SEEN: i64 = 1;
 /// The key was in a store that is not proven to be the present one.
 const UNPROVEN: i64 = 2;
 
-/// Entry and length.
-const HEAD: usize = 8 + 4;
+/// Entry, length of the key, and size of the value.
+const HEAD: usize = 8 + 4 + 2;
+
+/// Sizes of values are kept in units of this many bytes, up to 4 MiB. Readers keep nothing of larger values.
+const UNIT: usize = 64;
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(super) enum Was {
@@ -48,10 +54,28 @@ pub(super) enum Was {
 impl Known {
     pub(super) fn new(prefix: Bytes) -> Self {
         let (places, records) = (HashTable::new(), Vec::new());
-        Self { prefix, places, records, gone: 0, hasher: RandomState::new() }
+        Self { prefix, places, records, gone: 0, values: 0, hasher: RandomState::new() }
     }
 
-    pub(super) fn see(&mut self, key: &[u8], revision: Revision) -> Was {
+    /// How much the reader holds.
+    pub(super) fn size(&self) -> Size {
+        Size { keys: self.places.len(), bytes: self.records.len() - self.gone + self.values }
+    }
+
+    /// How much it would hold with a value of this length for the key.
+    pub(super) fn size_with(&self, key: &[u8], value: usize) -> Size {
+        let (Size { keys, bytes }, key) = (self.size(), rest(&self.prefix, key));
+        let bytes = bytes + usize::from(units(value)) * UNIT;
+        match self.places.find(self.hasher.hash_one(key), |at| key_at(&self.records, *at) == key) {
+            Some(at) => Size { keys, bytes: bytes - value_at(&self.records, *at) },
+            None => Size { keys: keys + 1, bytes: bytes + HEAD + key.len() },
+        }
+    }
+
+    /// `value`: the length of its value.
+    pub(super) fn see(&mut self, key: &[u8], revision: Revision, value: usize) -> Was {
+        let units = units(value);
+        self.values += usize::from(units) * UNIT;
         let entry = Entry(revision << 2 | SEEN);
         let key = rest(&self.prefix, key);
         let hash = self.hasher.hash_one(key);
@@ -59,6 +83,8 @@ impl Known {
         if let Some(at) = self.places.find(hash, |at| key_at(records, *at) == key) {
             let there = entry_at(records, *at);
             set_entry(records, *at, entry);
+            self.values -= value_at(records, *at);
+            records[*at + 12..*at + HEAD].copy_from_slice(&units.to_le_bytes());
             return if there.0 & UNPROVEN == 0 && there.0 >> 2 == revision { Was::Same } else { Was::Other };
         }
         let (at, size) = (records.len(), HEAD + key.len());
@@ -69,6 +95,7 @@ impl Known {
         records.extend_from_slice(&entry.0.to_le_bytes());
         // No store takes a key of gigabytes.
         records.extend_from_slice(&(key.len() as u32).to_le_bytes());
+        records.extend_from_slice(&units.to_le_bytes());
         records.extend_from_slice(key);
         self.places.insert_unique(hash, at, |at| self.hasher.hash_one(key_at(records, *at)));
         Was::Absent
@@ -79,7 +106,7 @@ impl Known {
         let key = rest(&self.prefix, key);
         let found = self.places.find_entry(self.hasher.hash_one(key), |at| key_at(&self.records, *at) == key);
         let Ok(found) = found else { return false };
-        found.remove();
+        self.values -= value_at(&self.records, found.remove().0);
         self.gone += HEAD + key.len();
         if self.gone > self.records.len() / 2 {
             self.pack();
@@ -135,6 +162,7 @@ impl Known {
             packed.extend_from_slice(record);
         }
         (self.records, self.gone) = (packed, 0);
+        self.values = self.places.iter().map(|at| value_at(&self.records, *at)).sum();
     }
 }
 
@@ -144,6 +172,15 @@ fn entry_at(records: &[u8], at: usize) -> Entry {
 
 fn set_entry(records: &mut [u8], at: usize, entry: Entry) {
     records[at..at + 8].copy_from_slice(&entry.0.to_le_bytes());
+}
+
+fn units(length: usize) -> u16 {
+    u16::try_from(length.div_ceil(UNIT)).unwrap_or(u16::MAX)
+}
+
+/// The size of a value, rounded up.
+fn value_at(records: &[u8], at: usize) -> usize {
+    usize::from(u16::from_le_bytes(chunk(records, at + 12))) * UNIT
 }
 
 fn key_at(records: &[u8], at: usize) -> &[u8] {
@@ -171,7 +208,7 @@ mod tests {
         let mut known = Known::new("p/".into());
         let key = |number: u32| format!("p/{}", "x".repeat(number as usize % 7) + &number.to_string());
         for number in 0..1000 {
-            assert_eq!(known.see(key(number).as_bytes(), 1), Was::Absent);
+            assert_eq!(known.see(key(number).as_bytes(), 1, 100), Was::Absent);
         }
         for number in 0..990 {
             assert!(known.forget(key(number).as_bytes()), "{number}");
@@ -179,12 +216,15 @@ mod tests {
         }
         assert!(known.records.len() < 1000, "{} bytes for ten keys", known.records.len());
         known.start_list();
-        assert_eq!((known.see(key(990).as_bytes(), 1), known.see(key(991).as_bytes(), 2)), (Was::Same, Was::Other));
+        assert_eq!(
+            (known.see(key(990).as_bytes(), 1, 100), known.see(key(991).as_bytes(), 2, 100)),
+            (Was::Same, Was::Other)
+        );
         let absent: BTreeSet<Bytes> = known.take_absent().collect();
         assert_eq!(absent, (992..1000).map(|number| key(number).into()).collect());
         known.mark_unproven();
-        assert_eq!((known.see(key(990).as_bytes(), 1), known.unproven()), (Was::Other, 1));
+        assert_eq!((known.see(key(990).as_bytes(), 1, 100), known.unproven()), (Was::Other, 1));
         assert_eq!(known.take_unproven().collect::<Vec<_>>(), [Bytes::from(key(991))]);
-        assert_eq!(known.places.len(), 1);
+        assert_eq!((known.size().keys, known.size().bytes), (1, HEAD + key(990).len() - 2 + 128));
     }
 }

@@ -19,7 +19,12 @@ fn kv(key: &str, value: &str, mod_revision: Revision) -> KeyValue {
 }
 
 fn found(revision: Revision, kvs: &[KeyValue]) -> Result<RangeResult, Error> {
-    Ok(RangeResult { header: Header { cluster_id: CLUSTER, revision }, kvs: kvs.to_vec(), more: false })
+    Ok(RangeResult {
+        header: Header { cluster_id: CLUSTER, revision },
+        kvs: kvs.to_vec(),
+        more: false,
+        count: kvs.len(),
+    })
 }
 
 fn batch(events: &[KeyEvent]) -> Result<WatchBatch, Error> {
