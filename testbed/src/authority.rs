@@ -43,7 +43,16 @@ impl Authority {
     ///
     /// When they cannot be written.
     pub fn issue(&self, name: &str) -> Result<(PathBuf, PathBuf)> {
-        let mut params = CertificateParams::new(self.hosts.clone())?;
+        self.issue_for(name, self.hosts.clone())
+    }
+
+    /// The same, for a server with these names and addresses.
+    ///
+    /// # Errors
+    ///
+    /// When they cannot be written.
+    pub fn issue_for(&self, name: &str, hosts: Vec<String>) -> Result<(PathBuf, PathBuf)> {
+        let mut params = CertificateParams::new(hosts)?;
         params.distinguished_name.push(DnType::CommonName, name);
         let key = KeyPair::generate()?;
         let certificate = params.signed_by(&key, &self.issuer)?;

@@ -110,6 +110,15 @@ impl Network {
         })
     }
 
+    /// Makes the namespace of a cluster's store that the plan does not have, at the bridge between the clusters.
+    ///
+    /// # Errors
+    ///
+    /// When the kernel refuses.
+    pub fn add_store(&self, ledger: &mut Ledger, cluster: &ClusterPlan) -> Result<()> {
+        self.join(ledger, MESH, &cluster.store_netns, &cluster.store_port(), &[cluster.store_ip.into()])
+    }
+
     /// Makes a node's namespace with its link and addresses.
     pub(crate) fn add_node(&self, ledger: &mut Ledger, cluster: &ClusterPlan, node: &NodePlan) -> Result<()> {
         self.join(ledger, &bridge_of(cluster), &node.netns, &node.uplink, &[node.ipv4.into(), node.ipv6.into()])
@@ -165,7 +174,11 @@ fn bridge(netlink: &mut Netlink, name: &str) -> netlink::Result<()> {
 }
 
 /// Makes a namespace with its loopback up.
-pub(crate) fn namespace(ledger: &mut Ledger, name: &str) -> Result<Namespace> {
+///
+/// # Errors
+///
+/// When the kernel refuses.
+pub fn namespace(ledger: &mut Ledger, name: &str) -> Result<Namespace> {
     ledger.namespace(name)?;
     let made = Namespace::create(name).with_context(|| format!("make namespace {name}"))?;
     in_namespace(&made, |netlink| {

@@ -49,8 +49,12 @@ pub(crate) fn stage() -> Result<Command> {
     setup::run(setup::Purpose::Test)?;
     setup::run(setup::Purpose::Kubernetes)?;
     install_packages(&[&CONTROL_PLANE[..], &NODES].concat())?;
-    let containerd = peers::build_these(&["containerd", "containerd-shim-runc-v2", "ctr"])?;
-    ensure!(containerd == peers::Peers::Built, "containerd is built from its Go module: install Go, and repeat");
+    let names = ["containerd", "containerd-shim-runc-v2", "ctr", "clustermesh-apiserver", "etcd-3.6.16"];
+    let built = peers::build_these(&names)?;
+    ensure!(
+        built == peers::Peers::Built,
+        "containerd and Cilium are built from their Go modules: install Go, and repeat"
+    );
     repo::build_binaries()?;
     let built = |name: &str| repo::target().join("debug").join(name);
     let write = |file: &str, name, programs: &[(&str, &Path)], entrypoint| {

@@ -53,6 +53,9 @@ pub(crate) fn run(args: &Args) -> Result<()> {
     let started = Instant::now();
     setup::run(setup::Purpose::Test)?;
     let peers = peers::build()?;
+    if args.long && peers == peers::Peers::Built {
+        peers::build_these(&["clustermesh-apiserver"])?;
+    }
     if !args.quick && repo::is_root() {
         kubernetes::install()?;
     }

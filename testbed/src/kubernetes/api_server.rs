@@ -121,7 +121,7 @@ impl KubeApiServer {
         self.client("helm", &[&["--namespace=kube-system"], words].concat())
     }
 
-    pub(super) fn client(&self, name: &str, words: &[&str]) -> Result<String> {
+    pub(crate) fn client(&self, name: &str, words: &[&str]) -> Result<String> {
         let (home, kubeconfig) =
             (format!("HOME={}", self.home.display()), format!("KUBECONFIG={}", self.kubeconfig("admin")));
         // Without the caller's environment, which may name a proxy.

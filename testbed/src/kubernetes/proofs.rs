@@ -1,6 +1,7 @@
 //! What must hold on real nodes, from the installation to its removal. Each proof builds on those before it.
 
 mod chaining;
+mod cilium;
 mod outside;
 
 use std::collections::BTreeSet;
@@ -16,12 +17,13 @@ use crate::{Pod, wait_until};
 /// A name, and a function that returns what it saw.
 pub(super) type Step = (&'static str, fn(&mut Stage) -> Result<String>);
 
-pub(super) const PROOFS: [Step; 11] = [
+pub(super) const PROOFS: [Step; 12] = [
     ("nodes", nodes),
     ("pods", pods),
     ("services", services),
     ("without-kube-proxy", outside::without_kube_proxy),
     ("policy", policy),
+    ("stock-cilium", cilium::joins),
     ("store-access", store_access),
     ("host-port", chaining::host_port),
     ("bandwidth", chaining::bandwidth),
