@@ -75,6 +75,15 @@ impl Hosts {
         Ok(hosts)
     }
 
+    /// Gives a network namespace a link to the hosts' network, and an address there.
+    pub(crate) fn attach(&self, netns: &str, address: std::net::Ipv4Addr) -> Result<()> {
+        let inside = format!("nsenter --target {} --net", self.switch.id());
+        shell(&format!(
+            "{inside} ip link add guest type veth peer name eth0 netns {netns} && {inside} ip link set guest master br0 up
+             ip -netns {netns} address add {address}/24 dev eth0; ip -netns {netns} link set eth0 up"
+        ))
+    }
+
     pub(crate) fn host(&self, name: &str) -> Result<&Host> {
         self.hosts.iter().find(|host| host.name == name).with_context(|| format!("the test has no host {name:?}"))
     }

@@ -5,8 +5,10 @@
 
 mod exported;
 mod history;
+mod migration;
 mod mirror;
 pub(crate) mod peer;
+mod plain_hosts;
 mod race;
 mod reads;
 mod simulated_nodes;

@@ -36,6 +36,14 @@ pub(crate) fn binary(test: &str, name: &str) -> Option<PathBuf> {
     None
 }
 
+/// Whether tests with Cilium's clustermesh-apiserver run: they take minutes, and so does its first build.
+pub(crate) fn is_slow_run(test: &str) -> bool {
+    let is_wanted = ["CAUSEWAY_INTEROP", "CAUSEWAY_TEST_LONG"]
+        .iter()
+        .any(|name| std::env::var(name).is_ok_and(|value| value == "1"));
+    is_wanted && binary(test, "clustermesh-apiserver").is_some()
+}
+
 impl Peer {
     /// Starts the process in a network namespace, and waits until it is connected.
     pub(crate) fn start(netns: &str, part: &str, flags: &[String]) -> Result<Self> {

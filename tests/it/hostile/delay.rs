@@ -1,0 +1,102 @@
+//! Measures what three misbehaving clusters cost: the delay of the honest cluster's addresses, and CPU time.
+//!
+//! Calm and loaded rounds take turns, so that other work on the machine weighs on both alike.
+
+use std::time::{Duration, Instant};
+
+use anyhow::{Context, Result, ensure};
+use serde_json::Value;
+use testbed::demo::latency::Way;
+use testbed::demo::percentiles;
+use testbed::wait_until;
+
+use super::checks::Pages;
+use super::remote::IPS;
+use super::scene::Scene;
+use super::{SHOWN, floods, values};
+
+/// Pause between two samples, so that they cover all of a round.
+const PAUSE: Duration = Duration::from_millis(20);
+
+#[derive(Default)]
+struct Measured {
+    /// The median of each round.
+    medians: Vec<Duration>,
+    all: Vec<Duration>,
+    /// Of the agent and of the API server, in hundredths of a second.
+    ticks: [u64; 2],
+    time: Duration,
+}
+
+pub(super) fn measure(scene: &Scene) -> Result<()> {
+    let (rounds, length) = if scene.is_long { (7, Duration::from_secs(10)) } else { (2, Duration::from_millis(1200)) };
+    let (mut calm, mut loaded) = (Measured::default(), Measured::default());
+    for round in 0..rounds {
+        calm.sample(scene, length)?;
+        let remote = |name: &str| scene.remote(&format!("{name}-{round}"));
+        let remotes = [remote("keys")?, remote("value")?, remote("changes")?];
+        scene.connect(remotes.iter())?;
+        let [keys, value, changes] = &remotes;
+        let checks =
+            [floods::ten_million_addresses(keys, true), values::huge_value(value), floods::churn(scene, changes)];
+        wait_until("the limits apply", SHOWN, || {
+            let mut pages = Pages::new(scene);
+            checks.iter().try_for_each(|checks| checks.verify(&mut pages))
+        })?;
+        loaded.sample(scene, length)?;
+        changes.rest();
+        scene.disconnect_all()?;
+    }
+    let mut ratios: Vec<f64> = loaded.medians.iter().zip(&calm.medians).map(|(a, b)| a.div_duration_f64(*b)).collect();
+    ratios.sort_by(f64::total_cmp);
+    let ratio = ratios[(rounds - 1) / 2];
+    println!("calm: {calm}\nloaded: {loaded}\nmedian ratio {ratio:.2} of {ratios:.2?}");
+    // A few short rounds on a shared machine show only gross interference.
+    let most = if scene.is_long { 1.2 } else { 5.0 };
+    ensure!(ratio <= most, "the honest cluster's addresses take {ratio:.2} times as long");
+    ensure!(!scene.is_long || loaded.shares().iter().all(|share| *share < 50.0), "more than half a core is used");
+    Ok(())
+}
+
+// === impl Measured ===
+
+impl Measured {
+    fn sample(&mut self, scene: &Scene, length: Duration) -> Result<()> {
+        let (store, server) = (&scene.mesh.stores["west"], scene.mesh.pod("server")?.ipv4);
+        let row: Value =
+            serde_json::from_str(&store.etcdctl(&["get", "--print-value-only", &format!("{IPS}{server}")])?)?;
+        let identity = row["ID"].as_u64().context("the server's identity")?.try_into()?;
+        let way = Way { store, from: &scene.west.nodes[0], to: scene.victim(), identity };
+        let ticks =
+            || anyhow::Ok([scene.mesh.agents[&scene.victim().name].cpu_ticks()?, scene.api_server.cpu_ticks()?]);
+        let (before, started, mut samples) = (ticks()?, Instant::now(), Vec::new());
+        while started.elapsed() < length {
+            // The first one includes the connection.
+            samples.extend(way.measured(3)?.0.into_iter().skip(1));
+            std::thread::sleep(PAUSE);
+        }
+        for ((sum, now), before) in self.ticks.iter_mut().zip(ticks()?).zip(before) {
+            *sum += now - before;
+        }
+        self.time += started.elapsed();
+        self.medians.push(percentiles(samples.clone()).0);
+        self.all.extend(samples);
+        Ok(())
+    }
+
+    /// In percent of a core.
+    fn shares(&self) -> [f64; 2] {
+        self.ticks.map(|ticks| ticks as f64 / self.time.as_secs_f64())
+    }
+}
+
+impl std::fmt::Display for Measured {
+    fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
+        let ((median, high), [agent, mirror]) = (percentiles(self.all.clone()), self.shares());
+        write!(
+            f,
+            "{} samples, p50 {median:.2?}, p99 {high:.2?}; CPU {agent:.0} % of the agent, {mirror:.0} % of the mirror",
+            self.all.len()
+        )
+    }
+}
