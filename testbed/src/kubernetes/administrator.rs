@@ -12,7 +12,7 @@ use crate::{Binaries, process};
 /// A kubeconfig file, and a network namespace from which all its clusters can be reached.
 #[derive(Debug)]
 pub struct Administrator {
-    /// The path of the file. Contexts have the names of their clusters.
+    /// The path of the file. Contexts have the names of their clusters, and the first is the current one.
     pub kubeconfig: String,
     netns: String,
 }
@@ -30,7 +30,7 @@ impl Administrator {
         }
         let ([clusters, users, contexts], first) = (lists, first.context("there is no cluster")?);
         let file =
-            json!({"apiVersion": "v1", "kind": "Config", "clusters": clusters, "users": users, "contexts": contexts});
+            json!({"apiVersion": "v1", "kind": "Config", "current-context": contexts[0]["name"], "clusters": clusters, "users": users, "contexts": contexts});
         fs::write(first.kubeconfig("mesh"), file.to_string())?;
         Ok(Self { kubeconfig: first.kubeconfig("mesh"), netns: first.netns.clone() })
     }

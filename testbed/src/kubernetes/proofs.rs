@@ -1,6 +1,7 @@
 //! What must hold on real nodes, from the installation to its removal. Each proof builds on those before it.
 
 mod chaining;
+mod cilium;
 mod clustermesh;
 mod diagnostics;
 mod outside;
@@ -18,7 +19,7 @@ use crate::{Pod, wait_until};
 /// A name, and a function that returns what it saw.
 pub(super) type Step = (&'static str, fn(&mut Stage) -> Result<String>);
 
-pub(super) const PROOFS: [Step; 16] = [
+pub(super) const PROOFS: [Step; 17] = [
     ("nodes", nodes),
     ("clustermesh", clustermesh::meet),
     ("pods", pods),
@@ -27,6 +28,7 @@ pub(super) const PROOFS: [Step; 16] = [
     ("policy", policy),
     ("doctor", diagnostics::doctor),
     ("connectivity", diagnostics::connectivity),
+    ("stock-cilium", cilium::joins),
     ("store-access", store_access),
     ("certificates", clustermesh::rotate),
     ("disconnect", clustermesh::part_and_meet_again),

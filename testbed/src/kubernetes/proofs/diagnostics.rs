@@ -1,15 +1,13 @@
 //! `clustermesh status`, `doctor` and `connectivity test` on real nodes, run from outside as a user runs them.
 
-use std::fs;
 use std::net::TcpListener;
 
 use anyhow::{Context, Result, ensure};
 use netlink::Namespace;
-use serde_json::{Value, json};
 
 use super::super::cluster::wait_for_text;
 use super::super::stage::Stage;
-use crate::{Binaries, process};
+use crate::process;
 
 /// The tests that run without `--long`: one of each form of policy and of each kind of peer.
 const SOME: &str = "^(no-policies|client-egress-knp|echo-ingress-ccnp|to-fqdns|client-egress-to-cidrgroup|\
@@ -82,23 +80,6 @@ fn blocked(netns: &str, packets: &str, check: impl FnOnce() -> Result<()>) -> Re
     process::run(netns, &["nft", "delete table inet planted"]).and(checked)
 }
 
-/// Runs a command with a kubeconfig file that has the contexts `east`, the current one, and `west`.
 fn causeway(stage: &Stage, command: &str) -> Result<String> {
-    let mut merged = json!({"apiVersion": "v1", "kind": "Config", "current-context": "east"});
-    let (mut clusters, mut users, mut contexts) = (Vec::new(), Vec::new(), Vec::new());
-    for cluster in stage.clusters() {
-        let (own, name): (Value, _) =
-            (serde_json::from_slice(&fs::read(cluster.api.kubeconfig("admin"))?)?, &cluster.plan.name);
-        clusters.push(json!({"name": name, "cluster": own["clusters"][0]["cluster"]}));
-        users.push(json!({"name": name, "user": own["users"][0]["user"]}));
-        contexts.push(json!({"name": name, "context": {"cluster": name, "user": name}}));
-    }
-    (merged["clusters"], merged["users"], merged["contexts"]) = (clusters.into(), users.into(), contexts.into());
-    let file = stage.plan.dir.join("diagnostics.kubeconfig");
-    fs::write(&file, merged.to_string())?;
-    let (binary, flag) =
-        (Binaries::beside_us()?.causeway.display().to_string(), format!("--kubeconfig={}", file.display()));
-    // Without the caller's environment, which may name a proxy.
-    let words: Vec<_> = ["env", "-i", &binary].into_iter().chain(command.split(' ')).chain([flag.as_str()]).collect();
-    process::run(&stage.east.plan.store_netns, &words)
+    stage.administrator()?.causeway(command)
 }
