@@ -42,7 +42,7 @@ impl Addresses {
             frontends: table().1,
         };
         Self {
-            import: reflector::Core::new(decode, wire::ip::prefix(wire::Source::State), usize::MAX),
+            import: reflector::Core::new(decode, wire::ip::prefix(wire::Source::State)),
             changes: ips.1.changes(),
             ips,
             merge: ipcache::Core::new(Vec::new()),

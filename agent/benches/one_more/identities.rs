@@ -44,7 +44,7 @@ impl Identities {
         policy.handle_local(LOCAL, Some(local));
         let table = table();
         Self {
-            import: reflector::Core::new(decode, wire::identity::id_prefix(wire::Source::State), usize::MAX),
+            import: reflector::Core::new(decode, wire::identity::id_prefix(wire::Source::State)),
             changes: table.1.changes(),
             table,
             policy,
