@@ -48,8 +48,10 @@ enum Command {
     Disable(kubernetes::Helm),
     /// Connect this cluster to others: on Kubernetes to those of --destination-context, on plain hosts to the one whose
     /// `access` printed FILE
+    #[command(override_usage = "causeway clustermesh connect [OPTIONS] <FILE | --destination-context CONTEXT>")]
     Connect(connect::Args),
     /// Disconnect this cluster from another one, and end the other one's access
+    #[command(override_usage = "causeway clustermesh disconnect [OPTIONS] <CLUSTER | --destination-context CONTEXT>")]
     Disconnect(disconnect::Args),
     /// On plain hosts: print an invitation to another cluster; run it on the first host
     Invite(meet::Invite),

@@ -29,8 +29,7 @@ impl Administrator {
             first.get_or_insert(api);
         }
         let ([clusters, users, contexts], first) = (lists, first.context("there is no cluster")?);
-        let file =
-            json!({"apiVersion": "v1", "kind": "Config", "current-context": contexts[0]["name"], "clusters": clusters, "users": users, "contexts": contexts});
+        let file = json!({"apiVersion": "v1", "kind": "Config", "current-context": contexts[0]["name"], "clusters": clusters, "users": users, "contexts": contexts});
         fs::write(first.kubeconfig("mesh"), file.to_string())?;
         Ok(Self { kubeconfig: first.kubeconfig("mesh"), netns: first.netns.clone() })
     }

@@ -90,6 +90,7 @@ pub(super) fn enable_and_connect_write_values_that_arrive_at_once(mesh: &mut Mes
     admin.causeway("clustermesh disconnect --context east --destination-context west")?;
     ensure!(admin.causeway("certificates show --context east")? == shown, "Helm has replaced a certificate");
     has("west", "endpoints", 0)?;
+    ensure!(values(mesh, "west")?["tls"]["caBundle"]["content"] == "", "west still trusts the authority of east");
     admin.causeway("certificates rotate --finish --context east")?;
     has("ca.crt", "BEGIN", 1)?;
     set(mesh, "east", "clustermesh.apiserver.tls.auto.server.extraDnsNames={east.example}")?;

@@ -2,7 +2,7 @@
 
 use std::collections::BTreeSet;
 use std::fs;
-use std::path::{Path, PathBuf};
+use std::path::PathBuf;
 
 use anyhow::{Context, Result, ensure};
 use base64::prelude::{BASE64_STANDARD, Engine};
@@ -10,8 +10,8 @@ use serde_json::{Value, json};
 
 use crate::kubernetes::cluster::{Cluster, SETTLE};
 use crate::kubernetes::stage::Stage;
-use crate::kubernetes::workload;
-use crate::{Cilium, Network, Plan, run, wait_until};
+use crate::kubernetes::{Administrator, workload};
+use crate::{Cilium, Network, Plan, wait_until};
 
 const SERVICE: &str = "with-cilium";
 
@@ -29,7 +29,11 @@ pub(super) fn joins(stage: &mut Stage) -> Result<String> {
         service["spec"]["selector"]["app"] = "client".into();
         cluster.apply(service)?;
         before.push(add_to_values(cluster, &north)?);
-        north.connect(&cluster.plan.name, server_address(cluster)?, certificate(cluster, &north)?)?;
+        north.connect(
+            &cluster.plan.name,
+            server_address(cluster)?,
+            certificate(&stage.administrator()?, cluster, &north)?,
+        )?;
     }
     let pods = stage.pods("client")?;
     let mut names: BTreeSet<String> = pods.iter().map(|pod| pod.spec.name.clone()).collect();
@@ -79,23 +83,18 @@ fn server_address(cluster: &Cluster) -> Result<std::net::Ipv4Addr> {
 }
 
 /// Issues a certificate for Cilium's cluster with the authority in the cluster's Secret.
-fn certificate(cluster: &Cluster, north: &Cilium) -> Result<[PathBuf; 3]> {
+fn certificate(admin: &Administrator, cluster: &Cluster, north: &Cilium) -> Result<[PathBuf; 3]> {
     let folder = north.home.join(&cluster.plan.name);
-    fs::create_dir_all(&folder)?;
+    fs::create_dir_all(folder.join("cilium-ca"))?;
     let secret = cluster.api.get("/api/v1/namespaces/kube-system/secrets/cilium-ca")?;
     for name in ["ca.crt", "ca.key"] {
-        fs::write(folder.join(name), BASE64_STANDARD.decode(secret["data"][name].as_str().context(name)?)?)?;
+        fs::write(
+            folder.join("cilium-ca").join(name),
+            BASE64_STANDARD.decode(secret["data"][name].as_str().context(name)?)?,
+        )?;
     }
-    issue(&folder, north)?;
-    Ok(["ca.crt", "tls.crt", "tls.key"].map(|name| folder.join(name)))
-}
-
-fn issue(folder: &Path, north: &Cilium) -> Result<()> {
-    let command = format!(
-        "cd {} && openssl req -x509 -CA ca.crt -CAkey ca.key -subj /CN=remote-{} -days 365 -newkey rsa:2048 -noenc \
-         -addext basicConstraints=CA:false -addext extendedKeyUsage=clientAuth -keyout tls.key -out tls.crt",
-        folder.display(),
-        north.plan.name
-    );
-    run(&north.plan.store_netns, &["sh", "-c", &command]).map(drop)
+    let (directory, name) = (folder.display(), &north.plan.name);
+    admin
+        .causeway(&format!("certificates issue remote --dir {directory} --cluster-name {name} --auth-mode cluster"))?;
+    Ok(["ca.crt", "tls.crt", "tls.key"].map(|name| folder.join("clustermesh-apiserver-remote-cert").join(name)))
 }

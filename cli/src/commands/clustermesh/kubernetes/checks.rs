@@ -105,10 +105,12 @@ impl<'a> Side<'a> {
     /// Makes sure that this cluster trusts the authority of another one, if need be by its values.
     pub(super) fn trust(&self, other: &Self, values: &mut Value, is_allowed: bool) -> Result<(), String> {
         let theirs = &other.authorities[0];
-        if self.authorities.contains(theirs)
-            || values::bundle(values).contains(theirs)
-            || values::has_own_bundle(values)
-        {
+        if self.authorities.contains(theirs) || values::has_own_bundle(values) {
+            values::set_authority(values, other.name(), None);
+            return Ok(());
+        }
+        if values::bundle(values).contains(theirs) {
+            values::set_authority(values, other.name(), Some(theirs));
             return Ok(());
         }
         if !is_allowed {
@@ -126,7 +128,7 @@ impl<'a> Side<'a> {
             other.name(),
             theirs.fingerprint()
         );
-        values::trust(values, theirs);
+        values::set_authority(values, other.name(), Some(theirs));
         Ok(())
     }
 

@@ -141,18 +141,14 @@ pub(in super::super) async fn disconnect(place: &Options, args: &disconnect::Arg
     if let Some(name) = &args.cluster {
         let was_there = values::remove_cluster(&mut changes[0].values, name.as_str());
         ensure!(was_there, "the Helm values of {} have no cluster {name}", all[0].name());
+        values::set_authority(&mut changes[0].values, name.as_str(), None);
     }
     for (reader, read) in args.destinations.links(all.len()) {
-        values::remove_cluster(&mut changes[reader].values, all[read].name().as_str());
-    }
-    // Another cluster that stays connected may have the same authority, and only the last one is known not to.
-    if args.destinations.connection_mode != Mode::Unicast {
-        for (reader, read) in args.destinations.links(all.len()) {
-            let values = &mut changes[reader].values;
-            let is_last = ["[]", "{}", "null"].contains(&&*values["clustermesh"]["config"]["clusters"].to_string());
-            for authority in all[read].authorities().await.unwrap_or_default().iter().filter(|_| is_last) {
-                values::distrust(values, authority);
-            }
+        let (values, name) = (&mut changes[reader].values, all[read].name().as_str());
+        values::remove_cluster(values, name);
+        // With unicast the other cluster may go on reading this one.
+        if args.destinations.connection_mode != Mode::Unicast {
+            values::set_authority(values, name, None);
         }
     }
     if !args.helm.apply(&changes, args.destinations.parallel.into()).await? {

@@ -5,6 +5,9 @@ use serde_json::{Value, json};
 
 const CLUSTERS: &str = "/clustermesh/config/clusters";
 
+/// Begins the line before an authority in the bundle. Readers of PEM skip it.
+const AUTHORITY_OF: &str = "# Authority of cluster ";
+
 /// Where a cluster's API server is reached: addresses or one name, and a port.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub(super) struct Access {
@@ -46,6 +49,10 @@ pub(super) fn enable(values: &mut Value) {
 }
 
 pub(super) fn disable(values: &mut Value) {
+    let heads = bundle_text(values).lines().filter_map(|line| line.strip_prefix(AUTHORITY_OF));
+    for cluster in heads.map(str::to_owned).collect::<Vec<_>>() {
+        set_authority(values, &cluster, None);
+    }
     merge(values, json!({"clustermesh": {"useAPIServer": false, "config": {"enabled": false, "clusters": []}}}));
 }
 
@@ -84,30 +91,27 @@ pub(super) fn has_own_bundle(values: &Value) -> bool {
 
 /// The authorities that the values trust beside the cluster's own.
 pub(super) fn bundle(values: &Value) -> Vec<Details> {
-    let bundle = &values["tls"]["caBundle"];
-    Details::all(bundle["content"].as_str().filter(|_| bundle["enabled"] == true).unwrap_or_default())
+    Details::all(bundle_text(values))
 }
 
-/// Trusts one more authority.
-pub(super) fn trust(values: &mut Value, authority: &Details) {
-    let mut all = bundle(values);
-    if !all.contains(authority) {
-        all.push(authority.clone());
-        set_bundle(values, &all);
-    }
-}
-
-/// No longer trusts an authority.
-pub(super) fn distrust(values: &mut Value, authority: &Details) {
-    let mut all = bundle(values);
-    if all.extract_if(.., |one| one == authority).count() > 0 {
-        set_bundle(values, &all);
-    }
-}
-
-fn set_bundle(values: &mut Value, authorities: &[Details]) {
-    let content: String = authorities.iter().map(Details::pem).collect();
+/// Trusts this authority for a cluster, in place of the one that it had; `None`: no longer any. A line before each
+/// authority names its cluster, so those of others and those that the user has added stay.
+pub(super) fn set_authority(values: &mut Value, cluster: &str, authority: Option<&Details>) {
+    const END: &str = "-----END CERTIFICATE-----\n";
+    let (head, old) = (format!("{AUTHORITY_OF}{cluster}\n"), bundle_text(values));
+    let block = authority.map(|authority| head.clone() + &authority.pem()).unwrap_or_default();
+    let whole = if old.is_empty() { String::new() } else { format!("{}\n", old.trim_end()) };
+    let content = match whole.split_once(&head) {
+        Some((before, rest)) => format!("{before}{block}{}", rest.split_once(END).map_or("", |(_, after)| after)),
+        None if block.is_empty() => return,
+        None => whole + &block,
+    };
     merge(values, json!({"tls": {"caBundle": {"enabled": !content.is_empty(), "content": content}}}));
+}
+
+fn bundle_text(values: &Value) -> &str {
+    let bundle = &values["tls"]["caBundle"];
+    bundle["content"].as_str().filter(|_| bundle["enabled"] == true).unwrap_or_default()
 }
 
 /// The values that these commands write, without private keys.

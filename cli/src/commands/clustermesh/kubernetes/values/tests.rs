@@ -44,12 +44,22 @@ fn enable_chooses_how_certificates_are_issued_only_where_nobody_has() {
 }
 
 #[test]
-fn an_authority_is_trusted_once_and_can_be_taken_back() {
-    let [one, other] =
-        ["one", "other"].map(|name| Details::first(&Authority::create(name).unwrap().1.certificate).unwrap());
+fn an_authority_is_trusted_as_long_as_a_cluster_has_it() {
+    let create = |name| Details::first(&Authority::create(name).unwrap().1.certificate).unwrap();
+    let [users, old, new] = ["the user's", "old", "new"].map(create);
+    let mut values = json!({"tls": {"caBundle": {"enabled": true, "content": users.pem().trim_end()}}});
+    let mut set = |cluster, authority| {
+        set_authority(&mut values, cluster, authority);
+        bundle(&values).iter().map(|one| one.common_name.as_str()).collect::<Vec<_>>().join(", ")
+    };
+    set("west", Some(&old));
+    assert_eq!(set("west-2", Some(&old)), "the user's, old, old");
+    assert_eq!(set("west", Some(&new)), "the user's, new, old");
+    assert_eq!(set("west-2", None), "the user's, new");
+    disable(&mut values);
+    assert_eq!(bundle(&values), [users]);
+
     let mut values = json!({});
-    [&one, &other, &one].into_iter().for_each(|authority| trust(&mut values, authority));
-    assert_eq!(bundle(&values), [one.clone(), other.clone()]);
-    [&one, &other].into_iter().for_each(|authority| distrust(&mut values, authority));
+    [Some(&new), None].into_iter().for_each(|authority| set_authority(&mut values, "west", authority));
     assert!(bundle(&values).is_empty() && !has_own_bundle(&values));
 }
