@@ -14,6 +14,8 @@ use crate::{Binaries, process};
 pub struct Administrator {
     /// The path of the file. Contexts have the names of their clusters, and the first is the current one.
     pub kubeconfig: String,
+    /// Where Helm keeps its caches.
+    home: String,
     netns: String,
 }
 
@@ -31,16 +33,20 @@ impl Administrator {
         let ([clusters, users, contexts], first) = (lists, first.context("there is no cluster")?);
         let file = json!({"apiVersion": "v1", "kind": "Config", "current-context": contexts[0]["name"], "clusters": clusters, "users": users, "contexts": contexts});
         fs::write(first.kubeconfig("mesh"), file.to_string())?;
-        Ok(Self { kubeconfig: first.kubeconfig("mesh"), netns: first.netns.clone() })
+        Ok(Self {
+            kubeconfig: first.kubeconfig("mesh"),
+            home: first.home.display().to_string(),
+            netns: first.netns.clone(),
+        })
     }
 
     /// Runs `causeway`. Arguments are separated by blanks.
     pub fn causeway(&self, arguments: &str) -> Result<String> {
-        let variables = [format!("KUBECONFIG={}", self.kubeconfig), format!("HELM_BIN={}", program("helm")?)];
+        let (kubeconfig, home) = (format!("KUBECONFIG={}", self.kubeconfig), format!("HOME={}", self.home));
+        let helm = format!("HELM_BIN={}", program("helm")?);
         let causeway = Binaries::beside_us()?.causeway.display().to_string();
         // Without the caller's environment, which may name a proxy.
-        let words =
-            ["env", "-i", &variables[0], &variables[1], &causeway].into_iter().chain(arguments.split_whitespace());
+        let words = ["env", "-i", &kubeconfig, &home, &helm, &causeway].into_iter().chain(arguments.split_whitespace());
         process::run(&self.netns, &words.collect::<Vec<_>>())
     }
 
