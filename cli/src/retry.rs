@@ -2,7 +2,7 @@
 
 use std::time::Duration;
 
-use anyhow::{Result, anyhow, bail};
+use anyhow::{Result, anyhow};
 use tokio::time::Instant;
 
 /// Interval between two requests.
@@ -19,9 +19,11 @@ pub(crate) async fn until<T>(
     missing: impl Fn(&T) -> Option<String>,
 ) -> Result<()> {
     let end = Instant::now() + limit;
+    let mut last = None;
     loop {
         let asked = tokio::time::timeout_at(end, ask()).await;
-        let lacking = match asked.unwrap_or_else(|_| bail!("the agent does not answer")) {
+        // An attempt that the limit cuts short says less than the one before it.
+        let lacking = match asked.unwrap_or_else(|_| Err(last.unwrap_or_else(|| anyhow!("there is no answer")))) {
             Ok(answer) => match missing(&answer) {
                 None => return Ok(()),
                 Some(lacking) => anyhow!(lacking),
@@ -31,6 +33,7 @@ pub(crate) async fn until<T>(
         if Instant::now() + ASK > end {
             return Err(lacking.context(format!("gave up after {limit:?}")));
         }
+        last = Some(lacking);
         tokio::time::sleep(ASK).await;
     }
 }

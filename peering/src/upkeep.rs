@@ -11,7 +11,7 @@ use std::time::Duration;
 
 use anyhow::Result;
 use certificates::Details;
-use kvstore::{Backend, Event, Following};
+use kvstore::{Backend, Compare, Event, Following, Op, Txn};
 use model::ClusterName;
 use runtime::Tasks;
 use statedb::{Upsert, Writer};
@@ -61,12 +61,15 @@ impl Upkeep {
                 let (Event::Created(kv) | Event::Modified(kv)) = event else { continue };
                 let name = kv.key.get(prefix.len()..).unwrap_or_default();
                 let Ok(cluster) = ClusterName::try_new(&String::from_utf8_lossy(name)) else { continue };
-                let revoked = self.pki.revoke(&cluster, runtime::wall());
-                if self.report(&format!("revocation/{cluster}"), revoked).is_some() {
-                    tracing::info!(%cluster, "ended the access of another cluster");
-                    // If this fails, `disconnect` says that nobody has confirmed it.
-                    self.store.delete(kv.key).await.ok();
+                if !kv.value.is_empty() {
+                    continue;
                 }
+                let revoked = self.pki.revoke(&cluster, runtime::wall());
+                let Some(had_access) = self.report(&format!("revocation/{cluster}"), revoked) else { continue };
+                tracing::info!(%cluster, had_access, "ended the access of another cluster");
+                let answer = Op::put(kv.key.clone(), if had_access { wire::own::MESH_REVOKED } else { "none" }, None);
+                // If this fails, `disconnect` says that the other cluster may still read this one.
+                self.store.txn(Txn::when([Compare::ModRevision(kv.key, kv.mod_revision)]).then([answer])).await.ok();
             }
         }
     }

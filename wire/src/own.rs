@@ -183,7 +183,11 @@ pub fn mesh_key(cluster: &ClusterName, remote: &ClusterName) -> String {
     format!("{}{remote}", mesh_prefix(cluster))
 }
 
-/// Remote clusters whose access the API server shall end. It deletes each key when it has done so.
+/// The answer that an access has ended.
+pub const MESH_REVOKED: &str = "revoked";
+
+/// Remote clusters whose access the API server shall end. Whoever asks writes an empty value, and deletes the key when
+/// the API server has answered in it: [`MESH_REVOKED`], or another text if there was no access.
 pub fn mesh_revocations_prefix(cluster: &ClusterName) -> String {
     format!("{}mesh-revocations/", prefix(cluster))
 }

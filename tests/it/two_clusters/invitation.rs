@@ -92,6 +92,7 @@ pub(super) fn certificates_are_renewed_and_rotated(hosts: &Hosts) -> Result<()> 
 pub(super) fn any_host_ends_the_mesh(hosts: &Hosts) -> Result<()> {
     let (a1, b1) = (hosts.host("a1")?, hosts.host("b1")?);
     are_connected(hosts)?;
+    refused(hosts.host("a2")?, "causeway clustermesh disconnect bteta", "was not connected")?;
     let said = hosts.host("a2")?.run("causeway clustermesh disconnect beta")?;
     ensure!(said.contains("beta can no longer read alpha") && said.contains("alpha no longer reads beta"), "{said}");
     wait_until("beta's open connection has lost its access", Duration::from_secs(5), || {

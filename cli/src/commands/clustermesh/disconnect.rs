@@ -91,16 +91,17 @@ async fn connected(store: &Etcd, own: &ClusterName) -> Result<Vec<String>> {
     Ok(connected.map(|kv| String::from_utf8_lossy(&kv.key[prefix.len()..]).into_owned()).collect())
 }
 
-/// Asks the API server on the first host to end a cluster's access. Returns whether it has confirmed.
+/// Asks the API server on the first host to end a cluster's access. Returns whether it says that it has.
 async fn revoke_from_afar(store: &Etcd, own: &ClusterName, name: &ClusterName) -> Result<bool> {
     let key = format!("{}{name}", wire::own::mesh_revocations_prefix(own));
     let put = within(ANSWERS, store.put(key.clone().into(), Vec::new().into(), None)).await;
     put.context("this cluster's store does not answer")?.map_err(|error| anyhow!(error.full()))?;
-    let is_there = async || Ok(!store.range(Range::key(key.clone())).await?.kvs.is_empty());
-    let is_confirmed = retry::until(CONFIRMATION, is_there, |is_there| is_there.then(String::new)).await.is_ok();
-    if !is_confirmed {
-        // It must not end an access that is given later.
-        store.delete(key.into()).await.map_err(|error| anyhow!(error.full()))?;
-    }
-    Ok(is_confirmed)
+    let answer = async || {
+        anyhow::Ok(store.range(Range::key(key.clone())).await?.kvs.pop().map(|kv| kv.value).unwrap_or_default())
+    };
+    retry::until(CONFIRMATION, answer, |answer| answer.is_empty().then(String::new)).await.ok();
+    let is_revoked = answer().await? == wire::own::MESH_REVOKED;
+    // Also if nobody has answered: it must not end an access that is given later.
+    store.delete(key.into()).await.map_err(|error| anyhow!(error.full()))?;
+    Ok(is_revoked)
 }
