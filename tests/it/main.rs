@@ -52,6 +52,7 @@ mod two_clusters;
 
 use std::path::{Path, PathBuf};
 use std::sync::{PoisonError, RwLock, RwLockReadGuard, RwLockWriteGuard};
+use std::time::Instant;
 
 use testbed::demo::Demo;
 use testbed::{Binaries, Mesh, Plan, StoreKind};
@@ -61,7 +62,7 @@ use testbed::{Binaries, Mesh, Plan, StoreKind};
 static MACHINE: RwLock<()> = RwLock::new(());
 
 /// Locks the machine for a test that starts a mesh. Without root, or in a quick run, prints SKIP and returns `None`.
-fn lock_machine(test: &str) -> Option<RwLockWriteGuard<'static, ()>> {
+fn lock_machine(test: &str) -> Option<Alone> {
     let root = nix::unistd::geteuid().is_root();
     let quick = std::env::var("CAUSEWAY_TEST_QUICK").is_ok_and(|value| value == "1");
     if !root || quick {
@@ -71,7 +72,24 @@ fn lock_machine(test: &str) -> Option<RwLockWriteGuard<'static, ()>> {
         return None;
     }
     // Ignore a poisoned lock: a failed test has removed its mesh.
-    Some(MACHINE.write().unwrap_or_else(PoisonError::into_inner))
+    let _lock = MACHINE.write().unwrap_or_else(PoisonError::into_inner);
+    Some(Alone { _lock, since: Instant::now() })
+}
+
+/// The lock of a test that runs alone. It prints how long it was held, because these times add up to that of the whole run.
+struct Alone {
+    _lock: RwLockWriteGuard<'static, ()>,
+    since: Instant,
+}
+
+impl Drop for Alone {
+    fn drop(&mut self) {
+        println!(
+            "ran alone for {} s: {}",
+            self.since.elapsed().as_secs(),
+            std::thread::current().name().unwrap_or_default()
+        );
+    }
 }
 
 /// Shares the machine with other tests that start no mesh.

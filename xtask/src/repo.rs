@@ -34,8 +34,10 @@ const BUILD: [&str; 4] = ["build", "--quiet", "--locked", "--workspace"];
 
 /// Builds all binaries that tests start, including [`build_next_version`].
 pub(crate) fn build_binaries() -> Result<()> {
-    build_next_version()?;
-    run(cargo().args(BUILD).arg("--bins"))
+    // An example turns on the features of dev-dependencies. Without them `cargo test` would build nearly everything again.
+    let as_for_tests = ["--example", "simulated_nodes"];
+    run(next_version().args(as_for_tests))?;
+    run(cargo().args(BUILD).arg("--bins").args(as_for_tests))
 }
 
 /// Builds these binaries. In a fresh checkout they use the system's allocator, because building jemalloc takes half a
@@ -57,8 +59,13 @@ fn has_jemalloc() -> bool {
 /// Builds `causeway-next`: another version to upgrade to, whose clock can be scaled. One binary does both, because it
 /// needs a second build of most of our crates.
 pub(crate) fn build_next_version() -> Result<()> {
-    let features = ["--bin", NEXT_VERSION, "--features", "causeway/next-layout,causeway/chaos"];
-    run(cargo().args(BUILD).args(features))
+    run(&mut next_version())
+}
+
+fn next_version() -> Command {
+    let mut command = cargo();
+    command.args(BUILD).args(["--bin", NEXT_VERSION, "--features", "causeway/next-layout,causeway/chaos"]);
+    command
 }
 
 /// Deletes `causeway-next` of an earlier build, because its sources may be older than those of `causeway`. Cargo
