@@ -11,6 +11,7 @@ mod catalog;
 mod checks;
 mod dns;
 mod echo;
+mod external_echo;
 mod filter;
 mod host;
 mod junit;
@@ -53,6 +54,12 @@ enum Command {
         #[arg(long, default_value = options::NAMESPACE, value_parser = options::namespace)]
         test_namespace: String,
     },
+    /// On a machine outside the mesh: answer `connectivity test --external-echo`, until stopped
+    ServeOutside {
+        /// TCP port to listen on, at every address
+        #[arg(long, default_value_t = echo::PORT, value_parser = clap::value_parser!(u16).range(1..))]
+        port: u16,
+    },
     /// The server in a test pod
     #[command(hide = true)]
     Echo { name: String, external: Vec<IpAddr> },
@@ -81,6 +88,14 @@ pub(crate) async fn run(args: Args) -> Result<ExitCode> {
                 failed = site.serve() => failed,
             };
             site.remove().await.and(served)?;
+        }
+        Command::ServeOutside { port } => {
+            let listener = external_echo::bind(port)?;
+            print(&format!(
+                "listening until Ctrl-C. With two addresses of this machine, or of two such machines, run\n    causeway \
+                 connectivity test --external-echo --external-port {port} --external-ip IP --external-other-ip IP\n"
+            ))?;
+            tokio::select! { () = external_echo::serve(&listener) => {}, _ = runtime::terminated() => {} }
         }
         Command::Echo { name, external } => {
             let server = echo::Server::bind(&name, &external)?;

@@ -8,6 +8,7 @@
 //! | identities | also objects | in the store only |
 //! | the other cluster | mirrored | read by each agent |
 //! | kube-proxy | missing | replaced |
+//! | egress gateways | off | on |
 
 use std::fs;
 use std::path::Path;
@@ -34,6 +35,7 @@ pub(super) fn west(west: &Cluster, ledger: &mut Ledger) -> Result<Value> {
     let mut values = common(west);
     values["k8sServiceHost"] = json!(west.plan.store_ip);
     values["kubeProxyReplacement"] = true.into();
+    values["egressGateway"]["enabled"] = true.into();
     // The cgroup of the nodes' containers, not that of the whole machine.
     let hierarchy = Some(Path::new("/sys/fs/cgroup/unified")).filter(|path| path.exists());
     values["cgroup"]["hostRoot"] = json!(hierarchy.unwrap_or(Path::new("/sys/fs/cgroup")).join("k8s.io"));

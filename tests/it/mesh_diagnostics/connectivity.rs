@@ -3,7 +3,7 @@
 use std::fs;
 
 use anyhow::{Result, ensure};
-use testbed::{Mesh, PodSpec, Process, wait_until};
+use testbed::{Mesh, PodSpec, Process, run, wait_until};
 
 use super::{WITHIN, block, causeway, expect, has, shell, unblock};
 
@@ -82,11 +82,17 @@ pub(super) fn completely(mesh: &mut Mesh) -> Result<()> {
         let mut served = serve(mesh, node)?;
         let text = expect(mesh, &format!("{TEST}{flags}"), true, &[])?;
         println!("{text}");
-        let is_expected = |line: &str| flags.is_empty() && line.ends_with("--multi-cluster");
+        let is_expected = |line: &str| {
+            let is_of_outside = line.contains("north-south-loadbalancing:") || line.contains("] egress-gateway");
+            is_of_outside || flags.is_empty() && line.ends_with("--multi-cluster")
+        };
         ensure!(
             text.lines().filter(|line| line.contains("it needs")).all(is_expected) && !text.contains("note:"),
             "{text}"
         );
+        if flags.is_empty() {
+            node_ports_from_outside(mesh)?;
+        }
         served.stop()?;
         wait_until("the pod is gone", WITHIN, || {
             ensure!(!expect(mesh, "ip list -o json", true, &[])?.contains("echo-other-node"), "it is known");
@@ -97,4 +103,23 @@ pub(super) fn completely(mesh: &mut Mesh) -> Result<()> {
     ensure!(inventory(mesh)? != before, "control: a killed run leaves its pods");
     expect(mesh, "connectivity test --cleanup", true, &[])?;
     is_as(mesh, &before)
+}
+
+/// The machine of west's store stands for one outside the mesh.
+fn node_ports_from_outside(mesh: &mut Mesh) -> Result<()> {
+    let (netns, [one, other]) = (mesh.cluster("west")?.store_netns.clone(), ["192.168.240.28", "192.168.240.29"]);
+    for ip in [one, other] {
+        run(&netns, &["ip", "address", "replace", &format!("{ip}/24"), "dev", "eth0"])?;
+    }
+    let words = [&mesh.binaries.causeway.display().to_string(), "connectivity", "serve-outside"].map(str::to_owned);
+    let log = mesh.plan.dir.join("outside.log");
+    let mut server = mesh.spawn("serve-outside", &netns, &log, &words)?;
+    let test = format!(
+        "{TEST} --test=^north-south-loadbalancing$ --external-echo --external-ip={one} --external-other-ip={other}"
+    );
+    expect(mesh, &test, true, &["All 1 tests (2 actions)"])?;
+    block(mesh, "east-1", "forward", "tcp dport 8080")?;
+    expect(mesh, &format!("{test} --ready-timeout=3s"), false, &["to node port 30002", "it gets no answer"])?;
+    unblock(mesh, "east-1")?;
+    server.stop().map(drop)
 }

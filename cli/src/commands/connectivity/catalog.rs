@@ -2,12 +2,13 @@
 
 mod allow;
 mod deny;
+mod egress_gateway;
 mod policy;
 mod unsupported;
 
 use serde_json::{Value, json};
 
-pub(super) use self::policy::{Form, Policy};
+pub(super) use self::policy::{EGRESS_GATEWAY_POLICY, Form, Policy};
 use super::scenario::Scenario::*;
 use super::scenario::{Action, Scenario};
 
@@ -45,6 +46,7 @@ pub(super) struct Traffic {
 pub(super) enum Need {
     RemoteCluster,
     HostFirewall,
+    EgressGateway,
 }
 
 type Spec = fn(&Policy<'_>) -> Value;
@@ -70,8 +72,10 @@ pub(super) fn all() -> Vec<Test> {
     catalog.open("no-policies-extra", &[PodToNodePort]);
     catalog.open("no-policies-from-outside", &[FromCidrToPod]);
     catalog.open("client-to-itself", &[PodToItself]);
+    catalog.open("north-south-loadbalancing", &[OutsideToNodePort]);
     allow::add(&mut catalog);
     deny::add(&mut catalog);
+    egress_gateway::add(&mut catalog);
     let spec: Spec = |p| {
         let (from, to) = (json!({"fromEntities": ["all"]}), json!({"toEntities": ["all"]}));
         json!({"endpointSelector": p.subject(json!({})), "ingress": [from], "egress": [to]})
@@ -145,10 +149,13 @@ impl Variants<'_> {
     fn needs(self, need: Need) {
         if let Some(Test { kind: Kind::Traffic(traffic), .. }) = self.catalog.0.last_mut() {
             traffic.needs = Some(need);
-            if matches!(need, Need::HostFirewall) {
+            let form = match need {
+                Need::RemoteCluster => Form::Namespaced,
                 // Only a clusterwide policy can select nodes.
-                traffic.policy = Some((Form::Clusterwide, self.spec));
-            }
+                Need::HostFirewall => Form::Clusterwide,
+                Need::EgressGateway => Form::EgressGateway,
+            };
+            traffic.policy = Some((form, self.spec));
         }
     }
 }

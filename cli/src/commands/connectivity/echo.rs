@@ -49,28 +49,38 @@ impl Server {
 
     /// Serves until the future is dropped.
     pub(super) async fn run(self) -> io::Result<()> {
-        let (block, [first, second]) = (block(&self.name), self.tcp.map(TcpListener::from_std));
+        let [first, second] = self.tcp.map(TcpListener::from_std);
         let (first, second, udp) = (first?, second?, UdpSocket::from_std(self.udp)?);
-        tokio::join!(accept(&first, &block), accept(&second, &block), resolve(&udp, &self.external));
+        tokio::join!(answer(&first, &self.name), answer(&second, &self.name), resolve(&udp, &self.external));
         Ok(())
     }
 }
 
 /// Binds for both families, or for IPv4 where the kernel has no IPv6.
-fn bind<T>(bind: impl Fn(SocketAddr) -> io::Result<T>, port: u16) -> Result<T> {
+pub(super) fn bind<T>(bind: impl Fn(SocketAddr) -> io::Result<T>, port: u16) -> Result<T> {
     let bound = bind((Ipv6Addr::UNSPECIFIED, port).into()).or_else(|_| bind((Ipv4Addr::UNSPECIFIED, port).into()));
     bound.with_context(|| format!("listen on port {port}"))
 }
 
-async fn accept(listener: &TcpListener, block: &[u8]) {
-    let echo = async |mut stream: TcpStream| {
+/// Answers each connection's block with that of this name.
+pub(super) async fn answer(listener: &TcpListener, name: &str) {
+    let block = &block(name);
+    let echo = |mut stream: TcpStream| async move {
         stream.read_exact(&mut vec![0; BLOCK]).await?;
         stream.write_all(block).await
     };
+    accept(listener, echo).await;
+}
+
+/// Handles connections, within the limits of their number and their time.
+pub(super) async fn accept<F: Future<Output = io::Result<()>>>(
+    listener: &TcpListener,
+    handle: impl Fn(TcpStream) -> F,
+) {
     let accepted = stream::poll_fn(|context| listener.poll_accept(context).map(Some));
     let serve = |accepted: io::Result<(TcpStream, SocketAddr)>| async {
         match accepted {
-            Ok((stream, _)) => drop(tokio::time::timeout(TIMEOUT, echo(stream)).await),
+            Ok((stream, _)) => drop(tokio::time::timeout(TIMEOUT, handle(stream)).await),
             Err(_) => tokio::time::sleep(Duration::from_millis(100)).await,
         }
     };

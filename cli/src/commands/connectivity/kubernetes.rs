@@ -10,6 +10,7 @@ use futures_util::future::{join_all, try_join_all};
 use serde::de::DeserializeOwned;
 use serde_json::Value;
 
+use super::catalog::EGRESS_GATEWAY_POLICY;
 use super::objects::{CONTAINER, OWNER, namespace_of, second_namespace};
 use super::options::Options;
 use super::probe::{Batch, Outcome};
@@ -24,7 +25,7 @@ const EXEC: Duration = Duration::from_secs(30);
 /// Time limit for Kubernetes to delete the namespaces.
 const DELETION: Duration = Duration::from_secs(120);
 /// The kinds without a namespace that tests create.
-const CLUSTERWIDE: [&str; 2] = ["ciliumclusterwidenetworkpolicies", "ciliumcidrgroups"];
+const CLUSTERWIDE: [&str; 3] = ["ciliumclusterwidenetworkpolicies", "ciliumcidrgroups", "ciliumegressgatewaypolicies"];
 
 pub(super) struct Clusters {
     /// That of `--context`, then that of `--multi-cluster`.
@@ -115,10 +116,13 @@ impl Site for Clusters {
     async fn set_policies(&mut self, objects: Vec<Value>) -> Result<()> {
         let old = std::mem::replace(&mut self.policies, objects);
         let replace = async |cluster: &Cluster| {
-            for object in &old {
+            // The other cluster has neither the selected pod nor the gateway.
+            let is_first = cluster.context == self.clusters[0].context;
+            let is_for_it = |object: &&Value| is_first || object["kind"] != EGRESS_GATEWAY_POLICY;
+            for object in old.iter().filter(is_for_it) {
                 cluster.request("DELETE", &path(object), None).await?;
             }
-            for object in &self.policies {
+            for object in self.policies.iter().filter(is_for_it) {
                 create(cluster, object).await?;
             }
             anyhow::Ok(())

@@ -44,8 +44,12 @@ pub(super) struct Options {
     /// A second such address, of the same family
     #[arg(long, requires = "external_ip")]
     pub(super) external_other_ip: Option<IpAddr>,
-    /// Their TCP port
-    #[arg(long, default_value_t = 443, requires = "external_ip", value_parser = clap::value_parser!(u16).range(1..))]
+    /// Both run `causeway connectivity serve-outside`, so that node ports and egress gateways can be tested
+    #[arg(long, requires = "external_ip")]
+    pub(super) external_echo: bool,
+    /// Their TCP port; 8080 by default with --external-echo
+    #[arg(long, default_value_t = 443, default_value_if("external_echo", "true", "8080"))]
+    #[arg(requires = "external_ip", value_parser = clap::value_parser!(u16).range(1..))]
     pub(super) external_port: u16,
     /// After this time without an answer a packet counts as dropped
     #[arg(long, default_value = "2s", value_parser = timeout)]

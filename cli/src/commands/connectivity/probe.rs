@@ -10,7 +10,7 @@ use tokio::io::{AsyncReadExt, AsyncWriteExt};
 use tokio::net::{TcpStream, UdpSocket};
 use tokio::time::timeout;
 
-use super::{dns, echo};
+use super::{dns, echo, external_echo};
 
 /// Pings per probe, of which one must be answered.
 const PINGS: u16 = 3;
@@ -33,11 +33,17 @@ pub(super) enum Probe {
     Echo(SocketAddr, String),
     /// Asks a server for a name, and then connects to this port of its address, if one is given.
     Resolve(IpAddr, String, Option<u16>),
+    /// Asks an external echo server which source it sees. The second address is that of the egress gateway.
+    Source(SocketAddr, IpAddr),
+    /// Lets an external echo server exchange a block with the echo server of this name, at this port of the sender.
+    CallBack(SocketAddr, u16, String),
 }
 
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub(super) enum Outcome {
     Passed,
+    /// It passed, and arrived with this source address.
+    Seen(IpAddr),
     /// The first packet got no answer, or the DNS proxy refused the name. Only this can be the work of a policy.
     Denied,
     Failed(String),
@@ -66,6 +72,14 @@ impl Batch {
                     (found, _) => passed(found.map(drop)),
                 }
             }
+            Probe::Source(server, _) => match self.first(TcpStream::connect(server)).await? {
+                Some(stream) => Outcome::Seen(external_echo::source(stream, self).await?),
+                None => Outcome::Denied,
+            },
+            Probe::CallBack(server, port, name) => match self.first(TcpStream::connect(server)).await? {
+                Some(stream) => external_echo::call_back(stream, *port, name, self).await?,
+                None => Outcome::Failed(format!("the node does not reach {server}")),
+            },
         })
     }
 
@@ -111,7 +125,8 @@ impl std::fmt::Display for Probe {
     fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
         match self {
             Self::Ping(ip) => write!(f, "ping {ip}"),
-            Self::Connect(to) | Self::Echo(to, _) => write!(f, "TCP {to}"),
+            Self::Connect(to) | Self::Echo(to, _) | Self::Source(to, _) => write!(f, "TCP {to}"),
+            Self::CallBack(server, port, _) => write!(f, "TCP from {} to node port {port}", server.ip()),
             Self::Resolve(server, name, None) => write!(f, "DNS {name} at {server}"),
             Self::Resolve(server, name, Some(port)) => write!(f, "TCP {name}:{port}, DNS at {server}"),
         }

@@ -66,6 +66,7 @@ async fn deploy(site: &mut impl Site, options: &Options) -> Result<Topology> {
     let client = topology.find(Role::Client).context("there is no client")?;
     let nodes: Vec<api::Node> = site.ask(client, paths::NODES).await?;
     topology.add_nodes(&nodes);
+    topology.has_external_echo = options.external_echo;
     for party in &mut topology.parties {
         party.ips.retain(|ip| options.has_family(*ip));
     }

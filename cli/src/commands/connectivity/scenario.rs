@@ -26,6 +26,10 @@ pub(super) enum Scenario {
     PodToDns,
     /// To the external addresses by their names.
     PodToWorld,
+    /// To external echo servers, which say where the connection comes from.
+    PodToOutside,
+    /// From an external echo server to the node that asks for it.
+    OutsideToNodePort,
 }
 
 /// One probe between two parties.
@@ -55,6 +59,8 @@ impl Scenario {
             Self::FromCidrToPod => "from-cidr-to-pod",
             Self::PodToDns => "pod-to-dns",
             Self::PodToWorld => "pod-to-world",
+            Self::PodToOutside => "pod-to-outside",
+            Self::OutsideToNodePort => "outside-to-nodeport",
         }
     }
 
@@ -66,6 +72,8 @@ impl Scenario {
                 "it needs a client outside the mesh, which only plain hosts without --external-ip have"
             }
             Self::PodToNodePort => "it needs agents with --kube-proxy-replacement",
+            Self::PodToOutside => "it needs --external-echo, at addresses of a family that nodes and pods have",
+            Self::OutsideToNodePort => "it needs --external-echo, and agents with --kube-proxy-replacement",
             _ => "its pods have no address of --ip-families",
         }
     }
@@ -92,7 +100,10 @@ impl Scenario {
             Self::PodToItself => from.role == Role::Echo && from == to,
             Self::PodToHost => is_client && to.role == Role::Node,
             Self::PodToOwnHost => Self::PodToHost.connects(from, to) && !to.is_remote && from.node == to.node,
-            Self::HostToPod => from.role == Role::Node && !from.is_remote && to.role.is_echo(),
+            Self::PodToOutside => matches!(from.role, Role::Client | Role::Client2) && to.role.is_external(),
+            Self::HostToPod | Self::OutsideToNodePort => {
+                from.role == Role::Node && !from.is_remote && to.role.is_echo()
+            }
             Self::PodToCidr | Self::PodToWorld => is_client && to.role.is_external(),
             Self::FromCidrToPod => from.role == Role::External && to.role == Role::Echo,
             Self::PodToDns => is_client && to.role == Role::Echo,
@@ -125,6 +136,17 @@ impl Scenario {
                     nodes.iter().filter(move |node| is_served(ips, node)).map(move |ip| (*ip, port))
                 });
                 at_nodes.map(|(ip, port)| echo(ip, port, PORT)).collect()
+            }
+            Self::PodToOutside => {
+                let gateway = topology.egress_ip().filter(|_| topology.has_external_echo);
+                each(&|ip| gateway.iter().map(|via| (external, Probe::Source((ip, external).into(), *via))).collect())
+            }
+            Self::OutsideToNodePort => {
+                let server = topology.find(Role::External).filter(|_| topology.has_external_echo);
+                let Some(&server) = usable(server.map_or(&[], |server| &server.ips)).first() else { return Vec::new() };
+                let served = services.filter(|service| service.ips.iter().any(|ip| ip.is_ipv4() == server.is_ipv4()));
+                let call_back = |port| (PORT, Probe::CallBack((server, external).into(), port, to.name.clone()));
+                served.filter_map(|service| service.node_port).map(call_back).collect()
             }
             Self::PodToDns => each(&|ip| {
                 [dns::EXTERNAL, dns::FORBIDDEN].map(|name| (53, Probe::Resolve(ip, name.into(), None))).into()

@@ -9,6 +9,10 @@ pub(super) struct Topology {
     pub(super) services: Vec<Service>,
     /// The TCP port of the parties outside the mesh.
     pub(super) external_port: u16,
+    /// Whether they run `causeway connectivity serve-outside`.
+    pub(super) has_external_echo: bool,
+    /// The label `kubernetes.io/hostname` of the node of `client3`, if it can be an egress gateway.
+    pub(super) gateway_hostname: Option<String>,
     pub(super) has_network_policies: bool,
     pub(super) has_host_firewall: bool,
     /// What is not tested with these parties, and how to change that.
@@ -71,6 +75,13 @@ impl Topology {
     /// The nodes whose agents can be asked.
     pub(super) fn agents(&self) -> impl Iterator<Item = &Party> {
         self.with(|role| role == Role::Node).filter(|node| node.is_controlled)
+    }
+
+    /// The address of the node of `client3`, in the family of the external addresses.
+    pub(super) fn egress_ip(&self) -> Option<IpAddr> {
+        let (pod, external) = (self.find(Role::Client3)?, self.find(Role::External)?.ips.first()?);
+        let node = self.agents().find(|node| !node.is_remote && node.node == pod.node)?;
+        node.ips.iter().copied().find(|ip| ip.is_ipv4() == external.is_ipv4())
     }
 
     /// Adds the node of each pod, with the addresses that an agent knows.

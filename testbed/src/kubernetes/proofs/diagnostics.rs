@@ -1,13 +1,10 @@
 //! `clustermesh status`, `doctor` and `connectivity test` on real nodes, run from outside as a user runs them.
 
-use std::net::TcpListener;
-
 use anyhow::{Context, Result, ensure};
-use netlink::Namespace;
 
 use super::super::cluster::wait_for_text;
 use super::super::stage::Stage;
-use crate::process;
+use crate::{Binaries, Process, process};
 
 /// The tests that run without `--long`: one of each form of policy and of each kind of peer.
 const SOME: &str = "^(no-policies|client-egress-knp|echo-ingress-ccnp|to-fqdns|client-egress-to-cidrgroup|\
@@ -33,16 +30,20 @@ pub(super) fn doctor(stage: &mut Stage) -> Result<String> {
 }
 
 pub(super) fn connectivity(stage: &mut Stage) -> Result<String> {
-    let external = outside(stage)?;
+    let (mut server, external) = outside(stage)?;
+    let seen = connectivity_with(stage, &external);
+    server.stop()?;
+    seen
+}
+
+fn connectivity_with(stage: &Stage, external: &str) -> Result<String> {
     let test = "connectivity test --connect-timeout=1s --retry-delay=1s";
     let selection = if stage.is_long { "." } else { SOME };
     let passed = causeway(stage, &format!("{test} --multi-cluster=west {external} --test={selection}"))?;
     ensure!(passed.contains("echo-other-node on west/"), "{passed}");
-    let node_ports = causeway(stage, &format!("{test} --context=west --test=^no-policies"))?;
-    ensure!(
-        node_ports.lines().any(|line| line.starts_with("ok") && line.contains("no-policies-extra")),
-        "{node_ports}"
-    );
+    let of_west = "--test=^(no-policies-extra|north-south-loadbalancing|egress-gateway|egress-gateway-excluded-cidrs)$";
+    let of_west = causeway(stage, &format!("{test} --context=west {external} {of_west}"))?;
+    ensure!(of_west.contains("All 4 tests"), "{of_west}");
 
     blocked(&stage.east.nodes[1].plan.netns, "udp dport 8472", || {
         let failed = format!("{:?}", causeway(stage, &format!("{test} --test=^no-policies$ --ready-timeout=20s")));
@@ -54,22 +55,23 @@ pub(super) fn connectivity(stage: &mut Stage) -> Result<String> {
     ensure!(refused.contains("was not made by this command"), "{refused}");
     stage.east.kubectl("delete namespace taken --wait=false")?;
     for cluster in stage.clusters() {
-        let left = cluster.kubectl("get namespaces,ccnp,ciliumcidrgroups -o name")?;
+        let left = cluster.kubectl("get namespaces,ccnp,ciliumcidrgroups,ciliumegressgatewaypolicies -o name")?;
         ensure!(!left.contains("causeway-test"), "{} still has\n{left}", cluster.plan.name);
     }
     Ok(format!("{}; it fails with a blocked tunnel, and leaves nothing", passed.lines().last().unwrap_or_default()))
 }
 
-/// Accepts connections at two addresses outside the mesh, until this process ends. Returns the flags that name them.
-fn outside(stage: &Stage) -> Result<String> {
+/// Starts an echo server at two addresses outside the mesh. Returns it, and the flags that name them.
+fn outside(stage: &mut Stage) -> Result<(Process, String)> {
     let (netns, [one, other]) = (&stage.west.plan.store_netns, ["192.168.240.28", "192.168.240.29"]);
     for ip in [one, other] {
         process::run(netns, &["ip", "address", "replace", &format!("{ip}/24"), "dev", "eth0"])?;
     }
-    let listener = Namespace::open(netns)?.enter(|| TcpListener::bind("0.0.0.0:0"))??;
-    let port = listener.local_addr()?.port();
-    std::thread::spawn(move || listener.incoming().for_each(drop));
-    Ok(format!("--external-ip={one} --external-other-ip={other} --external-port={port}"))
+    let causeway = Binaries::beside_us()?.causeway.display().to_string();
+    let words = [&causeway, "connectivity", "serve-outside"].map(str::to_owned);
+    let server =
+        Process::start(&mut stage.ledger, "serve-outside", netns, &stage.plan.dir.join("outside.log"), &words)?;
+    Ok((server, format!("--external-echo --external-ip={one} --external-other-ip={other}")))
 }
 
 /// Drops packets that arrive in a network namespace while `check` runs.

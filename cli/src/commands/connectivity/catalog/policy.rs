@@ -13,12 +13,14 @@ use super::Spec;
 const NAMESPACE: &str = "io.kubernetes.pod.namespace";
 pub(super) const CLUSTER: &str = "io.cilium.k8s.policy.cluster";
 pub(super) const ACCOUNT: &str = "io.cilium.k8s.policy.serviceaccount";
+pub(in super::super) const EGRESS_GATEWAY_POLICY: &str = "CiliumEgressGatewayPolicy";
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(in super::super) enum Form {
     Namespaced,
     Clusterwide,
     Kubernetes,
+    EgressGateway,
 }
 
 /// What a spec may refer to.
@@ -35,9 +37,10 @@ impl Policy<'_> {
             Form::Namespaced => ("cilium.io/v2", "CiliumNetworkPolicy"),
             Form::Clusterwide => ("cilium.io/v2", "CiliumClusterwideNetworkPolicy"),
             Form::Kubernetes => ("networking.k8s.io/v1", "NetworkPolicy"),
+            Form::EgressGateway => ("cilium.io/v2", EGRESS_GATEWAY_POLICY),
         };
         let mut policy = object(api_version, kind, &format!("{}.{test}", self.namespace), self.namespace);
-        if self.form != Form::Clusterwide {
+        if self.has_namespace() {
             policy["metadata"]["namespace"] = self.namespace.into();
         }
         policy["spec"] = spec(self);
@@ -49,7 +52,7 @@ impl Policy<'_> {
 
     /// Selects the pods that the policy is for.
     pub(super) fn subject(&self, mut labels: Value) -> Value {
-        if self.form == Form::Clusterwide {
+        if !self.has_namespace() {
             labels[NAMESPACE] = self.namespace.into();
         }
         json!({"matchLabels": labels})
@@ -103,6 +106,10 @@ impl Policy<'_> {
             Some(json!({"cidr": cidr.to_string(), "except": [IpNet::from(other).to_string()]}))
         };
         self.ips(Role::External).zip(self.ips(Role::OtherExternal)).filter_map(set).collect()
+    }
+
+    fn has_namespace(&self) -> bool {
+        matches!(self.form, Form::Namespaced | Form::Kubernetes)
     }
 
     fn ips(&self, role: Role) -> impl Iterator<Item = IpAddr> {

@@ -7,6 +7,7 @@ fn topology() -> Topology {
     let roles = [
         Role::Client,
         Role::Client2,
+        Role::Client3,
         Role::Foreign,
         Role::Echo,
         Role::OtherEcho,
@@ -18,7 +19,12 @@ fn topology() -> Topology {
         is_remote: role == Role::OtherEcho,
         ..Party::pod(role, "east", "a", vec![[198, 18, 0, n as u8].into()])
     };
-    Topology { parties: roles.into_iter().enumerate().map(party).collect(), external_port: 443, ..Topology::default() }
+    Topology {
+        parties: roles.into_iter().enumerate().map(party).collect(),
+        external_port: 443,
+        has_external_echo: true,
+        ..Topology::default()
+    }
 }
 
 fn with_policy() -> impl Iterator<Item = (String, Traffic, Form, Spec)> {
@@ -49,7 +55,7 @@ fn no_policy_selects_pods_of_other_namespaces() {
                 assert_eq!(spec["enableDefaultDeny"], json!({"ingress": false, "egress": false}), "{name}");
                 spec.pointer("/ingressDeny/0/fromEndpoints/0").unwrap_or(&spec["egressDeny"][0]["toEndpoints"][0])
             }
-            None => &spec["endpointSelector"],
+            None => spec.pointer("/selectors/0/podSelector").unwrap_or(&spec["endpointSelector"]),
         };
         let selected = &selector["matchLabels"]["io.kubernetes.pod.namespace"];
         assert!(policy["metadata"]["namespace"] == "test" || selected == "test", "{policy}");

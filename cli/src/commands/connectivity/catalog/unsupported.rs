@@ -32,13 +32,8 @@ pub(super) const TESTS: [(&str, &[&str]); 10] = [
         &["pod-to-node-cidrpolicy", "host-firewall-egress-to-fqdns"],
     ),
     (
-        "this command has no pod on a machine outside the mesh",
-        &[
-            "north-south-loadbalancing",
-            "egress-gateway",
-            "egress-gateway-excluded-cidrs",
-            "egress-gateway-multigateway",
-        ],
+        "this command uses two nodes, and the test needs two gateways beside the clients' node",
+        &["egress-gateway-multigateway"],
     ),
     ("this command restarts no agent; `causeway chaos` does", &["no-interrupted-connections", "fqdn-restore"]),
     (

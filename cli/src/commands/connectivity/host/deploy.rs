@@ -16,8 +16,8 @@ use crate::output::print;
 /// The name of the Service through which `serve` offers its pod to other clusters.
 const GLOBAL: &str = "echo-global";
 const SERVE: &str = "run `causeway connectivity serve`";
-/// The node port of `echo-same-node`. Operators assign node ports from the other end of their range.
-const NODE_PORT: u16 = 30001;
+/// The node ports of `echo-same-node` and `echo-other-node`. Operators assign those at the other end of the range first.
+const NODE_PORTS: [u16; 2] = [30001, 30002];
 
 impl Host {
     pub(super) async fn deploy_test(&mut self, options: &Options) -> Result<Topology> {
@@ -52,14 +52,14 @@ impl Host {
         }
 
         let other = served::find(self, options).await?;
-        let has_node_ports = self.option("kube-proxy-replacement") == "true";
+        let node_ports = NODE_PORTS.map(|port| (self.option("kube-proxy-replacement") == "true").then_some(port));
         let mut service = |name, backend, number, node_port| {
             let ips = service_ips(number).into_iter().filter(has_family).collect();
             topology.services.push(Service { name, backend, ips, node_port });
         };
-        service(Role::Echo.name(), Role::Echo, 1, has_node_ports.then_some(NODE_PORT));
+        service(Role::Echo.name(), Role::Echo, 1, node_ports[0]);
         match &other {
-            Some((pod, _)) if !pod.is_remote => service(Role::OtherEcho.name(), Role::OtherEcho, 2, None),
+            Some((pod, _)) if !pod.is_remote => service(Role::OtherEcho.name(), Role::OtherEcho, 2, node_ports[1]),
             Some((_, true)) => service(GLOBAL, Role::OtherEcho, 3, None),
             Some(_) => {
                 topology.remarks.push(format!("no global Service is tested: {SERVE} on the other cluster's first host"))

@@ -69,6 +69,12 @@ impl Clusters {
         topology.has_network_policies =
             (0..settings.len()).all(|cluster| setting(cluster, "enable-k8s-networkpolicy") != "false");
         topology.has_host_firewall = setting(0, "enable-host-firewall") == "true";
+        if let Some(agent) = second.filter(|_| setting(0, "enable-egress-gateway") == "true") {
+            // In some clouds it differs from the node's name.
+            let node = self.clusters[0].get(&format!("/api/v1/nodes/{}", agent.node)).await?.unwrap_or_default();
+            topology.gateway_hostname =
+                node["metadata"]["labels"]["kubernetes.io/hostname"].as_str().map(str::to_owned);
+        }
         for (role, is_remote, _) in places.iter().filter(|(role, ..)| role.is_echo()) {
             let has_node_port = !is_remote && setting(0, "kube-proxy-replacement") == "true";
             topology.services.push(self.create_service(*role, *is_remote, has_node_port).await?);

@@ -27,7 +27,7 @@ impl<S: Site> Runner<'_, S> {
         let end = Instant::now() + self.options.ready_timeout;
         loop {
             self.broken = self.send(&actions).await?;
-            self.broken.retain(|_, outcome| *outcome != Outcome::Passed);
+            self.broken.retain(|_, outcome| matches!(outcome, Outcome::Denied | Outcome::Failed(_)));
             actions.retain(|action| self.broken.contains_key(&key(action)));
             if actions.is_empty() || Instant::now() > end {
                 return Ok(());
@@ -94,11 +94,37 @@ fn key(action: &Action<'_>) -> (String, Probe) {
 }
 
 fn judge(action: &Action<'_>, is_allowed: bool, outcome: &Outcome) -> Check {
-    let failure = match (is_allowed, outcome) {
-        (true, Outcome::Passed) | (false, Outcome::Denied) => None,
-        (true, Outcome::Denied) => Some("it gets no answer".to_owned()),
-        (false, Outcome::Passed) => Some("it passes, and the policy forbids it".to_owned()),
-        (_, Outcome::Failed(error)) => Some(error.clone()),
+    let failure = match (&action.probe, is_allowed, outcome) {
+        (.., Outcome::Failed(error)) => Some(error.clone()),
+        (Probe::Source(_, gateway), true, Outcome::Seen(ip)) if ip != gateway => {
+            Some(format!("it arrives from {ip}, not from the gateway {gateway}"))
+        }
+        (Probe::Source(_, gateway), false, Outcome::Seen(ip)) if ip == gateway => {
+            Some("it arrives from the gateway, and the policy does not send it there".to_owned())
+        }
+        (Probe::Source(..), _, Outcome::Denied) | (_, true, Outcome::Denied) => Some("it gets no answer".to_owned()),
+        (_, false, Outcome::Passed) => Some("it passes, and the policy forbids it".to_owned()),
+        (_, true, Outcome::Passed) | (_, false, Outcome::Denied) | (.., Outcome::Seen(_)) => None,
     };
     Check { what: action.to_string(), failure }
+}
+
+#[cfg(test)]
+mod tests {
+    use std::net::IpAddr;
+
+    use super::super::super::scenario::Scenario;
+    use super::*;
+
+    #[test]
+    fn only_selected_connections_may_arrive_from_the_gateway() {
+        let [gateway, own]: [IpAddr; 2] = [[198, 18, 0, 1].into(), [198, 18, 0, 2].into()];
+        let (party, probe) =
+            (Party::external(Role::External, Vec::new(), false), Probe::Source((own, 1).into(), gateway));
+        let action = Action { scenario: Scenario::PodToOutside, from: &party, to: &party, port: 1, probe };
+        let passes = |outcome| [true, false].map(|is_selected| judge(&action, is_selected, &outcome).failure.is_none());
+        assert_eq!(passes(Outcome::Seen(gateway)), [true, false]);
+        assert_eq!(passes(Outcome::Seen(own)), [false, true]);
+        assert_eq!(passes(Outcome::Denied), [false, false]);
+    }
 }

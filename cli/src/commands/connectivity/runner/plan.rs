@@ -28,6 +28,9 @@ impl<'a> Plan<'a> {
             Some(Need::HostFirewall) if !topology.has_host_firewall => {
                 return Err("it needs agents with --enable-host-firewall");
             }
+            Some(Need::EgressGateway) if topology.gateway_hostname.is_none() => {
+                return Err("it needs two nodes of Kubernetes, and agents with --enable-egress-gateway");
+            }
             _ => {}
         }
         if matches!(traffic.policy, Some((Form::Kubernetes, _))) && !topology.has_network_policies {

@@ -7,6 +7,7 @@ use api::{PolicyEntry, paths};
 use serde_json::Value;
 use tokio::time::{Instant, sleep};
 
+use super::super::catalog::EGRESS_GATEWAY_POLICY;
 use super::super::site::Site;
 use super::{POLL, Runner};
 
@@ -17,7 +18,9 @@ impl<S: Site> Runner<'_, S> {
         let ours = |names: &mut dyn Iterator<Item = &str>| {
             names.filter(|name| name.starts_with(&prefix)).map(str::to_owned).collect::<BTreeSet<_>>()
         };
-        let wanted = ours(&mut objects.iter().filter_map(|object| object["metadata"]["name"].as_str()));
+        // Agents list only network policies. For an egress gateway the test's repetitions do the waiting.
+        let listed = objects.iter().filter(|object| object["kind"] != EGRESS_GATEWAY_POLICY);
+        let wanted = ours(&mut listed.filter_map(|object| object["metadata"]["name"].as_str()));
         self.site.set_policies(objects).await?;
         let (limit, began) = (self.options.ready_timeout, Instant::now());
         for node in self.topology.agents() {
