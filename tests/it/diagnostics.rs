@@ -97,6 +97,7 @@ fn verdicts(demo: &Demo) -> Result<()> {
         let text = run(demo, node, &format!("policy explain {entity} demo/intruder-a 80"))?;
         ensure!(text.contains("Verdict:     ALLOWED") && !text.contains("k8s:host"), "{entity}: {text}");
     }
+    all(&run(demo, node, "policy explain remote-node health 4240")?, &["no rule selects it for ingress"])?;
     let flags = format!("policy trace --src-identity {identity} --dst-k8s-pod demo:echo-b --dport {port}/TCP");
     all(&refused(demo, node, &flags)?, &["Verdict:     DENIED"])?;
     let flags = format!(

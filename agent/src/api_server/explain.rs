@@ -138,7 +138,9 @@ fn direction(
     };
     let identity = subject.party.identity;
     let pod = !identity.is_reserved() || identity == NumericIdentity::INIT || !subject.party.labels.is_empty();
-    let reserved = identity.reserved().filter(|_| identity != NumericIdentity::INIT && identity.get() != 0);
+    // Policy applies to pods whose labels are not known yet, and to health endpoints.
+    let is_endpoint = [NumericIdentity::UNKNOWN, NumericIdentity::INIT, NumericIdentity::HEALTH].contains(&identity);
+    let reserved = identity.reserved().filter(|_| !is_endpoint);
     let host = shared
         .host
         .as_ref()
