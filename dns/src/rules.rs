@@ -54,7 +54,7 @@ fn is_routable(server: IpAddr) -> bool {
 /// That of the longest prefix in the ipcache, as in the kernel.
 fn identity(inputs: &Inputs, address: IpAddr) -> NumericIdentity {
     let ipcache = inputs.ipcache.snapshot();
-    let mut prefixes = (0..=Prefix::host(address).bits()).rev().filter_map(|bits| Prefix::try_new(address, bits).ok());
+    let mut prefixes = Prefix::host(address).widening();
     let world = match address {
         _ if !(inputs.families.ipv4 && inputs.families.ipv6) => NumericIdentity::WORLD,
         IpAddr::V4(_) => NumericIdentity::WORLD_IPV4,
