@@ -132,15 +132,16 @@ impl<K: Kernel> Reconciler<K> {
         // Deletes of one map that follow one another become one batch.
         updates.sort_by_key(Op::map);
         apply(&mut self.kernel, tunnels)?;
-        apply(&mut self.kernel, updates)?;
+        let updated = apply(&mut self.kernel, updates);
         let rest = actual.into_iter().flat_map(|(map, rows)| rows.into_keys().map(move |key| (map, key)));
         self.strays = Strays::new(rest);
-        if prune {
-            let strays = self.strays.take();
-            apply(&mut self.kernel, strays)?;
-            apply(&mut self.kernel, self.planner.tunnels.prune())?;
+        if !prune {
+            return updated;
         }
-        Ok(())
+        // Also if a map is full: the deletes make room for the next try.
+        apply(&mut self.kernel, self.strays.take())?;
+        updated?;
+        apply(&mut self.kernel, self.planner.tunnels.prune())
     }
 
     fn resync_services(&mut self, versions: &Versions, prune: bool) -> Result<(), KernelError> {

@@ -353,6 +353,22 @@ fn after_a_failure_everything_is_compared() {
 }
 
 #[test]
+fn a_full_ipcache_recovers_when_rows_leave_its_table() {
+    let (intent, mut kernel) = (Intent::new(), Fake::default());
+    kernel.limit(MapId::Ipcache4, 1);
+    let mut reconciler = Reconciler::new(kernel, &intent.tables, intent.realized.clone());
+    let [old, new] = ["10.1.0.1", "10.1.0.2"].map(|ip| ip.parse::<model::Prefix>().unwrap());
+    intent.announce(old, 1001, None);
+    reconciler.round().unwrap();
+    intent.announce(new, 1001, None);
+    reconciler.round().unwrap_err();
+    intent.ipcache.delete(&old);
+    reconciler.round().unwrap_err();
+    reconciler.round().unwrap();
+    assert_eq!(dump::ipcache(reconciler.kernel()).unwrap()[0].prefix, new);
+}
+
+#[test]
 fn services_keep_their_numbers_across_processes() {
     check("service numbers", |kernel| {
         let front: SocketAddr = "172.30.0.1:80".parse().unwrap();
