@@ -258,10 +258,7 @@ fn datapath_config(args: &Args, own: &model::Node, netlink: &mut Netlink) -> Res
     config.aggregates = controllers::policy_options(args).aggregates;
     config.audit = args.policy_audit_mode;
     config.policy_max = args.bpf_policy_map_max;
-    if args.own.layout == ClusterIdLayout::Max511 {
-        // Room for 511 clusters with 1,000 pods and 100 nodes each.
-        config.ipcache_max = 1 << 20;
-    }
+    config.ipcache_max = controllers::ipcache_sizes(args).addresses.try_into()?;
     Ok(config)
 }
 

@@ -3,7 +3,7 @@
 use std::path::PathBuf;
 use std::time::Duration;
 
-use model::Node;
+use model::{ClusterIdLayout, Node};
 use runtime::Tasks;
 use tables::Endpoint;
 
@@ -114,6 +114,8 @@ pub(crate) fn start(tasks: &Tasks, args: &Args, own: &Node, tables: &Tables, sou
         identities: tables.identities.read.clone(),
         progress: tables.progress.read.clone(),
         ipcache: tables.ipcache.write.clone(),
+        sizes: ipcache_sizes(args),
+        alarms: tables.alarms.write.clone(),
         own: ipcache::Own {
             cluster: own.cluster.clone(),
             name: own.name.clone(),
@@ -124,6 +126,17 @@ pub(crate) fn start(tasks: &Tasks, args: &Args, own: &Node, tables: &Tables, sou
         further,
     };
     tasks.spawn("ipcache", ipcache::run(claims));
+}
+
+/// How many rows of the ipcache the kernel holds.
+pub(crate) fn ipcache_sizes(args: &Args) -> ipcache::MapSizes {
+    let rows = |map: datapath::MapId| map.spec().max_entries as usize;
+    let addresses = match args.own.layout {
+        // Room for 511 clusters with 1,000 pods and 100 nodes each.
+        ClusterIdLayout::Max511 => 1 << 20,
+        ClusterIdLayout::Max255 => rows(datapath::MapId::Ipcache4),
+    };
+    ipcache::MapSizes { addresses, ranges: rows(datapath::MapId::IpcacheLpm4) }
 }
 
 /// This node, as selectors see it.

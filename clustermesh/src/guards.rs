@@ -2,7 +2,7 @@
 
 use crate::Quotas;
 
-pub(crate) const DEFAULT_LIMITS: &str = "nodes=10000,addresses=300000,services=50000,changes=2000";
+pub(crate) const DEFAULT_LIMITS: &str = "nodes=10000,addresses=1000000,services=50000,changes=2000";
 
 /// What is demanded of remote clusters and of their files.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Default, clap::Args)]

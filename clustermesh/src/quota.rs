@@ -26,8 +26,8 @@ impl Default for Quotas {
         Self {
             // Twice the largest cluster that Kubernetes supports.
             nodes: 10_000,
-            // The 150,000 pods that Kubernetes supports, with two families. The kernel's map has 512,000 for all clusters.
-            addresses: 300_000,
+            // 250 pods with two families on 2,000 nodes.
+            addresses: 1_000_000,
             services: 50_000,
             // A cluster of 5,000 nodes that rolls out as fast as Kubernetes can stays far below.
             changes: 2000,

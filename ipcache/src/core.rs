@@ -3,9 +3,11 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::net::IpAddr;
 
-use model::{EndpointId, IdentityScope, NumericIdentity, Prefix, Source};
+use model::{ClusterName, EndpointId, IdentityScope, NumericIdentity, Prefix, Source};
 use statedb::{RowRef, Snapshot};
 use tables::{Endpoint, Identity, IpClaim, IpcacheRow, Origin, PolicyProgress};
+
+use crate::capacity::{Capacity, MapSizes};
 
 /// One source's claim about a prefix.
 #[derive(Debug, Clone, PartialEq)]
@@ -45,6 +47,7 @@ pub struct Core {
     /// The same, sorted by revision, so that a waiting prefix costs nothing until policy reaches its revision.
     awaited: BTreeSet<(u64, Prefix)>,
     conflicts: BTreeSet<Prefix>,
+    capacity: Capacity,
 }
 
 // === impl Claim ===
@@ -77,7 +80,7 @@ impl Claim {
 
 impl Core {
     /// A merge without any claims.
-    pub fn new(own_ips: Vec<IpAddr>) -> Self {
+    pub fn new(own_cluster: ClusterName, own_ips: Vec<IpAddr>, sizes: MapSizes) -> Self {
         Self {
             own_ips,
             endpoints: BTreeMap::new(),
@@ -87,11 +90,12 @@ impl Core {
             waiting: BTreeMap::new(),
             awaited: BTreeSet::new(),
             conflicts: BTreeSet::new(),
+            capacity: Capacity::new(own_cluster, sizes),
         }
     }
 
     /// A local endpoint was added or has changed. `None`: it was deleted.
-    pub fn handle_endpoint(&mut self, id: EndpointId, row: Option<&Endpoint>, cluster: &model::ClusterName) {
+    pub fn handle_endpoint(&mut self, id: EndpointId, row: Option<&Endpoint>, cluster: &ClusterName) {
         let held: Vec<Prefix> = self.endpoints.iter().filter(|(_, (of, _))| *of == id).map(|(key, _)| *key).collect();
         for prefix in held {
             self.endpoints.remove(&prefix);
@@ -139,7 +143,7 @@ impl Core {
     }
 
     /// A CIDR range has this identity. `None`: it no longer has one of its own.
-    pub fn handle_cidr(&mut self, prefix: Prefix, identity: Option<NumericIdentity>, cluster: &model::ClusterName) {
+    pub fn handle_cidr(&mut self, prefix: Prefix, identity: Option<NumericIdentity>, cluster: &ClusterName) {
         match identity {
             Some(identity) => {
                 let origin = Origin::new(Source::Generated, cluster.clone());
@@ -174,6 +178,16 @@ impl Core {
         self.conflicts.len()
     }
 
+    /// For each remote cluster that does not fit the kernel's maps, how many of its prefixes have no row.
+    pub fn left_out(&self) -> BTreeMap<ClusterName, usize> {
+        self.capacity.left_out()
+    }
+
+    /// Whether [`resolve`](Self::resolve) has work. After it has made room, it has more.
+    pub fn is_dirty(&self) -> bool {
+        !self.dirty.is_empty()
+    }
+
     /// Returns the changes of rows that follow from everything handled since the last call. `rows` is the
     /// table with all earlier changes.
     pub fn resolve(
@@ -189,10 +203,13 @@ impl Core {
         let mut ops = Vec::new();
         for prefix in dirty {
             let held = rows.get(&prefix);
+            let holder = held.map(|row| &row.origin.cluster);
+            self.capacity.forget(prefix);
             if let Some(revision) = self.waiting.remove(&prefix) {
                 self.awaited.remove(&(revision, prefix));
             }
             let Some(winner) = self.winner(prefix, ips, held.map(|row| &row.origin)) else {
+                self.capacity.count(prefix, holder, None);
                 ops.extend(held.map(|_| RowOp::Delete(prefix)));
                 continue;
             };
@@ -205,9 +222,11 @@ impl Core {
             }
             // A newer policy revision alone does not change the row: it was already allowed to be written.
             if !held.is_some_and(|row| winner.is(row)) {
+                self.capacity.count(prefix, holder, Some(&winner.origin.cluster));
                 ops.push(RowOp::Upsert(winner.row(prefix, progress.policy_map)));
             }
         }
+        self.dirty = self.capacity.fit(&mut ops, rows);
         ops
     }
 
@@ -272,230 +291,4 @@ impl Core {
 }
 
 #[cfg(test)]
-mod tests {
-    use model::{ClusterName, IpEntry, Labels};
-    use statedb::{Writer, table};
-
-    use super::*;
-
-    struct Bench {
-        core: Core,
-        ips: Writer<IpClaim>,
-        identities: Writer<Identity>,
-        rows: Writer<IpcacheRow>,
-        progress: PolicyProgress,
-    }
-
-    fn cluster(name: &str) -> ClusterName {
-        ClusterName::try_new(name).unwrap()
-    }
-
-    fn prefix(text: &str) -> Prefix {
-        text.parse().unwrap()
-    }
-
-    impl Bench {
-        fn new() -> Self {
-            let core = Core::new(vec!["192.0.2.1".parse().unwrap()]);
-            let progress = PolicyProgress { identities: u64::MAX, ..PolicyProgress::default() };
-            Self { core, ips: table().0, identities: table().0, rows: table().0, progress }
-        }
-
-        fn import(&mut self, from: (Source, &str), ip: &str, identity: u32, host: &str) {
-            let mut entry = IpEntry::new(prefix(ip), NumericIdentity::new(identity));
-            entry.host_ip = host.parse().ok();
-            self.ips.upsert(IpClaim { origin: Origin::new(from.0, cluster(from.1)), entry });
-            self.core.handle_import(prefix(ip));
-        }
-
-        fn withdraw(&mut self, from: (Source, &str), ip: &str) {
-            self.ips.delete(&(prefix(ip), Origin::new(from.0, cluster(from.1))));
-            self.core.handle_import(prefix(ip));
-        }
-
-        /// The operations as text: `+prefix=identity@tunnel` and `-prefix`.
-        fn resolve(&mut self) -> String {
-            let (ips, identities) = (self.ips.reader().snapshot(), self.identities.reader().snapshot());
-            let show = |op: &RowOp| match op {
-                RowOp::Upsert(row) => {
-                    let tunnel = row.tunnel_endpoint.map(|ip| format!("@{ip}")).unwrap_or_default();
-                    format!("+{}={}{tunnel}", row.prefix, row.identity)
-                }
-                RowOp::Delete(prefix) => format!("-{prefix}"),
-            };
-            let rows = self.rows.reader().snapshot();
-            let ops = self.core.resolve(&ips, &identities, &self.progress, &rows);
-            let text = ops.iter().map(show).collect::<Vec<_>>().join(" ");
-            for op in ops {
-                match op {
-                    RowOp::Upsert(row) => drop(self.rows.upsert(row)),
-                    RowOp::Delete(prefix) => drop(self.rows.delete(&prefix)),
-                }
-            }
-            text
-        }
-    }
-
-    const OWN: (Source, &str) = (Source::Kvstore, "east");
-    const WEST: (Source, &str) = (Source::ClusterMesh, "west");
-    const NORTH: (Source, &str) = (Source::ClusterMesh, "north");
-    const DISK: (Source, &str) = (Source::Restored, "west");
-
-    #[test]
-    fn higher_source_wins_and_the_next_takes_over() {
-        let mut bench = Bench::new();
-        bench.import(DISK, "10.0.0.1", 1000, "192.0.2.9");
-        assert_eq!(bench.resolve(), "+10.0.0.1=1000@192.0.2.9");
-        bench.import(OWN, "10.0.0.1", 1001, "192.0.2.1");
-        assert_eq!(bench.resolve(), "+10.0.0.1=1001", "our own node needs no tunnel");
-        bench.import(WEST, "10.0.0.1", 1002, "192.0.2.7");
-        assert_eq!(bench.resolve(), "", "a remote claim never outranks our own store");
-        bench.withdraw(OWN, "10.0.0.1");
-        assert_eq!(bench.resolve(), "+10.0.0.1=1002@192.0.2.7");
-        bench.withdraw(WEST, "10.0.0.1");
-        bench.withdraw(DISK, "10.0.0.1");
-        assert_eq!(bench.resolve(), "-10.0.0.1");
-    }
-
-    #[test]
-    fn between_remotes_the_first_claim_holds_and_the_second_is_counted() {
-        let mut bench = Bench::new();
-        bench.import(WEST, "10.0.0.1", 1002, "192.0.2.7");
-        assert_eq!(bench.resolve(), "+10.0.0.1=1002@192.0.2.7");
-        bench.import(NORTH, "10.0.0.1", 1003, "192.0.2.8");
-        assert_eq!(bench.resolve(), "");
-        assert_eq!(bench.core.conflicts(), 1);
-        bench.withdraw(WEST, "10.0.0.1");
-        assert_eq!(bench.resolve(), "+10.0.0.1=1003@192.0.2.8");
-        assert_eq!(bench.core.conflicts(), 0);
-    }
-
-    #[test]
-    fn row_waits_until_policy_knows_its_identity_and_the_old_one_stays_meanwhile() {
-        let mut bench = Bench::new();
-        bench.import(WEST, "10.0.0.1", 1002, "192.0.2.7");
-        assert_eq!(bench.resolve(), "+10.0.0.1=1002@192.0.2.7", "an unknown identity does not hold a row back");
-        bench.progress.identities = 0;
-        let origin = Origin::new(Source::ClusterMesh, cluster("west"));
-        bench.identities.upsert(Identity {
-            id: NumericIdentity::new(1003),
-            labels: Labels::default(),
-            origin,
-            create_revision: 1,
-        });
-        bench.import(WEST, "10.0.0.1", 1003, "192.0.2.7");
-        assert_eq!(bench.resolve(), "");
-        assert_eq!(bench.core.waiting(), 1);
-        bench.progress.identities = 1;
-        bench.core.handle_progress(&bench.progress.clone());
-        assert_eq!(bench.resolve(), "+10.0.0.1=1003@192.0.2.7");
-        assert_eq!(bench.core.waiting(), 0);
-    }
-
-    /// Once, each step of policy checked every waiting address again, which made a cold start quadratic.
-    #[test]
-    fn progress_looks_at_those_alone_whose_identity_it_has_reached() {
-        let mut bench = Bench::new();
-        bench.progress.identities = 0;
-        for number in 1..=3 {
-            bench.identities.upsert(Identity {
-                id: NumericIdentity::new(1000 + number),
-                labels: Labels::default(),
-                origin: Origin::new(Source::ClusterMesh, cluster("west")),
-                create_revision: 1,
-            });
-            bench.import(WEST, &format!("10.0.0.{number}"), 1000 + number, "192.0.2.7");
-        }
-        assert_eq!(bench.resolve(), "");
-        let progress = |bench: &mut Bench, identities| {
-            bench.progress.identities = identities;
-            bench.core.handle_progress(&bench.progress.clone());
-            bench.core.dirty.len()
-        };
-        assert_eq!(progress(&mut bench, 2), 2);
-        assert_eq!(bench.resolve(), "+10.0.0.1=1001@192.0.2.7 +10.0.0.2=1002@192.0.2.7");
-        assert_eq!(progress(&mut bench, 2), 0);
-        // The last identity is deleted before policy has seen it. As an unknown identity, it no longer delays the row.
-        bench.identities.delete(&NumericIdentity::new(1003));
-        assert_eq!(progress(&mut bench, 4), 1);
-        assert_eq!(bench.resolve(), "+10.0.0.3=1003@192.0.2.7");
-        assert_eq!((bench.core.waiting(), bench.core.awaited.len()), (0, 0));
-    }
-
-    #[test]
-    fn a_range_has_its_number_unless_somebody_lives_there_and_lies_behind_its_node() {
-        let mut bench = Bench::new();
-        let cidr = |bench: &mut Bench, text: &str, id: Option<u32>| {
-            bench.core.handle_cidr(prefix(text), id.map(NumericIdentity::new), &cluster("east"));
-        };
-        cidr(&mut bench, "10.0.0.0/8", Some(1 << 24 | 1));
-        cidr(&mut bench, "10.0.2.0/24", Some(1 << 24 | 2));
-        cidr(&mut bench, "10.0.2.64/26", Some(1 << 24 | 3));
-        cidr(&mut bench, "10.0.0.1", Some(1 << 24 | 4));
-        assert_eq!(
-            bench.resolve(),
-            "+10.0.0.0/8=16777217 +10.0.0.1=16777220 +10.0.2.0/24=16777218 +10.0.2.64/26=16777219"
-        );
-        let mut node = model::Node::new(model::NodeName::try_new("b").unwrap(), cluster("east"), Default::default());
-        node.source = Source::Kvstore;
-        node.addresses =
-            vec![model::NodeAddress { kind: model::AddressKind::InternalIp, ip: "192.0.2.2".parse().unwrap() }];
-        node.ipv4_alloc_cidr = Some(prefix("10.0.2.0/24"));
-        node.ipv4_secondary_alloc_cidrs = vec![prefix("10.7.0.0/24")];
-        let name = model::NodeName::try_new("a").unwrap();
-        let own =
-            crate::Own { cluster: cluster("east"), name, ips: Vec::new(), ipv6_underlay: false, dual_stack: true };
-        let claims = crate::node_claims(&node, &own);
-        bench.core.handle_node(Vec::new(), claims.clone());
-        let text = bench.resolve();
-        for part in ["+10.0.2.0/24=16777218@192.0.2.2", "+10.0.2.64/26=16777219@192.0.2.2", "+10.7.0.0/24=9@192.0.2.2"]
-        {
-            assert!(text.contains(part), "{text}");
-        }
-        bench.import(WEST, "10.0.0.1", 1002, "192.0.2.7");
-        assert_eq!(bench.resolve(), "+10.0.0.1=1002@192.0.2.7", "a pod is never of a range");
-        cidr(&mut bench, "10.0.2.0/24", None);
-        assert_eq!(bench.resolve(), "+10.0.2.0/24=9@192.0.2.2");
-        bench.core.handle_node(claims, Vec::new());
-        let text = bench.resolve();
-        assert!(text.contains("+10.0.2.64/26=16777219 ") || text.ends_with("+10.0.2.64/26=16777219"), "{text}");
-        cidr(&mut bench, "10.0.2.64/26", None);
-        assert_eq!(bench.resolve(), "-10.0.2.64/26");
-        assert_eq!(bench.core.conflicts(), 0);
-    }
-
-    #[test]
-    fn nodes_claim_their_addresses_and_cidrs() {
-        let mut node = model::Node::new(model::NodeName::try_new("b").unwrap(), cluster("east"), Default::default());
-        node.source = Source::Kvstore;
-        let address = |kind, ip: &str| model::NodeAddress { kind, ip: ip.parse().unwrap() };
-        node.addresses = vec![
-            address(model::AddressKind::InternalIp, "192.0.2.2"),
-            address(model::AddressKind::CiliumInternalIp, "10.0.2.1"),
-        ];
-        node.ipv4_alloc_cidr = Some(prefix("10.0.2.0/24"));
-        node.ipv4_health_ip = "10.0.2.9".parse().ok();
-        let own = |name: &str, dual_stack| crate::Own {
-            ipv6_underlay: false,
-            cluster: cluster("east"),
-            name: model::NodeName::try_new(name).unwrap(),
-            ips: Vec::new(),
-            dual_stack,
-        };
-        let claims = |name: &str, dual_stack| crate::node_claims(&node, &own(name, dual_stack));
-        let mut bench = Bench::new();
-        bench.core.handle_node(Vec::new(), claims("a", true));
-        let other = "+10.0.2.0/24=9@192.0.2.2 +10.0.2.1=6@192.0.2.2 +10.0.2.9=4@192.0.2.2 +192.0.2.2=6";
-        let sorted = |text: String| {
-            let mut words: Vec<_> = text.split(' ').map(str::to_owned).collect();
-            words.sort();
-            words.join(" ")
-        };
-        assert_eq!(sorted(bench.resolve()), other);
-        // With one address family, there is only one world identity.
-        bench.core.handle_node(claims("a", true), claims("a", false));
-        assert_eq!(bench.resolve(), "+10.0.2.0/24=2@192.0.2.2");
-        bench.core.handle_node(claims("a", false), claims("b", true));
-        assert_eq!(sorted(bench.resolve()), "+10.0.2.1=1 +10.0.2.9=4 +192.0.2.2=1 -10.0.2.0/24");
-    }
-}
+mod tests;

@@ -3,12 +3,13 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::net::IpAddr;
 
+use model::ClusterName;
 use statedb::{Change, Initializer, Reader, RowRef, Writer};
-use tables::{CidrIdentity, Endpoint, Identity, IpClaim, IpcacheRow, NodeRow, PolicyProgress};
+use tables::{Alarm, CidrIdentity, Endpoint, Identity, IpClaim, IpcacheRow, NodeRow, PolicyProgress};
 
 use tokio::sync::watch;
 
-use crate::{Core, Own, RowOp, node_claims, own_claims};
+use crate::{Core, MapSizes, Own, RowOp, node_claims, own_claims};
 
 /// The tables that the merge reads and writes.
 pub struct Inputs {
@@ -26,6 +27,10 @@ pub struct Inputs {
     pub progress: Reader<PolicyProgress>,
     /// The resulting table.
     pub ipcache: Writer<IpcacheRow>,
+    /// How many of its rows the kernel holds.
+    pub sizes: MapSizes,
+    /// Gets an alarm for each cluster that does not fit.
+    pub alarms: Writer<Alarm>,
     /// The node we run on.
     pub own: Own,
     /// The addresses of this node that its record does not contain.
@@ -42,7 +47,7 @@ pub fn run(tables: Inputs) -> impl Future<Output = ()> + Send + 'static {
 async fn merge(mut tables: Inputs, announced: Initializer<IpcacheRow>) {
     // Otherwise, after a restart, addresses would lose the identities that policies gave them for a moment.
     tables.cidrs.wait_for(statedb::Snapshot::is_initialised).await;
-    let mut core = Core::new(tables.own.ips.clone());
+    let mut core = Core::new(tables.own.cluster.clone(), tables.own.ips.clone(), tables.sizes);
     let mut endpoints = tables.endpoints.changes();
     let mut nodes = tables.nodes.changes();
     let mut ips = tables.ips.changes();
@@ -53,6 +58,7 @@ async fn merge(mut tables: Inputs, announced: Initializer<IpcacheRow>) {
     // The table is complete once all its inputs are.
     let mut announced = Some(announced);
     let mut further = BTreeSet::new();
+    let mut left_out = BTreeMap::new();
     loop {
         let now = tables.further.borrow_and_update().clone();
         if now != further {
@@ -97,6 +103,10 @@ async fn merge(mut tables: Inputs, announced: Initializer<IpcacheRow>) {
                 }
             }
         });
+        let before = std::mem::replace(&mut left_out, core.left_out());
+        if before != left_out {
+            report(&tables.alarms, &before, &left_out);
+        }
         if all_nodes.is_initialised()
             && all_ips.is_initialised()
             && all_cidrs.is_initialised()
@@ -112,6 +122,22 @@ async fn merge(mut tables: Inputs, announced: Initializer<IpcacheRow>) {
             () = cidrs.wait() => {}
             () = progress.changed() => {}
             Ok(()) = tables.further.changed() => {}
+            () = tokio::task::yield_now(), if core.is_dirty() => {}
         }
+    }
+}
+
+/// Replaces the alarms about clusters whose prefixes are left out.
+fn report(alarms: &Writer<Alarm>, before: &BTreeMap<ClusterName, usize>, now: &BTreeMap<ClusterName, usize>) {
+    let name = |cluster: &ClusterName| format!("clustermesh/{cluster}/ipcache-full");
+    for cluster in before.keys().filter(|cluster| !now.contains_key(*cluster)) {
+        alarms.delete(&name(cluster).into());
+    }
+    for (cluster, count) in now {
+        let message = format!(
+            "{count} addresses and ranges of {cluster} do not fit the kernel's maps, so policy sees them as world; \
+             disconnect the cluster, or let it show fewer pods"
+        );
+        alarms.upsert(Alarm::notice(name(cluster), message));
     }
 }

@@ -218,6 +218,8 @@ fn merge(tasks: &Tasks, tables: &Tables, cluster: ClusterName) -> Result<()> {
         identities: tables.identities.1.clone(),
         progress: tables.progress.1.clone(),
         ipcache: tables.ipcache.0.clone(),
+        sizes: ipcache::MapSizes { addresses: IPCACHE_MAX as usize, ranges: 1 << 16 },
+        alarms: table().0,
         own: ipcache::Own {
             cluster,
             name: "bench".parse()?,

@@ -45,7 +45,11 @@ impl Addresses {
             import: reflector::Core::new(decode, wire::ip::prefix(wire::Source::State)),
             changes: ips.1.changes(),
             ips,
-            merge: ipcache::Core::new(Vec::new()),
+            merge: ipcache::Core::new(
+                "own".parse().expect("a valid name"),
+                Vec::new(),
+                ipcache::MapSizes { addresses: 1 << 24, ranges: 1 << 16 },
+            ),
             identities: table().1,
             datapath: Reconciler::new(Forgetful, &tables, table().0),
             ipcache,

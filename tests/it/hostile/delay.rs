@@ -58,15 +58,20 @@ pub(super) fn measure(scene: &Scene) -> Result<()> {
     Ok(())
 }
 
+/// From the store of west to the kernel of east.
+pub(super) fn honest_way(scene: &Scene) -> Result<Way<'_>> {
+    let (store, server) = (&scene.mesh.stores["west"], scene.mesh.pod("server")?.ipv4);
+    let row: Value =
+        serde_json::from_str(&store.etcdctl(&["get", "--print-value-only", &format!("{IPS}{server}")])?)?;
+    let identity = row["ID"].as_u64().context("the server's identity")?.try_into()?;
+    Ok(Way { store, from: &scene.west.nodes[0], to: scene.victim(), identity })
+}
+
 // === impl Measured ===
 
 impl Measured {
     fn sample(&mut self, scene: &Scene, length: Duration) -> Result<()> {
-        let (store, server) = (&scene.mesh.stores["west"], scene.mesh.pod("server")?.ipv4);
-        let row: Value =
-            serde_json::from_str(&store.etcdctl(&["get", "--print-value-only", &format!("{IPS}{server}")])?)?;
-        let identity = row["ID"].as_u64().context("the server's identity")?.try_into()?;
-        let way = Way { store, from: &scene.west.nodes[0], to: scene.victim(), identity };
+        let way = honest_way(scene)?;
         let ticks =
             || anyhow::Ok([scene.mesh.agents[&scene.victim().name].cpu_ticks()?, scene.api_server.cpu_ticks()?]);
         let (before, started, mut samples) = (ticks()?, Instant::now(), Vec::new());

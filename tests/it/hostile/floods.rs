@@ -8,11 +8,11 @@ use anyhow::{Context, Result, ensure};
 use serde_json::{Value, json};
 
 use super::Place::Store;
-use super::Row;
 use super::checks::{Checks, Page};
 use super::mock_store::{Lie, key_value};
 use super::remote::{Entry, IPS, Remote, with};
 use super::scene::Scene;
+use super::{Row, delay};
 
 /// The keys of a flood. The mock makes each when it is asked for.
 const FLOOD: u64 = 10_000_000;
@@ -27,8 +27,9 @@ pub(super) const ROWS: [Row; 4] = [
             ("ten million addresses", Store, |_, r| {
                 Ok(ten_million_addresses(r, true).lacks(Page::AgentStatus, format!("{}: .* \\d\\d+ endpoints", r.name)))
             }),
-            ("ten million addresses, in a store that hides their number", Store, |_, r| {
-                Ok(ten_million_addresses(r, false))
+            ("ten million addresses, in a store that hides their number", Store, |s, r| {
+                let checks = ten_million_addresses(r, false);
+                Ok(if s.is_long { fills_the_kernel(checks, r) } else { checks })
             }),
             ("ten million nodes, in such a store", Store, |_, r| {
                 let node = |r: &Remote, at| {
@@ -141,6 +142,14 @@ pub(super) const ROWS: [Row; 4] = [
 
 pub(super) fn ten_million_addresses(remote: &Remote, is_counted: bool) -> Checks {
     frozen(remote, "ip", IPS, flood(remote, is_counted, address), TOO_MANY)
+}
+
+/// The default limit is above the size of the kernel's map. The honest cluster's new addresses must still get there.
+fn fills_the_kernel(checks: Checks, remote: &Remote) -> Checks {
+    checks
+        .status(Page::AgentStatus, format!("of {} do not fit the kernel's maps", remote.name))
+        .alarm(Page::AgentMetrics, &format!("clustermesh/{}/ipcache-full", remote.name))
+        .holds(|pages| delay::honest_way(pages.scene)?.measured(3).map(drop))
 }
 
 /// Changes every address of the cluster again and again.

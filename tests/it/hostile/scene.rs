@@ -159,7 +159,7 @@ impl Scene {
     }
 
     pub(super) fn patience(&self, short: Duration) -> Duration {
-        if self.is_long { short * 10 } else { short }
+        if self.is_long { short * 30 } else { short }
     }
 
     /// The most memory that the agent and the API server ever had, in MiB.
