@@ -16,6 +16,8 @@ use serde_json::Value;
 
 pub(crate) use self::pods::{AGENT, Pod};
 pub(crate) use self::release::Release;
+use crate::client::Socket;
+use crate::output::visible;
 
 /// Time limit for one request.
 const REQUEST: Duration = Duration::from_secs(30);
@@ -45,6 +47,16 @@ pub(crate) struct Cluster {
     pub(crate) context: String,
     /// The namespace in which Causeway is installed.
     pub(crate) namespace: String,
+}
+
+/// For a command that is about to ask this machine's agent. Cilium's commands use the current context instead, so its
+/// users leave `--context` out.
+pub(crate) fn suggest_context(socket: &Socket) {
+    if !socket.socket_path.exists()
+        && let Some(context) = Kubeconfig::read().ok().and_then(|config| config.current_context)
+    {
+        eprintln!("note: this machine has no agent; for Kubernetes add --context {}", visible(&context));
+    }
 }
 
 // === impl Options ===

@@ -76,6 +76,9 @@ pub(crate) async fn run(Args { view, kubernetes: place, command }: Args) -> Resu
         !is_of_hosts || !place.is_given(),
         "this command is for plain hosts; on Kubernetes run `causeway clustermesh connect --destination-context OTHER`"
     );
+    if !place.is_given() && matches!(command, Command::Status(_) | Command::Troubleshoot(_)) {
+        crate::kubernetes::suggest_context(socket);
+    }
     match command {
         Command::Status(args) if place.is_given() => return kubernetes::status(&view, &place, &args).await,
         Command::Status(args) => return status::run(&view, &args).await,

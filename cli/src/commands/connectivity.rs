@@ -77,6 +77,7 @@ pub(crate) async fn run(args: Args) -> Result<ExitCode> {
             return test(kubernetes::Clusters::open(&options).await?, &options).await;
         }
         Command::Test(options) => {
+            crate::kubernetes::suggest_context(&args.socket);
             let site = host::Host::open(args.socket, &options.test_namespace, host::Part::Test).await?;
             return test(site, &options).await;
         }

@@ -62,6 +62,7 @@ pub(crate) async fn run(args: Args) -> Result<ExitCode> {
             async |context| kubernetes::examine(&args.kubernetes.cluster_of(context).await?, args.timeout).await;
         try_join_all(contexts.map(examine)).await?.concat()
     } else {
+        crate::kubernetes::suggest_context(&args.socket);
         through_store(&args.socket, args.timeout).await
     };
     let diagnosis = Diagnosis::of(&examinations);

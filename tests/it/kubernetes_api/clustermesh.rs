@@ -25,6 +25,9 @@ fn values(mesh: &Mesh, cluster: &str) -> Result<Value> {
 
 pub(super) fn clusters_that_do_not_fit_are_refused(mesh: &mut Mesh) -> Result<()> {
     let admin = administrator(mesh)?;
+    for command in ["clustermesh status", "doctor", "connectivity test"] {
+        admin.is_refused(&format!("{command} --socket-path=/nonexistent"), &["add --context east"])?;
+    }
     admin.is_refused("clustermesh enable --context north", &["no context \"north\"; it has: east, west"])?;
     admin.is_refused("clustermesh enable --context east", &["cannot be in a mesh", "cluster.name and cluster.id"])?;
     let fixed = "clustermesh.apiserver.tls.auto.method=helm,cluster.id=1";

@@ -39,19 +39,22 @@ pub(super) fn connectivity(stage: &mut Stage) -> Result<String> {
 fn connectivity_with(stage: &Stage, external: &str) -> Result<String> {
     let test = "connectivity test --connect-timeout=1s --retry-delay=1s";
     let selection = if stage.is_long { "." } else { SOME };
-    let passed = causeway(stage, &format!("{test} --multi-cluster=west {external} --test={selection}"))?;
+    let passed = causeway(stage, &format!("{test} --context=east --multi-cluster=west {external} --test={selection}"))?;
     ensure!(passed.contains("echo-other-node on west/"), "{passed}");
     let of_west = "--test=^(no-policies-extra|north-south-loadbalancing|egress-gateway|egress-gateway-excluded-cidrs)$";
     let of_west = causeway(stage, &format!("{test} --context=west {external} {of_west}"))?;
     ensure!(of_west.contains("All 4 tests"), "{of_west}");
 
     blocked(&stage.east.nodes[1].plan.netns, "udp dport 8472", || {
-        let failed = format!("{:?}", causeway(stage, &format!("{test} --test=^no-policies$ --ready-timeout=20s")));
+        let failed = format!(
+            "{:?}",
+            causeway(stage, &format!("{test} --context=east --test=^no-policies$ --ready-timeout=20s"))
+        );
         ensure!(failed.contains("1/1 tests failed"), "with a blocked tunnel: {failed}");
         Ok(())
     })?;
     stage.east.kubectl("create namespace taken")?;
-    let refused = format!("{:?}", causeway(stage, &format!("{test} --test-namespace=taken --cleanup")));
+    let refused = format!("{:?}", causeway(stage, &format!("{test} --context=east --test-namespace=taken --cleanup")));
     ensure!(refused.contains("was not made by this command"), "{refused}");
     stage.east.kubectl("delete namespace taken --wait=false")?;
     for cluster in stage.clusters() {
