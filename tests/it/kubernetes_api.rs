@@ -65,6 +65,7 @@ fn kubernetes_gets_status_events_and_objects_with_the_rights_of_the_chart() {
             ("warnings", writes::lost_and_unmanaged_pods_are_found),
             ("optional kinds", rights::install_optional_kinds),
             ("identities", identities::existing_objects_keep_their_numbers),
+            ("mesh", rights::watch_files_of_the_mesh),
             ("rights", rights::each_right_is_used_and_none_is_missing),
         ],
     );

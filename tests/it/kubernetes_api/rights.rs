@@ -3,9 +3,9 @@
 
 use std::collections::BTreeSet;
 
-use anyhow::{Result, ensure};
+use anyhow::{Context, Result, ensure};
 use serde_json::{Value, json};
-use testbed::{Mesh, wait_until};
+use testbed::{Mesh, Process, wait_until};
 
 use super::objects::{WITHIN, api, apply};
 
@@ -26,6 +26,25 @@ pub(super) fn install_optional_kinds(mesh: &mut Mesh) -> Result<()> {
         apply(mesh, "/apis/apiextensions.k8s.io/v1/customresourcedefinitions", definition)?;
     }
     Ok(())
+}
+
+/// The release has a mesh by now. Restarts an agent and the operator with the option that the chart gives them for it.
+pub(super) fn watch_files_of_the_mesh(mesh: &mut Mesh) -> Result<()> {
+    let with_files = |workload: &str, process: &Process| -> Result<Vec<String>> {
+        let workload = api(mesh).get(&format!("/apis/apps/v1/namespaces/kube-system/{workload}"))?;
+        let mut args = workload["spec"]["template"]["spec"]["containers"][0]["args"].as_array().into_iter().flatten();
+        let files = args.find(|arg| text(arg).starts_with("--k8s-files=")).context("the chart names no files")?;
+        let directory = process.log().with_extension("files");
+        std::fs::create_dir(&directory)?;
+        let directory = format!("--k8s-files-dir={}", directory.display());
+        Ok([process.command_line(), &[text(files).to_owned(), directory]].concat())
+    };
+    let agent = with_files("daemonsets/causeway", &mesh.agents["east-1"])?;
+    let operator = with_files("deployments/causeway-operator", &mesh.operators["east"])?;
+    mesh.agents.get_mut("east-1").context("no agent")?.stop()?;
+    mesh.restart_agent_as("east-1", agent)?;
+    mesh.operators.get_mut("east").context("no operator")?.stop()?;
+    mesh.restart_as(|parts| parts.operators.get_mut("east"), operator)
 }
 
 pub(super) fn each_right_is_used_and_none_is_missing(mesh: &mut Mesh) -> Result<()> {
