@@ -83,6 +83,8 @@ fn a_hundred_attacks_are_contained_and_named() {
     let folder = tempfile::tempdir_in("/dev/shm").unwrap();
     let scene = Scene::start(folder.path()).expect("the mesh comes up");
     let flow = scene.flow().expect("traffic to the honest cluster");
+    // First, because the mirror's store has work for minutes after a million keys have left it.
+    delay::measure(&scene).unwrap_or_else(|error| panic!("{error:#}"));
     let mut contained = 0;
     for numbers in ROUNDS {
         let (started, before) = (Instant::now(), scene.peak_memory().unwrap());
@@ -95,7 +97,6 @@ fn a_hundred_attacks_are_contained_and_named() {
         assert!(peak.iter().all(|peak| *peak < scene.memory_limit()), "more than {} MiB", scene.memory_limit());
     }
     assert_eq!(contained, 100);
-    delay::measure(&scene).unwrap_or_else(|error| panic!("{error:#}"));
     flow.stop().unwrap().check_all_delivered().expect("traffic to the honest cluster goes on");
 }
 

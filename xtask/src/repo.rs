@@ -40,6 +40,11 @@ pub(crate) fn build_binaries() -> Result<()> {
     run(cargo().args(BUILD).arg("--bins").args(as_for_tests))
 }
 
+/// Builds the product as users get it, for tests that measure time.
+pub(crate) fn build_release() -> Result<()> {
+    run(cargo().args(BUILD).args(["--release", "--bin", "causeway", "--bin", "causeway-cni"]))
+}
+
 /// Builds these binaries. In a fresh checkout they use the system's allocator, because building jemalloc takes half a
 /// minute. They use jemalloc once a build of everything has built it.
 pub(crate) fn build(binaries: &[&str]) -> Result<()> {

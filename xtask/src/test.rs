@@ -70,6 +70,9 @@ pub(crate) fn run(args: &Args) -> Result<()> {
     }
     // The demo's nodes run these binaries, so they must be built from the tree under test.
     repo::build_binaries()?;
+    if args.long && !quick {
+        repo::build_release()?;
+    }
     let totals = cargo_test(args, quick, kernels.as_deref())?;
     for skipped in &totals.skipped {
         println!("{skipped}");

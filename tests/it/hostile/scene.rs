@@ -11,7 +11,7 @@ use anyhow::{Context, Result, ensure};
 use netlink::Namespace;
 use testbed::demo::dump;
 use testbed::flow::Flow;
-use testbed::{Authority, ClusterPlan, Mesh, NodePlan, PodSpec, Process, wait_until};
+use testbed::{Authority, Binaries, ClusterPlan, Mesh, NodePlan, PodSpec, Process, wait_until};
 
 use super::SHOWN;
 use super::checks::{Checks, Page, Pages};
@@ -29,7 +29,7 @@ pub(super) struct Scene {
     pub(super) api_server: Process,
     /// The authority of the mesh, and the folder of its files.
     pub(super) authority: (Authority, PathBuf),
-    /// With the default limits, which take minutes to reach.
+    /// With a release build and the default limits, which take minutes to reach.
     pub(super) is_long: bool,
     /// The mocks' namespace and address are those of this cluster.
     north: ClusterPlan,
@@ -45,7 +45,13 @@ impl Scene {
         let mut plan = crate::plan(folder, 3);
         plan.clusters.iter_mut().for_each(|cluster| cluster.nodes.truncate(usize::from(cluster.name != "north")));
         plan.agent_flags.clone_from(&guards);
-        let mut mesh = crate::mesh(plan)?;
+        let mut binaries = Binaries::beside_us()?;
+        if is_long {
+            // The delays of a debug build are those of its missing optimisations.
+            let release = binaries.causeway.ancestors().nth(2).context("no target folder")?.join("release");
+            binaries = Binaries { causeway: release.join("causeway"), cni: release.join("causeway-cni") };
+        }
+        let mut mesh = Mesh::start(plan, binaries, &crate::ledger(folder), |line| println!("{line}"))?;
         mesh.add_pod("east", 0, PodSpec::new("demo", "client", "client"))?;
         mesh.add_pod("west", 0, PodSpec::new("demo", "server", "server"))?;
         mesh.add_service("east", "web", "client", &[VIP.to_owned()], &[("service.cilium.io/global", "true")])?;
