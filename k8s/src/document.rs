@@ -95,6 +95,18 @@ fn values(text: &str, first: u32, is_whole: bool) -> (Vec<(u32, Value)>, Option<
     }
 }
 
+/// Go clients write `null` for a list, a map or a time that they leave out.
+fn remove_nulls(value: &mut Value) {
+    match value {
+        Value::Object(fields) => {
+            fields.retain(|_, field| !field.is_null());
+            fields.values_mut().for_each(remove_nulls);
+        }
+        Value::Array(items) => items.iter_mut().for_each(remove_nulls),
+        _ => {}
+    }
+}
+
 /// The number of lines before the first content.
 fn begin(text: &str) -> u32 {
     let is_content =
@@ -164,7 +176,8 @@ impl Document {
     }
 
     /// Creates a document from an object of an API server.
-    pub(crate) fn of_api(value: Value) -> Self {
+    pub(crate) fn of_api(mut value: Value) -> Self {
+        remove_nulls(&mut value);
         Self::kept("".into(), 0, value)
     }
 

@@ -11,7 +11,7 @@ use crate::kinds::{
     ANNOUNCEMENT_POLICY, BALANCER_POOL, CIDR_GROUP, EGRESS_POLICY, KindSupport, NETWORK_POLICY, is_namespaced,
     support_of,
 };
-use crate::{Document, PolicyOptions, Refused, Remark};
+use crate::{Document, PolicyOptions, Refused, Remark, spelling};
 
 mod announcement_policy;
 mod balancer_pool;
@@ -147,10 +147,14 @@ pub fn parse(document: &Document, options: &ParseOptions) -> (Option<ObjectKey>,
         Err(refused) => return (None, Verdict::Refused(refused)),
     };
     let key = ObjectKey { kind, namespace, name };
-    let verdict = match refused {
+    let mut verdict = match refused {
         Some(refused) => Verdict::Refused(refused),
         None => object(&key, document, options).unwrap_or_else(Verdict::Refused),
     };
+    // An API server has checked the spelling. A field that we do not know is one of a newer Kubernetes.
+    if let (Verdict::Taken(_, remarks), None) = (&mut verdict, document.place()) {
+        remarks.retain(|remark| !spelling::is_about_unknown_field(remark));
+    }
     (Some(key), verdict)
 }
 
@@ -178,7 +182,7 @@ fn object(key: &ObjectKey, document: &Document, options: &ParseOptions) -> Resul
             pod::parse(value, namespace, name).map(|(pod, remarks)| Verdict::Taken(Box::new(Object::Pod(pod)), remarks))
         }
         "Service" => service::parse(value, service_name()?, options.serves_outside, document.place().is_some()),
-        "EndpointSlice" => endpoint_slice::parse(value, &options.cluster, &namespace, name),
+        "EndpointSlice" => endpoint_slice::parse(document, &options.cluster, &namespace, name),
         "CiliumIdentity" => plain(Object::Mesh(exported::identity(value, name)?)),
         "CiliumEndpoint" => plain(Object::Mesh(exported::endpoint(value, namespace, name)?)),
         "CiliumEndpointSlice" => plain(Object::Mesh(exported::endpoint_slice(value, name)?)),
@@ -232,3 +236,6 @@ impl fmt::Display for ObjectKey {
         }
     }
 }
+
+#[cfg(test)]
+mod tests;

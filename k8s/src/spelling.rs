@@ -8,6 +8,8 @@ use serde_json::Value;
 
 use crate::Remark;
 
+const UNKNOWN: &str = "Kubernetes knows no such field, and it has no effect";
+
 /// Finds fields that a type does not have, each with a suggestion. Fields with `null` are ignored.
 pub(crate) fn unknown<T: for<'de> Deserialize<'de>>(value: &Value, path: &str) -> Vec<Remark> {
     let known = fields_of::<T>();
@@ -16,12 +18,17 @@ pub(crate) fn unknown<T: for<'de> Deserialize<'de>>(value: &Value, path: &str) -
     let remark = |(key, _): (&String, &Value)| {
         let path = if path.is_empty() { key.clone() } else { format!("{path}.{key}") };
         let rule = match most_similar(key, known) {
-            Some(meant) => format!("Kubernetes knows no such field, and it has no effect: is {meant} meant?"),
-            None => "Kubernetes knows no such field, and it has no effect".to_owned(),
+            Some(meant) => format!("{UNKNOWN}: is {meant} meant?"),
+            None => UNKNOWN.to_owned(),
         };
         Remark { path, rule, degrades: true }
     };
     if known.is_empty() { Vec::new() } else { fields.filter(is_unknown).map(remark).collect() }
+}
+
+/// Whether the remark is one of [`unknown`].
+pub(crate) fn is_about_unknown_field(remark: &Remark) -> bool {
+    remark.rule.starts_with(UNKNOWN)
 }
 
 /// The most similar name, if one is similar enough.

@@ -41,10 +41,9 @@ pub enum BackendState {
 
 impl BackendState {
     /// Converts the conditions of a Kubernetes endpoint: ready is active; otherwise serving and terminating is
-    /// terminating; everything else gets no traffic.
+    /// terminating; everything else gets no traffic. A missing `ready` or `serving` is true, as the API defines it.
     pub fn of_conditions(ready: Option<bool>, serving: Option<bool>, terminating: Option<bool>) -> Self {
-        let ready = ready.unwrap_or(true);
-        match (ready, serving.unwrap_or(ready), terminating.unwrap_or(false)) {
+        match (ready.unwrap_or(true), serving.unwrap_or(true), terminating.unwrap_or(false)) {
             (true, ..) => Self::Active,
             (false, true, true) => Self::Terminating,
             _ => Self::Maintenance,

@@ -16,13 +16,8 @@ pub struct CidrGroup {
     pub cidrs: Vec<Prefix>,
 }
 
-#[derive(serde::Deserialize)]
-struct Object {
-    metadata: k8s_openapi::apimachinery::pkg::apis::meta::v1::ObjectMeta,
-}
-
 pub(super) fn parse(value: &Value) -> Result<CidrGroup, Refused> {
-    let labels = metadata::labels(metadata::typed::<Object>(value)?.metadata.labels)?;
+    let labels = metadata::labels(metadata::typed::<metadata::OnlyMetadata>(value)?.metadata.labels)?;
     let spec = PathValue::spec(value)?;
     let mut fields = spec.fields()?;
     let list = fields.take("externalCIDRs");

@@ -13,7 +13,7 @@ use tables::{BackendSet, BackendSource, MeshData, MeshObject};
 use super::service::{is_of_another_proxy, port_number};
 use super::{Object, Verdict, metadata};
 use crate::spelling::unknown;
-use crate::{Refused, Remark};
+use crate::{Document, Refused, Remark};
 
 /// Labels of slices that were generated from pods of other clusters. The agent knows these pods already, and must not
 /// export them.
@@ -21,7 +21,13 @@ const MADE_FOR_MESH: [(&str, &str); 1] =
     [("endpointslice.kubernetes.io/managed-by", "endpointslice-mesh-controller.cilium.io")];
 
 /// Parses the backends, and the complete slice.
-pub(super) fn parse(value: &Value, cluster: &str, namespace: &str, name: Arc<str>) -> Result<Verdict, Refused> {
+pub(super) fn parse(document: &Document, cluster: &str, namespace: &str, name: Arc<str>) -> Result<Verdict, Refused> {
+    let value = &document.value;
+    // An API server has valid slices that belong to no Service. In a file the label was forgotten.
+    let service = value["metadata"]["labels"][model::SERVICE_NAME].as_str().unwrap_or_default();
+    if service.is_empty() && document.place().is_none() {
+        return Ok(Verdict::NotOurs);
+    }
     let object: v1::EndpointSlice = metadata::typed(value)?;
     let labels = object.metadata.labels.clone().unwrap_or_default();
     let is_for_mesh = MADE_FOR_MESH.iter().any(|(key, maker)| labels.get(*key).is_some_and(|value| value == maker));

@@ -5,6 +5,7 @@ use std::sync::Arc;
 
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::ObjectMeta;
 use model::Label;
+use serde::Deserialize;
 use serde::de::DeserializeOwned;
 use serde_json::Value;
 use serde_path_to_error::Segment;
@@ -14,6 +15,13 @@ use crate::{Refused, Remark};
 
 /// Maximum length of a DNS subdomain name in Kubernetes.
 const MAX_NAME: usize = 253;
+
+/// An object of which only the metadata is used. The rest is not parsed, so it cannot make the object invalid.
+#[derive(Deserialize)]
+pub(super) struct OnlyMetadata {
+    #[serde(default)]
+    pub(super) metadata: ObjectMeta,
+}
 
 /// Returns namespace and name. The namespace is `default` if missing, and empty for kinds without one.
 pub(super) fn names(value: &Value, namespaced: bool) -> Result<(Arc<str>, Arc<str>), Refused> {

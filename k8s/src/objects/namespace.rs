@@ -2,7 +2,6 @@
 
 use std::sync::Arc;
 
-use k8s_openapi::api::core::v1;
 use serde_json::Value;
 use tables::{Namespace, PoolChoice};
 
@@ -14,7 +13,7 @@ const GLOBAL: &str = "clustermesh.cilium.io/global";
 
 /// Returns the labels, with the name label that Kubernetes always adds.
 pub(super) fn parse(value: &Value, name: Arc<str>) -> Result<Namespace, Refused> {
-    let object: v1::Namespace = metadata::typed(value)?;
+    let object: metadata::OnlyMetadata = metadata::typed(value)?;
     let mut labels = metadata::labels(object.metadata.labels)?;
     labels.insert("kubernetes.io/metadata.name".to_owned(), name.to_string());
     let annotations = object.metadata.annotations.unwrap_or_default();

@@ -17,6 +17,19 @@ use crate::Refused;
 
 const WIREGUARD_KEY: [&str; 2] = ["network.cilium.io/wg-pub-key", "io.cilium.network.wg-pub-key"];
 
+/// The fields of a Node that are used.
+#[derive(Deserialize, Default)]
+#[serde(default)]
+struct Node {
+    metadata: ObjectMeta,
+    status: Option<Status>,
+}
+
+#[derive(Deserialize, Default)]
+struct Status {
+    addresses: Option<Vec<v1::NodeAddress>>,
+}
+
 #[derive(Deserialize, Default)]
 struct CiliumNode {
     #[serde(default)]
@@ -78,7 +91,7 @@ struct Pool {
 
 /// Parses a Node: the first internal and external address of each family, the labels, and Cilium's annotations.
 pub(super) fn parse(value: &Value, name: &str) -> Result<NodeObject, Refused> {
-    let object: v1::Node = metadata::typed(value)?;
+    let object: Node = metadata::typed(value)?;
     let mut node = new_node(NodeObjectKind::Node, name)?;
     node.uid = object.metadata.uid.unwrap_or_default().into();
     node.labels = object.metadata.labels.unwrap_or_default();

@@ -5,8 +5,10 @@ use std::net::IpAddr;
 use std::sync::Arc;
 
 use k8s_openapi::api::core::v1;
+use k8s_openapi::apimachinery::pkg::apis::meta::v1::ObjectMeta;
 use k8s_openapi::apimachinery::pkg::util::intstr::IntOrString;
 use model::{Exposure, Prefers, Service, ServiceName, ServicePort, ServiceTraits, Sharing, TargetPort};
+use serde::Deserialize;
 use serde_json::Value;
 
 use super::{Object, Verdict, metadata};
@@ -19,6 +21,22 @@ mod exposure;
 /// Label of Services and EndpointSlices that another proxy handles. Like Cilium, the agent ignores them.
 const OTHER_PROXY: &str = "service.kubernetes.io/service-proxy-name";
 
+/// The fields of a Service that are used. Controllers write conditions that do not fit the published schema.
+#[derive(Deserialize)]
+struct UsedFields {
+    #[serde(default)]
+    metadata: ObjectMeta,
+    spec: Option<v1::ServiceSpec>,
+    status: Option<ServiceStatus>,
+}
+
+#[derive(Deserialize)]
+#[serde(rename_all = "camelCase")]
+struct ServiceStatus {
+    load_balancer: Option<v1::LoadBalancerStatus>,
+    conditions: Option<Vec<Value>>,
+}
+
 /// Parses cluster IPs, ports, selector, and the settings for other clusters.
 pub(super) fn parse(
     value: &Value,
@@ -26,7 +44,7 @@ pub(super) fn parse(
     serves_outside: bool,
     is_in_file: bool,
 ) -> Result<Verdict, Refused> {
-    let object: v1::Service = metadata::typed(value)?;
+    let object: UsedFields = metadata::typed(value)?;
     let labels = object.metadata.labels.unwrap_or_default();
     if is_of_another_proxy(&labels) {
         return Ok(Verdict::NotOurs);

@@ -41,7 +41,7 @@ pub(super) fn objects_take_effect(mesh: &mut Mesh) -> Result<()> {
     start_pod(mesh, 0, "web", "web")?;
     start_pod(mesh, 1, "client", "client")?;
     mesh.serve("web")?;
-    let service = json!({
+    let mut service = json!({
         "apiVersion": "v1", "kind": "Service", "metadata": {"name": "web"},
         "spec": {"clusterIP": SERVICE_IP, "ports": [{"port": 80, "targetPort": 8080}]},
     });
@@ -51,9 +51,18 @@ pub(super) fn objects_take_effect(mesh: &mut Mesh) -> Result<()> {
         "endpoints": [{"addresses": [mesh.pod("web")?.ipv4], "conditions": {"ready": true}}],
         "ports": [{"name": "", "port": 8080, "protocol": "TCP"}],
     });
-    apply(mesh, SERVICES, service)?;
+    apply(mesh, SERVICES, service.clone())?;
+    if mesh.plan.kubernetes {
+        // The API server answers with `null` for the time of this condition.
+        service["status"] = json!({"conditions": [{"type": "X", "status": "True", "reason": "R", "message": "m"}]});
+        service["spec"].take();
+        api(mesh).apply_status(SERVICES, &service)?;
+        shows("null", || api(mesh).get(&format!("{SERVICES}/web")))?;
+    }
     apply(mesh, SLICES, slice)?;
     answers(mesh, true).context("a Service with an EndpointSlice")?;
+    let alarms = causeway(mesh, 1, "statedb show alarms")?;
+    ensure!(!alarms.contains("Service"), "{alarms}");
 
     apply(mesh, POLICIES, policy_for("friend"))?;
     answers(mesh, false).context("a policy for others alone")?;

@@ -4,9 +4,10 @@ use std::collections::BTreeMap;
 use std::net::IpAddr;
 use std::str::FromStr;
 
-use k8s_openapi::api::core::v1::{ServiceSpec, ServiceStatus};
+use k8s_openapi::api::core::v1::ServiceSpec;
 use model::{AnnouncementPolicy, BalancerRequest};
 
+use super::ServiceStatus;
 use crate::Refused;
 
 const IPS: [&str; 2] = ["lbipam.cilium.io/ips", "io.cilium/lb-ipam-ips"];
@@ -38,12 +39,13 @@ pub(super) fn request(
         ips.push(text.parse::<IpAddr>().map_err(refused)?.to_canonical());
     }
     let mut conditions = status.into_iter().flat_map(|status| status.conditions.iter().flatten());
+    let ours = conditions.find(|it| it["type"] == BalancerRequest::CONDITION);
     Ok(Some(BalancerRequest {
         ips,
         sharing_key: get(SHARING_KEY).cloned(),
         shares_with: list(SHARES_WITH).map(str::to_owned).collect(),
         has_ingress: status.and_then(|status| status.load_balancer.as_ref()?.ingress.as_ref()?.first()).is_some(),
-        reported: conditions.find(|it| it.type_ == BalancerRequest::CONDITION).map(|it| it.message.clone()),
+        reported: ours.map(|it| it["message"].as_str().unwrap_or_default().to_owned()),
     }))
 }
 

@@ -3,10 +3,10 @@
 use std::collections::BTreeMap;
 use std::net::IpAddr;
 
-use k8s_openapi::api::core::v1::{ServiceSpec, ServiceStatus};
+use k8s_openapi::api::core::v1::ServiceSpec;
 use model::{Exposure, PortProto};
 
-use super::balancer;
+use super::{ServiceStatus, balancer};
 use crate::{Refused, Remark};
 
 /// The annotation that preceded `spec.loadBalancerSourceRanges`.
