@@ -9,6 +9,7 @@ mod fragments;
 mod host_firewall;
 mod node;
 mod outside;
+mod packets;
 mod peer;
 mod pods;
 mod policy;
@@ -30,6 +31,8 @@ fn beside_kube_proxy_pods_get_what_services_promise() {
         &[
             ("large datagrams", fragments::large_datagrams),
             ("fragments in any order", fragments::in_any_order),
+            ("early fragments", fragments::early_ones_arrive_once_or_never),
+            ("fragments on two CPUs", fragments::on_two_cpus),
             ("refusals", pods::refusals),
             ("translations in the monitor", pods::monitor),
             ("affinity and internal traffic policy", pods::selection),

@@ -24,7 +24,6 @@ pub(crate) const REMOTE: u32 = 2001;
 
 pub(crate) const PASS: u32 = 0;
 pub(crate) const DROP: u32 = 2;
-pub(crate) const STOLEN: u32 = 4;
 pub(crate) const REDIRECT: u32 = 7;
 pub(crate) const NEXT: u32 = u32::MAX;
 

@@ -1,7 +1,7 @@
 //! Every fragment gets the verdict and the translation of its datagram.
 
 use crate::{
-    fixture::{CLIENT, FAMILIES, REDIRECT, SERVER, STOLEN, at, on_node},
+    fixture::{CLIENT, DROP, FAMILIES, REDIRECT, SERVER, at, on_node},
     packet::{fragments, look, reassemble, udp},
     services::{frontend, serve, udp_of, vip},
 };
@@ -37,7 +37,9 @@ fn fragments_without_a_first_one_go_nowhere_and_only_so_many_wait() {
             let [first, later] = fragments(&udp(at(node.client_ip(family), 40_000), at(node.server_ip(family), 53)), 1);
             // Another pod cannot supply it.
             node.dropped(132, |node| node.server_sends(&first));
-            assert!((0..64).all(|_| node.client_sends(&later).action == STOLEN));
+            let drops = node.counted(175);
+            assert!((0..64).all(|_| node.client_sends(&later).action == DROP));
+            assert_eq!(node.counted(175), drops, "those that wait are not counted as dropped");
             node.dropped(175, |node| node.client_sends(&later));
         }
     });

@@ -21,6 +21,11 @@ pub struct FragmentKey {
 }
 layout!(FragmentKey, 44, 4);
 
+impl FragmentKey {
+    /// The number of the entry which says that fragments wait. The first fragment's entry is never replaced by it.
+    pub const WAITING: u16 = u16::MAX;
+}
+
 /// What the first fragment said, or how many fragments wait for it.
 #[repr(C)]
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]

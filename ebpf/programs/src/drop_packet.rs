@@ -5,7 +5,7 @@ use crate::{
     fault::Fault,
     globals::{NET_IFINDEX, REJECT},
     metrics,
-    skb::{ACT_SHOT, ACT_STOLEN, Skb},
+    skb::{ACT_SHOT, Skb},
 };
 use aya_ebpf::{bindings::BPF_F_INGRESS, helpers::generated::bpf_redirect};
 
@@ -19,8 +19,7 @@ pub fn drop_packet(skb: Skb, trace: &TraceContext, fault: Fault) -> i32 {
     match fault.forget(skb) {
         Fault::ANSWER => THEN_ANSWER,
         Fault::RELEASE => THEN_RELEASE,
-        Fault::WAIT => ACT_STOLEN,
-        Fault::REPORTED => ACT_SHOT,
+        Fault::WAIT | Fault::REPORTED => ACT_SHOT,
         // SAFETY: plain numbers.
         Fault::TO_PROXY => unsafe { bpf_redirect(NET_IFINDEX.load(), BPF_F_INGRESS.into()) as i32 },
         fault => {

@@ -2,19 +2,23 @@
 //!
 //! A fragment that overtakes the first cannot be judged. It is copied into a map. When the first one comes, all are sent
 //! through the same hook again.
+//!
+//! Two CPUs may handle fragments of one datagram at once. So the first fragment writes its ports and then looks for the note
+//! that others wait, and an early one writes that note and then looks for the ports again: one of them sees the other. A copy
+//! is sent by whoever succeeds in removing it.
 
 use crate::{
     clock, encap,
     family::{ETH, Family},
     fault::{Fault, fault},
     globals::VXLAN_IFINDEX,
-    maps::{EARLY_FRAGMENTS, EarlyFragment, FRAGMENT_SCRATCH, FRAGMENTS},
+    maps::{EARLY_FRAGMENTS, EarlyFragment, FRAGMENT_SCRATCH, FRAGMENTS, FragmentScratch},
     packet::Packet,
-    skb::{ACT_STOLEN, Attached, Skb, opaque},
+    skb::{ACT_SHOT, Attached, Skb, opaque},
     subprogram::subprogram,
 };
 use aya_ebpf::{
-    bindings::BPF_F_RECOMPUTE_CSUM,
+    bindings::{BPF_F_RECOMPUTE_CSUM, BPF_NOEXIST},
     helpers::generated::{bpf_clone_redirect, bpf_skb_load_bytes, bpf_skb_store_bytes},
 };
 use ebpf_abi::{FragmentEntry, FragmentKey, SourceFile};
@@ -66,60 +70,99 @@ fn decide<F: Family>(skb: Skb, packet: &mut Packet<F>, ingress: u8) -> Next {
         number: 0,
     };
     let now = clock::now();
-    // SAFETY: the value is read before the map is changed.
-    let known = unsafe { FRAGMENTS.get(&scratch.key) }.filter(|entry| entry.lifetime > now);
-    scratch.waiting = known.map_or(0, |entry| entry.waiting);
-    scratch.entry = FragmentEntry { lifetime: now + LIFE, ..FragmentEntry::default() };
     if packet.has_l4() {
-        (scratch.entry.sport, scratch.entry.dport) = (packet.sport, packet.dport);
-        scratch.entry.icmp_type = packet.icmp_type;
-        scratch.entry.vni = if skb.ifindex() == VXLAN_IFINDEX.load() { encap::vni(skb) } else { encap::NO_VNI };
-        if scratch.entry.vni == encap::NO_VNI {
-            // It may be the copy that `release` sent, which has lost its tunnel key.
-            scratch.entry.vni = known.map_or(encap::NO_VNI, |entry| entry.vni);
-        }
-        packet.fragment_vni = scratch.entry.vni;
-        if FRAGMENTS.insert(&scratch.key, &scratch.entry, 0).is_err() {
-            return Next::Drop;
-        }
-        return if scratch.waiting == 0 { Next::Continue } else { Next::Release };
+        return record(skb, packet, scratch, now);
     }
-    if let Some(entry) = known.filter(|entry| entry.waiting == 0) {
-        (packet.sport, packet.dport, packet.icmp_type) = (entry.sport, entry.dport, entry.icmp_type);
-        packet.fragment_vni = entry.vni;
+    if recall(packet, &scratch.key, now) {
         return Next::Continue;
     }
     scratch.early.len = packet.len - ETH;
+    scratch.early.lifetime = now + LIFE;
     let Some(len) = checked_len(&scratch.early) else { return Next::Drop };
-    scratch.entry.waiting = scratch.waiting + 1;
     // SAFETY: the buffer holds `len` bytes.
-    let copied = unsafe { bpf_skb_load_bytes(skb.0.cast(), ETH, scratch.early.bytes.as_mut_ptr().cast(), len) } == 0;
-    if !copied || scratch.entry.waiting > MAX_WAITING || FRAGMENTS.insert(&scratch.key, &scratch.entry, 0).is_err() {
+    if unsafe { bpf_skb_load_bytes(skb.0.cast(), ETH, scratch.early.bytes.as_mut_ptr().cast(), len) } != 0 {
         return Next::Drop;
     }
-    scratch.key.number = scratch.entry.waiting;
-    if EARLY_FRAGMENTS.insert(&scratch.key, &scratch.early, 0).is_ok() { Next::Wait } else { Next::Drop }
+    let number = skb.forget(keep(scratch, now).into()) as u16;
+    scratch.entry = FragmentEntry { lifetime: now + LIFE, waiting: number, ..FragmentEntry::default() };
+    scratch.key.number = FragmentKey::WAITING;
+    if number == 0 || FRAGMENTS.insert(&scratch.key, &scratch.entry, 0).is_err() {
+        return Next::Drop;
+    }
+    scratch.key.number = 0;
+    let has_ports = recall(packet, &scratch.key, now);
+    scratch.key.number = number;
+    if has_ports && EARLY_FRAGMENTS.remove(&scratch.key).is_ok() { Next::Continue } else { Next::Wait }
+}
+
+/// Records the ports of a first fragment.
+#[inline(always)]
+fn record<F: Family>(skb: Skb, packet: &mut Packet<F>, scratch: &mut FragmentScratch, now: u32) -> Next {
+    let (sport, dport, icmp_type) = (packet.sport, packet.dport, packet.icmp_type);
+    let mut vni = if skb.ifindex() == VXLAN_IFINDEX.load() { encap::vni(skb) } else { encap::NO_VNI };
+    if vni == encap::NO_VNI {
+        // It may be the copy that `release` sent, which has lost its tunnel key.
+        vni = first(&scratch.key, now).map_or(encap::NO_VNI, |entry| entry.vni);
+    }
+    packet.fragment_vni = vni;
+    scratch.entry = FragmentEntry { lifetime: now + LIFE, vni, sport, dport, waiting: 0, icmp_type, pad: 0 };
+    if FRAGMENTS.insert(&scratch.key, &scratch.entry, 0).is_err() {
+        return Next::Drop;
+    }
+    scratch.key.number = FragmentKey::WAITING;
+    if FRAGMENTS.remove(&scratch.key).is_ok() { Next::Release } else { Next::Continue }
+}
+
+/// Gives a later fragment the ports of the first, if that has come.
+#[inline(always)]
+fn recall<F: Family>(packet: &mut Packet<F>, key: &FragmentKey, now: u32) -> bool {
+    let Some(entry) = first(key, now) else { return false };
+    (packet.sport, packet.dport, packet.icmp_type) = (entry.sport, entry.dport, entry.icmp_type);
+    packet.fragment_vni = entry.vni;
+    true
+}
+
+#[inline(always)]
+fn first(key: &FragmentKey, now: u32) -> Option<&'static FragmentEntry> {
+    // SAFETY: callers read the value before they change the map.
+    unsafe { FRAGMENTS.get(key) }.filter(|entry| entry.lifetime > now && entry.waiting == 0)
+}
+
+/// Stores the copy of an early fragment under the first free number, and returns that; 0 if there is none.
+#[inline(always)]
+fn keep(scratch: &mut FragmentScratch, now: u32) -> u16 {
+    for number in 1..MAX_WAITING + 1 {
+        scratch.key.number = number;
+        // SAFETY: the value is read at once.
+        match unsafe { EARLY_FRAGMENTS.get(&scratch.key) } {
+            Some(other) if other.lifetime > now => continue,
+            Some(_) => drop(EARLY_FRAGMENTS.remove(&scratch.key)),
+            None => {}
+        }
+        if EARLY_FRAGMENTS.insert(&scratch.key, &scratch.early, BPF_NOEXIST.into()).is_ok() {
+            return number;
+        }
+    }
+    0
 }
 
 /// Sends copies of the first fragment and of those that waited for it through this hook again.
 #[inline(never)]
 pub fn release(skb: Skb) -> i32 {
-    let Some(scratch) = FRAGMENT_SCRATCH.get(0) else { return ACT_STOLEN };
+    let Some(scratch) = FRAGMENT_SCRATCH.get(0) else { return ACT_SHOT };
     // Copied, because at an egress hook the copies run this program before the helper returns.
-    let (mut key, waiting) = (scratch.key, scratch.waiting);
+    let (mut key, now) = (scratch.key, clock::now());
     resend(skb, &key);
     for number in 1..MAX_WAITING + 1 {
-        if number > waiting {
-            break;
-        }
         key.number = number;
-        // SAFETY: the value is read before the map is changed.
-        if unsafe { EARLY_FRAGMENTS.get(&key) }.is_some_and(|early| overwrite(skb, early)) {
-            let _ = EARLY_FRAGMENTS.remove(&key);
+        // SAFETY: if another CPU removes the value while it is read, it is not sent.
+        if unsafe { EARLY_FRAGMENTS.get(&key) }.is_some_and(|early| early.lifetime > now && overwrite(skb, early))
+            && EARLY_FRAGMENTS.remove(&key).is_ok()
+        {
             resend(skb, &key);
         }
     }
-    ACT_STOLEN
+    ACT_SHOT
 }
 
 #[inline(always)]

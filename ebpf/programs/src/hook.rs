@@ -40,7 +40,9 @@ macro_rules! hook {
                     // SAFETY: plain numbers.
                     if written { unsafe { $redirect(skb.ifindex(), side) as i32 } } else { crate::skb::ACT_SHOT }
                 })?
-                action => action,
+                // tcx and clsact agree on these, and on a drop. tcx lets a packet pass for any other number.
+                crate::skb::ACT_OK | crate::skb::ACT_NEXT | crate::skb::ACT_REDIRECT => action,
+                _ => crate::skb::ACT_SHOT,
             }
         }
 

@@ -32,6 +32,8 @@ pub type Ranges = LpmTrie<Listed, u32, LB_MAX, HASH_RO>;
 #[repr(C)]
 pub struct EarlyFragment {
     pub len: u32,
+    /// Conntrack tick at which it stops waiting.
+    pub lifetime: u32,
     /// As long as a jumbo frame.
     pub bytes: [u8; 9216],
 }
@@ -41,8 +43,6 @@ pub struct EarlyFragment {
 pub struct FragmentScratch {
     pub key: FragmentKey,
     pub entry: FragmentEntry,
-    /// How many fragments waited before this one came.
-    pub waiting: u16,
     pub early: EarlyFragment,
 }
 

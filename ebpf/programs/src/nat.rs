@@ -22,14 +22,16 @@ const FILE: SourceFile = SourceFile::Nat;
 /// How many ports are tried. The later half of the tries also takes ports of connections that have just closed.
 const TRIES: u32 = 32;
 
+/// Whether anything of this family is translated at the node's devices.
+#[inline(always)]
+pub fn is_on<F: FamilyMaps>() -> bool {
+    (SERVES_OUTSIDE.load() | EGRESS_GATEWAY.load() != 0 || F::masquerades()) && !F::is_none(&F::router())
+}
+
 /// Whether a packet at one of the node's devices may need a translation.
 #[inline(always)]
 pub fn applies<F: FamilyMaps>(packet: &Packet<F>) -> bool {
-    (SERVES_OUTSIDE.load() | EGRESS_GATEWAY.load() != 0 || F::masquerades())
-        && !F::is_none(&F::router())
-        && packet.proto != UNKNOWN
-        && !packet.is_tunnel()
-        && !F::on_link(&packet.daddr())
+    is_on::<F>() && packet.proto != UNKNOWN && !packet.is_tunnel() && !F::on_link(&packet.daddr())
 }
 
 /// Translates a packet of a known flow. Returns whether it is one.

@@ -6,6 +6,7 @@ use crate::{
     fault::{Fault, fault},
     fragment,
     globals::HOST_FIREWALL,
+    nat,
     packet::{Fragment, ICMP_HEADER, Icmp, Packet, SCTP, TCP, UDP, UNKNOWN},
     skb::{Attached, Skb},
     subprogram::subprogram,
@@ -127,7 +128,7 @@ impl FragmentHeader {
 /// [`UNKNOWN`]. `None` for frames of a VLAN, which has a device of its own, and for a family in which there is nothing to do.
 #[inline(always)]
 pub fn at_uplink<F: Parse>(skb: Skb, attached: Attached) -> Result<Option<&'static mut Packet<F>>, Fault> {
-    if skb.is_of_vlan() || (F::is_none(&F::router()) && HOST_FIREWALL.load() == 0) {
+    if skb.is_of_vlan() || (!nat::is_on::<F>() && HOST_FIREWALL.load() == 0) {
         return Ok(None);
     }
     match F::parse(skb, attached) {

@@ -14,9 +14,10 @@ use core::{
 };
 
 pub const ACT_OK: i32 = 0;
+/// Also for a packet that is consumed but not lost: tcx does not know clsact's "stolen".
 pub const ACT_SHOT: i32 = 2;
-/// The packet is consumed, but not lost.
-pub const ACT_STOLEN: i32 = 4;
+/// What the helpers that redirect return.
+pub const ACT_REDIRECT: i32 = 7;
 /// The device's next program decides. Without one, the packet passes.
 pub const ACT_NEXT: i32 = -1;
 

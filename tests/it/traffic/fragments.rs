@@ -1,16 +1,20 @@
 //! Datagrams that are larger than the MTU.
 
-use std::net::{IpAddr, SocketAddr, UdpSocket};
+use std::net::UdpSocket;
+use std::sync::atomic::{AtomicUsize, Ordering};
 
 use anyhow::{Context, Result, ensure};
 use serde_json::json;
-use socket2::{Domain, Socket, Type};
+use testbed::demo::SETTLE;
+use testbed::wait_until;
 
 use super::cluster::Cluster;
-use super::peer::{PORT, pattern};
+use super::packets;
+use super::peer::{PORT, Peer, pattern};
 
 const SIZE: usize = 3500;
 const PIECE: usize = 1000;
+const WORLD: u32 = 2;
 
 pub(super) fn large_datagrams(cluster: &Cluster, ipv6: bool) -> Result<()> {
     for pod in [&cluster.near, &cluster.far] {
@@ -27,22 +31,18 @@ pub(super) fn large_datagrams(cluster: &Cluster, ipv6: bool) -> Result<()> {
 pub(super) fn in_any_order(cluster: &Cluster, ipv6: bool) -> Result<()> {
     let (service, far) = (cluster.service(ipv6, "app=far", &json!({}))?.cluster_ip, cluster.far.at(ipv6, PORT));
     let tunnel = cluster.nodes[0].udp(cluster.nodes[1].at(false, 8472))?;
-    // A VXLAN header with the identity `world`, and an Ethernet header.
-    let outer = [&[8, 0, 0, 0, 0, 0, 2, 0][..], &[2; 12], if ipv6 { &[0x86, 0xdd] } else { &[8, 0] }].concat();
     let mut ids = 1..;
     for (sender, to, is_tunnelled) in
         [(&cluster.client, service, false), (&cluster.nodes[1], far, false), (&cluster.client, far, true)]
     {
-        let raw = sender.enter(|| {
-            Socket::new(Domain::for_address(to), Type::from(nix::libc::SOCK_RAW), Some(nix::libc::IPPROTO_RAW.into()))
-        })?;
+        let raw = packets::raw_socket(sender, to)?;
         for (order, id) in [[3, 2, 1, 0], [1, 0, 3, 2]].into_iter().zip(&mut ids) {
             let socket = sender.udp(to)?;
             let fragments = cut(&socket, id)?;
             for fragment in order.map(|at| &fragments[at][..]) {
                 match is_tunnelled {
-                    true => tunnel.send(&[&outer, fragment].concat())?,
-                    false => raw.send_to(fragment, &SocketAddr::new(to.ip(), 0).into())?,
+                    true => tunnel.send(&packets::vxlan(WORLD, fragment))?,
+                    false => packets::send(&raw, fragment, to)?,
                 };
             }
             let mut back = vec![0; SIZE];
@@ -53,36 +53,61 @@ pub(super) fn in_any_order(cluster: &Cluster, ipv6: bool) -> Result<()> {
     Ok(())
 }
 
+/// Under tcx, fragments that had to wait also went on at once: twice if they were allowed, and once if they were not.
+pub(super) fn early_ones_arrive_once_or_never(cluster: &Cluster, ipv6: bool) -> Result<()> {
+    let Cluster { client, nodes: [node, _], .. } = cluster;
+    let to = node.at(ipv6, PORT);
+    let raw = packets::raw_socket(client, to)?;
+    let received = |id| {
+        let (socket, before) = (client.udp(to)?, fragments_received(node, ipv6)?);
+        // A veth pair has delivered a packet when the call returns.
+        cut(&socket, id)?.iter().rev().try_for_each(|fragment| packets::send(&raw, fragment, to).map(drop))?;
+        anyhow::Ok(fragments_received(node, ipv6)? - before)
+    };
+    let allowed = received(100)?;
+    ensure!(allowed == 4, "the node got {allowed} fragments of 4");
+    let manifests = cluster.mesh.manifests("east")?;
+    let spec = json!({"endpointSelector": {"matchLabels": {"app": "client"}}, "egress": [{}]});
+    manifests.policy("demo", "client", &spec)?;
+    wait_until("the policy applies", SETTLE, || client.is_dropped(to))?;
+    let denied = received(101)?;
+    manifests.remove_policy("demo", "client")?;
+    ensure!(denied == 0, "the node got {denied} fragments that policy forbids");
+    wait_until("the policy is gone", SETTLE * 2, || client.connect(to)).map(drop)
+}
+
+/// Network cards hash a first fragment by its ports, so the others may reach another CPU at the same moment.
+pub(super) fn on_two_cpus(cluster: &Cluster, ipv6: bool) -> Result<()> {
+    let to = cluster.near.at(ipv6, PORT);
+    let raws = [packets::raw_socket(&cluster.client, to)?, packets::raw_socket(&cluster.client, to)?];
+    let socket = cluster.client.udp(to)?;
+    for id in 1000..1300 {
+        let (fragments, ready) = (cut(&socket, id)?, AtomicUsize::new(0));
+        let send = |raw, part: &[Vec<u8>]| {
+            ready.fetch_add(1, Ordering::SeqCst);
+            while ready.load(Ordering::SeqCst) < 2 {
+                std::hint::spin_loop();
+            }
+            part.iter().try_for_each(|fragment| packets::send(raw, fragment, to).map(drop))
+        };
+        std::thread::scope(|scope| {
+            let first = scope.spawn(|| send(&raws[0], &fragments[..1]));
+            send(&raws[1], &fragments[1..]).and(first.join().expect("sending does not panic"))
+        })?;
+        socket.recv(&mut [0]).with_context(|| format!("datagram {id} is lost"))?;
+    }
+    Ok(())
+}
+
+/// How many fragments a kernel has been given to put together.
+fn fragments_received(peer: &Peer, ipv6: bool) -> Result<u64> {
+    let counter = if ipv6 { "Ip6ReasmReqds" } else { "IpReasmReqds" };
+    let printed = peer.run(&format!("nstat --ignore --noupdate --zeros {counter}"))?;
+    Ok(printed.split_whitespace().nth(2).context("nstat prints a number")?.parse()?)
+}
+
 /// The fragments of a datagram of this socket, with their IP headers.
 fn cut(socket: &UdpSocket, id: u16) -> Result<Vec<Vec<u8>>> {
-    let (from, to, length) = (socket.local_addr()?, socket.peer_addr()?, SIZE as u16 + 8);
-    let octets = |ip| match ip {
-        IpAddr::V4(ip) => ip.octets().to_vec(),
-        IpAddr::V6(ip) => ip.octets().to_vec(),
-    };
-    let ips = [octets(from.ip()), octets(to.ip())].concat();
-    let udp = |check| [words(&[from.port(), to.port(), length, check]), pattern(SIZE)].concat();
-    let udp = udp(checksum(&[ips.clone(), words(&[17, length]), udp(0)].concat()));
-    let fragment = |(index, piece): (usize, &[u8])| {
-        let (offset, more, size) = ((index * PIECE) as u16, u16::from(piece.len() == PIECE), piece.len() as u16);
-        let ipv4 =
-            |check| [words(&[0x4500, 20 + size, id, more << 13 | offset >> 3, 0x4011, check]), ips.clone()].concat();
-        let header = match to.is_ipv6() {
-            true => {
-                [words(&[0x6000, 0, 8 + size, 0x2c40]), ips.clone(), words(&[0x1100, offset | more, 0, id])].concat()
-            }
-            false => ipv4(checksum(&ipv4(0))),
-        };
-        [&header, piece].concat()
-    };
-    Ok(udp.chunks(PIECE).enumerate().map(fragment).collect())
-}
-
-fn words(words: &[u16]) -> Vec<u8> {
-    words.iter().flat_map(|word| word.to_be_bytes()).collect()
-}
-
-fn checksum(bytes: &[u8]) -> u16 {
-    let sum: u32 = bytes.chunks(2).map(|pair| u32::from(u16::from_be_bytes([pair[0], pair[1]]))).sum();
-    !((sum % 0xffff) as u16)
+    let (from, to) = (socket.local_addr()?, socket.peer_addr()?);
+    Ok(packets::ip(from, to, id, &packets::udp(from, to, &pattern(SIZE)), PIECE))
 }
