@@ -7,8 +7,9 @@ use model::{ClusterIdLayout, Node};
 use runtime::Tasks;
 use tables::Endpoint;
 
+use crate::Args;
 use crate::database::Tables;
-use crate::{Args, local_addresses};
+use crate::local_addresses::{self, LocalAddresses};
 
 /// Longest wait for a store that does not answer, before Services get their backends without it.
 const STORE_TIMEOUT: Duration = Duration::from_secs(10);
@@ -58,6 +59,8 @@ pub(crate) fn start(tasks: &Tasks, args: &Args, own: &Node, tables: &Tables, sou
         present,
     };
     tasks.spawn("present-backends", loadbalancer::run_present(backends));
+    let LocalAddresses { all: further, floating } =
+        local_addresses::follow(tasks, own.ips(model::AddressKind::InternalIp).collect());
     let frontends = loadbalancer::FrontendInputs {
         services: tables.services.read.clone(),
         addresses: tables.service_addresses.read.clone(),
@@ -71,14 +74,15 @@ pub(crate) fn start(tasks: &Tasks, args: &Args, own: &Node, tables: &Tables, sou
         precedence: args.lib_dir.join("service-precedence.snap"),
         own_node: Some(loadbalancer::OwnNode {
             follows_topology: args.enable_service_topology,
+            floating_ips: floating,
             serves_outside: args.traffic.kube_proxy_replacement,
+            serves_host_ports: args.traffic.serves_host_ports(),
             balancing: args.traffic.balancing.get(),
             nodes: tables.nodes.read.clone(),
             key: (own.cluster.clone(), own.name.clone()),
         }),
     };
     tasks.spawn("frontends", loadbalancer::run_frontends(frontends));
-    let further = local_addresses::follow(tasks);
     let ranges = identity_allocator::LocalInputs {
         rules: tables.rules.read.clone(),
         names: tables.fqdn_addresses.read.clone(),

@@ -16,37 +16,59 @@ const EVERY: Duration = Duration::from_secs(5);
 /// On this device, kube-proxy in ipvs mode keeps the addresses of Services, which are not the host's.
 const SERVICES: &str = "kube-ipvs0";
 
-/// Reads the addresses now and then regularly. Returns a channel with the current set.
-pub(crate) fn follow(tasks: &Tasks) -> watch::Receiver<BTreeSet<IpAddr>> {
-    let (sender, receiver) = watch::channel(read().unwrap_or_else(complain));
+/// Every node port needs a frontend at each floating address, and a node may hold those of many load balancers.
+const MAX_FLOATING: usize = 32;
+
+/// Channels with the current addresses.
+pub(crate) struct LocalAddresses {
+    pub(crate) all: watch::Receiver<BTreeSet<IpAddr>>,
+    /// Further addresses of the devices that have the node's own, such as those of keepalived and kube-vip.
+    pub(crate) floating: watch::Receiver<Vec<IpAddr>>,
+}
+
+/// Reads the addresses now and then regularly. `own` are those in the node's record.
+pub(crate) fn follow(tasks: &Tasks, own: Vec<IpAddr>) -> LocalAddresses {
+    let ((all, all_receiver), (floating, floating_receiver)) =
+        (watch::channel(BTreeSet::new()), watch::channel(Vec::new()));
+    let mut failed = false;
+    let mut update = move || match read() {
+        Ok(nets) => {
+            failed = false;
+            publish(&all, nets.iter().flat_map(|(_, net)| answered(*net)).collect());
+            publish(&floating, beside(&own, &nets));
+        }
+        // Keep the known addresses, and log only the first failure in a row.
+        Err(error) if !std::mem::replace(&mut failed, true) => {
+            tracing::warn!(%error, "cannot read the addresses of this node: policy may not treat all of them as host");
+        }
+        Err(_) => {}
+    };
+    update();
     tasks.spawn("local-addresses", async move {
-        let mut failed = false;
         loop {
             runtime::sleep(EVERY).await;
-            match read() {
-                Ok(now) => {
-                    failed = false;
-                    sender.send_if_modified(|known| std::mem::replace(known, now.clone()) != now);
-                }
-                // Keep the known addresses, and log only the first failure in a row.
-                Err(error) if !std::mem::replace(&mut failed, true) => drop(complain(error)),
-                Err(_) => {}
-            }
+            update();
         }
     });
-    receiver
+    LocalAddresses { all: all_receiver, floating: floating_receiver }
 }
 
-fn complain(error: netlink::Error) -> BTreeSet<IpAddr> {
-    tracing::warn!(%error, "cannot read the addresses of this node: policy may not treat all of them as host");
-    BTreeSet::new()
+fn publish<T: PartialEq>(channel: &watch::Sender<T>, now: T) {
+    channel.send_if_modified(|known| std::mem::replace(known, now) != *known);
 }
 
-fn read() -> Result<BTreeSet<IpAddr>, netlink::Error> {
+/// The addresses, each with the index of its device.
+fn read() -> Result<Vec<(u32, IpNet)>, netlink::Error> {
     let mut netlink = Netlink::open()?;
     let services = netlink.find_link(SERVICES)?.map(|link| link.index);
-    let nets = netlink.addresses(None)?.into_iter().filter(|(link, _)| Some(*link) != services);
-    Ok(nets.flat_map(|(_, net)| answered(net)).collect())
+    Ok(netlink.addresses(None)?.into_iter().filter(|(link, _)| Some(*link) != services).collect())
+}
+
+/// The other addresses of the devices that have one of `own`.
+fn beside(own: &[IpAddr], nets: &[(u32, IpNet)]) -> Vec<IpAddr> {
+    let devices: BTreeSet<u32> = nets.iter().filter(|(_, net)| own.contains(&net.addr())).map(|(at, _)| *at).collect();
+    let ips = nets.iter().filter(|(at, _)| devices.contains(at)).filter_map(|(_, net)| answered(*net).first().copied());
+    ips.filter(|ip| !own.contains(ip)).take(MAX_FLOATING).collect()
 }
 
 /// Returns an interface's address and the broadcast address of its network. Loopback is left out because no pod can

@@ -7,6 +7,7 @@ mod egress_gateway;
 mod health_check;
 mod ip_masq_file;
 mod options;
+mod proxy_health;
 mod sockets;
 mod unserved;
 mod uplinks;
@@ -44,7 +45,7 @@ pub(crate) fn start(
         repeat(tasks, "uplinks", alarms.clone(), move || uplinks.update());
     }
     if let Some(kernel) = datapath.socket_lb() {
-        let mut sockets = sockets::Sockets::new(kernel, options.cgroup_root.clone(), tables.frontends.read.clone());
+        let mut sockets = sockets::Sockets::new(kernel, options, tables.frontends.read.clone());
         repeat(tasks, "socket-lb", alarms.clone(), move || sockets.update());
     }
     Ok(receiver)
@@ -63,6 +64,11 @@ pub(crate) fn follow_tables(
     tasks.spawn("unserved-traffic", unserved::run(tables.clone(), args.clone()));
     if options.kube_proxy_replacement && options.enable_health_check_nodeport {
         tasks.spawn("health-check-node-ports", health_check::run(tables.clone()));
+    }
+    if let Some(address) =
+        options.kube_proxy_replacement_healthz_bind_address.filter(|_| options.kube_proxy_replacement)
+    {
+        tasks.spawn("kube-proxy-healthz", proxy_health::run(address, tables.clone()));
     }
     if routing.has_direct_routes() {
         let (nodes, own, skips) = (tables.nodes.read.clone(), own.clone(), routing.direct_routing_skip_unreachable);

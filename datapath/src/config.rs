@@ -47,6 +47,8 @@ pub struct Config {
     pub policy_max: u32,
     /// `--kube-proxy-replacement`: services are also served to the outside and to the node's own processes.
     pub replaces_kube_proxy: bool,
+    /// `--enable-host-port`: so are the host ports of pods, beside kube-proxy.
+    pub serves_host_ports: bool,
     /// `--service-no-backend-response=reject`.
     pub rejects_without_backend: bool,
     /// The families in which pods reach the outside with an address of the node.
@@ -116,6 +118,7 @@ impl Config {
             ipcache_max: ebpf_abi::maps::IPCACHE_MAX as u32,
             policy_max: ebpf_abi::maps::POLICY_MAX as u32,
             replaces_kube_proxy: false,
+            serves_host_ports: false,
             rejects_without_backend: true,
             masquerade: Families { ipv4: false, ipv6: false },
             native_routing: false,
@@ -135,7 +138,12 @@ impl Config {
     }
 
     pub(crate) fn translates(&self) -> bool {
-        self.replaces_kube_proxy || self.masquerade.ipv4 || self.masquerade.ipv6 || self.egress_gateway
+        self.serves_outside() || self.masquerade.ipv4 || self.masquerade.ipv6 || self.egress_gateway
+    }
+
+    /// Whether any frontend is served to others than the node's pods.
+    pub(crate) fn serves_outside(&self) -> bool {
+        self.replaces_kube_proxy || self.serves_host_ports
     }
 
     pub(crate) fn uses_tunnel(&self) -> bool {

@@ -109,7 +109,7 @@ pub fn ipcache(kernel: &mut impl Kernel) -> Result<Vec<IpcacheDump>> {
         Some(IpcacheDump {
             prefix,
             identity: entry.identity,
-            tunnel_endpoint: (entry.tunnel != 0).then(|| ip4(entry.tunnel).into()),
+            tunnel_endpoint: (entry.behind() != 0).then(|| ip4(entry.tunnel).into()),
             encrypt_key: entry.key,
         })
     }

@@ -111,7 +111,7 @@ pub(crate) fn load(config: &Config, devices: Devices) -> Result<(Programs, Vec<C
         uplink: if config.uses_uplinks() { Some([program("netdev_in")?, program("netdev_out")?]) } else { None },
         xdp: (config.acceleration != Acceleration::Disabled).then(|| program("xdp_in")).transpose()?,
         sockets: config
-            .replaces_kube_proxy
+            .serves_outside()
             .then(|| socket_lb::PROGRAMS.iter().map(|(name, _)| program(name)).collect())
             .transpose()?,
     };
@@ -119,12 +119,13 @@ pub(crate) fn load(config: &Config, devices: Devices) -> Result<(Programs, Vec<C
 }
 
 /// The globals that turn a part of the programs on.
-fn switches(config: &Config) -> [(&'static str, bool); 11] {
+fn switches(config: &Config) -> [(&'static str, bool); 12] {
     [
         ("DUAL_STACK", config.dual_stack()),
         ("AUDIT", config.audit),
         ("REJECT", config.rejects_without_backend),
-        ("SERVES_OUTSIDE", config.replaces_kube_proxy),
+        ("SERVES_OUTSIDE", config.serves_outside()),
+        ("REPLACES_KUBE_PROXY", config.replaces_kube_proxy),
         ("MASQUERADE4", config.masquerade.ipv4),
         ("MASQUERADE6", config.masquerade.ipv6),
         ("NATIVE_ROUTING", config.native_routing),
@@ -186,9 +187,11 @@ pub(crate) fn prepare(root: &Path) -> Result<(), Error> {
 fn max_entries(config: &Config, spec: &MapSpec) -> u32 {
     match spec.name {
         // The kernel allocates all rows of these at once.
-        "nat4" if !config.translates() || config.router_ipv4.is_none() => 1,
-        "nat6" if !config.translates() || config.router_ipv6.is_none() => 1,
-        "sockets" if !config.replaces_kube_proxy => 1,
+        "nat4" if config.router_ipv4.is_none() => 1,
+        "nat6" if config.router_ipv6.is_none() => 1,
+        // Only for what kube-proxy sends into the tunnel.
+        "nat4" | "nat6" if !config.translates() => config.conntrack_max.div_ceil(8),
+        "sockets" if !config.serves_outside() => 1,
         "ct4" | "ct6" | "nat4" | "nat6" => config.conntrack_max,
         "ipcache4" | "ipcache6" => config.ipcache_max,
         _ => spec.max_entries,

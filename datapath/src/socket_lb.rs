@@ -56,6 +56,12 @@ impl SocketLb {
         self.try_attach(cgroup).map_err(|source| Error::Cgroup { path: cgroup.to_owned(), source })
     }
 
+    /// Whether the programs of any process are attached.
+    #[must_use]
+    pub fn is_attached(&self) -> bool {
+        pins::entries(&pins::sockets(&self.root)).is_ok_and(|pins| !pins.is_empty())
+    }
+
     fn try_attach(&self, cgroup: &Path) -> io::Result<()> {
         // Systems that still use v1 mount v2 below it.
         let found = [cgroup.to_owned(), cgroup.join("unified")].into_iter().find(|path| is_cgroup(path));

@@ -16,6 +16,8 @@ pub struct Claim {
     pub identity: NumericIdentity,
     /// The node to tunnel to.
     pub tunnel_endpoint: Option<IpAddr>,
+    /// As in [`IpcacheRow`].
+    pub is_on_underlay: bool,
     /// The encryption key index.
     pub encrypt_key: u8,
     /// The source and the cluster that make the claim.
@@ -53,11 +55,16 @@ pub struct Core {
 // === impl Claim ===
 
 impl Claim {
+    pub(crate) fn without_tunnel(identity: NumericIdentity, origin: Origin) -> Self {
+        Self { identity, tunnel_endpoint: None, is_on_underlay: false, encrypt_key: 0, origin }
+    }
+
     fn row(self, prefix: Prefix, policy_revision: u64) -> IpcacheRow {
         IpcacheRow {
             prefix,
             identity: self.identity,
             tunnel_endpoint: self.tunnel_endpoint,
+            is_on_underlay: self.is_on_underlay,
             encrypt_key: self.encrypt_key,
             policy_revision,
             origin: self.origin,
@@ -72,6 +79,7 @@ impl Claim {
     /// Whether the row already has the same content.
     fn is(&self, row: &IpcacheRow) -> bool {
         (self.identity, self.tunnel_endpoint, self.encrypt_key) == (row.identity, row.tunnel_endpoint, row.encrypt_key)
+            && self.is_on_underlay == row.is_on_underlay
             && self.origin == row.origin
     }
 }
@@ -105,7 +113,7 @@ impl Core {
         let Some(identity) = row.identity else { return };
         for ip in row.ips() {
             let origin = Origin::new(Source::Local, cluster.clone());
-            let claim = Claim { identity, tunnel_endpoint: None, encrypt_key: 0, origin };
+            let claim = Claim::without_tunnel(identity, origin);
             self.endpoints.insert(Prefix::host(ip), (id, claim));
             self.dirty.push(Prefix::host(ip));
         }
@@ -147,7 +155,7 @@ impl Core {
         match identity {
             Some(identity) => {
                 let origin = Origin::new(Source::Generated, cluster.clone());
-                let claim = Claim { identity, tunnel_endpoint: None, encrypt_key: 0, origin };
+                let claim = Claim::without_tunnel(identity, origin);
                 self.cidrs.insert(prefix, claim);
             }
             None => drop(self.cidrs.remove(&prefix)),
@@ -234,6 +242,7 @@ impl Core {
         let imported = ips.range(|(key, _)| key.cmp(&prefix)).map(|row| Claim {
             identity: row.entry.identity,
             tunnel_endpoint: row.entry.host_ip.filter(|host| !self.own_ips.contains(host)),
+            is_on_underlay: false,
             encrypt_key: row.entry.key,
             origin: row.origin.clone(),
         });

@@ -2,7 +2,7 @@
 
 use std::net::IpAddr;
 
-use model::{ClusterName, Node, NodeName, NumericIdentity, Prefix, Source};
+use model::{AddressKind, ClusterName, Node, NodeName, NumericIdentity, Prefix, Source};
 use tables::Origin;
 
 use crate::Claim;
@@ -26,14 +26,15 @@ pub struct Own {
 /// reach the world could reach the node's ports through the address of another network card or of a bridge.
 pub fn own_claims<'a>(ips: impl IntoIterator<Item = &'a IpAddr>, own: &Own) -> Vec<(Prefix, Claim)> {
     let origin = Origin::new(Source::Local, own.cluster.clone());
-    let claim = Claim { identity: NumericIdentity::HOST, tunnel_endpoint: None, encrypt_key: 0, origin };
+    let claim = Claim::without_tunnel(NumericIdentity::HOST, origin);
     ips.into_iter().map(|ip| (Prefix::host(*ip), claim.clone())).collect()
 }
 
 /// The prefixes that a node claims.
 ///
 /// - its addresses: host (1) on our own node, remote-node (6) on any other; the router address of another node lies
-///   behind its tunnel, the others on the underlay;
+///   behind its tunnel, the others on the underlay. The tunnel also leads to its internal addresses, but not to external
+///   ones, which a cloud may only translate;
 /// - its health (4) and ingress (8) addresses;
 /// - its pod CIDRs, except on our own node: the family's world identity, behind its tunnel, so that traffic to a pod
 ///   that has no row yet goes to the right node.
@@ -44,15 +45,17 @@ pub fn node_claims(node: &Node, own: &Own) -> Vec<(Prefix, Claim)> {
     let claim = |identity, tunnel_endpoint, source| Claim {
         identity,
         tunnel_endpoint,
+        is_on_underlay: false,
         encrypt_key: node.encryption_key,
         origin: Origin::new(source, node.cluster.clone()),
     };
     let mut claims = Vec::new();
     for address in &node.addresses {
         let identity = if is_own { NumericIdentity::HOST } else { NumericIdentity::REMOTE_NODE };
-        let behind_tunnel = address.kind == model::AddressKind::CiliumInternalIp;
-        let endpoint = tunnel.filter(|_| behind_tunnel);
-        claims.push((Prefix::host(address.ip), claim(identity, endpoint, source)));
+        let endpoint =
+            tunnel.filter(|_| matches!(address.kind, AddressKind::CiliumInternalIp | AddressKind::InternalIp));
+        let is_on_underlay = endpoint.is_some() && address.kind == AddressKind::InternalIp;
+        claims.push((Prefix::host(address.ip), Claim { is_on_underlay, ..claim(identity, endpoint, source) }));
     }
     for ip in node.health_ips() {
         claims.push((Prefix::host(ip), claim(NumericIdentity::HEALTH, tunnel, source)));

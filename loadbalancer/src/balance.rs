@@ -63,7 +63,7 @@ async fn balance(tables: FrontendInputs, announced: Initializer<Frontend>) {
     let mut backends = tables.backends.changes();
     let mut remote = tables.remote.changes();
     let mut slices = tables.remote_slices.changes();
-    let mut own_node = tables.own_node.as_ref().map(|own| own.nodes.watch());
+    let mut own_node = tables.own_node.as_ref().map(|own| (own.nodes.watch(), own.floating_ips.clone()));
     let mut here = Location::default();
     let mut of_slice = BTreeMap::new();
     let mut held: BTreeMap<ServiceName, BTreeSet<L3n4Addr>> = BTreeMap::new();
@@ -155,7 +155,7 @@ async fn balance(tables: FrontendInputs, announced: Initializer<Frontend>) {
             && (all_addresses.is_initialised()
                 || missing_address::lacking(&all_services, &all_addresses).next().is_none())
             && (all_exposures.is_initialised()
-                || !here.serves_outside
+                || tables.own_node.is_none()
                 || all_services
                     .iter()
                     .all(|row| !row.service.wants_exposure() || all_exposures.get(&row.key()).is_some()))
@@ -173,7 +173,10 @@ async fn balance(tables: FrontendInputs, announced: Initializer<Frontend>) {
             () = slices.wait() => {}
             () = async {
                 match &mut own_node {
-                    Some(nodes) => nodes.changed().await,
+                    Some((nodes, floating_ips)) => tokio::select! {
+                        () = nodes.changed() => {}
+                        Ok(()) = floating_ips.changed() => {}
+                    },
                     None => std::future::pending().await,
                 }
             } => {}

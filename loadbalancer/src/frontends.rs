@@ -4,9 +4,10 @@ use std::collections::BTreeMap;
 use std::net::IpAddr;
 
 use model::{Affinity, Backend, BackendState, Exposure, L3n4Addr, PortProto, Service, ServicePort, Source};
-use tables::{BackendSet, Frontend, FrontendKind, Outside, RemoteService, RemoteSlice};
+use tables::{BackendSet, Frontend, FrontendKind, Outside, RemoteService, RemoteSlice, SourceRanges};
 
 use crate::Location;
+use crate::location::LOOPBACK;
 use crate::nearest::nearest;
 
 /// Returns the frontends of a service: one for each address and port. `given` contains the addresses assigned to the
@@ -55,22 +56,30 @@ pub fn frontends<'a>(
                 let is_cluster_ip = kind == FrontendKind::ClusterIp;
                 let (backends, mut draining) =
                     select(is_cluster_ip && service.traits.internal_traffic_policy == "Local");
-                let outside = (!is_cluster_ip).then(|| {
+                let outside = (!is_cluster_ip && here.serves_outside && !addr.ip.is_loopback()).then(|| {
                     let (backends, mut leaving) = select(exposure.is_local);
                     leaving.retain(|backend| !draining.contains(backend));
                     draining.extend(leaving);
-                    let is_restricted = kind == FrontendKind::LoadBalancer;
                     Outside {
                         maglev: here.balancing.maglev_for(exposure),
                         // The nodes of another cluster may not be set up for it.
                         returns_directly: here.balancing.returns_directly(exposure, port.proto)
                             && backends.iter().all(|backend| backend.source != Source::ClusterMesh),
                         backends,
-                        source_ranges: if is_restricted { exposure.source_ranges.clone() } else { Vec::new() },
                     }
                 });
                 let (service, affinity_secs) = (service.name.clone(), service.affinity_secs());
-                frontends.push(Frontend { addr, service, backends, draining, kind, affinity_secs, outside });
+                let source_ranges = source_ranges(exposure, addr.ip, kind, here);
+                frontends.push(Frontend {
+                    addr,
+                    service,
+                    backends,
+                    draining,
+                    kind,
+                    affinity_secs,
+                    source_ranges,
+                    outside,
+                });
             }
         }
     }
@@ -91,14 +100,25 @@ fn addresses(
         }
     };
     add(FrontendKind::ClusterIp, &[cluster_ip], port.port);
-    if here.serves_outside {
-        add(FrontendKind::LoadBalancer, &exposure.load_balancer_ips, port.port);
-        add(FrontendKind::ExternalIp, &exposure.external_ips, port.port);
-        if let Some(node_port) = exposure.node_ports.get(&PortProto::new(port.port, port.proto)) {
-            add(FrontendKind::NodePort, &here.ips, *node_port);
+    // For pods beside kube-proxy too, so that policy sees the backend, and the backend the pod.
+    add(FrontendKind::LoadBalancer, &exposure.load_balancer_ips, port.port);
+    add(FrontendKind::ExternalIp, &exposure.external_ips, port.port);
+    let node_port = exposure.node_ports.get(&PortProto::new(port.port, port.proto));
+    if let Some(node_port) = node_port.filter(|_| here.serves_outside) {
+        for ips in [&here.ips[..], &here.floating_ips, &LOOPBACK] {
+            add(FrontendKind::NodePort, ips, *node_port);
         }
     }
     all
+}
+
+fn source_ranges(exposure: &Exposure, frontend: IpAddr, kind: FrontendKind, here: &Location) -> SourceRanges {
+    if kind != FrontendKind::LoadBalancer || exposure.source_ranges.is_empty() {
+        return SourceRanges::default();
+    }
+    let listed = SourceRanges { ranges: exposure.source_ranges.clone(), excludes_node: false };
+    let excludes_node = !here.ips.iter().any(|ip| ip.is_ipv4() == frontend.is_ipv4() && listed.admit(*ip));
+    SourceRanges { excludes_node, ..listed }
 }
 
 /// Compares port names if both sides have one, as in Cilium. A port without a name is the only one of its Service.

@@ -1,10 +1,14 @@
 //! The node for which frontends are computed.
 
-use std::net::IpAddr;
+use std::net::{IpAddr, Ipv4Addr, Ipv6Addr};
 
 use model::{AddressKind, Backend, Balancing, ClusterName, NodeName, Prefix, Source};
 use statedb::Reader;
 use tables::NodeRow;
+use tokio::sync::watch;
+
+/// Where only the node's own processes reach node ports and host ports.
+pub(crate) const LOOPBACK: [IpAddr; 2] = [IpAddr::V4(Ipv4Addr::LOCALHOST), IpAddr::V6(Ipv6Addr::LOCALHOST)];
 
 /// Where to read this node, and what its options turn on.
 pub struct OwnNode {
@@ -14,8 +18,12 @@ pub struct OwnNode {
     pub key: (ClusterName, NodeName),
     /// Whether services may prefer near backends.
     pub follows_topology: bool,
-    /// Whether node ports, external IPs and addresses of load balancers are served.
+    /// Addresses that its record does not have, at which node ports are served too.
+    pub floating_ips: watch::Receiver<Vec<IpAddr>>,
+    /// Whether node ports are served, and external IPs and addresses of load balancers to others than its pods.
     pub serves_outside: bool,
+    /// Whether the host ports of its pods are served.
+    pub serves_host_ports: bool,
     /// How they are served.
     pub balancing: Balancing,
 }
@@ -32,6 +40,10 @@ pub struct Location {
     /// Its own addresses, at which node ports are served.
     pub ips: Vec<IpAddr>,
     /// As in [`OwnNode`].
+    pub floating_ips: Vec<IpAddr>,
+    /// As in [`OwnNode`].
+    pub serves_host_ports: bool,
+    /// As in [`OwnNode`].
     pub follows_topology: bool,
     /// As in [`OwnNode`].
     pub serves_outside: bool,
@@ -43,11 +55,13 @@ pub struct Location {
 
 impl OwnNode {
     pub(crate) fn location(&self) -> Location {
-        let Self { follows_topology, serves_outside, .. } = *self;
+        let Self { follows_topology, serves_outside, serves_host_ports, .. } = *self;
         let mut here = Location {
             node: self.key.1.to_string(),
             follows_topology,
             serves_outside,
+            serves_host_ports,
+            floating_ips: self.floating_ips.borrow().clone(),
             balancing: self.balancing.clone(),
             ..Location::default()
         };

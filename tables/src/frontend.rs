@@ -3,6 +3,8 @@
 //! Written by `loadbalancer`. Read by the API, by `clustermesh`, and by `datapath`, which assigns the service numbers.
 //! These are local to a node, and after a restart they are restored from its maps.
 
+use std::net::IpAddr;
+
 use model::{Backend, L3n4Addr, Maglev, Prefix, ServiceName};
 use statedb::{Index, Row};
 
@@ -21,8 +23,27 @@ pub struct Frontend {
     pub kind: FrontendKind,
     /// Session affinity: for how many seconds after a connection its client gets the same backend.
     pub affinity_secs: Option<u32>,
-    /// How clients that are not on this node are served; `None` for a cluster IP.
+    /// The clients that are served.
+    pub source_ranges: SourceRanges,
+    /// How clients that are not on this node are served; `None` for a cluster IP, a loopback address, and what kube-proxy
+    /// serves to them.
     pub outside: Option<Outside>,
+}
+
+/// A load balancer's `loadBalancerSourceRanges`. They hold for every client.
+#[derive(Debug, Clone, PartialEq, Default)]
+pub struct SourceRanges {
+    /// If it is empty, all clients are served.
+    pub ranges: Vec<Prefix>,
+    /// No address of this node is in them, so its own processes are not served.
+    pub excludes_node: bool,
+}
+
+impl SourceRanges {
+    /// Whether a client with this address is served.
+    pub fn admit(&self, client: IpAddr) -> bool {
+        self.ranges.is_empty() || self.ranges.iter().any(|range| range.contains(client))
+    }
 }
 
 /// The kinds of addresses that a service has.
@@ -46,8 +67,6 @@ pub enum FrontendKind {
 pub struct Outside {
     /// The backends for new connections.
     pub backends: Vec<Backend>,
-    /// The clients that are served; all if it is empty.
-    pub source_ranges: Vec<Prefix>,
     /// Without it, backends are chosen at random.
     pub maglev: Option<Maglev>,
     /// Whether backends on other nodes answer the client directly.

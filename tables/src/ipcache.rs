@@ -19,12 +19,21 @@ pub struct IpcacheRow {
     pub identity: NumericIdentity,
     /// The node to tunnel to. `None` for addresses on this node or outside all clusters.
     pub tunnel_endpoint: Option<IpAddr>,
+    /// Whether it is the address of another node, which can be reached without the tunnel too.
+    pub is_on_underlay: bool,
     /// The index of the encryption key; 0 for none.
     pub encrypt_key: u8,
     /// The revision of table `policy-map` that includes the identity. The datapath must apply it before this row.
     pub policy_revision: u64,
     /// The source of the winning claim.
     pub origin: Origin,
+}
+
+impl IpcacheRow {
+    /// The node that only the tunnel leads through.
+    pub fn behind(&self) -> Option<IpAddr> {
+        self.tunnel_endpoint.filter(|_| !self.is_on_underlay)
+    }
 }
 
 impl Row for IpcacheRow {
@@ -42,7 +51,7 @@ impl Row for IpcacheRow {
         vec![
             self.prefix.to_string(),
             self.identity.to_string(),
-            cell(self.tunnel_endpoint),
+            cell(self.behind()),
             self.policy_revision.to_string(),
             self.origin.to_string(),
         ]

@@ -54,7 +54,7 @@ pub use departed::Departed;
 pub use endpoint::{Endpoint, EndpointState, InvalidMac, MacAddr};
 pub use export::Export;
 pub use fqdn_address::FqdnAddress;
-pub use frontend::{Frontend, FrontendKind, Outside};
+pub use frontend::{Frontend, FrontendKind, Outside, SourceRanges};
 pub use global_service::RemoteService;
 pub use identity::Identity;
 pub use identity_request::{Grant, IdentityGrant, IdentityRequest};

@@ -98,6 +98,25 @@ impl Network {
         dropped(&self.name, port)
     }
 
+    /// Drops what a node sends with another source than its own addresses or those of `load_balancers`, as the networks of clouds do.
+    ///
+    /// # Errors
+    ///
+    /// When `nft` is missing or refuses.
+    pub fn check_sources(&self, node: &NodePlan, load_balancers: &str) -> Result<()> {
+        let NodePlan { uplink, ipv4, ipv6, .. } = node;
+        let table = format!(
+            "table netdev {uplink} {{
+                chain sources {{
+                    type filter hook ingress device {uplink} priority 0
+                    ip saddr != {{ {ipv4}, {load_balancers} }} counter drop
+                    ip6 saddr != {{ {ipv6}, fe80::/10, :: }} counter drop
+                }}
+            }}"
+        );
+        crate::process::run(&self.name, &["nft", &table]).map(drop)
+    }
+
     /// Cuts or heals a link, by the name of its port on the bridge.
     ///
     /// # Errors

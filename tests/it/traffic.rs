@@ -6,13 +6,16 @@ mod cluster;
 mod dns;
 mod egress_gateway;
 mod fragments;
+mod from_cilium;
 mod host_firewall;
+mod kube_proxy;
 mod node;
 mod outside;
 mod packets;
 mod peer;
 mod pods;
 mod policy;
+mod strict_network;
 mod underlay;
 
 use anyhow::{Context, Result};
@@ -33,6 +36,7 @@ fn beside_kube_proxy_pods_get_what_services_promise() {
             ("fragments in any order", fragments::in_any_order),
             ("early fragments", fragments::early_ones_arrive_once_or_never),
             ("fragments on two CPUs", fragments::on_two_cpus),
+            ("packets of Cilium", from_cilium::packets_arrive_with_their_identity),
             ("refusals", pods::refusals),
             ("translations in the monitor", pods::monitor),
             ("affinity and internal traffic policy", pods::selection),
@@ -46,12 +50,34 @@ fn beside_kube_proxy_pods_get_what_services_promise() {
 }
 
 #[test]
-fn policies_follow_services_groups_nodes_and_the_api_server() {
+fn beside_the_real_kube_proxy_both_directions_of_every_flow_take_one_way() {
     let Some(_machine) = crate::lock_machine("traffic") else { return };
-    let cluster = Cluster::start(&[]).expect("the cluster comes up");
+    let cgroup = testbed::Cgroup::enter().expect("a cgroup for this test");
+    let root = format!("--cgroup-root={}", cgroup.path().display());
+    let flags = ["--enable-host-port", "--enable-ipv4-masquerade", "--enable-ipv6-masquerade", &root];
+    let mut cluster = Cluster::start_with(true, &flags).expect("the cluster comes up");
+    kube_proxy::start(&mut cluster).and_then(|()| strict_network::enforce(&cluster)).expect("the nodes are set up");
     check(
         &cluster,
         &[
+            ("pods to other nodes", strict_network::pods_reach_nodes_masqueraded),
+            ("backends on nodes", kube_proxy::backends_on_nodes),
+            ("nodes to cluster IPs", kube_proxy::nodes_reach_cluster_ips),
+            ("the traffic policy Local", kube_proxy::traffic_policy_local),
+            ("host ports", outside::host_ports),
+        ],
+    );
+}
+
+#[test]
+fn policies_follow_services_groups_nodes_and_the_api_server() {
+    let Some(_machine) = crate::lock_machine("traffic") else { return };
+    let cluster = Cluster::start(&[]).expect("the cluster comes up");
+    strict_network::enforce(&cluster).expect("the nodes are set up");
+    check(
+        &cluster,
+        &[
+            ("pods to other nodes", strict_network::pods_reach_nodes_through_the_tunnel),
             ("kinds of policies", policy::kinds_add_up_and_deny_wins),
             ("references", policy::references_follow_their_objects),
             ("kube-apiserver", policy::the_api_server_is_where_its_endpoints_are),
@@ -67,7 +93,8 @@ fn a_node_needs_neither_kube_proxy_nor_iptables() {
     let Some(_machine) = crate::lock_machine("traffic") else { return };
     let cgroup = testbed::Cgroup::enter().expect("a cgroup for this test");
     let root = format!("--cgroup-root={}", cgroup.path().display());
-    let flags = ["--kube-proxy-replacement", "--enable-ipv4-masquerade", "--enable-ipv6-masquerade", &root];
+    let healthz = "--kube-proxy-replacement-healthz-bind-address=0.0.0.0:10256";
+    let flags = ["--kube-proxy-replacement", "--enable-ipv4-masquerade", "--enable-ipv6-masquerade", healthz, &root];
     let mut cluster = Cluster::start(&flags).expect("the cluster comes up");
     check(
         &cluster,
@@ -77,7 +104,9 @@ fn a_node_needs_neither_kube_proxy_nor_iptables() {
             ("load balancers", outside::load_balancers),
             ("host ports", outside::host_ports),
             ("masquerading", outside::masquerading),
+            ("pods to other nodes", strict_network::pods_reach_nodes_masqueraded),
             ("the node's own processes", node::sockets),
+            ("further addresses and the health port", outside::further_addresses),
         ],
     );
     node::new_device(&cluster).unwrap_or_else(|error| panic!("a new device: {error:#}"));
@@ -138,7 +167,9 @@ fn nodes_are_load_balancers_gateways_and_their_own_firewalls() {
     ];
     let mut cluster = Cluster::start(&[EDGE, more].concat()).expect("the cluster comes up");
     balancing::prepare_for_xdp(&cluster).expect("ethtool works");
-    let checks: [Check; 4] = [
+    let checks: [Check; 6] = [
+        ("pods to other nodes", strict_network::pods_reach_nodes_through_the_tunnel),
+        ("node ports through the tunnel", strict_network::pods_reach_node_ports),
         ("Maglev", balancing::maglev),
         ("egress gateway", egress_gateway::selected_pods_get_its_address),
         ("host firewall", host_firewall::only_allowed_peers_pass),

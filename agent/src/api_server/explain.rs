@@ -91,7 +91,12 @@ fn behind_service(
     };
     let mut found: Vec<(Found, PortProto, Option<String>)> = Vec::new();
     let is_outside = Entity::World.selects(source.party.identity, &source.party.labels, shared.policy.aggregates);
-    let (backends, how) = service::reach(frontend, is_outside.then_some(source.ip))?;
+    let client = match is_outside {
+        true => service::Client::Outside(source.ip),
+        false if source.party.identity == NumericIdentity::HOST => service::Client::Node,
+        false => service::Client::Pod(source.ip),
+    };
+    let (backends, how) = service::reach(frontend, client)?;
     for backend in backends {
         let port = PortProto::new(backend.addr.port, backend.addr.proto);
         let party = find(shared, &backend.addr.ip.to_string())?;

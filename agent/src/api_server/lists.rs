@@ -36,7 +36,7 @@ pub(super) async fn ips(State(shared): State<Arc<Shared>>) -> Json<Vec<api::IpEn
         api::IpEntry {
             cidr: format!("{}/{}", row.prefix.addr(), row.prefix.bits()),
             identity: row.identity.get(),
-            host_ip: row.tunnel_endpoint.map(|ip| ip.to_string()),
+            host_ip: row.behind().map(|ip| ip.to_string()),
             encrypt_key: row.encrypt_key,
             metadata: api::IpMetadata {
                 source: row.origin.source.to_string(),

@@ -3,6 +3,7 @@
 mod balancing;
 mod routing;
 
+use std::net::{Ipv6Addr, SocketAddr};
 use std::path::PathBuf;
 
 use clap::ArgAction::Set;
@@ -15,7 +16,14 @@ pub struct TrafficOptions {
     /// node's own processes
     #[arg(long, default_value = "false", num_args = 0..=1, default_missing_value = "true", action = Set, value_parser = replacement)]
     pub kube_proxy_replacement: bool,
-    /// With --kube-proxy-replacement: the cgroup (v2) whose sockets are given backends; other processes are served per packet
+    /// With --kube-proxy-replacement: answer /healthz at this address as kube-proxy does, for the load balancers of clouds;
+    /// usually 0.0.0.0:10256
+    #[arg(long, default_value = "", hide_default_value = true, value_name = "ADDRESS:PORT", value_parser = listen_address)]
+    pub kube_proxy_replacement_healthz_bind_address: ListenAddress,
+    /// Serve the host ports of pods beside kube-proxy; --kube-proxy-replacement includes it
+    #[arg(long, default_value_t = false, num_args = 0..=1, default_missing_value = "true", action = Set)]
+    pub enable_host_port: bool,
+    /// With --kube-proxy-replacement or --enable-host-port: the cgroup (v2) whose sockets are given backends; other processes are served per packet
     #[arg(long, default_value = "/sys/fs/cgroup", value_name = "DIRECTORY")]
     pub cgroup_root: PathBuf,
     /// With --kube-proxy-replacement: answer load balancers on the healthCheckNodePort of Services
@@ -53,15 +61,33 @@ pub struct TrafficOptions {
     pub routing: routing::RoutingOptions,
 }
 
+/// Where to listen; `None` for nowhere. An alias, because clap takes `Option` for a flag that may be missing.
+type ListenAddress = Option<SocketAddr>;
+
 impl TrafficOptions {
+    pub(crate) fn serves_host_ports(&self) -> bool {
+        self.kube_proxy_replacement || self.enable_host_port
+    }
+
     pub(crate) fn apply(&self, config: &mut datapath::Config) {
         config.replaces_kube_proxy = self.kube_proxy_replacement;
+        config.serves_host_ports = self.enable_host_port;
         config.rejects_without_backend = self.service_no_backend_response == "reject";
         config.masquerade.ipv4 = self.enable_ipv4_masquerade && config.router_ipv4.is_some();
         config.masquerade.ipv6 = self.enable_ipv6_masquerade && config.router_ipv6.is_some();
         self.balancing.apply(config);
         self.routing.apply(config);
     }
+}
+
+/// As Go reads it: without an address it means all of them.
+fn listen_address(text: &str) -> Result<ListenAddress, &'static str> {
+    let parsed = match text.strip_prefix(':') {
+        _ if text.is_empty() => return Ok(None),
+        Some(port) => port.parse().ok().map(|port| SocketAddr::from((Ipv6Addr::UNSPECIFIED, port))),
+        None => text.parse().ok(),
+    };
+    parsed.map(Some).ok_or("it is an address with a port, such as 0.0.0.0:10256 or [::]:10256")
 }
 
 /// ConfigMaps of older Ciliums have words in place of a switch.

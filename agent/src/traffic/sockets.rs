@@ -5,13 +5,16 @@ use std::path::PathBuf;
 use anyhow::{Context, Result};
 use datapath::SocketLb;
 use statedb::Reader;
-use tables::Frontend;
+use tables::{Frontend, FrontendKind};
 
 use super::alarm::Notice;
+use super::options::TrafficOptions;
 
 pub(super) struct Sockets {
     kernel: SocketLb,
     cgroup: PathBuf,
+    /// Beside kube-proxy the programs serve only host ports, so no process passes them until a pod has one.
+    waits_for_host_port: bool,
     is_attached: bool,
     frontends: Reader<Frontend>,
     /// Revisions of the frontends at the last two updates. The kernel may not have had a change at the first update after it.
@@ -19,12 +22,18 @@ pub(super) struct Sockets {
 }
 
 impl Sockets {
-    pub(super) fn new(kernel: SocketLb, cgroup: PathBuf, frontends: Reader<Frontend>) -> Self {
-        Self { kernel, cgroup, is_attached: false, frontends, seen: [0; 2] }
+    pub(super) fn new(kernel: SocketLb, options: &TrafficOptions, frontends: Reader<Frontend>) -> Self {
+        let (cgroup, waits_for_host_port) = (options.cgroup_root.clone(), !options.kube_proxy_replacement);
+        Self { kernel, cgroup, waits_for_host_port, is_attached: false, frontends, seen: [0; 2] }
     }
 
     pub(super) fn update(&mut self) -> Result<()> {
         if !self.is_attached {
+            // The programs of an earlier agent may serve more than host ports, and must be replaced.
+            if self.waits_for_host_port && !self.kernel.is_attached() && !self.has_new_host_port() {
+                return Ok(());
+            }
+            self.waits_for_host_port = false;
             self.kernel.attach(&self.cgroup).with_context(|| {
                 Notice("the node's own processes reach Services per packet: check --cgroup-root".to_owned())
             })?;
@@ -44,5 +53,11 @@ impl Sockets {
             }
         }
         Ok(())
+    }
+
+    fn has_new_host_port(&mut self) -> bool {
+        let frontends = self.frontends.snapshot();
+        std::mem::replace(&mut self.seen[1], frontends.revision()) != frontends.revision()
+            && frontends.iter().any(|frontend| frontend.kind == FrontendKind::HostPort)
     }
 }

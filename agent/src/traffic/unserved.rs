@@ -65,9 +65,10 @@ fn check(tables: &Tables, args: &Args) -> BTreeMap<Arc<str>, Alarm> {
             frontends.by("service", name.as_str()).any(|at| at.kind == FrontendKind::HostPort && at.addr.port == port)
         };
         if let Some(port) = pod.host_ports.iter().find(|port| !is_served(port.port)) {
-            let why = match options.kube_proxy_replacement {
-                true => "is taken, or its address is neither the node's InternalIP nor its ExternalIP".to_owned(),
-                false => needs("kube-proxy-replacement"),
+            let why = match options.serves_host_ports() {
+                true => "is taken, or its address is not the node's InternalIP, its ExternalIP or a loopback address"
+                    .to_owned(),
+                false => needs("enable-host-port or kube-proxy-replacement"),
             };
             add("Pod", &name, &format!("its host port {port} {why}"));
         }

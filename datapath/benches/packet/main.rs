@@ -93,6 +93,7 @@ fn frontend(addr: L3n4Addr, backend: std::net::SocketAddr) -> Frontend {
         addr,
         kind: Default::default(),
         affinity_secs: None,
+        source_ranges: tables::SourceRanges::default(),
         outside: None,
         service: "default/web".parse().unwrap(),
         backends: vec![Backend {

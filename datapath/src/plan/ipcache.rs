@@ -5,7 +5,7 @@ use crate::{
     addr::{addr4, addr6},
     plan::{Op, tunnels::Tunnels},
 };
-use ebpf_abi::{IpcacheEntry, LpmKey, Plain};
+use ebpf_abi::{IpcacheEntry, IpcacheFlags, LpmKey, Plain};
 use model::Prefix;
 use std::net::IpAddr;
 use tables::IpcacheRow;
@@ -28,7 +28,8 @@ pub fn locate(prefix: Prefix) -> (MapId, Vec<u8>) {
 /// The value of a row. A step that must precede it is added to `ops`.
 pub fn entry(row: &IpcacheRow, tunnels: &mut Tunnels, ops: &mut Vec<Op>) -> IpcacheEntry {
     let tunnel = tunnels.endpoint(row.tunnel_endpoint, ops);
-    IpcacheEntry { identity: row.identity.get(), tunnel, key: row.encrypt_key, flags: 0, pad: 0 }
+    let flags = if row.is_on_underlay { IpcacheFlags::ON_UNDERLAY } else { 0 };
+    IpcacheEntry { identity: row.identity.get(), tunnel, key: row.encrypt_key, flags, pad: 0 }
 }
 
 pub fn upsert(row: &IpcacheRow, tunnels: &mut Tunnels, ops: &mut Vec<Op>) {

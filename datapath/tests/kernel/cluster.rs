@@ -75,6 +75,7 @@ impl Intent {
             prefix,
             identity: NumericIdentity::new(identity),
             tunnel_endpoint: node.map(IpAddr::V4),
+            is_on_underlay: false,
             encrypt_key: 0,
             policy_revision: self.tables.policy.snapshot().revision(),
             origin: Origin::new(Source::Local, "east".parse().unwrap()),

@@ -148,6 +148,7 @@ impl Node {
             prefix: prefix.parse().unwrap(),
             identity: NumericIdentity::new(identity),
             tunnel_endpoint: tunnel.map(IpAddr::V4),
+            is_on_underlay: false,
             encrypt_key: 0,
             policy_revision: 0,
             origin: Origin::new(model::Source::Local, "east".parse().unwrap()),

@@ -30,6 +30,7 @@ pub(crate) fn frontend(addr: SocketAddr, backends: &[SocketAddr], draining: &[So
         addr: L3n4Addr::new(addr.ip(), addr.port(), Protocol::Tcp),
         kind: Default::default(),
         affinity_secs: None,
+        source_ranges: tables::SourceRanges::default(),
         outside: None,
         service: "default/web".parse().unwrap(),
         backends: backends.iter().map(|addr| backend(addr, BackendState::Active)).collect(),

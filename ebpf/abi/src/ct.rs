@@ -56,6 +56,8 @@ impl CtFlags {
     pub const FROM_STACK: u16 = 1 << 11;
     /// Of a NAT entry: replies go from the backend's node straight to the client.
     pub const DIRECT_RETURN: u16 = 1 << 12;
+    /// A pod's flow to another node's address, which is masqueraded and does not take the tunnel.
+    pub const MASQUERADED: u16 = 1 << 13;
 }
 
 /// The tuple of the original direction. For ICMP echo, the identifier is in `dport`, so that the

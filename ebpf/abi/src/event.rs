@@ -91,6 +91,7 @@ pub enum SourceFile {
     Egress = 18,
     HostServices = 19,
     ToProxy = 20,
+    OutsideLb = 21,
 }
 
 impl SourceFile {
@@ -118,6 +119,7 @@ impl SourceFile {
             18 => "egress.rs",
             19 => "host_services.rs",
             20 => "to_proxy.rs",
+            21 => "outside_lb.rs",
             _ => "?",
         }
     }

@@ -9,6 +9,8 @@ pub struct IpcacheFlags;
 impl IpcacheFlags {
     /// The address belongs to another cluster.
     pub const REMOTE_CLUSTER: u8 = 1 << 3;
+    /// The address is one of another node. The underlay leads to it as well as the tunnel.
+    pub const ON_UNDERLAY: u8 = 1 << 7;
 }
 
 /// The identity of an address, and the node that hosts it.
@@ -25,6 +27,15 @@ pub struct IpcacheEntry {
     pub pad: u16,
 }
 layout!(IpcacheEntry, 12, 4);
+
+impl IpcacheEntry {
+    /// The tunnel endpoint of an address in another node's pod ranges; 0 for all others.
+    #[inline(always)]
+    #[must_use]
+    pub const fn behind(&self) -> Addr4 {
+        if self.flags & IpcacheFlags::ON_UNDERLAY == 0 { self.tunnel } else { 0 }
+    }
+}
 
 /// Key of `ipcache_lpm*`. The kernel requires that the prefix length comes first.
 #[repr(C)]

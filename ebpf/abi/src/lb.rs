@@ -51,6 +51,12 @@ impl ServiceFlags {
     pub const MAGLEV: u16 = 1 << 4;
     /// Backends on other nodes answer the client directly.
     pub const DIRECT_RETURN: u16 = 1 << 5;
+    /// The source ranges contain no address of this node, so its processes are not served.
+    pub const EXCLUDES_NODE: u16 = 1 << 6;
+    /// A loopback address: pods are not served.
+    pub const NODE_ONLY: u16 = 1 << 7;
+    /// A pod's host port, which the node's processes get beside kube-proxy too.
+    pub const HOST_PORT: u16 = 1 << 8;
 }
 
 /// Slot 0: `count`, `rev_nat`, `flags` and [`Self::affinity_secs`]. Other slots: `backend_id`.

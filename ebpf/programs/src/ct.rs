@@ -5,6 +5,7 @@
 //! an entry is made only when both lookups missed.
 
 use crate::{
+    clock,
     family_maps::FamilyMaps,
     fault::{Fault, fault},
     globals::{CT_ANY, CT_CLOSE, CT_REPORT, CT_SYN, CT_TCP},
@@ -125,6 +126,14 @@ fn related<F: FamilyMaps>(packet: &mut Packet<F>, ingress: bool, by_pod: bool, n
     }
     (packet.flow.scope, packet.rev_nat, packet.client_port) = (forward, 0, 0);
     F::ct().get_ptr_mut(&packet.flow).is_some_and(|entry| live(entry, now))
+}
+
+/// Whether a packet that has come through the host's stack is a local pod's answer to a flow that it has accepted.
+#[inline(always)]
+pub fn is_reply_of_pod<F: FamilyMaps>(packet: &mut Packet<F>) -> bool {
+    packet.begin_rewrite();
+    packet.key = packet.flow.reversed(CtScope::IN);
+    F::ct().get_ptr_mut(&packet.key).is_some_and(|entry| live(entry, clock::now()))
 }
 
 /// Copies what a reply needs of its flow's entry.

@@ -49,7 +49,7 @@ pub fn is_possible<F: FamilyMaps>(packet: &Packet<F>) -> bool {
     (takes_option(packet) || (packet.proto == TCP && !packet.is_syn()))
         && is_world(client.identity)
         && client.tunnel == 0
-        && ipcache::resolve::<F>(&packet.target.daddr).tunnel != 0
+        && ipcache::resolve::<F>(&packet.target.daddr).behind() != 0
 }
 
 /// Adds [`Packet::service`] to a translated packet, if its flow needs that.

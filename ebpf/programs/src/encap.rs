@@ -36,7 +36,7 @@ struct Key {
 /// The tunnel endpoint behind which an address is; 0 if the host's routes lead to it.
 #[inline(always)]
 pub fn node_of(entry: &IpcacheEntry) -> u32 {
-    if NATIVE_ROUTING.load() == 0 { entry.tunnel } else { 0 }
+    if NATIVE_ROUTING.load() == 0 { entry.behind() } else { 0 }
 }
 
 /// Sends the packet to the node at `tunnel`.

@@ -2,12 +2,11 @@
 //! veth, where `lxc_out` applies their policy, to those of other nodes through the overlay.
 
 use crate::{
-    encap,
+    ct, encap,
     event::{self, TraceContext},
     family::Family,
     family_maps::FamilyMaps,
     fault::{Fault, fault},
-    globals::SERVES_OUTSIDE,
     hook::{hook, pass},
     host_firewall, host_services, ipcache, metrics, nat,
     packet::Packet,
@@ -15,9 +14,10 @@ use crate::{
     proxy,
     rewrite::{self, Rewrite},
     skb::{ACT_OK, Skb},
+    subprogram::subprogram,
 };
 use aya_ebpf::helpers::generated::bpf_redirect;
-use ebpf_abi::{CtScope, Direction, FORWARDED, Mark, SourceFile, TracePoint, reserved};
+use ebpf_abi::{CtScope, Direction, FORWARDED, Mark, SourceFile, TracePoint, forwards, reserved};
 
 const FILE: SourceFile = SourceFile::FromHost;
 
@@ -53,15 +53,29 @@ fn walk<F: Parse + Rewrite>(skb: Skb, trace: &mut TraceContext) -> Result<i32, F
         // If it passed, it would come back here until its TTL reaches 0.
         return Err(fault!(UNKNOWN_L3_TARGET));
     }
-    if SERVES_OUTSIDE.load() != 0
-        && !nat::translate(skb, packet, CtScope::OUT)?
-        && (nat::is_balanced_here(packet) || host_services::is_translated(skb, packet))
+    if !nat::translate(skb, packet, CtScope::OUT)?
+        && subprogram!(needs_router4, needs_router6, needs_router(skb, packet)) != 0
     {
         nat::begin_from(skb, packet, F::router())?;
     }
     metrics::count(FORWARDED, Direction::EGRESS, packet.len);
     event::handed_on(skb, trace, TracePoint::TO_OVERLAY, true);
     encap::send(skb, entry.tunnel, source)
+}
+
+/// Whether a flow enters the tunnel with a source whose replies might not pass this node's stack, which has translated it.
+#[inline(always)]
+fn needs_router<F: FamilyMaps>(skb: Skb, packet: &mut Packet<F>) -> bool {
+    if nat::is_balanced_here(packet) || host_services::is_translated(skb, packet) {
+        return true;
+    }
+    if skb.ingress_ifindex() == 0 {
+        // kube-proxy has turned a cluster IP into a pod. Our nodes answer through the tunnel anyway, but Cilium's do not. Of
+        // other protocols than TCP, a first packet cannot be told from a reply.
+        return packet.is_syn() && !proxy::is_sender(skb) && !F::equal(packet.saddr(), F::router());
+    }
+    // With the traffic policy Local, kube-proxy gives pods any backend and does not masquerade them.
+    packet.has_ports() && !forwards(ipcache::resolve::<F>(&packet.saddr()).identity) && !ct::is_reply_of_pod(packet)
 }
 
 /// Who sent a packet that comes from the stack: the mark if a program set it, else the source address.

@@ -46,6 +46,8 @@ globals! {
     REJECT: u8 = 1;
     /// 1: clients outside of the cluster reach services through this node.
     SERVES_OUTSIDE: u8 = 0;
+    /// 1: the node's processes get all services from us; 0: only host ports.
+    REPLACES_KUBE_PROXY: u8 = 0;
     /// 1: pods reach the outside with an address of the node.
     MASQUERADE4: u8 = 0;
     MASQUERADE6: u8 = 0;

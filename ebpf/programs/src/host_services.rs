@@ -10,7 +10,7 @@ use crate::{
     family::Family,
     family_maps::FamilyMaps,
     fault::{Fault, fault},
-    globals::{HOST_IFINDEX, HOST_MAC, SERVES_OUTSIDE},
+    globals::{HOST_IFINDEX, HOST_MAC, REPLACES_KUBE_PROXY},
     nat,
     packet::Packet,
     rewrite::Rewrite,
@@ -25,7 +25,7 @@ const FILE: SourceFile = SourceFile::HostServices;
 /// The frontend to which the node itself sends a packet.
 #[inline(always)]
 pub fn find<F: FamilyMaps>(skb: Skb, packet: &mut Packet<F>) -> Option<&'static ServiceEntry> {
-    if SERVES_OUTSIDE.load() == 0 || skb.ingress_ifindex() != 0 || !packet.has_ports() {
+    if REPLACES_KUBE_PROXY.load() == 0 || skb.ingress_ifindex() != 0 || !packet.has_ports() {
         return None;
     }
     packet.set_service(ServiceScope::CLUSTER);
@@ -37,6 +37,9 @@ pub fn find<F: FamilyMaps>(skb: Skb, packet: &mut Packet<F>) -> Option<&'static 
 /// Gives a new flow a backend.
 #[inline(always)]
 pub fn begin<F: FamilyMaps + Rewrite>(skb: Skb, packet: &mut Packet<F>, service: &ServiceEntry) -> Result<i32, Fault> {
+    if service.flags & ServiceFlags::EXCLUDES_NODE != 0 {
+        return Err(fault!(SOURCE_RANGE));
+    }
     let id = select::backend::<F>(&mut packet.service, service, &packet.flow.saddr, select::random());
     // SAFETY: as in `find`.
     let Some(backend) = (unsafe { F::backends().get(id) }) else { return Err(fault!(NO_BACKEND).refused()) };
@@ -53,7 +56,7 @@ pub fn reply<F: FamilyMaps + Rewrite>(skb: Skb, packet: &mut Packet<F>) -> Resul
 
 #[inline(always)]
 pub fn is_alias<F: Family>(addr: F::Addr) -> bool {
-    SERVES_OUTSIDE.load() != 0 && F::equal(addr, F::host_alias())
+    REPLACES_KUBE_PROXY.load() != 0 && F::equal(addr, F::host_alias())
 }
 
 /// Whether a packet is the node's own, on its way to a backend. Anybody could forge the address alone.

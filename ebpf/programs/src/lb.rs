@@ -6,7 +6,9 @@ use crate::{
     event,
     family_maps::FamilyMaps,
     fault::{Fault, fault},
+    maps::SOURCE_RANGES,
     packet::{Fragment, Icmp, Packet},
+    ranges,
     rewrite::{self, Rewrite, Side},
     select,
     skb::Skb,
@@ -101,6 +103,11 @@ fn choose<F: FamilyMaps>(
     service: &ServiceEntry,
     now: u32,
 ) -> Result<&'static Backend<F::Addr>, Fault> {
+    if service.flags & ServiceFlags::NODE_ONLY != 0
+        || (service.flags & ServiceFlags::SOURCE_RANGES != 0 && !is_admitted(packet))
+    {
+        return Err(fault!(SOURCE_RANGE));
+    }
     if service.count == 0 {
         return Err(fault!(NO_BACKEND).refused());
     }
@@ -112,6 +119,12 @@ fn choose<F: FamilyMaps>(
     (packet.target.daddr, packet.target.dport) = (backend.addr, backend.port);
     event::translated(skb, packet);
     Ok(backend)
+}
+
+/// Not inlined, because the caller needs its stack.
+#[inline(never)]
+fn is_admitted<F: FamilyMaps>(packet: &Packet<F>) -> bool {
+    ranges::contain::<F>(&SOURCE_RANGES, packet.rev_nat, packet.saddr())
 }
 
 /// Translates a client's ICMP error about a reply as the packets of its flow are.

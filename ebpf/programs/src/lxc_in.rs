@@ -19,7 +19,7 @@ use crate::{
     policy,
     rewrite::{self, Rewrite},
     skb::{ACT_OK, Skb, reread},
-    source_port,
+    source_port, to_node,
 };
 use aya_ebpf::helpers::generated::bpf_redirect_peer;
 use ebpf_abi::{
@@ -136,7 +136,11 @@ fn walk<F: Parse + Rewrite>(skb: Skb, trace: &mut TraceContext) -> Result<i32, F
         return deliver::local(skb, trace, packet, endpoint, me.identity, 0, now);
     }
     rewrite::flush(skb, packet)?;
-    if tunnel != 0 && may_skip_stack && NATIVE_ROUTING.load() == 0 {
+    if tunnel != 0
+        && may_skip_stack
+        && NATIVE_ROUTING.load() == 0
+        && !to_node::is_masqueraded(skb, packet, identity, flow.is_new())
+    {
         event::handed_on(skb, trace, TracePoint::TO_OVERLAY, flow.report);
         return encap::send(skb, tunnel, me.identity);
     }

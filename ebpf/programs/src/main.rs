@@ -43,6 +43,7 @@ mod metrics;
 mod nat;
 mod netdev_in;
 mod netdev_out;
+mod outside_lb;
 mod overlay_in;
 mod packet;
 mod parse;
@@ -56,6 +57,7 @@ mod skb;
 mod sockets;
 mod source_port;
 mod subprogram;
+mod to_node;
 mod to_proxy;
 mod xdp;
 

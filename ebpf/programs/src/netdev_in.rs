@@ -7,20 +7,16 @@ use crate::{
     event::TraceContext,
     family::Family,
     fault::{Fault, fault},
-    globals::{HOST_FIREWALL, NATIVE_ROUTING, TUNNEL_PORT},
+    globals::{HOST_FIREWALL, NATIVE_ROUTING},
     hook::hook,
-    host_firewall,
-    maps::SOURCE_RANGES,
-    nat,
-    packet::{Packet, UDP},
+    host_firewall, nat,
+    outside_lb::{self, Arrival},
     parse::{self, Parse},
-    ranges,
     rewrite::Rewrite,
-    select,
     skb::{ACT_NEXT, Skb},
 };
 use aya_ebpf::helpers::generated::bpf_redirect;
-use ebpf_abi::{CtFlags, CtScope, Direction, ServiceFlags, ServiceScope, SourceFile};
+use ebpf_abi::{CtScope, Direction, ServiceScope, SourceFile};
 
 const FILE: SourceFile = SourceFile::NetdevIn;
 
@@ -45,43 +41,10 @@ fn walk<F: Parse + Rewrite>(skb: Skb, trace: &mut TraceContext) -> Result<i32, F
         }
         packet.set_service(ServiceScope::OUTSIDE);
         if !nat::translate(skb, packet, CtScope::IN)? {
-            balance(skb, packet)?;
+            outside_lb::begin(skb, packet, Arrival::Uplink)?;
         }
         dsr::name_frontend(skb, packet)?;
     }
     host_firewall::ingress(skb, packet, host_firewall::BY_ADDRESS)?;
     Ok(ACT_NEXT)
-}
-
-/// Gives a new flow a backend, if it is for a service.
-#[inline(always)]
-fn balance<F: Parse + Rewrite>(skb: Skb, packet: &mut Packet<F>) -> Result<(), Fault> {
-    // SAFETY: rows are replaced, not rewritten, and live until the program ends.
-    let Some(service) = (unsafe { F::services().get(&packet.service) }) else { return Ok(()) };
-    if service.flags & ServiceFlags::SOURCE_RANGES != 0
-        && !ranges::contain::<F>(&SOURCE_RANGES, service.rev_nat, packet.saddr())
-    {
-        return Err(fault!(SOURCE_RANGE));
-    }
-    if service.count == 0 {
-        // As with kube-proxy: the client's next try may reach a node that has a backend.
-        let has_some_elsewhere = service.flags & ServiceFlags::BACKENDS_ELSEWHERE != 0;
-        return Err(if has_some_elsewhere { fault!(NO_BACKEND) } else { fault!(NO_BACKEND).refused() });
-    }
-    let draw = match service.flags & ServiceFlags::MAGLEV {
-        0 => select::random(),
-        _ => select::hash::<F>(&packet.flow, service.affinity_secs().is_none()),
-    };
-    let id = select::backend::<F>(&mut packet.service, service, &packet.flow.saddr, draw);
-    // SAFETY: as above.
-    let Some(backend) = (unsafe { F::backends().get(id) }) else { return Err(fault!(NO_BACKEND)) };
-    // A pod could send there through another node, with any identity.
-    if packet.proto == UDP && backend.port == TUNNEL_PORT.load().to_be() {
-        return Err(fault!(ENCAP_PROHIBITED));
-    }
-    (packet.target.daddr, packet.target.dport) = (backend.addr, backend.port);
-    if service.flags & ServiceFlags::DIRECT_RETURN != 0 && dsr::is_possible(packet) {
-        packet.nat_flags = CtFlags::DIRECT_RETURN;
-    }
-    nat::begin(skb, packet, id)
 }

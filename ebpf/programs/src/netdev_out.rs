@@ -2,11 +2,11 @@
 //! replies would not find their way back get the device's.
 
 use crate::{
-    clock, ct, egress, encap,
+    ct, egress, encap,
     event::TraceContext,
     family::Family,
     fault::{Fault, fault},
-    globals::EGRESS_GATEWAY,
+    globals::{EGRESS_GATEWAY, NATIVE_ROUTING},
     hook::{hook, next},
     host_firewall, host_services, ipcache,
     maps::{NO_MASQUERADE, UPLINKS},
@@ -19,7 +19,7 @@ use crate::{
     source_port,
 };
 use aya_ebpf::helpers::generated::{bpf_redirect, bpf_redirect_neigh};
-use ebpf_abi::{CtScope, Direction, EgressEntry, SourceFile, is_world};
+use ebpf_abi::{CtScope, Direction, EgressEntry, SourceFile, is_remote_node, is_world};
 
 const FILE: SourceFile = SourceFile::NetdevOut;
 
@@ -88,21 +88,28 @@ fn is_diverted<F: Parse>(skb: Skb, packet: &mut Packet<F>) -> Result<bool, Fault
     if opens_to_world(packet) { egress::divert(skb, packet, pod.identity, F::world()) } else { Ok(false) }
 }
 
-/// Whether a pod of this node opened the flow, to an address outside that is not exempt.
+/// Whether a pod of this node opened the flow: to an address outside that is not exempt, or beside the tunnel to another node.
 #[inline(never)]
 fn is_masqueraded<F: Parse>(packet: &mut Packet<F>, trace: &mut TraceContext) -> bool {
     // SAFETY: as above.
     let Some(pod) = (unsafe { F::endpoints().get(packet.saddr()) }).filter(|_| F::masquerades()) else { return false };
     (trace.src_identity, trace.endpoint) = (pod.identity, pod.id);
-    opens_to_world(packet) && !ranges::contain::<F>(&NO_MASQUERADE, 0, packet.daddr())
+    if ct::is_reply_of_pod(packet) {
+        return false;
+    }
+    let destination = ipcache::resolve::<F>(&packet.daddr());
+    let is_node = NATIVE_ROUTING.load() == 0 && is_remote_node(destination.identity);
+    // `to_node` has sent exempt flows through the tunnel. Those of the DNS proxy would have no way back.
+    if destination.tunnel != 0 {
+        return is_node;
+    }
+    (is_node || is_world(destination.identity)) && !ranges::contain::<F>(&NO_MASQUERADE, 0, packet.daddr())
 }
 
 /// Whether a pod's packet is no reply, and goes to an address that no meshed cluster has.
 #[inline(never)]
 fn opens_to_world<F: Parse>(packet: &mut Packet<F>) -> bool {
-    packet.begin_rewrite();
-    packet.key = packet.flow.reversed(CtScope::IN);
-    let is_reply = F::ct().get_ptr_mut(&packet.key).is_some_and(|entry| ct::live(entry, clock::now()));
+    let is_reply = ct::is_reply_of_pod(packet);
     let destination = ipcache::resolve::<F>(&packet.daddr());
     !is_reply && is_world(destination.identity) && destination.tunnel == 0
 }

@@ -7,18 +7,29 @@ use crate::{
     event::{self, TraceContext},
     family::Family,
     fault::{Fault, fault},
-    globals::{SERVES_OUTSIDE, USES_TUNNEL},
+    globals::{HOST_IFINDEX, SERVES_OUTSIDE, USES_TUNNEL},
     hook::hook,
     host_firewall, ipcache, metrics, nat,
+    outside_lb::{self, Arrival},
     parse::Parse,
     rewrite::Rewrite,
     skb::{ACT_OK, Skb},
 };
-use ebpf_abi::{CtFlags, CtScope, Direction, FORWARDED, Mark, SourceFile, TracePoint, is_world, reserved};
+use aya_ebpf::helpers::generated::bpf_redirect;
+use ebpf_abi::{
+    CtFlags, CtScope, Direction, FORWARDED, Mark, ServiceScope, SourceFile, TracePoint, is_world, reserved,
+};
 
 const FILE: SourceFile = SourceFile::OverlayIn;
 
-hook!(overlay_in, Ingress, Direction::INGRESS, other);
+hook!(overlay_in, Ingress, Direction::INGRESS, other, answer by through_host);
+
+/// An answer needs a tunnel key, which `from_host` gives it.
+#[inline(always)]
+unsafe fn through_host(_ifindex: u32, _side: u64) -> i64 {
+    // SAFETY: plain numbers.
+    unsafe { bpf_redirect(HOST_IFINDEX.load(), 0) }
+}
 
 #[inline(always)]
 fn other(skb: Skb, _ethertype: u16) -> i32 {
@@ -47,9 +58,10 @@ fn walk<F: Parse + Rewrite>(skb: Skb, trace: &mut TraceContext) -> Result<i32, F
     if !is_own && !(is_world(trace.dst_identity) && egress::leaves_here(packet).is_some()) {
         return Err(fault!(NO_LOCAL_CONTAINER));
     }
-    if SERVES_OUTSIDE.load() != 0 {
-        // A backend's reply to a client outside.
-        nat::translate(skb, packet, CtScope::IN)?;
+    // A backend's reply to a client that has the router's address, or a pod's packet to a node port.
+    if !nat::translate(skb, packet, CtScope::IN)? && SERVES_OUTSIDE.load() != 0 && is_own {
+        packet.set_service(ServiceScope::OUTSIDE);
+        outside_lb::begin(skb, packet, Arrival::Tunnel)?;
     }
     host_firewall::ingress(skb, packet, identity)?;
     metrics::count(FORWARDED, Direction::INGRESS, packet.len);

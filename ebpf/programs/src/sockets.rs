@@ -6,7 +6,7 @@
 use crate::{
     family::{Family, V4, V6},
     family_maps::FamilyMaps,
-    globals::NETNS_COOKIE,
+    globals::{NETNS_COOKIE, REPLACES_KUBE_PROXY},
     ipcache,
     maps::SOCKETS,
     packet::{TCP, UDP},
@@ -58,6 +58,12 @@ fn balance<S: Family, F: FamilyMaps>(call: Call, addr: F::Addr) -> i32 {
     let mut key = ServiceKey { addr, port: call.port(), slot: 0, proto, scope: ServiceScope::CLUSTER, pad: 0 };
     // SAFETY: rows are replaced, not rewritten, and live until the program ends.
     let Some(service) = (unsafe { F::services().get(&key) }) else { return ALLOW };
+    if REPLACES_KUBE_PROXY.load() == 0 && service.flags & ServiceFlags::HOST_PORT == 0 {
+        return ALLOW;
+    }
+    if service.flags & ServiceFlags::EXCLUDES_NODE != 0 {
+        return DENY;
+    }
     // Otherwise whoever may create a Service could intercept the node's connections to any address (CVE-2020-8554).
     if service.flags & ServiceFlags::EXTERNAL_IP != 0 && ipcache::resolve::<F>(&key.addr).identity != reserved::HOST {
         return ALLOW;

@@ -48,7 +48,7 @@ impl Bench {
         let (ips, identities) = (self.ips.reader().snapshot(), self.identities.reader().snapshot());
         let show = |op: &RowOp| match op {
             RowOp::Upsert(row) => {
-                let tunnel = row.tunnel_endpoint.map(|ip| format!("@{ip}")).unwrap_or_default();
+                let tunnel = row.behind().map(|ip| format!("@{ip}")).unwrap_or_default();
                 format!("+{}={}{tunnel}", row.prefix, row.identity)
             }
             RowOp::Delete(prefix) => format!("-{prefix}"),

@@ -189,6 +189,9 @@ fn near_backends_are_preferred_while_there_are_any() {
     check(Prefers::Any, Some("a"), &three, "1 2 3");
     check(Prefers::SameNode, None, &three, "1");
     check(Prefers::SameNode, None, &["1 n1!", "2 n2"], "2");
+    check(Prefers::SameNode, Some("a"), &three, "1");
+    check(Prefers::SameNode, Some("a"), &three[1..], "3");
+    check(Prefers::SameNode, Some("c"), &three[1..], "2 3");
     check(Prefers::SameZone, Some("a"), &three, "1 3");
     check(Prefers::SameZone, None, &three, "1 2 3");
     check(Prefers::SameZone, Some("c"), &three, "1 2 3");

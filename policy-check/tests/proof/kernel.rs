@@ -134,7 +134,15 @@ impl Node<'_> {
 
 fn ipcache_row(address: IpAddr, identity: NumericIdentity) -> IpcacheRow {
     let origin = Origin::new(Source::Local, crate::case::CLUSTER.parse().unwrap());
-    IpcacheRow { prefix: address.into(), identity, tunnel_endpoint: None, encrypt_key: 0, policy_revision: 0, origin }
+    IpcacheRow {
+        prefix: address.into(),
+        identity,
+        tunnel_endpoint: None,
+        is_on_underlay: false,
+        encrypt_key: 0,
+        policy_revision: 0,
+        origin,
+    }
 }
 
 /// `number` is the source port, or the identifier of an echo.

@@ -1,7 +1,7 @@
 //! Two nodes, three pods, and a host outside that has no route to pods.
 
 use std::cell::Cell;
-use std::net::SocketAddr;
+use std::net::{IpAddr, SocketAddr};
 use std::path::PathBuf;
 
 use anyhow::{Context, Result, ensure};
@@ -23,7 +23,7 @@ pub(super) struct Cluster {
     pub(super) nodes: [Peer; 2],
     pub(super) outside: Peer,
     pub(super) mesh: Mesh,
-    pub(super) ip_masq_file: PathBuf,
+    ip_masq_file: PathBuf,
     services: Cell<u16>,
     _folder: tempfile::TempDir,
 }
@@ -39,20 +39,36 @@ pub(super) struct Service {
 
 impl Cluster {
     pub(super) fn start(flags: &[&str]) -> Result<Self> {
+        Self::start_with(false, flags)
+    }
+
+    /// With `kubernetes`, Services are objects of an API server.
+    pub(super) fn start_with(kubernetes: bool, flags: &[&str]) -> Result<Self> {
         let folder = tempfile::tempdir()?;
         let ip_masq_file = folder.path().join("ip-masq-agent");
         std::fs::write(&ip_masq_file, "nonMasqueradeCIDRs: []")?;
         let file = format!("--ip-masq-agent-config-path={}", ip_masq_file.display());
         let agent_flags = flags.iter().chain(&["--enable-ip-masq-agent", &file]).map(ToString::to_string).collect();
-        let mut mesh = crate::mesh(Plan { agent_flags, ..crate::plan(folder.path(), 1) })?;
+        let mut mesh = crate::mesh(Plan { agent_flags, kubernetes, ..crate::plan(folder.path(), 1) })?;
         let plan = mesh.cluster("east")?.clone();
-        let mut pod = |node, name, tier: &str| {
+        if let Some(api) = mesh.kubernetes.get("east") {
+            api.request("POST", "/api/v1/namespaces", Some("metadata: {name: demo}"))?;
+            api.request("POST", "/api/v1/namespaces/demo/serviceaccounts", Some("metadata: {name: default}"))?;
+        }
+        let mut pod = |node: usize, name, tier: &str| {
             let mut spec = PodSpec::new("demo", name, name);
             spec.labels.insert("tier".to_owned(), tier.to_owned());
             if name == "near" {
                 // As the specification writes it, and as containerd does.
                 let udp = json!({"HostPort": HOST_PORT, "ContainerPort": PORT, "Protocol": "udp", "HostIP": ""});
                 spec.runtime_config = json!({"portMappings": [{"hostPort": HOST_PORT, "containerPort": PORT}, udp]});
+            }
+            if let Some(api) = mesh.kubernetes.get("east") {
+                let object = json!({
+                    "metadata": {"name": name, "labels": spec.labels},
+                    "spec": {"nodeName": plan.nodes[node].name, "containers": [{"name": "main", "image": "none"}]},
+                });
+                api.request("POST", "/api/v1/namespaces/demo/pods", Some(&object.to_string()))?;
             }
             let pod = mesh.add_pod("east", node, spec)?;
             Peer::start(name, &pod.netns, [pod.ip(false), pod.ip(true)])
@@ -70,7 +86,9 @@ impl Cluster {
         for (from, ipv6) in [&client, &near, &nodes[0]].into_iter().flat_map(|from| [(from, false), (from, true)]) {
             wait_until("the nodes know each other's pods", SETTLE * 2, || from.connect(far.at(ipv6, PORT)))?;
         }
-        Ok(Self { client, near, far, nodes, outside, mesh, ip_masq_file, services: Cell::new(0), _folder: folder })
+        // The first cluster IP is the API server's.
+        let services = Cell::new(kubernetes.into());
+        Ok(Self { client, near, far, nodes, outside, mesh, ip_masq_file, services, _folder: folder })
     }
 
     /// Adds a Service for the pods with a label such as `app=far`. `more` has further fields of its spec, or `annotations`.
@@ -90,7 +108,17 @@ impl Cluster {
             "apiVersion": "v1", "kind": "Service", "metadata": {"namespace": "demo", "name": service.name, "annotations": annotations},
             "spec": spec, "status": {"loadBalancer": {"ingress": [{"ip": balancer.ip()}]}},
         });
-        self.mesh.manifests("east")?.write(&format!("{}.yaml", service.name), &object.to_string())?;
+        match self.mesh.kubernetes.get("east") {
+            Some(api) => {
+                let mut object = object;
+                object["spec"]["ipFamilies"] = json!([if ipv6 { "IPv6" } else { "IPv4" }]);
+                api.apply("/api/v1/namespaces/demo/services", &object)?;
+                if more["type"] == "LoadBalancer" {
+                    api.apply_status("/api/v1/namespaces/demo/services", &object)?;
+                }
+            }
+            None => self.mesh.manifests("east")?.write(&format!("{}.yaml", service.name), &object.to_string())?,
+        }
         // An agent may write a frontend before its selector has found the backends.
         let has_backends = !["", "app=nobody"].contains(&label);
         self.wait_for(&service, if has_backends { "slot 1" } else { "" })?;
@@ -100,13 +128,18 @@ impl Cluster {
     /// Gives a Service without a selector this backend alone.
     pub(super) fn set_backend(&self, service: &Service, backend: SocketAddr) -> Result<()> {
         let port = |name: &str| json!({"name": name, "protocol": name.to_uppercase(), "port": backend.port()});
+        let pods = [(&self.client, "east-1"), (&self.near, "east-1"), (&self.far, "east-2")];
+        let node = pods.iter().find(|(pod, _)| pod.ip(backend.is_ipv6()) == backend.ip()).map(|(_, node)| node);
         let slice = json!({
             "apiVersion": "discovery.k8s.io/v1", "kind": "EndpointSlice",
             "metadata": {"namespace": "demo", "name": service.name, "labels": {"kubernetes.io/service-name": service.name}},
             "addressType": if backend.is_ipv6() { "IPv6" } else { "IPv4" },
-            "endpoints": [{"addresses": [backend.ip()]}], "ports": [port("tcp"), port("udp")],
+            "endpoints": [{"addresses": [backend.ip()], "nodeName": node}], "ports": [port("tcp"), port("udp")],
         });
-        self.mesh.manifests("east")?.write(&format!("{}-slice.yaml", service.name), &slice.to_string())?;
+        match self.mesh.kubernetes.get("east") {
+            Some(api) => drop(api.apply("/apis/discovery.k8s.io/v1/namespaces/demo/endpointslices", &slice)?),
+            None => self.mesh.manifests("east")?.write(&format!("{}-slice.yaml", service.name), &slice.to_string())?,
+        }
         self.wait_for(service, &backend.to_string())
     }
 
@@ -118,6 +151,18 @@ impl Cluster {
 
     pub(super) fn delete(&self, kind: &str) -> Result<()> {
         self.mesh.manifests("east")?.remove(&format!("{kind}.yaml"))
+    }
+
+    pub(super) fn write_ip_masq_file(&self, text: &str) -> Result<()> {
+        let new = self.ip_masq_file.with_extension("new");
+        std::fs::write(&new, text)?;
+        Ok(std::fs::rename(&new, &self.ip_masq_file)?)
+    }
+
+    /// The address that a node has among its pods.
+    pub(super) fn router(&self, node: &str, ipv6: bool) -> Result<IpAddr> {
+        let plan = self.mesh.node(node)?;
+        (if ipv6 { plan.range6 } else { plan.range4 }).hosts().nth(ipv6.into()).context("a range has addresses")
     }
 
     pub(super) fn restart_agent(&mut self, node: &str) -> Result<()> {

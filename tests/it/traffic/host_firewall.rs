@@ -15,9 +15,7 @@ pub(super) fn only_allowed_peers_pass(cluster: &Cluster, ipv6: bool) -> Result<(
     let [to_far, to_near] =
         ["app=far", "app=near"].map(|label| cluster.service(ipv6, label, &json!({"type": "NodePort"})));
     let (to_far, to_near, own) = (to_far?, to_near?, node.at(ipv6, PORT));
-    let router = (cluster.mesh.node("east-1").map(|plan| if ipv6 { plan.range6 } else { plan.range4 })?.hosts())
-        .nth(ipv6.into());
-    let router = (router.expect("a range has addresses"), PORT).into();
+    let router = (cluster.router("east-1", ipv6)?, PORT).into();
     far.connect(router)?;
     let spec = json!({
         "nodeSelector": {"matchLabels": {"kubernetes.io/hostname": "east-1"}},
@@ -28,6 +26,7 @@ pub(super) fn only_allowed_peers_pass(cluster: &Cluster, ipv6: bool) -> Result<(
     wait_until("the policy applies", SETTLE, || outside.is_dropped(own))?;
     let denied = [
         (near, own),
+        (far, own),
         (other, own),
         (far, router),
         (node, outside.at(ipv6, PORT)),

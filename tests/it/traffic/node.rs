@@ -95,5 +95,8 @@ pub(super) fn restarts(cluster: &mut Cluster) -> Result<()> {
     cluster.outside.is_refused(node_port)?;
     cluster.client.is_dropped(outside)?;
     ensure!(cluster.nodes[0].failure(service.cluster_ip, ANSWER)?.is_some(), "the node still reaches Services");
-    cluster.shows("status --verbose", "has no effect without the agent's option kube-proxy-replacement")
+    cluster.shows(
+        "status --verbose",
+        "has no effect without the agent's option enable-host-port or kube-proxy-replacement",
+    )
 }

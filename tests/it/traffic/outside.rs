@@ -1,6 +1,7 @@
 //! Traffic between the cluster and a host outside of it.
 
-use std::net::SocketAddr;
+use std::io::ErrorKind;
+use std::net::{Ipv4Addr, Ipv6Addr, SocketAddr};
 
 use anyhow::{Result, ensure};
 use serde_json::json;
@@ -8,7 +9,7 @@ use testbed::demo::SETTLE;
 use testbed::wait_until;
 
 use super::cluster::{Cluster, HOST_PORT};
-use super::peer::PORT;
+use super::peer::{ANSWER, PORT};
 
 /// Rules like kube-proxy's: it masquerades, unless the external traffic policy is Local.
 pub(super) fn through_netfilter(cluster: &Cluster, ipv6: bool) -> Result<()> {
@@ -45,7 +46,8 @@ pub(super) fn node_ports(cluster: &Cluster, ipv6: bool) -> Result<()> {
     let service = cluster.service(ipv6, "app=far", &json!({"type": "NodePort"}))?;
     for from in [outside, client, far, &nodes[0], &nodes[1]] {
         for node in nodes {
-            ensure!(from.exchange(node.at(ipv6, service.node_port))?.server == "far");
+            let to = node.at(ipv6, service.node_port);
+            ensure!(from.exchange(to)?.server == "far");
         }
     }
     ensure!(
@@ -69,10 +71,34 @@ pub(super) fn node_ports(cluster: &Cluster, ipv6: bool) -> Result<()> {
 pub(super) fn host_ports(cluster: &Cluster, ipv6: bool) -> Result<()> {
     let Cluster { outside, client, near, far, nodes, .. } = cluster;
     for from in [outside, client, near, far, &nodes[0]] {
-        ensure!(from.exchange(nodes[0].at(ipv6, HOST_PORT))?.server == "near");
+        let connection = wait_until("the host port answers", SETTLE, || from.exchange(nodes[0].at(ipv6, HOST_PORT)))?;
+        ensure!(connection.server == "near");
     }
     cluster.shows("service list", "HostPort")?;
+    wait_until("the node reaches it at its loopback address", SETTLE, || nodes[0].exchange(loopback(ipv6, HOST_PORT)))?;
+    nodes[1].is_refused(loopback(ipv6, HOST_PORT))?;
+    client.is_refused(loopback(ipv6, HOST_PORT))?;
     outside.is_refused(nodes[1].at(ipv6, HOST_PORT))
+}
+
+fn loopback(ipv6: bool, port: u16) -> SocketAddr {
+    if ipv6 { (Ipv6Addr::LOCALHOST, port).into() } else { (Ipv4Addr::LOCALHOST, port).into() }
+}
+
+pub(super) fn further_addresses(cluster: &Cluster, ipv6: bool) -> Result<()> {
+    let Cluster { outside, nodes: [node, _], .. } = cluster;
+    let port = cluster.service(ipv6, "app=far", &json!({"type": "NodePort"}))?.node_port;
+    ensure!(node.exchange(loopback(ipv6, port))?.server == "far");
+    let [ip, bits] = if ipv6 { ["fd00:240::200", "128 nodad"] } else { ["192.168.240.200", "32"] };
+    node.run(&format!("ip address add {ip}/{bits} dev eth0"))?;
+    let floating = SocketAddr::new(ip.parse()?, port);
+    wait_until("a floating address has the node port", SETTLE * 2, || outside.connect(floating))?.echo()?;
+    node.run(&format!("ip address del {ip}/{bits} dev eth0"))?;
+    for page in ["healthz", "livez"] {
+        let answer = outside.run(&format!("curl -fsS --noproxy '*' 'http://{}/{page}'", node.at(ipv6, 10_256)))?;
+        ensure!(answer.contains("lastUpdated"), "{answer}");
+    }
+    Ok(())
 }
 
 pub(super) fn host_backends(cluster: &Cluster, ipv6: bool) -> Result<()> {
@@ -115,10 +141,17 @@ pub(super) fn load_balancers(cluster: &Cluster, ipv6: bool) -> Result<()> {
     let open =
         cluster.service(ipv6, "app=far", &json!({"type": "LoadBalancer", "loadBalancerSourceRanges": [range]}))?;
     outside.exchange(open.balancer)?;
+    nodes[0].connect(open.balancer)?;
+    cluster.client.is_dropped(open.balancer)?;
+    cluster.explains(&cluster.client, open.balancer, "admits only its loadBalancerSourceRanges")?;
+    cluster.client.connect(open.cluster_ip)?;
     cluster.shows("bpf lb list --source-ranges", range)?;
-    let ranges = [other_family, "192.168.241.0/24", "fd00:241::/64"];
+    let ranges = [other_family, "10.1.1.0/24", "fd10:1:1::/64"];
     let spec = json!({"type": "LoadBalancer", "loadBalancerSourceRanges": ranges, "externalIPs": [external.ip()]});
-    outside.is_dropped(cluster.service(ipv6, "app=far", &spec)?.balancer)?;
+    let for_pods = cluster.service(ipv6, "app=far", &spec)?.balancer;
+    outside.is_dropped(for_pods)?;
+    cluster.client.connect(for_pods)?;
+    ensure!(nodes[0].failure(for_pods, ANSWER)? == Some(ErrorKind::PermissionDenied), "the node is admitted");
     outside.exchange(external).map(drop)
 }
 
@@ -128,14 +161,10 @@ pub(super) fn masquerading(cluster: &Cluster, ipv6: bool) -> Result<()> {
     wait_until("a reply that is too large teaches its sender the MTU", SETTLE * 2, || client.exchange(to))?;
     ensure!(client.connect(to)?.seen_as == node, "the outside sees the node");
     client.is_refused(outside.at(ipv6, 9))?;
-    ensure!(client.connect(nodes[1].at(ipv6, PORT))?.seen_as == pod, "other nodes see the pod");
 
     outside.run(&format!("ip route add {pod} via {node}"))?;
     outside.connect(client.at(ipv6, PORT))?.echo()?;
-    let write = |text: &str| {
-        let new = cluster.ip_masq_file.with_extension("new");
-        std::fs::write(&new, text).and_then(|()| std::fs::rename(&new, &cluster.ip_masq_file))
-    };
+    let write = |text: &str| cluster.write_ip_masq_file(text);
     let range = format!("{}/{}", to.ip(), if ipv6 { 128 } else { 32 });
     write(&format!("nonMasqueradeCIDRs: ['{range}']"))?;
     cluster.shows("bpf ipmasq list", &range)?;

@@ -3,22 +3,39 @@
 use std::net::IpAddr;
 
 use model::Backend;
-use tables::Frontend;
+use tables::{Frontend, FrontendKind};
 
-/// The backends that a client gets, and how. `outsider` is a client outside of the cluster, with its address if that is known.
-pub(super) fn reach(frontend: &Frontend, outsider: Option<Option<IpAddr>>) -> Result<(&[Backend], String), String> {
+/// Who connects. An address may be unknown.
+#[derive(Clone, Copy)]
+pub(super) enum Client {
+    /// A process of this node.
+    Node,
+    Pod(Option<IpAddr>),
+    Outside(Option<IpAddr>),
+}
+
+/// The backends that a client gets, and how.
+pub(super) fn reach(frontend: &Frontend, client: Client) -> Result<(&[Backend], String), String> {
     let fail = |why: &str| Err(format!("service {} at {} {why}", frontend.service, frontend.addr));
-    let (backends, selection, replies) = match (outsider, &frontend.outside) {
-        (None, _) => (&frontend.backends, "at random", ""),
-        (Some(_), None) => {
+    let sources = &frontend.source_ranges;
+    let is_admitted = match client {
+        Client::Node => !sources.excludes_node,
+        Client::Pod(ip) | Client::Outside(ip) => ip.map_or(sources.ranges.is_empty(), |ip| sources.admit(ip)),
+    };
+    if !is_admitted {
+        let ranges: Vec<_> = sources.ranges.iter().map(ToString::to_string).collect();
+        return fail(&format!("admits only its loadBalancerSourceRanges {}", ranges.join(", ")));
+    }
+    let (backends, selection, replies) = match (client, &frontend.outside) {
+        (Client::Pod(_) | Client::Outside(_), _) if frontend.addr.ip.is_loopback() => {
+            return fail("is served only to the node's own processes");
+        }
+        (Client::Node | Client::Pod(_), _) => (&frontend.backends, "at random", ""),
+        (Client::Outside(_), None) if frontend.kind == FrontendKind::ClusterIp => {
             return fail("is a cluster IP, which the outside cannot reach: use a node port or load balancer");
         }
-        (Some(client), Some(outside)) => {
-            let ranges = &outside.source_ranges;
-            if !ranges.is_empty() && !client.is_some_and(|ip| ranges.iter().any(|range| range.contains(ip))) {
-                let ranges: Vec<_> = ranges.iter().map(ToString::to_string).collect();
-                return fail(&format!("admits only its loadBalancerSourceRanges {}", ranges.join(", ")));
-            }
+        (Client::Outside(_), None) => (&frontend.backends, "by kube-proxy", ""),
+        (Client::Outside(_), Some(outside)) => {
             if frontend.has_backends_only_elsewhere() {
                 return fail(
                     "has externalTrafficPolicy: Local and no backend on this node: packets from outside are dropped",

@@ -8,7 +8,7 @@ use crate::{
 use ebpf_abi::{AffinityMatch, Plain, ServiceEntry, ServiceFlags, ServiceScope};
 use model::L3n4Addr;
 use std::collections::{BTreeMap, BTreeSet};
-use tables::{Frontend, FrontendKind, Outside};
+use tables::{Frontend, FrontendKind, Outside, SourceRanges};
 
 const SCOPES: [u8; 2] = [ServiceScope::CLUSTER, ServiceScope::OUTSIDE];
 
@@ -47,15 +47,20 @@ impl Realized {
     /// `slots` has the backends' numbers for clients in the cluster, and for those outside.
     pub(super) fn new(frontend: &Frontend, number: u16, slots: [Vec<u32>; 2], uses: BTreeMap<L3n4Addr, u8>) -> Self {
         let flag = |is_set: bool, flag: u16| if is_set { flag } else { 0 };
-        let inside = flag(frontend.kind == FrontendKind::ExternalIp, ServiceFlags::EXTERNAL_IP);
+        let SourceRanges { ranges, excludes_node } = &frontend.source_ranges;
+        let restricted = flag(!ranges.is_empty(), ServiceFlags::SOURCE_RANGES);
+        let inside = restricted
+            | flag(*excludes_node, ServiceFlags::EXCLUDES_NODE)
+            | flag(frontend.addr.ip.is_loopback(), ServiceFlags::NODE_ONLY)
+            | flag(frontend.kind == FrontendKind::ExternalIp, ServiceFlags::EXTERNAL_IP)
+            | flag(frontend.kind == FrontendKind::HostPort, ServiceFlags::HOST_PORT);
         let outside = frontend.outside.as_ref().map(|outside| {
-            flag(!outside.source_ranges.is_empty(), ServiceFlags::SOURCE_RANGES)
+            restricted
                 | flag(frontend.has_backends_only_elsewhere(), ServiceFlags::BACKENDS_ELSEWHERE)
                 | flag(outside.maglev.is_some(), ServiceFlags::MAGLEV)
                 | flag(outside.returns_directly, ServiceFlags::DIRECT_RETURN)
         });
-        let ranges = frontend.outside.iter().flat_map(|outside| &outside.source_ranges);
-        let members = ranges.map(|range| (MapId::SourceRanges, addr::range_key(number, *range))).collect();
+        let members = ranges.iter().map(|range| (MapId::SourceRanges, addr::range_key(number, *range))).collect();
         let mut realized = Self { members, uses, ..Self::default() };
         if let Some(Outside { maglev: Some(parameters), backends, .. }) = &frontend.outside {
             let numbered = backends.iter().zip(&slots[1]).map(|(backend, id)| (backend.addr, *id));

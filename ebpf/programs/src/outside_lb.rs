@@ -1,0 +1,59 @@
+//! Chooses backends for clients that are not on this node: hosts outside, other nodes, and their pods.
+
+use crate::{
+    dsr,
+    fault::{Fault, fault},
+    globals::TUNNEL_PORT,
+    maps::SOURCE_RANGES,
+    nat,
+    packet::{Packet, UDP},
+    parse::Parse,
+    ranges,
+    rewrite::Rewrite,
+    select,
+    skb::Skb,
+};
+use ebpf_abi::{CtFlags, ServiceFlags, SourceFile};
+
+const FILE: SourceFile = SourceFile::OutsideLb;
+
+/// How the client's packets reach this node.
+#[derive(Clone, Copy, PartialEq)]
+pub enum Arrival {
+    Uplink,
+    /// Replies must go back through this node.
+    Tunnel,
+}
+
+/// Gives a new flow a backend, if it is for the frontend [`Packet::service`].
+#[inline(always)]
+pub fn begin<F: Parse + Rewrite>(skb: Skb, packet: &mut Packet<F>, arrival: Arrival) -> Result<(), Fault> {
+    // SAFETY: rows are replaced, not rewritten, and live until the program ends.
+    let Some(service) = (unsafe { F::services().get(&packet.service) }) else { return Ok(()) };
+    if service.flags & ServiceFlags::SOURCE_RANGES != 0
+        && !ranges::contain::<F>(&SOURCE_RANGES, service.rev_nat, packet.saddr())
+    {
+        return Err(fault!(SOURCE_RANGE));
+    }
+    if service.count == 0 {
+        // As with kube-proxy: the client's next try may reach a node that has a backend.
+        let has_some_elsewhere = service.flags & ServiceFlags::BACKENDS_ELSEWHERE != 0;
+        return Err(if has_some_elsewhere { fault!(NO_BACKEND) } else { fault!(NO_BACKEND).refused() });
+    }
+    let draw = match service.flags & ServiceFlags::MAGLEV {
+        0 => select::random(),
+        _ => select::hash::<F>(&packet.flow, service.affinity_secs().is_none()),
+    };
+    let id = select::backend::<F>(&mut packet.service, service, &packet.flow.saddr, draw);
+    // SAFETY: as above.
+    let Some(backend) = (unsafe { F::backends().get(id) }) else { return Err(fault!(NO_BACKEND)) };
+    // A pod could send there through another node, with any identity.
+    if packet.proto == UDP && backend.port == TUNNEL_PORT.load().to_be() {
+        return Err(fault!(ENCAP_PROHIBITED));
+    }
+    (packet.target.daddr, packet.target.dport) = (backend.addr, backend.port);
+    if arrival == Arrival::Uplink && service.flags & ServiceFlags::DIRECT_RETURN != 0 && dsr::is_possible(packet) {
+        packet.nat_flags = CtFlags::DIRECT_RETURN;
+    }
+    nat::begin(skb, packet, id)
+}
