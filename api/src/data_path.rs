@@ -34,6 +34,10 @@ pub struct PeerPath {
     pub is_tunnel_heard: bool,
     /// Whether its health endpoint answers ours.
     pub pod: Option<bool>,
+    /// Whether our health endpoint gets an answer over TCP at its own address.
+    pub pod_to_host: Option<bool>,
+    /// Whether its health endpoint answers over TCP when this node sends with its own address.
+    pub host_to_pod: Option<bool>,
     /// The size in bytes of the largest packet that passes between the two, if the pods' MTU is larger.
     pub mtu_limit: Option<u32>,
 }

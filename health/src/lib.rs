@@ -30,5 +30,6 @@ pub use interval::Frequency;
 pub use node::{Exchange, NodeKey, ProbeResult, Target};
 pub use path::{Path, PathOptions, examine};
 pub use ping::ping;
+pub use probe::greet;
 pub use responder::answer;
 pub use verdict::lost;

@@ -27,11 +27,11 @@ pub(crate) async fn probe(target: Target, port: u16, pings: u16) -> ProbeResult 
 }
 
 pub(crate) async fn exchange(ip: IpAddr, port: u16, pings: u16) -> Exchange {
-    let (icmp, http) = tokio::join!(timed(ping(ip, pings)), timed(greet((ip, port).into())));
+    let (icmp, http) = tokio::join!(timed(ping(ip, pings)), timed(connect_and_greet((ip, port).into())));
     Exchange { icmp, http }
 }
 
-async fn timed(request: impl Future<Output = io::Result<()>>) -> Answer {
+pub(crate) async fn timed(request: impl Future<Output = io::Result<()>>) -> Answer {
     let begun = Instant::now();
     match tokio::time::timeout(TIMEOUT, request).await {
         Ok(Ok(())) => Answer::Good(begun.elapsed()),
@@ -41,8 +41,16 @@ async fn timed(request: impl Future<Output = io::Result<()>>) -> Answer {
     }
 }
 
-async fn greet(address: SocketAddr) -> io::Result<()> {
-    let mut stream = TcpStream::connect(address).await?;
+async fn connect_and_greet(address: SocketAddr) -> io::Result<()> {
+    greet(TcpStream::connect(address).await?).await
+}
+
+/// Asks the agent at the other end for `/hello`.
+///
+/// # Errors
+/// If the connection fails, or something else answers.
+pub async fn greet(mut stream: TcpStream) -> io::Result<()> {
+    let address = stream.peer_addr()?;
     let request =
         format!("GET /hello HTTP/1.1\r\nHost: {address}\r\nUser-Agent: causeway\r\nConnection: close\r\n\r\n");
     stream.write_all(request.as_bytes()).await?;
@@ -67,9 +75,9 @@ mod tests {
         let address = listener.local_addr().unwrap();
         tokio::select! {
             () = crate::answer(listener) => {}
-            answer = timed(greet(address)) => assert!(matches!(answer, Answer::Good(_)), "{answer:?}"),
+            answer = timed(connect_and_greet(address)) => assert!(matches!(answer, Answer::Good(_)), "{answer:?}"),
         }
-        assert_eq!(timed(greet(address)).await, Answer::Refused, "the agent is gone");
+        assert_eq!(timed(connect_and_greet(address)).await, Answer::Refused, "the agent is gone");
         let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();
         let address = listener.local_addr().unwrap();
         let other = async {
@@ -79,7 +87,7 @@ mod tests {
         };
         tokio::select! {
             () = other => {}
-            answer = timed(greet(address)) => {
+            answer = timed(connect_and_greet(address)) => {
                 assert!(matches!(&answer, Answer::Failed(why) if why.contains("another program")), "{answer:?}");
             }
         }

@@ -51,10 +51,24 @@ impl Prober {
         let ip = node.tunnel_ip_preferring(self.is_underlay_ipv6)?;
         let endpoint = node.health_ips().find(|ip| own.pod_cidrs().any(|range| range.is_ipv4() == ip.is_ipv4()));
         let pod = self.pod.lock().upgrade();
-        let path = health::examine(Target { host: ip, endpoint }, pod.as_deref(), self.options).await;
-        let health::Path { host, is_agent_stopped, overlay, is_tunnel_heard, pod, mtu_limit } = path;
+        let source = own.ips(AddressKind::InternalIp).find(|own| own.is_ipv4() == ip.is_ipv4());
+        let path = health::examine(Target { host: ip, endpoint }, source, pod.as_deref(), self.options).await;
+        let health::Path { host, is_agent_stopped, overlay, is_tunnel_heard, pod, pod_to_host, host_to_pod, mtu_limit } =
+            path;
         let (cluster, node) = (node.cluster.to_string(), node.name.to_string());
-        Some(PeerPath { cluster, node, ip, host, is_agent_stopped, overlay, is_tunnel_heard, pod, mtu_limit })
+        Some(PeerPath {
+            cluster,
+            node,
+            ip,
+            host,
+            is_agent_stopped,
+            overlay,
+            is_tunnel_heard,
+            pod,
+            pod_to_host,
+            host_to_pod,
+            mtu_limit,
+        })
     }
 }
 

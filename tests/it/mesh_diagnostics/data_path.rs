@@ -24,7 +24,7 @@ pub(super) fn firewall(mesh: &Mesh) -> Result<()> {
 
 pub(super) fn every_fault(mesh: &mut Mesh) -> Result<()> {
     is_healthy(mesh)?;
-    for fault in [mtu, pod, forwarding, rp_filter, node] {
+    for fault in [mtu, pod, pod_to_node, forwarding, rp_filter, node] {
         fault(mesh)?;
         is_healthy(mesh)?;
     }
@@ -48,6 +48,13 @@ fn pod(mesh: &Mesh) -> Result<()> {
     finds(mesh, "pod", "west", "which is a pod, does not")?;
     expect(mesh, "policy get", true, &["planted"])?;
     mesh.manifests("east")?.remove("planted.json")
+}
+
+/// Handshakes pass and data does not, as when replies take another way than requests.
+fn pod_to_node(mesh: &Mesh) -> Result<()> {
+    block(mesh, "east-2", "input", "ip saddr 10.0.0.0/8 tcp dport 4240 tcp flags != syn")?;
+    finds(mesh, "pod", "east", "over TCP, but its pods do not")?;
+    unblock(mesh, "east-2")
 }
 
 fn forwarding(mesh: &Mesh) -> Result<()> {

@@ -29,6 +29,8 @@ pub(super) enum Probe {
     Ping(IpAddr),
     /// Opens a TCP connection, and sends nothing.
     Connect(SocketAddr),
+    /// Asks an agent at its health port.
+    Greet(SocketAddr),
     /// Exchanges a block with the echo server of this name.
     Echo(SocketAddr, String),
     /// Asks a server for a name, and then connects to this port of its address, if one is given.
@@ -62,6 +64,17 @@ impl Batch {
         Ok(match probe {
             Probe::Ping(ip) => passed(self.first(health::ping(*ip, PINGS)).await?),
             Probe::Connect(to) => passed(self.first(TcpStream::connect(to)).await?.map(drop)),
+            Probe::Greet(to) => match self.first(TcpStream::connect(to)).await? {
+                Some(stream) => {
+                    let stalled =
+                        |_| io::Error::other("the connection opens, but no data passes: do replies take another way?");
+                    timeout(self.request_timeout, health::greet(stream))
+                        .await
+                        .map_err(stalled)?
+                        .map(|()| Outcome::Passed)?
+                }
+                None => Outcome::Denied,
+            },
             Probe::Echo(to, name) => match self.first(TcpStream::connect(to)).await? {
                 Some(stream) => self.echo(stream, name).await.map(|()| Outcome::Passed)?,
                 None => Outcome::Denied,
@@ -125,7 +138,7 @@ impl std::fmt::Display for Probe {
     fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
         match self {
             Self::Ping(ip) => write!(f, "ping {ip}"),
-            Self::Connect(to) | Self::Echo(to, _) | Self::Source(to, _) => write!(f, "TCP {to}"),
+            Self::Connect(to) | Self::Greet(to) | Self::Echo(to, _) | Self::Source(to, _) => write!(f, "TCP {to}"),
             Self::CallBack(server, port, _) => write!(f, "TCP from {} to node port {port}", server.ip()),
             Self::Resolve(server, name, None) => write!(f, "DNS {name} at {server}"),
             Self::Resolve(server, name, Some(port)) => write!(f, "TCP {name}:{port}, DNS at {server}"),

@@ -17,7 +17,11 @@ pub(super) enum Scenario {
     PodToService,
     PodToItself,
     PodToNodePort,
+    PodToLoadBalancer,
+    HostToService,
     PodToHost,
+    /// Over TCP, to the agents.
+    PodToHostPort,
     /// Towards another node a pod may have the address of its own, by masquerading.
     PodToOwnHost,
     HostToPod,
@@ -53,7 +57,9 @@ impl Scenario {
             Self::PodToService => "pod-to-service",
             Self::PodToItself => "pod-to-itself-via-service",
             Self::PodToNodePort => "pod-to-nodeport",
-            Self::PodToHost | Self::PodToOwnHost => "pod-to-host",
+            Self::PodToLoadBalancer => "pod-to-local-load-balancer",
+            Self::HostToService => "host-to-service",
+            Self::PodToHost | Self::PodToHostPort | Self::PodToOwnHost => "pod-to-host",
             Self::HostToPod => "host-to-pod",
             Self::PodToCidr => "pod-to-cidr",
             Self::FromCidrToPod => "from-cidr-to-pod",
@@ -71,9 +77,11 @@ impl Scenario {
             Self::FromCidrToPod => {
                 "it needs a client outside the mesh, which only plain hosts without --external-ip have"
             }
-            Self::PodToNodePort => "it needs agents with --kube-proxy-replacement",
+            Self::PodToNodePort => "it needs kube-proxy, or agents with --kube-proxy-replacement",
             Self::PodToOutside => "it needs --external-echo, at addresses of a family that nodes and pods have",
-            Self::OutsideToNodePort => "it needs --external-echo, and agents with --kube-proxy-replacement",
+            Self::OutsideToNodePort => {
+                "it needs --external-echo, and kube-proxy or agents with --kube-proxy-replacement"
+            }
             _ => "its pods have no address of --ip-families",
         }
     }
@@ -98,7 +106,12 @@ impl Scenario {
                 is_client && to.role == Role::Foreign || from.role == Role::Foreign && to.role.is_echo()
             }
             Self::PodToItself => from.role == Role::Echo && from == to,
+            Self::PodToLoadBalancer => is_client && to.role == Role::OtherEcho,
             Self::PodToHost => is_client && to.role == Role::Node,
+            // Another cluster may use another port.
+            Self::PodToHostPort => Self::PodToHost.connects(from, to) && !to.is_remote,
+            // kube-proxy knows no backends of other clusters.
+            Self::HostToService => Self::HostToPod.connects(from, to) && !to.is_remote,
             Self::PodToOwnHost => Self::PodToHost.connects(from, to) && !to.is_remote && from.node == to.node,
             Self::PodToOutside => matches!(from.role, Role::Client | Role::Client2) && to.role.is_external(),
             Self::HostToPod | Self::OutsideToNodePort => {
@@ -123,8 +136,15 @@ impl Scenario {
             Self::ClientToClient => each(&|ip| vec![(0, Probe::Ping(ip)), echo(ip, PORT, PORT)]),
             Self::AcrossNamespaces | Self::HostToPod | Self::FromCidrToPod => each(&|ip| vec![echo(ip, PORT, PORT)]),
             Self::PodToHost | Self::PodToOwnHost => each(&|ip| vec![(0, Probe::Ping(ip))]),
+            Self::PodToHostPort => {
+                each(&|ip| topology.health_port.iter().map(|port| (*port, Probe::Greet((ip, *port).into()))).collect())
+            }
+            Self::PodToLoadBalancer => {
+                usable(&topology.load_balancer_ips).into_iter().map(|ip| echo(ip, SERVICE_PORT, PORT)).collect()
+            }
+            Self::HostToService if !topology.has_service_proxy => Vec::new(),
             Self::PodToCidr => each(&|ip| vec![(external, Probe::Connect((ip, external).into()))]),
-            Self::PodToService | Self::PodToItself => {
+            Self::PodToService | Self::PodToItself | Self::HostToService => {
                 services.flat_map(|service| usable(&service.ips)).map(|ip| echo(ip, SERVICE_PORT, PORT)).collect()
             }
             Self::PodToNodePort => {

@@ -7,6 +7,12 @@ use std::net::IpAddr;
 pub(super) struct Topology {
     pub(super) parties: Vec<Party>,
     pub(super) services: Vec<Service>,
+    /// Addresses of a load balancer with the traffic policy `Local`, whose backend is `echo-other-node`.
+    pub(super) load_balancer_ips: Vec<IpAddr>,
+    /// Whether kube-proxy or the agents serve the nodes' own processes, and node ports.
+    pub(super) has_service_proxy: bool,
+    /// The port at which agents answer health checks, if they do.
+    pub(super) health_port: Option<u16>,
     /// The TCP port of the parties outside the mesh.
     pub(super) external_port: u16,
     /// Whether they run `causeway connectivity serve-outside`.
@@ -59,6 +65,11 @@ pub(super) struct Service {
     pub(super) backend: Role,
     pub(super) ips: Vec<IpAddr>,
     pub(super) node_port: Option<u16>,
+}
+
+/// The port at which agents with these options answer health checks.
+pub(super) fn health_port<'a>(option: impl Fn(&str) -> &'a str) -> Option<u16> {
+    option("cluster-health-port").parse().ok().filter(|_| option("enable-health-checking") != "false")
 }
 
 // === impl Topology ===

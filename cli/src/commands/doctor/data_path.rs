@@ -99,6 +99,23 @@ fn finding(peer: &PeerPath, options: &Options, config: &api::Config, platform: &
                 format!("{name} answers through the tunnel, but neither ping nor TCP port {port} at its own address");
             warning(Layer::Node, cluster, message, open(&format!("-p tcp --dport {port}"), node))
         }
-        _ => return None,
+        _ => return both_directions(peer, &name, options),
     })
+}
+
+/// Flows between pods and the own addresses of nodes, such as those of the API server and its webhooks.
+fn both_directions(peer: &PeerPath, name: &str, options: &Options) -> Option<Finding> {
+    let message = match (peer.pod_to_host, peer.host_to_pod) {
+        (Some(false), _) => format!("the node reaches {name} over TCP, but its pods do not"),
+        (_, Some(false)) => format!("the pods of {name} do not answer this node's own address over TCP"),
+        _ => return None,
+    };
+    if options.get("enable-host-firewall") == "true" || options.get("enable-policy") == "always" {
+        return Some(warning(Layer::Pod, &peer.cluster, message + ", which a policy may intend", POLICY));
+    }
+    let fix = format!(
+        "nft list ruleset    # here and on {}: pods' packets must be forwarded; upgrade older agents",
+        peer.node
+    );
+    Some(error(Layer::Pod, &peer.cluster, message, fix))
 }

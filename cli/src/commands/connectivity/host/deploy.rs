@@ -9,7 +9,7 @@ use serde_json::{Value, json};
 use super::super::objects;
 use super::super::options::Options;
 use super::super::site::Site;
-use super::super::topology::{Party, Role, Service, Topology};
+use super::super::topology::{Party, Role, Service, Topology, health_port};
 use super::{Host, outside, served};
 use crate::output::print;
 
@@ -52,7 +52,9 @@ impl Host {
         }
 
         let other = served::find(self, options).await?;
-        let node_ports = NODE_PORTS.map(|port| (self.option("kube-proxy-replacement") == "true").then_some(port));
+        topology.health_port = health_port(|name| self.option(name));
+        topology.has_service_proxy = self.option("kube-proxy-replacement") == "true";
+        let node_ports = NODE_PORTS.map(|port| topology.has_service_proxy.then_some(port));
         let mut service = |name, backend, number, node_port| {
             let ips = service_ips(number).into_iter().filter(has_family).collect();
             topology.services.push(Service { name, backend, ips, node_port });

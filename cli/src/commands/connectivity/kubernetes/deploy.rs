@@ -5,12 +5,13 @@ use std::net::IpAddr;
 
 use anyhow::{Context, Result, ensure};
 use api::paths;
-use serde_json::Value;
+use serde_json::{Value, json};
 
 use super::super::objects::{self, namespace_of, object};
 use super::super::options::Options;
+use super::super::probe::{Batch, Outcome, Probe};
 use super::super::site::Site;
-use super::super::topology::{Party, Role, Service, Topology};
+use super::super::topology::{Party, Role, Service, Topology, health_port};
 use super::{Clusters, create, path};
 use crate::kubernetes::{Cluster, Pod};
 use crate::retry;
@@ -75,9 +76,15 @@ impl Clusters {
             topology.gateway_hostname =
                 node["metadata"]["labels"]["kubernetes.io/hostname"].as_str().map(str::to_owned);
         }
+        topology.health_port = health_port(|name| setting(0, name));
+        topology.has_service_proxy =
+            setting(0, "kube-proxy-replacement") == "true" || self.runs_kube_proxy(&topology, options).await?;
         for (role, is_remote, _) in places.iter().filter(|(role, ..)| role.is_echo()) {
-            let has_node_port = !is_remote && setting(0, "kube-proxy-replacement") == "true";
+            let has_node_port = !is_remote && topology.has_service_proxy;
             topology.services.push(self.create_service(*role, *is_remote, has_node_port).await?);
+            if *role == Role::OtherEcho && !is_remote {
+                topology.load_balancer_ips = self.create_load_balancer().await?;
+            }
         }
         let external = [Role::External, Role::OtherExternal].into_iter().zip(options.external());
         topology.parties.extend(external.map(|(role, ip)| Party::external(role, vec![ip], false)));
@@ -97,6 +104,41 @@ impl Clusters {
         pod["spec"]["containers"][0]["image"] = image.with_context(|| format!("pod {} is gone", agent.name))?.into();
         pod["spec"]["containers"][0]["imagePullPolicy"] = "IfNotPresent".into();
         create(cluster, &pod).await
+    }
+
+    /// Some distributions run it outside of any pod, but its health port is always the same.
+    async fn runs_kube_proxy(&self, topology: &Topology, options: &Options) -> Result<bool> {
+        let node = Party { role: Role::Node, ..topology.find(Role::Client).context("there is no client")?.clone() };
+        let probes = vec![Probe::Connect(([127, 0, 0, 1], 10_256).into())];
+        let (connect_timeout, request_timeout) = (options.connect_timeout, options.request_timeout);
+        let batch = Batch { probes, connect_timeout, request_timeout, external: Vec::new() };
+        Ok(self.probe(&node, batch).await? == [Outcome::Passed])
+    }
+
+    /// Its class keeps clouds from making one. It gets addresses that are reserved for documentation, and nothing announces them.
+    async fn create_load_balancer(&self) -> Result<Vec<IpAddr>> {
+        let mut service = objects::service("echo-load-balancer", Role::OtherEcho, &self.namespace, false);
+        for (field, value) in [
+            ("type", json!("LoadBalancer")),
+            ("loadBalancerClass", json!(objects::OWNER)),
+            ("externalTrafficPolicy", json!("Local")),
+            ("allocateLoadBalancerNodePorts", json!(false)),
+            ("ipFamilyPolicy", json!("PreferDualStack")),
+        ] {
+            service["spec"][field] = value;
+        }
+        let spec = create(&self.clusters[0], &service).await?["spec"].take();
+        let host: u8 = rand::random_range(1..255);
+        let in_family = |cluster_ip: IpAddr| match cluster_ip {
+            IpAddr::V4(_) => IpAddr::from([192, 0, 2, host]),
+            IpAddr::V6(_) => [0x2001, 0xdb8, 0xca05, 0, 0, 0, 0, host.into()].into(),
+        };
+        let ips: Vec<_> = spec["clusterIPs"].as_array().into_iter().flatten().filter_map(ip).map(in_family).collect();
+        let ingress: Vec<_> = ips.iter().map(|ip| json!({"ip": ip})).collect();
+        let status = json!({"status": {"loadBalancer": {"ingress": ingress}}});
+        let patch = Some(("application/merge-patch+json", &status));
+        self.clusters[0].request("PATCH", &format!("{}/status", path(&service)), patch).await?;
+        Ok(ips)
     }
 
     /// The Service of a remote pod is global, and is in both clusters.
