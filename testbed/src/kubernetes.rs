@@ -5,12 +5,14 @@
 //!                                └─ two Nodes: namespaces with containerd and a kubelet
 //!   proofs and scenarios use kubectl and helm; Traffic runs between the pods meanwhile, and judges them
 //! ```
-//! [`KubeApiServer`] also works alone, for tests that need no kubelet.
+//! [`KubeApiServer`] also works alone, for tests that need no kubelet. [`kubeadm`] makes a cluster as users do, for
+//! Kubernetes' own tests.
 
 mod administrator;
 mod api_server;
 mod cluster;
 pub mod command;
+pub mod kubeadm;
 mod node;
 mod proofs;
 mod scenarios;

@@ -19,6 +19,8 @@ enum Command {
     Demo(Options),
     /// The same on real Kubernetes nodes, installed by Helm
     Kubernetes(kubernetes::command::Options),
+    /// Clusters made by kubeadm, and Kubernetes' own network tests on them
+    Kubeadm(kubernetes::kubeadm::Options),
     #[command(flatten)]
     Server(Server),
 }
@@ -31,6 +33,7 @@ fn main() -> ExitCode {
             command::run(&options)
         }
         Command::Kubernetes(options) => kubernetes::command::run(&options).map(|()| true),
+        Command::Kubeadm(options) => kubernetes::kubeadm::run(&options).map(|()| true),
         Command::Server(server) => server.run().map(|()| true),
     };
     match result {

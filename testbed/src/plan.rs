@@ -106,7 +106,7 @@ impl Plan {
     /// When more clusters are asked for than there are names.
     pub fn new(run_id: &str, dir: &Path, clusters: u32) -> Self {
         let dir = dir.join(run_id);
-        let cluster = |id: u32| cluster(run_id, &dir, id);
+        let cluster = |id: u32| cluster(run_id, &dir, id, 2);
         let clusters = (1..=clusters).map(cluster).collect();
         let store = StoreKind::Embedded;
         Self {
@@ -122,13 +122,19 @@ impl Plan {
         }
     }
 
+    /// The plan of a run with one cluster of `nodes` nodes.
+    pub fn of_one_cluster(run_id: &str, dir: &Path, nodes: u8) -> Self {
+        let plan = Self::new(run_id, dir, 1);
+        Self { clusters: vec![cluster(run_id, &plan.dir, 1, nodes)], ..plan }
+    }
+
     /// A cluster by name.
     pub fn cluster(&self, name: &str) -> Option<&ClusterPlan> {
         self.clusters.iter().find(|cluster| cluster.name == name)
     }
 }
 
-fn cluster(run_id: &str, dir: &Path, id: u32) -> ClusterPlan {
+fn cluster(run_id: &str, dir: &Path, id: u32, nodes: u8) -> ClusterPlan {
     let name = NAMES[id as usize - 1].to_owned();
     let folder = dir.join(&name);
     let octet = id as u8;
@@ -159,7 +165,7 @@ fn cluster(run_id: &str, dir: &Path, id: u32) -> ClusterPlan {
         mesh_in: format!("mi{octet}"),
         manifests: folder.join("manifests"),
         mesh: folder.join("clustermesh"),
-        nodes: vec![node(1), node(2)],
+        nodes: (1..=nodes).map(node).collect(),
         name,
     }
 }

@@ -1,21 +1,27 @@
 //! Installs Kubernetes for tests and for the demo, below `target/kubernetes/`.
 //!
-//! conda-forge has its programs as packages, which `micromamba` installs in seconds. Without `micromamba` the API server and
-//! Helm are built from their Go modules, which takes minutes, once.
+//! conda-forge has its programs as packages, which `micromamba` installs in seconds. Without `micromamba` the API server,
+//! kube-proxy and Helm are built from their Go modules, which takes minutes, once.
 
 use std::path::{Path, PathBuf};
 use std::process::Command;
 
 use anyhow::{Context, Result, ensure};
 
+mod e2e;
+
+pub(crate) use self::e2e::command as e2e;
 use crate::image::{self, Image};
 use crate::{peers, repo, setup};
 
 /// A package, and a file that it has.
 type Package = (&'static str, &'static str);
 
-const CONTROL_PLANE: [Package; 2] =
-    [("kubernetes-server=1.34.3", "bin/kube-apiserver"), ("kubernetes-helm=4.2.0", "bin/helm")];
+const CONTROL_PLANE: [Package; 3] = [
+    ("kubernetes-server=1.34.3", "bin/kube-apiserver"),
+    ("kubernetes-node=1.34.3", "bin/kube-proxy"),
+    ("kubernetes-helm=4.2.0", "bin/helm"),
+];
 const NODES: [Package; 4] = [
     ("kubernetes-server=1.34.3", "bin/kubelet"),
     ("kubernetes-client=1.34.3", "bin/kubectl"),
@@ -24,37 +30,34 @@ const NODES: [Package; 4] = [
 ];
 const HELM_MODULE: &str = "helm.sh/helm/v3/cmd/helm@v3.22.0";
 
-/// Installs the API server and Helm, if they are missing.
+/// Installs the API server, kube-proxy and Helm, if they are missing.
 pub(crate) fn install() -> Result<()> {
     if has_micromamba() {
         return install_packages(&CONTROL_PLANE);
     }
-    peers::build_kube_api_server()?;
+    peers::build_these(&["kube-apiserver", "kube-proxy"])?;
     if !peers::binary("helm").exists() {
         repo::run(Command::new("go").args(["install", HELM_MODULE]).env("GOBIN", peers::binary("")))?;
     }
     Ok(())
 }
 
-/// Does the same, and installs kube-proxy with what it calls.
-pub(crate) fn install_proxy() -> Result<()> {
-    ensure!(has_micromamba(), "kube-proxy comes from conda-forge: install micromamba, and repeat");
-    setup::run(setup::Purpose::Kubernetes)?;
-    install_packages(&[&CONTROL_PLANE[..], &[("kubernetes-node=1.34.3", "bin/kube-proxy")]].concat())
-}
-
-/// Installs and builds everything that real nodes need. Returns the command that runs them.
-pub(crate) fn stage() -> Result<Command> {
+/// Installs what real nodes run, and builds these further peers.
+fn install_nodes(more: &[&str]) -> Result<()> {
     ensure!(has_micromamba(), "kubelet, kubectl and runc come from conda-forge: install micromamba, and repeat");
     setup::run(setup::Purpose::Test)?;
     setup::run(setup::Purpose::Kubernetes)?;
     install_packages(&[&CONTROL_PLANE[..], &NODES].concat())?;
-    let names = ["containerd", "containerd-shim-runc-v2", "ctr", "clustermesh-apiserver", "etcd-3.6.16"];
-    let built = peers::build_these(&names)?;
-    ensure!(
-        built == peers::Peers::Built,
-        "containerd and Cilium are built from their Go modules: install Go, and repeat"
-    );
+    let built = peers::build_these(&[&["containerd", "containerd-shim-runc-v2", "ctr", "etcd-3.6.16"], more].concat())?;
+    ensure!(built == peers::Peers::Built, "containerd is built from its Go module: install Go, and repeat");
+    let programs = &[("busybox", Path::new("/bin/busybox"))];
+    Image { name: "localhost/busybox:1", programs, entrypoint: &["busybox", "sleep", "9999999"], is_compressed: false }
+        .write(&directory().join("images/busybox.tar"))
+}
+
+/// Installs and builds everything that the demo on real nodes needs. Returns the command that runs it.
+pub(crate) fn stage() -> Result<Command> {
+    install_nodes(&["clustermesh-apiserver"])?;
     repo::build_binaries()?;
     let built = |name: &str| repo::target().join("debug").join(name);
     let write = |file: &str, name, programs: &[(&str, &Path)], entrypoint| {
@@ -64,12 +67,6 @@ pub(crate) fn stage() -> Result<Command> {
         let programs = [("causeway", &*built(binary)), ("causeway-cni", &*built("causeway-cni"))];
         write(&format!("{binary}.tar"), name, &programs, &["causeway"])?;
     }
-    write(
-        "busybox.tar",
-        "localhost/busybox:1",
-        &[("busybox", Path::new("/bin/busybox"))],
-        &["busybox", "sleep", "9999999"],
-    )?;
     Ok(stage_command())
 }
 

@@ -69,6 +69,21 @@ const KUBERNETES: [Peer; 4] = [
     Peer { name: "kube-informers", module: "kube-apiserver", package: "./informers" },
 ];
 
+/// Kubernetes' own network tests, and what runs in their clusters.
+const E2E: [Peer; 7] = [
+    Peer { name: "agnhost", module: "kubernetes-e2e", package: "./agnhost" },
+    Peer { name: "coredns", module: "kubernetes-e2e", package: "./coredns" },
+    Peer { name: "webhook", module: "kubernetes-e2e", package: "./webhook" },
+    Peer { name: "e2e.test", module: "kubernetes-e2e", package: "." },
+    Peer { name: "ginkgo", module: "kubernetes-e2e", package: "github.com/onsi/ginkgo/v2/ginkgo" },
+    Peer { name: "kube-proxy", module: "kubernetes-e2e", package: "k8s.io/kubernetes/cmd/kube-proxy" },
+    Peer {
+        name: "regression-issue-74839",
+        module: "kubernetes-e2e",
+        package: "k8s.io/kubernetes/test/images/regression-issue-74839",
+    },
+];
+
 /// Whether the peers are available.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum Peers {
@@ -90,7 +105,7 @@ pub(crate) fn build() -> Result<Peers> {
 /// # Errors
 /// As for [`build`].
 pub(crate) fn build_these(names: &[&str]) -> Result<Peers> {
-    build_all(PEERS.iter().chain(&SLOW).chain(&KUBERNETES).filter(|peer| names.contains(&peer.name)))
+    build_all(PEERS.iter().chain(&SLOW).chain(&KUBERNETES).chain(&E2E).filter(|peer| names.contains(&peer.name)))
 }
 
 /// Does the same as [`build`], and also builds the slow peers.
@@ -102,11 +117,6 @@ pub(crate) fn build_slow() -> Result<Peers> {
         Peers::Built => build_all(SLOW.iter()),
         Peers::NoGo => Ok(Peers::NoGo),
     }
-}
-
-/// Builds the Kubernetes API server alone.
-pub(crate) fn build_kube_api_server() -> Result<()> {
-    build_all(SLOW.iter().filter(|peer| peer.name == "kube-apiserver")).map(drop)
 }
 
 fn build_all(peers: impl Iterator<Item = &'static Peer>) -> Result<Peers> {
@@ -176,9 +186,14 @@ fn build_one(peer: &Peer, sources: u64) -> Result<()> {
     let binary = binary(peer.name);
     fs::create_dir_all(binary.parent().context("the build directory has a parent")?)?;
     let mut go = Command::new("go");
-    go.args(["build", "-buildvcs=false", "-mod=readonly", "-o"]).arg(&binary).arg(peer.package);
-    if peer.module == "containerd" {
-        // Leaves out the snapshotters that need C headers.
+    go.args(if peer.name.ends_with(".test") { &["test", "-c", "-vet=off"][..] } else { &["build"] });
+    if peer.module == "kubernetes-e2e" {
+        // Debug information would cost minutes.
+        go.args(["-gcflags=all=-dwarf=false", "-ldflags=-w"]);
+    }
+    go.args(["-buildvcs=false", "-mod=readonly", "-o"]).arg(&binary).arg(peer.package);
+    if ["containerd", "kubernetes-e2e"].contains(&peer.module) {
+        // Leaves out containerd's snapshotters that need C headers, and lets programs run in any image.
         go.env("CGO_ENABLED", "0");
     }
     repo::run(go.current_dir(module(peer)))?;

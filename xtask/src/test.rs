@@ -24,6 +24,18 @@ pub(crate) struct Args {
     /// In place of the other tests: the Helm chart on real Kubernetes nodes, with its chaos scenarios
     #[arg(long, conflicts_with_all = ["quick", "filter"])]
     kubernetes: bool,
+    /// In place of the other tests: clusters made by kubeadm, and Kubernetes' own network tests; a second run resumes the first
+    #[arg(long, conflicts_with_all = ["quick", "kubernetes"])]
+    e2e: bool,
+    /// With --e2e: only these kinds of clusters, such as kube-proxy or replacement
+    #[arg(long, value_name = "NAME,...", requires = "e2e")]
+    variant: Option<String>,
+    /// With --e2e: leave the last cluster running
+    #[arg(long, requires = "e2e")]
+    keep: bool,
+    /// With --e2e: remove the cluster that an earlier run left
+    #[arg(long, requires = "e2e", conflicts_with = "keep")]
+    down: bool,
     /// Only tests whose name contains this
     filter: Option<String>,
 }
@@ -49,6 +61,14 @@ const WIDTH: usize = 800;
 pub(crate) fn run(args: &Args) -> Result<()> {
     if args.kubernetes {
         return repo::run(kubernetes::stage()?.arg("--chaos").args(args.long.then_some("--long")));
+    }
+    if args.e2e {
+        let mut e2e = kubernetes::e2e(args.down)?;
+        e2e.args(
+            [(args.long, "--long"), (args.keep, "--keep")].iter().filter(|(is_set, _)| *is_set).map(|(_, flag)| flag),
+        );
+        e2e.args(args.variant.iter().map(|names| format!("--variant={names}")));
+        return repo::run(e2e.args(args.filter.iter().map(|part| format!("--filter={part}"))));
     }
     let started = Instant::now();
     setup::run(setup::Purpose::Test)?;

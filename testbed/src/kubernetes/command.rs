@@ -106,14 +106,15 @@ fn run_steps(mut stage: Stage, steps: &[Step], options: &Options, print: impl Fn
 }
 
 /// Ends what runs. Returns the directories of all runs, also of those that have failed.
-fn end(dir: &Path) -> Result<Vec<PathBuf>> {
+pub(super) fn end(dir: &Path) -> Result<Vec<PathBuf>> {
     Ledger::open(&dir.join("ledger.json"))?.as_ref().map(take_down).transpose()?;
     let entries = fs::read_dir(dir)?.flatten().map(|entry| entry.path());
-    let runs: Vec<_> = entries.filter(|run| run.join("east/kubernetes").exists()).collect();
+    let runs: Vec<_> =
+        entries.filter(|run| run.join("east/kubernetes").exists() || run.join("nodes").exists()).collect();
     runs.iter().for_each(|run| node::remove_cgroups(run));
     Ok(runs)
 }
 
-fn remove(dir: &Path) -> Result<()> {
+pub(super) fn remove(dir: &Path) -> Result<()> {
     end(dir)?.iter().try_for_each(|run| fs::remove_dir_all(run).with_context(|| format!("remove {}", run.display())))
 }

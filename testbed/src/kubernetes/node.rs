@@ -1,4 +1,4 @@
-//! A Kubernetes node: containerd and a kubelet, with their own network, mounts, host name and process ids.
+//! A Kubernetes node: containerd and a kubelet, with their own network, mounts, host name, cgroups and process ids.
 //!
 //! When its first process ends, the kernel ends all its containers and drops its mounts, as a power cut would.
 
@@ -24,6 +24,21 @@ pub(super) struct Node {
 
 impl Node {
     pub(super) fn start(plan: NodePlan, run: &Path, api: &KubeApiServer, ledger: &mut Ledger) -> Result<Self> {
+        let address = plan.ipv4.to_string();
+        Self::boot(plan, run, address, api.kubeconfig("admin"), ledger)
+    }
+
+    /// Starts a node whose kubelet waits for kubeadm. `addresses` is its `--node-ip`.
+    pub(super) fn start_for_kubeadm(
+        plan: NodePlan,
+        run: &Path,
+        addresses: String,
+        ledger: &mut Ledger,
+    ) -> Result<Self> {
+        Self::boot(plan, run, addresses, String::new(), ledger)
+    }
+
+    fn boot(plan: NodePlan, run: &Path, addresses: String, kubeconfig: String, ledger: &mut Ledger) -> Result<Self> {
         let home = run.join("nodes").join(&plan.netns);
         fs::create_dir_all(&home)?;
         let script = home.join("node.sh");
@@ -31,7 +46,7 @@ impl Node {
         let unshare = "env -i unshare --mount --uts --ipc --pid --fork --kill-child --mount-proc sh";
         let mut words: Vec<String> = unshare.split(' ').map(str::to_owned).collect();
         let [script, folder, target] = [&script, &home, &tools::target()?].map(|path| path.display().to_string());
-        words.extend([script, plan.name.clone(), plan.ipv4.to_string(), folder, target, api.kubeconfig("admin")]);
+        words.extend([script, plan.name.clone(), addresses, folder, target, kubeconfig]);
         let process = Process::start(ledger, &plan.name, &plan.netns, &home.join("node.log"), &words)?;
         let socket = format!("/proc/{}/root/run/causeway/causeway.sock", process.pid()).into();
         Ok(Self { plan: NodePlan { socket, ..plan }, home, process })
@@ -41,7 +56,10 @@ impl Node {
     pub(super) fn shell(&self, command: &str) -> Result<String> {
         let pid = self.process.pid();
         let (target, processes) = (format!("--target={pid}"), format!("--pid=/proc/{pid}/ns/pid_for_children"));
-        process::run(&self.plan.netns, &["nsenter", &target, "--mount", &processes, "sh", "-ec", command])
+        process::run(
+            &self.plan.netns,
+            &["nsenter", &target, "--mount", "--uts", "--cgroup", &processes, "sh", "-ec", command],
+        )
     }
 
     /// Asks the node's agent. This works without Kubernetes.
@@ -76,19 +94,22 @@ impl Node {
     }
 }
 
-/// Removes the cgroups of the containers that ran when the nodes of a run were ended.
+/// Removes the cgroups of the nodes of a run that has ended.
 pub(super) fn remove_cgroups(run: &Path) {
-    let entries = |folder: &Path| fs::read_dir(folder).into_iter().flatten().flatten();
-    let root = Path::new("/sys/fs/cgroup");
-    // Version 1 has a hierarchy for each controller.
-    let hierarchies: Vec<_> = entries(root).map(|entry| entry.path()).chain([root.to_owned()]).collect();
-    for node in entries(&run.join("nodes")) {
-        for container in entries(&node.path().join("root/var/lib/containerd/io.containerd.runtime.v2.task/k8s.io")) {
-            for hierarchy in &hierarchies {
-                let cgroup = hierarchy.join("k8s.io").join(container.file_name());
-                let remove = || Ok(if cgroup.exists() { fs::remove_dir(&cgroup) } else { Ok(()) }?);
-                process::wait_until("its processes have ended", std::time::Duration::from_secs(5), remove).ok();
-            }
+    for node in fs::read_dir(run.join("nodes")).into_iter().flatten().flatten() {
+        for cgroup in fs::read_to_string(node.path().join("cgroups")).unwrap_or_default().lines() {
+            let remove = || Ok(remove_cgroup(Path::new(cgroup))?);
+            process::wait_until("its processes have ended", std::time::Duration::from_secs(10), remove).ok();
         }
     }
+}
+
+fn remove_cgroup(cgroup: &Path) -> std::io::Result<()> {
+    let Ok(entries) = fs::read_dir(cgroup) else { return Ok(()) };
+    entries
+        .flatten()
+        .map(|entry| entry.path())
+        .filter(|path| path.is_dir())
+        .try_for_each(|path| remove_cgroup(&path))?;
+    fs::remove_dir(cgroup)
 }

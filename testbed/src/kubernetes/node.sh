@@ -1,11 +1,31 @@
 # The first process of a Kubernetes node: it sets up the node's own file systems, then runs containerd and the kubelet.
+# Without a kubeconfig, the kubelet waits for kubeadm to configure it.
 set -eu
 name=$1 address=$2 home=$3 target=$4 kubeconfig=$5
 export PATH="$target/peers:$target/kubernetes/bin:/usr/sbin:/usr/bin:/sbin:/bin"
-hostname "$name"
 cd "$home"
 
-for folder in etc opt; do
+# The node has cgroups of its own, so that whatever it attaches to its root cgroup does not reach the machine's.
+if [ ! -e cgroups ]; then
+  grep -E '^[^ ]+ /sys/fs/cgroup[^ ]* cgroup2? ' /proc/mounts >hierarchies
+  while read -r _ folder type _; do
+    if [ "$type" = cgroup2 ]; then line='^0::'; else line="[:=]$(basename "$folder"):"; fi
+    parent=$folder$(grep -E "$line" /proc/self/cgroup | cut -d: -f3)
+    # In version 2, a cgroup with processes cannot give controllers to its children.
+    if [ "$type" = cgroup2 ] && [ "$parent" != "$folder/" ]; then parent=$(dirname "$parent"); fi
+    own=$parent/$(basename "$home")
+    echo "$own" >>cgroups
+    mkdir "$own"
+    for file in cpuset.cpus cpuset.mems; do
+      if [ "$type" = cgroup ] && [ -e "$own/$file" ]; then cat "$parent/$file" >"$own/$file"; fi
+    done
+    echo 0 >"$own/cgroup.procs"
+  done <hierarchies
+  exec unshare --cgroup sh "$0" "$@"
+fi
+
+hostname "$name"
+for folder in etc opt usr; do
   mkdir "$folder" "$folder.work"
   mount -t overlay overlay -o "lowerdir=/$folder,upperdir=$home/$folder,workdir=$home/$folder.work" "/$folder"
 done
@@ -16,11 +36,16 @@ for folder in /etc/cni /opt/cni /var/log /var/lib/cni /var/lib/containerd /var/l
   mount --bind "root$folder" "$folder"
 done
 mount -t tmpfs -o mode=755 tmpfs /run
-# A sysfs with this namespace's devices, and the machine's cgroups.
-mkdir /run/cgroup
-mount --rbind /sys/fs/cgroup /run/cgroup
 mount -t sysfs sysfs /sys
-mount --move /run/cgroup /sys/fs/cgroup
+mount -t tmpfs -o mode=755 tmpfs /sys/fs/cgroup
+while read -r _ folder type options _; do
+  mkdir -p "$folder"
+  mount -t "$type" -o "$options" "$type" "$folder"
+done <hierarchies
+if [ -e /sys/fs/cgroup/cgroup.controllers ]; then
+  mkdir /sys/fs/cgroup/init
+  echo 0 >/sys/fs/cgroup/init/cgroup.procs
+fi
 mount -t bpf bpf /sys/fs/bpf
 # The kubelet sets these, and they would count for the whole machine.
 for setting in vm/overcommit_memory vm/panic_on_oom kernel/panic kernel/panic_on_oops kernel/keys/root_maxkeys kernel/keys/root_maxbytes; do
@@ -30,7 +55,6 @@ for setting in vm/overcommit_memory vm/panic_on_oom kernel/panic kernel/panic_on
 done
 mount --make-rshared /
 mkdir -p /etc/cni/net.d /opt/cni/bin static-pods
-cp "$target/kubernetes/lib/cni/portmap" /opt/cni/bin
 
 cat >containerd.toml <<END
 version = 3
@@ -47,6 +71,18 @@ for image in "$target"/kubernetes/images/*.tar; do
   ctr --namespace k8s.io images import "$image" >/dev/null
 done
 
+if [ -z "$kubeconfig" ]; then
+  # What kubeadm's unit for systemd does.
+  touch ready
+  while sleep 0.5; do
+    [ -e /var/lib/kubelet/config.yaml ] && [ -e /var/lib/kubelet/kubeadm-flags.env ] || continue
+    . /var/lib/kubelet/kubeadm-flags.env
+    kubelet --bootstrap-kubeconfig /etc/kubernetes/bootstrap-kubelet.conf --kubeconfig /etc/kubernetes/kubelet.conf \
+      --config /var/lib/kubelet/config.yaml --node-ip "$address" $KUBELET_KUBEADM_ARGS >>kubelet.log 2>&1 || true
+  done
+fi
+
+cp "$target/kubernetes/lib/cni/portmap" /opt/cni/bin
 cat >kubelet.yaml <<END
 apiVersion: kubelet.config.k8s.io/v1beta1
 kind: KubeletConfiguration
@@ -56,7 +92,7 @@ registerWithTaints: [{key: node.cilium.io/agent-not-ready, value: "true", effect
 staticPodPath: $home/static-pods
 volumePluginDir: /var/lib/kubelet/volume-plugins
 resolvConf: ""
-# All nodes share the machine's cgroups, memory and disk.
+# All nodes share the machine's memory and disk.
 cgroupsPerQOS: false
 enforceNodeAllocatable: []
 failSwapOn: false

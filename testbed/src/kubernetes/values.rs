@@ -11,7 +11,6 @@
 //! | egress gateways | off | on |
 
 use std::fs;
-use std::path::Path;
 
 use anyhow::Result;
 use serde_json::{Value, json};
@@ -36,9 +35,6 @@ pub(super) fn west(west: &Cluster, ledger: &mut Ledger) -> Result<Value> {
     values["k8sServiceHost"] = json!(west.plan.store_ip);
     values["kubeProxyReplacement"] = true.into();
     values["egressGateway"]["enabled"] = true.into();
-    // The cgroup of the nodes' containers, not that of the whole machine.
-    let hierarchy = Some(Path::new("/sys/fs/cgroup/unified")).filter(|path| path.exists());
-    values["cgroup"]["hostRoot"] = json!(hierarchy.unwrap_or(Path::new("/sys/fs/cgroup")).join("k8s.io"));
     values["etcd"] = json!({"enabled": true, "ssl": true, "endpoints": [start_etcd(west, ledger)?]});
     values["clustermesh"]["apiserver"]["tls"] = json!({"authMode": "cluster"});
     Ok(values)

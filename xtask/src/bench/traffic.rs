@@ -9,7 +9,7 @@ use super::{packet, record::Figure};
 use crate::{kubernetes, repo};
 
 pub(super) fn run() -> Result<Vec<Figure>> {
-    kubernetes::install_proxy()?;
+    kubernetes::install()?;
     // The same packages and features in both commands, so that nothing is compiled twice.
     let targets = ["--quiet", "--locked", "--workspace", "--bench", "traffic", "--bench", "packet"];
     repo::run(repo::cargo().args(["build", "--release", "--bin", "causeway", "--bin", "causeway-cni"]).args(targets))?;

@@ -22,10 +22,12 @@ pub(crate) enum Purpose {
     Machines,
     /// Kubernetes nodes.
     Kubernetes,
+    /// The images of Kubernetes' own tests.
+    E2e,
 }
 
 /// Every package, with the reason it is needed.
-const PACKAGES: [(Purpose, &str, &str); 24] = [
+const PACKAGES: [(Purpose, &str, &str); 29] = [
     (Purpose::Demo, "etcd-client", "etcdctl, the witness in the demo's proofs"),
     (Purpose::Demo, "libprotobuf-dev", "the well-known types that etcd's API imports"),
     (Purpose::Demo, "make", "builds the allocator of `causeway`"),
@@ -35,6 +37,7 @@ const PACKAGES: [(Purpose, &str, &str); 24] = [
     (Purpose::Test, "dnsmasq-base", "the DNS server behind the proxy"),
     (Purpose::Test, "etcd-server", "the other store of meshes"),
     (Purpose::Test, "iproute2", "ip, which makes what tests find on a host"),
+    (Purpose::Test, "iptables", "what kube-proxy and the plugin portmap call"),
     (Purpose::Test, "ethtool", "makes a veth pair carry XDP"),
     (Purpose::Test, "nftables", "a firewall for `causeway preflight` to find"),
     (Purpose::Test, "nghttp2-client", "h2load, the neutral client of the store's benchmark"),
@@ -47,7 +50,11 @@ const PACKAGES: [(Purpose, &str, &str); 24] = [
     (Purpose::Ebpf, "rust-web-src", "core, built for the BPF target"),
     (Purpose::Ebpf, "rustc-web", "the compiler that knows the BPF target"),
     (Purpose::Kubernetes, "busybox-static", "the image of pods"),
-    (Purpose::Kubernetes, "iptables", "what the plugin portmap calls"),
+    (Purpose::E2e, "bind9-dnsutils", "dig, which tests call in their pods"),
+    (Purpose::E2e, "conntrack", "which tests call in their pods"),
+    (Purpose::E2e, "iperf", "which tests call in their pods"),
+    (Purpose::E2e, "netcat-openbsd", "nc, which tests call in their pods"),
+    (Purpose::E2e, "wget", "which tests call in their pods; that of busybox lacks -T"),
     (Purpose::Machines, "busybox-static", "all that runs in the machines beside the tests"),
     (Purpose::Machines, "qemu-system-x86", "the machines"),
 ];

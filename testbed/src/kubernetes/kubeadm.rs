@@ -1,0 +1,132 @@
+//! `testbed kubeadm`, which `cargo xtask test --e2e` runs: clusters as users make them, and Kubernetes' own network tests.
+//!
+//! ```text
+//!   router, where kubectl, Helm and the tests run ── a network that drops foreign sources ─┬─ east-1: control plane
+//!                                                                                          └─ east-2, east-3
+//! ```
+//! For each variant a new cluster is made. Results are kept for as long as image and chart stay the same, so a run that
+//! was interrupted goes on where it was.
+
+mod cluster;
+mod config;
+mod e2e;
+mod proofs;
+mod results;
+mod variant;
+
+use std::fs;
+use std::path::PathBuf;
+use std::time::Instant;
+
+use anyhow::{Context, Result, ensure};
+
+use self::cluster::Cluster;
+use self::results::Results;
+use self::variant::{VARIANTS, Variant};
+use super::command::{end, remove};
+use crate::command::print::print_line;
+use crate::command::{folder, machine, signals};
+use crate::{Ledger, Plan, StoreKind};
+
+/// What the user chooses.
+#[derive(Debug, clap::Args)]
+pub struct Options {
+    /// Only these variants
+    #[arg(long, value_delimiter = ',', value_parser = VARIANTS.map(|variant| variant.name))]
+    variant: Vec<String>,
+    /// Also run the tests that are not [Conformance]
+    #[arg(long)]
+    long: bool,
+    /// Only tests whose name contains this
+    #[arg(long)]
+    filter: Option<String>,
+    /// Leave the cluster running; the next run of the same variant uses it
+    #[arg(long)]
+    keep: bool,
+    /// Remove what an earlier run left
+    #[arg(long, conflicts_with = "keep")]
+    down: bool,
+    /// Directory for its files
+    #[arg(long)]
+    dir: PathBuf,
+}
+
+/// Runs the variants. To be called before any other thread is started: it blocks signals.
+pub fn run(options: &Options) -> Result<()> {
+    machine::check(StoreKind::Embedded)?;
+    let dir = folder::open(Some(&options.dir))?;
+    let is_in_use = Ledger::open(&dir.join("ledger.json"))?.is_some_and(|other| other.owner_runs());
+    if options.down {
+        return remove(&dir);
+    }
+    ensure!(!is_in_use, "another run uses {}: wait for it, or end it with --down", dir.display());
+    signals::take_down_on_signal(&dir.join("ledger.json"))?;
+    let options = Options { dir, variant: options.variant.clone(), filter: options.filter.clone(), ..*options };
+    let is_chosen =
+        |variant: &&Variant| options.variant.is_empty() || options.variant.iter().any(|it| it == variant.name);
+    let mut failed = Vec::new();
+    for variant in VARIANTS.iter().filter(is_chosen) {
+        let started = Instant::now();
+        let print = |line: &str| print_line(&format!("[{:4} s] {}: {line}", started.elapsed().as_secs(), variant.name));
+        let mut results = Results::open(&options.dir, variant.name)?;
+        try_variant(variant, &options, &mut results, &print)
+            .or_else(|error| if options.keep { Err(error) } else { end(&options.dir).and(Err(error)) })
+            .with_context(|| format!("variant {}; logs are in {}", variant.name, options.dir.display()))?;
+        print(&results.totals());
+        failed.extend(results.failed().map(|test| format!("{}: {test}", variant.name)));
+    }
+    if !options.keep {
+        remove(&options.dir)?;
+    }
+    ensure!(failed.is_empty(), "these tests failed:\n  {}", failed.join("\n  "));
+    Ok(())
+}
+
+fn try_variant(variant: &Variant, options: &Options, results: &mut Results, print: &dyn Fn(&str)) -> Result<()> {
+    let is_wanted = |name: &String| options.filter.as_ref().is_none_or(|part| name.contains(part));
+    let tests: Vec<String> =
+        e2e::list(&options.dir)?.into_iter().filter(|name| variant.runs(name, options.long)).collect();
+    let mut due = e2e::due(tests.into_iter().filter(is_wanted), results)?;
+    let proofs: Vec<_> = proofs::PROOFS.iter().filter(|(name, _)| !results.has_passed(name)).collect();
+    if due.is_empty() && proofs.is_empty() && !options.keep {
+        return Ok(());
+    }
+    let cluster = kept(variant, options).map_or_else(|| start(variant, options, print), Ok)?;
+    for (name, prove) in proofs {
+        print(&format!("holds  {name}: {}", prove(&cluster).with_context(|| format!("{name} FAILED"))?));
+        results.note(name, results::Outcome::Passed, "")?;
+    }
+    while !due.is_empty() {
+        e2e::run_part(&cluster, variant, &mut due, results)?;
+        print(&format!("{}; {} to go", results.totals(), due.len()));
+    }
+    if options.keep {
+        print_line(&format!(
+            "  sudo nsenter --net=/run/netns/{} env KUBECONFIG={} bash",
+            cluster.router,
+            cluster.kubeconfig()
+        ));
+    }
+    Ok(())
+}
+
+/// The cluster that `--keep` has left, if it is of this variant.
+fn kept(variant: &Variant, options: &Options) -> Option<Cluster> {
+    let ledger = Ledger::open(&options.dir.join("ledger.json")).ok()??;
+    let saved = fs::read(options.dir.join(&ledger.run_id).join("cluster.json")).ok()?;
+    let mut cluster: Cluster = serde_json::from_slice(&saved).ok()?;
+    let is_current = cluster.variant == variant.name && results::version().is_ok_and(|now| now == cluster.version);
+    (is_current && cluster.nodes.iter_mut().all(|node| node.process.is_alive())).then_some(cluster)
+}
+
+fn start(variant: &Variant, options: &Options, print: &dyn Fn(&str)) -> Result<Cluster> {
+    remove(&options.dir)?;
+    let run_id = machine::free_run_id()?;
+    let mut ledger = Ledger::create(&run_id, &options.dir.join("ledger.json"))?;
+    let cluster = Cluster::start(&Plan::of_one_cluster(&run_id, &options.dir, 3), variant, &mut ledger)?;
+    print("kubeadm has made a cluster of three nodes");
+    cluster.install(variant)?;
+    print("Causeway is installed");
+    fs::write(cluster.home.join("cluster.json"), serde_json::to_vec(&cluster)?)?;
+    Ok(cluster)
+}
