@@ -5,11 +5,12 @@ mod warnings;
 use std::collections::BTreeSet;
 use std::time::Duration;
 
-use k8s::write::{self, Write, cilium_objects};
-use k8s::{Connection, IdentityMode};
+use k8s::write::{self, Action, ObjectRef, Write, cilium_objects};
+use k8s::{Connection, IdentityMode, Observed, WatchedKind};
 use model::Node;
 use runtime::Tasks;
-use statedb::{Database, Row, Snapshot, Writer};
+use serde_json::{Value, json};
+use statedb::{Change, Database, Reader, Row, Snapshot, Writer};
 use tables::{Endpoint, EndpointState, NodeObjectKind};
 
 pub(crate) use self::warnings::Lacks;
@@ -48,19 +49,41 @@ pub(crate) fn start(tasks: &Tasks, database: &Database, inputs: Inputs) {
     let (events, rows) = statedb::table();
     tasks.spawn("k8s-write-events", reconcile("events", rows));
     tasks.spawn("k8s-warnings", warnings::run(inputs.tables.clone(), inputs.lacks, events));
-    tasks.spawn("k8s-objects", inputs.run(objects));
+    let (writer, observed) = statedb::table();
+    let kinds = WatchedKind::written_by_agent(&inputs.own.name, !inputs.options.disable_endpoint_crd);
+    tasks.spawn("k8s-own-objects", k8s::observe(inputs.connection.clone(), kinds, only_path, writer));
+    tasks.spawn("k8s-objects", inputs.run(observed, objects));
+}
+
+/// Keeps of an object only that it exists, under its path.
+fn only_path(kind: &'static str, object: &mut Value) -> Option<String> {
+    let object = object.take();
+    let ObjectRef { namespace, name, .. } = (&object).into();
+    Some(match kind {
+        "CiliumNode" => cilium_objects::node_path(name),
+        _ => cilium_objects::endpoint_path(namespace, name),
+    })
 }
 
 // === impl Inputs ===
 
 impl Inputs {
-    async fn run(self, writes: Writer<Write>) {
+    async fn run(self, observed: Reader<Observed>, writes: Writer<Write>) {
         let Tables { nodes, node_objects, pods, endpoints, .. } = &self.tables;
         pods.read.wait_for(Snapshot::is_initialised).await;
         let (mut nodes, mut node_objects) = (nodes.read.watch(), node_objects.read.watch());
         let (mut pods, mut endpoints) = (pods.read.watch(), endpoints.read.watch());
+        let mut existing = observed.changes();
         loop {
-            let rows = self.objects().unwrap_or_default();
+            let (changes, observed) = existing.drain_with_snapshot();
+            // Without its row, the same write counts as new: what somebody has deleted comes back.
+            for change in changes.iter().filter(|change| matches!(change, Change::Delete(_))) {
+                let path = change.row().subject.as_str().into();
+                if writes.reader().snapshot().get(&path).is_some_and(|row| row.action != Action::Delete) {
+                    writes.delete(&path);
+                }
+            }
+            let rows = self.objects(&observed).unwrap_or_default();
             let keys: BTreeSet<_> = rows.iter().map(Row::key).collect();
             writes.write(|txn| {
                 txn.retain(|row| keys.contains(&row.path));
@@ -72,6 +95,7 @@ impl Inputs {
             tokio::select! {
                 () = nodes.changed() => {}
                 () = node_objects.changed() => {}
+                () = existing.wait() => {}
                 () = pods.changed() => {}
                 () = endpoints.changed() => {}
             }
@@ -79,7 +103,7 @@ impl Inputs {
     }
 
     /// The objects of this node; `None` while Kubernetes does not know the node.
-    fn objects(&self) -> Option<Vec<Write>> {
+    fn objects(&self, observed: &Snapshot<Observed>) -> Option<Vec<Write>> {
         let (nodes, node_objects) = (self.tables.nodes.read.snapshot(), self.tables.node_objects.read.snapshot());
         let node = &nodes.get(&(self.own.cluster.clone(), self.own.name.clone()))?.node;
         let uid = &node_objects.get(&(self.own.name.clone(), NodeObjectKind::Node))?.uid;
@@ -92,9 +116,18 @@ impl Inputs {
                 if !pod.has_uid(endpoint.pod_uid.as_deref()) || endpoint.state == EndpointState::Disconnecting {
                     return None;
                 }
-                cilium_objects::endpoint(endpoint, &pod.details.object_uid, node.tunnel_ip()?)
+                cilium_objects::endpoint(endpoint, &pod.details.object_uid, node)
             };
-            rows.extend(self.tables.endpoints.read.snapshot().iter().filter_map(|row| object(row)));
+            let endpoints = self.tables.endpoints.read.snapshot();
+            rows.extend(endpoints.iter().filter_map(|row| object(row)));
+            // A pod outlives its network when it ends. Objects of other versions and of Cilium cannot be observed.
+            let has_none = |name: &str| endpoints.is_initialised() && endpoints.count("pod", name) == 0;
+            let ended =
+                pods.iter().filter(|it| it.details.was_connected && has_none(&format!("{}/{}", it.namespace, it.name)));
+            let left = observed.iter().filter(|row| row.kind == "CiliumEndpoint" && has_none(&row.name));
+            let paths = ended.map(|pod| cilium_objects::endpoint_path(&pod.namespace, &pod.name));
+            let paths = paths.chain(left.map(|row| row.subject.clone()));
+            rows.extend(paths.map(|path| Write { path: path.into(), action: Action::Delete, body: json!({}) }));
         }
         Some(rows)
     }

@@ -11,7 +11,7 @@ use std::time::Duration;
 
 use anyhow::{Context, Result, anyhow};
 use base64::prelude::{BASE64_STANDARD, Engine};
-use kube::config::{KubeConfigOptions, Kubeconfig};
+use kube::config::Kubeconfig;
 use serde_json::Value;
 
 pub(crate) use self::pods::{AGENT, Pod};
@@ -85,8 +85,7 @@ impl Options {
             context.with_context(|| format!("there is no current context: give --context, one of {known}"))?;
         let is_known = file.contexts.iter().any(|other| other.name == context);
         anyhow::ensure!(is_known, "the kubeconfig file has no context {context:?}; it has: {known}");
-        let options = KubeConfigOptions { context: Some(context.clone()), ..KubeConfigOptions::default() };
-        let config = kube::Config::from_custom_kubeconfig(file, &options).await;
+        let config = k8s::client_config(file, Some(context.clone())).await;
         let client = config.map_err(anyhow::Error::new).and_then(|config| Ok(kube::Client::try_from(config)?));
         let client = client.with_context(|| format!("use context {context}"))?;
         let namespace = self.namespace.clone().unwrap_or_else(|| "kube-system".to_owned());

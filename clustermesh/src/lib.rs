@@ -22,6 +22,7 @@
 //! Not here: service exports in tables, and any write to a remote store.
 
 mod agent_mesh;
+mod backend_reader;
 mod certificate_expiry;
 mod claim_validator;
 mod cluster_ids;
@@ -49,6 +50,7 @@ mod withdrawal;
 
 pub use self::core::{Core, Effect, Phase};
 pub use agent_mesh::{Options, Tables};
+pub use backend_reader::BackendReader;
 pub use certificate_expiry::{CertificateFiles, expiry_warning};
 pub use claim_validator::{ClaimRegistry, MAX_CLUSTER_BACKENDS, MAX_SERVICE_BACKENDS};
 pub use cluster_ids::{ClusterIds, IdConflict};

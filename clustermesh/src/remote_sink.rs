@@ -50,8 +50,13 @@ pub enum Reads {
     Agent(ServiceMode),
     /// All that it exports.
     Everything,
-    /// What it offers through the Multi-Cluster Services API, for an operator.
-    ServiceExports,
+    /// What an operator needs.
+    Operator {
+        /// What the cluster offers through the Multi-Cluster Services API.
+        exports: bool,
+        /// Its backends, and the nodes by which they are checked.
+        backends: bool,
+    },
 }
 
 // === impl Reads ===
@@ -60,10 +65,13 @@ impl Reads {
     /// Whether a resource is read of a cluster that says this of itself.
     pub fn includes(self, resource: Resource, config: &ClusterConfig) -> bool {
         match (resource, self) {
-            (Resource::ServiceExports, Self::Everything | Self::ServiceExports) => {
+            (Resource::ServiceExports, Self::Everything | Self::Operator { exports: true, .. }) => {
                 config.service_exports_enabled.is_some()
             }
-            (Resource::ServiceExports, Self::Agent(_)) | (_, Self::ServiceExports) => false,
+            (Resource::Nodes | Resource::Services | Resource::EndpointSlices, Self::Operator { backends, .. }) => {
+                backends && Self::Agent(ServiceMode::default()).includes(resource, config)
+            }
+            (Resource::ServiceExports, Self::Agent(_)) | (_, Self::Operator { .. }) => false,
             (Resource::Nodes | Resource::Ip | Resource::Identities, _) => true,
             (Resource::Services | Resource::EndpointSlices, Self::Agent(mode)) => {
                 mode.reads(config.endpoint_slices) == Some(resource)

@@ -13,4 +13,5 @@ pub use connection::{Connection, ConnectionError};
 pub use node::PodCidrError;
 pub use options::ApiServerOptions;
 pub use requests::RequestError;
+pub(crate) use watched_kinds::MULTI_CLUSTER;
 pub use watched_kinds::WatchedKind;

@@ -1,8 +1,8 @@
 //! Derived Services of the Multi-Cluster Services API. Each ServiceImport and ServiceExport has one, under a name that
 //! all clusters compute from the name of the import. It is global: all clusters that export it contribute backends.
 //!
-//! In Kubernetes the operator creates these Services, and the API server assigns their addresses. Here they are not
-//! objects, and clients use `spec.ips` of the ServiceImport.
+//! In Kubernetes the operator creates these Services, and the API server assigns their addresses. Those of this file are
+//! not objects: they serve ServiceImports that a person has written, and clients use their `spec.ips`.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
@@ -51,7 +51,13 @@ impl Derived {
         if let Some(service) = &now {
             self.slices.entry(service.clone()).or_default().insert(key.clone());
         }
-        before.into_iter().chain(now).collect()
+        let import = |object: &Arc<Object>| match &**object {
+            Object::Slice(_, MeshObject { data: MeshData::Slice(slice), .. }) => {
+                ServiceName::try_new(&key.namespace, slice.labels.get(IMPORT_LABEL)?).ok()
+            }
+            _ => None,
+        };
+        before.into_iter().chain(now).chain(change.before.iter().chain(&change.now).filter_map(import)).collect()
     }
 
     /// The derived object with this key.
@@ -104,7 +110,9 @@ impl Derived {
         if let Some(service) = derive(name, derived.clone(), import, export) {
             made.insert(ObjectKey::of("Service", &derived), Arc::new(Object::Service(Arc::new(service))));
         }
-        if export.is_some() {
+        // The operator's copies lack the ports that conflict with those of other clusters.
+        let has_copies = self.slices.get(&derived).is_some_and(|slices| !slices.is_empty());
+        if export.is_some() && !has_copies {
             let slices = self.slices.get(name).into_iter().flatten().filter_map(|key| objects.get(key));
             made.extend(slices.filter_map(|slice| slice_of(name, &derived, slice)));
         }
@@ -113,9 +121,13 @@ impl Derived {
 }
 
 /// Computed as in `sigs.k8s.io/mcs-api`, because all clusters must use the same name.
-fn derived_name(import: &ServiceName) -> Option<ServiceName> {
-    let hash = BASE32HEX_NOPAD.encode(&Sha256::digest(import.to_string())).to_lowercase();
-    ServiceName::try_new(import.namespace(), &format!("derived-{}", &hash[..HASH_LEN])).ok()
+pub fn derived_name(import: &ServiceName) -> Option<ServiceName> {
+    ServiceName::try_new(import.namespace(), &format!("derived-{}", short_hash(&import.to_string()))).ok()
+}
+
+/// Ten letters and digits that stand for a text in the name or a label of an object.
+pub fn short_hash(text: &str) -> String {
+    BASE32HEX_NOPAD.encode(&Sha256::digest(text))[..HASH_LEN].to_lowercase()
 }
 
 /// Builds the Service from the import, with the backends of this cluster. Without an import it is only exported to

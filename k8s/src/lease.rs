@@ -48,7 +48,14 @@ impl Lease {
     /// `identity` must differ from that of every other candidate.
     pub fn new(connection: Connection, namespace: &str, name: &str, identity: String) -> Self {
         let path = format!("/apis/coordination.k8s.io/v1/namespaces/{namespace}/leases/{name}");
-        Self { connection, path, name: name.to_owned(), identity, observed: Observed::default(), slowest: Duration::ZERO }
+        Self {
+            connection,
+            path,
+            name: name.to_owned(),
+            identity,
+            observed: Observed::default(),
+            slowest: Duration::ZERO,
+        }
     }
 
     /// Runs `lead` whenever this process holds the Lease, until `stop`. Then the next candidate can lead at once.

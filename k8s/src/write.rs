@@ -10,6 +10,7 @@ pub mod cilium_objects;
 mod condition;
 mod event;
 mod node_status;
+pub mod object;
 mod reconcile;
 mod row;
 pub(crate) mod verdicts;

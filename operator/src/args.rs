@@ -71,13 +71,24 @@ pub struct Args {
     /// Whether global services are exported from namespaces without the annotation clustermesh.cilium.io/global
     #[arg(long, default_value_t = true, num_args = 0..=1, default_missing_value = "true", action = clap::ArgAction::Set)]
     pub clustermesh_default_global_namespace: bool,
-    /// Export the ServiceExports in --k8s-manifests to other clusters, and merge theirs (Multi-Cluster Services API)
+    /// Offer ServiceExports to other clusters, and merge theirs (Multi-Cluster Services API). A Kubernetes API server gets
+    /// ServiceImports with their Services and EndpointSlices
     #[arg(long, default_value_t = false, num_args = 0..=1, default_missing_value = "true", action = clap::ArgAction::Set)]
     pub clustermesh_enable_mcs_api: bool,
+    /// Write EndpointSlices with the backends of other clusters, for global Services that are headless or have the annotation
+    /// service.cilium.io/global-sync-endpoint-slices=true
+    #[arg(long, default_value_t = false, num_args = 0..=1, default_missing_value = "true", action = clap::ArgAction::Set)]
+    pub clustermesh_enable_endpoint_sync: bool,
     /// Directory with one etcd client file per remote cluster; the file's name is the cluster's name. Used with
-    /// --clustermesh-enable-mcs-api
+    /// --clustermesh-enable-mcs-api and --clustermesh-enable-endpoint-sync
     #[arg(long)]
     pub clustermesh_config: Option<PathBuf>,
+    /// Which addresses of remote clusters may be written to EndpointSlices: pinned, declared or compatible, as for the agents
+    #[arg(long, default_value = "declared")]
+    pub clustermesh_trust: clustermesh::Trust,
+    /// When the backends of a lost cluster leave the EndpointSlices
+    #[command(flatten)]
+    pub withdrawal: clustermesh::Withdrawal,
     /// What is demanded of remote clusters
     #[command(flatten)]
     pub guards: clustermesh::Guards,

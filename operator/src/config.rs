@@ -27,9 +27,12 @@ pub struct Config {
     pub multi_pool: bool,
     /// The ranges from which Services without an address get one.
     pub service_ranges: ServiceRanges,
-    /// The clusters with which services are exported and merged by the Multi-Cluster
-    /// Services API. `None`: the API is off.
-    pub service_exports: Option<Remotes>,
+    /// The remote clusters. They are read only for the next two.
+    pub remotes: Option<Remotes>,
+    /// Whether services are exported and merged by the Multi-Cluster Services API.
+    pub service_exports: bool,
+    /// Whether global Services get EndpointSlices with the backends of remote clusters.
+    pub global_slices: bool,
     /// Whether namespaces that do not say whether they are global are exported.
     pub global_by_default: bool,
     /// Where Kubernetes objects come from.
@@ -42,7 +45,7 @@ pub struct Config {
     pub identity: String,
 }
 
-/// The clusters whose service exports are read.
+/// The clusters whose service exports and backends are read.
 #[derive(Clone)]
 pub struct Remotes {
     /// A directory with a client file for each cluster; `None`: there are no remote clusters.
@@ -51,6 +54,10 @@ pub struct Remotes {
     pub connect: Connect,
     /// What is demanded of them.
     pub guards: clustermesh::Guards,
+    /// How strictly the addresses of their backends are checked.
+    pub trust: clustermesh::Trust,
+    /// When the backends of a lost cluster are removed.
+    pub withdrawal: clustermesh::Withdrawal,
 }
 
 impl std::fmt::Debug for Remotes {
@@ -65,6 +72,11 @@ impl Config {
     /// Builds the configuration from options. `store` has the options for this cluster's store; its limits also apply
     /// to connections to other clusters.
     pub(crate) async fn from_args(args: &Args, store: &kvstore::Options) -> anyhow::Result<Self> {
+        anyhow::ensure!(
+            args.api_server.is_enabled() || !args.clustermesh_enable_endpoint_sync,
+            "--clustermesh-enable-endpoint-sync writes EndpointSlices to a Kubernetes API server: set --enable-k8s, or \
+             leave the option out"
+        );
         let host = std::fs::read_to_string("/proc/sys/kernel/hostname").unwrap_or_default();
         let manifests = k8s::Manifests {
             directory: args.k8s_manifests.clone(),
@@ -80,10 +92,14 @@ impl Config {
             pools: args.pools()?,
             multi_pool: args.ipam.as_deref() == Some("multi-pool"),
             service_ranges: ServiceRanges::parse(&args.ipv4_service_range, &args.ipv6_service_range)?,
-            service_exports: args.clustermesh_enable_mcs_api.then(|| Remotes {
+            service_exports: args.clustermesh_enable_mcs_api,
+            global_slices: args.clustermesh_enable_endpoint_sync,
+            remotes: (args.clustermesh_enable_mcs_api || args.clustermesh_enable_endpoint_sync).then(|| Remotes {
                 directory: args.clustermesh_config.clone(),
                 connect: clustermesh::etcd_connector(store.clone()),
                 guards: args.guards,
+                trust: args.clustermesh_trust,
+                withdrawal: args.withdrawal,
             }),
             global_by_default: args.clustermesh_default_global_namespace,
             objects: k8s::Source::open(&args.api_server, manifests, kinds).await?,

@@ -1,9 +1,10 @@
 //! The tables of an operator.
 
+use reflector::RemoteExport;
 use statedb::{Database, Table};
 use tables::{
     Alarm, BackendSet, Departed, Export, Identity, IpClaim, IpPool, MeshObject, Namespace, NodeObject, NodeRow, Pod,
-    PolicyRule, Rejected, ServiceRow, TrafficObject,
+    PolicyRule, Rejected, RemoteService, RemoteSlice, ServiceRow, TrafficObject,
 };
 
 /// The tables, in the order in which data flows through them. The first four hold the state of the cluster's store, the
@@ -25,6 +26,10 @@ pub(crate) struct Tables {
     pub(crate) backends: Table<BackendSet>,
     /// The backends without those on lost nodes.
     pub(crate) present: Table<BackendSet>,
+    /// What remote clusters offer, as far as an option needs it.
+    pub(crate) remote_exports: Table<RemoteExport>,
+    pub(crate) remote_services: Table<RemoteService>,
+    pub(crate) remote_slices: Table<RemoteSlice>,
     pub(crate) exports: Table<Export>,
     /// Status and Events for the objects of a Kubernetes API server.
     pub(crate) verdicts: Table<k8s::write::Write>,
@@ -52,6 +57,9 @@ impl Tables {
             backends: database.make(),
             // Not in the database: it has the same name as `backends`, and that table is the one to show.
             present: Table::default(),
+            remote_exports: database.make(),
+            remote_services: database.make(),
+            remote_slices: database.make(),
             exports: database.make(),
             verdicts: database.make(),
             alarms: database.make(),

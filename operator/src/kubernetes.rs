@@ -2,7 +2,9 @@
 //!
 //! This election is separate from the one in the store: heartbeat and pod ranges must go on while the API server is down.
 
+mod deleted_nodes;
 mod identities;
+mod multi_cluster;
 
 use std::sync::Arc;
 
@@ -12,7 +14,7 @@ use reflector::ClusterStore;
 use runtime::Tasks;
 
 use crate::database::Tables;
-use crate::exposure;
+use crate::{Config, exposure};
 
 const LEASE: &str = "causeway-operator";
 
@@ -35,12 +37,12 @@ pub(crate) fn start(
     tasks: &Tasks,
     connection: Connection,
     options: KubernetesOptions,
-    identity: &str,
+    config: &Config,
     cluster: &ClusterStore,
     tables: &Tables,
 ) {
     // In a container every process has the same id.
-    let identity = format!("{identity}-{:08x}", rand::random::<u32>());
+    let identity = format!("{}-{:08x}", config.identity, rand::random::<u32>());
     let lease = Lease::new(connection.clone(), &options.k8s_namespace, LEASE, identity);
     let own = cluster.cluster();
     let identities = identities::Sync {
@@ -53,6 +55,12 @@ pub(crate) fn start(
         objects: tables.mesh_objects.read.clone(),
         alarms: tables.alarms.write.clone(),
     };
+    let mesh = multi_cluster::Options {
+        cluster: own.name.clone(),
+        imports: config.service_exports,
+        global_slices: config.global_slices,
+        global_by_default: config.global_by_default,
+    };
     let (verdicts, alarms) = (tables.verdicts.read.clone(), tables.alarms.write.clone());
     let tables = tables.clone();
     let stop = tasks.stopping().cancelled_owned();
@@ -61,7 +69,11 @@ pub(crate) fn start(
             // Nodes have a queue of their own, so that a webhook for policies that hangs keeps no node tainted.
             let (node_writer, node_writes) = statedb::table();
             let (balancer_writer, balancer_writes) = statedb::table();
+            let (mesh_writer, mesh_writes) = statedb::table();
             tokio::select! {
+                () = multi_cluster::run(connection.clone(), &mesh, &tables, mesh_writer), if mesh.imports || mesh.global_slices => {}
+                () = write::reconcile("mesh-services", connection.clone(), mesh_writes, alarms.clone()) => {}
+                () = deleted_nodes::run(connection.clone(), &*identities.store, &identities.cluster) => {}
                 () = exposure::status::run(&tables, balancer_writer) => {}
                 () = write::reconcile("load-balancers", connection.clone(), balancer_writes, alarms.clone()) => {}
                 () = write::reconcile("verdicts", connection.clone(), verdicts.clone(), alarms.clone()) => {}

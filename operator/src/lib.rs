@@ -16,6 +16,8 @@
 //! lease of the lock, it stops immediately. Keys without a lease stay for as long as no operator runs. The next leader
 //! deletes stale keys, but only after it has read every source completely.
 //!
+//! What goes to a Kubernetes API server is in `kubernetes`, which has an election of its own.
+//!
 //! Deliberately absent: the export of endpoint slices, and everything about the datapath.
 
 mod args;
@@ -30,8 +32,10 @@ mod leader;
 mod lock_gc;
 mod namespaces;
 mod node_gc;
+mod node_keys;
 mod pod_ranges;
 mod process;
+mod remote_clusters;
 mod service_addresses;
 mod service_imports;
 mod services;
@@ -42,6 +46,7 @@ pub use cluster_config::{Enforcer, REFILL_WINDOW};
 pub use config::{Config, Remotes};
 pub use identity_gc::Pace;
 pub use kubernetes::KubernetesOptions;
+pub use node_keys::NodeKeys;
 pub use process::{run, start};
 pub use service_addresses::ServiceRanges;
 pub use service_imports::{Conflict, Merged, ServiceImport, merge};

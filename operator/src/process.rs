@@ -5,6 +5,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use anyhow::Context;
+use clustermesh::Reads;
 use kvstore::Backend;
 use model::ClusterId;
 use prometheus::{IntGauge, Registry};
@@ -17,7 +18,9 @@ use wire::cluster_config::ClusterConfig;
 use crate::database::Tables;
 use crate::duties::Duties;
 use crate::leader::Election;
-use crate::{Args, Config, cluster_config, kubernetes, namespaces, service_imports, services, unreachable_nodes};
+use crate::{
+    Args, Config, cluster_config, kubernetes, namespaces, remote_clusters, service_imports, services, unreachable_nodes,
+};
 
 /// Runs the process until a signal arrives or a task dies.
 ///
@@ -72,8 +75,12 @@ pub fn start(process: &Process, store: Arc<dyn Backend>, config: Config) -> Data
     // What other clusters read.
     let namespaces =
         namespaces::Inputs { namespaces: tables.namespaces.read.clone(), global_by_default: config.global_by_default };
-    if let Some(remotes) = config.service_exports.clone() {
-        service_imports::start(tasks, remotes, &cluster, &database, &tables, namespaces.clone());
+    if let Some(remotes) = config.remotes.clone() {
+        let reads = Reads::Operator { exports: config.service_exports, backends: config.kubernetes.is_some() };
+        remote_clusters::start(tasks, remotes, reads, &cluster, &database, &tables);
+    }
+    if config.service_exports {
+        service_imports::start(tasks, config.own.name.clone(), &database, &tables, namespaces.clone());
     }
     let ready = readiness.condition("services and their backends");
     tasks.spawn("services", services::follow(&config, &tables, namespaces, ready));
@@ -88,7 +95,7 @@ pub fn start(process: &Process, store: Arc<dyn Backend>, config: Config) -> Data
     tasks.spawn("lost-nodes", unreachable_nodes::run(counted));
 
     if let (Some(connection), Some(options)) = (config.objects.connection(), config.kubernetes.clone()) {
-        kubernetes::start(tasks, connection, options, &config.identity, &cluster, &tables);
+        kubernetes::start(tasks, connection, options, &config, &cluster, &tables);
     }
 
     // What only the leading operator does.
@@ -121,7 +128,7 @@ fn told(config: &Config) -> ClusterConfig {
     ClusterConfig {
         id: config.own.id,
         max_connected_clusters: config.own.layout.max_clusters(),
-        service_exports_enabled: Some(config.service_exports.is_some()),
+        service_exports_enabled: Some(config.service_exports),
         ..ClusterConfig::default()
     }
 }

@@ -4,77 +4,47 @@
 //!   ServiceExport + Service ──> exports: serviceexports/v1/<own>/   ──┐
 //!   remote clusters' serviceexports/v1/ ──> remote-exports ──────────┴─merge──> service-imports
 //! ```
-//! Deliberately absent: creating ServiceImport objects, because only Kubernetes could give them an address.
-//! ServiceImports among the manifests have an address, and get a Service of their own (`k8s/src/derived.rs`).
+//! With a Kubernetes API server, `kubernetes/multi_cluster.rs` makes objects of the same exports. ServiceImports among
+//! manifests have an address, and get a Service of their own (`k8s/src/derived.rs`).
 
 mod merge;
-mod remote;
 
 use std::collections::BTreeSet;
 use std::sync::Arc;
-use std::time::Duration;
 
-use clustermesh::{Gate, Mesh, Own, Reads};
-use model::{ClusterName, ServiceName, Source};
-use reflector::{Cluster, ClusterStore, Import, RemoteExport, StoreHealth, service_export};
+use model::{ClusterName, ServiceName};
+use reflector::{RemoteExport, service_export};
 use runtime::Tasks;
-use statedb::{Database, Index, Initializer, Reader, Row, Writer};
+use statedb::{Database, Index, Initializer, Reader, Row, Snapshot, Writer};
 use tables::{Export, MeshData, MeshObject, ServiceRow};
-use tokio::sync::watch;
-use wire::key::Resource;
 use wire::service_export::ServiceExport;
 
-use crate::Remotes;
 use crate::database::Tables;
 use crate::namespaces::{self, Namespaces};
 
 pub use merge::{Conflict, Merged, merge};
-use remote::Exports;
 
 /// A service that one or more clusters export.
 #[derive(Debug, Clone, PartialEq)]
 pub struct ServiceImport(pub Arc<Merged>);
 
-/// Starts to follow the remote clusters' exports, to write ours, and to merge them all.
+/// Starts to write our exports, and to merge them with those of remote clusters.
 pub(crate) fn start(
     tasks: &Tasks,
-    remotes: Remotes,
-    cluster: &ClusterStore,
+    cluster: ClusterName,
     database: &Database,
     tables: &Tables,
     namespaces: namespaces::Inputs,
 ) {
-    let (remote, offered) = database.table::<RemoteExport>();
-    let Cluster { name, id, layout, lease_ttl, .. } = cluster.cluster().clone();
-    let mesh = Mesh {
-        own: Own { name: name.clone(), id, layout },
-        connect: remotes.connect,
-        guards: remotes.guards,
-        lease_ttl,
-        freshness: cluster.freshness.clone(),
-        reads: Reads::ServiceExports,
-        remote_clusters: database.table().0,
-        alarms: tables.alarms.write.clone(),
-        noticed_within: Duration::ZERO,
-    };
-    let (listed, import) = (remote.announce("clustermesh"), cluster.import.clone());
-    let intake = move |name: &ClusterName, health: Arc<StoreHealth>, broken: &watch::Sender<u64>| {
-        let (gate, cluster) = (Gate::new(broken.clone()), name.clone());
-        let (store, limits) =
-            (Arc::new(gate.clone()), Some(remotes.guards.quotas.of(Resource::ServiceExports, layout)));
-        let import = Import { store, cluster, source: Source::ClusterMesh, health, limits, ..import.clone() };
-        Exports::new(gate, import, remote.clone())
-    };
-    tasks.spawn("clustermesh", mesh.follow(tasks.clone(), remotes.directory, move |_| listed.done(), intake));
     let imports = run(Inputs {
         services: tables.services.read.clone(),
         namespaces,
         objects: tables.mesh_objects.read.clone(),
-        remote: offered,
+        remote: tables.remote_exports.read.clone(),
         initializer: tables.exports.write.announce("service-exports"),
         exports: tables.exports.write.clone(),
         imports: database.table().0,
-        cluster: name,
+        cluster,
     });
     tasks.spawn("service-imports", imports);
 }
@@ -114,13 +84,8 @@ async fn run(inputs: Inputs) {
         let complete = all_services.is_initialised() && all_objects.is_initialised() && namespaces.is_initialised();
         if first.is_none() || complete {
             for name in std::mem::take(&mut touched) {
-                let own = all_services.get(&name).filter(|_| namespaces.has_global(&name)).and_then(|service| {
-                    let key = ("ServiceExport", name.namespace().into(), name.name().into());
-                    match &all_objects.get(&key)?.data {
-                        MeshData::ServiceExport(wish) => service_export(&cluster, &service.service, wish),
-                        _ => None,
-                    }
-                });
+                let own = own_export(&cluster, &name, &all_services, &all_objects);
+                let own = own.filter(|_| namespaces.has_global(&name));
                 let key = wire::service_export::key(&cluster, &name);
                 match &own {
                     Some(export) => {
@@ -129,10 +94,7 @@ async fn run(inputs: Inputs) {
                     }
                     None => drop(exports.delete(&key.into())),
                 }
-                let text = name.to_string();
-                let theirs = all_remote.by("service", text.as_str()).map(|row| ServiceExport::clone(&row.0));
-                let all: Vec<ServiceExport> = theirs.chain(own).collect();
-                match merge(&all) {
+                match merge(&all_exports(&name, own, &all_remote)) {
                     Some(merged) => publish(&imports, merged),
                     None => drop(imports.delete(&name)),
                 }
@@ -148,6 +110,28 @@ async fn run(inputs: Inputs) {
             () = namespaces.wait() => {}
         }
     }
+}
+
+/// What this cluster offers under a name, if its namespace is global.
+pub(crate) fn own_export(
+    cluster: &ClusterName,
+    name: &ServiceName,
+    services: &Snapshot<ServiceRow>,
+    objects: &Snapshot<MeshObject>,
+) -> Option<ServiceExport> {
+    match &objects.get(&("ServiceExport", name.namespace().into(), name.name().into()))?.data {
+        MeshData::ServiceExport(wish) => service_export(cluster, &services.get(name)?.service, wish),
+        _ => None,
+    }
+}
+
+/// What all clusters offer under a name.
+pub(crate) fn all_exports(
+    name: &ServiceName,
+    own: Option<ServiceExport>,
+    remote: &Snapshot<RemoteExport>,
+) -> Vec<ServiceExport> {
+    remote.by("service", name.to_string().as_str()).map(|row| ServiceExport::clone(&row.0)).chain(own).collect()
 }
 
 fn publish(imports: &Writer<ServiceImport>, merged: Merged) {

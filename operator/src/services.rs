@@ -2,10 +2,10 @@
 
 use std::collections::BTreeSet;
 
-use loadbalancer::{BackendInputs, PresentInputs, global_service};
-use model::{ClusterId, ClusterName, ServiceName};
+use loadbalancer::{BackendInputs, PresentInputs, add_topology, global_service};
+use model::{ClusterId, ClusterName, EndpointSlice, GlobalService, ServiceName};
 use statedb::{Initializer, Reader, Row, Writer};
-use tables::{BackendSet, Export, ServiceRow};
+use tables::{BackendSet, Export, MeshData, MeshObject, ServiceRow};
 
 use crate::Config;
 use crate::database::Tables;
@@ -35,7 +35,7 @@ pub(crate) fn follow(
         alarms: tables.alarms.write.clone(),
     };
     let parse = k8s::ParseOptions {
-        derive_services: config.service_exports.is_some(),
+        derive_services: config.service_exports,
         policy: config.policy,
         ..k8s::ParseOptions::new(config.own.name.as_str())
     };
@@ -56,6 +56,7 @@ pub(crate) fn follow(
     let exported = run(Inputs {
         services: tables.services.read.clone(),
         backends: tables.present.read.clone(),
+        objects: tables.mesh_objects.read.clone(),
         namespaces,
         initializer: tables.exports.write.announce("services"),
         exports: tables.exports.write.clone(),
@@ -79,6 +80,8 @@ pub(crate) fn follow(
 struct Inputs {
     services: Reader<ServiceRow>,
     backends: Reader<BackendSet>,
+    /// Among these are the EndpointSlices, which have the host names of backends.
+    objects: Reader<MeshObject>,
     namespaces: namespaces::Inputs,
     exports: Writer<Export>,
     /// Tells the table `exports` that our services are complete.
@@ -91,16 +94,19 @@ struct Inputs {
 /// Keeps the exports up to date. Runs until dropped. Nothing is exported before all services and backends are known:
 /// other clusters would use a service with only half of its backends.
 async fn run(inputs: Inputs) {
-    let Inputs { services, backends, namespaces, exports, initializer, cluster, cluster_id, ready } = inputs;
+    let Inputs { services, backends, objects, namespaces, exports, initializer, cluster, cluster_id, ready } = inputs;
     let mut first = Some((initializer, ready));
     let mut namespaces = Namespaces::new(namespaces);
     let (mut service_changes, mut backend_changes) = (services.changes(), backends.changes());
+    let mut object_changes = objects.changes();
     let mut touched: BTreeSet<ServiceName> = BTreeSet::new();
     loop {
         let (changed, all_services) = service_changes.drain_with_snapshot();
         touched.extend(changed.iter().map(|change| change.row().key()));
         let (changed, all_backends) = backend_changes.drain_with_snapshot();
         touched.extend(changed.iter().map(|change| change.row().service.clone()));
+        let (changed, all_objects) = object_changes.drain_with_snapshot();
+        touched.extend(changed.iter().filter_map(|change| slice(change.row())?.service()));
         touched.extend(namespaces.drain(&all_services));
         let complete = all_services.is_initialised() && all_backends.is_initialised() && namespaces.is_initialised();
         if first.is_none() || complete {
@@ -114,7 +120,10 @@ async fn run(inputs: Inputs) {
                         .filter(|_| cluster_id != ClusterId::NONE && namespaces.has_global(&name))
                         .and_then(|row| global_service(&row.service, sets, &cluster, cluster_id));
                     match exported {
-                        Some(service) => {
+                        Some(mut service) => {
+                            let slices = || all_objects.by("service", text.as_str()).filter_map(|row| slice(row));
+                            add_without_ports(&mut service, slices());
+                            add_topology(&mut service, slices());
                             let value = wire::service::encode(&service).into();
                             txn.upsert(Export { key: key.into(), value, leased: false });
                         }
@@ -130,7 +139,24 @@ async fn run(inputs: Inputs) {
         tokio::select! {
             () = service_changes.wait() => {}
             () = backend_changes.wait() => {}
+            () = object_changes.wait() => {}
             () = namespaces.wait() => {}
         }
+    }
+}
+
+fn slice(object: &MeshObject) -> Option<&EndpointSlice> {
+    match &object.data {
+        MeshData::Slice(slice) => Some(slice),
+        _ => None,
+    }
+}
+
+/// A headless Service needs no ports. Its pods are no backends then, but other clusters need them for DNS.
+fn add_without_ports<'a>(service: &mut GlobalService, slices: impl Iterator<Item = &'a EndpointSlice>) {
+    let endpoints = slices.filter(|slice| slice.ports.is_empty()).flat_map(|slice| &slice.endpoints);
+    let endpoints = endpoints.filter(|endpoint| service.frontends.is_empty() && endpoint.state().is_healthy());
+    for ip in endpoints.flat_map(|endpoint| &endpoint.addresses) {
+        service.backends.entry(*ip).or_default();
     }
 }

@@ -52,6 +52,16 @@ impl Row for MeshObject {
     const INDEXES: &'static [Index<Self>] = &[
         Index { name: "namespace", keys: |row, add| add((&*row.namespace).into()) },
         Index {
+            name: "service",
+            keys: |row, add| {
+                if let MeshData::Slice(slice) = &row.data
+                    && let Some(service) = slice.service()
+                {
+                    add(service.to_string().as_str().into());
+                }
+            },
+        },
+        Index {
             name: "identity",
             keys: |row, add| {
                 if let MeshData::Identity(number, _) = row.data {

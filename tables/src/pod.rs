@@ -38,6 +38,8 @@ pub struct PodDetails {
     pub object_uid: Arc<str>,
     /// Whether it is running with an address of its own, and is not being deleted.
     pub is_on_pod_network: bool,
+    /// Whether it has, or once had, an address of its own.
+    pub was_connected: bool,
     /// Whether a container has a `hostPort`.
     pub has_host_port: bool,
 }

@@ -2,7 +2,9 @@
 //! and no controller: the tests create every object. `cargo xtask test --kubernetes` has real nodes.
 
 mod clustermesh;
+mod coredns;
 mod identities;
+mod multi_cluster;
 mod objects;
 mod pools;
 mod release;
@@ -29,7 +31,9 @@ fn run_on(clusters: u32, kubernetes: bool, steps: &[Step]) {
         Plan { kubernetes, agent_flags: flags.map(str::to_owned).collect(), ..crate::plan(folder.path(), clusters) };
     let mut mesh = crate::mesh(plan).expect("the mesh comes up");
     for (name, step) in steps {
+        let began = std::time::Instant::now();
         step(&mut mesh).context(*name).unwrap_or_else(|error| panic!("{error:#}"));
+        println!("{name}: {:.1?}", began.elapsed());
     }
 }
 
@@ -63,20 +67,27 @@ fn kubernetes_gets_status_events_and_objects_with_the_rights_of_the_chart() {
             ("schemas", release::nonsense_is_no_policy),
             ("certificates", release::certificates_outlive_upgrades),
             ("warnings", writes::lost_and_unmanaged_pods_are_found),
+            ("stale objects", writes::ciliums_objects_follow_what_is_true),
             ("optional kinds", rights::install_optional_kinds),
             ("identities", identities::existing_objects_keep_their_numbers),
             ("mesh", rights::watch_files_of_the_mesh),
             ("rights", rights::each_right_is_used_and_none_is_missing),
+            ("deleted node", writes::a_deleted_node_is_gone_once_its_agent_is),
         ],
     );
 }
 
 #[test]
-fn the_commands_of_a_mesh_change_two_helm_releases() {
+fn two_clusters_share_services_and_are_managed_by_commands() {
     run_on(
         2,
         true,
         &[
+            ("imports", multi_cluster::an_export_is_reached_through_an_import_in_every_cluster),
+            ("conflicts", multi_cluster::a_conflict_is_told_to_both_and_ends_with_its_export),
+            ("headless", multi_cluster::headless_services_get_the_names_of_remote_pods),
+            ("CoreDNS", coredns::coredns_is_set_up_for_imports),
+            ("unexport", multi_cluster::a_lost_cluster_keeps_its_objects_and_an_ended_export_leaves_none),
             ("refusals", clustermesh::clusters_that_do_not_fit_are_refused),
             ("values", clustermesh::enable_and_connect_write_values_that_arrive_at_once),
             ("policies", clustermesh::policies_that_name_no_cluster_are_listed),

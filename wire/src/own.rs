@@ -148,6 +148,11 @@ pub fn decode_registration(value: &[u8]) -> Option<Registration> {
     words.next().is_none().then_some(registration)
 }
 
+/// A key without a value for each node that has had a Node object in Kubernetes. No lease.
+pub fn kubernetes_nodes_prefix(cluster: &ClusterName) -> String {
+    format!("{}kubernetes-nodes/", prefix(cluster))
+}
+
 /// For each node, the names of the nodes that do not respond to it. Leased.
 pub fn unreachable_prefix(cluster: &ClusterName) -> String {
     format!("{}unreachable/", prefix(cluster))

@@ -19,7 +19,8 @@ type Warning = (&'static str, &'static str);
 
 const UNMANAGED: Warning = (
     "Unmanaged",
-    "another network plugin has connected it, so no policy protects it: delete the pod, and its controller creates a new one",
+    "this installation has not connected it, so it has no network, or another plugin's and no policy: delete the pod, and \
+     its controller creates a new one",
 );
 const HOST_PORT: Warning =
     ("NoHostPort", "its hostPort has no effect: set the Helm value kubeProxyReplacement, or cni.chainingMode=portmap");

@@ -70,7 +70,6 @@ pub(super) const LACKING: &[(&str, Wish, &str)] = &[
     ("k8s-require-ipv4-pod-cidr", On, "the option ipam says where the ranges of nodes come from"),
     ("k8s-require-ipv6-pod-cidr", On, "the option ipam says where the ranges of nodes come from"),
     ("auto-create-cilium-pod-ip-pools", On, "pools are CiliumPodIPPool objects in k8s-manifests"),
-    ("clustermesh-enable-endpoint-sync", On, "other clusters' backends are not written to Kubernetes"),
     // Observability
     ("enable-hubble", On, "there is no Hubble: `causeway monitor` shows packets"),
     ("log-driver", On, "logs go to the standard error alone"),

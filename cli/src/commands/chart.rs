@@ -1,6 +1,7 @@
 //! `causeway chart`: what the containers of the Helm chart run besides the processes. The image has no shell.
 
 mod certificates;
+mod coredns;
 pub(crate) mod probe;
 mod uninstall;
 
@@ -14,6 +15,8 @@ use k8s::{ApiServerOptions, Connection};
 pub(crate) enum Command {
     /// Issue the certificates that a ConfigMap lists, as Secrets in its namespace
     Certificates(Object),
+    /// Add the zone of ServiceImports to the Corefile of CoreDNS, and replace its pods
+    Coredns(coredns::Args),
     /// Keep the users of the cluster's store, and its authentication enabled
     StoreUsers {
         /// Client file of the store
@@ -54,6 +57,7 @@ pub(crate) async fn run(command: Command) -> Result<ExitCode> {
         Command::Certificates(Object { namespace, name, api_server }) => {
             certificates::issue(&Connection::open(&api_server).await?, &namespace, &name).await?;
         }
+        Command::Coredns(args) => coredns::configure(&args).await?,
         Command::StoreUsers { store, pki_dir, log } => {
             let process = runtime::Process::start(&log, &[])?;
             process.tasks.spawn("store-users", bootstrap::keep_users(pki_dir, kvstore::load_config(&store)?).await?);

@@ -7,7 +7,6 @@ use api::{FamilyAddress, Node, paths};
 
 use crate::view::View;
 
-mod keys;
 mod remove;
 
 #[derive(clap::Args)]

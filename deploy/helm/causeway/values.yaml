@@ -234,8 +234,22 @@ clustermesh:
   cacheTTL: 0s
   defaultGlobalNamespace: true
   policyDefaultLocalCluster: true
+  # Write EndpointSlices with the pods of other clusters, for headless global Services.
+  enableEndpointSliceSynchronization: false
+  # The Multi-Cluster Services API.
   mcsapi:
     enabled: false
+    installCRDs: true
+    # Let CoreDNS answer for clustersetDomain.
+    corednsAutoConfigure:
+      enabled: false
+      coredns:
+        deploymentName: coredns
+        serviceAccountName: coredns
+        configMapName: coredns
+        namespace: kube-system
+        clusterDomain: cluster.local
+        clustersetDomain: clusterset.local
   config:
     # Read other clusters.
     enabled: false

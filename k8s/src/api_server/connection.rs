@@ -3,7 +3,7 @@
 use std::sync::Arc;
 use std::sync::atomic::{AtomicUsize, Ordering};
 
-use kube::config::{KubeConfigOptions, Kubeconfig, KubeconfigError};
+use kube::config::{Kubeconfig, KubeconfigError};
 use kube::{Client, Config};
 use tokio::sync::Notify;
 
@@ -55,7 +55,7 @@ impl Connection {
             Some(path) => {
                 let invalid = |error| ConnectionError::Kubeconfig(Box::new(error));
                 let file = Kubeconfig::read_from(path).map_err(invalid)?;
-                Some(Config::from_custom_kubeconfig(file, &KubeConfigOptions::default()).await.map_err(invalid)?)
+                Some(crate::client_config(file, None).await.map_err(invalid)?)
             }
             None => match Config::incluster() {
                 Ok(config) => Some(config),

@@ -91,6 +91,11 @@ impl Connection {
         }
     }
 
+    /// Deletes an object that meets the preconditions of these options.
+    pub(crate) async fn delete_if(&self, path: &str, options: &Value) -> Result<Value, RequestError> {
+        self.send(Method::DELETE, path, JSON, Some(options)).await
+    }
+
     async fn send(
         &self,
         method: Method,

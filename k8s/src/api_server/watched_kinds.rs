@@ -6,6 +6,7 @@ use crate::identity_mode::IdentityMode;
 use crate::kinds::{
     ANNOUNCEMENT_POLICY, BALANCER_POOL, CIDR_GROUP, CLUSTERWIDE, EGRESS_POLICY, NETWORK_POLICY, is_namespaced,
 };
+use crate::write::cilium_objects::{NODE_LABEL, node_label};
 
 /// A kind to read.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -26,7 +27,7 @@ pub struct WatchedKind {
     pub(super) is_built_in: bool,
 }
 
-const MULTI_CLUSTER: &[&str] = &["multicluster.x-k8s.io/v1beta1", "multicluster.x-k8s.io/v1alpha1"];
+pub(crate) const MULTI_CLUSTER: &[&str; 2] = &["multicluster.x-k8s.io/v1beta1", "multicluster.x-k8s.io/v1alpha1"];
 
 // === impl WatchedKind ===
 
@@ -59,8 +60,31 @@ impl WatchedKind {
         kinds
     }
 
+    /// The objects that an agent keeps for its node.
+    pub fn written_by_agent(node: &NodeName, with_endpoints: bool) -> Vec<Self> {
+        let custom = |kind, plural| Self::custom(kind, &["cilium.io/v2"], plural);
+        let (fields, labels) = (format!("metadata.name={node}"), format!("{NODE_LABEL}={}", node_label(node)));
+        let endpoints = Self { labels: Some(labels), ..custom("CiliumEndpoint", "ciliumendpoints") };
+        let node = Self { fields: Some(fields), ..custom("CiliumNode", "ciliumnodes") };
+        std::iter::once(node).chain(with_endpoints.then_some(endpoints)).collect()
+    }
+
+    /// Services, the EndpointSlices of some managers, and optionally the kinds of the Multi-Cluster Services API.
+    pub fn of_mesh_services(with_imports: bool, managers: &[&str]) -> Vec<Self> {
+        let labels = Some(format!("endpointslice.kubernetes.io/managed-by in ({})", managers.join(",")));
+        let mut kinds = vec![
+            Self::built_in("Service", &["v1"], "services"),
+            Self { labels, ..Self::built_in("EndpointSlice", &["discovery.k8s.io/v1"], "endpointslices") },
+        ];
+        if with_imports {
+            kinds.push(Self::custom("ServiceExport", MULTI_CLUSTER, "serviceexports"));
+            kinds.push(Self::custom("ServiceImport", MULTI_CLUSTER, "serviceimports"));
+        }
+        kinds
+    }
+
     /// All Nodes.
-    pub(crate) fn nodes() -> Self {
+    pub fn nodes() -> Self {
         Self::built_in("Node", &["v1"], "nodes")
     }
 

@@ -48,9 +48,11 @@ pub(super) fn parse(value: &Value, namespace: Arc<str>, name: Arc<str>) -> Resul
     let annotations = meta.annotations.unwrap_or_default();
     let mut ports = spec.containers.iter().flatten().flat_map(|container| container.ports.iter().flatten());
     let is_running = value["status"]["phase"] == "Running" && meta.deletion_timestamp.is_none();
+    let has_ended = value["status"]["phase"] == "Succeeded" || value["status"]["phase"] == "Failed";
     let details = PodDetails {
         object_uid: meta.uid.as_deref().unwrap_or_default().into(),
         is_on_pod_network: is_running && value["status"]["podIP"].is_string() && value["spec"]["hostNetwork"] != true,
+        was_connected: (value["status"]["podIP"].is_string() || has_ended) && value["spec"]["hostNetwork"] != true,
         has_host_port: ports.any(|port| port.host_port.is_some_and(|port| port > 0)),
     };
     // A static pod has another UID at the API server than at the kubelet, which writes its own into this annotation.

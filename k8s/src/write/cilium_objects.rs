@@ -3,11 +3,29 @@
 use std::collections::BTreeMap;
 use std::net::IpAddr;
 
-use model::{Labels, Node, NumericIdentity, keys};
+use model::{Labels, Node, NodeName, NumericIdentity, keys};
 use serde_json::{Map, Value, json};
 use tables::Endpoint;
 
 use super::row::{Action, Write};
+
+/// The label of a CiliumEndpoint by which the agent of its node watches it.
+pub(crate) const NODE_LABEL: &str = "causeway/node";
+
+/// The value of that label. The name of a node may be too long for one.
+pub(crate) fn node_label(node: &NodeName) -> String {
+    crate::short_hash(node.as_str())
+}
+
+/// The path of a CiliumNode.
+pub fn node_path(name: &str) -> String {
+    format!("/apis/cilium.io/v2/ciliumnodes/{name}")
+}
+
+/// The path of a CiliumEndpoint.
+pub fn endpoint_path(namespace: &str, name: &str) -> String {
+    format!("/apis/cilium.io/v2/namespaces/{namespace}/ciliumendpoints/{name}")
+}
 
 /// The CiliumNode of a node whose Node object has this UID.
 pub fn node(node: &Node, uid: &str) -> Write {
@@ -24,7 +42,7 @@ pub fn node(node: &Node, uid: &str) -> Write {
             "ipam": {"podCIDRs": node.pod_cidrs().map(|cidr| cidr.to_string()).collect::<Value>()},
         },
     });
-    Write { path: format!("/apis/cilium.io/v2/ciliumnodes/{}", node.name).into(), action: Action::Apply, body }
+    Write { path: node_path(node.name.as_str()).into(), action: Action::Apply, body }
 }
 
 /// The annotations of a node's Node object. Those without a value are removed.
@@ -42,14 +60,17 @@ pub fn node_annotations(node: &Node) -> Write {
 }
 
 /// The CiliumEndpoint of a pod whose Pod object has this UID; `None` while it has no identity.
-pub fn endpoint(endpoint: &Endpoint, uid: &str, node_ip: IpAddr) -> Option<Write> {
+pub fn endpoint(endpoint: &Endpoint, uid: &str, node: &Node) -> Option<Write> {
     let (namespace, name) = (&*endpoint.namespace, &*endpoint.pod_name);
     let ports = endpoint.named_ports.iter();
     let ports = ports.map(|port| json!({"name": &*port.name, "port": port.port, "protocol": port.proto.to_string()}));
     let labels = endpoint.labels.iter().map(ToString::to_string);
     let body = json!({
         "apiVersion": "cilium.io/v2", "kind": "CiliumEndpoint",
-        "metadata": {"name": name, "namespace": namespace, "ownerReferences": owner("Pod", name, uid)},
+        "metadata": {
+            "name": name, "namespace": namespace, "labels": {NODE_LABEL: node_label(&node.name)},
+            "ownerReferences": owner("Pod", name, uid),
+        },
         "status": {
             "id": endpoint.id.0,
             "external-identifiers": {
@@ -59,14 +80,13 @@ pub fn endpoint(endpoint: &Endpoint, uid: &str, node_ip: IpAddr) -> Option<Write
             },
             "identity": {"id": endpoint.identity?.get(), "labels": labels.collect::<Value>()},
             "named-ports": ports.collect::<Value>(),
-            "networking": {"addressing": [by_family(endpoint.ips())], "node": node_ip},
+            "networking": {"addressing": [by_family(endpoint.ips())], "node": node.tunnel_ip()?},
             "service-account": &*endpoint.service_account,
             // The other states of an endpoint with an identity last milliseconds, and each would cost a write.
             "state": "ready",
         },
     });
-    let path = format!("/apis/cilium.io/v2/namespaces/{namespace}/ciliumendpoints/{name}");
-    Some(Write { path: path.into(), action: Action::Apply, body })
+    Some(Write { path: endpoint_path(namespace, name).into(), action: Action::Apply, body })
 }
 
 /// The path of a CiliumIdentity.

@@ -5,19 +5,20 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use futures_util::future::join_all;
+use serde_json::Value;
 use statedb::reconciler::{self, Handle, Op, Options};
 use statedb::{Reader, Snapshot, Writer};
 use tables::Alarm;
 
 use super::row::{Action, Write};
-use crate::api_server::{Connection, RequestError};
+use crate::api_server::{Connection, MULTI_CLUSTER, RequestError};
 
 const OPTIONS: Options = Options {
     // Requests in flight. Every node has as many.
     batch: 4,
     backoff: Duration::from_secs(1),
     max_backoff: Duration::from_secs(60),
-    // Restores what somebody has deleted, and Events, which expire after an hour.
+    // Restores what somebody has changed, and Events, which expire after an hour.
     resync: Duration::from_secs(1800),
 };
 
@@ -38,15 +39,32 @@ pub async fn reconcile(name: &str, connection: Connection, writes: Reader<Write>
 async fn send(connection: &Connection, op: &Op<Write>) -> Result<(), RequestError> {
     let Op::Update(write) = op else { return Ok(()) };
     let answer = match write.action {
-        Action::Create => connection.create(&write.path, &write.body).await,
+        Action::Create => create(connection, write).await,
+        Action::Replace => connection.replace(&write.path, &write.body).await,
+        Action::Delete => connection.delete_if(&write.path, &write.body).await,
         Action::Apply => connection.apply(&write.path, &write.body).await,
         Action::Patch => connection.patch(&write.path, &write.body).await,
     };
     match (write.action, answer) {
         // The object exists. Or it has changed or gone, and a watch brings another row.
-        (Action::Create | Action::Patch, Err(RequestError::Conflict(_)))
-        | (Action::Patch, Err(RequestError::NotFound(_))) => Ok(()),
+        (Action::Create | Action::Patch | Action::Replace | Action::Delete, Err(RequestError::Conflict(_)))
+        | (Action::Patch | Action::Replace | Action::Delete, Err(RequestError::NotFound(_))) => Ok(()),
+        // The object would be deleted with its namespace.
+        (_, Err(RequestError::Refused(why))) if why.contains("because it is being terminated") => Ok(()),
         (_, answer) => answer.map(drop),
+    }
+}
+
+/// Older definitions of the Multi-Cluster Services API have only its first version, with the same fields.
+async fn create(connection: &Connection, write: &Write) -> Result<Value, RequestError> {
+    let [new, old] = MULTI_CLUSTER;
+    match connection.create(&write.path, &write.body).await {
+        Err(RequestError::NotFound(_)) if write.body["apiVersion"] == *new => {
+            let mut body = write.body.clone();
+            body["apiVersion"] = (*old).into();
+            connection.create(&write.path.replacen(new, old, 1), &body).await
+        }
+        answer => answer,
     }
 }
 

@@ -5,7 +5,7 @@ use std::sync::Arc;
 use serde_json::Value;
 use statedb::Row;
 
-/// A write. Deleting its row ends the attempts, and deletes nothing: Kubernetes deletes our objects with their owners.
+/// A write. Deleting its row ends the attempts, and deletes no object.
 #[derive(Debug, Clone, PartialEq)]
 pub struct Write {
     /// The path of the object, or of its status.
@@ -25,6 +25,10 @@ pub enum Action {
     Apply,
     /// Change fields, unless it is gone or has another `resourceVersion` than the patch.
     Patch,
+    /// Replace it, unless it is gone or has another `resourceVersion` than the body.
+    Replace,
+    /// Delete it, if it meets the preconditions in the body.
+    Delete,
 }
 
 impl Row for Write {

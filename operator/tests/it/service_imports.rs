@@ -37,6 +37,8 @@ async fn clusters_offer_a_service_together_and_the_oldest_decides() {
         directory: Some(mesh.path().to_owned()),
         connect: Arc::new(connect),
         guards: Default::default(),
+        trust: Default::default(),
+        withdrawal: Default::default(),
     });
     std::fs::write(bench.folder.path().join("export.yaml"), EXPORT).unwrap();
     let operator = bench.operator("one", 2);

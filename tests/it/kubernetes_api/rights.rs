@@ -11,7 +11,7 @@ use super::objects::{WITHIN, api, apply};
 
 const RBAC: &str = "/apis/rbac.authorization.k8s.io/v1";
 
-/// The kinds of the Multi-Cluster Services API, which the chart does not install.
+/// The kinds of the Multi-Cluster Services API, as an older version of it defines them.
 pub(super) fn install_optional_kinds(mesh: &mut Mesh) -> Result<()> {
     for (kind, plural) in [("ServiceExport", "serviceexports"), ("ServiceImport", "serviceimports")] {
         let version = json!({"name": "v1alpha1", "served": true, "storage": true, "schema": {"openAPIV3Schema": {"type": "object"}}});

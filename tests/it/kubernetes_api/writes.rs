@@ -1,6 +1,6 @@
 //! What Kubernetes gets back.
 
-use anyhow::{Result, ensure};
+use anyhow::{Context, Result, ensure};
 use serde_json::{Value, json};
 use testbed::{Mesh, wait_until};
 
@@ -28,7 +28,8 @@ pub(super) fn pods_get_objects(mesh: &mut Mesh) -> Result<()> {
 }
 
 pub(super) fn lost_and_unmanaged_pods_are_found(mesh: &mut Mesh) -> Result<()> {
-    let alarms = shows("Pod shop/older: another network plugin", || causeway(mesh, 0, "statedb show alarms"))?;
+    let alarms =
+        shows("Pod shop/older: this installation has not connected it", || causeway(mesh, 0, "statedb show alarms"))?;
     ensure!(!alarms.contains("Pod shop/web"), "{alarms}");
     has_event(mesh, "Pod", "delete the pod")?;
     has_event(mesh, "Pod", "hostPort has no effect")?;
@@ -36,6 +37,37 @@ pub(super) fn lost_and_unmanaged_pods_are_found(mesh: &mut Mesh) -> Result<()> {
     wait_until("the endpoint without a sandbox is deleted", WITHIN, || {
         let ips = causeway(mesh, 0, "statedb show ips")?;
         ensure!(!ips.contains("shop/lost") && ips.contains("shop/web"), "{ips}");
+        Ok(())
+    })
+}
+
+pub(super) fn ciliums_objects_follow_what_is_true(mesh: &mut Mesh) -> Result<()> {
+    let endpoints = "/apis/cilium.io/v2/namespaces/shop/ciliumendpoints";
+    for path in [&format!("{endpoints}/web"), "/apis/cilium.io/v2/ciliumnodes/east-1"] {
+        api(mesh).delete(path)?;
+        shows("uid", || api(mesh).get(path))?;
+    }
+    // An earlier installation has left this object, and its pod has ended since.
+    let left = json!({"apiVersion": "cilium.io/v2", "kind": "CiliumEndpoint", "metadata": {"name": "job"}});
+    apply(mesh, endpoints, left)?;
+    with_status(mesh, PODS, objects::pod(0, "job", "job"), json!({"phase": "Succeeded"}))?;
+    wait_until("only pods with a network have objects", WITHIN, || {
+        let list = api(mesh).get(endpoints)?;
+        let names: Vec<_> = list["items"].as_array().into_iter().flatten().map(|it| &it["metadata"]["name"]).collect();
+        ensure!(names == ["exposed", "web"], "{names:?}");
+        Ok(())
+    })
+}
+
+/// Its addresses used to stay until its lease ended.
+pub(super) fn a_deleted_node_is_gone_once_its_agent_is(mesh: &mut Mesh) -> Result<()> {
+    let range = mesh.node("east-2")?.range4.to_string();
+    shows(&range, || causeway(mesh, 0, "ip list"))?;
+    mesh.agents.get_mut("east-2").context("no agent")?.kill()?;
+    api(mesh).delete("/api/v1/nodes/east-2")?;
+    wait_until("the node is gone", WITHIN, || {
+        let known = causeway(mesh, 0, "node list")? + &causeway(mesh, 0, "ip list")?;
+        ensure!(known.contains("east-1") && !known.contains("east-2") && !known.contains(&range), "{known}");
         Ok(())
     })
 }

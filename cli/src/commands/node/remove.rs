@@ -6,9 +6,9 @@ use anyhow::{Context, Result, bail, ensure};
 use api::{ClusterHealth, paths};
 use kvstore::{Backend, KEY_LEASE_TTL, Range};
 use model::{ClusterName, NodeName};
+use operator::NodeKeys;
 use wire::own;
 
-use super::keys::NodeKeys;
 use crate::client::Socket;
 use crate::commands::kvstore::default_store;
 use crate::output::print;

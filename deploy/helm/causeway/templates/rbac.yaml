@@ -14,9 +14,9 @@ rules:
   {{- include "causeway.commonRules" . | nindent 2 }}
   - {apiGroups: [""], resources: [pods], verbs: [list, watch]}
   - {apiGroups: [cilium.io], resources: [ciliumcidrgroups, ciliuml2announcementpolicies, ciliumegressgatewaypolicies], verbs: [list, watch]}
-  - {apiGroups: [cilium.io], resources: [ciliumnodes], verbs: [create, patch]}
+  - {apiGroups: [cilium.io], resources: [ciliumnodes], verbs: [list, watch, create, patch]}
   {{- if not .Values.disableEndpointCRD }}
-  - {apiGroups: [cilium.io], resources: [ciliumendpoints], verbs: [create, patch]}
+  - {apiGroups: [cilium.io], resources: [ciliumendpoints], verbs: [list, watch, create, patch, delete]}
   {{- end }}
   {{- if eq .Values.ipam.mode "kubernetes" }}
   - {apiGroups: [""], resources: [nodes], verbs: [get]}
@@ -39,6 +39,14 @@ rules:
   - {apiGroups: [""], resources: [services/status], verbs: [patch]}
   - {apiGroups: [multicluster.x-k8s.io], resources: [serviceexports], verbs: [list, watch]}
   - {apiGroups: [cilium.io], resources: [ciliumnetworkpolicies/status, ciliumclusterwidenetworkpolicies/status], verbs: [patch]}
+  {{- if .Values.clustermesh.mcsapi.enabled }}
+  - {apiGroups: [multicluster.x-k8s.io], resources: [serviceimports], verbs: [create, update, delete]}
+  - {apiGroups: [multicluster.x-k8s.io], resources: [serviceimports/status, serviceexports/status], verbs: [update]}
+  - {apiGroups: [""], resources: [services], verbs: [create, update, delete]}
+  {{- end }}
+  {{- if or .Values.clustermesh.mcsapi.enabled .Values.clustermesh.enableEndpointSliceSynchronization }}
+  - {apiGroups: [discovery.k8s.io], resources: [endpointslices], verbs: [create, update, delete]}
+  {{- end }}
   {{- if .Values.operator.removeNodeTaints }}
   - {apiGroups: [""], resources: [nodes], verbs: [patch]}
   {{- end }}

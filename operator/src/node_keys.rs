@@ -12,7 +12,7 @@ use wire::{Source, identity, ip, own};
 
 /// The keys of a node in the store.
 #[derive(Debug, Default)]
-pub(super) struct NodeKeys {
+pub struct NodeKeys {
     /// Pod addresses and references to identities. They are deleted first, so that no entry points to a node that no
     /// longer exists.
     users: Vec<Bytes>,
@@ -28,7 +28,8 @@ pub(super) struct NodeKeys {
 // === impl NodeKeys ===
 
 impl NodeKeys {
-    pub(super) async fn find(store: &dyn Backend, cluster: &ClusterName, name: &NodeName) -> Result<Self> {
+    /// Reads the keys of a node.
+    pub async fn find(store: &dyn Backend, cluster: &ClusterName, name: &NodeName) -> Result<Self> {
         let mut left = Self { turn: own::ipam_turn_key(cluster).into(), ..Self::default() };
         let mut hosts: BTreeSet<IpAddr> = BTreeSet::new();
         let node_key = wire::node::key(cluster, name);
@@ -56,6 +57,13 @@ impl NodeKeys {
             left.leases.extend(kv.lease);
             left.own.push(kv.key);
         }
+        // A new node may have got the address of this one.
+        let prefix = wire::node::prefix(Source::State, cluster);
+        for kv in list(store, prefix.clone(), 0).await?.kvs.iter().filter(|kv| kv.key != node_key.as_bytes()) {
+            let key = String::from_utf8_lossy(&kv.key);
+            let other = wire::node::decode(&key, key.strip_prefix(&prefix).unwrap_or_default(), &kv.value);
+            hosts.retain(|ip| !other.iter().flat_map(|node| node.addresses.iter()).any(|it| it.ip == *ip));
+        }
         if hosts.is_empty() {
             return Ok(left);
         }
@@ -78,12 +86,13 @@ impl NodeKeys {
         Ok(left)
     }
 
-    pub(super) fn is_empty(&self) -> bool {
+    /// Whether the store has nothing of the node.
+    pub fn is_empty(&self) -> bool {
         self.own.is_empty() && self.users.is_empty()
     }
 
     /// The longest remaining time of its leases; `None` if it has no lease.
-    pub(super) async fn lease_time_left(&self, store: &dyn Backend) -> Result<Option<Duration>> {
+    pub async fn lease_time_left(&self, store: &dyn Backend) -> Result<Option<Duration>> {
         let mut longest = None;
         for lease in &self.leases {
             match store.lease_time_left(*lease).await {
@@ -97,7 +106,7 @@ impl NodeKeys {
 
     /// Deletes all keys, and returns a description. One key at a time: agents treat keys that disappear together as the
     /// end of a lease, and keep them.
-    pub(super) async fn remove(self, store: &dyn Backend) -> Result<String> {
+    pub async fn remove(self, store: &dyn Backend) -> Result<String> {
         for key in &self.users {
             store.delete(key.clone()).await?;
         }
