@@ -198,6 +198,14 @@ pub struct Args {
 // === impl Args ===
 
 impl Args {
+    /// Parses a command line.
+    #[cfg(test)]
+    pub(crate) fn of_words(words: &[&str]) -> Self {
+        let command = <Self as clap::Args>::augment_args(clap::Command::new("agent"));
+        let matches = command.try_get_matches_from(["agent"].iter().chain(words)).unwrap();
+        clap::FromArgMatches::from_arg_matches(&matches).unwrap()
+    }
+
     /// The node's name.
     ///
     /// # Errors

@@ -22,7 +22,7 @@ use crate::propagation::{self, Arrivals};
 use crate::underlay_change::Underlay;
 use crate::{
     Args, alarms, cni_configuration, controllers, defaults, disk_space, dns_proxy, examination, exports, kubernetes,
-    monitor, node, node_events, node_health, own_node, pod_mtu, pod_ranges, preflight, range_check, readiness,
+    missing_features, monitor, node, node_events, node_health, own_node, pod_mtu, pod_ranges, preflight, range_check, readiness,
     refused_policies, restore, snapshots, status, store, traffic,
 };
 
@@ -69,6 +69,9 @@ pub(crate) async fn assemble(process: &Process, args: &Args) -> Result<Agent> {
     tables.nodes.write.upsert(NodeRow { node: Arc::new(own.clone()) });
     for identity in exports::reserved_identities(&args.own.name, &args.fixed_identity_mapping) {
         tables.identities.write.upsert(identity);
+    }
+    for alarm in missing_features::alarms(args)? {
+        tables.alarms.write.upsert(alarm);
     }
     let saved = args.lib_dir.join("snapshots");
     snapshots::restore(&saved, &tables);

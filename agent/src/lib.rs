@@ -27,6 +27,7 @@ mod kubernetes;
 mod local_addresses;
 mod mesh_view;
 mod metrics;
+mod missing_features;
 mod monitor;
 mod node;
 mod node_events;
@@ -56,6 +57,7 @@ use std::process::ExitCode;
 use runtime::Process;
 
 pub use args::{Args, pins};
+pub use missing_features::{missing_feature, options_of_missing_features};
 pub use pod_ranges::PreAllocation;
 
 /// Runs the agent until it is told to stop or one of its tasks dies.

@@ -5,11 +5,7 @@
 //!
 //! Options that Causeway has are never looked up here.
 
-mod unsupported;
-
 use runtime::Foreign;
-
-use self::unsupported::{LACKING, Wish};
 
 /// Options of Cilium 1.18 to 1.20, and keys of its ConfigMap that no process reads.
 const NAMES: &str = include_str!("cilium_options/names.txt");
@@ -19,18 +15,7 @@ pub(crate) fn meaning(option: &str, value: &str) -> Option<Foreign> {
     if !NAMES.split_whitespace().any(|name| name == option) {
         return None;
     }
-    let row = LACKING.iter().find(|(name, ..)| *name == option);
-    let asks = row.filter(|(_, wish, _)| match wish {
-        Wish::On => !is_off(value),
-        Wish::OtherThan(usual) => !usual.contains(&value.trim().to_lowercase().as_str()),
-    });
-    Some(asks.map_or(Foreign::Idle, |(.., what)| Foreign::Lacking(what)))
-}
-
-/// Whether the value means "off" in any of the spellings that ConfigMaps use.
-fn is_off(value: &str) -> bool {
-    let value = value.trim().to_lowercase();
-    ["", "false", "f", "0", "0s", "none", "disabled", "off", "no", "{}", "[]"].contains(&value.as_str())
+    Some(agent::missing_feature(option, value).map_or(Foreign::Idle, Foreign::Lacking))
 }
 
 #[cfg(test)]
@@ -63,9 +48,10 @@ mod tests {
 
     #[test]
     fn each_row_is_an_option_of_ciliums() {
-        for (at, (option, ..)) in LACKING.iter().enumerate() {
+        let options: Vec<_> = agent::options_of_missing_features().collect();
+        for (at, option) in options.iter().enumerate() {
             assert!(NAMES.split_whitespace().any(|name| name == *option), "{option}");
-            assert!(LACKING[..at].iter().all(|(other, ..)| other != option), "{option} twice");
+            assert!(!options[..at].contains(option), "{option} twice");
         }
     }
 }

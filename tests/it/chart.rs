@@ -1,8 +1,11 @@
 //! Renders the Helm chart without a cluster: values that are wrong, values without effect, and Cilium's own values.
 
+mod protection;
+
 use std::process::Command;
 
 use anyhow::{Result, ensure};
+use serde_json::Value;
 use testbed::kubernetes::{CHART, program};
 
 const MESH: &str = "cluster.name=east,cluster.id=1,clustermesh.useAPIServer=true,clustermesh.config.enabled=true";
@@ -25,20 +28,60 @@ fn render(arguments: &[&str]) -> Result<String> {
     Ok(String::from_utf8(output.stdout)?)
 }
 
-/// The values that the notes name.
-fn without_effect(rendered: &str) -> Vec<&str> {
+/// The objects that `helm template` prints.
+struct Objects(Vec<Value>);
+
+impl Objects {
+    fn of(values: &str) -> Self {
+        Self::try_of(&["--set", values]).unwrap_or_else(|error| panic!("{values}: {error}"))
+    }
+
+    fn try_of(arguments: &[&str]) -> Result<Self> {
+        let mut helm = Command::new(program("helm")?);
+        helm.env("KUBECONFIG", "/dev/null").args(["template", "causeway", CHART, "--namespace=kube-system"]);
+        let output = helm.arg("--set=store.nodeName=n1,store.address=192.0.2.1").args(arguments).output()?;
+        ensure!(output.status.success(), "{}", String::from_utf8_lossy(&output.stderr));
+        Ok(Self(serde_saphyr::from_multiple(&String::from_utf8(output.stdout)?)?))
+    }
+
+    /// Null if there is none.
+    fn get(&self, kind: &str, name: &str) -> &Value {
+        let found = self.0.iter().find(|object| object["kind"] == kind && object["metadata"]["name"] == name);
+        found.unwrap_or(&Value::Null)
+    }
+
+    fn option(&self, name: &str) -> &Value {
+        &self.get("ConfigMap", "causeway-config")["data"][name]
+    }
+}
+
+/// The values that the notes name as losses.
+fn losses(rendered: &str) -> Vec<&str> {
     let lines = rendered.lines().skip_while(|line| !line.starts_with("WARNING")).skip(1);
-    lines.filter_map(|line| line.trim().split(['=', ':']).next()).filter(|name| !name.is_empty()).collect()
+    let mut names: Vec<_> = lines.filter_map(|line| line.trim().split_once(": ")).flat_map(|(names, _)| names.split(", ")).collect();
+    names.sort_unstable();
+    names
 }
 
 #[test]
-fn exactly_the_values_without_effect_are_named() {
+fn the_notes_name_what_is_lost_and_nothing_else() {
     with_helm(|| {
-        assert_eq!(without_effect(&render(&[]).unwrap()), [""; 0]);
+        assert!(render(&[]).unwrap().trim_end().ends_with("The status names them."));
         let values = "l7Proxy=true,kubeProxyReplacement=true,routingMode=tunnel,hubble.relay.enabled=true,operator.replica=1,\
-                      operator.replicas=1,nodeSelector.disk=ssd,extraConfig.log-level=warn,encryption.enabled=false";
-        let expected = ["hubble.relay.enabled", "operator.replica", "l7Proxy"];
-        assert_eq!(without_effect(&render(&["--set", values]).unwrap()), expected);
+                      operator.replicas=1,nodeSelector.disk=ssd,extraConfig.log-level=warn,encryption.enabled=false,\
+                      hubble.relay.replicas=2,socketLB.hostNamespaceOnly=true,gatewayAPI.enabled=false,pprof.port=1,\
+                      pprof.enabled=false,endpointRoutes.enabled=true,bgpControlPlane.enabled=true";
+        let rendered = render(&["--set", values]).unwrap();
+        assert_eq!(losses(&rendered), ["bgpControlPlane.enabled", "hubble.relay.enabled", "l7Proxy"]);
+        for text in [
+            "Tuning without effect: endpointRoutes\n",
+            "have no effect: operator.replica\n",
+            "bgpControlPlane.enabled: there is no BGP, so routers learn neither",
+            "enable-bgp-control-plane: \"true\"",
+            "enable-hubble: \"true\"",
+        ] {
+            assert!(rendered.contains(text), "{text}");
+        }
     });
 }
 
@@ -98,10 +141,6 @@ fn the_whole_values_file_of_cilium_is_accepted() {
             rendered.contains("identity-allocation-mode: \"crd\"") && rendered.contains("ipv4-cidr: \"10.0.0.0/8\"")
         );
         assert!(!rendered.contains("cilium/cilium"), "pods would run Cilium's image");
-        let named = without_effect(&rendered);
-        assert!(
-            named.contains(&"hubble.enabled") && named.contains(&"image") && !named.contains(&"cluster.name"),
-            "{named:?}"
-        );
+        assert_eq!(losses(&rendered), ["hubble.enabled", "image", "l7Proxy"]);
     });
 }

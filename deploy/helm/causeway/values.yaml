@@ -1,5 +1,8 @@
-# Every value that has an effect. The names are those of Cilium's chart, except for `store` and `prometheus.rules`.
-# Other values are accepted, and named in the notes that `helm install` prints.
+# Every value that has an effect. The names are those of Cilium's chart, except for `store`, `waive` and `prometheus.rules`.
+# Other values are accepted, and the notes that `helm install` prints say what is lost.
+
+# A value that promises protection which Causeway cannot give fails the rendering, unless it is named here: [encryption.enabled].
+waive: []
 
 # One image has all processes: `cargo xtask image`.
 image:
@@ -250,6 +253,15 @@ clustermesh:
       # The API server also listens on this port of its own node, so it needs no kube-proxy there.
       nodePort: 32379
       annotations: {}
+      labels: {}
+      externalTrafficPolicy: Cluster
+      internalTrafficPolicy: Cluster
+      # For the type LoadBalancer.
+      loadBalancerClass: ""
+      loadBalancerIP: ""
+      loadBalancerSourceRanges: []
+      # true: you create the Service.
+      externallyCreated: false
     # Mirror other clusters into this cluster's store. Otherwise each agent connects to each cluster.
     kvstoremesh:
       enabled: true

@@ -1,5 +1,5 @@
-//! Derives two files of the Helm chart from its `values.yaml`: the schema, and the names of the values that have an effect.
-//! Templates can read neither the defaults nor the schema.
+//! Derives two files of the Helm chart from its `values.yaml`: the schema, and the defaults for templates, which
+//! can read neither `values.yaml` nor the schema.
 
 use std::fs;
 use std::path::{Path, PathBuf};
@@ -17,7 +17,7 @@ pub(super) fn files(root: &Path) -> Result<[(PathBuf, String); 2]> {
     let mut schema = schema("", &values);
     schema["$schema"] = "http://json-schema.org/draft-07/schema#".into();
     schema["$comment"] = "Generated from values.yaml by `cargo xtask codegen`.".into();
-    let files = [("values.schema.json", schema), ("files/known-values.json", known("", &values))];
+    let files = [("values.schema.json", schema), ("files/defaults.json", defaults("", &values))];
     Ok(files.map(|(name, value)| (chart.join(name), format!("{value:#}\n"))))
 }
 
@@ -27,8 +27,13 @@ fn section(path: &str, value: &Value, each: fn(&str, &Value) -> Value) -> Option
     Some(fields.iter().map(|(name, value)| (name.clone(), each(&format!("{path}.{name}"), value))).collect())
 }
 
-fn known(path: &str, value: &Value) -> Value {
-    section(path, value, known).unwrap_or(true.into())
+/// Lists and free maps are empty here, because a user who sets one to null wants it empty.
+fn defaults(path: &str, value: &Value) -> Value {
+    section(path, value, defaults).unwrap_or_else(|| match value {
+        Value::Array(_) => json!([]),
+        Value::Object(_) => json!({}),
+        single => single.clone(),
+    })
 }
 
 /// A value has the type of its default, unless it is listed here.
@@ -42,6 +47,7 @@ fn schema(path: &str, value: &Value) -> Value {
         (".clustermesh.maxConnectedClusters", _) => json!({"enum": [255, 511]}),
         (".clustermesh.config.clusters", _) => json!({"type": ["array", "object"]}),
         (".clustermesh.apiserver.service.type", _) => json!({"enum": ["NodePort", "LoadBalancer", "ClusterIP"]}),
+        _ if path.ends_with("TrafficPolicy") => json!({"enum": ["Cluster", "Local"]}),
         (".clustermesh.apiserver.tls.authMode", _) => json!({"enum": ["legacy", "migration", "cluster"]}),
         (".clustermesh.apiserver.tls.auto.method" | ".store.tls.method", _) => {
             json!({"enum": ["helm", "cronJob", "certmanager"]})

@@ -1,10 +1,10 @@
 {{/* What the pods of all processes have in common. */}}
 
-{{/* Takes (list $ NAME). */}}
+{{/* Takes (list $ NAME), and optionally further labels. */}}
 {{- define "causeway.metadata" -}}
-name: {{ last . }}
+name: {{ index . 1 }}
 namespace: {{ (first .).Release.Namespace }}
-labels: {app.kubernetes.io/part-of: causeway}
+labels: {{ merge (dict "app.kubernetes.io/part-of" "causeway") (slice . 2 | first | default dict) | toJson }}
 {{- end }}
 
 {{- define "causeway.isCiliumImage" }}

@@ -1,3 +1,4 @@
+{{- include "causeway.complete" . }}
 {{- $cni := .Values.cni }}
 apiVersion: apps/v1
 kind: DaemonSet

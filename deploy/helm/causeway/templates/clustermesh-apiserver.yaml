@@ -1,3 +1,4 @@
+{{- include "causeway.complete" . }}
 {{- define "causeway.meshArgs" -}}
 - --cluster-name={{ .Values.cluster.name }}
 - --cluster-id={{ .Values.cluster.id }}
@@ -11,7 +12,7 @@
 
 {{- if .Values.clustermesh.useAPIServer }}
 {{- $server := .Values.clustermesh.apiserver }}
-{{- $port := $server.service.nodePort }}
+{{- $port := $server.service.nodePort | default 32379 }}
 {{- if and $server.metrics.enabled .Values.prometheus.enabled (eq (int $server.metrics.port) (int .Values.prometheus.port)) }}
   {{- fail "clustermesh.apiserver.metrics.port must differ from prometheus.port: both pods use the host's network" }}
 {{- end }}
@@ -32,20 +33,31 @@ kind: ConfigMap
 metadata: {{- include "causeway.metadata" (list . "clustermesh-remote-users") | nindent 2 }}
 data:
   users.yaml: {{ dict "users" $users | toYaml | quote }}
+{{- with $server.service }}{{ if not .externallyCreated }}
 ---
 apiVersion: v1
 kind: Service
-metadata: {{- include "causeway.metadata" (list . "clustermesh-apiserver") | nindent 2 }}
-  annotations: {{ toJson $server.service.annotations }}
+metadata: {{- include "causeway.metadata" (list $ "clustermesh-apiserver" .labels) | nindent 2 }}
+  annotations: {{ toJson .annotations }}
 spec:
-  type: {{ $server.service.type }}
+  type: {{ .type }}
+  internalTrafficPolicy: {{ .internalTrafficPolicy }}
+  {{- if ne .type "ClusterIP" }}
+  externalTrafficPolicy: {{ .externalTrafficPolicy }}
+  {{- end }}
+  {{- if eq .type "LoadBalancer" }}
+  {{- range $name, $value := pick . "loadBalancerClass" "loadBalancerIP" "loadBalancerSourceRanges" }}{{ if $value }}
+  {{ $name }}: {{ toJson $value }}
+  {{- end }}{{ end }}
+  {{- end }}
   selector: {k8s-app: clustermesh-apiserver}
   ports:
     - port: 2379
       targetPort: {{ $port }}
-      {{- if eq $server.service.type "NodePort" }}
+      {{- if eq .type "NodePort" }}
       nodePort: {{ $port }}
       {{- end }}
+{{- end }}{{ end }}
 ---
 apiVersion: apps/v1
 kind: Deployment

@@ -1,3 +1,4 @@
+{{- include "causeway.complete" . }}
 {{- $pool := .Values.ipam.operator }}
 {{- $options := dict
   "cluster-name" .Values.cluster.name
@@ -81,6 +82,10 @@
     {{- $_ = set $options "cluster-pool-ipv6-cidr" (join "," $pool.clusterPoolIPv6PodCIDRList | default (printf "fd00:%d::/104" $id)) }}
     {{- $_ = set $options "cluster-pool-ipv6-mask-size" $pool.clusterPoolIPv6MaskSize }}
   {{- end }}
+{{- end }}
+{{- /* Agents raise an alarm for each of these. */}}
+{{- range include "causeway.missingFeatures" . | fromJson }}
+  {{- if .option }}{{ $_ := set $options (tpl .option $) (ternary "true" .value (eq .option "enable-hubble")) }}{{ end }}
 {{- end }}
 {{- range $name, $value := .Values.extraConfig }}{{ $_ := set $options $name $value }}{{ end }}
 apiVersion: v1

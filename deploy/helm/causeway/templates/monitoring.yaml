@@ -1,3 +1,4 @@
+{{- include "causeway.complete" . }}
 {{- with .Values.dashboards }}{{ if .enabled }}
 apiVersion: v1
 kind: ConfigMap

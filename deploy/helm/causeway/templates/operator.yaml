@@ -1,3 +1,4 @@
+{{- include "causeway.complete" . }}
 {{- $operator := .Values.operator }}
 apiVersion: apps/v1
 kind: Deployment

@@ -1,3 +1,4 @@
+{{- include "causeway.complete" . }}
 {{- /* Processes follow these files, so a cluster is added or removed without a restart. */}}
 {{- $clusters := include "causeway.remoteClusters" . | fromJson }}
 {{- if and (or $clusters .Values.clustermesh.useAPIServer) (or (eq .Values.cluster.name "default") (not (int .Values.cluster.id))) }}

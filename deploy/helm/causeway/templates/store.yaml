@@ -1,3 +1,4 @@
+{{- include "causeway.complete" . }}
 {{- if not .Values.etcd.enabled }}
 {{- $store := .Values.store }}
 {{- $node := include "causeway.store" . | fromJson }}

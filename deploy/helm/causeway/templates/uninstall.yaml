@@ -1,3 +1,4 @@
+{{- include "causeway.complete" . }}
 {{- /* Programs, maps and the CNI files outlive an agent, so that it can restart under traffic. These hooks remove them. */}}
 {{- if .Values.cni.uninstall }}
 {{- $cni := .Values.cni }}

@@ -1,3 +1,4 @@
+{{- include "causeway.complete" . }}
 {{- if and (not .Values.etcd.enabled) (eq .Values.store.tls.method "certmanager") }}
 apiVersion: cert-manager.io/v1
 kind: Issuer

@@ -1,3 +1,4 @@
+{{- include "causeway.complete" . }}
 {{- /* An upgrade keeps what is in the cluster. A certificate is issued again only if its request or its authority has changed. */}}
 {{- $days := 3650 }}
 {{- $authorities := dict }}

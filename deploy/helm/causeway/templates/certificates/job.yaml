@@ -1,3 +1,4 @@
+{{- include "causeway.complete" . }}
 {{- define "causeway.certificatesPod" -}}
 {{ include "causeway.scheduling" (list . .Values.operator "system-cluster-critical") }}
 {{ include "causeway.nonRoot" . }}

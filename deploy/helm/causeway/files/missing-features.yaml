@@ -1,0 +1,72 @@
+# Values of Cilium's chart that ask for something that Causeway lacks.
+#
+#   loses     the consequence, for Helm's notes
+#   usual     the values that ask for nothing, besides empty ones; default: false
+#   option    Cilium's key in the ConfigMap, by which agents raise an alarm; a template
+#   protects  the rendering fails, unless the value's name is in `waive`
+
+encryption.enabled:
+  loses: traffic between nodes is NOT encrypted
+  option: 'enable-{{ .Values.encryption.type | default "ipsec" }}'
+  protects: true
+extraConfig.enable-ipsec: &encrypted {loses: traffic between nodes is NOT encrypted, protects: true}
+extraConfig.enable-wireguard: *encrypted
+extraConfig.enable-ztunnel: *encrypted
+extraConfig.encrypt-node: *encrypted
+authentication.mutual.spire.enabled: &authenticated {loses: pods are NOT authenticated to each other, protects: true}
+extraConfig.mesh-auth-mutual-enabled: *authenticated
+extraConfig.bpf-lb-source-range-all-types: &ranges
+  loses: source ranges of a Service do NOT guard its node ports and cluster IPs
+  protects: true
+bpf.lbSourceRangeAllTypes: {<<: *ranges, option: bpf-lb-source-range-all-types}
+extraConfig.nodeport-addresses: &addresses {loses: node ports are NOT limited to these addresses, protects: true}
+nodePort.addresses: {<<: *addresses, option: nodeport-addresses}
+extraConfig.enable-k8s-cluster-network-policy: &cluster {loses: ClusterNetworkPolicies are NOT enforced, protects: true}
+k8sClusterNetworkPolicy.enabled: {<<: *cluster, option: enable-k8s-cluster-network-policy}
+extraConfig.enable-non-default-deny-policies: &deny
+  loses: a policy can still turn off default deny
+  usual: [true]
+  protects: true
+enableNonDefaultDenyPolicies: {<<: *deny, option: enable-non-default-deny-policies}
+extraConfig.static-cnp-path: {loses: the policies in this directory are NOT enforced, protects: true}
+extraConfig.enable-xdp-prefilter: {loses: NO filter runs before the node's stack, protects: true}
+operator.prometheus.tls.enabled: {loses: the operator serves its metrics WITHOUT TLS, protects: true}
+
+hubble.enabled: &hubble {loses: "there is no Hubble, so no flow logs, flow metrics or UI; `causeway monitor` shows packets", option: enable-hubble}
+hubble.relay.enabled: *hubble
+hubble.ui.enabled: *hubble
+hubble.metrics.enabled: *hubble
+l7Proxy: &proxy {loses: "there is no Envoy, so ports with HTTP rules are closed; DNS rules work"}
+envoy.enabled: *proxy
+envoyConfig.enabled: {loses: CiliumEnvoyConfigs have no effect, option: enable-envoy-config}
+loadBalancer.l7.backend: {loses: "Services are balanced by connection, not by request", usual: [disabled], option: loadbalancer-l7}
+gatewayAPI.enabled: {loses: Gateways and their routes serve no traffic, option: enable-gateway-api}
+ingressController.enabled: {loses: Ingresses of the class cilium serve no traffic, option: enable-ingress-controller}
+bgpControlPlane.enabled: &bgp
+  loses: "there is no BGP, so routers learn neither pod ranges nor addresses of load balancers; see l2announcements"
+  option: enable-bgp-control-plane
+bgp.enabled: *bgp
+localRedirectPolicies.enabled: &redirects
+  loses: "CiliumLocalRedirectPolicies redirect nothing, so pods bypass node-local caches"
+  option: enable-local-redirect-policy
+localRedirectPolicy: *redirects
+tunnelProtocol: {loses: "the tunnel is VXLAN, so firewalls must let UDP 8472 through", usual: [vxlan], option: tunnel-protocol}
+loadBalancer.dsrDispatch: {loses: "DSR uses an IP option, which some networks drop", usual: [opt], option: bpf-lb-dsr-dispatch}
+bpf.datapathMode: {loses: "pods get veth pairs, which cost more for each packet", usual: [veth, auto], option: datapath-mode}
+bpf.lbExternalClusterIP: {loses: clients outside the cluster reach no cluster IP, option: bpf-lb-external-clusterip}
+l2podAnnouncements.enabled: {loses: addresses of pods are not announced to the local network, option: enable-l2-pod-announcements}
+nat46x64Gateway.enabled: {loses: nothing translates between IPv4 and IPv6, option: enable-nat46x64-gateway}
+vtep.enabled: {loses: no tunnel leads to other endpoints than nodes, option: enable-vtep}
+policyCIDRMatchMode: {loses: rules with CIDRs match neither nodes nor pods, option: policy-cidr-match-mode}
+policyDenyResponse: {loses: "denied packets get no answer, so clients wait for their timeout", usual: [none], option: policy-deny-response}
+egressMasqueradeInterfaces: {loses: "pods are masqueraded on all of `devices`"}
+daemon.enableSourceIPVerification: {loses: packets of a pod with another source than its address are dropped, usual: [true]}
+enableLBIPAM: &pools {loses: "address pools also serve Services without a loadBalancerClass; give them a serviceSelector", usual: [true, lbipam]}
+defaultLBServiceIPAM: *pools
+operator.enabled: {loses: the operator is installed all the same, usual: [true]}
+agent: {loses: the agents are installed all the same, usual: [true]}
+rbac.create: {loses: roles and service accounts are created all the same, usual: [true]}
+cni.chainingMode: {loses: "Causeway is the first plugin, and connects the pods itself", usual: [none, portmap]}
+clustermesh.apiserver.kvstoremesh.kvstoreMode: {loses: other clusters are mirrored into this cluster's store, usual: [internal, external]}
+tls.caBundle.key: {loses: the key ca.crt of the bundle is read, usual: [ca.crt]}
+tls.caBundle.useSecret: {loses: "the bundle is read from a ConfigMap, not from a Secret"}

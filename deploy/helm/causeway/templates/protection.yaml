@@ -1,0 +1,22 @@
+{{- /* Refuses values that promise protection and would give none. Notes are not enough: `helm template` does not print them. */}}
+{{- include "causeway.complete" . }}
+{{- $broken := dict }}
+{{- range $path, $feature := include "causeway.missingFeatures" . | fromJson }}
+  {{- if $feature.protects }}{{ $_ := set $broken $path (print "Causeway lacks this, so " $feature.loses) }}{{ end }}
+{{- end }}
+{{- with .Values.clustermesh.apiserver.service }}
+  {{- if and $.Values.clustermesh.useAPIServer .loadBalancerSourceRanges (ne .type "LoadBalancer") }}
+    {{- $why := printf "it needs the type LoadBalancer, so this Service of type %s is open to ALL addresses" .type }}
+    {{- $_ := set $broken "clustermesh.apiserver.service.loadBalancerSourceRanges" $why }}
+  {{- end }}
+{{- end }}
+{{- range ternary .Values.etcd.endpoints list (and .Values.etcd.enabled .Values.etcd.ssl) }}
+  {{- if hasPrefix "http://" . }}{{ $_ := set $broken "etcd.ssl" (printf "it needs https, so %s is reached WITHOUT TLS" .) }}{{ end }}
+{{- end }}
+{{- range .Values.waive }}{{ $_ := unset $broken . }}{{ end }}
+{{- if $broken }}
+  {{- $lines := list }}
+  {{- range $path, $why := $broken }}{{ $lines = append $lines (printf "%s has no effect: %s" $path $why) }}{{ end }}
+  {{- $names := concat .Values.waive (keys $broken | sortAlpha) | join "," }}
+  {{- fail (printf "%s. Remove the value, or do without the protection: --set 'waive={%s}'" (join "; " $lines) $names) }}
+{{- end }}

@@ -1,0 +1,59 @@
+//! Values that promise protection take effect, or fail the rendering.
+
+use serde_json::json;
+
+use super::{MESH, Objects, with_helm};
+
+const SERVICE: &str = "clustermesh.apiserver.service";
+
+/// `encryption.enabled=true` installed, and encrypted nothing.
+#[test]
+fn protection_that_would_be_missing_fails_the_rendering_unless_it_is_waived() {
+    with_helm(|| {
+        let asked = [
+            "authentication.mutual.spire.enabled=true",
+            "bpf.lbSourceRangeAllTypes=true",
+            "clustermesh.apiserver.service.loadBalancerSourceRanges={192.0.2.0/24}",
+            "enableNonDefaultDenyPolicies=false",
+            "encryption.enabled=true",
+            "etcd.ssl=true",
+            "extraConfig.enable-ipsec=true",
+            "k8sClusterNetworkPolicy.enabled=true",
+            "nodePort.addresses={192.0.2.0/24}",
+            "operator.prometheus.tls.enabled=true",
+        ];
+        let values = format!(
+            "{MESH},{},encryption.type=wireguard,etcd.enabled=true,etcd.endpoints={{http://192.0.2.1:2379}}",
+            asked.join(",")
+        );
+        let names = asked.map(|value| value.split_once('=').unwrap().0);
+        let waiver = format!("waive={{{}}}", names.join(","));
+        let error = Objects::try_of(&["--set", &values]).err().unwrap().to_string();
+        assert!(error.contains("is NOT encrypted") && error.contains(&waiver), "{error}");
+
+        let all_but_one = waiver.replace("encryption.enabled,", "");
+        let error = Objects::try_of(&["--set", &values, "--set", &all_but_one]).err().unwrap().to_string();
+        assert_eq!(error.matches("has no effect").count(), 1, "{error}");
+
+        let waived = Objects::of(&format!("{values},{waiver}"));
+        assert_eq!(waived.option("enable-wireguard"), "true", "agents raise no alarm");
+    });
+}
+
+/// The Service was open to all, at another address than peers had.
+#[test]
+fn the_service_of_the_mesh_has_its_address_and_its_source_ranges() {
+    with_helm(|| {
+        let objects = Objects::of(&format!(
+            "{MESH},{SERVICE}.type=LoadBalancer,{SERVICE}.loadBalancerIP=192.0.2.7,{SERVICE}.nodePort=null,\
+             {SERVICE}.loadBalancerSourceRanges={{198.51.100.0/24}},{SERVICE}.loadBalancerClass=inner,\
+             {SERVICE}.externalTrafficPolicy=Local"
+        ));
+        let expected = json!({
+            "type": "LoadBalancer", "loadBalancerIP": "192.0.2.7", "loadBalancerSourceRanges": ["198.51.100.0/24"],
+            "loadBalancerClass": "inner", "externalTrafficPolicy": "Local", "internalTrafficPolicy": "Cluster",
+            "selector": {"k8s-app": "clustermesh-apiserver"}, "ports": [{"port": 2379, "targetPort": 32379}],
+        });
+        assert_eq!(objects.get("Service", "clustermesh-apiserver")["spec"], expected);
+    });
+}
