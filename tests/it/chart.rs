@@ -1,5 +1,6 @@
 //! Renders the Helm chart without a cluster: values that are wrong, values without effect, and Cilium's own values.
 
+mod cluster;
 mod protection;
 
 use std::process::Command;

@@ -38,6 +38,8 @@ store:
   port: 12379
   # Health and metrics, on the node's loopback address unless prometheus.enabled is set.
   metricsPort: 12381
+  # With cni.uninstall: delete the store's data, too.
+  uninstall: false
   tls:
     # Who issues its certificates: helm, cronJob (a Job in the cluster) or certmanager.
     method: helm
@@ -67,7 +69,7 @@ cni:
   # Install the plugin and its configuration on each node.
   install: true
   # Clean the nodes at `helm uninstall`. Their pods lose the network then.
-  uninstall: true
+  uninstall: false
   binPath: /opt/cni/bin
   confPath: /etc/cni/net.d
   # portmap serves hostPort; the nodes need that plugin and iptables.

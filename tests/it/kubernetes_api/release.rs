@@ -7,6 +7,8 @@ use testbed::kubernetes::CHART;
 
 use super::objects::{POLICIES, api, apply, policy_for};
 
+const SECRETS: &str = "/api/v1/namespaces/kube-system/secrets";
+
 pub(super) fn nonsense_is_no_policy(mesh: &mut Mesh) -> Result<()> {
     for (rule, expected) in [
         (json!({"fromEndpoint": [{}]}), "fromEndpoint: field not declared"),
@@ -26,7 +28,7 @@ pub(super) fn nonsense_is_no_policy(mesh: &mut Mesh) -> Result<()> {
 pub(super) fn certificates_outlive_upgrades(mesh: &mut Mesh) -> Result<()> {
     let api = api(mesh);
     let secret =
-        |name: &str| anyhow::Ok(api.get(&format!("/api/v1/namespaces/kube-system/secrets/{name}"))?["data"].take());
+        |name: &str| anyhow::Ok(api.get(&format!("{SECRETS}/{name}"))?["data"].take());
     let upgrade = |values: &str| api.helm(&["upgrade", "causeway", CHART, "--reuse-values", "--set", values]);
     let of_store = secret("causeway-store-client-cert")?;
     upgrade(
@@ -50,5 +52,13 @@ pub(super) fn certificates_outlive_upgrades(mesh: &mut Mesh) -> Result<()> {
     ensure!(secret("clustermesh-apiserver-server-cert")? != server, "a further address needs a new certificate");
     ensure!(secret("clustermesh-apiserver-remote-cert")? == remote, "the Job has replaced a certificate");
     ensure!(secret("causeway-store-client-cert")? == of_store, "Helm has replaced a certificate");
+
+    // Kubernetes deletes a Secret with its owner, and other clusters would refuse the next authority.
+    let owners = |name: &str| anyhow::Ok(api.get(&format!("{SECRETS}/{name}"))?["metadata"]["ownerReferences"].take());
+    ensure!(owners("cilium-ca")?.is_null(), "the mesh's authority would go with the release");
+    let metadata = json!({"name": "cilium-ca", "ownerReferences": owners("clustermesh-apiserver-server-cert")?});
+    api.apply(SECRETS, &json!({"apiVersion": "v1", "kind": "Secret", "metadata": metadata}))?;
+    job()?;
+    ensure!(owners("cilium-ca")?.is_null(), "the authority of an earlier version would go with the release");
     Ok(())
 }

@@ -18,6 +18,9 @@ use crate::output::print;
 /// The annotation that says for which request a certificate was issued.
 const ISSUED_FOR: &str = "causeway/issued-for";
 
+/// The Secret of the mesh's authority. Other clusters trust it, so it outlives the release.
+const MESH_AUTHORITY: &str = "cilium-ca";
+
 /// A certificate that the chart needs.
 #[derive(Deserialize)]
 #[serde(rename_all = "camelCase")]
@@ -36,7 +39,7 @@ struct Request {
 struct Secrets<'a> {
     connection: &'a Connection,
     namespace: &'a str,
-    /// The ConfigMap with the requests. Kubernetes deletes the Secrets with it.
+    /// The ConfigMap with the requests. Kubernetes deletes the Secrets with it, except for [`MESH_AUTHORITY`].
     owner: Value,
 }
 
@@ -82,6 +85,10 @@ impl Secrets<'_> {
 
     async fn authority(&self, name: &str) -> Result<Authority> {
         if let Some(secret) = self.connection.get(&self.path(name)).await? {
+            // Earlier versions gave it to the ConfigMap.
+            if name == MESH_AUTHORITY && secret["metadata"]["ownerReferences"][0]["uid"] == self.owner["uid"] {
+                self.connection.patch(&self.path(name), &json!({"metadata": {"ownerReferences": null}})).await?;
+            }
             let pair = CertifiedKey { certificate: text(&secret, "ca.crt")?, key: text(&secret, "ca.key")? };
             return Authority::load(&pair).with_context(|| format!("use Secret {name}"));
         }
@@ -97,7 +104,10 @@ impl Secrets<'_> {
 
     fn secret(&self, name: &str, kind: &str, files: &[(&str, &str)]) -> Value {
         let data: Value = files.iter().map(|(name, text)| (*name, BASE64_STANDARD.encode(text))).collect();
-        let metadata = json!({"name": name, "ownerReferences": [self.owner]});
+        let mut metadata = json!({"name": name});
+        if name != MESH_AUTHORITY {
+            metadata["ownerReferences"] = json!([self.owner]);
+        }
         json!({"apiVersion": "v1", "kind": "Secret", "type": kind, "metadata": metadata, "data": data})
     }
 }

@@ -7,7 +7,7 @@ use std::path::{Path, PathBuf};
 use std::time::{Duration, Instant};
 
 use anyhow::{Context, Result};
-use k8s::Connection;
+use k8s::{ApiServerOptions, Connection};
 
 use crate::output::print;
 
@@ -32,13 +32,25 @@ pub(crate) struct CleanNode {
     /// Directory to remove with its contents; may be given several times
     #[arg(long)]
     state_dir: Vec<PathBuf>,
+    /// Remove nothing while this namespace has Causeway's DaemonSet or its ConfigMap
+    #[arg(long, value_name = "NAMESPACE")]
+    unless_installed_in: Option<String>,
+    #[command(flatten)]
+    api_server: ApiServerOptions,
 }
 
 impl CleanNode {
     pub(super) async fn run(&self) -> Result<()> {
         // An agent closes its socket first, then saves its state, and unlocks its directories last.
         let is_locked = |directory| fs::File::open(directory).is_ok_and(|file| file.try_lock().is_err());
-        while UnixStream::connect(&self.socket_path).is_ok() || self.state_dir.iter().any(is_locked) {
+        loop {
+            let is_running = UnixStream::connect(&self.socket_path).is_ok() || self.state_dir.iter().any(is_locked);
+            if self.is_installed().await? {
+                return print("Causeway is installed, so nothing is removed\n");
+            }
+            if !is_running {
+                break;
+            }
             tokio::time::sleep(POLL).await;
         }
         // The configuration goes first: without it the runtime sends no more pods here.
@@ -54,6 +66,22 @@ impl CleanNode {
         }
         datapath::cleanup(&self.bpf_root).context("remove programs, maps and devices")?;
         self.state_dir.iter().try_for_each(|directory| remove(directory, fs::remove_dir_all))
+    }
+
+    /// Either object is enough, because people delete a DaemonSet to create it anew.
+    async fn is_installed(&self) -> Result<bool> {
+        let Some(namespace) = &self.unless_installed_in else { return Ok(false) };
+        let connection = Connection::open(&self.api_server).await?;
+        for path in [
+            format!("/apis/apps/v1/namespaces/{namespace}/daemonsets/causeway"),
+            format!("/api/v1/namespaces/{namespace}/configmaps/causeway-config"),
+        ] {
+            let object = connection.get(&path).await.context("nothing was removed: ask whether Causeway is installed")?;
+            if object.is_some_and(|object| object["metadata"]["deletionTimestamp"].is_null()) {
+                return Ok(true);
+            }
+        }
+        Ok(false)
     }
 }
 

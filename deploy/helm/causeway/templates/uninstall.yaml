@@ -1,5 +1,9 @@
 {{- include "causeway.complete" . }}
 {{- /* Programs, maps and the CNI files outlive an agent, so that it can restart under traffic. These hooks remove them. */}}
+{{- /* `helm template | kubectl apply` creates hooks beside the agents, so the cleaner does nothing while the release exists. */}}
+{{- if and .Values.store.uninstall (not .Values.cni.uninstall) }}
+  {{- fail "store.uninstall needs cni.uninstall=true: the hook that cleans the nodes deletes the store's data" }}
+{{- end }}
 {{- if .Values.cni.uninstall }}
 {{- $cni := .Values.cni }}
 {{- $hook := dict "helm.sh/hook" "post-delete" "helm.sh/hook-delete-policy" "before-hook-creation,hook-succeeded,hook-failed" }}
@@ -7,7 +11,8 @@
 ---
 {{ include "causeway.role" (dict "root" . "kind" "Role" "name" "causeway-uninstall" "annotations" $hook) }}
 rules:
-  - {apiGroups: [apps], resources: [daemonsets], resourceNames: [causeway-uninstall], verbs: [get]}
+  - {apiGroups: [apps], resources: [daemonsets], resourceNames: [causeway, causeway-uninstall], verbs: [get]}
+  - {apiGroups: [""], resources: [configmaps], resourceNames: [causeway-config], verbs: [get]}
   - {apiGroups: [""], resources: [events], verbs: [create]}
 ---
 apiVersion: apps/v1
@@ -21,12 +26,13 @@ spec:
       labels: {k8s-app: causeway-uninstall}
     spec:
       {{- include "causeway.scheduling" (list . .Values "system-node-critical") | nindent 6 }}
-      automountServiceAccountToken: false
+      serviceAccountName: causeway-uninstall
       initContainers:
         - name: clean
           {{- include "causeway.image" . | nindent 10 }}
           command: [causeway, chart, clean-node]
           args:
+            - --unless-installed-in={{ .Release.Namespace }}
             - --socket-path=/host/run/causeway/causeway.sock
             {{- if $cni.install }}
             - --cni-conf=/host/cni-conf/05-causeway.conflist
@@ -35,9 +41,10 @@ spec:
             - --bpf-root=/sys/fs/bpf/causeway
             - --state-dir=/host/run/causeway
             - --state-dir=/host/lib/causeway
-            {{- if not .Values.etcd.enabled }}
+            {{- if .Values.store.uninstall }}
             - --state-dir=/host/lib/causeway-store
             {{- end }}
+          env: {{- include "causeway.apiServerEnv" . | nindent 12 }}
           securityContext: {privileged: true}
           volumeMounts:
             - {name: cni-conf, mountPath: /host/cni-conf}

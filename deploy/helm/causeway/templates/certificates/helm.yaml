@@ -46,6 +46,10 @@ data:
 apiVersion: v1
 kind: Secret
 metadata: {{- include "causeway.metadata" (list $ .) | nindent 2 }}
+  {{- if eq . "cilium-ca" }}
+  # Other clusters trust this authority, so it outlives the release.
+  annotations: {helm.sh/resource-policy: keep, argocd.argoproj.io/sync-options: "Prune=false,Delete=false"}
+  {{- end }}
 data:
   ca.crt: {{ b64enc (get $authorities .).Cert }}
   ca.key: {{ b64enc (get $authorities .).Key }}
