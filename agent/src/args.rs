@@ -106,12 +106,16 @@ pub struct Args {
     /// This node's IPv6 address on the underlay [default: without --ipv4-node, the device's global one]
     #[arg(long)]
     pub ipv6_node: Option<Ipv6Addr>,
+    /// Addresses that Kubernetes knows for this node, in any order. That of the tunnel's IP version is the default of --ipv4-node
+    /// or --ipv6-node
+    #[arg(long, value_name = "IP,...", value_delimiter = ',')]
+    pub node_ips: Vec<IpAddr>,
     /// Network device for traffic to other nodes. Of several, or of a pattern such as eth+, the default route's, else the first.
     /// Node ports and masquerading use all of them
     /// [default: the one with the node's address, else the default route's]
     #[arg(long, value_name = "DEVICE,...")]
     pub devices: Option<String>,
-    /// IP version of the tunnel's outer packets, the same in the whole mesh: ipv4 or ipv6
+    /// IP version of the tunnel's outer packets, the same in the whole mesh: ipv4, ipv6, or auto (IPv4 unless the node has only IPv6)
     #[arg(long, default_value = "ipv4", value_parser = underlay)]
     pub underlay_protocol: String,
     /// UDP port of the VXLAN tunnel, the same on every node

@@ -22,8 +22,8 @@ use crate::propagation::{self, Arrivals};
 use crate::underlay_change::Underlay;
 use crate::{
     Args, alarms, cni_configuration, controllers, defaults, disk_space, dns_proxy, examination, exports, kubernetes,
-    missing_features, monitor, node, node_events, node_health, own_node, pod_mtu, pod_ranges, preflight, range_check, readiness,
-    refused_policies, restore, snapshots, status, store, traffic,
+    missing_features, monitor, node, node_events, node_health, own_node, pod_mtu, pod_ranges, preflight, range_check,
+    readiness, refused_policies, restore, snapshots, status, store, traffic,
 };
 
 /// A running agent. While this value lives, no other agent can use its directories.
@@ -53,6 +53,8 @@ pub(crate) async fn assemble(process: &Process, args: &Args) -> Result<Agent> {
     let given_devices = args.devices.clone();
     let args = &defaults::complete(args, &mut netlink)?;
     let mut held = preflight::check(args, &mut netlink)?;
+    // One of these files may have the address of the store.
+    args.k8s_files.start(tasks, &args.api_server).await?;
     // After the checks: an agent that cannot start must not get ranges from the operator.
     let (args, handed_out) = pod_ranges::resolve(args, &mut netlink).await?;
     let args = &args;

@@ -20,6 +20,25 @@ pub(crate) fn complete(args: &Args, netlink: &mut Netlink) -> Result<Args> {
         .clone()
         .unwrap_or_else(|| if ranged { pod_ranges::STATIC } else { pod_ranges::CLUSTER_POOL }.to_owned());
     let mut args = Args { ipam: Some(ipam), ..args.clone() };
+    if args.underlay_protocol == "auto" {
+        let mut known = known_addresses(&args);
+        if known.iter().all(IpAddr::is_ipv6) && args.node_ips.is_empty() {
+            let device = args.devices.as_deref().filter(|list| !device_list::is_pattern(list));
+            let found = netlink.underlay(device).ok().flatten();
+            known.extend(
+                found.iter().flat_map(|found| [found.ipv4.map(IpAddr::V4), found.ipv6.map(IpAddr::V6)]).flatten(),
+            );
+        }
+        let only_ipv6 = !known.is_empty() && known.iter().all(IpAddr::is_ipv6);
+        args.underlay_protocol = if only_ipv6 { "ipv6" } else { "ipv4" }.to_owned();
+    }
+    for ip in args.node_ips.clone() {
+        match ip {
+            IpAddr::V4(ip) => args.ipv4_node = args.ipv4_node.or(Some(ip)),
+            IpAddr::V6(ip) if args.has_ipv6_underlay() => args.ipv6_node = args.ipv6_node.or(Some(ip)),
+            IpAddr::V6(_) => {}
+        }
+    }
     if let Some(list) = args.devices.clone().filter(|list| device_list::is_pattern(list)) {
         args.devices = Some(device(&list, args.node_ip().ok(), netlink)?);
     }
@@ -42,6 +61,11 @@ pub(crate) fn complete(args: &Args, netlink: &mut Netlink) -> Result<Args> {
     Ok(args)
 }
 
+fn known_addresses(args: &Args) -> Vec<IpAddr> {
+    let given = args.ipv4_node.map(IpAddr::V4).into_iter().chain(args.ipv6_node.map(IpAddr::V6));
+    given.chain(args.node_ips.iter().copied()).collect()
+}
+
 /// Chooses the device that leads to other nodes: the one with the node's address, else that of the default route.
 fn device(list: &str, node: Option<IpAddr>, netlink: &mut Netlink) -> Result<String> {
     let links = netlink.links().context("list network devices")?;
@@ -58,4 +82,24 @@ fn device(list: &str, node: Option<IpAddr>, netlink: &mut Netlink) -> Result<Str
     let chosen =
         chosen.with_context(|| format!("--devices {list}: there is no such device, only {}", names.join(", ")))?;
     Ok(chosen.to_owned())
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    /// The chart passed the node's first address as `--ipv4-node`, so agents crashed where that was an IPv6 address.
+    #[test]
+    fn the_node_has_the_address_of_the_tunnels_version() {
+        for (words, expected) in [
+            ("--underlay-protocol=auto --node-ips=2001:db8::1,192.0.2.1", "192.0.2.1"),
+            ("--underlay-protocol=auto --node-ips=2001:db8::1", "2001:db8::1"),
+            ("--underlay-protocol=ipv6 --node-ips=192.0.2.1,2001:db8::1", "2001:db8::1"),
+            ("--underlay-protocol=auto --node-ips=192.0.2.1 --ipv4-node=192.0.2.9", "192.0.2.9"),
+        ] {
+            let args = Args::of_words(&words.split(' ').collect::<Vec<_>>());
+            let args = complete(&args, &mut Netlink::open().unwrap()).unwrap();
+            assert_eq!(args.node_ip().unwrap().to_string(), expected, "{words}");
+        }
+    }
 }

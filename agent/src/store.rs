@@ -42,7 +42,6 @@ pub(crate) async fn start(
     let Process { tasks, registry, .. } = process;
     let options = kvstore::Options::parse(&args.kvstore_opt)?;
     let config = options.etcd_config()?;
-    args.k8s_files.start(tasks, &args.api_server).await?;
     let certificates = clustermesh::CertificateFiles::of_store(&options).with_remotes(args.clustermesh_config.clone());
     certificates.watch(tasks, registry, tables.alarms.write.clone());
     let endpoints = config.endpoints.clone();

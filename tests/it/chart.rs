@@ -1,6 +1,7 @@
 //! Renders the Helm chart without a cluster: values that are wrong, values without effect, and Cilium's own values.
 
 mod cluster;
+mod places;
 mod protection;
 
 use std::process::Command;
@@ -24,7 +25,7 @@ fn with_helm(test: impl FnOnce()) {
 fn render(arguments: &[&str]) -> Result<String> {
     let mut helm = Command::new(program("helm")?);
     helm.env("KUBECONFIG", "/dev/null").args(["install", "causeway", CHART, "--dry-run=client"]);
-    let output = helm.arg("--set=store.nodeName=n1,store.address=192.0.2.1").args(arguments).output()?;
+    let output = helm.args(arguments).output()?;
     ensure!(output.status.success(), "{}", String::from_utf8_lossy(&output.stderr));
     Ok(String::from_utf8(output.stdout)?)
 }
@@ -40,7 +41,7 @@ impl Objects {
     fn try_of(arguments: &[&str]) -> Result<Self> {
         let mut helm = Command::new(program("helm")?);
         helm.env("KUBECONFIG", "/dev/null").args(["template", "causeway", CHART, "--namespace=kube-system"]);
-        let output = helm.arg("--set=store.nodeName=n1,store.address=192.0.2.1").args(arguments).output()?;
+        let output = helm.args(arguments).output()?;
         ensure!(output.status.success(), "{}", String::from_utf8_lossy(&output.stderr));
         Ok(Self(serde_saphyr::from_multiple(&String::from_utf8(output.stdout)?)?))
     }
@@ -51,6 +52,16 @@ impl Objects {
         found.unwrap_or(&Value::Null)
     }
 
+    /// The containers of all pods, with init containers.
+    fn containers(&self) -> impl Iterator<Item = &Value> {
+        let pods = self.0.iter().map(|object| &object["spec"]["template"]["spec"]);
+        pods.flat_map(|pod| [&pod["containers"], &pod["initContainers"]]).filter_map(Value::as_array).flatten()
+    }
+
+    fn container(&self, name: &str) -> &Value {
+        self.containers().find(|container| container["name"] == name).unwrap_or(&Value::Null)
+    }
+
     fn option(&self, name: &str) -> &Value {
         &self.get("ConfigMap", "causeway-config")["data"][name]
     }
@@ -59,7 +70,8 @@ impl Objects {
 /// The values that the notes name as losses.
 fn losses(rendered: &str) -> Vec<&str> {
     let lines = rendered.lines().skip_while(|line| !line.starts_with("WARNING")).skip(1);
-    let mut names: Vec<_> = lines.filter_map(|line| line.trim().split_once(": ")).flat_map(|(names, _)| names.split(", ")).collect();
+    let mut names: Vec<_> =
+        lines.filter_map(|line| line.trim().split_once(": ")).flat_map(|(names, _)| names.split(", ")).collect();
     names.sort_unstable();
     names
 }
@@ -93,7 +105,12 @@ fn wrong_values_are_refused_by_name() {
             ("cluster.id=600", "511"),
             ("operator.replicas=two", "replicas"),
             ("ipam.mode=eni", "cluster-pool"),
-            ("store.address=", "set store.nodeName and store.address"),
+            ("store.address=192.0.2.1", "set store.nodeName and store.address"),
+            ("store.uninstall=true", "needs cni.uninstall=true"),
+            ("cluster.id=96", "10.96.0.0/16, overlaps 10.96.0.0/12"),
+            ("ipv4.enabled=false", "needs ipv6.enabled=true"),
+            ("k8s.apiServerURLs=192.0.2.1", "is not a URL"),
+            ("k8sServiceHost=auto,kubeProxyReplacement=true", "set the API server's address"),
             ("etcd.enabled=true", "needs etcd.endpoints"),
             ("clustermesh.useAPIServer=true", "needs cluster.name and cluster.id"),
             (&format!("{MESH},clustermesh.config.clusters[0].name=west"), "west needs ips or an address"),

@@ -7,8 +7,7 @@ use clap::builder::{PossibleValue, PossibleValuesParser, TypedValueParser};
 
 pub(super) fn underlay(text: &str) -> Result<String, String> {
     match text {
-        "ipv4" | "auto" => Ok("ipv4".to_owned()),
-        "ipv6" => Ok(text.to_owned()),
+        "ipv4" | "ipv6" | "auto" => Ok(text.to_owned()),
         other => Err(format!("{other:?} is neither ipv4 nor ipv6")),
     }
 }
@@ -72,7 +71,7 @@ mod tests {
             assert_eq!(parse(&format!("--monitor-aggregation={level}")).monitor_aggregation, ours, "{level}");
         }
         assert_eq!(parse("--tunnel-port=0").tunnel_port, 8472);
-        assert_eq!(parse("--underlay-protocol=auto").underlay_protocol, "ipv4");
+        assert_eq!(parse("--underlay-protocol=auto").underlay_protocol, "auto");
         assert_eq!(parse("--enable-policy=Always").enable_policy, policy::EnablePolicy::Always);
         assert_eq!(parse("--prometheus-serve-addr=:9962").prometheus_serve_addr.unwrap().port(), 9962);
         assert_eq!(parse("--bpf-root=/run/bpf").bpf_root, Path::new("/run/bpf"));

@@ -1,7 +1,10 @@
 //! `causeway chart`: what the containers of the Helm chart run besides the processes. The image has no shell.
 
 mod certificates;
+mod missing_objects;
 pub(crate) mod probe;
+mod store_address;
+mod store_place;
 mod uninstall;
 
 use std::path::PathBuf;
@@ -14,6 +17,12 @@ use k8s::{ApiServerOptions, Connection};
 pub(crate) enum Command {
     /// Issue the certificates that a ConfigMap lists, as Secrets in its namespace
     Certificates(Object),
+    /// Create the objects that a ConfigMap lists, unless they exist
+    CreateMissing(Object),
+    /// Keep the label causeway/store on the Node that should have the store. The ConfigMap says where its data is
+    PlaceStore(store_place::Placer),
+    /// Tell the clients of the store this node's address, then run `causeway kvstore serve` there
+    ServeStore(store_address::Serve),
     /// Keep the users of the cluster's store, and its authentication enabled
     StoreUsers {
         /// Client file of the store
@@ -22,6 +31,8 @@ pub(crate) enum Command {
         /// Directory with root.crt, root.key, and the file hosts, which names the other users
         #[arg(long)]
         pki_dir: PathBuf,
+        #[command(flatten)]
+        announcement: store_address::Announcement,
         #[command(flatten)]
         log: runtime::LogOptions,
     },
@@ -54,8 +65,16 @@ pub(crate) async fn run(command: Command) -> Result<ExitCode> {
         Command::Certificates(Object { namespace, name, api_server }) => {
             certificates::issue(&Connection::open(&api_server).await?, &namespace, &name).await?;
         }
-        Command::StoreUsers { store, pki_dir, log } => {
+        Command::CreateMissing(Object { namespace, name, api_server }) => {
+            missing_objects::create(&Connection::open(&api_server).await?, &namespace, &name).await?;
+        }
+        Command::PlaceStore(placer) => return placer.run().await,
+        Command::ServeStore(serve) => serve.run().await?,
+        Command::StoreUsers { store, pki_dir, announcement, log } => {
             let process = runtime::Process::start(&log, &[])?;
+            if let Some(record) = announcement.open().await? {
+                process.tasks.spawn("store-address", record.keep());
+            }
             process.tasks.spawn("store-users", bootstrap::keep_users(pki_dir, kvstore::load_config(&store)?).await?);
             return Ok(process.until_end().await?);
         }

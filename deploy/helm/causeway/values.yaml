@@ -19,9 +19,19 @@ cluster:
   name: default
   id: 0
 
-# The Kubernetes API server. Empty: its Service, which needs kube-proxy. auto: that Service's first endpoint.
+# The Kubernetes API server. Empty: its Service, which needs kube-proxy. auto: the address in the ConfigMap below, else all
+# endpoints of that Service.
 k8sServiceHost: ""
 k8sServicePort: ""
+k8sServiceLookupNamespace: kube-public
+k8sServiceLookupConfigMapName: cluster-info
+# A key of a ConfigMap, in place of k8sServiceHost.
+k8sServiceHostRef:
+  name: ""
+  key: ""
+k8s:
+  # Several API servers, as a list or separated by blanks. If one does not answer, the next is asked.
+  apiServerURLs: ""
 
 # An etcd of yours, in place of `store`.
 etcd:
@@ -32,7 +42,9 @@ etcd:
 
 # Causeway's own etcd server, on one node, with mutual TLS and users.
 store:
-  # Default: a node of the control plane, chosen at the first install. `helm template` needs both.
+  # The nodes that may have the store. It prefers the control plane, and moves when its Node is deleted or drained.
+  nodeSelector: {kubernetes.io/os: linux}
+  # Keep it on this node instead, and optionally at this address in place of the Node's InternalIP.
   nodeName: ""
   address: ""
   port: 12379
@@ -52,6 +64,8 @@ disableEndpointCRD: false
 annotateK8sNode: false
 agentNotReadyTaintKey: node.cilium.io/agent-not-ready
 
+ipv4:
+  enabled: true
 ipv6:
   enabled: false
 ipam:
@@ -59,11 +73,14 @@ ipam:
   mode: cluster-pool
   multiPoolPreAllocation: ""
   operator:
-    # Default: 10.<cluster.id>.0.0/16 and fd00:<cluster.id>::/104, which differ between the clusters of a mesh.
+    # Default: 10.<cluster.id>.0.0/16 and fd00:<cluster.id>::/104, which differ between the clusters of a mesh. An install takes
+    # another range if Services or nodes are in that one, and an upgrade keeps the ranges that the cluster has.
     clusterPoolIPv4PodCIDRList: []
     clusterPoolIPv4MaskSize: 24
     clusterPoolIPv6PodCIDRList: []
     clusterPoolIPv6MaskSize: 120
+    # For multi-pool: CiliumPodIPPools to create if they are missing, as NAME: {ipv4: {cidrs, maskSize}, ipv6: {cidrs, maskSize}}.
+    autoCreateCiliumPodIPPools: {}
 
 cni:
   # Install the plugin and its configuration on each node.
@@ -72,7 +89,7 @@ cni:
   uninstall: false
   binPath: /opt/cni/bin
   confPath: /etc/cni/net.d
-  # portmap serves hostPort; the nodes need that plugin and iptables.
+  # portmap: that plugin serves hostPort in place of Causeway; the nodes need it and iptables.
   chainingMode: none
   # A ConfigMap with a network configuration of yours.
   configMap: ""
@@ -82,8 +99,12 @@ cni:
 
 # Serve node ports and load balancers, and Services to the nodes' own processes. Without kube-proxy, set k8sServiceHost too.
 kubeProxyReplacement: false
+# With it: where to answer the health checks that load balancers send to kube-proxy, such as 0.0.0.0:10256.
+kubeProxyReplacementHealthzBindAddr: ""
+hostPort:
+  enabled: true
 cgroup:
-  # Where nodes have their cgroups mounted.
+  # Where nodes have their cgroups mounted. Cilium's /run/cilium/cgroupv2 means this default.
   hostRoot: /sys/fs/cgroup
 # reject or drop.
 serviceNoBackendResponse: reject
@@ -97,8 +118,8 @@ l2announcements:
 routingMode: tunnel
 autoDirectNodeRoutes: false
 directRoutingSkipUnreachable: false
-# ipv4 or ipv6.
-underlayProtocol: ipv4
+# ipv4, ipv6, or auto: IPv4 unless the node has only IPv6 addresses.
+underlayProtocol: auto
 # 0: that of the node's device.
 MTU: 0
 egressGateway:
@@ -204,6 +225,8 @@ operator:
   nodeGCInterval: 5m
   removeNodeTaints: true
   setNodeNetworkStatus: true
+  # `helm template` prints CRDs only with --include-crds, so it has a Job that creates the missing ones. true: no such Job.
+  skipCRDCreation: false
   prometheus:
     enabled: false
     port: 9963
@@ -239,8 +262,22 @@ clustermesh:
   cacheTTL: 0s
   defaultGlobalNamespace: true
   policyDefaultLocalCluster: true
+  # Write EndpointSlices with the pods of other clusters, for headless global Services.
+  enableEndpointSliceSynchronization: false
+  # The Multi-Cluster Services API.
   mcsapi:
     enabled: false
+    installCRDs: true
+    # Let CoreDNS answer for clustersetDomain.
+    corednsAutoConfigure:
+      enabled: false
+      coredns:
+        deploymentName: coredns
+        serviceAccountName: coredns
+        configMapName: coredns
+        namespace: kube-system
+        clusterDomain: cluster.local
+        clustersetDomain: clusterset.local
   config:
     # Read other clusters.
     enabled: false

@@ -2,12 +2,20 @@
 
 use std::sync::Arc;
 use std::sync::atomic::{AtomicUsize, Ordering};
+use std::time::Duration;
 
+use futures_util::future::select_ok;
 use kube::config::{KubeConfigOptions, Kubeconfig, KubeconfigError};
 use kube::{Client, Config};
+use tokio::net::TcpStream;
 use tokio::sync::Notify;
 
 use super::options::ApiServerOptions;
+
+/// Names the API servers of a pod, for commands and processes that have no option for them.
+const URLS_OF_POD: &str = "CAUSEWAY_K8S_API_SERVER_URLS";
+/// How long one of several servers may take to accept a connection.
+const CONNECT: Duration = Duration::from_secs(3);
 
 /// Connections to the API servers of a cluster. Clones share them.
 #[derive(Clone)]
@@ -45,7 +53,7 @@ pub enum ConnectionError {
 // === impl Connection ===
 
 impl Connection {
-    /// Reads the credentials. It does not connect yet.
+    /// Reads the credentials. Of several servers, it begins with the one that is the first to accept a connection.
     ///
     /// # Errors
     ///
@@ -64,7 +72,12 @@ impl Connection {
             },
         };
         let mut configs = Vec::new();
-        for url in &options.k8s_api_server_urls {
+        let mut urls = options.k8s_api_server_urls.clone();
+        if urls.is_empty() && options.k8s_kubeconfig_path.is_none() {
+            let listed = std::env::var(URLS_OF_POD).unwrap_or_default();
+            urls.extend(listed.split(',').filter(|url| !url.is_empty()).map(str::to_owned));
+        }
+        for url in &urls {
             let invalid = || ConnectionError::Url { url: url.clone() };
             let uri: http::Uri = url.parse().map_err(|_| invalid())?;
             if uri.host().is_none() || !["http", "https"].contains(&uri.scheme_str().unwrap_or_default()) {
@@ -82,12 +95,17 @@ impl Connection {
         if configs.is_empty() {
             configs.extend(config);
         }
+        let mut first = 0;
+        if configs.len() > 1 {
+            configs.iter_mut().for_each(|config| config.connect_timeout = Some(CONNECT));
+            first = quickest(&configs).await.unwrap_or_default();
+        }
         let client = |config: Config| {
             let url = config.cluster_url.to_string();
             Client::try_from(config).map(|client| (url, client)).map_err(ConnectionError::Client)
         };
         let servers = configs.into_iter().map(client).collect::<Result<_, _>>()?;
-        Ok(Self { servers: Arc::new(servers), current: Arc::new(AtomicUsize::new(0)), recovered: Arc::default() })
+        Ok(Self { servers: Arc::new(servers), current: Arc::new(AtomicUsize::new(first)), recovered: Arc::default() })
     }
 
     /// The URL of the server in use.
@@ -106,6 +124,18 @@ impl Connection {
         let next = (failed + 1) % self.servers.len();
         self.current.compare_exchange(failed, next, Ordering::Relaxed, Ordering::Relaxed).ok();
     }
+}
+
+/// A command that sends a single request would otherwise fail for as long as the first server is down.
+async fn quickest(configs: &[Config]) -> Option<usize> {
+    let attempts = configs.iter().enumerate().map(|(index, config)| {
+        let url = &config.cluster_url;
+        let host = url.host().unwrap_or_default().trim_matches(['[', ']']).to_owned();
+        let port = url.port_u16().unwrap_or(if url.scheme_str() == Some("http") { 80 } else { 443 });
+        Box::pin(async move { TcpStream::connect((host, port)).await.map(|_| index) })
+    });
+    let attempts: Vec<_> = attempts.collect();
+    Some(tokio::time::timeout(CONNECT, select_ok(attempts)).await.ok()?.ok()?.0)
 }
 
 impl std::fmt::Debug for Connection {

@@ -44,6 +44,9 @@ pub struct EtcdConfig {
     /// Addresses of hosts that no name server knows.
     #[serde(default)]
     pub cilium_host_aliases: Vec<HostAlias>,
+    /// A file with the IP address of the endpoints' host, for a store that moves. It is read for each connection.
+    #[serde(default)]
+    pub address_file: Option<PathBuf>,
     // Nanoseconds, as Go marshals them. Cilium overrides all of these, and so do we.
     #[serde(default)]
     pub dial_timeout: Option<u64>,
@@ -193,12 +196,27 @@ impl EtcdConfig {
     pub fn addresses(&self, endpoint: &str) -> Vec<Address> {
         let address = Address::of(endpoint);
         let Address::Tcp { authority, host } = &address else { return vec![address] };
+        if let Ok(Some(current)) = self.current_address(&address) {
+            return vec![current];
+        }
         let Some(alias) = self.cilium_host_aliases.iter().find(|alias| alias.hostname == *host) else {
             return vec![address];
         };
         let port = authority.rsplit_once(':').and_then(|(_, port)| port.parse().ok()).unwrap_or_default();
         let one = |ip: &IpAddr| Address::Tcp { authority: SocketAddr::new(*ip, port).to_string(), host: host.clone() };
         alias.ips.iter().map(one).collect()
+    }
+
+    /// Where `address-file` says that an endpoint is now; `None` without that option.
+    pub(crate) fn current_address(&self, address: &Address) -> Result<Option<Address>, String> {
+        let (Some(file), Address::Tcp { authority, host }) = (&self.address_file, address) else { return Ok(None) };
+        let text = runtime::read_text(file).map_err(|error| {
+            format!("the store has not told its address yet: address-file {}: {error}", file.display())
+        })?;
+        let ip: IpAddr =
+            text.trim().parse().map_err(|_| format!("address-file {} has no IP address", file.display()))?;
+        let port = authority.rsplit_once(':').and_then(|(_, port)| port.parse().ok()).unwrap_or_default();
+        Ok(Some(Address::Tcp { authority: SocketAddr::new(ip, port).to_string(), host: host.clone() }))
     }
 
     fn ca(&self) -> Option<&PathBuf> {

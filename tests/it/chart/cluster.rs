@@ -1,15 +1,18 @@
 //! The chart and the commands of its containers with a real API server. There is no kubelet, so the test runs the commands,
 //! with the rights that the chart gives them.
 
+mod lookups;
 mod removal;
+mod store;
 
 use anyhow::{Context, Result};
-use serde_json::Value;
-use testbed::Mesh;
+use serde_json::{Value, json};
 use testbed::kubernetes::{CHART, KubeApiServer};
+use testbed::{Binaries, Mesh};
 
 const APPS: &str = "/apis/apps/v1/namespaces/kube-system";
 const CORE: &str = "/api/v1/namespaces/kube-system";
+const NODES: &str = "/api/v1/nodes";
 
 type Step = (&'static str, fn(&Cluster) -> Result<()>);
 
@@ -26,6 +29,11 @@ fn a_release_goes_through_its_life() {
     let mesh = crate::mesh(plan).expect("the mesh comes up");
     let cluster = Cluster { mesh: &mesh, api: &mesh.kubernetes["east"] };
     let steps: &[Step] = &[
+        ("upgrade", store::a_pinned_store_stays_with_its_data),
+        ("move", store::the_store_moves_when_its_node_is_gone),
+        ("API servers", lookups::auto_finds_an_address_that_lasts),
+        ("pool", lookups::the_default_pool_avoids_services_and_nodes_and_then_stays),
+        ("template", lookups::a_rendering_without_a_cluster_is_whole),
         ("removal", removal::only_an_uninstall_cleans_and_the_authority_stays),
     ];
     for (name, step) in steps {
@@ -39,10 +47,26 @@ impl Cluster<'_> {
         self.api.helm(&["upgrade", "--install", "causeway", CHART, "--reset-values", "--set", values]).map(drop)
     }
 
-    /// Runs `causeway chart` as a service account, on the first node.
+    /// Runs `causeway chart` as a service account, beside the API server.
     fn run(&self, account: &str, words: &[&str]) -> Result<String> {
         let kubeconfig = format!("--k8s-kubeconfig-path={}", self.api.kubeconfig(account));
-        self.mesh.causeway(&self.mesh.cluster("east")?.nodes[0], &[&["chart"], words, &[&kubeconfig]].concat())
+        let causeway = Binaries::beside_us()?.causeway.display().to_string();
+        testbed::run(&self.mesh.cluster("east")?.store_netns, &[&[&causeway, "chart"], words, &[&kubeconfig]].concat())
+    }
+
+    /// A container of a Deployment, by its position.
+    fn container(&self, deployment: &str, index: usize) -> Result<Value> {
+        Ok(self.api.get(&format!("{APPS}/deployments/{deployment}"))?["spec"]["template"]["spec"]["containers"][index]
+            .take())
+    }
+
+    /// Creates or changes a Node.
+    fn node(&self, name: &str, address: &str) -> Result<()> {
+        let metadata = json!({"name": name, "labels": {"kubernetes.io/os": "linux"}});
+        let status = json!({"addresses": [{"type": "InternalIP", "address": address}]});
+        let node = json!({"apiVersion": "v1", "kind": "Node", "metadata": metadata, "status": status});
+        self.api.apply(NODES, &node)?;
+        self.api.apply_status(NODES, &node).map(drop)
     }
 
     /// Creates objects as `kubectl apply` does.

@@ -27,8 +27,7 @@ pub(super) fn nonsense_is_no_policy(mesh: &mut Mesh) -> Result<()> {
 /// New certificates at each upgrade would lock running agents out of their store.
 pub(super) fn certificates_outlive_upgrades(mesh: &mut Mesh) -> Result<()> {
     let api = api(mesh);
-    let secret =
-        |name: &str| anyhow::Ok(api.get(&format!("{SECRETS}/{name}"))?["data"].take());
+    let secret = |name: &str| anyhow::Ok(api.get(&format!("{SECRETS}/{name}"))?["data"].take());
     let upgrade = |values: &str| api.helm(&["upgrade", "causeway", CHART, "--reuse-values", "--set", values]);
     let of_store = secret("causeway-store-client-cert")?;
     upgrade(

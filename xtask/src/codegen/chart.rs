@@ -61,7 +61,9 @@ fn schema(path: &str, value: &Value) -> Value {
         (".serviceNoBackendResponse", _) => json!({"enum": ["reject", "drop"]}),
         (".kubeProxyReplacement", _) => json!({"type": ["boolean", "string"]}),
         (".k8sServicePort", _) => json!({"type": ["string", "integer"]}),
-        _ if path == ".devices" || path.ends_with("CIDRList") => json!({"type": ["string", "array"]}),
+        _ if [".devices", ".k8s.apiServerURLs"].contains(&path) || path.ends_with("CIDRList") => {
+            json!({"type": ["string", "array"]})
+        }
         (_, Value::Bool(_)) => json!({"type": "boolean"}),
         (_, Value::Number(_)) => json!({"type": "integer", "minimum": 0}),
         (_, Value::Array(_)) => json!({"type": "array"}),

@@ -76,7 +76,8 @@ impl CleanNode {
             format!("/apis/apps/v1/namespaces/{namespace}/daemonsets/causeway"),
             format!("/api/v1/namespaces/{namespace}/configmaps/causeway-config"),
         ] {
-            let object = connection.get(&path).await.context("nothing was removed: ask whether Causeway is installed")?;
+            let object =
+                connection.get(&path).await.context("nothing was removed: ask whether Causeway is installed")?;
             if object.is_some_and(|object| object["metadata"]["deletionTimestamp"].is_null()) {
                 return Ok(true);
             }

@@ -19,7 +19,8 @@ idle: >-
   clustermesh.apiserver.image clustermesh.apiserver.kvstoremesh.securityContext clustermesh.apiserver.metrics.etcd
   clustermesh.apiserver.metrics.kvstoremesh.enabled clustermesh.apiserver.metrics.serviceMonitor clustermesh.apiserver.podSecurityContext
   clustermesh.apiserver.securityContext clustermesh.apiserver.service.enableSessionAffinity
-  clustermesh.apiserver.terminationGracePeriodSeconds cni.confFileMountPath cni.hostConfDirMountPath cni.iptablesRemoveAWSRules
+  clustermesh.apiserver.terminationGracePeriodSeconds clustermesh.mcsapi.corednsAutoConfigure.ttlSecondsAfterFinished
+  cni.confFileMountPath cni.hostConfDirMountPath cni.iptablesRemoveAWSRules
   cni.logFile cni.resources configDriftDetection containerRuntime daemon.runPath datapathPlugins.stateDir debug.metricsSamplingInterval
   dnsProxy.enableDnsCompression dnsProxy.preAllocateIdentities dnsProxy.socketLingerTimeout egressGateway.reconciliationTriggerInterval
   enableCriticalPriorityClass enableInternalTrafficPolicy enableK8sEndpointSlice enableNoServiceEndpointsRoutable enableXTSocketFallback

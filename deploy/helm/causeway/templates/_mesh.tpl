@@ -1,5 +1,5 @@
 {{/*
-The files of a mesh. A process watches their Secrets and ConfigMaps itself, because a volume shows a change only after about a
+The files of a mesh, and the address of our own store. A process watches their Secrets and ConfigMaps itself, because a volume shows a change only after about a
 minute. The volumes are what it starts from while the Kubernetes API server is down.
 
 Each template takes (list $ ROLE...). A role is reader (agents and operators), mirror or server.
@@ -25,6 +25,9 @@ Each template takes (list $ ROLE...). A role is reader (agents and operators), m
     (dict "kind" "configmap" "name" "clustermesh-remote-users")
   ) }}
 {{- end }}
+{{- if include "causeway.storeAnnounces" (first .) }}
+  {{- $all = append $all (dict "kind" "configmap" "name" "causeway-store-address") }}
+{{- end }}
 {{- uniq $all | toJson }}
 {{- end }}
 
@@ -44,6 +47,7 @@ Each template takes (list $ ROLE...). A role is reader (agents and operators), m
 
 {{- define "causeway.meshMounts" -}}
 - {name: {{ include "causeway.meshFolder" . }}, mountPath: /etc/causeway/{{ include "causeway.meshFolder" . }}}
+- {name: {{ include "causeway.meshFolder" . }}, mountPath: /etc/causeway/announced, readOnly: true}
 {{- range include "causeway.meshObjects" . | fromJsonArray }}
 - {name: {{ replace "." "-" .name }}, mountPath: /etc/causeway/volumes/{{ .name }}, readOnly: true}
 {{- end }}

@@ -53,6 +53,9 @@ nodeSelector: {{ $values.nodeSelector | toJson }}
 affinity: {{ $values.affinity | toJson }}
 tolerations:
   - {key: node-role.kubernetes.io/control-plane, operator: Exists}
+  - {key: node-role.kubernetes.io/master, operator: Exists}
+  - {key: node-role.kubernetes.io/etcd, operator: Exists}
+  - {key: CriticalAddonsOnly, operator: Exists}
   - {key: node.kubernetes.io/not-ready, operator: Exists}
   - {key: node.kubernetes.io/network-unavailable, operator: Exists}
   - {key: node.cloudprovider.kubernetes.io/uninitialized, operator: Exists}
@@ -60,26 +63,11 @@ tolerations:
   {{- include "causeway.items" $values.tolerations | nindent 2 }}
 {{- end }}
 
+{{/* Takes a name or an address. */}}
+{{- define "causeway.urlHost" }}{{ ternary (printf "[%s]" .) . (and (contains ":" .) (not (hasPrefix "[" .))) }}{{ end }}
+
 {{/* Further items of a list; nothing if there are none. */}}
 {{- define "causeway.items" }}{{ with . }}{{ toYaml . }}{{ end }}{{ end }}
-
-{{/* Environment variables that say where the Kubernetes API server is. */}}
-{{- define "causeway.apiServerEnv" }}
-{{- $host := .Values.k8sServiceHost }}
-{{- $port := .Values.k8sServicePort | default 6443 }}
-{{- if eq (toString $host) "auto" }}
-  {{- $slice := lookup "discovery.k8s.io/v1" "EndpointSlice" "default" "kubernetes" }}
-  {{- if not $slice.endpoints }}
-    {{- fail "k8sServiceHost=auto: cannot read the endpoints of the Service default/kubernetes: set the API server's address" }}
-  {{- end }}
-  {{- $host = (first $slice.endpoints).addresses | first }}
-  {{- $port = (first $slice.ports).port }}
-{{- end }}
-{{- if $host -}}
-- {name: KUBERNETES_SERVICE_HOST, value: {{ quote $host }}}
-- {name: KUBERNETES_SERVICE_PORT, value: {{ quote $port }}}
-{{- end }}
-{{- end }}
 
 {{/* Takes a port. Liveness does not depend on any store. */}}
 {{- define "causeway.liveness" -}}

@@ -1,30 +1,26 @@
 {{/* How processes reach the store of this cluster, and those of others. */}}
 
-{{/* {nodeName, address} of our own store, as JSON. An upgrade keeps the node, because the data is there. */}}
-{{- define "causeway.store" }}
-{{- $name := .Values.store.nodeName }}
-{{- $address := .Values.store.address }}
-{{- if not $name }}
-  {{- $name = lookup "apps/v1" "Deployment" .Release.Namespace "causeway-store" | dig "spec" "template" "spec" "nodeName" "" }}
+{{/* Whether our own store tells its clients its address, in the ConfigMap causeway-store-address. */}}
+{{- define "causeway.storeAnnounces" }}{{ if not (or .Values.etcd.enabled .Values.store.address) }}true{{ end }}{{ end }}
+
+{{/* The node that the running release keeps its store on, if it names one. */}}
+{{- define "causeway.storePinnedTo" }}
+{{- lookup "apps/v1" "Deployment" .Release.Namespace "causeway-store" | dig "spec" "template" "spec" "nodeName" "" }}
 {{- end }}
-{{- if not $name }}
-  {{- $nodes := (lookup "v1" "Node" "" "").items | default list }}
-  {{- range $nodes }}
-    {{- if and (not $name) (hasKey (.metadata.labels | default dict) "node-role.kubernetes.io/control-plane") }}
-      {{- $name = .metadata.name }}
+
+{{/* The node of a store that does not move; nothing for one that does. A store with a given address cannot. */}}
+{{- define "causeway.storeNode" }}
+{{- $name := .Values.store.nodeName }}
+{{- if and .Values.store.address (not $name) }}
+  {{- $name = include "causeway.storePinnedTo" . }}
+  {{- range $node := (lookup "v1" "Node" "" "").items }}
+    {{- range dig "status" "addresses" list $node }}
+      {{- if and (not $name) (eq .address $.Values.store.address) }}{{ $name = $node.metadata.name }}{{ end }}
     {{- end }}
   {{- end }}
-  {{- if and (not $name) $nodes }}{{ $name = (first $nodes).metadata.name }}{{ end }}
+  {{- $name = required "cannot find the node that has store.address: set store.nodeName and store.address, or neither" $name }}
 {{- end }}
-{{- if and $name (not $address) }}
-  {{- range lookup "v1" "Node" "" $name | dig "status" "addresses" list }}
-    {{- if and (not $address) (eq .type "InternalIP") (not (contains ":" .address)) }}{{ $address = .address }}{{ end }}
-  {{- end }}
-{{- end }}
-{{- if not (and $name $address) }}
-  {{- fail "cannot find a node for the store: set store.nodeName and store.address, or use your etcd with etcd.enabled=true" }}
-{{- end }}
-{{- dict "nodeName" $name "address" $address | toJson }}
+{{- $name }}
 {{- end }}
 
 {{/* The client file of this cluster's store. */}}
@@ -34,7 +30,11 @@
 endpoints: {{ toJson .Values.etcd.endpoints }}
 {{- else -}}
 endpoints: ["https://causeway-store:{{ .Values.store.port }}"]
-cilium-host-aliases: [{hostname: causeway-store, ips: [{{ (include "causeway.store" . | fromJson).address | quote }}]}]
+{{- with .Values.store.address }}
+cilium-host-aliases: [{hostname: causeway-store, ips: [{{ quote . }}]}]
+{{- else }}
+address-file: /etc/causeway/announced/store.address
+{{- end }}
 {{- end }}
 {{- if or .Values.etcd.ssl (not .Values.etcd.enabled) }}
 trusted-ca-file: /etc/causeway/store/ca.crt

@@ -1,5 +1,6 @@
 {{- include "causeway.complete" . }}
 {{- $cni := .Values.cni }}
+{{- $cgroup := ternary "/sys/fs/cgroup" .Values.cgroup.hostRoot (eq .Values.cgroup.hostRoot "/run/cilium/cgroupv2") }}
 apiVersion: apps/v1
 kind: DaemonSet
 metadata: {{- include "causeway.metadata" (list . "causeway") | nindent 2 }}
@@ -28,9 +29,7 @@ spec:
             - --config-dir=/etc/causeway/config
             - --cgroup-root=/host/cgroup
             - --ip-masq-agent-config-path=/etc/causeway/ip-masq-agent/config
-            {{- if ne .Values.underlayProtocol "ipv6" }}
-            - --ipv4-node=$(NODE_IP)
-            {{- end }}
+            - --node-ips=$(NODE_IPS)
             # Kubernetes has decided which machine is this node. A dead one must not keep the name until its lease ends.
             - --take-over
             {{- if and $cni.install (or $cni.configMap (not $cni.customConf)) }}
@@ -41,7 +40,11 @@ spec:
             {{- include "causeway.items" .Values.extraArgs | nindent 12 }}
           env:
             - {name: K8S_NODE_NAME, valueFrom: {fieldRef: {fieldPath: spec.nodeName}}}
-            - {name: NODE_IP, valueFrom: {fieldRef: {fieldPath: status.hostIP}}}
+            # Those of the host. Unlike status.hostIPs, this is empty and no error while the Node has no address.
+            - {name: NODE_IPS, valueFrom: {fieldRef: {fieldPath: status.podIPs}}}
+            {{- if contains "$(NODE_IP)" (toJson (list .Values.extraArgs .Values.extraEnv)) }}
+            - {name: NODE_IP, valueFrom: {fieldRef: {fieldPath: status.podIP}}}
+            {{- end }}
             # For `causeway kvstore` and `causeway node remove` in this container.
             - {name: CAUSEWAY_KVSTORE_OPT, value: {{ get .Values.extraConfig "kvstore-opt" | default "etcd.config=/etc/causeway/store/client.yaml" | quote }}}
             {{- include "causeway.apiServerEnv" . | nindent 12 }}
@@ -75,7 +78,7 @@ spec:
         - {name: lib, hostPath: {path: /var/lib/causeway, type: DirectoryOrCreate}}
         - {name: bpf, hostPath: {path: {{ quote .Values.bpf.root }}, type: DirectoryOrCreate}}
         - {name: netns, hostPath: {path: /var/run/netns, type: DirectoryOrCreate}}
-        - {name: cgroup, hostPath: {path: {{ quote .Values.cgroup.hostRoot }}}}
+        - {name: cgroup, hostPath: {path: {{ quote $cgroup }}}}
         - {name: ip-masq-agent, configMap: {name: ip-masq-agent, optional: true}}
         {{- include "causeway.storeVolume" . | nindent 8 }}
         {{- include "causeway.meshVolumes" (list . "reader") | nindent 8 }}

@@ -79,7 +79,7 @@ spec:
           command: [causeway, clustermesh-apiserver, clustermesh]
           args:
             {{- include "causeway.meshArgs" . | nindent 12 }}
-            - --listen-client-urls=https://0.0.0.0:{{ $port }}
+            - --listen-client-urls=https://[::]:{{ $port }}
             - --cert-file=/etc/causeway/server/tls.crt
             - --key-file=/etc/causeway/server/tls.key
             - --trusted-ca-file=/etc/causeway/server/ca.crt

@@ -1,11 +1,13 @@
 {{- include "causeway.complete" . }}
-{{- $pool := .Values.ipam.operator }}
+{{- $replaces := not (empty (include "causeway.replacesKubeProxy" .)) }}
+{{- $hostPorts := and (ne .Values.cni.chainingMode "portmap") (or $replaces .Values.hostPort.enabled) }}
 {{- $options := dict
   "cluster-name" .Values.cluster.name
   "cluster-id" .Values.cluster.id
   "max-connected-clusters" .Values.clustermesh.maxConnectedClusters
   "kvstore-opt" "etcd.config=/etc/causeway/store/client.yaml"
   "enable-k8s" true
+  "k8s-api-server-urls" (include "causeway.apiServer" . | fromJson).urls
   "k8s-namespace" .Release.Namespace
   "identity-allocation-mode" .Values.identityAllocationMode
   "identity-gc-interval" .Values.operator.identityGCInterval
@@ -37,6 +39,8 @@
   "agent-health-addr" (print "127.0.0.1:" .Values.healthPort)
   "enable-service-topology" .Values.loadBalancer.serviceTopology
   "kube-proxy-replacement" .Values.kubeProxyReplacement
+  "kube-proxy-replacement-healthz-bind-address" (ternary .Values.kubeProxyReplacementHealthzBindAddr "" $replaces)
+  "enable-host-port" $hostPorts
   "service-no-backend-response" .Values.serviceNoBackendResponse
   "bpf-lb-algorithm" .Values.loadBalancer.algorithm
   "bpf-lb-algorithm-annotation" .Values.bpf.lbAlgorithmAnnotation
@@ -68,21 +72,11 @@
   "clustermesh-cache-ttl" .Values.clustermesh.cacheTTL
   "clustermesh-default-global-namespace" .Values.clustermesh.defaultGlobalNamespace
   "clustermesh-enable-mcs-api" .Values.clustermesh.mcsapi.enabled
+  "clustermesh-enable-endpoint-sync" (.Values.clustermesh.enableEndpointSliceSynchronization | default "")
   "prometheus-serve-addr" (ternary (print ":" .Values.prometheus.port) "" .Values.prometheus.enabled)
   "operator-prometheus-serve-addr" (ternary (print ":" .Values.operator.prometheus.port) "" .Values.operator.prometheus.enabled)
 }}
-{{- if ne .Values.ipam.mode "kubernetes" }}
-  {{- $id := int .Values.cluster.id }}
-  {{- if and (gt $id 255) (not $pool.clusterPoolIPv4PodCIDRList) }}
-    {{- fail "a cluster.id above 255 has no default range: set ipam.operator.clusterPoolIPv4PodCIDRList" }}
-  {{- end }}
-  {{- $_ := set $options "cluster-pool-ipv4-cidr" (join "," $pool.clusterPoolIPv4PodCIDRList | default (printf "10.%d.0.0/16" $id)) }}
-  {{- $_ = set $options "cluster-pool-ipv4-mask-size" $pool.clusterPoolIPv4MaskSize }}
-  {{- if .Values.ipv6.enabled }}
-    {{- $_ = set $options "cluster-pool-ipv6-cidr" (join "," $pool.clusterPoolIPv6PodCIDRList | default (printf "fd00:%d::/104" $id)) }}
-    {{- $_ = set $options "cluster-pool-ipv6-mask-size" $pool.clusterPoolIPv6MaskSize }}
-  {{- end }}
-{{- end }}
+{{- range $name, $value := include "causeway.poolOptions" . | fromJson }}{{ $_ := set $options $name $value }}{{ end }}
 {{- /* Agents raise an alarm for each of these. */}}
 {{- range include "causeway.missingFeatures" . | fromJson }}
   {{- if .option }}{{ $_ := set $options (tpl .option $) (ternary "true" .value (eq .option "enable-hubble")) }}{{ end }}
@@ -121,7 +115,7 @@ data:
   {{ .Values.cni.configMapKey }}: |
     {"cniVersion": "1.0.0", "name": "causeway", "plugins": [
       {"type": "causeway-cni", "capabilities": {"bandwidth": true
-        {{- if and (eq (toString .Values.kubeProxyReplacement) "true") (ne (toString .Values.cni.chainingMode) "portmap") }}, "portMappings": true{{ end }}}}
+        {{- if $hostPorts }}, "portMappings": true{{ end }}}}
       {{- if eq (toString .Values.cni.chainingMode) "portmap" }},
       {"type": "portmap", "capabilities": {"portMappings": true}}
       {{- end }}

@@ -16,7 +16,7 @@ data:
   {{- else }}
     {{- $host = required (printf "clustermesh.config.clusters: %s needs ips or an address" $name) $cluster.address }}
   {{- end }}
-  {{- $_ := set $file "endpoints" (list (printf "https://%s:%v" $host ($cluster.port | default 32379))) }}
+  {{- $_ := set $file "endpoints" (list (printf "https://%s:%v" (include "causeway.urlHost" $host) ($cluster.port | default 32379))) }}
   {{- range list (list "trusted-ca-file" "ca.crt" "caCert") (list "cert-file" "tls.crt" "cert") (list "key-file" "tls.key" "key") }}
   {{- $path := index . 1 }}
   {{- with get ($cluster.tls | default dict) (last .) }}

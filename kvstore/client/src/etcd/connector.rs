@@ -151,7 +151,8 @@ impl Service<Uri> for Connector {
 
 impl Inner {
     async fn dial(&self, address: &Address) -> io::Result<Stream> {
-        let (authority, host) = match address {
+        let current = self.config.current_address(address).map_err(io::Error::other)?;
+        let (authority, host) = match current.as_ref().unwrap_or(address) {
             Address::Unix(path) => return Ok(Stream::Unix(UnixStream::connect(path).await?)),
             Address::Tcp { authority, host } => (authority, host),
         };

@@ -128,6 +128,24 @@ async fn a_name_that_no_server_knows_is_reached_by_its_alias() {
     Etcd::connect(&config, false).unwrap().put("who".into(), "x".into(), None).await.unwrap();
 }
 
+/// As the chart's store is found, which moves to another node.
+#[tokio::test]
+async fn a_store_is_reached_where_its_address_file_says_now() {
+    let server = Server::start(Kind::Embedded).await;
+    let port = server.endpoint().rsplit_once(':').unwrap().1.to_owned();
+    let folder = tempfile::tempdir().unwrap();
+    let file = folder.path().join("store.address");
+    let config =
+        EtcdConfig { address_file: Some(file.clone()), ..EtcdConfig::insecure(format!("http://store:{port}")) };
+    let etcd = Etcd::connect(&config, false).unwrap();
+    let put = async || etcd.put("who".into(), "x".into(), None).await.map_err(|error| error.full());
+    assert!(put().await.unwrap_err().contains("has not told its address"));
+    std::fs::write(&file, "127.0.0.9").unwrap();
+    assert!(put().await.unwrap_err().contains("refused"));
+    std::fs::write(&file, "127.0.0.1\n").unwrap();
+    put().await.unwrap();
+}
+
 /// With a balancer each endpoint got its share of the requests, and a dead one failed them.
 #[tokio::test]
 async fn a_dead_endpoint_fails_no_request() {

@@ -15,6 +15,9 @@ use tokio::sync::watch;
 
 use super::{Tls, socket::BoxedSocket};
 
+/// Linux's error for an address family that it lacks.
+const EAFNOSUPPORT: i32 = 97;
+
 /// What a listener serves, and how.
 #[derive(Clone, Default)]
 pub(super) struct ListenerOptions {
@@ -116,7 +119,14 @@ impl Listener {
         let address: SocketAddr = address
             .parse()
             .map_err(|_| refuse("it must name an IP address and a port, as in http://127.0.0.1:2379"))?;
-        let listener = TcpListener::bind(address).map_err(failed)?;
+        let listener = match TcpListener::bind(address) {
+            // `[::]` means all addresses, also on a kernel that was started without IPv6.
+            Err(error) if address.ip().is_unspecified() && error.raw_os_error() == Some(EAFNOSUPPORT) => {
+                TcpListener::bind(("0.0.0.0", address.port()))
+            }
+            bound => bound,
+        };
+        let listener = listener.map_err(failed)?;
         listener.set_nonblocking(true).map_err(failed)?;
         Ok(Self {
             bound: Bound::Tcp(listener),
@@ -201,7 +211,7 @@ impl ActiveListener {
             Listening::Tcp(listener) => {
                 let (stream, client) = listener.accept().await?;
                 stream.set_nodelay(true)?;
-                (StdSocket::Tcp(stream.into_std()?), Some(client.ip()))
+                (StdSocket::Tcp(stream.into_std()?), Some(client.ip().to_canonical()))
             }
             Listening::Unix(listener) => (StdSocket::Unix(listener.accept().await?.0.into_std()?), None),
         };

@@ -1,0 +1,58 @@
+{{- /*
+Where our own store runs. The placer labels one Node, the scheduler puts the store there, and the store writes its node and its
+address to the ConfigMap, which its clients watch. None of this needs `lookup`.
+*/}}
+{{- include "causeway.complete" . }}
+{{- if include "causeway.storeAnnounces" . }}
+{{- $record := lookup "v1" "ConfigMap" .Release.Namespace "causeway-store-address" }}
+apiVersion: v1
+kind: ConfigMap
+metadata: {{- include "causeway.metadata" (list . "causeway-store-address") | nindent 2 }}
+  {{- /* A store that has never announced itself has its data on this node. */}}
+  {{- with include "causeway.storePinnedTo" . | default (dig "metadata" "annotations" "causeway/pinned-before" "" $record) }}
+  annotations: {causeway/pinned-before: {{ quote . }}}
+  {{- end }}
+---
+{{ include "causeway.serviceAccount" (dict "root" . "name" "causeway-store") }}
+---
+{{ include "causeway.role" (dict "root" . "kind" "ClusterRole" "name" "causeway-store") }}
+rules: [{apiGroups: [""], resources: [nodes], verbs: [get]}]
+---
+{{ include "causeway.role" (dict "root" . "kind" "Role" "name" "causeway-store") }}
+rules: [{apiGroups: [""], resources: [configmaps], resourceNames: [causeway-store-address], verbs: [get, patch]}]
+{{- if not .Values.store.nodeName }}
+---
+{{ include "causeway.serviceAccount" (dict "root" . "name" "causeway-store-placer") }}
+---
+{{ include "causeway.role" (dict "root" . "kind" "ClusterRole" "name" "causeway-store-placer") }}
+rules: [{apiGroups: [""], resources: [nodes], verbs: [list, patch]}]
+---
+{{ include "causeway.role" (dict "root" . "kind" "Role" "name" "causeway-store-placer") }}
+rules: [{apiGroups: [""], resources: [configmaps], resourceNames: [causeway-store-address], verbs: [get]}]
+---
+apiVersion: apps/v1
+kind: Deployment
+metadata: {{- include "causeway.metadata" (list . "causeway-store-placer") | nindent 2 }}
+spec:
+  replicas: 1
+  selector: {matchLabels: {k8s-app: causeway-store-placer}}
+  {{- include "causeway.strategy" . | nindent 2 }}
+  template:
+    metadata:
+      labels: {k8s-app: causeway-store-placer, app.kubernetes.io/part-of: causeway}
+    spec:
+      {{- include "causeway.scheduling" (list . (omit .Values.operator "affinity") "system-cluster-critical") | nindent 6 }}
+      {{- include "causeway.nonRoot" . | nindent 6 }}
+      serviceAccountName: causeway-store-placer
+      containers:
+        - name: placer
+          {{- include "causeway.unprivileged" . | nindent 10 }}
+          command: [causeway, chart, place-store, {{ quote .Release.Namespace }}, causeway-store-address]
+          args:
+            {{- range $key, $value := .Values.store.nodeSelector }}
+            - {{ printf "--node-label=%s=%v" $key $value | quote }}
+            {{- end }}
+          env: {{- include "causeway.apiServerEnv" . | nindent 12 }}
+          resources: {{ toJson .Values.operator.resources }}
+{{- end }}
+{{- end }}
