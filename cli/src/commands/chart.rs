@@ -2,7 +2,10 @@
 
 mod certificates;
 mod coredns;
+mod missing_objects;
 pub(crate) mod probe;
+mod store_address;
+mod store_place;
 mod uninstall;
 
 use std::path::PathBuf;
@@ -17,6 +20,12 @@ pub(crate) enum Command {
     Certificates(Object),
     /// Add the zone of ServiceImports to the Corefile of CoreDNS, and replace its pods
     Coredns(coredns::Args),
+    /// Create the objects that a ConfigMap lists, unless they exist
+    CreateMissing(Object),
+    /// Keep the label causeway/store on the Node that should have the store. The ConfigMap says where its data is
+    PlaceStore(store_place::Placer),
+    /// Tell the clients of the store this node's address, then run `causeway kvstore serve` there
+    ServeStore(store_address::Serve),
     /// Keep the users of the cluster's store, and its authentication enabled
     StoreUsers {
         /// Client file of the store
@@ -25,6 +34,8 @@ pub(crate) enum Command {
         /// Directory with root.crt, root.key, and the file hosts, which names the other users
         #[arg(long)]
         pki_dir: PathBuf,
+        #[command(flatten)]
+        announcement: store_address::Announcement,
         #[command(flatten)]
         log: runtime::LogOptions,
     },
@@ -58,8 +69,16 @@ pub(crate) async fn run(command: Command) -> Result<ExitCode> {
             certificates::issue(&Connection::open(&api_server).await?, &namespace, &name).await?;
         }
         Command::Coredns(args) => coredns::configure(&args).await?,
-        Command::StoreUsers { store, pki_dir, log } => {
+        Command::CreateMissing(Object { namespace, name, api_server }) => {
+            missing_objects::create(&Connection::open(&api_server).await?, &namespace, &name).await?;
+        }
+        Command::PlaceStore(placer) => return placer.run().await,
+        Command::ServeStore(serve) => serve.run().await?,
+        Command::StoreUsers { store, pki_dir, announcement, log } => {
             let process = runtime::Process::start(&log, &[])?;
+            if let Some(record) = announcement.open().await? {
+                process.tasks.spawn("store-address", record.keep());
+            }
             process.tasks.spawn("store-users", bootstrap::keep_users(pki_dir, kvstore::load_config(&store)?).await?);
             return Ok(process.until_end().await?);
         }

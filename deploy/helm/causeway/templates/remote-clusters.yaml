@@ -1,3 +1,4 @@
+{{- include "causeway.complete" . }}
 {{- /* Processes follow these files, so a cluster is added or removed without a restart. */}}
 {{- $clusters := include "causeway.remoteClusters" . | fromJson }}
 {{- if and (or $clusters .Values.clustermesh.useAPIServer) (or (eq .Values.cluster.name "default") (not (int .Values.cluster.id))) }}
@@ -15,7 +16,7 @@ data:
   {{- else }}
     {{- $host = required (printf "clustermesh.config.clusters: %s needs ips or an address" $name) $cluster.address }}
   {{- end }}
-  {{- $_ := set $file "endpoints" (list (printf "https://%s:%v" $host ($cluster.port | default 32379))) }}
+  {{- $_ := set $file "endpoints" (list (printf "https://%s:%v" (include "causeway.urlHost" $host) ($cluster.port | default 32379))) }}
   {{- range list (list "trusted-ca-file" "ca.crt" "caCert") (list "cert-file" "tls.crt" "cert") (list "key-file" "tls.key" "key") }}
   {{- $path := index . 1 }}
   {{- with get ($cluster.tls | default dict) (last .) }}
