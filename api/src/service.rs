@@ -46,4 +46,7 @@ pub struct Backend {
     /// The cluster ID; 0 for this cluster.
     #[serde(rename = "clusterID")]
     pub cluster_id: u32,
+    /// Whether the service's affinity prefers the side of this backend: local or remote.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub preferred: bool,
 }

@@ -19,6 +19,7 @@ pub(crate) mod fqdn;
 pub(crate) mod health;
 pub(crate) mod host;
 pub(crate) mod identity;
+pub(crate) mod install;
 pub(crate) mod ip;
 pub(crate) mod join;
 pub(crate) mod kvstore;

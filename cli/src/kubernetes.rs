@@ -3,6 +3,7 @@
 //! Objects are plain JSON and are named by their paths. Commands read a few fields of many kinds, and a type for each
 //! kind would only add to the binary.
 
+pub(crate) mod helm;
 mod pods;
 mod release;
 
@@ -12,6 +13,7 @@ use std::time::Duration;
 use anyhow::{Context, Result, anyhow};
 use base64::prelude::{BASE64_STANDARD, Engine};
 use kube::config::Kubeconfig;
+use model::Prefix;
 use serde_json::Value;
 
 pub(crate) use self::pods::{AGENT, Pod};
@@ -21,6 +23,9 @@ use crate::output::visible;
 
 /// Time limit for one request.
 const REQUEST: Duration = Duration::from_secs(30);
+
+/// The query for the objects of the chart.
+pub(crate) const PART_OF: &str = "labelSelector=app.kubernetes.io/part-of%3Dcauseway";
 
 /// Where Causeway runs on Kubernetes
 #[derive(Debug, Clone, clap::Args)]
@@ -45,6 +50,8 @@ pub(crate) struct Cluster {
     kubeconfig: Option<PathBuf>,
     /// The name of the context.
     pub(crate) context: String,
+    /// The name of the context's cluster.
+    pub(crate) name: String,
     /// The namespace in which Causeway is installed.
     pub(crate) namespace: String,
 }
@@ -67,6 +74,12 @@ impl Options {
         self.context.is_some() || self.kubeconfig.is_some()
     }
 
+    /// For a command that is about the host that it runs on.
+    pub(crate) fn check_host(&self) -> Result<()> {
+        anyhow::ensure!(self.namespace.is_none(), "--namespace is about a Kubernetes cluster: add --context");
+        Ok(())
+    }
+
     /// The cluster of `--context`, or of the current context.
     pub(crate) async fn cluster(&self) -> Result<Cluster> {
         self.cluster_of(self.context.as_deref()).await
@@ -85,11 +98,13 @@ impl Options {
             context.with_context(|| format!("there is no current context: give --context, one of {known}"))?;
         let is_known = file.contexts.iter().any(|other| other.name == context);
         anyhow::ensure!(is_known, "the kubeconfig file has no context {context:?}; it has: {known}");
+        let chosen = file.contexts.iter().find(|other| other.name == context).and_then(|it| it.context.as_ref());
+        let name = chosen.map(|chosen| chosen.cluster.clone()).unwrap_or_default();
         let config = k8s::client_config(file, Some(context.clone())).await;
         let client = config.map_err(anyhow::Error::new).and_then(|config| Ok(kube::Client::try_from(config)?));
         let client = client.with_context(|| format!("use context {context}"))?;
         let namespace = self.namespace.clone().unwrap_or_else(|| "kube-system".to_owned());
-        Ok(Cluster { client, kubeconfig: self.kubeconfig.clone(), context, namespace })
+        Ok(Cluster { client, kubeconfig: self.kubeconfig.clone(), context, name, namespace })
     }
 }
 
@@ -134,6 +149,13 @@ impl Cluster {
         })
     }
 
+    /// What is no object, such as a log.
+    pub(crate) async fn text(&self, path: &str) -> Result<String> {
+        let answer = self.client.request_text(hyper::Request::get(path).body(Vec::new())?);
+        let answer = tokio::time::timeout(REQUEST, answer).await.map_err(|_| anyhow!("no answer within {REQUEST:?}"));
+        answer.and_then(|answer| Ok(answer?)).with_context(|| format!("context {}: GET {path}", self.context))
+    }
+
     /// Sends a request, with a body of a content type. `None` stands for the answer 404.
     pub(crate) async fn request(
         &self,
@@ -155,6 +177,20 @@ impl Cluster {
         };
         answer.with_context(|| format!("context {}: {method} {path}", self.context))
     }
+}
+
+/// The items of a list in an object; none if it is missing.
+pub(crate) fn items(list: &Value) -> impl Iterator<Item = &Value> {
+    list.as_array().into_iter().flatten()
+}
+
+/// Kubernetes tells the ranges of its Services since version 1.33. Before, one address in them is known.
+pub(crate) async fn service_ranges(cluster: &Cluster) -> Result<Vec<Prefix>> {
+    let service = cluster.get("/api/v1/namespaces/default/services/kubernetes").await?.unwrap_or_default();
+    let objects = cluster.list("/apis/networking.k8s.io/v1/servicecidrs").await?;
+    let ranges = objects.iter().flat_map(|object| items(&object["spec"]["cidrs"])).filter_map(Value::as_str);
+    let first = service["spec"]["clusterIP"].as_str().filter(|_| objects.is_empty());
+    Ok(ranges.chain(first).filter_map(|range| range.parse().ok()).collect())
 }
 
 /// The text of one key of a Secret.

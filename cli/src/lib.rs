@@ -33,6 +33,12 @@ struct Args {
 
 #[derive(Subcommand)]
 enum Command {
+    /// Install Causeway in a Kubernetes cluster, with Helm
+    #[command(disable_version_flag = true)]
+    Install(Box<commands::install::Install>),
+    /// Upgrade Causeway in a Kubernetes cluster, or change its Helm values
+    #[command(disable_version_flag = true)]
+    Upgrade(Box<commands::install::Upgrade>),
     /// Create a cluster on this host: certificates, configuration, store, operator and agent
     Up(commands::up::Args),
     /// Add this host to a cluster that was created on another host
@@ -50,7 +56,7 @@ enum Command {
     ClustermeshApiserver(ApiServer),
     /// Check whether this machine can run an agent, and print commands that fix what is missing
     Preflight(Box<commands::preflight::Args>),
-    /// Show the status of this node's agent
+    /// Show the status of this node's agent, or of a Kubernetes cluster
     Status(commands::status::Args),
     /// Show which nodes this node can reach
     Health(commands::health::Args),
@@ -136,6 +142,7 @@ impl Command {
 
 /// Runs the command that the arguments name.
 pub fn main() -> ExitCode {
+    sys::environment::tidy_no_proxy();
     runtime::raise_open_files();
     let given: Vec<_> = std::env::args_os().collect();
     let names = std::env::vars_os().filter_map(|(name, _)| name.into_string().ok());
@@ -200,6 +207,8 @@ fn parse(arguments: &[std::ffi::OsString]) -> Result<Args, clap::Error> {
 
 async fn run(command: Command) -> anyhow::Result<ExitCode> {
     match command {
+        Command::Install(args) => commands::install::install(*args).await,
+        Command::Upgrade(args) => commands::install::upgrade(*args).await,
         Command::Up(args) => commands::up::run(args).await,
         Command::Join(args) => commands::join::run(args).await,
         Command::Token(args) => commands::token::run(&args).await,

@@ -1,4 +1,5 @@
-//! Symbols for the linker: the settings of the allocator.
+//! What needs `unsafe`: the settings of the allocator, and the environment.
 
 #[cfg(feature = "jemalloc")]
 mod allocator;
+pub(crate) mod environment;

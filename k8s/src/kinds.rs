@@ -43,6 +43,7 @@ pub(crate) const CLUSTERWIDE: &str = model::PolicyKind::Clusterwide.name();
 pub(crate) const CIDR_GROUP: &str = "CiliumCIDRGroup";
 pub(crate) const BALANCER_POOL: &str = "CiliumLoadBalancerIPPool";
 pub(crate) const ANNOUNCEMENT_POLICY: &str = "CiliumL2AnnouncementPolicy";
+pub(crate) const REDIRECT_POLICY: &str = "CiliumLocalRedirectPolicy";
 pub(crate) const EGRESS_POLICY: &str = "CiliumEgressGatewayPolicy";
 
 /// Kinds without a namespace.

@@ -4,6 +4,7 @@
 mod clustermesh;
 mod coredns;
 mod identities;
+mod laptop;
 mod multi_cluster;
 mod objects;
 mod pools;
@@ -72,6 +73,7 @@ fn kubernetes_gets_status_events_and_objects_with_the_rights_of_the_chart() {
             ("identities", identities::existing_objects_keep_their_numbers),
             ("mesh", rights::watch_files_of_the_mesh),
             ("rights", rights::each_right_is_used_and_none_is_missing),
+            ("redirects", rights::a_policy_without_effect_raises_an_alarm),
             ("deleted node", writes::a_deleted_node_is_gone_once_its_agent_is),
         ],
     );
@@ -91,6 +93,9 @@ fn two_clusters_share_services_and_are_managed_by_commands() {
             ("refusals", clustermesh::clusters_that_do_not_fit_are_refused),
             ("values", clustermesh::enable_and_connect_write_values_that_arrive_at_once),
             ("policies", clustermesh::policies_that_name_no_cluster_are_listed),
+            ("status", laptop::status_and_bugtool_show_a_cluster),
+            ("proxy", laptop::a_proxy_is_used_where_kubectl_would_use_it),
+            ("install", laptop::install_finds_values_and_upgrade_keeps_them),
         ],
     );
 }

@@ -78,6 +78,11 @@ pub(super) async fn services(State(shared): State<Arc<Shared>>) -> Json<Vec<api:
         .into_iter()
         .map(|service| (service.frontend, service.number))
         .collect();
+    let services = shared.tables.services.read.snapshot();
+    let backends = |row: &tables::Frontend| {
+        let sharing = services.get(&row.service).map(|row| row.service.sharing).unwrap_or_default();
+        row.backends.iter().chain(&row.draining).map(|backend| backend_of(backend, sharing)).collect()
+    };
     let service = |row: &tables::Frontend| api::Service {
         id: numbers.get(&row.addr).copied(),
         namespace: row.service.namespace().to_owned(),
@@ -88,18 +93,21 @@ pub(super) async fn services(State(shared): State<Arc<Shared>>) -> Json<Vec<api:
             port: row.addr.port,
             protocol: row.addr.proto.to_string(),
         },
-        backend_addresses: row.backends.iter().chain(&row.draining).map(backend_of).collect(),
+        backend_addresses: backends(row),
     };
     Json(shared.tables.frontends.read.snapshot().iter().map(|row| service(row)).collect())
 }
 
-fn backend_of(backend: &model::Backend) -> api::Backend {
+fn backend_of(backend: &model::Backend, sharing: model::Sharing) -> api::Backend {
+    let side =
+        if backend.source == model::Source::ClusterMesh { model::Affinity::Remote } else { model::Affinity::Local };
     api::Backend {
         ip: backend.addr.ip.to_string(),
         port: backend.addr.port,
         protocol: backend.addr.proto.to_string(),
         state: backend.state.to_string(),
         cluster_id: backend.cluster_id.get(),
+        preferred: sharing.global && sharing.affinity == side,
     }
 }
 

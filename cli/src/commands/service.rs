@@ -18,7 +18,11 @@ pub(crate) struct Args {
 #[derive(clap::Subcommand)]
 enum Command {
     /// List all service addresses with their backends
-    List,
+    List {
+        /// Mark the backends that the affinity of a global service prefers
+        #[arg(long)]
+        clustermesh_affinity: bool,
+    },
     /// Show one service, or one of its addresses
     Get {
         /// The ID from `list`, NAMESPACE/NAME, or an address with or without port
@@ -43,7 +47,9 @@ async fn list(view: &View, command: &Command) -> Result<ExitCode> {
             let cluster =
                 if backend.cluster_id == 0 { String::new() } else { format!(" cluster {}", backend.cluster_id) };
             let address = address(&backend.ip, backend.port, &backend.protocol);
-            format!("{} => {address} ({}){cluster}", number + 1, backend.state)
+            let is_marked = backend.preferred && matches!(command, Command::List { clustermesh_affinity: true });
+            let preferred = if is_marked { " (preferred)" } else { "" };
+            format!("{} => {address} ({}){preferred}{cluster}", number + 1, backend.state)
         };
         let backends: Vec<String> = service.backend_addresses.iter().enumerate().map(backend).collect();
         vec![

@@ -1,6 +1,7 @@
 //! `causeway status`: fits on one screen, whatever the size of the cluster and the number of alarms.
 
 mod alarms;
+pub(crate) mod cluster;
 mod sections;
 mod short;
 
@@ -8,15 +9,15 @@ use std::fmt::Write;
 use std::process::ExitCode;
 use std::time::Duration;
 
-use anyhow::Result;
+use anyhow::{Result, ensure};
 use api::{ClusterHealth, Healthz, State, Status, paths};
 
 use self::short::shorten;
 use super::health;
 use super::troubleshoot::timeout;
 use crate::output::{Form, Tone, paint, print, visible};
-use crate::retry;
 use crate::view::View;
+use crate::{kubernetes, retry};
 
 /// Target number of lines for the whole output: a large terminal.
 const SCREEN: usize = 48;
@@ -24,11 +25,13 @@ const SCREEN: usize = 48;
 /// Length limit for the description of a state.
 const REASON: usize = 280;
 
-/// Fails if the agent is degraded.
+/// Fails if the agent is degraded, or if the cluster has an error.
 #[derive(clap::Args)]
 pub(crate) struct Args {
     #[command(flatten)]
     view: View,
+    #[command(flatten)]
+    kubernetes: kubernetes::Options,
     /// Print one line, for probes
     #[arg(long, conflicts_with = "verbose")]
     brief: bool,
@@ -39,18 +42,41 @@ pub(crate) struct Args {
     #[arg(long, overrides_with = "verbose")]
     #[arg(aliases = ["all-addresses", "all-clusters", "all-controllers", "all-nodes", "all-redirects"])]
     verbose: bool,
-    /// Wait until the agent runs and is healthy
+    /// Wait until the agent runs and is healthy, or until the cluster has neither errors nor warnings
     #[arg(long)]
     wait: bool,
+    /// With --context and --wait: do not wait for warnings to end
+    #[arg(long)]
+    ignore_warnings: bool,
+    /// With --wait: say on standard error what is waited for
+    #[arg(long, num_args = 0..=1, require_equals = true, default_value_t = true, default_missing_value = "true")]
+    #[arg(action = clap::ArgAction::Set, value_name = "BOOL")]
+    interactive: bool,
     /// Timeout for --wait
     #[arg(long, visible_alias = "wait-duration", default_value = "5m", value_parser = timeout)]
     timeout: Duration,
 }
 
 pub(crate) async fn run(args: Args) -> Result<ExitCode> {
+    if args.kubernetes.is_given() {
+        return of_cluster(&args).await;
+    }
+    args.kubernetes.check_host()?;
+    ensure!(!args.ignore_warnings, "--ignore-warnings is about a Kubernetes cluster: add --context");
+    kubernetes::suggest_context(&args.view.socket);
     if args.wait {
-        let ask = async || args.view.socket.get::<Healthz>(paths::HEALTHZ).await;
         let ill = |health: &Healthz| (health.cilium.state != State::Ok).then(|| visible(&health.cilium.msg));
+        let said = std::cell::RefCell::new(None);
+        let ask = async || {
+            let answer = args.view.socket.get::<Healthz>(paths::HEALTHZ).await;
+            let missing = answer.as_ref().map_or_else(|error| Some(format!("cannot {error:#}")), ill);
+            if let Some(missing) =
+                missing.filter(|it| args.interactive && said.replace(Some(it.clone())).as_ref() != Some(it))
+            {
+                eprintln!("waiting: {}", shorten(&missing, REASON));
+            }
+            answer
+        };
         // The status below tells more than the timeout.
         if let Err(error) = retry::until(args.timeout, ask, ill).await {
             eprintln!("error: {error:#}");
@@ -72,6 +98,32 @@ pub(crate) async fn run(args: Args) -> Result<ExitCode> {
             Ok(if degraded { ExitCode::FAILURE } else { ExitCode::SUCCESS })
         })
         .await
+}
+
+async fn of_cluster(args: &Args) -> Result<ExitCode> {
+    ensure!(!args.all_health, "--all-health is about one agent: `causeway doctor` has the probes of all nodes");
+    let cluster = args.kubernetes.cluster().await?;
+    let show = |report: &cluster::Report, is_ready: bool| {
+        match (args.brief, args.view.output.output) {
+            (true, _) if is_ready => print("OK\n")?,
+            (true, _) => print(&format!("degraded: {}\n", report.first_problem(false).unwrap_or_default()))?,
+            (false, Form::Table) => print(&report.text(args.verbose))?,
+            (false, _) => args.view.output.value(report)?,
+        }
+        Ok(if is_ready { ExitCode::SUCCESS } else { ExitCode::FAILURE })
+    };
+    let is_due = std::cell::Cell::new(args.wait);
+    let round = async || {
+        if is_due.replace(false) {
+            let Args { timeout: limit, ignore_warnings, interactive: is_interactive, .. } = *args;
+            let (report, is_ready) =
+                cluster::wait(&cluster, &cluster::Wait { limit, ignore_warnings, is_interactive }).await?;
+            return show(&report, is_ready);
+        }
+        let report = cluster::read(&cluster).await?;
+        show(&report, report.first_problem(true).is_none())
+    };
+    args.view.show(round).await
 }
 
 /// The output of --brief. An agent of an earlier version repeats all alarms there, so only the first line counts.

@@ -34,6 +34,8 @@ pub(crate) struct Printed {
     pub(crate) is_success: bool,
     pub(crate) stdout: String,
     pub(crate) stderr: String,
+    /// Standard output, if it is no text.
+    binary: Option<Vec<u8>>,
 }
 
 // === impl Cluster ===
@@ -58,13 +60,18 @@ impl Cluster {
             let parameters = AttachParams::default().container(container);
             let mut process = pods.exec(&pod.name, command.iter().copied(), &parameters).await?;
             let status = process.take_status().context("it has no status")?;
-            let (stdout, stderr) = tokio::try_join!(text(process.stdout()), text(process.stderr()))?;
+            let (stdout, stderr) = tokio::try_join!(read(process.stdout()), read(process.stderr()))?;
             let status = status.await.context("the connection ended before the command")?;
             let is_success = status.status.as_deref() == Some("Success");
             if !is_success && status.reason.as_deref() != Some("NonZeroExitCode") {
                 bail!("{}", status.message.unwrap_or_default());
             }
-            Ok(Printed { is_success, stdout, stderr })
+            let text = |bytes: &[u8]| String::from_utf8_lossy(bytes).into_owned();
+            let (stdout, binary) = match String::from_utf8(stdout) {
+                Ok(stdout) => (stdout, None),
+                Err(error) => (text(error.as_bytes()), Some(error.into_bytes())),
+            };
+            Ok(Printed { is_success, stdout, stderr: text(&stderr), binary })
         };
         let printed =
             tokio::time::timeout(limit, run).await.unwrap_or_else(|_| Err(anyhow!("no end within {limit:?}")));
@@ -75,7 +82,7 @@ impl Cluster {
 // === impl Pod ===
 
 impl Pod {
-    fn of(pod: &Value) -> Self {
+    pub(crate) fn of(pod: &Value) -> Self {
         let text = |pointer: &str| pod.pointer(pointer).and_then(Value::as_str).unwrap_or_default().to_owned();
         let mut conditions = pod["status"]["conditions"].as_array().into_iter().flatten();
         Self {
@@ -91,6 +98,12 @@ impl Pod {
 // === impl Printed ===
 
 impl Printed {
+    /// The bytes that the command printed, if it has succeeded.
+    pub(crate) fn bytes(self) -> Result<Vec<u8>> {
+        anyhow::ensure!(self.is_success, "{}", self.stderr.trim().trim_start_matches("error: "));
+        Ok(self.binary.unwrap_or_else(|| self.stdout.into_bytes()))
+    }
+
     /// The JSON that the command printed, whether it failed or not; else its error.
     pub(crate) fn json<T: DeserializeOwned>(&self) -> Result<T> {
         serde_json::from_str(&self.stdout).map_err(|error| match self.stderr.trim() {
@@ -100,11 +113,11 @@ impl Printed {
     }
 }
 
-async fn text(stream: Option<impl AsyncRead + Unpin>) -> Result<String> {
+async fn read(stream: Option<impl AsyncRead + Unpin>) -> Result<Vec<u8>> {
     let mut bytes = Vec::new();
     if let Some(stream) = stream {
         stream.take(MAX_OUTPUT + 1).read_to_end(&mut bytes).await?;
     }
     anyhow::ensure!(bytes.len() as u64 <= MAX_OUTPUT, "it printed more than {MAX_OUTPUT} bytes");
-    Ok(String::from_utf8_lossy(&bytes).into_owned())
+    Ok(bytes)
 }

@@ -1,16 +1,15 @@
 //! Changes the values of Causeway's Helm release. Helm keeps the chart in the release's Secret, so the version that is
 //! installed stays, and nobody needs a copy of it.
 
-use std::fs;
 use std::io::Read;
-use std::path::{Component, Path};
+use std::path::Path;
 
-use anyhow::{Context, Result, bail, ensure};
+use anyhow::{Context, Result, ensure};
 use base64::prelude::{BASE64_STANDARD, Engine};
 use serde::Deserialize;
 use serde_json::Value;
 
-use super::Cluster;
+use super::{Cluster, helm};
 
 /// The size limit of a release after it is unpacked. Ours has less than a megabyte.
 const MAX_BYTES: u64 = 64 << 20;
@@ -75,46 +74,32 @@ impl Release {
             "release {} is of the chart {chart}, which includes ours: set the values there; --dry-run prints them",
             self.name
         );
-        helm().arg("version").output().await.map(drop).context("run helm: install it, or name it in HELM_BIN")
+        helm::run(helm::command().arg("version")).await.map(drop)
     }
 
     /// Runs `helm upgrade` with exactly these values.
     pub(crate) async fn upgrade(&self, cluster: &Cluster, values: &Value) -> Result<()> {
-        // Private to this user: values may have the key of an authority.
-        let folder =
-            tempfile::Builder::new().permissions(std::os::unix::fs::PermissionsExt::from_mode(0o700)).tempdir()?;
-        let (chart, file) = (folder.path().join("causeway"), folder.path().join("values.json"));
+        let folder = helm::folder()?;
+        let chart = folder.path().join("causeway");
         self.chart.write(&chart).context("unpack the chart of the release")?;
-        fs::write(&file, values.to_string())?;
-        let mut helm = helm();
-        helm.args(["upgrade", "--reset-values", "--values"]).arg(file);
-        helm.args([format!("--namespace={}", cluster.namespace), format!("--kube-context={}", cluster.context)]);
-        if let Some(path) = &cluster.kubeconfig {
-            helm.arg("--kubeconfig").arg(path);
-        }
-        let done = helm.args(["--", &self.name]).arg(chart).output().await.context("run helm")?;
-        if !done.status.success() {
-            bail!("context {}: helm upgrade: {}", cluster.context, String::from_utf8_lossy(&done.stderr).trim());
-        }
-        Ok(())
+        helm::write(folder.path(), "values.json", values.to_string().as_bytes())?;
+        let mut helm = helm::command_for(cluster);
+        helm.args(["upgrade", "--reset-values", "--values"]).arg(folder.path().join("values.json"));
+        let done = helm::run(helm.args(["--", &self.name]).arg(chart)).await;
+        done.map(drop).with_context(|| format!("context {}: helm upgrade", cluster.context))
     }
-}
 
-fn helm() -> tokio::process::Command {
-    tokio::process::Command::new(std::env::var_os("HELM_BIN").unwrap_or_else(|| "helm".into()))
+    /// The version of its chart.
+    pub(crate) fn version(&self) -> &str {
+        self.chart.metadata["version"].as_str().unwrap_or_default()
+    }
 }
 
 // === impl Chart ===
 
 impl Chart {
     fn write(&self, folder: &Path) -> Result<()> {
-        let write = |name: &str, content: &[u8]| {
-            let is_inside = Path::new(name).components().all(|part| matches!(part, Component::Normal(_)));
-            ensure!(is_inside, "the name {name:?} leads out of the chart");
-            let path = folder.join(name);
-            fs::create_dir_all(path.parent().unwrap_or(folder))?;
-            Ok(fs::write(path, content)?)
-        };
+        let write = |name: &str, content: &[u8]| helm::write(folder, name, content);
         // JSON is YAML.
         write("Chart.yaml", self.metadata.to_string().as_bytes())?;
         write("values.yaml", self.values.to_string().as_bytes())?;

@@ -55,7 +55,6 @@ pub(super) const INSTEAD: &[(&str, &str)] = &[
     ("features", "`causeway config` shows the agent's options, `causeway metrics list` what it counts"),
     ("fqdn names", "`causeway statedb show fqdn-addresses` shows the patterns that each address matches"),
     ("hubble", "`causeway monitor` shows the packets of this node"),
-    ("install", "`causeway up` begins a cluster on this host, and `causeway join` adds others"),
     ("loadinfo", "`uptime` shows the load of the machine, `causeway status --verbose` what the agent does"),
     ("lrp", "there are no local redirect policies"),
     ("multicast", "there is no multicast between nodes"),
@@ -71,7 +70,9 @@ pub(super) const INSTEAD: &[(&str, &str)] = &[
     ("service delete", FILES),
     ("service update", FILES),
     ("shell", "`causeway statedb show` prints the agent's tables"),
-    ("sysdump", BUGTOOL),
-    ("uninstall", "`causeway post-uninstall-cleanup` removes what outlives the agent"),
-    ("upgrade", "install the new package, and restart the agent: traffic goes on meanwhile"),
+    ("sysdump", "`causeway bugtool --context NAME` collects the diagnostics of all nodes of a Kubernetes cluster"),
+    (
+        "uninstall",
+        "`helm uninstall` on Kubernetes; on a host, `causeway post-uninstall-cleanup` removes what outlives the agent",
+    ),
 ];

@@ -4,7 +4,8 @@ use model::NodeName;
 
 use crate::identity_mode::IdentityMode;
 use crate::kinds::{
-    ANNOUNCEMENT_POLICY, BALANCER_POOL, CIDR_GROUP, CLUSTERWIDE, EGRESS_POLICY, NETWORK_POLICY, is_namespaced,
+    ANNOUNCEMENT_POLICY, BALANCER_POOL, CIDR_GROUP, CLUSTERWIDE, EGRESS_POLICY, NETWORK_POLICY, REDIRECT_POLICY,
+    is_namespaced,
 };
 use crate::write::cilium_objects::{NODE_LABEL, node_label};
 
@@ -117,6 +118,8 @@ impl WatchedKind {
             Self::built_in(NETWORK_POLICY, &["networking.k8s.io/v1"], "networkpolicies"),
             Self::custom("CiliumNetworkPolicy", &["cilium.io/v2"], "ciliumnetworkpolicies"),
             Self::custom(CLUSTERWIDE, &["cilium.io/v2"], "ciliumclusterwidenetworkpolicies"),
+            // Only to say that it has no effect.
+            Self::custom(REDIRECT_POLICY, &["cilium.io/v2"], "ciliumlocalredirectpolicies"),
         ]
     }
 
@@ -159,7 +162,7 @@ mod tests {
     fn every_kind_that_is_read_is_known_with_all_its_versions() {
         let node: NodeName = "n1".parse().unwrap();
         let kinds = WatchedKind::of_agent(&node).into_iter().chain(WatchedKind::of_operator(IdentityMode::Crd));
-        for kind in kinds {
+        for kind in kinds.filter(|kind| kind.kind != REDIRECT_POLICY) {
             for version in kind.versions {
                 let known = support_of(version, kind.kind);
                 let is_known =

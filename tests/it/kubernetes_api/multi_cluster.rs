@@ -165,7 +165,11 @@ pub(super) fn headless_services_get_the_names_of_remote_pods(mesh: &mut Mesh) ->
     let asks = json!({"service.cilium.io/global": "true", "service.cilium.io/global-sync-endpoint-slices": "true"});
     service(east, "web", asks, json!({"ports": [{"name": "http", "port": 80}]}))?;
     shows(&ip, || of("web"))?;
-    service(east, "web", global, json!({"ports": [{"name": "http", "port": 80}]}))?;
+    let prefers = json!({"service.cilium.io/global": "true", "service.cilium.io/affinity": "remote"});
+    service(east, "web", prefers, json!({"ports": [{"name": "http", "port": 80}]}))?;
+    let list = |flags: &str| objects::causeway(mesh, 0, &format!("service list{flags}"));
+    let marked = shows(&format!("{ip}:8080/TCP (active) (preferred)"), || list(" --clustermesh-affinity"))?;
+    ensure!(marked.matches("preferred").count() == 1 && !list("")?.contains("preferred"), "{marked}");
     lacks("mesh-controller", || of("web"))
 }
 

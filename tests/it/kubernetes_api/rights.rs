@@ -7,25 +7,33 @@ use anyhow::{Context, Result, ensure};
 use serde_json::{Value, json};
 use testbed::{Mesh, Process, wait_until};
 
-use super::objects::{WITHIN, api, apply};
+use super::objects::{WITHIN, api, apply, causeway, shows};
 
 const RBAC: &str = "/apis/rbac.authorization.k8s.io/v1";
 
-/// The kinds of the Multi-Cluster Services API, as an older version of it defines them.
+/// Kinds that others install: an older Multi-Cluster Services API, and one that Cilium leaves behind.
 pub(super) fn install_optional_kinds(mesh: &mut Mesh) -> Result<()> {
-    for (kind, plural) in [("ServiceExport", "serviceexports"), ("ServiceImport", "serviceimports")] {
-        let version = json!({"name": "v1alpha1", "served": true, "storage": true, "schema": {"openAPIV3Schema": {"type": "object"}}});
+    for (group, version, kind, plural) in [
+        ("multicluster.x-k8s.io", "v1alpha1", "ServiceExport", "serviceexports"),
+        ("multicluster.x-k8s.io", "v1alpha1", "ServiceImport", "serviceimports"),
+        ("cilium.io", "v2", "CiliumLocalRedirectPolicy", "ciliumlocalredirectpolicies"),
+    ] {
+        let version = json!({"name": version, "served": true, "storage": true, "schema": {"openAPIV3Schema": {"type": "object"}}});
         let definition = json!({
             "apiVersion": "apiextensions.k8s.io/v1", "kind": "CustomResourceDefinition",
-            "metadata": {"name": format!("{plural}.multicluster.x-k8s.io")},
-            "spec": {
-                "group": "multicluster.x-k8s.io", "scope": "Namespaced", "versions": [version],
-                "names": {"kind": kind, "plural": plural},
-            },
+            "metadata": {"name": format!("{plural}.{group}")},
+            "spec": {"group": group, "scope": "Namespaced", "versions": [version], "names": {"kind": kind, "plural": plural}},
         });
         apply(mesh, "/apis/apiextensions.k8s.io/v1/customresourcedefinitions", definition)?;
     }
     Ok(())
+}
+
+pub(super) fn a_policy_without_effect_raises_an_alarm(mesh: &mut Mesh) -> Result<()> {
+    let policy =
+        json!({"apiVersion": "cilium.io/v2", "kind": "CiliumLocalRedirectPolicy", "metadata": {"name": "dns"}});
+    apply(mesh, "/apis/cilium.io/v2/namespaces/shop/ciliumlocalredirectpolicies", policy)?;
+    shows("CiliumLocalRedirectPolicy is not supported", || causeway(mesh, 0, "statedb show alarms")).map(drop)
 }
 
 /// The release has a mesh by now. Restarts an agent and the operator with the option that the chart gives them for it.

@@ -5,13 +5,13 @@ use std::net::IpAddr;
 
 use anyhow::{Context, Result, bail, ensure};
 use certificates::Details;
-use model::{ClusterName, Prefix};
+use model::ClusterName;
 use peering::Facts;
 use serde_json::Value;
 
 use super::values::Access;
 use crate::commands::clustermesh::facts;
-use crate::kubernetes::{Cluster, Pod, secret_text};
+use crate::kubernetes::{Cluster, Pod, items, secret_text, service_ranges};
 
 /// The name of the API server's Deployment and Service.
 pub(super) const API_SERVER: &str = "clustermesh-apiserver";
@@ -131,19 +131,6 @@ impl Installation {
     async fn deployment(&self) -> Result<Option<Value>> {
         self.cluster.get(&format!("/apis/apps/v1/namespaces/{}/deployments/{API_SERVER}", self.cluster.namespace)).await
     }
-}
-
-fn items(list: &Value) -> impl Iterator<Item = &Value> {
-    list.as_array().into_iter().flatten()
-}
-
-/// Kubernetes tells the ranges of its Services since version 1.33. Before, one address in them is known.
-async fn service_ranges(cluster: &Cluster) -> Result<Vec<Prefix>> {
-    let service = cluster.get("/api/v1/namespaces/default/services/kubernetes").await?.unwrap_or_default();
-    let objects = cluster.list("/apis/networking.k8s.io/v1/servicecidrs").await?;
-    let ranges = objects.iter().flat_map(|object| items(&object["spec"]["cidrs"])).filter_map(Value::as_str);
-    let first = service["spec"]["clusterIP"].as_str().filter(|_| objects.is_empty());
-    Ok(ranges.chain(first).filter_map(|range| range.parse().ok()).collect())
 }
 
 /// The addresses of a load balancer. A name is looked up, because the API server's certificate does not have it.

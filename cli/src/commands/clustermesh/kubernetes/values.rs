@@ -3,6 +3,8 @@
 use certificates::Details;
 use serde_json::{Value, json};
 
+pub(super) use crate::kubernetes::helm::merge;
+
 const CLUSTERS: &str = "/clustermesh/config/clusters";
 
 /// Begins the line before an authority in the bundle. Readers of PEM skip it.
@@ -22,16 +24,6 @@ impl Access {
     pub(super) fn addresses(&self) -> Vec<String> {
         let bracketed = |host: &String| if host.contains(':') { format!("[{host}]") } else { host.clone() };
         self.hosts.iter().map(|host| format!("{}:{}", bracketed(host), self.port)).collect()
-    }
-}
-
-/// Adds the fields of `patch`, and replaces what is not an object in both.
-pub(super) fn merge(values: &mut Value, patch: Value) {
-    match patch {
-        Value::Object(fields) if values.is_object() => {
-            fields.into_iter().for_each(|(key, value)| merge(&mut values[key], value));
-        }
-        other => *values = other,
     }
 }
 

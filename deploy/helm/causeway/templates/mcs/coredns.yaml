@@ -1,3 +1,4 @@
+{{- include "causeway.complete" . }}
 {{- $mcs := .Values.clustermesh.mcsapi }}
 {{- $dns := $mcs.corednsAutoConfigure.coredns }}
 {{- if and $mcs.corednsAutoConfigure.enabled (not $mcs.enabled) }}

@@ -1,3 +1,4 @@
+{{- include "causeway.complete" . }}
 {{- /*
 The kinds of the Multi-Cluster Services API. They are templates, so that an upgrade can add and renew them. A definition
 that somebody else has installed is left alone. An uninstall keeps them: deleting one deletes all its objects.
