@@ -1,5 +1,8 @@
-# Every value that has an effect. The names are those of Cilium's chart, except for `store` and `prometheus.rules`.
-# Other values are accepted, and named in the notes that `helm install` prints.
+# Every value that has an effect. The names are those of Cilium's chart, except for `store`, `waive` and `prometheus.rules`.
+# Other values are accepted, and the notes that `helm install` prints say what is lost.
+
+# A value that promises protection which Causeway cannot give fails the rendering, unless it is named here: [encryption.enabled].
+waive: []
 
 # One image has all processes: `cargo xtask image`.
 image:
@@ -16,9 +19,19 @@ cluster:
   name: default
   id: 0
 
-# The Kubernetes API server. Empty: its Service, which needs kube-proxy. auto: that Service's first endpoint.
+# The Kubernetes API server. Empty: its Service, which needs kube-proxy. auto: the address in the ConfigMap below, else all
+# endpoints of that Service.
 k8sServiceHost: ""
 k8sServicePort: ""
+k8sServiceLookupNamespace: kube-public
+k8sServiceLookupConfigMapName: cluster-info
+# A key of a ConfigMap, in place of k8sServiceHost.
+k8sServiceHostRef:
+  name: ""
+  key: ""
+k8s:
+  # Several API servers, as a list or separated by blanks. If one does not answer, the next is asked.
+  apiServerURLs: ""
 
 # An etcd of yours, in place of `store`.
 etcd:
@@ -29,12 +42,16 @@ etcd:
 
 # Causeway's own etcd server, on one node, with mutual TLS and users.
 store:
-  # Default: a node of the control plane, chosen at the first install. `helm template` needs both.
+  # The nodes that may have the store. It prefers the control plane, and moves when its Node is deleted or drained.
+  nodeSelector: {kubernetes.io/os: linux}
+  # Keep it on this node instead, and optionally at this address in place of the Node's InternalIP.
   nodeName: ""
   address: ""
   port: 12379
   # Health and metrics, on the node's loopback address unless prometheus.enabled is set.
   metricsPort: 12381
+  # With cni.uninstall: delete the store's data, too.
+  uninstall: false
   tls:
     # Who issues its certificates: helm, cronJob (a Job in the cluster) or certmanager.
     method: helm
@@ -47,6 +64,8 @@ disableEndpointCRD: false
 annotateK8sNode: false
 agentNotReadyTaintKey: node.cilium.io/agent-not-ready
 
+ipv4:
+  enabled: true
 ipv6:
   enabled: false
 ipam:
@@ -54,20 +73,23 @@ ipam:
   mode: cluster-pool
   multiPoolPreAllocation: ""
   operator:
-    # Default: 10.<cluster.id>.0.0/16 and fd00:<cluster.id>::/104, which differ between the clusters of a mesh.
+    # Default: 10.<cluster.id>.0.0/16 and fd00:<cluster.id>::/104, which differ between the clusters of a mesh. An install takes
+    # another range if Services or nodes are in that one, and an upgrade keeps the ranges that the cluster has.
     clusterPoolIPv4PodCIDRList: []
     clusterPoolIPv4MaskSize: 24
     clusterPoolIPv6PodCIDRList: []
     clusterPoolIPv6MaskSize: 120
+    # For multi-pool: CiliumPodIPPools to create if they are missing, as NAME: {ipv4: {cidrs, maskSize}, ipv6: {cidrs, maskSize}}.
+    autoCreateCiliumPodIPPools: {}
 
 cni:
   # Install the plugin and its configuration on each node.
   install: true
   # Clean the nodes at `helm uninstall`. Their pods lose the network then.
-  uninstall: true
+  uninstall: false
   binPath: /opt/cni/bin
   confPath: /etc/cni/net.d
-  # portmap serves hostPort; the nodes need that plugin and iptables.
+  # portmap: that plugin serves hostPort in place of Causeway; the nodes need it and iptables.
   chainingMode: none
   # A ConfigMap with a network configuration of yours.
   configMap: ""
@@ -77,8 +99,12 @@ cni:
 
 # Serve node ports and load balancers, and Services to the nodes' own processes. Without kube-proxy, set k8sServiceHost too.
 kubeProxyReplacement: false
+# With it: where to answer the health checks that load balancers send to kube-proxy, such as 0.0.0.0:10256.
+kubeProxyReplacementHealthzBindAddr: ""
+hostPort:
+  enabled: true
 cgroup:
-  # Where nodes have their cgroups mounted.
+  # Where nodes have their cgroups mounted. Cilium's /run/cilium/cgroupv2 means this default.
   hostRoot: /sys/fs/cgroup
 # reject or drop.
 serviceNoBackendResponse: reject
@@ -92,8 +118,8 @@ l2announcements:
 routingMode: tunnel
 autoDirectNodeRoutes: false
 directRoutingSkipUnreachable: false
-# ipv4 or ipv6.
-underlayProtocol: ipv4
+# ipv4, ipv6, or auto: IPv4 unless the node has only IPv6 addresses.
+underlayProtocol: auto
 # 0: that of the node's device.
 MTU: 0
 egressGateway:
@@ -199,6 +225,8 @@ operator:
   nodeGCInterval: 5m
   removeNodeTaints: true
   setNodeNetworkStatus: true
+  # `helm template` prints CRDs only with --include-crds, so it has a Job that creates the missing ones. true: no such Job.
+  skipCRDCreation: false
   prometheus:
     enabled: false
     port: 9963
@@ -234,8 +262,22 @@ clustermesh:
   cacheTTL: 0s
   defaultGlobalNamespace: true
   policyDefaultLocalCluster: true
+  # Write EndpointSlices with the pods of other clusters, for headless global Services.
+  enableEndpointSliceSynchronization: false
+  # The Multi-Cluster Services API.
   mcsapi:
     enabled: false
+    installCRDs: true
+    # Let CoreDNS answer for clustersetDomain.
+    corednsAutoConfigure:
+      enabled: false
+      coredns:
+        deploymentName: coredns
+        serviceAccountName: coredns
+        configMapName: coredns
+        namespace: kube-system
+        clusterDomain: cluster.local
+        clustersetDomain: clusterset.local
   config:
     # Read other clusters.
     enabled: false
@@ -250,6 +292,15 @@ clustermesh:
       # The API server also listens on this port of its own node, so it needs no kube-proxy there.
       nodePort: 32379
       annotations: {}
+      labels: {}
+      externalTrafficPolicy: Cluster
+      internalTrafficPolicy: Cluster
+      # For the type LoadBalancer.
+      loadBalancerClass: ""
+      loadBalancerIP: ""
+      loadBalancerSourceRanges: []
+      # true: you create the Service.
+      externallyCreated: false
     # Mirror other clusters into this cluster's store. Otherwise each agent connects to each cluster.
     kvstoremesh:
       enabled: true

@@ -1,9 +1,10 @@
+{{- include "causeway.complete" . }}
 {{- /* A test compares these rights with the API server's audit log: each is used, and none is missing. */}}
 {{- define "causeway.commonRules" -}}
 - {apiGroups: [""], resources: [namespaces, nodes, services], verbs: [list, watch]}
 - {apiGroups: [discovery.k8s.io], resources: [endpointslices], verbs: [list, watch]}
 - {apiGroups: [networking.k8s.io], resources: [networkpolicies], verbs: [list, watch]}
-- {apiGroups: [cilium.io], resources: [ciliumnetworkpolicies, ciliumclusterwidenetworkpolicies], verbs: [list, watch]}
+- {apiGroups: [cilium.io], resources: [ciliumnetworkpolicies, ciliumclusterwidenetworkpolicies, ciliumlocalredirectpolicies], verbs: [list, watch]}
 - {apiGroups: [multicluster.x-k8s.io], resources: [serviceimports], verbs: [list, watch]}
 - {apiGroups: [""], resources: [events], verbs: [create]}
 {{- end }}
@@ -14,9 +15,9 @@ rules:
   {{- include "causeway.commonRules" . | nindent 2 }}
   - {apiGroups: [""], resources: [pods], verbs: [list, watch]}
   - {apiGroups: [cilium.io], resources: [ciliumcidrgroups, ciliuml2announcementpolicies, ciliumegressgatewaypolicies], verbs: [list, watch]}
-  - {apiGroups: [cilium.io], resources: [ciliumnodes], verbs: [create, patch]}
+  - {apiGroups: [cilium.io], resources: [ciliumnodes], verbs: [list, watch, create, patch]}
   {{- if not .Values.disableEndpointCRD }}
-  - {apiGroups: [cilium.io], resources: [ciliumendpoints], verbs: [create, patch]}
+  - {apiGroups: [cilium.io], resources: [ciliumendpoints], verbs: [list, watch, create, patch, delete]}
   {{- end }}
   {{- if eq .Values.ipam.mode "kubernetes" }}
   - {apiGroups: [""], resources: [nodes], verbs: [get]}
@@ -39,6 +40,14 @@ rules:
   - {apiGroups: [""], resources: [services/status], verbs: [patch]}
   - {apiGroups: [multicluster.x-k8s.io], resources: [serviceexports], verbs: [list, watch]}
   - {apiGroups: [cilium.io], resources: [ciliumnetworkpolicies/status, ciliumclusterwidenetworkpolicies/status], verbs: [patch]}
+  {{- if .Values.clustermesh.mcsapi.enabled }}
+  - {apiGroups: [multicluster.x-k8s.io], resources: [serviceimports], verbs: [create, update, delete]}
+  - {apiGroups: [multicluster.x-k8s.io], resources: [serviceimports/status, serviceexports/status], verbs: [update]}
+  - {apiGroups: [""], resources: [services], verbs: [create, update, delete]}
+  {{- end }}
+  {{- if or .Values.clustermesh.mcsapi.enabled .Values.clustermesh.enableEndpointSliceSynchronization }}
+  - {apiGroups: [discovery.k8s.io], resources: [endpointslices], verbs: [create, update, delete]}
+  {{- end }}
   {{- if .Values.operator.removeNodeTaints }}
   - {apiGroups: [""], resources: [nodes], verbs: [patch]}
   {{- end }}
