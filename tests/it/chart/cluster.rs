@@ -1,6 +1,7 @@
 //! The chart and the commands of its containers with a real API server. There is no kubelet, so the test runs the commands,
 //! with the rights that the chart gives them.
 
+mod definitions;
 mod lookups;
 mod removal;
 mod store;
@@ -33,6 +34,7 @@ fn a_release_goes_through_its_life() {
         ("move", store::the_store_moves_when_its_node_is_gone),
         ("API servers", lookups::auto_finds_an_address_that_lasts),
         ("pool", lookups::the_default_pool_avoids_services_and_nodes_and_then_stays),
+        ("CRDs", definitions::cilium_can_take_them_back),
         ("template", lookups::a_rendering_without_a_cluster_is_whole),
         ("removal", removal::only_an_uninstall_cleans_and_the_authority_stays),
     ];

@@ -1,7 +1,7 @@
 # Ranges of addresses that policies refer to.
 apiVersion: apiextensions.k8s.io/v1
 kind: CustomResourceDefinition
-metadata: {name: ciliumcidrgroups.cilium.io}
+metadata: {name: ciliumcidrgroups.cilium.io, labels: {io.cilium.k8s.crd.schema.version: 0.0.0}}
 spec:
   group: cilium.io
   scope: Cluster

@@ -1,7 +1,7 @@
 # Agents write one for each pod.
 apiVersion: apiextensions.k8s.io/v1
 kind: CustomResourceDefinition
-metadata: {name: ciliumendpoints.cilium.io}
+metadata: {name: ciliumendpoints.cilium.io, labels: {io.cilium.k8s.crd.schema.version: 0.0.0}}
 spec:
   group: cilium.io
   scope: Namespaced

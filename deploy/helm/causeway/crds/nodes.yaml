@@ -1,7 +1,7 @@
 # Each agent writes one. The operator gives a node the ranges in spec.ipam.podCIDRs, if it has none yet.
 apiVersion: apiextensions.k8s.io/v1
 kind: CustomResourceDefinition
-metadata: {name: ciliumnodes.cilium.io}
+metadata: {name: ciliumnodes.cilium.io, labels: {io.cilium.k8s.crd.schema.version: 0.0.0}}
 spec:
   group: cilium.io
   scope: Cluster

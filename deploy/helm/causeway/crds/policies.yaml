@@ -5,7 +5,7 @@ kind: List
 items:
   - apiVersion: apiextensions.k8s.io/v1
     kind: CustomResourceDefinition
-    metadata: {name: ciliumnetworkpolicies.cilium.io}
+    metadata: {name: ciliumnetworkpolicies.cilium.io, labels: {io.cilium.k8s.crd.schema.version: 0.0.0}}
     spec:
       group: cilium.io
       scope: Namespaced
@@ -107,7 +107,7 @@ items:
                 specs: {type: array, items: *rule}
   - apiVersion: apiextensions.k8s.io/v1
     kind: CustomResourceDefinition
-    metadata: {name: ciliumclusterwidenetworkpolicies.cilium.io}
+    metadata: {name: ciliumclusterwidenetworkpolicies.cilium.io, labels: {io.cilium.k8s.crd.schema.version: 0.0.0}}
     spec:
       group: cilium.io
       scope: Cluster

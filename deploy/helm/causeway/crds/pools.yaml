@@ -1,7 +1,7 @@
 # Pools of pod addresses, for ipam.mode=multi-pool.
 apiVersion: apiextensions.k8s.io/v1
 kind: CustomResourceDefinition
-metadata: {name: ciliumpodippools.cilium.io}
+metadata: {name: ciliumpodippools.cilium.io, labels: {io.cilium.k8s.crd.schema.version: 0.0.0}}
 spec:
   group: cilium.io
   scope: Cluster

@@ -1,20 +1,26 @@
 # Addresses of load balancers, their announcement, and egress gateways.
 apiVersion: apiextensions.k8s.io/v1
 kind: CustomResourceDefinition
-metadata: {name: ciliumloadbalancerippools.cilium.io}
+metadata: {name: ciliumloadbalancerippools.cilium.io, labels: {io.cilium.k8s.crd.schema.version: 0.0.0}}
 spec:
   group: cilium.io
   scope: Cluster
-  names: {kind: CiliumLoadBalancerIPPool, plural: ciliumloadbalancerippools, shortNames: [ippools, lbippool], categories: [cilium]}
+  names: {kind: CiliumLoadBalancerIPPool, plural: ciliumloadbalancerippools, shortNames: [ippools, ippool, lbippool, lbippools], categories: [cilium]}
   versions:
     - name: v2
       served: true
       storage: true
+      subresources: {status: {}}
+      additionalPrinterColumns: &columns
+        - {name: Disabled, type: boolean, jsonPath: .spec.disabled}
+        - {name: Blocks, type: string, jsonPath: .spec.blocks}
+        - {name: Age, type: date, jsonPath: .metadata.creationTimestamp}
       schema: &schema
         openAPIV3Schema:
           type: object
           required: [spec]
           properties:
+            status: {type: object, x-kubernetes-preserve-unknown-fields: true}
             spec:
               type: object
               properties:
@@ -22,13 +28,13 @@ spec:
                   type: array
                   items: {type: object, properties: {cidr: {type: string, format: cidr}, start: {type: string}, stop: {type: string}}}
                 allowFirstLastIPs: {type: string, enum: ["Yes", "No"]}
-                disabled: {type: boolean}
+                disabled: {type: boolean, default: false}
                 serviceSelector: {type: object, x-kubernetes-preserve-unknown-fields: true}
-    - {name: v2alpha1, served: true, storage: false, schema: *schema}
+    - {name: v2alpha1, served: true, storage: false, subresources: {status: {}}, additionalPrinterColumns: *columns, schema: *schema}
 ---
 apiVersion: apiextensions.k8s.io/v1
 kind: CustomResourceDefinition
-metadata: {name: ciliuml2announcementpolicies.cilium.io}
+metadata: {name: ciliuml2announcementpolicies.cilium.io, labels: {io.cilium.k8s.crd.schema.version: 0.0.0}}
 spec:
   group: cilium.io
   scope: Cluster
@@ -37,11 +43,13 @@ spec:
     - name: v2alpha1
       served: true
       storage: true
+      subresources: {status: {}}
       schema:
         openAPIV3Schema:
           type: object
           required: [spec]
           properties:
+            status: {type: object, x-kubernetes-preserve-unknown-fields: true}
             spec:
               type: object
               properties:
@@ -53,7 +61,7 @@ spec:
 ---
 apiVersion: apiextensions.k8s.io/v1
 kind: CustomResourceDefinition
-metadata: {name: ciliumegressgatewaypolicies.cilium.io}
+metadata: {name: ciliumegressgatewaypolicies.cilium.io, labels: {io.cilium.k8s.crd.schema.version: 0.0.0}}
 spec:
   group: cilium.io
   scope: Cluster

@@ -10,11 +10,13 @@ use crate::kubernetes::Options;
 use crate::output::print;
 use crate::retry;
 
-/// Managed clusters by a label of their nodes, each with the annotation that keeps a load balancer out of the internet.
-const CLOUDS: [(&str, &str, &str); 3] = [
+/// Managed clusters by a label of their nodes, each with an annotation that keeps a load balancer out of the internet.
+const CLOUDS: [(&str, &str, &str); 4] = [
     ("cloud.google.com/gke-nodepool", "networking.gke.io/load-balancer-type", "Internal"),
     ("kubernetes.azure.com/cluster", "service.beta.kubernetes.io/azure-load-balancer-internal", "true"),
     ("eks.amazonaws.com/nodegroup", "service.beta.kubernetes.io/aws-load-balancer-scheme", "internal"),
+    // The one above is for AWS's optional controller, this one for the built-in one.
+    ("eks.amazonaws.com/nodegroup", "service.beta.kubernetes.io/aws-load-balancer-internal", "true"),
 ];
 
 /// The flags of `enable` on Kubernetes
@@ -97,10 +99,12 @@ pub(in super::super) async fn disable(place: &Options, helm: &Helm) -> Result<()
 }
 
 fn default_service(node_labels: &Value) -> Value {
-    match CLOUDS.iter().find(|(label, ..)| !node_labels[label].is_null()) {
-        Some((_, key, value)) => json!({"service": {"type": "LoadBalancer", "annotations": {*key: value}}}),
-        None => json!({"service": {"type": "NodePort"}}),
+    let of_cloud = CLOUDS.iter().filter(|(label, ..)| !node_labels[label].is_null());
+    let annotations: Value = of_cloud.map(|(_, key, value)| (*key, *value)).collect();
+    if annotations == json!({}) {
+        return json!({"service": {"type": "NodePort"}});
     }
+    json!({"service": {"type": "LoadBalancer", "annotations": annotations}})
 }
 
 #[cfg(test)]
@@ -114,6 +118,11 @@ mod tests {
             managed["service"]["annotations"]["service.beta.kubernetes.io/azure-load-balancer-internal"],
             "true"
         );
+        let expected = json!({
+            "service.beta.kubernetes.io/aws-load-balancer-scheme": "internal",
+            "service.beta.kubernetes.io/aws-load-balancer-internal": "true",
+        });
+        assert_eq!(default_service(&json!({"eks.amazonaws.com/nodegroup": "a"}))["service"]["annotations"], expected);
         assert_eq!(default_service(&Value::Null), json!({"service": {"type": "NodePort"}}));
     }
 }
