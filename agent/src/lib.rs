@@ -49,6 +49,7 @@ mod stale_addresses;
 mod status;
 mod store;
 mod store_access;
+mod sysctls;
 mod traffic;
 mod underlay_change;
 
@@ -68,6 +69,9 @@ pub use pod_ranges::PreAllocation;
 pub async fn run(args: Args) -> anyhow::Result<ExitCode> {
     let ids = [("clusterName", args.own.name.to_string()), ("nodeName", args.node()?.to_string())];
     let process = Process::start(&args.log, &ids)?;
+    if args.remount_sysctls {
+        sysctls::remount()?;
+    }
     let agent = assemble::assemble(&process, &args).await?;
     // The kernel keeps forwarding packets after the agent has ended.
     let mut change = None;

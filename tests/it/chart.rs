@@ -107,6 +107,7 @@ fn wrong_values_are_refused_by_name() {
             ("ipam.mode=eni", "cluster-pool"),
             ("store.address=192.0.2.1", "set store.nodeName and store.address"),
             ("store.uninstall=true", "needs cni.uninstall=true"),
+            ("securityContext.capabilities.ciliumAgent={NET_ADMIN}", "lacks NET_RAW"),
             ("cluster.id=96", "10.96.0.0/16, overlaps 10.96.0.0/12"),
             ("ipv4.enabled=false", "needs ipv6.enabled=true"),
             ("k8s.apiServerURLs=192.0.2.1", "is not a URL"),

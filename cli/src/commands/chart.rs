@@ -2,6 +2,7 @@
 
 mod certificates;
 mod missing_objects;
+mod mount;
 pub(crate) mod probe;
 mod store_address;
 mod store_place;
@@ -19,6 +20,8 @@ pub(crate) enum Command {
     Certificates(Object),
     /// Create the objects that a ConfigMap lists, unless they exist
     CreateMissing(Object),
+    /// Mount a file system of the kernel, unless it is mounted
+    Mount(mount::Mount),
     /// Keep the label causeway/store on the Node that should have the store. The ConfigMap says where its data is
     PlaceStore(store_place::Placer),
     /// Tell the clients of the store this node's address, then run `causeway kvstore serve` there
@@ -68,6 +71,7 @@ pub(crate) async fn run(command: Command) -> Result<ExitCode> {
         Command::CreateMissing(Object { namespace, name, api_server }) => {
             missing_objects::create(&Connection::open(&api_server).await?, &namespace, &name).await?;
         }
+        Command::Mount(mount) => mount.run()?,
         Command::PlaceStore(placer) => return placer.run().await,
         Command::ServeStore(serve) => serve.run().await?,
         Command::StoreUsers { store, pki_dir, announcement, log } => {

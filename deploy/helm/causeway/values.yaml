@@ -106,6 +106,9 @@ hostPort:
 cgroup:
   # Where nodes have their cgroups mounted. Cilium's /run/cilium/cgroupv2 means this default.
   hostRoot: /sys/fs/cgroup
+  # Mount cgroup v2 at a hostRoot outside of /sys/fs/cgroup, if that is an empty directory.
+  autoMount:
+    enabled: true
 # reject or drop.
 serviceNoBackendResponse: reject
 # Needs kubeProxyReplacement.
@@ -174,6 +177,9 @@ maglev:
   hashSeed: ""
 bpf:
   root: /sys/fs/bpf
+  # Mount the BPF file system there, by a privileged init container. false: every node has it mounted.
+  autoMount:
+    enabled: true
   enableTCX: true
   # Annotations of a Service override loadBalancer.algorithm and loadBalancer.mode.
   lbAlgorithmAnnotation: false
@@ -193,6 +199,16 @@ priorityClassName: ""
 podLabels: {}
 podAnnotations: {}
 resources: {}
+initResources: {}
+securityContext:
+  privileged: false
+  capabilities:
+    # Default: NET_ADMIN, NET_RAW, SYS_ADMIN, IPC_LOCK and DAC_OVERRIDE. Linux 5.10 also needs SYS_RESOURCE: Helm adds it if it
+    # sees such a node.
+    ciliumAgent: []
+  seLinuxOptions:
+    type: spc_t
+    level: s0
 extraArgs: []
 extraEnv: []
 extraVolumes: []

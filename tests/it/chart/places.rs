@@ -75,3 +75,20 @@ fn what_agents_wait_for_runs_on_tainted_nodes() {
         }
     });
 }
+
+#[test]
+fn the_agent_has_capabilities_in_place_of_all_privileges() {
+    with_helm(|| {
+        let talos = "securityContext.capabilities.ciliumAgent={KILL,NET_ADMIN,NET_RAW,SYS_ADMIN},cgroup.autoMount.enabled=false,\
+                     cgroup.hostRoot=/run/groups,bpf.autoMount.enabled=false";
+        let objects = Objects::of(talos);
+        let expected = serde_json::json!({"drop": ["ALL"], "add": ["KILL", "NET_ADMIN", "NET_RAW", "SYS_ADMIN"]});
+        assert_eq!(objects.container("agent")["securityContext"]["capabilities"], expected);
+        assert!(objects.containers().all(|container| container["securityContext"]["privileged"].is_null()));
+
+        assert!(!Objects::of("cgroup.hostRoot=/run/groups").container("mount-cgroup").is_null());
+        // Nothing mounts Cilium's default path here.
+        let objects = Objects::of("cgroup.hostRoot=/run/cilium/cgroupv2");
+        assert!(objects.get("DaemonSet", "causeway").to_string().contains(r#"{"path":"/sys/fs/cgroup"}"#));
+    });
+}

@@ -59,7 +59,8 @@ fn schema(path: &str, value: &Value) -> Value {
         (".policyOnUnsupported", _) => json!({"enum": ["closed", "open"]}),
         (".policyEnforcementMode", _) => json!({"enum": ["default", "always", "never"]}),
         (".serviceNoBackendResponse", _) => json!({"enum": ["reject", "drop"]}),
-        (".kubeProxyReplacement", _) => json!({"type": ["boolean", "string"]}),
+        // `--set-string` is common for these.
+        (".kubeProxyReplacement" | ".cgroup.autoMount.enabled", _) => json!({"type": ["boolean", "string"]}),
         (".k8sServicePort", _) => json!({"type": ["string", "integer"]}),
         _ if [".devices", ".k8s.apiServerURLs"].contains(&path) || path.ends_with("CIDRList") => {
             json!({"type": ["string", "array"]})

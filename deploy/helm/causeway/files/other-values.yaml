@@ -31,6 +31,6 @@ idle: >-
   operator.hostNetwork operator.hostUsers operator.identityHeartbeatTimeout operator.image operator.podSecurityContext
   operator.prometheus.serviceMonitor operator.prometheus.tls operator.rollOutPods operator.securityContext podSecurityContext preflight
   prometheus.controllerGroupMetrics prometheus.serviceMonitor.trustCRDsExist proxy rollOutCiliumPods scheduling sctp
-  securityContext.capabilities.applySysctlOverwrites securityContext.capabilities.cleanCiliumState
+  securityContext.allowPrivilegeEscalation securityContext.capabilities.applySysctlOverwrites securityContext.capabilities.cleanCiliumState
   securityContext.capabilities.mountCgroup socketLB standaloneDnsProxy synchronizeK8sNodes sysctlfix tls.ca.certValidityDuration
   tls.secretsNamespace tunnelSourcePortRange upgradeCompatibility vtep

@@ -1,6 +1,7 @@
 {{- include "causeway.complete" . }}
 {{- $cni := .Values.cni }}
 {{- $cgroup := ternary "/sys/fs/cgroup" .Values.cgroup.hostRoot (eq .Values.cgroup.hostRoot "/run/cilium/cgroupv2") }}
+{{- $mountsCgroup := and (eq (toString .Values.cgroup.autoMount.enabled) "true") (not (hasPrefix "/sys/fs/cgroup" $cgroup)) }}
 apiVersion: apps/v1
 kind: DaemonSet
 metadata: {{- include "causeway.metadata" (list . "causeway") | nindent 2 }}
@@ -12,11 +13,18 @@ spec:
     spec:
       {{- include "causeway.scheduling" (list . .Values "system-node-critical") | nindent 6 }}
       serviceAccountName: causeway
-      {{- if $cni.install }}
       initContainers:
+        {{- if .Values.bpf.autoMount.enabled }}
+        {{- include "causeway.mountContainer" (list . "bpf" "bpf") | nindent 8 }}
+        {{- end }}
+        {{- if $mountsCgroup }}
+        {{- include "causeway.mountContainer" (list . "cgroup2" "cgroup") | nindent 8 }}
+        {{- end }}
+      {{- if $cni.install }}
         - name: install-cni
           {{- include "causeway.image" . | nindent 10 }}
           command: [causeway-cni, --install, /host/cni-bin]
+          resources: {{ toJson .Values.initResources }}
           # The directory may belong to another user, or have an SELinux label of the host.
           securityContext: {capabilities: {drop: [ALL], add: [DAC_OVERRIDE]}, seLinuxOptions: {type: spc_t, level: s0}}
           volumeMounts: [{name: cni-bin, mountPath: /host/cni-bin}]
@@ -28,6 +36,7 @@ spec:
           args:
             - --config-dir=/etc/causeway/config
             - --cgroup-root=/host/cgroup
+            - --remount-sysctls
             - --ip-masq-agent-config-path=/etc/causeway/ip-masq-agent/config
             - --node-ips=$(NODE_IPS)
             # Kubernetes has decided which machine is this node. A dead one must not keep the name until its lease ends.
@@ -54,15 +63,14 @@ spec:
           {{- end }}
           {{- include "causeway.probes" .Values.healthPort | nindent 10 }}
           resources: {{ toJson .Values.resources }}
-          # It loads eBPF programs, sets sysctls, and mounts the BPF file system where the host has none.
-          securityContext: {privileged: true}
+          {{- include "causeway.agentSecurity" . | nindent 10 }}
           volumeMounts:
             - {name: config, mountPath: /etc/causeway/config, readOnly: true}
             - {name: cni, mountPath: /etc/causeway/cni, readOnly: true}
             - {name: cni-conf, mountPath: /host/cni-conf}
             - {name: run, mountPath: /var/run/causeway}
             - {name: lib, mountPath: /var/lib/causeway}
-            - {name: bpf, mountPath: /sys/fs/bpf, mountPropagation: Bidirectional}
+            - {name: bpf, mountPath: /sys/fs/bpf, mountPropagation: {{ ternary "Bidirectional" "HostToContainer" .Values.securityContext.privileged }}}
             - {name: netns, mountPath: /var/run/netns, mountPropagation: HostToContainer}
             - {name: cgroup, mountPath: /host/cgroup}
             - {name: ip-masq-agent, mountPath: /etc/causeway/ip-masq-agent, readOnly: true}
@@ -78,7 +86,7 @@ spec:
         - {name: lib, hostPath: {path: /var/lib/causeway, type: DirectoryOrCreate}}
         - {name: bpf, hostPath: {path: {{ quote .Values.bpf.root }}, type: DirectoryOrCreate}}
         - {name: netns, hostPath: {path: /var/run/netns, type: DirectoryOrCreate}}
-        - {name: cgroup, hostPath: {path: {{ quote $cgroup }}}}
+        - {name: cgroup, hostPath: {path: {{ quote $cgroup }}{{ if $mountsCgroup }}, type: DirectoryOrCreate{{ end }}}}
         - {name: ip-masq-agent, configMap: {name: ip-masq-agent, optional: true}}
         {{- include "causeway.storeVolume" . | nindent 8 }}
         {{- include "causeway.meshVolumes" (list . "reader") | nindent 8 }}

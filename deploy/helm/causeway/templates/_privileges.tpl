@@ -1,0 +1,45 @@
+{{/* What the agent's container may do. */}}
+
+{{/* As a JSON list. */}}
+{{- define "causeway.capabilities" }}
+{{- $given := .Values.securityContext.capabilities.ciliumAgent }}
+{{- /* Devices, routes and programs; answers of the DNS proxy; network namespaces. */}}
+{{- $needed := list "NET_ADMIN" "NET_RAW" "SYS_ADMIN" }}
+{{- range ternary $needed list (and (not (empty $given)) (not (has "ALL" $given))) }}
+  {{- if not (has . $given) }}
+    {{- fail (printf "securityContext.capabilities.ciliumAgent lacks %s: the agent needs %s" . (join ", " $needed)) }}
+  {{- end }}
+{{- end }}
+{{- /* Buffers for packet events; a directory of network configurations that belongs to another user. */}}
+{{- $default := concat $needed (list "IPC_LOCK" "DAC_OVERRIDE") }}
+{{- if not $given }}
+  {{- /* Before Linux 5.11, maps count against a limit that the agent must raise. */}}
+  {{- range (lookup "v1" "Node" "" "").items }}
+    {{- if hasPrefix "5.10." (dig "status" "nodeInfo" "kernelVersion" "" .) }}{{ $default = append $default "SYS_RESOURCE" | uniq }}{{ end }}
+  {{- end }}
+{{- end }}
+{{- $given | default $default | toJson }}
+{{- end }}
+
+{{- define "causeway.agentSecurity" }}
+{{- if .Values.securityContext.privileged -}}
+securityContext: {privileged: true}
+{{- else -}}
+securityContext:
+  capabilities: {drop: [ALL], add: {{ include "causeway.capabilities" . }}}
+  seLinuxOptions: {{ toJson .Values.securityContext.seLinuxOptions }}
+  # The runtimes' profiles forbid mounts and writes to sysctls.
+  appArmorProfile: {type: Unconfined}
+  seccompProfile: {type: Unconfined}
+{{- end }}
+{{- end }}
+
+{{/* Takes (list $ TYPE VOLUME). Only a privileged container may mount for the host. */}}
+{{- define "causeway.mountContainer" -}}
+- name: mount-{{ last . }}
+  {{- include "causeway.image" (first .) | nindent 2 }}
+  command: [causeway, chart, mount, {{ index . 1 }}, /host/{{ last . }}]
+  resources: {{ toJson (first .).Values.initResources }}
+  securityContext: {privileged: true}
+  volumeMounts: [{name: {{ last . }}, mountPath: /host/{{ last . }}, mountPropagation: Bidirectional}]
+{{- end }}
