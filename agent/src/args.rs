@@ -173,6 +173,9 @@ pub struct Args {
     /// Network configuration to write there instead of the agent's own, for example with further plugins
     #[arg(long, value_name = "FILE")]
     pub read_cni_conf: Option<PathBuf>,
+    /// Rename all other network configurations in that directory to NAME.causeway_bak, and remove plugins that others add to ours
+    #[arg(long, default_value_t = false, num_args = 0..=1, default_missing_value = "true", action = clap::ArgAction::Set)]
+    pub cni_exclusive: bool,
     /// Socket of the local API
     #[arg(long, default_value = api::paths::SOCKET)]
     pub socket_path: PathBuf,

@@ -213,7 +213,7 @@ pub(crate) async fn assemble(process: &Process, args: &Args) -> Result<Agent> {
     // After the API's socket is served: from now on CNI queues a delete only if the agent answers too slowly.
     tasks.spawn("noted-deletes", api_server::deletes::run(shared));
     if let Some(file) = cni_file {
-        tasks.spawn_finite("cni-configuration", file.write_when(ready.clone()));
+        tasks.spawn("cni-configuration", file.keep(ready.clone(), agent.tables.alarms.write.clone()));
     }
     process.serve_admin(args.agent_health_addr, AdminPages::default()).await?;
     if let Some(address) = args.prometheus_serve_addr {

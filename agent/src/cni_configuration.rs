@@ -3,26 +3,36 @@
 //! With this file a runtime reports the pod network as ready, and the node gets pods. So it is written only when the agent
 //! can connect them. It stays while the agent is restarted: the node remains ready, and new pods wait.
 
+mod chained;
+mod rivals;
+
 use std::fs;
-use std::io;
-use std::path::PathBuf;
+use std::path::{Path, PathBuf};
 use std::time::Duration;
 
 use anyhow::{Context, Result};
 use runtime::Readiness;
 use serde_json::{Value, json};
+use statedb::Writer;
+use tables::Alarm;
 
+pub use self::rivals::restore as restore_cni_configurations;
 use crate::Args;
+
+const ALARM: &str = "cni/configuration";
 
 /// Interval between two looks whether the agent is ready.
 const EVERY: Duration = Duration::from_millis(200);
-/// Interval between two tries to write the file.
-const AGAIN: Duration = Duration::from_secs(5);
+/// Interval between two looks at the directory.
+const AGAIN: Duration = Duration::from_secs(2);
 
 /// The file, and its content.
 pub(crate) struct File {
     path: PathBuf,
     content: Value,
+    is_exclusive: bool,
+    /// A copy of the content that was written last, by which our former plugins are told from those of others.
+    record: PathBuf,
 }
 
 // === impl File ===
@@ -51,7 +61,8 @@ impl File {
                 with_own_bandwidth(conf)
             }
         };
-        Ok(Some(Self { path, content }))
+        let record = args.lib_dir.join("cni-configuration.json");
+        Ok(Some(Self { path, content, is_exclusive: args.cni_exclusive, record }))
     }
 
     /// Whether one of the plugins forwards host ports.
@@ -60,32 +71,50 @@ impl File {
         plugins.any(|plugin| plugin["capabilities"]["portMappings"] == true)
     }
 
-    /// Writes the file as soon as the agent is ready.
-    pub(crate) async fn write_when(self, readiness: Readiness) {
+    /// Writes the file as soon as the agent is ready, and keeps it in force. Runs until the future is dropped.
+    pub(crate) async fn keep(self, readiness: Readiness, alarms: Writer<Alarm>) {
         while !readiness.waiting().is_empty() {
             runtime::sleep(EVERY).await;
         }
-        let mut is_told = false;
-        while let Err(error) = self.write() {
-            if !std::mem::replace(&mut is_told, true) {
-                tracing::error!(%error, file = %self.path.display(), "cannot write the network configuration; trying again");
+        let mut was_damaged = false;
+        loop {
+            let there = fs::read(&self.path).ok().map(|text| serde_json::from_slice::<Value>(&text).ok());
+            // Another installer may be in the middle of a write.
+            was_damaged = there == Some(None) && !was_damaged;
+            let written = if was_damaged { Ok(()) } else { self.write(there.flatten()) };
+            match written.and_then(|()| rivals::settle(&self.path, self.is_exclusive)) {
+                Ok(()) => drop(alarms.delete(&ALARM.into())),
+                Err(error) => drop(alarms.upsert(Alarm::new(ALARM, format!("{error:#}")))),
             }
             runtime::sleep(AGAIN).await;
         }
-        tracing::info!(file = %self.path.display(), "wrote the network configuration: the node can get pods");
     }
 
-    /// Runtimes read every file of the directory at any time, so it must appear whole.
-    fn write(&self) -> io::Result<()> {
-        let content = format!("{:#}\n", self.content);
-        if fs::read_to_string(&self.path).is_ok_and(|text| text == content) {
-            return Ok(());
+    /// `there` is what the file has now.
+    fn write(&self, there: Option<Value>) -> Result<()> {
+        let before: Option<Value> = fs::read(&self.record).ok().and_then(|text| serde_json::from_slice(&text).ok());
+        let mut content = self.content.clone();
+        if let (false, Some(there), Some(plugins)) =
+            (self.is_exclusive, &there, content.get_mut("plugins").and_then(Value::as_array_mut))
+        {
+            plugins.extend(chained::added_by_others(there, &self.content, before.as_ref()));
         }
-        let name = self.path.file_name().unwrap_or_default().to_string_lossy();
-        let temporary = self.path.with_file_name(format!(".{name}.new"));
-        fs::write(&temporary, content)?;
-        fs::rename(&temporary, &self.path)
+        if there.as_ref() != Some(&content) {
+            replace(&self.path, &content)?;
+            tracing::info!(file = %self.path.display(), "wrote the network configuration: the node can get pods");
+        }
+        if before.as_ref() != Some(&self.content) {
+            replace(&self.record, &self.content)?;
+        }
+        Ok(())
     }
+}
+
+/// Runtimes read every file of the directory at any time, so it must appear whole.
+fn replace(path: &Path, content: &Value) -> Result<()> {
+    let temporary = path.with_file_name(format!(".{}.new", path.file_name().unwrap_or_default().display()));
+    let written = fs::write(&temporary, format!("{content:#}\n")).and_then(|()| fs::rename(&temporary, path));
+    written.with_context(|| format!("cannot write the network configuration {}", path.display()))
 }
 
 /// A list with our plugin alone. With CNI 1.1.0 a runtime would ask for the plugin's status, and report the node as not
@@ -119,52 +148,4 @@ fn with_own_bandwidth(mut conf: Value) -> Value {
 }
 
 #[cfg(test)]
-mod tests {
-    use clap::Parser;
-
-    use super::*;
-
-    #[derive(Parser)]
-    struct Command {
-        #[command(flatten)]
-        args: Args,
-    }
-
-    fn args(words: &[&str]) -> Args {
-        Command::parse_from(["agent"].iter().chain(words)).args
-    }
-
-    #[tokio::test(start_paused = true)]
-    async fn the_file_comes_when_the_agent_is_ready() {
-        let folder = tempfile::tempdir().unwrap();
-        let path = folder.path().join("05-causeway.conflist");
-        let file = File::of(&args(&[&format!("--write-cni-conf-when-ready={}", path.display())])).unwrap().unwrap();
-        let readiness = Readiness::default();
-        let ready = readiness.condition("datapath");
-        let story = async {
-            tokio::time::sleep(Duration::from_secs(60)).await;
-            assert!(!path.exists(), "pods would fail");
-            ready.ready();
-        };
-        tokio::join!(file.write_when(readiness), story);
-        let conf: Value = serde_json::from_str(&fs::read_to_string(&path).unwrap()).unwrap();
-        assert_eq!((&conf["cniVersion"], &conf["plugins"][0]["type"]), (&json!("1.0.0"), &json!("causeway-cni")));
-        assert_eq!(fs::read_dir(folder.path()).unwrap().count(), 1);
-    }
-
-    #[test]
-    fn a_configuration_of_the_users_is_checked() {
-        let folder = tempfile::tempdir().unwrap();
-        let source = folder.path().join("chain.conflist");
-        let read = || {
-            let words = ["--write-cni-conf-when-ready=/x".to_owned(), format!("--read-cni-conf={}", source.display())];
-            File::of(&args(&words.each_ref().map(String::as_str))).map(|file| file.unwrap().content)
-        };
-        assert!(read().unwrap_err().to_string().contains("chain.conflist"));
-        fs::write(&source, "{}").unwrap();
-        assert!(read().unwrap_err().to_string().contains("names no plugin"));
-        fs::write(&source, r#"{"plugins":[{"type":"causeway-cni"},{"type":"portmap"},{"type":"bandwidth"}]}"#).unwrap();
-        let ours = json!({"type": "causeway-cni", "capabilities": {"bandwidth": true}});
-        assert_eq!(read().unwrap()["plugins"], json!([ours, {"type": "portmap"}]));
-    }
-}
+mod tests;

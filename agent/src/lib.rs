@@ -58,6 +58,7 @@ use std::process::ExitCode;
 use runtime::Process;
 
 pub use args::{Args, pins};
+pub use cni_configuration::restore_cni_configurations;
 pub use missing_features::{missing_feature, options_of_missing_features};
 pub use pod_ranges::PreAllocation;
 

@@ -87,6 +87,8 @@ cni:
   install: true
   # Clean the nodes at `helm uninstall`. Their pods lose the network then.
   uninstall: false
+  # Set other network configurations aside, and remove plugins that others add to ours. Multus and Istio need false.
+  exclusive: true
   binPath: /opt/cni/bin
   confPath: /etc/cni/net.d
   # portmap: that plugin serves hostPort in place of Causeway; the nodes need it and iptables.

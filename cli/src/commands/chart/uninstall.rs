@@ -56,6 +56,9 @@ impl CleanNode {
         // The configuration goes first: without it the runtime sends no more pods here.
         if let Some(file) = &self.cni_conf {
             remove(file, fs::remove_file)?;
+            if file.parent().is_some_and(Path::exists) {
+                agent::restore_cni_configurations(file)?;
+            }
         }
         if let Some(directory) = &self.cni_bin_dir {
             let loopback = directory.join("loopback");

@@ -40,6 +40,7 @@
   "enable-service-topology" .Values.loadBalancer.serviceTopology
   "kube-proxy-replacement" .Values.kubeProxyReplacement
   "kube-proxy-replacement-healthz-bind-address" (ternary .Values.kubeProxyReplacementHealthzBindAddr "" $replaces)
+  "cni-exclusive" .Values.cni.exclusive
   "enable-host-port" $hostPorts
   "service-no-backend-response" .Values.serviceNoBackendResponse
   "bpf-lb-algorithm" .Values.loadBalancer.algorithm
