@@ -1,4 +1,4 @@
-//! `causeway-cni --install DIRECTORY`: copies the plugin to where a container runtime looks for it. An init container of the
+//! `causeway-cni --install DIRECTORY [OTHER...]`: copies the plugin to where a container runtime looks for it. An init container of the
 //! agent's pod runs it.
 
 use std::fs;

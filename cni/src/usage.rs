@@ -48,7 +48,12 @@ pub(crate) fn answer() -> Option<ExitCode> {
     }
     let option = std::env::args().nth(1);
     if option.as_deref() == Some("--install") {
-        return Some(install(std::env::args().nth(2).as_deref()));
+        let code = install(std::env::args().nth(2).as_deref());
+        // Further directories are those in which only some runtimes look. They may be missing or read-only.
+        for other in std::env::args().skip(3).filter(|other| std::path::Path::new(other).is_dir()) {
+            install(Some(&other));
+        }
+        return Some(code);
     }
     let text = match option.as_deref() {
         Some("--version" | "-V") => version(),

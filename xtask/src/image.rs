@@ -1,6 +1,6 @@
 //! `cargo xtask image`: the container image as an OCI archive, without a daemon and without a base image.
 //!
-//! It has one layer: `causeway`, `causeway-cni`, and the C libraries that they are linked with.
+//! It has one layer: `causeway` with the C libraries that it is linked with, and `causeway-cni`.
 
 use std::fs;
 use std::path::{Path, PathBuf};
@@ -41,7 +41,7 @@ pub(crate) struct Image<'a> {
 
 pub(crate) fn run(args: &Args) -> Result<()> {
     setup::run(setup::Purpose::Demo)?;
-    // The binaries of the package: the plugin is copied to the node, and runs with the C library there.
+    // The binaries of the package: the plugin is copied to the node, which may have no C library.
     let built = binaries::release()?;
     let programs = &[("causeway", &*built.causeway), ("causeway-cni", &*built.cni)];
     let archive = args.output.clone().unwrap_or_else(|| repo::target().join("image/causeway.tar"));

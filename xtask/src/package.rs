@@ -12,6 +12,7 @@ use crate::repo;
 mod archive;
 pub(crate) mod binaries;
 mod glibc;
+mod plugin;
 mod tree;
 
 /// What is packaged.

@@ -89,6 +89,7 @@ cni:
   uninstall: false
   # Set other network configurations aside, and remove plugins that others add to ours. Multus and Istio need false.
   exclusive: true
+  # With this default the plugin also goes to /usr/lib/cni, on nodes that have that directory.
   binPath: /opt/cni/bin
   confPath: /etc/cni/net.d
   # portmap: that plugin serves hostPort in place of Causeway; the nodes need it and iptables.

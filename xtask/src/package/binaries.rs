@@ -5,7 +5,7 @@ use std::process::Command;
 
 use anyhow::{Context, Result, ensure};
 
-use super::glibc;
+use super::{glibc, plugin};
 use crate::{repo, setup};
 
 /// The version in Ubuntu 20.04 and Debian 11, the oldest systems that a release runs on.
@@ -30,34 +30,31 @@ pub(crate) fn debug() -> Binaries {
 ///
 /// # Errors
 ///
-/// When a build fails, or a binary needs a newer glibc than [`OLDEST_GLIBC`].
+/// When a build fails, `causeway` needs a newer glibc than [`OLDEST_GLIBC`], or the plugin needs any.
 pub(crate) fn release() -> Result<Binaries> {
     let tools = linker()?;
     let path = std::env::var_os("PATH").unwrap_or_default();
     let path = std::env::join_paths(std::iter::once(tools.join("bin")).chain(std::env::split_paths(&path)))
         .context("add the linker to PATH")?;
-    // Build them one by one. Together, the libraries of the plugin would get the features that `causeway` needs.
-    for package in ["causeway", "causeway-cni"] {
-        repo::run(
-            Command::new(tools.join("bin/cargo-zigbuild"))
-                .args(["zigbuild", "--release", "--locked", "--package", package, "--bin", package])
-                .args(["--target", &format!("{TARGET}.{OLDEST_GLIBC}")])
-                .current_dir(repo::root())
-                .env("PATH", &path)
-                .env("PYTHONPATH", &tools)
-                .env("CARGO_ZIGBUILD_CACHE_DIR", tools.join("cache")),
-        )?;
-    }
+    repo::run(
+        Command::new(tools.join("bin/cargo-zigbuild"))
+            .args(["zigbuild", "--release", "--locked", "--package", "causeway", "--bin", "causeway"])
+            .args(["--target", &format!("{TARGET}.{OLDEST_GLIBC}")])
+            .current_dir(repo::root())
+            .env("PATH", &path)
+            .env("PYTHONPATH", &tools)
+            .env("CARGO_ZIGBUILD_CACHE_DIR", tools.join("cache")),
+    )?;
+    plugin::build(TARGET)?;
     let built = Binaries::within(repo::target().join(TARGET).join("release"));
-    for binary in [&built.causeway, &built.cni] {
-        let needed = glibc::Needs::of(binary)?.version;
-        ensure!(
-            needed <= OLDEST_GLIBC,
-            "{} needs glibc {needed}, and would not start on systems with {OLDEST_GLIBC}: see which symbols with \
-             `readelf --dyn-syms --wide`",
-            binary.display()
-        );
-    }
+    let needed = glibc::Needs::of(&built.causeway)?.version;
+    ensure!(
+        needed <= OLDEST_GLIBC,
+        "{} needs glibc {needed}, and would not start on systems with {OLDEST_GLIBC}: see which symbols with \
+         `readelf --dyn-syms --wide`",
+        built.causeway.display()
+    );
+    plugin::check(&built.cni)?;
     Ok(built)
 }
 

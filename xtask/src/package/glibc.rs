@@ -52,11 +52,6 @@ impl Needs {
         let libgcc = if self.libgcc { ", libgcc-s1" } else { "" };
         format!("libc6 (>= {}){libgcc}", self.version)
     }
-
-    /// What two binaries need together.
-    pub(super) fn and(self, other: Self) -> Self {
-        Self { version: self.version.max(other.version), libgcc: self.libgcc || other.libgcc }
-    }
 }
 
 #[cfg(test)]

@@ -38,7 +38,9 @@ pub(super) fn lay_out(built: &Binaries, to: &Path) -> Result<Needs> {
         fs::remove_dir_all(to).with_context(|| format!("empty {}", to.display()))?;
     }
     copy_static(to)?;
-    for (binary, at) in [(&built.causeway, "usr/bin/causeway"), (&built.cni, "opt/cni/bin/causeway-cni")] {
+    // Debian's containerd looks for plugins in /usr/lib/cni, and other runtimes in /opt/cni/bin.
+    let plugins = ["opt/cni/bin/causeway-cni", "usr/lib/cni/causeway-cni"].map(|at| (&built.cni, at));
+    for (binary, at) in [(&built.causeway, "usr/bin/causeway")].into_iter().chain(plugins) {
         ensure!(binary.exists(), "{} is not there: cargo build --locked --workspace --bins", binary.display());
         let at = to.join(at);
         make_parent(&at)?;
@@ -53,7 +55,7 @@ pub(super) fn lay_out(built: &Binaries, to: &Path) -> Result<Needs> {
         fs::set_permissions(&folder, fs::Permissions::from_mode(mode))
             .with_context(|| format!("set the mode of {}", folder.display()))?;
     }
-    Ok(Needs::of(&built.causeway)?.and(Needs::of(&built.cni)?))
+    Needs::of(&built.causeway)
 }
 
 /// Copies `deploy/root` unchanged.

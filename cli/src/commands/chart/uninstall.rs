@@ -23,9 +23,9 @@ pub(crate) struct CleanNode {
     /// Network configuration that the agent wrote
     #[arg(long, value_name = "FILE")]
     cni_conf: Option<PathBuf>,
-    /// Directory in which the plugin was installed
+    /// Directory in which the plugin was installed; may be given several times
     #[arg(long)]
-    cni_bin_dir: Option<PathBuf>,
+    cni_bin_dir: Vec<PathBuf>,
     /// Directory in which maps, links and programs are pinned
     #[arg(long, value_parser = agent::pins)]
     bpf_root: PathBuf,
@@ -60,7 +60,8 @@ impl CleanNode {
                 agent::restore_cni_configurations(file)?;
             }
         }
-        if let Some(directory) = &self.cni_bin_dir {
+        // On a read-only file system, even the removal of a missing file fails.
+        for directory in self.cni_bin_dir.iter().filter(|directory| directory.join("causeway-cni").exists()) {
             let loopback = directory.join("loopback");
             if fs::read_link(&loopback).is_ok_and(|target| target == Path::new("causeway-cni")) {
                 remove(&loopback, fs::remove_file)?;

@@ -188,6 +188,11 @@ impl Findings {
                 format!("/etc/cni/net.d/{file} sorts before {CNI_FILE}: runtimes would give pods to that plugin");
             self.warning("other networks", text, format!("mv /etc/cni/net.d/{file} /etc/cni/net.d/{file}.disabled"));
         }
+        if let Some(directory) = &facts.plugin_is_missing_in {
+            let text =
+                format!("containerd looks for plugins in {directory}, which lacks causeway-cni: no pod would start");
+            self.warning("plugin", text, format!("/opt/cni/bin/causeway-cni --install {directory}"));
+        }
         for device in &facts.leftovers {
             let text = format!("device {device} is Cilium's: its programs and routes may take packets of pods");
             self.warning("other networks", text, format!("ip link delete {device}"));

@@ -30,6 +30,7 @@ const CLOCK: Duration = Duration::from_secs(3600);
 const NEEDED: [(u16, &str); 3] = [(2379, "the cluster's store"), (2381, "the join server"), (9234, "the operator")];
 /// The configuration file of a store on this host.
 const STORE_CONFIG: &str = "/etc/causeway/store.yaml";
+const CONTAINERD_CONFIG: &str = "/etc/containerd/config.toml";
 
 pub(super) async fn collect(args: &agent::Args) -> Facts {
     let mut netlink = Netlink::open().ok();
@@ -63,6 +64,7 @@ pub(super) async fn collect(args: &agent::Args) -> Facts {
         store_option: args.kvstore_opt.clone(),
         store_is_here: Path::new(STORE_CONFIG).exists(),
         cni_files: cni_files(Path::new("/etc/cni/net.d")),
+        plugin_is_missing_in: fs::read_to_string(CONTAINERD_CONFIG).ok().and_then(|text| without_plugin(&text)),
         leftovers: links.iter().map(|link| &link.name).filter(|name| name.starts_with("cilium_")).cloned().collect(),
         clock_is_behind: clock_is_behind().unwrap_or(false),
     }
@@ -164,6 +166,16 @@ fn cni_files(folder: &Path) -> Vec<String> {
     names
 }
 
+/// The first directory for plugins in containerd's configuration, if ours is in none of them.
+fn without_plugin(config: &str) -> Option<String> {
+    let settings = config.lines().filter_map(|line| line.split_once('='));
+    let lists = settings.filter(|(key, _)| ["bin_dir", "bin_dirs"].contains(&key.trim()));
+    let quoted = lists.flat_map(|(_, list)| list.split(['"', '\'']).skip(1).step_by(2));
+    let directories: Vec<&str> = quoted.filter(|directory| !directory.is_empty()).collect();
+    let has_plugin = directories.iter().any(|directory| Path::new(directory).join("causeway-cni").exists());
+    directories.first().filter(|_| !has_plugin).map(ToString::to_string)
+}
+
 fn clock_is_behind() -> Option<bool> {
     let installed = fs::metadata(std::env::current_exe().ok()?).ok()?.modified().ok()?;
     Some(SystemTime::now() + CLOCK < installed)
@@ -172,6 +184,16 @@ fn clock_is_behind() -> Option<bool> {
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn the_plugin_is_looked_for_where_containerd_looks() {
+        let folder = tempfile::tempdir().unwrap();
+        let config = format!("  bin_dir = ''\n  bin_dirs = [\"/nowhere\", '{}']\n", folder.path().display());
+        assert_eq!(without_plugin(&config).as_deref(), Some("/nowhere"));
+        fs::write(folder.path().join("causeway-cni"), "").unwrap();
+        assert_eq!(without_plugin(&config), None);
+        assert_eq!(without_plugin("# bin_dir = \"/nowhere\""), None);
+    }
 
     #[test]
     fn the_last_mount_at_the_nearest_place_counts() {

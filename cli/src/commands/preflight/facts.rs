@@ -45,6 +45,8 @@ pub(super) struct Facts {
     pub(super) store_is_here: bool,
     /// File names of other CNI plugins' configurations, sorted as runtimes do.
     pub(super) cni_files: Vec<String>,
+    /// The directory in which containerd is told to look for plugins, if ours is in none of its directories.
+    pub(super) plugin_is_missing_in: Option<String>,
     /// Network devices that Cilium left behind.
     pub(super) leftovers: Vec<String>,
     /// Whether the clock shows a time before the installation of this program.

@@ -2,6 +2,8 @@
 {{- $cni := .Values.cni }}
 {{- $cgroup := ternary "/sys/fs/cgroup" .Values.cgroup.hostRoot (eq .Values.cgroup.hostRoot "/run/cilium/cgroupv2") }}
 {{- $mountsCgroup := and (eq (toString .Values.cgroup.autoMount.enabled) "true") (not (hasPrefix "/sys/fs/cgroup" $cgroup)) }}
+{{- /* Debian's containerd looks in /usr/lib/cni. A volume of that path would fail where it is missing and /usr is read-only. */}}
+{{- $debian := and $cni.install (eq $cni.binPath "/opt/cni/bin") }}
 apiVersion: apps/v1
 kind: DaemonSet
 metadata: {{- include "causeway.metadata" (list . "causeway") | nindent 2 }}
@@ -23,11 +25,11 @@ spec:
       {{- if $cni.install }}
         - name: install-cni
           {{- include "causeway.image" . | nindent 10 }}
-          command: [causeway-cni, --install, /host/cni-bin]
+          command: [causeway-cni, --install, /host/cni-bin{{ if $debian }}, /host/usr-lib/cni{{ end }}]
           resources: {{ toJson .Values.initResources }}
           # The directory may belong to another user, or have an SELinux label of the host.
           securityContext: {capabilities: {drop: [ALL], add: [DAC_OVERRIDE]}, seLinuxOptions: {type: spc_t, level: s0}}
-          volumeMounts: [{name: cni-bin, mountPath: /host/cni-bin}]
+          volumeMounts: [{name: cni-bin, mountPath: /host/cni-bin}{{ if $debian }}, {name: usr-lib, mountPath: /host/usr-lib}{{ end }}]
       {{- end }}
       containers:
         - name: agent
@@ -81,6 +83,9 @@ spec:
         - {name: config, configMap: {name: causeway-config}}
         - {name: cni, configMap: {name: {{ $cni.configMap | default "causeway-cni" | quote }}}}
         - {name: cni-bin, hostPath: {path: {{ quote $cni.binPath }}, type: DirectoryOrCreate}}
+        {{- if $debian }}
+        - {name: usr-lib, hostPath: {path: /usr/lib}}
+        {{- end }}
         - {name: cni-conf, hostPath: {path: {{ quote $cni.confPath }}, type: DirectoryOrCreate}}
         - {name: run, hostPath: {path: /var/run/causeway, type: DirectoryOrCreate}}
         - {name: lib, hostPath: {path: /var/lib/causeway, type: DirectoryOrCreate}}

@@ -37,6 +37,7 @@ spec:
             {{- if $cni.install }}
             - --cni-conf=/host/cni-conf/05-causeway.conflist
             - --cni-bin-dir=/host/cni-bin
+            - --cni-bin-dir=/host/usr-lib/cni
             {{- end }}
             - --bpf-root=/sys/fs/bpf/causeway
             - --state-dir=/host/run/causeway
@@ -49,6 +50,7 @@ spec:
           volumeMounts:
             - {name: cni-conf, mountPath: /host/cni-conf}
             - {name: cni-bin, mountPath: /host/cni-bin}
+            - {name: usr-lib, mountPath: /host/usr-lib}
             - {name: run, mountPath: /host/run, mountPropagation: HostToContainer}
             - {name: lib, mountPath: /host/lib, mountPropagation: HostToContainer}
             - {name: bpf, mountPath: /sys/fs/bpf, mountPropagation: Bidirectional}
@@ -59,6 +61,7 @@ spec:
       volumes:
         - {name: cni-conf, hostPath: {path: {{ quote $cni.confPath }}}}
         - {name: cni-bin, hostPath: {path: {{ quote $cni.binPath }}}}
+        - {name: usr-lib, hostPath: {path: /usr/lib}}
         - {name: run, hostPath: {path: /var/run}}
         - {name: lib, hostPath: {path: /var/lib}}
         - {name: bpf, hostPath: {path: {{ quote .Values.bpf.root }}}}

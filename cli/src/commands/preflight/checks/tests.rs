@@ -147,3 +147,9 @@ fn errors_come_before_warnings() {
     let both = findings(|facts| (facts.ipv6_disabled, facts.clock_is_behind) = (true, true));
     assert!(both.starts_with("Error clock"), "{both}");
 }
+
+#[test]
+fn a_plugin_that_the_runtime_would_not_find_is_named() {
+    let directory = Some("/srv/cni".to_owned());
+    check(|facts| facts.plugin_is_missing_in = directory, &["Warning plugin: containerd", "--install /srv/cni"]);
+}

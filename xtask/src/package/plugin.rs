@@ -1,0 +1,61 @@
+//! The CNI plugin of packages and images. It is linked statically, because it runs on the node, and Talos and k3d have no glibc.
+
+use std::fs;
+use std::path::Path;
+use std::process::Command;
+
+use anyhow::{Context, Result, ensure};
+
+use crate::repo;
+
+/// Flags of rustc. They link this machine's glibc, which runs on every kernel that Causeway supports.
+const STATIC: [&str; 2] = ["-C", "target-feature=+crt-static"];
+
+/// Builds it into `target/TARGET/release`. With `causeway` in the same build, its libraries would get more features.
+pub(super) fn build(target: &str) -> Result<()> {
+    repo::run(
+        Command::new(std::env::var_os("CARGO").unwrap_or_else(|| "cargo".into()))
+            .args(["rustc", "--release", "--locked", "--package", "causeway-cni", "--bin", "causeway-cni"])
+            .args(["--target", target, "--"])
+            .args(STATIC)
+            .current_dir(repo::root()),
+    )
+}
+
+/// Fails unless the plugin answers VERSION in a root directory that has no other file.
+pub(super) fn check(plugin: &Path) -> Result<()> {
+    let root = repo::target().join(format!("empty-root-{}", std::process::id()));
+    fs::create_dir_all(&root).with_context(|| format!("make {}", root.display()))?;
+    fs::copy(plugin, root.join("plugin")).with_context(|| format!("copy {}", plugin.display()))?;
+    // A user namespace gives other users than root the right to change the root directory.
+    let script = r#"[ "$(id -u)" = 0 ] || as=--map-root-user
+                    echo '{"cniVersion": "1.0.0"}' | CNI_COMMAND=VERSION unshare $as --root "$0" /plugin"#;
+    let answer = Command::new("sh").args(["-c", script]).arg(&root).output().context("start sh")?;
+    fs::remove_dir_all(&root).with_context(|| format!("remove {}", root.display()))?;
+    ensure!(
+        String::from_utf8_lossy(&answer.stdout).contains("supportedVersions"),
+        "{} does not run on a node without libraries: {}",
+        plugin.display(),
+        String::from_utf8_lossy(&answer.stderr)
+    );
+    Ok(())
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    /// A release build takes minutes, so this is a small program. Each build of a package checks the real one.
+    #[test]
+    fn only_a_static_program_runs_in_an_empty_root() {
+        let folder = tempfile::tempdir().unwrap();
+        let (source, program) = (folder.path().join("plugin.rs"), folder.path().join("plugin"));
+        fs::write(&source, r#"fn main() { println!("supportedVersions") }"#).unwrap();
+        let built_with = |flags: &[&str]| {
+            repo::run(Command::new("rustc").arg(&source).arg("-o").arg(&program).args(flags)).unwrap();
+            check(&program)
+        };
+        built_with(&STATIC).unwrap();
+        assert!(built_with(&[]).unwrap_err().to_string().contains("without libraries"));
+    }
+}
