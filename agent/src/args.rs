@@ -154,6 +154,9 @@ pub struct Args {
     /// Start even if another machine is registered with this node's name or address, and replace it
     #[arg(long, default_value_t = false, num_args = 0..=1, default_missing_value = "true", action = clap::ArgAction::Set)]
     pub take_over: bool,
+    /// Start even if --state-dir and --lib-dir are of another cluster name or id: pods stay, and get new identities
+    #[arg(long, default_value_t = false, num_args = 0..=1, default_missing_value = "true", action = clap::ArgAction::Set)]
+    pub allow_cluster_change: bool,
     /// Mount /proc/sys/net writable if it is not, as in a container that is not privileged
     #[arg(long, default_value_t = false, num_args = 0..=1, default_missing_value = "true", action = clap::ArgAction::Set)]
     pub remount_sysctls: bool,

@@ -30,7 +30,7 @@ pub(crate) fn check(args: &Args, netlink: &mut Netlink) -> Result<Held> {
     let places = [("--state-dir", &args.state_dir), ("--lib-dir", &args.lib_dir)];
     let owner = directory::Owner { cluster: args.own.name.to_string(), id: args.own.id.get() };
     for (option, path) in places {
-        directory::check(option, path, &owner)?;
+        directory::check(option, path, (!args.allow_cluster_change).then_some(&owner))?;
     }
     if !crate::pod_ranges::are_handed_out(args) {
         crate::node::own(args)?;

@@ -82,7 +82,9 @@ impl Core {
         row.state = EndpointState::Restoring;
         self.next_id = self.next_id.max(row.id.0);
         let mut entry = Entry { wanted: None, wait: Wait::Realized(None), creating: false, row };
-        if entry.row.identity.is_some_and(|identity| !identity.is_reserved()) {
+        // After the cluster has changed its name, other clusters would refuse an identity for the old labels.
+        let is_current = entry.row.labels.cluster().is_none_or(|name| name == self.labelling.cluster.as_str());
+        if is_current && entry.row.identity.is_some_and(|identity| !identity.is_reserved()) {
             let labels = entry.row.labels.clone();
             self.want(&mut entry, Some(labels));
         }

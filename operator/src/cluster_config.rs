@@ -4,6 +4,8 @@
 //! differently would overwrite each other forever. After a wipe of the store, the key is written last: readers without
 //! canaries wait for it, and so do not delete what is missing from a store that is still being filled.
 
+mod former;
+
 use std::sync::Arc;
 use std::time::{Duration, Instant};
 
@@ -132,6 +134,7 @@ pub(crate) async fn run(
     let key = cluster_config::key(&cluster);
     let value = cluster_config::encode(&wanted);
     let (mut follower, driver) = follow(Arc::clone(&store), key.clone());
+    let former = former::sweep(&*store, &cluster, wanted.clone(), leading.clone());
     let mut enforcer = Enforcer::new(&cluster, wanted);
     let enforce = async {
         loop {
@@ -165,6 +168,7 @@ pub(crate) async fn run(
     tokio::select! {
         () = driver => {}
         () = enforce => {}
+        () = former => {}
     }
 }
 

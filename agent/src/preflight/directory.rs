@@ -36,8 +36,11 @@ pub(super) struct Owner {
     pub(super) id: u32,
 }
 
-/// Checks that a directory can be used, whether it exists or not. Changes nothing.
-pub(super) fn check(option: &str, path: &Path, owner: &Owner) -> Result<()> {
+/// What a directory has about the cluster under its former name and id: imported rows, and identity numbers.
+const OF_CLUSTER: [&str; 2] = ["snapshots", "identities-held.snap"];
+
+/// Checks that a directory can be used, whether it exists or not. Changes nothing. Without an `owner` it may be of any cluster.
+pub(super) fn check(option: &str, path: &Path, owner: Option<&Owner>) -> Result<()> {
     let at = path.display();
     ensure!(path.is_absolute(), "{option} {at} is not absolute: it would depend on where the agent is started");
     let mut there = path;
@@ -63,10 +66,10 @@ pub(super) fn check(option: &str, path: &Path, owner: &Owner) -> Result<()> {
         "{option} {at}: {free} bytes are free on {}, and an agent needs at least {MIN_FREE}: make room",
         there.display()
     );
-    match read_owner(path)? {
-        Some(found) if found != *owner => bail!(
+    match (read_owner(path)?, owner) {
+        (Some(found), Some(owner)) if found != *owner => bail!(
             "{option} {at} belongs to cluster {} (id {}), and this is {} (id {}): set another directory, or remove \
-             this one to start without its state",
+             this one to start without its state; if the cluster itself has changed, give --allow-cluster-change",
             found.cluster,
             found.id,
             owner.cluster,
@@ -115,7 +118,7 @@ impl Held {
     }
 }
 
-/// Creates and locks the directories, and writes whose they are.
+/// Creates and locks the directories, and writes whose they are. It drops what they have about another cluster.
 pub(super) fn take(places: &[(&str, &PathBuf)], owner: &Owner) -> Result<Held> {
     let mut locks = Vec::new();
     for (option, path) in places {
@@ -132,7 +135,15 @@ pub(super) fn take(places: &[(&str, &PathBuf)], owner: &Owner) -> Result<Held> {
             Err(_) if holder(path) == Some(format!("pid {}", std::process::id())) => {}
             Err(error) => return Err(error),
         }
-        if read_owner(path)?.is_none() {
+        let before = read_owner(path)?;
+        if before.as_ref() != Some(owner) {
+            if let Some(Owner { cluster, id }) = before {
+                tracing::warn!(directory = %at, cluster, id, "the cluster had another name or id: pods get new identities");
+                for stale in OF_CLUSTER.map(|name| path.join(name)).iter().filter(|stale| stale.exists()) {
+                    let removed = if stale.is_dir() { fs::remove_dir_all(stale) } else { fs::remove_file(stale) };
+                    removed.with_context(|| format!("{option}: remove {}", stale.display()))?;
+                }
+            }
             let temporary = path.join(format!(".{OWNER}"));
             let write = || -> std::io::Result<()> {
                 let mut file = File::create(&temporary)?;
@@ -202,7 +213,8 @@ mod tests {
     fn a_directory_is_taken_once_and_by_one_cluster() {
         let folder = tempfile::tempdir().unwrap();
         let path = folder.path().join("a/b");
-        let check = |path: &Path, id: u32| check("--state-dir", path, &owner(id)).map_err(|error| format!("{error:#}"));
+        let check =
+            |path: &Path, id: u32| check("--state-dir", path, Some(&owner(id))).map_err(|error| format!("{error:#}"));
         check(&path, 1).unwrap();
         assert!(!folder.path().join("a").exists(), "a check makes nothing");
         let held = take(&[("--state-dir", &path), ("--lib-dir", &path)], &owner(1)).unwrap();

@@ -53,14 +53,15 @@ pub fn refusals(args: &Args) -> Vec<Refusal> {
         Err(error) => return refusal(Subject::Options, Err(error)).into_iter().collect(),
     };
     let owner = directory::Owner { cluster: args.own.name.to_string(), id: args.own.id.get() };
+    let owner = (!args.allow_cluster_change).then_some(&owner);
     let args = match crate::defaults::complete(args, &mut netlink) {
         Ok(args) => args,
         Err(error) => return refusal(Subject::Options, Err(error)).into_iter().collect(),
     };
     let mut found = vec![
         refusal(Subject::Options, layout(&args).map(drop)),
-        refusal(Subject::Directories, directory::check("--state-dir", &args.state_dir, &owner)),
-        refusal(Subject::Directories, directory::check("--lib-dir", &args.lib_dir, &owner)),
+        refusal(Subject::Directories, directory::check("--state-dir", &args.state_dir, owner)),
+        refusal(Subject::Directories, directory::check("--lib-dir", &args.lib_dir, owner)),
         refusal(Subject::Directories, directory::check_socket(&args.socket_path)),
         refusal(Subject::Directories, directory::not_held("--bpf-root", &args.bpf_root)),
         of_port(Subject::TunnelPort, "udp", args.tunnel_port, port::check(args.tunnel_port, &mut netlink)),

@@ -1,6 +1,7 @@
 //! The chart and the commands of its containers with a real API server. There is no kubelet, so the test runs the commands,
 //! with the rights that the chart gives them.
 
+mod agents;
 mod definitions;
 mod lookups;
 mod removal;
@@ -26,8 +27,15 @@ struct Cluster<'a> {
 fn a_release_goes_through_its_life() {
     let Some(_machine) = crate::lock_machine("chart") else { return };
     let folder = tempfile::tempdir().expect("a temporary folder");
-    let plan = testbed::Plan { kubernetes: true, ..crate::plan(folder.path(), 1) };
-    let mesh = crate::mesh(plan).expect("the mesh comes up");
+    let flags = |words: &[&str]| words.iter().map(|word| (*word).to_owned()).collect();
+    let plan = testbed::Plan {
+        kubernetes: true,
+        agent_flags: flags(&["--ipam=cluster-pool"]),
+        operator_flags: flags(&["--cluster-pool-ipv4-cidr=10.88.0.0/16", "--cluster-pool-ipv6-cidr=fd88::/104"]),
+        ..crate::plan(folder.path(), 1)
+    };
+    let mut mesh = crate::mesh(plan).expect("the mesh comes up");
+    agents::pods_outlive_a_new_name_and_id(&mut mesh).unwrap_or_else(|error| panic!("{error:#}"));
     let cluster = Cluster { mesh: &mesh, api: &mesh.kubernetes["east"] };
     let steps: &[Step] = &[
         ("upgrade", store::a_pinned_store_stays_with_its_data),

@@ -43,6 +43,7 @@ spec:
             - --node-ips=$(NODE_IPS)
             # Kubernetes has decided which machine is this node. A dead one must not keep the name until its lease ends.
             - --take-over
+            - --allow-cluster-change
             {{- if and $cni.install (or $cni.configMap (not $cni.customConf)) }}
             - --read-cni-conf=/etc/causeway/cni/{{ $cni.configMapKey }}
             - --write-cni-conf-when-ready=/host/cni-conf/05-causeway.conflist
