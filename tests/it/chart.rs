@@ -3,6 +3,7 @@
 mod cluster;
 mod places;
 mod protection;
+mod reports;
 
 use std::process::Command;
 

@@ -9,10 +9,17 @@ image:
   repository: localhost/causeway
   # Default: the chart's appVersion.
   tag: ""
+  # With useDigest: sha256:..., which pins the image.
+  digest: ""
+  useDigest: false
   # A whole reference, in place of repository and tag.
   override: ""
   pullPolicy: IfNotPresent
 imagePullSecrets: []
+# For a chart that has this one as a dependency. Default: the release's namespace.
+namespaceOverride: ""
+# Labels of the chart's objects.
+commonLabels: {}
 
 cluster:
   # A mesh needs a name, and an id from 1 to 255, that no other cluster of it has.
@@ -249,6 +256,12 @@ operator:
   prometheus:
     enabled: false
     port: 9963
+    # The same as prometheus.serviceMonitor.enabled.
+    serviceMonitor:
+      enabled: false
+  # The same as dashboards.enabled.
+  dashboards:
+    enabled: false
   nodeSelector: {kubernetes.io/os: linux}
   # In addition to the taints of the control plane, and of nodes that have no network yet.
   tolerations: []

@@ -4,7 +4,7 @@
 {{- define "causeway.metadata" -}}
 name: {{ index . 1 }}
 namespace: {{ (first .).Release.Namespace }}
-labels: {{ merge (dict "app.kubernetes.io/part-of" "causeway") (slice . 2 | first | default dict) | toJson }}
+labels: {{ merge (dict "app.kubernetes.io/part-of" "causeway") (slice . 2 | first | default dict) (first .).Values.commonLabels | toJson }}
 {{- end }}
 
 {{- define "causeway.isCiliumImage" }}
@@ -15,7 +15,9 @@ labels: {{ merge (dict "app.kubernetes.io/part-of" "causeway") (slice . 2 | firs
 {{- if include "causeway.isCiliumImage" . }}
   {{- print "localhost/causeway:" .Chart.AppVersion }}
 {{- else }}
-  {{- .Values.image.override | default (print .Values.image.repository ":" (.Values.image.tag | default .Chart.AppVersion)) }}
+  {{- $digest := "" }}
+  {{- if .Values.image.useDigest }}{{ $digest = required "image.useDigest needs image.digest" .Values.image.digest | print "@" }}{{ end }}
+  {{- .Values.image.override | default (print .Values.image.repository ":" (.Values.image.tag | default .Chart.AppVersion) $digest) }}
 {{- end }}
 {{- end }}
 

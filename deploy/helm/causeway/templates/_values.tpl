@@ -6,6 +6,8 @@ chart did not have, and Helm removes a value that is set to null.
 */}}
 {{- define "causeway.complete" }}
 {{- include "causeway.addDefaults" (list .Values (.Files.Get "files/defaults.json" | fromJson)) }}
+{{- /* A copy, because other charts of the release share the original. */}}
+{{- with .Values.namespaceOverride }}{{ $_ := set $ "Release" (set (deepCopy $.Release) "Namespace" .) }}{{ end }}
 {{- end }}
 
 {{/* Takes (list VALUES DEFAULTS). */}}

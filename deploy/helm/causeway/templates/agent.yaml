@@ -73,7 +73,7 @@ spec:
             - {name: cni-conf, mountPath: /host/cni-conf}
             - {name: run, mountPath: /var/run/causeway}
             - {name: lib, mountPath: /var/lib/causeway}
-            - {name: bpf, mountPath: /sys/fs/bpf, mountPropagation: {{ ternary "Bidirectional" "HostToContainer" .Values.securityContext.privileged }}}
+            - {name: bpf, mountPath: /sys/fs/bpf, mountPropagation: {{ ternary "Bidirectional" "None" (and .Values.securityContext.privileged .Values.bpf.autoMount.enabled) }}}
             - {name: netns, mountPath: /var/run/netns, mountPropagation: HostToContainer}
             - {name: cgroup, mountPath: /host/cgroup}
             - {name: ip-masq-agent, mountPath: /etc/causeway/ip-masq-agent, readOnly: true}

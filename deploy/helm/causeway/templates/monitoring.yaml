@@ -1,5 +1,5 @@
 {{- include "causeway.complete" . }}
-{{- with .Values.dashboards }}{{ if .enabled }}
+{{- with .Values.dashboards }}{{ if or .enabled $.Values.operator.dashboards.enabled }}
 apiVersion: v1
 kind: ConfigMap
 metadata:
@@ -9,7 +9,7 @@ metadata:
   annotations: {{ toJson .annotations }}
 data: {{- ($.Files.Glob "files/dashboards/*.json").AsConfig | nindent 2 }}
 {{- end }}{{ end }}
-{{- with .Values.prometheus.serviceMonitor }}{{ if .enabled }}
+{{- with .Values.prometheus.serviceMonitor }}{{ if or .enabled $.Values.operator.prometheus.serviceMonitor.enabled }}
 ---
 apiVersion: monitoring.coreos.com/v1
 kind: PodMonitor
