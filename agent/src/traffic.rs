@@ -7,6 +7,7 @@ mod egress_gateway;
 mod health_check;
 mod ip_masq_file;
 mod options;
+mod pod_cidr_rules;
 mod proxy_health;
 mod sockets;
 mod unserved;
@@ -62,6 +63,7 @@ pub(crate) fn follow_tables(
 ) {
     let options @ TrafficOptions { routing, announcements, .. } = &args.traffic;
     tasks.spawn("unserved-traffic", unserved::run(tables.clone(), args.clone()));
+    tasks.spawn("pod-cidr-rules", pod_cidr_rules::run(tables.clone()));
     if options.kube_proxy_replacement && options.enable_health_check_nodeport {
         tasks.spawn("health-check-node-ports", health_check::run(tables.clone()));
     }

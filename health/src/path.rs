@@ -128,7 +128,7 @@ fn answers(exchange: &Exchange) -> bool {
 }
 
 /// Returns when a node sends a packet to the tunnel's port. A raw socket gets it only after the firewall let it in.
-async fn hear_tunnel(node: IpAddr, port: u16) -> std::io::Result<()> {
+async fn hear_tunnel(node: IpAddr, port: u16) -> io::Result<()> {
     let socket = UdpSocket::from_std(ping::open_raw(node, SockProtocol::Udp)?)?;
     let mut packet = [0; 64];
     loop {

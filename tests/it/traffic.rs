@@ -73,18 +73,19 @@ fn beside_the_real_kube_proxy_both_directions_of_every_flow_take_one_way() {
 fn policies_follow_services_groups_nodes_and_the_api_server() {
     let Some(_machine) = crate::lock_machine("traffic") else { return };
     let cluster = Cluster::start(&[]).expect("the cluster comes up");
-    strict_network::enforce(&cluster).expect("the nodes are set up");
     check(
         &cluster,
         &[
-            ("pods to other nodes", strict_network::pods_reach_nodes_through_the_tunnel),
             ("kinds of policies", policy::kinds_add_up_and_deny_wins),
+            ("an ipBlock of pods", policy::an_ip_block_of_pods_is_named),
             ("references", policy::references_follow_their_objects),
             ("kube-apiserver", policy::the_api_server_is_where_its_endpoints_are),
             ("fromNodes", policy::nodes_are_selected_by_labels),
             ("named ports", policy::named_ports_are_those_of_each_pod),
         ],
     );
+    strict_network::enforce(&cluster).expect("the nodes are set up");
+    check(&cluster, &[("pods to other nodes", strict_network::pods_reach_nodes_through_the_tunnel)]);
     policy::http_rules_close_their_port(&cluster).unwrap_or_else(|error| panic!("HTTP rules: {error:#}"));
 }
 

@@ -70,7 +70,8 @@ const KUBERNETES: [Peer; 4] = [
 ];
 
 /// Kubernetes' own network tests, and what runs in their clusters.
-const E2E: [Peer; 7] = [
+const E2E: [Peer; 8] = [
+    Peer { name: "mcs-conformance.test", module: "mcs-conformance", package: "." },
     Peer { name: "agnhost", module: "kubernetes-e2e", package: "./agnhost" },
     Peer { name: "coredns", module: "kubernetes-e2e", package: "./coredns" },
     Peer { name: "webhook", module: "kubernetes-e2e", package: "./webhook" },

@@ -3,7 +3,7 @@
 use crate::{
     dsr,
     fault::{Fault, fault},
-    globals::TUNNEL_PORT,
+    globals::{REJECT, TUNNEL_PORT},
     maps::SOURCE_RANGES,
     nat,
     packet::{Packet, UDP},
@@ -38,6 +38,10 @@ pub fn begin<F: Parse + Rewrite>(skb: Skb, packet: &mut Packet<F>, arrival: Arri
     if service.count == 0 {
         // As with kube-proxy: the client's next try may reach a node that has a backend.
         let has_some_elsewhere = service.flags & ServiceFlags::BACKENDS_ELSEWHERE != 0;
+        if arrival == Arrival::Tunnel && !has_some_elsewhere && REJECT.load() != 0 {
+            // An answer of ours would need a tunnel key. The stack refuses it as at any closed port.
+            return Ok(());
+        }
         return Err(if has_some_elsewhere { fault!(NO_BACKEND) } else { fault!(NO_BACKEND).refused() });
     }
     let draw = match service.flags & ServiceFlags::MAGLEV {

@@ -7,7 +7,7 @@ use crate::{
     event::{self, TraceContext},
     family::Family,
     fault::{Fault, fault},
-    globals::{HOST_IFINDEX, SERVES_OUTSIDE, USES_TUNNEL},
+    globals::{SERVES_OUTSIDE, USES_TUNNEL},
     hook::hook,
     host_firewall, ipcache, metrics, nat,
     outside_lb::{self, Arrival},
@@ -15,21 +15,13 @@ use crate::{
     rewrite::Rewrite,
     skb::{ACT_OK, Skb},
 };
-use aya_ebpf::helpers::generated::bpf_redirect;
 use ebpf_abi::{
     CtFlags, CtScope, Direction, FORWARDED, Mark, ServiceScope, SourceFile, TracePoint, is_world, reserved,
 };
 
 const FILE: SourceFile = SourceFile::OverlayIn;
 
-hook!(overlay_in, Ingress, Direction::INGRESS, other, answer by through_host);
-
-/// An answer needs a tunnel key, which `from_host` gives it.
-#[inline(always)]
-unsafe fn through_host(_ifindex: u32, _side: u64) -> i64 {
-    // SAFETY: plain numbers.
-    unsafe { bpf_redirect(HOST_IFINDEX.load(), 0) }
-}
+hook!(overlay_in, Ingress, Direction::INGRESS, other);
 
 #[inline(always)]
 fn other(skb: Skb, _ethertype: u16) -> i32 {

@@ -10,6 +10,7 @@
 mod cluster;
 mod config;
 mod e2e;
+mod mesh;
 mod proofs;
 mod results;
 mod variant;
@@ -26,7 +27,7 @@ use self::variant::{VARIANTS, Variant};
 use super::command::{end, remove};
 use crate::command::print::print_line;
 use crate::command::{folder, machine, signals};
-use crate::{Ledger, Plan, StoreKind};
+use crate::{Ledger, Network, Plan, StoreKind};
 
 /// What the user chooses.
 #[derive(Debug, clap::Args)]
@@ -88,13 +89,19 @@ fn try_variant(variant: &Variant, options: &Options, results: &mut Results, prin
         e2e::list(&options.dir)?.into_iter().filter(|name| variant.runs(name, options.long)).collect();
     let mut due = e2e::due(tests.into_iter().filter(is_wanted), results)?;
     let proofs: Vec<_> = proofs::PROOFS.iter().filter(|(name, _)| !results.has_passed(name)).collect();
-    if due.is_empty() && proofs.is_empty() && !options.keep {
+    let is_mesh_due = variant.is_mesh() && is_wanted(&mesh::NAME.to_owned()) && !results.has_passed(mesh::NAME);
+    if due.is_empty() && proofs.is_empty() && !is_mesh_due && !options.keep {
         return Ok(());
     }
     let cluster = kept(variant, options).map_or_else(|| start(variant, options, print), Ok)?;
     for (name, prove) in proofs {
         print(&format!("holds  {name}: {}", prove(&cluster).with_context(|| format!("{name} FAILED"))?));
         results.note(name, results::Outcome::Passed, "")?;
+    }
+    if is_mesh_due {
+        let totals = mesh::conformance(&cluster, results)?;
+        print(&format!("holds  {}: {totals}", mesh::NAME));
+        results.note(mesh::NAME, results::Outcome::Passed, &totals)?;
     }
     while !due.is_empty() {
         e2e::run_part(&cluster, variant, &mut due, results)?;
@@ -110,12 +117,12 @@ fn try_variant(variant: &Variant, options: &Options, results: &mut Results, prin
     Ok(())
 }
 
-/// The cluster that `--keep` has left, if it is of this variant.
+/// The first of the clusters that `--keep` has left, if it is of this variant.
 fn kept(variant: &Variant, options: &Options) -> Option<Cluster> {
     let ledger = Ledger::open(&options.dir.join("ledger.json")).ok()??;
     let saved = fs::read(options.dir.join(&ledger.run_id).join("cluster.json")).ok()?;
-    let mut cluster: Cluster = serde_json::from_slice(&saved).ok()?;
-    let is_current = cluster.variant == variant.name && results::version().is_ok_and(|now| now == cluster.version);
+    let (name, version, mut cluster): (String, String, Cluster) = serde_json::from_slice(&saved).ok()?;
+    let is_current = name == variant.name && results::version().is_ok_and(|now| now == version);
     (is_current && cluster.nodes.iter_mut().all(|node| node.process.is_alive())).then_some(cluster)
 }
 
@@ -123,10 +130,23 @@ fn start(variant: &Variant, options: &Options, print: &dyn Fn(&str)) -> Result<C
     remove(&options.dir)?;
     let run_id = machine::free_run_id()?;
     let mut ledger = Ledger::create(&run_id, &options.dir.join("ledger.json"))?;
-    let cluster = Cluster::start(&Plan::of_one_cluster(&run_id, &options.dir, 3), variant, &mut ledger)?;
-    print("kubeadm has made a cluster of three nodes");
-    cluster.install(variant)?;
-    print("Causeway is installed");
-    fs::write(cluster.home.join("cluster.json"), serde_json::to_vec(&cluster)?)?;
-    Ok(cluster)
+    let plan = match variant.is_mesh() {
+        true => Plan::new(&run_id, &options.dir, 2),
+        false => Plan::of_one_cluster(&run_id, &options.dir, 3),
+    };
+    Network::create(&plan, &mut ledger)?;
+    let mut clusters = Vec::new();
+    for cluster in &plan.clusters {
+        let cluster = Cluster::start(&plan, cluster, variant, &mut ledger)?;
+        print(&format!("kubeadm has made the cluster {} of {} nodes", cluster.name, cluster.nodes.len()));
+        cluster.install(variant)?;
+        print("Causeway is installed");
+        clusters.push(cluster);
+    }
+    if let [east, west] = &clusters[..] {
+        mesh::connect(east, west)?;
+    }
+    let first = clusters.swap_remove(0);
+    fs::write(plan.dir.join("cluster.json"), serde_json::to_vec(&(variant.name, results::version()?, &first))?)?;
+    Ok(first)
 }

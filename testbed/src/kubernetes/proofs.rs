@@ -185,6 +185,8 @@ fn identity_migration(stage: &mut Stage) -> Result<String> {
 
 fn helm_uninstall(stage: &mut Stage) -> Result<String> {
     for cluster in stage.clusters() {
+        cluster.install(&serde_json::json!({"cni": {"uninstall": true}, "store": {"uninstall": true}}))?;
+        cluster.wait_for_rollout("kube-system")?;
         cluster.api.helm(&["uninstall", "causeway"])?;
         for node in &cluster.nodes {
             let (before, now) = (&stage.inventories[&node.plan.name], node.inventory()?);

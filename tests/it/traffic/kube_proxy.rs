@@ -12,16 +12,18 @@ use super::peer::{PORT, Peer};
 /// Only that of the second node knows the pods' range. A plain `kubeadm init` does not tell it, and it then masquerades less.
 pub(super) fn start(cluster: &mut Cluster) -> Result<()> {
     let kubeconfig = format!("--kubeconfig={}", cluster.mesh.kubernetes["east"].kubeconfig("admin"));
-    for (node, range) in cluster.mesh.cluster("east")?.nodes.clone().iter().zip(["", "10.1.0.0/16,fd10:1::/32"]) {
-        let words = [
+    for (node, range) in
+        cluster.mesh.cluster("east")?.nodes.clone().iter().zip([None, Some("--cluster-cidr=10.1.0.0/16,fd10:1::/32")])
+    {
+        let mut words = vec![
             program("kube-proxy")?,
             kubeconfig.clone(),
             format!("--hostname-override={}", node.name),
-            format!("--cluster-cidr={range}"),
             "--iptables-min-sync-period=0".to_owned(),
             // That limit is the whole machine's.
             "--conntrack-max-per-core=0".to_owned(),
         ];
+        words.extend(range.map(str::to_owned));
         let process =
             cluster.mesh.spawn("kube-proxy", &node.netns, &node.log.with_file_name("kube-proxy.log"), &words)?;
         cluster.mesh.stand_ins.insert(format!("kube-proxy of {}", node.name), process);

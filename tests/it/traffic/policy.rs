@@ -147,3 +147,18 @@ pub(super) fn http_rules_close_their_port(cluster: &Cluster) -> Result<()> {
     cluster.explains(client, near.at(false, PORT), missing)?;
     cluster.delete(CILIUM)
 }
+
+/// It matches no pod, and nothing said so.
+pub(super) fn an_ip_block_of_pods_is_named(cluster: &Cluster, ipv6: bool) -> Result<()> {
+    let cidr = format!("{}/{}", cluster.far.ip(ipv6), if ipv6 { 128 } else { 32 });
+    let spec =
+        json!({"podSelector": {"matchLabels": {"app": "nobody"}}, "egress": [{"to": [{"ipBlock": {"cidr": cidr}}]}]});
+    cluster.apply("networking.k8s.io/v1", "NetworkPolicy", &spec)?;
+    cluster.shows("status --verbose", "is in a pod range, and matches no pod")?;
+    cluster.delete("NetworkPolicy")?;
+    wait_until("the warning goes with its policy", SETTLE * 2, || {
+        let status = cluster.causeway("status --verbose")?;
+        ensure!(!status.contains("is in a pod range"), "{status}");
+        Ok(())
+    })
+}

@@ -23,7 +23,9 @@ pub(super) fn enforce(cluster: &Cluster) -> Result<()> {
 /// Without masquerading, and with the host firewall.
 pub(super) fn pods_reach_nodes_through_the_tunnel(cluster: &Cluster, ipv6: bool) -> Result<()> {
     let Cluster { client, nodes: [_, other], .. } = cluster;
-    let seen = client.exchange(other.at(ipv6, PORT))?.seen_as;
+    let connection = client.connect(other.at(ipv6, PORT))?;
+    connection.echo()?;
+    let seen = connection.seen_as;
     ensure!(seen == client.ip(ipv6), "the node sees {seen}, not the pod");
     client.is_refused(other.at(ipv6, 9))
 }

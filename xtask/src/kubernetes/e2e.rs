@@ -19,7 +19,15 @@ pub(crate) fn command(is_down: bool) -> Result<Command> {
 }
 
 fn prepare() -> Result<()> {
-    install_nodes(&["agnhost", "coredns", "webhook", "e2e.test", "ginkgo", "regression-issue-74839"])?;
+    install_nodes(&[
+        "agnhost",
+        "coredns",
+        "webhook",
+        "e2e.test",
+        "mcs-conformance.test",
+        "ginkgo",
+        "regression-issue-74839",
+    ])?;
     setup::run(setup::Purpose::E2e)?;
     repo::build_binaries()?;
     repo::build_release()?;

@@ -27,7 +27,7 @@ pub(crate) enum Purpose {
 }
 
 /// Every package, with the reason it is needed.
-const PACKAGES: [(Purpose, &str, &str); 29] = [
+const PACKAGES: [(Purpose, &str, &str); 30] = [
     (Purpose::Demo, "etcd-client", "etcdctl, the witness in the demo's proofs"),
     (Purpose::Demo, "libprotobuf-dev", "the well-known types that etcd's API imports"),
     (Purpose::Demo, "make", "builds the allocator of `causeway`"),
@@ -54,6 +54,7 @@ const PACKAGES: [(Purpose, &str, &str); 29] = [
     (Purpose::E2e, "conntrack", "which tests call in their pods"),
     (Purpose::E2e, "iperf", "which tests call in their pods"),
     (Purpose::E2e, "netcat-openbsd", "nc, which tests call in their pods"),
+    (Purpose::E2e, "socat", "the server of the Multi-Cluster Services API's tests"),
     (Purpose::E2e, "wget", "which tests call in their pods; that of busybox lacks -T"),
     (Purpose::Machines, "busybox-static", "all that runs in the machines beside the tests"),
     (Purpose::Machines, "qemu-system-x86", "the machines"),

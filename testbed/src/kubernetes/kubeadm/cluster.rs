@@ -8,21 +8,20 @@ use anyhow::{Context, Result, ensure};
 use serde::{Deserialize, Serialize};
 use serde_json::json;
 
+use super::config;
 use super::variant::{Family, Variant};
-use super::{config, results};
 use crate::kubernetes::cluster::SETTLE;
 use crate::kubernetes::node::Node;
 use crate::kubernetes::tools::{CHART, program, target};
-use crate::{Ledger, Network, Plan, process, wait_until};
+use crate::{ClusterPlan, Ledger, Network, Plan, process, wait_until};
 
-const ROUTER6: &str = "fd00:240::10";
 const LOAD_BALANCERS: &str = "198.18.1.0/24";
 
 #[derive(Debug, Serialize, Deserialize)]
 pub(super) struct Cluster {
-    pub(super) variant: String,
-    /// That of image and chart.
-    pub(super) version: String,
+    /// Also that of its context.
+    pub(super) name: String,
+    id: u32,
     pub(super) home: PathBuf,
     /// The network namespace of the nodes' router, which forwards nothing. All clients run there.
     pub(super) router: String,
@@ -32,9 +31,9 @@ pub(super) struct Cluster {
 
 impl Cluster {
     /// The nodes have no pod network yet.
-    pub(super) fn start(run: &Plan, variant: &Variant, ledger: &mut Ledger) -> Result<Self> {
-        let (network, plan) = (Network::create(run, ledger)?, &run.clusters[0]);
-        let routes = format!("ip address add {ROUTER6}/64 dev eth0 nodad; ip route add {LOAD_BALANCERS} dev eth0");
+    pub(super) fn start(run: &Plan, plan: &ClusterPlan, variant: &Variant, ledger: &mut Ledger) -> Result<Self> {
+        let (network, router6) = (Network::attach(run)?, format!("fd00:240::{}0", plan.id));
+        let routes = format!("ip address add {router6}/64 dev eth0 nodad; ip route add {LOAD_BALANCERS} dev eth0");
         process::run(&plan.store_netns, &["sh", "-ec", &routes])?;
         let mut nodes = Vec::new();
         for node in &plan.nodes {
@@ -46,24 +45,28 @@ impl Cluster {
                 ledger,
             )?);
         }
-        let (home, router) = (run.dir.clone(), plan.store_netns.clone());
-        let mut cluster = Self { variant: variant.name.to_owned(), version: results::version()?, home, router, nodes };
+        let (home, router) = (run.dir.join(&plan.name), plan.store_netns.clone());
+        fs::create_dir_all(&home)?;
+        let mut cluster = Self { name: plan.name.clone(), id: plan.id, home, router, nodes };
         for node in &mut cluster.nodes {
             wait_until("containerd runs", SETTLE, || match node.process.check() {
                 Ok(()) => Ok(fs::metadata(node.home.join("ready")).map(|_| Ok(()))?),
                 Err(ended) => Ok(Err(ended)),
             })??;
-            prepare(node, variant, plan.store_ip.into())?;
+            prepare(node, variant, [&plan.store_ip.to_string(), &router6])?;
         }
         let first = &plan.nodes[0];
         let ip: IpAddr = if variant.families[0] == Family::V4 { first.ipv4.into() } else { first.ipv6.into() };
         let (server, token) = (SocketAddr::new(ip, 6443), format!("causew.{:016x}", rand::random::<u64>()));
         import(&cluster.nodes[0], "control-plane")?;
         kubeadm(&cluster.nodes[0], "init", &config::init(variant, server, &token))?;
-        fs::write(cluster.kubeconfig(), cluster.nodes[0].shell("cat /etc/kubernetes/admin.conf")?)?;
+        // Context, cluster and user get the cluster's name, so that the files of two clusters can be merged.
+        let rename =
+            format!("sed -E 's/: kubernetes(-admin)?(@kubernetes)?$/: {}/' /etc/kubernetes/admin.conf", plan.name);
+        fs::write(cluster.kubeconfig(), cluster.nodes[0].shell(&rename)?)?;
         cluster.nodes[1..].iter().try_for_each(|node| kubeadm(node, "join", &config::join(server, &token)))?;
         let ready = cluster.kubectl("get nodes -o jsonpath={..conditions[?(@.type==\"Ready\")].status}")?;
-        ensure!(ready == "False False False", "without a pod network, the nodes are ready: {ready}");
+        ensure!(!ready.contains("True"), "without a pod network, the nodes are ready: {ready}");
         Ok(cluster)
     }
 
@@ -72,6 +75,8 @@ impl Cluster {
         let mut words =
             vec![if variant.is_templated { "template" } else { "install" }, "causeway", CHART, "-n", "kube-system"];
         words.extend(variant.values.iter().flat_map(|values| ["--set", values]));
+        let identity = format!("--set=cluster.name={},cluster.id={}", self.name, self.id);
+        words.extend(variant.is_mesh().then_some(identity.as_str()));
         words.extend(variant.is_templated.then_some("--include-crds"));
         let printed = self.run("helm", &words)?;
         if variant.is_templated {
@@ -126,19 +131,21 @@ impl Cluster {
             format!("KUBE_TEST_REPO_LIST={}", self.home.join("registries.yaml").display()),
             format!("PATH={}:/usr/sbin:/usr/bin", target()?.join("kubernetes/bin").display()),
         ];
-        let start = ["env", "-i"].into_iter().chain(environment.iter().map(String::as_str)).chain([path.as_str()]);
+        let home = self.home.display().to_string();
+        let start =
+            ["env", "-i", "-C", &home].into_iter().chain(environment.iter().map(String::as_str)).chain([path.as_str()]);
         process::run(&self.router, &start.chain(words.iter().copied()).collect::<Vec<_>>())
     }
 }
 
 /// What a machine's administrator and its distribution do before kubeadm runs.
-fn prepare(node: &Node, variant: &Variant, router: IpAddr) -> Result<()> {
+fn prepare(node: &Node, variant: &Variant, routers: [&str; 2]) -> Result<()> {
     let mut script = "sysctl -qw net.ipv4.ip_forward=1 net.ipv6.conf.all.forwarding=1
         for device in all default eth0; do sysctl -qw net.ipv4.conf.$device.rp_filter=1; done
         mkdir /var/lib/etcd; mount -t tmpfs tmpfs /var/lib/etcd; rm -f /etc/resolv.conf
         "
     .to_owned();
-    for (family, router) in [(Family::V4, router.to_string()), (Family::V6, ROUTER6.to_owned())] {
+    for (family, router) in [Family::V4, Family::V6].into_iter().zip(routers) {
         script += &match variant.families.contains(&family) {
             true => format!("ip route add default via {router}; echo nameserver {router} >>/etc/resolv.conf\n"),
             false => format!("ip -{} address flush dev eth0 scope global\n", if family == Family::V4 { 4 } else { 6 }),

@@ -22,6 +22,7 @@ pub(super) fn init(variant: &Variant, server: SocketAddr, token: &str) -> String
         json!({
             "apiVersion": API, "kind": "ClusterConfiguration", "kubernetesVersion": "v1.34.3", "imageRepository": "localhost",
             "networking": {"serviceSubnet": variant.by_family("10.96.0.0/12", "fd96::/112")},
+            "dns": {"imageTag": "v1.13.2"},
             "controllerManager": alone, "scheduler": alone,
         }),
         json!({

@@ -45,7 +45,7 @@ fn pods(cluster: &Cluster) -> Result<String> {
             paths += 1;
         }
     }
-    Ok(format!("{paths} paths between the pods of three nodes"))
+    Ok(format!("{paths} paths between the pods of all nodes"))
 }
 
 /// The API server is on another node for two of the pods, and for CoreDNS perhaps.
@@ -64,7 +64,7 @@ fn webhook(cluster: &Cluster) -> Result<String> {
     cluster.apply(object("Secret", "stringData", files))?;
     let mount = json!({"name": "tls", "mountPath": "/tls"});
     let pod = json!({
-        "nodeName": cluster.nodes[2].plan.name, "terminationGracePeriodSeconds": 1,
+        "nodeName": cluster.nodes[1].plan.name, "terminationGracePeriodSeconds": 1,
         "containers": [{"name": "main", "image": IMAGE, "command": ["/webhook"], "volumeMounts": [mount]}],
         "volumes": [{"name": "tls", "secret": {"secretName": "webhook"}}],
     });
@@ -90,7 +90,7 @@ fn webhook(cluster: &Cluster) -> Result<String> {
 /// The one backend is on the last node.
 fn node_ports(cluster: &Cluster) -> Result<String> {
     let pods = web(cluster)?;
-    let backend = &pods[2].0;
+    let backend = &pods[pods.len() - 1].0;
     cluster.kubectl(&format!("label --overwrite pod {backend} backend=yes"))?;
     let spec = json!({
         "type": "NodePort", "ipFamilyPolicy": "PreferDualStack", "selector": {"backend": "yes"},
@@ -121,14 +121,14 @@ fn restarted_agent(cluster: &Cluster) -> Result<String> {
 
 /// Node ports must not be skipped, also beside kube-proxy.
 fn connectivity(cluster: &Cluster) -> Result<String> {
-    let words = ["connectivity", "test", "--test=^no-policies(-extra)?$", "--context=kubernetes-admin@kubernetes"];
+    let words = ["connectivity", "test", "--test=^no-policies(-extra)?$", "--context", &cluster.name];
     let printed = cluster.run("causeway", &words)?;
     let totals = printed.lines().find(|line| line.starts_with("All 2 tests")).with_context(|| printed.clone())?;
     Ok(totals.to_owned())
 }
 
 fn causeway(cluster: &Cluster, command: &str) -> Result<String> {
-    let words: Vec<&str> = command.split(' ').chain(["--context", "kubernetes-admin@kubernetes"]).collect();
+    let words: Vec<&str> = command.split(' ').chain(["--context", &cluster.name]).collect();
     let printed = wait_until(command, SETTLE, || cluster.run("causeway", &words))?;
     Ok(printed.trim_end().lines().last().unwrap_or_default().to_owned())
 }

@@ -26,6 +26,8 @@ enum Tests {
     Conformance,
     /// With `--long`.
     Others,
+    /// Those of the Multi-Cluster Services API, on two clusters.
+    Mesh,
 }
 
 const ORDINARY: Variant = Variant {
@@ -38,7 +40,7 @@ const ORDINARY: Variant = Variant {
 };
 const REPLACEMENT: &str = "kubeProxyReplacement=true,k8sServiceHost=auto";
 
-pub(super) const VARIANTS: [Variant; 7] = [
+pub(super) const VARIANTS: [Variant; 8] = [
     Variant { tests: Tests::Conformance, ..ORDINARY },
     Variant { name: "replacement", proxy: None, values: &[REPLACEMENT], tests: Tests::Conformance, ..ORDINARY },
     Variant { name: "template", is_templated: true, ..ORDINARY },
@@ -48,6 +50,12 @@ pub(super) const VARIANTS: [Variant; 7] = [
         name: "ipv6-only",
         families: &[Family::V6],
         values: &["ipv6.enabled=true,ipv4.enabled=false"],
+        ..ORDINARY
+    },
+    Variant {
+        name: "mesh",
+        values: &["clustermesh.mcsapi.enabled=true,clustermesh.mcsapi.corednsAutoConfigure.enabled=true"],
+        tests: Tests::Mesh,
         ..ORDINARY
     },
     Variant {
@@ -71,6 +79,10 @@ impl Variant {
             true => self.tests == Tests::Conformance,
             false => self.tests == Tests::Others && is_long,
         }
+    }
+
+    pub(super) fn is_mesh(&self) -> bool {
+        self.tests == Tests::Mesh
     }
 
     pub(super) fn announces_load_balancers(&self) -> bool {
