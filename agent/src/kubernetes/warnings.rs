@@ -2,6 +2,7 @@
 //! alarm and an Event.
 
 use std::collections::BTreeSet;
+use std::net::Ipv4Addr;
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -14,6 +15,8 @@ use crate::database::Tables;
 /// Interval between two checks. A warning needs two in a row, because the status of a Pod lags behind its sandbox.
 const INTERVAL: Duration = Duration::from_secs(10);
 
+const KUBE_PROXY_HEALTH_PORT: u16 = 10256;
+
 /// The reason of an Event, and its text.
 type Warning = (&'static str, &'static str);
 
@@ -23,14 +26,14 @@ const UNMANAGED: Warning = (
      its controller creates a new one",
 );
 const HOST_PORT: Warning =
-    ("NoHostPort", "its hostPort has no effect: set the Helm value kubeProxyReplacement, or cni.chainingMode=portmap");
+    ("NoHostPort", "its hostPort has no effect: set the Helm value hostPort.enabled, or cni.chainingMode=portmap");
 const NO_MASQUERADING: Warning = (
     "NoMasquerading",
     "it does not masquerade, so pods reach the outside only with a route back (Helm value enableIPv4Masquerade)",
 );
 const NO_HOST_SERVICES: Warning = (
     "NoHostServices",
-    "node ports, and Services for pods with hostNetwork, need kube-proxy (Helm value kubeProxyReplacement)",
+    "node ports, and Services for pods with hostNetwork, need kube-proxy, which does not answer at port 10256 (Helm value kubeProxyReplacement)",
 );
 
 /// What the node's configuration leaves out.
@@ -47,7 +50,8 @@ pub(super) async fn run(tables: Tables, lacks: Lacks, events: Writer<Write>) {
     // The keys of the alarms and Events that the last check found.
     let mut before: BTreeSet<(Arc<str>, Arc<str>)> = BTreeSet::new();
     loop {
-        let found = check(&tables, lacks);
+        let host_services = lacks.host_services && !has_kube_proxy().await;
+        let found = check(&tables, Lacks { host_services, ..lacks });
         let now = found.iter().map(|(alarm, event)| (alarm.key(), event.key())).collect();
         for (alarm, event) in before.difference(&now) {
             alarms.delete(alarm);
@@ -63,6 +67,12 @@ pub(super) async fn run(tables: Tables, lacks: Lacks, events: Writer<Write>) {
         before = now;
         runtime::sleep(INTERVAL).await;
     }
+}
+
+/// Its health port tells, whether it runs in a pod or not.
+async fn has_kube_proxy() -> bool {
+    let connect = tokio::net::TcpStream::connect((Ipv4Addr::LOCALHOST, KUBE_PROXY_HEALTH_PORT));
+    matches!(tokio::time::timeout(Duration::from_secs(1), connect).await, Ok(Ok(_)))
 }
 
 fn check(tables: &Tables, lacks: Lacks) -> Vec<(Alarm, Write)> {

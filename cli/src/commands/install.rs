@@ -129,7 +129,9 @@ impl Install {
             (false, _) => helm.args(words),
             (true, [verb, _, name]) => {
                 let upgrade = format!("--is-upgrade={}", *verb == "upgrade");
-                helm.args(["template", "--dry-run=server", "--include-crds", "--no-hooks", &upgrade, name])
+                // With `--include-crds`, Helm refuses a cluster that has them.
+                chart.definitions()?.iter().try_for_each(|definition| print(&format!("---\n{definition}\n")))?;
+                helm.args(["template", "--dry-run=server", &upgrade, name])
             }
         };
         helm.arg(chart.path()).arg("--values").arg(folder.path().join("values.json"));

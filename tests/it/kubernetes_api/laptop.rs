@@ -106,6 +106,7 @@ pub(super) fn install_finds_values_and_upgrade_keeps_them(mesh: &mut Mesh) -> Re
     expected["kubeProxyReplacement"] = false.into();
     ensure!(values()? == expected, "{}", values()?);
     api.get(definition)?;
+    ensure!(admin.causeway("upgrade --context west --dry-run")?.contains(r#"kube-proxy-replacement: "false""#));
     ensure!(api.get(&format!("{APPS}/daemonsets/causeway"))?.to_string().contains("restartedAt"));
 
     let older = mesh.plan.dir.join("older");

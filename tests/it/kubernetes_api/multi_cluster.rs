@@ -187,6 +187,12 @@ pub(super) fn a_lost_cluster_keeps_its_objects_and_an_ended_export_leaves_none(m
         [IMPORTS, SLICES, SERVICES].iter().map(|it| Ok(api.get(it)?["items"].take())).collect::<Result<Vec<_>>>()
     };
     let before = objects(east)?;
+    let updates = |api: &KubeApiServer| {
+        let audit = std::fs::read_to_string(api.home.join("audit.log"))?;
+        let is_update = |line: &&str| line.contains(r#""verb":"update""#) && line.contains("/namespaces/shop/");
+        anyhow::Ok(audit.lines().filter(is_update).filter(|line| !line.contains("/zz/")).count())
+    };
+    let (updated, in_west) = (updates(east)?, updates(apis(mesh)[1])?);
     restart_operator(mesh, "east", &[format!("--clustermesh-config={}", lost.display())])?;
     let east = apis(mesh)[0];
     export(east, "zz")?;
@@ -194,6 +200,11 @@ pub(super) fn a_lost_cluster_keeps_its_objects_and_an_ended_export_leaves_none(m
     ensure!(objects(east)? == before, "{before:?} became {:?}", objects(east)?);
 
     restart_operator(mesh, "east", &[format!("--clustermesh-config={}", found.display())])?;
+    restart_operator(mesh, "west", &[])?;
+    let [east, west] = apis(mesh);
+    export(west, "zz")?;
+    has_reason(west, EXPORTS, "zz", "NoService")?;
+    ensure!((updates(east)?, updates(west)?) == (updated, in_west), "a new leader has written what was right");
     for name in ["web", "db"] {
         apis(mesh)[1].delete(&format!("{EXPORTS}/{name}"))?;
     }

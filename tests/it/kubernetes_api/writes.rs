@@ -10,6 +10,9 @@ const TAINT: &str = "node.cilium.io/agent-not-ready";
 
 /// Also sets up what [`lost_and_unmanaged_pods_are_found`] checks, because agents need time for that.
 pub(super) fn pods_get_objects(mesh: &mut Mesh) -> Result<()> {
+    let second = netlink::Namespace::open(&mesh.node("east-2")?.netns)?;
+    let kube_proxy = second.enter(|| std::net::TcpListener::bind("127.0.0.1:10256"))??;
+    std::thread::spawn(move || kube_proxy.incoming().take(100).for_each(drop));
     objects::create_namespace(mesh)?;
     objects::start_pod(mesh, 0, "web", "web")?;
     let (ip, uid) = (mesh.pod("web")?.ipv4.to_string(), mesh.pod("web")?.spec.uid.clone());
@@ -34,6 +37,9 @@ pub(super) fn lost_and_unmanaged_pods_are_found(mesh: &mut Mesh) -> Result<()> {
     has_event(mesh, "Pod", "delete the pod")?;
     has_event(mesh, "Pod", "hostPort has no effect")?;
     has_event(mesh, "Node", "does not masquerade")?;
+    shows("need kube-proxy", || causeway(mesh, 0, "statedb show alarms"))?;
+    let beside_kube_proxy = shows("does not masquerade", || causeway(mesh, 1, "statedb show alarms"))?;
+    ensure!(!beside_kube_proxy.contains("need kube-proxy"), "{beside_kube_proxy}");
     wait_until("the endpoint without a sandbox is deleted", WITHIN, || {
         let ips = causeway(mesh, 0, "statedb show ips")?;
         ensure!(!ips.contains("shop/lost") && ips.contains("shop/web"), "{ips}");

@@ -12,6 +12,9 @@ use crate::kubernetes::{Cluster, helm};
 /// The files of `deploy/helm/causeway`, by their names in it.
 const FILES: &[(&str, &[u8])] = include!(concat!(env!("OUT_DIR"), "/chart.rs"));
 
+/// The label that Cilium gives its definitions.
+const CILIUMS_VERSION: &str = "io.cilium.k8s.crd.schema.version";
+
 /// Which chart
 #[derive(clap::Args)]
 #[group(id = "chart")]
@@ -65,18 +68,24 @@ impl Chart {
         Ok(())
     }
 
-    /// Helm installs the folder `crds`, but never upgrades it. Definitions that Cilium has installed stay as they are.
+    /// The CustomResourceDefinitions of the folder `crds`.
+    pub(super) fn definitions(&self) -> Result<Vec<Value>> {
+        let files = fs::read_dir(self.path().join("crds")).into_iter().flatten();
+        let mut all = files.map(|file| documents(&file?.path())).collect::<Result<Vec<_>>>()?.concat();
+        all.sort_by_key(|definition| definition["metadata"]["name"].to_string());
+        Ok(all)
+    }
+
+    /// Helm installs them, but never upgrades them. Definitions that Cilium has installed stay as they are.
     pub(super) async fn renew_definitions(&self, cluster: &Cluster) -> Result<()> {
-        for file in fs::read_dir(self.path().join("crds")).into_iter().flatten() {
-            for definition in documents(&file?.path())? {
-                let name = definition["metadata"]["name"].as_str().unwrap_or_default();
-                let path = format!("/apis/apiextensions.k8s.io/v1/customresourcedefinitions/{name}");
-                let installed = cluster.get(&path).await?.unwrap_or_default();
-                let of_cilium = installed["metadata"]["labels"]["io.cilium.k8s.crd.schema.version"].as_str();
-                if of_cilium.is_none_or(|version| version.is_empty() || version.starts_with('0')) {
-                    let path = format!("{path}?fieldManager=causeway&force=true");
-                    cluster.request("PATCH", &path, Some(("application/apply-patch+yaml", &definition))).await?;
-                }
+        for definition in self.definitions()? {
+            let name = definition["metadata"]["name"].as_str().unwrap_or_default();
+            let path = format!("/apis/apiextensions.k8s.io/v1/customresourcedefinitions/{name}");
+            let installed = cluster.get(&path).await?.unwrap_or_default();
+            let version = &installed["metadata"]["labels"][CILIUMS_VERSION];
+            if version.is_null() || *version == definition["metadata"]["labels"][CILIUMS_VERSION] {
+                let path = format!("{path}?fieldManager=causeway&force=true");
+                cluster.request("PATCH", &path, Some(("application/apply-patch+yaml", &definition))).await?;
             }
         }
         Ok(())

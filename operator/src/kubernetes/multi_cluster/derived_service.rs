@@ -44,6 +44,28 @@ pub(super) fn write(import: &Value, name: &ServiceName, observed: Option<&Value>
         port["targetPort"] = port["port"].clone();
         port
     };
-    set_field(spec, "ports", items(&wanted["ports"]).map(port).collect());
+    set_field(spec, "ports", valid_together(&wanted["ports"]).map(port).collect());
     object::update(observed, service)
+}
+
+/// A port without a name must be the only one of its Service. The first port is of the oldest export, which wins.
+fn valid_together(ports: &Value) -> impl Iterator<Item = &Value> {
+    let has_name = |port: &Value| !port["name"].is_null();
+    items(ports).take(1).chain(items(ports).skip(1).filter(move |port| has_name(port) && has_name(&ports[0])))
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    /// The API server would refuse the Service, and the older export would lose its clients.
+    #[test]
+    fn a_younger_export_cannot_make_the_service_invalid() {
+        let (unnamed, http, dns) = (json!({"port": 1}), json!({"name": "http", "port": 2}), json!({"name": "dns", "port": 3}));
+        for (ports, expected) in [(json!([unnamed, http]), vec![1]), (json!([http, unnamed, dns]), vec![2, 3])] {
+            let import = json!({"metadata": {"name": "web"}, "spec": {"ports": ports}});
+            let service = write(&import, &"shop/derived-a".parse().unwrap(), None).unwrap().body;
+            assert_eq!(items(&service["spec"]["ports"]).map(|port| port["port"].clone()).collect::<Vec<_>>(), expected);
+        }
+    }
 }
