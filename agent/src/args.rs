@@ -154,6 +154,12 @@ pub struct Args {
     /// Start even if another machine is registered with this node's name or address, and replace it
     #[arg(long, default_value_t = false, num_args = 0..=1, default_missing_value = "true", action = clap::ArgAction::Set)]
     pub take_over: bool,
+    /// Start even if --state-dir and --lib-dir are of another cluster name or id: pods stay, and get new identities
+    #[arg(long, default_value_t = false, num_args = 0..=1, default_missing_value = "true", action = clap::ArgAction::Set)]
+    pub allow_cluster_change: bool,
+    /// Mount /proc/sys/net writable if it is not, as in a container that is not privileged
+    #[arg(long, default_value_t = false, num_args = 0..=1, default_missing_value = "true", action = clap::ArgAction::Set)]
+    pub remount_sysctls: bool,
     /// Labels that make up a pod's identity, in addition to Cilium's defaults: [source:][!]expression, separated by blanks
     #[arg(long, default_value = "", value_name = "RULE,...")]
     pub labels: LabelFilter,
@@ -170,6 +176,9 @@ pub struct Args {
     /// Network configuration to write there instead of the agent's own, for example with further plugins
     #[arg(long, value_name = "FILE")]
     pub read_cni_conf: Option<PathBuf>,
+    /// Rename all other network configurations in that directory to NAME.causeway_bak, and remove plugins that others add to ours
+    #[arg(long, default_value_t = false, num_args = 0..=1, default_missing_value = "true", action = clap::ArgAction::Set)]
+    pub cni_exclusive: bool,
     /// Socket of the local API
     #[arg(long, default_value = api::paths::SOCKET)]
     pub socket_path: PathBuf,

@@ -9,10 +9,17 @@ image:
   repository: localhost/causeway
   # Default: the chart's appVersion.
   tag: ""
+  # With useDigest: sha256:..., which pins the image.
+  digest: ""
+  useDigest: false
   # A whole reference, in place of repository and tag.
   override: ""
   pullPolicy: IfNotPresent
 imagePullSecrets: []
+# For a chart that has this one as a dependency. Default: the release's namespace.
+namespaceOverride: ""
+# Labels of the chart's objects.
+commonLabels: {}
 
 cluster:
   # A mesh needs a name, and an id from 1 to 255, that no other cluster of it has.
@@ -87,6 +94,9 @@ cni:
   install: true
   # Clean the nodes at `helm uninstall`. Their pods lose the network then.
   uninstall: false
+  # Set other network configurations aside, and remove plugins that others add to ours. Multus and Istio need false.
+  exclusive: true
+  # With this default the plugin also goes to /usr/lib/cni, on nodes that have that directory.
   binPath: /opt/cni/bin
   confPath: /etc/cni/net.d
   # portmap: that plugin serves hostPort in place of Causeway; the nodes need it and iptables.
@@ -106,6 +116,9 @@ hostPort:
 cgroup:
   # Where nodes have their cgroups mounted. Cilium's /run/cilium/cgroupv2 means this default.
   hostRoot: /sys/fs/cgroup
+  # Mount cgroup v2 at a hostRoot outside of /sys/fs/cgroup, if that is an empty directory.
+  autoMount:
+    enabled: true
 # reject or drop.
 serviceNoBackendResponse: reject
 # Needs kubeProxyReplacement.
@@ -174,6 +187,9 @@ maglev:
   hashSeed: ""
 bpf:
   root: /sys/fs/bpf
+  # Mount the BPF file system there, by a privileged init container. false: every node has it mounted.
+  autoMount:
+    enabled: true
   enableTCX: true
   # Annotations of a Service override loadBalancer.algorithm and loadBalancer.mode.
   lbAlgorithmAnnotation: false
@@ -193,6 +209,16 @@ priorityClassName: ""
 podLabels: {}
 podAnnotations: {}
 resources: {}
+initResources: {}
+securityContext:
+  privileged: false
+  capabilities:
+    # Default: NET_ADMIN, NET_RAW, SYS_ADMIN, IPC_LOCK and DAC_OVERRIDE. Linux 5.10 also needs SYS_RESOURCE: Helm adds it if it
+    # sees such a node.
+    ciliumAgent: []
+  seLinuxOptions:
+    type: spc_t
+    level: s0
 extraArgs: []
 extraEnv: []
 extraVolumes: []
@@ -230,6 +256,12 @@ operator:
   prometheus:
     enabled: false
     port: 9963
+    # The same as prometheus.serviceMonitor.enabled.
+    serviceMonitor:
+      enabled: false
+  # The same as dashboards.enabled.
+  dashboards:
+    enabled: false
   nodeSelector: {kubernetes.io/os: linux}
   # In addition to the taints of the control plane, and of nodes that have no network yet.
   tolerations: []
