@@ -26,7 +26,9 @@ fn namespace_labels_and_digest_can_be_chosen() {
         let elsewhere: Vec<_> = objects.0.iter().filter(|object| object.to_string().contains("kube-system")).collect();
         assert!(elsewhere.is_empty(), "{elsewhere:?}");
         assert_eq!(objects.get("DaemonSet", "causeway")["metadata"]["labels"]["team"], "net");
-        assert!(objects.containers().all(|it| it["image"].as_str().is_some_and(|image| image.ends_with("@sha256:0123"))));
+        assert!(
+            objects.containers().all(|it| it["image"].as_str().is_some_and(|image| image.ends_with("@sha256:0123")))
+        );
     });
 }
 

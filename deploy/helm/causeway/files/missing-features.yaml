@@ -36,7 +36,7 @@ hubble.enabled: &hubble {loses: "there is no Hubble, so no flow logs, flow metri
 hubble.relay.enabled: *hubble
 hubble.ui.enabled: *hubble
 hubble.metrics.enabled: *hubble
-l7Proxy: &proxy {loses: "there is no Envoy, so ports with HTTP rules are closed; DNS rules work"}
+l7Proxy: &proxy {loses: "there is no Envoy, so ports with HTTP rules are closed; DNS rules work", option: enable-envoy-config}
 envoy.enabled: *proxy
 envoyConfig.enabled: {loses: CiliumEnvoyConfigs have no effect, option: enable-envoy-config}
 loadBalancer.l7.backend: {loses: "Services are balanced by connection, not by request", usual: [disabled], option: loadbalancer-l7}

@@ -36,7 +36,9 @@ pub(super) fn the_store_moves_when_its_node_is_gone(cluster: &Cluster) -> Result
     std::fs::create_dir_all(first.join("data/stale"))?;
     serves(cluster, 0, &first)?;
     ensure!(first.join("data.before-move/stale").exists(), "the store has started from old data");
-    // A new pod on the same node.
+    // A new pod on the same node, whose Node has none of the machine's addresses.
+    cluster.node("east-1", "203.0.113.9")?;
+    testbed::run(&plan.nodes[0].netns, &["ip", "route", "replace", "default", "via", &plan.nodes[1].ipv4.to_string()])?;
     std::fs::remove_file(first.join("store.address"))?;
     serves(cluster, 0, &first)?;
     ensure!(first.join("data.before-move/stale").exists(), "the store has lost its data without a move");
