@@ -1,6 +1,7 @@
 //! `causeway chart`: what the containers of the Helm chart run besides the processes. The image has no shell.
 
 mod certificates;
+mod coredns;
 mod missing_objects;
 mod mount;
 pub(crate) mod probe;
@@ -18,6 +19,8 @@ use k8s::{ApiServerOptions, Connection};
 pub(crate) enum Command {
     /// Issue the certificates that a ConfigMap lists, as Secrets in its namespace
     Certificates(Object),
+    /// Add the zone of ServiceImports to the Corefile of CoreDNS, and replace its pods
+    Coredns(coredns::Args),
     /// Create the objects that a ConfigMap lists, unless they exist
     CreateMissing(Object),
     /// Mount a file system of the kernel, unless it is mounted
@@ -68,6 +71,7 @@ pub(crate) async fn run(command: Command) -> Result<ExitCode> {
         Command::Certificates(Object { namespace, name, api_server }) => {
             certificates::issue(&Connection::open(&api_server).await?, &namespace, &name).await?;
         }
+        Command::Coredns(args) => coredns::configure(&args).await?,
         Command::CreateMissing(Object { namespace, name, api_server }) => {
             missing_objects::create(&Connection::open(&api_server).await?, &namespace, &name).await?;
         }
