@@ -203,3 +203,18 @@ fn a_closed_flow_is_balanced_anew() {
         assert!(seen.len() > 5, "the same source port is balanced anew: {seen:?}");
     });
 }
+
+/// A pod's own kernel would not send it, but a pod may write its packets itself.
+#[test]
+fn a_frontend_at_a_loopback_address_is_closed_to_pods() {
+    on_node("loopback frontend", |node| {
+        node.allow(SERVER, Direction::Ingress, CLIENT, tcp_port(8000));
+        let mut services = Services::default();
+        for (family, loopback) in FAMILIES.into_iter().zip(["127.0.0.1", "::1"]) {
+            let front = at(loopback.parse().unwrap(), 80);
+            serve(node, &mut services, &frontend(front, &[at(node.server_ip(family), 8000)], &[]));
+            let syn = tcp(at(node.client_ip(family), 40_000), front, SYN);
+            node.dropped(ebpf_abi::Reason::SOURCE_RANGE.0, |node| node.client_sends(&syn));
+        }
+    });
+}

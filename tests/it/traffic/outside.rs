@@ -132,6 +132,10 @@ pub(super) fn load_balancers(cluster: &Cluster, ipv6: bool) -> Result<()> {
             "{answer}"
         );
     }
+    // Google's load balancers ask at their own address, for which each node has a local route.
+    let (balancer, at) = (local.balancer.ip(), SocketAddr::new(local.balancer.ip(), health));
+    nodes[0].run(&format!("ip route add local {balancer} dev lo"))?;
+    outside.run(&format!("curl -fsS --noproxy '*' --max-time 5 'http://{at}/healthz'"))?;
 
     let (range, other_family, external) = match ipv6 {
         true => ("fd00:240::/64", "0.0.0.0/0", "[2001:db8::200]:80"),
