@@ -29,6 +29,8 @@ pub struct RangeState {
     pub published: BTreeMap<NodeName, Vec<Prefix>>,
     /// Addresses of pods.
     pub addresses: Vec<Prefix>,
+    /// Addresses of others, such as Services. No new range has one of them.
+    pub reserved: Vec<Prefix>,
 }
 
 /// What the caller must write, or report.
@@ -89,6 +91,7 @@ impl RangeAllocator {
         let mut decisions = self.reclaim(now, seen);
         let assigned = seen.assigned.values().flatten().map(|range| range.cidr);
         let mut taken: Vec<Prefix> = assigned.chain(seen.published.values().flatten().copied()).collect();
+        taken.extend(&seen.reserved);
         for (node, demand) in &seen.requests {
             let held = seen.assigned.get(node).cloned().unwrap_or_else(|| self.published(node, seen));
             let mut ranges = held.clone();

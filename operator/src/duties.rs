@@ -54,6 +54,7 @@ impl Duties {
                 lease_ttl: config.lease_ttl,
                 nodes: tables.nodes.read.clone(),
                 cilium_nodes: config.kubernetes.is_some().then(|| tables.node_objects.read.clone()),
+                services: config.kubernetes.is_some().then(|| tables.services.read.clone()),
                 ips: tables.ips.read.clone(),
                 alarms: tables.alarms.write.clone(),
             },

@@ -17,7 +17,7 @@ use ipam::{ClusterPool, InvalidClusterPool, RangeAllocator, RangeDecision, Range
 use kvstore::{Backend, Compare, Error, Op, Txn, list};
 use model::{ClusterName, DEFAULT_POOL, NodeName, Prefix, Source};
 use statedb::{Reader, Writer};
-use tables::{Alarm, IpClaim, IpPool, NodeObject, NodeRow, PoolRanges};
+use tables::{Alarm, IpClaim, IpPool, NodeObject, NodeRow, PoolRanges, ServiceRow};
 use wire::own;
 
 /// How often to look for nodes that ask.
@@ -39,6 +39,8 @@ pub(crate) struct Inputs {
     pub(crate) nodes: Reader<NodeRow>,
     /// The CiliumNode objects of an API server. A node keeps the ranges that its object has.
     pub(crate) cilium_nodes: Option<Reader<NodeObject>>,
+    /// The Services of an API server, which gives them addresses without regard to our pools.
+    pub(crate) services: Option<Reader<ServiceRow>>,
     pub(crate) ips: Reader<IpClaim>,
     pub(crate) alarms: Writer<Alarm>,
 }
@@ -55,6 +57,9 @@ pub(crate) async fn run(inputs: Inputs) {
         }
         if let Some(objects) = &inputs.cilium_nodes {
             objects.wait_for(|rows| rows.is_initialised()).await;
+        }
+        if let Some(services) = &inputs.services {
+            services.wait_for(|rows| rows.is_initialised()).await;
         }
         handout.set_pools(inputs.pools());
         inputs.nodes.wait_for(|rows| rows.is_initialised()).await;
@@ -134,9 +139,31 @@ impl Inputs {
             }
         }
         seen.published = self.published();
+        seen.reserved = self.services_in_pool();
         let ours = |claim: &IpClaim| claim.origin.cluster == self.cluster;
         seen.addresses = self.ips.snapshot().iter().filter(|row| ours(row)).map(|row| row.entry.prefix).collect();
         Ok((seen, turn))
+    }
+
+    /// The cluster IPs that lie in the default pool. Later Services can still get the address of a pod, so they raise an alarm.
+    fn services_in_pool(&self) -> Vec<Prefix> {
+        let services = self.services.as_ref().map(Reader::snapshot);
+        let addresses = services.iter().flat_map(|rows| rows.iter()).flat_map(|row| row.service.cluster_ips.clone());
+        let is_in_pool =
+            |address: &Prefix| self.pools.iter().flat_map(ClusterPool::ranges).any(|it| it.covers(*address));
+        let found: Vec<Prefix> = addresses.map(Prefix::from).filter(is_in_pool).collect();
+        match found.first() {
+            None => drop(self.alarms.delete(&"ipam/services".into())),
+            Some(address) => {
+                let message = format!(
+                    "the pool of pods overlaps the range of Services, such as {}: nodes get no range that has a Service now, \
+                     but a later Service may hide a pod; choose another --cluster-pool-ipv4-cidr",
+                    address.addr()
+                );
+                self.alarms.upsert(Alarm::notice("ipam/services", message));
+            }
+        }
+        found
     }
 
     fn published(&self) -> BTreeMap<NodeName, Vec<Prefix>> {

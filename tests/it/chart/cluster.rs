@@ -31,10 +31,11 @@ fn a_release_goes_through_its_life() {
     let plan = testbed::Plan {
         kubernetes: true,
         agent_flags: flags(&["--ipam=cluster-pool"]),
-        operator_flags: flags(&["--cluster-pool-ipv4-cidr=10.88.0.0/16", "--cluster-pool-ipv6-cidr=fd88::/104"]),
+        operator_flags: flags(&["--cluster-pool-ipv4-cidr=10.96.0.0/16", "--cluster-pool-ipv6-cidr=fd88::/104"]),
         ..crate::plan(folder.path(), 1)
     };
     let mut mesh = crate::mesh(plan).expect("the mesh comes up");
+    agents::no_node_has_the_range_of_a_service(&mesh).unwrap_or_else(|error| panic!("{error:#}"));
     agents::pods_outlive_a_new_name_and_id(&mut mesh).unwrap_or_else(|error| panic!("{error:#}"));
     let cluster = Cluster { mesh: &mesh, api: &mesh.kubernetes["east"] };
     let steps: &[Step] = &[

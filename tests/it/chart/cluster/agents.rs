@@ -11,6 +11,18 @@ use crate::chart::Objects;
 const WITHIN: Duration = Duration::from_secs(60);
 const RENAMED: [&str; 2] = ["--cluster-name=renamed", "--cluster-id=9"];
 
+/// `helm template` cannot see where Services are. This operator's pool is their range, and begins with the API server's.
+pub(super) fn no_node_has_the_range_of_a_service(mesh: &Mesh) -> Result<()> {
+    let ranges = mesh.stores["east"].etcdctl(&["get", "--prefix", "causeway/v1/east/ipam/nodes/"])?;
+    ensure!(ranges.contains("10.96.1.0/24") && !ranges.contains("10.96.0.0/24"), "{ranges}");
+    let alarms = testbed::run(
+        &mesh.cluster("east")?.nodes[0].netns,
+        &["curl", "-s", "http://127.0.0.1:9234/v1/statedb/alarms"],
+    )?;
+    ensure!(alarms.contains("ipam/services"), "{alarms}");
+    Ok(())
+}
+
 /// Every cluster that began as `default` must do this to join a mesh. Its agents refused their directories.
 pub(super) fn pods_outlive_a_new_name_and_id(mesh: &mut Mesh) -> Result<()> {
     let account = json!({"apiVersion": "v1", "kind": "ServiceAccount", "metadata": {"name": "default"}});
