@@ -65,15 +65,16 @@ pub(super) fn ciliums_objects_follow_what_is_true(mesh: &mut Mesh) -> Result<()>
     })
 }
 
-/// Its addresses used to stay until its lease ended.
+/// Its keys used to stay until its lease ended.
 pub(super) fn a_deleted_node_is_gone_once_its_agent_is(mesh: &mut Mesh) -> Result<()> {
-    let range = mesh.node("east-2")?.range4.to_string();
-    shows(&range, || causeway(mesh, 0, "ip list"))?;
+    let keys = |mesh: &Mesh| mesh.stores["east"].etcdctl(&["get", "--prefix", "--keys-only", "c"]);
+    shows("cilium/state/ip/v1/default/10.1.2.", || keys(mesh))?;
     mesh.agents.get_mut("east-2").context("no agent")?.kill()?;
     api(mesh).delete("/api/v1/nodes/east-2")?;
     wait_until("the node is gone", WITHIN, || {
-        let known = causeway(mesh, 0, "node list")? + &causeway(mesh, 0, "ip list")?;
-        ensure!(known.contains("east-1") && !known.contains("east-2") && !known.contains(&range), "{known}");
+        let (keys, ips) = (keys(mesh)?, causeway(mesh, 0, "statedb show ips")?);
+        ensure!(keys.contains("east-1") && !keys.contains("east-2") && !keys.contains("/10.1.2."), "{keys}");
+        ensure!(!ips.contains("10.1.2."), "{ips}");
         Ok(())
     })
 }
