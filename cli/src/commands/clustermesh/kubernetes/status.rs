@@ -58,7 +58,9 @@ pub(super) async fn wait(installation: &Installation, limit: Duration) -> Result
         }
         missing
     };
-    retry::until(limit, async || Status::read(installation).await, missing).await
+    // Between two steps of a rollout all agents may be ready for a moment.
+    let read = async || installation.check_agents().await.and(Status::read(installation).await);
+    retry::until(limit, read, missing).await
 }
 
 // === impl Status ===
