@@ -61,7 +61,8 @@ mod tests {
     /// The API server would refuse the Service, and the older export would lose its clients.
     #[test]
     fn a_younger_export_cannot_make_the_service_invalid() {
-        let (unnamed, http, dns) = (json!({"port": 1}), json!({"name": "http", "port": 2}), json!({"name": "dns", "port": 3}));
+        let (unnamed, http, dns) =
+            (json!({"port": 1}), json!({"name": "http", "port": 2}), json!({"name": "dns", "port": 3}));
         for (ports, expected) in [(json!([unnamed, http]), vec![1]), (json!([http, unnamed, dns]), vec![2, 3])] {
             let import = json!({"metadata": {"name": "web"}, "spec": {"ports": ports}});
             let service = write(&import, &"shop/derived-a".parse().unwrap(), None).unwrap().body;
