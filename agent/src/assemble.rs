@@ -85,6 +85,10 @@ pub(crate) async fn assemble(process: &Process, args: &Args) -> Result<Agent> {
     let datapath = datapath::Datapath::start(config.clone()).context("start the datapath")?;
     let attachment = datapath.attachment().to_string();
     held.take("--bpf-root", &args.bpf_root)?;
+    if let Some((name, id)) = &held.former {
+        let key = wire::own::former_key(&own.cluster, name, *id, own.name.as_str()).into();
+        tables.exports.write.upsert(tables::Export { key, value: [].into(), leased: true });
+    }
     let dns_listeners = dns_proxy::listen(args);
     let uplinks = traffic::start(tasks, args, given_devices, &datapath, &tables)?;
     let ranges = args.ipv4_range.into_iter().chain(args.ipv6_range);

@@ -134,7 +134,7 @@ pub(crate) async fn run(
     let key = cluster_config::key(&cluster);
     let value = cluster_config::encode(&wanted);
     let (mut follower, driver) = follow(Arc::clone(&store), key.clone());
-    let former = former::sweep(&*store, &cluster, wanted.clone(), leading.clone());
+    let former = former::sweep(Arc::clone(&store), &cluster, wanted.clone(), leading.clone());
     let mut enforcer = Enforcer::new(&cluster, wanted);
     let enforce = async {
         loop {

@@ -153,6 +153,22 @@ pub fn kubernetes_nodes_prefix(cluster: &ClusterName) -> String {
     format!("{}kubernetes-nodes/", prefix(cluster))
 }
 
+/// Keys without a value by which nodes say what their cluster was called before. Leased.
+pub fn former_prefix(cluster: &ClusterName) -> String {
+    format!("{}former/", prefix(cluster))
+}
+
+/// The key by which a node says that its cluster had this name and id.
+pub fn former_key(cluster: &ClusterName, former: &str, id: u32, node: &str) -> String {
+    format!("{}{former}/{id}/{node}", former_prefix(cluster))
+}
+
+/// The name and id in what follows [`former_prefix`].
+pub fn parse_former(rest: &str) -> Option<(ClusterName, u32)> {
+    let mut parts = rest.split('/');
+    Some((parts.next()?.parse().ok()?, parts.next()?.parse().ok()?))
+}
+
 /// For each node, the names of the nodes that do not respond to it. Leased.
 pub fn unreachable_prefix(cluster: &ClusterName) -> String {
     format!("{}unreachable/", prefix(cluster))

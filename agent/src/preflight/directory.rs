@@ -24,6 +24,8 @@ const OWNER: &str = "owner.json";
 #[derive(Debug)]
 pub(crate) struct Held {
     locks: Vec<Flock<File>>,
+    /// The name and id of the cluster whose they were before, if that was another.
+    pub(crate) former: Option<(String, u32)>,
 }
 
 /// The cluster that a directory belongs to.
@@ -120,7 +122,7 @@ impl Held {
 
 /// Creates and locks the directories, and writes whose they are. It drops what they have about another cluster.
 pub(super) fn take(places: &[(&str, &PathBuf)], owner: &Owner) -> Result<Held> {
-    let mut locks = Vec::new();
+    let (mut locks, mut former) = (Vec::new(), None);
     for (option, path) in places {
         let at = path.display();
         runtime::Folder::State.make(path).with_context(|| format!("{option} {at}"))?;
@@ -143,6 +145,7 @@ pub(super) fn take(places: &[(&str, &PathBuf)], owner: &Owner) -> Result<Held> {
                     let removed = if stale.is_dir() { fs::remove_dir_all(stale) } else { fs::remove_file(stale) };
                     removed.with_context(|| format!("{option}: remove {}", stale.display()))?;
                 }
+                former = Some((cluster, id));
             }
             let temporary = path.join(format!(".{OWNER}"));
             let write = || -> std::io::Result<()> {
@@ -154,7 +157,7 @@ pub(super) fn take(places: &[(&str, &PathBuf)], owner: &Owner) -> Result<Held> {
             write().with_context(|| format!("{option}: write {}", path.join(OWNER).display()))?;
         }
     }
-    Ok(Held { locks })
+    Ok(Held { locks, former })
 }
 
 fn read_owner(path: &Path) -> Result<Option<Owner>> {

@@ -1,13 +1,15 @@
 //! Deletes what a cluster has left in its store under a former name or id: that name's configuration, and identities of
 //! that id. They have no lease, and no other task looks at them.
 //!
-//! Nothing goes while an operator of the former name runs, and no identity goes while an address has it.
+//! Clusters may share a store, so only a name and id count that one of our agents says it has had. Nothing goes while an operator
+//! of the former name runs, and no identity goes while an address has it.
 
 use std::collections::BTreeSet;
+use std::sync::Arc;
 use std::time::Duration;
 
-use kvstore::{Backend, Compare, Error, KeyValue, Op, Range, Txn, list};
-use model::{ClusterIdLayout, ClusterName};
+use kvstore::{Backend, Compare, Error, KeyValue, Op, Range, Txn, follow, list};
+use model::{ClusterId, ClusterIdLayout, ClusterName};
 use runtime::Backoff;
 use tokio::sync::watch;
 use wire::cluster_config::{self, ClusterConfig};
@@ -16,57 +18,77 @@ use wire::{Source, identity, ip};
 /// The pause between two rounds. A round lists all addresses, and the agents of a large cluster take an hour to restart.
 const PAUSE: Backoff = Backoff::new(Duration::from_secs(2), Duration::from_secs(60));
 
-/// Sweeps each time this operator becomes the leader, until nothing is left. A change of the cluster restarts all operators.
+/// Sweeps while this operator leads and an agent names a former cluster, until nothing is left.
 pub(super) async fn sweep(
-    store: &dyn Backend,
+    store: Arc<dyn Backend>,
     own: &ClusterName,
     config: ClusterConfig,
     mut leading: watch::Receiver<bool>,
 ) {
-    while leading.wait_for(|leads| *leads).await.is_ok() {
-        let mut pause = PAUSE;
-        while *leading.borrow() {
-            match round(store, own, &config).await {
-                Ok(0) => break,
-                Ok(_) => {}
-                Err(error) => {
-                    tracing::debug!(error = error.full(), "cannot look for keys of a former cluster name or id")
+    let (mut follower, driver) = follow(Arc::clone(&store), wire::own::former_prefix(own));
+    let sweep = async {
+        while follower.next().await.is_some() {
+            let mut pause = PAUSE;
+            while leading.wait_for(|leads| *leads).await.is_ok() {
+                match round(&*store, own, &config).await {
+                    Ok(0) => break,
+                    Ok(_) => {}
+                    Err(error) => {
+                        tracing::debug!(error = error.full(), "cannot look for keys of a former cluster name or id")
+                    }
                 }
+                runtime::sleep(pause.next(1.0)).await;
             }
-            runtime::sleep(pause.next(1.0)).await;
         }
-        leading.wait_for(|leads| !*leads).await.ok();
+    };
+    tokio::select! {
+        () = driver => {}
+        () = sweep => {}
     }
 }
 
 /// Returns how many keys must wait.
 async fn round(store: &dyn Backend, own: &ClusterName, config: &ClusterConfig) -> Result<usize, Error> {
-    let mut waiting = 0;
-    for kv in list(store, cluster_config::PREFIX, 0).await?.kvs {
-        let Some((key, Ok(name))) = split(&kv, cluster_config::PREFIX).map(|(key, name)| (key, name.parse())) else {
-            continue;
-        };
-        // The mirror writes the configurations of other clusters here, too.
-        let is_ours = kv.lease.is_none() && cluster_config::decode(key, &kv.value).is_ok_and(|it| !it.cached);
-        if name != *own && is_ours {
+    let prefix = wire::own::former_prefix(own);
+    let named = list(store, prefix.clone(), 0).await?.kvs;
+    let formers: BTreeSet<_> = named.iter().filter_map(|kv| wire::own::parse_former(split(kv, &prefix)?.1)).collect();
+    let (mut waiting, mut ids) = (0, Vec::new());
+    for (name, id) in formers {
+        if name != *own {
             let operators = store.range(Range::prefix(format!("{}/", wire::own::leader_path(&name))).limit(1)).await?;
-            waiting += usize::from(!(operators.kvs.is_empty() && delete(store, &kv).await?));
+            if !operators.kvs.is_empty() {
+                waiting += 1;
+                continue;
+            }
+            let key = cluster_config::key(&name);
+            // The mirror writes the configurations of other clusters here, too.
+            let is_ours = |kv: &KeyValue| {
+                kv.key == key
+                    && kv.lease.is_none()
+                    && cluster_config::decode(&key, &kv.value).is_ok_and(|it| !it.cached)
+            };
+            for kv in list(store, key.clone(), 0).await?.kvs.into_iter().filter(is_ours) {
+                waiting += usize::from(!delete(store, &kv).await?);
+            }
         }
+        ids.extend(ClusterId::try_new(id).ok().filter(|id| *id != config.id));
     }
 
-    let Ok(layout) = ClusterIdLayout::try_new(config.max_connected_clusters) else { return Ok(waiting) };
+    let Some(layout) = ClusterIdLayout::try_new(config.max_connected_clusters).ok().filter(|_| !ids.is_empty()) else {
+        return Ok(waiting);
+    };
     let (identities, addresses) = (identity::id_prefix(Source::State), ip::prefix(Source::State));
-    let foreign = |kv: KeyValue| {
+    let of_former = |kv: KeyValue| {
         let (key, name) = split(&kv, &identities)?;
         let number = identity::parse_number(key, name).ok()?;
-        (!number.is_reserved() && !layout.owns(config.id, number)).then_some((number, kv))
+        (!number.is_reserved() && ids.iter().any(|id| layout.owns(*id, number))).then_some((number, kv))
     };
-    let foreign: Vec<_> = list(store, identities.clone(), 0).await?.kvs.into_iter().filter_map(foreign).collect();
-    if !foreign.is_empty() {
+    let left: Vec<_> = list(store, identities.clone(), 0).await?.kvs.into_iter().filter_map(of_former).collect();
+    if !left.is_empty() {
         let claim = |kv: &KeyValue| split(kv, &addresses).and_then(|(key, name)| ip::claim(key, name, &kv.value).ok());
         let claims = list(store, addresses.clone(), 0).await?.kvs;
         let used: BTreeSet<_> = claims.iter().filter_map(claim).map(|(_, number)| number).collect();
-        for (number, kv) in foreign {
+        for (number, kv) in left {
             waiting += usize::from(used.contains(&number) || !delete(store, &kv).await?);
         }
     }
@@ -92,7 +114,6 @@ async fn delete(store: &dyn Backend, kv: &KeyValue) -> Result<bool, Error> {
 #[cfg(test)]
 mod tests {
     use kvstore::fake::Fake;
-    use model::ClusterId;
 
     use super::*;
 
@@ -100,10 +121,15 @@ mod tests {
     async fn only_what_nobody_uses_any_more_is_deleted() {
         let store = Fake::new();
         let (leader, address) = ("causeway/v1/old/leader/1", "cilium/state/ip/v1/default/10.0.0.1");
-        let [former, mirrored, own] = ["old", "west", "new"].map(|name| format!("cilium/cluster-config/{name}"));
-        let [used, current] = [65_800, 131_100].map(|number| format!("cilium/state/identities/v1/id/{number}"));
+        let [former, mirrored, neighbour, own] =
+            ["old", "west", "north", "new"].map(|name| format!("cilium/cluster-config/{name}"));
+        let [used, current, neighbours] =
+            [65_800, 131_100, 262_200].map(|number| format!("cilium/state/identities/v1/id/{number}"));
         for (key, value) in [
             (leader, ""),
+            ("causeway/v1/new/former/old/1/node-1", ""),
+            (&neighbour, r#"{"id":4}"#),
+            (&neighbours, "k8s:app=web;"),
             (address, r#"{"IP":"10.0.0.1","ID":65800}"#),
             (&former, r#"{"id":1}"#),
             (&mirrored, r#"{"id":3,"capabilities":{"cached":true}}"#),
@@ -122,6 +148,6 @@ mod tests {
         }
         assert_eq!(round().await, 0);
         let left: Vec<_> = list(&store, "cilium/", 0).await.unwrap().kvs.into_iter().map(|kv| kv.key).collect();
-        assert_eq!(left, [own, mirrored, current]);
+        assert_eq!(left, [own, neighbour, mirrored, current, neighbours]);
     }
 }
