@@ -15,22 +15,9 @@ const CAUSE: &str = "policy/pod-cidr";
 /// Runs until the future is dropped.
 pub(super) async fn run(tables: Tables) {
     let (mut rules, mut nodes) = (tables.rules.read.watch(), tables.nodes.read.watch());
-    let mut before = BTreeMap::new();
+    let mut before: BTreeMap<String, Alarm> = BTreeMap::new();
     loop {
-        let mut now = BTreeMap::new();
-        let all = tables.rules.read.snapshot();
-        let mut named = all.iter().flat_map(|row| cidrs(&row.rule).map(|cidr| (&row.rule.resource, cidr))).peekable();
-        if named.peek().is_some() {
-            let ranges: BTreeSet<Prefix> =
-                tables.nodes.read.snapshot().iter().flat_map(|row| row.node.pod_cidrs()).collect();
-            for (policy, cidr) in named.filter(|(_, cidr)| cidr.widening().any(|wider| ranges.contains(&wider))) {
-                let name = format!("{CAUSE}/{}/{}/{}", policy.kind.name(), policy.namespace, policy.name);
-                let message = format!(
-                    "policy {policy}: {cidr} is in a pod range, and matches no pod: select pods by their labels"
-                );
-                now.insert(name.clone(), Alarm::notice(name, message).with_cause(CAUSE));
-            }
-        }
+        let now = check(&tables);
         for gone in before.into_keys().filter(|name| !now.contains_key(name)) {
             tables.alarms.write.delete(&gone.into());
         }
@@ -44,6 +31,23 @@ pub(super) async fn run(tables: Tables) {
         }
         runtime::sleep(PAUSE).await;
     }
+}
+
+/// The alarms by name, one for each policy.
+fn check(tables: &Tables) -> BTreeMap<String, Alarm> {
+    let (rules, mut found) = (tables.rules.read.snapshot(), BTreeMap::new());
+    let mut named = rules.iter().flat_map(|row| cidrs(&row.rule).map(|cidr| (&row.rule.resource, cidr))).peekable();
+    if named.peek().is_none() {
+        return found;
+    }
+    let ranges: BTreeSet<Prefix> = tables.nodes.read.snapshot().iter().flat_map(|row| row.node.pod_cidrs()).collect();
+    for (policy, cidr) in named.filter(|(_, cidr)| cidr.widening().any(|wider| ranges.contains(&wider))) {
+        let name = format!("{CAUSE}/{}/{}/{}", policy.kind.name(), policy.namespace, policy.name);
+        let message =
+            format!("policy {policy}: {cidr} is in a pod range, and matches no pod: select pods by their labels");
+        found.insert(name.clone(), Alarm::notice(name, message).with_cause(CAUSE));
+    }
+    found
 }
 
 fn cidrs(rule: &Rule) -> impl Iterator<Item = Prefix> {
