@@ -51,6 +51,10 @@ pub struct Config {
     pub serves_host_ports: bool,
     /// `--service-no-backend-response=reject`.
     pub rejects_without_backend: bool,
+    /// `--policy-deny-response=icmp`.
+    pub rejects_denied: bool,
+    /// `--enable-source-ip-verification`.
+    pub checks_source: bool,
     /// The families in which pods reach the outside with an address of the node.
     pub masquerade: Families,
     /// The host's routes lead to the pods of other nodes, and not the tunnel.
@@ -119,6 +123,8 @@ impl Config {
             policy_max: ebpf_abi::maps::POLICY_MAX as u32,
             replaces_kube_proxy: false,
             serves_host_ports: false,
+            rejects_denied: false,
+            checks_source: true,
             rejects_without_backend: true,
             masquerade: Families { ipv4: false, ipv6: false },
             native_routing: false,

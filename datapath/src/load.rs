@@ -119,11 +119,13 @@ pub(crate) fn load(config: &Config, devices: Devices) -> Result<(Programs, Vec<C
 }
 
 /// The globals that turn a part of the programs on.
-fn switches(config: &Config) -> [(&'static str, bool); 12] {
+fn switches(config: &Config) -> [(&'static str, bool); 14] {
     [
         ("DUAL_STACK", config.dual_stack()),
         ("AUDIT", config.audit),
         ("REJECT", config.rejects_without_backend),
+        ("REJECT_DENIED", config.rejects_denied),
+        ("CHECKS_SOURCE", config.checks_source),
         ("SERVES_OUTSIDE", config.serves_outside()),
         ("REPLACES_KUBE_PROXY", config.replaces_kube_proxy),
         ("MASQUERADE4", config.masquerade.ipv4),

@@ -27,6 +27,9 @@ pub struct KubernetesOptions {
     /// With a Kubernetes API server: whether identities are also CiliumIdentity objects; the same as for the agents
     #[arg(long, value_enum, default_value = "kvstore")]
     pub identity_allocation_mode: IdentityMode,
+    /// With a Kubernetes API server: who gives addresses to load balancers without a class: lbipam (the pools), or none
+    #[arg(long, default_value = "lbipam", value_parser = ["lbipam", "none"])]
+    pub default_lb_service_ipam: String,
     /// What to write to Nodes
     #[command(flatten)]
     pub nodes: NodeStatusOptions,
@@ -74,7 +77,7 @@ pub(crate) fn start(
                 () = multi_cluster::run(connection.clone(), &mesh, &tables, mesh_writer), if mesh.imports || mesh.global_slices => {}
                 () = write::reconcile("mesh-services", connection.clone(), mesh_writes, alarms.clone()) => {}
                 () = deleted_nodes::run(connection.clone(), &*identities.store, &identities.cluster) => {}
-                () = exposure::status::run(&tables, balancer_writer) => {}
+                () = exposure::status::run(&tables, options.default_lb_service_ipam == "lbipam", balancer_writer) => {}
                 () = write::reconcile("load-balancers", connection.clone(), balancer_writes, alarms.clone()) => {}
                 () = write::reconcile("verdicts", connection.clone(), verdicts.clone(), alarms.clone()) => {}
                 () = write::follow_nodes(connection.clone(), &options.k8s_namespace, &options.nodes, node_writer) => {}

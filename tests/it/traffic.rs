@@ -193,8 +193,9 @@ fn native_routing_needs_no_tunnel() {
 #[test]
 fn the_tunnel_runs_over_ipv6() {
     let Some(_machine) = crate::lock_machine("traffic") else { return };
-    let cluster = Cluster::start(&["--underlay-protocol=ipv6"]).expect("the cluster comes up");
-    check(&cluster, &[("pods", underlay::over_ipv6)]);
+    let cluster =
+        Cluster::start(&["--underlay-protocol=ipv6", "--policy-deny-response=icmp"]).expect("the cluster comes up");
+    check(&cluster, &[("pods", underlay::over_ipv6), ("denied connections", policy::denied_connections_are_refused)]);
     underlay::address_changes(&cluster, true).expect("the node gets another address");
 }
 

@@ -59,7 +59,6 @@ pub(super) const LACKING: &[(&str, Wish, &str)] = &[
     ("enable-well-known-identities", On, "there are no well-known identities"),
     ("label-prefix-file", On, "the option labels says which labels count"),
     ("policy-cidr-match-mode", On, "rules with CIDRs never mean nodes or pods"),
-    ("policy-deny-response", On, "denied packets are dropped without an answer"),
     ("enable-standalone-dns-proxy", On, "the DNS proxy runs in the agent"),
     ("dns-policy-unload-on-shutdown", On, "DNS rules stay in force while the agent is down"),
     ("tofqdns-pre-cache", On, "the DNS cache has only what pods have resolved"),

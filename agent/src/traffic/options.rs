@@ -32,6 +32,12 @@ pub struct TrafficOptions {
     /// What happens to packets for a Service without backends: reject (TCP reset, ICMP port unreachable) or drop
     #[arg(long, default_value = "reject", value_parser = ["reject", "drop"])]
     pub service_no_backend_response: String,
+    /// What a pod gets whose own policy denies a connection: none, or icmp (ICMP port unreachable; for TCP a reset)
+    #[arg(long, default_value = "none", value_parser = ["none", "icmp"])]
+    pub policy_deny_response: String,
+    /// Drop packets of a pod that have another source than its address; without it, a pod can pose as others
+    #[arg(long, default_value_t = true, num_args = 0..=1, default_missing_value = "true", action = Set)]
+    pub enable_source_ip_verification: bool,
     /// Give IPv4 packets of pods the node's address when they leave the mesh
     #[arg(long, default_value_t = false, num_args = 0..=1, default_missing_value = "true", action = Set)]
     pub enable_ipv4_masquerade: bool,
@@ -72,6 +78,8 @@ impl TrafficOptions {
     pub(crate) fn apply(&self, config: &mut datapath::Config) {
         config.replaces_kube_proxy = self.kube_proxy_replacement;
         config.serves_host_ports = self.enable_host_port;
+        config.rejects_denied = self.policy_deny_response == "icmp";
+        config.checks_source = self.enable_source_ip_verification;
         config.rejects_without_backend = self.service_no_backend_response == "reject";
         config.masquerade.ipv4 = self.enable_ipv4_masquerade && config.router_ipv4.is_some();
         config.masquerade.ipv6 = self.enable_ipv6_masquerade && config.router_ipv6.is_some();

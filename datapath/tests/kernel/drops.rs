@@ -174,3 +174,17 @@ fn errors_about_a_known_flow_need_no_rule() {
         }
     });
 }
+
+#[test]
+fn the_source_check_can_be_turned_off() {
+    on_node_with(
+        "any source",
+        |config| config.checks_source = false,
+        |node| {
+            for family in FAMILIES {
+                let foreign = tcp(at(remote_ip(family), 1), at(world_ip(family), 80), SYN);
+                assert_eq!(node.client_sends(&foreign).action, PASS);
+            }
+        },
+    );
+}

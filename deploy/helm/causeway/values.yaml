@@ -121,6 +121,13 @@ cgroup:
     enabled: true
 # reject or drop.
 serviceNoBackendResponse: reject
+# none, or icmp: a pod whose own policy denies a connection is refused at once.
+policyDenyResponse: none
+# lbipam, or none: address pools then serve only Services that name a loadBalancerClass of Cilium's.
+defaultLBServiceIPAM: lbipam
+daemon:
+  # Without it, a pod can pose as others.
+  enableSourceIPVerification: true
 # Needs kubeProxyReplacement.
 l2announcements:
   enabled: false

@@ -6,7 +6,10 @@ use crate::{
     checksum,
     family::{ETH, Family},
     family_maps::FamilyMaps,
+    globals::REJECT_DENIED,
+    lb,
     packet::{ACK, Packet, RST, SCTP, TCP, UDP},
+    rewrite::Rewrite,
     skb::Skb,
 };
 
@@ -34,11 +37,15 @@ struct Unreachable<F: Family> {
 
 /// Turns the packet that was parsed last into its answer; false if it gets none.
 #[inline(never)]
-pub fn write<F: FamilyMaps>(skb: Skb) -> bool {
+pub fn write<F: FamilyMaps + Rewrite>(skb: Skb) -> bool {
     let Some(packet) = F::packet() else { return false };
     // SAFETY: this CPU's scratch space.
-    let packet = unsafe { &*packet };
-    if !packet.has_l4() || F::on_link(&packet.saddr()) {
+    let packet = unsafe { &mut *packet };
+    if !packet.has_l4()
+        || F::on_link(&packet.saddr())
+        || F::on_link(&packet.daddr())
+        || (REJECT_DENIED.load() != 0 && !lb::undo(skb, packet))
+    {
         return false;
     }
     let written = match packet.proto {

@@ -3,7 +3,7 @@
 use crate::{
     event::{self, TraceContext},
     fault::Fault,
-    globals::{NET_IFINDEX, REJECT},
+    globals::NET_IFINDEX,
     metrics,
     skb::{ACT_SHOT, Skb},
 };
@@ -25,7 +25,7 @@ pub fn drop_packet(skb: Skb, trace: &TraceContext, fault: Fault) -> i32 {
         fault => {
             metrics::count(fault.code(), trace.direction, skb.len());
             event::dropped(skb, trace, fault);
-            if fault.is_refused() && REJECT.load() != 0 { THEN_ANSWER } else { ACT_SHOT }
+            if fault.is_refused() { THEN_ANSWER } else { ACT_SHOT }
         }
     }
 }

@@ -1,6 +1,7 @@
 //! Why a packet is not forwarded, and where in the source that was decided.
 
 use crate::skb::Skb;
+use aya_ebpf::Global;
 use ebpf_abi::{Reason, SourceFile};
 
 /// Reason, file and line in one register, so that an error path costs only one constant load.
@@ -25,10 +26,10 @@ impl Fault {
         Self(reason.0 as u32 | (file as u32) << 8 | (line & 0xffff) << 16)
     }
 
-    /// The same drop, of which the sender is told.
+    /// The same drop, of which the sender is told if the switch is on.
     #[inline(always)]
-    pub const fn refused(self) -> Self {
-        Self(self.0 | Self::REFUSED)
+    pub fn refused(self, switch: &Global<u8>) -> Self {
+        if switch.load() == 0 { self } else { Self(self.0 | Self::REFUSED) }
     }
 
     #[inline(always)]

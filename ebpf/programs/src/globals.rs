@@ -44,6 +44,10 @@ globals! {
     HZ: u32 = 250;
     /// 1: a client of a service without backends is told so.
     REJECT: u8 = 1;
+    /// 1: so is a pod whose own policy denies its packet.
+    REJECT_DENIED: u8 = 0;
+    /// 0: pods may send with any source address.
+    CHECKS_SOURCE: u8 = 1;
     /// 1: clients outside of the cluster reach services through this node.
     SERVES_OUTSIDE: u8 = 0;
     /// 1: the node's processes get all services from us; 0: only host ports.

@@ -10,7 +10,7 @@ use crate::{
     family::Family,
     family_maps::FamilyMaps,
     fault::{Fault, fault},
-    globals::{HOST_IFINDEX, HOST_MAC, REPLACES_KUBE_PROXY},
+    globals::{HOST_IFINDEX, HOST_MAC, REJECT, REPLACES_KUBE_PROXY},
     nat,
     packet::Packet,
     rewrite::Rewrite,
@@ -42,7 +42,7 @@ pub fn begin<F: FamilyMaps + Rewrite>(skb: Skb, packet: &mut Packet<F>, service:
     }
     let id = select::backend::<F>(&mut packet.service, service, &packet.flow.saddr, select::random());
     // SAFETY: as in `find`.
-    let Some(backend) = (unsafe { F::backends().get(id) }) else { return Err(fault!(NO_BACKEND).refused()) };
+    let Some(backend) = (unsafe { F::backends().get(id) }) else { return Err(fault!(NO_BACKEND).refused(&REJECT)) };
     (packet.target.saddr, packet.target.daddr, packet.target.dport) = (F::host_alias(), backend.addr, backend.port);
     nat::begin(skb, packet, id)?;
     back_to_stack(skb)

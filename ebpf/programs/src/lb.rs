@@ -6,6 +6,7 @@ use crate::{
     event,
     family_maps::FamilyMaps,
     fault::{Fault, fault},
+    globals::REJECT,
     maps::SOURCE_RANGES,
     packet::{Fragment, Icmp, Packet},
     ranges,
@@ -109,7 +110,7 @@ fn choose<F: FamilyMaps>(
         return Err(fault!(SOURCE_RANGE));
     }
     if service.count == 0 {
-        return Err(fault!(NO_BACKEND).refused());
+        return Err(fault!(NO_BACKEND).refused(&REJECT));
     }
     packet.begin_rewrite();
     let backend_id = select::backend::<F>(&mut packet.service, service, &packet.flow.saddr, select::random());
@@ -162,6 +163,25 @@ pub fn untranslate<F: FamilyMaps + Rewrite>(skb: Skb, packet: &mut Packet<F>) ->
     // SAFETY: as in `find`. If the service is gone, the source stays.
     let Some(frontend) = (unsafe { F::reverse_nats().get(packet.rev_nat) }) else { return Ok(()) };
     rewrite::side(skb, packet, Side::Source, &frontend.addr, frontend.port)
+}
+
+/// Gives a client's packet its frontend and its own port again, so that the client recognises an answer to it.
+#[inline(always)]
+pub fn undo<F: FamilyMaps + Rewrite>(skb: Skb, packet: &mut Packet<F>) -> bool {
+    packet.rev_nat | packet.client_port == 0 || subprogram!(undo4, undo6, to_frontend(skb, packet)) != 0
+}
+
+#[inline(always)]
+fn to_frontend<F: FamilyMaps + Rewrite>(skb: Skb, packet: &mut Packet<F>) -> bool {
+    packet.begin_rewrite();
+    // SAFETY: as in `find`.
+    if let Some(frontend) = unsafe { F::reverse_nats().get(packet.rev_nat) } {
+        (packet.target.daddr, packet.target.dport) = (frontend.addr, frontend.port);
+    }
+    if packet.client_port != 0 {
+        packet.target.sport = packet.client_port;
+    }
+    rewrite::to_target(skb, packet)
 }
 
 /// The rare cases, in which more than the source changes.

@@ -9,7 +9,7 @@ use crate::{
     event::{self, TraceContext},
     family::Family,
     fault::{Fault, fault},
-    globals::NATIVE_ROUTING,
+    globals::{CHECKS_SOURCE, NATIVE_ROUTING, REJECT_DENIED},
     hook::hook,
     host_firewall, ipcache, lb,
     maps::IFACES,
@@ -60,7 +60,10 @@ fn walk<F: Parse + Rewrite>(skb: Skb, trace: &mut TraceContext) -> Result<i32, F
     }
     let packet = F::parse(skb, ATTACHED)?;
     // On its own link, a pod may also use the source addresses that every host has there.
-    if !F::equal(packet.saddr(), F::own(me)) && !(F::unbound(&packet.saddr()) && F::on_link(&packet.daddr())) {
+    if CHECKS_SOURCE.load() != 0
+        && !F::equal(packet.saddr(), F::own(me))
+        && !(F::unbound(&packet.saddr()) && F::on_link(&packet.daddr()))
+    {
         return Err(fault!(INVALID_SOURCE_IP));
     }
     // Otherwise, a pod could change the node's routes.
@@ -112,7 +115,14 @@ fn walk<F: Parse + Rewrite>(skb: Skb, trace: &mut TraceContext) -> Result<i32, F
         rewrite::flush(skb, packet)?;
     }
     if flow.is_forward() {
-        policy::enforce(skb, trace, packet, &flow, CtScope::OUT, &verdict)?;
+        if let Err(fault) = policy::enforce(skb, trace, packet, &flow, CtScope::OUT, &verdict) {
+            // The answer to a ping would say that it has arrived.
+            return Err(if REJECT_DENIED.load() != 0 && packet.has_ports() {
+                fault.refused(&REJECT_DENIED)
+            } else {
+                fault
+            });
+        }
         if flow.is_new() {
             // A cached verdict means "pass", so a redirect has none. No endpoint has the set 0.
             let verdict = Verdict { set: skb.forget(if packet.redirect == 0 { verdict.set } else { 0 }), ..verdict };

@@ -42,7 +42,7 @@ pub fn begin<F: Parse + Rewrite>(skb: Skb, packet: &mut Packet<F>, arrival: Arri
             // An answer of ours would need a tunnel key. The stack refuses it as at any closed port.
             return Ok(());
         }
-        return Err(if has_some_elsewhere { fault!(NO_BACKEND) } else { fault!(NO_BACKEND).refused() });
+        return Err(if has_some_elsewhere { fault!(NO_BACKEND) } else { fault!(NO_BACKEND).refused(&REJECT) });
     }
     let draw = match service.flags & ServiceFlags::MAGLEV {
         0 => select::random(),

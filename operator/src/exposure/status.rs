@@ -9,8 +9,8 @@ use statedb::Writer;
 use super::Objects;
 use crate::database::Tables;
 
-/// Runs until the future is dropped.
-pub(crate) async fn run(tables: &Tables, writes: Writer<Write>) {
+/// Runs until the future is dropped. `is_default` says whether pools serve Services without a class.
+pub(crate) async fn run(tables: &Tables, is_default: bool, writes: Writer<Write>) {
     let mut objects = Objects::read(tables).await;
     // Decisions that the API server does not show yet.
     let mut pending: BTreeMap<ServiceName, (Assigned, Write)> = BTreeMap::new();
@@ -18,7 +18,8 @@ pub(crate) async fn run(tables: &Tables, writes: Writer<Write>) {
         // A cluster without pools, and a Service whose status somebody else wrote, have another controller.
         let has_pools = !tables.traffic_objects.read.snapshot().is_empty();
         let is_ours = |service: &Service| {
-            let request = service.traits.exposure.balancer.as_ref();
+            let exposure = &service.traits.exposure;
+            let request = exposure.balancer.as_ref().filter(|_| is_default || exposure.class.is_some());
             request.is_some_and(|request| request.reported.is_some() || (has_pools && !request.has_ingress))
         };
         let rows = tables.services.read.snapshot();

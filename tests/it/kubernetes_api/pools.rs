@@ -1,6 +1,6 @@
 //! The operator writes addresses from pools to the status of Services.
 
-use anyhow::{Result, ensure};
+use anyhow::{Context, Result, ensure};
 use serde_json::{Value, json};
 use testbed::{Mesh, wait_until};
 
@@ -16,7 +16,7 @@ pub(super) fn services_get_addresses_and_foreign_ones_stay(mesh: &mut Mesh) -> R
         api(mesh).apply(SERVICES, &object(name, "spec", json!({"type": "LoadBalancer", "ports": [{"port": 80}]})))?;
     }
     api(mesh).apply_status(SERVICES, &object("cloud", "status", status("192.0.2.0")))?;
-    let has = |name: &str, ip: Value, condition: Value| {
+    let has = |mesh: &Mesh, name: &str, ip: Value, condition: Value| {
         wait_until(&format!("{name} has the address {ip}"), WITHIN, || {
             let status = api(mesh).get(&format!("{SERVICES}/{name}"))?["status"].take();
             ensure!(
@@ -27,12 +27,24 @@ pub(super) fn services_get_addresses_and_foreign_ones_stay(mesh: &mut Mesh) -> R
         })
     };
     let spec = json!({"blocks": [{"cidr": "192.0.2.0/31"}]});
-    api(mesh).apply(POOLS, &json!({"apiVersion": "cilium.io/v2", "kind": "CiliumLoadBalancerIPPool", "metadata": {"name": "p"}, "spec": spec}))?;
-    has("first", json!("192.0.2.1"), json!("True"))?;
-    has("second", Value::Null, json!("False"))?;
+    let pool = json!({"apiVersion": "cilium.io/v2", "kind": "CiliumLoadBalancerIPPool", "metadata": {"name": "p"}, "spec": spec});
+    api(mesh).apply(POOLS, &pool)?;
+    has(mesh, "first", json!("192.0.2.1"), json!("True"))?;
+    has(mesh, "second", Value::Null, json!("False"))?;
     api(mesh).delete(&format!("{SERVICES}/first"))?;
-    has("second", json!("192.0.2.1"), json!("True"))?;
+    has(mesh, "second", json!("192.0.2.1"), json!("True"))?;
     api(mesh).delete(&format!("{POOLS}/p"))?;
-    has("second", Value::Null, Value::Null)?;
-    has("cloud", json!("192.0.2.0"), Value::Null)
+    has(mesh, "second", Value::Null, Value::Null)?;
+    has(mesh, "cloud", json!("192.0.2.0"), Value::Null)?;
+
+    let operator = mesh.operators.get_mut("east").context("no operator")?;
+    let words = [operator.command_line(), &["--default-lb-service-ipam=none".to_owned()]].concat();
+    operator.stop()?;
+    mesh.restart_as(|parts| parts.operators.get_mut("east"), words)?;
+    let named = json!({"type": "LoadBalancer", "loadBalancerClass": "io.cilium/l2-announcer", "ports": [{"port": 80}]});
+    api(mesh).apply(SERVICES, &object("third", "spec", named))?;
+    api(mesh).apply(POOLS, &pool)?;
+    // The pool has one free address, and `second` is older.
+    has(mesh, "third", json!("192.0.2.1"), json!("True"))?;
+    api(mesh).delete(&format!("{POOLS}/p"))
 }

@@ -162,3 +162,14 @@ pub(super) fn an_ip_block_of_pods_is_named(cluster: &Cluster, ipv6: bool) -> Res
         Ok(())
     })
 }
+
+/// With `--policy-deny-response=icmp`.
+pub(super) fn denied_connections_are_refused(cluster: &Cluster, ipv6: bool) -> Result<()> {
+    let Cluster { client, far, .. } = cluster;
+    let service = cluster.service(ipv6, "app=far", &json!({}))?;
+    cluster.apply("cilium.io/v2", CILIUM, &of("client", "egress", &json!({})))?;
+    wait_until("the policy applies", SETTLE, || client.is_refused(far.at(ipv6, PORT)))?;
+    client.is_refused(service.cluster_ip).context("through a Service")?;
+    cluster.delete(CILIUM)?;
+    expect(ipv6, &[(client, far)], &[])
+}

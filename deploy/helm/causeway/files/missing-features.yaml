@@ -58,11 +58,8 @@ l2podAnnouncements.enabled: {loses: addresses of pods are not announced to the l
 nat46x64Gateway.enabled: {loses: nothing translates between IPv4 and IPv6, option: enable-nat46x64-gateway}
 vtep.enabled: {loses: no tunnel leads to other endpoints than nodes, option: enable-vtep}
 policyCIDRMatchMode: {loses: rules with CIDRs match neither nodes nor pods, option: policy-cidr-match-mode}
-policyDenyResponse: {loses: "denied packets get no answer, so clients wait for their timeout", usual: [none], option: policy-deny-response}
 egressMasqueradeInterfaces: {loses: "pods are masqueraded on all of `devices`"}
-daemon.enableSourceIPVerification: {loses: packets of a pod with another source than its address are dropped, usual: [true]}
-enableLBIPAM: &pools {loses: "address pools also serve Services without a loadBalancerClass; give them a serviceSelector", usual: [true, lbipam]}
-defaultLBServiceIPAM: *pools
+enableLBIPAM: {loses: "address pools serve Services all the same; set defaultLBServiceIPAM=none", usual: [true]}
 operator.enabled: {loses: the operator is installed all the same, usual: [true]}
 agent: {loses: the agents are installed all the same, usual: [true]}
 rbac.create: {loses: roles and service accounts are created all the same, usual: [true]}

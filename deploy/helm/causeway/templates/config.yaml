@@ -43,6 +43,9 @@
   "cni-exclusive" .Values.cni.exclusive
   "enable-host-port" $hostPorts
   "service-no-backend-response" .Values.serviceNoBackendResponse
+  "policy-deny-response" .Values.policyDenyResponse
+  "default-lb-service-ipam" .Values.defaultLBServiceIPAM
+  "enable-source-ip-verification" .Values.daemon.enableSourceIPVerification
   "bpf-lb-algorithm" .Values.loadBalancer.algorithm
   "bpf-lb-algorithm-annotation" .Values.bpf.lbAlgorithmAnnotation
   "bpf-lb-maglev-table-size" .Values.maglev.tableSize
