@@ -95,7 +95,8 @@ cni:
   # Clean the nodes at `helm uninstall`. Their pods lose the network then.
   uninstall: false
   # Set other network configurations aside, and remove plugins that others add to ours. Multus and Istio need false.
-  exclusive: true
+  # Without a value: true for an install, and an upgrade keeps what the cluster has.
+  exclusive: ~
   # With this default the plugin also goes to /usr/lib/cni, on nodes that have that directory.
   binPath: /opt/cni/bin
   confPath: /etc/cni/net.d

@@ -125,6 +125,7 @@ const EXAMPLES: &[(&str, &str)] = &[
     ("devices", "eth0"),
     ("enable-k8s", "true"),
     ("ipam", "cluster-pool"),
+    ("kube-proxy-replacement-healthz-bind-address", "0.0.0.0:10256"),
     ("node-ips", "192.0.2.1"),
     ("ipv4-native-routing-cidr", "10.0.0.0/8"),
     ("ipv4-node", "192.0.2.1"),

@@ -1,6 +1,11 @@
 {{- include "causeway.complete" . }}
 {{- $replaces := not (empty (include "causeway.replacesKubeProxy" .)) }}
 {{- $hostPorts := and (ne .Values.cni.chainingMode "portmap") (or $replaces .Values.hostPort.enabled) }}
+{{- $exclusive := .Values.cni.exclusive }}
+{{- if kindIs "invalid" $exclusive }}
+  {{- $running := lookup "v1" "ConfigMap" .Release.Namespace "causeway-config" | dig "data" dict }}
+  {{- $exclusive = or (not $running) (eq (get $running "cni-exclusive") "true") }}
+{{- end }}
 {{- $options := dict
   "cluster-name" .Values.cluster.name
   "cluster-id" .Values.cluster.id
@@ -40,7 +45,7 @@
   "enable-service-topology" .Values.loadBalancer.serviceTopology
   "kube-proxy-replacement" .Values.kubeProxyReplacement
   "kube-proxy-replacement-healthz-bind-address" (ternary .Values.kubeProxyReplacementHealthzBindAddr "" $replaces)
-  "cni-exclusive" .Values.cni.exclusive
+  "cni-exclusive" $exclusive
   "enable-host-port" $hostPorts
   "service-no-backend-response" .Values.serviceNoBackendResponse
   "policy-deny-response" .Values.policyDenyResponse

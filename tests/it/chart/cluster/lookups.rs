@@ -40,6 +40,14 @@ pub(super) fn the_default_pool_avoids_services_and_nodes_and_then_stays(cluster:
         )
     };
     ensure!(pool("cluster.id=9")? == "10.0.0.0/16", "nodes have ranges of the pool that the cluster began with");
+    // Earlier releases left other plugins alone, and had no such key.
+    let path = format!("{CORE}/configmaps/causeway-config");
+    let mut config = cluster.api.get(&path)?;
+    let exclusive = config["data"].as_object_mut().and_then(|data| data.remove("cni-exclusive"));
+    ensure!(exclusive == Some("true".into()), "an install is exclusive: {exclusive:?}");
+    cluster.api.request("PUT", &path, Some(&config.to_string()))?;
+    cluster.install("cluster.id=9")?;
+    ensure!(cluster.api.get(&path)?["data"]["cni-exclusive"] == "false", "an upgrade sets Multus aside");
     cluster.node("in-a-cloud", "10.0.3.7")?;
     for (id, expected) in [(96, "10.224.0.0/16"), (0, "10.128.0.0/16")] {
         cluster.api.delete(&format!("{CORE}/configmaps/causeway-config"))?;
