@@ -142,8 +142,9 @@ mod tests {
         let config =
             ClusterConfig { id: ClusterId::try_new(2).unwrap(), max_connected_clusters: 255, ..Default::default() };
         let round = async || round(&store, &"new".parse().unwrap(), &config).await.unwrap();
-        assert_eq!(round().await, 2);
         for key in [leader, address] {
+            assert_eq!(round().await, 1, "it waits for {key}");
+            assert!(!list(&store, used.clone(), 0).await.unwrap().kvs.is_empty(), "{key} is still there");
             store.delete(key.into()).await.unwrap();
         }
         assert_eq!(round().await, 0);

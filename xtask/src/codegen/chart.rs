@@ -61,7 +61,7 @@ fn schema(path: &str, value: &Value) -> Value {
         (".serviceNoBackendResponse", _) => json!({"enum": ["reject", "drop"]}),
         // `--set-string` is common for these.
         (".kubeProxyReplacement" | ".cgroup.autoMount.enabled", _) => json!({"type": ["boolean", "string"]}),
-        (".cni.exclusive", _) => json!({"type": "boolean"}),
+        (".cni.exclusive", _) => json!({"type": ["boolean", "null"]}),
         (".k8sServicePort", _) => json!({"type": ["string", "integer"]}),
         _ if [".devices", ".k8s.apiServerURLs"].contains(&path) || path.ends_with("CIDRList") => {
             json!({"type": ["string", "array"]})
