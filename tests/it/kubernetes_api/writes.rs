@@ -68,6 +68,7 @@ pub(super) fn ciliums_objects_follow_what_is_true(mesh: &mut Mesh) -> Result<()>
 /// Its keys used to stay until its lease ended.
 pub(super) fn a_deleted_node_is_gone_once_its_agent_is(mesh: &mut Mesh) -> Result<()> {
     let keys = |mesh: &Mesh| mesh.stores["east"].etcdctl(&["get", "--prefix", "--keys-only", "c"]);
+    objects::start_pod(mesh, 1, "stranded", "stranded")?;
     shows("cilium/state/ip/v1/default/10.1.2.", || keys(mesh))?;
     mesh.agents.get_mut("east-2").context("no agent")?.kill()?;
     api(mesh).delete("/api/v1/nodes/east-2")?;
