@@ -95,8 +95,12 @@ fn try_variant(variant: &Variant, options: &Options, results: &mut Results, prin
     }
     let cluster = kept(variant, options).map_or_else(|| start(variant, options, print), Ok)?;
     for (name, prove) in proofs {
-        print(&format!("holds  {name}: {}", prove(&cluster).with_context(|| format!("{name} FAILED"))?));
-        results.note(name, results::Outcome::Passed, "")?;
+        let (outcome, word, seen) = match prove(&cluster) {
+            Ok(seen) => (results::Outcome::Passed, "holds ", seen),
+            Err(error) => (results::Outcome::Failed, "FAILED", format!("{error:#}")),
+        };
+        print(&format!("{word} {name}: {seen}"));
+        results.note(name, outcome, &seen)?;
     }
     if is_mesh_due {
         let totals = mesh::conformance(&cluster, results)?;

@@ -20,7 +20,7 @@ pub(super) const PROOFS: [Proof; 8] = [
     ("a webhook", webhook),
     ("node ports", node_ports),
     ("a restarted agent", restarted_agent),
-    ("status", |cluster| causeway(cluster, "status --wait")),
+    ("status", |cluster| causeway(cluster, "status --wait").map(|_| "all parts are ready".to_owned())),
     ("doctor", |cluster| causeway(cluster, "doctor")),
     ("connectivity", connectivity),
 ];
