@@ -136,8 +136,10 @@ impl Scenario {
             Self::ClientToClient => each(&|ip| vec![(0, Probe::Ping(ip)), echo(ip, PORT, PORT)]),
             Self::AcrossNamespaces | Self::HostToPod | Self::FromCidrToPod => each(&|ip| vec![echo(ip, PORT, PORT)]),
             Self::PodToHost | Self::PodToOwnHost => each(&|ip| vec![(0, Probe::Ping(ip))]),
+            // An agent listens at its IPv4 address, which comes first, but not at one that it learns from its Node.
             Self::PodToHostPort => {
-                each(&|ip| topology.health_port.iter().map(|port| (*port, Probe::Greet((ip, *port).into()))).collect())
+                let at = usable(to.ips.get(..1).unwrap_or_default()).into_iter().zip(topology.health_port);
+                at.map(|(ip, port)| (port, Probe::Greet((ip, port).into()))).collect()
             }
             Self::PodToLoadBalancer => {
                 usable(&topology.load_balancer_ips).into_iter().map(|ip| echo(ip, SERVICE_PORT, PORT)).collect()
