@@ -69,7 +69,7 @@ images nodes small '"Cmd": ["sh"]' busybox:1.37.0-1
 
 root large
 add large /usr/bin/{bash,curl,dig,getent,ip,iperf,nc.openbsd,nslookup,socat,ss,wget} /usr/sbin/conntrack
-cp "$peers"/{agnhost,regression-issue-74839,webhook} large
+cp "$peers"/{agnhost,coredns,regression-issue-74839,webhook} large
 # The shell of busybox would take its own nc.
 ln -sf bash large/bin/sh
 # For the TLS ports of `agnhost porter`.

@@ -33,7 +33,11 @@ impl Cluster {
     /// The nodes have no pod network yet.
     pub(super) fn start(run: &Plan, plan: &ClusterPlan, variant: &Variant, ledger: &mut Ledger) -> Result<Self> {
         let (network, router6) = (Network::attach(run)?, format!("fd00:240::{}0", plan.id));
-        let routes = format!("ip address add {router6}/64 dev eth0 nodad; ip route add {LOAD_BALANCERS} dev eth0");
+        // Tests take a source in the nodes' subnet for one that was not preserved.
+        let routes = format!(
+            "ip address add {router6}/64 dev eth0 nodad; ip address add 198.19.0.1/32 dev lo
+             ip route add {LOAD_BALANCERS} dev eth0 src 198.19.0.1"
+        );
         process::run(&plan.store_netns, &["sh", "-ec", &routes])?;
         let mut nodes = Vec::new();
         for node in &plan.nodes {

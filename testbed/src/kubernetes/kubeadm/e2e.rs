@@ -63,6 +63,7 @@ pub(super) fn run_part(
     words.extend(part.iter().map(|test| format!("--focus={}$", escape(test))));
     words.extend([program("e2e.test")?, "--".to_owned(), format!("--kubeconfig={}", cluster.kubeconfig())]);
     words.extend(["--provider=skeleton", "--disable-log-dump", "--dump-logs-on-failure=false"].map(str::to_owned));
+    words.push(format!("--num-nodes={}", cluster.nodes.len()));
     let printed = cluster.run("ginkgo", &words.iter().map(String::as_str).collect::<Vec<_>>());
     let log = results.folder.join(format!("{}-{:08x}.log", variant.name, rand::random::<u32>()));
     fs::write(&log, printed.unwrap_or_else(|error| error.to_string()))?;
