@@ -107,6 +107,7 @@ fn a_node_needs_neither_kube_proxy_nor_iptables() {
             ("masquerading", outside::masquerading),
             ("pods to other nodes", strict_network::pods_reach_nodes_masqueraded),
             ("the node's own processes", node::sockets),
+            ("sockets that are bound", node::bound_sockets_keep_their_address),
             ("further addresses and the health port", outside::further_addresses),
         ],
     );

@@ -72,10 +72,19 @@ fn needs_router<F: FamilyMaps>(skb: Skb, packet: &mut Packet<F>) -> bool {
     if skb.ingress_ifindex() == 0 {
         // kube-proxy has turned a cluster IP into a pod. Our nodes answer through the tunnel anyway, but Cilium's do not. Of
         // other protocols than TCP, a first packet cannot be told from a reply.
-        return packet.is_syn() && !proxy::is_sender(skb) && !F::equal(packet.saddr(), F::router());
+        return packet.is_syn()
+            && !proxy::is_sender(skb)
+            && !F::equal(packet.saddr(), F::router())
+            && !is_as_sent(skb, packet);
     }
     // With the traffic policy Local, kube-proxy gives pods any backend and does not masquerade them.
     packet.has_ports() && !forwards(ipcache::resolve::<F>(&packet.saddr()).identity) && !ct::is_reply_of_pod(packet)
+}
+
+/// Whether the packet still goes where its socket sent it. Its source is then the one that the process has chosen.
+#[inline(always)]
+fn is_as_sent<F: Family>(skb: Skb, packet: &Packet<F>) -> bool {
+    skb.peer_of_socket(F::V6).is_some_and(|peer| F::equal(F::narrow(peer), packet.daddr()))
 }
 
 /// Who sent a packet that comes from the stack: the mark if a program set it, else the source address.

@@ -12,6 +12,7 @@ use core::{
     mem::{MaybeUninit, size_of},
     ptr::{read_volatile, write_volatile},
 };
+use ebpf_abi::Addr6;
 
 pub const ACT_OK: i32 = 0;
 /// Also for a packet that is consumed but not lost: tcx does not know clsact's "stolen".
@@ -63,6 +64,21 @@ impl Skb {
     pub fn set_mark(self, mark: u32) {
         // SAFETY: as for the reads; mark is writable.
         unsafe { write_volatile(&raw mut (*self.0).mark, mark) }
+    }
+
+    /// The address that the sending socket is connected to. One of IPv4 is in the last word.
+    #[inline(always)]
+    pub fn peer_of_socket(self, is_ipv6: bool) -> Option<Addr6> {
+        // SAFETY: as for the fields. Every socket has these, and the pointer is tested first.
+        unsafe {
+            let socket = read_volatile(&raw const (*self.0).__bindgen_anon_2.sk);
+            if socket.is_null() {
+                return None;
+            }
+            let word = |index: usize| read_volatile(&raw const (*socket).dst_ip6[index]);
+            let ipv4 = || read_volatile(&raw const (*socket).dst_ip4);
+            Some(if is_ipv6 { [word(0), word(1), word(2), word(3)] } else { [0, 0, 0, ipv4()] })
+        }
     }
 
     /// Reads `T` at `offset`; `None` when the packet is shorter. `T` must be plain integers, and

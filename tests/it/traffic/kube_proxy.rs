@@ -44,9 +44,14 @@ pub(super) fn backends_on_nodes(cluster: &Cluster, ipv6: bool) -> Result<()> {
 
 /// As the API server calls a webhook.
 pub(super) fn nodes_reach_cluster_ips(cluster: &Cluster, ipv6: bool) -> Result<()> {
-    for (node, backend) in [(&cluster.nodes[0], &cluster.far), (&cluster.nodes[1], &cluster.near)] {
+    let Cluster { nodes: [first, second], near, far, .. } = cluster;
+    for (name, node, backend) in [("east-1", first, far), ("east-2", second, near)] {
         let to = serve(cluster, ipv6, backend, &json!({}))?.cluster_ip;
         wait_until("a large datagram teaches the node the MTU", SETTLE, || node.exchange(to))?;
+        let (seen, router) = (node.connect(to)?.seen_as, cluster.router(name, ipv6)?);
+        ensure!(seen == router, "the pod sees {seen}, to which a node of Cilium's would answer beside the tunnel");
+        let seen = node.connect_from(0, backend.at(ipv6, PORT))?.seen_as;
+        ensure!(seen == node.ip(ipv6), "the pod sees {seen}, not the address that the socket is bound to");
     }
     Ok(())
 }

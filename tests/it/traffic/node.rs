@@ -36,6 +36,19 @@ pub(super) fn sockets(cluster: &Cluster, ipv6: bool) -> Result<()> {
     Ok(())
 }
 
+/// A node may use its own node port although the policy is `Local` and the backend is on another node.
+pub(super) fn bound_sockets_keep_their_address(cluster: &Cluster, ipv6: bool) -> Result<()> {
+    let Cluster { nodes: [node, _], far, .. } = cluster;
+    let service = cluster.service(ipv6, "", &json!({"type": "NodePort", "externalTrafficPolicy": "Local"}))?;
+    cluster.set_backend(&service, far.at(ipv6, PORT))?;
+    for to in [far.at(ipv6, PORT), service.cluster_ip, node.at(ipv6, service.node_port)] {
+        let connection = node.connect_from(0, to)?;
+        connection.echo()?;
+        ensure!(connection.seen_as == node.ip(ipv6), "through {to} the pod sees {}", connection.seen_as);
+    }
+    Ok(())
+}
+
 pub(super) fn per_packet(cluster: &Cluster, ipv6: bool) -> Result<()> {
     let Cluster { nodes: [node, other], near, far, outside, .. } = cluster;
     node.run(&format!("ip route add default via {}", outside.ip(ipv6)))?;
