@@ -73,8 +73,10 @@ fn needed<T>(test: &str, found: Option<T>, missing: &str) -> Option<T> {
     found
 }
 
-fn free_port() -> u16 {
-    portpicker::pick_unused_port().expect("a port is free")
+/// Servers start side by side, so a port that was found free may be taken a moment later. Each URL has its own address instead.
+fn free_url() -> String {
+    let [a, b, c] = std::array::from_fn(|_| rand::random_range(1..255_u8));
+    format!("http://127.{a}.{b}.{c}:14379")
 }
 
 /// Ours on the data of this directory. Its segments are small, so that it often writes its state out.
@@ -141,8 +143,7 @@ impl Server {
                 Self { url, running: Running::Here(Some(server)), older: false, auth_token, directory }
             }
             Kind::Etcd(path) | Kind::Older(path) => {
-                let url = format!("http://127.0.0.1:{}", free_port());
-                let peer = format!("http://127.0.0.1:{}", free_port());
+                let (url, peer) = (free_url(), free_url());
                 let log = std::fs::File::create(directory.path().join("log")).unwrap();
                 let child = Command::new(path)
                     .args(["--name", "t", "--log-level", "error", "--unsafe-no-fsync"])
@@ -167,6 +168,11 @@ impl Drop for Server {
     fn drop(&mut self) {
         match &mut self.running {
             Running::Process(child) => {
+                if std::thread::panicking() {
+                    let log = std::fs::read_to_string(self.directory.path().join("log")).unwrap_or_default();
+                    let last: Vec<_> = log.lines().rev().take(5).collect();
+                    println!("etcd at {}: {:?}; its log, from the end: {last:#?}", self.url, child.try_wait());
+                }
                 let _ = child.kill();
                 let _ = child.wait();
             }
