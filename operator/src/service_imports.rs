@@ -5,7 +5,7 @@
 //!   remote clusters' serviceexports/v1/ ──> remote-exports ──────────┴─merge──> service-imports
 //! ```
 //! With a Kubernetes API server, `kubernetes/multi_cluster.rs` makes objects of the same exports. ServiceImports among
-//! manifests have an address, and get a Service of their own (`k8s/src/derived.rs`).
+//! manifests have an address, and get a Service of their own (`state/k8s/src/derived.rs`).
 
 mod merge;
 

@@ -16,8 +16,8 @@ use etcd_client::{Certificate, Client, ConnectOptions, GetOptions, Identity, Per
 use testbed::Binaries;
 
 /// The keys that Cilium 1.20.2 wrote for cluster east, and its kvstoremesh's copy of them.
-pub(crate) const SOURCE: &str = include_str!("../../wire/testdata/apiserver-mode.txt");
-const MIRROR: &str = include_str!("../../wire/testdata/kvstoremesh-mirror.txt");
+pub(crate) const SOURCE: &str = include_str!("../../state/wire/testdata/apiserver-mode.txt");
+const MIRROR: &str = include_str!("../../state/wire/testdata/kvstoremesh-mirror.txt");
 /// The Kubernetes objects from which the first dump was created, as far as they can be reconstructed.
 const OBJECTS: &str = include_str!("../../clustermesh-apiserver/tests/it/east.yaml");
 const WITHIN: Duration = Duration::from_secs(60);

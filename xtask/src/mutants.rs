@@ -102,7 +102,7 @@ mod tests {
 
     #[test]
     fn every_mistake_can_still_be_planted_and_names_a_test() {
-        let tests = repo::files(&repo::root().join("policy-check/tests/proof")).unwrap();
+        let tests = repo::files(&repo::root().join("cli/policy-check/tests/proof")).unwrap();
         let tests: String = tests.iter().map(|file| fs::read_to_string(file).unwrap()).collect();
         for mutant in MUTANTS {
             mutant.plant(&fs::read_to_string(repo::root().join(mutant.file)).unwrap()).unwrap();

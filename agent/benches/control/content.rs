@@ -5,7 +5,7 @@ use bytes::Bytes;
 use futures_util::stream::{self, StreamExt, TryStreamExt};
 use kvstore::{Backend, Client, Op, Txn};
 
-#[path = "../../../reflector/benches/list/entries.rs"]
+#[path = "../../../state/reflector/benches/list/entries.rs"]
 mod entries;
 
 /// Number of keys of each kind.

@@ -11,7 +11,7 @@ use tables::{Identity, IpClaim, IpcacheRow, Origin, PolicyProgress};
 
 use crate::kernel::Forgetful;
 
-#[path = "../../../reflector/benches/list/entries.rs"]
+#[path = "../../../state/reflector/benches/list/entries.rs"]
 pub(crate) mod entries;
 
 pub(crate) struct Addresses {

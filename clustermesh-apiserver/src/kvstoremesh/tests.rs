@@ -17,8 +17,8 @@ use runtime::Readiness;
 use super::*;
 
 /// What Cilium 1.20.2 wrote for cluster east, and the copy that its own kvstoremesh made.
-const SOURCE: &str = include_str!("../../../wire/testdata/apiserver-mode.txt");
-const MIRROR: &str = include_str!("../../../wire/testdata/kvstoremesh-mirror.txt");
+const SOURCE: &str = include_str!("../../../state/wire/testdata/apiserver-mode.txt");
+const MIRROR: &str = include_str!("../../../state/wire/testdata/kvstoremesh-mirror.txt");
 
 const SERVICE: &str = r#"{"cluster":"east","namespace":"ns","name":"s","shared":true,"clusterID":2}"#;
 

@@ -13,8 +13,8 @@ use model::{ClusterId, ClusterIdLayout};
 use runtime::{Process, Readiness, Tasks};
 
 /// What Cilium 1.20.2 wrote for a cluster, as its API server and as its agents.
-pub(crate) const APISERVER: &str = include_str!("../../../wire/testdata/apiserver-mode.txt");
-pub(crate) const ETCD: &str = include_str!("../../../wire/testdata/etcd-mode.txt");
+pub(crate) const APISERVER: &str = include_str!("../../../state/wire/testdata/apiserver-mode.txt");
+pub(crate) const ETCD: &str = include_str!("../../../state/wire/testdata/etcd-mode.txt");
 
 /// The time limit for everything that should happen immediately.
 pub(crate) const SOON: Duration = Duration::from_secs(20);

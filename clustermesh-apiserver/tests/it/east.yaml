@@ -1,4 +1,4 @@
-# The objects that wire/testdata/apiserver-mode.txt was made of, as far as they can be told from it. What its services know and
+# The objects that state/wire/testdata/apiserver-mode.txt was made of, as far as they can be told from it. What its services know and
 # its endpoint slices do not say (zones, host names, IPv6) is in slices called more.
 apiVersion: cilium.io/v2
 kind: CiliumNode

@@ -130,7 +130,7 @@ impl Operator {
     }
 }
 
-/// The value has the same fields as one that Cilium's own operator wrote: `wire/testdata/etcd-mode.txt`.
+/// The value has the same fields as one that Cilium's own operator wrote: `state/wire/testdata/etcd-mode.txt`.
 fn service(backends: &str) -> String {
     format!(
         r#"{{"cluster":"east","namespace":"shop","name":"cart","frontends":{{"10.96.7.7":{{"http":{{"Protocol":"TCP","Port":80}}}}}},"backends":{{{backends}}},"labels":{{"team":"t1"}},"selector":{{"app":"cart"}},"includeExternal":true,"shared":true,"clusterID":2}}"#

@@ -10,21 +10,21 @@ use crate::repo;
 /// Crates that make decisions by time.
 const CRATES: [&str; 16] = [
     "agent",
-    "clustermesh",
-    "datapath",
-    "dns",
-    "endpoint",
-    "health",
+    "mesh/clustermesh",
+    "network/datapath",
+    "network/dns",
+    "network/endpoint",
+    "network/health",
     "identity-allocator",
-    "ipam",
-    "ipcache",
-    "k8s",
+    "network/ipam",
+    "network/ipcache",
+    "state/k8s",
     "kvstore/client",
-    "loadbalancer",
+    "network/loadbalancer",
     "operator",
-    "policy",
-    "reflector",
-    "statedb",
+    "network/policy",
+    "state/reflector",
+    "state/statedb",
 ];
 
 /// Files that only measure how long something takes, wait for the machine, or show the time to people.
@@ -33,15 +33,15 @@ const MEASURE: [&str; 13] = [
     "agent/src/endpoint_history.rs",
     "agent/src/preflight/directory.rs",
     "agent/src/status/maps.rs",
-    "datapath/src/driver.rs",
-    "datapath/src/journal.rs",
-    "datapath/src/load.rs",
-    "health/src/probe.rs",
+    "network/datapath/src/driver.rs",
+    "network/datapath/src/journal.rs",
+    "network/datapath/src/load.rs",
+    "network/health/src/probe.rs",
     "kvstore/client/src/client.rs",
     "kvstore/client/src/etcd.rs",
     "kvstore/client/src/fake.rs",
     "operator/src/identity_gc/driver.rs",
-    "reflector/src/snapshot.rs",
+    "state/reflector/src/snapshot.rs",
 ];
 
 /// Lines that read another clock than that of `runtime`.
@@ -106,12 +106,12 @@ mod tests {
             fs::write(file, text).unwrap();
         };
         let reads = concat!("let now = Instant::", "now();\n");
-        write("reflector/src/driver.rs", &format!("let at = runtime::now();\n{reads}#[cfg(test)]\n{reads}"));
-        write("reflector/src/snapshot.rs", reads);
+        write("state/reflector/src/driver.rs", &format!("let at = runtime::now();\n{reads}#[cfg(test)]\n{reads}"));
+        write("state/reflector/src/snapshot.rs", reads);
         write("chaos/src/run.rs", reads);
         let complaints = check(copy.path()).unwrap();
         assert_eq!(complaints.len(), 1, "{complaints:?}");
-        assert!(complaints[0].starts_with("reflector/src/driver.rs:2: a clock of its own"), "{complaints:?}");
+        assert!(complaints[0].starts_with("state/reflector/src/driver.rs:2: a clock of its own"), "{complaints:?}");
     }
 
     #[test]

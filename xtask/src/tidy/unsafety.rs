@@ -9,7 +9,7 @@ use crate::repo;
 
 /// Where `unsafe` is allowed: in the eBPF programs and their layouts, for system calls of the datapath, and for
 /// the settings of the allocator.
-const PLACES: [&str; 3] = ["ebpf/", "datapath/src/sys", "cli/src/sys"];
+const PLACES: [&str; 3] = ["ebpf/", "network/datapath/src/sys", "cli/causeway/src/sys"];
 
 /// Lines with `unsafe` in other places.
 pub(super) fn check(root: &Path) -> Result<Vec<String>> {
@@ -47,13 +47,13 @@ mod tests {
     fn fixture_with_unsafe_in_a_logic_crate_is_rejected_and_the_seam_is_not() {
         let root = Path::new(env!("CARGO_MANIFEST_DIR")).join("fixtures/unsafety");
         let copy = tempfile::tempdir().unwrap();
-        for name in ["policy/src/lib.rs", "datapath/src/sys/call.rs"] {
+        for name in ["network/policy/src/lib.rs", "network/datapath/src/sys/call.rs"] {
             let target = copy.path().join(name);
             fs::create_dir_all(target.parent().unwrap()).unwrap();
             fs::copy(root.join(name), target).unwrap();
         }
         let complaints = check(copy.path()).unwrap();
         assert_eq!(complaints.len(), 1, "{complaints:?}");
-        assert!(complaints[0].starts_with("policy/src/lib.rs:3"), "{complaints:?}");
+        assert!(complaints[0].starts_with("network/policy/src/lib.rs:3"), "{complaints:?}");
     }
 }
