@@ -1,18 +1,13 @@
 //! The commands, one file each.
 
 pub(crate) mod bpf;
-pub(crate) mod bugtool;
-pub(crate) mod certificates;
 pub(crate) mod chaos;
 pub(crate) mod chart;
 pub(crate) mod cleanup;
-pub(crate) mod clustermesh;
 pub(crate) mod completion;
 pub(crate) mod config;
 pub(crate) mod configuration;
-pub(crate) mod connectivity;
 pub(crate) mod demo;
-pub(crate) mod doctor;
 pub(crate) mod encrypt;
 pub(crate) mod endpoint;
 pub(crate) mod fqdn;
@@ -22,7 +17,6 @@ pub(crate) mod identity;
 pub(crate) mod install;
 pub(crate) mod ip;
 pub(crate) mod join;
-pub(crate) mod kvstore;
 pub(crate) mod kvstoremesh_dbg;
 pub(crate) mod man;
 pub(crate) mod map;
@@ -30,11 +24,9 @@ pub(crate) mod metrics;
 pub(crate) mod monitor;
 pub(crate) mod node;
 pub(crate) mod policy;
-pub(crate) mod preflight;
 pub(crate) mod service;
 pub(crate) mod statedb;
 pub(crate) mod status;
 pub(crate) mod token;
-pub(crate) mod troubleshoot;
 pub(crate) mod up;
 pub(crate) mod version;

@@ -6,18 +6,14 @@
 use std::process::ExitCode;
 
 use clap::{CommandFactory, FromArgMatches, Parser, Subcommand};
+use cli_support::output;
 
 mod cilium_options;
-mod client;
 mod commands;
-mod kubernetes;
 mod labels;
-mod output;
-mod retry;
 mod sources;
 mod sys;
 mod usage;
-mod view;
 
 /// Cilium's etcd mode and ClusterMesh
 #[derive(Parser)]
@@ -55,7 +51,7 @@ enum Command {
     #[command(subcommand)]
     ClustermeshApiserver(ApiServer),
     /// Check whether this machine can run an agent, and print commands that fix what is missing
-    Preflight(Box<commands::preflight::Args>),
+    Preflight(Box<diagnostics::preflight::Args>),
     /// Show the status of this node's agent, or of a Kubernetes cluster
     Status(commands::status::Args),
     /// Show which nodes this node can reach
@@ -83,19 +79,19 @@ enum Command {
     /// Show the agent's internal tables
     Statedb(commands::statedb::Args),
     /// Run, inspect and change the key-value store
-    Kvstore(commands::kvstore::Args),
+    Kvstore(kvstore_commands::Args),
     /// Connect to other clusters, and show their status
-    Clustermesh(commands::clustermesh::Args),
+    Clustermesh(clustermesh_commands::Args),
     /// Create, show and rotate the certificates of a mesh
-    Certificates(commands::certificates::Args),
+    Certificates(clustermesh_commands::certificates::Args),
     /// Examine the mesh and the data path from every node, and print commands that fix what is wrong
-    Doctor(commands::doctor::Args),
+    Doctor(diagnostics::doctor::Args),
     /// Test pods, Services and policies with real traffic
-    Connectivity(Box<commands::connectivity::Args>),
+    Connectivity(Box<connectivity::Args>),
     /// Find out why a connection to a store fails
-    Troubleshoot(commands::troubleshoot::Args),
+    Troubleshoot(diagnostics::troubleshoot::Args),
     /// Collect diagnostics for a bug report into an archive, without secrets
-    Bugtool(commands::bugtool::Args),
+    Bugtool(diagnostics::bugtool::Args),
     /// Print the agent's metrics
     Metrics(commands::metrics::Args),
     /// Show the options of the running agent
@@ -146,7 +142,7 @@ pub fn main() -> ExitCode {
     runtime::raise_open_files();
     let given: Vec<_> = std::env::args_os().collect();
     let names = std::env::vars_os().filter_map(|(name, _)| name.into_string().ok());
-    let given = match commands::kvstore::serve::gather(&given, |name| std::env::var(name).ok(), names) {
+    let given = match kvstore_commands::gather_serve_arguments(&given, |name| std::env::var(name).ok(), names) {
         Ok(None) => given,
         Ok(Some(gathered)) => {
             gathered.warnings.iter().for_each(|warning| eprintln!("warning: {}", output::complaint(warning)));
@@ -217,7 +213,7 @@ async fn run(command: Command) -> anyhow::Result<ExitCode> {
         Command::Operator(args) => operator::run(*args).await,
         Command::ClustermeshApiserver(ApiServer::Process(command)) => clustermesh_apiserver::run(command).await,
         Command::ClustermeshApiserver(ApiServer::KvstoremeshDbg(args)) => commands::kvstoremesh_dbg::run(args).await,
-        Command::Preflight(args) => commands::preflight::run(*args).await,
+        Command::Preflight(args) => diagnostics::preflight::run(*args).await,
         Command::Status(args) => commands::status::run(args).await,
         Command::Health(args) => commands::health::run(args).await,
         Command::Endpoint(args) => commands::endpoint::run(args).await,
@@ -231,15 +227,15 @@ async fn run(command: Command) -> anyhow::Result<ExitCode> {
         Command::Map(args) => commands::map::run(args).await,
         Command::Monitor(args) => commands::monitor::run(args).await,
         Command::Statedb(args) => commands::statedb::run(args).await,
-        Command::Kvstore(args) => commands::kvstore::run(args).await,
-        Command::Clustermesh(args) => commands::clustermesh::run(args).await,
-        Command::Certificates(args) => commands::certificates::run(args).await,
+        Command::Kvstore(args) => kvstore_commands::run(args).await,
+        Command::Clustermesh(args) => clustermesh_commands::run(args).await,
+        Command::Certificates(args) => clustermesh_commands::certificates::run(args).await,
         Command::Demo(args) => commands::demo::run(&args),
         Command::Chaos(args) => tokio::task::block_in_place(|| commands::chaos::run(args)),
-        Command::Doctor(args) => commands::doctor::run(args).await,
-        Command::Connectivity(args) => commands::connectivity::run(*args).await,
-        Command::Troubleshoot(args) => commands::troubleshoot::run(args).await,
-        Command::Bugtool(args) => commands::bugtool::run(args).await,
+        Command::Doctor(args) => diagnostics::doctor::run(args).await,
+        Command::Connectivity(args) => connectivity::run(*args).await,
+        Command::Troubleshoot(args) => diagnostics::troubleshoot::run(args).await,
+        Command::Bugtool(args) => diagnostics::bugtool::run(args).await,
         Command::Metrics(args) => commands::metrics::run(args).await,
         Command::Config(args) => commands::config::run(args).await,
         Command::Encrypt(args) => commands::encrypt::run(args),

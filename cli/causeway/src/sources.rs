@@ -9,7 +9,7 @@ use std::ffi::OsString;
 use clap::CommandFactory;
 use runtime::{Gathered, Known};
 
-use crate::{Args, cilium_options, commands};
+use crate::{Args, cilium_options};
 
 /// The commands that read configuration files: the processes, and `preflight`, which checks the agent's options.
 const PROCESSES: [&[&str]; 6] = [
@@ -49,7 +49,7 @@ fn gather(given: &[OsString]) -> anyhow::Result<Option<(Vec<OsString>, Gathered)
     let (words, rest) = given.split_at(1 + names.len());
     let mut rest = rest.to_vec();
     if names == &["preflight"] {
-        commands::preflight::add_installed_files(process, &mut rest);
+        diagnostics::preflight::add_installed_files(process, &mut rest);
     }
     let known = Known { command: process, others: &others, foreign: &cilium_options::meaning };
     let variables = std::env::vars_os().filter_map(|(name, _)| name.into_string().ok());

@@ -9,8 +9,7 @@ use std::io::Write;
 use std::process::ExitCode;
 
 use clap::error::{ContextKind, ContextValue, ErrorKind};
-
-use crate::output::complaint;
+use cli_support::output::complaint;
 
 /// The exit code for an invalid command line.
 pub(crate) const WRONG: u8 = 2;

@@ -13,11 +13,10 @@ use std::path::PathBuf;
 use std::process::ExitCode;
 
 use anyhow::{Context, Result, bail};
+use cli_support::output::Output;
 use datapath::kernel::Pinned;
 use datapath::{MapId, dump};
 use model::Protocol;
-
-use crate::output::Output;
 
 #[derive(clap::Args)]
 pub(crate) struct Args {

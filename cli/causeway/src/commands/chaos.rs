@@ -4,9 +4,8 @@ use std::path::PathBuf;
 use std::process::ExitCode;
 
 use anyhow::{Context, Result};
+use cli_support::output::{Form, Output, print};
 use serde_json::json;
-
-use crate::output::{Form, Output, print};
 
 #[derive(clap::Args)]
 pub(crate) struct Args {

@@ -4,7 +4,6 @@ mod certificates;
 mod coredns;
 mod missing_objects;
 mod mount;
-pub(crate) mod probe;
 mod store_address;
 mod store_place;
 mod uninstall;
@@ -90,7 +89,7 @@ pub(crate) async fn run(command: Command) -> Result<ExitCode> {
         Command::WaitForNodes(Object { namespace, name, api_server }) => {
             uninstall::wait_for_nodes(&Connection::open(&api_server).await?, &namespace, &name).await?;
         }
-        Command::Probe { addresses } => probe::run(&addresses).await?,
+        Command::Probe { addresses } => clustermesh_commands::probe::run(&addresses).await?,
         Command::Pause => drop(runtime::terminated().await?),
     }
     Ok(ExitCode::SUCCESS)

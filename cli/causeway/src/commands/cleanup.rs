@@ -4,8 +4,7 @@ use std::path::PathBuf;
 use std::process::ExitCode;
 
 use anyhow::{Context, Result, bail};
-
-use crate::output::print;
+use cli_support::output::print;
 
 /// Removes the eBPF pins, links and filters, the devices and the routes of this node's network namespace. The traffic
 /// of its pods stops.

@@ -3,8 +3,7 @@
 use std::process::ExitCode;
 
 use anyhow::Result;
-
-use crate::output::print;
+use cli_support::output::print;
 
 /// Print a completion script, to be sourced by the shell
 #[derive(clap::Args)]

@@ -5,9 +5,8 @@ use std::process::ExitCode;
 
 use anyhow::{Context, Result};
 use api::paths;
-
-use crate::output::{Form, print, visible};
-use crate::view::View;
+use cli_support::output::{Form, print, visible};
+use cli_support::view::View;
 
 #[derive(clap::Args)]
 pub(crate) struct Args {

@@ -11,8 +11,7 @@ mod yaml;
 use std::process::ExitCode;
 
 use anyhow::Result;
-
-use crate::output::print;
+use cli_support::output::print;
 
 /// Print the options of a process as a configuration file, or all options as Markdown
 #[derive(clap::Args)]

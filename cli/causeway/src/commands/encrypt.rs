@@ -3,9 +3,8 @@
 use std::process::ExitCode;
 
 use anyhow::Result;
+use cli_support::output::{Form, Output, print};
 use serde_json::json;
-
-use crate::output::{Form, Output, print};
 
 #[derive(clap::Args)]
 pub(crate) struct Args {

@@ -1,15 +1,14 @@
 //! `causeway endpoint`.
 
-pub(super) mod connect;
-
 use std::process::ExitCode;
 
 use anyhow::{Result, ensure};
 use api::{Endpoint, EndpointChange, EndpointHealth, paths};
+use cli_support::cni_plugin;
+use cli_support::output::{Form, print, time_of_day, visible};
+use cli_support::view::View;
 
 use crate::labels::has_all;
-use crate::output::{Form, print, time_of_day, visible};
-use crate::view::View;
 
 #[derive(clap::Args)]
 pub(crate) struct Args {
@@ -43,9 +42,9 @@ enum Command {
         id: String,
     },
     /// Connect a network namespace to the pod network, for hosts without a container runtime
-    Add(connect::Add),
+    Add(cni_plugin::Add),
     /// Disconnect a network namespace that `add` connected
-    Delete(connect::Delete),
+    Delete(cni_plugin::Delete),
     /// Show the health of an endpoint; fails if it is not healthy
     Health {
         /// The endpoint, in a form that `get` accepts
@@ -60,7 +59,7 @@ pub(crate) async fn run(args: Args) -> Result<ExitCode> {
     // --watch does not repeat commands that change something.
     match &args.command {
         Command::Add(add) => {
-            let endpoint = connect::add(&args.view.socket, add).await?;
+            let endpoint = cni_plugin::add(&args.view.socket, add).await?;
             match args.view.output.output {
                 Form::Table => print(&added(&endpoint))?,
                 _ => args.view.output.value(&endpoint)?,
@@ -69,7 +68,7 @@ pub(crate) async fn run(args: Args) -> Result<ExitCode> {
             return Ok(ExitCode::SUCCESS);
         }
         Command::Delete(delete) => {
-            connect::delete(&args.view.socket, delete).await?;
+            cni_plugin::delete(&args.view.socket, delete).await?;
             return Ok(ExitCode::SUCCESS);
         }
         _ => {}

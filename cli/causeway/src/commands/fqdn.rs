@@ -4,11 +4,10 @@ use std::process::ExitCode;
 
 use anyhow::{Result, ensure};
 use api::{DnsLookup, paths};
+use cli_support::client::{Socket, encode};
+use cli_support::output::print;
+use cli_support::view::View;
 use model::NamePattern;
-
-use crate::client::{Socket, encode};
-use crate::output::print;
-use crate::view::View;
 
 #[derive(clap::Args)]
 pub(crate) struct Args {

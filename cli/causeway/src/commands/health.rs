@@ -6,9 +6,8 @@ use std::time::Duration;
 
 use anyhow::Result;
 use api::{ClusterHealth, Connectivity, HealthSummary, NodeHealth, PathHealth, paths};
-
-use crate::output::{Form, Tone, paint, print, visible};
-use crate::view::View;
+use cli_support::output::{Form, Tone, paint, print, visible};
+use cli_support::view::View;
 
 #[derive(clap::Args)]
 pub(crate) struct Args {

@@ -6,11 +6,10 @@ use std::time::Duration;
 use anyhow::{Context, Result, bail};
 use api::{Healthz, State, paths};
 use bootstrap::Layout;
+use cli_support::client::Socket;
+use cli_support::output::visible;
 use model::NodeName;
 use tokio::time::Instant;
-
-use crate::client::Socket;
-use crate::output::visible;
 
 /// Interval between two requests to the agent.
 const LOOK: Duration = Duration::from_millis(250);

@@ -4,9 +4,9 @@ use std::process::ExitCode;
 
 use anyhow::{Result, ensure};
 use api::{Endpoint, Identity, paths};
+use cli_support::view::View;
 
 use crate::labels::has_all;
-use crate::view::View;
 
 #[derive(clap::Args)]
 pub(crate) struct Args {

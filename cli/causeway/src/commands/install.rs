@@ -11,13 +11,13 @@ use std::process::ExitCode;
 use std::time::Duration;
 
 use anyhow::{Context, Result, bail, ensure};
+use cli_support::kubernetes::{self, Cluster, Release, helm};
+use cli_support::output::print;
+use cli_support::timeout;
+use diagnostics::cluster_status;
 use serde_json::{Value, json};
 
 use self::chart::Chart;
-use super::status;
-use super::troubleshoot::timeout;
-use crate::kubernetes::{self, Cluster, Release, helm};
-use crate::output::print;
 
 #[derive(clap::Args)]
 pub(crate) struct Install {
@@ -143,7 +143,7 @@ impl Install {
     async fn finish(&self, cluster: &Cluster) -> Result<ExitCode> {
         match (self.dry_run || self.dry_run_helm_values, self.wait) {
             (true, _) => Ok(ExitCode::SUCCESS),
-            (false, true) => status::cluster::wait_and_print(cluster, self.wait_duration).await,
+            (false, true) => cluster_status::wait_and_print(cluster, self.wait_duration).await,
             (false, false) => {
                 let Cluster { context, namespace, .. } = cluster;
                 eprintln!("`causeway status --context {context} -n {namespace} --wait` tells when it is ready");

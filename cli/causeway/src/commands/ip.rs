@@ -4,10 +4,10 @@ use std::process::ExitCode;
 
 use anyhow::{Context, Result, ensure};
 use api::{IpEntry, paths};
+use cli_support::view::View;
 use model::Prefix;
 
 use super::identity::with_labels;
-use crate::view::View;
 
 #[derive(clap::Args)]
 pub(crate) struct Args {

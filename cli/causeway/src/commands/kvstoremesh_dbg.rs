@@ -7,11 +7,10 @@ use std::time::Duration;
 
 use anyhow::{Context, Result};
 use api::{RemoteCluster, paths};
+use cli_support::client::call;
+use cli_support::output::{Form, Output, print};
+use diagnostics::troubleshoot;
 use tokio::net::TcpStream;
-
-use super::{clustermesh, troubleshoot};
-use crate::client::call;
-use crate::output::{Form, Output, print};
 
 #[derive(clap::Args)]
 pub(crate) struct Args {
@@ -46,7 +45,7 @@ enum Command {
         #[arg(long, default_value = "/var/lib/cilium/etcd-config.yaml")]
         etcd_config: PathBuf,
         /// Timeout for each step
-        #[arg(long, default_value = "5s", value_parser = troubleshoot::timeout)]
+        #[arg(long, default_value = "5s", value_parser = cli_support::timeout)]
         timeout: Duration,
     },
 }
@@ -75,7 +74,7 @@ async fn status(host: &str, output: Output, verbose: bool) -> Result<ExitCode> {
     let ready = clusters.iter().filter(|cluster| cluster.ready).count();
     match output.output {
         Form::Table => {
-            let shown = clusters.iter().filter(|cluster| verbose || !cluster.ready).map(clustermesh::lines);
+            let shown = clusters.iter().filter(|cluster| verbose || !cluster.ready).map(clustermesh_commands::lines);
             let head = format!("KVStoreMesh:   {ready}/{} remote clusters ready\n", clusters.len());
             print(&(head + &shown.collect::<String>()))?;
         }

@@ -4,8 +4,7 @@ use std::path::PathBuf;
 use std::process::ExitCode;
 
 use anyhow::{Context, Result};
-
-use crate::output::print;
+use cli_support::output::print;
 
 /// Print the manual page of `causeway`, or write the pages of all commands into a directory
 #[derive(clap::Args)]

@@ -5,9 +5,8 @@ use std::time::Duration;
 
 use anyhow::Result;
 use api::{Map, MapEvent, MapRow, paths};
-
-use crate::output::{Form, print, time_of_day, visible};
-use crate::view::View;
+use cli_support::output::{Form, print, time_of_day, visible};
+use cli_support::view::View;
 
 /// Interval between two requests with --follow.
 const POLL: Duration = Duration::from_millis(300);

@@ -4,9 +4,8 @@ use std::process::ExitCode;
 
 use anyhow::Result;
 use api::{Metric, paths};
-
-use crate::client::encode;
-use crate::view::View;
+use cli_support::client::encode;
+use cli_support::view::View;
 
 #[derive(clap::Args)]
 pub(crate) struct Args {

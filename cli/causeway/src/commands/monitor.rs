@@ -4,10 +4,9 @@ use std::process::ExitCode;
 
 use anyhow::{Context, Result};
 use api::{Event, LabelledIdentity};
+use cli_support::client::{Socket, connect};
+use cli_support::output::{Form, Output, Tone, paint, print, time_of_day, visible};
 use tokio::io::{AsyncBufReadExt, BufReader};
-
-use crate::client::{Socket, connect};
-use crate::output::{Form, Output, Tone, paint, print, time_of_day, visible};
 
 #[derive(clap::Args)]
 pub(crate) struct Args {

@@ -4,8 +4,7 @@ use std::process::ExitCode;
 
 use anyhow::Result;
 use api::{FamilyAddress, Node, paths};
-
-use crate::view::View;
+use cli_support::view::View;
 
 mod remove;
 

@@ -8,8 +8,7 @@ use std::process::ExitCode;
 
 use anyhow::Result;
 use api::{Selector, paths};
-
-use crate::view::View;
+use cli_support::view::View;
 
 #[derive(clap::Args)]
 pub(crate) struct Args {

@@ -4,8 +4,7 @@ use std::process::ExitCode;
 
 use anyhow::{Result, ensure};
 use api::{Service, paths};
-
-use crate::view::View;
+use cli_support::view::View;
 
 #[derive(clap::Args)]
 pub(crate) struct Args {

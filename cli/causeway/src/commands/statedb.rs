@@ -4,9 +4,8 @@ use std::process::ExitCode;
 
 use anyhow::Result;
 use api::{Table, paths};
-
-use crate::output::{Form, print_names};
-use crate::view::View;
+use cli_support::output::{Form, print_names};
+use cli_support::view::View;
 
 #[derive(clap::Args)]
 pub(crate) struct Args {

@@ -1,9 +1,7 @@
 //! `causeway status`: fits on one screen, whatever the size of the cluster and the number of alarms.
 
 mod alarms;
-pub(crate) mod cluster;
 mod sections;
-mod short;
 
 use std::fmt::Write;
 use std::process::ExitCode;
@@ -11,19 +9,17 @@ use std::time::Duration;
 
 use anyhow::{Result, ensure};
 use api::{ClusterHealth, Healthz, State, Status, paths};
+use cli_support::abridge::{REASON, shorten};
+use cli_support::output::{Form, Tone, paint, print, visible};
+use cli_support::timeout;
+use cli_support::view::View;
+use cli_support::{kubernetes, retry};
+use diagnostics::cluster_status;
 
-use self::short::shorten;
 use super::health;
-use super::troubleshoot::timeout;
-use crate::output::{Form, Tone, paint, print, visible};
-use crate::view::View;
-use crate::{kubernetes, retry};
 
 /// Target number of lines for the whole output: a large terminal.
 const SCREEN: usize = 48;
-
-/// Length limit for the description of a state.
-const REASON: usize = 280;
 
 /// Fails if the agent is degraded, or if the cluster has an error.
 #[derive(clap::Args)]
@@ -103,7 +99,7 @@ pub(crate) async fn run(args: Args) -> Result<ExitCode> {
 async fn of_cluster(args: &Args) -> Result<ExitCode> {
     ensure!(!args.all_health, "--all-health is about one agent: `causeway doctor` has the probes of all nodes");
     let cluster = args.kubernetes.cluster().await?;
-    let show = |report: &cluster::Report, is_ready: bool| {
+    let show = |report: &cluster_status::Report, is_ready: bool| {
         match (args.brief, args.view.output.output) {
             (true, _) if is_ready => print("OK\n")?,
             (true, _) => print(&format!("degraded: {}\n", report.first_problem(false).unwrap_or_default()))?,
@@ -117,10 +113,11 @@ async fn of_cluster(args: &Args) -> Result<ExitCode> {
         if is_due.replace(false) {
             let Args { timeout: limit, ignore_warnings, interactive: is_interactive, .. } = *args;
             let (report, is_ready) =
-                cluster::wait(&cluster, &cluster::Wait { limit, ignore_warnings, is_interactive }).await?;
+                cluster_status::wait(&cluster, &cluster_status::Wait { limit, ignore_warnings, is_interactive })
+                    .await?;
             return show(&report, is_ready);
         }
-        let report = cluster::read(&cluster).await?;
+        let report = cluster_status::read(&cluster).await?;
         show(&report, report.first_problem(true).is_none())
     };
     args.view.show(round).await
@@ -182,7 +179,7 @@ fn text(health: &Healthz, verbose: bool, nodes: &str) -> String {
     // The alarms come last, right above the prompt, in the remaining space.
     text += &match verbose {
         true => alarms::all(health),
-        false => alarms::block(health, SCREEN.saturating_sub(short::rows(&text))),
+        false => alarms::block(health, SCREEN.saturating_sub(cli_support::abridge::rows(&text))),
     };
     text
 }

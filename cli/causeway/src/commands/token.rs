@@ -3,10 +3,10 @@
 use std::process::ExitCode;
 
 use anyhow::Result;
+use cli_support::output::print;
 use model::NodeName;
 
 use super::host::{self, Host};
-use crate::output::print;
 
 /// Print the token that other hosts need to join this cluster; run it on the cluster's first host
 #[derive(clap::Args)]

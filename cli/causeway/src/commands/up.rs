@@ -5,10 +5,10 @@ use std::process::ExitCode;
 
 use anyhow::Result;
 use bootstrap::{FIRST_HOST, Layout, SetupOptions, Started};
+use cli_support::output::print;
 use model::{ClusterId, ClusterName, Prefix};
 
 use super::host::{self, Host};
-use crate::output::print;
 
 /// Begin a cluster on this host: certificates, configuration, store, operator and agent
 ///

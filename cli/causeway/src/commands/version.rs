@@ -4,10 +4,9 @@ use std::process::ExitCode;
 
 use anyhow::Result;
 use api::{Healthz, paths};
+use cli_support::client::Socket;
+use cli_support::output::{Form, Output, print, visible};
 use serde_json::json;
-
-use crate::client::Socket;
-use crate::output::{Form, Output, print, visible};
 
 #[derive(clap::Args)]
 pub(crate) struct Args {

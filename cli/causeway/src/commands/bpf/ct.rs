@@ -3,11 +3,10 @@
 use std::net::IpAddr;
 
 use anyhow::{Context, Result};
+use cli_support::output::{Output, print};
 use datapath::conntrack::{self, Flow};
 use datapath::kernel::Pinned;
 use serde::Serialize;
-
-use crate::output::{Output, print};
 
 #[derive(clap::Subcommand)]
 pub(super) enum Ct {

@@ -1,10 +1,9 @@
 //! The map of local endpoints.
 
 use anyhow::Result;
+use cli_support::output::Output;
 use datapath::dump;
 use serde::Serialize;
-
-use crate::output::Output;
 
 #[derive(Serialize)]
 struct EndpointRow {

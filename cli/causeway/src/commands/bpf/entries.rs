@@ -1,11 +1,10 @@
 //! Maps whose entries are shown as they are: a key and a value in words.
 
 use anyhow::Result;
+use cli_support::output::Output;
 use datapath::kernel::Pinned;
 use datapath::{MapId, dump};
 use serde::Serialize;
-
-use crate::output::Output;
 
 #[derive(Serialize)]
 struct Entry {

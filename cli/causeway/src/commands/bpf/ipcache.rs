@@ -3,11 +3,10 @@
 use std::net::IpAddr;
 
 use anyhow::{Context, Result};
+use cli_support::output::Output;
 use datapath::dump;
 use model::Prefix;
 use serde::Serialize;
-
-use crate::output::Output;
 
 #[derive(clap::Subcommand)]
 pub(super) enum Ipcache {

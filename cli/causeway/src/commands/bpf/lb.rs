@@ -1,12 +1,12 @@
 //! The load-balancing maps: frontends, backends and reverse NAT.
 
 use anyhow::Result;
+use cli_support::output::Output;
 use datapath::dump;
 use datapath::kernel::Pinned;
 use serde::Serialize;
 
 use super::maglev;
-use crate::output::Output;
 
 #[derive(clap::Subcommand)]
 pub(super) enum Lb {

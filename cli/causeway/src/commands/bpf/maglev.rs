@@ -3,11 +3,10 @@
 use std::collections::BTreeMap;
 
 use anyhow::{Result, ensure};
+use cli_support::output::Output;
 use datapath::dump;
 use datapath::kernel::Pinned;
 use serde::Serialize;
-
-use crate::output::Output;
 
 #[derive(clap::Subcommand)]
 pub(super) enum Maglev {

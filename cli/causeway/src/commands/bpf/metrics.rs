@@ -1,10 +1,9 @@
 //! The map of packet counters.
 
 use anyhow::Result;
+use cli_support::output::Output;
 use datapath::dump;
 use serde::Serialize;
-
-use crate::output::Output;
 
 #[derive(Serialize)]
 struct MetricRow {

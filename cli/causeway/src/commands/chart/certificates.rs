@@ -9,11 +9,10 @@ use anyhow::{Context, Result};
 use base64::prelude::{BASE64_STANDARD, Engine};
 use certificates::authority::{Authority, CertifiedKey, VALIDITY};
 use certificates::{Details, Purpose};
+use cli_support::output::print;
 use k8s::Connection;
 use serde::Deserialize;
 use serde_json::{Value, json};
-
-use crate::output::print;
 
 /// The annotation that says for which request a certificate was issued.
 const ISSUED_FOR: &str = "causeway/issued-for";
@@ -113,6 +112,6 @@ impl Secrets<'_> {
 }
 
 fn text(secret: &Value, key: &str) -> Result<String> {
-    crate::kubernetes::secret_text(secret, key)
+    cli_support::kubernetes::secret_text(secret, key)
         .with_context(|| format!("Secret {} has no {key} in PEM", secret["metadata"]["name"]))
 }

@@ -1,11 +1,10 @@
 //! Makes CoreDNS answer for the names of ServiceImports.
 
 use anyhow::{Context, Result, ensure};
+use cli_support::kubernetes::name;
+use cli_support::output::print;
 use k8s::{ApiServerOptions, Connection};
 use serde_json::{Value, json};
-
-use crate::kubernetes::name;
-use crate::output::print;
 
 /// The first version with the option `multicluster`. An older one would no longer start.
 const SINCE: [u32; 3] = [1, 12, 2];

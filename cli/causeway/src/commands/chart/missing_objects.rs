@@ -5,11 +5,10 @@
 use std::time::Duration;
 
 use anyhow::{Context, Result};
+use cli_support::output::print;
 use k8s::{Connection, RequestError};
 use serde::Deserialize;
 use serde_json::Value;
-
-use crate::output::print;
 
 /// How often, and at which interval, to try an object of an unknown kind. A new CRD is served within seconds.
 const TRIES: (u32, Duration) = (60, Duration::from_millis(500));

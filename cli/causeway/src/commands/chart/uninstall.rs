@@ -7,9 +7,8 @@ use std::path::{Path, PathBuf};
 use std::time::{Duration, Instant};
 
 use anyhow::{Context, Result};
+use cli_support::output::print;
 use k8s::{ApiServerOptions, Connection};
-
-use crate::output::print;
 
 const POLL: Duration = Duration::from_secs(1);
 /// Longest wait for the nodes. Helm waits five minutes for a hook.

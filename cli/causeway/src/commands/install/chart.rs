@@ -4,10 +4,9 @@ use std::fs;
 use std::path::{Path, PathBuf};
 
 use anyhow::{Context, Result, ensure};
+use cli_support::kubernetes::{Cluster, helm};
 use serde_json::Value;
 use tempfile::TempDir;
-
-use crate::kubernetes::{Cluster, helm};
 
 /// The files of `deploy/helm/causeway`, by their names in it.
 const FILES: &[(&str, &[u8])] = include!(concat!(env!("OUT_DIR"), "/chart.rs"));

@@ -3,10 +3,9 @@
 use std::net::Ipv4Addr;
 
 use anyhow::Result;
+use cli_support::kubernetes::{Cluster, items, service_ranges};
 use model::{ClusterName, Prefix};
 use serde_json::{Value, json};
-
-use crate::kubernetes::{Cluster, items, service_ranges};
 
 /// Distributions whose runtime looks elsewhere for plugins: a label of their nodes, their name, `cni.binPath` and
 /// `cni.confPath`.

@@ -1,9 +1,8 @@
 //! The Helm values of a command line.
 
 use anyhow::{Context, Result};
+use cli_support::kubernetes::helm;
 use serde_json::{Value, json};
-
-use crate::kubernetes::helm;
 
 /// Helm values
 #[derive(clap::Args)]

@@ -4,14 +4,13 @@ use std::process::ExitCode;
 
 use anyhow::{Context, Result, bail, ensure};
 use api::{ClusterHealth, paths};
+use cli_support::client::Socket;
+use cli_support::output::print;
 use kvstore::{Backend, KEY_LEASE_TTL, Range};
+use kvstore_commands::default_store;
 use model::{ClusterName, NodeName};
 use operator::NodeKeys;
 use wire::own;
-
-use crate::client::Socket;
-use crate::commands::kvstore::default_store;
-use crate::output::print;
 
 #[derive(clap::Args)]
 pub(super) struct Args {

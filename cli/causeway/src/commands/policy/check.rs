@@ -5,9 +5,8 @@ use std::path::PathBuf;
 use std::process::ExitCode;
 
 use anyhow::Result;
+use cli_support::output::{Form, Output, Tone, paint, print, visible};
 use policy_check::{File, FlowResult, ObjectState, Report, State};
-
-use crate::output::{Form, Output, Tone, paint, print, visible};
 
 /// Exits with 1 if an object is refused
 #[derive(clap::Args)]

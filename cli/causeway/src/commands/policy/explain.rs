@@ -5,10 +5,9 @@ use std::process::ExitCode;
 
 use anyhow::{Result, bail};
 use api::{PolicyTrace, TraceDirection, TraceParty, TraceVerdict, paths};
-
-use crate::client::encode;
-use crate::output::{Form, Tone, paint, print, visible};
-use crate::view::View;
+use cli_support::client::encode;
+use cli_support::output::{Form, Tone, paint, print, visible};
+use cli_support::view::View;
 
 /// How many refused policies are named.
 const REFUSED: usize = 5;

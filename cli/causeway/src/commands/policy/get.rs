@@ -2,9 +2,8 @@
 
 use anyhow::Result;
 use api::{PolicyEntry, RefusedPolicy, paths};
-
-use crate::output::{Form, print};
-use crate::view::View;
+use cli_support::output::{Form, print};
+use cli_support::view::View;
 
 /// Prints the rules in force, and for people the refused policies below them. Programs take each entry of the list for
 /// a rule in force, so for them the refused policies are only mentioned on standard error.

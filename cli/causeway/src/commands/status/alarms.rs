@@ -1,9 +1,8 @@
 //! The alarms in `causeway status`. Alarms with the same cause share a line, and all of them fit on a screen.
 
 use api::{AlarmGroup, AlarmSummary, Healthz};
-
-use super::short::{COLUMNS, shorten};
-use crate::output::{Tone, paint, visible};
+use cli_support::abridge::{COLUMNS, shorten};
+use cli_support::output::{Tone, paint, visible};
 
 /// How many groups are shown, if there is space.
 const GROUPS: usize = 8;

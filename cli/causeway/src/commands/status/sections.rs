@@ -5,10 +5,8 @@ use std::cmp::Reverse;
 use std::fmt::Write;
 
 use api::{ClusterMesh, Controller, Healthz, IpamStatus, MapUse, RejectedCount, RemoteCluster};
-
-use super::short::{first, shorten};
-use crate::commands::clustermesh;
-use crate::output::{Tone, paint, visible};
+use cli_support::abridge::{first, shorten};
+use cli_support::output::{Tone, paint, visible};
 
 /// How many lines of a kind are shown.
 const SHOWN: usize = 3;
@@ -36,11 +34,11 @@ pub(super) fn ipam(pools: &[IpamStatus], verbose: bool) -> String {
 /// A single remote cluster with all details; several with one line each, those that are not ready first.
 pub(super) fn mesh(mesh: &ClusterMesh, verbose: bool) -> String {
     if verbose {
-        return clustermesh::block(mesh);
+        return clustermesh_commands::block(mesh);
     }
     if let [cluster] = &mesh.clusters[..] {
         let cluster = RemoteCluster { status: shorten(&cluster.status, ERRORS), ..cluster.clone() };
-        return clustermesh::block(&ClusterMesh { clusters: vec![cluster], ..mesh.clone() });
+        return clustermesh_commands::block(&ClusterMesh { clusters: vec![cluster], ..mesh.clone() });
     }
     let ready = mesh.clusters.iter().filter(|cluster| cluster.ready).count();
     let (total, services) = (mesh.clusters.len(), mesh.num_global_services);

@@ -5,6 +5,8 @@ use api::{
     NodeHealth, PathHealth, RejectedCount, RemoteCluster, SourceStaleness, Versions,
 };
 
+use cli_support::abridge;
+
 use super::*;
 
 fn status(state: State, msg: &str) -> Status {
@@ -102,9 +104,9 @@ fn one_screen_holds_any_number_of_alarms_and_causes() {
         let health = with_alarms(causes, count, &message);
         let text = text(&health, false, "");
         assert!(
-            short::rows(&text) <= 50 && text.len() < 5_000,
+            abridge::rows(&text) <= 50 && text.len() < 5_000,
             "{causes} causes, {} rows:\n{text}",
-            short::rows(&text)
+            abridge::rows(&text)
         );
         let more = causes > 8;
         assert_eq!(text.contains(" more: causeway status --verbose"), more, "{text}");
@@ -117,7 +119,7 @@ fn one_screen_holds_any_number_of_alarms_and_causes() {
 fn one_screen_holds_a_large_cluster_in_which_everything_is_wrong() {
     let health = storm(with_alarms(500, 3, &"unknown field, ".repeat(50)));
     let text = text(&health, false, "");
-    assert!(short::rows(&text) <= 50, "{} rows:\n{text}", short::rows(&text));
+    assert!(abridge::rows(&text) <= 50, "{} rows:\n{text}", abridge::rows(&text));
     for part in [
         "and 508 more clusters: causeway clustermesh status",
         "and 6 more controllers: causeway status --verbose",
@@ -146,6 +148,6 @@ fn verbose_leaves_nothing_out() {
 fn alarms_of_an_earlier_agent_fit_too() {
     let health = Healthz { alarm_summary: None, ..with_alarms(500, 1, &"unknown field, ".repeat(50)) };
     let text = text(&health, false, "");
-    assert!(short::rows(&text) <= 50 && text.contains("and 492 more: causeway status --verbose"), "{text}");
+    assert!(abridge::rows(&text) <= 50 && text.contains("and 492 more: causeway status --verbose"), "{text}");
     assert!(text.contains("Alarm:         k8s/0.yaml:0: unknown field"), "{text}");
 }

@@ -1,5 +1,6 @@
+use cli_support::kubernetes::helm::merge;
+
 use super::*;
-use crate::kubernetes::helm::merge;
 
 fn found(facts: &Facts, given: Value) -> Value {
     let mut all = json!({});

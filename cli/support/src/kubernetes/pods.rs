@@ -1,0 +1,123 @@
+//! Finds pods, and runs commands in their containers.
+
+use std::time::Duration;
+
+use anyhow::{Context, Result, anyhow, bail};
+use k8s_openapi::api::core::v1;
+use kube::api::{Api, AttachParams};
+use serde::de::DeserializeOwned;
+use serde_json::Value;
+use tokio::io::{AsyncRead, AsyncReadExt};
+
+use super::Cluster;
+
+/// The container of an agent's pod.
+pub const AGENT: &str = "agent";
+
+/// How much of each output of a command is read.
+const MAX_OUTPUT: u64 = 32 << 20;
+
+/// What commands need to know of a pod.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub struct Pod {
+    pub namespace: String,
+    pub name: String,
+    pub node: String,
+    /// The address of its node.
+    pub host_ip: String,
+    pub is_ready: bool,
+}
+
+/// What a command printed.
+#[derive(Debug)]
+pub struct Printed {
+    pub is_success: bool,
+    pub stdout: String,
+    pub stderr: String,
+    /// Standard output, if it is no text.
+    binary: Option<Vec<u8>>,
+}
+
+// === impl Cluster ===
+
+impl Cluster {
+    /// The pods of all agents.
+    pub async fn agents(&self) -> Result<Vec<Pod>> {
+        self.pods(&self.namespace, "k8s-app=causeway").await
+    }
+
+    /// The pods with a label, by name, except those that are being deleted.
+    pub async fn pods(&self, namespace: &str, label: &str) -> Result<Vec<Pod>> {
+        let path = format!("/api/v1/namespaces/{namespace}/pods?labelSelector={}", label.replace('=', "%3D"));
+        let pods = self.list(&path).await?;
+        Ok(pods.iter().filter(|pod| pod["metadata"]["deletionTimestamp"].is_null()).map(Pod::of).collect())
+    }
+
+    /// Runs a command in a container. That it fails is not an error.
+    pub async fn exec(&self, pod: &Pod, container: &str, command: &[&str], limit: Duration) -> Result<Printed> {
+        let run = async {
+            let pods = Api::<v1::Pod>::namespaced(self.client.clone(), &pod.namespace);
+            let parameters = AttachParams::default().container(container);
+            let mut process = pods.exec(&pod.name, command.iter().copied(), &parameters).await?;
+            let status = process.take_status().context("it has no status")?;
+            let (stdout, stderr) = tokio::try_join!(read(process.stdout()), read(process.stderr()))?;
+            let status = status.await.context("the connection ended before the command")?;
+            let is_success = status.status.as_deref() == Some("Success");
+            if !is_success && status.reason.as_deref() != Some("NonZeroExitCode") {
+                bail!("{}", status.message.unwrap_or_default());
+            }
+            let text = |bytes: &[u8]| String::from_utf8_lossy(bytes).into_owned();
+            let (stdout, binary) = match String::from_utf8(stdout) {
+                Ok(stdout) => (stdout, None),
+                Err(error) => (text(error.as_bytes()), Some(error.into_bytes())),
+            };
+            Ok(Printed { is_success, stdout, stderr: text(&stderr), binary })
+        };
+        let printed =
+            tokio::time::timeout(limit, run).await.unwrap_or_else(|_| Err(anyhow!("no end within {limit:?}")));
+        printed.with_context(|| format!("run `{}` in pod {}", command.join(" "), pod.name))
+    }
+}
+
+// === impl Pod ===
+
+impl Pod {
+    pub fn of(pod: &Value) -> Self {
+        let text = |pointer: &str| pod.pointer(pointer).and_then(Value::as_str).unwrap_or_default().to_owned();
+        let mut conditions = pod["status"]["conditions"].as_array().into_iter().flatten();
+        Self {
+            namespace: text("/metadata/namespace"),
+            name: text("/metadata/name"),
+            node: text("/spec/nodeName"),
+            host_ip: text("/status/hostIP"),
+            is_ready: conditions.any(|condition| condition["type"] == "Ready" && condition["status"] == "True"),
+        }
+    }
+}
+
+// === impl Printed ===
+
+impl Printed {
+    /// The bytes that the command printed, if it has succeeded.
+    pub fn bytes(self) -> Result<Vec<u8>> {
+        anyhow::ensure!(self.is_success, "{}", self.stderr.trim().trim_start_matches("error: "));
+        Ok(self.binary.unwrap_or_else(|| self.stdout.into_bytes()))
+    }
+
+    /// The JSON that the command printed, whether it failed or not; else its error.
+    pub fn json<T: DeserializeOwned>(&self) -> Result<T> {
+        serde_json::from_str(&self.stdout).map_err(|error| match self.stderr.trim() {
+            "" => anyhow!("its output is not understood: {error}"),
+            said => anyhow!("{}", said.trim_start_matches("error: ")),
+        })
+    }
+}
+
+async fn read(stream: Option<impl AsyncRead + Unpin>) -> Result<Vec<u8>> {
+    let mut bytes = Vec::new();
+    if let Some(stream) = stream {
+        stream.take(MAX_OUTPUT + 1).read_to_end(&mut bytes).await?;
+    }
+    anyhow::ensure!(bytes.len() as u64 <= MAX_OUTPUT, "it printed more than {MAX_OUTPUT} bytes");
+    Ok(bytes)
+}

@@ -1,0 +1,190 @@
+//! Prints lists as a table, JSON or YAML, with colours on a terminal.
+
+use std::io::{self, IsTerminal, Write};
+
+use anyhow::Result;
+use comfy_table::{ContentArrangement, Table, presets};
+use serde::Serialize;
+
+mod escape;
+mod jsonpath;
+
+pub use escape::{print_exactly, print_names};
+
+/// The format of the output.
+#[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
+pub enum Form {
+    /// Table
+    #[default]
+    Table,
+    /// JSON
+    Json,
+    /// YAML
+    Yaml,
+    /// The parts of the JSON that a template selects.
+    JsonPath(&'static str),
+}
+
+/// `-o`.
+#[derive(Debug, Clone, Copy, clap::Args)]
+pub struct Output {
+    /// Output format: table, json, yaml, or jsonpath=TEMPLATE such as jsonpath='{[*].id}'
+    #[arg(long, short, global = true, value_name = "FORM", default_value = "table", value_parser = form)]
+    pub output: Form,
+}
+
+fn form(text: &str) -> Result<Form, String> {
+    match (text, text.strip_prefix("jsonpath=")) {
+        // Cilium's name for it.
+        ("table" | "summary", _) => Ok(Form::Table),
+        ("json", _) => Ok(Form::Json),
+        ("yaml", _) => Ok(Form::Yaml),
+        (_, Some(template)) => {
+            jsonpath::check(template)?;
+            // Set once, and used until the program ends.
+            Ok(Form::JsonPath(Box::leak(template.to_owned().into_boxed_str())))
+        }
+        _ => Err("there are table, json, yaml and jsonpath=TEMPLATE".to_owned()),
+    }
+}
+
+/// Formats a Unix time in milliseconds as the time of day in UTC: `14:03:22.117`.
+pub fn time_of_day(millis: u64) -> String {
+    let (seconds, rest) = (millis / 1000 % 86_400, millis % 1000);
+    format!("{:02}:{:02}:{:02}.{rest:03}", seconds / 3600, seconds / 60 % 60, seconds % 60)
+}
+
+/// A severity, for colours.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum Tone {
+    Good,
+    Doubtful,
+    Bad,
+}
+
+impl Output {
+    /// Prints a list of values, or a table with a header.
+    pub fn list<T: Serialize>(self, head: &[&str], values: &[T], row: impl Fn(&T) -> Vec<String>) -> Result<()> {
+        match self.output {
+            Form::Table => print(&columns(head, values.iter().map(row), width())),
+            _ => self.value(&values),
+        }
+    }
+
+    /// Prints one value as JSON or YAML. For a table it prints YAML, which is as readable.
+    pub fn value<T: Serialize>(self, value: &T) -> Result<()> {
+        match self.output {
+            Form::Json => print(&format!("{}\n", serde_json::to_string_pretty(value)?)),
+            Form::JsonPath(template) => {
+                let text = jsonpath::render(template, &serde_json::to_value(value)?).map_err(anyhow::Error::msg)?;
+                print(&format!("{text}\n"))
+            }
+            _ => print(&serde_saphyr::to_string(value)?),
+        }
+    }
+}
+
+/// The width of the terminal; `None` if the output is not a terminal, and lines are not wrapped.
+pub fn width() -> Option<u16> {
+    let stdout = io::stdout();
+    stdout.is_terminal().then(|| terminal_size::terminal_size_of(stdout).map(|(width, _)| width.0)).flatten()
+}
+
+/// Formats aligned columns, wrapped to `width`, without blanks at line ends.
+pub fn columns(head: &[&str], rows: impl Iterator<Item = Vec<String>>, width: Option<u16>) -> String {
+    let mut table = Table::new();
+    table.load_preset(presets::NOTHING).set_content_arrangement(ContentArrangement::Disabled);
+    if let Some(width) = width {
+        table.set_content_arrangement(ContentArrangement::Dynamic).set_width(width);
+    }
+    if !head.is_empty() {
+        table.set_header(head.iter().map(ToString::to_string));
+    }
+    for row in rows {
+        table.add_row(row.iter().map(|cell| visible(cell)));
+    }
+    for column in table.column_iter_mut() {
+        column.set_padding((0, 2));
+    }
+    table.lines().map(|line| format!("{}\n", line.trim_end())).collect()
+}
+
+/// Escapes control characters except line ends, so that text from others cannot control the terminal.
+pub fn visible(text: &str) -> String {
+    let mut shown = String::with_capacity(text.len());
+    for c in text.chars() {
+        if c.is_control() && c != '\n' { shown.extend(c.escape_default()) } else { shown.push(c) }
+    }
+    shown
+}
+
+/// Formats an error for standard error. It may contain user input or a server's response, so passwords in URLs and
+/// control characters are hidden, as in log lines.
+pub fn complaint(text: impl std::fmt::Display) -> String {
+    visible(&runtime::without_passwords(&text.to_string()))
+}
+
+/// Adds a colour if standard output is a terminal and `NO_COLOR` is not set.
+pub fn paint(tone: Tone, text: &str) -> String {
+    let set = |name: &str| std::env::var_os(name).is_some_and(|value| !value.is_empty());
+    let dumb = std::env::var_os("TERM").is_some_and(|term| term == "dumb");
+    if !io::stdout().is_terminal() || set("NO_COLOR") || dumb {
+        return text.to_owned();
+    }
+    let code = match tone {
+        Tone::Good => 32,
+        Tone::Doubtful => 33,
+        Tone::Bad => 31,
+    };
+    format!("\x1b[{code}m{text}\x1b[0m")
+}
+
+/// The reader of the output has closed the pipe (`| head`), which is no error.
+#[derive(Debug)]
+pub struct ReaderGone;
+
+impl std::fmt::Display for ReaderGone {
+    fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
+        f.write_str("the reader of the output has gone")
+    }
+}
+
+impl std::error::Error for ReaderGone {}
+
+/// Prints text. [`ReaderGone`] ends the program successfully.
+pub fn print(text: &str) -> Result<()> {
+    print_bytes(text.as_bytes())
+}
+
+fn print_bytes(bytes: &[u8]) -> Result<()> {
+    let mut stdout = io::stdout();
+    match stdout.write_all(bytes).and_then(|()| stdout.flush()) {
+        Err(error) if error.kind() == io::ErrorKind::BrokenPipe => Err(ReaderGone.into()),
+        result => Ok(result?),
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn columns_are_aligned_and_cells_of_several_lines_stay_in_theirs() {
+        let rows = [vec!["1".to_owned(), "a\nb".to_owned(), "x".to_owned()]];
+        assert_eq!(columns(&["ID", "LABELS", "Z"], rows.into_iter(), None), "ID  LABELS  Z\n1   a       x\n    b\n");
+    }
+
+    #[test]
+    fn a_terminal_s_width_is_kept_and_a_pipe_has_none() {
+        let row = || [vec!["k8s:app=frontend k8s:team=shop k8s:tier=web".to_owned(), "ready".to_owned()]].into_iter();
+        let narrow = columns(&["LABELS", "STATUS"], row(), Some(30));
+        assert!(narrow.lines().all(|line| line.chars().count() <= 30) && narrow.lines().count() > 2, "{narrow}");
+        assert_eq!(columns(&["LABELS", "STATUS"], row(), None).lines().count(), 2);
+    }
+
+    #[test]
+    fn names_from_elsewhere_do_not_steer_the_terminal() {
+        let rows = [vec!["a\x1b[2Jb\rc".to_owned()]];
+        assert_eq!(columns(&["NAME"], rows.into_iter(), None), "NAME\na\\u{1b}[2Jb\\rc\n");
+    }
+}
