@@ -30,17 +30,11 @@ const ROWS: [u32; 41] = [
 /// Minimum number of files per kind. Fewer would prove little.
 const LEAST: usize = 8;
 
-#[test]
-fn bad_inputs_that_need_no_mesh_are_refused() {
-    if nix::unistd::geteuid().is_root() {
-        // As root, an agent that wrongly accepts its input would change this machine. The other test runs these files
-        // in namespaces.
-        println!("as root these files run in namespaces, with the others");
-        return;
-    }
-    let folder = tempfile::tempdir().unwrap();
-    let program = Program::new(folder.path(), None).unwrap();
-    let cases = cases(&program.variables).unwrap();
+/// As root, an agent that wrongly accepts its input would change this machine, so root runs them in namespaces.
+fn run_those_that_need_no_root() {
+    let folder = tempfile::tempdir().expect("a folder");
+    let program = Program::new(folder.path(), None).expect("a place for programs");
+    let cases = cases(&program.variables).expect("the files are valid");
     let alone: Vec<&Case> = cases.iter().filter(|case| !case.needs_root()).collect();
     println!("ran {} of {} files: the others need root", alone.len(), cases.len());
     report(alone.into_iter().map(|case| (case, program.check(case))));
@@ -48,6 +42,9 @@ fn bad_inputs_that_need_no_mesh_are_refused() {
 
 #[test]
 fn bad_inputs_are_refused() {
+    if !nix::unistd::geteuid().is_root() {
+        run_those_that_need_no_root();
+    }
     let Some(_machine) = crate::lock_machine("bad_inputs") else { return };
     let folder = tempfile::tempdir().unwrap();
     let mut live = Live::start(folder.path()).expect("a cluster comes up");

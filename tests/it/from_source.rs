@@ -1,5 +1,5 @@
 //! `cargo install --git` must build the two binaries from a git URL outside of any checkout, and they must be
-//! sufficient for the demo. Only `cargo xtask test --long` builds them.
+//! sufficient for the demo.
 
 use std::path::Path;
 use std::process::{Command, Stdio};
@@ -7,18 +7,30 @@ use std::process::{Command, Stdio};
 use anyhow::{Context, Result, ensure};
 
 #[test]
-fn cargo_installs_from_a_git_url_what_runs_the_demo() {
-    let Some(_machine) = crate::lock_machine("from source") else { return };
-    scenario().expect("install from a git URL, and run the demo");
+fn a_clone_has_every_crate_of_the_binaries() -> Result<()> {
+    let (folder, repository) = (tempfile::tempdir()?, tempfile::tempdir()?);
+    let repository = commit_the_tree(repository.path())?;
+    done(Command::new("git").args(["clone", "--quiet", &repository]).arg(folder.path()))?;
+    let packages = ["tree", "--locked", "--edges=no-dev", "--package=causeway", "--package=causeway-cni"];
+    done(Command::new("cargo").args(packages).current_dir(&folder)).map(drop)
 }
 
-fn scenario() -> Result<()> {
-    let checkout = Path::new(env!("CARGO_MANIFEST_DIR")).parent().context("the tests lie in the checkout")?;
-    // Always use the same path, because Cargo permanently keeps a copy of each URL.
-    let kept = checkout.join("target/from-source");
-    let repository = kept.join("causeway.git");
+#[test]
+#[ignore = "needs --long: it compiles every dependency once more"]
+fn cargo_installs_from_a_git_url_what_runs_the_demo() {
+    let Some(_machine) = crate::lock_machine("from source") else { return };
+    install().expect("install from a git URL, and run the demo");
+}
+
+fn checkout() -> Result<&'static Path> {
+    Path::new(env!("CARGO_MANIFEST_DIR")).parent().context("the tests lie in the checkout")
+}
+
+/// Returns the path of a new repository in this folder.
+fn commit_the_tree(folder: &Path) -> Result<String> {
+    let (checkout, repository) = (checkout()?, folder.join("causeway.git"));
     std::fs::remove_dir_all(&repository).ok();
-    std::fs::create_dir_all(&kept)?;
+    std::fs::create_dir_all(folder)?;
     let repository = repository.to_str().context("the checkout's path is no text")?;
     done(Command::new("git").args(["init", "--quiet", "--bare", repository]))?;
     // Contains uncommitted changes, too, but no ignored files.
@@ -29,15 +41,13 @@ fn scenario() -> Result<()> {
     };
     git(&["add", "--all"])?;
     git(&["commit", "--quiet", "--message=the tree under test"])?;
+    Ok(repository.to_owned())
+}
 
-    let folder = tempfile::tempdir()?;
-    // The build compiles every dependency once more, which takes minutes. A short run ends where it would begin.
-    if !std::env::var("CAUSEWAY_TEST_LONG").is_ok_and(|value| value == "1") {
-        done(Command::new("git").args(["clone", "--quiet", repository]).arg(folder.path()))?;
-        let packages = ["tree", "--locked", "--edges=no-dev", "--package=causeway", "--package=causeway-cni"];
-        return done(Command::new("cargo").args(packages).current_dir(&folder)).map(drop);
-    }
-
+fn install() -> Result<()> {
+    // Always use the same path, because Cargo permanently keeps a copy of each URL.
+    let kept = checkout()?.join("target/from-source");
+    let (repository, folder) = (commit_the_tree(&kept)?, tempfile::tempdir()?);
     // Cargo assumes that sources below its home never change, so it would reuse our crates of an earlier run.
     done(Command::new("cargo").args(["clean", "--quiet", "--workspace", "--target-dir"]).arg(kept.join("target")))?;
 

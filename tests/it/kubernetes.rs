@@ -1,14 +1,15 @@
 //! Runs a real kube-apiserver on the embedded store. Objects are created, watched, listed in pages and updated while
-//! the store is killed and restarted. Nothing may be lost. `cargo xtask interop` builds the server, which takes
-//! minutes.
+//! the store is killed and restarted. Nothing may be lost.
 #![expect(clippy::unwrap_used, reason = "a test may fail where it stands")]
 
 use std::io::{BufRead, BufReader};
-use std::path::{Path, PathBuf};
+use std::path::Path;
 use std::process::{Child, Command, Stdio};
 use std::time::{Duration, Instant};
 
 use testbed::Binaries;
+
+use crate::interop::peer::slow_binary;
 
 const TOKEN: &str = "trial";
 
@@ -41,11 +42,6 @@ impl Drop for Process {
     }
 }
 
-fn peer(name: &str) -> PathBuf {
-    let target = Binaries::beside_us().unwrap().causeway.parent().unwrap().parent().unwrap().to_owned();
-    target.join("peers").join(name)
-}
-
 fn free_port() -> u16 {
     portpicker::pick_unused_port().expect("a port is free")
 }
@@ -66,7 +62,7 @@ fn store(kind: Kind, port: u16, dir: &Path) -> Process {
     ]);
     let program = match kind {
         Kind::Embedded => Binaries::beside_us().unwrap().causeway,
-        Kind::Etcd => peer("etcd-3.6.16"),
+        Kind::Etcd => slow_binary("etcd-3.6.16"),
     };
     Process::start(&program, &words, &dir.join("store.log"))
 }
@@ -89,7 +85,7 @@ fn api_server(port: u16, store: u16, dir: &Path) -> Process {
         "--service-account-issuer=https://kubernetes.default.svc".to_owned(),
         "--service-cluster-ip-range=10.96.0.0/16".to_owned(),
     ];
-    Process::start(&peer("kube-apiserver"), &words, &dir.join("api-server.log"))
+    Process::start(&slow_binary("kube-apiserver"), &words, &dir.join("api-server.log"))
 }
 
 /// Runs the client against one kind of store; returns its measurements.
@@ -98,7 +94,7 @@ fn trial(kind: Kind) -> String {
     let (store_port, port) = (free_port(), free_port());
     let mut running = store(kind, store_port, dir.path());
     let _api_server = api_server(port, store_port, dir.path());
-    let mut client = Command::new(peer("kube-client"))
+    let mut client = Command::new(slow_binary("kube-client"))
         .args([format!("--server=https://127.0.0.1:{port}"), format!("--token={TOKEN}")])
         .stdout(Stdio::piped())
         .stderr(Stdio::piped())
@@ -128,12 +124,9 @@ fn trial(kind: Kind) -> String {
 }
 
 #[test]
+#[ignore = "needs --long: kube-apiserver takes minutes to build"]
 fn a_kubernetes_api_server_loses_nothing_when_its_store_is_killed() {
     let _shared = crate::share_machine();
-    if !peer("kube-apiserver").exists() || !peer("kube-client").exists() {
-        println!("SKIP: there is no target/peers/kube-apiserver; cargo xtask interop builds it in about seven minutes");
-        return;
-    }
     let began = Instant::now();
     for kind in [Kind::Etcd, Kind::Embedded] {
         println!("kube-apiserver on {kind:?}: {}", trial(kind));

@@ -176,16 +176,8 @@ fn is_ready(port: u16) -> bool {
 }
 
 /// Returns the path of Cilium's program, if it was built.
-fn stock() -> Option<PathBuf> {
-    let peers = Binaries::beside_us().unwrap().causeway.parent().unwrap().parent().unwrap().join("peers");
-    let program = peers.join("clustermesh-apiserver");
-    if !program.exists() {
-        println!(
-            "SKIP: there is no target/peers/clustermesh-apiserver; cargo xtask interop builds it in about five minutes"
-        );
-        return None;
-    }
-    Some(program)
+fn stock() -> PathBuf {
+    crate::interop::peer::slow_binary("clustermesh-apiserver")
 }
 
 /// Starts the kvstoremesh of cluster west and waits until it is ready. It copies the clusters in `mesh` into the store
@@ -235,9 +227,10 @@ fn api_server(authority: &Authority, dir: &Path, name: &str, id: u8) -> (Command
 
 /// Exports the objects of the dump with our API server, and copies them with Cilium's mirror.
 #[test]
+#[ignore = "needs --long: Cilium's clustermesh-apiserver takes minutes to build"]
 fn stock_kvstoremesh_mirrors_what_our_api_server_makes_of_objects() {
     crate::without_mesh(async {
-        let Some(program) = stock() else { return };
+        let program = stock();
         let dir = tempfile::tempdir().unwrap();
         let authority = Authority::new(dir.path());
         let west = Store::start(&authority, dir.path().join("west"));
@@ -316,10 +309,9 @@ fn an_api_server_mirrors_other_clusters_into_its_own_store() {
 const STOCK: [&str; 3] = ["kvstoremesh", "--enable-gops=false", "--shell-sock-path="];
 
 #[test]
+#[ignore = "needs --long: Cilium's clustermesh-apiserver takes minutes to build"]
 fn stock_kvstoremesh_mirrors_over_tls_what_its_user_may_read() {
-    if let Some(program) = stock() {
-        mirrors_over_tls(&program, &STOCK);
-    }
+    mirrors_over_tls(&stock(), &STOCK);
 }
 
 #[test]

@@ -52,17 +52,16 @@ mod two_clusters;
 
 use std::path::{Path, PathBuf};
 use std::sync::{PoisonError, RwLock, RwLockReadGuard, RwLockWriteGuard};
-use std::time::Instant;
 
 use testbed::demo::Demo;
 use testbed::{Binaries, Mesh, Plan, StoreKind};
 
-/// A test with a mesh runs alone. Other tests would take its CPU time, and their resources could not be distinguished
-/// from its leftovers.
+/// A process has one mesh at a time, because their names would clash. `cargo xtask test` gives each test a process and
+/// a sandbox of its own, so that meshes run side by side.
 static MACHINE: RwLock<()> = RwLock::new(());
 
 /// Locks the machine for a test that starts a mesh. Without root, or in a quick run, prints SKIP and returns `None`.
-fn lock_machine(test: &str) -> Option<Alone> {
+fn lock_machine(test: &str) -> Option<RwLockWriteGuard<'static, ()>> {
     let root = nix::unistd::geteuid().is_root();
     let quick = std::env::var("CAUSEWAY_TEST_QUICK").is_ok_and(|value| value == "1");
     if !root || quick {
@@ -72,24 +71,7 @@ fn lock_machine(test: &str) -> Option<Alone> {
         return None;
     }
     // Ignore a poisoned lock: a failed test has removed its mesh.
-    let _lock = MACHINE.write().unwrap_or_else(PoisonError::into_inner);
-    Some(Alone { _lock, since: Instant::now() })
-}
-
-/// The lock of a test that runs alone. It prints how long it was held, because these times add up to that of the whole run.
-struct Alone {
-    _lock: RwLockWriteGuard<'static, ()>,
-    since: Instant,
-}
-
-impl Drop for Alone {
-    fn drop(&mut self) {
-        println!(
-            "ran alone for {} s: {}",
-            self.since.elapsed().as_secs(),
-            std::thread::current().name().unwrap_or_default()
-        );
-    }
+    Some(MACHINE.write().unwrap_or_else(PoisonError::into_inner))
 }
 
 /// Shares the machine with other tests that start no mesh.

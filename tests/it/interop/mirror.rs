@@ -8,7 +8,7 @@ use std::time::{Duration, Instant};
 use anyhow::{Context, Result, ensure};
 use serde_json::Value;
 use testbed::demo::dump;
-use testbed::{Binaries, Mesh, PodSpec, Process, StoreKind, wait_until};
+use testbed::{Mesh, PodSpec, Process, StoreKind, wait_until};
 
 use super::simulated_nodes;
 
@@ -32,29 +32,16 @@ pub(super) const COPIED: [(&str, &str, &str); 4] = [
 ];
 
 #[test]
+#[ignore = "needs --long: Cilium's clustermesh-apiserver takes minutes to build"]
 fn stock_kvstoremesh_of_three_releases_mirrors_our_cluster_for_our_agent() {
     let test = "stock_kvstoremesh_of_three_releases_mirrors_our_cluster_for_our_agent";
     let Some(_machine) = crate::lock_machine(test) else { return };
-    let ours = Binaries::beside_us().unwrap().causeway;
-    let peers = ours.parent().unwrap().parent().unwrap().join("peers");
-    let built = |(_, name, _): &&(&str, &str, bool)| peers.join(name).exists();
-    let releases: Vec<_> = RELEASES.iter().filter(built).collect();
-    if releases.len() < RELEASES.len() {
-        println!(
-            "SKIP: ran {} of {} releases; cargo xtask interop builds the others in minutes each",
-            releases.len(),
-            RELEASES.len()
-        );
-    }
-    if releases.is_empty() {
-        return;
-    }
     for kind in simulated_nodes::kinds(test) {
         let folder = tempfile::tempdir_in("/dev/shm").unwrap();
         let mut fixture = Fixture::start(kind, folder.path()).expect("our clusters come up");
-        for (release, name, socket) in releases.iter().copied() {
+        for (release, name, socket) in RELEASES {
             let started = Instant::now();
-            let said = fixture.mirrors(&peers.join(name), release, *socket);
+            let said = fixture.mirrors(&super::peer::slow_binary(name), release, socket);
             let said = said.unwrap_or_else(|error| panic!("{kind}: kvstoremesh {release}: {error:#}"));
             println!("{kind}: kvstoremesh {release}: {said} ({:.1} s)", started.elapsed().as_secs_f64());
         }

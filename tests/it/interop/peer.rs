@@ -24,10 +24,9 @@ pub(crate) struct Peer {
     pub(crate) complaints: Vec<String>,
 }
 
-/// Returns the path of another project's program. If it was not built, as in CI, prints that the test is skipped.
+/// Returns the path of another project's program. If it was not built, prints that the test is skipped.
 pub(crate) fn binary(test: &str, name: &str) -> Option<PathBuf> {
-    let ours = Binaries::beside_us().expect("the tests lie beside the binaries").causeway;
-    let path = ours.parent()?.parent()?.join("peers").join(name);
+    let path = path(name);
     if path.exists() {
         return Some(path);
     }
@@ -36,12 +35,16 @@ pub(crate) fn binary(test: &str, name: &str) -> Option<PathBuf> {
     None
 }
 
-/// Whether tests with Cilium's clustermesh-apiserver run: they take minutes, and so does its first build.
-pub(crate) fn is_slow_run(test: &str) -> bool {
-    let is_wanted = ["CAUSEWAY_INTEROP", "CAUSEWAY_TEST_LONG"]
-        .iter()
-        .any(|name| std::env::var(name).is_ok_and(|value| value == "1"));
-    is_wanted && binary(test, "clustermesh-apiserver").is_some()
+/// The path of a program that only tests with `#[ignore]` need.
+pub(crate) fn slow_binary(name: &str) -> PathBuf {
+    let path = path(name);
+    assert!(path.exists(), "there is no {}: `cargo xtask test --long` builds it", path.display());
+    path
+}
+
+fn path(name: &str) -> PathBuf {
+    let ours = Binaries::beside_us().expect("the tests lie beside the binaries").causeway;
+    ours.ancestors().nth(2).expect("they lie in the build directory").join("peers").join(name)
 }
 
 impl Peer {

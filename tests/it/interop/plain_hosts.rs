@@ -9,7 +9,6 @@ use anyhow::{Context, Result, ensure};
 use testbed::server::Server;
 use testbed::{Cilium, ClusterPlan, Ledger, wait_until};
 
-use super::peer;
 use crate::hosts::{Host, Hosts, WITHIN};
 
 const PAGE: &str = include_str!("../../../docs/migration.md");
@@ -44,11 +43,9 @@ impl Drop for Run {
 }
 
 #[test]
+#[ignore = "needs --long: Cilium's clustermesh-apiserver takes minutes to build"]
 fn a_cilium_cluster_joins_clusters_on_plain_hosts() {
     let test = "a_cilium_cluster_joins_clusters_on_plain_hosts";
-    if !peer::is_slow_run(test) {
-        return;
-    }
     let Some(_machine) = crate::lock_machine(test) else { return };
     whole().unwrap_or_else(|error| panic!("{error:#}"));
 }

@@ -113,12 +113,13 @@ fn agree(reader: &mut Peer, witness: &mut Peer, what: &str) -> Duration {
 }
 
 #[test]
+#[ignore = "needs --long: Cilium's clustermesh-apiserver takes minutes to build"]
 fn our_kvstoremesh_reads_a_stock_one_and_a_stock_agent_reads_ours() {
     let test = "our_kvstoremesh_reads_a_stock_one_and_a_stock_agent_reads_ours";
     crate::without_mesh(async {
         let Some(_) = peer::binary(test, "interop-cilium") else { return };
         let ours = Binaries::beside_us().unwrap().causeway;
-        let Some(stock) = super::stock() else { return };
+        let stock = super::stock();
         let dir = tempfile::tempdir().unwrap();
         let at = |name: &str| dir.path().join(name);
         let (_east, east_url, mut east) = store(&at("east")).await;

@@ -52,13 +52,6 @@ impl Server {
         let options = user.map(|(name, password)| ConnectOptions::new().with_user(name, password));
         Client::connect([self.url()], options).await.unwrap()
     }
-
-    /// Returns the value of a metric without labels.
-    pub(super) fn metric(&self, name: &str) -> i64 {
-        let metrics = page(self.port, "/metrics").unwrap();
-        let value = metrics.lines().find_map(|line| line.strip_prefix(name)?.trim().parse().ok());
-        value.unwrap_or_else(|| panic!("no metric {name} in\n{metrics}"))
-    }
 }
 
 impl Drop for Server {

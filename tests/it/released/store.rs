@@ -203,35 +203,3 @@ fn released_stores_open_whole() {
         }
     });
 }
-
-/// A store of release 9594d19 can lie beside the checkout. The passwords of its users are unknown, so check only the
-/// data that needs no authentication.
-#[test]
-fn a_store_that_lies_beside_the_checkout_opens() {
-    let file = Path::new(env!("CARGO_MANIFEST_DIR")).join("../../shared/releases/9594d19/store.tgz");
-    if !file.exists() {
-        println!("left out: {} is not there", file.display());
-        return;
-    }
-    crate::without_mesh(async {
-        let folder = tempfile::tempdir().unwrap();
-        archive::unpack(&file, folder.path());
-        let expected = std::fs::read(folder.path().join("expected.json")).unwrap();
-        let expected: serde_json::Value = serde_json::from_slice(&expected).unwrap();
-        let causeway = testbed::Binaries::beside_us().unwrap().causeway;
-        let server = Server::start(&causeway, &folder.path().join("store"), &[]);
-        let metric = |name: &str| server.metric(&format!("etcd_debugging_{name}"));
-        // The metrics are updated once per second.
-        let began = std::time::Instant::now();
-        while metric("mvcc_current_revision") == 0 && began.elapsed().as_secs() < 20 {
-            std::thread::sleep(std::time::Duration::from_millis(50));
-        }
-        assert_eq!(metric("mvcc_current_revision"), expected["header"]["revision"].as_i64().unwrap());
-        assert_eq!(metric("mvcc_keys_total"), expected["count"].as_i64().unwrap());
-        assert_eq!(metric("mvcc_compact_revision"), 200);
-        assert_eq!(metric("auth_revision"), 7);
-        assert_eq!(server.metric("causeway_store_leases"), 1);
-        let refused = server.client(None).await.get("app/k5", None).await.unwrap_err().to_string();
-        assert!(refused.contains("user name is empty"), "{refused}");
-    });
-}

@@ -17,12 +17,9 @@ const TIMEOUT: &str = "1200";
 const MEMORY: &str = "2048";
 
 #[test]
+#[ignore = "needs --long: it boots them in an emulator"]
 fn the_datapath_works_on_older_kernels() {
-    let long = std::env::var("CAUSEWAY_TEST_LONG").is_ok_and(|value| value == "1");
-    let Some(kernels) = std::env::var_os("CAUSEWAY_TEST_KERNELS").filter(|_| long) else {
-        println!("older kernels: left out, `cargo xtask test --long` boots them");
-        return;
-    };
+    let kernels = std::env::var_os("CAUSEWAY_TEST_KERNELS").expect("`cargo xtask test --long` fetches the kernels");
     let mut trees: Vec<PathBuf> = fs::read_dir(&kernels).unwrap().map(|entry| entry.unwrap().path()).collect();
     trees.retain(|tree| tree.join("boot").exists());
     trees.sort();

@@ -13,7 +13,7 @@ use serde_json::json;
 use testbed::server::{self, Server};
 use testbed::{Cilium, Ledger, Mesh, Network, Plan, PodSpec, Process, wait_until};
 
-use super::super::peer::{self, Peer};
+use super::super::peer::Peer;
 use super::{identities, number_of, remove_causeway, start_causeway, stop_causeway};
 
 /// Cilium's mirror notices late that an API server was replaced.
@@ -23,11 +23,9 @@ const SHOWN: Duration = Duration::from_secs(200);
 type Answers = Mutex<Option<BTreeSet<String>>>;
 
 #[test]
+#[ignore = "needs --long: Cilium's clustermesh-apiserver takes minutes to build"]
 fn a_cluster_in_crd_mode_keeps_its_numbers_and_its_service_there_and_back() {
     let test = "a_cluster_in_crd_mode_keeps_its_numbers_and_its_service_there_and_back";
-    if !peer::is_slow_run(test) {
-        return;
-    }
     let Some(_machine) = crate::lock_machine(test) else { return };
     let folder = tempfile::tempdir().unwrap();
     whole(crate::plan(folder.path(), 3)).unwrap_or_else(|error| panic!("{error:#}"));
