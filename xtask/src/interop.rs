@@ -51,6 +51,7 @@ pub(crate) fn run(args: &Args) -> Result<()> {
     ]))?;
     let mut command = test::sandboxed(&repo::cargo());
     command.args(["test", "--quiet", "--locked", "--package", "tests", "--test", "it", "--", "--show-output"]);
+    command.arg("--include-ignored");
     match &args.filter {
         Some(filter) => command.arg(filter),
         None => command.args(TESTS),

@@ -29,8 +29,8 @@ pub(crate) fn cargo() -> Command {
 }
 
 /// Always builds the whole workspace. All crates then use their dependencies with the same features, so each
-/// dependency is built only once.
-const BUILD: [&str; 4] = ["build", "--quiet", "--locked", "--workspace"];
+/// dependency is built only once. It is not quiet: a first build takes minutes.
+const BUILD: [&str; 3] = ["build", "--locked", "--workspace"];
 
 /// Builds all binaries that tests start, including [`build_next_version`].
 pub(crate) fn build_binaries() -> Result<()> {

@@ -1,6 +1,8 @@
 //! Checks what the compiler does not check. Each rule is a function from a source tree to complaints, and has
 //! a fixture that it must reject.
 
+use std::process::Command;
+
 use anyhow::{Result, bail};
 
 use crate::{codegen, ebpf, metadata, repo};
@@ -13,8 +15,19 @@ mod reachable;
 mod style;
 mod unsafety;
 
-/// Runs every rule; fails with all complaints.
+/// Runs every rule.
 pub(crate) fn run() -> Result<()> {
+    run_without_clippy()?;
+    repo::run(&mut clippy())
+}
+
+/// The one rule that takes minutes.
+pub(crate) fn clippy() -> Command {
+    style::clippy(&repo::root().join("Cargo.toml"), &["--workspace", "--all-targets", "--locked"])
+}
+
+/// Runs the other rules; fails with all complaints.
+pub(crate) fn run_without_clippy() -> Result<()> {
     let root = repo::root();
     let metadata = metadata::read()?;
     let mut complaints = Vec::new();
@@ -34,7 +47,6 @@ pub(crate) fn run() -> Result<()> {
     complaints.extend(style::check_formatting(&root.join("Cargo.toml"), true));
     complaints.extend(style::check_formatting(&root.join("ebpf/programs/Cargo.toml"), false));
     complaints.extend(style::check_go(root));
-    complaints.extend(style::check_clippy(&root.join("Cargo.toml"), &["--workspace", "--all-targets", "--locked"]));
     if !complaints.is_empty() {
         bail!("tidy:\n  {}", complaints.join("\n  "));
     }

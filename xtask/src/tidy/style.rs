@@ -1,6 +1,7 @@
 //! Checks formatting, and runs clippy with warnings as errors.
 
 use std::path::Path;
+use std::process::Command;
 
 use crate::repo;
 
@@ -16,16 +17,16 @@ pub(super) fn check_formatting(manifest: &Path, all: bool) -> Option<String> {
 
 /// A complaint if gofmt would change a program of the peers. Nothing is checked where Go is missing.
 pub(super) fn check_go(root: &Path) -> Option<String> {
-    let output = std::process::Command::new("gofmt").arg("-l").arg(root.join("tests/interop")).output().ok()?;
+    let output = Command::new("gofmt").arg("-l").arg(root.join("tests/interop")).output().ok()?;
     let files = String::from_utf8_lossy(&[output.stdout, output.stderr].concat()).into_owned();
     (!files.is_empty()).then(|| format!("formatting: run gofmt -w: {}", files.trim_end()))
 }
 
-/// A complaint if clippy has a warning.
-pub(super) fn check_clippy(manifest: &Path, scope: &[&str]) -> Option<String> {
+/// A command that fails if clippy has a warning.
+pub(super) fn clippy(manifest: &Path, scope: &[&str]) -> Command {
     let mut clippy = repo::cargo();
     clippy.args(["clippy", "--quiet", "--manifest-path"]).arg(manifest).args(scope).args(["--", "-D", "warnings"]);
-    repo::run(&mut clippy).err().map(|error| format!("clippy: {error}"))
+    clippy
 }
 
 #[cfg(test)]
@@ -43,10 +44,11 @@ mod tests {
         let manifest = copy.path().join("Cargo.toml");
         assert!(check_formatting(&manifest, false).is_some_and(|complaint| complaint.contains("run cargo fmt")));
         let target = copy.path().join("target").display().to_string();
-        assert!(check_clippy(&manifest, &["--target-dir", &target]).is_some());
+        let check_clippy = || repo::run(&mut clippy(&manifest, &["--target-dir", &target]));
+        assert!(check_clippy().is_err());
         // Without the bad code, both checks pass. So they did not fail because of the set-up.
         std::fs::write(copy.path().join("src/lib.rs"), "//! Fine.\n").unwrap();
         assert_eq!(check_formatting(&manifest, false), None);
-        assert_eq!(check_clippy(&manifest, &["--target-dir", &target]), None);
+        check_clippy().unwrap();
     }
 }

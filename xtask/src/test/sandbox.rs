@@ -1,0 +1,27 @@
+//! Keeps what a test creates apart from the machine, and from other tests.
+
+use std::process::Command;
+
+/// The script that runs as the first process of the sandbox. It mounts file systems of its own for namespaces and pins,
+/// and ends on signals, which a first process would otherwise ignore.
+const SANDBOX: &str = r#"
+set -e
+mkdir -p /run/netns /sys/fs/bpf
+mount -t tmpfs tmpfs /run/netns
+mount -t bpf bpf /sys/fs/bpf
+trap 'exit 130' INT TERM HUP
+"$@" &
+wait $!
+"#;
+
+/// Runs the command with mounts and process ids of its own. However the tests end, the kernel then removes their
+/// namespaces, pins and processes.
+pub(crate) fn sandboxed(command: &Command) -> Command {
+    let mut sandboxed = Command::new("unshare");
+    sandboxed.args(["--mount", "--pid", "--fork", "--kill-child", "--mount-proc", "--propagation", "private", "--"]);
+    sandboxed.args(["sh", "-c", SANDBOX, "sh"]).arg(command.get_program()).args(command.get_args());
+    if let Some(dir) = command.get_current_dir() {
+        sandboxed.current_dir(dir);
+    }
+    sandboxed
+}

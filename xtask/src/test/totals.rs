@@ -1,0 +1,139 @@
+//! Counts the tests of all jobs. One that has not done its job never counts as passed.
+
+use std::collections::BTreeSet;
+
+use anyhow::{Result, ensure};
+
+use super::pool::Ended;
+
+/// How many lines to keep of a panic's report.
+const REPORT: usize = 12;
+/// How many characters to keep of each line.
+const WIDTH: usize = 800;
+
+#[derive(Default)]
+pub(super) struct Totals {
+    passed: usize,
+    failed: usize,
+    /// How many tests have printed SKIP, and those lines.
+    skipped: usize,
+    skips: Vec<String>,
+    /// The tests with `#[ignore]`, each with its reason.
+    left_out: Vec<String>,
+    /// The jobs that have failed, each with the first lines of its panics.
+    reports: Vec<String>,
+}
+
+impl Totals {
+    pub(super) fn add(&mut self, Ended { name, status, output, .. }: &Ended) {
+        let (mut passed, mut failed, mut skipped, mut test) = (0, 0, BTreeSet::new(), "");
+        for line in output.lines() {
+            if let Some(result) = line.strip_prefix("test result: ") {
+                passed += count(result, "passed");
+                failed += count(result, "failed");
+            } else if let Some(heading) = line.strip_prefix("---- ") {
+                test = heading;
+            } else if line.starts_with("SKIP") {
+                skipped.insert(test);
+                self.skips.push(line.to_owned());
+            } else if let Some((test, why)) = line.strip_prefix("test ").and_then(|it| it.split_once(" ... ignored")) {
+                self.left_out.push(format!("{test}{why}"));
+            }
+        }
+        self.passed += passed.saturating_sub(skipped.len());
+        self.skipped += skipped.len();
+        if !status.success() {
+            // Clippy has no tests, and a binary may die before it prints its totals.
+            self.failed += failed.max(1);
+            self.reports.push(format!("{name}: {status}"));
+            self.reports.extend(panics(output).map(|line| format!("  {line}")));
+        }
+    }
+
+    /// Prints the totals. A skip fails the run unless it is excused.
+    pub(super) fn conclude(self, is_excused: impl Fn(&str) -> bool) -> Result<()> {
+        let Self { passed, failed, skipped, skips, left_out, reports } = self;
+        skips.iter().for_each(|skip| println!("{skip}"));
+        left_out.iter().for_each(|test| println!("left out: {test}"));
+        println!("{passed} passed, {failed} failed, {skipped} skipped, {} left out", left_out.len());
+        if failed > 0 {
+            // Thousands of lines may follow a failure, so its report is repeated at the end.
+            println!("why tests failed:");
+            reports.iter().for_each(|line| println!("  {line}"));
+        }
+        ensure!(failed == 0, "{failed} tests failed");
+        ensure!(skips.iter().all(|skip| is_excused(skip)), "tests were skipped although this is a full run as root");
+        ensure!(passed > 0, "no test ran");
+        Ok(())
+    }
+}
+
+/// The number before a word, as in `ok. 3 passed; 0 failed`.
+fn count(result: &str, word: &str) -> usize {
+    let number = |part: &str| part.strip_suffix(word)?.split_whitespace().last()?.parse().ok();
+    result.split(';').find_map(number).unwrap_or(0)
+}
+
+/// The first lines of each panic, and of each error of the compiler.
+fn panics(output: &str) -> impl Iterator<Item = String> {
+    let mut open = 0_usize;
+    let is_kept = move |line: &&str| {
+        open = match *line {
+            "" | "stack backtrace:" => 0,
+            _ if line.starts_with("error") || (line.starts_with("thread '") && line.contains(" panicked at ")) => {
+                REPORT
+            }
+            _ => open.saturating_sub(1),
+        };
+        open > 0
+    };
+    output.lines().filter(is_kept).map(|line| line.chars().take(WIDTH).collect())
+}
+
+#[cfg(test)]
+mod tests {
+    use std::os::unix::process::ExitStatusExt;
+    use std::process::ExitStatus;
+    use std::time::Duration;
+
+    use super::*;
+
+    fn totals(jobs: &[(i32, &[&str])]) -> Totals {
+        let mut totals = Totals::default();
+        for (code, lines) in jobs {
+            let (status, output) = (ExitStatus::from_raw(code << 8), lines.join("\n"));
+            totals.add(&Ended { name: "job".to_owned(), status, output, time: Duration::ZERO });
+        }
+        totals
+    }
+
+    #[test]
+    fn a_test_that_skips_or_is_left_out_has_not_passed() {
+        let output = [
+            "test older ... ignored, needs --long",
+            "---- netlink stdout ----",
+            "SKIP netlink: needs root",
+            "SKIP: and a kernel",
+            "test result: ok. 3 passed; 0 failed; 1 ignored; 0 measured; 0 filtered out; finished in 0.00s",
+        ];
+        let run = || totals(&[(0, &output)]);
+        assert_eq!((run().passed, run().skipped), (2, 1));
+        assert_eq!(run().left_out, ["older, needs --long"]);
+        assert!(run().conclude(|_| true).is_ok() && run().conclude(|_| false).is_err());
+    }
+
+    #[test]
+    fn failures_add_up_and_a_job_that_dies_is_one() {
+        let output = [
+            "thread 'chaos' (7) panicked at it/chaos.rs:16:34:",
+            "agent-killed did not pass",
+            "stack backtrace:",
+            "   0: a frame",
+            "test result: FAILED. 2 passed; 4 failed; 0 ignored; 0 measured; 0 filtered out; finished in 0.00s",
+        ];
+        let totals = totals(&[(101, &output), (1, &[])]);
+        assert_eq!((totals.passed, totals.failed), (2, 5));
+        assert_eq!(totals.reports[2..], ["  agent-killed did not pass", "job: exit status: 1"]);
+        assert!(totals.conclude(|_| true).is_err());
+    }
+}
