@@ -86,7 +86,7 @@ fn run_one(run: &mut Run, scenario: &Scenario) -> ScenarioReport {
         Ok(checks) => checks,
         Err(error) => {
             let repaired = repair(&mut run.demo).err().map(|error| format!("; then: {error:#}")).unwrap_or_default();
-            vec![Check::new("the story went as told", Err(format!("{error:#}{repaired}")))]
+            vec![Check::new("every step of the scenario ran", Err(format!("{error:#}{repaired}")))]
         }
     };
     // A scenario that failed in the middle leaves its probes running.

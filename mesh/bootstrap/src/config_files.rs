@@ -47,8 +47,7 @@ pub(crate) fn store_client(endpoints: &[String], layout: &Layout) -> String {
 
 /// `store-admin.yaml`: the same for the user root.
 pub(crate) fn store_admin(endpoints: &[String], layout: &Layout) -> String {
-    let head =
-        "# The cluster's store for its user root, who may everything there. `causeway kvstore` finds it by itself.\n";
+    let head = "# The cluster's store for its user root, who may do everything there. `causeway kvstore` finds it by itself.\n";
     head.to_owned() + &client(endpoints, layout, ROOT)
 }
 

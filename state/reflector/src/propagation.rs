@@ -55,7 +55,7 @@ impl Propagation {
         propagation
     }
 
-    /// Measures for nobody: for tests.
+    /// An instance that no registry exports, for tests.
     pub fn unregistered() -> Self {
         let help = "Seconds from a store's event until the kernel's map holds it";
         let buckets = vec![0.0005, 0.001, 0.0025, 0.005, 0.01, 0.025, 0.05, 0.1, 0.25, 0.5, 1.0, 2.5, 5.0, 10.0, 30.0];

@@ -1,20 +1,19 @@
-//! A prefix, followed for ever: the rules.
+//! Decides how a prefix is listed and watched, and how that resumes after an interruption.
 //!
 //! ```text
 //! empty ──> listing ──> watching ──(watch ended)──> waiting ──> proving ──same store──> watching
 //!              ^                                                   │
 //!              └───────(compacted, a gap, or another store)────────┘
 //! ```
-//! The list is linearizable and pinned to one revision; the watch starts right after it. A page that does
-//! not come is asked for again, at the same revision: it begins with the last key that is known, which
-//! proves that it is the same store's. Whatever
-//! interrupts it, the next step is never a guess: the store must first prove that it is the one we
-//! knew. Then a watch goes on where it ended, or a list tells what changed, deletes included. A
-//! store that cannot prove it is listed afresh and nothing is deleted: whoever reads decides.
+//! The list is linearizable and reads all pages at one revision; the watch starts right after that revision. A page
+//! that fails is requested again from the last known key. If that key is unchanged, the store is still the same.
 //!
-//! Proof, because etcd's cluster id says little (a wiped store comes back with the same one): same
-//! cluster id, a revision not below ours, and the newest put that we know still there with its bytes,
-//! either as the key's present state or at its own revision.
+//! After any other interruption, the store must first prove that it is the same. Then the watch resumes, or a new list
+//! reports what has changed, including deletes. A store that fails the proof is listed from the start, and no key is
+//! reported as deleted: the reader decides about those that are missing.
+//!
+//! etcd's cluster id is not enough as proof, because a wiped store gets the same one. So the revision must not be lower
+//! than ours either, and the newest put that we know must still be readable, now or at its own revision.
 //!
 //! A store that is not trusted is followed within [`Limits`].
 
@@ -29,14 +28,14 @@ use std::{
 use bytes::Bytes;
 use runtime::Backoff;
 
-use self::guard::{Guard, PROBATION, Size};
+use self::guard::{Guard, QUIET_PERIOD, Size};
 pub use self::guard::{Limits, Violation};
 use self::known::Known;
 use super::pages::Pages;
 use crate::{Cause, Error, KeyEvent, KeyValue, Range, RangeResult, Revision, WatchBatch};
 
-/// Cilium's first wait for lists, and a lower bound than its minute: a store that is back shall be followed within
-/// seconds, and until then a try costs it nothing but a refused connection.
+/// It begins as Cilium's does, but ends far below its minute, so that a store that returns is followed within seconds. A
+/// refused connection costs the store nothing.
 const RETRY: Backoff = Backoff::new(Duration::from_millis(50), Duration::from_secs(3));
 
 /// Keys of a list that a reader with limits gets at once, so that readers of other stores take turns with it.
@@ -47,24 +46,24 @@ const CHUNK: usize = 256;
 pub enum Event {
     Created(KeyValue),
     Modified(KeyValue),
-    /// With proof: a delete event, or absence from a newer list of the same store.
+    /// There was a delete event, or a newer list of the same store lacks the key.
     Deleted {
         key: Bytes,
         revision: Revision,
     },
-    /// Once: everything that was there at the start has been told.
+    /// The first list is complete. It comes only once.
     ListDone,
-    /// What follows comes from a store that may not be the one we knew. Keys that it does not have
-    /// are not deleted; the next `Relisted` counts them.
+    /// The store may have been replaced or restored. Keys that it lacks are not reported as
+    /// deleted; the next `Relisted` counts them.
     StoreUnknown,
-    /// Told everything again. `unproven` keys are held although the store does not have them, until
+    /// A later list is complete. `unproven` keys are kept although the store lacks them, until
     /// they appear, are deleted there, or their absence is accepted.
     Relisted {
         unproven: usize,
     },
 }
 
-/// What the driver must do. At most one request is out; asking for one ends an open watch.
+/// What the driver must do. At most one request is in flight; a new one ends an open watch.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub enum Effect {
     /// Answer with `handle_proof`.
@@ -81,10 +80,10 @@ pub enum Effect {
 
 #[derive(Debug)]
 pub struct ListWatch {
-    /// All that is followed, at no revision.
+    /// The range that is followed, without a revision.
     whole: Range,
     state: State,
-    /// The list that is going on, or was the last.
+    /// The current list, or the last one.
     listing: Listing,
     known: Known,
     /// The store as we know it; `None` before the first answer, and after a store was found unknown.
@@ -96,15 +95,15 @@ pub struct ListWatch {
     is_wanted: bool,
     /// `None` for a store that is trusted.
     guard: Option<Guard>,
-    /// When the last violation is over, if the watch runs until then.
-    forgiven_at: Option<Instant>,
+    /// When the last violation is cleared, if the watch is still running then.
+    violation_ends: Option<Instant>,
     effects: VecDeque<Effect>,
 }
 
 #[derive(Debug)]
 struct Store {
     cluster_id: u64,
-    /// Everything up to here was told.
+    /// All changes up to this revision have been reported.
     revision: Revision,
     /// The newest put under the prefix.
     newest: Option<KeyValue>,
@@ -117,7 +116,7 @@ enum State {
         until: Instant,
         next: Next,
     },
-    /// `old`: the second question, the key at its own revision.
+    /// `old`: this is the second request, for the key at its own revision.
     Proving {
         old: bool,
         next: Next,
@@ -131,7 +130,7 @@ enum State {
 enum Next {
     Watch,
     List,
-    /// Go on with the list where it stands.
+    /// Continue the interrupted list.
     Page,
 }
 
@@ -145,8 +144,8 @@ struct Listing {
     /// The next page begins with that key, and not after it.
     again: bool,
     newest: Option<KeyValue>,
-    /// The limit for which keys of this list were left out: older keys, which it may yet delete, take their room.
-    crowded: Option<Violation>,
+    /// The limit that made this list leave keys out. Keys that it will report as deleted still count against it.
+    exceeded: Option<Violation>,
 }
 
 // === impl ListWatch ===
@@ -157,7 +156,7 @@ impl ListWatch {
         Self::of(Range::prefix(prefix.clone()), prefix)
     }
 
-    /// Follows one key: also for who may read no other that begins with it.
+    /// Follows a single key. It needs no permission to read the keys that have it as a prefix.
     pub fn key(key: impl Into<Bytes>) -> Self {
         let key = key.into();
         Self::of(Range::key(key.clone()), key)
@@ -175,7 +174,7 @@ impl ListWatch {
             done: false,
             is_wanted: false,
             guard: None,
-            forgiven_at: None,
+            violation_ends: None,
             effects: VecDeque::new(),
         }
     }
@@ -185,7 +184,7 @@ impl ListWatch {
         self.guard = Some(Guard::new(limits));
     }
 
-    /// The limit that the store has violated of late.
+    /// The limit that the store has violated recently.
     pub fn violation(&self) -> Option<Violation> {
         self.guard.as_ref().and_then(Guard::violation)
     }
@@ -200,7 +199,7 @@ impl ListWatch {
     pub fn poll_timeout(&self) -> Option<Instant> {
         match self.state {
             State::Waiting { until, .. } => Some(until),
-            State::Watching => self.forgiven_at,
+            State::Watching => self.violation_ends,
             _ => None,
         }
     }
@@ -212,15 +211,15 @@ impl ListWatch {
             self.resume(next);
         }
         if matches!(self.state, State::Watching)
-            && self.forgiven_at.take_if(|at| *at <= now).is_some()
+            && self.violation_ends.take_if(|at| *at <= now).is_some()
             && let Some(guard) = &mut self.guard
         {
-            guard.forgive();
+            guard.clear_violation();
             self.effects.push_back(Effect::Emit(Vec::new()));
         }
     }
 
-    /// Tells everything again, if nothing else is going on.
+    /// Starts a new list, unless a list or a proof is in progress.
     pub fn handle_relist(&mut self) {
         if matches!(self.state, State::Watching) {
             self.is_wanted = true;
@@ -228,7 +227,7 @@ impl ListWatch {
         }
     }
 
-    /// The reader has decided that what the store does not have is gone.
+    /// Reports the unproven keys as deleted. The reader has decided that they are gone.
     pub fn handle_accept_absence(&mut self) {
         let revision = self.store.as_ref().map_or(0, |s| s.revision);
         let events = self.known.take_unproven().map(|key| Event::Deleted { key, revision }).collect();
@@ -259,7 +258,7 @@ impl ListWatch {
         }
     }
 
-    /// `took`: from the question to the answer.
+    /// `took` is the time from the request to the response.
     pub fn handle_page(&mut self, now: Instant, took: Duration, answer: Result<RangeResult, Error>, jitter: f64) {
         if !matches!(self.state, State::Listing) {
             return;
@@ -279,7 +278,7 @@ impl ListWatch {
         }
         let listing = &mut self.listing;
         let again = std::mem::take(&mut listing.again);
-        // A page of nothing is the last, whatever its store says.
+        // An empty page ends the list, even if the store claims to have more.
         let more = page.more && (again || !page.kvs.is_empty());
         if again {
             let same = |(a, b): (&KeyValue, &KeyValue)| {
@@ -288,7 +287,7 @@ impl ListWatch {
             if page.header.cluster_id != listing.cluster_id
                 || !page.kvs.first().zip(listing.last.as_ref()).is_some_and(same)
             {
-                // Nobody was told that a first list is complete: it begins anew.
+                // The first list has not been reported as complete yet, so it can simply start again.
                 return if self.store.is_some() { self.unknown() } else { self.wait(now, jitter, Next::List) };
             }
             page.kvs.remove(0);
@@ -315,10 +314,10 @@ impl ListWatch {
         self.store = Some(Store { cluster_id: page.header.cluster_id, revision, newest });
         self.is_wanted = false;
         self.backoff.reset();
-        if let Some(violation) = std::mem::take(&mut self.listing).crowded {
+        if let Some(violation) = std::mem::take(&mut self.listing).exceeded {
             return self.stop(now, violation, jitter);
         }
-        self.forgiven_at = self.violation().map(|_| now + PROBATION);
+        self.violation_ends = self.violation().map(|_| now + QUIET_PERIOD);
         self.watch();
     }
 
@@ -332,7 +331,7 @@ impl ListWatch {
                 Ok((known::Was::Absent, kv)) => events.push(Event::Created(kv)),
                 Ok((known::Was::Other, kv)) => events.push(Event::Modified(kv)),
                 Ok((known::Was::Same, _)) => continue,
-                Err(violation) => self.listing.crowded = Some(violation),
+                Err(violation) => self.listing.exceeded = Some(violation),
             }
             cost += 1.0;
             if self.guard.is_some() && events.len() == CHUNK {
@@ -396,7 +395,7 @@ impl ListWatch {
         matches!(self.state, State::Watching)
     }
 
-    /// What was told of the list is not asked for again, as long as the store has its revision.
+    /// Pages that have been reported are not requested again, as long as the store has their revision.
     fn handle_no_page(&mut self, now: Instant, error: &Error, jitter: f64) {
         match error.cause {
             Cause::TooLarge(_) if self.pages.halve() => return self.ask_page(),
@@ -430,11 +429,11 @@ impl ListWatch {
         };
         let foreign = batch.header.cluster_id != store.cluster_id;
         if foreign || batch.events.iter().any(|event| revision_of(event) <= store.revision) {
-            // Another store answers, or it counts backwards: find out.
+            // Another store answers, or its revision has gone back.
             return self.wait(now, jitter, Next::List);
         }
         let mut events = Vec::with_capacity(batch.events.len());
-        let (mut revision, mut newest, mut crowded) = (store.revision, None, None);
+        let (mut revision, mut newest, mut exceeded) = (store.revision, None, None);
         for event in batch.events {
             revision = revision.max(revision_of(&event));
             match event {
@@ -443,7 +442,7 @@ impl ListWatch {
                     match self.see(kv) {
                         Ok((known::Was::Absent, kv)) => events.push(Event::Created(kv)),
                         Ok((_, kv)) => events.push(Event::Modified(kv)),
-                        Err(violation) => crowded = Some(violation),
+                        Err(violation) => exceeded = Some(violation),
                     }
                 }
                 KeyEvent::Delete { key, revision } => {
@@ -459,7 +458,7 @@ impl ListWatch {
         }
         self.backoff.reset();
         self.emit(events);
-        if let Some(violation) = crowded {
+        if let Some(violation) = exceeded {
             self.stop(now, violation, jitter);
         }
     }
@@ -475,7 +474,7 @@ impl ListWatch {
         self.state = State::Waiting { until: now + delay, next };
     }
 
-    /// Before anything of a known store is believed, it must prove itself.
+    /// Checks first that the store is still the same.
     fn resume(&mut self, next: Next) {
         match &self.store {
             // The page itself is the proof.
@@ -484,7 +483,7 @@ impl ListWatch {
                 self.ask_page();
             }
             Some(store) if store.newest.is_some() => self.prove(false, next),
-            // Nothing of that store is held, so there is nothing to prove and nothing to lose.
+            // We have no key of that store, so none can be lost.
             _ => self.list(),
         }
     }

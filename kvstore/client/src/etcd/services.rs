@@ -1,4 +1,5 @@
-//! etcd's services over one channel, logged in; made anew when that is what helps.
+//! Clients of etcd's services, which share one authenticated channel. They are replaced after errors that a new
+//! connection or login can fix.
 
 use std::sync::{
     Arc,

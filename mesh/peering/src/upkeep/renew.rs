@@ -84,7 +84,7 @@ impl Upkeep {
         let server = Server { authority: &new.authority, identity: Some((&new.certificate, &new.key)), ..server };
         match ask(&server, &request).await.context("try the new certificate")?.outcome {
             Outcome::Granted { certificate: None, authority } if authority == new.authority => {}
-            _ => bail!("it does not keep to the certificate that it has just sent"),
+            _ => bail!("it replaces or refuses the certificate that it has just sent"),
         }
         // `disconnect` may have emptied the key meanwhile.
         let unchanged = Compare::ModRevision(kv.key.clone(), kv.mod_revision);

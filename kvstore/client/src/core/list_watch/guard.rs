@@ -17,7 +17,7 @@ const PAUSE: Backoff = Backoff::new(Duration::from_secs(2), Duration::from_secs(
 const LEAST_PAUSE: Duration = Duration::from_secs(1);
 
 /// A violation is over when a watch has run for this long without one.
-pub(super) const PROBATION: Duration = Duration::from_secs(10);
+pub(super) const QUIET_PERIOD: Duration = Duration::from_secs(10);
 
 /// Longer keys are cut to this length. The longest valid key has a prefix and two names of 253 bytes.
 const MAX_KEY: usize = 768;
@@ -117,7 +117,7 @@ impl Guard {
         Duration::from_secs_f64(owed.max(0.0) / f64::from(rate)).max(LEAST_PAUSE)
     }
 
-    pub(super) fn forgive(&mut self) {
+    pub(super) fn clear_violation(&mut self) {
         self.violation = None;
         self.pause.reset();
     }
