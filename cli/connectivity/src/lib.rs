@@ -12,6 +12,7 @@ mod checks;
 mod dns;
 mod echo;
 mod external_echo;
+mod external_server;
 mod filter;
 mod host;
 mod junit;
@@ -91,12 +92,12 @@ pub async fn run(args: Args) -> Result<ExitCode> {
             site.remove().await.and(served)?;
         }
         Command::ServeOutside { port } => {
-            let listener = external_echo::bind(port)?;
+            let listener = external_server::bind(port)?;
             print(&format!(
                 "listening until Ctrl-C. With two addresses of this machine, or of two such machines, run\n    causeway \
                  connectivity test --external-echo --external-port {port} --external-ip IP --external-other-ip IP\n"
             ))?;
-            tokio::select! { () = external_echo::serve(&listener) => {}, _ = runtime::terminated() => {} }
+            tokio::select! { () = external_server::serve(&listener) => {}, _ = runtime::terminated() => {} }
         }
         Command::Echo { name, external } => {
             let server = echo::Server::bind(&name, &external)?;

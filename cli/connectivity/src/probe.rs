@@ -86,11 +86,13 @@ impl Batch {
                 }
             }
             Probe::Source(server, _) => match self.first(TcpStream::connect(server)).await? {
-                Some(stream) => Outcome::Seen(external_echo::source(stream, self).await?),
+                Some(stream) => Outcome::Seen(external_echo::source(stream, self.request_timeout).await?),
                 None => Outcome::Denied,
             },
             Probe::CallBack(server, port, name) => match self.first(TcpStream::connect(server)).await? {
-                Some(stream) => external_echo::call_back(stream, *port, name, self).await?,
+                Some(stream) => {
+                    external_echo::call_back(stream, *port, name, self.connect_timeout, self.request_timeout).await?
+                }
                 None => Outcome::Failed(format!("the node does not reach {server}")),
             },
         })

@@ -7,6 +7,7 @@
 //! ```
 //! It changes nothing.
 
+mod agent_options;
 mod data_path;
 mod diagnosis;
 mod fixes;
@@ -77,7 +78,7 @@ pub async fn run(args: Args) -> Result<ExitCode> {
 /// Asks all nodes of this host's cluster. If that is not possible, this node is still examined.
 async fn through_store(socket: &Socket, limit: Duration) -> Vec<Examination> {
     let ask = async {
-        let options: node::Options = node::ask(socket, paths::OPTIONS).await?;
+        let options: agent_options::Options = node::ask(socket, paths::OPTIONS).await?;
         let path = format!("{}?timeout={}", paths::EXAMINATION, limit.as_secs().max(1));
         let answers = tokio::time::timeout(limit + node::AGENT, socket.post::<Examinations>(&path)).await??;
         anyhow::Ok((options.get("cluster-name").to_owned(), answers))

@@ -2,8 +2,8 @@
 
 use api::{DataPaths, Finding, Layer, PeerPath};
 
+use super::agent_options::Options;
 use super::fixes::Platform;
-use super::node::Options;
 use super::{error, warning};
 
 /// Only a clusterwide policy selects health endpoints.

@@ -3,7 +3,7 @@
 use api::{Finding, Layer};
 use netlink::read_sysctl;
 
-use super::node::Options;
+use super::agent_options::Options;
 use super::{error, warning};
 use crate::preflight;
 

@@ -1,6 +1,6 @@
 //! Examines this node. What it contacts follows from the options and tables of the running agent alone.
 
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeSet;
 use std::path::Path;
 use std::time::Duration;
 
@@ -10,6 +10,7 @@ use cli_support::client::Socket;
 use futures_util::{StreamExt, stream};
 use serde::de::DeserializeOwned;
 
+use super::agent_options::Options;
 use super::fixes::Platform;
 use super::{data_path, host, silent, stores};
 use crate::troubleshoot::{self, Report};
@@ -23,22 +24,6 @@ const AT_ONCE: usize = 256;
 /// Limits of the findings of a node, and of their texts in characters: all nodes' answers pass through the store.
 const FINDINGS: usize = 32;
 const TEXT: usize = 600;
-
-/// The options of the running agent.
-#[derive(Debug, Default, serde::Deserialize)]
-pub(super) struct Options(pub(super) BTreeMap<String, String>);
-
-impl Options {
-    /// An option; empty if it is not set.
-    pub(super) fn get(&self, name: &str) -> &str {
-        self.0.get(name).map_or("", String::as_str)
-    }
-
-    /// The tunnel's port; `None` with native routing.
-    pub(super) fn tunnel_port(&self) -> Option<u16> {
-        self.get("tunnel-port").parse().ok().filter(|_| self.get("routing-mode") != "native")
-    }
-}
 
 pub(super) async fn ask<T: DeserializeOwned>(socket: &Socket, path: &str) -> Result<T> {
     let answer = tokio::time::timeout(AGENT, socket.get(path)).await;
