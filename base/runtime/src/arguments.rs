@@ -17,7 +17,7 @@ use std::path::Path;
 
 use clap::{Arg, ArgAction};
 
-use crate::{distance, read_config_dir};
+use crate::read_config_dir;
 
 pub use refused::GatherError;
 
@@ -174,7 +174,7 @@ fn variable(prefix: &str, option: &str) -> String {
 
 /// The option that a misspelled name probably means.
 fn slip(options: &[&str], name: &str) -> Option<String> {
-    let far = |option: &&&str| distance(option, &plain(name));
+    let far = |option: &&&str| strsim::levenshtein(option, &plain(name));
     let nearest = options.iter().min_by_key(far)?;
     // In a short name, two letters are too large a part: allow one edit per four letters.
     let allowed = SLIP.min(nearest.len() / 4);

@@ -78,7 +78,7 @@ pub async fn run(args: Args) -> Result<ExitCode> {
 pub fn validity(text: &str) -> Result<Duration, String> {
     let time = match text.strip_suffix('d') {
         Some(days) => days.parse::<u32>().ok().map(|days| days * DAY),
-        None => kvstore::duration(text),
+        None => runtime::duration(text),
     };
     let allowed = Duration::from_secs(10)..=36_500 * DAY;
     time.filter(|time| allowed.contains(time))

@@ -12,6 +12,6 @@ use std::time::Duration;
 
 /// Parses the value of an option that is a time limit.
 pub fn timeout(text: &str) -> Result<Duration, String> {
-    let time = kvstore::duration(text).filter(|time| !time.is_zero());
+    let time = runtime::duration(text).filter(|time| !time.is_zero());
     time.ok_or_else(|| format!("{text:?} is not a time such as 5s"))
 }

@@ -52,7 +52,7 @@ pub use list::{Listed, list};
 pub use list_watch::{Follower, follow};
 pub use locks::{LockError, LockGuard, Locks};
 pub use observe::{Observed, Observer};
-pub use options::{CLIENT_FILE, ClientFiles, Options, OptionsError, duration, lease_ttl, time};
+pub use options::{CLIENT_FILE, ClientFiles, Options, OptionsError, lease_ttl, time};
 pub use quorum::{Quorum, QuorumStatus};
 pub use types::{
     Compare, Header, KeyEvent, KeyValue, LeaseGrant, LeaseId, Op, OpResult, Range, RangeResult, Revision, ServerStatus,

@@ -125,7 +125,7 @@ impl Options {
         let key = known.ok_or_else(|| OptionsError::Unknown(key.to_owned()))?;
         let bad = |what| OptionsError::Value { key, value: value.to_owned(), what };
         let number = || value.parse::<u32>().map_err(|_| bad("a number"));
-        let time = || duration(value).ok_or_else(|| bad("a time such as 15s"));
+        let time = || runtime::duration(value).ok_or_else(|| bad("a time such as 15s"));
         match key {
             "etcd.address" => self.address = Some(value.to_owned()),
             "etcd.config" => self.config = Some(value.into()),
@@ -212,7 +212,7 @@ fn did_you_mean(key: &str) -> String {
     let similar = |known: &&&str| {
         let (a, b) = (known.to_lowercase(), key.to_lowercase());
         // One letter more, less or other, or the name without its first part.
-        runtime::distance(&a, &b) <= 2 || a.ends_with(&format!(".{b}"))
+        strsim::levenshtein(&a, &b) <= 2 || a.ends_with(&format!(".{b}"))
     };
     KEYS.iter().find(similar).map(|known| format!("; did you mean {known}?")).unwrap_or_default()
 }
@@ -225,7 +225,7 @@ fn did_you_mean(key: &str) -> String {
 pub fn lease_ttl(text: &str) -> Result<Duration, String> {
     let unit =
         if !text.is_empty() && text.bytes().all(|byte| byte.is_ascii_digit()) { ": it needs a unit" } else { "" };
-    let ttl = duration(text).ok_or_else(|| format!("{text:?} is not a duration such as 15m or 90s{unit}"))?;
+    let ttl = runtime::duration(text).ok_or_else(|| format!("{text:?} is not a duration such as 15m or 90s{unit}"))?;
     let bounds = Duration::from_secs(25)..=Duration::from_secs(86_400);
     if bounds.contains(&ttl) { Ok(ttl) } else { Err(format!("{text} is not in the range 25s to 24h")) }
 }
@@ -235,37 +235,7 @@ pub fn lease_ttl(text: &str) -> Result<Duration, String> {
 /// # Errors
 /// What it should look like.
 pub fn time(text: &str) -> Result<Duration, String> {
-    duration(text).ok_or_else(|| format!("{text:?} is not a duration such as 15m or 90s"))
-}
-
-/// Go's form with one or more units: `15s`, `1m30s`, `500ms`. A bare 0 is a time too.
-pub fn duration(text: &str) -> Option<Duration> {
-    if text == "0" {
-        return Some(Duration::ZERO);
-    }
-    let (mut rest, mut total) = (text.strip_prefix('+').unwrap_or(text), Duration::ZERO);
-    if rest.is_empty() {
-        return None;
-    }
-    while !rest.is_empty() {
-        let end = rest.find(|c: char| !c.is_ascii_digit() && c != '.')?;
-        let (number, tail) = rest.split_at(end);
-        let unit_end = tail.find(|c: char| c.is_ascii_digit()).unwrap_or(tail.len());
-        let (unit, tail) = tail.split_at(unit_end);
-        let secs = match unit {
-            "h" => 3600.0,
-            "m" => 60.0,
-            "s" => 1.0,
-            "ms" => 1e-3,
-            // There are two signs that look the same.
-            "us" | "\u{b5}s" | "\u{3bc}s" => 1e-6,
-            "ns" => 1e-9,
-            _ => return None,
-        };
-        total = total.checked_add(Duration::try_from_secs_f64(number.parse::<f64>().ok()? * secs).ok()?)?;
-        rest = tail;
-    }
-    Some(total)
+    runtime::duration(text).ok_or_else(|| format!("{text:?} is not a duration such as 15m or 90s"))
 }
 
 #[cfg(test)]
@@ -345,18 +315,6 @@ mod tests {
         assert_eq!(lease_ttl("15").unwrap_err(), "\"15\" is not a duration such as 15m or 90s: it needs a unit");
         for bad in ["", "x", "0", "24s", "25h", "-15m", "15 m"] {
             assert!(lease_ttl(bad).is_err(), "{bad}");
-        }
-    }
-
-    #[test]
-    fn times_are_gos() {
-        for (text, ms) in
-            [("15s", 15_000), ("1m30s", 90_000), ("15m0s", 900_000), ("500ms", 500), ("1.5h", 5_400_000), ("+.5s", 500)]
-        {
-            assert_eq!(duration(text), Some(Duration::from_millis(ms)), "{text}");
-        }
-        for bad in ["", "5", "s", "5 s", "-1s", "1d"] {
-            assert_eq!(duration(bad), None, "{bad}");
         }
     }
 }

@@ -50,7 +50,7 @@ const EDGES: [Uses<'_>; 40] = [
     ("clustermesh-apiserver", &["api", "clustermesh", "k8s", "kvstore", "kvstore-server", "loadbalancer", "model",
         "peering", "reflector", "statedb", "tables", "wire"]),
     ("chaos", &["ebpf-abi", "netlink", "testbed"]),
-    ("cli-support", &["api", "k8s", "kvstore", "model", "netlink"]),
+    ("cli-support", &["api", "k8s", "model", "netlink"]),
     ("diagnostics", &["agent", "api", "certificates", "cli-support", "clustermesh", "datapath", "k8s", "kvstore",
         "model", "netlink", "wire"]),
     ("clustermesh-commands", &["api", "bootstrap", "certificates", "cli-support", "clustermesh", "diagnostics", "k8s",

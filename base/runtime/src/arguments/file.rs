@@ -4,7 +4,7 @@ use std::collections::BTreeMap;
 use std::path::Path;
 
 use super::{Foreign, GatherError, Known, plain};
-use crate::{config_file, distance};
+use crate::config_file;
 
 /// Options that name configuration sources. They cannot be set in a configuration file.
 const SOURCES: [&str; 2] = ["config", "config-dir"];
@@ -34,7 +34,8 @@ pub(super) fn read(
             // Only our processes read these files, so every unknown key is a mistake, however little it resembles an
             // option.
             let all = own.iter().copied().chain(known.others.iter().map(String::as_str));
-            let meant = all.min_by_key(|option| distance(option, &plain(&name))).unwrap_or_default().to_owned();
+            let meant =
+                all.min_by_key(|option| strsim::levenshtein(option, &plain(&name))).unwrap_or_default().to_owned();
             return Err(GatherError::Slip { name, place, meant });
         }
     }

@@ -52,7 +52,7 @@ async fn show(view: &View, command: &Option<Command>) -> Result<ExitCode> {
 fn find<'a>(options: &'a BTreeMap<String, String>, name: &str) -> Result<&'a String> {
     let plain = |name: &str| name.replace(['-', '_'], "").to_lowercase();
     let found = options.iter().find(|(option, _)| plain(option) == plain(name));
-    let nearest = || options.keys().min_by_key(|option| runtime::distance(option, name)).cloned().unwrap_or_default();
+    let nearest = || options.keys().min_by_key(|option| strsim::levenshtein(option, name)).cloned().unwrap_or_default();
     let found = found.with_context(|| format!("the agent has no option {name:?}: did you mean {}?", nearest()))?;
     Ok(found.1)
 }

@@ -54,7 +54,7 @@ fn nearest(root: &Command, path: &[String], unknown: &str, asked: &str) -> Strin
     let start = ["causeway"].into_iter().chain(path.iter().map(String::as_str)).collect::<Vec<_>>().join(" ");
     // The same name below another command is a better suggestion than a similar name here.
     let elsewhere = find(here, unknown, &start).or_else(|| find(root, unknown, "causeway"));
-    let near = |command: &&Command| runtime::distance(command.get_name(), &unknown.to_lowercase());
+    let near = |command: &&Command| strsim::levenshtein(command.get_name(), &unknown.to_lowercase());
     let visible = here.get_subcommands().filter(|command| !command.is_hide_set());
     let nearest = visible.min_by_key(near).map(|command| format!("{start} {}", command.get_name()));
     match elsewhere.or(nearest) {

@@ -108,7 +108,7 @@ fn is_duration(flag: &str) -> bool {
 }
 
 fn similar(key: &str) -> String {
-    let near = flags::FLAGS.iter().map(|flag| flag.name).find(|name| runtime::distance(key, name) <= 2);
+    let near = flags::FLAGS.iter().map(|flag| flag.name).find(|name| strsim::levenshtein(key, name) <= 2);
     near.map(|name| format!(": did you mean {name}?")).unwrap_or_default()
 }
 

@@ -42,26 +42,8 @@ pub(crate) fn parse(text: &str, simple_ttl: Duration) -> Result<Tokens, TokenErr
     }
 }
 
-/// Parses a duration in Go's format: numbers with units.
 fn duration(text: &str) -> Option<Duration> {
-    let mut rest = text;
-    let mut sum = Duration::ZERO;
-    while !rest.is_empty() {
-        let digits = rest.find(|c: char| !c.is_ascii_digit()).filter(|digits| *digits > 0)?;
-        let (number, after) = rest.split_at(digits);
-        let unit = after.find(|c: char| c.is_ascii_digit()).unwrap_or(after.len());
-        let (unit, after) = after.split_at(unit);
-        let millis = match unit {
-            "h" => 3_600_000,
-            "m" => 60_000,
-            "s" => 1_000,
-            "ms" => 1,
-            _ => return None,
-        };
-        sum += Duration::from_millis(number.parse::<u64>().ok()?.checked_mul(millis)?);
-        rest = after;
-    }
-    (!sum.is_zero()).then_some(sum)
+    runtime::duration(text).filter(|time| !time.is_zero())
 }
 
 #[cfg(test)]
@@ -108,7 +90,7 @@ mod tests {
 
     #[test]
     fn times_are_read_as_go_writes_them() {
-        assert_eq!(duration("1h30m"), Some(Duration::from_secs(5_400)));
+        assert_eq!(duration("1.5h"), Some(Duration::from_secs(5_400)));
         assert_eq!(duration("250ms"), Some(Duration::from_millis(250)));
         for bad in ["", "5", "s", "5 s", "-5s", "0s", "99999999999999999999h"] {
             assert_eq!(duration(bad), None, "{bad}");
