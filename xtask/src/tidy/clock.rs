@@ -7,32 +7,17 @@ use anyhow::{Context, Result};
 
 use crate::repo;
 
-/// Crates that make decisions by time.
-const CRATES: [&str; 16] = [
-    "agent",
-    "mesh/clustermesh",
-    "network/datapath",
-    "network/dns",
-    "network/endpoint",
-    "network/health",
-    "identity-allocator",
-    "network/ipam",
-    "network/ipcache",
-    "state/k8s",
-    "kvstore/client",
-    "network/loadbalancer",
-    "operator",
-    "network/policy",
-    "state/reflector",
-    "state/statedb",
-];
+/// Folders whose code makes no decision of a running process: commands that a person waits for, the clock itself, and tests.
+const ELSEWHERE: [&str; 5] = ["base/runtime/", "chaos/", "cli/", "tests/", "xtask/"];
 
 /// Files that only measure how long something takes, wait for the machine, or show the time to people.
-const MEASURE: [&str; 13] = [
+const MEASURE: [&str; 15] = [
     "agent/src/propagation.rs",
     "agent/src/endpoint_history.rs",
     "agent/src/preflight/directory.rs",
     "agent/src/status/maps.rs",
+    "base/certificates/src/authority.rs",
+    "clustermesh-apiserver/src/kvstoremesh/process.rs",
     "network/datapath/src/driver.rs",
     "network/datapath/src/journal.rs",
     "network/datapath/src/load.rs",
@@ -44,30 +29,35 @@ const MEASURE: [&str; 13] = [
     "state/reflector/src/snapshot.rs",
 ];
 
+/// The parts of the store that give the time to its core. As etcd does, it serves by the machine's clock.
+const STORE_DRIVERS: [&str; 9] = [
+    "kvstore/server/src/audit.rs",
+    "kvstore/server/src/backups.rs",
+    "kvstore/server/src/bench_core.rs",
+    "kvstore/server/src/driver",
+    "kvstore/server/src/edge/",
+    "kvstore/server/src/metrics",
+    "kvstore/server/src/server.rs",
+    "kvstore/server/src/snapshot/source.rs",
+    "kvstore/server/src/tokens/jwt.rs",
+];
+
 /// Lines that read another clock than that of `runtime`.
 pub(super) fn check(root: &Path) -> Result<Vec<String>> {
     let mut complaints = Vec::new();
-    for name in CRATES {
-        let folder = root.join(name).join("src");
-        if !folder.exists() {
+    for file in repo::files(root)? {
+        let relative = file.strip_prefix(root).unwrap_or(&file).display().to_string();
+        let is_test = relative.ends_with("tests.rs") || relative.contains("/tests/");
+        let is_code = relative.ends_with(".rs") && relative.contains("/src/") && !is_test;
+        if !is_code || ELSEWHERE.iter().chain(&MEASURE).chain(&STORE_DRIVERS).any(|place| relative.starts_with(place)) {
             continue;
         }
-        for file in repo::files(&folder)? {
-            let relative = file.strip_prefix(root).unwrap_or(&file).display().to_string();
-            let rust = relative.ends_with(".rs") && !relative.ends_with("tests.rs") && !relative.contains("/tests/");
-            if !rust || MEASURE.contains(&relative.as_str()) {
-                continue;
-            }
-            let text = fs::read_to_string(&file).with_context(|| format!("read {relative}"))?;
-            // Tests may read any clock.
-            let code = (1..).zip(text.lines()).take_while(|(_, line)| !line.starts_with("#[cfg(test)]"));
-            let reads = code.filter(|(_, line)| reads_a_clock(line));
-            complaints.extend(reads.map(|(number, _)| {
-                format!(
-                    "{relative}:{number}: a clock of its own: take runtime::now() or runtime::wall(), or list the file"
-                )
-            }));
-        }
+        let text = fs::read_to_string(&file).with_context(|| format!("read {relative}"))?;
+        // Tests may read any clock. They end a file, unless they are in one of their own.
+        let code = (1..).zip(text.lines()).take_while(|(_, line)| *line != "mod tests {");
+        complaints.extend(code.filter(|(_, line)| reads_a_clock(line)).map(|(number, _)| {
+            format!("{relative}:{number}: a clock of its own: take runtime::now() or runtime::wall(), or list the file")
+        }));
     }
     Ok(complaints)
 }
@@ -106,12 +96,15 @@ mod tests {
             fs::write(file, text).unwrap();
         };
         let reads = concat!("let now = Instant::", "now();\n");
-        write("state/reflector/src/driver.rs", &format!("let at = runtime::now();\n{reads}#[cfg(test)]\n{reads}"));
+        write(
+            "state/reflector/src/driver.rs",
+            &format!("#[cfg(test)]\nmod fake;\n{reads}#[cfg(test)]\nmod tests {{\n{reads}"),
+        );
         write("state/reflector/src/snapshot.rs", reads);
         write("chaos/src/run.rs", reads);
         let complaints = check(copy.path()).unwrap();
         assert_eq!(complaints.len(), 1, "{complaints:?}");
-        assert!(complaints[0].starts_with("state/reflector/src/driver.rs:2: a clock of its own"), "{complaints:?}");
+        assert!(complaints[0].starts_with("state/reflector/src/driver.rs:3: a clock of its own"), "{complaints:?}");
     }
 
     #[test]
