@@ -105,9 +105,8 @@ impl Host {
             true => fs::remove_file(&path)
                 .or_else(|error| if error.kind() == ErrorKind::NotFound { Ok(()) } else { Err(error) }),
             false => {
-                let hidden = path.with_file_name(format!(".connectivity-{}", std::process::id()));
                 let list = json!({"apiVersion": "v1", "kind": "List", "items": objects});
-                fs::write(&hidden, list.to_string()).and_then(|()| fs::rename(&hidden, &path))
+                atomic_file::write_without_sync(&path, list.to_string(), atomic_file::PUBLIC)
             }
         };
         written.with_context(|| format!("write {}", path.display()))

@@ -1,37 +1,23 @@
 //! Reads and atomically writes small files.
 
-use std::fs::{self, DirBuilder, OpenOptions};
-use std::io::{ErrorKind, Read, Write};
-use std::os::unix::fs::{DirBuilderExt, OpenOptionsExt};
-use std::path::{Path, PathBuf};
+use std::fs::{self, DirBuilder};
+use std::io::{ErrorKind, Read};
+use std::os::unix::fs::DirBuilderExt;
+use std::path::Path;
 
 use anyhow::{Context, Result, ensure};
-
-/// Mode of keys and secrets: readable only by the owner.
-pub const PRIVATE: u32 = 0o600;
-/// Mode of configuration files and certificates.
-pub const PUBLIC: u32 = 0o644;
+pub use atomic_file::{PRIVATE, PUBLIC};
 
 /// Maximum size of a file to read. All of ours are far smaller.
 const MAX_BYTES: u64 = 1 << 20;
 
-/// Writes a temporary file and renames it, so that no reader sees a partial file, or a key with the wrong mode.
+/// Replaces a file. No reader sees a partial file, or a key with the wrong mode.
 ///
 /// # Errors
 ///
 /// When it cannot be written.
 pub fn write(path: &Path, text: &str, mode: u32) -> Result<()> {
-    let temporary = beside(path);
-    let written = (|| {
-        let mut file = OpenOptions::new().write(true).create_new(true).mode(mode).open(&temporary)?;
-        file.write_all(text.as_bytes())?;
-        file.sync_all()?;
-        fs::rename(&temporary, path)
-    })();
-    if written.is_err() {
-        fs::remove_file(&temporary).ok();
-    }
-    written.with_context(|| format!("write {}", path.display()))
+    atomic_file::write(path, text, mode).with_context(|| format!("write {}", path.display()))
 }
 
 /// Writes a file unless it exists. Returns whether it was written.
@@ -72,12 +58,6 @@ pub fn read(path: &Path) -> Result<Option<String>> {
 pub fn folder(path: &Path) -> Result<()> {
     let made = DirBuilder::new().recursive(true).mode(0o755).create(path);
     made.with_context(|| format!("make the folder {}", path.display()))
-}
-
-/// A unique temporary name, so that concurrent runs do not write into the same file.
-fn beside(path: &Path) -> PathBuf {
-    let name = path.file_name().unwrap_or_default().to_string_lossy();
-    path.with_file_name(format!(".{name}.{:016x}", rand::random::<u64>()))
 }
 
 #[cfg(test)]

@@ -50,12 +50,11 @@ fn queue(socket: &Path) -> PathBuf {
 /// Writes the delete as one file, named like the pod's host interface, so that a repeated DEL adds no second file.
 fn enqueue(queue: &Path, call: &Call) -> Result<(), Error> {
     let name = interface::host_ifname(&call.attachment);
-    let temporary = queue.join(format!(".{name}"));
     let write = || {
         // Set the mode, whatever the runtime's umask is: the agent deletes the endpoints that these files name.
         fs::DirBuilder::new().recursive(true).mode(0o700).create(queue)?;
-        fs::write(&temporary, call.attachment.id())?;
-        fs::rename(&temporary, queue.join(&name))
+        // A power cut ends the pod and its endpoint anyway.
+        atomic_file::write_without_sync(&queue.join(&name), call.attachment.id(), atomic_file::PUBLIC)
     };
     write().map_err(|source| Error::Io { what: "note the delete for the agent's next start", source })
 }

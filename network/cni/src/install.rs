@@ -12,11 +12,11 @@ const NAME: &str = "causeway-cni";
 ///
 /// A file is replaced by a rename, because a running plugin cannot be written to.
 pub(crate) fn run(program: &Path, directory: &Path) -> io::Result<Vec<&'static str>> {
-    let temporary = directory.join(format!(".{NAME}.new"));
-    fs::copy(program, &temporary)?;
-    fs::set_permissions(&temporary, fs::Permissions::from_mode(0o755))?;
-    fs::File::open(&temporary)?.sync_all()?;
-    fs::rename(&temporary, directory.join(NAME))?;
+    atomic_file::write_with(&directory.join(NAME), 0o755, |copy| {
+        io::copy(&mut fs::File::open(program)?, copy)?;
+        // Whatever the umask is.
+        copy.set_permissions(fs::Permissions::from_mode(0o755))
+    })?;
     // A node keeps the `loopback` that it has. Ours is a link, so it follows upgrades, and an uninstall recognises it.
     match std::os::unix::fs::symlink(NAME, directory.join("loopback")) {
         Ok(()) => Ok(vec![NAME, "loopback"]),

@@ -4,7 +4,7 @@
 //! reported and left where it is: its pod keeps forwarding by the pinned programs.
 
 use std::fs;
-use std::io::{self, Write};
+use std::io;
 use std::path::{Path, PathBuf};
 
 use model::{EndpointId, GivenLabels, Labels, NamedPort, NumericIdentity};
@@ -75,11 +75,7 @@ pub fn save(folder: &Path, row: &Endpoint) -> Result<(), FileError> {
     let path = path(folder, row.id);
     let write = || -> io::Result<()> {
         fs::create_dir_all(folder)?;
-        let temporary = path.with_extension("tmp");
-        let mut file = fs::File::create(&temporary)?;
-        file.write_all(&serde_json::to_vec(&File::of(row))?)?;
-        file.sync_all()?;
-        fs::rename(&temporary, &path)
+        atomic_file::write(&path, serde_json::to_vec(&File::of(row))?, atomic_file::PUBLIC)
     };
     write().map_err(|source| FileError::Io { what: "write", path: path.clone(), source })
 }

@@ -2,7 +2,7 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::fs;
-use std::io::{self, Write};
+use std::io;
 use std::net::IpAddr;
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
@@ -13,12 +13,13 @@ use crate::{Exhausted, Pool, PoolNames};
 
 /// The addresses of this node's pods.
 ///
-/// Ranges come and go while it runs: one that went gives no address any more, and is forgotten with its last.
+/// Ranges can be added and removed at any time. A removed range hands out no more addresses, and is forgotten when its
+/// last address is released.
 pub struct Ipam {
     ranges: Vec<Range>,
-    /// Addresses in use of no range that is known yet.
+    /// Addresses that are in use, but belong to no known range yet.
     stray: BTreeMap<IpAddr, String>,
-    /// Addresses that no pod gets: the node's own, of its ranges.
+    /// The node's own addresses within its ranges. No pod gets them.
     reserved: BTreeSet<IpAddr>,
     /// Owners that got no address of a pool, by family.
     lacking: BTreeSet<(Arc<str>, bool, String)>,
@@ -32,7 +33,7 @@ struct Range {
     /// The name of its pool.
     name: Arc<str>,
     addresses: Pool,
-    /// Whether it gives addresses.
+    /// Whether it hands out addresses.
     open: bool,
 }
 
@@ -85,7 +86,7 @@ pub enum IpamError {
     },
 }
 
-/// Pods of a node that can lack an address at one time; a node has not many more pods.
+/// How many pods without an address are remembered. Few nodes have more pods.
 const MAX_LACKING: usize = 1000;
 
 // === impl Ipam ===
@@ -117,7 +118,7 @@ impl Ipam {
         Ok(ipam)
     }
 
-    /// Makes the ranges of a pool these, in this order of use.
+    /// Sets the ranges of a pool. They are used in this order.
     pub fn set_ranges(&mut self, pool: &str, cidrs: &[Prefix]) {
         let (mut held, others): (Vec<Range>, Vec<Range>) =
             std::mem::take(&mut self.ranges).into_iter().partition(|range| &*range.name == pool);
@@ -155,14 +156,14 @@ impl Ipam {
         self.ranges.iter().map(|range| (&*range.name, &range.addresses))
     }
 
-    /// Ranges that gave an address, and have none in use now.
+    /// Whether no address of this range is in use.
     pub fn is_unused(&self, pool: &str, cidr: Prefix) -> bool {
         let range = self.ranges.iter().find(|range| &*range.name == pool && range.addresses.cidr() == cidr);
         range.is_none_or(|range| range.addresses.owners().is_empty())
     }
 
-    /// An address of each family of the default pool for `owner`, out of the pools named; the same ones when it has some
-    /// already.
+    /// Gives `owner` an address of each family that the default pool has, from the named pools. An owner that has
+    /// addresses gets the same ones again.
     ///
     /// # Errors
     ///
@@ -197,7 +198,7 @@ impl Ipam {
         Ok(Lease { ips })
     }
 
-    /// Whether pods have addresses of a family: the default pool's ranges say so.
+    /// Whether pods get addresses of this family, which is so if the default pool has a range of it.
     pub fn has_family(&self, ipv4: bool) -> bool {
         let of_family = |range: &&Range| range.addresses.cidr().is_ipv4() == ipv4 && range.open;
         self.ranges.iter().filter(of_family).any(|range| &*range.name == PoolNames::DEFAULT)
@@ -245,7 +246,7 @@ impl Ipam {
         }
     }
 
-    /// Gives an address back; who had it.
+    /// Releases an address, and returns its owner.
     ///
     /// # Errors
     ///
@@ -264,7 +265,7 @@ impl Ipam {
         Ok(owner)
     }
 
-    /// Gives back everything that an attachment (`container:interface`) holds.
+    /// Releases all addresses of an attachment (`container:interface`).
     ///
     /// # Errors
     ///
@@ -286,9 +287,9 @@ impl Ipam {
     fn save_next(&self) {
         let next: BTreeMap<String, IpAddr> =
             self.ranges.iter().map(|range| (range.addresses.cidr().to_string(), range.addresses.next())).collect();
-        let (file, temporary) = (next_file(&self.file), self.file.with_extension("next.tmp"));
-        let written = serde_json::to_vec(&next).map_err(io::Error::from).and_then(|bytes| fs::write(&temporary, bytes));
-        let _ = written.and_then(|()| fs::rename(&temporary, &file));
+        if let Ok(bytes) = serde_json::to_vec(&next) {
+            atomic_file::write_without_sync(&next_file(&self.file), bytes, atomic_file::PUBLIC).ok();
+        }
     }
 
     fn save(&self) -> Result<(), IpamError> {
@@ -297,11 +298,7 @@ impl Ipam {
             if let Some(folder) = self.file.parent() {
                 fs::create_dir_all(folder)?;
             }
-            let temporary = self.file.with_extension("tmp");
-            let mut file = fs::File::create(&temporary)?;
-            file.write_all(&serde_json::to_vec(&held)?)?;
-            file.sync_all()?;
-            fs::rename(&temporary, &self.file)
+            atomic_file::write(&self.file, serde_json::to_vec(&held)?, atomic_file::PUBLIC)
         };
         write().map_err(|source| IpamError::Write { path: self.file.clone(), source })
     }

@@ -5,9 +5,8 @@
 //! only this protection is lost.
 
 use std::collections::BTreeSet;
-use std::fs::{self, OpenOptions};
-use std::io::{self, Write};
-use std::os::unix::fs::OpenOptionsExt;
+use std::fs;
+use std::io;
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
 
@@ -108,11 +107,7 @@ impl Copies {
     }
 
     fn write(&self, file: &str, text: &[u8]) -> io::Result<()> {
-        let path = self.path(file);
-        let part = path.with_extension("part");
-        fs::remove_file(&part).ok();
-        OpenOptions::new().write(true).create_new(true).mode(0o600).open(&part)?.write_all(text)?;
-        fs::rename(part, path)
+        atomic_file::write(&self.path(file), text, atomic_file::PRIVATE)
     }
 
     /// The name of a copy: a hash, because the path of a manifest may be too long.

@@ -41,32 +41,23 @@ pub enum DiskError {
     },
 }
 
-/// Saves the records of a table. Writes a temporary file, syncs and renames it, so a crash leaves either the old or the
-/// new snapshot.
+/// Saves the records of a table. A crash leaves either the old or the new snapshot.
 ///
 /// # Errors
 ///
 /// [`DiskError::Write`]. The old snapshot is then unchanged, unless only the last sync failed.
 pub fn save(path: &Path, table: &str, records: &[Vec<u8>]) -> Result<(), DiskError> {
     let error = |source| DiskError::Write { path: path.to_path_buf(), source };
-    let temporary = path.with_extension("tmp");
     if let Some(folder) = path.parent() {
         fs::create_dir_all(folder).map_err(error)?;
     }
-    let file = File::create(&temporary).map_err(error)?;
-    let mut out = Summed { inner: BufWriter::new(file), sum: 0 };
-    write_all(&mut out, table, records).map_err(error)?;
-    let sum = out.sum;
-    let mut file = out.inner;
-    file.write_all(&sum.to_le_bytes()).map_err(error)?;
-    let file = file.into_inner().map_err(|failed| error(failed.into_error()))?;
-    file.sync_all().map_err(error)?;
-    fs::rename(&temporary, path).map_err(error)?;
-    // Sync the directory, too. Otherwise a power failure could undo the rename.
-    if let Some(folder) = path.parent() {
-        File::open(folder).and_then(|folder| folder.sync_all()).map_err(error)?;
-    }
-    Ok(())
+    let fill = |file: &mut File| {
+        let mut out = Summed { inner: BufWriter::new(file), sum: 0 };
+        write_all(&mut out, table, records)?;
+        out.inner.write_all(&out.sum.to_le_bytes())?;
+        out.inner.flush()
+    };
+    atomic_file::write_with(path, atomic_file::PUBLIC, fill).map_err(error)
 }
 
 /// Loads the records of a table's snapshot. Returns none if the file does not exist.

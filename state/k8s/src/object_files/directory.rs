@@ -1,9 +1,8 @@
 //! Reads the files of a volume, and makes a directory equal to a set of files.
 
 use std::collections::BTreeMap;
-use std::fs::{self, OpenOptions};
-use std::io::{self, Write};
-use std::os::unix::fs::OpenOptionsExt;
+use std::fs;
+use std::io;
 use std::path::Path;
 
 /// The content of each file, by name.
@@ -45,9 +44,8 @@ pub(super) fn write(directory: &Path, files: &Files, is_complete: bool) -> io::R
     // Certificates and keys come before the files that name them, and those have no extension.
     changed.sort_by_key(|(name, _)| !name.contains('.'));
     for (name, content) in changed {
-        let temporary = directory.join(".next");
-        OpenOptions::new().write(true).create(true).truncate(true).mode(0o600).open(&temporary)?.write_all(content)?;
-        fs::rename(temporary, directory.join(name))?;
+        // A mesh has thousands of them, and the API server has them all.
+        atomic_file::write_without_sync(&directory.join(name), content, atomic_file::PRIVATE)?;
     }
     let mut gone = there.keys().filter(|name| is_complete && !files.contains_key(*name));
     gone.try_for_each(|name| fs::remove_file(directory.join(name)))
