@@ -67,7 +67,7 @@ pub struct Args {
     pub enable_service_topology: bool,
     /// Services and masquerading
     #[command(flatten)]
-    pub traffic: crate::traffic::TrafficOptions,
+    pub traffic: traffic::TrafficOptions,
     /// Directory of Kubernetes objects in YAML or JSON; changes apply at once
     #[arg(long)]
     pub k8s_manifests: Option<PathBuf>,
@@ -83,8 +83,8 @@ pub struct Args {
     /// Where the ranges of this node's pods come from: with cluster-pool and multi-pool the operator hands them out, with
     /// the latter more of them as pods need them and of pools that pods name; kubernetes takes the podCIDRs of the Node
     /// object; static has them from options [default: static with --ipv4-range or --ipv6-range, else cluster-pool]
-    #[arg(long, value_parser = ["static", "cluster-pool", "multi-pool", "kubernetes"])]
-    pub ipam: Option<String>,
+    #[arg(long, value_enum)]
+    pub ipam: Option<ipam::Mode>,
     /// With --ipam=multi-pool: free addresses to keep ready in each pool, as POOL=NUMBER,...; 0 for pools not named
     #[arg(long, default_value = "default=8", value_name = "POOL=NUMBER,...")]
     pub ipam_multi_pool_pre_allocation: crate::pod_ranges::PreAllocation,
@@ -150,7 +150,7 @@ pub struct Args {
     pub dns: crate::dns_proxy::DnsOptions,
     /// How much to reduce trace events of forwarded packets: none, low, medium, maximum
     #[arg(long, default_value = "medium", ignore_case = true, value_parser = monitor_aggregation())]
-    pub monitor_aggregation: String,
+    pub monitor_aggregation: datapath::events::MonitorLevel,
     /// Start even if another machine is registered with this node's name or address, and replace it
     #[arg(long, default_value_t = false, num_args = 0..=1, default_missing_value = "true", action = clap::ArgAction::Set)]
     pub take_over: bool,
@@ -242,7 +242,7 @@ impl Args {
         let text = |value: &dyn ToString| Some(value.to_string());
         let found = [
             ("node-name", text(&self.node()?)),
-            ("ipam", self.ipam.clone()),
+            ("ipam", self.ipam.map(|mode| mode.to_string())),
             ("devices", self.devices.clone()),
             ("ipv4-node", self.ipv4_node.as_ref().and_then(|ip| text(ip))),
             ("ipv6-node", self.ipv6_node.as_ref().and_then(|ip| text(ip))),

@@ -112,8 +112,7 @@ impl File {
 
 /// Runtimes read every file of the directory at any time, so it must appear whole.
 fn replace(path: &Path, content: &Value) -> Result<()> {
-    let temporary = path.with_file_name(format!(".{}.new", path.file_name().unwrap_or_default().display()));
-    let written = fs::write(&temporary, format!("{content:#}\n")).and_then(|()| fs::rename(&temporary, path));
+    let written = atomic_file::write(path, format!("{content:#}\n"), atomic_file::PUBLIC);
     written.with_context(|| format!("cannot write the network configuration {}", path.display()))
 }
 

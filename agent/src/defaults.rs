@@ -5,8 +5,9 @@ use std::net::IpAddr;
 use anyhow::{Context, Result};
 use netlink::Netlink;
 use tracing::field::display;
+use traffic::device_list;
 
-use crate::{Args, device_list, pod_ranges};
+use crate::Args;
 
 /// Returns the options with defaults derived from this machine and from the other options.
 ///
@@ -15,10 +16,7 @@ use crate::{Args, device_list, pod_ranges};
 /// When neither the options nor the kernel tell the node's address.
 pub(crate) fn complete(args: &Args, netlink: &mut Netlink) -> Result<Args> {
     let ranged = args.ipv4_range.is_some() || args.ipv6_range.is_some();
-    let ipam = args
-        .ipam
-        .clone()
-        .unwrap_or_else(|| if ranged { pod_ranges::STATIC } else { pod_ranges::CLUSTER_POOL }.to_owned());
+    let ipam = args.ipam.unwrap_or(if ranged { ipam::Mode::Static } else { ipam::Mode::ClusterPool });
     let mut args = Args { ipam: Some(ipam), ..args.clone() };
     if args.underlay_protocol == "auto" {
         let mut known = known_addresses(&args);

@@ -17,7 +17,6 @@ mod cni_configuration;
 mod controllers;
 mod database;
 mod defaults;
-mod device_list;
 mod disk_space;
 mod dns_proxy;
 mod endpoint_history;
@@ -50,7 +49,6 @@ mod status;
 mod store;
 mod store_access;
 mod sysctls;
-mod traffic;
 mod underlay_change;
 
 use std::process::ExitCode;

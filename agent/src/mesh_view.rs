@@ -14,7 +14,6 @@ use reflector::Freshness;
 use tables::{Answer, Export, NodeHealth, Reach};
 
 use crate::database::Tables;
-use crate::status::Health;
 
 /// A view is compared once a second, or less often in a large cluster: all nodes together write at most 100 views per
 /// second, even while a remote cluster flaps.
@@ -46,10 +45,14 @@ pub(crate) async fn publish(cluster: ClusterName, node: NodeName, tables: Tables
 }
 
 /// Returns the view of each node of this cluster.
-pub(crate) async fn read(health: &Health, own: &NodeName) -> MeshViews {
-    let Health { cluster, tables, store, .. } = health;
+pub(crate) async fn read(
+    store: &dyn kvstore::Backend,
+    tables: &Tables,
+    cluster: &ClusterName,
+    own: &NodeName,
+) -> MeshViews {
     let prefix = wire::own::mesh_views_prefix(cluster);
-    let listed = match tokio::time::timeout(LIST, kvstore::list(&*store.client, prefix.clone(), 0)).await {
+    let listed = match tokio::time::timeout(LIST, kvstore::list(store, prefix.clone(), 0)).await {
         Ok(listed) => listed.map(|listed| listed.kvs).map_err(|error| error.full()),
         Err(_) => Err(format!("the store does not answer within {LIST:?}")),
     };

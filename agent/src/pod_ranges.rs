@@ -16,6 +16,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use anyhow::{Context, Result, bail};
+use ipam::Mode;
 use kvstore::{Backend, Event, Leases, Range, follow};
 use model::{ClusterName, DEFAULT_POOL, NodeName, PodRange};
 use netlink::Netlink;
@@ -39,29 +40,24 @@ const RETRY: (Duration, Duration) = (Duration::from_secs(1), Duration::from_secs
 /// After this many reads without an answer, the request is written again and a warning is logged.
 const READS_BEFORE_WARNING: u32 = 15;
 
-pub(crate) const STATIC: &str = "static";
-pub(crate) const CLUSTER_POOL: &str = "cluster-pool";
-const MULTI: &str = "multi-pool";
-const KUBERNETES: &str = "kubernetes";
-
 /// Returns where the node's ranges come from. [`crate::defaults`] has set the option by now.
-pub(crate) fn mode(args: &Args) -> &str {
-    args.ipam.as_deref().unwrap_or(STATIC)
+pub(crate) fn mode(args: &Args) -> Mode {
+    args.ipam.unwrap_or(Mode::Static)
 }
 
 /// Returns whether the agent learns its ranges only when it runs: from the operator, or from Kubernetes.
 pub(crate) fn are_handed_out(args: &Args) -> bool {
-    mode(args) != STATIC
+    mode(args) != Mode::Static
 }
 
 /// Returns whether the operator hands out the ranges.
 pub(crate) fn are_of_operator(args: &Args) -> bool {
-    [CLUSTER_POOL, MULTI].contains(&mode(args))
+    mode(args).is_of_operator()
 }
 
 /// Returns whether pods may name pools, and the operator adds ranges when pods need them.
 pub(crate) fn of_pools(args: &Args) -> bool {
-    mode(args) == MULTI
+    mode(args) == Mode::MultiPool
 }
 
 /// Returns the options with the node's first ranges, and all its ranges. On the first start it waits for the operator.
@@ -74,12 +70,12 @@ pub(crate) async fn resolve(args: &Args, netlink: &mut Netlink) -> Result<(Args,
         return Ok((args.clone(), Vec::new()));
     }
     if args.ipv4_range.is_some() || args.ipv6_range.is_some() {
-        let who = if mode(args) == KUBERNETES { "Kubernetes" } else { "the operator" };
+        let who = if mode(args) == Mode::Kubernetes { "Kubernetes" } else { "the operator" };
         bail!("with --ipam={} {who} assigns the ranges: remove --ipv4-range and --ipv6-range", mode(args));
     }
     let path = path(args);
     let saved = load(&path)?;
-    if mode(args) == KUBERNETES {
+    if mode(args) == Mode::Kubernetes {
         let ranges = kubernetes::ranges(args, saved.as_deref()).await?;
         let resolved = with_ranges(args, &ranges);
         range_check::check(&resolved, netlink)
@@ -194,10 +190,7 @@ fn save(path: &Path, ranges: &[PodRange]) -> std::io::Result<()> {
     if let Some(folder) = path.parent() {
         std::fs::create_dir_all(folder)?;
     }
-    let temporary = path.with_extension("tmp");
-    std::fs::write(&temporary, own::encode_ranges(ranges))?;
-    std::fs::File::open(&temporary)?.sync_all()?;
-    std::fs::rename(&temporary, path)
+    atomic_file::write(path, own::encode_ranges(ranges), atomic_file::PUBLIC)
 }
 
 fn load(path: &PathBuf) -> Result<Option<Vec<PodRange>>> {
@@ -221,7 +214,7 @@ async fn ask(args: &Args) -> Result<Vec<PodRange>> {
     let request = own::ipam_request_key(&args.own.name, &node);
     let wanted = match of_pools(args) {
         true => own::encode_demand(&args.ipam_multi_pool_pre_allocation.at_first()),
-        false => ipam.as_bytes().to_vec(),
+        false => ipam.as_str().as_bytes().to_vec(),
     };
     let answer = Range::key(own::ipam_node_key(&args.own.name, &node));
     let mut backoff = Backoff::new(RETRY.0, RETRY.1);

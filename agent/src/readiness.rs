@@ -5,7 +5,7 @@ use std::sync::Arc;
 use datapath::Status;
 use kvstore::Client;
 use runtime::{Readiness, Tasks};
-use statedb::{Reader, Row, Snapshot};
+use statedb::Snapshot;
 use tokio::sync::watch;
 
 use crate::database::Tables;
@@ -21,9 +21,9 @@ pub(crate) fn start(
     let ready = readiness.condition("kvstore");
     let (nodes, ips, identities) = (tables.nodes.read.clone(), tables.ips.read.clone(), tables.identities.read.clone());
     tasks.spawn_finite("ready-kvstore", async move {
-        own_store_listed(&nodes).await;
-        own_store_listed(&ips).await;
-        own_store_listed(&identities).await;
+        tables::own_store_listed(&nodes).await;
+        tables::own_store_listed(&ips).await;
+        tables::own_store_listed(&identities).await;
         store.end_bootstrap();
         ready.ready();
     });
@@ -42,9 +42,4 @@ pub(crate) fn start(
             ready.ready();
         }
     });
-}
-
-/// Waits until our own store has been listed. A remote cluster that is down must not delay readiness.
-pub(crate) async fn own_store_listed<R: Row>(table: &Reader<R>) {
-    table.wait_for(|rows| !rows.pending().any(|source| source == tables::KVSTORE)).await;
 }

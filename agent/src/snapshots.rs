@@ -14,7 +14,6 @@ use statedb::{RowRef, Table};
 use tables::RemoteCluster;
 
 use crate::database::Tables;
-use crate::readiness;
 
 /// Shortest and longest pause between two saves for newly complete clusters. It doubles each time, because the clusters
 /// of a large mesh complete one after another.
@@ -73,11 +72,11 @@ pub(crate) fn save(tasks: &Tasks, folder: &Path, tables: &Tables) {
 
 /// Saves once when our own store has been listed for the first time.
 async fn save_own(folder: PathBuf, tables: Tables) {
-    readiness::own_store_listed(&tables.nodes.read).await;
-    readiness::own_store_listed(&tables.identities.read).await;
-    readiness::own_store_listed(&tables.ips.read).await;
-    readiness::own_store_listed(&tables.service_addresses.read).await;
-    readiness::own_store_listed(&tables.service_exposures.read).await;
+    tables::own_store_listed(&tables.nodes.read).await;
+    tables::own_store_listed(&tables.identities.read).await;
+    tables::own_store_listed(&tables.ips.read).await;
+    tables::own_store_listed(&tables.service_addresses.read).await;
+    tables::own_store_listed(&tables.service_exposures.read).await;
     save_now(&folder, &tables).await;
 }
 

@@ -106,7 +106,11 @@ fn publish_own(tasks: &Tasks, args: &Args, own: &Node, tables: &Tables, cluster:
     let exports = tables.exports.write.clone();
     if pod_ranges::are_of_operator(args) && !pod_ranges::of_pools(args) {
         let key = wire::own::ipam_request_key(&args.own.name, &own.name);
-        exports.upsert(Export { key: key.into(), value: Arc::from(pod_ranges::mode(args).as_bytes()), leased: true });
+        exports.upsert(Export {
+            key: key.into(),
+            value: Arc::from(pod_ranges::mode(args).as_str().as_bytes()),
+            leased: true,
+        });
     }
     let (sender, registered) = oneshot::channel();
     let registration = registration::Inputs {

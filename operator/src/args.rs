@@ -47,8 +47,8 @@ pub struct Args {
     pub nodes_gc_interval: Duration,
     /// Who gives nodes the ranges of their pods: cluster-pool and multi-pool hand them out to nodes that ask, the latter also
     /// of the pools of CiliumPodIPPool objects; static and kubernetes leave it to the nodes [default: cluster-pool]
-    #[arg(long, value_parser = ["static", "cluster-pool", "multi-pool", "kubernetes"])]
-    pub ipam: Option<String>,
+    #[arg(long, value_enum)]
+    pub ipam: Option<ipam::Mode>,
     /// IPv4 ranges of the cluster's pods: the default pool [default: without --ipam, 10.<cluster-id>.0.0/16]
     #[arg(long, value_delimiter = ',')]
     pub cluster_pool_ipv4_cidr: Vec<Prefix>,
@@ -140,7 +140,7 @@ impl Args {
     ///
     /// When there is nothing to give, or it cannot be cut as is said.
     pub fn pools(&self) -> Result<Vec<ClusterPool>> {
-        if matches!(self.ipam.as_deref(), Some("static" | "kubernetes")) {
+        if self.ipam.is_some_and(|mode| !mode.is_of_operator()) {
             return Ok(Vec::new());
         }
         let mut ranges = self.cluster_pool_ipv4_cidr.clone();
@@ -152,7 +152,7 @@ impl Args {
         let pools = [ipv4.context("--cluster-pool-ipv4-cidr")?, ipv6.context("--cluster-pool-ipv6-cidr")?];
         let pools: Vec<ClusterPool> = pools.into_iter().filter(|pool| !pool.is_empty()).collect();
         ensure!(
-            !pools.is_empty() || self.ipam.as_deref() != Some("cluster-pool"),
+            !pools.is_empty() || self.ipam != Some(ipam::Mode::ClusterPool),
             "--ipam=cluster-pool: give --cluster-pool-ipv4-cidr, --cluster-pool-ipv6-cidr or both"
         );
         Ok(pools)

@@ -90,7 +90,7 @@ impl Config {
             identity_gc: args.identity_gc(),
             nodes_gc_interval: args.nodes_gc_interval,
             pools: args.pools()?,
-            multi_pool: args.ipam.as_deref() == Some("multi-pool"),
+            multi_pool: args.ipam == Some(ipam::Mode::MultiPool),
             service_ranges: ServiceRanges::parse(&args.ipv4_service_range, &args.ipv6_service_range)?,
             service_exports: args.clustermesh_enable_mcs_api,
             global_slices: args.clustermesh_enable_endpoint_sync,

@@ -19,7 +19,8 @@ pub(super) struct Wait {
 }
 
 pub(super) async fn mesh_views(State(shared): State<Arc<Shared>>) -> Json<api::MeshViews> {
-    Json(mesh_view::read(&shared.health, &shared.prober.own.1).await)
+    let (cluster, node) = &shared.prober.own;
+    Json(mesh_view::read(&*shared.health.store.client, &shared.tables, cluster, node).await)
 }
 
 pub(super) async fn data_paths(State(shared): State<Arc<Shared>>) -> Json<api::DataPaths> {

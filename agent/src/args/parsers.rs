@@ -4,6 +4,7 @@ use std::convert::Infallible;
 use std::path::{Path, PathBuf};
 
 use clap::builder::{PossibleValue, PossibleValuesParser, TypedValueParser};
+use datapath::events::MonitorLevel;
 
 pub(super) fn underlay(text: &str) -> Result<String, String> {
     match text {
@@ -22,17 +23,16 @@ pub(super) fn tunnel_port(text: &str) -> Result<u16, String> {
 }
 
 /// Accepts Cilium's names and numbers of the levels.
-pub(super) fn monitor_aggregation() -> impl TypedValueParser<Value = String> {
+pub(super) fn monitor_aggregation() -> impl TypedValueParser<Value = MonitorLevel> {
     let levels = [
-        PossibleValue::new("none").alias("0"),
-        PossibleValue::new("low").aliases(["lowest", "1", "2"]),
-        PossibleValue::new("medium").alias("3"),
-        PossibleValue::new("maximum").aliases(["max", "4"]),
+        (PossibleValue::new("none").alias("0"), MonitorLevel::None),
+        (PossibleValue::new("low").aliases(["lowest", "1", "2"]), MonitorLevel::Low),
+        (PossibleValue::new("medium").alias("3"), MonitorLevel::Medium),
+        (PossibleValue::new("maximum").aliases(["max", "4"]), MonitorLevel::Maximum),
     ];
-    let names = levels.clone();
-    PossibleValuesParser::new(levels).map(move |text| {
-        let level = names.iter().find(|level| level.matches(&text, true));
-        level.map_or(text, |level| level.get_name().to_owned())
+    PossibleValuesParser::new(levels.clone().map(|(names, _)| names)).map(move |text| {
+        let level = levels.iter().find(|(names, _)| names.matches(&text, true));
+        level.expect("the parser has accepted one of these").1
     })
 }
 
@@ -65,9 +65,13 @@ mod tests {
     #[test]
     fn values_of_ciliums_are_taken() {
         let parse = |word: &str| Command::try_parse_from(["agent", word]).unwrap().args;
-        for (level, ours) in
-            [("None", "none"), ("lowest", "low"), ("max", "maximum"), ("MEDIUM", "medium"), ("4", "maximum")]
-        {
+        for (level, ours) in [
+            ("None", MonitorLevel::None),
+            ("lowest", MonitorLevel::Low),
+            ("max", MonitorLevel::Maximum),
+            ("MEDIUM", MonitorLevel::Medium),
+            ("4", MonitorLevel::Maximum),
+        ] {
             assert_eq!(parse(&format!("--monitor-aggregation={level}")).monitor_aggregation, ours, "{level}");
         }
         assert_eq!(parse("--tunnel-port=0").tunnel_port, 8472);

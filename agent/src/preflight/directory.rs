@@ -1,7 +1,7 @@
 //! Checks and locks the agent's directories: writable, with free space, of this cluster, and not used by another agent.
 
 use std::fs::{self, File};
-use std::io::{ErrorKind, Write};
+use std::io::ErrorKind;
 use std::os::unix::fs::MetadataExt;
 use std::os::unix::net::UnixStream;
 use std::path::{Path, PathBuf};
@@ -147,13 +147,7 @@ pub(super) fn take(places: &[(&str, &PathBuf)], owner: &Owner) -> Result<Held> {
                 }
                 former = Some((cluster, id));
             }
-            let temporary = path.join(format!(".{OWNER}"));
-            let write = || -> std::io::Result<()> {
-                let mut file = File::create(&temporary)?;
-                file.write_all(&serde_json::to_vec(owner)?)?;
-                file.sync_all()?;
-                fs::rename(&temporary, path.join(OWNER))
-            };
+            let write = || atomic_file::write(&path.join(OWNER), serde_json::to_vec(owner)?, atomic_file::PUBLIC);
             write().with_context(|| format!("{option}: write {}", path.join(OWNER).display()))?;
         }
     }

@@ -10,6 +10,7 @@
 mod balancer_ips;
 mod cluster_pool;
 mod ipam;
+mod mode;
 mod node_ports;
 mod pool;
 mod pool_names;
@@ -20,6 +21,7 @@ mod service_range;
 pub use balancer_ips::BalancerIps;
 pub use cluster_pool::{ClusterPool, InvalidClusterPool};
 pub use ipam::{Ipam, IpamError, Lease};
+pub use mode::Mode;
 pub use node_ports::assign_node_ports;
 pub use pool::{Exhausted, Pool};
 pub use pool_names::PoolNames;

@@ -87,6 +87,11 @@ pub use traffic_object::{TrafficObject, TrafficSpec};
 /// use `clustermesh/<cluster>`.
 pub const KVSTORE: &str = "kvstore";
 
+/// Waits until our own store has been listed. A remote cluster that is down must not delay this.
+pub async fn own_store_listed<R: statedb::Row>(table: &statedb::Reader<R>) {
+    table.wait_for(|rows| !rows.pending().any(|source| source == KVSTORE)).await;
+}
+
 /// Formats an optional value as a table cell; `None` is empty.
 fn cell(value: Option<impl ToString>) -> String {
     value.map_or_else(String::new, |value| value.to_string())

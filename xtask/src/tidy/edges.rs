@@ -13,7 +13,7 @@ type Uses<'a> = (&'a str, &'a [&'a str]);
 
 /// Every crate, lowest first.
 #[rustfmt::skip]
-const EDGES: [Uses<'_>; 41] = [
+const EDGES: [Uses<'_>; 42] = [
     ("model", &[]),
     ("ebpf-abi", &[]),
     ("runtime", &[]),
@@ -43,8 +43,10 @@ const EDGES: [Uses<'_>; 41] = [
     ("datapath", &["ebpf-abi", "model", "netlink", "statedb", "tables"]),
     ("clustermesh", &["api", "atomic-file", "certificates", "kvstore", "model", "reflector", "statedb", "tables",
         "wire"]),
-    ("agent", &["api", "clustermesh", "datapath", "dns", "endpoint", "health", "identity-allocator", "ipam", "ipcache",
-        "k8s", "kvstore", "loadbalancer", "model", "netlink", "policy", "reflector", "statedb", "tables", "wire"]),
+    ("traffic", &["datapath", "kvstore", "model", "netlink", "policy", "statedb", "tables", "wire"]),
+    ("agent", &["api", "atomic-file", "clustermesh", "datapath", "dns", "endpoint", "health", "identity-allocator",
+        "ipam", "ipcache", "k8s", "kvstore", "loadbalancer", "model", "netlink", "policy", "reflector", "statedb",
+        "tables", "traffic", "wire"]),
     ("operator", &["clustermesh", "health", "ipam", "k8s", "kvstore", "loadbalancer", "model", "reflector", "statedb",
         "tables", "wire"]),
     ("bootstrap", &["atomic-file", "certificates", "clustermesh", "kvstore", "model", "netlink", "wire"]),

@@ -50,7 +50,7 @@ fn an_agent_reads_the_whole_stock_config_map() {
     let lacking = ["enable-hubble"];
     assert_eq!(names(&gathered.lacking), lacking);
     let Command::Agent(agent) = args.command else { panic!("another process") };
-    assert_eq!((agent.devices, agent.ipam.as_deref()), (None, Some("cluster-pool")));
+    assert_eq!((agent.devices, agent.ipam.map(|mode| mode.as_str())), (None, Some("cluster-pool")));
     assert_eq!((agent.bpf_policy_map_max, agent.enable_tcx, agent.enable_service_topology), (16_384, true, false));
     assert!(agent.traffic.enable_ipv4_masquerade && !agent.traffic.kube_proxy_replacement);
     mount(folder.path(), "ipv4-native-routing-cidr \nenable-ipv6-masquerade True\n");

@@ -15,7 +15,7 @@ use tables::{Alarm, Frontend, ServiceRow};
 use tokio::net::TcpListener;
 use tokio::task::{AbortHandle, JoinSet};
 
-use crate::database::Tables;
+use crate::Tables;
 
 const ALARM: &str = "traffic/health-check-node-ports";
 /// The pause after a change, and before a port that was taken is tried again.
@@ -23,13 +23,13 @@ const PAUSE: Duration = Duration::from_secs(1);
 
 /// Runs until the future is dropped.
 pub(super) async fn run(tables: Tables) {
-    let (services, frontends, alarms) = (&tables.services.read, &tables.frontends.read, &tables.alarms.write);
+    let (services, frontends, alarms) = (&tables.services, &tables.frontends, &tables.alarms);
     frontends.wait_for(Snapshot::is_initialised).await;
-    let (mut changes, mut assignments) = (services.watch(), tables.service_exposures.read.watch());
+    let (mut changes, mut assignments) = (services.watch(), tables.service_exposures.watch());
     let mut servers = JoinSet::new();
     let mut open: BTreeMap<(u16, ServiceName), AbortHandle> = BTreeMap::new();
     loop {
-        let given = tables.service_exposures.read.snapshot();
+        let given = tables.service_exposures.snapshot();
         let port_of = |ServiceRow { service }: &ServiceRow| {
             let assigned = || given.get(&service.name)?.assigned.health_check_port;
             Some((service.traits.exposure.health_check_port.or_else(assigned)?, service.name.clone()))

@@ -30,11 +30,11 @@ pub struct TrafficOptions {
     #[arg(long, default_value_t = true, num_args = 0..=1, default_missing_value = "true", action = Set)]
     pub enable_health_check_nodeport: bool,
     /// What happens to packets for a Service without backends: reject (TCP reset, ICMP port unreachable) or drop
-    #[arg(long, default_value = "reject", value_parser = ["reject", "drop"])]
-    pub service_no_backend_response: String,
+    #[arg(long, default_value = "reject", value_enum)]
+    pub service_no_backend_response: NoBackendResponse,
     /// What a pod gets whose own policy denies a connection: none, or icmp (ICMP port unreachable; for TCP a reset)
-    #[arg(long, default_value = "none", value_parser = ["none", "icmp"])]
-    pub policy_deny_response: String,
+    #[arg(long, default_value = "none", value_enum)]
+    pub policy_deny_response: DenyResponse,
     /// Drop packets of a pod that have another source than its address; without it, a pod can pose as others
     #[arg(long, default_value_t = true, num_args = 0..=1, default_missing_value = "true", action = Set)]
     pub enable_source_ip_verification: bool,
@@ -67,20 +67,32 @@ pub struct TrafficOptions {
     pub routing: routing::RoutingOptions,
 }
 
+#[derive(Debug, Clone, Copy, PartialEq, Eq, clap::ValueEnum)]
+pub enum NoBackendResponse {
+    Reject,
+    Drop,
+}
+
+#[derive(Debug, Clone, Copy, PartialEq, Eq, clap::ValueEnum)]
+pub enum DenyResponse {
+    None,
+    Icmp,
+}
+
 /// Where to listen; `None` for nowhere. An alias, because clap takes `Option` for a flag that may be missing.
 type ListenAddress = Option<SocketAddr>;
 
 impl TrafficOptions {
-    pub(crate) fn serves_host_ports(&self) -> bool {
+    pub fn serves_host_ports(&self) -> bool {
         self.kube_proxy_replacement || self.enable_host_port
     }
 
-    pub(crate) fn apply(&self, config: &mut datapath::Config) {
+    pub fn apply(&self, config: &mut datapath::Config) {
         config.replaces_kube_proxy = self.kube_proxy_replacement;
         config.serves_host_ports = self.enable_host_port;
-        config.rejects_denied = self.policy_deny_response == "icmp";
+        config.rejects_denied = self.policy_deny_response == DenyResponse::Icmp;
         config.checks_source = self.enable_source_ip_verification;
-        config.rejects_without_backend = self.service_no_backend_response == "reject";
+        config.rejects_without_backend = self.service_no_backend_response == NoBackendResponse::Reject;
         config.masquerade.ipv4 = self.enable_ipv4_masquerade && config.router_ipv4.is_some();
         config.masquerade.ipv6 = self.enable_ipv6_masquerade && config.router_ipv6.is_some();
         self.balancing.apply(config);

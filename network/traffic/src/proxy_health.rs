@@ -10,14 +10,14 @@ use statedb::Snapshot;
 use tokio::net::TcpListener;
 
 use super::alarm::{INTERVAL, Notice, report};
-use crate::database::Tables;
+use crate::Tables;
 
 const NAME: &str = "healthz";
 
 /// Runs until the future is dropped. The port opens when all Services are known. A lost store does not close it, because
 /// the node goes on serving.
 pub(super) async fn run(address: SocketAddr, tables: Tables) {
-    tables.frontends.read.wait_for(Snapshot::is_initialised).await;
+    tables.frontends.wait_for(Snapshot::is_initialised).await;
     // Go listens in both families for 0.0.0.0, and users' values count on that.
     let both_families =
         address.ip().is_unspecified().then(|| SocketAddr::from((Ipv6Addr::UNSPECIFIED, address.port())));
@@ -27,12 +27,12 @@ pub(super) async fn run(address: SocketAddr, tables: Tables) {
             Ok(listener) => break listener,
             Err(error) => {
                 let what = format!("cannot answer health checks at {address}; remove kube-proxy if it still runs");
-                report(&tables.alarms.write, NAME, Err(anyhow!(error).context(Notice(what))));
+                report(&tables.alarms, NAME, Err(anyhow!(error).context(Notice(what))));
             }
         }
         runtime::sleep(INTERVAL).await;
     };
-    report(&tables.alarms.write, NAME, Ok(()));
+    report(&tables.alarms, NAME, Ok(()));
     let answer = || async {
         let now = jiff::Timestamp::try_from(runtime::wall()).unwrap_or_default().to_string();
         Json(json!({"lastUpdated": now, "currentTime": now}))

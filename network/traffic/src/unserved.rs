@@ -6,35 +6,34 @@ use std::sync::Arc;
 use tables::{Alarm, FrontendKind, TrafficSpec};
 
 use super::alarm::INTERVAL;
-use crate::Args;
-use crate::database::Tables;
+use crate::{Config, Tables};
 
 const PREFIX: &str = "traffic/unserved/";
 
 /// Runs until the future is dropped. An alarm needs two checks in a row, because other tasks may just be at work.
-pub(super) async fn run(tables: Tables, args: Args) {
+pub(super) async fn run(tables: Tables, config: Config) {
     let mut before = BTreeMap::new();
     loop {
-        let now = check(&tables, &args);
+        let now = check(&tables, &config);
         for name in before.keys().filter(|name| !now.contains_key(*name)) {
-            tables.alarms.write.delete(name);
+            tables.alarms.delete(name);
         }
         for alarm in now.values().filter(|alarm| before.contains_key(&alarm.name)) {
-            tables.alarms.write.upsert(alarm.clone());
+            tables.alarms.upsert(alarm.clone());
         }
         before = now;
         runtime::sleep(INTERVAL).await;
     }
 }
 
-fn check(tables: &Tables, args: &Args) -> BTreeMap<Arc<str>, Alarm> {
-    let (options, mut found) = (&args.traffic, BTreeMap::new());
+fn check(tables: &Tables, config: &Config) -> BTreeMap<Arc<str>, Alarm> {
+    let (options, mut found) = (&config.options, BTreeMap::new());
     let mut add = |kind: &str, name: &str, why: &str| {
         let alarm = Alarm::notice(format!("{PREFIX}{kind}/{name}"), format!("{kind} {name}: {why}"));
         found.insert(Arc::clone(&alarm.name), alarm.with_cause(format!("{PREFIX}{kind}")));
     };
     let needs = |option: &str| format!("has no effect without the agent's option {option}");
-    for object in tables.traffic_objects.read.snapshot().iter() {
+    for object in tables.traffic_objects.snapshot().iter() {
         let option = match object.spec {
             TrafficSpec::Announcement(_) if !options.announcements.enable_l2_announcements => "enable-l2-announcements",
             TrafficSpec::Egress(_) if !options.routing.enable_egress_gateway => "enable-egress-gateway",
@@ -43,12 +42,8 @@ fn check(tables: &Tables, args: &Args) -> BTreeMap<Arc<str>, Alarm> {
         add(object.kind, &object.name, &format!("it {}", needs(option)));
     }
     // Only policies for nodes are in force without a namespace.
-    for row in tables
-        .rules
-        .read
-        .snapshot()
-        .range(|(namespace, ..)| (**namespace).cmp(""))
-        .filter(|_| !args.enable_host_firewall)
+    for row in
+        tables.rules.snapshot().range(|(namespace, ..)| (**namespace).cmp("")).filter(|_| !config.has_host_firewall)
     {
         add(
             "CiliumClusterwideNetworkPolicy",
@@ -56,9 +51,8 @@ fn check(tables: &Tables, args: &Args) -> BTreeMap<Arc<str>, Alarm> {
             &format!("it {}", needs("enable-host-firewall")),
         );
     }
-    let frontends = tables.frontends.read.snapshot();
-    for pod in
-        tables.endpoints.read.snapshot().iter().filter(|pod| !pod.host_ports.is_empty() && frontends.is_initialised())
+    let frontends = tables.frontends.snapshot();
+    for pod in tables.endpoints.snapshot().iter().filter(|pod| !pod.host_ports.is_empty() && frontends.is_initialised())
     {
         let name = format!("{}/{}", pod.namespace, pod.pod_name);
         let is_served = |port| {
@@ -73,9 +67,9 @@ fn check(tables: &Tables, args: &Args) -> BTreeMap<Arc<str>, Alarm> {
             add("Pod", &name, &format!("its host port {port} {why}"));
         }
     }
-    if options.kube_proxy_replacement && !args.api_server.is_enabled() {
-        let exposures = tables.service_exposures.read.snapshot();
-        for row in tables.services.read.snapshot().iter().filter(|row| row.service.wants_exposure()) {
+    if options.kube_proxy_replacement && !config.has_kubernetes {
+        let exposures = tables.service_exposures.snapshot();
+        for row in tables.services.snapshot().iter().filter(|row| row.service.wants_exposure()) {
             let not_given =
                 "no operator has given it node ports or an address: check that one runs, and reads this Service";
             match exposures.get(&row.service.name).map_or(not_given, |given| &given.assigned.problem) {

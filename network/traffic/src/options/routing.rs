@@ -6,8 +6,8 @@ use clap::ArgAction::Set;
 #[derive(Debug, Clone, clap::Args)]
 pub struct RoutingOptions {
     /// How packets reach the pods of other nodes, the same in the whole mesh: tunnel (VXLAN), or native (the network's routes)
-    #[arg(long, default_value = "tunnel", value_parser = ["tunnel", "native"])]
-    pub routing_mode: String,
+    #[arg(long, default_value = "tunnel", value_enum)]
+    pub routing_mode: RoutingMode,
     /// With --routing-mode=native: add a route to the pods of each node, which must be on the same link
     #[arg(long, default_value_t = false, num_args = 0..=1, default_missing_value = "true", action = Set)]
     pub auto_direct_node_routes: bool,
@@ -22,13 +22,19 @@ pub struct RoutingOptions {
     pub enable_egress_gateway: bool,
 }
 
+#[derive(Debug, Clone, Copy, PartialEq, Eq, clap::ValueEnum)]
+pub enum RoutingMode {
+    Tunnel,
+    Native,
+}
+
 impl RoutingOptions {
     pub(crate) fn has_direct_routes(&self) -> bool {
-        self.routing_mode == "native" && self.auto_direct_node_routes
+        self.routing_mode == RoutingMode::Native && self.auto_direct_node_routes
     }
 
     pub(super) fn apply(&self, config: &mut datapath::Config) {
-        config.native_routing = self.routing_mode == "native";
+        config.native_routing = self.routing_mode == RoutingMode::Native;
         config.direct_routes = self.has_direct_routes();
         config.egress_gateway = self.enable_egress_gateway;
         if self.mtu != 0 {

@@ -1,12 +1,12 @@
 //! Parses `--devices`: names or Cilium's patterns. `eth+` matches names that begin with `eth`; `!eth1` excludes eth1.
 
 /// Returns whether the list is more than a single name.
-pub(crate) fn is_pattern(list: &str) -> bool {
+pub fn is_pattern(list: &str) -> bool {
     list.contains([',', '+', '!'])
 }
 
 /// Returns the device to use: the preferred one if the list matches it, else the first that matches.
-pub(crate) fn choose<'a>(list: &str, devices: &[&'a str], preferred: Option<&str>) -> Option<&'a str> {
+pub fn choose<'a>(list: &str, devices: &[&'a str], preferred: Option<&str>) -> Option<&'a str> {
     let mut meant = devices.iter().copied().filter(|device| means(list, device));
     let first = meant.next()?;
     std::iter::once(first).chain(meant).find(|device| Some(*device) == preferred).or(Some(first))

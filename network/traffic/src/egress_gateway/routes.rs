@@ -7,7 +7,7 @@ use datapath::egress::{Route, Routes};
 use model::{EgressPolicy, Gateway, Labels, Node, NodeName};
 use tables::TrafficSpec;
 
-use crate::database::Tables;
+use crate::Tables;
 
 /// The nodes of this cluster with their labels, sorted by name.
 type Nodes<'a> = [(&'a Node, Labels)];
@@ -19,7 +19,7 @@ pub(super) fn compute(
     ipv6_underlay: bool,
     exit: &dyn Fn(&Gateway, bool) -> Result<Route>,
 ) -> (Routes, Option<String>) {
-    let (objects, rows) = (tables.traffic_objects.read.snapshot(), tables.nodes.read.snapshot());
+    let (objects, rows) = (tables.traffic_objects.snapshot(), tables.nodes.snapshot());
     let of_cluster = rows.range(|(cluster, _)| cluster.cmp(&own.cluster));
     let nodes: Vec<_> = of_cluster.map(|row| (&*row.node, Labels::of_object(&row.node.labels))).collect();
     let (mut routes, mut problem) = (Routes::new(), None);
@@ -62,13 +62,13 @@ pub(super) fn compute(
 }
 
 fn local_pods(tables: &Tables, policy: &EgressPolicy, nodes: &Nodes<'_>, own: &NodeName) -> Vec<IpAddr> {
-    let endpoints = tables.endpoints.read.snapshot();
+    let endpoints = tables.endpoints.snapshot();
     let selected = endpoints.iter().filter(|pod| selects(policy, &pod.labels, nodes, |node| node.name == *own));
     selected.flat_map(|pod| pod.ips()).collect()
 }
 
 fn published_pods(tables: &Tables, policy: &EgressPolicy, nodes: &Nodes<'_>, own: &Node) -> Vec<IpAddr> {
-    let (identities, ips) = (tables.identities.read.snapshot(), tables.ips.read.snapshot());
+    let (identities, ips) = (tables.identities.snapshot(), tables.ips.snapshot());
     let mut pods = Vec::new();
     for identity in
         identities.by("cluster", own.cluster.as_str()).filter(|it| selects(policy, &it.labels, nodes, |_| true))

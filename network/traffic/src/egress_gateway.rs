@@ -13,7 +13,7 @@ use statedb::Snapshot;
 use tokio::sync::watch;
 
 use super::alarm::{INTERVAL, Notice, report};
-use crate::database::Tables;
+use crate::Tables;
 
 /// A round looks at all selected pods. The pause after it is this many times as long, unless a local pod waits.
 const SHARE: u32 = 20;
@@ -28,13 +28,13 @@ pub(super) struct Inputs {
 /// Runs until the future is dropped. The kernel keeps the routes of the last agent until the policies are known.
 pub(super) async fn run(inputs: Inputs, mut kernel: Pinned) {
     let Tables { traffic_objects, endpoints, node_objects, ips, identities, alarms, .. } = &inputs.tables;
-    traffic_objects.read.wait_for(Snapshot::is_initialised).await;
-    node_objects.read.wait_for(Snapshot::is_initialised).await;
-    endpoints.read.wait_for(Snapshot::is_initialised).await;
+    traffic_objects.wait_for(Snapshot::is_initialised).await;
+    node_objects.wait_for(Snapshot::is_initialised).await;
+    endpoints.wait_for(Snapshot::is_initialised).await;
     // Rows from the disk may lack the newest pods, so they serve only if the store stays away.
-    let _ = tokio::time::timeout(INTERVAL * 5, crate::readiness::own_store_listed(&ips.read)).await;
+    let _ = tokio::time::timeout(INTERVAL * 5, tables::own_store_listed(ips)).await;
     let [mut policies, mut endpoints, mut ips, mut identities] =
-        [traffic_objects.read.watch(), endpoints.read.watch(), ips.read.watch(), identities.read.watch()];
+        [traffic_objects.watch(), endpoints.watch(), ips.watch(), identities.watch()];
     let mut written = None;
     loop {
         let began = runtime::now();
@@ -43,7 +43,7 @@ pub(super) async fn run(inputs: Inputs, mut kernel: Pinned) {
         let result = if written.as_ref() == Some(&wanted) { Ok(()) } else { egress::write(&mut kernel, &wanted) };
         written = result.is_ok().then_some(wanted);
         let problem = problem.map_or(Ok(()), |text| Err(Notice(text).into()));
-        report(&alarms.write, "egress-gateway", result.context("write the routes to egress gateways").and(problem));
+        report(alarms, "egress-gateway", result.context("write the routes to egress gateways").and(problem));
         let others = async {
             runtime::sleep((runtime::now() - began) * SHARE).await;
             tokio::select! {

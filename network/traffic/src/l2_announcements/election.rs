@@ -12,6 +12,8 @@ use bytes::Bytes;
 use kvstore::{Backend, Compare, Error, KeyValue, Leases, Op, Txn, list};
 use model::{Node, NodeName};
 
+use crate::alarm::Notice;
+
 /// A round that takes longer goes on next time.
 const TIMEOUT: Duration = Duration::from_secs(5);
 
@@ -36,12 +38,16 @@ impl Election {
     }
 
     /// Claims the eligible addresses that nobody has, and gives up all others.
-    pub(super) async fn round(&mut self, eligible: &BTreeSet<IpAddr>) {
-        if !(eligible.is_empty() && self.held.is_empty())
-            && let Ok(Err(error)) = tokio::time::timeout(TIMEOUT, self.claim(eligible)).await
-        {
-            tracing::debug!(error = error.full(), "cannot claim addresses to announce");
+    pub(super) async fn round(&mut self, eligible: &BTreeSet<IpAddr>) -> Result<(), Notice> {
+        if eligible.is_empty() && self.held.is_empty() {
+            return Ok(());
         }
+        let why = match tokio::time::timeout(TIMEOUT, self.claim(eligible)).await {
+            Ok(Ok(())) => return Ok(()),
+            Ok(Err(error)) => error.full(),
+            Err(_) => format!("the store does not answer within {TIMEOUT:?}"),
+        };
+        Err(Notice(format!("cannot claim addresses to announce, so none moves to this node: {why}")))
     }
 
     async fn claim(&mut self, eligible: &BTreeSet<IpAddr>) -> Result<(), Error> {
@@ -79,4 +85,25 @@ impl Election {
 
 fn address(text: &[u8]) -> Option<IpAddr> {
     std::str::from_utf8(text).ok()?.parse().ok()
+}
+
+#[cfg(test)]
+mod tests {
+    use kvstore::fake::Fake;
+
+    use super::*;
+
+    #[tokio::test(start_paused = true)]
+    async fn a_node_without_its_store_keeps_what_it_has_and_says_so() {
+        let fake = Arc::new(Fake::new());
+        let leases = Leases::new(Arc::clone(&fake) as _, Duration::from_secs(60));
+        let (store, node) = (Arc::clone(&fake) as _, "n1".parse().unwrap());
+        let mut election = Election { store, leases, prefix: "l2/".to_owned(), node, held: BTreeSet::new() };
+        let [first, second]: [IpAddr; 2] = [[192, 0, 2, 1], [192, 0, 2, 2]].map(Into::into);
+        election.round(&[first].into()).await.unwrap();
+        fake.set_unavailable(true);
+        let notice = election.round(&[first, second].into()).await.unwrap_err();
+        assert!(notice.0.starts_with("cannot claim addresses"), "{notice}");
+        assert_eq!(election.held, [first].into());
+    }
 }

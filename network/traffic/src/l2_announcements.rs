@@ -19,7 +19,7 @@ use tokio::sync::watch;
 pub(super) use self::election::Election;
 use self::saved::Announced;
 use super::alarm::report;
-use crate::database::Tables;
+use crate::Tables;
 
 pub(super) struct Inputs {
     pub(super) tables: Tables,
@@ -42,15 +42,17 @@ pub(super) async fn run(inputs: Inputs, mut election: Election) {
             let mut wanted = inputs.wanted(&devices).unwrap_or_else(|| announced.clone());
             // Before the election too, because the store may take long.
             update(&mut announcers, &devices, &(&announced & &wanted))?;
-            while_serving(&announcers, election.round(&wanted.iter().map(|(_, ip)| *ip).collect())).await;
+            let eligible = wanted.iter().map(|(_, ip)| *ip).collect();
+            let elected = while_serving(&announcers, election.round(&eligible)).await;
             wanted.retain(|(_, ip)| election.held.contains(ip));
             if wanted != announced {
                 announced = wanted;
                 saved::save(&inputs.file, &announced);
             }
-            update(&mut announcers, &devices, &announced)
+            update(&mut announcers, &devices, &announced)?;
+            Ok(elected?)
         };
-        report(&inputs.tables.alarms.write, "l2-announcements", round.await);
+        report(&inputs.tables.alarms, "l2-announcements", round.await);
         while_serving(&announcers, runtime::sleep(inputs.pause)).await;
     }
 }
@@ -86,8 +88,8 @@ fn update(
 impl Inputs {
     /// What this node could announce; `None` until its objects and frontends are known.
     fn wanted(&self, devices: &BTreeMap<String, Device>) -> Option<Announced> {
-        let (objects, labels) = (self.tables.traffic_objects.read.snapshot(), self.host.labels());
-        if !objects.is_initialised() || !self.tables.frontends.read.snapshot().is_initialised() {
+        let (objects, labels) = (self.tables.traffic_objects.snapshot(), self.host.labels());
+        if !objects.is_initialised() || !self.tables.frontends.snapshot().is_initialised() {
             return None;
         }
         let mut wanted = Announced::new();
@@ -101,7 +103,7 @@ impl Inputs {
     }
 
     fn addresses(&self, policy: &AnnouncementPolicy, node: &Labels) -> BTreeSet<IpAddr> {
-        let (frontends, services) = (self.tables.frontends.read.snapshot(), self.tables.services.read.snapshot());
+        let (frontends, services) = (self.tables.frontends.snapshot(), self.tables.services.snapshot());
         let is_selected = |service: &model::Service| {
             service.traits.exposure.class.as_deref().is_none_or(|class| class == AnnouncementPolicy::CLASS)
                 && policy.services.matches(&service.selectable_labels())
@@ -119,7 +121,7 @@ impl Inputs {
         });
         let mut ips: BTreeSet<IpAddr> = announced.map(|frontend| frontend.addr.ip).collect();
         // An external IP is often a node's own, and that node answers for it.
-        for address in self.tables.nodes.read.snapshot().iter().flat_map(|row| &row.node.addresses) {
+        for address in self.tables.nodes.snapshot().iter().flat_map(|row| &row.node.addresses) {
             ips.remove(&address.ip);
         }
         ips

@@ -13,7 +13,7 @@ pub(super) const INTERVAL: Duration = Duration::from_secs(2);
 /// A failure that leaves the node healthy.
 #[derive(Debug, thiserror::Error)]
 #[error("{0}")]
-pub(super) struct Notice(pub(super) String);
+pub(crate) struct Notice(pub(crate) String);
 
 pub(super) fn report(alarms: &Writer<Alarm>, name: &str, result: Result<()>) {
     let name = format!("traffic/{name}");

@@ -6,7 +6,7 @@ use std::time::Duration;
 use model::{Peer, Prefix, Rule};
 use tables::Alarm;
 
-use crate::database::Tables;
+use crate::Tables;
 
 /// Nodes of a large mesh change all the time, and each check reads all rules.
 const PAUSE: Duration = Duration::from_secs(2);
@@ -14,15 +14,15 @@ const CAUSE: &str = "policy/pod-cidr";
 
 /// Runs until the future is dropped.
 pub(super) async fn run(tables: Tables) {
-    let (mut rules, mut nodes) = (tables.rules.read.watch(), tables.nodes.read.watch());
+    let (mut rules, mut nodes) = (tables.rules.watch(), tables.nodes.watch());
     let mut before: BTreeMap<String, Alarm> = BTreeMap::new();
     loop {
         let now = check(&tables);
         for gone in before.into_keys().filter(|name| !now.contains_key(name)) {
-            tables.alarms.write.delete(&gone.into());
+            tables.alarms.delete(&gone.into());
         }
         for alarm in now.values() {
-            tables.alarms.write.upsert(alarm.clone());
+            tables.alarms.upsert(alarm.clone());
         }
         before = now;
         tokio::select! {
@@ -35,12 +35,12 @@ pub(super) async fn run(tables: Tables) {
 
 /// The alarms by name, one for each policy.
 fn check(tables: &Tables) -> BTreeMap<String, Alarm> {
-    let (rules, mut found) = (tables.rules.read.snapshot(), BTreeMap::new());
+    let (rules, mut found) = (tables.rules.snapshot(), BTreeMap::new());
     let mut named = rules.iter().flat_map(|row| cidrs(&row.rule).map(|cidr| (&row.rule.resource, cidr))).peekable();
     if named.peek().is_none() {
         return found;
     }
-    let ranges: BTreeSet<Prefix> = tables.nodes.read.snapshot().iter().flat_map(|row| row.node.pod_cidrs()).collect();
+    let ranges: BTreeSet<Prefix> = tables.nodes.snapshot().iter().flat_map(|row| row.node.pod_cidrs()).collect();
     for (policy, cidr) in named.filter(|(_, cidr)| cidr.widening().any(|wider| ranges.contains(&wider))) {
         let name = format!("{CAUSE}/{}/{}/{}", policy.kind.name(), policy.namespace, policy.name);
         let message =

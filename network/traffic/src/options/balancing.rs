@@ -48,7 +48,7 @@ pub struct AnnouncementOptions {
 }
 
 impl BalancingOptions {
-    pub(crate) fn get(&self) -> Balancing {
+    pub fn get(&self) -> Balancing {
         Balancing {
             algorithm: self.bpf_lb_algorithm,
             mode: self.bpf_lb_mode,

@@ -1,0 +1,105 @@
+//! Loads the datapath, and connects it to the tables.
+
+use anyhow::{Context, Result};
+use datapath::Datapath;
+use datapath::events::{EventReader, Events};
+use netlink::Netlink;
+use runtime::Process;
+use tokio::sync::watch;
+use traffic::Traffic;
+
+use super::Base;
+use crate::{Args, controllers, node};
+
+/// What other parts need to know of the datapath.
+pub(super) struct Kernel {
+    pub(super) config: datapath::Config,
+    pub(super) attachment: String,
+    pub(super) journal: datapath::Journal,
+}
+
+impl Kernel {
+    pub(super) fn start(Base { args, own, .. }: Base<'_>, netlink: &mut Netlink) -> Result<(Self, Datapath)> {
+        let config = datapath_config(args, own, netlink)?;
+        let datapath = Datapath::start(config.clone()).context("start the datapath")?;
+        let (attachment, journal) = (datapath.attachment().to_string(), datapath::Journal::default());
+        Ok((Self { config, attachment, journal }, datapath))
+    }
+
+    /// Starts the task that writes the tables to the kernel, and those that read packet events and counters from it.
+    pub(super) fn drive(
+        &self,
+        base: Base<'_>,
+        datapath: Datapath,
+    ) -> Result<(watch::Receiver<datapath::Status>, Events)> {
+        let Base { process: Process { tasks, registry, .. }, args, tables, .. } = base;
+        let (sender, status) = watch::channel(datapath::Status::default());
+        let inputs = datapath::driver::Inputs {
+            datapath,
+            tables: datapath::Tables {
+                endpoints: tables.endpoints.read.clone(),
+                ipcache: tables.ipcache.read.clone(),
+                policy: tables.policy_map.read.clone(),
+                progress: tables.progress.read.clone(),
+                frontends: tables.frontends.read.clone(),
+            },
+            nodes: tables.nodes.read.clone(),
+            realized: tables.realized.write.clone(),
+            journal: self.journal.clone(),
+        };
+        tasks.spawn("datapath", datapath::driver::run(inputs, sender));
+        let events = Events::default();
+        events.set_level(args.monitor_aggregation);
+        tasks.spawn("datapath-events", EventReader::open(&args.bpf_root, events.clone())?.run());
+        registry.register(Box::new(datapath::PacketMetrics::new(&args.bpf_root)?))?;
+        Ok((status, events))
+    }
+}
+
+/// `devices` is that option as it was given.
+pub(super) fn attach_traffic(base: Base<'_>, devices: Option<String>, datapath: &Datapath) -> Result<Traffic> {
+    let Base { process, args, own, tables, .. } = base;
+    let config = traffic::Config {
+        options: args.traffic.clone(),
+        own: own.clone(),
+        node_ip: args.node_ip()?,
+        devices,
+        has_ipv6_underlay: args.has_ipv6_underlay(),
+        has_host_firewall: args.enable_host_firewall,
+        has_kubernetes: args.api_server.is_enabled(),
+        bpf_root: args.bpf_root.clone(),
+        state_dir: args.state_dir.clone(),
+    };
+    let tables = traffic::Tables {
+        nodes: tables.nodes.read.clone(),
+        node_objects: tables.node_objects.read.clone(),
+        identities: tables.identities.read.clone(),
+        ips: tables.ips.read.clone(),
+        endpoints: tables.endpoints.read.clone(),
+        services: tables.services.read.clone(),
+        service_exposures: tables.service_exposures.read.clone(),
+        frontends: tables.frontends.read.clone(),
+        rules: tables.rules.read.clone(),
+        traffic_objects: tables.traffic_objects.read.clone(),
+        alarms: tables.alarms.write.clone(),
+    };
+    Ok(Traffic::attach(&process.tasks, config, tables, datapath))
+}
+
+fn datapath_config(args: &Args, own: &model::Node, netlink: &mut Netlink) -> Result<datapath::Config> {
+    let mut config = datapath::Config::new(&args.bpf_root);
+    config.router_ipv4 = own.cilium_internal_ipv4();
+    config.router_ipv6 = own.cilium_internal_ipv6();
+    config.pod_cidrs = own.pod_cidrs().collect();
+    config.device_mtu = node::underlay(args, netlink)?.mtu;
+    config.tunnel_port = args.tunnel_port;
+    config.enable_tcx = args.enable_tcx;
+    args.traffic.apply(&mut config);
+    config.ipv6_underlay = args.has_ipv6_underlay();
+    config.host_firewall = args.enable_host_firewall;
+    config.aggregates = controllers::policy_options(args).aggregates;
+    config.audit = args.policy_audit_mode;
+    config.policy_max = args.bpf_policy_map_max;
+    config.ipcache_max = controllers::ipcache_sizes(args).addresses.try_into()?;
+    Ok(config)
+}

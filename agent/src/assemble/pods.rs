@@ -1,0 +1,74 @@
+//! The pods of this node, and their addresses.
+
+use std::path::PathBuf;
+use std::sync::Arc;
+
+use anyhow::Result;
+use ipam::Ipam;
+use model::PodRange;
+use netlink::Netlink;
+use parking_lot::Mutex;
+use tokio::sync::watch;
+
+use super::Base;
+use crate::{controllers, own_node, pod_mtu, pod_ranges, restore};
+
+pub(super) struct Pods {
+    pub(super) ipam: Arc<Mutex<Ipam>>,
+    pub(super) endpoints: endpoint::Manager,
+    pub(super) delete_queue: PathBuf,
+}
+
+/// Tells the node's own row of further ranges.
+type HandOut = watch::Sender<Vec<PodRange>>;
+
+impl Pods {
+    /// Goes on with the endpoints of the last run.
+    pub(super) fn restore(
+        Base { process, args, own, tables, .. }: Base<'_>,
+        config: &datapath::Config,
+        handed_out: Vec<PodRange>,
+        netlink: &mut Netlink,
+    ) -> Result<(Self, HandOut)> {
+        let ranges = args.ipv4_range.into_iter().chain(args.ipv6_range);
+        let mut ipam = Ipam::open(ranges, &args.state_dir.join("ipam.json"))?;
+        let files = args.state_dir.join("endpoints");
+        let delete_queue = args.socket_path.with_file_name("deleteQueue");
+        let rows = restore::endpoints(&files, &delete_queue, &mut ipam, netlink)?;
+        tracing::info!(endpoints = rows.len(), "restored the endpoints of the last run");
+        pod_mtu::update(&rows, config, netlink);
+        let endpoints = controllers::endpoints(&process.tasks, args, tables, files, rows);
+
+        let ipam = Arc::new(Mutex::new(ipam));
+        let (hand_out, ranges) = watch::channel(handed_out);
+        let own_node = own_node::Inputs {
+            base: own.clone(),
+            ranges,
+            objects: tables.node_objects.read.clone(),
+            nodes: tables.nodes.write.clone(),
+            health_endpoint: args.node_health.has_endpoint(),
+            ipam: Arc::clone(&ipam),
+            alarms: tables.alarms.write.clone(),
+        };
+        process.tasks.spawn("own-node", own_node::run(own_node));
+        Ok((Self { ipam, endpoints, delete_queue }, hand_out))
+    }
+
+    /// With pools, asks the operator for further ranges when pods need them.
+    pub(super) fn follow_pools(&self, base: Base<'_>, store: Arc<dyn kvstore::Backend>, ranges: HandOut) {
+        let Base { process, args, own, tables, .. } = base;
+        if pod_ranges::of_pools(args) {
+            let follow = pod_ranges::Inputs {
+                store,
+                cluster: own.cluster.clone(),
+                node: own.name.clone(),
+                file: pod_ranges::path(args),
+                pre_allocation: args.ipam_multi_pool_pre_allocation.clone(),
+                ipam: Arc::clone(&self.ipam),
+                exports: tables.exports.write.clone(),
+                ranges,
+            };
+            process.tasks.spawn("pod-ranges", pod_ranges::run(follow));
+        }
+    }
+}

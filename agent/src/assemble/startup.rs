@@ -1,0 +1,67 @@
+//! What an agent checks and learns before it changes anything.
+
+use std::path::Path;
+use std::sync::Arc;
+
+use anyhow::Result;
+use model::{ClusterIdLayout, Node, PodRange};
+use netlink::Netlink;
+use runtime::Tasks;
+use tables::{Export, NodeRow};
+
+use super::Base;
+use crate::{
+    Args, cni_configuration, defaults, exports, missing_features, node, pod_ranges, preflight, range_check, snapshots,
+};
+
+pub(super) struct Startup {
+    /// With what was left to the agent: devices, addresses and pod ranges.
+    pub(super) args: Args,
+    pub(super) own: Node,
+    pub(super) layout: ClusterIdLayout,
+    /// Those that the operator or Kubernetes has handed out.
+    pub(super) ranges: Vec<PodRange>,
+    pub(super) objects: k8s::Source,
+    pub(super) cni_file: Option<cni_configuration::File>,
+    pub(super) held: preflight::Held,
+}
+
+impl Startup {
+    pub(super) async fn check(tasks: &Tasks, given: &Args, netlink: &mut Netlink) -> Result<Self> {
+        let layout = preflight::layout(given)?;
+        let args = defaults::complete(given, netlink)?;
+        let held = preflight::check(&args, netlink)?;
+        // One of these files may have the address of the store.
+        args.k8s_files.start(tasks, &args.api_server).await?;
+        // After the checks: an agent that cannot start must not get ranges from the operator.
+        let (args, ranges) = pod_ranges::resolve(&args, netlink).await?;
+        let own = node::own(&args)?;
+        range_check::check(&args, netlink)?;
+        let manifests =
+            k8s::Manifests { directory: args.k8s_manifests.clone(), copies: Some(args.lib_dir.join("manifests")) };
+        let objects = k8s::Source::open(&args.api_server, manifests, k8s::WatchedKind::of_agent(&own.name)).await?;
+        let cni_file = cni_configuration::File::of(&args)?;
+        Ok(Self { args, own, layout, ranges, objects, cni_file, held })
+    }
+}
+
+/// Inserts the rows that are known without a store, and those that the last run has saved.
+pub(super) fn fill_tables(
+    Base { args, own, tables, .. }: Base<'_>,
+    held: &preflight::Held,
+    saved: &Path,
+) -> Result<()> {
+    tables.nodes.write.upsert(NodeRow { node: Arc::new(own.clone()) });
+    for identity in exports::reserved_identities(&args.own.name, &args.fixed_identity_mapping) {
+        tables.identities.write.upsert(identity);
+    }
+    for alarm in missing_features::alarms(args)? {
+        tables.alarms.write.upsert(alarm);
+    }
+    snapshots::restore(saved, tables);
+    if let Some((name, id)) = &held.former {
+        let key = wire::own::former_key(&own.cluster, name, *id, own.name.as_str()).into();
+        tables.exports.write.upsert(Export { key, value: [].into(), leased: true });
+    }
+    Ok(())
+}
