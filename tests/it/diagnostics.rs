@@ -50,7 +50,16 @@ fn all(text: &str, parts: &[&str]) -> Result<()> {
 fn status(demo: &Demo) -> Result<()> {
     let node = demo.node_of("client-a")?;
     let text = run(demo, node, "status --verbose")?;
-    all(&text, &["1/1 connected", "lock leases=1", "has-quorum=true", "heartbeat ", "Versions:      causeway 0.1.0"])?;
+    all(
+        &text,
+        &[
+            "1/1 connected",
+            "lock leases=1",
+            "has-quorum=true",
+            "heartbeat ",
+            concat!("Versions:      causeway ", env!("CARGO_PKG_VERSION")),
+        ],
+    )?;
     all(
         &text,
         &["datapath-ipcache: 0 waiting", "export-to-kvstore", "tasks running", "ipcache4 0.0 % (", "west/ip: "],
