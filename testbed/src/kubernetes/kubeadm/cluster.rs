@@ -90,15 +90,17 @@ impl Cluster {
         self.kubectl("-n kube-system rollout status deployments,daemonsets --timeout=5m").with_context(pods)?;
         self.kubectl("wait nodes --all --for=condition=Ready --timeout=2m")?;
         if variant.announces_load_balancers() {
+            // Some tests need three workers. The EndpointSlice controller counts them when a zone changes.
+            let first = &self.nodes[0].plan.name;
+            self.kubectl(&format!("taint node {first} node-role.kubernetes.io/control-plane-"))?;
+            for label in
+                ["node-role.kubernetes.io/control-plane", "node.kubernetes.io/exclude-from-external-load-balancers"]
+            {
+                self.kubectl(&format!("label node {first} {label}-"))?;
+            }
             for (node, zone) in self.nodes.iter().zip(["a", "b", "c"]) {
                 self.kubectl(&format!("label node {} topology.kubernetes.io/zone={zone}", node.plan.name))?;
             }
-            // Some tests need three nodes.
-            self.kubectl(&format!("taint node {} node-role.kubernetes.io/control-plane-", self.nodes[0].plan.name))?;
-            self.kubectl(&format!(
-                "label node {} node.kubernetes.io/exclude-from-external-load-balancers-",
-                self.nodes[0].plan.name
-            ))?;
             let object = |version, kind, spec| json!({"apiVersion": version, "kind": kind, "metadata": {"name": "e2e"}, "spec": spec});
             let blocks = json!({"blocks": [{"cidr": LOAD_BALANCERS}], "allowFirstLastIPs": "No"});
             self.apply(object("cilium.io/v2", "CiliumLoadBalancerIPPool", blocks))?;
