@@ -31,7 +31,9 @@ pub(crate) fn run(args: &Args) -> Result<()> {
         let mut command = repo::cargo();
         command.args(["test", "--quiet", "--locked", "--package", package, "--test", tests]);
         command.args(&args.filter);
-        command.args(["--", "--show-output"]).env("CAUSEWAY_DIFF_OPS", args.operations.to_string());
+        command
+            .args(["--", "--show-output", "--include-ignored"])
+            .env("CAUSEWAY_DIFF_OPS", args.operations.to_string());
         if let Some(seed) = args.seed {
             command.env("CAUSEWAY_DIFF_SEED", seed.to_string());
         }

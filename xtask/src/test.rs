@@ -13,6 +13,7 @@ use anyhow::Result;
 
 pub(crate) use self::sandbox::sandboxed;
 use self::times::Times;
+use self::totals::Totals;
 use crate::peers::{self, Peers};
 use crate::{kubernetes, repo, setup, tidy};
 
@@ -82,10 +83,15 @@ pub(crate) fn run(args: &Args) -> Result<()> {
     }
     let choice = jobs::Choice { filter: args.filter.as_deref(), is_long: args.long, is_sandboxed: !quick, variables };
     let jobs = choice.jobs(&binaries)?;
-    let totals = pool::run(jobs, args.jobs, &mut times)?;
+    let mut totals = Totals::default();
+    pool::run(jobs, args.jobs, &mut times, |ended| {
+        println!("=== {}: {} s\n{}", ended.name, ended.time.as_secs(), ended.output);
+        totals.add(ended);
+    })?;
     times.print();
+    totals.print();
     // Tests that need Go may be skipped where Go is missing. In CI, missing Go has already ended this run.
-    totals.conclude(|skip| quick || (peers == Peers::NoGo && skip.ends_with("with Go)")))
+    totals.check(|skip| quick || (peers == Peers::NoGo && skip.ends_with("with Go)")))
 }
 
 /// Installs and builds what the tests need.

@@ -17,15 +17,12 @@ const NAMES: u32 = 1_000;
 /// If fewer than one in this many names have a conflict, or have none, the comparison says little.
 const SHARE: usize = 10;
 
-fn peer() -> Option<PathBuf> {
+fn peer() -> PathBuf {
     let target = std::env::var_os("CARGO_TARGET_DIR")
         .map_or_else(|| Path::new(env!("CARGO_MANIFEST_DIR")).join("../target"), PathBuf::from);
     let path = target.join("peers/interop-mcs");
-    if !path.exists() {
-        println!("SKIP: there is no target/peers/interop-mcs; cargo xtask interop builds it in minutes");
-        return None;
-    }
-    Some(path)
+    assert!(path.exists(), "there is no {}: `cargo xtask test --long` builds it", path.display());
+    path
 }
 
 /// A random export. Its fields have few different values, so that clusters often agree.
@@ -83,8 +80,9 @@ fn ours(exports: &[ServiceExport]) -> (Value, Vec<String>, String) {
 }
 
 #[test]
+#[ignore = "needs --long: Cilium's operator takes minutes to build"]
 fn exports_are_merged_as_by_ciliums_operator() {
-    let Some(peer) = peer() else { return };
+    let peer = peer();
     let seed = rand::random();
     println!("seed {seed}");
     let mut rng = StdRng::seed_from_u64(seed);

@@ -29,11 +29,20 @@ const MIRROR_HEALTH: u16 = 9981;
 
 #[test]
 fn cilium_reads_a_cluster_through_our_api_server() {
-    let test = "cilium_reads_a_cluster_through_our_api_server";
+    read_and_mirror("cilium_reads_a_cluster_through_our_api_server", &[]);
+}
+
+#[test]
+#[ignore = "needs --long: Cilium's clustermesh-apiserver takes minutes to build"]
+fn stock_kvstoremesh_of_three_releases_mirrors_our_api_server() {
+    read_and_mirror("stock_kvstoremesh_of_three_releases_mirrors_our_api_server", &RELEASES);
+}
+
+fn read_and_mirror(test: &str, releases: &[(&str, &str, bool)]) {
     let Some(_machine) = crate::lock_machine(test) else { return };
-    let Some(stock) = peer::binary(test, "interop-cilium") else { return };
+    let Some(_) = peer::binary(test, "interop-cilium") else { return };
     for kind in simulated_nodes::kinds(test) {
-        let folder = tempfile::tempdir_in("/dev/shm").unwrap();
+        let folder = tempfile::tempdir_in("/dev/shm").expect("a folder in memory");
         let mut fixture = Fixture::start(kind, folder.path()).expect("our cluster and its API server come up");
         for (what, step) in [
             ("an agent of another cluster", Fixture::joins as fn(&mut Fixture) -> Result<String>),
@@ -45,22 +54,11 @@ fn cilium_reads_a_cluster_through_our_api_server() {
             let observed = step(&mut fixture).unwrap_or_else(|error| panic!("{kind}: {what}: {error:#}"));
             println!("{kind}: {what}: {observed} ({:.1} s)", started.elapsed().as_secs_f64());
         }
-        let mut ran = 0;
-        for (release, name, socket) in RELEASES {
-            let program = stock.with_file_name(name);
-            if program.exists() {
-                let started = Instant::now();
-                let observed = fixture.mirrored(&program, release, socket);
-                let observed = observed.unwrap_or_else(|error| panic!("{kind}: kvstoremesh {release}: {error:#}"));
-                println!("{kind}: kvstoremesh {release}: {observed} ({:.1} s)", started.elapsed().as_secs_f64());
-                ran += 1;
-            }
-        }
-        if ran < RELEASES.len() {
-            println!(
-                "SKIP: ran {ran} of {} releases; cargo xtask interop builds the others in minutes",
-                RELEASES.len()
-            );
+        for (release, name, socket) in releases {
+            let started = Instant::now();
+            let observed = fixture.mirrored(&peer::slow_binary(name), release, *socket);
+            let observed = observed.unwrap_or_else(|error| panic!("{kind}: kvstoremesh {release}: {error:#}"));
+            println!("{kind}: kvstoremesh {release}: {observed} ({:.1} s)", started.elapsed().as_secs_f64());
         }
     }
 }

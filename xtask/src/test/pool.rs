@@ -1,4 +1,4 @@
-//! Runs jobs side by side, and prints the output of each in one piece.
+//! Runs jobs side by side, and collects the output of each.
 
 use std::io::{Read, Seek};
 use std::num::NonZero;
@@ -10,7 +10,6 @@ use anyhow::{Context, Result};
 
 use super::jobs::{Job, Lane};
 use super::times::Times;
-use super::totals::Totals;
 
 /// A job that has ended.
 pub(super) struct Ended {
@@ -21,22 +20,25 @@ pub(super) struct Ended {
 }
 
 /// `width` is how many jobs of [`Lane::Waiting`] run at once.
-pub(super) fn run(jobs: Vec<Job>, width: Option<NonZero<usize>>, times: &mut Times) -> Result<Totals> {
+pub(super) fn run(
+    jobs: Vec<Job>,
+    width: Option<NonZero<usize>>,
+    times: &mut Times,
+    mut report: impl FnMut(&Ended),
+) -> Result<()> {
     let width = width.map_or_else(|| std::thread::available_parallelism().map_or(1, usize::from) + 1, usize::from);
     let (alone, shared): (Vec<_>, Vec<_>) = jobs.into_iter().partition(|job| job.lane == Lane::Alone);
     let (waiting, computing) = shared.into_iter().partition(|job| job.lane == Lane::Waiting);
-    let mut totals = Totals::default();
     for (stage, queues) in
         [("side by side", vec![(waiting, width), (computing, 1)]), ("tests that run alone", vec![(alone, 1)])]
     {
         work_off(queues, |ended| {
-            println!("=== {}: {} s\n{}", ended.name, ended.time.as_secs(), ended.output);
-            totals.add(&ended);
+            report(&ended);
             times.add_job(ended.name, ended.time);
         })?;
         times.end_stage(stage);
     }
-    Ok(totals)
+    Ok(())
 }
 
 /// Each queue has its own number of workers.
@@ -75,7 +77,7 @@ mod tests {
         let folder = tempfile::tempdir().unwrap();
         let job = |lane, script: &str| {
             let mut command = Command::new("timeout");
-            command.current_dir(&folder).args(["60", "sh", "-c", &format!("{script} && echo 'test result: 1 passed'")]);
+            command.current_dir(&folder).args(["60", "sh", "-c", script]);
             Job { name: script.to_owned(), command, lane }
         };
         let meet = |own, other| format!("touch {own}; until [ -e {other} ]; do sleep 0.1; done; touch {own}.end");
@@ -84,6 +86,8 @@ mod tests {
             job(Lane::Waiting, &meet("a", "b")),
             job(Lane::Waiting, &meet("b", "a")),
         ];
-        run(jobs, NonZero::new(2), &mut Times::start()).unwrap().conclude(|_| false).unwrap();
+        let mut codes = Vec::new();
+        run(jobs, NonZero::new(2), &mut Times::start(), |ended| codes.push(ended.status.code())).unwrap();
+        assert_eq!(codes, [Some(0); 3]);
     }
 }

@@ -24,11 +24,15 @@ pub(super) fn run() -> Result<()> {
         (fs::read(&file)?, file).hash(&mut sources);
     }
     let folder = repo::target().join(format!("suites/{:016x}", sources.finish()));
-    resume(&folder, |arguments| repo::run(repo::cargo().arg("xtask").args(arguments)))
+    let (summary, failed) = resume(&folder, |arguments| repo::run(repo::cargo().arg("xtask").args(arguments)))?;
+    print!("{summary}");
+    ensure!(failed.is_empty(), "these suites failed: {}", failed.join(", "));
+    Ok(())
 }
 
-/// The folder has a file for each suite that has passed, with its time in seconds.
-fn resume(folder: &Path, mut run: impl FnMut(&[&str]) -> Result<()>) -> Result<()> {
+/// The folder has a file for each suite that has passed, with its time in seconds. Returns a line for each suite, and
+/// the names of those that have failed.
+fn resume(folder: &Path, mut run: impl FnMut(&[&str]) -> Result<()>) -> Result<(String, Vec<&'static str>)> {
     fs::create_dir_all(folder)?;
     let (mut summary, mut failed) = (String::new(), Vec::new());
     for (name, arguments) in SUITES {
@@ -43,9 +47,7 @@ fn resume(folder: &Path, mut run: impl FnMut(&[&str]) -> Result<()>) -> Result<(
         let outcome = if has_passed { "passed" } else { "FAILED" };
         summary += &format!("{outcome} {seconds:>6} s  cargo xtask {}\n", arguments.join(" "));
     }
-    print!("{summary}");
-    ensure!(failed.is_empty(), "these suites failed: {}", failed.join(", "));
-    Ok(())
+    Ok((summary, failed))
 }
 
 #[cfg(test)]
@@ -59,7 +61,7 @@ mod tests {
             ensure!(arguments != ["interop"]);
             Ok(())
         });
-        assert_eq!(first.unwrap_err().to_string(), "these suites failed: interop");
+        assert_eq!(first.unwrap().1, ["interop"]);
         let note = |arguments: &[&str]| {
             ran.push(arguments.join(" "));
             Ok(())

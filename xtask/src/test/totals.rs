@@ -50,17 +50,21 @@ impl Totals {
         }
     }
 
-    /// Prints the totals. A skip fails the run unless it is excused.
-    pub(super) fn conclude(self, is_excused: impl Fn(&str) -> bool) -> Result<()> {
+    pub(super) fn print(&self) {
         let Self { passed, failed, skipped, skips, left_out, reports } = self;
         skips.iter().for_each(|skip| println!("{skip}"));
         left_out.iter().for_each(|test| println!("left out: {test}"));
         println!("{passed} passed, {failed} failed, {skipped} skipped, {} left out", left_out.len());
-        if failed > 0 {
+        if *failed > 0 {
             // Thousands of lines may follow a failure, so its report is repeated at the end.
             println!("why tests failed:");
             reports.iter().for_each(|line| println!("  {line}"));
         }
+    }
+
+    /// A skip fails the run unless it is excused.
+    pub(super) fn check(self, is_excused: impl Fn(&str) -> bool) -> Result<()> {
+        let Self { passed, failed, skips, .. } = self;
         ensure!(failed == 0, "{failed} tests failed");
         ensure!(skips.iter().all(|skip| is_excused(skip)), "tests were skipped although this is a full run as root");
         ensure!(passed > 0, "no test ran");
@@ -119,7 +123,7 @@ mod tests {
         let run = || totals(&[(0, &output)]);
         assert_eq!((run().passed, run().skipped), (2, 1));
         assert_eq!(run().left_out, ["older, needs --long"]);
-        assert!(run().conclude(|_| true).is_ok() && run().conclude(|_| false).is_err());
+        assert!(run().check(|_| true).is_ok() && run().check(|_| false).is_err());
     }
 
     #[test]
@@ -134,6 +138,6 @@ mod tests {
         let totals = totals(&[(101, &output), (1, &[])]);
         assert_eq!((totals.passed, totals.failed), (2, 5));
         assert_eq!(totals.reports[2..], ["  agent-killed did not pass", "job: exit status: 1"]);
-        assert!(totals.conclude(|_| true).is_err());
+        assert!(totals.check(|_| true).is_err());
     }
 }
