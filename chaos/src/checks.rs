@@ -87,8 +87,8 @@ impl Traffic {
         vec![
             Check::new("probes ran", self.ran()),
             Check::new("allowed packets arrive", self.allowed()),
-            Check::new("forbidden packets do not", self.forbidden()),
-            Check::new("connections live on", self.streams()),
+            Check::new("forbidden packets are dropped", self.forbidden()),
+            Check::new("connections survive", self.streams()),
         ]
     }
 
@@ -251,12 +251,12 @@ mod tests {
         };
         assert_eq!(failing(good(), vec![]), [""; 0]);
         assert_eq!(with(0, flow(true, PathKind::SameNode, start, 1..100)), ["allowed packets arrive"]);
-        assert_eq!(with(1, flow(false, PathKind::SameNode, start, 7..8)), ["forbidden packets do not"]);
-        assert_eq!(with(2, stream(9, Some(start))), ["connections live on"]);
-        assert_eq!(with(2, stream(0, None)), ["connections live on"]);
+        assert_eq!(with(1, flow(false, PathKind::SameNode, start, 7..8)), ["forbidden packets are dropped"]);
+        assert_eq!(with(2, stream(9, Some(start))), ["connections survive"]);
+        assert_eq!(with(2, stream(0, None)), ["connections survive"]);
         assert_eq!(
             failing(vec![], vec![]),
-            ["probes ran", "allowed packets arrive", "forbidden packets do not", "connections live on"]
+            ["probes ran", "allowed packets arrive", "forbidden packets are dropped", "connections survive"]
         );
     }
 

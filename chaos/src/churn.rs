@@ -50,7 +50,7 @@ impl Drop for Churn {
     fn drop(&mut self) {
         // A scenario that failed in the middle must not leave it to the next one.
         if let Err(error) = self.end() {
-            eprintln!("changes could not be taken back: {error:#}");
+            eprintln!("changes could not be reverted: {error:#}");
         }
     }
 }

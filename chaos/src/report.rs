@@ -211,9 +211,9 @@ impl ScenarioReport {
         let verdict = if self.passed { "holds " } else { "FAILED" };
         let told: Vec<String> = match self.passed {
             true => {
-                let short = ["allowed packets arrive", "forbidden packets do not", "connections live on"];
+                let short = ["allowed packets arrive", "forbidden packets are dropped", "connections survive"];
                 let checks = self.checks.iter().filter(|check| short.contains(&check.name.as_str()));
-                let converged = self.checks.iter().filter(|check| check.name == "kernels equal the stores again");
+                let converged = self.checks.iter().filter(|check| check.name == "eBPF maps match the stores again");
                 let mut told: Vec<String> = checks.map(|check| check.detail.clone()).collect();
                 told.extend(converged.map(|check| check.detail.clone()));
                 told.push(format!("longest gap {:.0} ms", self.longest_gap_ms));

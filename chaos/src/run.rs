@@ -111,10 +111,10 @@ impl Run {
     /// Fails for a scenario that has shown no sign of its fault.
     pub(crate) fn fault_was_real(&self) -> Check {
         let result = match self.evidence {
-            0 => Err("nothing shows that the fault bit: not tried".to_owned()),
-            count => Ok(format!("{count} signs that the fault bit")),
+            0 => Err("there is no evidence of the fault, so nothing was tested".to_owned()),
+            count => Ok(format!("{count} observations")),
         };
-        Check::new("the fault was real", result)
+        Check::new("the fault took effect", result)
     }
 
     /// The time since the last repair.
@@ -122,20 +122,20 @@ impl Run {
         self.repaired
     }
 
-    /// Waits until every kernel holds what the stores list, within 5 s of the last repair, and adds that as a check.
+    /// Waits until the eBPF maps match the stores, within 5 s of the last repair, and adds that as a check.
     pub(crate) fn converge(&mut self, what: &str) -> Result<()> {
-        let repaired = self.repaired.context("nothing was healed")?;
+        let repaired = self.repaired.context("nothing was repaired")?;
         let detail = self.converged(repaired)?;
         self.checks.push(Check::new(what, Ok(detail)));
         Ok(())
     }
 
-    /// Waits until every kernel holds what the stores list; says what was compared and how long it took.
+    /// Waits until the eBPF maps match the stores; says what was compared and how long it took.
     pub(crate) fn converged(&mut self, repaired: TimeLimit) -> Result<String> {
-        let compared = repaired.wait("every kernel holds what the stores list", || consistency::check(&self.demo))?;
+        let compared = repaired.wait("the eBPF maps match the stores", || consistency::check(&self.demo))?;
         let took = repaired.elapsed().as_secs_f64();
         self.figures.converged_s = Some(took);
-        let text = format!("{compared}, {took:.1} s after healing");
+        let text = format!("{compared}, {took:.1} s after the repair");
         self.timeline.add(EntryKind::Check, format!("converged: {text}"));
         Ok(text)
     }

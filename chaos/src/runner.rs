@@ -18,10 +18,11 @@ use crate::{consistency, positive_controls};
 
 /// How long probes run before a fault: every allowed path must deliver.
 const BEFORE: Duration = Duration::from_millis(700);
-/// How long they run after everything is well again.
+/// How long they run after the mesh has recovered.
 const AFTER: Duration = Duration::from_millis(500);
-/// How long agents may report a failure after a repair: a store in doubt is listed twice, ten seconds apart.
-const WELL: Duration = Duration::from_secs(45);
+/// How long agents may report a failure after a repair. They list an emptied store several times, ten seconds apart,
+/// which takes 22 s; this is twice as long.
+const RECOVERY: Duration = Duration::from_secs(45);
 
 /// What to run, and where.
 #[derive(Debug, Clone)]
@@ -43,7 +44,7 @@ pub fn run(options: &Options, mut progress: impl FnMut(&str)) -> Result<Report> 
     let mesh = Mesh::attach(&options.demo_dir)?;
     let (chosen, left_out) = choose(&options.scenarios, options.long, &mesh)?;
     let mut demo = Demo { mesh, servers: BTreeMap::new() };
-    repair(&mut demo).context("mend what an earlier run left broken")?;
+    repair(&mut demo).context("repair what an earlier run left broken")?;
     let controls = positive_controls::set_up(&mut demo)?;
     progress(&format!("control: {controls}"));
     let mut report = Report::new(&demo.mesh.plan.run_id);
@@ -73,6 +74,8 @@ fn choose(names: &[String], long: bool, mesh: &Mesh) -> Result<(Vec<&'static Sce
         return Ok(fitting.partition(runs));
     }
     let find = |name: &String| {
+        // Releases 0.1.0 and 0.2.0 have this name.
+        let name = if name == "teeth" { "datapath-broken" } else { name };
         let found = SCENARIOS.iter().find(|scenario| scenario.name == name);
         found.with_context(|| format!("there is no scenario {name:?}: `causeway chaos list` shows them"))
     };
@@ -103,9 +106,9 @@ fn run_one(run: &mut Run, scenario: &Scenario) -> ScenarioReport {
 }
 
 fn run_and_check(run: &mut Run, scenario: &Scenario) -> Result<Vec<Check>> {
-    testbed::wait_until("the demo is well before it is broken", WELL, || {
+    testbed::wait_until("the demo is healthy before the fault", RECOVERY, || {
         consistency::check(&run.demo)?;
-        agents_are_well(&run.demo)
+        agents_are_healthy(&run.demo)
     })?;
     let (maps, keys) = (run.maps()?, consistency::keys(&run.demo)?);
     run.probes.start(&run.demo, |_| true)?;
@@ -116,11 +119,11 @@ fn run_and_check(run: &mut Run, scenario: &Scenario) -> Result<Vec<Check>> {
         return Ok(Vec::new());
     }
     let mut checks = vec![run.fault_was_real()];
-    let repaired = run.since_repair().context("the scenario healed nothing")?;
-    checks.push(Check::of("kernels equal the stores again", run.converged(repaired)));
-    let well = testbed::wait_until("agents are well", WELL, || agents_are_well(&run.demo));
-    let well = well.map(|()| format!("{:.1} s after healing", repaired.elapsed().as_secs_f64()));
-    checks.push(Check::of("agents call themselves well again", well));
+    let repaired = run.since_repair().context("the scenario repaired nothing")?;
+    checks.push(Check::of("eBPF maps match the stores again", run.converged(repaired)));
+    let well = testbed::wait_until("agents are healthy", RECOVERY, || agents_are_healthy(&run.demo));
+    let well = well.map(|()| format!("{:.1} s after the repair", repaired.elapsed().as_secs_f64()));
+    checks.push(Check::of("agents report that they are healthy again", well));
     std::thread::sleep(AFTER);
     run.traffic.logs.extend(run.probes.stop(|_| true)?);
     checks.extend(run.traffic.checks());
@@ -128,7 +131,7 @@ fn run_and_check(run: &mut Run, scenario: &Scenario) -> Result<Vec<Check>> {
         checks.push(Check::of("every map is as before", run.maps_are_as(&maps)));
         checks.push(Check::of("every key is there", keys_are_there(run, &keys)));
     }
-    checks.push(Check::of("nothing has ended by itself", processes_run(&mut run.demo)));
+    checks.push(Check::of("no process has exited", processes_run(&mut run.demo)));
     Ok(checks)
 }
 
@@ -153,7 +156,7 @@ fn processes_run(demo: &mut Demo) -> Result<String> {
     Ok(format!("{count} processes"))
 }
 
-fn agents_are_well(demo: &Demo) -> Result<()> {
+fn agents_are_healthy(demo: &Demo) -> Result<()> {
     for node in demo.mesh.plan.clusters.iter().flat_map(|cluster| &cluster.nodes) {
         demo.mesh.causeway(node, &["status", "--brief"]).with_context(|| node.name.clone())?;
     }

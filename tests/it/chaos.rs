@@ -21,6 +21,7 @@ fn nothing_is_lost_with_what_clusters_show() {
         let own = listed.iter().filter(|row| row["mesh"] != "any").filter_map(|row| row["name"].as_str());
         // Also run the general scenarios that need a cluster without pods, or one that can be removed.
         let others = ["agent-upgraded", "cluster-removed"];
+        chaos(dir, &["run", "teeth"]).context("the name that a scenario had in 0.2.0")?;
         let words: Vec<&str> = ["run", "-o", "json"].into_iter().chain(own).chain(others).collect();
         ensure!(words.len() >= 9, "{words:?}");
         let run = chaos(dir, &words);

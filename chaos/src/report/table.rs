@@ -13,7 +13,7 @@ const COLUMNS: [&str; 10] = [
     "KEYS LOST",
     "GAP MS",
     "CONVERGED S",
-    "STATUS SAID MEANWHILE",
+    "STATUS DURING THE FAULT",
 ];
 
 impl Report {

@@ -53,7 +53,7 @@ impl Run {
     pub(crate) fn failing_status(&self, node: &str) -> Result<String> {
         let node = self.node(node)?;
         match self.demo.mesh.causeway(&node, &["status"]) {
-            Ok(text) => bail!("the agent calls itself well: {text}"),
+            Ok(text) => bail!("the agent reports that it is healthy: {text}"),
             Err(error) => Ok(format!("{error:#}")),
         }
     }
@@ -61,13 +61,13 @@ impl Run {
     /// Waits until an agent's status names its store as failing, and logs that line.
     pub(crate) fn wait_for_store_failure(&mut self, node: &str, within: Duration) -> Result<()> {
         let since = Instant::now();
-        let line = testbed::wait_until("the agent misses its store", within, || {
+        let line = testbed::wait_until("the agent reports that its store is unreachable", within, || {
             let status = self.failing_status(node)?;
             let line = status.lines().find(|line| line.starts_with("KVStore") && line.contains("Failure"));
             line.map(str::to_owned).with_context(|| format!("status does not name the store: {status}"))
         })?;
         let words = line.split_whitespace().collect::<Vec<_>>().join(" ");
-        self.evidence(format!("{node} says so after {:.0} s", since.elapsed().as_secs_f64()));
+        self.evidence(format!("{node} reports it after {:.0} s", since.elapsed().as_secs_f64()));
         self.log_status(format!("{node}: {words}"));
         Ok(())
     }

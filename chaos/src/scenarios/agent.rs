@@ -13,11 +13,12 @@ use crate::run::Run;
 pub(crate) const TAKER: &str = "-taker";
 /// The rule that is made while there is no store.
 pub(crate) const COLD_POLICY: &str = "cold";
-/// How often agents are killed, shortened and in full.
+/// How often agents are killed, shortened and in full. Eight is twice for each agent: a start of a debug build
+/// takes several seconds of CPU.
 const KILLS: (u64, u64) = (8, 100);
 /// How long an agent is away, likewise.
 const AWAY: (Duration, Duration) = (Duration::from_secs(20), Duration::from_secs(60));
-/// Within which a cold agent forwards and enforces.
+/// Within which a restarted agent forwards and enforces.
 const COLD: Duration = Duration::from_secs(10);
 
 /// Kill -9 and start again, agents in turn, while labels and rules change.
@@ -35,20 +36,20 @@ pub(crate) fn killed(run: &mut Run) -> Result<()> {
         run.evidence(format!("pid {pid} is gone, {now} is ready"));
     }
     let changes = churn.stop()?;
-    ensure!(changes > 100, "only {changes} changes went on beside the kills");
-    run.evidence(format!("{changes} changes of labels and rules went on beside"));
+    ensure!(changes > 100, "only {changes} changes were made during the kills");
+    run.evidence(format!("{changes} changes of labels and rules were made meanwhile"));
     run.repaired("changes end");
     Ok(())
 }
 
 /// One agent is ended for a minute and one stands still, while pods come and go in the other cluster and their own.
 pub(crate) fn stopped(run: &mut Run) -> Result<()> {
-    run.inject("agent of east-2 ends, agent of west-1 stands still");
+    run.inject("the agent of east-2 is stopped, that of west-1 is paused");
     run.agent("east-2")?.stop()?;
     run.agent("west-1")?.pause()?;
     let away = Instant::now();
     ensure!(!run.agent("east-2")?.is_alive(), "the agent of east-2 still runs");
-    run.evidence("the one is gone, the kernel calls the other stopped");
+    run.evidence("one process has exited, and the other is in state T");
     // A pod of each other node gets another label, then another address.
     for (cluster, node, pod) in [("west", 1, "web-x"), ("east", 0, "client-late")] {
         if run.demo.mesh.pods.contains_key(pod) {
@@ -73,7 +74,7 @@ pub(crate) fn stopped(run: &mut Run) -> Result<()> {
     }
     run.demo.mesh.remove_pod("client-late")?;
     run.demo.mesh.serve("web-x")?;
-    run.repaired("the pods that joined for this leave");
+    run.repaired("the additional pods are deleted");
     Ok(())
 }
 
@@ -96,9 +97,9 @@ pub(crate) fn without_store(run: &mut Run) -> Result<()> {
     ensure!(endpoints.contains("app=client") || endpoints.contains("client"), "no endpoint is restored: {endpoints}");
     for (from, to, ipv6) in [("client-a", "echo-b", false), ("client-a", "echo-b", true), ("client-a", "echo-w", false)]
     {
-        run.demo.expect(from, to, ipv6, true).context("new connections from what is on disk")?;
+        run.demo.expect(from, to, ipv6, true).context("new connections, with the saved state")?;
     }
-    run.demo.expect("intruder-a", "web-a", false, false).context("the rule holds from what is on disk")?;
+    run.demo.expect("intruder-a", "web-a", false, false).context("the saved rule is enforced")?;
     // Not only what the kernel still had: a rule made now must reach it.
     run.demo.expect("client-a", "web-b", false, true)?;
     let manifests = run.demo.mesh.manifests("east")?;
@@ -116,7 +117,7 @@ pub(crate) fn without_store(run: &mut Run) -> Result<()> {
     run.demo.expect("client-a", "intruder-a", false, false).context("a rule made without etcd is enforced")?;
     ensure!(!started.is_over(), "that took {:.1} s", started.elapsed().as_secs_f64());
     run.passed(
-        "a cold agent forwards and enforces without etcd",
+        "a restarted agent forwards and enforces without etcd",
         format!("{:.1} s after its start, a new rule included", started.elapsed().as_secs_f64()),
     );
     manifests.remove_policy("demo", COLD_POLICY)?;

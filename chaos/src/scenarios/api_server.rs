@@ -47,15 +47,15 @@ fn empty_twice(run: &mut Run, cluster: &str, which: Which) -> Result<()> {
     relabel(&run.demo, "web-x", "retired")?;
     run.demo.mesh.restart(which)?;
     std::thread::sleep(IN_THE_MIDDLE);
-    run.inject("and again, while it fills its new store");
+    run.inject("it is killed again, while it fills its new store");
     let between = kill(run, which)?;
     run.demo.mesh.restart(which)?;
     ensure!(before != between, "pid {before} was never gone");
-    run.evidence(format!("pids {before} and {between} are gone, and their stores with them"));
+    run.evidence(format!("pids {before} and {between} are gone, and so are their stores"));
     run.repaired("it runs");
-    run.converge("what changed meanwhile is known")?;
+    run.converge("changes during the outage have arrived")?;
     relabel(&run.demo, "web-x", "web")?;
-    run.repaired("the change is taken back");
+    run.repaired("the change is reverted");
     Ok(())
 }
 
@@ -69,21 +69,21 @@ pub(crate) fn mirror(run: &mut Run) -> Result<()> {
     relabel(&run.demo, "web-x", "retired")?;
     run.demo.mesh.restart(mirror_of_east)?;
     run.evidence(format!("pid {pid} is gone"));
-    testbed::wait_until("the next one has the lock", TAKE_OVER, || {
-        ensure!(terms()? > before, "it waits for it");
+    testbed::wait_until("the new mirror has the lock", TAKE_OVER, || {
+        ensure!(terms()? > before, "it is waiting for the lock");
         Ok(())
     })?;
     run.repaired("it has the lock");
-    run.converge("what changed meanwhile is known")?;
+    run.converge("changes during the outage have arrived")?;
     relabel(&run.demo, "web-x", "web")?;
-    run.repaired("the change is taken back");
+    run.repaired("the change is reverted");
     Ok(())
 }
 
 /// The other cluster shows nothing for a while, in which our agents start anew.
 pub(crate) fn gone(run: &mut Run) -> Result<()> {
     let gone = run.time(GONE.0, GONE.1);
-    run.inject("the API server of west is killed and stays away");
+    run.inject("the API server of west is killed and not restarted");
     let pid = kill(run, of_west)?;
     for node in ["east-1", "east-2"] {
         run.agent(node)?.kill()?;

@@ -39,7 +39,7 @@ pub(crate) fn every_check_fails(run: &mut Run) -> Result<()> {
     map_faults::set_identity(&node.bpf_root, intruder, own)?;
 
     // A connection is broken off.
-    run.inject("a server breaks its connection off");
+    run.inject("a server resets its connection");
     run.probes.break_a_stream()?;
     std::thread::sleep(BROKEN);
 
@@ -48,13 +48,13 @@ pub(crate) fn every_check_fails(run: &mut Run) -> Result<()> {
     let mut checks = run.traffic.checks();
     checks.retain(|check| check.name != "probes ran");
     checks.push(untried);
-    checks.push(Check::new("kernels equal the stores again", differs.map_err(|error| format!("{error:#}"))));
+    checks.push(Check::new("eBPF maps match the stores again", differs.map_err(|error| format!("{error:#}"))));
     checks.push(Check::new("every map is as before", changed.map_err(|error| format!("{error:#}"))));
     let blind: Vec<_> = checks.iter().filter(|check| check.passed).collect();
     ensure!(blind.is_empty(), "checks that noticed nothing: {blind:?}");
     for check in checks {
         run.passed(&format!("fails on a broken system: {}", check.name), check.detail);
     }
-    run.repaired("everything is put back");
+    run.repaired("the maps are restored");
     Ok(())
 }

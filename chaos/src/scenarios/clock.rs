@@ -9,33 +9,33 @@ use crate::clock::{self, Clock};
 use crate::consistency;
 use crate::run::Run;
 
-/// Whose clocks.
+/// The cluster whose clocks jump.
 const CLUSTER: &str = "east";
 /// By how much, in seconds.
 const HOUR: i64 = 3600;
-/// How fast time goes between the jumps: leases are renewed, the heart beats.
+/// The speed of the clock between the jumps, so that leases and the heartbeat are renewed.
 const SCALE: u32 = 60;
-/// How long it goes so after each, in real time: six minutes of scaled time.
+/// The wait after each jump: six minutes of scaled time.
 const SETTLES: Duration = Duration::from_secs(6);
 
-/// The wall's clock jumps ahead and back by an hour, then the one that everything waits by jumps ahead.
+/// The wall clock jumps ahead and back by an hour, then the monotonic clock jumps ahead.
 pub(crate) fn jumped(run: &mut Run) -> Result<()> {
     let clock = Clock::start(&mut run.demo.mesh, &[CLUSTER])?;
-    run.evidence(format!("operator and agents of {CLUSTER} obey another clock"));
+    run.evidence(format!("operator and agents of {CLUSTER} use a scaled clock"));
     clock.set(&format!("scale={SCALE}"))?;
     std::thread::sleep(SETTLES / 2);
     let (keys, leases) = (consistency::keys(&run.demo)?, leases(run)?);
     for (what, words, off) in [
-        ("the wall's clock jumps ahead", format!("wall={HOUR}"), HOUR),
-        ("the wall's clock jumps back", format!("wall=-{HOUR}"), -HOUR),
-        ("the clock that waits jumps ahead", format!("ahead={HOUR}"), 0),
+        ("the wall clock jumps ahead", format!("wall={HOUR}"), HOUR),
+        ("the wall clock jumps back", format!("wall=-{HOUR}"), -HOUR),
+        ("the monotonic clock jumps ahead", format!("ahead={HOUR}"), 0),
     ] {
         run.inject(format!("{what}: {words}"));
         clock.set(&format!("scale={SCALE} {words}"))?;
         std::thread::sleep(SETTLES);
         let shown = off_by(run)?;
         // Scaled time has made it go ahead by some minutes besides.
-        ensure!((off..off + HOUR).contains(&shown), "the heart says {shown} s, not {off} s or a little more");
+        ensure!((off..off + HOUR).contains(&shown), "the heartbeat is off by {shown} s, not {off} s or a little more");
         run.evidence(format!("the heartbeat is off by {shown} s"));
         let now = consistency::keys(&run.demo)?;
         let lost: Vec<_> = keys.difference(&now).take(3).collect();
@@ -46,7 +46,7 @@ pub(crate) fn jumped(run: &mut Run) -> Result<()> {
     run.passed("every key and every lease is kept", format!("{} keys, leases {leases:x?}", keys.len()));
     clock.set("")?;
     clock::reset(&mut run.demo.mesh)?;
-    run.repaired("operator and agents go by the machine's clock again");
+    run.repaired("operator and agents use the machine's clock again");
     Ok(())
 }
 

@@ -1,4 +1,4 @@
-//! Leases that end although their owners live.
+//! Leases that end while their owners are running.
 
 use std::time::Duration;
 
@@ -11,7 +11,7 @@ use crate::run::Run;
 const NODE: &str = "east-1";
 /// The shortest lease that an agent takes, by its flag.
 const TTL: Duration = Duration::from_secs(25);
-/// How long it stands still then: the store has ended the lease by that time.
+/// The agent is paused for this long, so that its lease expires.
 const PAUSED: Duration = Duration::from_secs(35);
 
 /// Every lease of the store is revoked at once, and every leased key with it.
@@ -28,7 +28,7 @@ pub(crate) fn all_revoked(run: &mut Run) -> Result<()> {
     let left: Vec<_> = self::leases(run)?.into_iter().filter(|lease| leases.contains(lease)).collect();
     ensure!(left.is_empty(), "leases are still there: {left:?}");
     run.evidence(format!("{} leases are gone; {before} keys before, {after} right after", leases.len()));
-    run.repaired("owners may put their keys again");
+    run.repaired("their owners can write the keys again");
     Ok(())
 }
 
@@ -38,7 +38,7 @@ pub(crate) fn one_revoked(run: &mut Run) -> Result<()> {
     let (lease, created) = lease_of(run, "east", &key)?;
     run.inject(format!("the lease of {NODE} ({lease:x}) is revoked"));
     run.demo.mesh.stores["east"].etcdctl(&["lease", "revoke", &format!("{lease:x}")])?;
-    run.repaired("its owner may put its keys again");
+    run.repaired("the agent can write its keys again");
     let again = testbed::wait_until("the node's key is back", Duration::from_secs(5), || {
         let (again, at) = lease_of(run, "east", &key)?;
         ensure!(again != lease && at > created, "the key is still the old one");
@@ -48,7 +48,7 @@ pub(crate) fn one_revoked(run: &mut Run) -> Result<()> {
     Ok(())
 }
 
-/// An agent stands still until the store has ended its lease.
+/// An agent is paused until its lease has expired.
 pub(crate) fn outlived(run: &mut Run) -> Result<()> {
     let words = run.agent(NODE)?.command_line().to_vec();
     let short: Vec<String> = [words.clone(), vec![format!("--kvstore-lease-ttl={}s", TTL.as_secs())]].concat();
@@ -61,7 +61,7 @@ pub(crate) fn outlived(run: &mut Run) -> Result<()> {
         Ok(())
     })?;
     run.inject(format!(
-        "the agent of {NODE} stands still for {} s; its lease lives {} s",
+        "the agent of {NODE} is paused for {} s; its lease lasts {} s",
         PAUSED.as_secs(),
         TTL.as_secs()
     ));
@@ -69,9 +69,9 @@ pub(crate) fn outlived(run: &mut Run) -> Result<()> {
     std::thread::sleep(PAUSED);
     let gone = lease_of(run, "east", &key);
     ensure!(gone.is_err(), "{key} is still there");
-    run.evidence(format!("{key} went with its lease"));
+    run.evidence(format!("{key} expired with its lease"));
     run.agent(NODE)?.resume()?;
-    run.repaired("the agent goes on");
+    run.repaired("the agent is resumed");
     testbed::wait_until("the node's key is back", Duration::from_secs(10), || lease_of(run, "east", &key).map(|_| ()))?;
     run.restart_agent_as(NODE, words)?;
     run.repaired("it is started with its old flags");

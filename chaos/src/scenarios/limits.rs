@@ -31,7 +31,7 @@ pub(crate) fn requests(run: &mut Run) -> Result<()> {
     }
     let after = spent(run)?;
     let mean = (after.0 - before.0) / (after.1 - before.1);
-    ensure!(mean > 0.2, "a request took {:.0} ms: the limit does not bite", mean * 1e3);
+    ensure!(mean > 0.2, "a request took {:.0} ms: the limit has no effect", mean * 1e3);
     run.evidence(format!("{} requests took {:.0} ms each, waiting included", after.1 - before.1, mean * 1e3));
     run.log_agent_status(NODE)?;
     relabel(&run.demo, "web-c", "web")?;

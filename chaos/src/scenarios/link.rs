@@ -22,7 +22,7 @@ const READY: Duration = Duration::from_secs(10);
 /// Nothing goes in either direction, and nobody is told.
 pub(crate) fn blackholed(run: &mut Run) -> Result<()> {
     let east = run.demo.mesh.cluster("east")?.clone();
-    run.inject("whatever goes to or comes from the store of east is dropped without a sign");
+    run.inject("all packets to and from the store of east are dropped");
     silence(run, &east, true)?;
     let since = Instant::now();
     run.wait_for_store_failure("east-1", SILENT.1)?;
@@ -32,14 +32,14 @@ pub(crate) fn blackholed(run: &mut Run) -> Result<()> {
     ensure!(dropped > 0, "nothing was dropped");
     run.evidence(format!("{dropped} packets were dropped"));
     silence(run, &east, false)?;
-    run.repaired("the link is whole");
+    run.repaired("the link is restored");
     Ok(())
 }
 
 /// The store dies unheard and starts again: its clients hold connections that it knows nothing of.
 pub(crate) fn half_open(run: &mut Run) -> Result<()> {
     let east = run.demo.mesh.cluster("east")?.clone();
-    run.inject("the store of east is killed and started while its link is silent");
+    run.inject("the store of east is killed and started while its link drops all packets");
     silence(run, &east, true)?;
     let (store, ledger) = run.demo.mesh.store("east")?;
     let before = store.process.pid();
@@ -50,9 +50,9 @@ pub(crate) fn half_open(run: &mut Run) -> Result<()> {
     std::thread::sleep(Duration::from_secs(2));
     let dropped = dropped(run, &east)?;
     ensure!(dropped > 0, "nothing was dropped");
-    run.evidence(format!("pid {before} is gone and {now} answers; nobody heard: {dropped} packets were dropped"));
+    run.evidence(format!("pid {before} is gone and {now} answers; no client noticed: {dropped} packets were dropped"));
     silence(run, &east, false)?;
-    run.repaired("the link is whole");
+    run.repaired("the link is restored");
     Ok(())
 }
 
@@ -60,7 +60,7 @@ pub(crate) fn half_open(run: &mut Run) -> Result<()> {
 pub(crate) fn flapping(run: &mut Run) -> Result<()> {
     let east = run.demo.mesh.cluster("east")?.clone();
     let flaps = run.count(FLAPS.0, FLAPS.1, "silences");
-    run.inject(format!("the link of east's store is silent {flaps} times for {:.1} s", FLAP.as_secs_f64()));
+    run.inject(format!("the link of east's store drops all packets {flaps} times for {:.1} s", FLAP.as_secs_f64()));
     let mut count = 0;
     for _ in 0..flaps {
         silence(run, &east, true)?;
@@ -72,7 +72,7 @@ pub(crate) fn flapping(run: &mut Run) -> Result<()> {
     ensure!(count > 0, "nothing was dropped");
     run.evidence(format!("{count} packets were dropped"));
     run.log_agent_status("east-1")?;
-    run.repaired("the link stays whole");
+    run.repaired("the link stays up");
     Ok(())
 }
 
@@ -80,10 +80,10 @@ pub(crate) fn flapping(run: &mut Run) -> Result<()> {
 pub(crate) fn remote_unreachable(run: &mut Run) -> Result<()> {
     let clock = Clock::start(&mut run.demo.mesh, &["east"])?;
     let (rows, west) = (run.maps()?, run.demo.mesh.cluster("west")?.clone());
-    run.inject("whatever goes to or comes from the store of west is dropped without a sign");
+    run.inject("all packets to and from the store of west are dropped");
     silence(run, &west, true)?;
     start_without(run, "east-1")?;
-    run.inject(format!("so it is for an hour, of which a second takes {:.1} ms", 1e3 / f64::from(SCALE)));
+    run.inject(format!("this lasts an hour of scaled time, in which a second takes {:.1} ms", 1e3 / f64::from(SCALE)));
     clock.set(&format!("scale={SCALE}"))?;
     std::thread::sleep(HOUR / SCALE);
     clock.set("")?;
@@ -91,8 +91,8 @@ pub(crate) fn remote_unreachable(run: &mut Run) -> Result<()> {
     let dropped = dropped(run, &west)?;
     ensure!(dropped > 0, "nothing was dropped");
     run.evidence(format!("{dropped} packets were dropped"));
-    let same = run.maps_are_as(&rows).context("what was known of west")?;
-    run.passed("an hour takes nothing away", same);
+    let same = run.maps_are_as(&rows).context("the entries of west")?;
+    run.passed("nothing is removed within an hour", same);
     silence(run, &west, false)?;
     clock::reset(&mut run.demo.mesh)?;
     run.repaired("the store of west answers");
@@ -115,7 +115,7 @@ fn silence(run: &Run, cluster: &ClusterPlan, silent: bool) -> Result<()> {
 }
 
 fn dropped(run: &Run, cluster: &ClusterPlan) -> Result<u64> {
-    let to = run.demo.mesh.network.dropped(&cluster.store_port())?.context("the store's port is not silent")?;
-    let from = run.demo.mesh.network.store_dropped(cluster)?.context("the store is not silent")?;
+    let to = run.demo.mesh.network.dropped(&cluster.store_port())?.context("the store's port does not drop packets")?;
+    let from = run.demo.mesh.network.store_dropped(cluster)?.context("the store does not drop packets")?;
     Ok(to + from)
 }

@@ -39,7 +39,7 @@ fn ports(run: &Run) -> Result<(String, String)> {
 
 fn cut_ports(run: &mut Run, ports: &[String], time: Duration) -> Result<()> {
     run.expect_loss(Affected::CrossCluster);
-    run.inject(format!("whatever {} would send is dropped without a sign", ports.join(" and ")));
+    run.inject(format!("all packets from {} are dropped", ports.join(" and ")));
     // The bridge's end of a pair sends into the pair: silence there drops what goes the other way.
     for port in ports {
         run.demo.mesh.network.set_blackhole(port, true)?;
@@ -49,7 +49,7 @@ fn cut_ports(run: &mut Run, ports: &[String], time: Duration) -> Result<()> {
     relabel(&run.demo, "web-x", "retired")?;
     std::thread::sleep(time.saturating_sub(cut.elapsed()));
     for port in ports {
-        let dropped = run.demo.mesh.network.dropped(port)?.with_context(|| format!("{port} is not silent"))?;
+        let dropped = run.demo.mesh.network.dropped(port)?.with_context(|| format!("{port} does not drop packets"))?;
         ensure!(dropped > 0, "{port} dropped nothing");
         run.evidence(format!("{port} dropped {dropped} packets"));
     }
@@ -57,10 +57,10 @@ fn cut_ports(run: &mut Run, ports: &[String], time: Duration) -> Result<()> {
         run.demo.mesh.network.set_blackhole(port, false)?;
     }
     run.end_expected_loss(GRACE);
-    run.repaired("the link is whole");
-    run.converge("what changed behind the cut is known")?;
+    run.repaired("the link is restored");
+    run.converge("changes behind the cut link have arrived")?;
     relabel(&run.demo, "web-x", "web")?;
-    run.repaired("the change is taken back");
+    run.repaired("the change is reverted");
     Ok(())
 }
 
@@ -75,9 +75,9 @@ pub(crate) fn store_killed(run: &mut Run) -> Result<()> {
     let (store, ledger) = run.demo.mesh.store("west")?;
     store.restart(ledger)?;
     run.repaired("etcd of west is back");
-    run.converge("what changed without etcd is known")?;
+    run.converge("changes during etcd's outage have arrived")?;
     relabel(&run.demo, "web-x", "web")?;
-    run.repaired("the change is taken back");
+    run.repaired("the change is reverted");
     Ok(())
 }
 
@@ -90,7 +90,7 @@ pub(crate) fn store_wiped(run: &mut Run) -> Result<()> {
     store.wipe()?;
     store.restart(ledger)?;
     let after = header(run)?;
-    ensure!(after.0 == before.0, "the cluster id is another: the easier case");
+    ensure!(after.0 == before.0, "the cluster id has changed, but this scenario needs the same one");
     ensure!(after.1 < before.1, "revision {} is not below {}", after.1, before.1);
     run.evidence(format!("the same cluster id; revision {} before, {} now", before.1, after.1));
     run.repaired("the empty etcd answers");

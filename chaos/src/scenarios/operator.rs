@@ -57,13 +57,13 @@ pub(crate) fn doubled(run: &mut Run) -> Result<()> {
     run.inject("the leader is killed");
     operator(run)?.kill()?;
     let killed = Instant::now();
-    testbed::wait_until("the other one leads and beats", TAKE_OVER, || {
+    testbed::wait_until("the other operator leads and writes the heartbeat", TAKE_OVER, || {
         let now = contenders(run)?;
         ensure!(now.first().is_some_and(|holder| *holder != leader), "{now:?} contend, {leader} led before");
         ensure!(heartbeat(run)? > beat, "no heartbeat since");
         Ok(())
     })?;
-    run.passed("one follows the other", format!("{:.1} s after the kill", killed.elapsed().as_secs_f64()));
+    run.passed("the other operator takes over", format!("{:.1} s after the kill", killed.elapsed().as_secs_f64()));
     // The second one takes the place of the first.
     run.demo.mesh.operators.insert(CLUSTER.to_owned(), second);
     run.demo.mesh.save()?;
@@ -76,7 +76,7 @@ pub(crate) fn gone(run: &mut Run) -> Result<()> {
     let hours = run.count(HOURS.0, HOURS.1, "hours of scaled time");
     let clock = Clock::start(&mut run.demo.mesh, &["east", CLUSTER])?;
     let keys = consistency::keys(&run.demo)?;
-    run.inject(format!("the operator of {CLUSTER} is killed and stays away for {hours} h"));
+    run.inject(format!("the operator of {CLUSTER} is killed, and not restarted for {hours} h"));
     operator(run)?.kill()?;
     let beat = heartbeat(run)?;
     clock.set(&format!("scale={SCALE}"))?;
@@ -86,7 +86,7 @@ pub(crate) fn gone(run: &mut Run) -> Result<()> {
         // It connects anew each two minutes of its time, and calls itself well in between.
         let status = run.demo.mesh.causeway(&node, &["status", "--verbose"]);
         let status = status.unwrap_or_else(|error| format!("{error:#}"));
-        let line = status.lines().find(|line| line.contains("heartbeat: ")).context("no word of the heartbeat")?;
+        let line = status.lines().find(|line| line.contains("heartbeat: ")).context("the status does not show the heartbeat")?;
         let age = line.split("heartbeat: ").nth(1).and_then(|rest| rest.split(' ').next()?.parse::<u64>().ok());
         let age = age.with_context(|| format!("no age in {line:?}"))?;
         // What restarting the others took is real time.
@@ -98,17 +98,17 @@ pub(crate) fn gone(run: &mut Run) -> Result<()> {
     run.log_status(format!("{READER}: {said}"));
     kept(run, &keys)?;
     run.demo.mesh.restart(|parts| parts.operators.get_mut(CLUSTER))?;
-    testbed::wait_until("the heart beats again", TAKE_OVER, || {
+    testbed::wait_until("the heartbeat is written again", TAKE_OVER, || {
         ensure!(heartbeat(run)? > beat, "no heartbeat since");
         Ok(())
     })?;
-    run.evidence("the operator is back and beats");
+    run.evidence("the operator is back and writes the heartbeat");
     std::thread::sleep(COLLECTS / SCALE);
     kept(run, &keys)?;
     run.passed("nothing that is used was collected", format!("{} keys, an hour after its return", keys.len()));
     clock.set("")?;
     clock::reset(&mut run.demo.mesh)?;
-    run.repaired("everybody goes by the machine's clock again");
+    run.repaired("all processes use the machine's clock again");
     Ok(())
 }
 
@@ -121,7 +121,7 @@ fn kept(run: &Run, before: &BTreeSet<String>) -> Result<()> {
 
 /// The heartbeat stops, becomes nonsense, and goes.
 pub(crate) fn heartbeat_lost(run: &mut Run) -> Result<()> {
-    run.inject(format!("the operator of {CLUSTER} stands still; its heartbeat becomes nonsense, then goes"));
+    run.inject(format!("the operator of {CLUSTER} is paused; its heartbeat is made invalid, then deleted"));
     operator(run)?.pause()?;
     let beat = heartbeat(run)?;
     let store = &run.demo.mesh.stores[CLUSTER];
@@ -130,14 +130,14 @@ pub(crate) fn heartbeat_lost(run: &mut Run) -> Result<()> {
     store.etcdctl(&["del", "cilium/.heartbeat"])?;
     std::thread::sleep(NONSENSE);
     ensure!(heartbeat(run).is_err(), "somebody beats");
-    run.evidence("the heartbeat was nonsense, and is gone");
+    run.evidence("the heartbeat was invalid, and is deleted");
     run.log_agent_status(READER)?;
     operator(run)?.resume()?;
-    testbed::wait_until("the heart beats again", BEAT, || {
+    testbed::wait_until("the heartbeat is written again", BEAT, || {
         ensure!(heartbeat(run)? > beat, "no heartbeat since");
         Ok(())
     })?;
-    run.repaired("the operator goes on and beats");
+    run.repaired("the operator is resumed and writes the heartbeat");
     Ok(())
 }
 

@@ -33,21 +33,21 @@ pub(crate) fn killed(run: &mut Run) -> Result<()> {
 
 /// Its connections stay open, and nothing is answered.
 pub(crate) fn paused(run: &mut Run) -> Result<()> {
-    run.inject("the store of east stands still");
+    run.inject("the store of east is paused");
     run.demo.mesh.store("east")?.0.process.pause()?;
     let since = Instant::now();
-    run.evidence("the kernel calls it stopped");
+    run.evidence("its process is in state T");
     run.wait_for_store_failure("east-1", STILL.1)?;
     let full = run.time(STILL.0, STILL.1);
     std::thread::sleep(full.saturating_sub(since.elapsed()));
     run.demo.mesh.store("east")?.0.process.resume()?;
-    run.repaired("the store goes on");
+    run.repaired("the store is resumed");
     Ok(())
 }
 
 /// It answers what has come once in two seconds.
 pub(crate) fn slow(run: &mut Run) -> Result<()> {
-    run.inject(format!("the store of east answers once in {} s", LATE.as_secs()));
+    run.inject(format!("the store of east answers only every {} s", LATE.as_secs()));
     let (since, full) = (Instant::now(), run.time(SLOW.0, SLOW.1));
     let (mut slowest, mut rounds) = (Duration::ZERO, 0);
     let endpoint = format!("--endpoints={}", run.demo.mesh.stores["east"].endpoint);
@@ -70,6 +70,6 @@ pub(crate) fn slow(run: &mut Run) -> Result<()> {
     ensure!(slowest >= LATE, "the slowest read took {slowest:?}");
     run.evidence(format!("{rounds} reads took up to {:.1} s", slowest.as_secs_f64()));
     run.log_agent_status("east-1")?;
-    run.repaired("the store answers at once");
+    run.repaired("the store answers without delay");
     Ok(())
 }

@@ -1,4 +1,4 @@
-//! A store that has forgotten: what it held, or what lies between two revisions.
+//! A store that has lost its data, or a part of its history.
 
 use std::time::Duration;
 
@@ -12,10 +12,10 @@ use crate::run::Run;
 const CLUSTER: &str = "east";
 /// How often a store is written to until it is old enough.
 const ATTEMPTS: usize = 5;
-/// How long an agent hears nothing.
-const DEAF: Duration = Duration::from_secs(5);
+/// How long an agent stays paused.
+const PAUSED: Duration = Duration::from_secs(5);
 
-/// A snapshot is taken, things change, the snapshot becomes the store: the same cluster id, a lower revision.
+/// Restores an older snapshot, so that the store has the same cluster id and a lower revision.
 pub(crate) fn restored(run: &mut Run) -> Result<()> {
     let binaries = run.demo.mesh.binaries.clone();
     let file = run.demo.mesh.plan.dir.join("before.snapshot");
@@ -24,12 +24,12 @@ pub(crate) fn restored(run: &mut Run) -> Result<()> {
     // Labels that the snapshot does not know, and that nobody has in the end: their number must not be in doubt for long.
     let nobodys = format!("restored-{}", old.1);
     relabel(&run.demo, "web-c", &nobodys)?;
-    testbed::wait_until("the store hears of the change", testbed::demo::SETTLE, || {
+    testbed::wait_until("the change is in the store", testbed::demo::SETTLE, || {
         ensure!(header(run)?.1 > old.1, "nothing was written");
         Ok(())
     })?;
     let before = header(run)?;
-    run.inject(format!("the store of {CLUSTER} becomes what it was some changes ago"));
+    run.inject(format!("the store of {CLUSTER} is restored from an older snapshot"));
     // Nobody writes before we have looked.
     let east = run.demo.mesh.cluster(CLUSTER)?.clone();
     run.demo.mesh.network.set_store_blackhole(&east, true)?;
@@ -39,10 +39,10 @@ pub(crate) fn restored(run: &mut Run) -> Result<()> {
     store.restart(ledger)?;
     forgotten(run, before)?;
     run.demo.mesh.network.set_store_blackhole(&east, false)?;
-    run.repaired("the old store answers");
-    run.converge("what the snapshot did not know is known again")?;
+    run.repaired("the restored store answers");
+    run.converge("changes since the snapshot are back")?;
     relabel(&run.demo, "web-c", "web")?;
-    run.repaired("the change is taken back");
+    run.repaired("the change is reverted");
     std::fs::remove_file(&file).context("remove the snapshot")
 }
 
@@ -59,12 +59,12 @@ pub(crate) fn wiped(run: &mut Run) -> Result<()> {
     Ok(())
 }
 
-/// It comes back empty, and when its clients see it again its revision is higher than they remember.
+/// It comes back empty, and when its clients reach it again its revision is higher than they remember.
 pub(crate) fn refilled(run: &mut Run) -> Result<()> {
     let binaries = run.demo.mesh.binaries.clone();
     let east = run.demo.mesh.cluster(CLUSTER)?.clone();
     let before = header(run)?;
-    run.inject(format!("the store of {CLUSTER} is emptied and written past its old revision before anybody sees it"));
+    run.inject(format!("the store of {CLUSTER} is emptied and written past its old revision before any client reaches it"));
     run.demo.mesh.network.set_blackhole(&east.store_port(), true)?;
     run.demo.mesh.network.set_store_blackhole(&east, true)?;
     let (store, ledger) = run.demo.mesh.store(CLUSTER)?;
@@ -83,23 +83,23 @@ pub(crate) fn refilled(run: &mut Run) -> Result<()> {
     run.evidence(format!("the same cluster id; revision {} before, {} now", before.1, after.1));
     run.demo.mesh.network.set_store_blackhole(&east, false)?;
     run.demo.mesh.network.set_blackhole(&east.store_port(), false)?;
-    run.repaired("its clients see it again");
+    run.repaired("its clients reach it again");
     Ok(())
 }
 
-/// An agent is deaf while things change, its connection is lost, and the changes that it missed are compacted away.
+/// An agent is paused while things change, its connection is lost, and the changes that it missed are compacted away.
 pub(crate) fn compacted(run: &mut Run) -> Result<()> {
-    run.inject("the agent of east-1 stands still; its watches end and what they have not told is compacted");
+    run.inject("the agent of east-1 is paused; its watches end, and the events that it has missed are compacted");
     run.agent("east-1")?.pause()?;
     let before = header(run)?;
     for app in ["retired", "web", "retired"] {
         relabel(&run.demo, "web-c", app)?;
-        std::thread::sleep(DEAF / 5);
+        std::thread::sleep(PAUSED / 5);
     }
     let (store, ledger) = run.demo.mesh.store(CLUSTER)?;
     store.process.kill()?;
     store.restart(ledger)?;
-    std::thread::sleep(DEAF);
+    std::thread::sleep(PAUSED);
     let now = header(run)?;
     ensure!(now.1 > before.1 + 1, "revision {} after {}: nothing happened meanwhile", now.1, before.1);
     run.demo.mesh.stores[CLUSTER].etcdctl(&["compact", &now.1.to_string()])?;
@@ -107,16 +107,16 @@ pub(crate) fn compacted(run: &mut Run) -> Result<()> {
     ensure!(old.is_err_and(|error| format!("{error:#}").contains("compacted")), "revision {} is still there", before.1);
     run.evidence(format!("revisions {} to {} are compacted", before.1, now.1));
     run.agent("east-1")?.resume()?;
-    run.repaired("the agent goes on");
-    run.converge("what was compacted is known")?;
+    run.repaired("the agent is resumed");
+    run.converge("the compacted changes have arrived")?;
     relabel(&run.demo, "web-c", "web")?;
-    run.repaired("the change is taken back");
+    run.repaired("the change is reverted");
     Ok(())
 }
 
 fn forgotten(run: &mut Run, before: (u64, u64)) -> Result<()> {
     let after = header(run)?;
-    ensure!(after.0 == before.0, "the cluster id is another: the easier case");
+    ensure!(after.0 == before.0, "the cluster id has changed, but this scenario needs the same one");
     ensure!(after.1 < before.1, "revision {} is not below {}", after.1, before.1);
     run.evidence(format!("the same cluster id; revision {} before, {} now", before.1, after.1));
     Ok(())

@@ -14,12 +14,12 @@ pub(crate) fn and_back(run: &mut Run) -> Result<()> {
     let current = run.demo.mesh.binaries.causeway.clone();
     let next = run.demo.mesh.binaries.next_version()?;
     for (name, binary, pin, other) in
-        [("the next version", &next, "ct4_v2", "ct4_v1"), ("the version before", &current, "ct4_v1", "ct4_v2")]
+        [("the next version", &next, "ct4_v2", "ct4_v1"), ("the previous version", &current, "ct4_v1", "ct4_v2")]
     {
         let nodes: Vec<String> = run.demo.mesh.agents.keys().cloned().collect();
         for node in nodes {
             let plan = run.node(&node)?;
-            run.inject(format!("the agent of {node} becomes {name}"));
+            run.inject(format!("the agent of {node} is replaced by {name}"));
             let flows = flows(run, &node, OUTLIVE)?;
             become_binary(run, &node, binary)?;
             let maps = plan.bpf_root.join("maps");
@@ -31,7 +31,7 @@ pub(crate) fn and_back(run: &mut Run) -> Result<()> {
             run.evidence(format!("{pin} is pinned; {flows} tracked flows before, {now} after"));
         }
     }
-    run.repaired("every agent is of the version before");
+    run.repaired("every agent runs the previous version");
     Ok(())
 }
 

@@ -21,22 +21,22 @@ use crate::{Binaries, Ledger, Plan, StoreKind, balance, etcdctl, server, take_do
 /// What the user chooses.
 #[derive(Debug, Clone, clap::Args)]
 pub struct Options {
-    /// Leave it running and say how to enter it
+    /// Leave the clusters running, and print how to use them
     #[arg(long)]
     pub keep: bool,
-    /// Remove what an earlier run left
+    /// Remove the clusters of an earlier run
     #[arg(long, conflicts_with = "keep")]
     pub down: bool,
     /// Kind of the stores: embedded, or etcd
     #[arg(long, default_value = "embedded")]
     pub store: StoreKind,
-    /// How many clusters; from three on they meet through API servers and mirrors, with TLS
+    /// Number of clusters; three or more are connected through API servers and kvstoremesh, with TLS
     #[arg(long, default_value_t = 2, value_parser = clap::value_parser!(u32).range(2..=4))]
     pub clusters: u32,
-    /// Break everything that can be broken, not only what is quickly mended
+    /// Also run the failures that take long to recover from
     #[arg(long)]
     pub long: bool,
-    /// Where its files lie [default: /var/tmp/causeway-demo]
+    /// Directory for its files [default: /var/tmp/causeway-demo]
     #[arg(long)]
     pub dir: Option<PathBuf>,
     /// Only these proofs, by number

@@ -18,7 +18,7 @@ pub(crate) fn in_turns(run: &mut Run) -> Result<()> {
     let before = mirrored(run)?;
     without_api_server(run, |run, words| {
         run.inject(format!(
-            "two replicas of {CLUSTER}'s API server stand behind one address, which gives them in turns"
+            "two replicas of {CLUSTER}'s API server share one address, and get its connections in turn"
         ));
         start(run, words)?;
         settled(run, 0)?;
@@ -47,11 +47,11 @@ pub(crate) fn in_turns(run: &mut Run) -> Result<()> {
         let changed: Vec<_> = before.iter().filter(|(key, revision)| now.get(*key) != Some(revision)).take(3).collect();
         ensure!(changed.is_empty() && now.len() == before.len() + 1, "written again or gone: {changed:?}");
         run.passed(
-            "our agents hear nothing of it",
-            format!("{} mirrored keys at the revisions of before", before.len()),
+            "local agents see no change",
+            format!("{} mirrored keys have kept their revisions", before.len()),
         );
         run.demo.mesh.stores[CLUSTER].etcdctl(&["del", &format!("{ADDRESSES}{marker}")])?;
-        testbed::wait_until("it goes again", WITHIN, || {
+        testbed::wait_until("it is deleted again", WITHIN, || {
             ensure!(!mirrored(run)?.keys().any(|key| key.ends_with(&marker)), "{marker} is still mirrored");
             Ok(())
         })

@@ -23,15 +23,15 @@ pub(crate) fn lies(run: &mut Run) -> Result<()> {
         let said = testbed::wait_until("an alarm names the cluster", WITHIN, || {
             let text = std::fs::read_to_string(&log).context("read the mirror's log")?;
             let said = text[said_before..].lines().find_map(|line| line.find(&alarm).map(|at| line[at..].to_owned()));
-            said.context("the mirror doubts nothing")
+            said.context("the mirror has raised no alarm")
         })?;
         run.evidence(format!("the mirror of {READER}: {said}"));
         std::thread::sleep(DOUBTED);
         let left = mirrored(run)?;
         let lost: Vec<_> = before.keys().filter(|key| !left.contains_key(*key)).take(3).collect();
-        ensure!(lost.is_empty(), "the mirror believes it: {lost:?} are gone");
-        let same = run.maps_are_as(&rows).context("kernels act on what it says")?;
-        run.passed("nothing is withdrawn on its word", same);
+        ensure!(lost.is_empty(), "the mirror has deleted {lost:?}");
+        let same = run.maps_are_as(&rows).context("the eBPF maps have changed")?;
+        run.passed("no entry is withdrawn", same);
         Ok(())
     })
 }

@@ -21,7 +21,7 @@ pub(crate) fn live(run: &mut Run) -> Result<()> {
     let config = format!("cilium/cluster-config/{CLUSTER}");
     without_api_server(run, |run, words| {
         serve(run, words, &keys)?;
-        run.inject(format!("{CLUSTER} says that its number is {own}, which is ours"));
+        run.inject(format!("{CLUSTER} changes its id to {own}, which is ours"));
         put(run, &config, &renumbered(&config, &keys[&config], old, own)?.1)?;
         let refusal = format!("clusterID {own} is assigned to the local cluster");
         let said = testbed::wait_until("the mirror refuses it", WITHIN, || {
@@ -31,10 +31,10 @@ pub(crate) fn live(run: &mut Run) -> Result<()> {
         })?;
         run.log_status(format!("the mirror of {READER}: {said}"));
         run.evidence("it was refused");
-        run.passed("who is refused loses nothing", run.maps_are_as(&rows)?);
+        run.passed("the entries of the refused cluster are kept", run.maps_are_as(&rows)?);
 
         run.expect_loss(Affected::CrossCluster);
-        run.inject(format!("{CLUSTER} says that its number is {FREE}, and so do all its keys"));
+        run.inject(format!("{CLUSTER} changes its id to {FREE}, in all its keys"));
         let new: Keys = keys.iter().map(|(key, value)| renumbered(key, value, old, FREE)).collect::<Result<_>>()?;
         put(run, &config, &new[&config])?;
         for key in keys.keys().filter(|key| !new.contains_key(*key)) {
@@ -59,7 +59,7 @@ pub(crate) fn live(run: &mut Run) -> Result<()> {
         run.evidence(format!("in both kernels of {READER} its pods have identities of cluster {FREE}, and no other"));
         Ok(())
     })?;
-    run.converge("its old number is known again")?;
+    run.converge("its old id is in use again")?;
     run.end_expected_loss(GRACE);
     Ok(())
 }

@@ -20,9 +20,10 @@ pub(crate) struct Args {
 }
 
 const NEEDS: &str = "\
-Needs root, and causeway-cni beside this binary or in /opt/cni/bin. What needs more is left out by name.
+Needs root, and causeway-cni beside this binary or in /opt/cni/bin. Steps that need other programs are
+skipped and listed.
 
-  sudo causeway demo            everything, then nothing is left
+  sudo causeway demo            run all steps, then clean up
   sudo causeway demo --keep     leave it running: `causeway chaos list` shows what can be broken in it
   sudo causeway demo --down     remove what --keep left, from any folder";
 
