@@ -61,8 +61,8 @@ fn has_jemalloc() -> bool {
     })
 }
 
-/// Builds `causeway-next`: another version to upgrade to, whose clock can be scaled. One binary does both, because it
-/// needs a second build of most of our crates.
+/// Builds `causeway-next`: another version to upgrade to, whose clock can be scaled. Only the crates that know
+/// the layouts of maps are built a second time for it.
 pub(crate) fn build_next_version() -> Result<()> {
     run(&mut next_version())
 }

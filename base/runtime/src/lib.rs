@@ -47,6 +47,5 @@ pub use readiness::{Readiness, Ready};
 pub use signals::terminated;
 pub use tasks::{Stopped, Tasks};
 pub use text_file::{read_text, text_of, text_with_gaps, without_mark};
-#[cfg(feature = "chaos")]
 pub use time::scaled::follow_clock;
 pub use time::{now, sleep, sleep_until, wall};

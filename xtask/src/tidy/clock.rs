@@ -70,15 +70,15 @@ fn reads_a_clock(line: &str) -> bool {
 /// A complaint if the default features, with which releases are built, let somebody scale the clock.
 pub(super) fn check_release() -> Result<Option<String>> {
     Ok(obeys_a_file(&[])?
-        .then(|| "a release's clock would obey a file: a default feature leads to runtime/chaos".to_owned()))
+        .then(|| "a release's clock would obey a file: a default feature leads to causeway/chaos".to_owned()))
 }
 
 fn obeys_a_file(features: &[&str]) -> Result<bool> {
     let tree =
         ["tree", "--locked", "--edges", "normal", "--package", "causeway", "--prefix", "none", "--format", "{p} {f}"];
     let text = repo::output(repo::cargo().args(tree).args(features))?;
-    let line = text.lines().find(|line| line.starts_with("runtime v"));
-    let line = line.context("the binary does not depend on runtime")?;
+    let line = text.lines().find(|line| line.starts_with("causeway v"));
+    let line = line.context("cargo does not list the binary")?;
     // The features come last, separated by commas.
     Ok(line.rsplit(' ').next().unwrap_or_default().split(',').any(|feature| feature == "chaos"))
 }

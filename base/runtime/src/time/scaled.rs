@@ -1,15 +1,17 @@
-//! A clock that is controlled by a file. Only in builds with the feature `chaos`, which is off in releases.
+//! A clock that is controlled by a file. Only a binary with the feature `chaos` calls [`follow_clock`], so the
+//! linker leaves it out of all others.
 
 use std::path::{Path, PathBuf};
-use std::sync::LazyLock;
-use std::time::{Duration, Instant, SystemTime};
+use std::sync::OnceLock;
+use std::time::{Duration, Instant};
 
 use tokio::sync::watch;
 
 use super::clock_rate::{Pace, Setting};
+use super::real;
 
-/// The current clock. Changing it wakes all sleeping tasks.
-static PACE: LazyLock<watch::Sender<Pace>> = LazyLock::new(|| watch::Sender::new(Pace::real()));
+/// The scaled clock, if there is one. Changing it wakes all sleeping tasks.
+pub(super) static PACE: OnceLock<watch::Sender<Pace>> = OnceLock::new();
 
 /// Interval at which the file is read.
 const LOOK: Duration = Duration::from_millis(20);
@@ -25,11 +27,12 @@ const MARKER: &str = "this build's clock obeys a file: not for production";
 /// When no thread can be started.
 pub fn follow_clock(file: PathBuf) -> std::io::Result<()> {
     tracing::warn!(file = %file.display(), "{MARKER}");
+    let pace = PACE.get_or_init(|| watch::Sender::new(Pace::real()));
     // A thread, not a task: tasks sleep by this clock.
-    std::thread::Builder::new().name("clock".to_owned()).spawn(move || follow(&file)).map(drop)
+    std::thread::Builder::new().name("clock".to_owned()).spawn(move || follow(&file, pace)).map(drop)
 }
 
-fn follow(file: &Path) {
+fn follow(file: &Path, pace: &watch::Sender<Pace>) {
     let mut known = String::new();
     loop {
         // A missing file means the default settings.
@@ -37,7 +40,7 @@ fn follow(file: &Path) {
         if text != known {
             match text.parse::<Setting>() {
                 Ok(setting) => {
-                    PACE.send_modify(|pace| pace.set(Instant::now(), setting));
+                    pace.send_modify(|pace| pace.set(Instant::now(), setting));
                     tracing::warn!(setting = text.trim(), "changed the speed of the clock");
                 }
                 Err(error) => tracing::error!(%error, "cannot read the speed of the clock"),
@@ -48,20 +51,8 @@ fn follow(file: &Path) {
     }
 }
 
-pub(super) fn now() -> Instant {
-    PACE.borrow().at(real())
-}
-
-pub(super) fn wall() -> SystemTime {
-    PACE.borrow().wall(real(), SystemTime::now())
-}
-
-pub(super) async fn sleep(time: Duration) {
-    sleep_until(now() + time).await;
-}
-
-pub(super) async fn sleep_until(at: Instant) {
-    let mut changes = PACE.subscribe();
+pub(super) async fn sleep_until(pace: &watch::Sender<Pace>, at: Instant) {
+    let mut changes = pace.subscribe();
     loop {
         let left = changes.borrow_and_update().until(real(), at);
         if left.is_zero() {
@@ -73,9 +64,4 @@ pub(super) async fn sleep_until(at: Instant) {
             _ = changes.changed() => {}
         }
     }
-}
-
-/// The machine's clock, which a test may have paused.
-fn real() -> Instant {
-    tokio::time::Instant::now().into_std()
 }
