@@ -23,6 +23,7 @@ mod key_rules;
 mod leader;
 mod metrics;
 mod mirror;
+mod mirroring;
 mod process;
 mod ready;
 mod removed_clusters;
@@ -31,7 +32,6 @@ mod status;
 mod tests;
 mod transactions;
 
-use std::collections::BTreeSet;
 use std::future::Future;
 use std::path::PathBuf;
 use std::pin::Pin;
@@ -40,37 +40,27 @@ use std::sync::atomic::{AtomicU64, Ordering};
 use std::time::Duration;
 
 use bytes::Bytes;
-use clustermesh::{Connect, Gate, Guards, Mesh, Own, Quotas, Reads, Trust, Withdrawal};
+use clustermesh::{Connect, Guards, Mesh, Own, Quotas, Reads, Trust, Withdrawal};
 use jiff::Timestamp;
 use kvstore::{Backend, Leases};
-use model::{ClusterIdLayout, ClusterName};
+use model::ClusterIdLayout;
 use prometheus::Registry;
-use reflector::{Cluster, ClusterStore, Freshness, Import, Reports, StoreHealth};
+use reflector::{Cluster, ClusterStore, Freshness, Reports};
 use runtime::{Ready, Tasks};
 use statedb::{Database, Writer};
 use tables::Alarm;
-use tokio::sync::{Semaphore, broadcast, oneshot, watch};
+use tokio::sync::{Semaphore, broadcast};
 
 pub(crate) use self::args::{Args, MirrorArgs};
 use self::claims::Claims;
 use self::key_loss::KeyLoss;
 use self::metrics::Metrics;
-use self::mirror::Mirror;
+use self::mirroring::{Mirroring, Outputs};
 pub(crate) use self::process::{Kvstoremesh, run};
 use self::ready::ReadyTimeouts;
 use self::removed_clusters::Drains;
 use self::status::{Mirrored, Status};
 use self::transactions::Writes;
-
-/// How long to wait for the list of our own nodes. After that, addresses of remote clusters are checked without it.
-const OWN_NODES: Duration = Duration::from_secs(5);
-
-/// Capacity of the channel that reports lost keys to the mirrors. A mirror that misses reports
-/// assumes that it lost all keys.
-const MAX_LOSSES: usize = 64;
-
-/// How many clusters are listed at the same time: enough to keep our store busy with writes.
-const MAX_LISTING: usize = 24;
 
 /// The configuration of kvstoremesh.
 pub(crate) struct Config {
@@ -162,103 +152,9 @@ fn start(
         alarms: alarms.clone(),
         noticed_within: config.withdrawal.failover_after,
     };
-    let (all, opened) = (tasks.clone(), cluster.clone());
-    tasks.spawn("mirror", async move {
-        let ClusterStore { backend: store, leases, locks, .. } = &cluster;
-        let mut lost = cluster.lock_leases.lost_keys(wire::lock::KVSTOREMESH_PATH);
-        let mut ready = Some(ready);
-        let mut tell = || {
-            if let Some(ready) = ready.take() {
-                ready.ready();
-            }
-        };
-        let mut lock = Some(leader::elected(locks, &mut tell).await);
-        tracing::info!("holding the lock: mirroring");
-        metrics.leader.set(1);
-        // Closed while another process may be writing to our store. Writes wait until it is open again.
-        let gate = Gate::new(watch::Sender::new(0));
-        gate.open(Arc::clone(store));
-        let (behind, store) = (store, Arc::new(gate.clone()) as Arc<dyn Backend>);
-        let claims = config.validate.then(|| Claims::new(config.own.clone(), config.trust));
-        let (own, health) = (Arc::clone(&store), StoreHealth::new(config.lease_ttl));
-        let import = Import { store: own, health, ..cluster.import.clone() };
-        let mut own_nodes = claims.as_ref().map(|claims| Box::pin(claims.follow(import)) as Task<()>);
-        let (writes, write) = Writes::new(Arc::clone(&store));
-        let shared = Arc::new(Shared {
-            leases: Arc::clone(leases),
-            layout: config.own.layout,
-            claims,
-            quotas: config.guards.quotas,
-            withdrawal: config.withdrawal,
-            losses: broadcast::channel(MAX_LOSSES).0,
-            generations: AtomicU64::new(0),
-            list_permits: Arc::new(Semaphore::new(MAX_LISTING)),
-            drains: Drains::new(&all, &store, leases, config.keep_removed),
-            mirrors,
-            alarms,
-            metrics,
-            writes,
-        });
-        let hold = async {
-            while lost.recv().await.is_some() {
-                tracing::error!("the lock's lease is lost: another kvstoremesh may be writing, so we do not");
-                gate.close();
-                shared.metrics.leader.set(0);
-                // Release the old lock first: it is exclusive within a process, too.
-                lock = None;
-                lock = Some(leader::elected(locks, || {}).await);
-                // Discard late reports about the lease of the old lock.
-                while lost.try_recv().is_ok() {}
-                tracing::info!("holding the lock again: mirroring");
-                gate.open(Arc::clone(behind));
-                shared.metrics.leader.set(1);
-                // Sending fails only without mirrors, and then nobody has lost keys.
-                shared.losses.send(KeyLoss::Everything).ok();
-            }
-        };
-        let (names, found) = oneshot::channel();
-        let listed = |known: Option<&BTreeSet<ClusterName>>| {
-            let known = known.cloned().unwrap_or_default();
-            shared.claims.iter().for_each(|claims| claims.release_others(&known));
-            drop(names.send(known));
-        };
-        let mirrors = mesh
-            .follow(all, config.directory, listed, |name, health, broken| Mirror::new(&shared, name, health, broken));
-        let follow = async {
-            if let Some(claims) = &shared.claims
-                && tokio::time::timeout(OWN_NODES, claims.restore(&*store)).await.is_err()
-            {
-                tracing::warn!("our own nodes are not known yet: others' addresses are judged without them");
-            }
-            mirrors.await;
-        };
-        let wait = async {
-            // The sender is dropped only together with this task.
-            let names = found.await.unwrap_or_default();
-            ready::wait(names, clusters_reader, config.ready_timeouts).await;
-            tell();
-            mirrored(&shared.metrics);
-            std::future::pending::<()>().await;
-        };
-        let beat = async {
-            if config.heartbeat {
-                // Leases are requested by name, and the key of the heartbeat serves as the name of its lease.
-                reflector::keep_heartbeat(Arc::clone(&store), Arc::clone(leases)).await;
-            }
-            std::future::pending::<()>().await;
-        };
-        tokio::select! {
-            () = follow => {}
-            () = wait => {}
-            () = beat => {}
-            () = pending(&mut own_nodes) => {}
-            () = key_loss::run(Arc::clone(&store), shared.losses.clone()) => {}
-            () = hold => {}
-            () = write => {}
-        }
-        drop(lock);
-    });
-    (status, opened)
+    let mirroring = Mirroring { tasks: tasks.clone(), cluster: cluster.clone(), config, mesh, clusters: clusters_reader };
+    tasks.spawn("mirror", mirroring.run(Outputs { mirrors, alarms, metrics }, ready, mirrored));
+    (status, cluster)
 }
 
 /// The value of a canary: the current time. No reader uses it.

@@ -18,7 +18,7 @@ pub(crate) const COLD_POLICY: &str = "cold";
 const KILLS: (u64, u64) = (8, 100);
 /// How long an agent is away, likewise.
 const AWAY: (Duration, Duration) = (Duration::from_secs(20), Duration::from_secs(60));
-/// Within which a restarted agent forwards and enforces.
+/// The time within which a restarted agent forwards and enforces.
 const COLD: Duration = Duration::from_secs(10);
 
 /// Kill -9 and start again, agents in turn, while labels and rules change.

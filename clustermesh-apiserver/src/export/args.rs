@@ -19,7 +19,7 @@ pub struct Args {
     /// Directory with one file per option, such as a mounted ConfigMap
     #[arg(long)]
     pub config_dir: Option<PathBuf>,
-    /// Which cluster it is of
+    /// The local cluster
     #[command(flatten)]
     pub own: Own,
     /// The cluster's own store, to export: etcd.address=URL or etcd.config=FILE, and optionally etcd.qps=N, etcd.maxInflight=N
@@ -97,7 +97,7 @@ pub struct Args {
     /// Secrets and ConfigMaps that are kept as files
     #[command(flatten, next_help_heading = None)]
     pub k8s_files: k8s::ObjectFiles,
-    /// How it logs
+    /// Logging
     #[command(flatten)]
     pub log: runtime::LogOptions,
 }

@@ -19,7 +19,7 @@ pub struct Args {
     /// Directory with one file per option, such as a mounted ConfigMap
     #[arg(long)]
     pub config_dir: Option<PathBuf>,
-    /// Which cluster it is of
+    /// The local cluster
     #[command(flatten)]
     pub own: Own,
     /// Key-value store: etcd
@@ -53,7 +53,7 @@ pub struct Args {
     /// Secrets and ConfigMaps that are kept as files
     #[command(flatten, next_help_heading = None)]
     pub k8s_files: k8s::ObjectFiles,
-    /// How it logs
+    /// Logging
     #[command(flatten)]
     pub log: runtime::LogOptions,
 }
@@ -79,11 +79,11 @@ pub struct MirrorArgs {
     /// Check keys before they are mirrored, and leave out what agents would refuse
     #[arg(long, default_value_t = true, num_args = 0..=1, default_missing_value = "true", action = clap::ArgAction::Set)]
     pub kvstoremesh_validate: bool,
-    /// How far remote clusters are believed when they say whose an address is: pinned, declared or compatible. Give the
+    /// Which addresses a remote cluster may claim: pinned, declared or compatible. Give the
     /// agents the same
     #[arg(long, default_value = "declared")]
     pub clustermesh_trust: Trust,
-    /// What else is demanded of remote clusters
+    /// Further limits and checks for remote clusters
     #[command(flatten)]
     pub guards: Guards,
     /// Address of the status API, which `kvstoremesh-dbg status` reads
@@ -94,7 +94,7 @@ pub struct MirrorArgs {
 // === impl MirrorArgs ===
 
 impl MirrorArgs {
-    /// Into a store whose heartbeat somebody else writes.
+    /// The configuration for a store whose heartbeat another process writes.
     pub(crate) fn config(&self, own: Own, connect: Connect, lease_ttl: Duration) -> Config {
         Config {
             own,

@@ -1,4 +1,4 @@
-//! Whose an address is, as far as the mirror knows: from our own nodes in our store, and from the nodes that it has copied.
+//! The owner of each address, according to the local nodes and to the remote nodes that the mirror has copied.
 
 use std::collections::BTreeSet;
 use std::sync::Arc;

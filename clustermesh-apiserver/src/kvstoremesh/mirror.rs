@@ -25,7 +25,7 @@ use wire::cluster_config::ClusterConfig;
 use wire::key::Resource;
 
 use self::alarms::Alarms;
-use self::follow::{Follow, Told};
+use self::follow::{Follow, Report};
 use self::lease_names::LeaseNames;
 use self::list_permit::ListPermit;
 use super::core::{Action, Change, Core};
@@ -46,7 +46,9 @@ pub(super) struct Mirror {
     followers: FuturesUnordered<Task<()>>,
     /// The number of followers started so far. Each gets the next number.
     started: u64,
-    told: (mpsc::Sender<Told>, mpsc::Receiver<Told>),
+    /// Each follower gets a clone.
+    report: mpsc::Sender<Report>,
+    reports: mpsc::Receiver<Report>,
     permit: ListPermit,
     writing: Option<Task<Result<Header, Error>>>,
     /// Whether the last transaction failed. Further failures are then not logged.
@@ -63,8 +65,10 @@ pub(super) struct Mirror {
     hasher: RandomState,
     /// Resources that wait for the first list of the cluster's nodes, by which they are judged; `None` once it is there.
     after_nodes: Option<Vec<(Resource, Arc<dyn Backend>)>>,
-    /// Changes when refused claims may be valid, and when to look at them at the earliest.
-    versions: (Option<watch::Receiver<ClaimsVersion>>, Option<Instant>),
+    /// Changes when refused claims may be valid.
+    claims_version: Option<watch::Receiver<ClaimsVersion>>,
+    /// Refused claims are not checked again before this time.
+    next_claims_check: Option<Instant>,
 }
 
 /// What our store has of the cluster.
@@ -113,6 +117,7 @@ impl Mirror {
         health: Arc<StoreHealth>,
         broken: &watch::Sender<u64>,
     ) -> Self {
+        let (report, reports) = mpsc::channel(1);
         Self {
             gates: Resource::ALL.map(|_| Gate::new(broken.clone())).into(),
             health,
@@ -120,7 +125,7 @@ impl Mirror {
             follows: Vec::new(),
             followers: FuturesUnordered::new(),
             started: 0,
-            told: mpsc::channel(1),
+            report, reports,
             permit: ListPermit::default(),
             writing: None,
             failing: false,
@@ -132,7 +137,7 @@ impl Mirror {
             alarms: Alarms::new(name.clone(), shared.alarms.clone()),
             hasher: RandomState::new(),
             after_nodes: shared.claims.as_ref().map(|_| Vec::new()),
-            versions: (shared.claims.as_ref().map(|claims| claims.registry.versions()), None),
+            claims_version: shared.claims.as_ref().map(|claims| claims.registry.versions()), next_claims_check: None,
             name: name.clone(),
             shared: Arc::clone(shared),
         }
@@ -167,13 +172,13 @@ impl Mirror {
         let store = Arc::new(self.gates[resource as usize].clone());
         let limits = self.shared.quotas.of(resource, self.shared.layout);
         let (follow, follower) =
-            Follow::new(self.started, resource, store, limits, config, &self.name, self.told.0.clone());
+            Follow::new(self.started, resource, store, limits, config, &self.name, self.report.clone());
         self.followers.push(Box::pin(follower));
         follow
     }
 
     /// Mirrors the cluster again from the start.
-    fn start_anew(&mut self, why: &str) {
+    fn start_over(&mut self, why: &str) {
         let Content::Mirrored { config, core } = &self.content else { return };
         tracing::warn!(cluster = %self.name, why, "writing all keys of the remote cluster again");
         self.leases.renew(core.slots(), self.shared.next_generation());
@@ -229,7 +234,7 @@ impl Mirror {
         }
     }
 
-    fn handle_events(&mut self, (number, events, violation): &Told) {
+    fn handle_events(&mut self, (number, events, violation): &Report) {
         let now = runtime::now();
         // Ignore events of a follower that was ended meanwhile.
         let Some(index) = self.follows.iter().position(|follow| follow.number == *number) else { return };
@@ -372,19 +377,19 @@ impl RemoteSink for Mirror {
                 }
                 () = self.permit.granted() => {}
                 Some(()) = self.followers.next(), if lists => {}
-                Some(told) = self.told.1.recv(), if !full => self.handle_events(&told),
-                _ = reflector::claims_changed(&mut self.versions.0, self.versions.1), if claims > 0 => {
-                    self.versions.1 = reflector::rest_after(claims);
+                Some(report) = self.reports.recv(), if !full => self.handle_events(&report),
+                _ = reflector::claims_changed(&mut self.claims_version, self.next_claims_check), if claims > 0 => {
+                    self.next_claims_check = reflector::rest_after(claims);
                     self.content.core_mut().into_iter().for_each(Core::judge_again);
                 }
                 Some(lease) = self.lost_leases.recv() => {
                     if self.leases.is_current(&lease) {
-                        self.start_anew("our store has lost one of its leases");
+                        self.start_over("our store has lost one of its leases");
                     }
                 }
                 loss = self.lost_keys.recv() => {
                     if self.content.core().is_some_and(|core| key_loss::concerns(&loss, &self.name, core)) {
-                        self.start_anew("our store has lost its keys");
+                        self.start_over("our store has lost its keys");
                     }
                 }
                 () = self.health.nodes_wanted() => {

@@ -27,10 +27,10 @@ pub enum ClaimError {
     /// The address of an endpoint.
     #[error("IP: {0}")]
     Address(AddressError),
-    /// Our own host, or what has no address.
+    /// The key stands for the local host, or has no address.
     #[error("ID: {0} is reserved; another cluster may use remote-node (6), health (4) and ingress (8)")]
     ReservedIdentity(NumericIdentity),
-    /// Nodes have such identities, and only on addresses of theirs.
+    /// The identity of a node, on an address that is not a node's.
     #[error("ID: {id} is reserved, and {prefix} is outside the CIDRs of {cluster}'s nodes")]
     ReservedIdentityOutside {
         /// The identity.
@@ -78,7 +78,7 @@ pub enum ClaimError {
 /// Why an address or a range cannot be a cluster's.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
 pub enum AddressError {
-    /// So many addresses no cluster has.
+    /// The range is larger than any cluster's.
     #[error("{prefix} is wider than /{widest}: no cluster's addresses")]
     TooWide {
         /// The range.

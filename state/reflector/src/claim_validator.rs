@@ -8,7 +8,7 @@ use tokio::sync::watch;
 
 use crate::ClaimError;
 
-/// What of a claim may be used, and why the rest may not; or why nothing may.
+/// The usable part of a claim, with the reason for leaving out the rest; or the reason for refusing all of it.
 pub type Admitted<T> = Result<(T, Option<ClaimError>), ClaimError>;
 
 /// Judges the rows of one remote cluster.
@@ -31,7 +31,7 @@ pub trait ClaimValidator: Send + Sync + 'static {
     ///
     /// # Errors
     ///
-    /// When nothing of it can be used.
+    /// When no part of it can be used.
     fn service(&self, service: GlobalService) -> Admitted<GlobalService>;
 
     /// Removes the addresses of a slice that are not its cluster's.

@@ -1,8 +1,8 @@
-//! A process's place in the store of a cluster: its leases and locks there, and how it reads the cluster's state.
+//! A process's connection to the store of a cluster: its leases, its locks, and its imports of the cluster's state.
 //!
 //! ```text
 //!                ├── leases ───────── exporter <── table `exports`      keys that end with the process
-//!   ClusterStore ├── lock leases ──── locks                             free at once when given back, else after 25 s
+//!   ClusterStore ├── lock leases ──── locks                             free when released, or else after 25 s
 //!                └── import ───────── heartbeat, nodes, identities, ips ──> tables
 //! ```
 //! Nothing here waits for the store to answer. Every process opens its stores with it, so that all of them hold leases, take
@@ -19,7 +19,7 @@ use tables::{Alarm, Export, Identity, IpClaim, NodeRow, Rejected, ServiceAddress
 
 use crate::{Exporter, Freshness, Import, Metrics};
 
-/// How long giving locks back may take: the store may have ended before us.
+/// Timeout for releasing locks: the store may have stopped before this process.
 const GIVE_BACK: Duration = Duration::from_secs(2);
 
 /// Whose store it is, and how long our keys stay there.
@@ -33,7 +33,7 @@ pub struct Cluster {
     pub layout: ClusterIdLayout,
     /// How long leased keys outlive their writer.
     pub lease_ttl: Duration,
-    /// Keys that share a lease, where it is not as many as etcd likes.
+    /// How many keys share a lease; `None` for the default.
     pub keys_per_lease: Option<usize>,
 }
 
@@ -46,24 +46,24 @@ pub struct Reports {
     pub alarms: Writer<Alarm>,
     /// Counters.
     pub metrics: Metrics,
-    /// How old what each cluster's store said is.
+    /// The age of the data from each cluster's store.
     pub freshness: Freshness,
 }
 
-/// A store that a process reads and writes. Clones are the same place.
+/// A store that a process reads and writes. Clones share their leases and locks.
 #[derive(Clone)]
 pub struct ClusterStore {
     /// The store itself.
     pub backend: Arc<dyn Backend>,
-    /// Of keys that end with the process.
+    /// The leases of keys that expire with the process.
     pub leases: Arc<Leases>,
-    /// Of the locks.
+    /// The leases of the locks.
     pub lock_leases: Arc<Leases>,
     /// Locks that the process holds.
     pub locks: Arc<Locks>,
     /// How a prefix of the store becomes a table.
     pub import: Import,
-    /// How old what each store said is.
+    /// The age of the data from each store.
     pub freshness: Freshness,
     cluster: Cluster,
     tasks: Tasks,
@@ -72,7 +72,7 @@ pub struct ClusterStore {
 // === impl ClusterStore ===
 
 impl ClusterStore {
-    /// Takes the place, and keeps its leases alive until the tasks stop.
+    /// Opens the store, and keeps its leases alive until the tasks stop.
     pub fn open(tasks: &Tasks, backend: Arc<dyn Backend>, cluster: Cluster, reports: &Reports) -> Self {
         let leases = match cluster.keys_per_lease {
             Some(keys) => Leases::with_max_keys(Arc::clone(&backend), cluster.lease_ttl, keys),
@@ -106,7 +106,7 @@ impl ClusterStore {
         &self.cluster
     }
 
-    /// What keeps the keys of table `exports` in the store. `owned`: as for [`Exporter::new`].
+    /// Returns the writer that keeps the keys of table `exports` in the store. `owned`: as for [`Exporter::new`].
     pub fn exporter(&self, exports: Reader<Export>, owned: Vec<String>) -> Exporter {
         Exporter::new(Arc::clone(&self.backend), Arc::clone(&self.leases), exports, owned)
     }
@@ -137,8 +137,8 @@ impl ClusterStore {
         self.tasks.spawn("import-service-addresses", self.import.clone().service_addresses(addresses));
     }
 
-    /// Gives the locks back, so that whoever waits need not wait for our lease to end. Call it when nothing of this process
-    /// writes any more. True: they are free.
+    /// Releases the locks, so that others need not wait for our lease to expire. Call it once this process has stopped
+    /// writing. Returns whether they were released.
     pub async fn give_back_locks(&self) -> bool {
         match tokio::time::timeout(GIVE_BACK, self.lock_leases.give_back()).await {
             Ok(Ok(())) => return true,

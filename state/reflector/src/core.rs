@@ -6,11 +6,11 @@ mod deletes_by_revision;
 mod flap_damping;
 mod hold;
 mod quarantine;
+mod rejections;
 #[cfg(test)]
 pub(crate) mod tests;
 
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
-use std::fmt::Display;
 use std::sync::Arc;
 use std::time::Instant;
 
@@ -29,7 +29,7 @@ use self::deletes_by_revision::DeletesByRevision;
 use self::flap_damping::FlapDamping;
 use self::hold::Hold;
 use self::quarantine::{Kept, Quarantine};
-use crate::{BrokenRule, ClaimError, Decode, Decoded, DeleteHold, Evidence, KeyError};
+use crate::{BrokenRule, Decode, Decoded, DeleteHold, Evidence};
 
 /// Follows one prefix.
 pub struct Core<D: Decode> {
@@ -50,9 +50,6 @@ pub struct Core<D: Decode> {
     absence: AbsenceProof,
     effects: VecDeque<Effect<D::Row>>,
 }
-
-/// How many refused claims an alarm lists. Nodes that overlap are few, and their operator needs both names.
-const MAX_NAMED: usize = 5;
 
 /// What the driver does, in order.
 #[derive(Debug, Clone, PartialEq)]
@@ -198,59 +195,6 @@ impl<D: Decode> Core<D> {
         }
     }
 
-    /// Other clusters' claims have changed, so claims that were refused may be valid now. `ours`: our own cluster's have, so
-    /// claims that were accepted may also be invalid now.
-    pub fn handle_claims_changed(&mut self, ours: bool, rows: &Snapshot<D::Row>) {
-        let refused: Vec<String> = self.quarantine.claims().map(|(name, _)| name.to_owned()).collect();
-        for name in refused {
-            self.judge_again(&name);
-        }
-        if !ours {
-            return;
-        }
-        let cluster = self.decode.cluster().clone();
-        for row in rows.by("cluster", cluster.as_str()) {
-            if !self.decode.owns(row) {
-                continue;
-            }
-            let Err(why) = self.decode.admit((**row).clone()) else { continue };
-            let name = self.decode.name(row);
-            if self.quarantine.contains(&name) {
-                continue;
-            }
-            self.reject_claim(&name, why, Kept::Row((**row).clone()));
-            if D::REFUSAL_WITHDRAWS {
-                self.effects.push_back(Effect::Delete(row.key()));
-            }
-        }
-    }
-
-    /// Judges a refused claim by what others claim now.
-    fn judge_again(&mut self, name: &str) {
-        let Some((before, kept)) = self.quarantine.claim(name) else { return };
-        let row = match kept {
-            Kept::Nothing => return,
-            Kept::Row(row) => row.clone(),
-            Kept::Key(kv) => match self.decode.decode("", name, kv) {
-                Ok(Decoded::Row(row)) => row,
-                _ => return,
-            },
-        };
-        let (row, refused) = match self.decode.admit(row) {
-            Ok((row, refused)) => (Some(row), refused),
-            Err(why) => (None, Some(why)),
-        };
-        match refused {
-            Some(why) if why == *before => return,
-            Some(why) => {
-                self.quarantine.change_reason(name, why.clone());
-                self.report_claim(name, &why);
-            }
-            None => self.unquarantine(name),
-        }
-        self.effects.extend(row.map(Effect::Upsert));
-    }
-
     /// Returns the event, or keeps it for later if its key changes too often.
     fn defer_flapping(
         &mut self,
@@ -292,7 +236,7 @@ impl<D: Decode> Core<D> {
                 let Some(name) = wire::key::name_after(&self.prefix, &key) else { return };
                 self.unquarantine(name);
                 if let Some(key) = self.decode.row_key(name) {
-                    if self.is_meant(revision, gone.by_revision.as_ref()) {
+                    if self.is_deliberate(revision, gone.by_revision.as_ref()) {
                         self.effects.push_back(Effect::Delete(key));
                         return;
                     }
@@ -339,13 +283,13 @@ impl<D: Decode> Core<D> {
     /// Whether somebody deleted this key on purpose, so that holding its row would gain nothing. The sign is a revision with no
     /// other delete: the end of a lease deletes all its keys at one revision. It says nothing in a mirror, which deletes keys one
     /// by one also when it lost them, and nothing of a node, whose lease may have no other key under this prefix.
-    fn is_meant(&self, revision: Revision, by_revision: Option<&DeletesByRevision>) -> bool {
+    fn is_deliberate(&self, revision: Revision, by_revision: Option<&DeletesByRevision>) -> bool {
         !self.leased
             && D::DELETE_HOLD != DeleteHold::Every
             && by_revision.is_some_and(|deletes| deletes.is_alone(revision))
     }
 
-    /// Lets held rows go whose time is over, and decides about keys that an unknown store lacks.
+    /// Deletes held rows whose time is over, and decides about keys that an unknown store lacks.
     pub fn handle_timeout(&mut self, now: Instant, evidence: &Evidence) {
         let due = self.hold.take_due(now);
         if !due.is_empty() {
@@ -382,7 +326,7 @@ impl<D: Decode> Core<D> {
             let error = BrokenRule::NotUtf8.of(&key);
             return self.reject_invalid(&key, &key, error);
         };
-        // Nearly always nothing was deleted of late, and the lookup can be skipped.
+        // Usually nothing was deleted recently, and the lookup can be skipped.
         if !(gone.is_empty() && self.hold.is_idle())
             && let Some(row_key) = self.decode.row_key(name)
         {
@@ -445,53 +389,6 @@ impl<D: Decode> Core<D> {
     fn split<'k>(&self, kv: &'k KeyValue) -> Option<(&'k str, &'k str)> {
         let key = std::str::from_utf8(&kv.key).ok()?;
         key.strip_prefix(self.prefix.as_str()).map(|name| (key, name))
-    }
-
-    /// Quarantines a key that breaks a rule by itself.
-    fn reject_invalid(&mut self, key: &str, name: &str, error: KeyError) {
-        self.quarantine.add_invalid(name);
-        self.report(key, error);
-    }
-
-    /// Quarantines a key that claims what is somebody else's.
-    fn reject_claim(&mut self, name: &str, why: ClaimError, kept: Kept<D::Row>) {
-        self.quarantine.add_claim(name, why.clone(), kept);
-        self.report_claim(name, &why);
-    }
-
-    /// Shows a refused claim, and all of them in an alarm.
-    fn report_claim(&mut self, name: &str, why: &ClaimError) {
-        let key = format!("{}{name}", self.prefix);
-        self.report(&key, format_args!("{key}: {why}"));
-        self.has_new_claims = true;
-    }
-
-    fn alarm_claims(&mut self) {
-        let (cluster, count) = (self.decode.cluster(), self.quarantine.count_claims());
-        if count == 0 {
-            return;
-        }
-        let named = self.quarantine.claims().take(MAX_NAMED).map(|(name, why)| format!("{}{name}: {why}", self.prefix));
-        let (list, more) = (named.collect::<Vec<_>>().join("; "), if count > MAX_NAMED { "; and more" } else { "" });
-        let message = format!("{cluster} claims what is not its own, in {count} keys: {list}{more}");
-        self.alarm("claims", message);
-    }
-
-    fn report(&mut self, key: &str, error: impl Display) {
-        let cluster = self.decode.cluster().clone();
-        let (key, error) = (printable(key).into(), printable(&error.to_string()).into());
-        self.effects.push_back(Effect::Reject(Rejected { cluster, key, error }));
-    }
-
-    fn unquarantine(&mut self, name: &str) {
-        let claims = self.quarantine.count_claims();
-        if self.quarantine.remove(name) {
-            let key = format!("{}{name}", self.prefix);
-            self.effects.push_back(Effect::Unquarantine((self.decode.cluster().clone(), printable(&key).into())));
-            if claims > 0 && self.quarantine.count_claims() == 0 {
-                self.clear_alarm("claims");
-            }
-        }
     }
 
     fn alarm(&mut self, what: &str, message: String) {

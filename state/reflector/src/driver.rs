@@ -121,7 +121,7 @@ impl<D: Decode> Running<D> {
         let mut rested = None;
         loop {
             let timeout = self.core.poll_timeout(runtime::now());
-            let (mut asked, mut crowded) = (false, false);
+            let (mut asked, mut is_large_batch) = (false, false);
             tokio::select! {
                 events = following.next() => {
                     let at = runtime::now();
@@ -134,7 +134,7 @@ impl<D: Decode> Running<D> {
                     if let Some(exporter) = &self.import.exporter {
                         report_to_exporter(exporter, &events);
                     }
-                    crowded = self.import.limits.is_some() && events.len() >= MANY;
+                    is_large_batch = self.import.limits.is_some() && events.len() >= MANY;
                     self.core.handle_events(at, events, &reader.snapshot());
                 }
                 version = changed(&mut versions, rested) => {
@@ -159,7 +159,7 @@ impl<D: Decode> Running<D> {
             if accept {
                 following.accept_absence();
             }
-            if crowded {
+            if is_large_batch {
                 // The rest of a page is ready at once, and other clusters' imports wait for this thread and this table.
                 tokio::task::yield_now().await;
             }
@@ -190,7 +190,7 @@ impl<D: Decode> Running<D> {
                         let key = row.key();
                         let there = txn.get(&key);
                         let ours = there.is_none_or(|there| decode.owns(there));
-                        // Only what could be taken for restored needs to be told apart from it.
+                        // Only rows that look restored need to be remembered.
                         if first && (!ours || decode.is_restored(&row)) {
                             initial.insert(key);
                         }

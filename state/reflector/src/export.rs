@@ -333,8 +333,8 @@ impl reconciler::Target<Export> for Target {
             let (mut known, mut fresh) = (Vec::new(), Vec::new());
             for (index, op) in part.iter().enumerate() {
                 match op {
-                    // Look before writing, because each put wakes every reader of the mesh: at a periodic resync, and at
-                    // what outlived whoever wrote it before us.
+                    // Each put wakes every reader of the mesh, so read first: at a periodic resync, and for
+                    // keys that an earlier writer has left.
                     Op::Update(row) if written.get(&row.key).map_or(!row.leased, |at| *at == row.revision()) => {
                         known.push((index, row));
                     }
@@ -365,7 +365,7 @@ impl reconciler::Target<Export> for Target {
                 if key.is_some_and(|key| live.get(&key).is_some()) {
                     continue;
                 }
-                // Only as it was read: somebody may have written it since.
+                // Only if it is unchanged: somebody may have written it since it was read.
                 let delete = Txn::when([Compare::ModRevision(kv.key.clone(), kv.mod_revision)])
                     .then([kvstore::Op::delete(kv.key.clone())]);
                 let answer = inner.store.txn(delete).await?;

@@ -119,7 +119,7 @@ impl StoreHealth {
         self.state.lock().last_heartbeat.map(|last| now.saturating_duration_since(last))
     }
 
-    /// When the nodes that we knew were all found in a store that was not the one we knew.
+    /// When all known nodes were found again in a restored or replaced store.
     pub fn nodes_back(&self) -> Option<Instant> {
         self.state.lock().nodes_back
     }

@@ -56,7 +56,7 @@ async fn gone(events: &mut Follower) {
                 return;
             }
             Some(_) => {}
-            // The driver ends only with us.
+            // The follower never ends by itself.
             None => std::future::pending().await,
         }
     }

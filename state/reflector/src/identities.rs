@@ -9,7 +9,7 @@ use crate::{Admitted, BrokenRule, Decode, Decoded, DeleteHold, Import, KeyError}
 
 /// The identities of one cluster.
 pub struct IdentityDecode {
-    /// Who says so.
+    /// The cluster that published them.
     pub origin: Origin,
     /// Its number.
     pub cluster_id: ClusterId,
@@ -69,7 +69,7 @@ impl Decode for IdentityDecode {
         Ok(Decoded::Row(Identity { id, labels, origin: self.origin.clone(), create_revision }))
     }
 
-    /// Its number and its labels say all.
+    /// The row needs no further check.
     fn admit(&self, row: Identity) -> Admitted<Identity> {
         Ok((row, None))
     }

@@ -11,7 +11,7 @@ use crate::{Admitted, BrokenRule, ClaimValidator, Decode, Decoded, DeleteHold, I
 
 /// The addresses that one cluster's store claims.
 pub struct IpDecode {
-    /// Who claims.
+    /// The cluster that claims them.
     pub origin: Origin,
     /// Its number.
     pub cluster_id: ClusterId,
@@ -62,7 +62,7 @@ impl Decode for IpDecode {
             return Err(BrokenRule::Unprintable(field).of(key));
         }
         if entry.identity == NumericIdentity::HOST {
-            // Another host than ours.
+            // It is another node.
             entry.identity = NumericIdentity::REMOTE_NODE;
         }
         Ok(Decoded::Row(IpClaim { origin: self.origin.clone(), entry }))

@@ -29,7 +29,7 @@ impl Metrics {
         metrics
     }
 
-    /// Counts for nobody: for tests.
+    /// An instance that no registry exports, for tests.
     pub fn unregistered() -> Self {
         let labels = &["cluster", "resource"];
         let gauge = |name: &str, help: &str| {

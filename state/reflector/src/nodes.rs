@@ -67,7 +67,7 @@ impl Decode for NodeDecode {
             return Ok(Decoded::Absent);
         }
         node.source = self.source;
-        // One name for all of them.
+        // All rows share one allocation of the name.
         node.cluster = self.cluster.clone();
         Ok(Decoded::Row(NodeRow { node: Arc::new(node) }))
     }

@@ -1,8 +1,8 @@
 //! How long a change takes from the store's event to the kernel's map.
 //!
-//! An import marks what of a row shows in the kernel before it writes the row; whoever sees the kernel take that mark
-//! ends the measurement. What never gets there (a claim that another one outranks, a backend of a service that is not ours) is
-//! forgotten after a while. Not measured: first lists, and rows that did not change.
+//! Before an import writes a row, it notes the map entry that will result, as a mark. The measurement ends when that entry
+//! is in the kernel. Marks that never get there expire: a claim that another one outranks, or a backend of a service
+//! that we do not have. Not measured: first lists, and rows that did not change.
 
 use std::collections::HashMap;
 use std::sync::Arc;
@@ -19,7 +19,7 @@ const FORGET: Duration = Duration::from_secs(30);
 /// How many changes are measured at one time; of a larger burst only a part is.
 const MARKS: usize = 65_536;
 
-/// What of a row shows in the kernel.
+/// The entry of an eBPF map that results from a row.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Hash)]
 pub enum Mark {
     /// An ipcache row.
@@ -34,7 +34,7 @@ pub struct Propagation(Arc<Inner>);
 
 struct Inner {
     open: Mutex<HashMap<Mark, Open>>,
-    /// How many are open, so that the kernel's side asks for the lock only when there is something to end.
+    /// The number of open measurements. While it is 0, the datapath need not take the lock.
     count: AtomicUsize,
     seconds: HistogramVec,
 }
@@ -72,18 +72,18 @@ impl Propagation {
             open.retain(|_, open| now.saturating_duration_since(open.since) < FORGET);
         }
         if open.len() < MARKS {
-            // A second change of the same thing: the first was never realised, so the wait began with it.
+            // A second change of the same thing: the first has not reached the kernel, so the measurement continues.
             open.entry(mark).or_insert_with(|| Open { since: now, resource, cluster: cluster.clone() });
         }
         self.0.count.store(open.len(), Ordering::Relaxed);
     }
 
-    /// Whether anything is waited for.
+    /// Whether a measurement is open.
     pub fn is_idle(&self) -> bool {
         self.0.count.load(Ordering::Relaxed) == 0
     }
 
-    /// The kernel holds what this mark stands for.
+    /// Ends a measurement: the entry is in the kernel.
     pub fn realized(&self, now: Instant, mark: Mark) {
         let mut all = self.0.open.lock();
         let Some(open) = all.remove(&mark) else { return };
@@ -92,7 +92,7 @@ impl Propagation {
         self.observe(open.resource, &open.cluster, now.saturating_duration_since(open.since));
     }
 
-    /// A change took this long, told by whoever measured it otherwise.
+    /// Records a time that the caller has measured.
     pub fn observe(&self, resource: &str, cluster: &ClusterName, took: Duration) {
         if took < FORGET {
             self.0.seconds.with_label_values(&[resource, cluster.as_str()]).observe(took.as_secs_f64());

@@ -56,7 +56,7 @@ impl Decode for ServiceAddressDecode {
         row.cluster == self.cluster
     }
 
-    /// Rows do not tell: those that the first list did not write are from the disk.
+    /// Rows have no mark for this: those that the first list did not write are from the disk.
     fn is_restored(&self, _row: &ServiceAddresses) -> bool {
         true
     }

@@ -59,7 +59,7 @@ impl Shared for RemoteExport {
     }
 }
 
-/// What our cluster offers to all, of a Service and its ServiceExport; `None` for what has no endpoints of ours.
+/// What our cluster exports for a Service and its ServiceExport; `None` if it has no local endpoints.
 pub fn service_export(cluster: &ClusterName, service: &Service, wish: &ServiceExportSpec) -> Option<ServiceExport> {
     let port = |port: &ServicePort| ExportPort {
         name: port.name.clone(),

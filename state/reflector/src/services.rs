@@ -32,7 +32,7 @@ impl Shared for RemoteService {
         Ok((Self { service: Arc::new(service) }, left_out))
     }
 
-    /// Backends that are new: of one that goes the kernel tells a number only.
+    /// Only new backends: for a deleted one the datapath reports just its number.
     fn marks(before: Option<&Self>, after: Option<&Self>) -> Vec<Mark> {
         let Some(after) = after else { return Vec::new() };
         let known = |ip: &IpAddr| before.is_some_and(|before| before.service.backends.contains_key(ip));

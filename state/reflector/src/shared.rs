@@ -15,17 +15,17 @@ pub trait Shared: Row<Key = (ServiceName, ClusterName)> {
     /// As [`Decode::RESOURCE`].
     const RESOURCE: &'static str;
 
-    /// Where a cluster's keys lie.
+    /// The prefix of a cluster's keys.
     fn prefix(source: wire::Source<'_>, cluster: &ClusterName) -> String;
 
-    /// What a key says.
+    /// Parses a key and its value.
     ///
     /// # Errors
     ///
     /// As [`Decode::decode`].
     fn read(key: &str, name: &str, value: &[u8]) -> Result<Decoded<Self>, KeyError>;
 
-    /// The number of its cluster, where it says one.
+    /// The id of its cluster, if the value has one.
     fn cluster_id(&self) -> Option<ClusterId>;
 
     /// As [`Decode::admit`].
@@ -47,7 +47,7 @@ pub struct SharedDecode<T> {
     pub cluster_id: ClusterId,
     /// What it may claim.
     pub validator: Option<Arc<dyn ClaimValidator>>,
-    /// Of this kind.
+    /// Creates a decoder for this kind of row.
     pub kind: PhantomData<fn() -> T>,
 }
 
@@ -111,7 +111,7 @@ impl<T: Shared> Decode for SharedDecode<T> {
         row.key().1 == self.cluster
     }
 
-    /// Rows do not tell: those that the first list did not write are from the disk.
+    /// Rows have no mark for this: those that the first list did not write are from the disk.
     fn is_restored(&self, _row: &T) -> bool {
         true
     }

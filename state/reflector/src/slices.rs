@@ -33,7 +33,7 @@ impl Shared for RemoteSlice {
         Ok((Self { slice: Arc::new(slice) }, left_out))
     }
 
-    /// Backends that are new: of one that goes the kernel tells a number only.
+    /// Only new backends: for a deleted one the datapath reports just its number.
     fn marks(before: Option<&Self>, after: Option<&Self>) -> Vec<Mark> {
         let Some(after) = after else { return Vec::new() };
         let endpoints = before.into_iter().flat_map(|before| &before.slice.endpoints);

@@ -57,12 +57,12 @@ impl Fingerprints {
         }
     }
 
-    /// What stands for the key of this name.
+    /// The hash of the key with this name.
     pub(super) fn hash(&self, name: &str) -> u64 {
         self.hasher.hash_one(name)
     }
 
-    /// The same of all keys.
+    /// The hashes of all keys.
     pub(super) fn hashes(&self) -> impl Iterator<Item = u64> {
         self.entries.keys().copied()
     }

@@ -20,7 +20,7 @@ const ORDERS: usize = 4;
 
 /// The number of a follower, its events, and the limit that the store has violated. Only one message waits at a time,
 /// because each may be a page of a list.
-pub(super) type Told = (u64, Vec<Event>, Option<Violation>);
+pub(super) type Report = (u64, Vec<Event>, Option<Violation>);
 
 pub(super) struct Follow {
     pub(super) number: u64,
@@ -51,7 +51,7 @@ impl Follow {
         limits: Limits,
         config: &ClusterConfig,
         cluster: &ClusterName,
-        told: mpsc::Sender<Told>,
+        told: mpsc::Sender<Report>,
     ) -> (Self, impl Future<Output = ()> + Send + use<>) {
         let source = if config.cached { Source::Cache(cluster) } else { Source::State }.prefix(resource, cluster);
         let (orders, receiver) = mpsc::channel(ORDERS);
@@ -60,7 +60,7 @@ impl Follow {
         (Self { number, resource, source, doubt, violation: None, orders }, run(number, following, told, receiver))
     }
 
-    /// Learns from these events whether the store is still the one we knew.
+    /// Notes whether these events show a restored or replaced store.
     pub(super) fn learn(&mut self, now: Instant, events: &[Event], health: &StoreHealth) {
         health.handle_events(now, self.name(), events);
         for event in events {
@@ -123,7 +123,7 @@ impl Follow {
     }
 }
 
-async fn run(number: u64, mut following: Following, told: mpsc::Sender<Told>, mut orders: mpsc::Receiver<Order>) {
+async fn run(number: u64, mut following: Following, told: mpsc::Sender<Report>, mut orders: mpsc::Receiver<Order>) {
     loop {
         tokio::select! {
             events = following.next() => {

@@ -13,16 +13,16 @@ use tonic::transport::Channel;
 use super::{connector::Connector, convert, low_memory_watch::LowMemoryWatch};
 use crate::{Cause, core::pages::MAX_MESSAGE};
 
-/// Failures in a row after which another endpoint is tried, although the connection stands: a server without a leader, or
-/// one that is stopped behind a proxy, answers no better next time.
+/// Failures in a row after which another endpoint is tried, although the connection is up: the server may have no leader,
+/// or be stopped behind a proxy.
 const FAILURES: u32 = 3;
 
 pub(super) struct Services {
     connector: Connector,
     user: Option<(String, String)>,
-    /// `None` until somebody has logged in.
+    /// `None` before the first login.
     parts: Mutex<Option<Arc<Parts>>>,
-    /// One at a time logs in.
+    /// Allows one login at a time.
     turn: tokio::sync::Mutex<()>,
     failures: AtomicU32,
 }
@@ -46,7 +46,7 @@ impl Services {
         &self.connector
     }
 
-    /// Makes a request. Not repeated here: whether that is safe the caller knows.
+    /// Sends a request. It is not retried here, because only the caller knows whether that is safe.
     pub(super) async fn call<T>(
         &self,
         request: impl AsyncFnOnce(&Parts) -> Result<T, etcd_client::Error>,
@@ -77,11 +77,11 @@ impl Services {
         Ok(parts)
     }
 
-    /// What an answer says about the connection that it came over.
+    /// Decides from an answer whether to keep its connection.
     fn learn(&self, parts: &Arc<Parts>, error: Option<&Cause>) {
         let renew = match error {
-            // The store began to ask who its clients are, or its users changed: the library logs in again by itself only
-            // when a token ran out.
+            // Authentication was enabled, or the users have changed: the library logs in again by itself only
+            // when a token has expired.
             Some(Cause::Unauthenticated(text)) if convert::is_to_be_repeated(text) => self.user.is_some(),
             Some(Cause::Unavailable(_)) => {
                 let failures = self.failures.fetch_add(1, Ordering::Relaxed) + 1;
@@ -100,7 +100,7 @@ impl Services {
     }
 }
 
-/// A client over a channel of its own, in this form. Only a user with a password makes it wait for a server.
+/// Creates a client with a channel of its own. It waits for the server only to log in with a password.
 pub(super) async fn log_in(
     connector: &Connector,
     user: Option<(String, String)>,
@@ -110,7 +110,7 @@ pub(super) async fn log_in(
     let channel = || form(connector.channel());
     let Some((name, password)) = user else { return Client::from_channel(channel(), Some(options)).await };
     match Client::from_channel(channel(), Some(options.clone().with_user(name, password))).await {
-        // Nobody is asked there.
+        // The store has no authentication.
         Err(etcd_client::Error::GRpcStatus(status)) if status.message().contains("authentication is not enabled") => {
             Client::from_channel(channel(), Some(options)).await
         }

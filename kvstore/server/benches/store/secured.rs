@@ -51,7 +51,7 @@ fn take(side: Side, entry: Entry, method: &str, message: &impl Message, shape: S
     Ok((cpu.as_secs_f64() * 1e6 / f64::from(shape.requests), load))
 }
 
-/// From here on the server asks who comes: a token for one who may everything.
+/// Enables authentication, and returns a token of the root user.
 fn with_users(server: &Server) -> Result<String> {
     let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build()?;
     runtime.block_on(async {

@@ -137,7 +137,7 @@ fn rows() -> Vec<Row> {
             ours: "ok",
         },
         Row {
-            reason: "a transaction that names no keys is answered by etcd to everybody; here nothing is told to nobody",
+            reason: "a transaction that names no keys is answered by etcd without a login; our store requires one",
             before: [with_alice(&[]), vec![Op::As(Guise::Nobody)]].concat(),
             request: Op::Txn(Txn::default()),
             reference: "ok",

@@ -1,5 +1,5 @@
 //! Holds mass deletes: a cluster that loses many keys at once has more likely lost a lease than its pods. Deletes that were
-//! certainly on purpose do not come here ([`Core::is_meant`](super::Core::is_meant)).
+//! certainly on purpose do not come here ([`Core::is_deliberate`](super::Core::is_deliberate)).
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::{Duration, Instant};
