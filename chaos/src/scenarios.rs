@@ -104,7 +104,13 @@ pub const SCENARIOS: &[Scenario] = &[
         store_data::refilled,
         SameState,
     ),
-    Scenario::new("store-restored", "the local store is restored from an old snapshot", 20, store_data::restored, SameState),
+    Scenario::new(
+        "store-restored",
+        "the local store is restored from an old snapshot",
+        20,
+        store_data::restored,
+        SameState,
+    ),
     Scenario::new(
         "watch-compacted",
         "events are compacted before a watch has delivered them",

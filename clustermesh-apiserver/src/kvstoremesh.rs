@@ -152,7 +152,8 @@ fn start(
         alarms: alarms.clone(),
         noticed_within: config.withdrawal.failover_after,
     };
-    let mirroring = Mirroring { tasks: tasks.clone(), cluster: cluster.clone(), config, mesh, clusters: clusters_reader };
+    let mirroring =
+        Mirroring { tasks: tasks.clone(), cluster: cluster.clone(), config, mesh, clusters: clusters_reader };
     tasks.spawn("mirror", mirroring.run(Outputs { mirrors, alarms, metrics }, ready, mirrored));
     (status, cluster)
 }

@@ -6,7 +6,7 @@ use std::time::Duration;
 
 use anyhow::{Context, Result, ensure};
 use ipam::ClusterPool;
-use model::{ClusterId, Prefix};
+use model::{ClusterId, IpFamily, Prefix};
 
 use crate::{KubernetesOptions, Pace};
 
@@ -147,8 +147,9 @@ impl Args {
         if self.ipam.is_none() && ranges.is_empty() && self.cluster_pool_ipv6_cidr.is_empty() {
             ranges.extend(default_pool(self.own.id));
         }
-        let ipv4 = ClusterPool::try_new(ranges, self.cluster_pool_ipv4_mask_size, true);
-        let ipv6 = ClusterPool::try_new(self.cluster_pool_ipv6_cidr.clone(), self.cluster_pool_ipv6_mask_size, false);
+        let ipv4 = ClusterPool::try_new(ranges, self.cluster_pool_ipv4_mask_size, IpFamily::Ipv4);
+        let ipv6 =
+            ClusterPool::try_new(self.cluster_pool_ipv6_cidr.clone(), self.cluster_pool_ipv6_mask_size, IpFamily::Ipv6);
         let pools = [ipv4.context("--cluster-pool-ipv4-cidr")?, ipv6.context("--cluster-pool-ipv6-cidr")?];
         let pools: Vec<ClusterPool> = pools.into_iter().filter(|pool| !pool.is_empty()).collect();
         ensure!(

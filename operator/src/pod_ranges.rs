@@ -15,7 +15,7 @@ use std::time::Duration;
 use bytes::Bytes;
 use ipam::{ClusterPool, InvalidClusterPool, RangeAllocator, RangeDecision, RangeState};
 use kvstore::{Backend, Compare, Error, Op, Txn, list};
-use model::{ClusterName, DEFAULT_POOL, NodeName, Prefix, Source};
+use model::{ClusterName, DEFAULT_POOL, IpFamily, NodeName, Prefix, Source};
 use statedb::{Reader, Writer};
 use tables::{Alarm, IpClaim, IpPool, NodeObject, NodeRow, PoolRanges, ServiceRow};
 use wire::own;
@@ -222,11 +222,11 @@ impl Inputs {
 }
 
 fn families(row: &IpPool) -> Result<Vec<ClusterPool>, InvalidClusterPool> {
-    let cut = |(ranges, ipv4): (&Option<PoolRanges>, bool)| {
+    let cut = |(ranges, family): (&Option<PoolRanges>, IpFamily)| {
         let ranges = ranges.as_ref()?;
-        Some(ClusterPool::try_new(ranges.cidrs.clone(), ranges.mask_size, ipv4))
+        Some(ClusterPool::try_new(ranges.cidrs.clone(), ranges.mask_size, family))
     };
-    [(&row.ipv4, true), (&row.ipv6, false)].into_iter().filter_map(cut).collect()
+    [&row.ipv4, &row.ipv6].into_iter().zip(IpFamily::ALL).filter_map(cut).collect()
 }
 
 fn share_addresses(one: &[ClusterPool], other: &[ClusterPool]) -> bool {

@@ -11,6 +11,7 @@ use axum::http::StatusCode;
 use ipam::{IpamError, PoolNames};
 
 use super::{Failure, Shared};
+use model::IpFamily;
 
 /// Longest time that a pod waits for a new range of its pool. The operator checks for requests every 2 s.
 const RANGES: Duration = Duration::from_secs(10);
@@ -25,15 +26,15 @@ pub(super) async fn usage(State(shared): State<Arc<Shared>>) -> Json<api::IpamUs
     let ipam = shared.ipam.lock();
     let held = ipam.ranges().flat_map(|(_, pool)| pool.owners());
     let reservations = held.map(|(ip, owner)| api::IpamReservation { ip: *ip, owner: owner.clone() }).collect();
-    let is_full = |ipv4: bool| {
+    let is_full = |family: &IpFamily| {
         let of_family =
-            |(name, pool): &(&str, &ipam::Pool)| *name == PoolNames::DEFAULT && pool.cidr().is_ipv4() == ipv4;
-        ipam.has_family(ipv4)
+            |(name, pool): &(&str, &ipam::Pool)| *name == PoolNames::DEFAULT && pool.cidr().family() == *family;
+        ipam.has_family(*family)
             && ipam.ranges().filter(of_family).all(|(_, pool)| pool.owners().len() as u128 >= pool.capacity())
     };
     // With pools, the operator adds further ranges, so the node's present ones are not the limit.
-    let full = [(true, "IPv4"), (false, "IPv6")].into_iter().find(|(ipv4, _)| !shared.of_pools && is_full(*ipv4));
-    let exhausted = full.map(|(_, family)| format!("every {family} address of this node's range is in use"));
+    let full = IpFamily::ALL.into_iter().find(|family| !shared.of_pools && is_full(family));
+    let exhausted = full.map(|family| format!("every {family} address of this node's range is in use"));
     Json(api::IpamUse { reservations, exhausted })
 }
 

@@ -2,7 +2,7 @@
 
 use std::net::{IpAddr, Ipv4Addr, Ipv6Addr};
 
-use model::{Node, Prefix};
+use model::{IpFamily, Node, Prefix};
 
 /// Number of addresses to try. Pods that an earlier version started may have the last ones, which it did not reserve.
 const TRIES: u128 = 64;
@@ -13,19 +13,19 @@ const SPARE_BITS: u32 = 4;
 /// Adds a health address in each family in which the node has a pod range, unless its objects name one.
 pub(crate) fn add_to(node: &mut Node, ipam: &ipam::Ipam) {
     if node.ipv4_health_ip.is_none()
-        && let Some(IpAddr::V4(ip)) = choose(node, ipam, true)
+        && let Some(IpAddr::V4(ip)) = choose(node, ipam, IpFamily::Ipv4)
     {
         node.ipv4_health_ip = Some(ip);
     }
     if node.ipv6_health_ip.is_none()
-        && let Some(IpAddr::V6(ip)) = choose(node, ipam, false)
+        && let Some(IpAddr::V6(ip)) = choose(node, ipam, IpFamily::Ipv6)
     {
         node.ipv6_health_ip = Some(ip);
     }
 }
 
-fn choose(node: &Node, ipam: &ipam::Ipam, ipv4: bool) -> Option<IpAddr> {
-    let range = node.pod_cidrs().find(|range| range.is_ipv4() == ipv4)?;
+fn choose(node: &Node, ipam: &ipam::Ipam, family: IpFamily) -> Option<IpAddr> {
+    let range = node.pod_cidrs().find(|range| range.family() == family)?;
     let in_use = |ip: &IpAddr| {
         let pods = ipam.ranges().any(|(_, pool)| pool.owners().contains_key(ip));
         pods || node.ingress_ips().any(|ingress| ingress == *ip)

@@ -5,7 +5,7 @@ use std::str::FromStr;
 use std::sync::Arc;
 
 use ipam::Ipam;
-use model::{DEFAULT_POOL, RangeDemand, Wanted};
+use model::{DEFAULT_POOL, IpFamily, RangeDemand, Wanted};
 
 /// Free addresses to keep ready in each pool (`--ipam-multi-pool-pre-allocation`).
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
@@ -27,21 +27,20 @@ impl PreAllocation {
     /// Returns the addresses in use, those that pods asked for without success, and those to keep ready, for each
     /// family that the node has.
     pub(crate) fn demand(&self, ipam: &Ipam) -> RangeDemand {
-        let families = [true, false].map(|ipv4| ipam.has_family(ipv4));
         let mut demand = RangeDemand::new();
-        let mut add = |pool: &Arc<str>, ipv4: bool, count: u32| {
-            if families[usize::from(!ipv4)] {
+        let mut add = |pool: &Arc<str>, family: IpFamily, count: u32| {
+            if ipam.has_family(family) {
                 let wanted = demand.entry(Arc::clone(pool)).or_default();
-                let slot = if ipv4 { &mut wanted.ipv4 } else { &mut wanted.ipv6 };
+                let slot = if family == IpFamily::Ipv4 { &mut wanted.ipv4 } else { &mut wanted.ipv6 };
                 *slot = slot.saturating_add(count);
             }
         };
-        for ((pool, ipv4), count) in ipam.needs() {
-            add(&pool, ipv4, u32::try_from(count).unwrap_or(u32::MAX));
+        for ((pool, family), count) in ipam.needs() {
+            add(&pool, family, u32::try_from(count).unwrap_or(u32::MAX));
         }
         for (pool, count) in &self.0 {
-            add(pool, true, *count);
-            add(pool, false, *count);
+            add(pool, IpFamily::Ipv4, *count);
+            add(pool, IpFamily::Ipv6, *count);
         }
         demand
     }

@@ -86,7 +86,10 @@ pub(crate) fn gone(run: &mut Run) -> Result<()> {
         // It connects anew each two minutes of its time, and calls itself well in between.
         let status = run.demo.mesh.causeway(&node, &["status", "--verbose"]);
         let status = status.unwrap_or_else(|error| format!("{error:#}"));
-        let line = status.lines().find(|line| line.contains("heartbeat: ")).context("the status does not show the heartbeat")?;
+        let line = status
+            .lines()
+            .find(|line| line.contains("heartbeat: "))
+            .context("the status does not show the heartbeat")?;
         let age = line.split("heartbeat: ").nth(1).and_then(|rest| rest.split(' ').next()?.parse::<u64>().ok());
         let age = age.with_context(|| format!("no age in {line:?}"))?;
         // What restarting the others took is real time.

@@ -64,7 +64,9 @@ pub(crate) fn refilled(run: &mut Run) -> Result<()> {
     let binaries = run.demo.mesh.binaries.clone();
     let east = run.demo.mesh.cluster(CLUSTER)?.clone();
     let before = header(run)?;
-    run.inject(format!("the store of {CLUSTER} is emptied and written past its old revision before any client reaches it"));
+    run.inject(format!(
+        "the store of {CLUSTER} is emptied and written past its old revision before any client reaches it"
+    ));
     run.demo.mesh.network.set_blackhole(&east.store_port(), true)?;
     run.demo.mesh.network.set_store_blackhole(&east, true)?;
     let (store, ledger) = run.demo.mesh.store(CLUSTER)?;

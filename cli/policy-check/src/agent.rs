@@ -5,7 +5,7 @@ use std::net::IpAddr;
 use std::sync::Arc;
 
 use identity_allocator::{LocalIdentities, LocalOp};
-use model::{Families, Labels, NamePattern, Node, NumericIdentity, Prefix, ReservedIdentity, Rule};
+use model::{Families, IpFamily, Labels, NamePattern, Node, NumericIdentity, Prefix, ReservedIdentity, Rule};
 use policy::explain::Party;
 use policy::{Core, Options, RowOp};
 use statedb::Row;
@@ -86,9 +86,10 @@ impl Agent {
         match self.claims.get(&address) {
             Some(&NumericIdentity::REMOTE_NODE) => local(address.into()).unwrap_or(NumericIdentity::REMOTE_NODE),
             Some(identity) => *identity,
-            None => {
-                Prefix::host(address).widening().find_map(local).unwrap_or(FAMILIES.world(address.is_ipv4()).number())
-            }
+            None => Prefix::host(address)
+                .widening()
+                .find_map(local)
+                .unwrap_or(FAMILIES.world(IpFamily::of(address)).number()),
         }
     }
 

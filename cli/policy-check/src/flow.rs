@@ -4,7 +4,7 @@ use std::fmt;
 use std::net::IpAddr;
 use std::str::FromStr;
 
-use model::{NamePattern, PortProto, Protocol, ReservedIdentity};
+use model::{IpFamily, NamePattern, PortProto, Protocol, ReservedIdentity};
 use policy::explain::Request;
 
 #[derive(Debug, Clone, PartialEq)]
@@ -43,14 +43,15 @@ const RESERVED: [ReservedIdentity; 8] = {
 
 impl Flow {
     /// Whether it uses IPv4, as it does unless an address or the protocol says otherwise.
-    pub(crate) fn is_ipv4(&self) -> Result<bool, String> {
+    pub(crate) fn family(&self) -> Result<IpFamily, String> {
         let of_end = |end: &End| if let End::Address(address) = end { Some(address.is_ipv4()) } else { None };
         let proto = self.port.proto;
         let of_protocol = [Protocol::Icmp, Protocol::Icmpv6].contains(&proto).then_some(proto == Protocol::Icmp);
         let said = [of_end(&self.from), of_end(&self.to), of_protocol];
         match (said.contains(&Some(true)), said.contains(&Some(false))) {
             (true, true) => Err("the flow mixes IPv4 and IPv6: icmp goes with IPv4, icmpv6 with IPv6".to_owned()),
-            (_, is_ipv6) => Ok(!is_ipv6),
+            (_, true) => Ok(IpFamily::Ipv6),
+            (_, false) => Ok(IpFamily::Ipv4),
         }
     }
 }

@@ -8,7 +8,7 @@ use std::net::IpAddr;
 use std::sync::Arc;
 
 use k8s::{Document, Object, Objects, ParseOptions, Verdict};
-use model::{Aggregates, ClusterId, ClusterIdLayout, ClusterName, Node, ServiceName};
+use model::{Aggregates, ClusterId, ClusterIdLayout, ClusterName, IpFamily, Node, ServiceName};
 use policy::{EnablePolicy, HttpRules, Options};
 use tables::PolicyRule;
 
@@ -39,7 +39,7 @@ pub struct World {
     nodes: Vec<Arc<Node>>,
     agents: BTreeMap<(ClusterName, Option<String>), Agent>,
     /// The addresses that were made up for host names, by name and family.
-    names: BTreeMap<(String, bool), IpAddr>,
+    names: BTreeMap<(String, IpFamily), IpAddr>,
 }
 
 struct Cluster {

@@ -183,7 +183,7 @@ impl LocalIdentities {
         }
         // Its own row in the ipcache hides the CIDR that it lies in, whose rules must still apply.
         labels.extend(prefix.widening().find(|wider| self.cidrs.contains_key(wider)).map(Label::cidr));
-        labels.push(self.families.world(prefix.is_ipv4()).label());
+        labels.push(self.families.world(prefix.family()).label());
         Some(labels.into_iter().collect())
     }
 

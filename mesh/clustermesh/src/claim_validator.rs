@@ -83,7 +83,7 @@ impl RemoteClaimValidator {
     fn is_declared(&self, claims: &Claims, prefix: Prefix) -> Result<(), AddressError> {
         let cluster = &self.cluster;
         if self.trust != Trust::Compatible
-            && claims.declares(cluster, prefix.is_ipv4())
+            && claims.declares(cluster, prefix.family())
             && !claims.covers(cluster, prefix)
         {
             return Err(AddressError::OutsideNodes { prefix, cluster: cluster.clone() });

@@ -134,7 +134,7 @@ async fn hear_tunnel(node: IpAddr, port: u16) -> io::Result<()> {
     loop {
         // An ICMP error about our own tunnel packets is reported here, too.
         let Ok(length) = socket.recv(&mut packet).await else { continue };
-        if ping::payload(&packet[..length], node.is_ipv4()).get(2..4) == Some(&port.to_be_bytes()) {
+        if ping::payload(&packet[..length], model::IpFamily::of(node)).get(2..4) == Some(&port.to_be_bytes()) {
             return Ok(());
         }
     }

@@ -5,6 +5,7 @@ use std::io;
 use std::net::{IpAddr, UdpSocket as StdSocket};
 use std::time::Duration;
 
+use model::IpFamily;
 use nix::sys::socket::{AddressFamily, SockFlag, SockProtocol, SockType, socket};
 use tokio::net::UdpSocket;
 
@@ -57,7 +58,7 @@ async fn answered(socket: &UdpSocket, ip: IpAddr, id: u16) -> io::Result<()> {
     let mut packet = [0; 128];
     loop {
         let length = socket.recv(&mut packet).await?;
-        if is_answer(&packet[..length], ip.is_ipv4(), id) {
+        if is_answer(&packet[..length], IpFamily::of(ip), id) {
             return Ok(());
         }
     }
@@ -78,20 +79,21 @@ pub(crate) fn request(ip: IpAddr, id: u16, number: u16) -> [u8; HEADER] {
     packet
 }
 
-fn is_answer(packet: &[u8], ipv4: bool, id: u16) -> bool {
-    answered_number(packet, ipv4, id).is_some()
+fn is_answer(packet: &[u8], family: IpFamily, id: u16) -> bool {
+    answered_number(packet, family, id).is_some()
 }
 
 /// The sequence number of an answer to one of our requests.
-pub(crate) fn answered_number(packet: &[u8], ipv4: bool, id: u16) -> Option<u16> {
-    let icmp = payload(packet, ipv4).get(..HEADER)?;
-    let kind = if ipv4 { 0 } else { 129 };
+pub(crate) fn answered_number(packet: &[u8], family: IpFamily, id: u16) -> Option<u16> {
+    let icmp = payload(packet, family).get(..HEADER)?;
+    let kind = if family == IpFamily::Ipv4 { 0 } else { 129 };
     (icmp[..2] == [kind, 0] && icmp[4..6] == id.to_be_bytes()).then(|| u16::from_be_bytes([icmp[6], icmp[7]]))
 }
 
 /// What follows the IP header. A raw socket delivers the IPv4 header, but not the IPv6 header.
-pub(crate) fn payload(packet: &[u8], ipv4: bool) -> &[u8] {
-    let skipped = if ipv4 { packet.first().map_or(0, |first| usize::from(first & 15) * 4) } else { 0 };
+pub(crate) fn payload(packet: &[u8], family: IpFamily) -> &[u8] {
+    let skipped =
+        if family == IpFamily::Ipv4 { packet.first().map_or(0, |first| usize::from(first & 15) * 4) } else { 0 };
     packet.get(skipped..).unwrap_or_default()
 }
 
@@ -107,11 +109,11 @@ mod tests {
         assert_eq!(request("fd00::1".parse().unwrap(), 0x1234, 1), [128, 0, 0, 0, 0x12, 0x34, 0, 1]);
         let mut packet = vec![0x45; 20];
         packet.extend([0, 0, 0, 0, 0x12, 0x34, 0, 1]);
-        assert!(is_answer(&packet, true, 0x1234) && !is_answer(&packet, true, 0x1235));
-        assert!(!is_answer(&packet[..27], true, 0x1234) && !is_answer(&[], true, 0x1234));
-        assert!(is_answer(&[129, 0, 0, 0, 0x12, 0x34, 0, 1], false, 0x1234));
+        assert!(is_answer(&packet, IpFamily::Ipv4, 0x1234) && !is_answer(&packet, IpFamily::Ipv4, 0x1235));
+        assert!(!is_answer(&packet[..27], IpFamily::Ipv4, 0x1234) && !is_answer(&[], IpFamily::Ipv4, 0x1234));
+        assert!(is_answer(&[129, 0, 0, 0, 0x12, 0x34, 0, 1], IpFamily::Ipv6, 0x1234));
         packet[20] = 8;
-        assert!(!is_answer(&packet, true, 0x1234), "our own request, on the loopback device");
+        assert!(!is_answer(&packet, IpFamily::Ipv4, 0x1234), "our own request, on the loopback device");
     }
 
     #[tokio::test]

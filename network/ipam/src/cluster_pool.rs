@@ -3,7 +3,7 @@
 use std::collections::HashSet;
 use std::net::{IpAddr, Ipv4Addr, Ipv6Addr};
 
-use model::Prefix;
+use model::{IpFamily, Prefix};
 
 /// Ranges of one family, and how large a node's share of them is.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -43,12 +43,12 @@ impl ClusterPool {
     /// # Errors
     ///
     /// [`InvalidClusterPool`].
-    pub fn try_new(ranges: Vec<Prefix>, bits: u8, ipv4: bool) -> Result<Self, InvalidClusterPool> {
+    pub fn try_new(ranges: Vec<Prefix>, bits: u8, family: IpFamily) -> Result<Self, InvalidClusterPool> {
         for (at, range) in ranges.iter().enumerate() {
-            if range.is_ipv4() != ipv4 {
+            if range.family() != family {
                 return Err(InvalidClusterPool::Family(*range));
             }
-            let (least, most) = (range.bits(), if ipv4 { 30 } else { 126 });
+            let (least, most) = (range.bits(), if range.is_ipv4() { 30 } else { 126 });
             if !(least..=most).contains(&bits) {
                 return Err(InvalidClusterPool::Bits { range: *range, bits, least, most });
             }
@@ -64,9 +64,9 @@ impl ClusterPool {
         self.ranges.is_empty()
     }
 
-    /// Whether it hands out IPv4.
-    pub fn is_ipv4(&self) -> bool {
-        self.ranges.first().is_some_and(|range| range.is_ipv4())
+    /// The family of its ranges; `None` if it has none.
+    pub fn family(&self) -> Option<IpFamily> {
+        self.ranges.first().map(|range| range.family())
     }
 
     /// Whether the range is one of its addresses.
@@ -120,7 +120,8 @@ mod tests {
 
     #[test]
     fn shares_are_handed_out_in_turn_around_what_is_taken() {
-        let pool = ClusterPool::try_new(vec![prefix("10.0.0.0/22"), prefix("10.9.0.0/24")], 24, true).unwrap();
+        let pool =
+            ClusterPool::try_new(vec![prefix("10.0.0.0/22"), prefix("10.9.0.0/24")], 24, IpFamily::Ipv4).unwrap();
         let mut taken = vec![prefix("10.0.2.0/25")];
         let mut got = Vec::new();
         while let Some(share) = pool.free(taken.iter()) {
@@ -128,7 +129,7 @@ mod tests {
             got.push(share.to_string());
         }
         assert_eq!(got, ["10.0.0.0/24", "10.0.1.0/24", "10.0.3.0/24", "10.9.0.0/24"]);
-        let pool = ClusterPool::try_new(vec![prefix("fd00::/104")], 112, false).unwrap();
+        let pool = ClusterPool::try_new(vec![prefix("fd00::/104")], 112, IpFamily::Ipv6).unwrap();
         assert_eq!(pool.free([prefix("fd00::/112")].iter()), Some(prefix("fd00::1:0/112")));
         let wider = [prefix("fd00::/64")];
         assert_eq!(pool.free(wider.iter()), None);
@@ -138,7 +139,7 @@ mod tests {
     fn ranges_that_cannot_be_cut_are_refused() {
         fn check(ranges: &[&str], bits: u8, part: &str) {
             let ranges = ranges.iter().map(|text| prefix(text)).collect();
-            let error = ClusterPool::try_new(ranges, bits, true).unwrap_err().to_string();
+            let error = ClusterPool::try_new(ranges, bits, IpFamily::Ipv4).unwrap_err().to_string();
             assert!(error.contains(part), "{error}");
         }
         check(&["fd00::/64"], 24, "fd00::/64 is of the other family");

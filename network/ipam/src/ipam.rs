@@ -7,7 +7,7 @@ use std::net::IpAddr;
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
 
-use model::Prefix;
+use model::{IpFamily, Prefix};
 
 use crate::{Exhausted, Pool, PoolNames};
 
@@ -21,8 +21,8 @@ pub struct Ipam {
     stray: BTreeMap<IpAddr, String>,
     /// The node's own addresses within its ranges. No pod gets them.
     reserved: BTreeSet<IpAddr>,
-    /// Owners that got no address of a pool, by family.
-    lacking: BTreeSet<(Arc<str>, bool, String)>,
+    /// The pool, the family and the owner of each request that got no address.
+    lacking: BTreeSet<(Arc<str>, IpFamily, String)>,
     /// The next address of each range, as the last run left it.
     resume: BTreeMap<String, IpAddr>,
     file: PathBuf,
@@ -171,12 +171,12 @@ impl Ipam {
     pub fn allocate(&mut self, owner: &str, pools: &PoolNames) -> Result<Lease, IpamError> {
         let before = self.ranges.clone();
         let mut ips = Vec::new();
-        for ipv4 in [true, false] {
-            if !self.has_family(ipv4) {
+        for family in IpFamily::ALL {
+            if !self.has_family(family) {
                 continue;
             }
-            let need = (Arc::clone(pools.of(ipv4)), ipv4, who(owner));
-            match self.one(owner, pools.of(ipv4), ipv4) {
+            let need = (Arc::clone(pools.of(family)), family, who(owner));
+            match self.one(owner, pools.of(family), family) {
                 Ok(ip) => {
                     self.lacking.remove(&need);
                     ips.push(ip);
@@ -199,20 +199,20 @@ impl Ipam {
     }
 
     /// Whether pods get addresses of this family, which is so if the default pool has a range of it.
-    pub fn has_family(&self, ipv4: bool) -> bool {
-        let of_family = |range: &&Range| range.addresses.cidr().is_ipv4() == ipv4 && range.open;
+    pub fn has_family(&self, family: IpFamily) -> bool {
+        let of_family = |range: &&Range| range.addresses.cidr().family() == family && range.open;
         self.ranges.iter().filter(of_family).any(|range| &*range.name == PoolNames::DEFAULT)
     }
 
     /// How many addresses of a pool and family are in use, or were asked for in vain.
-    pub fn needs(&self) -> BTreeMap<(Arc<str>, bool), usize> {
+    pub fn needs(&self) -> BTreeMap<(Arc<str>, IpFamily), usize> {
         let mut needs = BTreeMap::new();
         for range in &self.ranges {
-            let key = (Arc::clone(&range.name), range.addresses.cidr().is_ipv4());
+            let key = (Arc::clone(&range.name), range.addresses.cidr().family());
             *needs.entry(key).or_default() += range.addresses.owners().len();
         }
-        for (pool, ipv4, _) in &self.lacking {
-            *needs.entry((Arc::clone(pool), *ipv4)).or_default() += 1;
+        for (pool, family, _) in &self.lacking {
+            *needs.entry((Arc::clone(pool), *family)).or_default() += 1;
         }
         needs
     }
@@ -222,10 +222,10 @@ impl Ipam {
         self.lacking.retain(|(_, _, who)| who != owner);
     }
 
-    fn one(&mut self, owner: &str, pool: &Arc<str>, ipv4: bool) -> Result<IpAddr, IpamError> {
+    fn one(&mut self, owner: &str, pool: &Arc<str>, family: IpFamily) -> Result<IpAddr, IpamError> {
         let Self { ranges, reserved, .. } = self;
         let mut ranges: Vec<&mut Range> =
-            ranges.iter_mut().filter(|range| range.addresses.cidr().is_ipv4() == ipv4).collect();
+            ranges.iter_mut().filter(|range| range.addresses.cidr().family() == family).collect();
         let held = ranges.iter().flat_map(|range| range.addresses.owners()).find(|(_, holder)| *holder == owner);
         if let Some((ip, _)) = held {
             return Ok(*ip);
@@ -240,7 +240,7 @@ impl Ipam {
         match full {
             Some(exhausted) => Err(exhausted.into()),
             None => {
-                let family = if ipv4 { "IPv4" } else { "IPv6" };
+                let family = family.as_str();
                 Err(IpamError::NoRange { pool: Arc::clone(pool), family, owner: owner.to_owned() })
             }
         }

@@ -2,6 +2,8 @@
 
 use std::sync::Arc;
 
+use model::IpFamily;
+
 /// One pool a family.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct PoolNames {
@@ -18,8 +20,8 @@ impl PoolNames {
     pub const DEFAULT: &'static str = model::DEFAULT_POOL;
 
     /// The pool of a family.
-    pub fn of(&self, ipv4: bool) -> &Arc<str> {
-        if ipv4 { &self.ipv4 } else { &self.ipv6 }
+    pub fn of(&self, family: IpFamily) -> &Arc<str> {
+        if family == IpFamily::Ipv4 { &self.ipv4 } else { &self.ipv6 }
     }
 }
 

@@ -9,7 +9,7 @@ use std::fmt;
 use std::sync::Arc;
 use std::time::{Duration, Instant};
 
-use model::{DEFAULT_POOL, NodeName, PodRange, Prefix, RangeDemand};
+use model::{DEFAULT_POOL, IpFamily, NodeName, PodRange, Prefix, RangeDemand};
 
 use crate::cluster_pool::overlap;
 use crate::{ClusterPool, Pool};
@@ -97,9 +97,9 @@ impl RangeAllocator {
             let mut ranges = held.clone();
             for (pool, wanted) in demand {
                 let before = (ranges.len(), taken.len());
-                let lacks = [true, false]
+                let lacks = IpFamily::ALL
                     .into_iter()
-                    .any(|ipv4| !self.fill(pool, ipv4, wanted.of(ipv4), &mut ranges, &mut taken));
+                    .any(|family| !self.fill(pool, family, wanted.of(family), &mut ranges, &mut taken));
                 // A node needs a range of each family at first: its pods get an address of both.
                 if lacks && **pool == *DEFAULT_POOL && !held.iter().any(|range| *range.pool == *DEFAULT_POOL) {
                     ranges.truncate(before.0);
@@ -120,17 +120,17 @@ impl RangeAllocator {
     fn fill(
         &self,
         pool: &Arc<str>,
-        ipv4: bool,
+        family: IpFamily,
         wanted: u32,
         ranges: &mut Vec<PodRange>,
         taken: &mut Vec<Prefix>,
     ) -> bool {
         let pools = self.pools.get(pool).map_or(&[][..], |pools| pools);
-        let Some(source) = pools.iter().find(|source| source.is_ipv4() == ipv4) else {
+        let Some(source) = pools.iter().find(|source| source.family() == Some(family)) else {
             // A default pool may have one family only; a pool that nobody made has nothing.
             return !pools.is_empty() || wanted == 0;
         };
-        let ours = |range: &&PodRange| range.pool == *pool && range.cidr.is_ipv4() == ipv4;
+        let ours = |range: &&PodRange| range.pool == *pool && range.cidr.family() == family;
         let mut has: u128 = ranges.iter().filter(ours).map(|range| Pool::new(range.cidr).capacity()).sum();
         while has < u128::from(wanted) {
             let Some(cidr) = source.free(taken.iter()) else { return false };
@@ -211,11 +211,14 @@ mod tests {
 
     impl Bench {
         fn new() -> Self {
-            let pool = |text: &str, bits, ipv4| ClusterPool::try_new(vec![text.parse().unwrap()], bits, ipv4).unwrap();
-            let pools = vec![pool("10.0.0.0/23", 24, true), pool("fd00::/104", 112, false)];
+            let pool = |text: &str, bits| {
+                let range: Prefix = text.parse().unwrap();
+                ClusterPool::try_new(vec![range], bits, range.family()).unwrap()
+            };
+            let pools = vec![pool("10.0.0.0/23", 24), pool("fd00::/104", 112)];
             let seen = RangeState { cluster_id: 1, revision: 1, ..RangeState::default() };
             let mut allocator = RangeAllocator::new(KEY_TTL);
-            let blue = vec![pool("10.5.0.0/24", 28, true)];
+            let blue = vec![pool("10.5.0.0/24", 28)];
             allocator.set_pools([("default".into(), pools), ("blue".into(), blue)].into());
             Self { allocator, now: Instant::now(), seen }
         }

@@ -7,7 +7,7 @@ use std::net::IpAddr;
 use anyhow::{Context, Result, ensure};
 use datapath::egress::{self, Route};
 use datapath::kernel::Pinned;
-use model::{Gateway, Node};
+use model::{Gateway, IpFamily, Node};
 use netlink::{Netlink, Underlay};
 use statedb::Snapshot;
 use tokio::sync::watch;
@@ -38,7 +38,7 @@ pub(super) async fn run(inputs: Inputs, mut kernel: Pinned) {
     let mut written = None;
     loop {
         let began = runtime::now();
-        let exit = |gateway: &Gateway, ipv4| exit(&inputs.uplinks.borrow(), gateway, ipv4);
+        let exit = |gateway: &Gateway, family| exit(&inputs.uplinks.borrow(), gateway, family);
         let (wanted, problem) = routes::compute(&inputs.tables, &inputs.own, inputs.ipv6_underlay, &exit);
         let result = if written.as_ref() == Some(&wanted) { Ok(()) } else { egress::write(&mut kernel, &wanted) };
         written = result.is_ok().then_some(wanted);
@@ -61,7 +61,7 @@ pub(super) async fn run(inputs: Inputs, mut kernel: Pinned) {
 }
 
 /// How packets of a family leave this node, which is their gateway.
-fn exit(uplinks: &[Underlay], gateway: &Gateway, ipv4: bool) -> Result<Route> {
+fn exit(uplinks: &[Underlay], gateway: &Gateway, family: IpFamily) -> Result<Route> {
     let device = match (&gateway.interface, gateway.ip) {
         (Some(name), _) => {
             let named = uplinks.iter().find(|uplink| uplink.link.name == *name);
@@ -75,9 +75,10 @@ fn exit(uplinks: &[Underlay], gateway: &Gateway, ipv4: bool) -> Result<Route> {
         }
         (None, None) => uplinks.first(),
     };
-    let of_device =
-        device.and_then(|device| if ipv4 { device.ipv4.map(IpAddr::V4) } else { device.ipv6.map(IpAddr::V6) });
-    let source = gateway.ip.filter(|ip| ip.is_ipv4() == ipv4).or(of_device);
+    let of_device = device.and_then(|device| {
+        if family == IpFamily::Ipv4 { device.ipv4.map(IpAddr::V4) } else { device.ipv6.map(IpAddr::V6) }
+    });
+    let source = gateway.ip.filter(|ip| IpFamily::of(*ip) == family).or(of_device);
     let source = source.context("the gateway's device has no address in the family of a destination")?;
     Ok(Route::Here { source, ifindex: device.map(|device| device.link.index) })
 }

@@ -434,7 +434,7 @@ fn share(kv: &KeyValue) -> String {
 async fn ranges_are_handed_out_once_each_and_come_back_only_with_proof() {
     let fake = Fake::new();
     let mut bench = Bench::new(Arc::new(fake.clone())).await;
-    let pool = ipam::ClusterPool::try_new(vec!["10.7.0.0/22".parse().unwrap()], 24, true).unwrap();
+    let pool = ipam::ClusterPool::try_new(vec!["10.7.0.0/22".parse().unwrap()], 24, model::IpFamily::Ipv4).unwrap();
     bench.pools = vec![pool];
     let published =
         r#"{"Name":"old","Cluster":"east","ClusterID":2,"IPv4AllocCIDR":{"IP":"10.7.0.0","Mask":"////AA=="}}"#;

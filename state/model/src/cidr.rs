@@ -2,7 +2,7 @@
 
 use std::fmt;
 
-use crate::{Label, Labels, Prefix, ReservedIdentity};
+use crate::{IpFamily, Label, Labels, Prefix, ReservedIdentity};
 
 /// A peer from `toCIDR` or a similar field: all addresses in a range except those of pods and of excluded ranges.
 #[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord, Hash)]
@@ -55,8 +55,8 @@ impl fmt::Display for CidrPeer {
 
 impl Families {
     /// The identity of addresses outside the cluster. With a single family both have the same.
-    pub fn world(self, ipv4: bool) -> ReservedIdentity {
-        match (ipv4, self.ipv4, self.ipv6) {
+    pub fn world(self, family: IpFamily) -> ReservedIdentity {
+        match (family == IpFamily::Ipv4, self.ipv4, self.ipv6) {
             (true, _, true) => ReservedIdentity::WorldIpv4,
             (false, true, _) => ReservedIdentity::WorldIpv6,
             _ => ReservedIdentity::World,
@@ -65,7 +65,7 @@ impl Families {
 
     /// The labels of the identity of a range.
     pub fn labels(self, prefix: Prefix) -> Labels {
-        let world = Label::reserved(self.world(prefix.is_ipv4()).name());
+        let world = Label::reserved(self.world(prefix.family()).name());
         [Label::cidr(prefix), world].into_iter().collect()
     }
 }
@@ -108,7 +108,7 @@ mod tests {
     fn peer(cidr: &str, except: &[&str]) -> CidrPeer {
         let cidr = prefix(cidr);
         let except = except.iter().map(|text| prefix(text)).collect();
-        CidrPeer { cidr, except, world: BOTH.world(cidr.is_ipv4()) }
+        CidrPeer { cidr, except, world: BOTH.world(cidr.family()) }
     }
 
     #[test]

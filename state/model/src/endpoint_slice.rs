@@ -3,7 +3,7 @@
 use std::collections::BTreeMap;
 use std::net::IpAddr;
 
-use crate::{Backend, BackendState, ClusterId, ClusterName, L3n4Addr, Place, Protocol, ServiceName, Source};
+use crate::{Backend, BackendState, ClusterId, ClusterName, IpFamily, L3n4Addr, Place, Protocol, ServiceName, Source};
 
 /// The label with the name of the Service.
 pub const SERVICE_NAME: &str = "kubernetes.io/service-name";
@@ -18,7 +18,7 @@ pub struct EndpointSlice {
     pub labels: BTreeMap<String, String>,
     pub annotations: BTreeMap<String, String>,
     /// Whether the addresses are IPv4; all have the same family.
-    pub ipv4: bool,
+    pub family: IpFamily,
     pub endpoints: Vec<SliceEndpoint>,
     pub ports: Vec<SlicePort>,
 }
@@ -102,7 +102,7 @@ mod tests {
             name: "shop/cart-abc".parse().unwrap(),
             labels: [(SERVICE_NAME.to_owned(), "cart".to_owned())].into(),
             annotations: BTreeMap::new(),
-            ipv4: true,
+            family: IpFamily::Ipv4,
             endpoints: vec![SliceEndpoint { addresses: vec!["10.2.0.1".parse().unwrap()], ..SliceEndpoint::default() }],
             ports: vec![port("http", Some(80)), port("web", Some(80)), port("any", None)],
         };

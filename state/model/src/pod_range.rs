@@ -2,7 +2,7 @@
 
 use std::{collections::BTreeMap, sync::Arc};
 
-use crate::Prefix;
+use crate::{IpFamily, Prefix};
 
 /// The default pool.
 pub const DEFAULT_POOL: &str = "default";
@@ -34,7 +34,7 @@ impl PodRange {
 // === impl Wanted ===
 
 impl Wanted {
-    pub fn of(self, ipv4: bool) -> u32 {
-        if ipv4 { self.ipv4 } else { self.ipv6 }
+    pub fn of(self, family: IpFamily) -> u32 {
+        if family == IpFamily::Ipv4 { self.ipv4 } else { self.ipv6 }
     }
 }

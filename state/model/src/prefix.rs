@@ -2,6 +2,8 @@
 
 use std::{cmp::Ordering, fmt, net::IpAddr, str::FromStr};
 
+use crate::IpFamily;
+
 /// A canonical prefix: host bits are zero, and IPv4-mapped IPv6 addresses are converted to IPv4.
 /// Ordered by address, then by length.
 #[derive(Clone, Copy, PartialEq, Eq, Hash)]
@@ -52,6 +54,10 @@ impl Prefix {
 
     pub fn is_host(self) -> bool {
         self.len == width(self.addr)
+    }
+
+    pub fn family(self) -> IpFamily {
+        IpFamily::of(self.addr)
     }
 
     pub fn is_ipv4(self) -> bool {

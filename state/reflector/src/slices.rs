@@ -59,7 +59,7 @@ mod tests {
                 name: "ns/s".parse().unwrap(),
                 labels: [(model::SERVICE_NAME.to_owned(), "cart".to_owned())].into(),
                 annotations: [].into(),
-                ipv4: true,
+                family: model::IpFamily::Ipv4,
                 endpoints: Vec::new(),
                 ports: Vec::new(),
             };

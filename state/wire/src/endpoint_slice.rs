@@ -4,7 +4,7 @@ mod proto;
 
 use std::net::IpAddr;
 
-use model::{ClusterId, ClusterName, EndpointSlice, ServiceName, SliceEndpoint, SlicePort};
+use model::{ClusterId, ClusterName, EndpointSlice, IpFamily, ServiceName, SliceEndpoint, SlicePort};
 use prost::Message as _;
 
 use crate::{
@@ -16,9 +16,6 @@ use crate::{
 
 /// Maximum size after decompression. Kubernetes limits a slice to 1,000 endpoints, of a few hundred bytes each.
 pub const MAX_DECODED: usize = 4 * 1024 * 1024;
-
-const IPV4: &str = "IPv4";
-const IPV6: &str = "IPv6";
 
 pub fn prefix(source: Source<'_>, cluster: &ClusterName) -> String {
     format!("{}/{cluster}/", source.base(Resource::EndpointSlices))
@@ -66,7 +63,7 @@ fn message(slice: &EndpointSlice) -> proto::Slice {
         name: slice.name.name().to_owned(),
         labels: slice.labels.clone(),
         annotations: slice.annotations.clone(),
-        address_type: if slice.ipv4 { IPV4 } else { IPV6 }.to_owned(),
+        address_type: slice.family.to_string(),
         endpoints: slice.endpoints.iter().map(endpoint).collect(),
         ports: slice.ports.iter().map(port).collect(),
     }
@@ -88,14 +85,12 @@ fn read(key_name: &str, value: &[u8]) -> Read<EndpointSlice> {
     if name.to_string() != key_name {
         return Err(Fault::at("name", Broken::KeyMismatch { value: name.to_string(), key: key_name.to_owned() }));
     }
-    let ipv4 = match slice.address_type.as_str() {
-        IPV4 => true,
-        IPV6 => false,
-        other => return Err(Fault::at("addressType", Broken::Word(other.to_owned()))),
+    let Some(family) = IpFamily::from_word(&slice.address_type) else {
+        return Err(Fault::at("addressType", Broken::Word(slice.address_type)));
     };
     let inside = |field, index| move |fault: Fault| fault.element(index).inside(field);
     let endpoints = slice.endpoints.into_iter().enumerate();
-    let endpoints = endpoints.map(|(at, endpoint)| read_endpoint(endpoint, ipv4).map_err(inside("endpoints", at)));
+    let endpoints = endpoints.map(|(at, endpoint)| read_endpoint(endpoint, family).map_err(inside("endpoints", at)));
     let ports = slice.ports.into_iter().enumerate();
     let ports = ports.map(|(at, port)| read_port(port).map_err(inside("ports", at)));
     Ok(EndpointSlice {
@@ -104,16 +99,16 @@ fn read(key_name: &str, value: &[u8]) -> Read<EndpointSlice> {
         name,
         labels: slice.labels,
         annotations: slice.annotations,
-        ipv4,
+        family,
         endpoints: endpoints.collect::<Read<_>>()?,
         ports: ports.collect::<Read<_>>()?,
     })
 }
 
-fn read_endpoint(endpoint: proto::Endpoint, ipv4: bool) -> Read<SliceEndpoint> {
+fn read_endpoint(endpoint: proto::Endpoint, family: IpFamily) -> Read<SliceEndpoint> {
     let address = |text: String| match text.parse::<IpAddr>() {
-        Ok(ip) if ip.is_ipv4() == ipv4 => Ok(ip),
-        Ok(_) => Err(Fault::at("addresses", Broken::Family(if ipv4 { IPV4 } else { IPV6 }))),
+        Ok(ip) if IpFamily::of(ip) == family => Ok(ip),
+        Ok(_) => Err(Fault::at("addresses", Broken::Family(family.as_str()))),
         Err(_) => Err(Fault::at("addresses", Broken::Ip(text))),
     };
     let hints = endpoint.hints.map(|hints| hints.for_zones.into_iter().map(|zone| zone.name).collect());
@@ -167,7 +162,7 @@ mod tests {
                 cluster_id: 2,
                 namespace: "ns".to_owned(),
                 name: "s".to_owned(),
-                address_type: IPV4.to_owned(),
+                address_type: "IPv4".to_owned(),
                 endpoints: vec![endpoint],
                 ports: vec![port],
                 ..proto::Slice::default()
@@ -183,7 +178,7 @@ mod tests {
         check(|_| {}, "ok");
         check(|slice| slice.name = "t".to_owned(), r#"k: name: says "ns/t", but the key says "ns/s""#);
         check(|slice| slice.address_type = "FQDN".to_owned(), r#"k: addressType: "FQDN" is not allowed here"#);
-        check(|slice| slice.address_type = IPV6.to_owned(), "k: endpoints[0].addresses: IPv6 is needed here");
+        check(|slice| slice.address_type = "IPv6".to_owned(), "k: endpoints[0].addresses: IPv6 is needed here");
         let address =
             |text: &'static str| move |slice: &mut proto::Slice| slice.endpoints[0].addresses = vec![text.to_owned()];
         check(address("x"), r#"k: endpoints[0].addresses: "x" is not an IP address"#);

@@ -6,7 +6,7 @@ use std::{
     sync::Arc,
 };
 
-use model::{AddressKind, ClusterId, ClusterName, Node, NodeAddress, NodeName, Prefix, Source as Origin};
+use model::{AddressKind, ClusterId, ClusterName, IpFamily, Node, NodeAddress, NodeName, Prefix, Source as Origin};
 
 use crate::{
     Broken, DecodeError, Source,
@@ -132,10 +132,10 @@ fn read(r: &mut Reader<'_>, key_name: &str) -> Read<Node> {
                     Ok(())
                 })?;
             }
-            Some("IPv4AllocCIDR") => node.ipv4_alloc_cidr = family(ip_net::read(r)?, true)?,
-            Some("IPv4SecondaryAllocCIDRs") => read_cidrs(r, &mut node.ipv4_secondary_alloc_cidrs, true)?,
-            Some("IPv6AllocCIDR") => node.ipv6_alloc_cidr = family(ip_net::read(r)?, false)?,
-            Some("IPv6SecondaryAllocCIDRs") => read_cidrs(r, &mut node.ipv6_secondary_alloc_cidrs, false)?,
+            Some("IPv4AllocCIDR") => node.ipv4_alloc_cidr = family(ip_net::read(r)?, IpFamily::Ipv4)?,
+            Some("IPv4SecondaryAllocCIDRs") => read_cidrs(r, &mut node.ipv4_secondary_alloc_cidrs, IpFamily::Ipv4)?,
+            Some("IPv6AllocCIDR") => node.ipv6_alloc_cidr = family(ip_net::read(r)?, IpFamily::Ipv6)?,
+            Some("IPv6SecondaryAllocCIDRs") => read_cidrs(r, &mut node.ipv6_secondary_alloc_cidrs, IpFamily::Ipv6)?,
             Some("IPv4HealthIP") => node.ipv4_health_ip = read_v4(r)?,
             Some("IPv6HealthIP") => node.ipv6_health_ip = read_v6(r)?,
             Some("IPv4IngressIP") => node.ipv4_ingress_ip = read_v4(r)?,
@@ -200,18 +200,18 @@ fn read_address(r: &mut Reader<'_>) -> Read<Option<NodeAddress>> {
     Ok(kind.parse::<AddressKind>().ok().zip(ip).map(|(kind, ip)| NodeAddress { kind, ip }))
 }
 
-fn read_cidrs(r: &mut Reader<'_>, into: &mut Vec<Prefix>, v4: bool) -> Read<()> {
+fn read_cidrs(r: &mut Reader<'_>, into: &mut Vec<Prefix>, wanted: IpFamily) -> Read<()> {
     into.clear();
     r.array(|r| {
-        into.extend(family(ip_net::read(r)?, v4)?);
+        into.extend(family(ip_net::read(r)?, wanted)?);
         Ok(())
     })
 }
 
-fn family(prefix: Option<Prefix>, v4: bool) -> Read<Option<Prefix>> {
+fn family(prefix: Option<Prefix>, wanted: IpFamily) -> Read<Option<Prefix>> {
     match prefix {
-        Some(prefix) if prefix.is_ipv4() != v4 => {
-            Err(Fault::new(Broken::Family(if v4 { "an IPv4 prefix" } else { "an IPv6 prefix" })))
+        Some(prefix) if prefix.family() != wanted => {
+            Err(Fault::new(Broken::Family(if wanted == IpFamily::Ipv4 { "an IPv4 prefix" } else { "an IPv6 prefix" })))
         }
         other => Ok(other),
     }

@@ -46,10 +46,7 @@ pub(crate) fn in_turns(run: &mut Run) -> Result<()> {
         })?;
         let changed: Vec<_> = before.iter().filter(|(key, revision)| now.get(*key) != Some(revision)).take(3).collect();
         ensure!(changed.is_empty() && now.len() == before.len() + 1, "written again or gone: {changed:?}");
-        run.passed(
-            "local agents see no change",
-            format!("{} mirrored keys have kept their revisions", before.len()),
-        );
+        run.passed("local agents see no change", format!("{} mirrored keys have kept their revisions", before.len()));
         run.demo.mesh.stores[CLUSTER].etcdctl(&["del", &format!("{ADDRESSES}{marker}")])?;
         testbed::wait_until("it is deleted again", WITHIN, || {
             ensure!(!mirrored(run)?.keys().any(|key| key.ends_with(&marker)), "{marker} is still mirrored");

@@ -2,7 +2,7 @@
 
 use std::net::{IpAddr, Ipv4Addr, Ipv6Addr};
 
-use model::{ClusterName, Direction, Node, NumericIdentity, ReservedIdentity};
+use model::{ClusterName, Direction, IpFamily, Node, NumericIdentity, ReservedIdentity};
 use policy::explain::{Explanation, Party, Question, explain};
 
 use super::{Pod, World, api_servers};
@@ -39,8 +39,8 @@ impl World {
     /// # Errors
     /// If an end does not exist, or the flow mixes IPv4 and IPv6.
     pub fn judge(&mut self, flow: &Flow) -> Result<Judgement, String> {
-        let is_ipv4 = flow.is_ipv4()?;
-        let (from, to) = (self.find(&flow.from, is_ipv4)?, self.find(&flow.to, is_ipv4)?);
+        let family = flow.family()?;
+        let (from, to) = (self.find(&flow.from, family)?, self.find(&flow.to, family)?);
         let beside = |other: &Found| match other {
             Found::Pod(place, _) | Found::Node(place, _) => Found::Node(place.clone(), None),
             _ => Found::Node((self.settings.cluster.clone(), None), None),
@@ -77,7 +77,7 @@ impl World {
         Some(explain(&question, agent.rules(), &agent.options))
     }
 
-    fn find(&mut self, end: &End, is_ipv4: bool) -> Result<Found, String> {
+    fn find(&mut self, end: &End, family: IpFamily) -> Result<Found, String> {
         Ok(match end {
             End::Pod { cluster, namespace, name } => {
                 let is_meant = |pod: &&Pod| {
@@ -86,24 +86,26 @@ impl World {
                 };
                 // The pods of our own cluster come first.
                 let pod = self.pods.iter().find(is_meant);
-                self.of_pod(pod.ok_or_else(|| format!("the files have no Pod or workload {end}"))?, is_ipv4)
+                self.of_pod(pod.ok_or_else(|| format!("the files have no Pod or workload {end}"))?, family)
             }
             End::Node(name) => {
                 let node = self.nodes.iter().find(|node| node.name.as_str() == name);
-                of_node(node.ok_or_else(|| format!("the files have no Node {name}"))?, is_ipv4)
+                of_node(node.ok_or_else(|| format!("the files have no Node {name}"))?, family)
             }
             End::Address(address) => self.at(*address),
             End::Name(name) => {
                 let count = self.names.len() as u32;
-                let key = (name.trim_end_matches('.').to_lowercase(), is_ipv4);
-                Found::Outside(*self.names.entry(key).or_insert_with(|| made_up(count, is_ipv4)), Some(name.clone()))
+                let key = (name.trim_end_matches('.').to_lowercase(), family);
+                Found::Outside(*self.names.entry(key).or_insert_with(|| made_up(count, family)), Some(name.clone()))
             }
-            End::Reserved(ReservedIdentity::World) => {
-                Found::Reserved(if is_ipv4 { ReservedIdentity::WorldIpv4 } else { ReservedIdentity::WorldIpv6 })
-            }
+            End::Reserved(ReservedIdentity::World) => Found::Reserved(if family == IpFamily::Ipv4 {
+                ReservedIdentity::WorldIpv4
+            } else {
+                ReservedIdentity::WorldIpv6
+            }),
             End::Reserved(ReservedIdentity::KubeApiserver) => {
                 let addresses = api_servers(&self.clusters[&self.settings.cluster].objects);
-                let address = addresses.into_iter().find(|address| address.is_ipv4() == is_ipv4);
+                let address = addresses.into_iter().find(|address| IpFamily::of(*address) == family);
                 address.map_or(Found::Reserved(ReservedIdentity::KubeApiserver), |address| self.at(address))
             }
             End::Reserved(reserved) => Found::Reserved(*reserved),
@@ -114,12 +116,12 @@ impl World {
         let node = self.nodes.iter().find(|node| node.addresses.iter().any(|own| own.ip == address));
         match (node, self.pods.iter().find(|pod| pod.addresses.contains(&address))) {
             (Some(node), _) => Found::Node((node.cluster.clone(), Some(node.name.to_string())), Some(address)),
-            (None, Some(pod)) => self.of_pod(pod, address.is_ipv4()),
+            (None, Some(pod)) => self.of_pod(pod, IpFamily::of(address)),
             (None, None) => Found::Outside(address, None),
         }
     }
 
-    fn of_pod(&self, pod: &Pod, is_ipv4: bool) -> Found {
+    fn of_pod(&self, pod: &Pod, family: IpFamily) -> Found {
         let place = (pod.cluster.clone(), pod.node.clone());
         let node = || {
             self.nodes
@@ -129,21 +131,22 @@ impl World {
         match (pod.is_on_host, &pod.node) {
             (false, _) => Found::Pod(place, pod.party.clone()),
             (true, None) => Found::Reserved(ReservedIdentity::RemoteNode),
-            (true, Some(_)) => node().map_or(Found::Node(place, None), |node| of_node(node, is_ipv4)),
+            (true, Some(_)) => node().map_or(Found::Node(place, None), |node| of_node(node, family)),
         }
     }
 }
 
-fn of_node(node: &Node, is_ipv4: bool) -> Found {
-    let address = node.addresses.iter().map(|address| address.ip).min_by_key(|address| address.is_ipv4() != is_ipv4);
+fn of_node(node: &Node, family: IpFamily) -> Found {
+    let address =
+        node.addresses.iter().map(|address| address.ip).min_by_key(|address| IpFamily::of(*address) != family);
     Found::Node((node.cluster.clone(), Some(node.name.to_string())), address)
 }
 
 /// An address for a host name, from ranges that policies have no reason to name: 192.88.99.0/24, of the retired 6to4
 /// relays, with what follows it, and 2001:10::/28.
-fn made_up(count: u32, is_ipv4: bool) -> IpAddr {
-    match is_ipv4 {
-        true => Ipv4Addr::from_bits(Ipv4Addr::new(192, 88, 99, 1).to_bits() + count).into(),
-        false => Ipv6Addr::from_bits(0x2001_0010 << 96 | u128::from(count + 1)).into(),
+fn made_up(count: u32, family: IpFamily) -> IpAddr {
+    match family {
+        IpFamily::Ipv4 => Ipv4Addr::from_bits(Ipv4Addr::new(192, 88, 99, 1).to_bits() + count).into(),
+        IpFamily::Ipv6 => Ipv6Addr::from_bits(0x2001_0010 << 96 | u128::from(count + 1)).into(),
     }
 }

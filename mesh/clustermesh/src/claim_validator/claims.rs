@@ -6,7 +6,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::net::IpAddr;
 use std::sync::Arc;
 
-use model::{ClusterName, L3n4Addr, Node, Prefix, Protocol};
+use model::{ClusterName, IpFamily, L3n4Addr, Node, Prefix, Protocol};
 use reflector::{AddressError, AddressOwner, ClaimsVersion};
 use statedb::{Change, Changes, Row};
 use tables::{Frontend, FrontendKind, NodeRow};
@@ -111,8 +111,8 @@ impl Claims {
     }
 
     /// Whether a cluster's nodes declare a CIDR of this family at all.
-    pub(super) fn declares(&self, cluster: &ClusterName, ipv4: bool) -> bool {
-        self.declared.get(cluster).is_some_and(|counts| counts[usize::from(!ipv4)] > 0)
+    pub(super) fn declares(&self, cluster: &ClusterName, family: IpFamily) -> bool {
+        self.declared.get(cluster).is_some_and(|counts| counts[family as usize] > 0)
     }
 
     /// Whether a prefix is a node's address, or in a node's CIDR.
@@ -167,7 +167,7 @@ impl Claims {
     fn learn(&mut self, node: &Node) {
         let owner = owner(node);
         let declared = self.declared.entry(node.cluster.clone()).or_default();
-        node.pod_cidrs().for_each(|cidr| declared[usize::from(!cidr.is_ipv4())] += 1);
+        node.pod_cidrs().for_each(|cidr| declared[cidr.family() as usize] += 1);
         node.pod_cidrs().for_each(|cidr| self.add_cidr(cidr, &owner));
         addresses(node).for_each(|ip| join(&mut self.ips, ip, &owner));
     }
@@ -175,7 +175,7 @@ impl Claims {
     fn forget(&mut self, node: &Node) {
         let owner = owner(node);
         if let Some(declared) = self.declared.get_mut(&node.cluster) {
-            node.pod_cidrs().for_each(|cidr| declared[usize::from(!cidr.is_ipv4())] -= 1);
+            node.pod_cidrs().for_each(|cidr| declared[cidr.family() as usize] -= 1);
         }
         node.pod_cidrs().for_each(|cidr| self.remove_cidr(cidr, &owner));
         addresses(node).for_each(|ip| {

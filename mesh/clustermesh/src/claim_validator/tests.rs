@@ -106,7 +106,7 @@ fn a_slice_loses_what_is_not_its_clusters() {
         name: "a/mixed".parse().unwrap(),
         labels: [].into(),
         annotations: [].into(),
-        ipv4: true,
+        family: model::IpFamily::Ipv4,
         endpoints: vec![model::SliceEndpoint { addresses, ..Default::default() }],
         ports: Vec::new(),
     };

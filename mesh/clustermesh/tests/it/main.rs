@@ -236,7 +236,7 @@ async fn slices_take_over_from_services_once_they_are_there_and_damaged_ones_are
         name: "ns/s-abc".parse().unwrap(),
         labels: [(model::SERVICE_NAME.to_owned(), "s".to_owned())].into(),
         annotations: [].into(),
-        ipv4: true,
+        family: model::IpFamily::Ipv4,
         endpoints: Vec::new(),
         ports: Vec::new(),
     };

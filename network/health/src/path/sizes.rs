@@ -53,7 +53,7 @@ async fn round(socket: &UdpSocket, ip: IpAddr, sizes: &[u16]) -> Option<u16> {
             let mut packet = [0; 128];
             while best.as_ref() != sizes.last() {
                 let Ok(length) = socket.recv(&mut packet).await else { continue };
-                let size = answered_number(&packet[..length], ip.is_ipv4(), id);
+                let size = answered_number(&packet[..length], model::IpFamily::of(ip), id);
                 best = best.max(size.filter(|size| sizes.contains(size)));
             }
         };

@@ -110,7 +110,7 @@ fn a_remote_cluster_may_say_it_by_slices_with_readiness() {
             name: ServiceName::try_new("shop", "cart-abc").unwrap(),
             labels: [(model::SERVICE_NAME.to_owned(), "cart".to_owned())].into(),
             annotations: [].into(),
-            ipv4: true,
+            family: model::IpFamily::Ipv4,
             endpoints: vec![SliceEndpoint {
                 addresses: vec![ip.parse().unwrap()],
                 ready: Some(!terminating),

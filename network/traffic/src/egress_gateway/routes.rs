@@ -4,7 +4,7 @@ use std::net::IpAddr;
 
 use anyhow::Result;
 use datapath::egress::{Route, Routes};
-use model::{EgressPolicy, Gateway, Labels, Node, NodeName};
+use model::{EgressPolicy, Gateway, IpFamily, Labels, Node, NodeName};
 use tables::TrafficSpec;
 
 use crate::Tables;
@@ -17,7 +17,7 @@ pub(super) fn compute(
     tables: &Tables,
     own: &Node,
     ipv6_underlay: bool,
-    exit: &dyn Fn(&Gateway, bool) -> Result<Route>,
+    exit: &dyn Fn(&Gateway, IpFamily) -> Result<Route>,
 ) -> (Routes, Option<String>) {
     let (objects, rows) = (tables.traffic_objects.snapshot(), tables.nodes.snapshot());
     let of_cluster = rows.range(|(cluster, _)| cluster.cmp(&own.cluster));
@@ -29,13 +29,13 @@ pub(super) fn compute(
             problem = Some(format!("{} {}: the packets of its pods are dropped: {why}", object.kind, object.name));
             Route::Drop
         };
-        for ipv4 in
-            [true, false].into_iter().filter(|ipv4| policy.destinations.iter().any(|range| range.is_ipv4() == *ipv4))
+        for family in
+            IpFamily::ALL.into_iter().filter(|family| policy.destinations.iter().any(|range| range.family() == *family))
         {
             let way = |gateway: &Gateway| {
                 let (node, _) = nodes.iter().find(|(_, labels)| gateway.nodes.matches(labels))?;
                 match node.name == own.name {
-                    true => Some(exit(gateway, ipv4).unwrap_or_else(|error| fail(format!("{error:#}")))),
+                    true => Some(exit(gateway, family).unwrap_or_else(|error| fail(format!("{error:#}")))),
                     false => node.tunnel_ip_preferring(ipv6_underlay).map(Route::Via),
                 }
             };
@@ -47,11 +47,11 @@ pub(super) fn compute(
             if ways.iter().any(|way| matches!(way, Route::Here { .. })) {
                 pods.extend(published_pods(tables, policy, &nodes, own));
             }
-            for pod in pods.into_iter().filter(|pod| pod.is_ipv4() == ipv4) {
+            for pod in pods.into_iter().filter(|pod| IpFamily::of(*pod) == family) {
                 let way = ways[last_bits(pod) % ways.len()];
                 let excluded = policy.excluded.iter().map(|range| (range, Route::Excluded));
                 for (range, way) in excluded.chain(policy.destinations.iter().map(|range| (range, way))) {
-                    if range.is_ipv4() == ipv4 {
+                    if range.family() == family {
                         routes.entry((pod, *range)).or_insert(way);
                     }
                 }

@@ -4,7 +4,7 @@ use std::collections::BTreeMap;
 use std::net::IpAddr;
 
 use k8s::write::object::{self, set_field};
-use model::{ClusterName, EndpointSlice, GlobalService, SERVICE_NAME, SliceEndpoint, SlicePort};
+use model::{ClusterName, EndpointSlice, GlobalService, IpFamily, SERVICE_NAME, SliceEndpoint, SlicePort};
 use serde_json::{Value, json};
 
 use super::{derived_service, import, is_label, items, text};
@@ -19,7 +19,7 @@ const MAX_ENDPOINTS: usize = 1000;
 pub(super) struct Slice {
     /// Tells it from the other slices of its Service and cluster, and stays while endpoints come and go.
     pub(super) id: String,
-    pub(super) ipv4: bool,
+    pub(super) family: IpFamily,
     pub(super) ports: Vec<SlicePort>,
     pub(super) endpoints: Vec<SliceEndpoint>,
 }
@@ -32,7 +32,7 @@ impl Slice {
         let mut groups: BTreeMap<_, Vec<SliceEndpoint>> = BTreeMap::new();
         for (ip, ports) in &service.backends {
             let hints = service.zones.get(ip);
-            groups.entry((ip.is_ipv4(), ports)).or_default().push(SliceEndpoint {
+            groups.entry((IpFamily::of(*ip), ports)).or_default().push(SliceEndpoint {
                 addresses: vec![*ip],
                 ready: Some(true),
                 serving: Some(true),
@@ -44,7 +44,7 @@ impl Slice {
             });
         }
         let mut slices = Vec::new();
-        for ((ipv4, ports), endpoints) in groups {
+        for ((family, ports), endpoints) in groups {
             let id: String = ports.iter().map(|(name, it)| format!("{name}:{}/{} ", it.port, it.proto)).collect();
             let ports = ports.iter().map(|(name, it)| SlicePort {
                 name: Some(name.clone()),
@@ -52,7 +52,7 @@ impl Slice {
                 port: Some(it.port),
                 app_protocol: None,
             });
-            slices.extend(Self::split(&id, ipv4, &ports.collect::<Vec<_>>(), &endpoints));
+            slices.extend(Self::split(&id, family, &ports.collect::<Vec<_>>(), &endpoints));
         }
         slices
     }
@@ -60,13 +60,13 @@ impl Slice {
     /// A remote node may have the name of one of ours, so the names of nodes are left out.
     pub(super) fn of_slice(slice: &EndpointSlice) -> Vec<Self> {
         let endpoints: Vec<_> = slice.endpoints.iter().map(|it| SliceEndpoint { node: None, ..it.clone() }).collect();
-        Self::split(slice.name.name(), slice.ipv4, &slice.ports, &endpoints)
+        Self::split(slice.name.name(), slice.family, &slice.ports, &endpoints)
     }
 
-    fn split(id: &str, ipv4: bool, ports: &[SlicePort], endpoints: &[SliceEndpoint]) -> Vec<Self> {
+    fn split(id: &str, family: IpFamily, ports: &[SlicePort], endpoints: &[SliceEndpoint]) -> Vec<Self> {
         let part = |(index, endpoints): (usize, &[SliceEndpoint])| Self {
             id: format!("{id}/{index}"),
-            ipv4,
+            family,
             ports: ports.to_vec(),
             endpoints: endpoints.to_vec(),
         };
@@ -75,7 +75,7 @@ impl Slice {
 
     /// The object; `None` if the Service does not have the address family.
     pub(super) fn object(&self, service: &Value, cluster: &ClusterName, manager: &str) -> Option<Value> {
-        let (family, metadata) = (if self.ipv4 { "IPv4" } else { "IPv6" }, &service["metadata"]);
+        let (family, metadata) = (self.family.as_str(), &service["metadata"]);
         let is_imported = metadata["annotations"][import::FAMILIES].as_str().is_none_or(|all| all.contains(family));
         if !is_imported || !items(&service["spec"]["ipFamilies"]).any(|it| it == family) {
             return None;

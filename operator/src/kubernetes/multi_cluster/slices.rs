@@ -42,7 +42,8 @@ pub(super) fn of_this_cluster(world: &World<'_>, exported: &ServiceName, derived
     let copy = |data: &MeshData| {
         let MeshData::Slice(slice) = data else { return None };
         let ports: Vec<SlicePort> = slice.ports.iter().filter(|port| is_imported(port)).cloned().collect();
-        let part = Slice { id: slice.name.to_string(), ipv4: slice.ipv4, ports, endpoints: slice.endpoints.clone() };
+        let part =
+            Slice { id: slice.name.to_string(), family: slice.family, ports, endpoints: slice.endpoints.clone() };
         part.object(derived, &world.options.cluster, OF_THIS_CLUSTER)
     };
     world.own.by("service", exported.to_string().as_str()).filter_map(|row| copy(&row.data)).collect()

@@ -4,8 +4,8 @@ use std::sync::Arc;
 
 use k8s_openapi::api::discovery::v1;
 use model::{
-    Backend, BackendState, ClusterId, ClusterName, EndpointSlice, L3n4Addr, Place, ServiceName, SliceEndpoint,
-    SlicePort, Source,
+    Backend, BackendState, ClusterId, ClusterName, EndpointSlice, IpFamily, L3n4Addr, Place, ServiceName,
+    SliceEndpoint, SlicePort, Source,
 };
 use serde_json::Value;
 use tables::{BackendSet, BackendSource, MeshData, MeshObject};
@@ -134,7 +134,7 @@ fn exported_slice(
             .map_err(|error| Refused::at("metadata.name", error.to_string()))?,
         labels: object.metadata.labels.unwrap_or_default(),
         annotations: object.metadata.annotations.unwrap_or_default(),
-        ipv4: object.address_type == "IPv4",
+        family: IpFamily::from_word(&object.address_type).unwrap_or(IpFamily::Ipv6),
         endpoints: object.endpoints.unwrap_or_default().into_iter().map(endpoint).collect::<Result<_, _>>()?,
         ports: object.ports.unwrap_or_default().into_iter().map(port).collect(),
     };

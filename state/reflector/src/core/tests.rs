@@ -8,6 +8,7 @@ use statedb::{Reader, Row, Writer};
 use tables::{IpClaim, Origin};
 
 use super::*;
+use crate::ClaimError;
 use crate::{IdentityDecode, IpDecode, NodeDecode};
 
 pub(crate) fn kv(key: &str, value: &str, revision: i64) -> KeyValue {

@@ -48,5 +48,5 @@ pub(crate) fn peer(cidr: Prefix, except: Vec<Prefix>, options: &ParseOptions) ->
         return Peer::Entity(model::Entity::None);
     }
     let except = except.into_iter().filter(|except| cidr.covers(*except)).collect();
-    Peer::Cidr(CidrPeer { cidr, except, world: options.families.world(cidr.is_ipv4()) })
+    Peer::Cidr(CidrPeer { cidr, except, world: options.families.world(cidr.family()) })
 }
