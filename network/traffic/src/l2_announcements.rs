@@ -53,7 +53,7 @@ pub(super) async fn run(inputs: Inputs, mut election: Election) {
             Ok(elected?)
         };
         report(&inputs.tables.alarms, "l2-announcements", round.await);
-        while_serving(&announcers, runtime::sleep(inputs.pause)).await;
+        while_serving(&announcers, election.pause(inputs.pause)).await;
     }
 }
 

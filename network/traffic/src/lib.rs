@@ -121,7 +121,7 @@ impl Traffic {
             let duration = announcements.l2_announcements_lease_duration.max(Duration::from_secs(2));
             let leases = Leases::new(Arc::clone(&store), duration);
             tasks.spawn("announcement-leases", Arc::clone(&leases).keep_alive());
-            let election = l2_announcements::Election::new(store, leases, own);
+            let election = l2_announcements::Election::new(store, leases, &own.cluster, own.name.clone());
             let host = policy::Host { name: own.name.clone(), objects: tables.node_objects.clone() };
             let file = config.state_dir.join("announced.snap");
             let pause = announcements.l2_announcements_retry_period.max(Duration::from_millis(100));

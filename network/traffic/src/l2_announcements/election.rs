@@ -9,8 +9,8 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use bytes::Bytes;
-use kvstore::{Backend, Compare, Error, KeyValue, Leases, Op, Txn, list};
-use model::{Node, NodeName};
+use kvstore::{Backend, Compare, Error, Following, KeyValue, Leases, Op, Txn, list};
+use model::{ClusterName, NodeName};
 
 use crate::alarm::Notice;
 
@@ -24,26 +24,46 @@ pub(crate) struct Election {
     node: NodeName,
     /// The addresses of this node.
     pub(super) held: BTreeSet<IpAddr>,
+    /// The eligible addresses of the last round that succeeded; `None` if a key has changed since.
+    settled: Option<BTreeSet<IpAddr>>,
+    /// The watch of the keys, while this node takes part.
+    keys: Option<Following>,
 }
 
 impl Election {
-    pub(crate) fn new(store: Arc<dyn Backend>, leases: Arc<Leases>, own: &Node) -> Self {
-        Self {
-            store,
-            leases,
-            prefix: wire::own::announcers_prefix(&own.cluster),
-            node: own.name.clone(),
-            held: BTreeSet::new(),
+    pub(crate) fn new(store: Arc<dyn Backend>, leases: Arc<Leases>, cluster: &ClusterName, node: NodeName) -> Self {
+        let prefix = wire::own::announcers_prefix(cluster);
+        Self { store, leases, prefix, node, held: BTreeSet::new(), settled: None, keys: None }
+    }
+
+    /// Waits between two rounds, and notes whether a key has changed.
+    pub(super) async fn pause(&mut self, time: Duration) {
+        let mut over = std::pin::pin!(runtime::sleep(time));
+        let Some(keys) = &mut self.keys else { return over.await };
+        loop {
+            tokio::select! {
+                () = &mut over => return,
+                _ = keys.next() => self.settled = None,
+            }
         }
     }
 
-    /// Claims the eligible addresses that nobody has, and gives up all others.
+    /// Claims the eligible addresses that nobody has, and gives up all others. Asks the store only after a change.
     pub(super) async fn round(&mut self, eligible: &BTreeSet<IpAddr>) -> Result<(), Notice> {
         if eligible.is_empty() && self.held.is_empty() {
+            (self.settled, self.keys) = (None, None);
             return Ok(());
         }
+        if self.settled.as_ref() == Some(eligible) {
+            return Ok(());
+        }
+        self.settled = None;
+        self.keys.get_or_insert_with(|| Following::new(Arc::clone(&self.store), self.prefix.clone()));
         let why = match tokio::time::timeout(TIMEOUT, self.claim(eligible)).await {
-            Ok(Ok(())) => return Ok(()),
+            Ok(Ok(())) => {
+                self.settled = Some(eligible.clone());
+                return Ok(());
+            }
             Ok(Err(error)) => error.full(),
             Err(_) => format!("the store does not answer within {TIMEOUT:?}"),
         };
@@ -93,12 +113,35 @@ mod tests {
 
     use super::*;
 
+    fn election(fake: &Arc<Fake>, node: &str) -> Election {
+        let leases = Leases::new(Arc::clone(fake) as _, Duration::from_secs(600));
+        Election::new(Arc::clone(fake) as _, leases, &"east".parse().unwrap(), node.parse().unwrap())
+    }
+
+    #[tokio::test(start_paused = true)]
+    async fn a_waiting_node_asks_nothing_until_the_address_is_free() {
+        let fake = Arc::new(Fake::new());
+        let (mut holder, mut other) = (election(&fake, "n1"), election(&fake, "n2"));
+        let eligible = [IpAddr::from([192, 0, 2, 1])].into();
+        holder.round(&eligible).await.unwrap();
+        let mut rounds = async |count| {
+            for _ in 0..count {
+                other.pause(Duration::from_secs(2)).await;
+                other.round(&eligible).await.unwrap();
+            }
+            (other.held.len(), fake.requests().len())
+        };
+        let (held, requests) = rounds(2).await;
+        assert_eq!(held, 0);
+        assert_eq!(rounds(10).await, (0, requests));
+        holder.round(&BTreeSet::new()).await.unwrap();
+        assert_eq!(rounds(1).await.0, 1);
+    }
+
     #[tokio::test(start_paused = true)]
     async fn a_node_without_its_store_keeps_what_it_has_and_says_so() {
         let fake = Arc::new(Fake::new());
-        let leases = Leases::new(Arc::clone(&fake) as _, Duration::from_secs(60));
-        let (store, node) = (Arc::clone(&fake) as _, "n1".parse().unwrap());
-        let mut election = Election { store, leases, prefix: "l2/".to_owned(), node, held: BTreeSet::new() };
+        let mut election = election(&fake, "n1");
         let [first, second]: [IpAddr; 2] = [[192, 0, 2, 1], [192, 0, 2, 2]].map(Into::into);
         election.round(&[first].into()).await.unwrap();
         fake.set_unavailable(true);
