@@ -12,7 +12,7 @@ use axum::{Json, Router};
 use parking_lot::Mutex;
 use statedb::Database;
 
-use crate::database::Tables;
+use crate::database::Readers;
 
 mod cluster;
 pub(crate) mod delete_queue;
@@ -50,7 +50,7 @@ pub(crate) struct Shared {
     pub(crate) of_pools: bool,
     pub(crate) endpoints: ::endpoint::Manager,
     pub(crate) names: dns::Names,
-    pub(crate) tables: Tables,
+    pub(crate) tables: Readers,
     pub(crate) health: Arc<crate::status::Health>,
     pub(crate) prober: crate::examination::Prober,
 }

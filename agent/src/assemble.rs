@@ -18,7 +18,7 @@ use tokio::sync::watch;
 use self::kernel::Kernel;
 use self::pods::Pods;
 use self::startup::Startup;
-use crate::database::Tables;
+use crate::database::{Readers, Tables};
 use crate::underlay_change::Underlay;
 use crate::{
     Args, alarms, controllers, disk_space, dns_proxy, kubernetes, node_events, node_health, preflight, propagation,
@@ -37,7 +37,7 @@ struct Base<'a> {
 
 /// A running agent. While this value lives, no other agent can use its directories.
 pub(crate) struct Agent {
-    tables: Tables,
+    tables: Readers,
     saved: PathBuf,
     names: dns::Names,
     pub(crate) underlay: Underlay,
@@ -81,7 +81,7 @@ pub(crate) async fn assemble(process: &Process, given: &Args) -> Result<Agent> {
     let client = || Arc::clone(&store.client) as Arc<dyn kvstore::Backend>;
     pods.follow_pools(base, client(), hand_out);
     let prober = node_health::start(tasks, args, own, tables, client(), &kernel.config, registry);
-    snapshots::save(tasks, &saved, tables);
+    snapshots::save(tasks, &saved, &tables.readers());
     if let Some(connection) = objects.connection() {
         let lacks_host_ports = cni_file.as_ref().is_some_and(|file| !file.has_host_ports());
         write_to_kubernetes(base, connection, &kernel.config, lacks_host_ports);
@@ -94,8 +94,8 @@ pub(crate) async fn assemble(process: &Process, given: &Args) -> Result<Agent> {
     kernel.journal.listen(Arc::new(propagation::Arrivals(store.propagation.clone())));
     let (status, events) = kernel.drive(base, datapath)?;
     dns_proxy::start(process, args, tables, dns_listeners, names.clone(), status.clone());
-    tasks.spawn("arrivals", propagation::identities(tables.clone(), status.clone(), store.propagation.clone()));
-    readiness::start(tasks, ready, tables, Arc::clone(&store.client), status.clone());
+    tasks.spawn("arrivals", propagation::identities(tables.readers(), status.clone(), store.propagation.clone()));
+    readiness::start(tasks, ready, &tables.readers(), Arc::clone(&store.client), status.clone());
     raise_alarms(base, status.clone());
 
     // What others can ask.
@@ -109,7 +109,7 @@ pub(crate) async fn assemble(process: &Process, given: &Args) -> Result<Agent> {
         process.serve_admin(address, AdminPages::default()).await?;
     }
     tracing::info!(node = %own.name, cluster = %own.cluster, id = %own.cluster_id, "agent started");
-    Ok(Agent { tables: tables.clone(), saved, names, underlay, _held: held })
+    Ok(Agent { tables: tables.readers(), saved, names, underlay, _held: held })
 }
 
 fn write_to_kubernetes(base: Base<'_>, connection: k8s::Connection, config: &datapath::Config, lacks_host_ports: bool) {
@@ -118,8 +118,9 @@ fn write_to_kubernetes(base: Base<'_>, connection: k8s::Connection, config: &dat
         masquerading: !config.masquerade.ipv4 && !config.masquerade.ipv6,
         host_services: !config.replaces_kube_proxy,
     };
-    let (options, own, tables) = (base.args.kubernetes.clone(), base.own.clone(), base.tables.clone());
-    let inputs = kubernetes::Inputs { connection, options, own, tables, lacks };
+    let (options, own, tables) = (base.args.kubernetes.clone(), base.own.clone(), base.tables.readers());
+    let inputs =
+        kubernetes::Inputs { connection, options, own, tables, alarms: base.tables.alarms.write.clone(), lacks };
     kubernetes::start(&base.process.tasks, base.database, inputs);
 }
 

@@ -3,7 +3,7 @@
 use std::path::PathBuf;
 use std::time::Duration;
 
-use model::{ClusterIdLayout, Node};
+use model::{ClusterIdLayout, Families, Node};
 use runtime::Tasks;
 use tables::Endpoint;
 
@@ -16,10 +16,16 @@ const STORE_TIMEOUT: Duration = Duration::from_secs(10);
 
 /// Starts the controllers. They read tables and write tables.
 pub(crate) fn start(tasks: &Tasks, args: &Args, own: &Node, tables: &Tables, source: k8s::Source) {
-    let cluster = || args.own.name.to_string().into();
-    let families = model::Families { ipv4: own.ipv4_alloc_cidr.is_some(), ipv6: own.ipv6_alloc_cidr.is_some() };
+    let families = Families { ipv4: own.ipv4_alloc_cidr.is_some(), ipv6: own.ipv6_alloc_cidr.is_some() };
+    let addresses = local_addresses::follow(tasks, own.ips(model::AddressKind::InternalIp).collect());
+    read_objects(tasks, args, families, tables, source);
+    balance_services(tasks, args, own, tables, &addresses);
+    resolve_policy(tasks, args, own, families, tables, addresses);
+}
+
+fn read_objects(tasks: &Tasks, args: &Args, families: Families, tables: &Tables, source: k8s::Source) {
     let parse = k8s::ParseOptions {
-        cluster: cluster(),
+        cluster: args.own.name.to_string().into(),
         default_local_cluster: args.policy_default_local_cluster,
         families,
         derive_services: true,
@@ -43,6 +49,9 @@ pub(crate) fn start(tasks: &Tasks, args: &Args, own: &Node, tables: &Tables, sou
         alarms: tables.alarms.write.clone(),
     };
     tasks.spawn("k8s", k8s::run(objects, source, parse));
+}
+
+fn balance_services(tasks: &Tasks, args: &Args, own: &Node, tables: &Tables, addresses: &LocalAddresses) {
     let backends = loadbalancer::BackendInputs {
         services: tables.services.read.clone(),
         ips: tables.ips.read.clone(),
@@ -59,8 +68,6 @@ pub(crate) fn start(tasks: &Tasks, args: &Args, own: &Node, tables: &Tables, sou
         present,
     };
     tasks.spawn("present-backends", loadbalancer::run_present(backends));
-    let LocalAddresses { all: further, floating } =
-        local_addresses::follow(tasks, own.ips(model::AddressKind::InternalIp).collect());
     let frontends = loadbalancer::FrontendInputs {
         services: tables.services.read.clone(),
         addresses: tables.service_addresses.read.clone(),
@@ -74,7 +81,7 @@ pub(crate) fn start(tasks: &Tasks, args: &Args, own: &Node, tables: &Tables, sou
         precedence: args.lib_dir.join("service-precedence.snap"),
         own_node: Some(loadbalancer::OwnNode {
             follows_topology: args.enable_service_topology,
-            floating_ips: floating,
+            floating_ips: addresses.floating.clone(),
             serves_outside: args.traffic.kube_proxy_replacement,
             serves_host_ports: args.traffic.serves_host_ports(),
             balancing: args.traffic.balancing.get(),
@@ -83,6 +90,18 @@ pub(crate) fn start(tasks: &Tasks, args: &Args, own: &Node, tables: &Tables, sou
         }),
     };
     tasks.spawn("frontends", loadbalancer::run_frontends(frontends));
+}
+
+/// Starts the identities of address ranges, the policy maps and the ipcache.
+fn resolve_policy(
+    tasks: &Tasks,
+    args: &Args,
+    own: &Node,
+    families: Families,
+    tables: &Tables,
+    addresses: LocalAddresses,
+) {
+    let further = addresses.all;
     let ranges = identity_allocator::LocalInputs {
         rules: tables.rules.read.clone(),
         names: tables.fqdn_addresses.read.clone(),
@@ -125,7 +144,7 @@ pub(crate) fn start(tasks: &Tasks, args: &Args, own: &Node, tables: &Tables, sou
             name: own.name.clone(),
             ips: own.addresses.iter().map(|address| address.ip).collect(),
             ipv6_underlay: args.has_ipv6_underlay(),
-            dual_stack: own.ipv4_alloc_cidr.is_some() && own.ipv6_alloc_cidr.is_some(),
+            dual_stack: families.ipv4 && families.ipv6,
         },
         further,
     };

@@ -1,7 +1,7 @@
 //! Every table of the agent: a writer for its source, readers for everyone else.
 
 use policy::SelectorRow;
-use statedb::{Database, Table};
+use statedb::{Database, Reader, Table};
 use tables::{
     Alarm, BackendSet, CidrIdentity, Departed, Endpoint, Export, FqdnAddress, Frontend, Identity, IdentityGrant,
     IdentityRequest, IpClaim, IpcacheRow, Namespace, NodeHealth, NodeObject, NodeRow, Pod, PolicyMapRow,
@@ -9,78 +9,64 @@ use tables::{
     ServiceAddresses, ServiceExposure, ServiceRow, TrafficObject,
 };
 
-/// The tables, in the order in which state flows through them.
-#[derive(Clone)]
-pub(crate) struct Tables {
-    pub(crate) nodes: Table<NodeRow>,
-    pub(crate) node_health: Table<NodeHealth>,
-    pub(crate) identities: Table<Identity>,
-    pub(crate) ips: Table<IpClaim>,
-    pub(crate) global_services: Table<RemoteService>,
-    pub(crate) remote_slices: Table<RemoteSlice>,
-    pub(crate) remote_clusters: Table<RemoteCluster>,
-    pub(crate) rejected: Table<Rejected>,
-    pub(crate) alarms: Table<Alarm>,
-    pub(crate) node_objects: Table<NodeObject>,
-    pub(crate) pods: Table<Pod>,
-    pub(crate) namespaces: Table<Namespace>,
-    pub(crate) services: Table<ServiceRow>,
-    pub(crate) service_addresses: Table<ServiceAddresses>,
-    pub(crate) service_exposures: Table<ServiceExposure>,
-    pub(crate) traffic_objects: Table<TrafficObject>,
-    pub(crate) backends: Table<BackendSet>,
-    pub(crate) departed: Table<Departed>,
-    pub(crate) rules: Table<PolicyRule>,
-    pub(crate) refused_policies: Table<RefusedPolicy>,
-    pub(crate) endpoints: Table<Endpoint>,
-    pub(crate) requests: Table<IdentityRequest>,
-    pub(crate) grants: Table<IdentityGrant>,
-    pub(crate) fqdn_addresses: Table<FqdnAddress>,
-    pub(crate) cidr_identities: Table<CidrIdentity>,
-    pub(crate) policy_map: Table<PolicyMapRow>,
-    pub(crate) progress: Table<PolicyProgress>,
-    pub(crate) selectors: Table<SelectorRow>,
-    pub(crate) ipcache: Table<IpcacheRow>,
-    pub(crate) frontends: Table<Frontend>,
-    pub(crate) realized: Table<Realized>,
-    pub(crate) exports: Table<Export>,
+macro_rules! tables {
+    ($($name:ident: $row:ty,)*) => {
+        /// The writers and readers of all tables. Only the code that connects the parts has them: it gives each part the
+        /// writers that it may use.
+        pub(crate) struct Tables {
+            $(pub(crate) $name: Table<$row>,)*
+        }
+
+        /// All tables, for a part that only reads them.
+        #[derive(Clone)]
+        pub(crate) struct Readers {
+            $(pub(crate) $name: Reader<$row>,)*
+        }
+
+        impl Tables {
+            pub(crate) fn new(database: &Database) -> Self {
+                Self { $($name: database.make(),)* }
+            }
+
+            pub(crate) fn readers(&self) -> Readers {
+                Readers { $($name: self.$name.read.clone(),)* }
+            }
+        }
+    };
 }
 
-impl Tables {
-    pub(crate) fn new(database: &Database) -> Self {
-        Self {
-            nodes: database.make(),
-            node_health: database.make(),
-            identities: database.make(),
-            ips: database.make(),
-            global_services: database.make(),
-            remote_slices: database.make(),
-            remote_clusters: database.make(),
-            rejected: database.make(),
-            alarms: database.make(),
-            node_objects: database.make(),
-            pods: database.make(),
-            namespaces: database.make(),
-            services: database.make(),
-            service_addresses: database.make(),
-            service_exposures: database.make(),
-            traffic_objects: database.make(),
-            backends: database.make(),
-            departed: database.make(),
-            rules: database.make(),
-            refused_policies: database.make(),
-            endpoints: database.make(),
-            requests: database.make(),
-            grants: database.make(),
-            fqdn_addresses: database.make(),
-            cidr_identities: database.make(),
-            policy_map: database.make(),
-            progress: database.make(),
-            selectors: database.make(),
-            ipcache: database.make(),
-            frontends: database.make(),
-            realized: database.make(),
-            exports: database.make(),
-        }
-    }
+// In the order in which state flows through them.
+tables! {
+    nodes: NodeRow,
+    node_health: NodeHealth,
+    identities: Identity,
+    ips: IpClaim,
+    global_services: RemoteService,
+    remote_slices: RemoteSlice,
+    remote_clusters: RemoteCluster,
+    rejected: Rejected,
+    alarms: Alarm,
+    node_objects: NodeObject,
+    pods: Pod,
+    namespaces: Namespace,
+    services: ServiceRow,
+    service_addresses: ServiceAddresses,
+    service_exposures: ServiceExposure,
+    traffic_objects: TrafficObject,
+    backends: BackendSet,
+    departed: Departed,
+    rules: PolicyRule,
+    refused_policies: RefusedPolicy,
+    endpoints: Endpoint,
+    requests: IdentityRequest,
+    grants: IdentityGrant,
+    fqdn_addresses: FqdnAddress,
+    cidr_identities: CidrIdentity,
+    policy_map: PolicyMapRow,
+    progress: PolicyProgress,
+    selectors: SelectorRow,
+    ipcache: IpcacheRow,
+    frontends: Frontend,
+    realized: Realized,
+    exports: Export,
 }

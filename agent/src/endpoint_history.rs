@@ -13,7 +13,7 @@ use statedb::{Change, RowRef};
 use tables::{Endpoint, EndpointState};
 use tokio::sync::broadcast;
 
-use crate::database::Tables;
+use crate::database::Readers;
 
 /// Log entries kept for each endpoint.
 const ENTRIES: usize = 64;
@@ -59,11 +59,11 @@ impl History {
     }
 
     /// Follows the tables until the future is dropped.
-    pub(crate) async fn follow(self, tables: Tables) {
-        let mut endpoints = tables.endpoints.read.changes();
-        let mut rules = tables.rules.read.changes();
-        let mut remotes = tables.remote_clusters.read.changes();
-        let mut alarms = tables.alarms.read.changes();
+    pub(crate) async fn follow(self, tables: Readers) {
+        let mut endpoints = tables.endpoints.changes();
+        let mut rules = tables.rules.changes();
+        let mut remotes = tables.remote_clusters.changes();
+        let mut alarms = tables.alarms.changes();
         let mut known: BTreeMap<EndpointId, RowRef<Endpoint>> = BTreeMap::new();
         let mut ready: BTreeMap<String, bool> = BTreeMap::new();
         loop {
@@ -227,10 +227,10 @@ mod tests {
 
     #[tokio::test]
     async fn an_endpoint_s_life_is_told_with_reasons_and_outlives_it() {
-        let tables = Tables::new(&Database::default());
+        let tables = crate::database::Tables::new(&Database::default());
         let (history, write) = (History::default(), tables.endpoints.write.clone());
         let mut events = history.subscribe();
-        let following = history.clone().follow(tables.clone());
+        let following = history.clone().follow(tables.readers());
         let life = async {
             let step = || tokio::time::sleep(Duration::from_millis(20));
             step().await;

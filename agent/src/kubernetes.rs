@@ -11,10 +11,10 @@ use model::Node;
 use runtime::Tasks;
 use serde_json::{Value, json};
 use statedb::{Change, Database, Reader, Row, Snapshot, Writer};
-use tables::{Endpoint, EndpointState, NodeObjectKind};
+use tables::{Alarm, Endpoint, EndpointState, NodeObjectKind};
 
 pub(crate) use self::warnings::Lacks;
-use crate::database::Tables;
+use crate::database::Readers;
 
 /// Shortest interval between two updates. Each looks at all pods of the node, and pods often come many at a time.
 const INTERVAL: Duration = Duration::from_secs(1);
@@ -37,18 +37,18 @@ pub(crate) struct Inputs {
     pub(crate) connection: Connection,
     pub(crate) options: KubernetesOptions,
     pub(crate) own: Node,
-    pub(crate) tables: Tables,
+    pub(crate) tables: Readers,
+    pub(crate) alarms: Writer<Alarm>,
     pub(crate) lacks: Lacks,
 }
 
 pub(crate) fn start(tasks: &Tasks, database: &Database, inputs: Inputs) {
-    let reconcile =
-        |name, rows| write::reconcile(name, inputs.connection.clone(), rows, inputs.tables.alarms.write.clone());
+    let reconcile = |name, rows| write::reconcile(name, inputs.connection.clone(), rows, inputs.alarms.clone());
     let (objects, rows) = database.table();
     tasks.spawn("k8s-write-objects", reconcile("objects", rows));
     let (events, rows) = statedb::table();
     tasks.spawn("k8s-write-events", reconcile("events", rows));
-    tasks.spawn("k8s-warnings", warnings::run(inputs.tables.clone(), inputs.lacks, events));
+    tasks.spawn("k8s-warnings", warnings::run(inputs.tables.clone(), inputs.lacks, inputs.alarms.clone(), events));
     let (writer, observed) = statedb::table();
     let kinds = WatchedKind::written_by_agent(&inputs.own.name, !inputs.options.disable_endpoint_crd);
     tasks.spawn("k8s-own-objects", k8s::observe(inputs.connection.clone(), kinds, only_path, writer));
@@ -69,10 +69,10 @@ fn only_path(kind: &'static str, object: &mut Value) -> Option<String> {
 
 impl Inputs {
     async fn run(self, observed: Reader<Observed>, writes: Writer<Write>) {
-        let Tables { nodes, node_objects, pods, endpoints, .. } = &self.tables;
-        pods.read.wait_for(Snapshot::is_initialised).await;
-        let (mut nodes, mut node_objects) = (nodes.read.watch(), node_objects.read.watch());
-        let (mut pods, mut endpoints) = (pods.read.watch(), endpoints.read.watch());
+        let Readers { nodes, node_objects, pods, endpoints, .. } = &self.tables;
+        pods.wait_for(Snapshot::is_initialised).await;
+        let (mut nodes, mut node_objects) = (nodes.watch(), node_objects.watch());
+        let (mut pods, mut endpoints) = (pods.watch(), endpoints.watch());
         let mut existing = observed.changes();
         loop {
             let (changes, observed) = existing.drain_with_snapshot();
@@ -104,13 +104,13 @@ impl Inputs {
 
     /// The objects of this node; `None` while Kubernetes does not know the node.
     fn objects(&self, observed: &Snapshot<Observed>) -> Option<Vec<Write>> {
-        let (nodes, node_objects) = (self.tables.nodes.read.snapshot(), self.tables.node_objects.read.snapshot());
+        let (nodes, node_objects) = (self.tables.nodes.snapshot(), self.tables.node_objects.snapshot());
         let node = &nodes.get(&(self.own.cluster.clone(), self.own.name.clone()))?.node;
         let uid = &node_objects.get(&(self.own.name.clone(), NodeObjectKind::Node))?.uid;
         let mut rows = vec![cilium_objects::node(node, uid)];
         rows.extend(self.options.annotate_k8s_node.then(|| cilium_objects::node_annotations(node)));
         if !self.options.disable_endpoint_crd {
-            let pods = self.tables.pods.read.snapshot();
+            let pods = self.tables.pods.snapshot();
             let object = |endpoint: &Endpoint| {
                 let pod = pods.get(&(endpoint.namespace.clone(), endpoint.pod_name.clone()))?;
                 if !pod.has_uid(endpoint.pod_uid.as_deref()) || endpoint.state == EndpointState::Disconnecting {
@@ -118,7 +118,7 @@ impl Inputs {
                 }
                 cilium_objects::endpoint(endpoint, &pod.details.object_uid, node)
             };
-            let endpoints = self.tables.endpoints.read.snapshot();
+            let endpoints = self.tables.endpoints.snapshot();
             rows.extend(endpoints.iter().filter_map(|row| object(row)));
             // A pod outlives its network when it ends. Objects of other versions and of Cilium cannot be observed.
             let has_none = |name: &str| endpoints.is_initialised() && endpoints.count("pod", name) == 0;

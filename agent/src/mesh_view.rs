@@ -11,9 +11,10 @@ use std::time::{Duration, UNIX_EPOCH};
 use api::{AgentState, MeshView, MeshViews, NodeView};
 use model::{ClusterName, NodeName};
 use reflector::Freshness;
+use statedb::Writer;
 use tables::{Answer, Export, NodeHealth, Reach};
 
-use crate::database::Tables;
+use crate::database::Readers;
 
 /// A view is compared once a second, or less often in a large cluster: all nodes together write at most 100 views per
 /// second, even while a remote cluster flaps.
@@ -24,22 +25,28 @@ const MIN_PAUSE: Duration = Duration::from_secs(1);
 const LIST: Duration = Duration::from_secs(3);
 
 /// Keeps this node's view in the table of exports. Runs until the future is dropped.
-pub(crate) async fn publish(cluster: ClusterName, node: NodeName, tables: Tables, freshness: Freshness) {
+pub(crate) async fn publish(
+    cluster: ClusterName,
+    node: NodeName,
+    tables: Readers,
+    exports: Writer<Export>,
+    freshness: Freshness,
+) {
     let key: Arc<str> = wire::own::mesh_view_key(&cluster, &node).into();
     let (mut core, mut published) = (core::Core::default(), None);
     loop {
         let ages = freshness.ages(runtime::now());
-        let rows = tables.remote_clusters.read.snapshot();
+        let rows = tables.remote_clusters.snapshot();
         let remotes = rows.iter().map(|row| clustermesh::describe(row, &ages, &[]));
         let view =
             core.handle_remotes(runtime::wall().duration_since(UNIX_EPOCH).unwrap_or_default().as_secs(), remotes);
         drop(rows);
         if published.as_ref() != Some(&view) {
             let value = serde_json::to_vec(&view).expect("a view is always JSON").into();
-            tables.exports.write.upsert(Export { key: Arc::clone(&key), value, leased: true });
+            exports.upsert(Export { key: Arc::clone(&key), value, leased: true });
             published = Some(view);
         }
-        let nodes = tables.nodes.read.snapshot().count("cluster", cluster.as_str());
+        let nodes = tables.nodes.snapshot().count("cluster", cluster.as_str());
         runtime::sleep(MIN_PAUSE.max(PAUSE_PER_NODE * nodes as u32)).await;
     }
 }
@@ -47,7 +54,7 @@ pub(crate) async fn publish(cluster: ClusterName, node: NodeName, tables: Tables
 /// Returns the view of each node of this cluster.
 pub(crate) async fn read(
     store: &dyn kvstore::Backend,
-    tables: &Tables,
+    tables: &Readers,
     cluster: &ClusterName,
     own: &NodeName,
 ) -> MeshViews {
@@ -57,8 +64,8 @@ pub(crate) async fn read(
         Err(_) => Err(format!("the store does not answer within {LIST:?}")),
     };
     let values: BTreeMap<_, _> = listed.iter().flatten().map(|kv| (&kv.key[..], &kv.value[..])).collect();
-    let (nodes, probes) = (tables.nodes.read.snapshot(), tables.node_health.read.snapshot());
-    let exports = tables.exports.read.snapshot();
+    let (nodes, probes) = (tables.nodes.snapshot(), tables.node_health.snapshot());
+    let exports = tables.exports.snapshot();
     let view_of = |name: &NodeName| {
         let key: Arc<str> = wire::own::mesh_view_key(cluster, name).into();
         let (agent, value) = match name == own {

@@ -64,14 +64,14 @@ impl StatusMetrics {
             gauge("causeway_controller_backlog", "Items that wait in a controller", &["name"], backlog),
             gauge("cilium_ip_addresses", "Addresses of pods in use", &["family"], used),
             gauge("cilium_ipam_capacity", "Addresses that pods can have", &["family"], capacity),
-            gauge("cilium_nodes_all_num", "Nodes of every cluster", &[], one(tables.nodes.read.snapshot().len())),
-            gauge("causeway_alarms", "Alarms that are on", &[], one(tables.alarms.read.snapshot().len())),
+            gauge("cilium_nodes_all_num", "Nodes of every cluster", &[], one(tables.nodes.snapshot().len())),
+            gauge("causeway_alarms", "Alarms that are on", &[], one(tables.alarms.snapshot().len())),
             gauge("causeway_tasks", "Tasks that run", &[], one(health.tasks.names().len())),
         ]
     }
 
     fn endpoints(&self) -> Vec<MetricFamily> {
-        let rows = self.health.tables.endpoints.read.snapshot();
+        let rows = self.health.tables.endpoints.snapshot();
         let rows: Vec<_> = rows.iter().filter(|row| !row.is_health()).collect();
         let states = [
             EndpointState::WaitingForIdentity,
@@ -91,7 +91,7 @@ impl StatusMetrics {
     }
 
     fn identities(&self) -> Vec<MetricFamily> {
-        let rows = self.health.tables.identities.read.snapshot();
+        let rows = self.health.tables.identities.snapshot();
         let reserved = rows.iter().take_while(|row| row.id.is_reserved()).count();
         let types = [("reserved", reserved), ("cluster_local", rows.len() - reserved)];
         let types = types.map(|(kind, count)| (vec![kind.to_owned()], count as f64)).into();
@@ -109,12 +109,12 @@ impl StatusMetrics {
 
     fn policy(&self) -> Vec<MetricFamily> {
         let tables = &self.health.tables;
-        let rules = tables.rules.read.snapshot();
+        let rules = tables.rules.snapshot();
         let objects: std::collections::BTreeSet<_> = rules
             .iter()
             .map(|row| (row.rule.resource.kind, &row.rule.resource.namespace, &row.rule.resource.name))
             .collect();
-        let endpoints = tables.endpoints.read.snapshot();
+        let endpoints = tables.endpoints.snapshot();
         let enforcement = |row: &tables::Endpoint| {
             let on = |direction| row.identity.is_some_and(|set| crate::api_server::enforced(tables, set, direction));
             match (on(Direction::Ingress), on(Direction::Egress)) {
@@ -127,7 +127,7 @@ impl StatusMetrics {
         let mut counts = std::collections::BTreeMap::from([("both", 0), ("egress", 0), ("ingress", 0), ("none", 0)]);
         endpoints.iter().for_each(|row| *counts.entry(enforcement(row)).or_default() += 1);
         let counts = counts.into_iter().map(|(kind, count)| (vec![kind.to_owned()], f64::from(count))).collect();
-        let selectors = tables.selectors.read.snapshot();
+        let selectors = tables.selectors.snapshot();
         let widest = selectors.iter().map(|row| row.identities.len()).max().unwrap_or_default();
         let help = "Identities that the widest selector in use selects";
         vec![
@@ -212,7 +212,7 @@ impl StatusMetrics {
         if self.health.probes.is_none() {
             return Vec::new();
         }
-        let rows = self.health.tables.node_health.read.snapshot();
+        let rows = self.health.tables.node_health.snapshot();
         let node = self.health.node.rsplit('/').next().unwrap_or_default();
         let mut samples: Vec<Sample> = Vec::new();
         for kind in ["node", "endpoint"] {
@@ -290,11 +290,11 @@ impl StatusMetrics {
         let connection = health.store.client.connection_status();
         let tables = &health.tables;
         let synced = [
-            initial("nodes/v1", &tables.nodes.read, health),
-            initial("ip/v1", &tables.ips.read, health),
-            initial("identities/v1", &tables.identities.read, health),
-            initial("services/v1", &tables.global_services.read, health),
-            initial("endpointslices/v1", &tables.remote_slices.read, health),
+            initial("nodes/v1", &tables.nodes, health),
+            initial("ip/v1", &tables.ips, health),
+            initial("identities/v1", &tables.identities, health),
+            initial("services/v1", &tables.global_services, health),
+            initial("endpointslices/v1", &tables.remote_slices, health),
         ];
         let beats = health.store.cluster.freshness.heartbeats(runtime::now()).into_iter();
         let beats = beats.map(|(cluster, age)| (vec![cluster.to_string()], age.as_secs_f64()));
@@ -340,7 +340,7 @@ impl StatusMetrics {
 fn initial<R: Row>(scope: &str, table: &Reader<R>, health: &Health) -> Vec<Sample> {
     let rows = table.snapshot();
     let own = (scope != "services/v1").then(|| (health.cluster.to_string(), tables::KVSTORE.to_owned()));
-    let remotes = health.tables.remote_clusters.read.snapshot();
+    let remotes = health.tables.remote_clusters.snapshot();
     let remotes = remotes.iter().map(|row| (row.name.to_string(), format!("clustermesh/{}", row.name)));
     let sample = |(cluster, source): (String, String)| {
         let done = !rows.pending().any(|pending| pending == source);

@@ -11,7 +11,7 @@ use reflector::{Mark, Propagation};
 use statedb::Change;
 use tokio::sync::watch;
 
-use crate::database::Tables;
+use crate::database::Readers;
 
 /// Ends the measurement of a row when the kernel has accepted it.
 pub(crate) struct Arrivals(pub(crate) Propagation);
@@ -32,12 +32,12 @@ impl datapath::Listener for Arrivals {
 
 /// Measures identities. Runs until the future is dropped.
 pub(crate) async fn identities(
-    tables: Tables,
+    tables: Readers,
     mut kernel: watch::Receiver<datapath::Status>,
     propagation: Propagation,
 ) {
-    let mut changes = tables.identities.read.changes();
-    let mut progress = tables.progress.read.watch();
+    let mut changes = tables.identities.changes();
+    let mut progress = tables.progress.watch();
     // By the revision of table `identities` that policy must have processed.
     let mut open: BTreeMap<u64, (Instant, Vec<ClusterName>)> = BTreeMap::new();
     loop {
@@ -54,7 +54,7 @@ pub(crate) async fn identities(
         if !clusters.is_empty() {
             open.insert(rows.revision(), (Instant::now(), clusters));
         }
-        let reached = tables.progress.read.snapshot().get(&()).map(|row| (row.identities, row.policy_map));
+        let reached = tables.progress.snapshot().get(&()).map(|row| (row.identities, row.policy_map));
         let in_kernel = kernel.borrow_and_update().policy_revision;
         if let Some((identities, _)) = reached.filter(|(_, policy_map)| in_kernel >= *policy_map) {
             let later = open.split_off(&(identities + 1));

@@ -8,18 +8,18 @@ use runtime::{Readiness, Tasks};
 use statedb::Snapshot;
 use tokio::sync::watch;
 
-use crate::database::Tables;
+use crate::database::Readers;
 
 /// Adds the conditions of readiness, and starts the tasks that fulfil them.
 pub(crate) fn start(
     tasks: &Tasks,
     readiness: &Readiness,
-    tables: &Tables,
+    tables: &Readers,
     store: Arc<Client>,
     datapath: watch::Receiver<Status>,
 ) {
     let ready = readiness.condition("kvstore");
-    let (nodes, ips, identities) = (tables.nodes.read.clone(), tables.ips.read.clone(), tables.identities.read.clone());
+    let (nodes, ips, identities) = (tables.nodes.clone(), tables.ips.clone(), tables.identities.clone());
     tasks.spawn_finite("ready-kvstore", async move {
         tables::own_store_listed(&nodes).await;
         tables::own_store_listed(&ips).await;
@@ -28,7 +28,7 @@ pub(crate) fn start(
         ready.ready();
     });
     let ready = readiness.condition("kubernetes objects");
-    let services = tables.services.read.clone();
+    let services = tables.services.clone();
     tasks.spawn_finite("ready-k8s", async move {
         services.wait_for(Snapshot::is_initialised).await;
         ready.ready();

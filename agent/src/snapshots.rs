@@ -10,10 +10,10 @@ use std::time::Duration;
 use model::ClusterName;
 use reflector::{Persist, SnapshotError};
 use runtime::{Backoff, Tasks};
-use statedb::{RowRef, Table};
+use statedb::{Reader, RowRef};
 use tables::RemoteCluster;
 
-use crate::database::Tables;
+use crate::database::{Readers, Tables};
 
 /// Shortest and longest pause between two saves for newly complete clusters. It doubles each time, because the clusters
 /// of a large mesh complete one after another.
@@ -35,9 +35,9 @@ pub(crate) fn restore(folder: &Path, tables: &Tables) {
 
 /// Saves the current rows. An agent that ends calls this, because its last changes may not be on disk yet, and the
 /// store may be down at the next start.
-pub(crate) fn save_all(folder: &Path, tables: &Tables) {
-    fn one<R: Persist>(folder: &Path, table: &Table<R>) {
-        if let Err(error) = reflector::save(folder, &table.read) {
+pub(crate) fn save_all(folder: &Path, tables: &Readers) {
+    fn one<R: Persist>(folder: &Path, table: &Reader<R>) {
+        if let Err(error) = reflector::save(folder, table) {
             tracing::error!(
                 table = R::TABLE,
                 error = runtime::chain(&error),
@@ -55,9 +55,9 @@ pub(crate) fn save_all(folder: &Path, tables: &Tables) {
 }
 
 /// Starts the tasks that save rows.
-pub(crate) fn save(tasks: &Tasks, folder: &Path, tables: &Tables) {
-    fn one<R: Persist>(tasks: &Tasks, folder: &Path, table: &Table<R>) {
-        tasks.spawn("save-snapshot", reflector::save_loop(folder.to_owned(), table.read.clone()));
+pub(crate) fn save(tasks: &Tasks, folder: &Path, tables: &Readers) {
+    fn one<R: Persist>(tasks: &Tasks, folder: &Path, table: &Reader<R>) {
+        tasks.spawn("save-snapshot", reflector::save_loop(folder.to_owned(), table.clone()));
     }
     one(tasks, folder, &tables.nodes);
     one(tasks, folder, &tables.identities);
@@ -71,21 +71,21 @@ pub(crate) fn save(tasks: &Tasks, folder: &Path, tables: &Tables) {
 }
 
 /// Saves once when our own store has been listed for the first time.
-async fn save_own(folder: PathBuf, tables: Tables) {
-    tables::own_store_listed(&tables.nodes.read).await;
-    tables::own_store_listed(&tables.identities.read).await;
-    tables::own_store_listed(&tables.ips.read).await;
-    tables::own_store_listed(&tables.service_addresses.read).await;
-    tables::own_store_listed(&tables.service_exposures.read).await;
+async fn save_own(folder: PathBuf, tables: Readers) {
+    tables::own_store_listed(&tables.nodes).await;
+    tables::own_store_listed(&tables.identities).await;
+    tables::own_store_listed(&tables.ips).await;
+    tables::own_store_listed(&tables.service_addresses).await;
+    tables::own_store_listed(&tables.service_exposures).await;
     save_now(&folder, &tables).await;
 }
 
 /// Saves each time another remote cluster is complete.
-async fn save_remotes(folder: PathBuf, tables: Tables) {
+async fn save_remotes(folder: PathBuf, tables: Readers) {
     let (mut saved, mut pause) = (BTreeSet::<ClusterName>::new(), Backoff::new(PAUSE.0, PAUSE.1));
     loop {
         let is_new = |row: &RowRef<RemoteCluster>| row.is_ready() && !saved.contains(&row.name);
-        let remotes = tables.remote_clusters.read.wait_for(|rows| rows.iter().any(is_new)).await;
+        let remotes = tables.remote_clusters.wait_for(|rows| rows.iter().any(is_new)).await;
         let start = runtime::now();
         save_now(&folder, &tables).await;
         // A cluster that reconnects does not count as new. One that was removed and added again does.
@@ -95,7 +95,7 @@ async fn save_remotes(folder: PathBuf, tables: Tables) {
     }
 }
 
-async fn save_now(folder: &Path, tables: &Tables) {
+async fn save_now(folder: &Path, tables: &Readers) {
     let (folder, tables) = (folder.to_owned(), tables.clone());
     if let Err(error) = tokio::task::spawn_blocking(move || save_all(&folder, &tables)).await {
         tracing::error!(%error, "saving rows failed");
@@ -180,7 +180,7 @@ mod tests {
             assert_eq!(after(5000).await, 3, "that is left to the loop that saves changes");
         };
         tokio::select! {
-            () = save_remotes(folder.path().to_owned(), tables.clone()) => {}
+            () = save_remotes(folder.path().to_owned(), tables.readers()) => {}
             () = story => {}
         }
     }

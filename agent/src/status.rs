@@ -16,7 +16,7 @@ use parking_lot::Mutex;
 use runtime::{Readiness, Tasks};
 use tokio::sync::watch;
 
-use crate::database::Tables;
+use crate::database::Readers;
 use crate::store::Store;
 
 pub(crate) use maps::MapUses;
@@ -35,7 +35,7 @@ pub(crate) struct Health {
     pub(crate) readiness: Readiness,
     pub(crate) datapath: watch::Receiver<datapath::Status>,
     pub(crate) store: Store,
-    pub(crate) tables: Tables,
+    pub(crate) tables: Readers,
     pub(crate) tasks: Tasks,
     pub(crate) ipam: Arc<Mutex<ipam::Ipam>>,
     pub(crate) maps: MapUses,
@@ -47,7 +47,7 @@ impl Health {
     /// Returns the complete status.
     pub(crate) async fn healthz(&self) -> Healthz {
         let (kvstore, kvstore_detail) = self.kvstore().await;
-        let snapshot = self.tables.alarms.read.snapshot();
+        let snapshot = self.tables.alarms.snapshot();
         let alarms = snapshot.iter().map(|alarm| format!("{}: {}", alarm.name, alarm.message)).collect();
         let mut health = Healthz {
             cilium: Status { state: State::Ok, msg: format!("causeway {}", env!("CARGO_PKG_VERSION")) },
@@ -100,7 +100,7 @@ impl Health {
     }
 
     fn rejected(&self) -> Vec<RejectedCount> {
-        let rows = self.tables.rejected.read.snapshot();
+        let rows = self.tables.rejected.snapshot();
         let clusters: std::collections::BTreeSet<_> = rows.iter().map(|row| row.cluster.clone()).collect();
         let count = |cluster: &model::ClusterName| rows.count("cluster", cluster.as_str());
         clusters.iter().map(|cluster| RejectedCount { cluster: cluster.to_string(), keys: count(cluster) }).collect()

@@ -134,7 +134,13 @@ fn publish_own(tasks: &Tasks, args: &Args, own: &Node, tables: &Tables, cluster:
         cluster: own.cluster.clone(),
         node: own.name.clone(),
     });
-    let view = mesh_view::publish(own.cluster.clone(), own.name.clone(), tables.clone(), cluster.freshness.clone());
+    let view = mesh_view::publish(
+        own.cluster.clone(),
+        own.name.clone(),
+        tables.readers(),
+        tables.exports.write.clone(),
+        cluster.freshness.clone(),
+    );
     tasks.spawn("export-own", async move {
         // Publish nothing before this machine is registered as the node.
         if registered.await.is_err() {

@@ -32,7 +32,7 @@ pub(super) async fn examination(
     Query(wait): Query<Wait>,
 ) -> Result<Json<api::Examinations>, Failure> {
     let cluster = &shared.health.cluster;
-    let nodes = shared.tables.nodes.read.snapshot();
+    let nodes = shared.tables.nodes.snapshot();
     let names = nodes.by("cluster", cluster.as_str()).map(|row| row.node.name.to_string()).collect();
     drop(nodes);
     let limit = Duration::from_secs(wait.timeout.min(MAX_TIMEOUT));

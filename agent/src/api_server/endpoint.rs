@@ -14,13 +14,13 @@ use model::{
 use tables::{Endpoint, EndpointState, MacAddr, PolicyKey, PolicyVerdict};
 
 use super::{Failure, Shared};
-use crate::database::Tables;
+use crate::database::Readers;
 
 /// Longest time that a delete waits until the datapath has removed the endpoint. After it, the addresses stay reserved.
 const LET_GO: Duration = Duration::from_secs(5);
 
 pub(super) async fn list(State(shared): State<Arc<Shared>>) -> Json<Vec<api::Endpoint>> {
-    let snapshot = shared.tables.endpoints.read.snapshot();
+    let snapshot = shared.tables.endpoints.snapshot();
     Json(snapshot.iter().filter(|row| !row.is_health()).map(|row| show(&shared, row)).collect())
 }
 
@@ -67,7 +67,7 @@ pub(super) async fn create(
         };
         Failure::new(status, error)
     })?;
-    let row = shared.tables.endpoints.read.snapshot().get(&id).cloned();
+    let row = shared.tables.endpoints.snapshot().get(&id).cloned();
     let row = row.ok_or_else(|| Failure::not_found(format!("endpoint {id} was deleted at once")))?;
     Ok((StatusCode::CREATED, Json(show(&shared, &row))))
 }
@@ -108,7 +108,7 @@ pub(super) async fn disconnect(shared: &Shared, id: &str) -> Result<(), Failure>
         }
     };
     shared.endpoints.delete(row.id).await;
-    let gone = shared.tables.realized.read.wait_for(|realized| realized.get(&row.id).is_none());
+    let gone = shared.tables.realized.wait_for(|realized| realized.get(&row.id).is_none());
     if tokio::time::timeout(LET_GO, gone).await.is_err() {
         tracing::error!(endpoint = %row.id, "the datapath still uses a deleted endpoint: its addresses stay reserved");
         return Err(Failure::new(
@@ -147,7 +147,7 @@ pub(super) async fn health(
     if row.state != EndpointState::Ready {
         problems.push(format!("its state is {}", row.state));
     }
-    let realized = shared.tables.realized.read.snapshot().get(&row.id).map(|realized| realized.identity);
+    let realized = shared.tables.realized.snapshot().get(&row.id).map(|realized| realized.identity);
     let enforced = realized.is_some() && realized == row.identity;
     if !enforced {
         let is = realized.map_or_else(|| "none".to_owned(), |identity| identity.to_string());
@@ -188,7 +188,7 @@ pub(super) async fn health(
 /// Finds an endpoint by `7`, `cilium-local:7`, `container-id:<id>`, `cni-attachment-id:<id>:<interface>` or
 /// `pod-name:<namespace>:<name>`.
 fn find(shared: &Shared, id: &str) -> Result<statedb::RowRef<Endpoint>, Failure> {
-    let snapshot = shared.tables.endpoints.read.snapshot();
+    let snapshot = shared.tables.endpoints.snapshot();
     let (kind, rest) = id.split_once(':').unwrap_or(("cilium-local", id));
     let found = match kind {
         "cilium-local" => {
@@ -244,8 +244,8 @@ fn show(shared: &Shared, row: &Endpoint) -> api::Endpoint {
 }
 
 /// Returns whether policy is enforced in a direction: it is, unless all packets of all peers are allowed.
-pub(crate) fn enforced(tables: &Tables, set: NumericIdentity, direction: Direction) -> bool {
-    let rows = tables.policy_map.read.snapshot();
+pub(crate) fn enforced(tables: &Readers, set: NumericIdentity, direction: Direction) -> bool {
+    let rows = tables.policy_map.snapshot();
     let mut own = rows.range(|key| (key.set, key.direction).cmp(&(set, direction)));
     rows.get(&PolicyKey { set, direction, remote: NumericIdentity::UNKNOWN, port: PortPrefix::ALL }).is_none()
         || own.any(|row| row.verdict != PolicyVerdict::Allow)

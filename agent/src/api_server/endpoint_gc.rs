@@ -20,8 +20,7 @@ pub(crate) async fn run(shared: Arc<Shared>, mut netlink: Netlink) {
     loop {
         runtime::sleep(INTERVAL).await;
         let before = std::mem::take(&mut missed);
-        let rows: Vec<_> =
-            shared.tables.endpoints.read.snapshot().iter().filter(|row| !row.is_health()).cloned().collect();
+        let rows: Vec<_> = shared.tables.endpoints.snapshot().iter().filter(|row| !row.is_health()).cloned().collect();
         for row in rows {
             // An error of the kernel does not prove that the interface is gone.
             if restore::has_interface(&row, &mut netlink).unwrap_or(true) {

@@ -76,7 +76,7 @@ fn behind_service(
     party: Found,
     port: PortProto,
 ) -> Result<Vec<(Found, PortProto, Option<String>)>, String> {
-    let frontends = shared.tables.frontends.read.snapshot();
+    let frontends = shared.tables.frontends.snapshot();
     let at = party.ip.map(|ip| model::L3n4Addr::new(ip, port.port, port.proto));
     let Some(frontend) = at.and_then(|at| frontends.get(&at)) else {
         let service =
@@ -169,7 +169,7 @@ fn direction(
             format!("cluster {cluster} applies its own policies: run `causeway policy explain` on a node there");
         return plain(TraceVerdict::Elsewhere, reason);
     }
-    let rules = shared.tables.rules.read.snapshot();
+    let rules = shared.tables.rules.snapshot();
     let question = Question {
         subject: host.clone().unwrap_or_else(|| subject.party.clone()),
         direction,
@@ -178,7 +178,7 @@ fn direction(
         request: None,
     };
     let explained = explain(&question, rules.iter().map(|row| &row.rule), &shared.policy);
-    let refused = shared.tables.refused_policies.read.snapshot();
+    let refused = shared.tables.refused_policies.snapshot();
     let refused = refused.iter().map(|row| &**row).filter(|row| is_meant_for(row, &subject.party.labels, direction));
     let mut answer = in_words(&question, explained, &refused.collect::<Vec<_>>());
     answer.missing = crate::partial_policies::lines(&rules, &question.subject.labels, direction);

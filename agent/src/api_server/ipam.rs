@@ -75,7 +75,7 @@ pub(super) async fn release(State(shared): State<Arc<Shared>>, Path(ip): Path<St
     let bad = |_| Failure::new(StatusCode::BAD_REQUEST, format!("{ip:?} is not an address"));
     let ip: IpAddr = ip.parse().map_err(bad)?;
     // An endpoint's address is released only with the endpoint. Otherwise the next owner would get its traffic.
-    if let Some(holder) = shared.tables.endpoints.read.snapshot().iter().find(|row| row.ips().any(|held| held == ip)) {
+    if let Some(holder) = shared.tables.endpoints.snapshot().iter().find(|row| row.ips().any(|held| held == ip)) {
         return Err(Failure::new(StatusCode::CONFLICT, format!("{ip} is in use by endpoint {}", holder.id)));
     }
     match shared.ipam.lock().release(ip).map_err(|error| failure(&error))? {
@@ -102,11 +102,11 @@ async fn pools(shared: &Shared, owner: &str) -> PoolNames {
     let pod = owner.split(':').next().and_then(|pod| pod.split_once('/'));
     let Some((namespace, name)) = pod.filter(|_| shared.of_pools) else { return names };
     let key = (namespace.into(), name.into());
-    let pods = &shared.tables.pods.read;
+    let pods = &shared.tables.pods;
     // The Pod object may arrive a moment later than the request.
     tokio::time::timeout(POD, pods.wait_for(|pods| pods.get(&key).is_some())).await.ok();
     let of_pod = pods.snapshot().get(&key).map(|pod| pod.pools.clone()).unwrap_or_default();
-    let namespaces = shared.tables.namespaces.read.snapshot();
+    let namespaces = shared.tables.namespaces.snapshot();
     let of_namespace = namespaces.get(&key.0).map(|namespace| namespace.pools.clone()).unwrap_or_default();
     if let Some(pool) = of_pod.ipv4.or(of_namespace.ipv4) {
         names.ipv4 = pool;

@@ -11,7 +11,7 @@ use crate::refused_policies::{Effect, Node, full_name, place, sentence, title};
 
 pub(super) async fn list(State(shared): State<Arc<Shared>>) -> Json<Vec<api::RefusedPolicy>> {
     let tables = &shared.tables;
-    let mut node = Node::new(tables.endpoints.read.snapshot(), &tables.rules.read.snapshot(), &shared.policy);
+    let mut node = Node::new(tables.endpoints.snapshot(), &tables.rules.snapshot(), &shared.policy);
     let mut show = |policy: &RefusedPolicy| {
         let effect = node.effect(policy);
         let meanwhile = sentence(policy, &effect);
@@ -28,7 +28,7 @@ pub(super) async fn list(State(shared): State<Arc<Shared>>) -> Json<Vec<api::Ref
             open_egress: open.egress,
         }
     };
-    Json(tables.refused_policies.read.snapshot().iter().map(|policy| show(policy)).collect())
+    Json(tables.refused_policies.snapshot().iter().map(|policy| show(policy)).collect())
 }
 
 /// Describes a refused policy in one line of an explanation.

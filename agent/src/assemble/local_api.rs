@@ -44,7 +44,7 @@ pub(super) fn serve(base: Base<'_>, parts: Parts, netlink: Netlink) -> Result<()
         readiness: readiness.clone(),
         datapath: status,
         store,
-        tables: tables.clone(),
+        tables: tables.readers(),
         tasks: tasks.clone(),
         ipam: Arc::clone(&pods.ipam),
         maps: status::MapUses::new(&args.bpf_root),
@@ -65,7 +65,7 @@ pub(super) fn serve(base: Base<'_>, parts: Parts, netlink: Netlink) -> Result<()
         of_pools: pod_ranges::of_pools(args),
         endpoints: pods.endpoints,
         names,
-        tables: tables.clone(),
+        tables: tables.readers(),
         health,
         prober,
     });
@@ -85,7 +85,7 @@ pub(super) fn serve(base: Base<'_>, parts: Parts, netlink: Netlink) -> Result<()
 
 fn serve_monitor(Base { process, args, tables, .. }: Base<'_>, packets: Events) -> Result<History> {
     let history = History::default();
-    process.tasks.spawn("history", history.clone().follow(tables.clone()));
+    process.tasks.spawn("history", history.clone().follow(tables.readers()));
     let sources = monitor::Sources {
         packets,
         history: history.clone(),

@@ -8,7 +8,7 @@ use futures_util::future::join_all;
 use health::{NodeKey, PathOptions, Target};
 use model::{AddressKind, Node, Prefix};
 
-use crate::database::Tables;
+use crate::database::Readers;
 use crate::node_health::EndpointNamespace;
 
 /// Nodes probed in each cluster, and in all clusters together unless there are more clusters than that.
@@ -24,14 +24,14 @@ pub(crate) struct Prober {
 }
 
 impl Prober {
-    pub(crate) async fn probe(&self, tables: &Tables) -> DataPaths {
-        let nodes: Vec<_> = tables.nodes.read.snapshot().iter().map(|row| Arc::clone(&row.node)).collect();
+    pub(crate) async fn probe(&self, tables: &Readers) -> DataPaths {
+        let nodes: Vec<_> = tables.nodes.snapshot().iter().map(|row| Arc::clone(&row.node)).collect();
         let own = nodes.iter().find(|node| (&node.cluster, &node.name) == (&self.own.0, &self.own.1));
         let Some(own) = own else { return DataPaths::default() };
         let peers = join_all(sample(own, &nodes).into_iter().map(|node| self.path(own, node))).await;
         let mut found: BTreeMap<String, Vec<String>> = BTreeMap::new();
         // Remote nodes whose ranges overlap are refused, so they are not in the table.
-        let rejected = tables.rejected.read.snapshot();
+        let rejected = tables.rejected.snapshot();
         let is_overlap = |error: &str| ["overlaps", "belongs to", "holds"].iter().any(|word| error.contains(word));
         let refused = rejected.iter().filter(|row| is_overlap(&row.error));
         let refused = refused.map(|row| (&row.cluster, format!("a key is ignored: {}", row.error)));

@@ -10,7 +10,7 @@ use k8s::write::{ObjectRef, Write, warning};
 use statedb::{Row, Writer};
 use tables::{Alarm, Pod};
 
-use crate::database::Tables;
+use crate::database::Readers;
 
 /// Interval between two checks. A warning needs two in a row, because the status of a Pod lags behind its sandbox.
 const INTERVAL: Duration = Duration::from_secs(10);
@@ -45,8 +45,7 @@ pub(crate) struct Lacks {
 }
 
 /// Runs until the future is dropped.
-pub(super) async fn run(tables: Tables, lacks: Lacks, events: Writer<Write>) {
-    let alarms = &tables.alarms.write;
+pub(super) async fn run(tables: Readers, lacks: Lacks, alarms: Writer<Alarm>, events: Writer<Write>) {
     // The keys of the alarms and Events that the last check found.
     let mut before: BTreeSet<(Arc<str>, Arc<str>)> = BTreeSet::new();
     loop {
@@ -75,21 +74,21 @@ async fn has_kube_proxy() -> bool {
     matches!(tokio::time::timeout(Duration::from_secs(1), connect).await, Ok(Ok(_)))
 }
 
-fn check(tables: &Tables, lacks: Lacks) -> Vec<(Alarm, Write)> {
+fn check(tables: &Readers, lacks: Lacks) -> Vec<(Alarm, Write)> {
     let mut found = Vec::new();
     let mut warn = |about: ObjectRef<'_>, name: &str, (reason, text): Warning| {
         let alarm =
             Alarm::notice(format!("k8s/{}/{name}/{reason}", about.kind), format!("{} {name}: {text}", about.kind));
         found.push((alarm.with_cause(reason), warning(about, reason, text, runtime::wall())));
     };
-    for node in tables.node_objects.read.snapshot().iter() {
+    for node in tables.node_objects.snapshot().iter() {
         let about =
             ObjectRef { api_version: "v1", kind: "Node", namespace: "", name: node.name.as_str(), uid: &node.uid };
         let warnings = [lacks.masquerading.then_some(NO_MASQUERADING), lacks.host_services.then_some(NO_HOST_SERVICES)];
         warnings.into_iter().flatten().for_each(|warning| warn(about, about.name, warning));
     }
-    let endpoints = tables.endpoints.read.snapshot();
-    for pod in tables.pods.read.snapshot().iter().filter(|pod| pod.details.is_on_pod_network) {
+    let endpoints = tables.endpoints.snapshot();
+    for pod in tables.pods.snapshot().iter().filter(|pod| pod.details.is_on_pod_network) {
         let Pod { namespace, name, details, .. } = &**pod;
         let about = ObjectRef { api_version: "v1", kind: "Pod", namespace, name, uid: &details.object_uid };
         let name = format!("{namespace}/{name}");

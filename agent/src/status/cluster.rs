@@ -14,7 +14,7 @@ const SHOWN: usize = 10;
 impl Health {
     /// Returns all nodes, our own first.
     pub(crate) fn cluster(&self) -> api::ClusterHealth {
-        let rows = self.tables.node_health.read.snapshot();
+        let rows = self.tables.node_health.snapshot();
         let (own, others): (Vec<_>, Vec<_>) = rows.iter().map(|row| node(row)).partition(|row| row.name == self.node);
         let interval = self.probes.map(|frequency| frequency.interval(rows.len()));
         api::ClusterHealth {
@@ -28,7 +28,7 @@ impl Health {
     /// Returns the counts and the unreachable nodes; `None` if nodes are not probed.
     pub(super) fn cluster_summary(&self) -> Option<api::HealthSummary> {
         self.probes?;
-        let rows = self.tables.node_health.read.snapshot();
+        let rows = self.tables.node_health.snapshot();
         let down = |row: &NodeHealth| {
             let endpoint = row.endpoint.as_ref().map(|path| path.reach);
             row.host.reach == Reach::Unreachable || endpoint == Some(Reach::Unreachable)

@@ -27,17 +27,13 @@ impl Health {
             self.endpoints(),
             realizes(
                 "datapath-policy",
-                lag(tables.policy_map.read.snapshot().revision(), datapath.policy_revision),
+                lag(tables.policy_map.snapshot().revision(), datapath.policy_revision),
                 overflowed,
             ),
-            realizes(
-                "datapath-ipcache",
-                lag(tables.ipcache.read.snapshot().revision(), datapath.ipcache_revision),
-                None,
-            ),
+            realizes("datapath-ipcache", lag(tables.ipcache.snapshot().revision(), datapath.ipcache_revision), None),
             realizes(
                 "datapath-services",
-                lag(tables.frontends.read.snapshot().revision(), datapath.frontends_revision),
+                lag(tables.frontends.snapshot().revision(), datapath.frontends_revision),
                 None,
             ),
             realizes("datapath-endpoints", datapath.waiting, None),
@@ -47,8 +43,8 @@ impl Health {
 
     /// Counts label sets that wait for an identity number.
     fn identities(&self) -> Controller {
-        let grants = self.tables.grants.read.snapshot();
-        let requests = self.tables.requests.read.snapshot();
+        let grants = self.tables.grants.snapshot();
+        let requests = self.tables.requests.snapshot();
         let granted = |request: &tables::IdentityRequest| {
             grants.get(&request.labels).is_some_and(|row| matches!(row.grant, Grant::Identity(_)))
         };
@@ -63,7 +59,7 @@ impl Health {
 
     /// Counts endpoints that are not ready yet.
     fn endpoints(&self) -> Controller {
-        let rows = self.tables.endpoints.read.snapshot();
+        let rows = self.tables.endpoints.snapshot();
         let on_their_way = rows.iter().filter(|row| row.state != EndpointState::Ready).count();
         controller("endpoints", on_their_way, 0, None)
     }

@@ -14,10 +14,10 @@ impl Health {
         let now = runtime::now();
         let (ages, heartbeats) = (self.store.cluster.freshness.ages(now), self.store.cluster.freshness.heartbeats(now));
         let tables = &self.tables;
-        let (nodes, ips) = (tables.nodes.read.snapshot(), tables.ips.read.snapshot());
-        let (identities, services) = (tables.identities.read.snapshot(), tables.global_services.read.snapshot());
-        let slices = tables.remote_slices.read.snapshot();
-        let (remotes, rejected) = (tables.remote_clusters.read.snapshot(), tables.rejected.read.snapshot());
+        let (nodes, ips) = (tables.nodes.snapshot(), tables.ips.snapshot());
+        let (identities, services) = (tables.identities.snapshot(), tables.global_services.snapshot());
+        let slices = tables.remote_slices.snapshot();
+        let (remotes, rejected) = (tables.remote_clusters.snapshot(), tables.rejected.snapshot());
         let cluster = |row: &tables::RemoteCluster| {
             let name = row.name.as_str();
             RemoteCluster {

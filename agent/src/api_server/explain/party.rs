@@ -46,7 +46,7 @@ fn guess(shared: &Shared, text: &str) -> &'static str {
     }
     if text.parse::<u32>().is_ok() {
         let endpoint = text.parse::<EndpointId>().ok();
-        let known = endpoint.is_some_and(|id| shared.tables.endpoints.read.snapshot().get(&id).is_some());
+        let known = endpoint.is_some_and(|id| shared.tables.endpoints.snapshot().get(&id).is_some());
         return if known { "endpoint" } else { "identity" };
     }
     if text.contains('=') || text.starts_with("reserved:") || !text.contains('/') { "labels" } else { "pod" }
@@ -54,7 +54,7 @@ fn guess(shared: &Shared, text: &str) -> &'static str {
 
 fn by_endpoint(shared: &Shared, text: &str) -> Result<Found, String> {
     let id: EndpointId = text.parse().map_err(|_| format!("{text:?} is not an endpoint's number"))?;
-    let row = shared.tables.endpoints.read.snapshot().get(&id).cloned();
+    let row = shared.tables.endpoints.snapshot().get(&id).cloned();
     let row =
         row.ok_or_else(|| format!("there is no endpoint {id} on this node; `causeway endpoint list` shows them"))?;
     let identity = row.identity.ok_or_else(|| format!("endpoint {id} has no identity yet"))?;
@@ -77,12 +77,12 @@ fn by_pod(shared: &Shared, text: &str) -> Result<Found, String> {
     let own = &*shared.policy.cluster;
     if cluster.is_none_or(|cluster| cluster == own) {
         let pod = format!("{namespace}/{name}");
-        let local = shared.tables.endpoints.read.snapshot().by("pod", pod.as_str()).next().map(|row| row.id);
+        let local = shared.tables.endpoints.snapshot().by("pod", pod.as_str()).next().map(|row| row.id);
         if let Some(id) = local {
             return by_endpoint(shared, &id.to_string());
         }
     }
-    let ips = shared.tables.ips.read.snapshot();
+    let ips = shared.tables.ips.snapshot();
     let named = ips
         .iter()
         .map(|row| (row, &row.entry.texts))
@@ -101,11 +101,11 @@ fn by_pod(shared: &Shared, text: &str) -> Result<Found, String> {
 /// Resolves an address like the kernel: an endpoint, else the longest prefix, else the world.
 fn by_ip(shared: &Shared, text: &str) -> Result<Found, String> {
     let ip: IpAddr = text.parse().map_err(|_| format!("{text:?} is not an address"))?;
-    let endpoints = shared.tables.endpoints.read.snapshot();
+    let endpoints = shared.tables.endpoints.snapshot();
     let mut found = match endpoints.iter().find(|row| row.ips().any(|own| own == ip)) {
         Some(row) if row.identity.is_some() => by_endpoint(shared, &row.id.to_string())?,
         _ => {
-            let rows = shared.tables.ipcache.read.snapshot();
+            let rows = shared.tables.ipcache.snapshot();
             let exact = rows.get(&Prefix::host(ip));
             let covering = || rows.iter().filter(|row| row.prefix.contains(ip)).max_by_key(|row| row.prefix.bits());
             let world = if ip.is_ipv4() { NumericIdentity::WORLD_IPV4 } else { NumericIdentity::WORLD_IPV6 };
@@ -148,7 +148,7 @@ pub(super) fn by_entity(shared: &Shared, text: &str) -> Result<Found, String> {
 
 fn by_identity(shared: &Shared, text: &str) -> Result<Found, String> {
     let identity: NumericIdentity = text.parse().map_err(|_| format!("{text:?} is not an identity's number"))?;
-    let known = shared.tables.identities.read.snapshot().get(&identity).map(|row| row.labels.clone());
+    let known = shared.tables.identities.snapshot().get(&identity).map(|row| row.labels.clone());
     let reserved = identity.reserved().map(|reserved| reserved.labels());
     let labels = known.or(reserved);
     let labels =
@@ -170,7 +170,7 @@ pub(super) fn by_labels(shared: &Shared, text: &str) -> Result<Found, String> {
         let own = Label::k8s(model::keys::POLICY_CLUSTER, &shared.policy.cluster).map_err(|error| error.to_string())?;
         labels = labels.iter().cloned().chain([own]).collect();
     }
-    let identities = shared.tables.identities.read.snapshot();
+    let identities = shared.tables.identities.snapshot();
     let exact = identities.iter().find(|row| row.labels == labels).map(|row| row.id);
     let reserved = ReservedIdentity::ALL.into_iter().find(|reserved| reserved.labels() == labels);
     let identity = exact.or(reserved.map(|reserved| reserved.number())).unwrap_or(NumericIdentity::UNKNOWN);
