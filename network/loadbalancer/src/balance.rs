@@ -5,10 +5,11 @@ use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use std::path::PathBuf;
 
 use model::{L3n4Addr, ServiceName};
-use statedb::{Change, Initializer, Reader, Row, Snapshot, Writer};
+use statedb::{Change, Initializer, Reader, Row, Snapshot, Txn, Watch, Writer};
 use tables::{
     Alarm, BackendSet, Endpoint, Frontend, RemoteService, RemoteSlice, ServiceAddresses, ServiceExposure, ServiceRow,
 };
+use tokio::sync::watch;
 
 use crate::address_conflicts::AddressConflicts;
 use crate::{Location, OwnNode, frontends, host_ports, missing_address, precedence};
@@ -66,8 +67,7 @@ async fn balance(tables: FrontendInputs, announced: Initializer<Frontend>) {
     let mut own_node = tables.own_node.as_ref().map(|own| (own.nodes.watch(), own.floating_ips.clone()));
     let mut here = Location::default();
     let mut of_slice = BTreeMap::new();
-    let mut held: BTreeMap<ServiceName, BTreeSet<L3n4Addr>> = BTreeMap::new();
-    let mut conflicts = AddressConflicts::default();
+    let mut addresses_in_use = AddressesInUse::default();
     let mut first = precedence::load(&tables.precedence);
     loop {
         let mut look_at = BTreeSet::new();
@@ -124,25 +124,10 @@ async fn balance(tables: FrontendInputs, announced: Initializer<Frontend>) {
                     frontends(&service, given, local, shared, sliced, &here)
                 });
                 let made: Vec<Frontend> = made.into_iter().chain(of_pods.get(&name).cloned()).flatten().collect();
-                let now: BTreeSet<L3n4Addr> = made.iter().map(|frontend| frontend.addr).collect();
-                let before = if now.is_empty() { held.remove(&name) } else { held.insert(name.clone(), now.clone()) };
-                for addr in before.unwrap_or_default().difference(&now) {
-                    // If the row belongs to another service, this one was only waiting for the address.
-                    if txn.get(addr).is_some_and(|row| row.service == name) {
-                        txn.delete(addr);
-                        queue.extend(conflicts.free(addr));
-                    } else {
-                        conflicts.withdraw(addr, &name);
-                    }
-                }
-                for frontend in made {
-                    match txn.get(&frontend.addr).filter(|row| row.service != name) {
-                        Some(taken) => conflicts.wait(frontend.addr, &name, &taken.service),
-                        None => drop(txn.upsert(frontend)),
-                    }
-                }
+                queue.extend(addresses_in_use.replace(txn, &name, made));
             }
         });
+        let conflicts = &mut addresses_in_use.conflicts;
         if conflicts.take_changed() {
             conflicts.update_alarms(&tables.alarms);
             precedence::save(&tables.precedence, conflicts.holders());
@@ -171,16 +156,52 @@ async fn balance(tables: FrontendInputs, announced: Initializer<Frontend>) {
             () = endpoints.wait() => {}
             () = remote.wait() => {}
             () = slices.wait() => {}
-            () = async {
-                match &mut own_node {
-                    Some((nodes, floating_ips)) => tokio::select! {
-                        () = nodes.changed() => {}
-                        Ok(()) = floating_ips.changed() => {}
-                    },
-                    None => std::future::pending().await,
-                }
-            } => {}
+            () = changed_location(&mut own_node) => {}
         }
+    }
+}
+
+async fn changed_location<T>(own_node: &mut Option<(Watch, watch::Receiver<T>)>) {
+    let Some((nodes, floating_ips)) = own_node else { return std::future::pending().await };
+    tokio::select! {
+        () = nodes.changed() => {}
+        Ok(()) = floating_ips.changed() => {}
+    }
+}
+
+/// The addresses that each service has or waits for.
+#[derive(Default)]
+struct AddressesInUse {
+    by_service: BTreeMap<ServiceName, BTreeSet<L3n4Addr>>,
+    conflicts: AddressConflicts,
+}
+
+impl AddressesInUse {
+    /// Replaces the frontends of a service. Returns the services that were waiting for an address that is free now.
+    fn replace(&mut self, txn: &mut Txn<Frontend>, name: &ServiceName, made: Vec<Frontend>) -> Vec<ServiceName> {
+        let mut freed = Vec::new();
+        let now: BTreeSet<L3n4Addr> = made.iter().map(|frontend| frontend.addr).collect();
+        let before = if now.is_empty() {
+            self.by_service.remove(name)
+        } else {
+            self.by_service.insert(name.clone(), now.clone())
+        };
+        for addr in before.unwrap_or_default().difference(&now) {
+            // If the row belongs to another service, this one was only waiting for the address.
+            if txn.get(addr).is_some_and(|row| row.service == *name) {
+                txn.delete(addr);
+                freed.extend(self.conflicts.free(addr));
+            } else {
+                self.conflicts.withdraw(addr, name);
+            }
+        }
+        for frontend in made {
+            match txn.get(&frontend.addr).filter(|row| row.service != *name) {
+                Some(taken) => self.conflicts.wait(frontend.addr, name, &taken.service),
+                None => drop(txn.upsert(frontend)),
+            }
+        }
+        freed
     }
 }
 

@@ -66,8 +66,7 @@ async fn resolve(tables: Inputs, options: Options, announced: Initializer<Policy
     let mut identities = tables.identities.changes();
     let mut endpoints = tables.endpoints.changes();
     let mut ipcache = tables.ipcache.watch();
-    let mut local: BTreeMap<NumericIdentity, usize> = BTreeMap::new();
-    let mut identity_of = BTreeMap::new();
+    let mut local = LocalIdentities::default();
     let mut named_ports = NamedPorts::default();
     // Addresses change often, so they are followed only while these rules need their ports.
     let (mut rules_with_peer_ports, mut ips) = (BTreeSet::new(), None::<Changes<IpClaim>>);
@@ -113,23 +112,7 @@ async fn resolve(tables: Inputs, options: Options, announced: Initializer<Policy
                 Change::Delete(_) => None,
             };
             named_ports.handle(Pod::Local(row.id), now.map(|identity| (identity, &*row.named_ports)));
-            let before = match now {
-                Some(identity) => identity_of.insert(row.id, identity),
-                None => identity_of.remove(&row.id),
-            };
-            if let Some(identity) = now {
-                *local.entry(identity).or_default() += 1;
-                core.handle_local(identity, Some(row.labels.clone()));
-            }
-            if let Some(identity) = before
-                && let Some(count) = local.get_mut(&identity)
-            {
-                *count -= 1;
-                if *count == 0 {
-                    local.remove(&identity);
-                    core.handle_local(identity, None);
-                }
-            }
+            local.handle(row, now, &mut core);
         }
         named_ports.tell(&mut core);
         let labels = tables.host.as_ref().map(Host::labels);
@@ -176,6 +159,37 @@ async fn resolve(tables: Inputs, options: Options, announced: Initializer<Policy
             () = ipcache.changed(), if !core.leaving().is_empty() => {}
             () = runtime::sleep_until(Some(publish_at)), if unpublished => {}
             () = runtime::sleep_until(Some(mesh_sync)), if announced.is_some() && !waited => {}
+        }
+    }
+}
+
+/// The identities of the endpoints on this node.
+#[derive(Default)]
+struct LocalIdentities {
+    by_endpoint: BTreeMap<<Endpoint as Row>::Key, NumericIdentity>,
+    /// How many endpoints have each identity.
+    endpoints: BTreeMap<NumericIdentity, usize>,
+}
+
+impl LocalIdentities {
+    /// An endpoint has this identity now, or none.
+    fn handle(&mut self, row: &Endpoint, now: Option<NumericIdentity>, core: &mut Core) {
+        let before = match now {
+            Some(identity) => self.by_endpoint.insert(row.id, identity),
+            None => self.by_endpoint.remove(&row.id),
+        };
+        if let Some(identity) = now {
+            *self.endpoints.entry(identity).or_default() += 1;
+            core.handle_local(identity, Some(row.labels.clone()));
+        }
+        if let Some(identity) = before
+            && let Some(count) = self.endpoints.get_mut(&identity)
+        {
+            *count -= 1;
+            if *count == 0 {
+                self.endpoints.remove(&identity);
+                core.handle_local(identity, None);
+            }
         }
     }
 }
