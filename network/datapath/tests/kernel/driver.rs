@@ -15,8 +15,10 @@ use std::{future::Future, time::Duration};
 use tables::{Endpoint, NodeRow};
 use tokio::sync::watch;
 
-/// Longer than anything here takes, on an emulated machine.
-const TIMEOUT: Duration = Duration::from_secs(120);
+/// Longer than anything here takes. An emulated machine is slower.
+fn timeout() -> Duration {
+    Duration::from_secs(if std::env::var_os("CAUSEWAY_TEST_EMULATED").is_some() { 120 } else { 30 })
+}
 
 /// Runs the driver for as long as `work` takes, which hears of its status.
 fn driven<F: Future<Output = ()>>(
@@ -37,7 +39,7 @@ fn driven<F: Future<Output = ()>>(
     runtime.block_on(async {
         tokio::select! {
             () = datapath::driver::run(inputs, status) => {}
-            result = tokio::time::timeout(TIMEOUT, work(changed)) => result.unwrap(),
+            result = tokio::time::timeout(timeout(), work(changed)) => result.unwrap(),
         }
     });
 }

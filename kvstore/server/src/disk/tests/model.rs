@@ -17,7 +17,7 @@ use crate::disk::wal::{LogEntry, Prepare, Vote, Wal};
 use crate::disk::{CheckpointWriter, DataDir, DiskError, Recovered, WalOptions};
 
 /// Restarts of a run, unless `CAUSEWAY_DISK_ROUNDS` says otherwise.
-const ROUNDS: usize = 600;
+const ROUNDS: usize = 900;
 /// Restarts of one directory before a new one begins.
 const RESTARTS: usize = 30;
 
@@ -224,8 +224,8 @@ fn synced_batches_survive_every_crash_and_nothing_else_is_made_up() {
     let statistics = run(seed as u64, rounds, |_| {}).unwrap();
     println!("{statistics:?}");
     assert!(statistics.restarts >= rounds);
-    assert!(statistics.kept_in_flight > 20, "{statistics:?}");
-    assert!(statistics.restarts - statistics.kept_in_flight > 20, "{statistics:?}");
+    assert!(statistics.kept_in_flight > 50, "{statistics:?}");
+    assert!(statistics.restarts - statistics.kept_in_flight > 50, "{statistics:?}");
     assert!(statistics.checkpoints > 100, "{statistics:?}");
     assert!(statistics.entries > 10_000, "{statistics:?}");
 }
