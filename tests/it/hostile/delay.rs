@@ -2,6 +2,7 @@
 //!
 //! Calm and loaded rounds take turns, so that other work on the machine weighs on both alike.
 
+use std::sync::atomic::Ordering;
 use std::time::{Duration, Instant};
 
 use anyhow::{Context, Result, ensure};
@@ -29,28 +30,34 @@ struct Measured {
 }
 
 pub(super) fn measure(scene: &Scene) -> Result<()> {
-    let (rounds, length) = if scene.is_long { (7, Duration::from_secs(10)) } else { (2, Duration::from_millis(1200)) };
+    let (rounds, length) = if scene.is_long { (7, Duration::from_secs(10)) } else { (3, Duration::from_millis(1200)) };
     let (mut calm, mut loaded) = (Measured::default(), Measured::default());
+    let mut written = 0;
     for round in 0..rounds {
         calm.sample(scene, length)?;
         let remote = |name: &str| scene.remote(&format!("{name}-{round}"));
         let remotes = [remote("keys")?, remote("value")?, remote("changes")?];
         scene.connect(remotes.iter())?;
         let [keys, value, changes] = &remotes;
-        let checks =
-            [floods::ten_million_addresses(keys, true), values::huge_value(value), floods::churn(scene, changes)];
+        let (churn, count) = floods::churn(scene, changes);
+        let checks = [floods::ten_million_addresses(keys, true), values::huge_value(value), churn];
         wait_until("the limits apply", SHOWN, || {
             let mut pages = Pages::new(scene);
             checks.iter().try_for_each(|checks| checks.verify(&mut pages))
         })?;
+        let before = count.load(Ordering::Relaxed);
         loaded.sample(scene, length)?;
+        written += count.load(Ordering::Relaxed) - before;
         changes.rest();
         scene.disconnect_all()?;
     }
     let mut ratios: Vec<f64> = loaded.medians.iter().zip(&calm.medians).map(|(a, b)| a.div_duration_f64(*b)).collect();
     ratios.sort_by(f64::total_cmp);
-    let ratio = ratios[(rounds - 1) / 2];
-    println!("calm: {calm}\nloaded: {loaded}\nmedian ratio {ratio:.2} of {ratios:.2?}");
+    let ratio = ratios[rounds / 2];
+    let rate = written as f64 / loaded.time.as_secs_f64();
+    println!("calm: {calm}\nloaded: {loaded}; {rate:.0} changes a second\nmedian ratio {ratio:.2} of {ratios:.2?}");
+    // The writer works in steps of 20 ms, so a round may end before one of them.
+    ensure!(rate >= 0.95 * floods::CHANGES_PER_SEC as f64, "the cluster made only {rate:.0} changes a second");
     // A few short rounds on a shared machine show only gross interference.
     let most = if scene.is_long { 1.2 } else { 5.0 };
     ensure!(ratio <= most, "the honest cluster's addresses take {ratio:.2} times as long");

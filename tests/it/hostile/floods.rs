@@ -1,6 +1,8 @@
 //! A8 and A10 to A12: too many keys, too many changes, and stores that break the protocol.
 
 use std::cell::Cell;
+use std::sync::Arc;
+use std::sync::atomic::AtomicU64;
 use std::sync::atomic::Ordering;
 use std::time::Instant;
 
@@ -41,7 +43,7 @@ pub(super) const ROWS: [Row; 4] = [
                 r.keep_writing(10_000, |r, at| r.put(&r.service(&format!("s{}", at % 100_000), [])));
                 Ok(is_frozen(r, "services", TOO_MANY))
             }),
-            ("all addresses change, 10,000 a second", Store, |s, r| Ok(churn(s, r))),
+            ("all addresses change, 10,000 a second", Store, |s, r| Ok(churn(s, r).0)),
         ],
     ),
     (
@@ -152,13 +154,15 @@ fn fills_the_kernel(checks: Checks, remote: &Remote) -> Checks {
         .holds(|pages| delay::honest_way(pages.scene)?.measured(3).map(drop))
 }
 
-/// Changes every address of the cluster again and again.
-pub(super) fn churn(scene: &Scene, remote: &Remote) -> Checks {
+pub(super) const CHANGES_PER_SEC: u64 = 10_000;
+
+/// Changes every address of the cluster again and again. Also returns the count of changes.
+pub(super) fn churn(scene: &Scene, remote: &Remote) -> (Checks, Arc<AtomicU64>) {
     let addresses = if scene.is_long { 10_000 } else { 1000 };
-    remote.keep_writing(10_000, move |r, at| {
+    let count = remote.keep_writing(CHANGES_PER_SEC, move |r, at| {
         r.put(&r.ip(&r.pod(256 + at % addresses), r.number() + at / addresses % 7, &r.host()))
     });
-    is_frozen(remote, "ip", "it changes more than 2000 times a second")
+    (is_frozen(remote, "ip", "it changes more than 2000 times a second"), count)
 }
 
 /// A valid address. Keys of later numbers sort later.

@@ -5,7 +5,6 @@ use std::fs;
 use std::io::{Read, Write};
 use std::net::{TcpListener, TcpStream};
 use std::path::{Path, PathBuf};
-use std::process::Command;
 use std::time::Duration;
 
 use anyhow::{Context, Result, ensure};
@@ -83,9 +82,6 @@ impl Scene {
         let (range, node) = (east.nodes[0].range4.to_string(), east.nodes[0].ipv4.to_string());
         testbed::run(&east.store_netns, &["ip", "route", "add", &range, "via", &node])?;
         let runtime = tokio::runtime::Builder::new_multi_thread().worker_threads(1).enable_all().build()?;
-        if is_long {
-            runtime.block_on(runtime.spawn(async { use_spare_time_only() }))??;
-        }
         let (authority, last_id) = ((authority, home), Cell::new(9));
         let scene = Self { mesh, east, west, api_server, authority, is_long, north, runtime, last_id };
         let server = scene.mesh.pod("server")?.ipv4.to_string();
@@ -235,14 +231,6 @@ impl Remote {
     pub(super) fn client_file(&self) -> String {
         format!("endpoints: [\"http://{}\"]\n", self.address)
     }
-}
-
-/// Lowers the priority of the mocks' thread. Other clusters have machines of their own, so what it costs them to misbehave
-/// must not count as our delay.
-fn use_spare_time_only() -> Result<()> {
-    let status = Command::new("chrt").args(["--idle", "--pid", "0", &nix::unistd::gettid().to_string()]).status()?;
-    ensure!(status.success(), "chrt: {status}");
-    Ok(())
 }
 
 /// Requests a page at the loopback address of a namespace.
