@@ -18,7 +18,6 @@ mod packet;
 mod policy;
 mod record;
 mod store;
-mod traffic;
 
 use record::Figure;
 
@@ -39,21 +38,21 @@ struct Bench {
 
 const BENCHES: [Bench; 17] = [
     Bench { name: "packet", root: true, run: packet::run },
-    Bench { name: "traffic", root: true, run: traffic::run },
+    Bench { name: "traffic", root: true, run: traffic },
     Bench { name: "policy", root: true, run: policy::run },
-    Bench { name: "memory", root: false, run: || binary::run("statedb", "memory") },
-    Bench { name: "manifests", root: false, run: || binary::run("k8s", "objects") },
-    Bench { name: "list", root: false, run: || binary::run("reflector", "list") },
+    Bench { name: "memory", root: false, run: || binary::run("memory") },
+    Bench { name: "manifests", root: false, run: || binary::run("objects") },
+    Bench { name: "list", root: false, run: || binary::run("list") },
     Bench { name: "control", root: true, run: control::run },
-    Bench { name: "propagation", root: true, run: || in_mesh("propagation") },
-    Bench { name: "cni", root: true, run: || in_mesh("cni") },
-    Bench { name: "dns", root: true, run: || in_mesh("dns") },
-    Bench { name: "restart", root: true, run: || in_mesh("restart") },
+    Bench { name: "propagation", root: true, run: || binary::run("propagation") },
+    Bench { name: "cni", root: true, run: || binary::run("cni") },
+    Bench { name: "dns", root: true, run: || binary::run("dns") },
+    Bench { name: "restart", root: true, run: || binary::run("restart") },
     Bench { name: "store", root: false, run: store::run },
     Bench { name: "growth", root: false, run: growth::run },
     Bench { name: "mesh", root: false, run: mesh::run },
-    Bench { name: "clusters", root: true, run: || in_mesh("clusters") },
-    Bench { name: "failover", root: true, run: || in_mesh("failover") },
+    Bench { name: "clusters", root: true, run: || binary::run("clusters") },
+    Bench { name: "failover", root: true, run: || binary::run("failover") },
     Bench { name: "kubernetes", root: true, run: with_kubernetes },
 ];
 
@@ -64,12 +63,14 @@ pub(crate) fn run(args: &Args) -> Result<()> {
         bail!("there is no such benchmark; there are {}", BENCHES.map(|bench| bench.name).join(", "));
     }
     setup::run(setup::Purpose::Test)?;
+    repo::build_release()?;
     let mut failed = Vec::new();
     for bench in chosen {
         if bench.root && !repo::is_root() {
             println!("{}: left out, it makes network namespaces and loads programs, which needs root", bench.name);
             continue;
         }
+        eprintln!("{}: running", bench.name);
         match (bench.run)() {
             Ok(figures) => record::record(bench.name, &figures)?,
             Err(error) => {
@@ -78,8 +79,6 @@ pub(crate) fn run(args: &Args) -> Result<()> {
             }
         }
     }
-    println!("the times of `cargo xtask test` and `cargo xtask demo` are taken by hand: `time cargo xtask test` after");
-    println!("`cargo clean` (cold) and again (warm)");
     if !failed.is_empty() {
         bail!("failed: {}", failed.join(", "));
     }
@@ -89,21 +88,10 @@ pub(crate) fn run(args: &Args) -> Result<()> {
 fn with_kubernetes() -> Result<Vec<Figure>> {
     kubernetes::install()?;
     peers::build_these(&["kube-informers"])?;
-    in_mesh("kubernetes")
+    binary::run("kubernetes")
 }
 
-/// Runs a benchmark that starts a mesh of release binaries.
-fn in_mesh(name: &str) -> Result<Vec<Figure>> {
-    repo::run(repo::cargo().args([
-        "build",
-        "--quiet",
-        "--locked",
-        "--release",
-        "--bins",
-        "-p",
-        "causeway",
-        "-p",
-        "causeway-cni",
-    ]))?;
-    binary::run("testbed", name)
+fn traffic() -> Result<Vec<Figure>> {
+    kubernetes::install()?;
+    binary::run("traffic")
 }

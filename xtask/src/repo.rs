@@ -40,9 +40,17 @@ pub(crate) fn build_binaries() -> Result<()> {
     run(cargo().args(BUILD).arg("--bins").args(as_for_tests))
 }
 
-/// Builds the product as users get it, for tests that measure time.
+/// Builds the product with optimisations, for tests that measure time and for benchmarks.
 pub(crate) fn build_release() -> Result<()> {
-    run(cargo().args(BUILD).args(["--release", "--bin", "causeway", "--bin", "causeway-cni"]))
+    // The smallest benchmark turns on the features of dev-dependencies, so that `cargo bench` builds no library again.
+    run(cargo().args(BUILD).args(["--release", "--bin", "causeway", "--bin", "causeway-cni", "--bench", "memory"]))
+}
+
+/// `cargo bench` for one bench target, with the libraries of [`build_release`].
+pub(crate) fn cargo_bench(name: &str) -> Command {
+    let mut command = cargo();
+    command.args(["bench", "--locked", "--workspace", "--bench", name]).stderr(std::process::Stdio::inherit());
+    command
 }
 
 /// Builds these binaries. In a fresh checkout they use the system's allocator, because building jemalloc takes half a

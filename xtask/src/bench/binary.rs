@@ -9,15 +9,14 @@ use super::record::Figure;
 use crate::repo;
 
 /// Runs a bench target and returns its results. Its standard error is shown.
-pub(super) fn run(package: &str, bench: &str) -> Result<Vec<Figure>> {
-    run_with(package, bench, &[])
+pub(super) fn run(bench: &str) -> Result<Vec<Figure>> {
+    run_with(bench, &[])
 }
 
 /// Does the same as [`run`], with environment variables that name binaries.
-pub(super) fn run_with(package: &str, bench: &str, binaries: &[(&str, PathBuf)]) -> Result<Vec<Figure>> {
-    let shown = format!("cargo bench -p {package} --bench {bench}");
-    let figures: Vec<Figure> =
-        lines_with(package, bench, binaries)?.iter().filter_map(|line| Figure::read(line, &shown)).collect();
+pub(super) fn run_with(bench: &str, binaries: &[(&str, PathBuf)]) -> Result<Vec<Figure>> {
+    let shown = format!("cargo bench --workspace --bench {bench}");
+    let figures: Vec<Figure> = lines(bench, binaries)?.iter().filter_map(|line| Figure::read(line, &shown)).collect();
     if figures.is_empty() {
         bail!("{shown} printed no figure");
     }
@@ -25,16 +24,7 @@ pub(super) fn run_with(package: &str, bench: &str, binaries: &[(&str, PathBuf)])
 }
 
 /// The JSON lines that a bench target prints.
-pub(super) fn lines(package: &str, bench: &str) -> Result<Vec<Value>> {
-    lines_with(package, bench, &[])
-}
-
-fn lines_with(package: &str, bench: &str, binaries: &[(&str, PathBuf)]) -> Result<Vec<Value>> {
-    let printed = repo::output(
-        repo::cargo()
-            .args(["bench", "--quiet", "--locked", "-p", package, "--bench", bench])
-            .envs(binaries.iter().map(|(name, path)| (name, path)))
-            .stderr(std::process::Stdio::inherit()),
-    )?;
+pub(super) fn lines(bench: &str, binaries: &[(&str, PathBuf)]) -> Result<Vec<Value>> {
+    let printed = repo::output(repo::cargo_bench(bench).envs(binaries.iter().cloned()))?;
     Ok(printed.lines().filter_map(|line| serde_json::from_str(line).ok()).collect())
 }

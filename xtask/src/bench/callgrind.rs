@@ -10,15 +10,11 @@ use anyhow::{Context, Result, bail};
 use crate::{repo, setup};
 
 /// Installs valgrind if it is missing, builds the benchmark, and returns its path.
-pub(super) fn build(package: &str, bench: &str) -> Result<PathBuf> {
+pub(super) fn build(bench: &str) -> Result<PathBuf> {
     if !Path::new("/usr/bin/valgrind").exists() {
         setup::install(&["valgrind"])?;
     }
-    let printed = repo::output(
-        repo::cargo()
-            .args(["bench", "--quiet", "--locked", "-p", package, "--bench", bench, "--no-run"])
-            .arg("--message-format=json"),
-    )?;
+    let printed = repo::output(repo::cargo_bench(bench).args(["--no-run", "--message-format=json"]))?;
     let built = printed.lines().filter_map(|line| serde_json::from_str::<serde_json::Value>(line).ok());
     let mut executables = built.filter(|line| line["target"]["name"] == bench);
     let path = executables.find_map(|line| line["executable"].as_str().map(PathBuf::from));

@@ -9,22 +9,12 @@ pub(super) fn run() -> Result<Vec<Figure>> {
     if peers::build()? == peers::Peers::NoGo {
         bail!("the peers are Cilium's packages and etcd 3.6, which are built with Go 1.26");
     }
-    repo::run(repo::cargo().args([
-        "build",
-        "--quiet",
-        "--locked",
-        "--release",
-        "--bin",
-        "causeway",
-        "-p",
-        "causeway",
-    ]))?;
     let variables = [
         ("CAUSEWAY_BENCH_CAUSEWAY", repo::target().join("release/causeway")),
         ("CAUSEWAY_BENCH_ETCD", peers::binary("etcd-3.6.16")),
         ("CAUSEWAY_BENCH_CILIUM", peers::binary("interop-cilium")),
     ];
-    let mut figures = binary::run_with("agent", "control", &variables)?;
+    let mut figures = binary::run_with("control", &variables)?;
     figures.extend(one_more::run()?);
     Ok(figures)
 }

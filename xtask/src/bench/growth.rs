@@ -22,7 +22,7 @@ const OPERATIONS: [(&str, &str); 5] = [
 ];
 
 pub(super) fn run() -> Result<Vec<Figure>> {
-    let binary = callgrind::build("kvstore-server", "growth")?;
+    let binary = callgrind::build("growth")?;
     let mut figures = Vec::new();
     for (operation, name) in OPERATIONS {
         let mut points = Vec::new();

@@ -10,20 +10,10 @@ pub(super) fn run() -> Result<Vec<Figure>> {
     if peers::build_these(&[etcd, kvstoremesh])? == peers::Peers::NoGo {
         bail!("the peers are Cilium's kvstoremesh and etcd 3.6, which are built with Go 1.26");
     }
-    repo::run(repo::cargo().args([
-        "build",
-        "--quiet",
-        "--locked",
-        "--release",
-        "--bin",
-        "causeway",
-        "-p",
-        "causeway",
-    ]))?;
     let variables = [
         ("CAUSEWAY_BENCH_CAUSEWAY", repo::target().join("release/causeway")),
         ("CAUSEWAY_BENCH_ETCD", peers::binary(etcd)),
         ("CAUSEWAY_BENCH_KVSTOREMESH", peers::binary(kvstoremesh)),
     ];
-    binary::run_with("clustermesh-apiserver", "mesh", &variables)
+    binary::run_with("mesh", &variables)
 }

@@ -23,7 +23,7 @@ const COUNT: u64 = 8;
 const AIM: f64 = 1.2;
 
 pub(super) fn run() -> Result<Vec<Figure>> {
-    let binary = callgrind::build("agent", "one_more")?;
+    let binary = callgrind::build("one_more")?;
     let mut figures = Vec::new();
     for (change, name, sizes) in CHANGES {
         let mut counts = Vec::new();

@@ -5,17 +5,13 @@ use anyhow::Result;
 use super::binary;
 use super::record::{Aim, Figure};
 
-/// Nanoseconds per packet. The prototype needed 91 to 317.
+/// Nanoseconds per packet.
 const AIM: f64 = 200.0;
 const AIM_LOCAL: f64 = 150.0;
 
 pub(super) fn run() -> Result<Vec<Figure>> {
-    Ok(figures(&binary::lines("datapath", "packet")?))
-}
-
-pub(super) fn figures(lines: &[serde_json::Value]) -> Vec<Figure> {
     let mut figures = Vec::new();
-    for line in lines {
+    for line in binary::lines("packet", &[])? {
         let text = |field: &str| line[field].as_str().unwrap_or_default().to_owned();
         let (name, value, unit, aim) = if let Some(nanos) = line["ns_per_packet"].as_f64() {
             (
@@ -31,8 +27,8 @@ pub(super) fn figures(lines: &[serde_json::Value]) -> Vec<Figure> {
         } else {
             continue;
         };
-        let command = "cargo bench -p datapath --bench packet".to_owned();
+        let command = "cargo bench --workspace --bench packet".to_owned();
         figures.push(Figure { name, value, unit: unit.to_owned(), aim, command });
     }
-    figures
+    Ok(figures)
 }
