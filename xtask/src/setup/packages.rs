@@ -60,6 +60,10 @@ const PACKAGES: [(Purpose, &str, &str); 30] = [
     (Purpose::Machines, "qemu-system-x86", "the machines"),
 ];
 
+/// Packages that are needed only for a program, with the units that they enable. These would start at the next boot, and
+/// etcd would take the port of our store.
+const SERVICES: [(&str, &str); 2] = [("etcd-server", "etcd"), ("prometheus", "prometheus")];
+
 /// Installers run this script before they start a service. Exit code 101 forbids the start
 /// (Debian's policy-rc.d interface).
 const POLICY: &str = "/usr/sbin/policy-rc.d";
@@ -93,7 +97,11 @@ pub(crate) fn install(missing: &[&str]) -> Result<()> {
     eprintln!("setup: installing {}", missing.join(" "));
     let _gate = ServiceGate::close()?;
     repo::run(apt().arg("update"))?;
-    repo::run(apt().args(["install", "--yes", "--no-install-recommends"]).args(missing))
+    repo::run(apt().args(["install", "--yes", "--no-install-recommends"]).args(missing))?;
+    for (_, unit) in SERVICES.iter().filter(|(package, _)| missing.contains(package)) {
+        repo::run(Command::new("systemctl").args(["disable", "--quiet", unit]))?;
+    }
+    Ok(())
 }
 
 fn apt() -> Command {
