@@ -19,6 +19,7 @@ macro_rules! tables {
 
         /// All tables, for a part that only reads them.
         #[derive(Clone)]
+        #[expect(dead_code, reason = "some tables have only readers that are handed out one by one")]
         pub(crate) struct Readers {
             $(pub(crate) $name: Reader<$row>,)*
         }

@@ -83,7 +83,7 @@ impl Election {
         Ok(())
     }
 
-    async fn claim_one(&self, ip: IpAddr, found: Option<&KeyValue>, is_eligible: bool) -> Result<bool, Error> {
+    async fn claim_one(&mut self, ip: IpAddr, found: Option<&KeyValue>, is_eligible: bool) -> Result<bool, Error> {
         let key = Bytes::from(format!("{}{ip}", self.prefix));
         let unchanged = Txn::when([Compare::ModRevision(key.clone(), found.map_or(0, |kv| kv.mod_revision))]);
         let is_ours = found.map(|kv| kv.value == self.node.as_str());
