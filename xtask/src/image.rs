@@ -1,6 +1,6 @@
 //! `cargo xtask image`: the container image as an OCI archive, without a daemon and without a base image.
 //!
-//! It has one layer: `causeway` with the C libraries that it is linked with, and `causeway-cni`.
+//! It has one layer: `causeway` with the C libraries that it is linked with, `causeway-cni`, and their licences.
 
 use std::fs;
 use std::path::{Path, PathBuf};
@@ -9,7 +9,7 @@ use std::process::Command;
 use anyhow::{Context, Result};
 use serde_json::{Value, json};
 
-use crate::package::binaries;
+use crate::package::{binaries, notices};
 use crate::{repo, setup};
 
 /// The name that the chart has by default.
@@ -61,6 +61,7 @@ impl Image<'_> {
             fs::create_dir_all(folder).with_context(|| format!("make {}", folder.display()))?;
         }
         self.programs.iter().try_for_each(|(name, program)| install(&root, name, program))?;
+        notices::write(&root)?;
         let layer = work.join("layer");
         tar(&root, &layer)?;
         let config = json!({
@@ -148,6 +149,11 @@ mod tests {
         let blob = |of: &Value| folder.path().join("blobs").join(of["digest"].as_str().unwrap().replace(':', "/"));
         let manifest = read(blob(&read(folder.path().join("index.json"))["manifests"][0]));
         let files = repo::output(Command::new("tar").arg("-tzf").arg(blob(&manifest["layers"][0]))).unwrap();
-        assert!(["usr/bin/true", "libc.so.6", "ld-linux"].iter().all(|name| files.contains(name)), "{files}");
+        assert!(
+            ["usr/bin/true", "libc.so.6", "ld-linux", "doc/causeway/THIRD-PARTY"]
+                .iter()
+                .all(|name| files.contains(name)),
+            "{files}"
+        );
     }
 }

@@ -12,6 +12,7 @@ use crate::repo;
 mod archive;
 pub(crate) mod binaries;
 mod glibc;
+pub(crate) mod notices;
 mod plugin;
 mod tree;
 

@@ -51,17 +51,10 @@ pub(super) fn deb(
 ) -> Result<PathBuf> {
     let files = names(tree)?;
     let from = repo::root().join("deploy/debian");
-    let document = tree.join("usr/share/doc/causeway");
     let control = tree.join("DEBIAN");
-    for folder in [&document, &control] {
-        fs::create_dir_all(folder).with_context(|| format!("make {}", folder.display()))?;
-    }
-    let copy = |name: &str, to: &Path| {
-        fs::copy(from.join(name), to.join(name)).with_context(|| format!("copy {name} to {}", to.display()))
-    };
-    copy("copyright", &document)?;
+    fs::create_dir_all(&control).with_context(|| format!("make {}", control.display()))?;
     for script in ["preinst", "postinst", "prerm", "postrm"] {
-        copy(script, &control)?;
+        fs::copy(from.join(script), control.join(script)).with_context(|| format!("copy {script}"))?;
     }
     let size = files.iter().filter_map(|file| fs::metadata(tree.join(file)).ok()).map(|file| file.len()).sum::<u64>();
     let about = fs::read_to_string(from.join("control")).context("read deploy/debian/control")?;
@@ -79,7 +72,7 @@ pub(super) fn deb(
         Compression::None => &["-Znone"],
         Compression::Small => &["-Zxz"],
     };
-    repo::run(Command::new("chmod").args(["-R", "u=rwX,go=rX"]).args([&control, &document]))?;
+    repo::run(Command::new("chmod").args(["-R", "u=rwX,go=rX"]).arg(&control))?;
     repo::output(
         Command::new("dpkg-deb").args(compression).args(["--root-owner-group", "--build"]).arg(tree).arg(&package),
     )?;

@@ -15,6 +15,12 @@ const TARGET: &str = "x86_64-unknown-linux-gnu";
 /// Zig has a C compiler and the symbols of every glibc, so a build on a new system runs on an old one.
 const LINKER: [&str; 2] = ["cargo-zigbuild==0.24.1", "ziglang==0.17.1"];
 
+/// Puts the list of crates into a binary, where vulnerability scanners read it.
+const AUDITABLE: &str = "cargo-auditable@0.7.7";
+
+/// The largest `causeway`, in bytes and without symbols. Every node pulls it.
+const MAX_SIZE: u64 = 50_000_000;
+
 /// The paths of `causeway` and `causeway-cni`.
 pub(crate) struct Binaries {
     pub(crate) causeway: PathBuf,
@@ -30,23 +36,25 @@ pub(crate) fn debug() -> Binaries {
 ///
 /// # Errors
 ///
-/// When a build fails, `causeway` needs a newer glibc than [`OLDEST_GLIBC`], or the plugin needs any.
+/// When a build fails, `causeway` needs a newer glibc than [`OLDEST_GLIBC`] or is too large, or the plugin needs any.
 pub(crate) fn release() -> Result<Binaries> {
     let tools = linker()?;
+    let install = ["install", "--locked", AUDITABLE, "--root"];
+    repo::run(repo::cargo().args(install).arg(repo::target().join("tools")).env_remove("CARGO_TARGET_DIR"))?;
     let path = std::env::var_os("PATH").unwrap_or_default();
-    let path = std::env::join_paths(std::iter::once(tools.join("bin")).chain(std::env::split_paths(&path)))
-        .context("add the linker to PATH")?;
+    let path =
+        std::env::join_paths([tools.join("bin"), repo::tools_bin()].into_iter().chain(std::env::split_paths(&path)))
+            .context("add the linker to PATH")?;
     repo::run(
-        Command::new(tools.join("bin/cargo-zigbuild"))
-            .args(["zigbuild", "--release", "--locked", "--package", "causeway", "--bin", "causeway"])
+        repo::cargo()
+            .args(["auditable", "zigbuild", "--profile=dist", "--locked", "--package", "causeway", "--bin", "causeway"])
             .args(["--target", &format!("{TARGET}.{OLDEST_GLIBC}")])
-            .current_dir(repo::root())
             .env("PATH", &path)
             .env("PYTHONPATH", &tools)
             .env("CARGO_ZIGBUILD_CACHE_DIR", tools.join("cache")),
     )?;
-    plugin::build(TARGET)?;
-    let built = Binaries::within(repo::target().join(TARGET).join("release"));
+    plugin::build(TARGET, &path)?;
+    let built = Binaries::within(repo::target().join(TARGET).join("dist"));
     let needed = glibc::Needs::of(&built.causeway)?.version;
     ensure!(
         needed <= OLDEST_GLIBC,
@@ -54,6 +62,8 @@ pub(crate) fn release() -> Result<Binaries> {
          `readelf --dyn-syms --wide`",
         built.causeway.display()
     );
+    let size = std::fs::metadata(&built.causeway)?.len();
+    ensure!(size < MAX_SIZE, "{} has {size} bytes: see [profile.dist] in Cargo.toml", built.causeway.display());
     plugin::check(&built.cni)?;
     Ok(built)
 }

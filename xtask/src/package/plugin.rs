@@ -1,5 +1,6 @@
 //! The CNI plugin of packages and images. It is linked statically, because it runs on the node, and Talos and k3d have no glibc.
 
+use std::ffi::OsStr;
 use std::fs;
 use std::path::Path;
 use std::process::Command;
@@ -11,14 +12,23 @@ use crate::repo;
 /// Flags of rustc. They link this machine's glibc, which runs on every kernel that Causeway supports.
 const STATIC: [&str; 2] = ["-C", "target-feature=+crt-static"];
 
-/// Builds it into `target/TARGET/release`. With `causeway` in the same build, its libraries would get more features.
-pub(super) fn build(target: &str) -> Result<()> {
+/// Builds it into `target/TARGET/dist`. With `causeway` in the same build, its libraries would get more features.
+pub(super) fn build(target: &str, path: &OsStr) -> Result<()> {
     repo::run(
-        Command::new(std::env::var_os("CARGO").unwrap_or_else(|| "cargo".into()))
-            .args(["rustc", "--release", "--locked", "--package", "causeway-cni", "--bin", "causeway-cni"])
+        repo::cargo()
+            .args([
+                "auditable",
+                "rustc",
+                "--profile=dist",
+                "--locked",
+                "--package",
+                "causeway-cni",
+                "--bin",
+                "causeway-cni",
+            ])
             .args(["--target", target, "--"])
             .args(STATIC)
-            .current_dir(repo::root()),
+            .env("PATH", path),
     )
 }
 

@@ -38,6 +38,7 @@ pub(super) fn lay_out(built: &Binaries, to: &Path) -> Result<Needs> {
         fs::remove_dir_all(to).with_context(|| format!("empty {}", to.display()))?;
     }
     copy_static(to)?;
+    super::notices::write(to)?;
     // Debian's containerd looks for plugins in /usr/lib/cni, and other runtimes in /opt/cni/bin.
     let plugins = ["opt/cni/bin/causeway-cni", "usr/lib/cni/causeway-cni"].map(|at| (&built.cni, at));
     for (binary, at) in [(&built.causeway, "usr/bin/causeway")].into_iter().chain(plugins) {
