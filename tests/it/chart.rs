@@ -164,3 +164,18 @@ fn the_whole_values_file_of_cilium_is_accepted() {
         assert_eq!(losses(&rendered), ["hubble.enabled", "image", "l7Proxy"]);
     });
 }
+
+#[test]
+fn the_values_of_releases_are_still_taken() {
+    with_helm(|| {
+        for chart in crate::released::charts() {
+            let shown = Command::new(program("helm").unwrap()).args(["show", "values"]).arg(&chart).output().unwrap();
+            assert!(shown.stdout.len() > 5000, "{shown:?}");
+            let file = tempfile::NamedTempFile::new().unwrap();
+            std::fs::write(&file, shown.stdout).unwrap();
+            let rendered = render(&["-f", &file.path().to_string_lossy()]).unwrap();
+            let notes = rendered.split_once("NOTES:").unwrap().1;
+            assert!(losses(&rendered).is_empty() && !notes.contains(" effect: "), "{}: {notes}", chart.display());
+        }
+    });
+}

@@ -21,7 +21,7 @@ use testbed::Binaries;
 /// Set this variable to `NAME=FOLDER` to write the fixtures of a new release, from the binaries in that folder.
 const WRITE: &str = "CAUSEWAY_WRITE_RELEASE";
 
-/// Returns the folders of all releases, the oldest first.
+/// Returns the folders of all releases.
 fn releases() -> Vec<PathBuf> {
     let folder = Path::new(env!("CARGO_MANIFEST_DIR")).join("released");
     let entries = std::fs::read_dir(&folder).unwrap().map(|entry| entry.unwrap().path());
@@ -29,6 +29,13 @@ fn releases() -> Vec<PathBuf> {
     found.sort();
     assert!(!found.is_empty(), "{} has no release", folder.display());
     found
+}
+
+/// Returns the Helm charts of the releases that had one.
+pub(crate) fn charts() -> Vec<PathBuf> {
+    let charts: Vec<PathBuf> = releases().iter().map(|it| it.join("chart.tgz")).filter(|it| it.exists()).collect();
+    assert!(!charts.is_empty(), "no release has a chart");
+    charts
 }
 
 /// Tests that fixtures for the next release can be written. If no release is given, writes and reads those of the

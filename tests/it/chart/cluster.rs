@@ -4,6 +4,7 @@
 mod agents;
 mod definitions;
 mod lookups;
+mod released;
 mod removal;
 mod store;
 
@@ -46,6 +47,7 @@ fn a_release_goes_through_its_life() {
         ("CRDs", definitions::cilium_can_take_them_back),
         ("template", lookups::a_rendering_without_a_cluster_is_whole),
         ("removal", removal::only_an_uninstall_cleans_and_the_authority_stays),
+        ("releases", released::an_upgrade_keeps_options_and_authorities),
     ];
     for (name, step) in steps {
         step(&cluster).context(*name).unwrap_or_else(|error| panic!("{error:#}"));

@@ -141,9 +141,11 @@ fn rows(map: MapData, layout: &Layout) -> Vec<Row> {
             let cells = (0..array.len()).map(|cell| (cell, array.get(&cell, 0).unwrap()));
             cells.map(|(cell, value)| (cell.to_ne_bytes().to_vec(), value.to_ne_bytes().to_vec())).collect()
         }
-        MapType::LpmTrie => sized!((layout.key - PREFIX, layout.value), read_lpm(map): (4, 12), (16, 12)),
+        MapType::LpmTrie => {
+            sized!((layout.key - PREFIX, layout.value), read_lpm(map): (4, 12), (16, 12), (20, 4), (32, 24))
+        }
         _ => sized!(sizes, read_hash(map):
-            (2, 8), (2, 20), (4, 8), (4, 12), (4, 20), (4, 44), (12, 12), (16, 12), (16, 44), (24, 12)
+            (2, 8), (2, 20), (4, 8), (4, 12), (4, 16), (4, 20), (4, 44), (4, 1024), (8, 4), (12, 12), (16, 12), (16, 44), (24, 12)
         ),
     }
 }
@@ -158,9 +160,11 @@ fn insert(map: MapData, layout: &Layout, rows: &[Row]) {
                 cells.set(u32::from_ne_bytes(array(cell)), u64::from_ne_bytes(array(value)), 0).unwrap();
             }
         }
-        MapType::LpmTrie => sized!((layout.key - PREFIX, layout.value), write_lpm(map, rows): (4, 12), (16, 12)),
+        MapType::LpmTrie => {
+            sized!((layout.key - PREFIX, layout.value), write_lpm(map, rows): (4, 12), (16, 12), (20, 4), (32, 24))
+        }
         _ => sized!(sizes, write_hash(map, rows):
-            (2, 8), (2, 20), (4, 8), (4, 12), (4, 20), (4, 44), (12, 12), (16, 12), (16, 44), (24, 12)
+            (2, 8), (2, 20), (4, 8), (4, 12), (4, 16), (4, 20), (4, 44), (4, 1024), (8, 4), (12, 12), (16, 12), (16, 44), (24, 12)
         ),
     }
 }

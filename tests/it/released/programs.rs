@@ -43,7 +43,8 @@ pub(super) fn run_again(node: &NodePlan, object: &[u8], maps: &Maps) -> Result<(
     }
     let mut loader = EbpfLoader::new();
     for (name, value) in &constants {
-        loader.override_global(name, &value[..], true);
+        // An older release has only some of them.
+        loader.override_global(name, &value[..], false);
     }
     for pin in maps.0.keys().filter(|pin| !pin.contains('/')) {
         let (name, _) = pin.rsplit_once("_v").context("a pin has its map's name and a version")?;
@@ -75,16 +76,24 @@ fn program<'a>(object: &'a mut Ebpf, name: &str) -> Result<&'a mut SchedClassifi
     program.try_into().map_err(|error: ProgramError| error.into())
 }
 
-/// Returns the constants that an agent of release 9594d19 writes into its programs: addresses in network byte order,
+/// Returns the constants that the agents of releases write into its programs: addresses in network byte order,
 /// and times in ticks.
 fn constants(node: &NodePlan) -> Result<Vec<(&'static str, Vec<u8>)>> {
-    let (vxlan, addresses) = Namespace::open(&node.netns)?.enter(|| -> netlink::Result<_> {
+    let ([vxlan, host, net], addresses) = Namespace::open(&node.netns)?.enter(|| -> netlink::Result<_> {
         let mut netlink = Netlink::open()?;
-        let (vxlan, host) = (netlink.link("causeway_vxlan")?.index, netlink.link("causeway_host")?.index);
-        Ok((vxlan, netlink.addresses(Some(host))?))
+        let links = [netlink.link("causeway_vxlan")?, netlink.link("causeway_host")?, netlink.link("causeway_net")?];
+        let addresses = netlink.addresses(Some(links[1].index))?;
+        Ok((links, addresses))
     })??;
     let mut constants = vec![
-        ("VXLAN_IFINDEX", vxlan.to_ne_bytes().to_vec()),
+        ("VXLAN_IFINDEX", vxlan.index.to_ne_bytes().to_vec()),
+        ("HOST_IFINDEX", host.index.to_ne_bytes().to_vec()),
+        ("NET_IFINDEX", net.index.to_ne_bytes().to_vec()),
+        ("HOST_MAC", host.mac.context("causeway_host has no MAC address")?.0.to_vec()),
+        // The nodes are those of the cluster with id 1.
+        ("FIRST_IDENTITY", (1u32 << 16).to_ne_bytes().to_vec()),
+        ("LAST_IDENTITY", ((2u32 << 16) - 1).to_ne_bytes().to_vec()),
+        ("USES_TUNNEL", vec![1]),
         ("TUNNEL_PORT", 8472u16.to_ne_bytes().to_vec()),
         ("LOOPBACK4", Ipv4Addr::new(169, 254, 42, 1).octets().to_vec()),
         ("LOOPBACK6", Ipv6Addr::new(0xfd42, 0xa9fe, 0x2a, 0, 0, 0, 0, 1).octets().to_vec()),
@@ -104,6 +113,7 @@ fn constants(node: &NodePlan) -> Result<Vec<(&'static str, Vec<u8>)>> {
     // A conntrack tick has a power of two of jiffies, which is about one second.
     let hz = 1_000_000_000 / clock_getres(ClockId::CLOCK_MONOTONIC_COARSE)?.tv_nsec() as u64;
     let shift = (hz * 14 / 10).ilog2();
+    constants.push(("HZ", (hz as u32).to_ne_bytes().to_vec()));
     constants.push(("CT_TICK_SHIFT", shift.to_ne_bytes().to_vec()));
     for (name, secs) in [("CT_TCP", 8000), ("CT_SYN", 60), ("CT_CLOSE", 10), ("CT_ANY", 60), ("CT_REPORT", 5)] {
         constants.push((name, (((secs * hz) >> shift) as u32 + 1).to_ne_bytes().to_vec()));

@@ -27,6 +27,7 @@ const SLACK_SECS: i64 = 60;
 
 /// The data directories in a fixture. One contains the complete log, the other a checkpoint with a later log.
 const DIRECTORIES: [&str; 2] = ["logged", "restored"];
+const SNAPSHOT: &str = "snapshot";
 
 /// Writes stores with every kind of data, and the binary's responses about them.
 pub(super) async fn write(causeway: &Path, into: &Path) {
@@ -34,15 +35,20 @@ pub(super) async fn write(causeway: &Path, into: &Path) {
     let [logged, restored] = DIRECTORIES.map(|name| folder.path().join(name));
     let server = Server::start(causeway, &logged, &["--initial-cluster-token=fixture"]);
     fill(&mut server.client(None).await).await;
-    let file = folder.path().join("snapshot").display().to_string();
+    let file = folder.path().join(SNAPSHOT).display().to_string();
     let (address, user) =
         (format!("--kvstore-opt=etcd.address={}", server.url()), format!("--user={}:{}", ROOT.0, ROOT.1));
     run(causeway, &["kvstore", &address, &user, "snapshot", "save", &file]);
-    let directory = format!("--data-dir={}", restored.display());
-    run(causeway, &["kvstore", "snapshot", "restore", &file, &directory, "--initial-cluster-token=restored"]);
     finish(server, &into.join("store-logged.txt")).await;
-    finish(Server::start(causeway, &restored, &[]), &into.join("store-restored.txt")).await;
-    archive::pack(folder.path(), &DIRECTORIES, &into.join("store.tar.gz"));
+    finish(restore(causeway, folder.path(), &restored), &into.join("store-restored.txt")).await;
+    archive::pack(folder.path(), &[&DIRECTORIES[..], &[SNAPSHOT]].concat(), &into.join("store.tar.gz"));
+}
+
+/// Starts a store from the snapshot in a folder.
+fn restore(causeway: &Path, folder: &Path, data: &Path) -> Server {
+    let (file, directory) = (folder.join(SNAPSHOT).display().to_string(), format!("--data-dir={}", data.display()));
+    run(causeway, &["kvstore", "snapshot", "restore", &file, &directory, "--initial-cluster-token=restored"]);
+    Server::start(causeway, data, &[])
 }
 
 /// Writes the last entries, and then saves the store's responses.
@@ -176,6 +182,13 @@ pub(super) async fn opens(causeway: &Path, release: &Path) {
         let then = std::fs::read_to_string(release.join(format!("store-{name}.txt"))).unwrap();
         compare(&then, &describe(&mut server.client(Some(ROOT)).await).await);
         goes_on(&server).await;
+    }
+    // The fixture of 0.1.0 has no snapshot.
+    if !release.ends_with("9594d19") {
+        let now = folder.path().join("now.txt");
+        finish(restore(causeway, folder.path(), &folder.path().join("today")), &now).await;
+        let [then, now] = [release.join("store-restored.txt"), now].map(|file| std::fs::read_to_string(file).unwrap());
+        compare(&then, &now);
     }
 }
 

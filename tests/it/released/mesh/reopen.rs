@@ -77,7 +77,8 @@ fn nothing_is_lost(mesh: &Mesh, release: &Path) -> Result<()> {
                     now.iter().find(|(now, _)| now == key || leads && now.starts_with(&format!("{key}/leader/")));
                 let (_, found) = found.with_context(|| format!("{key} is gone: {now:?}"))?;
                 // A node's request depends on its pods, and one pod was deleted after the keys were saved.
-                let follows = leads || key.contains("/ipam/requests/");
+                // Its view of the mesh has the time of its last connection.
+                let follows = leads || key.contains("/ipam/requests/") || key.contains("/mesh-views/");
                 ensure!(follows || same(key, value, found), "{key} was {value}, and is {found}");
                 Ok(())
             })
