@@ -16,8 +16,8 @@ use crate::disk::fake::FaultyFiles;
 use crate::disk::wal::{LogEntry, Prepare, Vote, Wal};
 use crate::disk::{CheckpointWriter, DataDir, DiskError, Recovered, WalOptions};
 
-/// Restarts of a run, unless `CAUSEWAY_DISK_ROUNDS` says otherwise.
-const ROUNDS: usize = 900;
+/// Restarts of a run, unless `CAUSEWAY_DISK_ROUNDS` says otherwise. One in twenty keeps the batch that was in flight.
+const ROUNDS: usize = 1500;
 /// Restarts of one directory before a new one begins.
 const RESTARTS: usize = 30;
 
