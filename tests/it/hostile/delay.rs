@@ -56,8 +56,10 @@ pub(super) fn measure(scene: &Scene) -> Result<()> {
     let ratio = ratios[rounds / 2];
     let rate = written as f64 / loaded.time.as_secs_f64();
     println!("calm: {calm}\nloaded: {loaded}; {rate:.0} changes a second\nmedian ratio {ratio:.2} of {ratios:.2?}");
-    // The writer works in steps of 20 ms, so a round may end before one of them.
-    ensure!(rate >= 0.95 * floods::CHANGES_PER_SEC as f64, "the cluster made only {rate:.0} changes a second");
+    // The writer makes up for a pause of the mocks' thread, but a round may end first. In a debug build, such a pause can be
+    // a third of a short round.
+    let share = if scene.is_long { 0.95 } else { 0.5 };
+    ensure!(rate >= share * floods::CHANGES_PER_SEC as f64, "the cluster made only {rate:.0} changes a second");
     // A few short rounds on a shared machine show only gross interference.
     let most = if scene.is_long { 1.2 } else { 5.0 };
     ensure!(ratio <= most, "the honest cluster's addresses take {ratio:.2} times as long");
