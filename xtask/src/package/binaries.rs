@@ -29,7 +29,8 @@ pub(crate) struct Binaries {
 
 /// The existing debug build.
 pub(crate) fn debug() -> Binaries {
-    Binaries::within(repo::target().join("debug"))
+    let folder = repo::target().join("debug");
+    Binaries { causeway: folder.join("causeway"), cni: folder.join("causeway-cni") }
 }
 
 /// Builds the release binaries.
@@ -53,8 +54,8 @@ pub(crate) fn release() -> Result<Binaries> {
             .env("PYTHONPATH", &tools)
             .env("CARGO_ZIGBUILD_CACHE_DIR", tools.join("cache")),
     )?;
-    plugin::build(TARGET, &path)?;
-    let built = Binaries::within(repo::target().join(TARGET).join("dist"));
+    let built =
+        Binaries { causeway: repo::target().join(TARGET).join("dist/causeway"), cni: plugin::build(TARGET, &path)? };
     let needed = glibc::Needs::of(&built.causeway)?.version;
     ensure!(
         needed <= OLDEST_GLIBC,
@@ -88,12 +89,4 @@ fn linker() -> Result<PathBuf> {
     )?;
     std::fs::write(&stamp, wanted).with_context(|| format!("write {}", stamp.display()))?;
     Ok(tools)
-}
-
-// === impl Binaries ===
-
-impl Binaries {
-    fn within(folder: PathBuf) -> Self {
-        Self { causeway: folder.join("causeway"), cni: folder.join("causeway-cni") }
-    }
 }

@@ -2,7 +2,7 @@
 
 use std::ffi::OsStr;
 use std::fs;
-use std::path::Path;
+use std::path::{Path, PathBuf};
 use std::process::Command;
 
 use anyhow::{Context, Result, ensure};
@@ -12,8 +12,10 @@ use crate::repo;
 /// Flags of rustc. They link this machine's glibc, which runs on every kernel that Causeway supports.
 const STATIC: [&str; 2] = ["-C", "target-feature=+crt-static"];
 
-/// Builds it into `target/TARGET/dist`. With `causeway` in the same build, its libraries would get more features.
-pub(super) fn build(target: &str, path: &OsStr) -> Result<()> {
+/// Builds it, and returns its path. It has a folder of its own, because `causeway` has another linker: in one folder, each
+/// build would replace the libraries of the other.
+pub(super) fn build(target: &str, path: &OsStr) -> Result<PathBuf> {
+    let folder = repo::target().join("plugin");
     repo::run(
         repo::cargo()
             .args([
@@ -26,10 +28,13 @@ pub(super) fn build(target: &str, path: &OsStr) -> Result<()> {
                 "--bin",
                 "causeway-cni",
             ])
+            .arg("--target-dir")
+            .arg(&folder)
             .args(["--target", target, "--"])
             .args(STATIC)
             .env("PATH", path),
-    )
+    )?;
+    Ok(folder.join(target).join("dist/causeway-cni"))
 }
 
 /// Fails unless the plugin answers VERSION in a root directory that has no other file.
