@@ -34,6 +34,9 @@ pub(crate) struct Server {
     entry: Entry,
 }
 
+/// The same at each start, because the ids of cluster and member are derived from it. Nobody connects to it.
+const ADVERTISED_PEER: &str = "http://127.0.0.1:1";
+
 /// Hundredths of a second, as the kernel counts.
 const TICK: Duration = Duration::from_millis(10);
 
@@ -79,8 +82,8 @@ impl Server {
             .arg(format!("--listen-client-urls={url}"))
             .arg(format!("--advertise-client-urls={url}"))
             .arg(format!("--listen-peer-urls={peer}"))
-            .arg(format!("--initial-advertise-peer-urls={peer}"))
-            .arg(format!("--initial-cluster=bench={peer}"))
+            .arg(format!("--initial-advertise-peer-urls={ADVERTISED_PEER}"))
+            .arg(format!("--initial-cluster=bench={ADVERTISED_PEER}"))
             .stdout(Stdio::null())
             .stderr(Stdio::null());
         if entry == Entry::Tls {
