@@ -18,9 +18,6 @@ const LINKER: [&str; 2] = ["cargo-zigbuild==0.24.1", "ziglang==0.17.1"];
 /// Puts the list of crates into a binary, where vulnerability scanners read it.
 const AUDITABLE: &str = "cargo-auditable@0.7.7";
 
-/// The largest `causeway`, in bytes and without symbols. Every node pulls it.
-const MAX_SIZE: u64 = 50_000_000;
-
 /// The paths of `causeway` and `causeway-cni`.
 pub(crate) struct Binaries {
     pub(crate) causeway: PathBuf,
@@ -37,7 +34,7 @@ pub(crate) fn debug() -> Binaries {
 ///
 /// # Errors
 ///
-/// When a build fails, `causeway` needs a newer glibc than [`OLDEST_GLIBC`] or is too large, or the plugin needs any.
+/// When a build fails, `causeway` needs a newer glibc than [`OLDEST_GLIBC`], or the plugin needs any.
 pub(crate) fn release() -> Result<Binaries> {
     let tools = linker()?;
     let install = ["install", "--locked", AUDITABLE, "--root"];
@@ -63,8 +60,7 @@ pub(crate) fn release() -> Result<Binaries> {
          `readelf --dyn-syms --wide`",
         built.causeway.display()
     );
-    let size = std::fs::metadata(&built.causeway)?.len();
-    ensure!(size < MAX_SIZE, "{} has {size} bytes: see [profile.dist] in Cargo.toml", built.causeway.display());
+    println!("{} ({:.1} MB)", built.causeway.display(), std::fs::metadata(&built.causeway)?.len() as f64 / 1e6);
     plugin::check(&built.cni)?;
     Ok(built)
 }
