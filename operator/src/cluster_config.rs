@@ -18,9 +18,6 @@ use wire::cluster_config::{self, ClusterConfig};
 /// After a wipe, how long to wait for nodes to publish their keys again.
 pub const REFILL_WINDOW: Duration = Duration::from_secs(300);
 
-/// The watch of the nodes may notice a wipe earlier than the watch of this key, by at most this time.
-const NOTICE: Duration = Duration::from_secs(5);
-
 /// The first repair of a foreign change comes within 250 ms. This limit doubles with each further repair, up to 60 s.
 const REPAIR: (Duration, Duration) = (Duration::from_millis(250), Duration::from_secs(60));
 
@@ -84,18 +81,23 @@ impl Enforcer {
         }
     }
 
-    /// Whether to write the key now. `nodes_back`: when all nodes that were known before
-    /// had published their keys again.
+    /// Whether to write the key now. `nodes_back`: when a list last had all known nodes. A list from before the wipe was
+    /// noticed does not count, because it may be of the former store.
     pub fn poll_write(&mut self, now: Instant, nodes_back: Option<Instant>) -> bool {
         if let Some(since) = self.wiped {
             if self.right {
                 self.wiped = None;
-            } else if now >= since + REFILL_WINDOW || nodes_back.is_some_and(|at| at + NOTICE >= since) {
+            } else if now >= since + REFILL_WINDOW || nodes_back.is_some_and(|at| at > since) {
                 self.wiped = None;
                 self.due = Some(now);
             }
         }
         self.wiped.is_none() && self.due.take_if(|due| *due <= now).is_some()
+    }
+
+    /// Whether a list of the nodes is needed.
+    fn waits_for_nodes(&self) -> bool {
+        self.wiped.is_some()
     }
 
     /// The write has failed.
@@ -162,6 +164,9 @@ pub(crate) async fn run(
                         enforcer.handle_failed(runtime::now(), rand::random());
                     }
                 }
+            }
+            if *leading.borrow() && enforcer.waits_for_nodes() {
+                health.ask_for_nodes(runtime::now());
             }
         }
     };
@@ -267,6 +272,9 @@ mod tests {
         bench.event(10.0, Event::StoreUnknown);
         bench.event(10.0, Event::Relisted { unproven: 1 });
         assert!(!bench.writes(11.0) && !bench.writes(309.0));
+        let (at, back) = (bench.at(11.0), bench.at(9.9));
+        assert!(!bench.enforcer.poll_write(at, Some(back)), "that list may be of the former store");
+        assert!(bench.enforcer.waits_for_nodes());
         let (at, back) = (bench.at(60.0), bench.at(50.0));
         assert!(bench.enforcer.poll_write(at, Some(back)), "the nodes are back");
         bench.event(70.0, Event::StoreUnknown);

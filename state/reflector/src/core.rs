@@ -273,7 +273,10 @@ impl<D: Decode> Core<D> {
             }
             Event::Relisted { unproven } => {
                 if self.absence.handle_relisted(now, unproven) {
-                    self.effects.push_back(Effect::Proven);
+                    // The keys of held rows are missing too: they left the former store, and their writers may live.
+                    if self.hold.len() == 0 {
+                        self.effects.push_back(Effect::Proven);
+                    }
                     self.clear_alarm("store-unknown");
                 }
             }

@@ -285,6 +285,17 @@ fn an_unknown_store_is_believed_after_the_nodes_and_two_equal_lists() {
 }
 
 #[test]
+fn a_list_proves_nothing_while_rows_are_held() {
+    let mut bench = Bench::of_mirror();
+    bench.feed(0.0, created(0..100));
+    bench.feed(1.0, deleted(0..100));
+    let is_proven = |lines: Vec<String>| lines.contains(&"proven".to_owned());
+    assert!(!is_proven(bench.feed(2.0, vec![Event::StoreUnknown, Event::Relisted { unproven: 0 }])));
+    bench.feed(3.0, created(0..100));
+    assert!(is_proven(bench.feed(4.0, vec![Event::Relisted { unproven: 0 }])));
+}
+
+#[test]
 fn or_after_fresh_heartbeats_for_a_lease_ttl() {
     let mut bench = Bench::new();
     bench.feed(0.0, created(0..5));
