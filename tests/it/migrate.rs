@@ -131,20 +131,24 @@ async fn held(client: &mut Client) -> Held {
     answer.kvs().iter().map(|kv| (kv.key().to_vec(), (kv.value().to_vec(), kv.lease()))).collect()
 }
 
-/// Writes, and keeps the lease alive at the source, until told to stop.
+/// Writes until told to stop. Returns the number of writes.
 async fn work(mut client: Client, stop: tokio::sync::watch::Receiver<bool>) -> usize {
-    let (mut keeper, _kept) = client.lease_keep_alive(LEASE).await.unwrap();
     let mut writes = 0;
     while !*stop.borrow() {
         client.put(format!("k/{:05}", writes * 7 % KEYS), format!("new {writes}"), None).await.unwrap();
         client.delete(format!("k/{:05}", writes * 11 % KEYS), None).await.unwrap();
-        if writes % 20 == 0 {
-            keeper.keep_alive().await.unwrap();
-        }
         writes += 1;
         tokio::time::sleep(Duration::from_millis(2)).await;
     }
     writes
+}
+
+/// Keeps the lease alive until the store is gone.
+async fn keep_alive(mut client: Client) {
+    let (mut keeper, _kept) = client.lease_keep_alive(LEASE).await.unwrap();
+    while keeper.keep_alive().await.is_ok() {
+        tokio::time::sleep(Duration::from_millis(200)).await;
+    }
 }
 
 async fn scenario(from: Kind, to: Kind) {
@@ -154,28 +158,30 @@ async fn scenario(from: Kind, to: Kind) {
     let (mut source, mut copy) = (from.client().await, to.client().await);
     fill(&mut source).await;
     let (stop, stopped) = tokio::sync::watch::channel(false);
-    let writer = async {
-        let writes = work(from.client().await, stopped).await;
-        assert!(writes > 100, "{writes} writes in between");
-    };
-    let command = async {
-        let (child, mut lines) = migrate(&from, &to, &[]);
-        let mut said = String::new();
-        while !said.contains("following changes") {
-            said += &tokio::task::block_in_place(|| lines.next()).expect("it follows").unwrap();
-        }
-        assert!(said.contains("1 leases, 1 roles, 1 users"), "{said}");
-        // Longer than the lease's TTL: in the new store, only the migration keeps the lease alive.
-        tokio::time::sleep(Duration::from_secs(2 * TTL_SECS as u64)).await;
-        stop.send(true).unwrap();
-        tokio::time::sleep(Duration::from_millis(200)).await;
-        kill(Pid::from_raw(child.id() as i32), Signal::SIGINT).unwrap();
-        let (well, said) = tokio::task::block_in_place(|| finished(child, lines));
-        assert!(well && said.contains("cut over at revision"), "{said}");
-    };
-    tokio::join!(writer, command);
+    tokio::spawn(keep_alive(source.clone()));
+    let writer = tokio::spawn(work(from.client().await, stopped));
+    let (child, mut lines) = migrate(&from, &to, &[]);
+    let mut said = String::new();
+    while !said.contains("following changes") {
+        said += &tokio::task::block_in_place(|| lines.next()).expect("it follows").unwrap();
+    }
+    assert!(said.contains("1 leases, 1 roles, 1 users"), "{said}");
+    // Longer than the lease's TTL: in the new store, only the migration keeps the lease alive.
+    tokio::time::sleep(Duration::from_secs(2 * TTL_SECS as u64)).await;
+    stop.send(true).unwrap();
+    // A write after the cut-over would rightly be missing in the copy.
+    let writes = writer.await.unwrap();
+    assert!(writes > 100, "{writes} writes in between");
+    kill(Pid::from_raw(child.id() as i32), Signal::SIGINT).unwrap();
+    let (well, said) = tokio::task::block_in_place(|| finished(child, lines));
+    assert!(well && said.contains("cut over at revision"), "{said}");
+    tokio::spawn(keep_alive(copy.clone()));
     let there = held(&mut copy).await;
-    assert_eq!(there, held(&mut source).await);
+    let here = held(&mut source).await;
+    let differs = |key: &&Vec<u8>| here.get(*key) != there.get(*key);
+    let differing: Vec<_> =
+        here.keys().chain(there.keys()).filter(differs).map(|key| key.escape_ascii().to_string()).collect();
+    assert!(differing.is_empty(), "these keys differ: {differing:?}");
     assert!(there.values().any(|(_, lease)| *lease == LEASE));
     assert!(copy.lease_time_to_live(LEASE, None).await.unwrap().ttl() > 0);
     assert_eq!(copy.user_get("remote-west").await.unwrap().roles(), ["remote"]);
