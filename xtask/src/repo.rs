@@ -25,7 +25,27 @@ pub(crate) fn tools_bin() -> PathBuf {
 pub(crate) fn cargo() -> Command {
     let mut command = Command::new(std::env::var_os("CARGO").unwrap_or_else(|| "cargo".into()));
     command.current_dir(root());
+    // These describe xtask itself. The build script of ring watches them, so with them this cargo and one that a person
+    // starts would each rebuild the other's work.
+    let is_ours = |name: &String| name.starts_with("CARGO_PKG_") || name.starts_with("CARGO_MANIFEST_");
+    for name in std::env::vars_os().filter_map(|(name, _)| name.into_string().ok()).filter(is_ours) {
+        command.env_remove(name);
+    }
     command
+}
+
+/// Runs `command`, with its folder and its variables, as the last arguments of `wrapper`.
+pub(crate) fn wrap(wrapper: &mut Command, command: &Command) {
+    wrapper.arg(command.get_program()).args(command.get_args());
+    if let Some(dir) = command.get_current_dir() {
+        wrapper.current_dir(dir);
+    }
+    for (name, value) in command.get_envs() {
+        match value {
+            Some(value) => wrapper.env(name, value),
+            None => wrapper.env_remove(name),
+        };
+    }
 }
 
 /// Always builds the whole workspace. All crates then use their dependencies with the same features, so each

@@ -121,6 +121,6 @@ impl Choice<'_> {
 
 fn at_low_priority(command: &Command) -> Command {
     let mut nice = Command::new("nice");
-    nice.current_dir(repo::root()).args(["-n", "19"]).arg(command.get_program()).args(command.get_args());
+    repo::wrap(nice.args(["-n", "19"]), command);
     nice
 }

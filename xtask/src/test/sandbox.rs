@@ -19,9 +19,6 @@ wait $!
 pub(crate) fn sandboxed(command: &Command) -> Command {
     let mut sandboxed = Command::new("unshare");
     sandboxed.args(["--mount", "--pid", "--fork", "--kill-child", "--mount-proc", "--propagation", "private", "--"]);
-    sandboxed.args(["sh", "-c", SANDBOX, "sh"]).arg(command.get_program()).args(command.get_args());
-    if let Some(dir) = command.get_current_dir() {
-        sandboxed.current_dir(dir);
-    }
+    crate::repo::wrap(sandboxed.args(["sh", "-c", SANDBOX, "sh"]), command);
     sandboxed
 }
