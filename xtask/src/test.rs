@@ -7,6 +7,7 @@ mod suites;
 mod times;
 mod totals;
 
+use std::ffi::OsString;
 use std::num::NonZero;
 
 use anyhow::Result;
@@ -82,16 +83,38 @@ pub(crate) fn run(args: &Args) -> Result<()> {
         variables.push(("CAUSEWAY_TEST_KERNELS", setup::fetch_kernels()?.into()));
     }
     let choice = jobs::Choice { filter: args.filter.as_deref(), is_long: args.long, is_sandboxed: !quick, variables };
-    let jobs = choice.jobs(&binaries)?;
+    let totals = run_jobs(choice.jobs(&binaries)?, args.jobs, times)?;
+    // Tests that need Go may be skipped where Go is missing. In CI, missing Go has already ended this run.
+    totals.check(|skip| quick || (peers == Peers::NoGo && skip.ends_with("with Go)")))
+}
+
+/// Runs, as `--long` does, the jobs whose name contains one of `parts`.
+pub(crate) fn run_long(
+    parts: &[&str],
+    filter: Option<&str>,
+    mut variables: Vec<(&'static str, OsString)>,
+) -> Result<()> {
+    let mut times = Times::start();
+    setup::run(setup::Purpose::Test)?;
+    kubernetes::install()?;
+    repo::build_binaries()?;
+    let binaries = jobs::build()?;
+    times.end_stage("builds");
+    variables.push(("CAUSEWAY_TEST_LONG", "1".into()));
+    let mut jobs = jobs::Choice { filter, is_long: true, is_sandboxed: true, variables }.jobs(&binaries)?;
+    jobs.retain(|job| parts.iter().any(|part| job.name.contains(part)));
+    run_jobs(jobs, None, times)?.check(|_| false)
+}
+
+fn run_jobs(jobs: Vec<jobs::Job>, width: Option<NonZero<usize>>, mut times: Times) -> Result<Totals> {
     let mut totals = Totals::default();
-    pool::run(jobs, args.jobs, &mut times, |ended| {
+    pool::run(jobs, width, &mut times, |ended| {
         println!("=== {}: {} s\n{}", ended.name, ended.time.as_secs(), ended.output);
         totals.add(ended);
     })?;
     times.print();
     totals.print();
-    // Tests that need Go may be skipped where Go is missing. In CI, missing Go has already ended this run.
-    totals.check(|skip| quick || (peers == Peers::NoGo && skip.ends_with("with Go)")))
+    Ok(totals)
 }
 
 /// Installs and builds what the tests need.

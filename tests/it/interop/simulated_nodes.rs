@@ -96,10 +96,10 @@ pub(super) fn pairs(text: &str) -> std::collections::BTreeMap<String, String> {
 /// The kinds of store to test: the default one, or both if there is enough time.
 pub(super) fn kinds(test: &str) -> Vec<testbed::StoreKind> {
     use testbed::StoreKind::{Embedded, Etcd};
-    if std::env::var_os("CAUSEWAY_INTEROP").is_some() {
+    if std::env::var_os("CAUSEWAY_TEST_LONG").is_some() {
         return vec![Etcd, Embedded];
     }
-    println!("{test}: ran 1 of 2 kinds of store (cargo xtask interop runs both)");
+    println!("{test}: ran 1 of 2 kinds of store (--long runs both)");
     vec![crate::store()]
 }
 

@@ -9,10 +9,9 @@ use anyhow::{Result, ensure};
 
 use crate::repo;
 
-/// The name of each suite, and its arguments of `cargo xtask`. The first includes the older kernels.
-const SUITES: [(&str, &[&str]); 5] = [
+/// The name of each suite, and its arguments of `cargo xtask`. The first includes interop and the older kernels.
+const SUITES: [(&str, &[&str]); 4] = [
     ("long", &["test", "--long"]),
-    ("interop", &["interop"]),
     ("mutants", &["mutants"]),
     ("kubernetes", &["test", "--kubernetes", "--long"]),
     ("e2e", &["test", "--e2e", "--long"]),
@@ -58,15 +57,15 @@ mod tests {
     fn a_second_run_repeats_only_what_has_failed() {
         let (folder, mut ran) = (tempfile::tempdir().unwrap(), Vec::new());
         let first = resume(folder.path(), |arguments| {
-            ensure!(arguments != ["interop"]);
+            ensure!(arguments != ["mutants"]);
             Ok(())
         });
-        assert_eq!(first.unwrap().1, ["interop"]);
+        assert_eq!(first.unwrap().1, ["mutants"]);
         let note = |arguments: &[&str]| {
             ran.push(arguments.join(" "));
             Ok(())
         };
         resume(folder.path(), note).unwrap();
-        assert_eq!(ran, ["interop"]);
+        assert_eq!(ran, ["mutants"]);
     }
 }
