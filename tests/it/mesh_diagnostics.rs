@@ -34,6 +34,7 @@ fn a_whole_mesh_passes_and_a_blocked_tunnel_does_not() {
 }
 
 #[test]
+#[ignore = "needs --long: it takes minutes"]
 fn the_doctor_names_the_layer_at_which_a_store_fails() {
     let with_third_store = |plan: &mut Plan| {
         let mut north = Plan::new(&plan.run_id, plan.dir.parent().unwrap_or(&plan.dir), 3).clusters.remove(2);
@@ -41,46 +42,35 @@ fn the_doctor_names_the_layer_at_which_a_store_fails() {
         plan.clusters.push(north);
         plan.api_servers = true;
     };
-    if is_long() {
-        with_mesh("doctor's stores", with_third_store, stores::every_layer);
-    }
+    with_mesh("doctor's stores", with_third_store, stores::every_layer);
 }
 
 #[test]
+#[ignore = "needs --long: it takes minutes"]
 fn the_doctor_names_each_fault_of_the_data_path() {
-    if is_long() {
-        with_mesh("doctor's data path", |_| {}, data_path::every_fault);
-    }
+    with_mesh("doctor's data path", |_| {}, data_path::every_fault);
 }
 
 #[test]
+#[ignore = "needs --long: it takes minutes"]
 fn every_connectivity_test_passes_across_nodes_and_clusters() {
     // Without a cgroup, so that the agents leave the sockets of this machine alone.
     let flags = ["--kube-proxy-replacement", "--cgroup-root=/nonexistent", "--enable-host-firewall"];
     let with_features = |plan: &mut Plan| plan.agent_flags.extend(flags.map(str::to_owned));
-    if is_long() {
-        with_mesh("connectivity", with_features, connectivity::completely);
-    }
+    with_mesh("connectivity", with_features, connectivity::completely);
 }
 
 #[test]
+#[ignore = "needs --long: it takes minutes"]
 fn the_connectivity_test_fails_for_each_planted_fault() {
-    if is_long() {
-        with_mesh("connectivity faults", |_| {}, connectivity_faults::each);
-    }
+    with_mesh("connectivity faults", |_| {}, connectivity_faults::each);
 }
 
 #[test]
+#[ignore = "needs --long: it takes minutes"]
 fn installed_hosts_are_examined_with_the_rights_that_they_have() {
-    if is_long()
-        && let Some(_machine) = crate::lock_machine("installed diagnostics")
-    {
-        installed::check().unwrap_or_else(|error| panic!("{error:#}"));
-    }
-}
-
-fn is_long() -> bool {
-    std::env::var("CAUSEWAY_TEST_LONG").is_ok_and(|value| value == "1")
+    let Some(_machine) = crate::lock_machine("installed diagnostics") else { return };
+    installed::check().unwrap_or_else(|error| panic!("{error:#}"));
 }
 
 fn with_mesh(name: &str, change: impl FnOnce(&mut Plan), test: impl FnOnce(&mut Mesh) -> Result<()>) {

@@ -36,7 +36,7 @@ pub(super) fn a_stopped_agent_keeps_its_view(mesh: &mut Mesh) -> Result<()> {
         false,
         &["east-2 it does not answer within 6s", "systemctl restart causeway-agent"],
     )?;
-    if super::is_long() {
+    if is_long() {
         wait_until("the agent counts as stopped", WITHIN, || {
             expect(mesh, "clustermesh status --all-nodes", false, &["Nodes: 1/2", "east-2 stopped west yes yes"])
         })?;
@@ -58,10 +58,14 @@ pub(super) fn a_stopped_agent_keeps_its_view(mesh: &mut Mesh) -> Result<()> {
         true,
         &["west: ready", "the views of other nodes are not known", "east-1 running west yes yes"],
     )?;
-    if super::is_long() {
+    if is_long() {
         expect(mesh, "clustermesh status --all-nodes", false, &[])?;
         finds(mesh, "tcp", "east", "Connection refused")?;
         finds(mesh, "agent", "east", "the other nodes cannot be asked")?;
     }
     Ok(())
+}
+
+fn is_long() -> bool {
+    std::env::var_os("CAUSEWAY_TEST_LONG").is_some()
 }
