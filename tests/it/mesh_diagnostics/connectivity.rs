@@ -77,6 +77,13 @@ fn is_as(mesh: &Mesh, before: &str) -> Result<()> {
 }
 
 pub(super) fn completely(mesh: &mut Mesh) -> Result<()> {
+    // Without a cgroup the node's processes need some route to a Service's address, and these nodes have no default route.
+    let (via4, via6) = mesh.node("east-2").map(|node| (node.ipv4, node.ipv6))?;
+    shell(
+        mesh,
+        "east-1",
+        &format!("ip route add 198.19.254.0/24 via {via4}; ip route add 2001:2:0:fe::/64 via {via6}"),
+    )?;
     let before = inventory(mesh)?;
     for (node, flags) in [("east-2", ""), ("west-1", " --multi-cluster=west")] {
         let mut served = serve(mesh, node)?;
