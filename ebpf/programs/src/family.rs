@@ -23,6 +23,7 @@ pub trait Family: Copy + 'static {
     const ICMP: u8;
     const ECHO_REQUEST: u8;
     const ECHO_REPLY: u8;
+    const REDIRECT: u8;
     /// Offset of the source address in the header. The destination follows it.
     const SADDR: u32;
 
@@ -101,6 +102,7 @@ impl Family for V4 {
     const ICMP: u8 = 1;
     const ECHO_REQUEST: u8 = 8;
     const ECHO_REPLY: u8 = 0;
+    const REDIRECT: u8 = 5;
     const SADDR: u32 = offset_of!(Header4, saddr) as u32;
 
     #[inline(always)]
@@ -207,6 +209,7 @@ impl Family for V6 {
     const ICMP: u8 = 58;
     const ECHO_REQUEST: u8 = 128;
     const ECHO_REPLY: u8 = 129;
+    const REDIRECT: u8 = 137;
     const SADDR: u32 = offset_of!(Header6, saddr) as u32;
 
     #[inline(always)]

@@ -15,7 +15,7 @@ use crate::{
     packet::Packet,
     rewrite::Rewrite,
     select,
-    skb::Skb,
+    skb::{ACT_SHOT, Skb},
 };
 use aya_ebpf::{bindings::BPF_F_INGRESS, helpers::generated::bpf_redirect};
 use ebpf_abi::{CtScope, ServiceEntry, ServiceFlags, ServiceScope, SourceFile};
@@ -51,6 +51,10 @@ pub fn begin<F: FamilyMaps + Rewrite>(skb: Skb, packet: &mut Packet<F>, service:
 /// Handles a packet to the alias.
 #[inline(always)]
 pub fn reply<F: FamilyMaps + Rewrite>(skb: Skb, packet: &mut Packet<F>) -> Result<i32, Fault> {
+    // The stack sends these because a packet to a pod leaves through the device by which it came. Nothing is lost with them.
+    if packet.proto == F::ICMP && packet.icmp_type == F::REDIRECT {
+        return Ok(ACT_SHOT);
+    }
     if nat::translate(skb, packet, CtScope::IN)? { back_to_stack(skb) } else { Err(fault!(NAT_NO_MAPPING)) }
 }
 
