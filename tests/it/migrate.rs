@@ -11,6 +11,7 @@ use etcd_client::{Client, GetOptions, LeaseGrantOptions, Permission, PutOptions,
 use nix::sys::signal::{Signal, kill};
 use nix::unistd::Pid;
 use testbed::Binaries;
+use tokio::task::JoinSet;
 
 const KEYS: usize = 2_500;
 const LEASE: i64 = 0x1234_5678;
@@ -158,8 +159,9 @@ async fn scenario(from: Kind, to: Kind) {
     let (mut source, mut copy) = (from.client().await, to.client().await);
     fill(&mut source).await;
     let (stop, stopped) = tokio::sync::watch::channel(false);
-    tokio::spawn(keep_alive(source.clone()));
-    let writer = tokio::spawn(work(from.client().await, stopped));
+    let (mut keepers, mut writer) = (JoinSet::new(), JoinSet::new());
+    keepers.spawn(keep_alive(source.clone()));
+    writer.spawn(work(from.client().await, stopped));
     let (child, mut lines) = migrate(&from, &to, &[]);
     let mut said = String::new();
     while !said.contains("following changes") {
@@ -170,12 +172,12 @@ async fn scenario(from: Kind, to: Kind) {
     tokio::time::sleep(Duration::from_secs(2 * TTL_SECS as u64)).await;
     stop.send(true).unwrap();
     // A write after the cut-over would rightly be missing in the copy.
-    let writes = writer.await.unwrap();
+    let writes = writer.join_next().await.unwrap().unwrap();
     assert!(writes > 100, "{writes} writes in between");
     kill(Pid::from_raw(child.id() as i32), Signal::SIGINT).unwrap();
     let (well, said) = tokio::task::block_in_place(|| finished(child, lines));
     assert!(well && said.contains("cut over at revision"), "{said}");
-    tokio::spawn(keep_alive(copy.clone()));
+    keepers.spawn(keep_alive(copy.clone()));
     let there = held(&mut copy).await;
     let here = held(&mut source).await;
     let differs = |key: &&Vec<u8>| here.get(*key) != there.get(*key);
