@@ -4,6 +4,8 @@
 //! are lost, or the store is wiped.
 
 use std::collections::BTreeMap;
+use std::fs::File;
+use std::io::Write;
 use std::time::{Duration, Instant};
 
 use anyhow::{Context, Result, bail, ensure};
@@ -261,9 +263,9 @@ impl Fixture {
         store.process.kill()?;
         store.wipe()?;
         store.restart(ledger)?;
-        let file = self.client_files.join("east");
-        let text = std::fs::read_to_string(&file)?;
-        std::fs::write(&file, text + "\n")?;
+        // Any change of the file makes Cilium's agent reconnect. The file must never be empty, not even for a moment:
+        // that removes the cluster.
+        File::options().append(true).open(self.client_files.join("east"))?.write_all(b"\n")?;
         self.kept(&KINDS)?;
         self.follows("after-wipe")
     }
