@@ -14,7 +14,7 @@ pub(crate) fn and_back(run: &mut Run) -> Result<()> {
     let current = run.demo.mesh.binaries.causeway.clone();
     let next = run.demo.mesh.binaries.next_version()?;
     for (name, binary, pin, other) in
-        [("the next version", &next, "ct4_v2", "ct4_v1"), ("the previous version", &current, "ct4_v1", "ct4_v2")]
+        [("the next version", &next, "ct4_v3", "ct4_v2"), ("the previous version", &current, "ct4_v2", "ct4_v3")]
     {
         let nodes: Vec<String> = run.demo.mesh.agents.keys().cloned().collect();
         for node in nodes {

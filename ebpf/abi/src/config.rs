@@ -10,7 +10,7 @@ pub enum ConfigCell {
     AgentAlive = 1,
     /// Incremented after every change of a policy set. Verdicts cached under another number are no longer used.
     PolicyRevision = 2,
-    /// 1 while flows are copied from another conntrack map. Only a SYN creates the entry of a TCP connection then.
+    /// 1 while flows are copied from other conntrack or NAT maps. Only a SYN creates the entry of a TCP connection then.
     CopyingFlows = 3,
     /// The port at which the DNS proxy listens, on the loopback addresses.
     DnsProxyPort = 4,

@@ -42,3 +42,13 @@ pub struct FragmentEntry {
     pub pad: u8,
 }
 layout!(FragmentEntry, 16, 4);
+
+/// A fragment that came before the first one, from its IP header on.
+#[repr(C)]
+pub struct EarlyFragment {
+    pub len: u32,
+    /// Conntrack tick at which it stops waiting.
+    pub lifetime: u32,
+    /// As long as a jumbo frame.
+    pub bytes: [u8; 9216],
+}

@@ -16,7 +16,7 @@
 //!   source_ranges, no_masquerade: LPM(Listed)
 //!   metrics     reason*4+dir   -> Counter (per CPU)      events  ring of Event      config  u64 cells
 //! ```
-//! `*` is `4` or `6`. Every type is `repr(C)`, has explicit padding that is zeroed
+//! `*` is `4` or `6`; `ct*` and `nat*` hold TCP, and `ct_any*` and `nat_any*` the rest. Every type is `repr(C)`, has explicit padding that is zeroed
 //! (a hash map compares bytes), and carries a size and alignment assertion. Addresses and ports
 //! are in network order in memory; everything else is in host order.
 //!
@@ -51,7 +51,7 @@ pub use endpoint::{Endpoint, EndpointFlags};
 pub use event::{
     CAPTURE_BYTES, Event, EventFlags, EventKind, FlowState, MatchKind, SourceFile, TracePoint, Translation,
 };
-pub use fragment::{FragmentEntry, FragmentKey};
+pub use fragment::{EarlyFragment, FragmentEntry, FragmentKey};
 pub use identity::{aggregate, forwards, is_local, is_remote_node, is_world, reserved};
 pub use ipcache::{IpcacheEntry, IpcacheFlags, LpmKey, is_numbered_tunnel};
 pub use lb::{

@@ -40,9 +40,9 @@ pub mod maps {
     use super::{MapKind, MapSpec};
     use crate::{
         Addr4, Addr6, AffinityEntry, AffinityKey, AffinityMatch, Backend, ConfigCell, Counter, Ct4Key, Ct6Key, CtEntry,
-        EgressEntry, EgressKey, Endpoint, FragmentEntry, FragmentKey, IpcacheEntry, Listed, LpmKey, METRIC_CELLS,
-        MaglevKey, MaglevPart, NatEntry, PolicyEntry, PolicyLpmKey, ReverseNat, Service4Key, Service6Key, ServiceEntry,
-        SocketKey, Uplink,
+        EarlyFragment, EgressEntry, EgressKey, Endpoint, FragmentEntry, FragmentKey, IpcacheEntry, Listed, LpmKey,
+        METRIC_CELLS, MaglevKey, MaglevPart, NatEntry, PolicyEntry, PolicyLpmKey, ReverseNat, Service4Key, Service6Key,
+        ServiceEntry, SocketKey, Uplink,
     };
     use core::mem::size_of;
 
@@ -56,13 +56,13 @@ pub mod maps {
     pub const POLICY_SETS_MAX: usize = 4096;
     /// Rows of one policy set, Cilium's default.
     pub const POLICY_MAX: usize = 16_384;
-    /// Flows per family.
-    pub const CT_MAX: usize = 262_144;
+    /// Entries of a conntrack or NAT map. The agent chooses its own sizes.
+    pub const FLOWS_MAX: usize = 262_144;
     pub const LB_MAX: usize = 65_536;
     /// Datagrams whose fragments are under way, Cilium's default.
     pub const FRAGMENTS_MAX: usize = 8192;
-    /// Two for each translated flow of a family.
-    pub const NAT_MAX: usize = 262_144;
+    /// Fragments that wait for the first one, with 9 KB each.
+    pub const EARLY_FRAGMENTS_MAX: usize = 512;
     pub const UPLINKS_MAX: usize = 64;
     /// Parts of Maglev tables: 2,048 tables of the default size.
     pub const MAGLEV_MAX: usize = 131_072;
@@ -74,9 +74,9 @@ pub mod maps {
     pub const EVENTS_BYTES: usize = 4 << 20;
 
     #[cfg(not(feature = "next-layout"))]
-    const CT_PINS: [&str; 2] = ["ct4_v1", "ct6_v1"];
-    #[cfg(feature = "next-layout")]
     const CT_PINS: [&str; 2] = ["ct4_v2", "ct6_v2"];
+    #[cfg(feature = "next-layout")]
+    const CT_PINS: [&str; 2] = ["ct4_v3", "ct6_v3"];
 
     macro_rules! specs {
         ($($(#[$doc:meta])* $konst:ident: $name:literal, $pin:expr, $kind:ident, $key:ty, $value:ty, $max:expr, $flags:expr;)*) => {
@@ -99,8 +99,11 @@ pub mod maps {
         IPCACHE_LPM6: "ipcache_lpm6", "ipcache_lpm6_v1", LpmTrie, LpmKey<Addr6>, IpcacheEntry, IPCACHE_LPM_MAX, HASH_RO;
         /// Its inner maps are `LpmTrie` of `POLICY_MAX`, key `PolicyLpmKey`, value `PolicyEntry`, flags `HASH_RO`.
         POLICY: "policy", "policy_v1", HashOfMaps, u32, u32, POLICY_SETS_MAX, 0;
-        CT4: "ct4", CT_PINS[0], LruHash, Ct4Key, CtEntry, CT_MAX, 0;
-        CT6: "ct6", CT_PINS[1], LruHash, Ct6Key, CtEntry, CT_MAX, 0;
+        /// TCP alone, as in `NAT4`, so that other flows cannot evict idle connections. Version 1 had all protocols.
+        CT4: "ct4", CT_PINS[0], LruHash, Ct4Key, CtEntry, FLOWS_MAX, 0;
+        CT6: "ct6", CT_PINS[1], LruHash, Ct6Key, CtEntry, FLOWS_MAX, 0;
+        CT_ANY4: "ct_any4", "ct_any4_v1", LruHash, Ct4Key, CtEntry, FLOWS_MAX, 0;
+        CT_ANY6: "ct_any6", "ct_any6_v1", LruHash, Ct6Key, CtEntry, FLOWS_MAX, 0;
         SERVICES4: "services4", "services4_v1", Hash, Service4Key, ServiceEntry, LB_MAX, HASH_RO;
         SERVICES6: "services6", "services6_v1", Hash, Service6Key, ServiceEntry, LB_MAX, HASH_RO;
         BACKENDS4: "backends4", "backends4_v1", Hash, u32, Backend<Addr4>, LB_MAX, HASH_RO;
@@ -112,8 +115,11 @@ pub mod maps {
         SOURCE_RANGES: "source_ranges", "source_ranges_v1", LpmTrie, LpmKey<Listed>, u32, LB_MAX, HASH_RO;
         NO_MASQUERADE: "no_masquerade", "no_masquerade_v1", LpmTrie, LpmKey<Listed>, u32, LB_MAX, HASH_RO;
         FRAGMENTS: "fragments", "fragments_v1", LruHash, FragmentKey, FragmentEntry, FRAGMENTS_MAX, 0;
-        NAT4: "nat4", "nat4_v1", LruHash, Ct4Key, NatEntry<Addr4>, NAT_MAX, 0;
-        NAT6: "nat6", "nat6_v1", LruHash, Ct6Key, NatEntry<Addr6>, NAT_MAX, 0;
+        EARLY_FRAGMENTS: "early_fragments", "early_fragments_v1", LruHash, FragmentKey, EarlyFragment, EARLY_FRAGMENTS_MAX, 0;
+        NAT4: "nat4", "nat4_v2", LruHash, Ct4Key, NatEntry<Addr4>, FLOWS_MAX, 0;
+        NAT6: "nat6", "nat6_v2", LruHash, Ct6Key, NatEntry<Addr6>, FLOWS_MAX, 0;
+        NAT_ANY4: "nat_any4", "nat_any4_v1", LruHash, Ct4Key, NatEntry<Addr4>, FLOWS_MAX, 0;
+        NAT_ANY6: "nat_any6", "nat_any6_v1", LruHash, Ct6Key, NatEntry<Addr6>, FLOWS_MAX, 0;
         SOCKETS: "sockets", "sockets_v1", LruHash, SocketKey, ReverseNat<Addr6>, LB_MAX, 0;
         UPLINKS: "uplinks", "uplinks_v1", Hash, u32, Uplink, UPLINKS_MAX, HASH_RO;
         MAGLEV: "maglev", "maglev_v1", Hash, MaglevKey, MaglevPart, MAGLEV_MAX, HASH_RO;

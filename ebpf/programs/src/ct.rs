@@ -8,11 +8,12 @@ use crate::{
     clock,
     family_maps::FamilyMaps,
     fault::{Fault, fault},
-    globals::{CT_ANY, CT_CLOSE, CT_REPORT, CT_SYN, CT_TCP},
+    globals::{CT_ANY, CT_CLOSE, CT_REPORT, CT_SERVICE_ANY, CT_SERVICE_TCP, CT_SYN, CT_TCP},
     maps::{CONFIG, CT_SCRATCH},
     packet::{FIN, Icmp, Packet, RST, SYN, TCP},
     skb::Skb,
 };
+use aya_ebpf::bindings::BPF_ANY;
 use ebpf_abi::{ConfigCell, CtEntry, CtFlags, CtScope, FlowState, SourceFile};
 
 const FILE: SourceFile = SourceFile::Ct;
@@ -86,7 +87,7 @@ fn find<F: FamilyMaps>(skb: Skb, packet: &mut Packet<F>, ingress: bool, verdict:
         if live(entry, now) && !reopens(entry, packet) && (ingress || belongs_to(entry, packet.rev_nat, 0)) {
             let report = touch(skb, entry, packet, false, false, now);
             // The ICMP type is not part of the tuple, but policy compares it: every such packet needs its own verdict.
-            // SAFETY: a live map value.
+            // SAFETY: as in `live`.
             let decided = packet.proto != F::ICMP
                 && unsafe {
                     (*entry).verdict_revision == verdict.revision
@@ -100,7 +101,7 @@ fn find<F: FamilyMaps>(skb: Skb, packet: &mut Packet<F>, ingress: bool, verdict:
         if live(entry, now) {
             if reopens(entry, packet) {
                 // Otherwise, replies of the new flow would match the entry of the old one.
-                let _ = F::ct().remove(packet.reverse_key(reverse));
+                F::ct().remove(packet.reverse_key(reverse));
             } else {
                 let report = touch(skb, entry, packet, true, false, now);
                 note_reply(packet, entry);
@@ -173,12 +174,23 @@ impl Seed {
     }
 }
 
+/// Whether a packet must wait because its connection's entry may be about to be copied. Without that entry it would go
+/// to another backend or arrive with another address, and cause a reset. A dropped segment is sent again.
+#[inline(always)]
+pub fn awaits_copy<F: FamilyMaps>(packet: &Packet<F>) -> bool {
+    packet.proto == TCP && !packet.is_syn() && CONFIG.get(ConfigCell::CopyingFlows as u32) == Some(&1)
+}
+
 /// Creates the entry of a new flow.
 #[inline(always)]
 pub fn create<F: FamilyMaps>(skb: Skb, packet: &mut Packet<F>, now: u32, seed: Seed) -> Result<(), Fault> {
-    // The connection's entry may be about to be copied. Without it, this segment would go to another backend or arrive
-    // with the backend's address, and cause a reset. A dropped segment is sent again.
-    if packet.proto == TCP && !packet.is_syn() && CONFIG.get(ConfigCell::CopyingFlows as u32) == Some(&1) {
+    insert(skb, packet, now, seed, BPF_ANY)
+}
+
+/// As [`create`], with the flags of the map's update.
+#[inline(always)]
+pub fn insert<F: FamilyMaps>(skb: Skb, packet: &mut Packet<F>, now: u32, seed: Seed, mode: u32) -> Result<(), Fault> {
+    if awaits_copy(packet) {
         return Err(fault!(CT_INSERTION_FAILED));
     }
     let Some(scratch) = CT_SCRATCH.get_ptr_mut(0) else { return Err(fault!(CT_INSERTION_FAILED)) };
@@ -209,30 +221,22 @@ pub fn create<F: FamilyMaps>(skb: Skb, packet: &mut Packet<F>, now: u32, seed: S
     if seed.scope == CtScope::PORT {
         packet.key.rev_nat = seed.rev_nat;
     }
-    match F::ct().insert(&packet.key, &*entry, 0) {
-        Ok(()) => Ok(()),
-        Err(_) => Err(fault!(CT_INSERTION_FAILED)),
-    }
+    if F::ct().insert(&packet.key, entry, mode) { Ok(()) } else { Err(fault!(CT_INSERTION_FAILED)) }
 }
 
 /// Remembers that this packet of an established flow was allowed. Policy changed, or a relabelled
 /// endpoint: rare enough for a lookup of its own.
 #[inline(always)]
 pub fn remember<F: FamilyMaps>(packet: &mut Packet<F>, scope: u8, verdict: &Verdict) {
-    if let Some(entry) = F::ct().get_ptr_mut(packet.key(scope)) {
-        // SAFETY: a live map value.
-        unsafe {
-            (*entry).verdict_revision = verdict.revision;
-            (*entry).verdict_set = verdict.set;
-            (*entry).verdict_remote = verdict.remote;
-        }
+    if let Some(entry) = F::ct().get(packet.key(scope)) {
+        (entry.verdict_revision, entry.verdict_set, entry.verdict_remote) = (verdict.revision, verdict.set, verdict.remote);
     }
 }
 
 /// Whether an entry has not expired. The map may evict expired entries much later.
 #[inline(always)]
 pub fn live(entry: *mut CtEntry, now: u32) -> bool {
-    // SAFETY: a non-null map value, valid while the program runs.
+    // SAFETY: a map value, see `maps`.
     unsafe { (*entry).lifetime > now }
 }
 
@@ -243,22 +247,22 @@ pub fn reopens<F: FamilyMaps>(entry: *mut CtEntry, packet: &Packet<F>) -> bool {
     packet.is_syn() && unsafe { (*entry).flags } & CtFlags::CLOSED != 0
 }
 
-/// Counts a packet of a known flow. Returns whether to report it to monitors. `one_sided` entries
-/// see the opening side only, so its FIN ends them.
+/// Counts a packet of a known flow. Returns whether to report it to monitors. The entry of a service sees the
+/// opening side only.
 #[inline(always)]
 pub fn touch<F: FamilyMaps>(
     skb: Skb,
     entry: *mut CtEntry,
     packet: &Packet<F>,
     reply: bool,
-    one_sided: bool,
+    of_service: bool,
     now: u32,
 ) -> bool {
     // SAFETY: as in `live`. Races with another CPU lose a count or a tick, nothing else.
     let entry = unsafe { &mut *entry };
     entry.packets += 1;
     entry.bytes += u64::from(packet.len);
-    if !one_sided {
+    if !of_service {
         if packet.tcp_flags & RST == 0 {
             entry.set_acknowledged(reply, packet.acknowledged);
         } else if !packet.is_in_window(entry.acknowledged(!reply)) {
@@ -268,7 +272,7 @@ pub fn touch<F: FamilyMaps>(
     }
     let was_closed = entry.flags & CtFlags::CLOSED == CtFlags::CLOSED;
     let mut flags = entry.flags;
-    let life = now + advance(skb, &mut flags, packet, reply, one_sided);
+    let life = now + advance(skb, &mut flags, packet, reply, of_service);
     // Equal values are not written again, because CPUs can share a cache line only while it is clean.
     if flags != entry.flags {
         entry.flags = flags;
@@ -294,14 +298,14 @@ pub fn touch<F: FamilyMaps>(
 
 /// Updates the TCP state and returns the new timeout of the flow.
 #[inline(always)]
-pub fn advance<F: FamilyMaps>(skb: Skb, flags: &mut u16, packet: &Packet<F>, reply: bool, one_sided: bool) -> u32 {
+pub fn advance<F: FamilyMaps>(skb: Skb, flags: &mut u16, packet: &Packet<F>, reply: bool, of_service: bool) -> u32 {
     if packet.proto != TCP {
-        return CT_ANY.load();
+        return if of_service { CT_SERVICE_ANY.load() } else { CT_ANY.load() };
     }
     if packet.tcp_flags & SYN == 0 {
         *flags |= CtFlags::SEEN_NON_SYN;
     }
-    if packet.tcp_flags & RST != 0 || (one_sided && packet.tcp_flags & FIN != 0) {
+    if packet.tcp_flags & RST != 0 {
         *flags |= CtFlags::CLOSED;
     } else if packet.tcp_flags & FIN != 0 {
         *flags |= if reply { CtFlags::REPLY_CLOSING } else { CtFlags::FORWARD_CLOSING };
@@ -310,7 +314,7 @@ pub fn advance<F: FamilyMaps>(skb: Skb, flags: &mut u16, packet: &Packet<F>, rep
     if *flags & CtFlags::CLOSED == CtFlags::CLOSED {
         CT_CLOSE.load()
     } else if *flags & CtFlags::SEEN_NON_SYN != 0 {
-        CT_TCP.load()
+        if of_service { CT_SERVICE_TCP.load() } else { CT_TCP.load() }
     } else {
         CT_SYN.load()
     }

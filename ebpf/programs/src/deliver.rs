@@ -2,6 +2,7 @@
 
 use crate::{
     ct::{self, Seed, Verdict},
+    endpoint::Row,
     event::{self, TraceContext},
     fault::{Fault, fault},
     lb, metrics,
@@ -12,7 +13,7 @@ use crate::{
     skb::Skb,
 };
 use aya_ebpf::helpers::generated::bpf_redirect_peer;
-use ebpf_abi::{CtFlags, CtScope, Direction, Endpoint, EndpointFlags, FORWARDED, SourceFile, TracePoint};
+use ebpf_abi::{CtFlags, CtScope, Direction, FORWARDED, SourceFile, TracePoint};
 
 const FILE: SourceFile = SourceFile::Deliver;
 
@@ -23,18 +24,17 @@ pub fn admit<F: Parse + Rewrite>(
     skb: Skb,
     trace: &mut TraceContext,
     packet: &mut Packet<F>,
-    endpoint: &Endpoint,
+    endpoint: Row,
     source: u32,
     origin: u16,
     now: u32,
 ) -> Result<bool, Fault> {
     trace.direction = Direction::INGRESS;
-    trace.dst_identity = endpoint.identity;
-    trace.to_endpoint = endpoint.id;
-    if endpoint.flags & EndpointFlags::LOCKDOWN != 0 {
+    (trace.dst_identity, trace.to_endpoint) = (endpoint.identity(), endpoint.id());
+    if endpoint.is_locked_down() {
         return Err(fault!(ENDPOINT_NOT_READY));
     }
-    let verdict = Verdict::new(endpoint.identity, source);
+    let verdict = Verdict::new(trace.dst_identity, source);
     let flow = ct::lookup(skb, packet, true, &verdict, now);
     trace.state = flow.state;
     if proxy::may_await(packet)
@@ -48,7 +48,7 @@ pub fn admit<F: Parse + Rewrite>(
     // A late answer, to the proxy or from it, must not open a flow. The pod's queries would pass as its replies.
     if flow.is_new()
         && (proxy::may_await(packet) || proxy::is_sender(skb))
-        && policy::redirects(endpoint.identity, source, packet.proto, packet.sport)
+        && policy::redirects(trace.dst_identity, source, packet.proto, packet.sport)
     {
         return Err(fault!(SOCKET_LOOKUP_FAILED));
     }
@@ -75,7 +75,7 @@ pub fn local<F: Parse + Rewrite>(
     skb: Skb,
     trace: &mut TraceContext,
     packet: &mut Packet<F>,
-    endpoint: &Endpoint,
+    endpoint: Row,
     source: u32,
     origin: u16,
     now: u32,
@@ -90,7 +90,7 @@ pub fn enter<F: Parse + Rewrite>(
     skb: Skb,
     trace: &TraceContext,
     packet: &mut Packet<F>,
-    endpoint: &Endpoint,
+    endpoint: Row,
     report: bool,
 ) -> Result<i32, Fault> {
     if !F::decrement(skb, &mut packet.header) {
@@ -98,8 +98,18 @@ pub fn enter<F: Parse + Rewrite>(
     }
     packet.dirty = true;
     rewrite::flush(skb, packet)?;
-    rewrite::write_macs(skb, endpoint)?;
+    let ifindex = address_to(skb, packet, endpoint)?;
     event::handed_on(skb, trace, TracePoint::TO_LXC, report);
     // SAFETY: the arguments are numbers; this is an ingress hook.
-    Ok(unsafe { bpf_redirect_peer(endpoint.ifindex, 0) } as i32)
+    Ok(unsafe { bpf_redirect_peer(ifindex, 0) } as i32)
+}
+
+/// Sets the MAC addresses, and returns the pod's interface. This is the last use of the row.
+#[inline(always)]
+pub fn address_to<F: Parse>(skb: Skb, packet: &Packet<F>, endpoint: Row) -> Result<u32, Fault> {
+    let ifindex = endpoint.ifindex();
+    if !endpoint.write_macs(skb) {
+        return Err(fault!(WRITE_ERROR));
+    }
+    if endpoint.has::<F>(packet.daddr()) { Ok(ifindex) } else { Err(fault!(ENDPOINT_NOT_READY)) }
 }

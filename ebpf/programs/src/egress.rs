@@ -39,15 +39,15 @@ fn to_gateway<F: Family>(skb: Skb, packet: &mut Packet<F>, identity: u32) -> u32
 
 /// The entry of a packet whose gateway is this node.
 #[inline(always)]
-pub fn leaves_here<F: Family>(packet: &mut Packet<F>) -> Option<&'static EgressEntry> {
+pub fn leaves_here<F: Family>(packet: &mut Packet<F>) -> Option<EgressEntry> {
     if EGRESS_GATEWAY.load() == 0 { None } else { find(packet).filter(|entry| entry.action == EgressEntry::HERE) }
 }
 
 #[inline(always)]
-fn find<F: Family>(packet: &mut Packet<F>) -> Option<&'static EgressEntry> {
+fn find<F: Family>(packet: &mut Packet<F>) -> Option<EgressEntry> {
     let addr = EgressKey { pod: F::widen(packet.saddr()), destination: F::widen(packet.daddr()) };
     packet.egress = LpmKey { prefix_len: EgressKey::BITS, addr };
     let (map, key) = (from_ref(&EGRESS).cast_mut().cast(), from_ref(&packet.egress).cast());
-    // SAFETY: the key has the map's key size; rows are replaced, not rewritten, and live until the program ends.
-    unsafe { bpf_map_lookup_elem(map, key).cast::<EgressEntry>().as_ref() }
+    // SAFETY: the key has the map's key size; the value is copied at once.
+    unsafe { bpf_map_lookup_elem(map, key).cast::<EgressEntry>().as_ref() }.copied()
 }

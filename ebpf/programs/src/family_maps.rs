@@ -2,10 +2,11 @@
 
 use crate::{
     family::{Family, V4, V6},
-    maps::{self, Backends, Ct, Endpoints, Ipcache, IpcacheLpm, Nat, ReverseNats, Services},
+    flow_maps::FlowMaps,
+    maps::{self, Backends, Endpoints, Ipcache, IpcacheLpm, ReverseNats, Services},
     packet::Packet,
 };
-use ebpf_abi::{Addr4, Addr6, CtKey, ServiceKey};
+use ebpf_abi::{Addr4, Addr6, CtEntry, NatEntry, ServiceKey};
 
 pub trait FamilyMaps: Family {
     /// This CPU's scratch space for a packet.
@@ -13,18 +14,19 @@ pub trait FamilyMaps: Family {
     fn endpoints() -> &'static Endpoints<Self::Addr>;
     fn ipcache() -> &'static Ipcache<Self::Addr>;
     fn ipcache_lpm() -> &'static IpcacheLpm<Self::Addr>;
-    fn ct() -> &'static Ct<CtKey<Self::Addr>>;
+    fn ct() -> FlowMaps<Self::Addr, CtEntry>;
     fn services() -> &'static Services<ServiceKey<Self::Addr>>;
     fn backends() -> &'static Backends<Self::Addr>;
     fn reverse_nats() -> &'static ReverseNats<Self::Addr>;
-    fn nat() -> &'static Nat<Self::Addr>;
+    fn nat() -> FlowMaps<Self::Addr, NatEntry<Self::Addr>>;
 }
 
 macro_rules! map_accessors {
-    ($addr:ty, $endpoints:ident, $ipcache:ident, $lpm:ident, $ct:ident, $services:ident, $backends:ident, $reverse:ident, $nat:ident, $packet:ident) => {
+    ($addr:ty, $endpoints:ident, $ipcache:ident, $lpm:ident, $ct:ident, $ct_any:ident,
+     $services:ident, $backends:ident, $reverse:ident, $nat:ident, $nat_any:ident, $packet:ident) => {
         #[inline(always)]
-        fn nat() -> &'static Nat<$addr> {
-            &maps::$nat
+        fn nat() -> FlowMaps<$addr, NatEntry<$addr>> {
+            FlowMaps { tcp: &maps::$nat, any: &maps::$nat_any }
         }
         #[inline(always)]
         fn packet() -> Option<*mut Packet<Self>> {
@@ -43,8 +45,8 @@ macro_rules! map_accessors {
             &maps::$lpm
         }
         #[inline(always)]
-        fn ct() -> &'static Ct<CtKey<$addr>> {
-            &maps::$ct
+        fn ct() -> FlowMaps<$addr, CtEntry> {
+            FlowMaps { tcp: &maps::$ct, any: &maps::$ct_any }
         }
         #[inline(always)]
         fn services() -> &'static Services<ServiceKey<$addr>> {
@@ -62,9 +64,9 @@ macro_rules! map_accessors {
 }
 
 impl FamilyMaps for V4 {
-    map_accessors!(Addr4, ENDPOINTS4, IPCACHE4, IPCACHE_LPM4, CT4, SERVICES4, BACKENDS4, REVERSE_NAT4, NAT4, PACKET4);
+    map_accessors!(Addr4, ENDPOINTS4, IPCACHE4, IPCACHE_LPM4, CT4, CT_ANY4, SERVICES4, BACKENDS4, REVERSE_NAT4, NAT4, NAT_ANY4, PACKET4);
 }
 
 impl FamilyMaps for V6 {
-    map_accessors!(Addr6, ENDPOINTS6, IPCACHE6, IPCACHE_LPM6, CT6, SERVICES6, BACKENDS6, REVERSE_NAT6, NAT6, PACKET6);
+    map_accessors!(Addr6, ENDPOINTS6, IPCACHE6, IPCACHE_LPM6, CT6, CT_ANY6, SERVICES6, BACKENDS6, REVERSE_NAT6, NAT6, NAT_ANY6, PACKET6);
 }

@@ -19,11 +19,23 @@ impl Fault {
     pub const REPORTED: Self = Self(4);
     /// No drop: the packet is for the DNS proxy.
     pub const TO_PROXY: Self = Self(5);
+    const NONE: u32 = 6;
     const REFUSED: u32 = 1 << 15;
 
     #[inline(always)]
     pub const fn new(reason: Reason, file: SourceFile, line: u32) -> Self {
         Self(reason.0 as u32 | (file as u32) << 8 | (line & 0xffff) << 16)
+    }
+
+    /// A result as the number that a global function returns.
+    #[inline(always)]
+    pub fn into_result(result: Result<(), Self>) -> u32 {
+        result.map_or_else(|fault| fault.0, |()| Self::NONE)
+    }
+
+    #[inline(always)]
+    pub fn from_result(number: u32) -> Result<(), Self> {
+        if number == Self::NONE { Ok(()) } else { Err(Self(number)) }
     }
 
     /// The same drop, of which the sender is told if the switch is on.

@@ -12,7 +12,7 @@ use crate::{
     family::{ETH, Family},
     fault::{Fault, fault},
     globals::VXLAN_IFINDEX,
-    maps::{EARLY_FRAGMENTS, EarlyFragment, FRAGMENT_SCRATCH, FRAGMENTS, FragmentScratch},
+    maps::{EARLY_FRAGMENTS, FRAGMENT_SCRATCH, FRAGMENTS, FragmentScratch},
     packet::Packet,
     skb::{ACT_SHOT, Attached, Skb, opaque},
     subprogram::subprogram,
@@ -21,7 +21,7 @@ use aya_ebpf::{
     bindings::{BPF_F_RECOMPUTE_CSUM, BPF_NOEXIST},
     helpers::generated::{bpf_clone_redirect, bpf_skb_load_bytes, bpf_skb_store_bytes},
 };
-use ebpf_abi::{FragmentEntry, FragmentKey, SourceFile};
+use ebpf_abi::{EarlyFragment, FragmentEntry, FragmentKey, SourceFile};
 
 const FILE: SourceFile = SourceFile::Fragment;
 

@@ -2,7 +2,8 @@
 //! veth, where `lxc_out` applies their policy, to those of other nodes through the overlay.
 
 use crate::{
-    ct, encap,
+    ct, deliver, encap,
+    endpoint::Row,
     event::{self, TraceContext},
     family::Family,
     family_maps::FamilyMaps,
@@ -12,12 +13,12 @@ use crate::{
     packet::Packet,
     parse::Parse,
     proxy,
-    rewrite::{self, Rewrite},
+    rewrite::Rewrite,
     skb::{ACT_OK, Skb},
     subprogram::subprogram,
 };
 use aya_ebpf::helpers::generated::bpf_redirect;
-use ebpf_abi::{CtScope, Direction, FORWARDED, Mark, SourceFile, TracePoint, forwards, reserved};
+use ebpf_abi::{CtScope, Direction, FORWARDED, SourceFile, TracePoint, forwards, reserved};
 
 const FILE: SourceFile = SourceFile::FromHost;
 
@@ -36,16 +37,15 @@ fn walk<F: Parse + Rewrite>(skb: Skb, trace: &mut TraceContext) -> Result<i32, F
     let source = identity::<F>(skb, packet);
     trace.src_identity = source;
     event::entered(skb, trace, TracePoint::FROM_HOST);
-    // SAFETY: the row is replaced, not rewritten, and lives until the program ends.
-    if let Some(endpoint) = unsafe { F::endpoints().get(packet.daddr()) } {
-        trace.dst_identity = endpoint.identity;
-        rewrite::write_macs(skb, endpoint)?;
+    if let Some(endpoint) = Row::of_address::<F>(packet.daddr()) {
+        trace.dst_identity = endpoint.identity();
+        let ifindex = deliver::address_to(skb, packet, endpoint)?;
         // `lxc_out` needs the proxy's mark, and finds the same identity by the address.
         if !proxy::is_sender(skb) {
-            skb.set_mark(Mark::identity(source).0);
+            skb.mark_identity(source);
         }
         // SAFETY: plain numbers. Not `redirect_peer`: that is for ingress hooks, and `lxc_out` must see it.
-        return Ok(unsafe { bpf_redirect(endpoint.ifindex, 0) } as i32);
+        return Ok(unsafe { bpf_redirect(ifindex, 0) } as i32);
     }
     let entry = ipcache::resolve::<F>(&packet.daddr());
     trace.dst_identity = entry.identity;
@@ -90,7 +90,7 @@ fn is_as_sent<F: Family>(skb: Skb, packet: &Packet<F>) -> bool {
 /// Who sent a packet that comes from the stack: the mark if a program set it, else the source address.
 #[inline(always)]
 pub fn identity<F: FamilyMaps>(skb: Skb, packet: &Packet<F>) -> u32 {
-    if let Some(identity) = Mark(skb.mark()).to_identity() {
+    if let Some(identity) = skb.marked_identity() {
         return identity;
     }
     if host_services::is_translated(skb, packet) {

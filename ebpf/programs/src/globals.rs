@@ -33,6 +33,9 @@ globals! {
     CT_SYN: u32 = 60;
     CT_CLOSE: u32 = 10;
     CT_ANY: u32 = 60;
+    /// Likewise for the entries that hold a flow's backend.
+    CT_SERVICE_TCP: u32 = 8000;
+    CT_SERVICE_ANY: u32 = 60;
     /// Interval at which a flow without new TCP flags is reported to monitors.
     CT_REPORT: u32 = 5;
     /// The first and the last identity of our own cluster.
@@ -48,6 +51,8 @@ globals! {
     REJECT_DENIED: u8 = 0;
     /// 0: pods may send with any source address.
     CHECKS_SOURCE: u8 = 1;
+    /// 0: packet marks are neither set nor believed, because other software uses their bits.
+    MARKS_IDENTITY: u8 = 1;
     /// 1: clients outside of the cluster reach services through this node.
     SERVES_OUTSIDE: u8 = 0;
     /// 1: the node's processes get all services from us; 0: only host ports.

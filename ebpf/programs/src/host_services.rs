@@ -11,7 +11,7 @@ use crate::{
     family_maps::FamilyMaps,
     fault::{Fault, fault},
     globals::{HOST_IFINDEX, HOST_MAC, REJECT, REPLACES_KUBE_PROXY},
-    nat,
+    lb, nat,
     packet::Packet,
     rewrite::Rewrite,
     select,
@@ -24,14 +24,13 @@ const FILE: SourceFile = SourceFile::HostServices;
 
 /// The frontend to which the node itself sends a packet.
 #[inline(always)]
-pub fn find<F: FamilyMaps>(skb: Skb, packet: &mut Packet<F>) -> Option<&'static ServiceEntry> {
+pub fn find<F: FamilyMaps>(skb: Skb, packet: &mut Packet<F>) -> Option<ServiceEntry> {
     if REPLACES_KUBE_PROXY.load() == 0 || skb.ingress_ifindex() != 0 || !packet.has_ports() {
         return None;
     }
     packet.set_service(ServiceScope::CLUSTER);
-    // SAFETY: rows are replaced, not rewritten, and live until the program ends.
     // External IPs are left alone for the same reason as in `sockets`.
-    unsafe { F::services().get(&packet.service) }.filter(|service| service.flags & ServiceFlags::EXTERNAL_IP == 0)
+    lb::frontend(packet).filter(|service| service.flags & ServiceFlags::EXTERNAL_IP == 0)
 }
 
 /// Gives a new flow a backend.
@@ -41,9 +40,8 @@ pub fn begin<F: FamilyMaps + Rewrite>(skb: Skb, packet: &mut Packet<F>, service:
         return Err(fault!(SOURCE_RANGE));
     }
     let id = select::backend::<F>(&mut packet.service, service, &packet.flow.saddr, select::random());
-    // SAFETY: as in `find`.
-    let Some(backend) = (unsafe { F::backends().get(id) }) else { return Err(fault!(NO_BACKEND).refused(&REJECT)) };
-    (packet.target.saddr, packet.target.daddr, packet.target.dport) = (F::host_alias(), backend.addr, backend.port);
+    lb::to_backend(packet, id).ok_or(fault!(NO_BACKEND).refused(&REJECT))?;
+    packet.target.saddr = F::host_alias();
     nat::begin(skb, packet, id)?;
     back_to_stack(skb)
 }

@@ -13,7 +13,7 @@ pub fn resolve<F: FamilyMaps>(addr: &F::Addr) -> IpcacheEntry {
         return *entry;
     }
     let key = LpmKey { prefix_len: (size_of::<F::Addr>() * 8) as u32, addr: *addr };
-    // SAFETY: the key has the map's key size; a non-null result is a live value.
+    // SAFETY: the key has the map's key size; the value is copied at once.
     unsafe {
         let entry =
             bpf_map_lookup_elem(core::ptr::from_ref(F::ipcache_lpm()) as *mut c_void, (&raw const key) as *mut c_void)

@@ -6,7 +6,7 @@ use crate::{
     event,
     family_maps::FamilyMaps,
     fault::{Fault, fault},
-    globals::REJECT,
+    globals::{CT_CLOSE, REJECT},
     maps::SOURCE_RANGES,
     packet::{Fragment, Icmp, Packet},
     ranges,
@@ -16,8 +16,9 @@ use crate::{
     source_port,
     subprogram::subprogram,
 };
+use aya_ebpf::bindings::{BPF_ANY, BPF_NOEXIST};
 use ebpf_abi::{
-    Backend, BackendState, CtFlags, CtScope, ServiceEntry, ServiceFlags, ServiceKey, ServiceScope, SourceFile,
+    BackendState, CtEntry, CtFlags, CtScope, ServiceEntry, ServiceFlags, ServiceKey, ServiceScope, SourceFile,
 };
 
 const FILE: SourceFile = SourceFile::Lb;
@@ -33,13 +34,14 @@ pub fn translate<F: FamilyMaps + Rewrite>(skb: Skb, packet: &mut Packet<F>, now:
             return Ok(F::equal(packet.saddr(), F::loopback()));
         }
     }
-    let Some(service) = find(packet) else { return Ok(false) };
-    packet.rev_nat = service.rev_nat;
-    let backend = match remembered(skb, packet, now) {
-        Some(backend) => backend,
-        None => choose(skb, packet, service, now)?,
-    };
-    rewrite::side(skb, packet, Side::Destination, &backend.addr, backend.port)?;
+    if !find(packet) {
+        return Ok(false);
+    }
+    if !remembered(skb, packet, now) {
+        Fault::from_result(subprogram!(choose_backend4, choose_backend6, choose_or_fail(skb, packet)))?;
+    }
+    let (addr, port) = (packet.target.daddr, packet.target.dport);
+    rewrite::side(skb, packet, Side::Destination, &addr, port)?;
     let hairpin = F::equal(packet.daddr(), packet.saddr());
     if hairpin {
         let port = packet.sport;
@@ -48,15 +50,30 @@ pub fn translate<F: FamilyMaps + Rewrite>(skb: Skb, packet: &mut Packet<F>, now:
     Ok(hairpin)
 }
 
-/// The frontend that a packet is for. Its key is left in [`Packet::service`].
+/// Whether a packet is for a frontend. That is left in [`Packet::service`] and [`Packet::rev_nat`].
 #[inline(always)]
-fn find<F: FamilyMaps>(packet: &mut Packet<F>) -> Option<&'static ServiceEntry> {
+fn find<F: FamilyMaps>(packet: &mut Packet<F>) -> bool {
     if F::in_pod_cidr(&packet.daddr()) == Some(true) {
-        return None;
+        return false;
     }
     packet.set_service(ServiceScope::CLUSTER);
-    // SAFETY: rows are replaced, not rewritten, and live until the program ends.
-    unsafe { F::services().get(&packet.service) }
+    frontend(packet).map(|service| packet.rev_nat = service.rev_nat).is_some()
+}
+
+/// A copy of the row of [`Packet::service`].
+#[inline(always)]
+pub fn frontend<F: FamilyMaps>(packet: &Packet<F>) -> Option<ServiceEntry> {
+    // SAFETY: the value is copied at once.
+    unsafe { F::services().get(&packet.service) }.copied()
+}
+
+/// Makes a backend the destination of [`Packet::target`], and returns its state.
+#[inline(always)]
+pub fn to_backend<F: FamilyMaps>(packet: &mut Packet<F>, id: u32) -> Option<u8> {
+    // SAFETY: the value is copied at once.
+    let backend = unsafe { F::backends().get(id) }?;
+    (packet.target.daddr, packet.target.dport) = (backend.addr, backend.port);
+    Some(backend.state)
 }
 
 /// Ends a new flow to a cluster IP that no frontend has claimed, unless it is a ping.
@@ -67,45 +84,70 @@ pub fn check_unclaimed<F: FamilyMaps>(packet: &mut Packet<F>) -> Result<(), Faul
     }
     packet.service =
         ServiceKey { addr: packet.daddr(), port: 0, slot: 0, proto: 0, scope: ServiceScope::CLUSTER, pad: 0 };
-    // SAFETY: as in `find`.
-    match unsafe { F::services().get(&packet.service) }
-        .filter(|address| address.flags & ServiceFlags::SHARED_ADDRESS == 0)
-    {
+    match frontend(packet).filter(|address| address.flags & ServiceFlags::SHARED_ADDRESS == 0) {
         None => Ok(()),
         Some(_) if packet.is_echo_request() && packet.fragment == Fragment::Whole => Err(Fault::ANSWER),
         Some(_) => Err(fault!(NO_BACKEND)),
     }
 }
 
-/// The backend of this flow, if it still exists and may be used.
+/// Whether the flow has a backend that still exists and may be used. That is left in [`Packet::target`].
 #[inline(always)]
-fn remembered<F: FamilyMaps>(skb: Skb, packet: &mut Packet<F>, now: u32) -> Option<&'static Backend<F::Addr>> {
-    let entry = F::ct().get_ptr_mut(packet.key(CtScope::SERVICE))?;
-    // SAFETY: a live map value.
-    let (rev_nat, id) = unsafe { ((*entry).rev_nat, (*entry).backend_id) };
-    if !ct::live(entry, now) || rev_nat != packet.rev_nat || ct::reopens(entry, packet) {
-        return None;
-    }
-    // SAFETY: as in `find`.
-    let backend = unsafe { F::backends().get(id) }?;
-    // A terminating backend keeps its flows but gets no new ones.
-    if backend.state != BackendState::ACTIVE && packet.is_syn() {
-        return None;
+fn remembered<F: FamilyMaps>(skb: Skb, packet: &mut Packet<F>, now: u32) -> bool {
+    let Some(entry) = F::ct().get(packet.key(CtScope::SERVICE)) else { return false };
+    if !is_usable(packet, entry, now) {
+        return false;
     }
     ct::touch(skb, entry, packet, false, true, now);
-    Some(backend)
+    if entry.flags & CtFlags::CLOSED == CtFlags::FORWARD_CLOSING {
+        subprogram!(close_service4, close_service6, close_with_flow(skb, packet));
+    }
+    true
 }
 
-/// Selects a backend and stores the choice.
 #[inline(always)]
-fn choose<F: FamilyMaps>(
-    skb: Skb,
-    packet: &mut Packet<F>,
-    service: &ServiceEntry,
-    now: u32,
-) -> Result<&'static Backend<F::Addr>, Fault> {
+fn is_usable<F: FamilyMaps>(packet: &mut Packet<F>, entry: &mut CtEntry, now: u32) -> bool {
+    entry.lifetime > now
+        && entry.rev_nat == packet.rev_nat
+        && !ct::reopens(entry, packet)
+        // A backend that drains keeps its flows but gets no new ones.
+        && to_backend(packet, entry.backend_id).is_some_and(|state| state == BackendState::ACTIVE || !packet.is_syn())
+}
+
+/// The client has sent its FIN, but the backend may send on. Only the flow's own entry sees when that ends.
+#[inline(always)]
+fn close_with_flow<F: FamilyMaps>(skb: Skb, packet: &mut Packet<F>) -> bool {
+    let (now, backend) = (clock::now(), (packet.target.daddr, packet.target.dport));
+    packet.begin_rewrite();
+    (packet.target.daddr, packet.target.dport) = backend;
+    let is_hairpin = F::equal(packet.target.daddr, packet.saddr());
+    if is_hairpin {
+        packet.target.saddr = F::loopback();
+    }
+    source_port::recall(packet);
+    // A global function must use its context, or the compiler does not pass it.
+    packet.target.scope = skb.forget(if is_hairpin { CtScope::IN } else { CtScope::OUT }.into()) as u8;
+    let is_open = |own: &mut CtEntry| own.lifetime > now && own.flags & CtFlags::REPLY_CLOSING == 0;
+    if !F::ct().get(&packet.target).is_some_and(is_open)
+        && let Some(entry) = F::ct().get(packet.key(CtScope::SERVICE))
+    {
+        (entry.flags, entry.lifetime) = (entry.flags | CtFlags::CLOSED, now + CT_CLOSE.load());
+    }
+    true
+}
+
+#[inline(always)]
+fn choose_or_fail<F: FamilyMaps>(skb: Skb, packet: &mut Packet<F>) -> u32 {
+    Fault::into_result(choose(skb, packet))
+}
+
+/// Selects a backend, leaves it in [`Packet::target`], and stores the choice.
+#[inline(always)]
+fn choose<F: FamilyMaps>(skb: Skb, packet: &mut Packet<F>) -> Result<(), Fault> {
+    let Some(service) = frontend(packet) else { return Err(fault!(NO_BACKEND)) };
     if service.flags & ServiceFlags::NODE_ONLY != 0
-        || (service.flags & ServiceFlags::SOURCE_RANGES != 0 && !is_admitted(packet))
+        || (service.flags & ServiceFlags::SOURCE_RANGES != 0
+            && !ranges::contain::<F>(&SOURCE_RANGES, packet.rev_nat, packet.saddr()))
     {
         return Err(fault!(SOURCE_RANGE));
     }
@@ -113,19 +155,23 @@ fn choose<F: FamilyMaps>(
         return Err(fault!(NO_BACKEND).refused(&REJECT));
     }
     packet.begin_rewrite();
-    let backend_id = select::backend::<F>(&mut packet.service, service, &packet.flow.saddr, select::random());
-    // SAFETY: as in `find`.
-    let Some(backend) = (unsafe { F::backends().get(backend_id) }) else { return Err(fault!(NO_BACKEND)) };
-    ct::create(skb, packet, now, Seed { rev_nat: packet.rev_nat, backend_id, ..Seed::new(CtScope::SERVICE) })?;
-    (packet.target.daddr, packet.target.dport) = (backend.addr, backend.port);
-    event::translated(skb, packet);
-    Ok(backend)
-}
-
-/// Not inlined, because the caller needs its stack.
-#[inline(never)]
-fn is_admitted<F: FamilyMaps>(packet: &Packet<F>) -> bool {
-    ranges::contain::<F>(&SOURCE_RANGES, packet.rev_nat, packet.saddr())
+    let backend_id = select::backend::<F>(&mut packet.service, &service, &packet.flow.saddr, select::random());
+    // Another CPU may have the flow's second packet at the same moment. The first choice that is stored counts.
+    let now = clock::now();
+    for _ in 0..2 {
+        let mode = match F::ct().get(packet.key(CtScope::SERVICE)).map(|entry| is_usable(packet, entry, now)) {
+            Some(true) => return Ok(()),
+            Some(false) => BPF_ANY,
+            None => BPF_NOEXIST,
+        };
+        to_backend(packet, backend_id).ok_or(fault!(NO_BACKEND))?;
+        let seed = Seed { rev_nat: packet.rev_nat, backend_id, ..Seed::new(CtScope::SERVICE) };
+        if ct::insert(skb, packet, now, seed, mode).is_ok() {
+            event::translated(skb, packet);
+            return Ok(());
+        }
+    }
+    Err(fault!(CT_INSERTION_FAILED))
 }
 
 /// Translates a client's ICMP error about a reply as the packets of its flow are.
@@ -136,13 +182,11 @@ fn translate_error<F: FamilyMaps + Rewrite>(skb: Skb, packet: &mut Packet<F>) ->
     }
     packet.target = packet.flow;
     packet.flow.scope = CtScope::SERVICE;
-    // SAFETY: the values are read before any map is changed.
-    if let Some(entry) = unsafe { F::ct().get(&packet.flow) }.filter(|entry| entry.lifetime > clock::now())
-        && let Some(backend) = unsafe { F::backends().get(entry.backend_id) }
+    if let Some(entry) = F::ct().get(&packet.flow).filter(|entry| entry.lifetime > clock::now())
+        && to_backend(packet, entry.backend_id).is_some()
     {
         packet.rev_nat = entry.rev_nat;
-        (packet.target.daddr, packet.target.dport) = (backend.addr, backend.port);
-        if F::equal(backend.addr, packet.saddr()) {
+        if F::equal(packet.target.daddr, packet.saddr()) {
             packet.target.saddr = F::loopback();
         }
     }
@@ -160,7 +204,7 @@ pub fn untranslate<F: FamilyMaps + Rewrite>(skb: Skb, packet: &mut Packet<F>) ->
         let is_restored = subprogram!(restore4, restore6, restore(skb, packet)) != 0;
         return if is_restored { Ok(()) } else { Err(fault!(WRITE_ERROR)) };
     }
-    // SAFETY: as in `find`. If the service is gone, the source stays.
+    // SAFETY: the value is read at once. If the service is gone, the source stays.
     let Some(frontend) = (unsafe { F::reverse_nats().get(packet.rev_nat) }) else { return Ok(()) };
     rewrite::side(skb, packet, Side::Source, &frontend.addr, frontend.port)
 }
@@ -174,7 +218,7 @@ pub fn undo<F: FamilyMaps + Rewrite>(skb: Skb, packet: &mut Packet<F>) -> bool {
 #[inline(always)]
 fn to_frontend<F: FamilyMaps + Rewrite>(skb: Skb, packet: &mut Packet<F>) -> bool {
     packet.begin_rewrite();
-    // SAFETY: as in `find`.
+    // SAFETY: the value is read at once.
     if let Some(frontend) = unsafe { F::reverse_nats().get(packet.rev_nat) } {
         (packet.target.daddr, packet.target.dport) = (frontend.addr, frontend.port);
     }
@@ -188,7 +232,7 @@ fn to_frontend<F: FamilyMaps + Rewrite>(skb: Skb, packet: &mut Packet<F>) -> boo
 #[inline(always)]
 fn restore<F: FamilyMaps + Rewrite>(skb: Skb, packet: &mut Packet<F>) -> bool {
     packet.begin_rewrite();
-    // SAFETY: as in `find`.
+    // SAFETY: the value is read at once.
     if let Some(frontend) = unsafe { F::reverse_nats().get(packet.rev_nat) } {
         (packet.target.saddr, packet.target.sport) = (frontend.addr, frontend.port);
     }

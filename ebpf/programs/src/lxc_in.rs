@@ -6,13 +6,13 @@ use crate::{
     deliver,
     drop_packet::drop_packet,
     egress, encap,
+    endpoint::Row,
     event::{self, TraceContext},
     family::Family,
     fault::{Fault, fault},
     globals::{CHECKS_SOURCE, NATIVE_ROUTING, REJECT_DENIED},
     hook::hook,
     host_firewall, ipcache, lb,
-    maps::IFACES,
     metrics,
     packet::{Icmp, Packet},
     parse::Parse,
@@ -23,7 +23,7 @@ use crate::{
 };
 use aya_ebpf::helpers::generated::bpf_redirect_peer;
 use ebpf_abi::{
-    CtFlags, CtScope, Direction, Endpoint, EndpointFlags, FORWARDED, FlowState, Mark, SourceFile, TracePoint, reserved,
+    CtFlags, CtScope, Direction, FORWARDED, FlowState, SourceFile, TracePoint, reserved,
 };
 
 const FILE: SourceFile = SourceFile::LxcIn;
@@ -46,25 +46,27 @@ fn other(skb: Skb, ethertype: u16) -> i32 {
 
 #[inline(always)]
 fn walk<F: Parse + Rewrite>(skb: Skb, trace: &mut TraceContext) -> Result<i32, Fault> {
-    // SAFETY: the row is replaced, not rewritten, and lives until the program ends.
-    let Some(me) = (unsafe { IFACES.get(skb.ifindex()) }) else { return Err(fault!(ENDPOINT_NOT_READY)) };
-    trace.src_identity = me.identity;
-    trace.endpoint = me.id;
+    let Some(me) = Row::of_device(skb) else { return Err(fault!(ENDPOINT_NOT_READY)) };
+    (trace.src_identity, trace.endpoint) = (me.identity(), me.id());
+    skb.clear_queue();
     event::entered(skb, trace, TracePoint::FROM_LXC);
-    if me.flags & EndpointFlags::LOCKDOWN != 0 {
+    if me.is_locked_down() {
         return Err(fault!(ENDPOINT_NOT_READY));
     }
     // An endpoint without an address must not match the unspecified address.
-    if F::is_none(&F::own(me)) {
+    if F::is_none(&me.address::<F>()) {
         return Err(fault!(UNSUPPORTED_L3));
     }
     let packet = F::parse(skb, ATTACHED)?;
     // On its own link, a pod may also use the source addresses that every host has there.
     if CHECKS_SOURCE.load() != 0
-        && !F::equal(packet.saddr(), F::own(me))
+        && !F::equal(packet.saddr(), me.address::<F>())
         && !(F::unbound(&packet.saddr()) && F::on_link(&packet.daddr()))
     {
         return Err(fault!(INVALID_SOURCE_IP));
+    }
+    if !me.is_at(skb) {
+        return Err(fault!(ENDPOINT_NOT_READY));
     }
     // Otherwise, a pod could change the node's routes.
     if packet.icmp == Icmp::Router {
@@ -87,14 +89,9 @@ fn walk<F: Parse + Rewrite>(skb: Skb, trace: &mut TraceContext) -> Result<i32, F
     if packet.is_tunnel() {
         return Err(fault!(ENCAP_PROHIBITED));
     }
-    let local = if F::in_pod_cidr(&packet.daddr()) == Some(false) {
-        None
-    } else {
-        // SAFETY: as for the interface's row.
-        unsafe { F::endpoints().get(packet.daddr()) }
-    };
+    let local = if F::in_pod_cidr(&packet.daddr()) == Some(false) { None } else { Row::of_address::<F>(packet.daddr()) };
     let (identity, tunnel) = match local {
-        Some(endpoint) => (endpoint.identity, 0),
+        Some(endpoint) => (endpoint.identity(), 0),
         None if F::on_link(&packet.daddr()) => (reserved::HOST, 0),
         None => {
             let entry = ipcache::resolve::<F>(&packet.daddr());
@@ -102,7 +99,7 @@ fn walk<F: Parse + Rewrite>(skb: Skb, trace: &mut TraceContext) -> Result<i32, F
         }
     };
     trace.dst_identity = identity;
-    let verdict = Verdict::new(me.identity, identity);
+    let verdict = Verdict::new(trace.src_identity, identity);
     let mut flow = ct::lookup(skb, packet, false, &verdict, now);
     if flow.is_new() {
         lb::check_unclaimed(packet)?;
@@ -126,7 +123,7 @@ fn walk<F: Parse + Rewrite>(skb: Skb, trace: &mut TraceContext) -> Result<i32, F
         if flow.is_new() {
             // A cached verdict means "pass", so a redirect has none. No endpoint has the set 0.
             let verdict = Verdict { set: skb.forget(if packet.redirect == 0 { verdict.set } else { 0 }), ..verdict };
-            ct::create(skb, packet, now, Seed { verdict, flags: packet.redirect, ..seed(packet, CtScope::OUT, me) })?;
+            ct::create(skb, packet, now, Seed { verdict, flags: packet.redirect, ..seed(packet, CtScope::OUT, trace) })?;
         }
     }
     if packet.redirect != 0 && F::on_link(&packet.daddr()) {
@@ -137,13 +134,13 @@ fn walk<F: Parse + Rewrite>(skb: Skb, trace: &mut TraceContext) -> Result<i32, F
     if packet.redirect != 0 {
         rewrite::flush(skb, packet)?;
         // The proxy reaches a server on the node through the loopback device, which has no program.
-        host_firewall::ingress(skb, packet, me.identity)?;
+        host_firewall::ingress(skb, packet, trace.src_identity)?;
         event::handed_on(skb, trace, TracePoint::TO_PROXY, flow.report);
         return Err(Fault::TO_PROXY);
     }
     let may_skip_stack = packet.reply_flags & CtFlags::FROM_STACK == 0;
     if may_skip_stack && let Some(endpoint) = reread(local) {
-        return deliver::local(skb, trace, packet, endpoint, me.identity, 0, now);
+        return deliver::local(skb, trace, packet, endpoint, trace.src_identity, 0, now);
     }
     rewrite::flush(skb, packet)?;
     if tunnel != 0
@@ -152,22 +149,22 @@ fn walk<F: Parse + Rewrite>(skb: Skb, trace: &mut TraceContext) -> Result<i32, F
         && !to_node::is_masqueraded(skb, packet, identity, flow.is_new())
     {
         event::handed_on(skb, trace, TracePoint::TO_OVERLAY, flow.report);
-        return encap::send(skb, tunnel, me.identity);
+        return encap::send(skb, tunnel, trace.src_identity);
     }
-    if tunnel == 0 && flow.is_forward() && egress::divert(skb, packet, me.identity, identity)? {
+    if tunnel == 0 && flow.is_forward() && egress::divert(skb, packet, trace.src_identity, identity)? {
         event::handed_on(skb, trace, TracePoint::TO_OVERLAY, flow.report);
         return Ok(encap::redirect());
     }
-    host_firewall::ingress(skb, packet, me.identity)?;
+    host_firewall::ingress(skb, packet, trace.src_identity)?;
     let point = if identity == reserved::HOST { TracePoint::TO_HOST } else { TracePoint::TO_STACK };
     event::handed_on(skb, trace, point, flow.report);
-    skb.set_mark(Mark::identity(me.identity).0);
+    skb.mark_identity(trace.src_identity);
     Ok(ACT_OK)
 }
 
 #[inline(always)]
-fn seed<F: Family>(packet: &Packet<F>, scope: u8, me: &Endpoint) -> Seed {
-    Seed { rev_nat: packet.rev_nat, other_port: packet.client_port, src_identity: me.identity, ..Seed::new(scope) }
+fn seed<F: Family>(packet: &Packet<F>, scope: u8, trace: &TraceContext) -> Seed {
+    Seed { rev_nat: packet.rev_nat, other_port: packet.client_port, src_identity: trace.src_identity, ..Seed::new(scope) }
 }
 
 /// The service's backend is the pod itself: no policy applies, and one entry is created for the reply.
@@ -176,11 +173,11 @@ fn hairpin<F: Parse + Rewrite>(
     skb: Skb,
     trace: &mut TraceContext,
     packet: &mut Packet<F>,
-    me: &Endpoint,
+    me: Row,
     now: u32,
 ) -> Result<i32, Fault> {
-    trace.dst_identity = me.identity;
-    trace.to_endpoint = me.id;
+    trace.dst_identity = trace.src_identity;
+    trace.to_endpoint = trace.endpoint;
     let report = match F::ct().get_ptr_mut(packet.key(CtScope::IN)) {
         Some(entry)
             if ct::live(entry, now) && ct::belongs_to(entry, packet.rev_nat, 0) && !ct::reopens(entry, packet) =>
@@ -191,7 +188,7 @@ fn hairpin<F: Parse + Rewrite>(
         _ => {
             trace.state = source_port::assign(skb, packet, CtScope::IN)?;
             if trace.state == FlowState::NEW {
-                ct::create(skb, packet, now, Seed { flags: CtFlags::LOOPBACK, ..seed(packet, CtScope::IN, me) })?;
+                ct::create(skb, packet, now, Seed { flags: CtFlags::LOOPBACK, ..seed(packet, CtScope::IN, trace) })?;
             }
             true
         }
@@ -206,13 +203,13 @@ fn hairpin_reply<F: Parse + Rewrite>(
     skb: Skb,
     trace: &mut TraceContext,
     packet: &mut Packet<F>,
-    me: &Endpoint,
+    me: Row,
     now: u32,
 ) -> Result<Option<i32>, Fault> {
     packet.begin_rewrite();
     packet.key = packet.flow.reversed(CtScope::IN);
     let Some(entry) = F::ct().get_ptr_mut(&packet.key) else { return Ok(None) };
-    // SAFETY: a live map value.
+    // SAFETY: a map value, see `maps`.
     if !ct::live(entry, now)
         || unsafe { (*entry).flags } & CtFlags::LOOPBACK == 0
         || !F::equal(packet.flow.saddr, packet.saddr())
@@ -220,8 +217,8 @@ fn hairpin_reply<F: Parse + Rewrite>(
         return Ok(None);
     }
     trace.state = FlowState::REPLY;
-    trace.dst_identity = me.identity;
-    trace.to_endpoint = me.id;
+    trace.dst_identity = trace.src_identity;
+    trace.to_endpoint = trace.endpoint;
     let report = packet.icmp == Icmp::Error || ct::touch(skb, entry, packet, true, false, now);
     ct::note_reply(packet, entry);
     lb::untranslate(skb, packet)?;

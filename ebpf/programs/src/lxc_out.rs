@@ -3,12 +3,12 @@
 
 use crate::{
     clock, deliver,
+    endpoint::Row,
     event::{self, TraceContext},
     family::Family,
     fault::{Fault, fault},
     from_host,
     hook::{hook, pass},
-    maps::IFACES,
     packet::Icmp,
     parse::Parse,
     rewrite::{self, Rewrite},
@@ -22,9 +22,8 @@ hook!(lxc_out, Egress, Direction::INGRESS, pass);
 
 #[inline(always)]
 fn walk<F: Parse + Rewrite>(skb: Skb, trace: &mut TraceContext) -> Result<i32, Fault> {
-    // SAFETY: the row is replaced, not rewritten, and lives until the program ends.
-    let Some(me) = (unsafe { IFACES.get(skb.ifindex()) }) else { return Err(fault!(ENDPOINT_NOT_READY)) };
-    trace.endpoint = me.id;
+    let Some(me) = Row::of_device(skb) else { return Err(fault!(ENDPOINT_NOT_READY)) };
+    trace.endpoint = me.id();
     let packet = F::parse(skb, ATTACHED)?;
     // The stack itself resolves the pod's MAC address; forwarded neighbour messages are useless to a pod.
     if packet.icmp == Icmp::Neighbour || packet.icmp == Icmp::Router {
@@ -33,10 +32,13 @@ fn walk<F: Parse + Rewrite>(skb: Skb, trace: &mut TraceContext) -> Result<i32, F
     let source = from_host::identity::<F>(skb, packet);
     trace.src_identity = source;
     event::entered(skb, trace, TracePoint::FROM_STACK);
-    if !F::equal(packet.daddr(), F::own(me)) && !F::on_link(&packet.daddr()) {
+    if !F::equal(packet.daddr(), me.address::<F>()) && !F::on_link(&packet.daddr()) {
         return Err(fault!(NO_LOCAL_CONTAINER));
     }
     let report = deliver::admit(skb, trace, packet, me, source, CtFlags::FROM_STACK, clock::now())?;
+    if !me.is_at(skb) {
+        return Err(fault!(ENDPOINT_NOT_READY));
+    }
     rewrite::flush(skb, packet)?;
     event::handed_on(skb, trace, TracePoint::TO_LXC, report);
     Ok(ACT_OK)

@@ -1,4 +1,9 @@
 //! The maps. Their layouts are in `ebpf_abi::maps`.
+//!
+//! A pointer to a value stays readable while a program runs, but not true to its key: the kernel gives the memory of a
+//! replaced, deleted or evicted row to the next row of the same map at once. So programs copy what they need right after
+//! the lookup. A pod's row is used for longer, and is compared with its key after the last use. Entries of flows are
+//! written in place, and only the least recently used ones lose their memory.
 
 use crate::{
     family::{V4, V6},
@@ -9,8 +14,8 @@ use aya_ebpf::{
     macros::btf_map,
 };
 use ebpf_abi::{
-    Addr4, Addr6, AffinityEntry, AffinityKey, AffinityMatch, Backend, ConfigCell, Counter, Ct4Key, Ct6Key, CtEntry,
-    CtKey, EgressEntry, EgressKey, Endpoint, Event, FragmentEntry, FragmentKey, IpcacheEntry, Listed, METRIC_CELLS,
+    Addr4, Addr6, AffinityEntry, AffinityKey, AffinityMatch, Backend, ConfigCell, Counter, CtEntry,
+    CtKey, EarlyFragment, EgressEntry, EgressKey, Endpoint, Event, FragmentEntry, FragmentKey, IpcacheEntry, Listed, METRIC_CELLS,
     MaglevKey, MaglevPart, NatEntry, PolicyEntry, PolicyKey, ReverseNat, Service4Key, Service6Key, ServiceEntry,
     SocketKey, Uplink, maps::*,
 };
@@ -21,22 +26,11 @@ pub type Endpoints<A> = ReadHash<A, Endpoint, ENDPOINTS_MAX>;
 pub type Ipcache<A> = ReadHash<A, IpcacheEntry, IPCACHE_MAX>;
 pub type IpcacheLpm<A> = LpmTrie<A, IpcacheEntry, IPCACHE_LPM_MAX, HASH_RO>;
 pub type PolicySet = LpmTrie<PolicyKey, PolicyEntry, POLICY_MAX, HASH_RO>;
-pub type Ct<K> = LruHashMap<K, CtEntry, CT_MAX>;
+pub type Flows<A, V> = LruHashMap<CtKey<A>, V, FLOWS_MAX>;
 pub type Services<K> = ReadHash<K, ServiceEntry, LB_MAX>;
 pub type Backends<A> = ReadHash<u32, Backend<A>, LB_MAX>;
 pub type ReverseNats<A> = ReadHash<u16, ReverseNat<A>, LB_MAX>;
-pub type Nat<A> = LruHashMap<CtKey<A>, NatEntry<A>, NAT_MAX>;
 pub type Ranges = LpmTrie<Listed, u32, LB_MAX, HASH_RO>;
-
-/// A fragment that came before the first one, from its IP header on.
-#[repr(C)]
-pub struct EarlyFragment {
-    pub len: u32,
-    /// Conntrack tick at which it stops waiting.
-    pub lifetime: u32,
-    /// As long as a jumbo frame.
-    pub bytes: [u8; 9216],
-}
 
 /// What does not fit on the stack while a fragment is tracked.
 #[repr(C)]
@@ -60,8 +54,10 @@ maps! {
     IPCACHE_LPM4 "ipcache_lpm4": IpcacheLpm<Addr4>;
     IPCACHE_LPM6 "ipcache_lpm6": IpcacheLpm<Addr6>;
     POLICY "policy": HashOfMaps<u32, PolicySet, POLICY_SETS_MAX>;
-    CT4 "ct4": Ct<Ct4Key>;
-    CT6 "ct6": Ct<Ct6Key>;
+    CT4 "ct4": Flows<Addr4, CtEntry>;
+    CT6 "ct6": Flows<Addr6, CtEntry>;
+    CT_ANY4 "ct_any4": Flows<Addr4, CtEntry>;
+    CT_ANY6 "ct_any6": Flows<Addr6, CtEntry>;
     SERVICES4 "services4": Services<Service4Key>;
     SERVICES6 "services6": Services<Service6Key>;
     BACKENDS4 "backends4": Backends<Addr4>;
@@ -75,13 +71,15 @@ maps! {
     MAGLEV "maglev": ReadHash<MaglevKey, MaglevPart, MAGLEV_MAX>;
     TUNNELS "tunnels": ReadHash<Addr4, Addr6, TUNNELS_MAX>;
     EGRESS "egress": LpmTrie<EgressKey, EgressEntry, EGRESS_MAX, HASH_RO>;
-    NAT4 "nat4": Nat<Addr4>;
-    NAT6 "nat6": Nat<Addr6>;
+    NAT4 "nat4": Flows<Addr4, NatEntry<Addr4>>;
+    NAT6 "nat6": Flows<Addr6, NatEntry<Addr6>>;
+    NAT_ANY4 "nat_any4": Flows<Addr4, NatEntry<Addr4>>;
+    NAT_ANY6 "nat_any6": Flows<Addr6, NatEntry<Addr6>>;
     SOCKETS "sockets": LruHashMap<SocketKey, ReverseNat<Addr6>, LB_MAX>;
     UPLINKS "uplinks": ReadHash<u32, Uplink, UPLINKS_MAX>;
     FRAGMENTS "fragments": LruHashMap<FragmentKey, FragmentEntry, FRAGMENTS_MAX>;
-    /// 5 MB. Not pinned, and neither is the scratch space.
-    EARLY_FRAGMENTS "early_fragments": LruHashMap<FragmentKey, EarlyFragment, 512>;
+    EARLY_FRAGMENTS "early_fragments": LruHashMap<FragmentKey, EarlyFragment, EARLY_FRAGMENTS_MAX>;
+    /// Not pinned.
     FRAGMENT_SCRATCH "fragment_scratch": PerCpuArray<FragmentScratch, 1>;
     METRICS "metrics": PerCpuArray<Counter, METRIC_CELLS>;
     EVENTS "events": RingBuf<Event, EVENTS_BYTES>;

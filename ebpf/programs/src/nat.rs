@@ -72,8 +72,7 @@ pub fn begin_from<F: FamilyMaps + Rewrite>(skb: Skb, packet: &mut Packet<F>, sou
 #[inline(always)]
 pub fn is_balanced_here<F: FamilyMaps>(packet: &mut Packet<F>) -> bool {
     packet.key = packet.flow.reversed(CtScope::OUT);
-    // SAFETY: the value is read at once.
-    unsafe { F::nat().get(&packet.key) }.is_some_and(|entry| {
+    F::nat().get(&packet.key).is_some_and(|entry| {
         entry.backend_id != 0 && entry.flags & CtFlags::DIRECT_RETURN == 0 && entry.lifetime > clock::now()
     })
 }
@@ -86,8 +85,8 @@ pub fn set_reply<F: FamilyMaps>(packet: &mut Packet<F>) -> bool {
         return true;
     }
     // This node may once have given the same tuple another backend.
-    let _ = F::nat().remove(&packet.flow);
-    F::nat().insert(&packet.key, &packet.nat, BPF_ANY.into()).is_ok()
+    F::nat().remove(&packet.flow);
+    F::nat().insert(&packet.key, &packet.nat, BPF_ANY)
 }
 
 #[inline(always)]
@@ -98,13 +97,8 @@ fn apply<F: Rewrite>(skb: Skb, packet: &mut Packet<F>) -> Result<(), Fault> {
 /// Sets the target from the flow's entry, and keeps the entries of both directions alive.
 #[inline(always)]
 fn find<F: FamilyMaps>(skb: Skb, packet: &mut Packet<F>) -> bool {
-    let Some(entry) = F::nat().get_ptr_mut(&packet.flow) else { return false };
-    // SAFETY: a live map value. A race with another CPU loses a tick.
-    let entry = unsafe { &mut *entry };
     let now = clock::now();
-    if entry.lifetime <= now || (entry.reply == 0 && needs_new_entry(packet, entry)) {
-        return false;
-    }
+    let Some(entry) = F::nat().get(&packet.flow).filter(|entry| is_usable(packet, entry, now)) else { return false };
     (packet.target, packet.nat_flags) = (entry.target(), entry.flags);
     if packet.icmp == Icmp::Error || is_closed(entry) {
         return true;
@@ -127,22 +121,22 @@ fn find<F: FamilyMaps>(skb: Skb, packet: &mut Packet<F>) -> bool {
                 (packet.target, packet.nat_flags) = (packet.flow, 0);
                 return false;
             }
-            None => drop(F::nat().insert(&packet.key, &packet.nat, BPF_NOEXIST.into())),
+            None => drop(F::nat().insert(&packet.key, &packet.nat, BPF_NOEXIST)),
         }
     }
     true
 }
 
-/// A new connection has the tuple of an old one, or the flow's backend is gone.
+/// False if the entry has expired, a new connection has the tuple of an old one, or the flow's backend is gone.
 #[inline(always)]
-fn needs_new_entry<F: FamilyMaps>(packet: &Packet<F>, entry: &NatEntry<F::Addr>) -> bool {
-    if packet.is_syn() && entry.flags & CtFlags::CLOSED != 0 {
-        return true;
-    }
-    // SAFETY: the value is read at once.
-    entry.backend_id != 0
-        && unsafe { F::backends().get(entry.backend_id) }
-            .is_none_or(|backend| backend.state != BackendState::ACTIVE && packet.is_syn())
+fn is_usable<F: FamilyMaps>(packet: &Packet<F>, entry: &NatEntry<F::Addr>, now: u32) -> bool {
+    let has_backend = || {
+        // SAFETY: the value is read at once.
+        unsafe { F::backends().get(entry.backend_id) }
+            .is_some_and(|backend| backend.state == BackendState::ACTIVE || !packet.is_syn())
+    };
+    let reopens = packet.is_syn() && entry.flags & CtFlags::CLOSED != 0;
+    entry.lifetime > now && (entry.reply != 0 || (!reopens && (entry.backend_id == 0 || has_backend())))
 }
 
 /// Creates the entry for replies, which claims the port, and then that for this direction.
@@ -151,14 +145,37 @@ fn create<F: FamilyMaps>(skb: Skb, packet: &mut Packet<F>, backend_id: u32) -> b
     let (now, mut flags) = (clock::now(), packet.nat_flags);
     let lifetime = now + ct::advance(skb, &mut flags, packet, false, false);
     packet.nat = NatEntry { to: packet.flow.reversed(0), lifetime, backend_id, flags, reply: 1, pad: 0 };
-    if !(0..TRIES).any(|tried| claim(packet, now, tried >= TRIES / 2)) {
+    if ct::awaits_copy(packet) || !(0..TRIES).any(|tried| claim(packet, now, tried >= TRIES / 2)) {
         return false;
     }
     (packet.nat.to, packet.nat.reply, packet.nat_flags) = (packet.target, 0, packet.nat.flags);
+    subprogram!(store_nat4, store_nat6, store(skb, packet)) != 0
+}
+
+/// Stores [`Packet::nat`]. If another CPU has just done so for the flow's second packet, that entry counts.
+#[inline(always)]
+fn store<F: FamilyMaps>(skb: Skb, packet: &mut Packet<F>) -> bool {
+    if !F::nat().insert(&packet.flow, &packet.nat, BPF_NOEXIST) {
+        // An entry without a backend does not count where one is wanted.
+        let is_rival = |entry: &&mut NatEntry<_>| {
+            is_usable(packet, entry, clock::now()) && (entry.backend_id != 0 || packet.nat.backend_id == 0)
+        };
+        if let Some(rival) = F::nat().get(&packet.flow).filter(is_rival) {
+            (packet.target, packet.nat_flags) = (rival.target(), rival.flags);
+            if !is_same::<F>(&packet.target, &packet.nat.to) {
+                // What `claim` has taken.
+                F::nat().remove(&packet.key);
+            }
+            return true;
+        }
+        if !F::nat().insert(&packet.flow, &packet.nat, BPF_ANY) {
+            return false;
+        }
+    }
     if !is_same::<F>(&packet.flow, &packet.target) {
         event::translated(skb, packet);
     }
-    F::nat().insert(&packet.flow, &packet.nat, BPF_ANY.into()).is_ok()
+    true
 }
 
 /// Claims the target's tuple, or else draws another port.
@@ -174,7 +191,7 @@ fn claim<F: FamilyMaps>(packet: &mut Packet<F>, now: u32, takes_closed: bool) ->
         }
         _ => BPF_NOEXIST,
     };
-    if F::nat().insert(&packet.key, &packet.nat, flags.into()).is_ok() {
+    if F::nat().insert(&packet.key, &packet.nat, flags) {
         return true;
     }
     // A tuple has the identifier of an echo request as its destination port.
@@ -189,8 +206,7 @@ fn claim<F: FamilyMaps>(packet: &mut Packet<F>, now: u32, takes_closed: bool) ->
 #[inline(always)]
 fn opposite<F: FamilyMaps>(packet: &mut Packet<F>) -> Option<&'static mut NatEntry<F::Addr>> {
     packet.key = packet.target.reversed(packet.flow.scope ^ CtScope::IN ^ CtScope::OUT);
-    // SAFETY: a live map value.
-    F::nat().get_ptr_mut(&packet.key).map(|entry| unsafe { &mut *entry })
+    F::nat().get(&packet.key)
 }
 
 #[inline(always)]

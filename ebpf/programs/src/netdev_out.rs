@@ -3,6 +3,7 @@
 
 use crate::{
     ct, egress, encap,
+    endpoint::Row,
     event::TraceContext,
     family::Family,
     fault::{Fault, fault},
@@ -36,7 +37,7 @@ fn walk<F: Parse + Rewrite>(skb: Skb, trace: &mut TraceContext) -> Result<i32, F
     if let Some(gateway) = egress::leaves_here(packet)
         && opens_to_world(packet)
     {
-        return as_gateway(skb, packet, gateway);
+        return as_gateway(skb, packet, &gateway);
     }
     if EGRESS_GATEWAY.load() != 0 && proxy::is_sender(skb) && is_diverted(skb, packet)? {
         return Ok(encap::redirect());
@@ -49,9 +50,9 @@ fn walk<F: Parse + Rewrite>(skb: Skb, trace: &mut TraceContext) -> Result<i32, F
         };
     }
     if let Some(service) = host_services::find(skb, packet) {
-        return host_services::begin(skb, packet, service);
+        return host_services::begin(skb, packet, &service);
     }
-    // SAFETY: the row is replaced, not rewritten, and lives until the program ends.
+    // SAFETY: the value is read at once.
     let Some(uplink) = (unsafe { UPLINKS.get(skb.ifindex()) }) else { return Ok(ACT_NEXT) };
     let needs_entry = if F::equal(packet.saddr(), F::of_uplink(uplink)) {
         // The host's own flows compete for the same ports.
@@ -83,17 +84,15 @@ fn as_gateway<F: Parse + Rewrite>(skb: Skb, packet: &mut Packet<F>, gateway: &Eg
 /// A query that the DNS proxy forwards takes the pod's egress gateway, as the pod's own packets do in `lxc_in`.
 #[inline(always)]
 fn is_diverted<F: Parse>(skb: Skb, packet: &mut Packet<F>) -> Result<bool, Fault> {
-    // SAFETY: as above.
-    let Some(pod) = (unsafe { F::endpoints().get(packet.saddr()) }) else { return Ok(false) };
-    if opens_to_world(packet) { egress::divert(skb, packet, pod.identity, F::world()) } else { Ok(false) }
+    let Some(identity) = Row::of_address::<F>(packet.saddr()).map(Row::identity) else { return Ok(false) };
+    if opens_to_world(packet) { egress::divert(skb, packet, identity, F::world()) } else { Ok(false) }
 }
 
 /// Whether a pod of this node opened the flow: to an address outside that is not exempt, or beside the tunnel to another node.
 #[inline(never)]
 fn is_masqueraded<F: Parse>(packet: &mut Packet<F>, trace: &mut TraceContext) -> bool {
-    // SAFETY: as above.
-    let Some(pod) = (unsafe { F::endpoints().get(packet.saddr()) }).filter(|_| F::masquerades()) else { return false };
-    (trace.src_identity, trace.endpoint) = (pod.identity, pod.id);
+    let Some(pod) = Row::of_address::<F>(packet.saddr()).filter(|_| F::masquerades()) else { return false };
+    (trace.src_identity, trace.endpoint) = (pod.identity(), pod.id());
     if ct::is_reply_of_pod(packet) {
         return false;
     }

@@ -4,6 +4,7 @@ use crate::{
     dsr,
     fault::{Fault, fault},
     globals::{REJECT, TUNNEL_PORT},
+    lb,
     maps::SOURCE_RANGES,
     nat,
     packet::{Packet, UDP},
@@ -28,8 +29,7 @@ pub enum Arrival {
 /// Gives a new flow a backend, if it is for the frontend [`Packet::service`].
 #[inline(always)]
 pub fn begin<F: Parse + Rewrite>(skb: Skb, packet: &mut Packet<F>, arrival: Arrival) -> Result<(), Fault> {
-    // SAFETY: rows are replaced, not rewritten, and live until the program ends.
-    let Some(service) = (unsafe { F::services().get(&packet.service) }) else { return Ok(()) };
+    let Some(service) = lb::frontend(packet) else { return Ok(()) };
     if service.flags & ServiceFlags::SOURCE_RANGES != 0
         && !ranges::contain::<F>(&SOURCE_RANGES, service.rev_nat, packet.saddr())
     {
@@ -48,14 +48,12 @@ pub fn begin<F: Parse + Rewrite>(skb: Skb, packet: &mut Packet<F>, arrival: Arri
         0 => select::random(),
         _ => select::hash::<F>(&packet.flow, service.affinity_secs().is_none()),
     };
-    let id = select::backend::<F>(&mut packet.service, service, &packet.flow.saddr, draw);
-    // SAFETY: as above.
-    let Some(backend) = (unsafe { F::backends().get(id) }) else { return Err(fault!(NO_BACKEND)) };
+    let id = select::backend::<F>(&mut packet.service, &service, &packet.flow.saddr, draw);
+    lb::to_backend(packet, id).ok_or(fault!(NO_BACKEND))?;
     // A pod could send there through another node, with any identity.
-    if packet.proto == UDP && backend.port == TUNNEL_PORT.load().to_be() {
+    if packet.proto == UDP && packet.target.dport == TUNNEL_PORT.load().to_be() {
         return Err(fault!(ENCAP_PROHIBITED));
     }
-    (packet.target.daddr, packet.target.dport) = (backend.addr, backend.port);
     if arrival == Arrival::Uplink && service.flags & ServiceFlags::DIRECT_RETURN != 0 && dsr::is_possible(packet) {
         packet.nat_flags = CtFlags::DIRECT_RETURN;
     }

@@ -4,6 +4,7 @@ use crate::{
     clock, deliver,
     drop_packet::drop_packet,
     dsr, egress, encap,
+    endpoint::Row,
     event::{self, TraceContext},
     family::Family,
     fault::{Fault, fault},
@@ -16,7 +17,7 @@ use crate::{
     skb::{ACT_OK, Skb},
 };
 use ebpf_abi::{
-    CtFlags, CtScope, Direction, FORWARDED, Mark, ServiceScope, SourceFile, TracePoint, is_world, reserved,
+    CtFlags, CtScope, Direction, FORWARDED, ServiceScope, SourceFile, TracePoint, is_world, reserved,
 };
 
 const FILE: SourceFile = SourceFile::OverlayIn;
@@ -37,8 +38,7 @@ fn walk<F: Parse + Rewrite>(skb: Skb, trace: &mut TraceContext) -> Result<i32, F
     let identity = encap::received(skb, packet)?;
     trace.src_identity = identity;
     event::entered(skb, trace, TracePoint::FROM_OVERLAY);
-    // SAFETY: the row is replaced, not rewritten, and lives until the program ends.
-    if let Some(endpoint) = unsafe { F::endpoints().get(packet.daddr()) } {
+    if let Some(endpoint) = Row::of_address::<F>(packet.daddr()) {
         // The frame has a MAC address of the sender's node, and with Linux 5.10 the pod would drop it.
         skb.set_to_host();
         dsr::accept(skb, packet);
@@ -59,6 +59,6 @@ fn walk<F: Parse + Rewrite>(skb: Skb, trace: &mut TraceContext) -> Result<i32, F
     metrics::count(FORWARDED, Direction::INGRESS, packet.len);
     event::handed_on(skb, trace, TracePoint::TO_HOST, true);
     skb.set_to_host();
-    skb.set_mark(Mark::identity(identity).0);
+    skb.mark_identity(identity);
     Ok(ACT_OK)
 }

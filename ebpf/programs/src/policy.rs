@@ -142,7 +142,7 @@ extern "C" fn policy_rank(set: u32, remote: u32, egress: u32, proto: u32, dport:
 
 #[inline(always)]
 fn rank(rows: *mut c_void, key: &PolicyLpmKey, exact: u64) -> u64 {
-    // SAFETY: `rows` came from the outer map, the key has the inner map's key size, and a row is valid while the program runs.
+    // SAFETY: `rows` came from the outer map, the key has the inner map's key size, and the row is read at once.
     let row =
         unsafe { bpf_map_lookup_elem(rows, core::ptr::from_ref(key) as *mut c_void).cast::<PolicyEntry>().as_ref() };
     let Some(row) = row else { return 0 };

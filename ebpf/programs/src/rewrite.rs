@@ -12,7 +12,7 @@ use crate::{
 };
 use aya_ebpf::bindings::{BPF_F_MARK_MANGLED_0, BPF_F_PSEUDO_HDR};
 use core::mem::{offset_of, replace};
-use ebpf_abi::{Endpoint, SourceFile};
+use ebpf_abi::SourceFile;
 
 const FILE: SourceFile = SourceFile::Rewrite;
 
@@ -124,12 +124,6 @@ fn side_to_target<F: Rewrite>(skb: Skb, packet: &mut Packet<F>, which: Side) -> 
     }
     packet.dirty = true;
     F::set_addr(skb, &mut packet.header, which, new, if F::V6 && has_l4 { check } else { NO_CHECKSUM }, 0)
-}
-
-/// The MACs of a frame that enters the pod. They are stored straight from the map value.
-#[inline(always)]
-pub fn write_macs(skb: Skb, endpoint: &Endpoint) -> Result<(), Fault> {
-    if skb.store_near(0, &endpoint.macs) { Ok(()) } else { Err(fault!(WRITE_ERROR)) }
 }
 
 /// Writes a changed header back. For packets that keep their L2 header.

@@ -39,7 +39,7 @@ pub fn backend<F: FamilyMaps>(
     let client = AffinityKey { client: F::widen(*client), rev_nat: service.rev_nat, pad: 0 };
     let now = clock::now();
     if let Some(last) = AFFINITY.get_ptr_mut(&client) {
-        // SAFETY: a live map value.
+        // SAFETY: a map value, see `maps`.
         let last = unsafe { &mut *last };
         let member = AffinityMatch { backend_id: last.backend_id, rev_nat: service.rev_nat, scope: key.scope, pad: 0 };
         if now <= last.last_used + clock::ticks(secs) && AFFINITY_MATCH.get_ptr(&member).is_some() {

@@ -1,5 +1,6 @@
 //! The kernel's packet buffer, with checked access to its fields and data.
 
+use crate::globals::MARKS_IDENTITY;
 use aya_ebpf::{
     bindings::{__sk_buff, BPF_F_RECOMPUTE_CSUM},
     helpers::generated::{
@@ -12,7 +13,7 @@ use core::{
     mem::{MaybeUninit, size_of},
     ptr::{read_volatile, write_volatile},
 };
-use ebpf_abi::Addr6;
+use ebpf_abi::{Addr6, Mark};
 
 pub const ACT_OK: i32 = 0;
 /// Also for a packet that is consumed but not lost: tcx does not know clsact's "stolen".
@@ -60,10 +61,25 @@ impl Skb {
         u16::from_be(self.protocol() as u16)
     }
 
+    /// Lets the mark carry the sender's identity through the host's stack.
     #[inline(always)]
-    pub fn set_mark(self, mark: u32) {
-        // SAFETY: as for the reads; mark is writable.
-        unsafe { write_volatile(&raw mut (*self.0).mark, mark) }
+    pub fn mark_identity(self, identity: u32) {
+        if MARKS_IDENTITY.load() != 0 {
+            // SAFETY: as for the reads; mark is writable.
+            unsafe { write_volatile(&raw mut (*self.0).mark, Mark::identity(identity).0) }
+        }
+    }
+
+    #[inline(always)]
+    pub fn marked_identity(self) -> Option<u32> {
+        if MARKS_IDENTITY.load() != 0 { Mark(self.mark()).to_identity() } else { None }
+    }
+
+    /// Before Linux 5.17 a veth records its queue, and then all pods share one transmit queue of the network card.
+    #[inline(always)]
+    pub fn clear_queue(self) {
+        // SAFETY: as for the mark.
+        unsafe { write_volatile(&raw mut (*self.0).queue_mapping, 0) }
     }
 
     /// The address that the sending socket is connected to. One of IPv4 is in the last word.
@@ -235,7 +251,7 @@ pub fn opaque(mut value: u64) -> u64 {
 /// Makes the compiler test the pointer itself. It would keep the result of an earlier test in a flag, which the verifier of
 /// Linux 6.1 cannot relate to the pointer.
 #[inline(always)]
-pub fn reread<T>(pointer: Option<&T>) -> Option<&T> {
+pub fn reread<T: Copy>(pointer: Option<T>) -> Option<T> {
     // SAFETY: a local variable.
     unsafe { read_volatile(&raw const pointer) }
 }

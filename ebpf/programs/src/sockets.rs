@@ -56,8 +56,8 @@ fn to_backend<S: Family>(call: Call) -> i32 {
 fn balance<S: Family, F: FamilyMaps>(call: Call, addr: F::Addr) -> i32 {
     let Some(proto) = call.protocol() else { return ALLOW };
     let mut key = ServiceKey { addr, port: call.port(), slot: 0, proto, scope: ServiceScope::CLUSTER, pad: 0 };
-    // SAFETY: rows are replaced, not rewritten, and live until the program ends.
-    let Some(service) = (unsafe { F::services().get(&key) }) else { return ALLOW };
+    // SAFETY: the value is copied at once.
+    let Some(service) = unsafe { F::services().get(&key) }.copied() else { return ALLOW };
     if REPLACES_KUBE_PROXY.load() == 0 && service.flags & ServiceFlags::HOST_PORT == 0 {
         return ALLOW;
     }
@@ -71,9 +71,9 @@ fn balance<S: Family, F: FamilyMaps>(call: Call, addr: F::Addr) -> i32 {
     let cookie = call.cookie();
     // All datagrams of a socket go to one backend. Multiplied, because cookies are consecutive.
     let draw = if proto == TCP { select::random() } else { (cookie as u32).wrapping_mul(0x9e37_79b1) >> 16 };
-    let id = select::backend::<F>(&mut key, service, &F::router(), draw);
+    let id = select::backend::<F>(&mut key, &service, &F::router(), draw);
     // SAFETY: as above.
-    let Some(backend) = (unsafe { F::backends().get(id) }) else {
+    let Some(backend) = unsafe { F::backends().get(id) }.copied() else {
         // Nobody listens on port 0, so the connection is refused. Only Linux 5.18 could choose the error itself.
         call.set_peer::<S>(F::widen(F::router()), 0);
         return if proto == TCP { ALLOW } else { DENY };

@@ -74,7 +74,7 @@ fn decide<F: FamilyMaps + Rewrite>(skb: Skb, packet: &mut Packet<F>, scope: u8) 
 pub fn recall<F: FamilyMaps>(packet: &mut Packet<F>) -> Option<*mut ebpf_abi::CtEntry> {
     packet.key = CtKey { scope: CtScope::PORT, rev_nat: packet.rev_nat, ..packet.target };
     let entry = F::ct().get_ptr_mut(&packet.key).filter(|entry| ct::live(*entry, clock::now()))?;
-    // SAFETY: a live map value.
+    // SAFETY: a map value, see `maps`.
     packet.target.sport = unsafe { (*entry).other_port };
     Some(entry)
 }
@@ -87,12 +87,12 @@ fn resume<F: FamilyMaps>(skb: Skb, packet: &mut Packet<F>, scope: u8) -> Option<
     let is_own = |entry: &_| ct::live(*entry, now) && ct::belongs_to(*entry, packet.rev_nat, packet.sport);
     let Some(entry) = F::ct().get_ptr_mut(&packet.target).filter(is_own).filter(|entry| !ct::reopens(*entry, packet))
     else {
-        let _ = F::ct().remove(&packet.key);
+        F::ct().remove(&packet.key);
         packet.target.sport = packet.sport;
         return None;
     };
     ct::touch(skb, entry, packet, false, false, now);
-    // SAFETY: live map values.
+    // SAFETY: map values, see `maps`.
     unsafe { (*assigned).lifetime = (*entry).lifetime };
     Some(Outcome::Established)
 }

@@ -7,7 +7,7 @@ use crate::{
     family::Family, family_maps::FamilyMaps, globals::HOST_FIREWALL, ipcache, maps::NO_MASQUERADE, packet::Packet,
     ranges, skb::Skb, subprogram::subprogram,
 };
-use ebpf_abi::{CtFlags, CtScope, is_remote_node};
+use ebpf_abi::{CtEntry, CtFlags, CtScope, is_remote_node};
 
 /// For a packet to the identity `destination`, to which a tunnel leads. Returns whether it is left to the host's stack instead.
 #[inline(always)]
@@ -22,9 +22,7 @@ fn decide<F: FamilyMaps>(skb: Skb, packet: &mut Packet<F>, is_new: u32) -> bool 
     packet.flow.scope = CtScope::OUT;
     // A global function must use its context, or the compiler does not pass it.
     let begins = skb.forget(is_new) != 0 && may_masquerade(packet);
-    let Some(entry) = F::ct().get_ptr_mut(&packet.flow) else { return false };
-    // SAFETY: a live map value.
-    let flags = unsafe { &mut (*entry).flags };
+    let Some(CtEntry { flags, .. }) = F::ct().get(&packet.flow) else { return false };
     if begins {
         *flags |= CtFlags::MASQUERADED;
     }

@@ -28,7 +28,7 @@ fn walk<F: Parse + Rewrite>(skb: Skb, trace: &mut TraceContext) -> Result<i32, F
     if F::on_link(&packet.daddr()) {
         return Ok(ACT_OK);
     }
-    // SAFETY: the row is replaced, not rewritten, and lives until the program ends.
+    // SAFETY: the value is read at once.
     if let Some(pod) = unsafe { F::endpoints().get(packet.saddr()) } {
         (trace.src_identity, trace.endpoint) = (pod.identity, pod.id);
     }

@@ -26,7 +26,17 @@ use ebpf_abi::{CtFlags, CtKey, CtScope, Direction, FORWARDED, is_numbered_tunnel
 
 #[xdp]
 pub fn xdp_in(context: XdpContext) -> u32 {
-    let frame = Frame(context.ctx);
+    accept(Frame(context.ctx))
+}
+
+/// The same for drivers that deliver large frames in pieces, which Linux can do since 5.18. The first piece has all headers.
+#[xdp(frags)]
+pub fn xdp_in_pieces(context: XdpContext) -> u32 {
+    accept(Frame(context.ctx))
+}
+
+#[inline(always)]
+fn accept(frame: Frame) -> u32 {
     let start = if frame.is_tunnel() { TUNNEL_HEADERS } else { 0 };
     match frame.ethertype(start) {
         Some(V4::ETHERTYPE) => run::<V4>(frame, start),
@@ -101,9 +111,7 @@ fn forward<F: FamilyMaps>(frame: Frame, start: u32) -> Option<u32> {
 /// Applies the entry of an established flow, and keeps it alive. Returns its flags with bit 16 set; 0 without one.
 #[inline(never)]
 fn translate<F: FamilyMaps>(flow: &mut CtKey<F::Addr>, acknowledged: u16) -> u32 {
-    // SAFETY: a live map value. A race with another CPU loses a tick.
-    let get = |key: &CtKey<F::Addr>| F::nat().get_ptr_mut(key).map(|entry| unsafe { &mut *entry });
-    let (Some(entry), now) = (get(flow), clock::now()) else { return 0 };
+    let (Some(entry), now) = (F::nat().get(flow), clock::now()) else { return 0 };
     let is_open = flow.proto != TCP || entry.flags & (CtFlags::SEEN_NON_SYN | CtFlags::CLOSED) == CtFlags::SEEN_NON_SYN;
     if !is_open || entry.lifetime <= now || (entry.backend_id != 0 && F::backends().get_ptr(entry.backend_id).is_none())
     {
@@ -111,7 +119,7 @@ fn translate<F: FamilyMaps>(flow: &mut CtKey<F::Addr>, acknowledged: u16) -> u32
     }
     let lifetime = now + if flow.proto == TCP { CT_TCP.load() } else { CT_ANY.load() };
     if entry.lifetime != lifetime {
-        let Some(other) = get(&entry.to.reversed(flow.scope ^ CtScope::IN ^ CtScope::OUT)) else { return 0 };
+        let Some(other) = F::nat().get(&entry.to.reversed(flow.scope ^ CtScope::IN ^ CtScope::OUT)) else { return 0 };
         if !nat::is_same::<F>(&other.to, &flow.reversed(0)) {
             return 0;
         }

@@ -39,8 +39,7 @@ pub struct Config {
     pub loopback_ipv6: Ipv6Addr,
     /// Lives of flows (`--bpf-ct-timeout-*`).
     pub timeouts: Timeouts,
-    /// Rows of each conntrack and NAT map (`--bpf-ct-global-any-max` and its siblings are one value here).
-    pub conntrack_max: u32,
+    pub flows: FlowSizes,
     /// Rows of each exact ipcache map.
     pub ipcache_max: u32,
     /// `--bpf-policy-map-max`: rows of each policy set that is made from now on.
@@ -55,6 +54,8 @@ pub struct Config {
     pub rejects_denied: bool,
     /// `--enable-source-ip-verification`.
     pub checks_source: bool,
+    /// `--enable-identity-mark`.
+    pub marks_identity: bool,
     /// The families in which pods reach the outside with an address of the node.
     pub masquerade: Families,
     /// The host's routes lead to the pods of other nodes, and not the tunnel.
@@ -79,6 +80,36 @@ pub enum Acceleration {
     BestEffort,
 }
 
+/// Entries of the maps of flows, for each family.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub struct FlowSizes {
+    /// `--bpf-ct-global-tcp-max`.
+    pub tcp: u32,
+    /// `--bpf-ct-global-any-max`.
+    pub any: u32,
+    /// `--bpf-nat-global-max`: for TCP. The other protocols get half as many.
+    pub nat: u32,
+}
+
+impl FlowSizes {
+    /// The most that Cilium's options take.
+    pub const MAX: u32 = 1 << 24;
+
+    /// The sizes that Cilium gives its maps with this many bytes, but never less for TCP than earlier releases had.
+    #[must_use]
+    pub fn of_memory(bytes: u64) -> Self {
+        let scaled = (bytes / 283 / 1024 * 1024).min(Self::MAX.into()) as u32;
+        let tcp = scaled.max(262_144);
+        Self { tcp, any: (scaled / 2).max(65_536), nat: tcp }
+    }
+
+    /// The same size for all of them.
+    #[must_use]
+    pub const fn all(entries: u32) -> Self {
+        Self { tcp: entries, any: entries, nat: entries }
+    }
+}
+
 /// How long a flow may stay silent, in seconds. The defaults are Cilium 1.20's.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Timeouts {
@@ -90,13 +121,25 @@ pub struct Timeouts {
     pub close_secs: u64,
     /// Everything else.
     pub any_secs: u64,
+    /// How long a TCP connection keeps its backend.
+    pub service_tcp_secs: u64,
+    /// Likewise other flows.
+    pub service_any_secs: u64,
     /// `--monitor-aggregation-interval`: how often a quiet flow is reported.
     pub report_secs: u64,
 }
 
 impl Default for Timeouts {
     fn default() -> Self {
-        Self { tcp_secs: 8000, syn_secs: 60, close_secs: 10, any_secs: 60, report_secs: 5 }
+        Self {
+            tcp_secs: 8000,
+            syn_secs: 60,
+            close_secs: 10,
+            any_secs: 60,
+            service_tcp_secs: 8000,
+            service_any_secs: 60,
+            report_secs: 5,
+        }
     }
 }
 
@@ -118,13 +161,14 @@ impl Config {
             // Not link-local, as its IPv4 sibling is: a link-local source would be answered on the link.
             loopback_ipv6: Ipv6Addr::new(0xfd42, 0xa9fe, 0x2a, 0, 0, 0, 0, 1),
             timeouts: Timeouts::default(),
-            conntrack_max: ebpf_abi::maps::CT_MAX as u32,
+            flows: FlowSizes::of_memory(0),
             ipcache_max: ebpf_abi::maps::IPCACHE_MAX as u32,
             policy_max: ebpf_abi::maps::POLICY_MAX as u32,
             replaces_kube_proxy: false,
             serves_host_ports: false,
             rejects_denied: false,
             checks_source: true,
+            marks_identity: true,
             rejects_without_backend: true,
             masquerade: Families { ipv4: false, ipv6: false },
             native_routing: false,

@@ -76,23 +76,24 @@ pub fn now() -> std::io::Result<Now> {
 /// # Errors
 /// The kernel's refusal.
 pub fn list(kernel: &mut impl Kernel, now: Now) -> Result<Vec<Flow>, KernelError> {
-    let mut flows: Vec<Flow> = kernel.dump(MapId::Ct4)?.iter().filter_map(|pair| flow::<Addr4>(pair, now)).collect();
-    flows.extend(kernel.dump(MapId::Ct6)?.iter().filter_map(|pair| flow::<Addr6>(pair, now)));
+    let mut flows = Vec::new();
+    for map in MapId::CONNTRACK {
+        let read = if map.has_ipv4_flows() { flow::<Addr4> } else { flow::<Addr6> };
+        flows.extend(kernel.dump(map)?.iter().filter_map(|pair| read(pair, now)));
+    }
     Ok(flows)
 }
 
-/// Deletes every flow with one of these addresses at either end, so that the next owner does not inherit it. Walks the
+/// Deletes every flow with one of these addresses at either end, so that the next owner does not inherit it. Walks each
 /// map once for all addresses.
 ///
 /// # Errors
 /// The kernel's refusal.
 pub fn delete_flows_of(kernel: &mut impl Kernel, ips: &[IpAddr]) -> Result<usize, KernelError> {
     let mut deleted = 0;
-    if ips.iter().any(IpAddr::is_ipv4) {
-        deleted += delete_where(kernel, MapId::Ct4, |key, _| touches::<Addr4>(key, ips))?.deleted;
-    }
-    if ips.iter().any(IpAddr::is_ipv6) {
-        deleted += delete_where(kernel, MapId::Ct6, |key, _| touches::<Addr6>(key, ips))?.deleted;
+    for map in MapId::CONNTRACK.into_iter().filter(|map| ips.iter().any(|ip| ip.is_ipv4() == map.has_ipv4_flows())) {
+        let touches = if map.has_ipv4_flows() { touches::<Addr4> } else { touches::<Addr6> };
+        deleted += delete_where(kernel, map, |key, _| touches(key, ips))?.deleted;
     }
     Ok(deleted)
 }

@@ -31,8 +31,8 @@ pub(crate) fn row(map: MapId, key: &[u8], value: Option<&[u8]>) -> (String, Stri
         MapId::IpcacheLpm6 => cidr::<Addr6>(key),
         MapId::Services4 => service::<Addr4>(key),
         MapId::Services6 => service::<Addr6>(key),
-        MapId::Ct4 | MapId::Nat4 => flow::<Addr4>(key),
-        MapId::Ct6 | MapId::Nat6 => flow::<Addr6>(key),
+        MapId::Ct4 | MapId::CtAny4 | MapId::Nat4 | MapId::NatAny4 => flow::<Addr4>(key),
+        MapId::Ct6 | MapId::CtAny6 | MapId::Nat6 | MapId::NatAny6 => flow::<Addr6>(key),
         MapId::PolicySet(set) => policy(set, key),
         MapId::Backends4 | MapId::Backends6 | MapId::Ifaces | MapId::Policy | MapId::Uplinks => {
             u32::from_bytes(key).map(|number| number.to_string())
@@ -115,8 +115,8 @@ fn value_of(map: MapId, value: &[u8]) -> Option<String> {
         MapId::Backends6 => backend::<Addr6>(value)?,
         MapId::ReverseNat4 => reverse::<Addr4>(value)?,
         MapId::ReverseNat6 | MapId::Sockets => reverse::<Addr6>(value)?,
-        MapId::Nat4 => ends(NatEntry::<Addr4>::from_bytes(value)?.to),
-        MapId::Nat6 => ends(NatEntry::<Addr6>::from_bytes(value)?.to),
+        MapId::Nat4 | MapId::NatAny4 => ends(NatEntry::<Addr4>::from_bytes(value)?.to),
+        MapId::Nat6 | MapId::NatAny6 => ends(NatEntry::<Addr6>::from_bytes(value)?.to),
         MapId::Affinity => format!("backend={}", AffinityEntry::from_bytes(value)?.backend_id),
         MapId::AffinityMatch | MapId::SourceRanges | MapId::NoMasquerade => String::new(),
         MapId::Fragments => match FragmentEntry::from_bytes(value)? {
@@ -128,7 +128,7 @@ fn value_of(map: MapId, value: &[u8]) -> Option<String> {
         MapId::Uplinks => {
             Uplink::from_bytes(value).map(|uplink| format!("{} {}", ip4(uplink.addr4), ip6(uplink.addr6)))?
         }
-        MapId::Ct4 | MapId::Ct6 => {
+        MapId::Ct4 | MapId::Ct6 | MapId::CtAny4 | MapId::CtAny6 => {
             let entry = CtEntry::from_bytes(value)?;
             let (packets, bytes, source) = (entry.packets, entry.bytes, entry.src_identity);
             format!("packets={packets} bytes={bytes} source-identity={source} revnat={}", entry.rev_nat)

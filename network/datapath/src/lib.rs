@@ -47,7 +47,7 @@ mod uplinks;
 
 pub use attach::Attachment;
 pub use cleanup::{Cleaned, cleanup};
-pub use config::{Acceleration, Config, Timeouts};
+pub use config::{Acceleration, Config, FlowSizes, Timeouts};
 pub use describe::RowSubject;
 pub use error::Error;
 pub use features::{Feature, features};

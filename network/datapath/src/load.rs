@@ -64,6 +64,7 @@ pub(crate) fn load(config: &Config, devices: Devices) -> Result<(Programs, Vec<C
     let times = &config.timeouts;
     let (tcp, syn, close) = (life(times.tcp_secs), life(times.syn_secs), life(times.close_secs));
     let (any, report) = (life(times.any_secs), life(times.report_secs));
+    let (service_tcp, service_any) = (life(times.service_tcp_secs), life(times.service_any_secs));
     let (hz, netns) = (hz as u32, sys::netns_cookie().unwrap_or(0));
     let mut loader = EbpfLoader::new();
     loader
@@ -92,6 +93,8 @@ pub(crate) fn load(config: &Config, devices: Devices) -> Result<(Programs, Vec<C
         .override_global("CT_SYN", &syn, true)
         .override_global("CT_CLOSE", &close, true)
         .override_global("CT_ANY", &any, true)
+        .override_global("CT_SERVICE_TCP", &service_tcp, true)
+        .override_global("CT_SERVICE_ANY", &service_any, true)
         .override_global("CT_REPORT", &report, true);
     for (name, is_on) in switches(config) {
         loader.override_global(name, if is_on { &1u8 } else { &0 }, true);
@@ -110,7 +113,10 @@ pub(crate) fn load(config: &Config, devices: Devices) -> Result<(Programs, Vec<C
         from_host: program("from_host")?,
         to_proxy: program("to_proxy")?,
         uplink: if config.uses_uplinks() { Some([program("netdev_in")?, program("netdev_out")?]) } else { None },
-        xdp: (config.acceleration != Acceleration::Disabled).then(|| program("xdp_in")).transpose()?,
+        // Kernels before 5.18 refuse the first.
+        xdp: (config.acceleration != Acceleration::Disabled)
+            .then(|| program("xdp_in_pieces").or_else(|_| program("xdp_in")))
+            .transpose()?,
         sockets: config
             .serves_outside()
             .then(|| socket_lb::PROGRAMS.iter().map(|(name, _)| program(name)).collect())
@@ -120,13 +126,14 @@ pub(crate) fn load(config: &Config, devices: Devices) -> Result<(Programs, Vec<C
 }
 
 /// The globals that turn a part of the programs on.
-fn switches(config: &Config) -> [(&'static str, bool); 14] {
+fn switches(config: &Config) -> [(&'static str, bool); 15] {
     [
         ("DUAL_STACK", config.dual_stack()),
         ("AUDIT", config.audit),
         ("REJECT", config.rejects_without_backend),
         ("REJECT_DENIED", config.rejects_denied),
         ("CHECKS_SOURCE", config.checks_source),
+        ("MARKS_IDENTITY", config.marks_identity),
         ("SERVES_OUTSIDE", config.serves_outside()),
         ("REPLACES_KUBE_PROXY", config.replaces_kube_proxy),
         ("MASQUERADE4", config.masquerade.ipv4),
@@ -187,24 +194,33 @@ pub(crate) fn prepare(root: &Path) -> Result<(), Error> {
     made.map_err(|source| Error::PinDirectory { path: root.to_owned(), source })
 }
 
+/// The free entries that each CPU takes from an LRU map at once are 128. A map that is too small for them evicts entries
+/// that are in use long before it is full.
+const LRU_ENTRIES_PER_CPU: u32 = 256;
+
 fn max_entries(config: &Config, spec: &MapSpec) -> u32 {
-    match spec.name {
+    // Without translation at the node's devices, NAT is only for what kube-proxy sends into the tunnel.
+    let nat = config.flows.nat.div_ceil(if config.translates() { 1 } else { 8 });
+    let wanted = match spec.name {
         // The kernel allocates all rows of these at once.
-        "nat4" if config.router_ipv4.is_none() => 1,
-        "nat6" if config.router_ipv6.is_none() => 1,
-        // Only for what kube-proxy sends into the tunnel.
-        "nat4" | "nat6" if !config.translates() => config.conntrack_max.div_ceil(8),
-        "sockets" if !config.serves_outside() => 1,
-        "ct4" | "ct6" | "nat4" | "nat6" => config.conntrack_max,
+        "nat4" | "nat_any4" if config.router_ipv4.is_none() => return 1,
+        "nat6" | "nat_any6" if config.router_ipv6.is_none() => return 1,
+        "sockets" if !config.serves_outside() => return 1,
+        "ct4" | "ct6" => config.flows.tcp,
+        "ct_any4" | "ct_any6" => config.flows.any,
+        "nat4" | "nat6" => nat,
+        "nat_any4" | "nat_any6" => nat.div_ceil(2),
         "ipcache4" | "ipcache6" => config.ipcache_max,
         _ => spec.max_entries,
-    }
+    };
+    let cpus = || aya::util::online_cpus().map_or(1, |cpus| cpus.len() as u32);
+    if spec.kind == MapKind::LruHash { wanted.max(LRU_ENTRIES_PER_CPU * cpus()) } else { wanted }
 }
 
 /// Removes pins that this program version cannot use: a map reused with another layout would be
 /// read wrongly, and the loader does not look. Old programs keep the old map until they are replaced.
 ///
-/// Conntrack maps are kept open instead, so that their flows can be copied: no table could fill them again.
+/// Maps of flows are kept open instead, so that their flows can be copied: no table could fill them again.
 pub(crate) fn remove_unusable_pins(
     config: &Config,
     old_conntrack_maps: &mut Vec<OldConntrack>,

@@ -19,6 +19,8 @@ pub enum MapId {
     PolicySet(u32),
     Ct4,
     Ct6,
+    CtAny4,
+    CtAny6,
     Services4,
     Services6,
     Backends4,
@@ -32,6 +34,8 @@ pub enum MapId {
     Fragments,
     Nat4,
     Nat6,
+    NatAny4,
+    NatAny6,
     Sockets,
     Uplinks,
     Maglev,
@@ -45,11 +49,13 @@ pub enum MapId {
 pub type Pair = (Vec<u8>, Vec<u8>);
 
 impl MapId {
-    /// The maps of flows, which the programs write.
-    pub const CONNTRACK: [Self; 2] = [Self::Ct4, Self::Ct6];
+    /// The maps of flows, which the programs write: TCP and the other protocols of IPv4, then those of IPv6.
+    pub const CONNTRACK: [Self; 4] = [Self::Ct4, Self::CtAny4, Self::Ct6, Self::CtAny6];
+    /// Likewise those of translated flows.
+    pub const NAT: [Self; 4] = [Self::Nat4, Self::NatAny4, Self::Nat6, Self::NatAny6];
 
     /// The pinned maps whose rows come and go. Caches, which are full in normal use, are left out.
-    pub const BOUNDED: [Self; 25] = [
+    pub const BOUNDED: [Self; 29] = [
         Self::Ifaces,
         Self::Endpoints4,
         Self::Endpoints6,
@@ -60,6 +66,8 @@ impl MapId {
         Self::Policy,
         Self::Ct4,
         Self::Ct6,
+        Self::CtAny4,
+        Self::CtAny6,
         Self::Services4,
         Self::Services6,
         Self::Backends4,
@@ -71,6 +79,8 @@ impl MapId {
         Self::NoMasquerade,
         Self::Nat4,
         Self::Nat6,
+        Self::NatAny4,
+        Self::NatAny6,
         Self::Uplinks,
         Self::Maglev,
         Self::Tunnels,
@@ -91,6 +101,8 @@ impl MapId {
             Self::PolicySet(_) => &maps::POLICY_SET,
             Self::Ct4 => &maps::CT4,
             Self::Ct6 => &maps::CT6,
+            Self::CtAny4 => &maps::CT_ANY4,
+            Self::CtAny6 => &maps::CT_ANY6,
             Self::Services4 => &maps::SERVICES4,
             Self::Services6 => &maps::SERVICES6,
             Self::Backends4 => &maps::BACKENDS4,
@@ -104,6 +116,8 @@ impl MapId {
             Self::Fragments => &maps::FRAGMENTS,
             Self::Nat4 => &maps::NAT4,
             Self::Nat6 => &maps::NAT6,
+            Self::NatAny4 => &maps::NAT_ANY4,
+            Self::NatAny6 => &maps::NAT_ANY6,
             Self::Sockets => &maps::SOCKETS,
             Self::Uplinks => &maps::UPLINKS,
             Self::Maglev => &maps::MAGLEV,
@@ -112,6 +126,11 @@ impl MapId {
             Self::Metrics => &maps::METRICS,
             Self::Config => &maps::CONFIG,
         }
+    }
+
+    /// Whether a map of flows is one of IPv4.
+    pub(crate) fn has_ipv4_flows(self) -> bool {
+        self.key_len() == size_of::<ebpf_abi::Ct4Key>()
     }
 
     pub(crate) fn key_len(self) -> usize {

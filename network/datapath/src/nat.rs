@@ -36,19 +36,26 @@ pub fn delete_flows_of(kernel: &mut impl Kernel, ips: &[IpAddr]) -> Result<usize
 type Condition<'a> = &'a dyn Fn([IpAddr; 4], u32) -> bool;
 
 fn delete_where(kernel: &mut impl Kernel, condition: Condition<'_>) -> Result<NatCollected, KernelError> {
-    Ok([delete_from::<Addr4>(kernel, MapId::Nat4, condition)?, delete_from::<Addr6>(kernel, MapId::Nat6, condition)?])
+    let mut found = NatCollected::default();
+    for map in MapId::NAT {
+        match map.has_ipv4_flows() {
+            true => delete_from::<Addr4>(kernel, map, condition, &mut found[0])?,
+            false => delete_from::<Addr6>(kernel, map, condition, &mut found[1])?,
+        }
+    }
+    Ok(found)
 }
 
 fn delete_from<A: Address>(
     kernel: &mut impl Kernel,
     map: MapId,
     condition: Condition<'_>,
-) -> Result<[Collected; 2], KernelError>
+    found: &mut [Collected; 2],
+) -> Result<(), KernelError>
 where
     CtKey<A>: Plain,
     NatEntry<A>: Plain,
 {
-    let mut found = [Collected::default(); 2];
     let doomed = |(key, value): (Vec<u8>, Vec<u8>)| {
         let (from, NatEntry { to, lifetime, .. }) = (CtKey::<A>::from_bytes(&key)?, NatEntry::<A>::from_bytes(&value)?);
         let goes = condition([from.saddr, from.daddr, to.saddr, to.daddr].map(A::ip), lifetime);
@@ -60,5 +67,5 @@ where
     if !keys.is_empty() {
         kernel.delete(map, &keys)?;
     }
-    Ok(found)
+    Ok(())
 }

@@ -13,7 +13,10 @@ use crate::{
 };
 use ebpf_abi::ConfigCell;
 use parking_lot::Mutex;
-use std::os::fd::{AsFd, BorrowedFd, OwnedFd};
+use std::{
+    os::fd::{AsFd, BorrowedFd, OwnedFd},
+    sync::Arc,
+};
 
 /// The loaded datapath of one node. Dropping it detaches nothing.
 pub struct Datapath {
@@ -23,7 +26,9 @@ pub struct Datapath {
     attachment: Attachment,
     replaced_maps: Vec<&'static str>,
     /// Conntrack maps of another version, until our programs have taken over.
-    old_conntrack_maps: Mutex<Vec<OldConntrack>>,
+    old_conntrack_maps: Mutex<Vec<Arc<OldConntrack>>>,
+    /// The same until [`Uplinks`] has replaced its programs, too.
+    old_maps_for_uplinks: Mutex<Vec<Arc<OldConntrack>>>,
     costs: Vec<Cost>,
 }
 
@@ -75,8 +80,19 @@ impl Datapath {
             let flows = old.copy(&root)?;
             tracing::info!(flows, from = old.name(), "tracked flows copied from the conntrack map of another version");
         }
-        let old_conntrack_maps = Mutex::new(old_conntrack_maps);
-        let datapath = Self { config, devices, programs, attachment, replaced_maps, old_conntrack_maps, costs };
+        let old: Vec<_> = old_conntrack_maps.into_iter().map(Arc::new).collect();
+        let old_maps_for_uplinks = Mutex::new(if programs.uplink.is_some() { old.clone() } else { Vec::new() });
+        let old_conntrack_maps = Mutex::new(old);
+        let datapath = Self {
+            config,
+            devices,
+            programs,
+            attachment,
+            replaced_maps,
+            old_conntrack_maps,
+            old_maps_for_uplinks,
+            costs,
+        };
         // Programs that would start on emptied maps wait until these are filled again.
         if datapath.replaced_maps.is_empty() {
             datapath.attach_programs()?;
@@ -91,16 +107,10 @@ impl Datapath {
     /// [`Error::Attach`], [`Error::CopyFlows`].
     pub fn attach_programs(&self) -> Result<(), Error> {
         let root = &self.config.bpf_root;
-        let mut old_maps = self.old_conntrack_maps.lock();
-        set_cell(root, ConfigCell::CopyingFlows, u64::from(!old_maps.is_empty()))?;
-        self.attach_node()?;
-        self.replace_pods()?;
-        for old in old_maps.drain(..) {
-            // Flows that began while the programs were replaced.
-            let flows = old.copy(root)?;
-            tracing::info!(flows, from = old.name(), "tracked flows copied that began during the change of programs");
-        }
-        set_cell(root, ConfigCell::CopyingFlows, 0)?;
+        old_conntrack::take_over(root, &mut self.old_conntrack_maps.lock(), || {
+            self.attach_node()?;
+            self.replace_pods()
+        })?;
         old_conntrack::remove_old_pins(root)
     }
 
@@ -114,7 +124,9 @@ impl Datapath {
     /// The programs for the node's own devices, if the configuration needs them. The caller attaches them.
     #[must_use]
     pub fn uplinks(&self) -> Option<Uplinks> {
-        Some(Uplinks::new(&self.config, self.attachment, self.programs.uplink.clone()?, self.programs.xdp.clone()))
+        let (programs, old_maps) =
+            (self.programs.uplink.clone()?, std::mem::take(&mut *self.old_maps_for_uplinks.lock()));
+        Some(Uplinks::new(&self.config, self.attachment, programs, self.programs.xdp.clone(), old_maps))
     }
 
     /// Likewise those for the node's own processes.

@@ -1,4 +1,4 @@
-//! Copies tracked flows from the conntrack maps of another version into ours.
+//! Copies tracked flows from the conntrack and NAT maps of another version into ours.
 //!
 //! A conntrack map whose layout or name differs cannot be used by our programs, and cannot be filled again from tables
 //! either: only the kernel knows the flows. So its entries are copied before our programs take over, and once more
@@ -6,14 +6,17 @@
 //! "not known", so a longer value is cut and a shorter one is filled up.
 
 use crate::{
-    Error, MapId, pins,
+    Error, MapId,
+    load::set_cell,
+    pins,
     sys::{self, Existing, MapInfo},
 };
-use ebpf_abi::{MapSpec, maps};
+use ebpf_abi::{ConfigCell, MapSpec, maps};
 use std::{
     fs, io,
     os::fd::{AsFd, OwnedFd},
     path::{Path, PathBuf},
+    sync::Arc,
 };
 
 /// A conntrack map of another version.
@@ -39,6 +42,23 @@ pub(crate) fn find(root: &Path) -> Result<Vec<OldConntrack>, Error> {
     Ok(found)
 }
 
+/// Replaces programs that use the old maps, and then copies the flows that began under them since the first copy.
+pub(crate) fn take_over(
+    root: &Path,
+    old_maps: &mut Vec<Arc<OldConntrack>>,
+    replace: impl FnOnce() -> Result<(), Error>,
+) -> Result<(), Error> {
+    set_cell(root, ConfigCell::CopyingFlows, u64::from(!old_maps.is_empty()))?;
+    let done = replace().and_then(|()| {
+        old_maps.drain(..).try_for_each(|old| {
+            let flows = old.copy(root)?;
+            tracing::info!(flows, from = old.name(), "tracked flows copied that began during the change of programs");
+            Ok(())
+        })
+    });
+    done.and(set_cell(root, ConfigCell::CopyingFlows, 0))
+}
+
 /// Removes the pins of other versions: nobody uses them any more.
 pub(crate) fn remove_old_pins(root: &Path) -> Result<(), Error> {
     for (_, path) in other_versions(root)? {
@@ -49,7 +69,13 @@ pub(crate) fn remove_old_pins(root: &Path) -> Result<(), Error> {
 }
 
 pub(crate) fn is_conntrack(spec: &MapSpec) -> bool {
-    MapId::CONNTRACK.iter().any(|map| map.spec() == spec)
+    destinations(spec).is_some()
+}
+
+/// Where the entries of a map belong now: those of TCP, and the others.
+fn destinations(spec: &MapSpec) -> Option<[MapId; 2]> {
+    let pairs = [MapId::CONNTRACK, MapId::NAT];
+    pairs.as_flattened().as_chunks().0.iter().find(|pair| pair.iter().any(|map| map.spec() == spec)).copied()
 }
 
 /// Pins that are named as one of our maps with another version.
@@ -94,16 +120,23 @@ impl OldConntrack {
     /// # Errors
     /// [`Error::CopyFlows`].
     pub(crate) fn copy(&self, root: &Path) -> Result<usize, Error> {
-        let path = pins::map(root, self.spec);
-        self.copy_into(&path).map_err(|source| Error::CopyFlows { path, source })
+        self.copy_below(root).map_err(|source| Error::CopyFlows { path: pins::map(root, self.spec), source })
     }
 
-    fn copy_into(&self, path: &Path) -> io::Result<usize> {
-        let into = sys::object_get(path)?;
+    fn copy_below(&self, root: &Path) -> io::Result<usize> {
+        let Some([tcp, any]) = destinations(self.spec) else { return Ok(0) };
+        let [tcp, any] = [tcp, any].map(|map| sys::object_get(&pins::map(root, map.spec())));
+        let (tcp, any) = (tcp?, any?);
         let rows = sys::dump(&self.map, self.info.key as usize, self.info.value as usize)?;
         let mut copied = 0;
         for (key, mut value) in rows {
             value.resize(self.spec.value as usize, 0);
+            // In both families, protocol, scope and frontend are the last four bytes.
+            let into = if key.last_chunk::<4>().is_some_and(|tail| i32::from(tail[0]) == libc::IPPROTO_TCP) {
+                &tcp
+            } else {
+                &any
+            };
             // What our programs have written since is newer.
             match sys::update_elem_if(into.as_fd(), &key, &value, Existing::Keep) {
                 Ok(()) => copied += 1,

@@ -4,6 +4,7 @@ use crate::{
     Acceleration, Config, Error, MapId, addr,
     attach::{Attachment, Place, uplink},
     kernel::{Kernel, KernelError, Pair, Pinned},
+    old_conntrack::{self, OldConntrack},
     plan,
     sys::Hook,
 };
@@ -23,6 +24,7 @@ pub struct Uplinks {
     kernel: Pinned,
     /// The devices that have this process's programs.
     attached: Vec<u32>,
+    old_maps: Vec<Arc<OldConntrack>>,
 }
 
 impl Uplinks {
@@ -31,9 +33,19 @@ impl Uplinks {
         attachment: Attachment,
         programs: [Arc<OwnedFd>; 2],
         xdp: Option<Arc<OwnedFd>>,
+        old_maps: Vec<Arc<OldConntrack>>,
     ) -> Self {
         let (root, acceleration) = (config.bpf_root.clone(), config.acceleration);
-        Self { kernel: Pinned::new(&root), root, attachment, programs, xdp, acceleration, attached: Vec::new() }
+        Self {
+            kernel: Pinned::new(&root),
+            root,
+            attachment,
+            programs,
+            xdp,
+            acceleration,
+            attached: Vec::new(),
+            old_maps,
+        }
     }
 
     /// Makes these the devices with our programs. New flows get the addresses that they have now.
@@ -51,14 +63,16 @@ impl Uplinks {
         if indexes == self.attached {
             return Ok(());
         }
-        for Underlay { link, .. } in devices {
-            for (hook, program) in Hook::ALL.into_iter().zip(&self.programs) {
-                let place = Place { interface: link.name.clone(), ifindex: link.index, hook };
-                let attached = uplink::put(&self.root, self.attachment == Attachment::Tcx, &place, program);
-                attached.map_err(|source| Error::Attach { interface: place.interface, source })?;
+        old_conntrack::take_over(&self.root, &mut self.old_maps, || {
+            for Underlay { link, .. } in devices {
+                for (hook, program) in Hook::ALL.into_iter().zip(&self.programs) {
+                    let place = Place { interface: link.name.clone(), ifindex: link.index, hook };
+                    let attached = uplink::put(&self.root, self.attachment == Attachment::Tcx, &place, program);
+                    attached.map_err(|source| Error::Attach { interface: place.interface, source })?;
+                }
             }
-        }
-        uplink::retain(&self.root, &indexes).map_err(Error::DetachUplinks)?;
+            uplink::retain(&self.root, &indexes).map_err(Error::DetachUplinks)
+        })?;
         self.attached = indexes;
         Ok(())
     }

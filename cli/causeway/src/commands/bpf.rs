@@ -114,8 +114,7 @@ pub(crate) async fn run(args: Args) -> Result<ExitCode> {
         }
         Command::Ct(command) => ct::run(output, &mut kernel, &command).with_context(from)?,
         Command::Nat(List::List) => {
-            entries::show(output, &mut kernel, &[MapId::Nat4, MapId::Nat6], &["FLOW", "TRANSLATED TO"])
-                .with_context(from)?
+            entries::show(output, &mut kernel, &MapId::NAT, &["FLOW", "TRANSLATED TO"]).with_context(from)?
         }
         Command::Socknat(List::List) => {
             entries::show(output, &mut kernel, &[MapId::Sockets], &["SOCKET AND BACKEND", "FRONTEND"])

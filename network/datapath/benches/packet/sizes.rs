@@ -21,8 +21,8 @@ const FIRST_IDENTITY: u32 = 10_000;
 
 pub(crate) fn compare() {
     let full_size = |config: &mut Config| {
-        let Config { conntrack_max, ipcache_max, .. } = Config::new("");
-        (config.conntrack_max, config.ipcache_max) = (conntrack_max, ipcache_max);
+        let Config { flows, ipcache_max, .. } = Config::new("");
+        (config.flows, config.ipcache_max) = (flows, ipcache_max);
     };
     for (addresses, rows) in SIZES {
         on_node_with("sizes", full_size, |node| {

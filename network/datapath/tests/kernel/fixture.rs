@@ -93,7 +93,7 @@ pub(crate) fn config(bpf_root: PathBuf) -> Config {
         router_ipv4: Some(Ipv4Addr::new(10, 1, 0, 1)),
         router_ipv6: Some("fd01::1".parse().unwrap()),
         pod_cidrs: vec!["10.1.0.0/24".parse().unwrap(), "fd01::/64".parse().unwrap()],
-        conntrack_max: 4096,
+        flows: datapath::FlowSizes::all(4096),
         ipcache_max: 4096,
         ..Config::new(bpf_root)
     }

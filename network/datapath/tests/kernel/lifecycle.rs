@@ -57,7 +57,7 @@ fn a_restart_keeps_flows_and_rows_and_replaces_programs_in_place() {
 fn a_pin_of_another_layout_is_not_reused_but_flows_are_carried_over() {
     on_node("layout", |node| {
         let mut larger = node.datapath.config().clone();
-        larger.conntrack_max *= 2;
+        larger.flows.tcp *= 2;
         larger.ipcache_max *= 2;
         let packet = tcp(at(node.client_ip(0), 1), at(crate::fixture::remote_ip(0), 80), SYN);
         assert_eq!(node.client_sends(&packet).action, REDIRECT);

@@ -25,7 +25,7 @@ pub(crate) fn with_everything(config: &mut Config) {
     (config.replaces_kube_proxy, config.masquerade.ipv4, config.masquerade.ipv6) = (true, true, true);
     (config.direct_return, config.egress_gateway, config.host_firewall) = (true, true, true);
     config.acceleration = datapath::Acceleration::BestEffort;
-    config.conntrack_max = 100_000;
+    config.flows = datapath::FlowSizes::all(100_000);
 }
 
 fn on_uplink(test: &str, body: impl Fn(&mut Node, usize) + Send + Sync) {
@@ -96,7 +96,7 @@ fn what_is_not_ours_passes_unchanged() {
                 assert_eq!(passes(node, program, &packet), frame(&packet));
             }
         }
-        assert_eq!(node.kernel.dump([MapId::Nat4, MapId::Nat6][family]).unwrap(), []);
+        assert!(MapId::NAT.into_iter().all(|map| node.kernel.dump(map).unwrap().is_empty()));
     });
 }
 
