@@ -8,9 +8,10 @@ use std::net::IpAddr;
 
 use domain::base::iana::{Class, Opcode, Rcode, Rtype};
 use domain::base::name::ToLabelIter;
-use domain::base::{Message, MessageBuilder, ParsedName};
-use domain::dep::octseq::Array;
-use domain::rdata::{A, Aaaa, Cname};
+use domain::base::{Message, MessageBuilder, ParsedName, Record, UnknownRecordData};
+use domain::dep::octseq::{Array, Parser};
+use domain::rdata::svcb::value::{Ipv4Hint, Ipv6Hint};
+use domain::rdata::{A, Aaaa, Cname, Svcb};
 
 /// Aliases that are followed in one answer. Resolvers give up at about this length, too.
 const MAX_ALIASES: usize = 16;
@@ -81,6 +82,12 @@ pub(crate) fn addresses(bytes: &[u8]) -> Vec<Resolved> {
                     alias = alias.or(target.map(|record| (record.into_data().into_cname(), ttl_secs)));
                     None
                 }
+                Rtype::HTTPS | Rtype::SVCB => {
+                    let data = record.to_record::<UnknownRecordData<_>>().ok().flatten().map(Record::into_data);
+                    let hints = data.and_then(|data| hints(data.data())).unwrap_or_default();
+                    found.extend(hints.into_iter().map(|address| Resolved { address, ttl_secs }));
+                    None
+                }
                 _ => None,
             };
             found.extend(address.map(|address| Resolved { address, ttl_secs }));
@@ -91,6 +98,22 @@ pub(crate) fn addresses(bytes: &[u8]) -> Vec<Resolved> {
         }
     }
     found
+}
+
+/// The addresses in an HTTPS or SVCB record, to which clients may connect without another query (RFC 9460).
+fn hints(data: &[u8]) -> Option<Vec<IpAddr>> {
+    let record = Svcb::parse(&mut Parser::from_ref(data)).ok().filter(|record| record.priority() != 0)?;
+    let ipv4 = record
+        .params()
+        .iter::<Ipv4Hint<_>>()
+        .flatten()
+        .flat_map(|hint| hint.iter().map(IpAddr::V4).collect::<Vec<_>>());
+    let ipv6 = record
+        .params()
+        .iter::<Ipv6Hint<_>>()
+        .flatten()
+        .flat_map(|hint| hint.iter().map(|ip| ip.to_canonical()).collect::<Vec<_>>());
+    Some(ipv4.chain(ipv6).collect())
 }
 
 /// The answer to a forbidden query. It repeats the question if there is exactly one, and has an OPT record if the query
@@ -111,9 +134,11 @@ pub(crate) fn rejection(query: &[u8], code: RejectCode) -> Option<Vec<u8>> {
         builder.push(question).ok()?;
     }
     let mut builder = builder.additional();
-    if query.opt().is_some() {
+    if let Some(asked) = query.opt() {
         let written = builder.opt(|opt| {
             opt.set_udp_payload_size(EDNS_SIZE);
+            // RFC 3225.
+            opt.set_dnssec_ok(asked.dnssec_ok());
             Ok(())
         });
         written.ok()?;

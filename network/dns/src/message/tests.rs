@@ -97,6 +97,39 @@ fn a_rejection_repeats_the_question_and_keeps_edns() {
     assert_eq!(rejection(&asked[..14], RejectCode::Refused).unwrap(), b"\x12\x34\x81\x85\0\0\0\0\0\0\0\0");
 }
 
+#[test]
+fn a_rejection_copies_the_wish_for_dnssec() {
+    for flag in [0, 0x80] {
+        let mut asked = [&query(7, "a.example")[..], OPT].concat();
+        let at = asked.len() - 4;
+        (asked[11], asked[at]) = (1, flag);
+        assert_eq!(rejection(&asked, RejectCode::Refused).unwrap()[at], flag);
+    }
+}
+
+#[test]
+fn the_hints_of_https_and_svcb_records_are_addresses() {
+    let ipv6 = "2001:db8::7".parse::<std::net::Ipv6Addr>().unwrap().octets();
+    let parameters = [&b"\0\x01\0\x03\x02h2\0\x04\0\x08\xc0\0\x02\x07\xc0\0\x02\x08\0\x06\0\x10"[..], &ipv6].concat();
+    // Priority 0 makes a record an alias, whose parameters clients ignore.
+    for (kind, priority, expected) in [
+        (65, 1, "192.0.2.7 60, 192.0.2.8 60, 2001:db8::7 60"),
+        (64, 1, "192.0.2.7 60, 192.0.2.8 60, 2001:db8::7 60"),
+        (65, 0, ""),
+    ] {
+        let mut bytes = answer("a.example", &[]);
+        bytes[7] = 1;
+        bytes.extend([0xc0, 12, 0, kind, 0, 1, 0, 0, 0, 60, 0, parameters.len() as u8 + 3, 0, priority, 0]);
+        bytes.extend(&parameters);
+        assert_eq!(found(&bytes), expected);
+        for at in 0..bytes.len() {
+            let mut damaged = bytes.clone();
+            damaged[at] ^= 0x07;
+            assert!(addresses(&damaged).len() <= 4 && addresses(&bytes[..at]).is_empty());
+        }
+    }
+}
+
 proptest! {
     #![proptest_config(ProptestConfig { cases: 5000, rng_seed: RngSeed::Fixed(53), ..ProptestConfig::default() })]
 
