@@ -19,10 +19,16 @@ pub(crate) fn every_check_fails(run: &mut Run) -> Result<()> {
     // Who an address is goes: the kernel differs from the stores, and from before.
     let (node, echo) = (run.node("east-2")?, run.demo.pod("echo-b")?.ipv4);
     run.inject(format!("{echo} is removed from the ipcache of {}", node.name));
-    let row = map_faults::remove_ipcache_entry(&node.bpf_root, echo)?;
-    let differs = consistency::check(&run.demo);
-    let changed = run.maps_are_as(&before);
-    row.put_back()?;
+    let look = |run: &Run| {
+        let row = map_faults::remove_ipcache_entry(&node.bpf_root, echo)?;
+        let found = (consistency::check(&run.demo), run.maps_are_as(&before));
+        row.put_back().map(|()| found)
+    };
+    let (differs, changed) = match look(run)? {
+        // The agent repairs its maps every five minutes, and may just have done so.
+        (Ok(_), _) | (_, Ok(_)) => look(run)?,
+        found => found,
+    };
 
     // Where it lives goes: allowed packets are lost.
     run.inject(format!("{echo} is removed from the endpoints of {}", node.name));

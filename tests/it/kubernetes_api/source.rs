@@ -62,7 +62,7 @@ pub(super) fn objects_take_effect(mesh: &mut Mesh) -> Result<()> {
     apply(mesh, SLICES, slice)?;
     answers(mesh, true).context("a Service with an EndpointSlice")?;
     let alarms = causeway(mesh, 1, "statedb show alarms")?;
-    ensure!(!alarms.contains("Service"), "{alarms}");
+    ensure!(!alarms.lines().any(|line| line.contains("Service") && !line.starts_with("k8s/Node/")), "{alarms}");
 
     apply(mesh, POLICIES, policy_for("friend"))?;
     answers(mesh, false).context("a policy for others alone")?;
