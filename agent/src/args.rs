@@ -110,9 +110,8 @@ pub struct Args {
     /// or --ipv6-node
     #[arg(long, value_name = "IP,...", value_delimiter = ',')]
     pub node_ips: Vec<IpAddr>,
-    /// Network device for traffic to other nodes. Of several, or of a pattern such as eth+, the default route's, else the first.
-    /// Node ports and masquerading use all of them
-    /// [default: the one with the node's address, else the default route's]
+    /// Network devices with masquerading, node ports and the host firewall; eth+ is a pattern, and !eth1 excludes. The MTU follows
+    /// the one with the node's address, else the default route's, else the first [default: all that face a network]
     #[arg(long, value_name = "DEVICE,...")]
     pub devices: Option<String>,
     /// IP version of the tunnel's outer packets, the same in the whole mesh: ipv4, ipv6, or auto (IPv4 unless the node has only IPv6)
@@ -206,6 +205,9 @@ pub struct Args {
     /// All of these by name, for who asks the agent
     #[arg(skip)]
     pub shown: BTreeMap<String, String>,
+    /// The options of Cilium that were given and have no effect
+    #[arg(skip)]
+    pub ignored: Vec<String>,
 }
 
 // === impl Args ===

@@ -57,7 +57,7 @@ use runtime::Process;
 
 pub use args::{Args, pins};
 pub use cni_configuration::restore_cni_configurations;
-pub use missing_features::{missing_feature, options_of_missing_features};
+pub use missing_features::meaning_in_cilium;
 pub use pod_ranges::PreAllocation;
 
 /// Runs the agent until it is told to stop or one of its tasks dies.

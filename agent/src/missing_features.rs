@@ -1,40 +1,58 @@
-//! Features of Cilium that a configuration asks for and Causeway lacks. Each raises an alarm, because nobody reads
-//! the first lines of a log.
+//! Options of Cilium's agent, operator and API server that Causeway does not have.
+//!
+//! A ConfigMap of Cilium has about a hundred of them. Those with their usual value ask for nothing. All others raise an alarm,
+//! because nobody reads the first lines of a log.
 
 mod options;
 
+use std::time::Duration;
+
 use anyhow::Result;
+use runtime::Foreign;
 use tables::Alarm;
 
 use self::options::{LACKING, Wish};
 use crate::Args;
 
-/// What is missing if an option of Cilium has this value; `None` if the value asks for nothing that Causeway lacks.
-pub fn missing_feature(option: &str, value: &str) -> Option<&'static str> {
+/// Options of Cilium 1.18 to 1.20, and keys of its ConfigMap that no process reads. Each line has a name, and the values that ask
+/// for nothing, separated by `|`: Cilium's defaults, those of its chart, and what Causeway does anyway.
+const OPTIONS: &str = include_str!("missing_features/cilium_options.txt");
+/// They all mean the same, and are the usual value where no other is known.
+const OFF: [&str; 11] = ["", "false", "f", "0", "0s", "none", "disabled", "off", "no", "{}", "[]"];
+
+/// What this value of a Cilium option asks for; `None` if Cilium has no such option. Options that Causeway has are never looked up.
+pub fn meaning_in_cilium(option: &str, value: &str) -> Option<Foreign> {
+    let mut lines = OPTIONS.lines().map(|line| line.split_once(' ').unwrap_or((line, "")));
+    let (_, usual) = lines.find(|(name, _)| *name == option)?;
     let value = value.trim().to_lowercase();
-    let (_, wish, what) = LACKING.iter().find(|(name, ..)| *name == option)?;
-    let usual = match wish {
-        Wish::On => &["", "false", "f", "0", "0s", "none", "disabled", "off", "no", "{}", "[]"],
-        Wish::OtherThan(usual) => *usual,
-    };
-    (!usual.contains(&value.as_str())).then_some(what)
+    if let Some((_, wish, what)) = LACKING.iter().find(|(name, ..)| *name == option) {
+        let usual = if let Wish::OtherThan(usual) = wish { usual } else { &OFF[..] };
+        return Some(if usual.contains(&value.as_str()) { Foreign::Idle } else { Foreign::Lacking(what) });
+    }
+    let is_usual = value.is_empty() || usual.split('|').any(|usual| is_same(&usual.to_lowercase(), &value));
+    Some(if is_usual { Foreign::Idle } else { Foreign::Ignored })
 }
 
-/// The options of Cilium that can ask for a missing feature.
-pub fn options_of_missing_features() -> impl Iterator<Item = &'static str> {
-    LACKING.iter().map(|(name, ..)| *name)
+fn is_same(one: &str, other: &str) -> bool {
+    let time = |text| runtime::duration(text).filter(|time| *time != Duration::ZERO);
+    let is_on = |text| ["true", "t", "1"].contains(&text);
+    one == other
+        || (OFF.contains(&one) && OFF.contains(&other))
+        || (is_on(one) && is_on(other))
+        || time(one).is_some_and(|one| Some(one) == time(other))
 }
 
-/// The alarms for the files of `--config-dir`. They do not degrade the status: the agent works as well as it can.
+/// The alarms do not degrade the status: the agent works as well as it can.
 pub(crate) fn alarms(args: &Args) -> Result<Vec<Alarm>> {
-    let Some(directory) = &args.config_dir else { return Ok(Vec::new()) };
-    let foreign = runtime::read_config_dir(directory)?.into_iter().filter(|(name, _)| !args.shown.contains_key(name));
+    let files = args.config_dir.as_deref().map(runtime::read_config_dir).transpose()?.unwrap_or_default();
     let alarm = |(name, value): (String, String)| {
-        let what = missing_feature(&name, &value)?;
+        let Foreign::Lacking(what) = meaning_in_cilium(&name, &value)? else { return None };
         let message = format!("the configuration asks for {name}={value}, but {what}");
         Some(Alarm::notice(format!("missing-feature/{name}"), message))
     };
-    Ok(foreign.filter_map(alarm).collect())
+    let ignored =
+        (!args.ignored.is_empty()).then(|| Alarm::notice("ignored-options", runtime::about_ignored(&args.ignored)));
+    Ok(files.into_iter().filter(|(name, _)| !args.shown.contains_key(name)).filter_map(alarm).chain(ignored).collect())
 }
 
 #[cfg(test)]
@@ -47,8 +65,35 @@ mod tests {
         for (name, value) in [("enable-wireguard", "true"), ("enable-hubble", "false"), ("tunnel-protocol", "vxlan")] {
             std::fs::write(folder.path().join(name), value).unwrap();
         }
-        let args = Args::of_words(&[&format!("--config-dir={}", folder.path().display())]);
+        let mut args = Args::of_words(&[&format!("--config-dir={}", folder.path().display())]);
+        args.ignored = vec!["bpf-lb-map-max".to_owned(), "pprof".to_owned()];
         let message = "the configuration asks for enable-wireguard=true, but nothing is encrypted between nodes";
-        assert_eq!(alarms(&args).unwrap(), [Alarm::notice("missing-feature/enable-wireguard", message)]);
+        let ignored = "these options of Cilium have no effect, and can be removed: bpf-lb-map-max, pprof";
+        let expected =
+            [Alarm::notice("missing-feature/enable-wireguard", message), Alarm::notice("ignored-options", ignored)];
+        assert_eq!(alarms(&args).unwrap(), expected);
+    }
+
+    #[test]
+    fn only_an_options_usual_value_passes_without_a_word() {
+        let meaning = |text: &str| text.split_once('=').and_then(|(option, value)| meaning_in_cilium(option, value));
+        let usual = "enable-hubble=false enable-wireguard=0 enable-wireguard=disabled tunnel-protocol=vxlan enable-ipv4=True \
+                     proxy-connect-timeout=2 hubble-listen-address=:4244 pprof=False identity-change-grace-period=5000ms";
+        usual.split_whitespace().for_each(|text| assert_eq!(meaning(text), Some(Foreign::Idle), "{text}"));
+        for text in ["enable-hubble=true", "enable-wireguard=1", "tunnel-protocol=geneve", "enable-ipv4=false"] {
+            assert!(matches!(meaning(text), Some(Foreign::Lacking(_))), "{text}");
+        }
+        for text in ["bpf-lb-map-max=131072", "pprof=true", "enable-ipv4-fragment-tracking=false"] {
+            assert_eq!(meaning(text), Some(Foreign::Ignored), "{text}");
+        }
+        assert_eq!(meaning("enable-hubbel=true"), None);
+    }
+
+    #[test]
+    fn each_row_is_an_option_of_ciliums() {
+        for (at, (option, ..)) in LACKING.iter().enumerate() {
+            assert!(meaning_in_cilium(option, "").is_some(), "{option}");
+            assert!(LACKING[..at].iter().all(|(other, ..)| other != option), "{option} twice");
+        }
     }
 }

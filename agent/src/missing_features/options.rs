@@ -41,7 +41,6 @@ pub(super) const LACKING: &[(&str, Wish, &str)] = &[
     ("cni-chaining-mode", On, "the option read-cni-conf adds further plugins, such as portmap"),
     // Services
     ("enable-node-port", On, "the option kube-proxy-replacement serves node ports"),
-    ("nodeport-addresses", On, "node ports are served at the node's InternalIP and ExternalIP"),
     ("bpf-lb-dsr-dispatch", OtherThan(&["opt", ""]), "DSR names the frontend in an IP option, also within the tunnel"),
     ("bpf-lb-external-clusterip", On, "cluster IPs are not served to the outside"),
     ("bpf-lb-source-range-all-types", On, "source ranges apply to the addresses of load balancers alone"),

@@ -42,8 +42,10 @@ pub struct Known<'a> {
 /// The effect of another program's option, given its value.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub enum Foreign {
-    /// The value requests nothing that we lack, so the option can be ignored.
+    /// The value requests nothing.
     Idle,
+    /// The value tunes something that we do not have, or that works differently.
+    Ignored,
     /// The value requests a feature that we lack. The text names the feature and what to use instead.
     Lacking(&'static str),
 }
@@ -55,8 +57,10 @@ pub struct Gathered {
     pub arguments: Vec<OsString>,
     /// Files of `--config-dir` that match no option. There can be many when other programs share the ConfigMap.
     pub unknown: Vec<String>,
-    /// One sentence for each option of `--config-dir` that requests a feature we lack.
+    /// One sentence for each option of `--config-dir` or of the environment that requests a feature we lack.
     pub lacking: Vec<String>,
+    /// The names of the options that are [`Foreign::Ignored`].
+    pub ignored: Vec<String>,
     /// The file or variable that set each option, for options that are not on the command line.
     pub origins: BTreeMap<String, String>,
 }
@@ -86,14 +90,13 @@ pub fn gather(
         let listed = from_environment("config").map(|(value, _)| value).unwrap_or_default();
         configs = listed.split(',').filter(|path| !path.is_empty()).map(OsString::from).collect();
     }
-    let mut files = BTreeMap::new();
+    let (mut gathered, mut files) = (Gathered::default(), BTreeMap::new());
     for path in configs.iter().filter(|_| own.contains(&"config")) {
-        files.extend(file::read(Path::new(path), &own, known)?);
+        files.extend(file::read(Path::new(path), &own, known, &mut gathered.ignored)?);
     }
 
     let directory = given::values_of(given, "config-dir").into_iter().next();
     let directory = directory.or_else(|| from_environment("config-dir").map(|(value, _)| value.into()));
-    let mut gathered = Gathered::default();
     if let Some(directory) = directory {
         let place = directory.to_string_lossy().into_owned();
         for (name, value) in read_config_dir(Path::new(&directory))? {
@@ -107,6 +110,7 @@ pub fn gather(
             }
             match (known.foreign)(&name, &value) {
                 Some(Foreign::Idle) => {}
+                Some(Foreign::Ignored) => gathered.ignored.push(name),
                 Some(Foreign::Lacking(what)) => gathered.lacking.push(format!("{origin} is {value:?}: {what}")),
                 None => match slip(&own, &name) {
                     Some(meant) => return Err(GatherError::Slip { name, place, meant }),
@@ -126,9 +130,26 @@ pub fn gather(
             gathered.origins.insert(name.to_owned(), origin);
         }
     }
-    check_environment(&own, names)?;
-    gathered.arguments.extend(given::tidy(known, given)?);
+    let names: Vec<String> = names.collect();
+    for name in &names {
+        let option = PREFIXES.iter().find_map(|prefix| name.strip_prefix(prefix)).map(plain);
+        let option = option.filter(|option| !own.contains(&option.as_str()) && !known.others.contains(option));
+        let (Some(option), Some(value)) = (option, environment(name)) else { continue };
+        match (known.foreign)(&option, &value) {
+            Some(Foreign::Ignored) => gathered.ignored.push(option),
+            Some(Foreign::Lacking(what)) => gathered.lacking.push(format!("${name} is {value:?}: {what}")),
+            Some(Foreign::Idle) | None => {}
+        }
+    }
+    check_environment(&own, names.into_iter())?;
+    gathered.arguments.extend(given::tidy(known, given, &mut gathered.ignored)?);
     Ok(gathered)
+}
+
+/// The sentence about [`Gathered::ignored`].
+#[must_use]
+pub fn about_ignored(names: &[String]) -> String {
+    format!("these options of Cilium have no effect, and can be removed: {}", names.join(", "))
 }
 
 // === impl Known ===

@@ -29,7 +29,7 @@ mod text_file;
 mod time;
 
 pub use admin::{AdminError, AdminPages, Audience, ShowTable};
-pub use arguments::{Foreign, GatherError, Gathered, Known, gather as gather_arguments};
+pub use arguments::{Foreign, GatherError, Gathered, Known, about_ignored, gather as gather_arguments};
 pub use backoff::Backoff;
 pub use config_directory::{ConfigDirError, read_config_dir};
 pub use config_file::{ConfigFileError, read_options as read_config_file};

@@ -8,7 +8,6 @@ use std::process::ExitCode;
 use clap::{CommandFactory, FromArgMatches, Parser, Subcommand};
 use cli_support::output;
 
-mod cilium_options;
 mod commands;
 mod labels;
 mod sources;
@@ -153,14 +152,17 @@ pub fn main() -> ExitCode {
             return ExitCode::from(usage::WRONG);
         }
     };
-    let (arguments, origins) = match sources::add(given) {
+    let (arguments, runtime::Gathered { origins, ignored, .. }) = match sources::add(given) {
         Ok(found) => found,
         Err(error) => return failed(&error),
     };
-    let args = match parse(&arguments) {
+    let mut args = match parse(&arguments) {
         Ok(args) => args,
         Err(error) => return usage::refuse(&error, &arguments, &origins),
     };
+    if let Command::Agent(agent) = &mut args.command {
+        agent.ignored = ignored;
+    }
     #[cfg(feature = "chaos")]
     if let Some(Err(error)) = args.chaos_clock.map(runtime::follow_clock) {
         return failed(&anyhow::Error::new(error).context("obey --chaos-clock"));

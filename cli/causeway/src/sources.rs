@@ -3,13 +3,12 @@
 #[cfg(test)]
 mod tests;
 
-use std::collections::BTreeMap;
 use std::ffi::OsString;
 
 use clap::CommandFactory;
 use runtime::{Gathered, Known};
 
-use crate::{Args, cilium_options};
+use crate::Args;
 
 /// The commands that read configuration files: the processes, and `preflight`, which checks the agent's options.
 const PROCESSES: [&[&str]; 6] = [
@@ -21,18 +20,20 @@ const PROCESSES: [&[&str]; 6] = [
     &["clustermesh-apiserver", "kvstoremesh"],
 ];
 
-/// Adds options from other sources to the arguments. Returns their origins, too, and warns about unused files in
-/// `--config-dir`.
-pub(crate) fn add(given: Vec<OsString>) -> anyhow::Result<(Vec<OsString>, BTreeMap<String, String>)> {
-    let Some((mut words, gathered)) = gather(&given)? else { return Ok((given, BTreeMap::new())) };
+/// Adds options from other sources to the arguments. Warns about those that have no effect.
+pub(crate) fn add(given: Vec<OsString>) -> anyhow::Result<(Vec<OsString>, Gathered)> {
+    let Some((mut words, mut gathered)) = gather(&given)? else { return Ok((given, Gathered::default())) };
     for name in &gathered.unknown {
         eprintln!("warning: --config-dir has a file {name:?}, which is no option of `causeway {}`", shown(&words));
     }
     for sentence in &gathered.lacking {
         eprintln!("warning: {sentence}");
     }
-    words.extend(gathered.arguments);
-    Ok((words, gathered.origins))
+    if !gathered.ignored.is_empty() {
+        eprintln!("warning: {}", runtime::about_ignored(&gathered.ignored));
+    }
+    words.append(&mut gathered.arguments);
+    Ok((words, gathered))
 }
 
 /// Gathers the options of a process; `None` if the command is not a process.
@@ -51,7 +52,7 @@ fn gather(given: &[OsString]) -> anyhow::Result<Option<(Vec<OsString>, Gathered)
     if names == &["preflight"] {
         diagnostics::preflight::add_installed_files(process, &mut rest);
     }
-    let known = Known { command: process, others: &others, foreign: &cilium_options::meaning };
+    let known = Known { command: process, others: &others, foreign: &agent::meaning_in_cilium };
     let variables = std::env::vars_os().filter_map(|(name, _)| name.into_string().ok());
     let gathered = runtime::gather_arguments(known, &rest, |name| std::env::var(name).ok(), variables)?;
     Ok(Some((words.to_vec(), gathered)))

@@ -14,6 +14,7 @@ pub(super) fn read(
     path: &Path,
     own: &[&str],
     known: Known<'_>,
+    ignored: &mut Vec<String>,
 ) -> Result<BTreeMap<String, (String, String)>, GatherError> {
     let mut found = BTreeMap::new();
     for setting in config_file::read(path)? {
@@ -26,6 +27,10 @@ pub(super) fn read(
         } else if !known.others.contains(&name) {
             match (known.foreign)(&name, &setting.value) {
                 Some(Foreign::Idle) => continue,
+                Some(Foreign::Ignored) => {
+                    ignored.push(name);
+                    continue;
+                }
                 Some(Foreign::Lacking(what)) => {
                     return Err(GatherError::Lacking { place: format!("{place}: {name}"), what });
                 }

@@ -14,7 +14,11 @@ use crate::option_values::truth;
 /// # Errors
 ///
 /// When an option of another program requests a feature that we lack.
-pub(super) fn tidy(known: Known<'_>, given: &[OsString]) -> Result<Vec<OsString>, GatherError> {
+pub(super) fn tidy(
+    known: Known<'_>,
+    given: &[OsString],
+    ignored: &mut Vec<String>,
+) -> Result<Vec<OsString>, GatherError> {
     let options: BTreeMap<&str, _> = known.options().into_iter().collect();
     let mut tidied: Vec<OsString> = Vec::new();
     // List options: position of the first flag in `tidied`, and the joined value.
@@ -33,6 +37,7 @@ pub(super) fn tidy(known: Known<'_>, given: &[OsString]) -> Result<Vec<OsString>
         match (arg, text) {
             (None, text) => match (known.foreign)(name, text.unwrap_or("true")) {
                 Some(Foreign::Idle) => {}
+                Some(Foreign::Ignored) => ignored.push(name.to_owned()),
                 Some(Foreign::Lacking(what)) => {
                     return Err(GatherError::Lacking { place: format!("--{name}"), what });
                 }

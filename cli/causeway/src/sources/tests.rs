@@ -47,6 +47,7 @@ fn an_agent_reads_the_whole_stock_config_map() {
     mount(folder.path(), STOCK);
     let (args, gathered) = read("agent", folder.path());
     assert_eq!(gathered.unknown, [""; 0]);
+    assert_eq!(gathered.ignored, [""; 0]);
     let lacking = ["enable-hubble"];
     assert_eq!(names(&gathered.lacking), lacking);
     let Command::Agent(agent) = args.command else { panic!("another process") };
@@ -60,6 +61,8 @@ fn an_agent_reads_the_whole_stock_config_map() {
         assert_eq!(agent.traffic.kube_proxy_replacement, is_on);
     }
     assert_eq!(agent.shown["bpf-policy-map-max"], "16384");
+    mount(folder.path(), "bpf-lb-map-max 131072\n");
+    assert_eq!(read("agent", folder.path()).1.ignored, ["bpf-lb-map-max"]);
 
     mount(folder.path(), ETCD);
     let (args, gathered) = read("agent", folder.path());
