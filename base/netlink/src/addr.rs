@@ -12,6 +12,17 @@ use netlink_packet_route::{
 };
 use std::net::IpAddr;
 
+/// An address of a link.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub struct Address {
+    pub link: u32,
+    pub net: IpNet,
+    /// It is neither on its way out, nor secondary, nor temporary, nor in doubt.
+    pub is_lasting: bool,
+    /// An IPv6 privacy address, which changes every day.
+    pub is_temporary: bool,
+}
+
 impl Netlink {
     /// Adds an address. IPv6 addresses skip duplicate detection: ours are unique by allocation,
     /// and detection would keep a pod without address for a second.
@@ -55,22 +66,25 @@ impl Netlink {
     /// # Errors
     /// As above.
     pub fn addresses(&mut self, link: Option<u32>) -> Result<Vec<(u32, IpNet)>> {
-        let rows = self.address_rows()?.into_iter().map(|(index, net, _)| (index, net));
+        let rows = self.all_addresses()?.into_iter().map(|address| (address.link, address.net));
         Ok(rows.filter(|(index, _)| link.is_none_or(|link| link == *index)).collect())
     }
 
-    /// The link's addresses that are neither on their way out, nor secondary, nor temporary, nor in doubt.
+    /// Those of the link that are [lasting](Address::is_lasting).
     ///
     /// # Errors
     /// As above.
     pub fn lasting_addresses(&mut self, link: u32) -> Result<Vec<IpAddr>> {
-        let passing = AddressHeaderFlags::Secondary | AddressHeaderFlags::Deprecated | AddressHeaderFlags::Dadfailed;
-        let rows = self.address_rows()?.into_iter();
-        let rows = rows.filter(|(index, _, flags)| *index == link && !flags.intersects(passing));
-        Ok(rows.map(|(_, net, _)| net.addr()).collect())
+        let rows = self.all_addresses()?.into_iter().filter(|address| address.link == link && address.is_lasting);
+        Ok(rows.map(|address| address.net.addr()).collect())
     }
 
-    fn address_rows(&mut self) -> Result<Vec<(u32, IpNet, AddressHeaderFlags)>> {
+    /// In the order in which the kernel prefers them.
+    ///
+    /// # Errors
+    /// As above.
+    pub fn all_addresses(&mut self) -> Result<Vec<Address>> {
+        let passing = AddressHeaderFlags::Secondary | AddressHeaderFlags::Deprecated | AddressHeaderFlags::Dadfailed;
         let rows = self.dump("list addresses", RouteNetlinkMessage::GetAddress(AddressMessage::default()))?;
         let row = |row| {
             let RouteNetlinkMessage::NewAddress(row) = row else { return None };
@@ -83,7 +97,14 @@ impl Netlink {
                 }
             }
             let net = IpNet::new(local?, row.header.prefix_len).ok()?;
-            Some((row.header.index, net, row.header.flags))
+            // IPv6 has this meaning for the bit.
+            let is_temporary = net.addr().is_ipv6() && row.header.flags.contains(AddressHeaderFlags::Secondary);
+            Some(Address {
+                link: row.header.index,
+                net,
+                is_lasting: !row.header.flags.intersects(passing),
+                is_temporary,
+            })
         };
         Ok(rows.into_iter().filter_map(row).collect())
     }

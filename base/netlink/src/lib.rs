@@ -6,11 +6,11 @@
 //! ```
 //! A socket belongs to the namespace of the thread that opened it. Everything comes in three
 //! forms where that makes sense: the plain one, which fails on what already is so; `ensure_*`,
-//! which makes it so; `delete_*_if_exists`. There is no cache and no async here, and
-//! of events only those about parameters of devices.
+//! which makes it so; `delete_*_if_exists`. There is no cache and no async here.
 mod addr;
 mod answer;
 mod blackhole;
+mod changes;
 mod error;
 mod filter;
 mod link;
@@ -21,6 +21,7 @@ mod neighbour;
 mod node_route;
 mod parameters;
 mod route;
+mod rule;
 mod shaping;
 mod sock_diag;
 mod socket;
@@ -28,13 +29,16 @@ mod sysctl;
 mod underlay;
 mod unreadable;
 
+pub use addr::Address;
+pub use changes::{NetworkChange, NetworkChanges};
 pub use error::{Error, Result};
 pub use filter::{Filter, FilterSide};
-pub use link::{Link, LinkKind, PeerSpec, VethSpec, VxlanSpec};
+pub use link::{Link, LinkKind, LinkLayer, PeerSpec, VethSpec, VxlanSpec};
 pub use mac::Mac;
 pub use namespace::{NETNS_DIR, Namespace};
 pub use parameters::{ChangedDevices, ParameterChanges};
-pub use route::{Route, RouteScope};
+pub use route::{Route, RouteScope, TableRoute};
+pub use rule::SourceRule;
 pub use shaping::TokenBucket;
 pub use sock_diag::{ConnectedSocket, connected_udp_sockets};
 pub use socket::Netlink;

@@ -7,7 +7,7 @@ use crate::{
 use netlink_packet_core::{NLM_F_CREATE, NLM_F_EXCL};
 use netlink_packet_route::{
     RouteNetlinkMessage,
-    link::{InfoData, InfoKind, InfoVeth, InfoVxlan, LinkAttribute, LinkFlags, LinkInfo, LinkMessage},
+    link::{InfoData, InfoKind, InfoVeth, InfoVxlan, LinkAttribute, LinkFlags, LinkInfo, LinkLayerType, LinkMessage},
 };
 use std::os::fd::AsRawFd;
 
@@ -26,12 +26,24 @@ pub enum LinkKind {
     Plain,
 }
 
+/// What comes before the IP header in an interface's packets.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum LinkLayer {
+    Ethernet,
+    /// Nothing: tun, WireGuard, PPP and mobile networks.
+    None,
+    Loopback,
+    /// InfiniBand, GRE and other tunnels.
+    Other,
+}
+
 /// An interface as the kernel shows it.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Link {
     pub index: u32,
     pub name: String,
     pub kind: LinkKind,
+    pub layer: LinkLayer,
     pub mac: Option<Mac>,
     pub mtu: u32,
     pub up: bool,
@@ -67,6 +79,16 @@ pub struct VxlanSpec<'a> {
     pub port: u16,
     pub mtu: Option<u32>,
     pub mac: Option<Mac>,
+}
+
+// === impl Link ===
+
+impl Link {
+    /// Whether it only holds addresses, as `lo` and dummy devices do.
+    #[must_use]
+    pub fn carries_nothing(&self) -> bool {
+        self.layer == LinkLayer::Loopback || matches!(&self.kind, LinkKind::Other(kind) if kind == "dummy")
+    }
 }
 
 // === impl Netlink ===
@@ -278,13 +300,19 @@ fn end(spec: &PeerSpec<'_>) -> LinkMessage {
     message
 }
 
-fn as_link(message: RouteNetlinkMessage) -> Option<Link> {
+pub(crate) fn as_link(message: RouteNetlinkMessage) -> Option<Link> {
     let RouteNetlinkMessage::NewLink(message) = message else { return None };
     let flags = message.header.flags;
     let mut link = Link {
         index: message.header.index,
         name: String::new(),
         kind: LinkKind::Plain,
+        layer: match message.header.link_layer_type {
+            LinkLayerType::Ether => LinkLayer::Ethernet,
+            LinkLayerType::None | LinkLayerType::Ppp | LinkLayerType::Rawip => LinkLayer::None,
+            LinkLayerType::Loopback => LinkLayer::Loopback,
+            _ => LinkLayer::Other,
+        },
         mac: None,
         mtu: 0,
         up: flags.contains(LinkFlags::Up),

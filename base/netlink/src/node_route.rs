@@ -10,7 +10,7 @@ use netlink_packet_route::{
 use std::{collections::BTreeMap, net::IpAddr};
 
 /// Not among those that iproute2 knows.
-const OURS: RouteProtocol = RouteProtocol::Other(202);
+pub(crate) const OURS: RouteProtocol = RouteProtocol::Other(202);
 /// The kernel finds the device by the gateway.
 const ANY_LINK: u32 = 0;
 

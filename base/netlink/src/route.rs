@@ -1,4 +1,4 @@
-//! Routes of the main table.
+//! Routes. Only those of the main table are written here.
 
 use crate::{Netlink, Result, error::or_absent};
 use ipnet::IpNet;
@@ -7,7 +7,7 @@ use netlink_packet_route::{
     AddressFamily, RouteNetlinkMessage,
     route::{
         RouteAddress, RouteAttribute, RouteFlags, RouteHeader, RouteMessage, RouteMetric, RouteProtocol,
-        RouteScope as Scope, RouteType,
+        RouteScope as Scope, RouteType, RouteVia,
     },
 };
 use std::net::IpAddr;
@@ -33,6 +33,28 @@ pub struct Route {
     pub source: Option<IpAddr>,
     pub mtu: Option<u32>,
     pub scope: RouteScope,
+}
+
+/// A route of any table. One with several next hops is listed once for each.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct TableRoute {
+    pub route: Route,
+    pub table: u32,
+    pub metric: u32,
+    /// The host itself has the destination.
+    pub is_local: bool,
+    protocol: RouteProtocol,
+}
+
+impl TableRoute {
+    pub const MAIN: u32 = 254;
+    pub const LOCAL: u32 = 255;
+
+    /// Whether [`Netlink::ensure_node_route`] has made it.
+    #[must_use]
+    pub fn is_node_route(&self) -> bool {
+        self.protocol == crate::node_route::OURS
+    }
 }
 
 impl Route {
@@ -108,12 +130,26 @@ impl Netlink {
     }
 
     pub(crate) fn routes_of(&mut self, origin: Option<RouteProtocol>) -> Result<Vec<Route>> {
+        let is_meant = |row: &TableRoute| {
+            row.table == TableRoute::MAIN && !row.is_local && origin.is_none_or(|origin| origin == row.protocol)
+        };
+        Ok(self.routes_of_all_tables()?.into_iter().filter(is_meant).map(|row| row.route).collect())
+    }
+
+    /// Unicast and local routes.
+    ///
+    /// # Errors
+    /// As above.
+    pub fn routes_of_all_tables(&mut self) -> Result<Vec<TableRoute>> {
         let mut found = Vec::new();
         for family in [AddressFamily::Inet, AddressFamily::Inet6] {
             let mut message = RouteMessage::default();
             message.header.address_family = family;
             let rows = self.dump("list routes", RouteNetlinkMessage::GetRoute(message))?;
-            found.extend(rows.into_iter().filter_map(|row| as_route(family, row, origin)));
+            found.extend(rows.into_iter().flat_map(|row| match row {
+                RouteNetlinkMessage::NewRoute(row) => as_routes(row),
+                _ => Vec::new(),
+            }));
         }
         Ok(found)
     }
@@ -132,25 +168,27 @@ pub(crate) fn message(destination: IpNet, link: u32) -> RouteMessage {
     message
 }
 
-fn as_route(family: AddressFamily, row: RouteNetlinkMessage, origin: Option<RouteProtocol>) -> Option<Route> {
-    let RouteNetlinkMessage::NewRoute(row) = row else { return None };
-    if origin.is_some_and(|origin| origin != row.header.protocol)
-        || row.header.kind != RouteType::Unicast
-        || row.header.table != RouteHeader::RT_TABLE_MAIN
-    {
-        return None;
-    }
-    let any: IpAddr = if family == AddressFamily::Inet { IpAddr::from([0; 4]) } else { IpAddr::from([0; 16]) };
-    let mut destination = any;
-    let mut route = Route::on_link(IpNet::new(any, 0).ok()?, 0);
+pub(crate) fn as_routes(row: RouteMessage) -> Vec<TableRoute> {
+    let mut destination = match (row.header.kind, row.header.address_family) {
+        (RouteType::Unicast | RouteType::Local, AddressFamily::Inet) => IpAddr::from([0; 4]),
+        (RouteType::Unicast | RouteType::Local, AddressFamily::Inet6) => IpAddr::from([0; 16]),
+        _ => return Vec::new(),
+    };
+    let (mut table, mut metric, mut hops) = (u32::from(row.header.table), 0, Vec::new());
+    let mut route = Route::on_link(destination.into(), 0);
     route.scope = if row.header.scope == Scope::Link { RouteScope::Link } else { RouteScope::Universe };
     route.onlink = row.header.flags.contains(RouteFlags::Onlink);
+    route.via = gateway(&row.attributes);
     for attribute in row.attributes {
         match attribute {
-            RouteAttribute::Destination(address) => destination = ip(&address)?,
-            RouteAttribute::Gateway(address) => route.via = ip(&address),
+            RouteAttribute::Destination(address) => destination = ip(&address).unwrap_or(destination),
             RouteAttribute::PrefSource(address) => route.source = ip(&address),
             RouteAttribute::Oif(link) => route.link = link,
+            RouteAttribute::Table(number) => table = number,
+            RouteAttribute::Priority(number) => metric = number,
+            RouteAttribute::MultiPath(all) => {
+                hops.extend(all.iter().map(|hop| (hop.interface_index, gateway(&hop.attributes))));
+            }
             RouteAttribute::Metrics(metrics) => {
                 route.mtu = metrics.iter().find_map(|metric| match metric {
                     RouteMetric::Mtu(mtu) => Some(*mtu),
@@ -160,8 +198,28 @@ fn as_route(family: AddressFamily, row: RouteNetlinkMessage, origin: Option<Rout
             _ => {}
         }
     }
-    route.destination = IpNet::new(destination, row.header.destination_prefix_length).ok()?;
-    Some(route)
+    let Ok(destination) = IpNet::new(destination, row.header.destination_prefix_length) else { return Vec::new() };
+    if hops.is_empty() {
+        hops.push((route.link, route.via));
+    }
+    let (is_local, protocol) = (row.header.kind == RouteType::Local, row.header.protocol);
+    let through = |(link, via)| TableRoute {
+        route: Route { destination, link, via, ..route },
+        table,
+        metric,
+        is_local,
+        protocol,
+    };
+    hops.into_iter().map(through).collect()
+}
+
+/// It may be of the other family.
+fn gateway(attributes: &[RouteAttribute]) -> Option<IpAddr> {
+    attributes.iter().find_map(|attribute| match attribute {
+        RouteAttribute::Gateway(address) => ip(address),
+        RouteAttribute::Via(RouteVia::Inet6(address)) => Some(IpAddr::V6(*address)),
+        _ => None,
+    })
 }
 
 fn ip(address: &RouteAddress) -> Option<IpAddr> {

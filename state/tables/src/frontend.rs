@@ -74,6 +74,11 @@ pub struct Outside {
 }
 
 impl Frontend {
+    /// The backends to show: those that get new connections, and those that would if they were ready.
+    pub fn listed_backends(&self) -> impl Iterator<Item = &Backend> {
+        self.backends.iter().chain(self.draining.iter().filter(|backend| backend.state != model::BackendState::Active))
+    }
+
     /// Whether this node has nothing for clients outside, but another one has.
     pub fn has_backends_only_elsewhere(&self) -> bool {
         self.outside.as_ref().is_some_and(|outside| outside.backends.is_empty()) && !self.backends.is_empty()
@@ -106,7 +111,7 @@ impl Row for Frontend {
 
     fn cells(&self) -> Vec<String> {
         let show = |backend: &Backend| format!("{} ({})", backend.addr, backend.state);
-        let backends = self.backends.iter().chain(&self.draining).map(show).collect::<Vec<_>>();
+        let backends = self.listed_backends().map(show).collect::<Vec<_>>();
         vec![self.addr.to_string(), self.service.to_string(), backends.join(", ")]
     }
 }
