@@ -1,9 +1,9 @@
-//! Raises alarms about policy that does not fit its map, endpoints without labels, and label sets with several numbers.
+//! Raises alarms about maps that are too small, endpoints without labels, and label sets with several numbers.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
-use datapath::Overflow;
+use datapath::{Crowded, MapId, Overflow};
 use endpoint::without_labels;
 use model::{Labels, NumericIdentity};
 use statedb::{Change, Reader, Writer};
@@ -26,6 +26,32 @@ pub(crate) async fn policy_overflows(mut status: watch::Receiver<datapath::Statu
         if status.changed().await.is_err() {
             return;
         }
+    }
+}
+
+/// Keeps an alarm for each map of flows that is nearly full. Runs until the datapath's task has ended.
+pub(crate) async fn crowded_maps(mut status: watch::Receiver<datapath::Status>, alarms: Writer<Alarm>) {
+    let name = |map: MapId| format!("datapath/nearly-full/{}", map.spec().name);
+    let mut shown = Vec::new();
+    while let Ok(crowded) = status.wait_for(|status| status.crowded != shown).await.map(|status| status.crowded.clone())
+    {
+        for gone in shown.iter().filter(|before| crowded.iter().all(|now| now.map != before.map)) {
+            alarms.delete(&name(gone.map).into());
+        }
+        for Crowded { map, entries, capacity } in &crowded {
+            let option = match map {
+                MapId::Ct4 | MapId::Ct6 => "bpf-ct-global-tcp-max",
+                MapId::CtAny4 | MapId::CtAny6 => "bpf-ct-global-any-max",
+                _ => "bpf-nat-global-max",
+            };
+            let message = format!(
+                "the map {} has {entries} of {capacity} entries; when it is full, the longest idle flows lose their backend \
+                 and their translation: raise --{option} or --bpf-map-dynamic-size-ratio",
+                map.spec().name
+            );
+            alarms.upsert(Alarm::notice(name(*map), message));
+        }
+        shown = crowded;
     }
 }
 

@@ -90,9 +90,10 @@ pub(crate) async fn assemble(process: &Process, given: &Args) -> Result<Agent> {
     controllers::start(tasks, args, own, tables, objects);
 
     // What follows the tables.
+    let egress = traffic.egress_revision();
     traffic.follow_tables(tasks, Arc::clone(&store.cluster.backend));
     kernel.journal.listen(Arc::new(propagation::Arrivals(store.propagation.clone())));
-    let (status, events) = kernel.drive(base, datapath)?;
+    let (status, events) = kernel.drive(base, datapath, egress)?;
     dns_proxy::start(process, args, tables, dns_listeners, names.clone(), status.clone());
     tasks.spawn("arrivals", propagation::identities(tables.readers(), status.clone(), store.propagation.clone()));
     readiness::start(tasks, ready, &tables.readers(), Arc::clone(&store.client), status.clone());
@@ -140,6 +141,7 @@ fn raise_alarms(base: Base<'_>, datapath_status: watch::Receiver<datapath::Statu
         host: args.enable_host_firewall.then(|| controllers::host(own, tables)),
     };
     tasks.spawn("policy-alarms", refused_policies::run(refusals));
+    tasks.spawn("flow-map-alarms", alarms::crowded_maps(datapath_status.clone(), tables.alarms.write.clone()));
     tasks.spawn("datapath-alarms", alarms::policy_overflows(datapath_status, tables.alarms.write.clone()));
     let directories = [args.state_dir.clone(), args.lib_dir.clone()];
     tasks.spawn("disk-alarm", disk_space::watch(directories, tables.alarms.write.clone()));

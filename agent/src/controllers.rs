@@ -17,7 +17,7 @@ const STORE_TIMEOUT: Duration = Duration::from_secs(10);
 /// Starts the controllers. They read tables and write tables.
 pub(crate) fn start(tasks: &Tasks, args: &Args, own: &Node, tables: &Tables, source: k8s::Source) {
     let families = Families { ipv4: own.ipv4_alloc_cidr.is_some(), ipv6: own.ipv6_alloc_cidr.is_some() };
-    let addresses = local_addresses::follow(tasks, own.ips(model::AddressKind::InternalIp).collect());
+    let addresses = local_addresses::follow(tasks, args, own, tables);
     read_objects(tasks, args, families, tables, source);
     balance_services(tasks, args, own, tables, &addresses);
     resolve_policy(tasks, args, own, families, tables, addresses);
@@ -82,6 +82,7 @@ fn balance_services(tasks: &Tasks, args: &Args, own: &Node, tables: &Tables, add
         own_node: Some(loadbalancer::OwnNode {
             follows_topology: args.enable_service_topology,
             floating_ips: addresses.floating.clone(),
+            port_ranges: args.traffic.nodeport_addresses.clone(),
             serves_outside: args.traffic.kube_proxy_replacement,
             serves_host_ports: args.traffic.serves_host_ports(),
             balancing: args.traffic.balancing.get(),

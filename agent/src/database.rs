@@ -3,10 +3,10 @@
 use policy::SelectorRow;
 use statedb::{Database, Reader, Table};
 use tables::{
-    Alarm, BackendSet, CidrIdentity, Departed, Endpoint, Export, FqdnAddress, Frontend, Identity, IdentityGrant,
-    IdentityRequest, IpClaim, IpcacheRow, Namespace, NodeHealth, NodeObject, NodeRow, Pod, PolicyMapRow,
-    PolicyProgress, PolicyRule, Realized, RefusedPolicy, Rejected, RemoteCluster, RemoteService, RemoteSlice,
-    ServiceAddresses, ServiceExposure, ServiceRow, TrafficObject,
+    Alarm, BackendSet, CidrIdentity, Departed, Device, DeviceAddress, Endpoint, Export, FqdnAddress, Frontend,
+    HostRoute, Identity, IdentityGrant, IdentityRequest, IpClaim, IpcacheRow, Namespace, NodeHealth, NodeObject,
+    NodeRow, Pod, PolicyMapRow, PolicyProgress, PolicyRule, Realized, RefusedPolicy, Rejected, RemoteCluster,
+    RemoteService, RemoteSlice, ServiceAddresses, ServiceExposure, ServiceRow, SourceRule, TrafficObject,
 };
 
 macro_rules! tables {
@@ -38,6 +38,10 @@ macro_rules! tables {
 
 // In the order in which state flows through them.
 tables! {
+    devices: Device,
+    device_addresses: DeviceAddress,
+    routes: HostRoute,
+    source_rules: SourceRule,
     nodes: NodeRow,
     node_health: NodeHealth,
     identities: Identity,

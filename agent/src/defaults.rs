@@ -71,7 +71,9 @@ fn device(list: &str, node: Option<IpAddr>, netlink: &mut Netlink) -> Result<Str
         Some(ip) => {
             let holder =
                 netlink.addresses(None).context("list addresses")?.into_iter().find(|(_, net)| net.addr() == ip);
-            links.iter().find(|link| holder.is_some_and(|(index, _)| link.index == index)).map(|link| link.name.clone())
+            let holder = links.iter().find(|link| holder.is_some_and(|(index, _)| link.index == index));
+            let carrier = holder.map(|link| netlink.carrier(link.clone(), |link| !datapath::is_for_pods(&link.name)));
+            carrier.transpose().context("look up the default route")?.map(|link| link.name)
         }
         None => netlink.underlay(None).context("look up the default route")?.map(|found| found.link.name),
     };

@@ -1,85 +1,137 @@
-//! Follows all addresses of this node: those of further network cards, of bridges such as docker0, and broadcast
-//! addresses. Policy treats them as the host and not as the world.
+//! Derives the node's own addresses from the tables of its network: those of all devices, broadcast addresses, and local routes.
+//! Policy treats them as the host and not as the world, and most have the node ports.
 
 use std::collections::BTreeSet;
 use std::net::IpAddr;
-use std::time::Duration;
 
 use ipnet::IpNet;
-use netlink::Netlink;
+use model::{AddressKind, Node, Prefix};
 use runtime::Tasks;
+use statedb::Snapshot;
+use tables::{Alarm, Device, DeviceAddress, HostRoute};
 use tokio::sync::watch;
 
-/// Time between two reads. Devices change rarely, and a read takes less than 1 ms.
-const EVERY: Duration = Duration::from_secs(5);
+use crate::Args;
+use crate::database::Tables;
 
 /// On this device, kube-proxy in ipvs mode keeps the addresses of Services, which are not the host's.
 const SERVICES: &str = "kube-ipvs0";
 
 /// Every node port needs a frontend at each floating address, and a node may hold those of many load balancers.
 const MAX_FLOATING: usize = 32;
+/// The largest range of a local route that counts: each of its addresses needs a row in the ipcache.
+const MAX_HOST_BITS: u8 = 10;
 
 /// Channels with the current addresses.
 pub(crate) struct LocalAddresses {
     pub(crate) all: watch::Receiver<BTreeSet<IpAddr>>,
-    /// Further addresses of the devices that have the node's own, such as those of keepalived and kube-vip.
+    /// Those for node ports besides the addresses in the node's record: of further cards, of keepalived and kube-vip.
     pub(crate) floating: watch::Receiver<Vec<IpAddr>>,
 }
 
-/// Reads the addresses now and then regularly. `own` are those in the node's record.
-pub(crate) fn follow(tasks: &Tasks, own: Vec<IpAddr>) -> LocalAddresses {
-    let ((all, all_receiver), (floating, floating_receiver)) =
-        (watch::channel(BTreeSet::new()), watch::channel(Vec::new()));
-    let mut failed = false;
-    let mut update = move || match read() {
-        Ok(nets) => {
-            failed = false;
-            publish(&all, nets.iter().flat_map(|(_, net)| answered(*net)).collect());
-            publish(&floating, beside(&own, &nets));
-        }
-        // Keep the known addresses, and log only the first failure in a row.
-        Err(error) if !std::mem::replace(&mut failed, true) => {
-            tracing::warn!(%error, "cannot read the addresses of this node: policy may not treat all of them as host");
-        }
-        Err(_) => {}
+/// Reads the tables now, and after each change.
+pub(crate) fn follow(tasks: &Tasks, args: &Args, own: &Node, tables: &Tables) -> LocalAddresses {
+    let (all, floating) = (watch::Sender::new(BTreeSet::new()), watch::Sender::new(Vec::new()));
+    let channels = LocalAddresses { all: all.subscribe(), floating: floating.subscribe() };
+    let network = traffic::Network {
+        devices: tables.devices.read.clone(),
+        addresses: tables.device_addresses.read.clone(),
+        routes: tables.routes.read.clone(),
+        rules: tables.source_rules.read.clone(),
+    };
+    let (own, alarms): (Vec<_>, _) = (own.ips(AddressKind::InternalIp).collect(), tables.alarms.write.clone());
+    let (ranges, serves_ports, has_firewall) =
+        (args.traffic.nodeport_addresses.clone(), args.traffic.serves_host_ports(), args.enable_host_firewall);
+    let mut changes = network.watch();
+    let update = move || {
+        let alarm = |name: &str, message: Option<String>| match message {
+            Some(message) => drop(alarms.upsert(Alarm::notice(name, message))),
+            None => drop(alarms.delete(&name.into())),
+        };
+        let (devices, addresses) = (network.devices.snapshot(), network.addresses.snapshot());
+        let (mut of_host, too_large) = of_local_routes(&network.routes.snapshot());
+        let is_of_host = |address: &&_| device_name(&devices, address).is_some_and(|name| name != SERVICES);
+        of_host.extend(addresses.iter().map(|row| &**row).filter(is_of_host).flat_map(answered));
+        let mut with_ports = for_ports(&devices, &addresses, &own, &ranges);
+        let without = with_ports.get(MAX_FLOATING).filter(|_| serves_ports).map(|ip| {
+            format!("node ports and host ports are served at {MAX_FLOATING} further addresses, and not at {ip}: choose with --nodeport-addresses")
+        });
+        with_ports.truncate(MAX_FLOATING);
+        alarm("traffic/node-port-addresses", without);
+        let open = too_large.filter(|_| has_firewall).map(|range| {
+            format!(
+                "the host firewall does not protect {range}, a local route of more than {} addresses",
+                1 << MAX_HOST_BITS
+            )
+        });
+        alarm("traffic/local-route", open);
+        publish(&all, of_host);
+        publish(&floating, with_ports);
     };
     update();
     tasks.spawn("local-addresses", async move {
         loop {
-            runtime::sleep(EVERY).await;
+            changes.changed().await;
             update();
         }
     });
-    LocalAddresses { all: all_receiver, floating: floating_receiver }
+    channels
 }
 
 fn publish<T: PartialEq>(channel: &watch::Sender<T>, now: T) {
     channel.send_if_modified(|known| std::mem::replace(known, now) != *known);
 }
 
-/// The addresses, each with the index of its device.
-fn read() -> Result<Vec<(u32, IpNet)>, netlink::Error> {
-    let mut netlink = Netlink::open()?;
-    let services = netlink.find_link(SERVICES)?.map(|link| link.index);
-    Ok(netlink.addresses(None)?.into_iter().filter(|(link, _)| Some(*link) != services).collect())
+fn device_name<'a>(devices: &'a Snapshot<Device>, address: &DeviceAddress) -> Option<&'a str> {
+    devices.get(&address.device).map(|device| device.name.as_str())
 }
 
-/// The other addresses of the devices that have one of `own`.
-fn beside(own: &[IpAddr], nets: &[(u32, IpNet)]) -> Vec<IpAddr> {
-    let devices: BTreeSet<u32> = nets.iter().filter(|(_, net)| own.contains(&net.addr())).map(|(at, _)| *at).collect();
-    let ips = nets.iter().filter(|(at, _)| devices.contains(at)).filter_map(|(_, net)| answered(*net).first().copied());
-    ips.filter(|ip| !own.contains(ip)).take(MAX_FLOATING).collect()
-}
-
-/// Returns an interface's address and the broadcast address of its network. Loopback is left out because no pod can
-/// reach it. Link-local IPv6 is left out because it belongs to the host in any case.
-fn answered(net: IpNet) -> Vec<IpAddr> {
-    let reachable = match net.addr() {
-        IpAddr::V4(ip) => !ip.is_loopback(),
-        IpAddr::V6(ip) => !ip.is_loopback() && !ip.is_unicast_link_local(),
+/// The addresses beside `own` and within `ranges`, if there are any. Those on the devices of `own` come first.
+fn for_ports(
+    devices: &Snapshot<Device>,
+    addresses: &Snapshot<DeviceAddress>,
+    own: &[IpAddr],
+    ranges: &[Prefix],
+) -> Vec<IpAddr> {
+    let is_of_pods = |name: &str| name == SERVICES || datapath::is_for_pods(name) || name.starts_with("cilium_");
+    let has_ports = |address: &&DeviceAddress| {
+        device_name(devices, address).is_some_and(|name| !is_of_pods(name))
+            && is_reachable(address.ip)
+            && !address.is_temporary
+            && !own.contains(&address.ip)
+            && (ranges.is_empty() || ranges.iter().any(|range| range.contains(address.ip)))
     };
-    let broadcast = matches!(net, IpNet::V4(net) if net.prefix_len() <= 30).then(|| net.broadcast());
-    [Some(net.addr()), broadcast].into_iter().flatten().filter(|_| reachable).collect()
+    let main: BTreeSet<u32> = addresses.iter().filter(|it| own.contains(&it.ip)).map(|it| it.device).collect();
+    let found = addresses.iter().map(|row| &**row).filter(has_ports);
+    let sorted: BTreeSet<_> = found.map(|address| (!main.contains(&address.device), address.ip)).collect();
+    let mut seen = BTreeSet::new();
+    sorted.into_iter().map(|(_, ip)| ip).filter(|ip| seen.insert(*ip)).collect()
+}
+
+/// Also returns a range that is left out for its size.
+fn of_local_routes(routes: &Snapshot<HostRoute>) -> (BTreeSet<IpAddr>, Option<Prefix>) {
+    let (mut ips, mut too_large) = (BTreeSet::new(), None);
+    for route in routes.iter().filter(|route| route.is_local && is_reachable(route.destination.addr())) {
+        let Ok(net) = IpNet::new(route.destination.addr(), route.destination.bits()) else { continue };
+        if net.max_prefix_len() - net.prefix_len() > MAX_HOST_BITS {
+            too_large = Some(route.destination);
+        } else {
+            ips.extend(net.hosts().chain([net.network(), net.broadcast()]));
+        }
+    }
+    (ips, too_large)
+}
+
+/// No pod can reach loopback, and link-local IPv6 belongs to the host in any case.
+fn is_reachable(ip: IpAddr) -> bool {
+    !ip.is_loopback() && !matches!(ip, IpAddr::V6(ip) if ip.is_unicast_link_local())
+}
+
+/// Returns an address and the broadcast address of its network.
+fn answered(address: &DeviceAddress) -> Vec<IpAddr> {
+    let net = IpNet::new(address.ip, address.network.bits()).ok();
+    let broadcast = net.filter(|net| net.addr().is_ipv4() && net.prefix_len() <= 30).map(|net| net.broadcast());
+    [Some(address.ip), broadcast].into_iter().flatten().filter(|_| is_reachable(address.ip)).collect()
 }
 
 #[cfg(test)]
@@ -89,7 +141,10 @@ mod tests {
     #[test]
     fn a_network_has_an_address_and_a_broadcast() {
         let check = |net: &str, expected: &[&str]| {
-            let found: Vec<String> = answered(net.parse().unwrap()).iter().map(ToString::to_string).collect();
+            let net: IpNet = net.parse().unwrap();
+            let (ip, network) = (net.addr(), net.trunc().to_string().parse().unwrap());
+            let address = DeviceAddress { device: 1, position: 0, ip, network, is_lasting: true, is_temporary: false };
+            let found: Vec<String> = answered(&address).iter().map(ToString::to_string).collect();
             assert_eq!(found, expected, "{net}");
         };
         check("172.17.0.1/16", &["172.17.0.1", "172.17.255.255"]);

@@ -49,5 +49,6 @@ pub(crate) fn underlay(args: &Args, netlink: &mut Netlink) -> Result<Link> {
     let (index, _) = holder
         .with_context(|| format!("no device has the node's address {ip}: check --{}-node", args.underlay_protocol))?;
     let link = links.iter().find(|link| link.index == index);
-    link.cloned().with_context(|| format!("the device with the node's address {ip} is gone"))
+    let holder = link.cloned().with_context(|| format!("the device with the node's address {ip} is gone"))?;
+    netlink.carrier(holder, |link| !datapath::is_for_pods(&link.name)).context("look up the default route")
 }

@@ -247,6 +247,7 @@ fn write(
     let journal = Journal::default();
     journal.listen(Arc::clone(stamps) as Arc<dyn Listener>);
     let inputs = datapath::driver::Inputs {
+        egress: None,
         datapath: datapath::Datapath::start(config).context("start the datapath")?,
         tables: datapath::Tables {
             endpoints: tables.endpoints.1.clone(),

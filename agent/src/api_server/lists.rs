@@ -81,7 +81,7 @@ pub(super) async fn services(State(shared): State<Arc<Shared>>) -> Json<Vec<api:
     let services = shared.tables.services.snapshot();
     let backends = |row: &tables::Frontend| {
         let sharing = services.get(&row.service).map(|row| row.service.sharing).unwrap_or_default();
-        row.backends.iter().chain(&row.draining).map(|backend| backend_of(backend, sharing)).collect()
+        row.listed_backends().map(|backend| backend_of(backend, sharing)).collect()
     };
     let service = |row: &tables::Frontend| api::Service {
         id: numbers.get(&row.addr).copied(),

@@ -31,6 +31,7 @@ impl Kernel {
         &self,
         base: Base<'_>,
         datapath: Datapath,
+        egress: Option<watch::Receiver<u64>>,
     ) -> Result<(watch::Receiver<datapath::Status>, Events)> {
         let Base { process: Process { tasks, registry, .. }, args, tables, .. } = base;
         let (sender, status) = watch::channel(datapath::Status::default());
@@ -46,6 +47,7 @@ impl Kernel {
             nodes: tables.nodes.read.clone(),
             realized: tables.realized.write.clone(),
             journal: self.journal.clone(),
+            egress,
         };
         tasks.spawn("datapath", datapath::driver::run(inputs, sender));
         let events = Events::default();
@@ -62,7 +64,6 @@ pub(super) fn attach_traffic(base: Base<'_>, devices: Option<String>, datapath: 
     let config = traffic::Config {
         options: args.traffic.clone(),
         own: own.clone(),
-        node_ip: args.node_ip()?,
         devices,
         has_ipv6_underlay: args.has_ipv6_underlay(),
         has_host_firewall: args.enable_host_firewall,
@@ -70,7 +71,14 @@ pub(super) fn attach_traffic(base: Base<'_>, devices: Option<String>, datapath: 
         bpf_root: args.bpf_root.clone(),
         state_dir: args.state_dir.clone(),
     };
+    let network = traffic::NetworkWriters {
+        devices: tables.devices.write.clone(),
+        addresses: tables.device_addresses.write.clone(),
+        routes: tables.routes.write.clone(),
+        rules: tables.source_rules.write.clone(),
+    };
     let tables = traffic::Tables {
+        network: network.follow(&process.tasks, tables.alarms.write.clone())?,
         nodes: tables.nodes.read.clone(),
         node_objects: tables.node_objects.read.clone(),
         identities: tables.identities.read.clone(),
@@ -95,6 +103,9 @@ fn datapath_config(args: &Args, own: &model::Node, netlink: &mut Netlink) -> Res
     config.tunnel_port = args.tunnel_port;
     config.enable_tcx = args.enable_tcx;
     args.traffic.apply(&mut config);
+    args.traffic
+        .flows
+        .apply(&mut config, nix::sys::sysinfo::sysinfo().context("ask for the size of the memory")?.ram_total());
     config.ipv6_underlay = args.has_ipv6_underlay();
     config.host_firewall = args.enable_host_firewall;
     config.aggregates = controllers::policy_options(args).aggregates;

@@ -32,34 +32,29 @@ impl Netlink {
         self.with_addresses(link, default.as_ref()).map(Some)
     }
 
-    /// The devices that `choose` takes. It is also told whether a device has a default route. That of the
-    /// preferred one comes first.
+    /// The device by which packets with an address of `holder` leave: `holder` itself, unless that carries nothing. Then it is
+    /// the one with the smallest MTU among the default route's, or while there is none, among all cards that are up.
     ///
     /// # Errors
     /// [`crate::Error::Request`] when the kernel refuses.
-    pub fn underlays(&mut self, choose: impl Fn(&Link, bool) -> bool) -> Result<Vec<Underlay>> {
-        let defaults: Vec<Route> = self.routes(None)?.into_iter().filter(is_default).collect();
-        let mut found = Vec::new();
-        for link in self.links()? {
-            let default = defaults.iter().find(|route| route.link == link.index);
-            if choose(&link, default.is_some()) {
-                found.push(self.with_addresses(link, default)?);
-            }
+    pub fn carrier(&mut self, holder: Link, is_card: impl Fn(&Link) -> bool) -> Result<Link> {
+        if !holder.carries_nothing() {
+            return Ok(holder);
         }
-        found.sort_by_key(|device| defaults.first().is_none_or(|route| route.link != device.link.index));
-        Ok(found)
+        let defaults: Vec<u32> = self.routes(None)?.into_iter().filter(is_default).map(|route| route.link).collect();
+        let cards = self.links()?.into_iter().filter(|link| link.up && !link.carries_nothing() && is_card(link));
+        Ok(cards.min_by_key(|link| (!defaults.contains(&link.index), link.mtu)).unwrap_or(holder))
     }
 
     fn with_addresses(&mut self, link: Link, default: Option<&Route>) -> Result<Underlay> {
         let addresses = self.lasting_addresses(link.index)?;
-        // What the kernel itself would send from.
+        // What the kernel itself would send from. In routed networks, that address is on `lo`.
         let source = default.filter(|route| route.link == link.index).and_then(|route| route.source);
-        let source = source.filter(|source| addresses.contains(source));
         let ipv4 = source.into_iter().chain(addresses.iter().copied()).find_map(|address| match address {
             IpAddr::V4(ip) if !ip.is_loopback() && !ip.is_link_local() => Some(ip),
             _ => None,
         });
-        let ipv6 = addresses.iter().find_map(|address| match address {
+        let ipv6 = source.iter().chain(&addresses).find_map(|address| match address {
             IpAddr::V6(ip) if !ip.is_loopback() && !ip.is_unicast_link_local() => Some(*ip),
             _ => None,
         });

@@ -14,6 +14,12 @@ pub enum ConfigCell {
     CopyingFlows = 3,
     /// The port at which the DNS proxy listens, on the loopback addresses.
     DnsProxyPort = 4,
+    /// 1 if the map `source_rules` has rows.
+    HasSourceRules = 5,
+    /// The conntrack tick until which the addresses in the map `announced` are this node's.
+    AnnouncesUntil = 6,
+    /// 1 if one of the devices in the map `uplinks` is a bridge.
+    HasBridge = 7,
 }
 
 impl ConfigCell {

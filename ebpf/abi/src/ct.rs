@@ -58,6 +58,8 @@ impl CtFlags {
     pub const DIRECT_RETURN: u16 = 1 << 12;
     /// A pod's flow to another node's address, which is masqueraded and does not take the tunnel.
     pub const MASQUERADED: u16 = 1 << 13;
+    /// With [`Self::DIRECT_RETURN`]: the connection began through another node, so its backend's node may not know it.
+    pub const MOVED: u16 = 1 << 14;
 }
 
 /// The tuple of the original direction. For ICMP echo, the identifier is in `dport`, so that the

@@ -13,7 +13,8 @@
 //!   fragments   FragmentKey    -> FragmentEntry   uplinks       ifindex    -> Uplink
 //!   maglev      MaglevKey      -> MaglevPart      tunnels       number     -> IPv6 address of a node
 //!   egress      LPM(EgressKey) -> EgressEntry
-//!   source_ranges, no_masquerade: LPM(Listed)
+//!   source_ranges, no_masquerade, source_rules: LPM(Listed)
+//!   sources     LPM(AtDevice)  -> Addr6                  announced  AtDevice -> Announced
 //!   metrics     reason*4+dir   -> Counter (per CPU)      events  ring of Event      config  u64 cells
 //! ```
 //! `*` is `4` or `6`; `ct*` and `nat*` hold TCP, and `ct_any*` and `nat_any*` the rest. Every type is `repr(C)`, has explicit padding that is zeroed
@@ -65,7 +66,7 @@ pub use nat::{NatEntry, SocketKey};
 pub use plain::Plain;
 pub use policy::{POLICY_FULL_PREFIX, POLICY_STATIC_PREFIX, PROXY_LOWEST_PORT, PolicyEntry, PolicyKey, PolicyLpmKey};
 pub use reason::{EVENT_LOST, FORWARDED, Reason};
-pub use uplink::{Listed, Uplink};
+pub use uplink::{Announced, AtDevice, Listed, Uplink};
 
 /// An IPv4 address as it lies in a packet.
 pub type Addr4 = u32;

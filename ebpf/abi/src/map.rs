@@ -39,10 +39,10 @@ pub mod maps {
     pub use super::{FIXED_RO, HASH_RO};
     use super::{MapKind, MapSpec};
     use crate::{
-        Addr4, Addr6, AffinityEntry, AffinityKey, AffinityMatch, Backend, ConfigCell, Counter, Ct4Key, Ct6Key, CtEntry,
-        EarlyFragment, EgressEntry, EgressKey, Endpoint, FragmentEntry, FragmentKey, IpcacheEntry, Listed, LpmKey,
-        METRIC_CELLS, MaglevKey, MaglevPart, NatEntry, PolicyEntry, PolicyLpmKey, ReverseNat, Service4Key, Service6Key,
-        ServiceEntry, SocketKey, Uplink,
+        Addr4, Addr6, AffinityEntry, AffinityKey, AffinityMatch, Announced, AtDevice, Backend, ConfigCell, Counter,
+        Ct4Key, Ct6Key, CtEntry, EarlyFragment, EgressEntry, EgressKey, Endpoint, FragmentEntry, FragmentKey,
+        IpcacheEntry, Listed, LpmKey, METRIC_CELLS, MaglevKey, MaglevPart, NatEntry, PolicyEntry, PolicyLpmKey,
+        ReverseNat, Service4Key, Service6Key, ServiceEntry, SocketKey, Uplink,
     };
     use core::mem::size_of;
 
@@ -63,7 +63,7 @@ pub mod maps {
     pub const FRAGMENTS_MAX: usize = 8192;
     /// Fragments that wait for the first one, with 9 KB each.
     pub const EARLY_FRAGMENTS_MAX: usize = 512;
-    pub const UPLINKS_MAX: usize = 64;
+    pub const UPLINKS_MAX: usize = 1024;
     /// Parts of Maglev tables: 2,048 tables of the default size.
     pub const MAGLEV_MAX: usize = 131_072;
     /// Nodes of all clusters that are reached over IPv6.
@@ -121,7 +121,12 @@ pub mod maps {
         NAT_ANY4: "nat_any4", "nat_any4_v1", LruHash, Ct4Key, NatEntry<Addr4>, FLOWS_MAX, 0;
         NAT_ANY6: "nat_any6", "nat_any6_v1", LruHash, Ct6Key, NatEntry<Addr6>, FLOWS_MAX, 0;
         SOCKETS: "sockets", "sockets_v1", LruHash, SocketKey, ReverseNat<Addr6>, LB_MAX, 0;
-        UPLINKS: "uplinks", "uplinks_v1", Hash, u32, Uplink, UPLINKS_MAX, HASH_RO;
+        UPLINKS: "uplinks", "uplinks_v2", Hash, u32, Uplink, UPLINKS_MAX, HASH_RO;
+        /// The source that the node itself takes for a destination.
+        SOURCES: "sources", "sources_v1", LpmTrie, LpmKey<AtDevice>, Addr6, LB_MAX, HASH_RO;
+        /// The sources that routing rules name.
+        SOURCE_RULES: "source_rules", "source_rules_v1", LpmTrie, LpmKey<Listed>, u32, LB_MAX, HASH_RO;
+        ANNOUNCED: "announced", "announced_v1", Hash, AtDevice, Announced, LB_MAX, HASH_RO;
         MAGLEV: "maglev", "maglev_v1", Hash, MaglevKey, MaglevPart, MAGLEV_MAX, HASH_RO;
         TUNNELS: "tunnels", "tunnels_v1", Hash, Addr4, Addr6, TUNNELS_MAX, HASH_RO;
         EGRESS: "egress", "egress_v1", LpmTrie, LpmKey<EgressKey>, EgressEntry, EGRESS_MAX, HASH_RO;

@@ -4,13 +4,13 @@
 
 use crate::{
     checksum,
-    family::{ETH, Family},
+    family::Family,
     family_maps::FamilyMaps,
     globals::REJECT_DENIED,
     lb,
     packet::{ACK, Packet, RST, SCTP, TCP, UDP},
     rewrite::Rewrite,
-    skb::Skb,
+    skb::{Skb, l3},
 };
 
 #[repr(C)]
@@ -53,7 +53,7 @@ pub fn write<F: FamilyMaps + Rewrite>(skb: Skb) -> bool {
         UDP | SCTP => port_unreachable(skb, packet),
         _ => echo_reply(skb, packet),
     };
-    written && skb.load_far::<[[u16; 3]; 2]>(0).is_some_and(|[to, from]| skb.store(0, &[from, to]))
+    written && (l3() == 0 || skb.load_far::<[[u16; 3]; 2]>(0).is_some_and(|[to, from]| skb.store(0, &[from, to])))
 }
 
 /// Only a SYN is reset. An open connection may go on when its backend is back.
@@ -91,7 +91,7 @@ fn echo_reply<F: Family>(skb: Skb, packet: &Packet<F>) -> bool {
     // Swapping the addresses changes no checksum.
     skb.replace_checksum(packet.l4 + 2, request, reply, 2)
         && skb.store(packet.l4, &F::ECHO_REPLY)
-        && skb.store(ETH + F::SADDR, &[packet.daddr(), packet.saddr()])
+        && skb.store(l3() + F::SADDR, &[packet.daddr(), packet.saddr()])
 }
 
 #[inline(always)]
@@ -106,6 +106,6 @@ fn checksum_of<F: Family, T>(packet: &Packet<F>, proto: u8, l4: &T) -> u16 {
 #[inline(always)]
 fn replace_with<F: Family, T>(skb: Skb, packet: &Packet<F>, proto: u8, l4: &T) -> bool {
     let header = F::header(packet.daddr(), packet.saddr(), proto, size_of::<T>() as u16);
-    let l4_at = ETH + size_of::<F::Header>() as u32;
-    skb.resize(l4_at + size_of::<T>() as u32) && skb.store_summed(ETH, &header) && skb.store_summed(l4_at, l4)
+    let l4_at = l3() + size_of::<F::Header>() as u32;
+    skb.resize(l4_at + size_of::<T>() as u32) && skb.store_summed(l3(), &header) && skb.store_summed(l4_at, l4)
 }

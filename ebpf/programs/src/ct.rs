@@ -229,7 +229,8 @@ pub fn insert<F: FamilyMaps>(skb: Skb, packet: &mut Packet<F>, now: u32, seed: S
 #[inline(always)]
 pub fn remember<F: FamilyMaps>(packet: &mut Packet<F>, scope: u8, verdict: &Verdict) {
     if let Some(entry) = F::ct().get(packet.key(scope)) {
-        (entry.verdict_revision, entry.verdict_set, entry.verdict_remote) = (verdict.revision, verdict.set, verdict.remote);
+        (entry.verdict_revision, entry.verdict_set, entry.verdict_remote) =
+            (verdict.revision, verdict.set, verdict.remote);
     }
 }
 

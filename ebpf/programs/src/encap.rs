@@ -77,9 +77,9 @@ fn refine<F: FamilyMaps>(vni: u32, source: &F::Addr) -> u32 {
     }
 }
 
-/// Not inlined, because the callers need their stack.
+/// Gives the packet its tunnel key. Not inlined, because the callers need their stack.
 #[inline(never)]
-fn set_tunnel(skb: Skb, tunnel: u32, identity: u32) -> bool {
+pub fn set_tunnel(skb: Skb, tunnel: u32, identity: u32) -> bool {
     if !is_numbered_tunnel(tunnel) {
         return set_node(skb, &V4::widen(tunnel), identity);
     }

@@ -1,12 +1,12 @@
 //! Events for monitors. While none is connected, the programs read one array element and write nothing.
 
 use crate::{
-    family::Family,
+    family::{ETH, Family},
     fault::Fault,
     maps::{CONFIG, EVENTS},
     metrics,
     packet::Packet,
-    skb::{Skb, opaque},
+    skb::{Skb, l3, opaque},
     subprogram::subprogram,
 };
 use aya_ebpf::{
@@ -217,9 +217,17 @@ fn emit(skb: *mut __sk_buff, trace: &TraceContext, detail: &Detail) -> i32 {
         (*event).line = detail.line;
         (*event).dport = detail.dport;
         (*event).captured = 0;
-        if bpf_skb_load_bytes(skb.0 as *const c_void, 0, (&raw mut (*event).data) as *mut c_void, captured as u32) == 0
-        {
-            (*event).captured = captured as u16;
+        let mut data = (&raw mut (*event).data).cast::<u16>();
+        let (mut captured, added) = (captured, ETH - l3());
+        if added != 0 {
+            // Readers of events expect an Ethernet header.
+            data.cast::<[u16; 7]>().write_volatile([0, 0, 0, 0, 0, 0, skb.protocol() as u16]);
+            data = data.add(7);
+            captured = opaque(captured - 1).min(CAPTURE_BYTES as u64 - u64::from(ETH) - 1);
+            captured = opaque(captured) + 1;
+        }
+        if bpf_skb_load_bytes(skb.0 as *const c_void, 0, data.cast(), captured as u32) == 0 {
+            (*event).captured = captured as u16 + added as u16;
         }
         // A wake-up costs as much as thirty packets, so the reader polls while a monitor is connected.
         bpf_ringbuf_submit(event as *mut c_void, u64::from(BPF_RB_NO_WAKEUP));

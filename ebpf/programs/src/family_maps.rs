@@ -64,9 +64,35 @@ macro_rules! map_accessors {
 }
 
 impl FamilyMaps for V4 {
-    map_accessors!(Addr4, ENDPOINTS4, IPCACHE4, IPCACHE_LPM4, CT4, CT_ANY4, SERVICES4, BACKENDS4, REVERSE_NAT4, NAT4, NAT_ANY4, PACKET4);
+    map_accessors!(
+        Addr4,
+        ENDPOINTS4,
+        IPCACHE4,
+        IPCACHE_LPM4,
+        CT4,
+        CT_ANY4,
+        SERVICES4,
+        BACKENDS4,
+        REVERSE_NAT4,
+        NAT4,
+        NAT_ANY4,
+        PACKET4
+    );
 }
 
 impl FamilyMaps for V6 {
-    map_accessors!(Addr6, ENDPOINTS6, IPCACHE6, IPCACHE_LPM6, CT6, CT_ANY6, SERVICES6, BACKENDS6, REVERSE_NAT6, NAT6, NAT_ANY6, PACKET6);
+    map_accessors!(
+        Addr6,
+        ENDPOINTS6,
+        IPCACHE6,
+        IPCACHE_LPM6,
+        CT6,
+        CT_ANY6,
+        SERVICES6,
+        BACKENDS6,
+        REVERSE_NAT6,
+        NAT6,
+        NAT_ANY6,
+        PACKET6
+    );
 }

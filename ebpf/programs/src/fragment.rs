@@ -9,12 +9,12 @@
 
 use crate::{
     clock, encap,
-    family::{ETH, Family},
+    family::Family,
     fault::{Fault, fault},
     globals::VXLAN_IFINDEX,
     maps::{EARLY_FRAGMENTS, FRAGMENT_SCRATCH, FRAGMENTS, FragmentScratch},
     packet::Packet,
-    skb::{ACT_SHOT, Attached, Skb, opaque},
+    skb::{ACT_SHOT, Attached, Skb, l3, opaque},
     subprogram::subprogram,
 };
 use aya_ebpf::{
@@ -76,11 +76,11 @@ fn decide<F: Family>(skb: Skb, packet: &mut Packet<F>, ingress: u8) -> Next {
     if recall(packet, &scratch.key, now) {
         return Next::Continue;
     }
-    scratch.early.len = packet.len - ETH;
+    scratch.early.len = packet.len - l3();
     scratch.early.lifetime = now + LIFE;
     let Some(len) = checked_len(&scratch.early) else { return Next::Drop };
     // SAFETY: the buffer holds `len` bytes.
-    if unsafe { bpf_skb_load_bytes(skb.0.cast(), ETH, scratch.early.bytes.as_mut_ptr().cast(), len) } != 0 {
+    if unsafe { bpf_skb_load_bytes(skb.0.cast(), l3(), scratch.early.bytes.as_mut_ptr().cast(), len) } != 0 {
         return Next::Drop;
     }
     let number = skb.forget(keep(scratch, now).into()) as u16;
@@ -171,15 +171,15 @@ fn resend(skb: Skb, key: &FragmentKey) {
     unsafe { bpf_clone_redirect(skb.0, key.ifindex, u64::from(key.ingress)) };
 }
 
-/// Replaces everything after the Ethernet header.
+/// Replaces everything from the IP header on.
 #[inline(always)]
 fn overwrite(skb: Skb, early: &EarlyFragment) -> bool {
-    if !skb.resize(ETH + early.len) {
+    if !skb.resize(l3() + early.len) {
         return false;
     }
     let Some(len) = checked_len(early) else { return false };
     // SAFETY: the buffer holds `len` bytes.
-    unsafe { bpf_skb_store_bytes(skb.0, ETH, early.bytes.as_ptr().cast(), len, BPF_F_RECOMPUTE_CSUM.into()) == 0 }
+    unsafe { bpf_skb_store_bytes(skb.0, l3(), early.bytes.as_ptr().cast(), len, BPF_F_RECOMPUTE_CSUM.into()) == 0 }
 }
 
 /// The length, in a form from which every verifier learns that it is not 0 and fits.

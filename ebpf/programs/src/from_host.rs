@@ -56,7 +56,9 @@ fn walk<F: Parse + Rewrite>(skb: Skb, trace: &mut TraceContext) -> Result<i32, F
     if !nat::translate(skb, packet, CtScope::OUT)?
         && subprogram!(needs_router4, needs_router6, needs_router(skb, packet)) != 0
     {
-        nat::begin_from(skb, packet, F::router())?;
+        packet.target.saddr = F::router();
+        nat::begin_from_node(skb, packet)?;
+        nat::apply(skb, packet)?;
     }
     metrics::count(FORWARDED, Direction::EGRESS, packet.len);
     event::handed_on(skb, trace, TracePoint::TO_OVERLAY, true);

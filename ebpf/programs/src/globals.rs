@@ -8,6 +8,8 @@ macro_rules! globals {
     };
 }
 globals! {
+    /// Bytes before the IP header. The programs for devices without an Ethernet header are loaded with 0.
+    LINK_HEADER: u32 = crate::family::ETH;
     /// Interface of causeway_vxlan.
     VXLAN_IFINDEX: u32 = 0;
     /// UDP port of the overlay; pods may not send to it.
@@ -80,4 +82,5 @@ globals! {
     DIRECT_RETURN: u8 = 0;
     EGRESS_GATEWAY: u8 = 0;
     HOST_FIREWALL: u8 = 0;
+    ANNOUNCES: u8 = 0;
 }

@@ -52,14 +52,15 @@ fn of_host<F: Parse>(skb: Skb, packet: &mut Packet<F>) -> bool {
     if HOST_FIREWALL.load() == 0 || proxy::is_sender(skb) || (proxy::may_await(packet) && proxy::awaits(skb, packet)) {
         return true;
     }
-    let is_own = skb.ingress_ifindex() == 0 || host_services::is_translated(skb, packet);
+    // Guests on a macvlan send with other sources.
+    let has_own_source = is_host::<F>(&packet.saddr()) || F::is_none(&packet.saddr());
+    let is_own = (skb.ingress_ifindex() == 0 && has_own_source) || host_services::is_translated(skb, packet);
     // The stack also reports errors of flows that it forwards. A flow to a service is checked once it has its backend.
     if packet.icmp == Icmp::Error || host_services::find(skb, packet).is_some() {
         return true;
     }
     // What netfilter has masqueraded is only tracked, so that its replies pass.
-    !(is_own || is_host::<F>(&packet.saddr()))
-        || check(skb, packet, CtScope::OUT, identity::<F>(&packet.daddr()), is_own)
+    !(is_own || has_own_source) || check(skb, packet, CtScope::OUT, identity::<F>(&packet.daddr()), is_own)
 }
 
 #[inline(always)]

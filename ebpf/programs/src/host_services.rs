@@ -7,18 +7,19 @@
 //! The alias is an address with a route to `causeway_host`. It makes every reply pass a program, wherever the backend is.
 
 use crate::{
+    clock,
     family::Family,
     family_maps::FamilyMaps,
     fault::{Fault, fault},
     globals::{HOST_IFINDEX, HOST_MAC, REJECT, REPLACES_KUBE_PROXY},
-    lb, nat,
+    ipcache, lb, nat,
     packet::Packet,
     rewrite::Rewrite,
     select,
     skb::{ACT_SHOT, Skb},
 };
 use aya_ebpf::{bindings::BPF_F_INGRESS, helpers::generated::bpf_redirect};
-use ebpf_abi::{CtScope, ServiceEntry, ServiceFlags, ServiceScope, SourceFile};
+use ebpf_abi::{CtKey, CtScope, ServiceEntry, ServiceFlags, ServiceScope, SourceFile};
 
 const FILE: SourceFile = SourceFile::HostServices;
 
@@ -29,8 +30,26 @@ pub fn find<F: FamilyMaps>(skb: Skb, packet: &mut Packet<F>) -> Option<ServiceEn
         return None;
     }
     packet.set_service(ServiceScope::CLUSTER);
-    // External IPs are left alone for the same reason as in `sockets`.
-    lb::frontend(packet).filter(|service| service.flags & ServiceFlags::EXTERNAL_IP == 0)
+    // External IPs are left alone for the same reason as in `sockets`. Guests on a macvlan pass this hook like the node itself.
+    lb::frontend(packet)
+        .filter(|service| service.flags & ServiceFlags::EXTERNAL_IP == 0 && ipcache::is_of_host::<F>(&packet.saddr()))
+}
+
+/// Whether the node has sent this packet to an external IP, and the network has routed it back. [`Packet::flow`] then has the
+/// scope of the node's own flows.
+#[inline(always)]
+pub fn has_come_back<F: FamilyMaps>(packet: &mut Packet<F>, service: &ServiceEntry) -> bool {
+    if REPLACES_KUBE_PROXY.load() == 0 || service.flags & ServiceFlags::EXTERNAL_IP == 0 {
+        return false;
+    }
+    packet.key = CtKey { scope: CtScope::OUT, ..packet.flow };
+    let is_own = F::nat().get(&packet.key).is_some_and(|sent| {
+        sent.reply == 0 && sent.lifetime > clock::now() && nat::is_same::<F>(&sent.to, &packet.flow)
+    });
+    if is_own {
+        (packet.flow.scope, packet.target.saddr) = (CtScope::OUT, F::host_alias());
+    }
+    is_own
 }
 
 /// Gives a new flow a backend.
@@ -43,6 +62,7 @@ pub fn begin<F: FamilyMaps + Rewrite>(skb: Skb, packet: &mut Packet<F>, service:
     lb::to_backend(packet, id).ok_or(fault!(NO_BACKEND).refused(&REJECT))?;
     packet.target.saddr = F::host_alias();
     nat::begin(skb, packet, id)?;
+    nat::apply(skb, packet)?;
     back_to_stack(skb)
 }
 
@@ -69,7 +89,7 @@ pub fn is_translated<F: Family>(skb: Skb, packet: &Packet<F>) -> bool {
 
 #[inline(always)]
 pub fn back_to_stack(skb: Skb) -> Result<i32, Fault> {
-    if !skb.store_near(0, &HOST_MAC.load()) {
+    if !skb.frame() || !skb.store_near(0, &HOST_MAC.load()) {
         return Err(fault!(WRITE_ERROR));
     }
     // SAFETY: plain numbers.

@@ -3,7 +3,7 @@
 use crate::family_maps::FamilyMaps;
 use aya_ebpf::helpers::generated::bpf_map_lookup_elem;
 use core::ffi::c_void;
-use ebpf_abi::{IpcacheEntry, LpmKey};
+use ebpf_abi::{IpcacheEntry, LpmKey, reserved};
 
 /// Identity and tunnel endpoint of an address. Unknown addresses belong to the world.
 #[inline(always)]
@@ -23,4 +23,11 @@ pub fn resolve<F: FamilyMaps>(addr: &F::Addr) -> IpcacheEntry {
         }
     }
     IpcacheEntry { identity: F::world(), tunnel: 0, key: 0, flags: 0, pad: 0 }
+}
+
+/// Whether the node itself has an address.
+#[inline(always)]
+pub fn is_of_host<F: FamilyMaps>(addr: &F::Addr) -> bool {
+    // SAFETY: the value is read at once.
+    unsafe { F::ipcache().get(addr) }.is_some_and(|entry| entry.identity == reserved::HOST)
 }

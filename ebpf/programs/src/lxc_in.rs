@@ -12,8 +12,7 @@ use crate::{
     fault::{Fault, fault},
     globals::{CHECKS_SOURCE, NATIVE_ROUTING, REJECT_DENIED},
     hook::hook,
-    host_firewall, ipcache, lb,
-    metrics,
+    host_firewall, ipcache, lb, metrics,
     packet::{Icmp, Packet},
     parse::Parse,
     policy,
@@ -22,9 +21,7 @@ use crate::{
     source_port, to_node,
 };
 use aya_ebpf::helpers::generated::bpf_redirect_peer;
-use ebpf_abi::{
-    CtFlags, CtScope, Direction, FORWARDED, FlowState, SourceFile, TracePoint, reserved,
-};
+use ebpf_abi::{CtFlags, CtScope, Direction, FORWARDED, FlowState, SourceFile, TracePoint, reserved};
 
 const FILE: SourceFile = SourceFile::LxcIn;
 const ETHERTYPE_ARP: u16 = 0x0806;
@@ -89,7 +86,8 @@ fn walk<F: Parse + Rewrite>(skb: Skb, trace: &mut TraceContext) -> Result<i32, F
     if packet.is_tunnel() {
         return Err(fault!(ENCAP_PROHIBITED));
     }
-    let local = if F::in_pod_cidr(&packet.daddr()) == Some(false) { None } else { Row::of_address::<F>(packet.daddr()) };
+    let local =
+        if F::in_pod_cidr(&packet.daddr()) == Some(false) { None } else { Row::of_address::<F>(packet.daddr()) };
     let (identity, tunnel) = match local {
         Some(endpoint) => (endpoint.identity(), 0),
         None if F::on_link(&packet.daddr()) => (reserved::HOST, 0),
@@ -123,7 +121,12 @@ fn walk<F: Parse + Rewrite>(skb: Skb, trace: &mut TraceContext) -> Result<i32, F
         if flow.is_new() {
             // A cached verdict means "pass", so a redirect has none. No endpoint has the set 0.
             let verdict = Verdict { set: skb.forget(if packet.redirect == 0 { verdict.set } else { 0 }), ..verdict };
-            ct::create(skb, packet, now, Seed { verdict, flags: packet.redirect, ..seed(packet, CtScope::OUT, trace) })?;
+            ct::create(
+                skb,
+                packet,
+                now,
+                Seed { verdict, flags: packet.redirect, ..seed(packet, CtScope::OUT, trace) },
+            )?;
         }
     }
     if packet.redirect != 0 && F::on_link(&packet.daddr()) {
@@ -164,7 +167,12 @@ fn walk<F: Parse + Rewrite>(skb: Skb, trace: &mut TraceContext) -> Result<i32, F
 
 #[inline(always)]
 fn seed<F: Family>(packet: &Packet<F>, scope: u8, trace: &TraceContext) -> Seed {
-    Seed { rev_nat: packet.rev_nat, other_port: packet.client_port, src_identity: trace.src_identity, ..Seed::new(scope) }
+    Seed {
+        rev_nat: packet.rev_nat,
+        other_port: packet.client_port,
+        src_identity: trace.src_identity,
+        ..Seed::new(scope)
+    }
 }
 
 /// The service's backend is the pod itself: no policy applies, and one entry is created for the reply.

@@ -15,7 +15,9 @@
 #![no_main]
 #![feature(asm_experimental_arch)]
 
+mod announce;
 mod answer;
+mod bridge;
 mod checksum;
 mod clock;
 mod ct;
@@ -45,6 +47,7 @@ mod metrics;
 mod nat;
 mod netdev_in;
 mod netdev_out;
+mod next_hop;
 mod outside_lb;
 mod overlay_in;
 mod packet;
@@ -53,11 +56,14 @@ mod policy;
 mod proxy;
 mod ranges;
 mod rewrite;
+mod routing_loop;
 mod sctp;
 mod select;
 mod skb;
 mod sockets;
+mod source_address;
 mod source_port;
+mod source_rules;
 mod subprogram;
 mod to_node;
 mod to_proxy;

@@ -14,10 +14,10 @@ use aya_ebpf::{
     macros::btf_map,
 };
 use ebpf_abi::{
-    Addr4, Addr6, AffinityEntry, AffinityKey, AffinityMatch, Backend, ConfigCell, Counter, CtEntry,
-    CtKey, EarlyFragment, EgressEntry, EgressKey, Endpoint, Event, FragmentEntry, FragmentKey, IpcacheEntry, Listed, METRIC_CELLS,
-    MaglevKey, MaglevPart, NatEntry, PolicyEntry, PolicyKey, ReverseNat, Service4Key, Service6Key, ServiceEntry,
-    SocketKey, Uplink, maps::*,
+    Addr4, Addr6, AffinityEntry, AffinityKey, AffinityMatch, Announced, AtDevice, Backend, ConfigCell, Counter,
+    CtEntry, CtKey, EarlyFragment, EgressEntry, EgressKey, Endpoint, Event, FragmentEntry, FragmentKey, IpcacheEntry,
+    Listed, METRIC_CELLS, MaglevKey, MaglevPart, NatEntry, PolicyEntry, PolicyKey, ReverseNat, Service4Key,
+    Service6Key, ServiceEntry, SocketKey, Uplink, maps::*,
 };
 
 /// A hash map that only user space writes.
@@ -77,6 +77,9 @@ maps! {
     NAT_ANY6 "nat_any6": Flows<Addr6, NatEntry<Addr6>>;
     SOCKETS "sockets": LruHashMap<SocketKey, ReverseNat<Addr6>, LB_MAX>;
     UPLINKS "uplinks": ReadHash<u32, Uplink, UPLINKS_MAX>;
+    SOURCES "sources": LpmTrie<AtDevice, Addr6, LB_MAX, HASH_RO>;
+    SOURCE_RULES "source_rules": Ranges;
+    ANNOUNCED "announced": ReadHash<AtDevice, Announced, LB_MAX>;
     FRAGMENTS "fragments": LruHashMap<FragmentKey, FragmentEntry, FRAGMENTS_MAX>;
     EARLY_FRAGMENTS "early_fragments": LruHashMap<FragmentKey, EarlyFragment, EARLY_FRAGMENTS_MAX>;
     /// Not pinned.

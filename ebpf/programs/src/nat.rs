@@ -37,30 +37,32 @@ pub fn applies<F: FamilyMaps>(packet: &Packet<F>) -> bool {
 /// Translates a packet of a known flow. Returns whether it is one.
 #[inline(always)]
 pub fn translate<F: FamilyMaps + Rewrite>(skb: Skb, packet: &mut Packet<F>, scope: u8) -> Result<bool, Fault> {
-    packet.begin_rewrite();
-    (packet.flow.scope, packet.nat_flags) = (scope, 0);
-    if subprogram!(find_nat4, find_nat6, find(skb, packet)) == 0 {
-        return Ok(false);
-    }
-    apply(skb, packet).map(|()| true)
+    if knows(skb, packet, scope) { apply(skb, packet).map(|()| true) } else { Ok(false) }
 }
 
-/// Begins to translate a flow that [`translate`] did not know, to [`Packet::target`] or to another source port.
+/// The first half of [`translate`]: it only sets [`Packet::target`].
 #[inline(always)]
-pub fn begin<F: FamilyMaps + Rewrite>(skb: Skb, packet: &mut Packet<F>, backend_id: u32) -> Result<(), Fault> {
+pub fn knows<F: FamilyMaps>(skb: Skb, packet: &mut Packet<F>, scope: u8) -> bool {
+    packet.begin_rewrite();
+    (packet.flow.scope, packet.nat_flags) = (scope, 0);
+    subprogram!(find_nat4, find_nat6, find(skb, packet)) != 0
+}
+
+/// Stores the translation of a new flow to [`Packet::target`], or to another source port. [`apply`] changes the packet.
+#[inline(always)]
+pub fn begin<F: FamilyMaps>(skb: Skb, packet: &mut Packet<F>, backend_id: u32) -> Result<(), Fault> {
     if !packet.has_ports() && !packet.is_echo_request() {
         return Err(fault!(NAT_UNSUPPORTED_PROTOCOL));
     }
     if subprogram!(create_nat4, create_nat6, create(skb, packet, backend_id)) == 0 {
         return Err(fault!(NAT_NO_MAPPING));
     }
-    apply(skb, packet)
+    Ok(())
 }
 
-/// As [`begin`], to a source address of the node.
+/// As [`begin`], for a target whose source is an address of the node.
 #[inline(always)]
-pub fn begin_from<F: FamilyMaps + Rewrite>(skb: Skb, packet: &mut Packet<F>, source: F::Addr) -> Result<(), Fault> {
-    packet.target.saddr = source;
+pub fn begin_from_node<F: FamilyMaps>(skb: Skb, packet: &mut Packet<F>) -> Result<(), Fault> {
     // Lower ports are those of the node's servers, and some peers trust them.
     if packet.has_ports() && u16::from_be(packet.sport) < source_port::LOWEST {
         packet.target.sport = source_port::random();
@@ -89,8 +91,9 @@ pub fn set_reply<F: FamilyMaps>(packet: &mut Packet<F>) -> bool {
     F::nat().insert(&packet.key, &packet.nat, BPF_ANY)
 }
 
+/// Gives the packet the tuple of [`Packet::target`].
 #[inline(always)]
-fn apply<F: Rewrite>(skb: Skb, packet: &mut Packet<F>) -> Result<(), Fault> {
+pub fn apply<F: Rewrite>(skb: Skb, packet: &mut Packet<F>) -> Result<(), Fault> {
     if rewrite::to_target(skb, packet) { rewrite::flush(skb, packet) } else { Err(fault!(WRITE_ERROR)) }
 }
 
@@ -142,14 +145,22 @@ fn is_usable<F: FamilyMaps>(packet: &Packet<F>, entry: &NatEntry<F::Addr>, now: 
 /// Creates the entry for replies, which claims the port, and then that for this direction.
 #[inline(always)]
 fn create<F: FamilyMaps>(skb: Skb, packet: &mut Packet<F>, backend_id: u32) -> bool {
+    prepare_reply(packet);
     let (now, mut flags) = (clock::now(), packet.nat_flags);
     let lifetime = now + ct::advance(skb, &mut flags, packet, false, false);
-    packet.nat = NatEntry { to: packet.flow.reversed(0), lifetime, backend_id, flags, reply: 1, pad: 0 };
+    (packet.nat.lifetime, packet.nat.backend_id, packet.nat.flags) = (lifetime, backend_id, flags);
     if ct::awaits_copy(packet) || !(0..TRIES).any(|tried| claim(packet, now, tried >= TRIES / 2)) {
         return false;
     }
-    (packet.nat.to, packet.nat.reply, packet.nat_flags) = (packet.target, 0, packet.nat.flags);
+    packet.nat.to = packet.target;
+    (packet.nat.reply, packet.nat_flags) = (0, packet.nat.flags);
     subprogram!(store_nat4, store_nat6, store(skb, packet)) != 0
+}
+
+/// Not inlined, because the caller needs its stack.
+#[inline(never)]
+fn prepare_reply<F: FamilyMaps>(packet: &mut Packet<F>) {
+    (packet.nat.to, packet.nat.reply, packet.nat.pad) = (packet.flow.reversed(0), 1, 0);
 }
 
 /// Stores [`Packet::nat`]. If another CPU has just done so for the flow's second packet, that entry counts.
@@ -198,7 +209,7 @@ fn claim<F: FamilyMaps>(packet: &mut Packet<F>, now: u32, takes_closed: bool) ->
     let port = if packet.proto == F::ICMP { &mut packet.target.dport } else { &mut packet.target.sport };
     *port = source_port::random();
     // The backend's node would not know the client's own port.
-    packet.nat.flags &= !CtFlags::DIRECT_RETURN;
+    packet.nat.flags &= !(CtFlags::DIRECT_RETURN | CtFlags::MOVED);
     false
 }
 

@@ -2,6 +2,7 @@
 //! Everything else is the host's business.
 
 use crate::{
+    announce, bridge,
     drop_packet::drop_packet,
     dsr,
     event::TraceContext,
@@ -9,11 +10,12 @@ use crate::{
     fault::{Fault, fault},
     globals::{HOST_FIREWALL, NATIVE_ROUTING},
     hook::hook,
-    host_firewall, nat,
+    host_firewall, host_services, nat,
     outside_lb::{self, Arrival},
+    packet::Icmp,
     parse::{self, Parse},
     rewrite::Rewrite,
-    skb::{ACT_NEXT, Skb},
+    skb::{ACT_NEXT, ACT_REDIRECT, Skb},
 };
 use aya_ebpf::helpers::generated::bpf_redirect;
 use ebpf_abi::{CtScope, Direction, ServiceScope, SourceFile};
@@ -22,9 +24,12 @@ const FILE: SourceFile = SourceFile::NetdevIn;
 
 hook!(netdev_in, Ingress, Direction::INGRESS, other, answer by bpf_redirect);
 
-/// The stack removes any number of priority tags, and would find a packet behind them that the firewall has not seen.
 #[inline(always)]
 fn other(skb: Skb, ethertype: u16) -> i32 {
+    if ethertype == announce::ETHERTYPE_ARP && announce::is_on() {
+        return announce::answer_arp(skb.0);
+    }
+    // The stack removes any number of priority tags, and would find a packet behind them that the firewall has not seen.
     if HOST_FIREWALL.load() != 0 && matches!(ethertype, 0x8100 | 0x88a8) && !skb.is_of_vlan() {
         return drop_packet(skb, &TraceContext::new(Direction::INGRESS, false), fault!(UNSUPPORTED_L2));
     }
@@ -33,18 +38,32 @@ fn other(skb: Skb, ethertype: u16) -> i32 {
 
 #[inline(always)]
 fn walk<F: Parse + Rewrite>(skb: Skb, trace: &mut TraceContext) -> Result<i32, Fault> {
+    if bridge::is_back(skb) {
+        return Ok(ACT_NEXT);
+    }
     let Some(packet) = parse::at_uplink::<F>(skb, ATTACHED)? else { return Ok(ACT_NEXT) };
     trace.src_identity = F::world();
-    if nat::applies(packet) {
+    if F::V6 && announce::is_on() && packet.icmp_type == announce::SOLICITATION {
+        // The host firewall lets all of these pass.
+        return Ok(announce::answer_solicitation(skb.0));
+    }
+    let may_translate = nat::applies(packet);
+    if may_translate {
         if NATIVE_ROUTING.load() != 0 {
-            dsr::accept(skb, packet);
+            dsr::arrive(skb, packet)?;
         }
         packet.set_service(ServiceScope::OUTSIDE);
         if !nat::translate(skb, packet, CtScope::IN)? {
-            outside_lb::begin(skb, packet, Arrival::Uplink)?;
+            if packet.icmp == Icmp::Error {
+                dsr::pass_on_error(skb, packet)?;
+            } else if outside_lb::begin(skb, packet, Arrival::Uplink)? {
+                return host_services::back_to_stack(skb);
+            }
         }
-        dsr::name_frontend(skb, packet)?;
+        if dsr::forward(skb, packet)? {
+            return Ok(ACT_REDIRECT);
+        }
     }
     host_firewall::ingress(skb, packet, host_firewall::BY_ADDRESS)?;
-    Ok(ACT_NEXT)
+    Ok(if may_translate { bridge::pass(skb, packet) } else { ACT_NEXT })
 }

@@ -7,17 +7,20 @@ use crate::{
     event::TraceContext,
     family::Family,
     fault::{Fault, fault},
-    globals::{EGRESS_GATEWAY, NATIVE_ROUTING},
+    from_host,
+    globals::{EGRESS_GATEWAY, HOST_FIREWALL, NATIVE_ROUTING},
     hook::{hook, next},
     host_firewall, host_services, ipcache,
-    maps::{NO_MASQUERADE, UPLINKS},
+    maps::NO_MASQUERADE,
     nat,
     packet::Packet,
     parse::{self, Parse},
     proxy, ranges,
     rewrite::Rewrite,
-    skb::{ACT_NEXT, Skb},
-    source_port,
+    routing_loop,
+    skb::{ACT_NEXT, ACT_REDIRECT, Skb},
+    source_address, source_port, source_rules,
+    subprogram::subprogram,
 };
 use aya_ebpf::helpers::generated::{bpf_redirect, bpf_redirect_neigh};
 use ebpf_abi::{CtScope, Direction, EgressEntry, SourceFile, is_remote_node, is_world};
@@ -40,45 +43,94 @@ fn walk<F: Parse + Rewrite>(skb: Skb, trace: &mut TraceContext) -> Result<i32, F
         return as_gateway(skb, packet, &gateway);
     }
     if EGRESS_GATEWAY.load() != 0 && proxy::is_sender(skb) && is_diverted(skb, packet)? {
-        return Ok(encap::redirect());
+        return into_tunnel(skb);
     }
-    if nat::translate(skb, packet, CtScope::OUT)? {
-        return if host_services::is_alias::<F>(packet.saddr()) {
-            host_services::back_to_stack(skb)
-        } else {
-            Ok(ACT_NEXT)
-        };
-    }
-    if let Some(service) = host_services::find(skb, packet) {
-        return host_services::begin(skb, packet, &service);
-    }
-    // SAFETY: the value is read at once.
-    let Some(uplink) = (unsafe { UPLINKS.get(skb.ifindex()) }) else { return Ok(ACT_NEXT) };
-    let needs_entry = if F::equal(packet.saddr(), F::of_uplink(uplink)) {
-        // The host's own flows compete for the same ports.
-        packet.is_echo_request() || (packet.has_ports() && u16::from_be(packet.sport) >= source_port::LOWEST)
-    } else {
-        nat::is_balanced_here(packet) || host_services::is_translated(skb, packet) || is_masqueraded(packet, trace)
-    };
-    if needs_entry {
-        if F::is_none(&F::of_uplink(uplink)) {
-            return Err(fault!(NAT_NO_MAPPING));
+    if !nat::knows(skb, packet, CtScope::OUT) {
+        if let Some(service) = host_services::find(skb, packet) {
+            return host_services::begin(skb, packet, &service);
         }
-        nat::begin_from(skb, packet, F::of_uplink(uplink))?;
+        if !needs_entry(skb, packet, trace)? {
+            return if routing_loop::begins(skb, packet) { Err(fault!(NO_BACKEND)) } else { Ok(ACT_NEXT) };
+        }
+        nat::begin_from_node(skb, packet)?;
     }
-    Ok(ACT_NEXT)
+    if tunnels_to_firewalls() && subprogram!(to_firewall4, to_firewall6, set_tunnel_key(skb, packet)) != 0 {
+        nat::apply(skb, packet)?;
+        return into_tunnel(skb);
+    }
+    if source_rules::apply(skb, packet, 0) == source_rules::REDIRECTED {
+        return Ok(ACT_REDIRECT);
+    }
+    nat::apply(skb, packet)?;
+    if host_services::is_alias::<F>(packet.saddr()) { host_services::back_to_stack(skb) } else { Ok(ACT_NEXT) }
+}
+
+/// Decides on a new flow, and sets the source of [`Packet::target`].
+#[inline(always)]
+fn needs_entry<F: Parse>(skb: Skb, packet: &mut Packet<F>, trace: &mut TraceContext) -> Result<bool, Fault> {
+    if F::in_pod_cidr(&packet.saddr()) != Some(true) && ipcache::is_of_host::<F>(&packet.saddr()) {
+        // The host's own flows compete for the same ports.
+        return Ok(
+            packet.is_echo_request() || (packet.has_ports() && u16::from_be(packet.sport) >= source_port::LOWEST)
+        );
+    }
+    if nat::is_balanced_here(packet) {
+        if tunnels_to_firewalls() && tunnel_to_node(packet) != 0 {
+            packet.target.saddr = F::router();
+            return Ok(true);
+        }
+    } else if !host_services::is_translated(skb, packet) && !is_masqueraded(packet, trace) {
+        return Ok(false);
+    }
+    if source_address::choose(skb, packet) { Ok(true) } else { Err(fault!(NAT_NO_MAPPING)) }
 }
 
 #[inline(always)]
 fn as_gateway<F: Parse + Rewrite>(skb: Skb, packet: &mut Packet<F>, gateway: &EgressEntry) -> Result<i32, Fault> {
-    if gateway.ifindex != 0 && gateway.ifindex != skb.ifindex() {
-        // SAFETY: without a next hop the helper looks for one. This program runs again at that device.
-        return Ok(unsafe { bpf_redirect_neigh(gateway.ifindex, core::ptr::null_mut(), 0, 0) } as i32);
+    if !nat::knows(skb, packet, CtScope::OUT) {
+        packet.target.saddr = F::narrow(gateway.addr);
+        nat::begin_from_node(skb, packet)?;
     }
-    if !nat::translate(skb, packet, CtScope::OUT)? {
-        nat::begin_from(skb, packet, F::narrow(gateway.addr))?;
+    match source_rules::apply(skb, packet, gateway.ifindex) {
+        source_rules::REDIRECTED => Ok(ACT_REDIRECT),
+        source_rules::NONE if gateway.ifindex != 0 && gateway.ifindex != skb.ifindex() => {
+            if !skb.frame() {
+                return Err(fault!(WRITE_ERROR));
+            }
+            // SAFETY: without a next hop the helper looks for one. This program runs again at that device.
+            Ok(unsafe { bpf_redirect_neigh(gateway.ifindex, core::ptr::null_mut(), 0, 0) } as i32)
+        }
+        _ => nat::apply(skb, packet).map(|()| ACT_NEXT),
     }
-    Ok(ACT_NEXT)
+}
+
+/// Whether flows to a backend on another node's network take the tunnel. That node's firewall would otherwise see this node
+/// in place of the client.
+#[inline(always)]
+fn tunnels_to_firewalls() -> bool {
+    HOST_FIREWALL.load() != 0 && NATIVE_ROUTING.load() == 0
+}
+
+/// The tunnel endpoint of the node that has the destination; 0 for none.
+#[inline(never)]
+fn tunnel_to_node<F: Parse>(packet: &Packet<F>) -> u32 {
+    let node = ipcache::resolve::<F>(&packet.daddr());
+    if is_remote_node(node.identity) { node.tunnel } else { 0 }
+}
+
+/// Returns whether the flow is one of those, and has the tunnel key with its client's identity.
+#[inline(always)]
+fn set_tunnel_key<F: Parse>(skb: Skb, packet: &mut Packet<F>) -> bool {
+    if !F::equal(packet.target.saddr, F::router()) || F::equal(packet.flow.saddr, F::router()) {
+        return false;
+    }
+    let tunnel = tunnel_to_node(packet);
+    tunnel != 0 && encap::set_tunnel(skb, tunnel, from_host::identity(skb, packet))
+}
+
+#[inline(always)]
+fn into_tunnel(skb: Skb) -> Result<i32, Fault> {
+    if skb.frame() { Ok(encap::redirect()) } else { Err(fault!(WRITE_ERROR)) }
 }
 
 /// A query that the DNS proxy forwards takes the pod's egress gateway, as the pod's own packets do in `lxc_in`.

@@ -4,7 +4,7 @@ use crate::{
     dsr,
     fault::{Fault, fault},
     globals::{REJECT, TUNNEL_PORT},
-    lb,
+    host_services, lb,
     maps::SOURCE_RANGES,
     nat,
     packet::{Packet, UDP},
@@ -14,7 +14,7 @@ use crate::{
     select,
     skb::Skb,
 };
-use ebpf_abi::{CtFlags, ServiceFlags, SourceFile};
+use ebpf_abi::{ServiceFlags, SourceFile};
 
 const FILE: SourceFile = SourceFile::OutsideLb;
 
@@ -26,10 +26,10 @@ pub enum Arrival {
     Tunnel,
 }
 
-/// Gives a new flow a backend, if it is for the frontend [`Packet::service`].
+/// Gives a new flow a backend, if it is for the frontend [`Packet::service`]. Returns whether the client is this node.
 #[inline(always)]
-pub fn begin<F: Parse + Rewrite>(skb: Skb, packet: &mut Packet<F>, arrival: Arrival) -> Result<(), Fault> {
-    let Some(service) = lb::frontend(packet) else { return Ok(()) };
+pub fn begin<F: Parse + Rewrite>(skb: Skb, packet: &mut Packet<F>, arrival: Arrival) -> Result<bool, Fault> {
+    let Some(service) = lb::frontend(packet) else { return Ok(false) };
     if service.flags & ServiceFlags::SOURCE_RANGES != 0
         && !ranges::contain::<F>(&SOURCE_RANGES, service.rev_nat, packet.saddr())
     {
@@ -40,7 +40,7 @@ pub fn begin<F: Parse + Rewrite>(skb: Skb, packet: &mut Packet<F>, arrival: Arri
         let has_some_elsewhere = service.flags & ServiceFlags::BACKENDS_ELSEWHERE != 0;
         if arrival == Arrival::Tunnel && !has_some_elsewhere && REJECT.load() != 0 {
             // An answer of ours would need a tunnel key. The stack refuses it as at any closed port.
-            return Ok(());
+            return Ok(false);
         }
         return Err(if has_some_elsewhere { fault!(NO_BACKEND) } else { fault!(NO_BACKEND).refused(&REJECT) });
     }
@@ -54,8 +54,10 @@ pub fn begin<F: Parse + Rewrite>(skb: Skb, packet: &mut Packet<F>, arrival: Arri
     if packet.proto == UDP && packet.target.dport == TUNNEL_PORT.load().to_be() {
         return Err(fault!(ENCAP_PROHIBITED));
     }
-    if arrival == Arrival::Uplink && service.flags & ServiceFlags::DIRECT_RETURN != 0 && dsr::is_possible(packet) {
-        packet.nat_flags = CtFlags::DIRECT_RETURN;
+    let is_own = arrival == Arrival::Uplink && host_services::has_come_back(packet, &service);
+    if arrival == Arrival::Uplink && service.flags & ServiceFlags::DIRECT_RETURN != 0 {
+        packet.nat_flags = dsr::flags_for(packet);
     }
-    nat::begin(skb, packet, id)
+    nat::begin(skb, packet, id)?;
+    nat::apply(skb, packet).map(|()| is_own)
 }

@@ -16,9 +16,7 @@ use crate::{
     rewrite::Rewrite,
     skb::{ACT_OK, Skb},
 };
-use ebpf_abi::{
-    CtFlags, CtScope, Direction, FORWARDED, ServiceScope, SourceFile, TracePoint, is_world, reserved,
-};
+use ebpf_abi::{CtFlags, CtScope, Direction, FORWARDED, ServiceScope, SourceFile, TracePoint, is_world, reserved};
 
 const FILE: SourceFile = SourceFile::OverlayIn;
 
@@ -41,7 +39,10 @@ fn walk<F: Parse + Rewrite>(skb: Skb, trace: &mut TraceContext) -> Result<i32, F
     if let Some(endpoint) = Row::of_address::<F>(packet.daddr()) {
         // The frame has a MAC address of the sender's node, and with Linux 5.10 the pod would drop it.
         skb.set_to_host();
-        dsr::accept(skb, packet);
+        if is_world(identity) && dsr::arrive(skb, packet)? {
+            // Replies leave through the stack, whose firewall must see both directions. The address tells the identity there.
+            return Ok(ACT_OK);
+        }
         return deliver::local(skb, trace, packet, endpoint, identity, CtFlags::FROM_TUNNEL, clock::now());
     }
     // Not a pod: the address belongs to the node, lies behind it as an egress gateway, or is nobody's.

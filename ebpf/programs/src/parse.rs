@@ -1,14 +1,14 @@
 //! Parses headers into a `Packet`.
 
 use crate::{
-    family::{DESTINATION_OPTIONS, ETH, Family, Header4, Header6, V4, V6},
+    family::{DESTINATION_OPTIONS, Family, Header4, Header6, V4, V6},
     family_maps::FamilyMaps,
     fault::{Fault, fault},
     fragment,
     globals::HOST_FIREWALL,
     nat,
     packet::{Fragment, ICMP_HEADER, Icmp, Packet, SCTP, TCP, UDP, UNKNOWN},
-    skb::{Attached, Skb},
+    skb::{Attached, Skb, l3},
     subprogram::subprogram,
 };
 use ebpf_abi::{CtKey, SourceFile};
@@ -47,7 +47,7 @@ impl Parse for V4 {
             packet.fragment = if header.fragment & OFFSET4.to_be() == 0 { Fragment::First } else { Fragment::Later };
             packet.fragment_id = u16::from_be(header.id).into();
         }
-        finish(skb, packet, header.proto, ETH + ihl, attached)?;
+        finish(skb, packet, header.proto, l3() + ihl, attached)?;
         Ok(packet)
     }
 
@@ -67,7 +67,7 @@ impl Parse for V6 {
             return Err(fault!(INVALID_PACKET));
         }
         let mut next = header.next;
-        let mut offset = ETH + 40;
+        let mut offset = l3() + 40;
         for _ in 0..EXTENSIONS {
             let unit = match next {
                 HOP_BY_HOP | ROUTING | DESTINATION_OPTIONS => 3,
@@ -156,7 +156,7 @@ fn place<F: FamilyMaps>() -> Option<&'static mut Packet<F>> {
 #[inline(always)]
 fn begin<F: FamilyMaps>(skb: Skb) -> Result<&'static mut Packet<F>, Fault> {
     let Some(packet) = place::<F>() else { return Err(fault!(INVALID_PACKET)) };
-    if !skb.load_words(ETH, &mut packet.header) {
+    if !skb.load_words(l3(), &mut packet.header) {
         return Err(fault!(INVALID_PACKET));
     }
     (packet.dirty, packet.fragment) = (false, Fragment::Whole);

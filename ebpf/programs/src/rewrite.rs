@@ -3,11 +3,11 @@
 
 use crate::{
     checksum,
-    family::{ETH, Family, Header4, Header6, V4, V6},
+    family::{Family, Header4, Header6, V4, V6},
     fault::{Fault, fault},
     packet::{Fragment, ICMP_HEADER, Icmp, Packet, SCTP, UDP},
     sctp::sctp_change_ports,
-    skb::Skb,
+    skb::{Skb, l3},
     subprogram::subprogram,
 };
 use aya_ebpf::bindings::{BPF_F_MARK_MANGLED_0, BPF_F_PSEUDO_HDR};
@@ -60,7 +60,7 @@ pub fn side<F: Rewrite>(skb: Skb, packet: &mut Packet<F>, side: Side, addr: &F::
         }
     } else if old != port && packet.proto == SCTP {
         let change = u32::from(old ^ port) << if side == Side::Source { 0 } else { 16 };
-        let len = F::total_len(&packet.header) + ETH - packet.l4;
+        let len = F::total_len(&packet.header) + l3() - packet.l4;
         // A fragment does not tell the length of its datagram.
         if packet.fragment != Fragment::Whole || sctp_change_ports(skb.0, packet.l4, len, change) == 0 {
             return Err(fault!(CSUM_L4));
@@ -129,7 +129,7 @@ fn side_to_target<F: Rewrite>(skb: Skb, packet: &mut Packet<F>, which: Side) -> 
 /// Writes a changed header back. For packets that keep their L2 header.
 #[inline(always)]
 pub fn flush<F: Family>(skb: Skb, packet: &Packet<F>) -> Result<(), Fault> {
-    if packet.dirty && !skb.store_near(ETH, &packet.header) {
+    if packet.dirty && !skb.store_near(l3(), &packet.header) {
         return Err(fault!(WRITE_ERROR));
     }
     Ok(())

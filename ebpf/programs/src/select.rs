@@ -34,7 +34,7 @@ pub fn backend<F: FamilyMaps>(
     client: &F::Addr,
     draw: u32,
 ) -> u32 {
-    let Some(drawn) = by_maglev(service, draw).or_else(|| by_slot::<F>(key, service, draw)) else { return 0 };
+    let Some(drawn) = by_draw::<F>(key, service, draw) else { return 0 };
     let Some(secs) = service.affinity_secs() else { return drawn };
     let client = AffinityKey { client: F::widen(*client), rev_nat: service.rev_nat, pad: 0 };
     let now = clock::now();
@@ -50,6 +50,12 @@ pub fn backend<F: FamilyMaps>(
     // If this fails, the connection is served all the same.
     let _ = AFFINITY.insert(&client, &AffinityEntry { backend_id: drawn, last_used: now }, 0);
     drawn
+}
+
+/// The same without session affinity.
+#[inline(always)]
+pub fn by_draw<F: FamilyMaps>(key: &mut ServiceKey<F::Addr>, service: &ServiceEntry, draw: u32) -> Option<u32> {
+    by_maglev(service, draw).or_else(|| by_slot::<F>(key, service, draw))
 }
 
 #[inline(always)]

@@ -1,11 +1,14 @@
 //! The kernel's packet buffer, with checked access to its fields and data.
 
-use crate::globals::MARKS_IDENTITY;
+use crate::{
+    family::ETH,
+    globals::{LINK_HEADER, MARKS_IDENTITY},
+};
 use aya_ebpf::{
     bindings::{__sk_buff, BPF_F_RECOMPUTE_CSUM},
     helpers::generated::{
-        bpf_csum_update, bpf_l4_csum_replace, bpf_skb_adjust_room, bpf_skb_change_tail, bpf_skb_change_type,
-        bpf_skb_load_bytes, bpf_skb_pull_data, bpf_skb_store_bytes,
+        bpf_csum_update, bpf_l4_csum_replace, bpf_skb_adjust_room, bpf_skb_change_head, bpf_skb_change_tail,
+        bpf_skb_change_type, bpf_skb_load_bytes, bpf_skb_pull_data, bpf_skb_store_bytes,
     },
 };
 use core::{
@@ -22,6 +25,12 @@ pub const ACT_SHOT: i32 = 2;
 pub const ACT_REDIRECT: i32 = 7;
 /// The device's next program decides. Without one, the packet passes.
 pub const ACT_NEXT: i32 = -1;
+
+/// The offset of the IP header.
+#[inline(always)]
+pub fn l3() -> u32 {
+    LINK_HEADER.load()
+}
 
 /// The side of its device at which a program runs.
 #[derive(Clone, Copy)]
@@ -73,6 +82,19 @@ impl Skb {
     #[inline(always)]
     pub fn marked_identity(self) -> Option<u32> {
         if MARKS_IDENTITY.load() != 0 { Mark(self.mark()).to_identity() } else { None }
+    }
+
+    /// A number that stays with the packet while it is redirected. The stack overwrites it.
+    #[inline(always)]
+    pub fn note(self) -> u32 {
+        // SAFETY: as for the fields.
+        unsafe { read_volatile(&raw const (*self.0).cb[4]) }
+    }
+
+    #[inline(always)]
+    pub fn set_note(self, note: u32) {
+        // SAFETY: as for the mark.
+        unsafe { write_volatile(&raw mut (*self.0).cb[4], note) }
     }
 
     /// Before Linux 5.17 a veth records its queue, and then all pods share one transmit queue of the network card.
@@ -214,6 +236,14 @@ impl Skb {
     pub fn insert_after_ip_header(self, len: u32) -> bool {
         // SAFETY: the helper checks the length; 0 is BPF_ADJ_ROOM_NET.
         unsafe { bpf_skb_adjust_room(self.0, len as i32, 0, 0) == 0 }
+    }
+
+    /// Gives the packet an Ethernet header if it has none, as other devices need it. Call it last: all offsets change.
+    #[inline(always)]
+    pub fn frame(self) -> bool {
+        // SAFETY: the helper checks the length, and fills the room with zeros.
+        l3() != 0
+            || (unsafe { bpf_skb_change_head(self.0, ETH, 0) } == 0 && self.store(ETH - 2, &(self.protocol() as u16)))
     }
 
     /// Cuts or extends the frame at its end.

@@ -1,6 +1,6 @@
 //! Converts addresses between Rust's types and those of the eBPF maps and of netlink.
 
-use ebpf_abi::{Addr4, Addr6, Listed, LpmKey, Plain};
+use ebpf_abi::{Addr4, Addr6, AtDevice, Listed, LpmKey, Plain};
 use ipnet::IpNet;
 use std::net::{IpAddr, Ipv4Addr, Ipv6Addr};
 
@@ -52,6 +52,10 @@ pub(crate) fn host_bits(range: model::Prefix) -> u32 {
 pub(crate) fn range_key(rev_nat: u16, range: model::Prefix) -> Vec<u8> {
     let addr = Listed { rev_nat, v6: u16::from(!range.is_ipv4()), addr: widen(range.addr()) };
     LpmKey { prefix_len: Listed::BITS - host_bits(range), addr }.as_bytes().to_vec()
+}
+
+pub(crate) fn at_device(ifindex: u32, ip: IpAddr) -> AtDevice {
+    AtDevice { ifindex, v6: u32::from(ip.is_ipv6()), addr: widen(ip) }
 }
 
 /// An address of either family, as the maps of that family hold it.

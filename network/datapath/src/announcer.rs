@@ -1,46 +1,60 @@
-//! Answers ARP requests and neighbour solicitations for addresses that the host does not have.
+//! Makes the node answer ARP requests and neighbour solicitations for addresses that it does not have.
 //!
-//! A process does this and no eBPF program, so that a node falls silent when its agent can no longer hold the addresses.
+//! The programs at its devices answer, but only for the time that the agent last gave them. So they go on during a restart,
+//! and fall silent when another node may have taken the addresses over.
 
 mod frames;
 
-use crate::sys;
+use crate::{
+    Error, MapId, addr, conntrack,
+    kernel::{KernelError, Pinned},
+    load, plan,
+};
+use ebpf_abi::{ConfigCell, Plain};
 use nix::{
     net::if_::InterfaceFlags,
-    sys::socket::{LinkAddr, bind},
+    sys::socket::{LinkAddr, MsgFlags, sendto},
 };
-use socket2::{Domain, SockFilter, Socket, Type};
+use socket2::{Domain, Socket, Type};
 use std::{
-    collections::{BTreeMap, BTreeSet},
-    io::{self, Read},
+    collections::{BTreeMap, HashMap, HashSet},
+    io,
     net::{IpAddr, Ipv6Addr},
     os::fd::AsRawFd,
+    path::{Path, PathBuf},
+    time::Duration,
 };
-use tokio::io::{Interest, unix::AsyncFd};
 
-/// Classic BPF that takes only ICMPv6 of type 135, so that other traffic is not copied to us.
-const SOLICITATIONS: [SockFilter; 6] = [
-    SockFilter::new(0x30, 0, 0, 20),
-    SockFilter::new(0x15, 0, 3, 58),
-    SockFilter::new(0x30, 0, 0, 54),
-    SockFilter::new(0x15, 0, 1, 135),
-    SockFilter::new(0x06, 0, 0, 128),
-    SockFilter::new(0x06, 0, 0, 0),
-];
-
-/// A device with a carrier.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub struct Device(LinkAddr);
-
-/// Speaks for addresses at one device, until it is dropped.
-pub struct Announcer {
-    device: Device,
+/// An Ethernet device with a carrier.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
+pub struct Device {
+    index: u32,
     mac: [u8; 6],
-    arp: AsyncFd<Socket>,
-    ndp: AsyncFd<Socket>,
-    /// An IPv6 address has a socket that holds its multicast group.
-    addresses: BTreeMap<IpAddr, Option<Socket>>,
+    link: LinkAddr,
 }
+
+/// Speaks for addresses. Dropping it changes nothing but the membership in multicast groups.
+pub struct Announcer {
+    kernel: Pinned,
+    /// It only sends.
+    socket: Socket,
+    /// Whether the map has the keys of `announced` and no others.
+    is_written: bool,
+    /// An IPv6 address has a socket that holds its multicast group.
+    announced: HashMap<(Device, IpAddr), Option<Socket>>,
+}
+
+/// Why addresses are not announced.
+#[derive(Debug, thiserror::Error)]
+pub enum AnnounceError {
+    #[error(transparent)]
+    Map(#[from] KernelError),
+    #[error("tell the neighbours of {0}")]
+    Send(IpAddr, #[source] io::Error),
+}
+
+/// The time for which the programs answer.
+pub struct Term(PathBuf);
 
 impl Device {
     /// All of them, by name.
@@ -48,73 +62,76 @@ impl Device {
     /// # Errors
     /// The kernel's refusal.
     pub fn all() -> io::Result<BTreeMap<String, Self>> {
+        let of = |link: LinkAddr| {
+            let mac = link.addr().filter(|_| link.hatype() == libc::ARPHRD_ETHER)?;
+            Some(Self { index: link.ifindex() as u32, mac, link })
+        };
         let running = nix::ifaddrs::getifaddrs()?.filter(|found| found.flags.contains(InterfaceFlags::IFF_RUNNING));
-        Ok(running.filter_map(|found| Some((found.interface_name, Self(*found.address?.as_link_addr()?)))).collect())
+        Ok(running.filter_map(|found| Some((found.interface_name, of(*found.address?.as_link_addr()?)?))).collect())
+    }
+
+    /// Tells the neighbours, so that they forget an earlier node.
+    fn claim(self, socket: &Socket, ip: IpAddr) -> io::Result<Option<Socket>> {
+        let group = if let IpAddr::V6(ip) = ip { Some(self.join_group(ip)?) } else { None };
+        sendto(socket.as_raw_fd(), &frames::announcement(self.mac, ip), &self.link, MsgFlags::empty())?;
+        Ok(group)
+    }
+
+    /// Switches and network cards deliver solicitations only to members of the address's group.
+    fn join_group(self, ip: Ipv6Addr) -> io::Result<Socket> {
+        let group = Ipv6Addr::new(0xff02, 0, 0, 0, 0, 1, 0xff00 | ip.segments()[6], ip.segments()[7]);
+        let socket = Socket::new(Domain::IPV6, Type::DGRAM, None)?;
+        socket.join_multicast_v6(&group, self.index)?;
+        Ok(socket)
     }
 }
 
 impl Announcer {
     /// # Errors
     /// The kernel's refusal, such as without `CAP_NET_RAW`.
-    pub fn open(device: Device) -> io::Result<Self> {
-        let open = |ethertype: [u8; 2]| {
-            let protocol = i32::from(u16::from_ne_bytes(ethertype)).into();
-            let socket = Socket::new(Domain::PACKET, Type::RAW.nonblocking(), Some(protocol))?;
-            bind(socket.as_raw_fd(), &device.0)?;
-            sys::readable(socket)
-        };
-        let (arp, ndp) = (open(frames::ARP)?, open(frames::IPV6)?);
-        ndp.get_ref().attach_filter(&SOLICITATIONS)?;
-        Ok(Self { device, mac: device.0.addr().unwrap_or_default(), arp, ndp, addresses: BTreeMap::new() })
+    pub fn open(bpf_root: &Path) -> io::Result<Self> {
+        let socket = Socket::new(Domain::PACKET, Type::RAW.nonblocking(), None)?;
+        Ok(Self { kernel: Pinned::new(bpf_root), is_written: false, announced: HashMap::new(), socket })
     }
 
-    #[must_use]
-    pub fn device(&self) -> Device {
-        self.device
-    }
-
-    /// Speaks for these addresses from now on. Neighbours are told of the new ones, so that they forget an earlier node.
+    /// Speaks for these addresses from now on.
     ///
     /// # Errors
     /// The kernel's refusal; the next call goes on.
-    pub fn set(&mut self, addresses: &BTreeSet<IpAddr>) -> io::Result<()> {
-        self.addresses.retain(|ip, _| addresses.contains(ip));
-        for ip in addresses {
-            if !self.addresses.contains_key(ip) {
-                let group = if let IpAddr::V6(ip) = ip { Some(self.join_group(*ip)?) } else { None };
-                self.socket(*ip).send(&frames::announcement(self.mac, *ip))?;
-                self.addresses.insert(*ip, group);
+    pub fn set(&mut self, wanted: &HashSet<(Device, IpAddr)>) -> Result<(), AnnounceError> {
+        if !self.is_written || self.announced.keys().copied().collect::<HashSet<_>>() != *wanted {
+            let row = |(device, ip): &(Device, IpAddr)| {
+                (addr::at_device(device.index, *ip).as_bytes().to_vec(), [&device.mac[..], &[0; 2]].concat())
+            };
+            self.is_written = false;
+            plan::replace(&mut self.kernel, MapId::Announced, &wanted.iter().map(row).collect())?;
+            self.is_written = true;
+        }
+        self.announced.retain(|place, _| wanted.contains(place));
+        for (device, ip) in wanted {
+            if !self.announced.contains_key(&(*device, *ip)) {
+                let group = device.claim(&self.socket, *ip).map_err(|source| AnnounceError::Send(*ip, source))?;
+                self.announced.insert((*device, *ip), group);
             }
         }
         Ok(())
     }
+}
 
-    /// Answers until the future is dropped.
-    pub async fn serve(&self) {
-        tokio::join!(self.answer(&self.arp), self.answer(&self.ndp));
+impl Term {
+    #[must_use]
+    pub fn new(bpf_root: &Path) -> Self {
+        Self(bpf_root.to_owned())
     }
 
-    async fn answer(&self, socket: &AsyncFd<Socket>) {
-        let mut frame = [0; 128];
-        loop {
-            // A device that goes down is reported once. A neighbour asks again if it gets no answer.
-            let len = socket.async_io(Interest::READABLE, |mut socket| socket.read(&mut frame)).await.unwrap_or(0);
-            if let Some(answer) = frames::answer(&frame[..len], self.mac, |ip| self.addresses.contains_key(&ip)) {
-                let _ = socket.get_ref().send(&answer);
-            }
-            tokio::task::yield_now().await;
-        }
-    }
-
-    fn socket(&self, ip: IpAddr) -> &Socket {
-        if ip.is_ipv4() { self.arp.get_ref() } else { self.ndp.get_ref() }
-    }
-
-    /// Switches and network cards deliver solicitations only to members of the address's group.
-    fn join_group(&self, ip: Ipv6Addr) -> io::Result<Socket> {
-        let group = Ipv6Addr::new(0xff02, 0, 0, 0, 0, 1, 0xff00 | ip.segments()[6], ip.segments()[7]);
-        let socket = Socket::new(Domain::IPV6, Type::DGRAM, None)?;
-        socket.join_multicast_v6(&group, self.device.0.ifindex() as u32)?;
-        Ok(socket)
+    /// Lets the programs answer for this time from now on.
+    ///
+    /// # Errors
+    /// The kernel's refusal.
+    pub fn extend(&self, time: Duration) -> Result<(), Error> {
+        let now = conntrack::now().map_err(Error::Clock)?;
+        // The present tick may be nearly over.
+        let until = now.tick + 1 + ebpf_abi::ticks(time.as_secs(), now.hz);
+        load::set_cell(&self.0, ConfigCell::AnnouncesUntil, until.into())
     }
 }

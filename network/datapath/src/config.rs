@@ -69,6 +69,8 @@ pub struct Config {
     pub acceleration: Acceleration,
     pub egress_gateway: bool,
     pub host_firewall: bool,
+    /// `--enable-l2-announcements`.
+    pub announces: bool,
 }
 
 /// Whether the node's devices get the XDP program.
@@ -179,6 +181,7 @@ impl Config {
             acceleration: Acceleration::Disabled,
             egress_gateway: false,
             host_firewall: false,
+            announces: false,
         }
     }
 

@@ -5,7 +5,7 @@ use crate::{
     addr::{Address, ip4, ip6},
 };
 use ebpf_abi::{
-    Addr4, Addr6, AffinityEntry, AffinityKey, AffinityMatch, Backend, BackendState, CtEntry, CtKey, CtScope,
+    Addr4, Addr6, AffinityEntry, AffinityKey, AffinityMatch, AtDevice, Backend, BackendState, CtEntry, CtKey, CtScope,
     EgressEntry, EgressKey, Endpoint, EndpointFlags, FragmentEntry, FragmentKey, IpcacheEntry, Listed, LpmKey,
     MaglevKey, MaglevPart, NatEntry, Plain, PolicyEntry, PolicyLpmKey, ReverseNat, ServiceEntry, ServiceKey,
     ServiceScope, SocketKey, Uplink,
@@ -43,7 +43,12 @@ pub(crate) fn row(map: MapId, key: &[u8], value: Option<&[u8]>) -> (String, Stri
         }
         MapId::AffinityMatch => AffinityMatch::from_bytes(key)
             .map(|key| format!("revnat={} backend={}{}", key.rev_nat, key.backend_id, scope(key.scope))),
-        MapId::SourceRanges | MapId::NoMasquerade => range(key),
+        MapId::SourceRanges | MapId::NoMasquerade | MapId::SourceRules => range(key),
+        MapId::Sources => LpmKey::<AtDevice>::from_bytes(key).map(|LpmKey { prefix_len, addr: at }| {
+            let bits = (prefix_len + if at.v6 == 0 { 32 } else { 128 }).saturating_sub(AtDevice::BITS);
+            format!("{}/{bits} ifindex={}", either(at.addr), at.ifindex)
+        }),
+        MapId::Announced => AtDevice::from_bytes(key).map(|at| format!("{} ifindex={}", either(at.addr), at.ifindex)),
         MapId::Fragments => FragmentKey::from_bytes(key)
             .map(|key| format!("{} {} -> {} id={}", protocol(key.proto), either(key.saddr), either(key.daddr), key.id)),
         MapId::Sockets => {
@@ -118,7 +123,9 @@ fn value_of(map: MapId, value: &[u8]) -> Option<String> {
         MapId::Nat4 | MapId::NatAny4 => ends(NatEntry::<Addr4>::from_bytes(value)?.to),
         MapId::Nat6 | MapId::NatAny6 => ends(NatEntry::<Addr6>::from_bytes(value)?.to),
         MapId::Affinity => format!("backend={}", AffinityEntry::from_bytes(value)?.backend_id),
-        MapId::AffinityMatch | MapId::SourceRanges | MapId::NoMasquerade => String::new(),
+        MapId::AffinityMatch | MapId::SourceRanges | MapId::NoMasquerade | MapId::SourceRules => String::new(),
+        MapId::Sources => either(Addr6::from_bytes(value)?).to_string(),
+        MapId::Announced => netlink::Mac(*value.first_chunk()?).to_string(),
         MapId::Fragments => match FragmentEntry::from_bytes(value)? {
             FragmentEntry { waiting: 0, sport, dport, .. } => {
                 format!("{} -> {}", u16::from_be(sport), u16::from_be(dport))

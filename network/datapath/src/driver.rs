@@ -1,18 +1,17 @@
 //! The task that runs the reconciler: it has the clock, waits for changes and retries.
 
 use crate::{
-    Datapath, Journal, Reconciler, Status, Tables, conntrack,
+    Datapath, Journal, Reconciler, Status, Tables, flows,
     kernel::Pinned,
-    nat,
     proxy::RoutingRule,
     return_path::{self, ReturnPath},
     routes::Routes,
 };
 use runtime::Backoff;
 use statedb::{Changes, Reader, Writer};
-use std::time::{Duration, Instant};
+use std::time::Duration;
 use tables::{NodeRow, Realized};
-use tokio::sync::watch;
+use tokio::{sync::watch, task::JoinSet};
 
 /// How often everything is compared, to undo changes that others made in the kernel.
 const COMPARE: Duration = Duration::from_secs(300);
@@ -21,12 +20,10 @@ const RETRY: Backoff = Backoff::new(Duration::from_millis(50), Duration::from_se
 /// The first collection of expired flows: soon, because an agent that restarts often would otherwise never collect, but
 /// after the start's own work.
 const FIRST_GC: Duration = Duration::from_secs(5);
-/// The wait after it; adapts within [`GC_BOUNDS`], as Cilium's does.
+/// The wait after it, which then adapts.
 const GC: Duration = Duration::from_secs(300);
-const GC_BOUNDS: (Duration, Duration) = (Duration::from_secs(10), Duration::from_secs(12 * 3600));
-/// Shares of deleted entries below and above which the interval grows and shrinks.
-const GC_CALM: f64 = 0.05;
-const GC_BUSY: f64 = 0.25;
+/// How often the maps of flows are counted. The pause is longer if that would take more than a hundredth of the time.
+const INSPECT: Duration = Duration::from_secs(10);
 
 /// What the driver works with.
 pub struct Inputs {
@@ -36,12 +33,14 @@ pub struct Inputs {
     pub realized: Writer<Realized>,
     /// Where every write is noted.
     pub journal: Journal,
+    /// With egress gateways: the revision of the endpoints whose ways to them are in the kernel. Newer endpoints wait.
+    pub egress: Option<watch::Receiver<u64>>,
 }
 
 /// Runs until the future is dropped; `status` hears of every change. Must be polled on a thread of
 /// the node's network namespace: routes are set in it.
 pub async fn run(inputs: Inputs, status: watch::Sender<Status>) {
-    let Inputs { datapath, tables, nodes, realized, journal } = inputs;
+    let Inputs { datapath, tables, nodes, realized, journal, mut egress } = inputs;
     let mut reconciler = Reconciler::new(datapath.kernel().with_journal(journal), &tables, realized);
     let mut routes = Routes::new(datapath.config(), datapath.devices().host);
     let mut node_changes = nodes.changes();
@@ -50,6 +49,11 @@ pub async fn run(inputs: Inputs, status: watch::Sender<Status>) {
     let mut compare_at = runtime::now() + COMPARE;
     let mut routes_due = true;
     let (mut gc, mut gc_at) = (GC, runtime::now() + FIRST_GC);
+    let (root, mut inspect_at) = (&datapath.config().bpf_root, gc_at);
+    let (mut deletions, mut inspections) = (JoinSet::new(), JoinSet::new());
+    if let Some(egress) = &egress {
+        reconciler.set_egress_revision(*egress.borrow());
+    }
     let mut return_path = ReturnPath::watch();
     let mut proxy_rule = RoutingRule::new(&tables.policy);
     loop {
@@ -58,7 +62,7 @@ pub async fn run(inputs: Inputs, status: watch::Sender<Status>) {
             // Only DNS depends on it, so this must not delay the maps. The next round tries again.
             tracing::error!(%error, source = cause(&error), "cannot add the routing rule for the DNS proxy: queries under DNS rules are lost");
         }
-        match reconciler.round() {
+        match reconciler.round_without_flows() {
             Ok(now) if now.pruned && !attached => match datapath.attach_programs() {
                 Ok(()) => attached = true,
                 Err(error) => {
@@ -70,6 +74,19 @@ pub async fn run(inputs: Inputs, status: watch::Sender<Status>) {
                 tracing::warn!(%error, source = cause(&error), "cannot write eBPF maps; will retry");
                 retry_at = Some(runtime::now() + RETRY.after(failures + 1));
             }
+        }
+        if deletions.is_empty()
+            && let Some(flows) = reconciler.flows_to_delete()
+        {
+            let mut kernel = Pinned::new(root);
+            deletions.spawn(async move {
+                let deleted = tokio::task::spawn_blocking(move || (flows.delete(&mut kernel), flows)).await;
+                let (result, flows) = deleted.unwrap_or_else(|error| std::panic::resume_unwind(error.into_panic()));
+                if result.is_err() {
+                    runtime::sleep(Duration::from_secs(1)).await;
+                }
+                (flows, result)
+            });
         }
         if routes_due {
             match set_routes(&mut routes, &mut node_changes) {
@@ -99,12 +116,23 @@ pub async fn run(inputs: Inputs, status: watch::Sender<Status>) {
             () = proxy_rule.wait(), if retry_at.is_none() => {}
             changed = return_path.changed() => return_path::open_changed(&changed, reconciler.interfaces()),
             () = runtime::sleep_until(Some(retry)) => {}
-            () = runtime::sleep_until(Some(gc_at)) => {
-                let start = Instant::now();
-                let collected = collect(reconciler.kernel());
-                reconciler.note_collection(collected, start.elapsed());
-                gc = collected.map_or(gc, |(collected, _)| next_interval(gc, collected));
-                gc_at = runtime::now() + gc;
+            Some(revision) = changed(&mut egress) => reconciler.set_egress_revision(revision),
+            Some(Ok((flows, result))) = deletions.join_next() => match result {
+                Ok(()) => reconciler.note_deleted(&flows),
+                Err(error) => tracing::warn!(%error, source = cause(&error), "cannot delete the flows of removed pods; will retry"),
+            },
+            () = runtime::sleep_until(Some(inspect_at)), if inspections.is_empty() => {
+                let (mut kernel, is_due) = (Pinned::new(root), runtime::now() >= gc_at);
+                inspections.spawn_blocking(move || flows::inspect(&mut kernel, is_due));
+            }
+            Some(Ok(result)) = inspections.join_next() => {
+                let inspection = result.inspect_err(|error| tracing::warn!(%error, "cannot delete expired flows")).ok();
+                if let Some((collected, _)) = inspection.as_ref().and_then(|done| done.collected) {
+                    gc = flows::next_interval(gc, collected);
+                    gc_at = runtime::now() + gc;
+                }
+                inspect_at = runtime::now() + inspection.as_ref().map_or(INSPECT, |done| INSPECT.max(done.took * 100));
+                reconciler.note_inspection(inspection);
             }
         }
         if runtime::now() >= compare_at {
@@ -116,6 +144,12 @@ pub async fn run(inputs: Inputs, status: watch::Sender<Status>) {
             return_path::open_all(reconciler.interfaces());
         }
     }
+}
+
+async fn changed(revision: &mut Option<watch::Receiver<u64>>) -> Option<u64> {
+    let revision = revision.as_mut()?;
+    revision.changed().await.ok()?;
+    Some(*revision.borrow_and_update())
 }
 
 /// The causes of an error as text.
@@ -133,58 +167,4 @@ fn set_routes(routes: &mut Routes, nodes: &mut Changes<NodeRow>) -> Result<(), c
         tracing::debug!(changed, "routes to pods");
     }
     Ok(())
-}
-
-/// Deletes expired flows; `None`, and a line in the log, when that fails.
-fn collect(kernel: &mut Pinned) -> Option<(conntrack::Collected, nat::NatCollected)> {
-    let result = conntrack::now()
-        .map(|now| nat::collect(kernel, now).and_then(|nat| Ok((conntrack::collect(kernel, now)?, nat))));
-    let (collected, nat) = match result {
-        Ok(Ok(collected)) => collected,
-        Ok(Err(error)) => {
-            tracing::warn!(%error, "cannot delete expired flows from the conntrack maps");
-            return None;
-        }
-        Err(error) => {
-            tracing::warn!(%error, "cannot read the kernel's clock, so expired flows are not deleted");
-            return None;
-        }
-    };
-    tracing::debug!(live = collected.live, deleted = collected.deleted, "expired flows collected");
-    Some((collected, nat))
-}
-
-fn next_interval(interval: Duration, collected: conntrack::Collected) -> Duration {
-    let total = collected.live + collected.deleted;
-    if total == 0 {
-        return interval;
-    }
-    let share = collected.deleted as f64 / total as f64;
-    let next = if share < GC_CALM {
-        interval.mul_f64(1.5)
-    } else if share > GC_BUSY {
-        interval.mul_f64(1.0 - share)
-    } else {
-        interval
-    };
-    next.clamp(GC_BOUNDS.0, GC_BOUNDS.1)
-}
-
-#[cfg(test)]
-mod tests {
-    use super::*;
-    use crate::conntrack::Collected;
-
-    #[test]
-    fn collection_adapts_to_what_it_finds() {
-        fn check(live: usize, deleted: usize, secs: f64) {
-            let next = next_interval(Duration::from_secs(100), Collected { live, deleted });
-            assert!((next.as_secs_f64() - secs).abs() < 0.01, "{live} {deleted}: {next:?}");
-        }
-        check(0, 0, 100.0);
-        check(99, 1, 150.0);
-        check(80, 20, 100.0);
-        check(50, 50, 50.0);
-        check(0, 100, 10.0);
-    }
 }

@@ -28,6 +28,8 @@ static OBJECT: &[u8] =
 static OBJECT: &[u8] =
     aya::include_bytes_aligned!(concat!(env!("CARGO_MANIFEST_DIR"), "/../../ebpf/objects/causeway-next.o"));
 
+const ETHERNET_HEADER: u32 = 14;
+
 /// Descriptors of the loaded programs.
 #[derive(Clone)]
 pub(crate) struct Programs {
@@ -51,6 +53,36 @@ pub struct Cost {
 
 /// Loads the programs and pins the maps; attaches nothing.
 pub(crate) fn load(config: &Config, devices: Devices) -> Result<(Programs, Vec<Cost>), Error> {
+    let mut object = object(config, devices, ETHERNET_HEADER)?;
+    let mut costs = Vec::new();
+    let mut program = |name| load_program(&mut object, name, &mut costs);
+    let programs = Programs {
+        pod: PodPrograms { ingress: program("lxc_in")?, egress: program("lxc_out")? },
+        overlay_in: program("overlay_in")?,
+        from_host: program("from_host")?,
+        to_proxy: program("to_proxy")?,
+        uplink: if config.uses_uplinks() { Some([program("netdev_in")?, program("netdev_out")?]) } else { None },
+        // Kernels before 5.18 refuse the first.
+        xdp: (config.acceleration != Acceleration::Disabled)
+            .then(|| program("xdp_in_pieces").or_else(|_| program("xdp_in")))
+            .transpose()?,
+        sockets: config
+            .serves_outside()
+            .then(|| socket_lb::PROGRAMS.iter().map(|(name, _)| program(name)).collect())
+            .transpose()?,
+    };
+    Ok((programs, costs))
+}
+
+/// Loads the two programs of the node's devices once more, for devices whose packets begin with the IP header.
+pub(crate) fn load_without_ethernet(config: &Config, devices: Devices) -> Result<[Arc<OwnedFd>; 2], Error> {
+    let mut object = object(config, devices, 0)?;
+    let mut program = |name| load_program(&mut object, name, &mut Vec::new());
+    Ok([program("netdev_in")?, program("netdev_out")?])
+}
+
+/// The object with its globals set and its maps pinned.
+fn object(config: &Config, devices: Devices, link_header: u32) -> Result<Ebpf, Error> {
     let router4 = config.router_ipv4.map_or(0, addr4);
     let router6 = config.router_ipv6.map_or([0; 4], addr6);
     let loopback4 = addr4(config.loopback_ipv4);
@@ -68,6 +100,7 @@ pub(crate) fn load(config: &Config, devices: Devices) -> Result<(Programs, Vec<C
     let (hz, netns) = (hz as u32, sys::netns_cookie().unwrap_or(0));
     let mut loader = EbpfLoader::new();
     loader
+        .override_global("LINK_HEADER", &link_header, true)
         .override_global("VXLAN_IFINDEX", &devices.vxlan, true)
         .override_global("HOST_IFINDEX", &devices.host, true)
         .override_global("NET_IFINDEX", &devices.net, true)
@@ -104,32 +137,15 @@ pub(crate) fn load(config: &Config, devices: Devices) -> Result<(Programs, Vec<C
         loader.map_max_entries(spec.name, max_entries(config, spec));
     }
     ensure_policy(&config.bpf_root)?;
-    let mut object = loader.load(OBJECT).map_err(|source| Error::Object(Box::new(source)))?;
-    let mut costs = Vec::new();
-    let mut program = |name| load_program(&mut object, name, &mut costs);
-    let programs = Programs {
-        pod: PodPrograms { ingress: program("lxc_in")?, egress: program("lxc_out")? },
-        overlay_in: program("overlay_in")?,
-        from_host: program("from_host")?,
-        to_proxy: program("to_proxy")?,
-        uplink: if config.uses_uplinks() { Some([program("netdev_in")?, program("netdev_out")?]) } else { None },
-        // Kernels before 5.18 refuse the first.
-        xdp: (config.acceleration != Acceleration::Disabled)
-            .then(|| program("xdp_in_pieces").or_else(|_| program("xdp_in")))
-            .transpose()?,
-        sockets: config
-            .serves_outside()
-            .then(|| socket_lb::PROGRAMS.iter().map(|(name, _)| program(name)).collect())
-            .transpose()?,
-    };
-    Ok((programs, costs))
+    loader.load(OBJECT).map_err(|source| Error::Object(Box::new(source)))
 }
 
 /// The globals that turn a part of the programs on.
-fn switches(config: &Config) -> [(&'static str, bool); 15] {
+fn switches(config: &Config) -> [(&'static str, bool); 16] {
     [
         ("DUAL_STACK", config.dual_stack()),
         ("AUDIT", config.audit),
+        ("ANNOUNCES", config.announces),
         ("REJECT", config.rejects_without_backend),
         ("REJECT_DENIED", config.rejects_denied),
         ("CHECKS_SOURCE", config.checks_source),

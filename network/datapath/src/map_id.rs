@@ -38,6 +38,9 @@ pub enum MapId {
     NatAny6,
     Sockets,
     Uplinks,
+    Sources,
+    SourceRules,
+    Announced,
     Maglev,
     Tunnels,
     Egress,
@@ -55,7 +58,7 @@ impl MapId {
     pub const NAT: [Self; 4] = [Self::Nat4, Self::NatAny4, Self::Nat6, Self::NatAny6];
 
     /// The pinned maps whose rows come and go. Caches, which are full in normal use, are left out.
-    pub const BOUNDED: [Self; 29] = [
+    pub const BOUNDED: [Self; 32] = [
         Self::Ifaces,
         Self::Endpoints4,
         Self::Endpoints6,
@@ -82,6 +85,9 @@ impl MapId {
         Self::NatAny4,
         Self::NatAny6,
         Self::Uplinks,
+        Self::Sources,
+        Self::SourceRules,
+        Self::Announced,
         Self::Maglev,
         Self::Tunnels,
         Self::Egress,
@@ -120,6 +126,9 @@ impl MapId {
             Self::NatAny6 => &maps::NAT_ANY6,
             Self::Sockets => &maps::SOCKETS,
             Self::Uplinks => &maps::UPLINKS,
+            Self::Sources => &maps::SOURCES,
+            Self::SourceRules => &maps::SOURCE_RULES,
+            Self::Announced => &maps::ANNOUNCED,
             Self::Maglev => &maps::MAGLEV,
             Self::Tunnels => &maps::TUNNELS,
             Self::Egress => &maps::EGRESS,

@@ -33,6 +33,17 @@ pub fn delete_flows_of(kernel: &mut impl Kernel, ips: &[IpAddr]) -> Result<usize
 }
 
 /// Decides by the addresses of an entry, and the tick at which it expires.
+/// The same for addresses that the node has lost, but not for TCP: a connection may go on if its address comes back. Other flows
+/// would never end, and get another address now.
+///
+/// # Errors
+/// The kernel's refusal.
+pub(crate) fn delete_datagram_flows_of(kernel: &mut impl Kernel, ips: &[IpAddr]) -> Result<(), KernelError> {
+    let (condition, mut found) = (|ends: [IpAddr; 4], _| ends.iter().any(|end| ips.contains(end)), Default::default());
+    delete_from::<Addr4>(kernel, MapId::NatAny4, &condition, &mut found)?;
+    delete_from::<Addr6>(kernel, MapId::NatAny6, &condition, &mut found)
+}
+
 type Condition<'a> = &'a dyn Fn([IpAddr; 4], u32) -> bool;
 
 fn delete_where(kernel: &mut impl Kernel, condition: Condition<'_>) -> Result<NatCollected, KernelError> {

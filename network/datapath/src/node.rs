@@ -126,7 +126,7 @@ impl Datapath {
     pub fn uplinks(&self) -> Option<Uplinks> {
         let (programs, old_maps) =
             (self.programs.uplink.clone()?, std::mem::take(&mut *self.old_maps_for_uplinks.lock()));
-        Some(Uplinks::new(&self.config, self.attachment, programs, self.programs.xdp.clone(), old_maps))
+        Some(Uplinks::new(&self.config, self.devices, self.attachment, programs, self.programs.xdp.clone(), old_maps))
     }
 
     /// Likewise those for the node's own processes.

@@ -11,6 +11,7 @@ mod strays;
 use self::strays::Strays;
 use crate::{
     conntrack,
+    flows::{Crowded, FlowsOfEndpoints, Inspection},
     kernel::{Kernel, KernelError},
     nat,
     plan::{
@@ -23,6 +24,7 @@ use statedb::{Change, Changes, Reader, Snapshot, Writer};
 use std::{
     collections::{BTreeMap, BTreeSet},
     fmt,
+    net::IpAddr,
 };
 use tables::{Endpoint, EndpointState, Frontend, IpcacheRow, PolicyMapRow, PolicyProgress, Realized};
 
@@ -62,6 +64,8 @@ pub struct Status {
     pub error: Option<String>,
     /// Collections of expired flows so far.
     pub gc: GcStatus,
+    /// Maps of flows that are nearly full.
+    pub crowded: Vec<Crowded>,
 }
 
 /// Collections of expired flows so far.
@@ -103,6 +107,10 @@ pub struct Reconciler<K> {
     waiting: BTreeSet<EndpointId>,
     /// Endpoints whose programs must be detached.
     leaving: BTreeMap<EndpointId, Endpoint>,
+    /// Endpoints that are gone, with the addresses whose flows must be deleted before another endpoint gets them.
+    with_flows: BTreeMap<EndpointId, Vec<IpAddr>>,
+    /// The revision of the endpoints up to which their ways to egress gateways are in the kernel.
+    egress_revision: u64,
     /// The kernel may differ from the plan: compare everything.
     dirty: bool,
     pruned: Pruned,
@@ -145,6 +153,8 @@ impl<K: Kernel> Reconciler<K> {
             planner: Planner::default(),
             waiting: BTreeSet::new(),
             leaving: BTreeMap::new(),
+            with_flows: BTreeMap::new(),
+            egress_revision: u64::MAX,
             dirty: true,
             pruned: Pruned::default(),
             strays: Strays::default(),
@@ -157,6 +167,15 @@ impl<K: Kernel> Reconciler<K> {
     /// # Errors
     /// The first refusal of the kernel; the next call compares everything.
     pub fn round(&mut self) -> Result<&Status, KernelError> {
+        self.round_without_flows()?;
+        let Some(flows) = self.flows_to_delete() else { return Ok(&self.status) };
+        flows.delete(&mut self.kernel)?;
+        self.note_deleted(&flows);
+        self.round_without_flows()
+    }
+
+    /// The same, but leaves [`Self::flows_to_delete`] to the caller.
+    pub(crate) fn round_without_flows(&mut self) -> Result<&Status, KernelError> {
         let result = self.try_round();
         self.status.waiting = self.waiting.len();
         match result {
@@ -172,6 +191,22 @@ impl<K: Kernel> Reconciler<K> {
         }
     }
 
+    pub(crate) fn flows_to_delete(&self) -> Option<FlowsOfEndpoints> {
+        (!self.with_flows.is_empty()).then(|| FlowsOfEndpoints(self.with_flows.clone()))
+    }
+
+    pub(crate) fn note_deleted(&mut self, flows: &FlowsOfEndpoints) {
+        for id in flows.0.keys() {
+            self.with_flows.remove(id);
+            self.realized.delete(id);
+        }
+    }
+
+    /// From now on, an endpoint does not start before its row's revision has been named here.
+    pub fn set_egress_revision(&mut self, revision: u64) {
+        self.egress_revision = revision;
+    }
+
     /// The next round compares everything.
     pub fn compare_next(&mut self) {
         self.dirty = true;
@@ -181,19 +216,14 @@ impl<K: Kernel> Reconciler<K> {
         &self.status
     }
 
-    /// A collection of expired flows ended; `None`: it failed.
-    pub(crate) fn note_collection(
-        &mut self,
-        collected: Option<(conntrack::Collected, nat::NatCollected)>,
-        took: std::time::Duration,
-    ) {
+    /// `None`: it failed.
+    pub(crate) fn note_inspection(&mut self, inspection: Option<Inspection>) {
         let gc = &mut self.status.gc;
-        match collected {
-            Some(collected) => {
-                (gc.completed, (gc.last, gc.last_nat), gc.last_duration) = (gc.completed + 1, collected, took)
-            }
-            None => gc.failed += 1,
+        let Some(Inspection { collected, crowded, took }) = inspection else { return gc.failed += 1 };
+        if let Some(collected) = collected {
+            (gc.completed, (gc.last, gc.last_nat), gc.last_duration) = (gc.completed + 1, collected, took);
         }
+        self.status.crowded = crowded;
     }
 
     /// The host's ends of the endpoints that run.
@@ -315,22 +345,15 @@ impl<K: Kernel> Reconciler<K> {
         }
     }
 
-    /// Detaches the programs, deletes the rows and the flows. Only then may another endpoint get the addresses.
+    /// Detaches the programs, and deletes the rows.
     fn remove_leaving(&mut self) -> Result<(), KernelError> {
-        if self.leaving.is_empty() {
-            return Ok(());
-        }
-        let mut ips = Vec::new();
         for row in self.leaving.values() {
             self.kernel.detach(&row.host_ifname)?;
             let ops = self.planner.stop(row);
             apply(&mut self.kernel, ops)?;
-            ips.extend(row.ips());
         }
-        conntrack::delete_flows_of(&mut self.kernel, &ips)?;
-        nat::delete_flows_of(&mut self.kernel, &ips)?;
-        for id in std::mem::take(&mut self.leaving).into_keys() {
-            self.realized.delete(&id);
+        for (id, row) in std::mem::take(&mut self.leaving) {
+            self.with_flows.entry(id).or_insert_with(|| row.ips().collect());
         }
         Ok(())
     }
@@ -343,10 +366,12 @@ impl<K: Kernel> Reconciler<K> {
                 continue;
             };
             let Some(identity) = row.identity else { continue };
-            let known = versions.progress.endpoints >= row.revision();
+            let known = versions.progress.endpoints.min(self.egress_revision) >= row.revision();
+            let inherits =
+                self.with_flows.iter().any(|(gone, ips)| *gone == id || row.ips().any(|ip| ips.contains(&ip)));
             let addressed =
                 row.ips().all(|ip| versions.ipcache.get(&ip.into()).is_some_and(|claim| claim.identity == identity));
-            if !known || !addressed || row.host_ifindex == 0 {
+            if !known || inherits || !addressed || row.host_ifindex == 0 {
                 continue;
             }
             let ops = self.planner.run(row, identity.get());

@@ -75,3 +75,18 @@ pub(crate) fn open(device: &str) -> netlink::Result<bool> {
         Err(error) => Err(error),
     }
 }
+
+/// Makes a strict filter on one of the node's devices a loose one.
+///
+/// Replies to translated flows arrive there, but the kernel checks them with the pod's address, for which the way back leads
+/// through another device.
+///
+/// # Errors
+/// The kernel's refusal.
+pub fn accept_other_return_path(device: &str) -> netlink::Result<()> {
+    let key = format!("net/ipv4/conf/{device}/rp_filter");
+    if read_sysctl(&key).is_ok_and(|value| value == "1") && write_sysctl_if_exists(&key, "2")? {
+        tracing::info!(device, "rp_filter is now 2: with 1 it would drop the replies to translated flows");
+    }
+    Ok(())
+}

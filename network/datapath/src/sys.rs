@@ -25,6 +25,7 @@ pub(crate) use namespace::netns_cookie;
 pub use program::{TestRun, test_run, test_run_summed};
 pub(crate) use program::{jiffies, load_classifier};
 pub(crate) use readable::readable;
+pub use readable::watch_network;
 
 pub(crate) use call::{object_get, object_pin};
 

@@ -3,47 +3,78 @@
 use crate::{
     Acceleration, Config, Error, MapId, addr,
     attach::{Attachment, Place, uplink},
+    devices::Devices,
     kernel::{Kernel, KernelError, Pair, Pinned},
+    load,
     old_conntrack::{self, OldConntrack},
     plan,
     sys::Hook,
 };
-use ebpf_abi::{Plain, Uplink};
+use ebpf_abi::{AtDevice, ConfigCell, LpmKey, Plain};
 use model::Prefix;
-use netlink::Underlay;
-use std::{os::fd::OwnedFd, path::PathBuf, sync::Arc};
+use std::{
+    collections::{BTreeMap, BTreeSet},
+    net::{IpAddr, Ipv4Addr, Ipv6Addr},
+    os::fd::OwnedFd,
+    sync::Arc,
+};
+
+/// A device that faces a network.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct Uplink {
+    pub index: u32,
+    pub name: String,
+    pub has_ethernet: bool,
+    pub is_bridge: bool,
+    /// The sources of translated packets, unless [`Sources`] has another.
+    pub ipv4: Option<Ipv4Addr>,
+    pub ipv6: Option<Ipv6Addr>,
+    /// Whether a route leads to a router there.
+    pub has_router: bool,
+    /// Whether it gets the XDP program, if there is one.
+    pub is_accelerated: bool,
+}
+
+/// The source of translated packets, by the index of their device and their destination. The longest range counts.
+pub type Sources = BTreeMap<(u32, Prefix), IpAddr>;
+
+/// In the order of [`Hook::ALL`].
+type Programs = [Arc<OwnedFd>; 2];
 
 /// Dropping it detaches nothing.
 pub struct Uplinks {
-    root: PathBuf,
+    config: Config,
+    own_devices: Devices,
     attachment: Attachment,
-    /// In the order of [`Hook::ALL`].
-    programs: [Arc<OwnedFd>; 2],
+    programs: Programs,
+    /// Loaded when the first such device appears.
+    without_ethernet: Option<Programs>,
     xdp: Option<Arc<OwnedFd>>,
-    acceleration: Acceleration,
     kernel: Pinned,
-    /// The devices that have this process's programs.
-    attached: Vec<u32>,
+    /// The devices that have this process's programs; `None` while others may have those of an earlier process.
+    attached: Option<BTreeSet<u32>>,
     old_maps: Vec<Arc<OldConntrack>>,
 }
 
 impl Uplinks {
     pub(crate) fn new(
         config: &Config,
+        own_devices: Devices,
         attachment: Attachment,
-        programs: [Arc<OwnedFd>; 2],
+        programs: Programs,
         xdp: Option<Arc<OwnedFd>>,
         old_maps: Vec<Arc<OldConntrack>>,
     ) -> Self {
-        let (root, acceleration) = (config.bpf_root.clone(), config.acceleration);
+        let (kernel, config) = (Pinned::new(&config.bpf_root), config.clone());
         Self {
-            kernel: Pinned::new(&root),
-            root,
+            config,
+            own_devices,
             attachment,
             programs,
+            without_ethernet: None,
             xdp,
-            acceleration,
-            attached: Vec::new(),
+            kernel,
+            attached: None,
             old_maps,
         }
     }
@@ -51,30 +82,87 @@ impl Uplinks {
     /// Makes these the devices with our programs. New flows get the addresses that they have now.
     ///
     /// # Errors
-    /// What the kernel refuses.
-    pub fn set_devices(&mut self, devices: &[Underlay]) -> Result<(), Error> {
-        let row = |device: &Underlay| {
-            let uplink =
-                Uplink { addr4: device.ipv4.map_or(0, addr::addr4), addr6: device.ipv6.map_or([0; 4], addr::addr6) };
-            (device.link.index.as_bytes().to_vec(), uplink.as_bytes().to_vec())
+    /// The first refusal of the kernel. The other devices are served all the same.
+    pub fn set_devices(&mut self, devices: &[Uplink]) -> Result<(), Error> {
+        let row = |device: &Uplink| {
+            let (addr4, addr6) = (device.ipv4.map_or(0, addr::addr4), device.ipv6.map_or([0; 4], addr::addr6));
+            let value = ebpf_abi::Uplink {
+                addr4,
+                addr6,
+                has_router: device.has_router.into(),
+                is_bridge: device.is_bridge.into(),
+            };
+            (device.index.as_bytes().to_vec(), value.as_bytes().to_vec())
         };
-        plan::replace(&mut self.kernel, MapId::Uplinks, &devices.iter().map(row).collect())?;
-        let indexes: Vec<u32> = devices.iter().map(|device| device.link.index).collect();
-        if indexes == self.attached {
-            return Ok(());
+        let written = plan::replace(&mut self.kernel, MapId::Uplinks, &devices.iter().map(row).collect());
+        let wanted: BTreeSet<u32> = devices.iter().map(|device| device.index).collect();
+        if self.attached.as_ref() != Some(&wanted) {
+            let (root, mut old_maps) = (self.config.bpf_root.clone(), std::mem::take(&mut self.old_maps));
+            let attached = old_conntrack::take_over(&root, &mut old_maps, || self.attach(devices, &wanted));
+            self.old_maps = old_maps;
+            attached?;
         }
-        old_conntrack::take_over(&self.root, &mut self.old_maps, || {
-            for Underlay { link, .. } in devices {
-                for (hook, program) in Hook::ALL.into_iter().zip(&self.programs) {
-                    let place = Place { interface: link.name.clone(), ifindex: link.index, hook };
-                    let attached = uplink::put(&self.root, self.attachment == Attachment::Tcx, &place, program);
-                    attached.map_err(|source| Error::Attach { interface: place.interface, source })?;
-                }
+        written?;
+        load::set_cell(&self.config.bpf_root, ConfigCell::HasBridge, devices.iter().any(|it| it.is_bridge).into())
+    }
+
+    fn attach(&mut self, devices: &[Uplink], wanted: &BTreeSet<u32>) -> Result<(), Error> {
+        let mut attached = self.attached.take().unwrap_or_default();
+        attached.retain(|index| wanted.contains(index));
+        let mut result = Ok(());
+        for device in devices {
+            match if attached.contains(&device.index) { Ok(()) } else { self.put(device) } {
+                Ok(()) => drop(attached.insert(device.index)),
+                // Containers' devices come and go.
+                Err(_) if nix::net::if_::if_nametoindex(device.name.as_str()) != Ok(device.index) => {}
+                Err(error) => result = result.and(Err(error)),
             }
-            uplink::retain(&self.root, &indexes).map_err(Error::DetachUplinks)
-        })?;
-        self.attached = indexes;
+        }
+        uplink::retain(&self.config.bpf_root, &Vec::from_iter(wanted.iter().copied())).map_err(Error::DetachUplinks)?;
+        self.attached = Some(attached);
+        result
+    }
+
+    fn put(&mut self, device: &Uplink) -> Result<(), Error> {
+        let programs = match &self.without_ethernet {
+            _ if device.has_ethernet => &self.programs,
+            Some(programs) => programs,
+            None => self.without_ethernet.insert(load::load_without_ethernet(&self.config, self.own_devices)?),
+        };
+        for (hook, program) in Hook::ALL.into_iter().zip(programs) {
+            let place = Place { interface: device.name.clone(), ifindex: device.index, hook };
+            let attached = uplink::put(&self.config.bpf_root, self.attachment == Attachment::Tcx, &place, program);
+            attached.map_err(|source| Error::Attach { interface: place.interface, source })?;
+        }
         Ok(())
+    }
+
+    /// # Errors
+    /// What the kernel refuses.
+    pub fn set_sources(&mut self, sources: &Sources) -> Result<(), KernelError> {
+        let row = |((device, range), source): (&(u32, Prefix), &IpAddr)| {
+            let prefix_len = AtDevice::BITS - addr::host_bits(*range);
+            let key = LpmKey { prefix_len, addr: addr::at_device(*device, range.addr()) };
+            (key.as_bytes().to_vec(), addr::widen(*source).as_bytes().to_vec())
+        };
+        plan::replace(&mut self.kernel, MapId::Sources, &sources.iter().map(row).collect())
+    }
+
+    /// Tells it of addresses that the node no longer has.
+    ///
+    /// # Errors
+    /// What the kernel refuses.
+    pub fn forget_addresses(&mut self, ips: &[IpAddr]) -> Result<(), KernelError> {
+        if ips.is_empty() { Ok(()) } else { crate::nat::delete_datagram_flows_of(&mut self.kernel, ips) }
+    }
+
+    /// Sets the sources for which the host's routing rules are asked once more after a translation.
+    ///
+    /// # Errors
+    /// What the kernel refuses.
+    pub fn set_source_rules(&mut self, sources: &[Prefix]) -> Result<(), Error> {
+        plan::replace(&mut self.kernel, MapId::SourceRules, &sources.iter().map(member).collect())?;
+        load::set_cell(&self.config.bpf_root, ConfigCell::HasSourceRules, u64::from(!sources.is_empty()))
     }
 
     /// Sets the destinations that pods reach with their own addresses.
@@ -82,7 +170,7 @@ impl Uplinks {
     /// # Errors
     /// What the kernel refuses.
     pub fn set_not_masqueraded(&mut self, ranges: &[Prefix]) -> Result<(), KernelError> {
-        plan::replace(&mut self.kernel, MapId::NoMasquerade, &ranges.iter().map(exemption).collect())
+        plan::replace(&mut self.kernel, MapId::NoMasquerade, &ranges.iter().map(member).collect())
     }
 
     /// Adds to them.
@@ -90,23 +178,23 @@ impl Uplinks {
     /// # Errors
     /// What the kernel refuses.
     pub fn add_not_masqueraded(&mut self, ranges: &[Prefix]) -> Result<(), KernelError> {
-        self.kernel.update(MapId::NoMasquerade, &ranges.iter().map(exemption).collect::<Vec<_>>())
+        self.kernel.update(MapId::NoMasquerade, &ranges.iter().map(member).collect::<Vec<_>>())
     }
 
     /// Attaches the XDP program to the devices, or takes that of an earlier process off.
     ///
     /// # Errors
     /// [`Error::Xdp`] for the first device that refuses. Its packets take the usual way.
-    pub fn accelerate(&self, devices: &[Underlay]) -> Result<(), Error> {
-        let attach = |Underlay { link, .. }: &Underlay| {
-            uplink::set_xdp(&self.root, link.index, self.xdp.as_deref())
-                .map_err(|source| Error::Xdp { interface: link.name.clone(), source })
+    pub fn accelerate(&self, devices: &[Uplink]) -> Result<(), Error> {
+        let attach = |device: &Uplink| {
+            uplink::set_xdp(&self.config.bpf_root, device.index, self.xdp.as_deref().filter(|_| device.is_accelerated))
+                .map_err(|source| Error::Xdp { interface: device.name.clone(), source })
         };
         let results: Vec<_> = devices.iter().map(attach).collect();
-        results.into_iter().filter(|_| self.acceleration != Acceleration::BestEffort).collect()
+        results.into_iter().filter(|_| self.config.acceleration != Acceleration::BestEffort).collect()
     }
 }
 
-fn exemption(range: &Prefix) -> Pair {
+fn member(range: &Prefix) -> Pair {
     (addr::range_key(0, *range), addr::MEMBER.to_vec())
 }

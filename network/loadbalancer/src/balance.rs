@@ -7,7 +7,8 @@ use std::path::PathBuf;
 use model::{L3n4Addr, ServiceName};
 use statedb::{Change, Initializer, Reader, Row, Snapshot, Txn, Watch, Writer};
 use tables::{
-    Alarm, BackendSet, Endpoint, Frontend, RemoteService, RemoteSlice, ServiceAddresses, ServiceExposure, ServiceRow,
+    Alarm, BackendSet, Endpoint, Frontend, FrontendKind, RemoteService, RemoteSlice, ServiceAddresses, ServiceExposure,
+    ServiceRow,
 };
 use tokio::sync::watch;
 
@@ -124,7 +125,7 @@ async fn balance(tables: FrontendInputs, announced: Initializer<Frontend>) {
                     frontends(&service, given, local, shared, sliced, &here)
                 });
                 let made: Vec<Frontend> = made.into_iter().chain(of_pods.get(&name).cloned()).flatten().collect();
-                queue.extend(addresses_in_use.replace(txn, &name, made));
+                queue.extend(addresses_in_use.replace(txn, &name, made, &here));
             }
         });
         let conflicts = &mut addresses_in_use.conflicts;
@@ -174,11 +175,19 @@ async fn changed_location<T>(own_node: &mut Option<(Watch, watch::Receiver<T>)>)
 struct AddressesInUse {
     by_service: BTreeMap<ServiceName, BTreeSet<L3n4Addr>>,
     conflicts: AddressConflicts,
+    /// Pods whose host port has made way for a Service at a floating address, such as that of its load balancer.
+    made_way: BTreeMap<L3n4Addr, BTreeSet<ServiceName>>,
 }
 
 impl AddressesInUse {
     /// Replaces the frontends of a service. Returns the services that were waiting for an address that is free now.
-    fn replace(&mut self, txn: &mut Txn<Frontend>, name: &ServiceName, made: Vec<Frontend>) -> Vec<ServiceName> {
+    fn replace(
+        &mut self,
+        txn: &mut Txn<Frontend>,
+        name: &ServiceName,
+        made: Vec<Frontend>,
+        here: &Location,
+    ) -> Vec<ServiceName> {
         let mut freed = Vec::new();
         let now: BTreeSet<L3n4Addr> = made.iter().map(|frontend| frontend.addr).collect();
         let before = if now.is_empty() {
@@ -191,12 +200,24 @@ impl AddressesInUse {
             if txn.get(addr).is_some_and(|row| row.service == *name) {
                 txn.delete(addr);
                 freed.extend(self.conflicts.free(addr));
+                freed.extend(self.made_way.remove(addr).into_iter().flatten());
             } else {
+                self.made_way.get_mut(addr).map(|pods| pods.remove(name));
                 self.conflicts.withdraw(addr, name);
             }
         }
         for frontend in made {
+            let makes_way = |it: &Frontend| {
+                it.kind == FrontendKind::HostPort && !it.addr.ip.is_loopback() && !here.ips.contains(&it.addr.ip)
+            };
             match txn.get(&frontend.addr).filter(|row| row.service != *name) {
+                Some(taken) if makes_way(&frontend) && !makes_way(taken) => {
+                    self.made_way.entry(frontend.addr).or_default().insert(name.clone());
+                }
+                Some(taken) if makes_way(taken) && !makes_way(&frontend) => {
+                    self.made_way.entry(frontend.addr).or_default().insert(taken.service.clone());
+                    txn.upsert(frontend);
+                }
                 Some(taken) => self.conflicts.wait(frontend.addr, name, &taken.service),
                 None => drop(txn.upsert(frontend)),
             }

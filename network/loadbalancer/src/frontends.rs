@@ -3,11 +3,10 @@
 use std::collections::BTreeMap;
 use std::net::IpAddr;
 
-use model::{Affinity, Backend, BackendState, Exposure, L3n4Addr, PortProto, Service, ServicePort, Source};
+use model::{Affinity, Backend, BackendState, Exposure, L3n4Addr, PortProto, Protocol, Service, ServicePort, Source};
 use tables::{BackendSet, Frontend, FrontendKind, Outside, RemoteService, RemoteSlice, SourceRanges};
 
 use crate::Location;
-use crate::location::LOOPBACK;
 use crate::nearest::nearest;
 
 /// Returns the frontends of a service: one for each address and port. `given` contains the addresses assigned to the
@@ -20,7 +19,9 @@ use crate::nearest::nearest;
 /// - The traffic policy `Local` leaves only this node's backends: the internal one at cluster IPs, the external one for
 ///   clients outside.
 /// - A backend must have the address family of the frontend, and a port with the same name.
-/// - Terminating backends keep their connections. They get new ones only if no backend is active (KEP-1669).
+/// - Terminating backends get new connections only if no backend is active (KEP-1669).
+/// - Every backend keeps its connections, also one that is not ready or not preferred. UDP has none: its flows stay only with
+///   a terminating backend.
 pub fn frontends<'a>(
     service: &Service,
     given: &[IpAddr],
@@ -42,14 +43,21 @@ pub fn frontends<'a>(
                     && backend.addr.proto == port.proto
                     && carries(backend, &port.name)
             };
+            let every: Vec<&Backend> = local.iter().chain(&remote).filter(serves).collect();
             let select = |only_local: bool| {
-                let mut all: Vec<Backend> = local.iter().chain(&remote).filter(serves).cloned().collect();
+                let mut all: Vec<Backend> = every.iter().copied().cloned().collect();
                 match only_local {
                     true => all.retain(|backend| here.hosts(backend)),
                     false => nearest(service.prefers, here, &mut all),
                 }
                 let (remote, local) = all.into_iter().partition(|backend| backend.source == Source::ClusterMesh);
-                split(choose(service.sharing.affinity, local, remote))
+                let (chosen, terminating) = split(choose(service.sharing.affinity, local, remote));
+                if port.proto == Protocol::Udp {
+                    (chosen, terminating)
+                } else {
+                    let others = others(&every, &chosen);
+                    (chosen, others)
+                }
             };
             let exposure = &service.traits.exposure;
             for (addr, kind) in addresses(exposure, *ip, port, here) {
@@ -57,9 +65,12 @@ pub fn frontends<'a>(
                 let (backends, mut draining) =
                     select(is_cluster_ip && service.traits.internal_traffic_policy == "Local");
                 let outside = (!is_cluster_ip && here.serves_outside && !addr.ip.is_loopback()).then(|| {
-                    let (backends, mut leaving) = select(exposure.is_local);
-                    leaving.retain(|backend| !draining.contains(backend));
-                    draining.extend(leaving);
+                    let (backends, leaving) = select(exposure.is_local);
+                    if port.proto == Protocol::Udp {
+                        draining.extend(leaving);
+                        draining.sort_by_key(|backend| backend.addr);
+                        draining.dedup();
+                    }
                     Outside {
                         maglev: here.balancing.maglev_for(exposure),
                         // The nodes of another cluster may not be set up for it.
@@ -105,9 +116,7 @@ fn addresses(
     add(FrontendKind::ExternalIp, &exposure.external_ips, port.port);
     let node_port = exposure.node_ports.get(&PortProto::new(port.port, port.proto));
     if let Some(node_port) = node_port.filter(|_| here.serves_outside) {
-        for ips in [&here.ips[..], &here.floating_ips, &LOOPBACK] {
-            add(FrontendKind::NodePort, ips, *node_port);
-        }
+        add(FrontendKind::NodePort, &here.port_addresses(), *node_port);
     }
     all
 }
@@ -150,6 +159,15 @@ fn split(chosen: Vec<Backend>) -> (Vec<Backend>, Vec<Backend>) {
         (active, terminating) if active.is_empty() => (terminating, Vec::new()),
         both => both,
     }
+}
+
+/// The backends that are not among `chosen`, which is sorted. They are sorted too, with one backend per address.
+fn others(all: &[&Backend], chosen: &[Backend]) -> Vec<Backend> {
+    let is_other = |backend: &&&Backend| chosen.binary_search_by_key(&backend.addr, |chosen| chosen.addr).is_err();
+    let mut others: Vec<Backend> = all.iter().filter(is_other).copied().cloned().collect();
+    others.sort_by_key(|backend| backend.addr);
+    others.dedup_by_key(|backend| backend.addr);
+    others
 }
 
 #[cfg(test)]

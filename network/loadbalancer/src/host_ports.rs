@@ -44,7 +44,7 @@ pub(crate) fn frontends(endpoints: &Snapshot<Endpoint>, here: &Location) -> BTre
 fn addresses(pod: &Endpoint, port: &HostPort, here: &Location) -> impl Iterator<Item = (L3n4Addr, L3n4Addr)> {
     // Like the plugin portmap, serve any loopback address that is named.
     let named_loopback = port.ip.filter(|ip| ip.is_loopback() && !LOOPBACK.contains(ip));
-    here.ips.iter().copied().chain(LOOPBACK).chain(named_loopback).filter_map(|ip| {
+    here.port_addresses().into_iter().chain(named_loopback).filter_map(|ip| {
         let is_meant =
             port.ip.is_none_or(|named| named == ip || (named.is_unspecified() && named.is_ipv4() == ip.is_ipv4()));
         let target = pod.ips().find(|target| is_meant && target.is_ipv4() == ip.is_ipv4())?;

@@ -18,8 +18,10 @@ pub struct OwnNode {
     pub key: (ClusterName, NodeName),
     /// Whether services may prefer near backends.
     pub follows_topology: bool,
-    /// Addresses that its record does not have, at which node ports are served too.
+    /// Addresses that its record does not have, at which node ports and host ports are served too.
     pub floating_ips: watch::Receiver<Vec<IpAddr>>,
+    /// If there are any, those ports are served only at addresses within them.
+    pub port_ranges: Vec<Prefix>,
     /// Whether node ports are served, and external IPs and addresses of load balancers to others than its pods.
     pub serves_outside: bool,
     /// Whether the host ports of its pods are served.
@@ -42,6 +44,8 @@ pub struct Location {
     /// As in [`OwnNode`].
     pub floating_ips: Vec<IpAddr>,
     /// As in [`OwnNode`].
+    pub port_ranges: Vec<Prefix>,
+    /// As in [`OwnNode`].
     pub serves_host_ports: bool,
     /// As in [`OwnNode`].
     pub follows_topology: bool,
@@ -62,6 +66,7 @@ impl OwnNode {
             serves_outside,
             serves_host_ports,
             floating_ips: self.floating_ips.borrow().clone(),
+            port_ranges: self.port_ranges.clone(),
             balancing: self.balancing.clone(),
             ..Location::default()
         };
@@ -77,6 +82,14 @@ impl OwnNode {
 // === impl Location ===
 
 impl Location {
+    /// Where node ports and host ports are served.
+    pub(crate) fn port_addresses(&self) -> Vec<IpAddr> {
+        let is_meant =
+            |ip: &IpAddr| self.port_ranges.is_empty() || self.port_ranges.iter().any(|range| range.contains(*ip));
+        let further = self.floating_ips.iter().filter(|ip| !self.ips.contains(ip));
+        self.ips.iter().chain(further).copied().filter(is_meant).chain(LOOPBACK).collect()
+    }
+
     /// Whether a backend runs on this node. Only EndpointSlices name the node, and another cluster may use the same names.
     pub(crate) fn hosts(&self, backend: &Backend) -> bool {
         let ip = backend.addr.ip;

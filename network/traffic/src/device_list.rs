@@ -12,18 +12,32 @@ pub fn choose<'a>(list: &str, devices: &[&'a str], preferred: Option<&str>) -> O
     std::iter::once(first).chain(meant).find(|device| Some(*device) == preferred).or(Some(first))
 }
 
-/// Returns whether the list matches a device. The first part that fits its name decides. A list of exclusions alone
-/// matches every other device except `lo`.
-pub(crate) fn means(list: &str, device: &str) -> bool {
+/// What a list says about a device.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(crate) enum Verdict {
+    Named,
+    Excluded,
+    /// The list has only exclusions, and none of this device.
+    Default,
+    /// The list names other devices.
+    NotNamed,
+}
+
+/// The first part that fits the device's name decides.
+pub(crate) fn verdict(list: &str, device: &str) -> Verdict {
     let parts: Vec<&str> = list.split(',').filter(|part| !part.is_empty()).collect();
     for part in &parts {
-        let (wanted, pattern) = part.strip_prefix('!').map_or((true, *part), |pattern| (false, pattern));
-        let fits = pattern.strip_suffix('+').map_or(pattern == device, |start| device.starts_with(start));
-        if fits {
-            return wanted;
+        let (verdict, pattern) =
+            part.strip_prefix('!').map_or((Verdict::Named, *part), |rest| (Verdict::Excluded, rest));
+        if pattern.strip_suffix('+').map_or(pattern == device, |start| device.starts_with(start)) {
+            return verdict;
         }
     }
-    device != "lo" && parts.iter().all(|part| part.starts_with('!'))
+    if parts.iter().all(|part| part.starts_with('!')) { Verdict::Default } else { Verdict::NotNamed }
+}
+
+fn means(list: &str, device: &str) -> bool {
+    device != "lo" && matches!(verdict(list, device), Verdict::Named | Verdict::Default)
 }
 
 #[cfg(test)]

@@ -1,17 +1,20 @@
 //! Keeps the kernel's routes to egress gateways as CiliumEgressGatewayPolicies say.
 
+mod liveness;
 mod routes;
 
+use std::collections::BTreeSet;
 use std::net::IpAddr;
 
 use anyhow::{Context, Result, ensure};
-use datapath::egress::{self, Route};
+use datapath::Uplink;
+use datapath::egress::{self, Route, Routes};
 use datapath::kernel::Pinned;
 use model::{Gateway, IpFamily, Node};
-use netlink::{Netlink, Underlay};
 use statedb::Snapshot;
 use tokio::sync::watch;
 
+use self::liveness::Liveness;
 use super::alarm::{INTERVAL, Notice, report};
 use crate::Tables;
 
@@ -22,7 +25,9 @@ pub(super) struct Inputs {
     pub(super) tables: Tables,
     pub(super) own: Node,
     pub(super) ipv6_underlay: bool,
-    pub(super) uplinks: watch::Receiver<Vec<Underlay>>,
+    pub(super) uplinks: watch::Receiver<Vec<Uplink>>,
+    /// Is told the revision of the endpoints that each round has seen.
+    pub(super) revision: watch::Sender<u64>,
 }
 
 /// Runs until the future is dropped. The kernel keeps the routes of the last agent until the policies are known.
@@ -35,15 +40,28 @@ pub(super) async fn run(inputs: Inputs, mut kernel: Pinned) {
     let _ = tokio::time::timeout(INTERVAL * 5, tables::own_store_listed(ips)).await;
     let [mut policies, mut endpoints, mut ips, mut identities] =
         [traffic_objects.watch(), endpoints.watch(), ips.watch(), identities.watch()];
-    let mut written = None;
+    let (mut written, mut liveness) = (None, Liveness::default());
     loop {
-        let began = runtime::now();
-        let exit = |gateway: &Gateway, family| exit(&inputs.uplinks.borrow(), gateway, family);
-        let (wanted, problem) = routes::compute(&inputs.tables, &inputs.own, inputs.ipv6_underlay, &exit);
+        let (began, revision) = (runtime::now(), inputs.tables.endpoints.snapshot().revision());
+        let routes::Computed { routes: wanted, problem, candidates } = {
+            let (exit, dead) = (&|gateway: &Gateway, family| exit(&inputs, gateway, family), &liveness.dead());
+            routes::compute(
+                &inputs.tables,
+                &routes::ThisNode { own: &inputs.own, ipv6_underlay: inputs.ipv6_underlay, exit, dead },
+            )
+        };
+        liveness.follow(&candidates);
         let result = if written.as_ref() == Some(&wanted) { Ok(()) } else { egress::write(&mut kernel, &wanted) };
+        let filters = accept_replies(&inputs.uplinks.borrow(), &wanted);
         written = result.is_ok().then_some(wanted);
+        // Also after a failure, which would otherwise keep all pods from starting.
+        inputs.revision.send_if_modified(|known| std::mem::replace(known, revision) != revision);
         let problem = problem.map_or(Ok(()), |text| Err(Notice(text).into()));
-        report(alarms, "egress-gateway", result.context("write the routes to egress gateways").and(problem));
+        report(
+            alarms,
+            "egress-gateway",
+            result.context("write the routes to egress gateways").and(filters).and(problem),
+        );
         let others = async {
             runtime::sleep((runtime::now() - began) * SHARE).await;
             tokio::select! {
@@ -55,30 +73,48 @@ pub(super) async fn run(inputs: Inputs, mut kernel: Pinned) {
         };
         tokio::select! {
             () = endpoints.changed() => {}
+            () = liveness.changed() => {}
             () = others => {}
         }
     }
 }
 
+/// Replies arrive at the gateway's device, which need not be that of the default route.
+fn accept_replies(uplinks: &[Uplink], routes: &Routes) -> Result<()> {
+    let exits =
+        routes.values().filter_map(|route| if let Route::Here { ifindex, .. } = route { *ifindex } else { None });
+    let exits: BTreeSet<u32> = exits.collect();
+    let mut devices = uplinks.iter().skip(1).filter(|uplink| exits.contains(&uplink.index));
+    Ok(devices.try_for_each(|uplink| datapath::accept_other_return_path(&uplink.name))?)
+}
+
 /// How packets of a family leave this node, which is their gateway.
-fn exit(uplinks: &[Underlay], gateway: &Gateway, family: IpFamily) -> Result<Route> {
+fn exit(inputs: &Inputs, gateway: &Gateway, family: IpFamily) -> Result<Route> {
+    let (uplinks, addresses) = (inputs.uplinks.borrow(), inputs.tables.network.addresses.snapshot());
+    let holders = |ip: IpAddr| addresses.iter().filter(move |address| address.ip == ip).map(|address| address.device);
     let device = match (&gateway.interface, gateway.ip) {
         (Some(name), _) => {
-            let named = uplinks.iter().find(|uplink| uplink.link.name == *name);
+            let named = uplinks.iter().find(|uplink| uplink.name == *name);
             Some(named.with_context(|| format!("its interface {name} is missing, or not among --devices"))?)
         }
         (None, Some(ip)) => {
-            let mut holders = Netlink::open()?.addresses(None)?;
-            holders.retain(|(_, net)| net.addr() == ip);
-            ensure!(!holders.is_empty(), "no device of this node has its egressIP {ip}");
-            uplinks.iter().find(|uplink| holders.iter().any(|(index, _)| *index == uplink.link.index))
+            ensure!(holders(ip).next().is_some(), "no device of this node has its egressIP {ip}");
+            uplinks.iter().find(|uplink| uplink.has_router && holders(ip).any(|index| index == uplink.index))
         }
         (None, None) => uplinks.first(),
     };
     let of_device = device.and_then(|device| {
-        if family == IpFamily::Ipv4 { device.ipv4.map(IpAddr::V4) } else { device.ipv6.map(IpAddr::V6) }
+        let ip = if family == IpFamily::Ipv4 { device.ipv4.map(IpAddr::V4) } else { device.ipv6.map(IpAddr::V6) }?;
+        // A device without an address borrows one. That is not what a policy means that names it.
+        let has_own = addresses.iter().any(|it| {
+            it.device == device.index
+                && it.ip.is_ipv4() == ip.is_ipv4()
+                && it.is_lasting
+                && crate::uplinks::is_routable(it.ip)
+        });
+        (has_own || gateway.interface.is_none()).then_some(ip)
     });
     let source = gateway.ip.filter(|ip| IpFamily::of(*ip) == family).or(of_device);
     let source = source.context("the gateway's device has no address in the family of a destination")?;
-    Ok(Route::Here { source, ifindex: device.map(|device| device.link.index) })
+    Ok(Route::Here { source, ifindex: device.map(|device| device.index) })
 }

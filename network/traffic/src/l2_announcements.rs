@@ -3,106 +3,132 @@
 mod election;
 mod saved;
 
-use std::collections::{BTreeMap, BTreeSet, btree_map::Entry};
+use std::collections::{BTreeMap, BTreeSet};
 use std::net::IpAddr;
 use std::path::PathBuf;
-use std::time::Duration;
+use std::time::{Duration, Instant};
 
 use anyhow::{Context, Result};
-use datapath::announcer::{Announcer, Device};
-use futures_util::future::join_all;
-use model::{AnnouncementPolicy, Labels};
-use netlink::Underlay;
+use datapath::Uplink;
+use datapath::announcer::{Announcer, Device, Term};
+use model::AnnouncementPolicy;
 use tables::{FrontendKind, TrafficSpec};
 use tokio::sync::watch;
 
 pub(super) use self::election::Election;
 use self::saved::Announced;
-use super::alarm::report;
+use super::alarm::{Notice, report};
 use crate::Tables;
 
 pub(super) struct Inputs {
     pub(super) tables: Tables,
     pub(super) host: policy::Host,
-    pub(super) uplinks: watch::Receiver<Vec<Underlay>>,
+    pub(super) uplinks: watch::Receiver<Vec<Uplink>>,
     /// The pause between two rounds of the election.
     pub(super) pause: Duration,
+    /// How long the node keeps its addresses without its agent.
+    pub(super) lease: Duration,
     pub(super) file: PathBuf,
+    pub(super) bpf_root: PathBuf,
 }
 
 /// Runs until the future is dropped.
-pub(super) async fn run(inputs: Inputs, mut election: Election) {
+pub(super) async fn run(inputs: Inputs, election: Election) {
+    let (term, is_announcing) = (Term::new(&inputs.bpf_root), watch::Sender::new(false));
+    // By itself, because a round may wait long for the store.
+    let extend = async {
+        let mut announces = is_announcing.subscribe();
+        while announces.wait_for(|announces| *announces).await.is_ok() {
+            let extended =
+                term.extend(inputs.lease).context("cannot tell the kernel to go on answering for announced addresses");
+            report(&inputs.tables.alarms, "l2-announcements/kernel", extended);
+            runtime::sleep(inputs.lease / 3).await;
+        }
+    };
+    tokio::join!(extend, announce(&inputs, election, &is_announcing));
+}
+
+async fn announce(inputs: &Inputs, mut election: Election, is_announcing: &watch::Sender<bool>) {
     let mut announced = saved::load(&inputs.file);
     election.held.extend(announced.iter().map(|(_, ip)| ip));
-    let mut announcers = BTreeMap::new();
+    let (mut announcer, mut unclaimed) = (None, Unclaimed::default());
     loop {
         let round = async {
+            let announcer = match &mut announcer {
+                Some(open) => open,
+                none => none.insert(Announcer::open(&inputs.bpf_root).context("open a socket for announcements")?),
+            };
             let mut devices = Device::all().context("list network devices")?;
-            devices.retain(|name, _| inputs.uplinks.borrow().iter().any(|uplink| uplink.link.name == *name));
-            let mut wanted = inputs.wanted(&devices).unwrap_or_else(|| announced.clone());
+            devices.retain(|name, _| inputs.uplinks.borrow().iter().any(|uplink| uplink.name == *name));
+            let mut set = |addresses: &Announced| {
+                let result =
+                    announcer.set(&addresses.iter().filter_map(|(at, ip)| Some((*devices.get(at)?, *ip))).collect());
+                is_announcing.send_replace(!addresses.is_empty());
+                result.context("cannot announce addresses")
+            };
+            let (mut wanted, selected) =
+                inputs.wanted(&devices).unwrap_or_else(|| (announced.clone(), BTreeSet::new()));
             // Before the election too, because the store may take long.
-            update(&mut announcers, &devices, &(&announced & &wanted))?;
-            let eligible = wanted.iter().map(|(_, ip)| *ip).collect();
-            let elected = while_serving(&announcers, election.round(&eligible)).await;
+            set(&(&announced & &wanted))?;
+            let elected = election.round(&wanted.iter().map(|(_, ip)| *ip).collect(), !selected.is_empty()).await;
             wanted.retain(|(_, ip)| election.held.contains(ip));
             if wanted != announced {
                 announced = wanted;
                 saved::save(&inputs.file, &announced);
             }
-            update(&mut announcers, &devices, &announced)?;
-            Ok(elected?)
+            set(&announced)?;
+            elected?;
+            Ok(unclaimed.check(&selected - &election.claimed, runtime::now(), inputs.pause * 3)?)
         };
         report(&inputs.tables.alarms, "l2-announcements", round.await);
-        while_serving(&announcers, election.pause(inputs.pause)).await;
+        election.pause(inputs.pause).await;
     }
 }
 
-async fn while_serving<T>(announcers: &BTreeMap<String, Announcer>, work: impl Future<Output = T>) -> T {
-    let serve = async {
-        join_all(announcers.values().map(Announcer::serve)).await;
-        std::future::pending().await
-    };
-    tokio::select! {
-        done = work => done,
-        never = serve => never,
-    }
-}
+/// Since when no node has announced an address.
+#[derive(Default)]
+struct Unclaimed(BTreeMap<IpAddr, Instant>);
 
-fn update(
-    announcers: &mut BTreeMap<String, Announcer>,
-    devices: &BTreeMap<String, Device>,
-    wanted: &Announced,
-) -> Result<()> {
-    announcers.retain(|name, announcer| devices.get(name) == Some(&announcer.device()));
-    for (name, device) in devices {
-        let failed = || format!("cannot announce addresses at {name}");
-        let announcer = match announcers.entry(name.clone()) {
-            Entry::Occupied(open) => open.into_mut(),
-            Entry::Vacant(place) => place.insert(Announcer::open(*device).with_context(failed)?),
+impl Unclaimed {
+    /// Other nodes get `patience` to claim an address.
+    fn check(&mut self, addresses: BTreeSet<IpAddr>, now: Instant, patience: Duration) -> Result<(), Notice> {
+        self.0 = addresses.into_iter().map(|ip| (ip, self.0.get(&ip).copied().unwrap_or(now))).collect();
+        let mut overdue = self.0.iter().filter(|(_, since)| now > **since + patience).map(|(ip, _)| ip);
+        let Some(first) = overdue.next() else { return Ok(()) };
+        let more = match overdue.count() {
+            0 => String::new(),
+            count => format!(" and {count} more addresses"),
         };
-        announcer.set(&wanted.iter().filter(|(at, _)| at == name).map(|(_, ip)| *ip).collect()).with_context(failed)?;
+        Err(Notice(format!(
+            "no node announces {first}{more}: check the nodeSelector and the interfaces of the CiliumL2AnnouncementPolicy, \
+             and with externalTrafficPolicy Local that a selected node has a backend"
+        )))
     }
-    Ok(())
 }
 
 impl Inputs {
-    /// What this node could announce; `None` until its objects and frontends are known.
-    fn wanted(&self, devices: &BTreeMap<String, Device>) -> Option<Announced> {
+    /// What this node could announce, and all addresses that policies select; `None` until objects and frontends are known.
+    fn wanted(&self, devices: &BTreeMap<String, Device>) -> Option<(Announced, BTreeSet<IpAddr>)> {
         let (objects, labels) = (self.tables.traffic_objects.snapshot(), self.host.labels());
         if !objects.is_initialised() || !self.tables.frontends.snapshot().is_initialised() {
             return None;
         }
-        let mut wanted = Announced::new();
+        let (mut wanted, mut selected) = (Announced::new(), BTreeSet::new());
         for object in objects.iter() {
             let TrafficSpec::Announcement(policy) = &object.spec else { continue };
-            for ip in self.addresses(policy, &labels) {
-                wanted.extend(devices.keys().filter(|name| policy.covers_device(name)).map(|name| (name.clone(), ip)));
+            for (ip, is_served_here) in self.addresses(policy) {
+                selected.insert(ip);
+                let names = devices.keys().filter(|name| policy.covers_device(name));
+                if is_served_here && policy.nodes.matches(&labels) {
+                    wanted.extend(names.map(|name| (name.clone(), ip)));
+                }
             }
         }
-        Some(wanted)
+        Some((wanted, selected))
     }
 
-    fn addresses(&self, policy: &AnnouncementPolicy, node: &Labels) -> BTreeSet<IpAddr> {
+    /// Each with whether this node serves clients there.
+    fn addresses(&self, policy: &AnnouncementPolicy) -> BTreeMap<IpAddr, bool> {
         let (frontends, services) = (self.tables.frontends.snapshot(), self.tables.services.snapshot());
         let is_selected = |service: &model::Service| {
             service.traits.exposure.class.as_deref().is_none_or(|class| class == AnnouncementPolicy::CLASS)
@@ -114,12 +140,12 @@ impl Inputs {
                 FrontendKind::LoadBalancer => policy.load_balancer_ips,
                 _ => false,
             };
-            is_of_kind
-                && policy.nodes.matches(node)
-                && !frontend.has_backends_only_elsewhere()
-                && services.get(&frontend.service).is_some_and(|row| is_selected(&row.service))
+            is_of_kind && services.get(&frontend.service).is_some_and(|row| is_selected(&row.service))
         });
-        let mut ips: BTreeSet<IpAddr> = announced.map(|frontend| frontend.addr.ip).collect();
+        let mut ips = BTreeMap::new();
+        for frontend in announced {
+            *ips.entry(frontend.addr.ip).or_default() |= !frontend.has_backends_only_elsewhere();
+        }
         // An external IP is often a node's own, and that node answers for it.
         for address in self.tables.nodes.snapshot().iter().flat_map(|row| &row.node.addresses) {
             ips.remove(&address.ip);

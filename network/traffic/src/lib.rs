@@ -7,6 +7,7 @@ mod egress_gateway;
 mod health_check;
 mod ip_masq_file;
 mod l2_announcements;
+mod network;
 mod options;
 mod pod_cidr_rules;
 mod proxy_health;
@@ -14,15 +15,13 @@ mod sockets;
 mod unserved;
 mod uplinks;
 
-use std::net::IpAddr;
 use std::path::PathBuf;
 use std::sync::Arc;
 use std::time::Duration;
 
-use datapath::{Datapath, kernel::Pinned};
+use datapath::{Datapath, Uplink, kernel::Pinned};
 use kvstore::{Backend, Leases};
 use model::Node;
-use netlink::Underlay;
 use runtime::Tasks;
 use statedb::{Reader, Writer};
 use tables::{
@@ -32,6 +31,7 @@ use tables::{
 use tokio::sync::watch;
 
 use self::alarm::repeat;
+pub use self::network::{Network, NetworkWatch, NetworkWriters};
 pub use self::options::TrafficOptions;
 
 /// What this crate needs to know of its agent.
@@ -39,7 +39,6 @@ pub use self::options::TrafficOptions;
 pub struct Config {
     pub options: TrafficOptions,
     pub own: Node,
-    pub node_ip: IpAddr,
     /// `--devices`, as it was given.
     pub devices: Option<String>,
     pub has_ipv6_underlay: bool,
@@ -52,6 +51,7 @@ pub struct Config {
 /// The tables that it reads. It writes nothing but alarms.
 #[derive(Clone)]
 pub struct Tables {
+    pub network: Network,
     pub nodes: Reader<NodeRow>,
     pub node_objects: Reader<NodeObject>,
     pub identities: Reader<Identity>,
@@ -70,7 +70,9 @@ pub struct Traffic {
     config: Config,
     tables: Tables,
     /// The devices in use.
-    uplinks: watch::Receiver<Vec<Underlay>>,
+    uplinks: watch::Receiver<Vec<Uplink>>,
+    /// The revision of the endpoints whose ways to egress gateways are in the kernel.
+    egress_revision: watch::Sender<u64>,
 }
 
 // === impl Traffic ===
@@ -80,21 +82,24 @@ impl Traffic {
     pub fn attach(tasks: &Tasks, config: Config, tables: Tables, datapath: &Datapath) -> Self {
         let (in_use, uplinks) = watch::channel(Vec::new());
         if let Some(kernel) = datapath.uplinks() {
-            let devices = uplinks::Devices { list: config.devices.clone(), node_ip: config.node_ip, in_use };
-            let mut uplinks = uplinks::Uplinks::new(kernel, devices, config.options.clone());
-            repeat(tasks, "uplinks", tables.alarms.clone(), move || uplinks.update());
+            uplinks::Uplinks::new(kernel, tables.network.clone(), &config, in_use).start(tasks, tables.alarms.clone());
         }
         if let Some(kernel) = datapath.socket_lb() {
             let mut sockets = sockets::Sockets::new(kernel, &config.options, tables.frontends.clone());
             repeat(tasks, "socket-lb", tables.alarms.clone(), move || sockets.update());
         }
-        Self { config, tables, uplinks }
+        Self { config, tables, uplinks, egress_revision: watch::Sender::new(0) }
+    }
+
+    /// With egress gateways: the revision of the endpoints up to which a pod's first packet would take its gateway.
+    pub fn egress_revision(&self) -> Option<watch::Receiver<u64>> {
+        self.config.options.routing.enable_egress_gateway.then(|| self.egress_revision.subscribe())
     }
 
     /// Starts the tasks that read tables. Call it when all sources have announced themselves, or empty tables count as
     /// complete.
     pub fn follow_tables(self, tasks: &Tasks, store: Arc<dyn Backend>) {
-        let Self { config, tables, uplinks } = self;
+        let Self { config, tables, uplinks, egress_revision } = self;
         let Config { options: options @ TrafficOptions { routing, announcements, .. }, own, .. } = &config;
         tasks.spawn("unserved-traffic", unserved::run(tables.clone(), config.clone()));
         tasks.spawn("pod-cidr-rules", pod_cidr_rules::run(tables.clone()));
@@ -114,7 +119,13 @@ impl Traffic {
         }
         if routing.enable_egress_gateway {
             let (tables, own, uplinks) = (tables.clone(), own.clone(), uplinks.clone());
-            let inputs = egress_gateway::Inputs { tables, own, ipv6_underlay: config.has_ipv6_underlay, uplinks };
+            let inputs = egress_gateway::Inputs {
+                tables,
+                own,
+                ipv6_underlay: config.has_ipv6_underlay,
+                uplinks,
+                revision: egress_revision,
+            };
             tasks.spawn("egress-gateway", egress_gateway::run(inputs, Pinned::new(&config.bpf_root)));
         }
         if announcements.enable_l2_announcements {
@@ -125,7 +136,15 @@ impl Traffic {
             let host = policy::Host { name: own.name.clone(), objects: tables.node_objects.clone() };
             let file = config.state_dir.join("announced.snap");
             let pause = announcements.l2_announcements_retry_period.max(Duration::from_millis(100));
-            let inputs = l2_announcements::Inputs { tables, host, uplinks, pause, file };
+            let inputs = l2_announcements::Inputs {
+                tables,
+                host,
+                uplinks,
+                pause,
+                lease: duration,
+                file,
+                bpf_root: config.bpf_root.clone(),
+            };
             tasks.spawn("l2-announcements", l2_announcements::run(inputs, election));
         }
     }

@@ -1,6 +1,7 @@
 //! The options for services and masquerading, with Cilium's names.
 
 mod balancing;
+mod flows;
 mod routing;
 
 use std::net::{Ipv6Addr, SocketAddr};
@@ -23,6 +24,9 @@ pub struct TrafficOptions {
     /// Serve the host ports of pods beside kube-proxy; --kube-proxy-replacement includes it
     #[arg(long, default_value_t = false, num_args = 0..=1, default_missing_value = "true", action = Set)]
     pub enable_host_port: bool,
+    /// Serve node ports and host ports only at the node's addresses in these ranges, and at loopback [default: at all]
+    #[arg(long, value_name = "CIDR,...", value_delimiter = ',')]
+    pub nodeport_addresses: Vec<Prefix>,
     /// With --kube-proxy-replacement or --enable-host-port: the cgroup (v2) whose sockets are given backends; other processes are served per packet
     #[arg(long, default_value = "/sys/fs/cgroup", value_name = "DIRECTORY")]
     pub cgroup_root: PathBuf,
@@ -38,6 +42,9 @@ pub struct TrafficOptions {
     /// Drop packets of a pod that have another source than its address; without it, a pod can pose as others
     #[arg(long, default_value_t = true, num_args = 0..=1, default_missing_value = "true", action = Set)]
     pub enable_source_ip_verification: bool,
+    /// Let packet marks carry identities through the host's stack; false leaves all bits to others, such as Tailscale
+    #[arg(long, default_value_t = true, num_args = 0..=1, default_missing_value = "true", action = Set)]
+    pub enable_identity_mark: bool,
     /// Give IPv4 packets of pods the node's address when they leave the mesh
     #[arg(long, default_value_t = false, num_args = 0..=1, default_missing_value = "true", action = Set)]
     pub enable_ipv4_masquerade: bool,
@@ -62,6 +69,9 @@ pub struct TrafficOptions {
     /// How they find the addresses
     #[command(flatten)]
     pub announcements: balancing::AnnouncementOptions,
+    /// How flows are tracked
+    #[command(flatten)]
+    pub flows: flows::FlowOptions,
     /// How other nodes are reached
     #[command(flatten)]
     pub routing: routing::RoutingOptions,
@@ -95,6 +105,8 @@ impl TrafficOptions {
         config.rejects_without_backend = self.service_no_backend_response == NoBackendResponse::Reject;
         config.masquerade.ipv4 = self.enable_ipv4_masquerade && config.router_ipv4.is_some();
         config.masquerade.ipv6 = self.enable_ipv6_masquerade && config.router_ipv6.is_some();
+        config.marks_identity = self.enable_identity_mark;
+        config.announces = self.announcements.enable_l2_announcements;
         self.balancing.apply(config);
         self.routing.apply(config);
     }

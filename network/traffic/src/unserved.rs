@@ -60,8 +60,7 @@ fn check(tables: &Tables, config: &Config) -> BTreeMap<Arc<str>, Alarm> {
         };
         if let Some(port) = pod.host_ports.iter().find(|port| !is_served(port.port)) {
             let why = match options.serves_host_ports() {
-                true => "is taken, or its address is not the node's InternalIP, its ExternalIP or a loopback address"
-                    .to_owned(),
+                true => "is taken, or its address is not the node's, or is outside of --nodeport-addresses".to_owned(),
                 false => needs("enable-host-port or kube-proxy-replacement"),
             };
             add("Pod", &name, &format!("its host port {port} {why}"));

@@ -1,78 +1,127 @@
-//! Follows the devices that lead out of the node, and the ranges that are not masqueraded.
+//! Serves the devices that face a network, and follows the ranges that are not masqueraded.
+
+mod selection;
+mod sources;
 
 use std::collections::BTreeSet;
 use std::net::IpAddr;
-use std::time::{Duration, Instant};
 
-use anyhow::{Context, Result, ensure};
-use ipnet::IpNet;
-use netlink::{Netlink, Underlay};
+use anyhow::{Context, Result};
+use datapath::Uplink;
+use runtime::Tasks;
+use statedb::Writer;
+use tables::{Alarm, HostRoute};
 use tokio::sync::watch;
 
-use super::alarm::Notice;
+use self::selection::{Node, Selection};
+pub(crate) use self::sources::is_routable;
+use super::alarm::{INTERVAL, Notice, report};
 use super::ip_masq_file;
 use super::options::TrafficOptions;
-use crate::device_list::means;
-
-/// How often routes are read while no address changes. A large mesh has tens of thousands.
-const ROUTES: Duration = Duration::from_secs(60);
-
-/// Which devices lead out.
-pub(crate) struct Devices {
-    /// `--devices` as it was given. Without it: the default route's device, and the one with the node's address.
-    pub(crate) list: Option<String>,
-    pub(crate) node_ip: IpAddr,
-    /// Is told those that have our programs.
-    pub(crate) in_use: watch::Sender<Vec<Underlay>>,
-}
+use crate::{Config, Network};
 
 pub(super) struct Uplinks {
     kernel: datapath::Uplinks,
-    devices: Devices,
+    network: Network,
+    /// `--devices` as it was given.
+    list: Option<String>,
+    node_ips: Vec<IpAddr>,
     options: TrafficOptions,
-    /// The node's addresses when its devices were last set, and when that was.
-    known: Option<(Vec<(u32, IpNet)>, Instant)>,
+    /// Is told the devices that have our programs, the default route's first.
+    in_use: watch::Sender<Vec<Uplink>>,
+    /// Whether the kernel has what the tables say.
+    is_current: bool,
+    /// Devices that only rules by source lead to.
+    behind_rules: Vec<String>,
+    /// The node's addresses at the last update.
+    addresses: BTreeSet<IpAddr>,
+    left_out: Vec<String>,
     without_xdp: Option<String>,
 }
 
 // === impl Uplinks ===
 
 impl Uplinks {
-    pub(super) fn new(kernel: datapath::Uplinks, devices: Devices, options: TrafficOptions) -> Self {
-        Self { kernel, devices, options, known: None, without_xdp: None }
+    pub(super) fn new(
+        kernel: datapath::Uplinks,
+        network: Network,
+        config: &Config,
+        in_use: watch::Sender<Vec<Uplink>>,
+    ) -> Self {
+        Self {
+            kernel,
+            network,
+            list: config.devices.clone(),
+            node_ips: config.own.ips(model::AddressKind::InternalIp).collect(),
+            options: config.options.clone(),
+            in_use,
+            is_current: false,
+            behind_rules: Vec::new(),
+            addresses: BTreeSet::new(),
+            left_out: Vec::new(),
+            without_xdp: None,
+        }
     }
 
-    pub(super) fn update(&mut self) -> Result<()> {
+    /// Attaches the programs now, before any pod is connected, and follows the tables from then on.
+    pub(super) fn start(mut self, tasks: &Tasks, alarms: Writer<Alarm>) {
+        let mut changes = self.network.watch();
+        self.update(&alarms);
+        tasks.spawn("uplinks", async move {
+            loop {
+                tokio::select! {
+                    () = changes.changed() => self.is_current = false,
+                    () = runtime::sleep(INTERVAL) => {}
+                }
+                self.update(&alarms);
+            }
+        });
+    }
+
+    fn update(&mut self, alarms: &Writer<Alarm>) {
+        let notice = |text: Option<String>| text.map_or(Ok(()), |text| Err(Notice(text).into()));
         let ranges = self.update_ranges().context("the ranges that are not masqueraded stay as they were");
-        self.update_devices().and(ranges)?;
-        self.without_xdp
-            .as_ref()
-            .map_or(Ok(()), |why| Err(Notice(format!("{why}; --bpf-lb-acceleration=best-effort accepts that")).into()))
+        let devices = if self.is_current { Ok(()) } else { self.update_devices() };
+        let filters = self.behind_rules.iter().try_for_each(|name| datapath::accept_other_return_path(name));
+        let xdp = self.without_xdp.as_ref().map(|why| format!("{why}; --bpf-lb-acceleration=best-effort accepts that"));
+        report(alarms, "uplinks", devices.and(ranges).and(filters.map_err(Into::into)).and(notice(xdp)));
+        report(alarms, "devices-left-out", notice((!self.left_out.is_empty()).then(|| self.left_out.join("; "))));
     }
 
     fn update_devices(&mut self) -> Result<()> {
-        let mut netlink = Netlink::open()?;
-        let mut addresses = netlink.addresses(None)?;
-        // One of these comes and goes with each pod.
-        addresses.retain(|(_, net)| !matches!(net.addr(), IpAddr::V6(ip) if ip.is_unicast_link_local()));
-        if self.known.as_ref().is_some_and(|(known, at)| *known == addresses && runtime::now() < *at + ROUTES) {
-            return Ok(());
+        let (devices, addresses) = (self.network.devices.snapshot(), self.network.addresses.snapshot());
+        let (routes, rules) = (self.network.routes.snapshot(), self.network.rules.snapshot());
+        let node = Node {
+            devices: devices.iter().map(|row| &**row).collect(),
+            addresses: addresses.iter().map(|row| &**row).collect(),
+            routes: routes.iter().map(|row| &**row).filter(|route| !route.is_local).collect(),
+            ips: &self.node_ips,
+        };
+        let Selection { served, left_out } = selection::select(&node, self.list.as_deref());
+        self.left_out = left_out;
+        let tables: BTreeSet<u32> =
+            rules.iter().map(|rule| rule.table).filter(|table| *table != HostRoute::MAIN).collect();
+        let behind_rules: BTreeSet<u32> =
+            node.routes.iter().filter(|route| tables.contains(&route.table)).map(|route| route.device).collect();
+        // The first device is on the way back in any case.
+        let behind_rules = served.iter().skip(1).filter(|device| behind_rules.contains(&device.index));
+        self.behind_rules = behind_rules.map(|device| device.name.clone()).collect();
+
+        let sources = self.kernel.set_sources(&sources::by_destination(&node, &served));
+        let rules = self.kernel.set_source_rules(&rules.iter().map(|rule| rule.from).collect::<Vec<_>>());
+        let attached = self.kernel.set_devices(&served);
+        let accelerated = |devices: &[Uplink]| Vec::from_iter(devices.iter().map(|it| (it.index, it.is_accelerated)));
+        // Not tried more often, because a driver may reset its queues for each try.
+        if accelerated(&self.in_use.borrow()) != accelerated(&served) {
+            self.without_xdp = self.kernel.accelerate(&served).err().map(|error| runtime::chain(&error));
         }
-        let found = self.devices.find(&mut netlink, &addresses)?;
-        let (usable, others): (Vec<_>, Vec<_>) = found.into_iter().partition(|device| device.link.mac.is_some());
-        // A device may be without address and routes for a moment. Its programs stay meanwhile.
-        ensure!(!usable.is_empty(), "no Ethernet device leads out of this node: name one with --devices");
-        self.kernel.set_devices(&usable)?;
-        self.devices.in_use.send_replace(usable.clone());
-        // Not tried again at once, because a driver may reset its queues for each try.
-        self.without_xdp = self.kernel.accelerate(&usable).err().map(|error| runtime::chain(&error));
-        let others: Vec<_> = others.into_iter().map(|device| device.link.name).collect();
-        ensure!(
-            others.is_empty(),
-            "nothing is masqueraded or served at {}, which is not Ethernet: leave it out with --devices",
-            others.join(", ")
-        );
-        self.known = Some((addresses, runtime::now()));
+        self.in_use.send_if_modified(|known| std::mem::replace(known, served) != *known);
+        let present = node.addresses.iter().map(|address| address.ip).filter(|ip| is_routable(*ip)).collect();
+        self.kernel.forget_addresses(&Vec::from_iter(&self.addresses - &present))?;
+        self.addresses = present;
+        attached.and(rules)?;
+        sources.context("masquerading may not take the source that the node would")?;
+        self.is_current = true;
         Ok(())
     }
 
@@ -90,24 +139,5 @@ impl Uplinks {
             }
         }
         Ok(self.kernel.set_not_masqueraded(&ranges)?)
-    }
-}
-
-// === impl Devices ===
-
-impl Devices {
-    fn find(&self, netlink: &mut Netlink, addresses: &[(u32, IpNet)]) -> netlink::Result<Vec<Underlay>> {
-        let holders: BTreeSet<u32> =
-            addresses.iter().filter(|(_, net)| net.addr() == self.node_ip).map(|(index, _)| *index).collect();
-        let mut found = netlink.underlays(|link, has_default_route| {
-            let is_meant = match &self.list {
-                Some(list) => means(list, &link.name),
-                None => has_default_route || holders.contains(&link.index),
-            };
-            is_meant && link.name != "lo" && !datapath::is_for_pods(&link.name)
-        })?;
-        // Ports of a bridge or bond have none. Packets would be translated there a second time.
-        found.retain(|device| device.ipv4.is_some() || device.ipv6.is_some());
-        Ok(found)
     }
 }

@@ -5,7 +5,7 @@ use serde_json::json;
 use testbed::demo::SETTLE;
 use testbed::wait_until;
 
-use super::cluster::Cluster;
+use super::cluster::{BALANCERS, Cluster};
 use super::peer::PORT;
 
 /// Gives the nodes a reverse path filter and a firewall that drops invalid packets, and lets the network check sources.
@@ -15,7 +15,7 @@ pub(super) fn enforce(cluster: &Cluster) -> Result<()> {
             "sysctl -qw net.ipv4.conf.eth0.rp_filter=1
              nft 'table inet wall { chain pass { type filter hook forward priority 0; ct state invalid drop; }; }'",
         )?;
-        cluster.mesh.network.check_sources(plan, "203.0.113.0/24")?;
+        cluster.mesh.network.check_sources(plan, &BALANCERS)?;
     }
     Ok(())
 }

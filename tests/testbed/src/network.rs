@@ -103,14 +103,16 @@ impl Network {
     /// # Errors
     ///
     /// When `nft` is missing or refuses.
-    pub fn check_sources(&self, node: &NodePlan, load_balancers: &str) -> Result<()> {
+    pub fn check_sources(&self, node: &NodePlan, load_balancers: &[&str]) -> Result<()> {
         let NodePlan { uplink, ipv4, ipv6, .. } = node;
+        let (more6, more4): (Vec<&str>, Vec<&str>) = load_balancers.iter().partition(|range| range.contains(':'));
+        let (more4, more6) = (more4.join(", "), more6.join(", "));
         let table = format!(
             "table netdev {uplink} {{
                 chain sources {{
                     type filter hook ingress device {uplink} priority 0
-                    ip saddr != {{ {ipv4}, {load_balancers} }} counter drop
-                    ip6 saddr != {{ {ipv6}, fe80::/10, :: }} counter drop
+                    ip saddr != {{ {ipv4}, {more4} }} counter drop
+                    ip6 saddr != {{ {ipv6}, fe80::/10, ::, {more6} }} counter drop
                 }}
             }}"
         );

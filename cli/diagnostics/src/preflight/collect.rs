@@ -86,7 +86,9 @@ fn underlay(args: &agent::Args, links: &[Link], netlink: &mut Netlink) -> Option
     } else if let Some(ip) = args.ipv4_node {
         let addresses = netlink.addresses(None).ok()?;
         let (index, _) = addresses.into_iter().find(|(_, net)| net.addr() == IpAddr::V4(ip))?;
-        links.iter().find(|link| link.index == index)
+        let holder = links.iter().find(|link| link.index == index)?.clone();
+        let carrier = netlink.carrier(holder, |link| !datapath::is_for_pods(&link.name)).ok()?;
+        links.iter().find(|link| link.index == carrier.index)
     } else {
         let routes = fs::read_to_string("/proc/thread-self/net/route").ok()?;
         let default = routes.lines().skip(1).map(|line| line.split_whitespace().collect::<Vec<_>>());

@@ -3,16 +3,14 @@
 use crate::{
     family::{ETH, Family, Header4, V4},
     globals::{TUNNEL_PORT, USES_TUNNEL},
+    next_hop::{Found, NextHop},
     packet::UDP,
     skb::opaque,
     source_port,
 };
-use aya_ebpf::{
-    bindings::xdp_md,
-    helpers::generated::{bpf_fib_lookup, bpf_xdp_adjust_head},
-};
+use aya_ebpf::{bindings::xdp_md, helpers::generated::bpf_xdp_adjust_head};
 use core::ptr::read_volatile;
-use ebpf_abi::{Addr4, Addr6};
+use ebpf_abi::Addr4;
 
 /// What VXLAN over IPv4 puts before a frame.
 pub const TUNNEL_HEADERS: u32 = ETH + size_of::<Tunnel>() as u32;
@@ -23,23 +21,6 @@ struct Tunnel {
     ip: Header4,
     udp: [u16; 4],
     vxlan: [u32; 2],
-}
-
-/// `struct bpf_fib_lookup`, without its unions.
-#[repr(C)]
-#[derive(Default)]
-struct RouteQuery {
-    family: u8,
-    proto: u8,
-    ports: [u16; 2],
-    len: u16,
-    ifindex: u32,
-    class: u32,
-    source: Addr6,
-    destination: Addr6,
-    vlan: u32,
-    source_mac: [u16; 3],
-    destination_mac: [u16; 3],
 }
 
 #[derive(Clone, Copy)]
@@ -82,22 +63,12 @@ impl Frame {
     /// Finds the MAC addresses for a packet, if it fits this device and leaves through it to a known neighbour.
     #[inline(never)]
     pub fn route<F: Family>(self, source: &F::Addr, destination: &F::Addr, len: u32, macs: &mut [u16; 6]) -> bool {
-        let place = |addr: &F::Addr| if F::V6 { F::widen(*addr) } else { [F::widen(*addr)[3], 0, 0, 0] };
-        let mut query = RouteQuery {
-            // AF_INET6 and AF_INET.
-            family: if F::V6 { 10 } else { 2 },
-            len: len as u16,
-            ifindex: self.ifindex(),
-            source: place(source),
-            destination: place(destination),
-            ..RouteQuery::default()
-        };
-        // SAFETY: the query has the kernel's layout, and the size is its own.
-        let result =
-            unsafe { bpf_fib_lookup(self.0.cast(), (&raw mut query).cast(), size_of::<RouteQuery>() as i32, 0) };
-        let (to, from) = (query.destination_mac, query.source_mac);
+        let mut hop = NextHop::between::<F>(source, destination, self.ifindex());
+        hop.len = len as u16;
+        let result = hop.look_up(self.0.cast());
+        let (to, from) = (hop.destination_mac, hop.source_mac);
         *macs = [to[0], to[1], to[2], from[0], from[1], from[2]];
-        result == 0 && query.ifindex == self.ifindex()
+        result == Found::Neighbour && hop.ifindex == self.ifindex()
     }
 
     /// Removes the first bytes.

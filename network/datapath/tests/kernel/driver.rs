@@ -28,6 +28,7 @@ fn driven<F: Future<Output = ()>>(
     work: impl FnOnce(watch::Receiver<Status>) -> F,
 ) {
     let inputs = datapath::driver::Inputs {
+        egress: None,
         datapath: Datapath::start(node.datapath.config().clone()).unwrap(),
         tables: intent.tables.clone(),
         nodes,

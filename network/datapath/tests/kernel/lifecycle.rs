@@ -7,6 +7,7 @@ use crate::{
 use datapath::{Datapath, MapId, Program, kernel::Kernel, test_run};
 use model::Direction;
 use netlink::Netlink;
+use std::collections::BTreeSet;
 use std::time::Duration;
 
 /// Verifier steps: the limit of the kernel is a million; ours leaves room for what is to come.
@@ -91,6 +92,37 @@ fn flows_of_another_version_are_carried_over_and_its_pin_goes() {
         assert_eq!(again.replaced_maps(), &[] as &[&str], "nothing waits for tables");
         assert_eq!(again.kernel().dump(MapId::Ct4).unwrap(), flows);
         assert!(ours.exists() && !other.exists());
+    });
+}
+
+/// Releases up to 0.2.0 have all protocols in `ct4_v1` and `nat4_v1`, with the same keys and values.
+#[test]
+fn flows_of_the_single_maps_are_sorted_by_protocol() {
+    crate::nat::on_uplink("single maps", |node, family| {
+        let (pod, far) = (at(node.client_ip(family), 2000), at(crate::fixture::world_ip(family), 443));
+        let packets = [tcp(pod, far, SYN), crate::packet::udp(pod, far)].map(|packet| crate::packet::frame(&packet));
+        let send = |node: &mut Node| {
+            packets.each_ref().map(|packet| {
+                node.run(Program::LxcIn, packet, node.client.host_ifindex, 0);
+                node.run(Program::NetdevOut, packet, crate::nat::UPLINK, 0).packet
+            })
+        };
+        let (translated, maps) = (send(node), node.datapath.config().bpf_root.join("maps"));
+        let pairs = [MapId::CONNTRACK, MapId::NAT].map(|maps| [maps[family * 2], maps[family * 2 + 1]]);
+        let dump =
+            |node: &mut Node| pairs.map(|pair| pair.map(|map| BTreeSet::from_iter(node.kernel.dump(map).unwrap())));
+        let before = dump(node);
+        for [tcp, any] in pairs {
+            let rows = node.kernel.dump(any).unwrap();
+            node.kernel.update(tcp, &rows).unwrap();
+            std::fs::rename(maps.join(tcp.spec().pin), maps.join(format!("{}_v1", tcp.spec().name))).unwrap();
+            std::fs::remove_file(maps.join(any.spec().pin)).unwrap();
+        }
+        node.datapath = Datapath::start(node.datapath.config().clone()).unwrap();
+        node.kernel = node.datapath.kernel();
+        assert!(before.as_flattened().iter().all(|rows| !rows.is_empty()));
+        assert_eq!(dump(node), before);
+        assert_eq!(send(node), translated, "the flows keep their random ports");
     });
 }
 

@@ -5,8 +5,7 @@ use crate::{
     packet::{ACK, RST, SYN, echo, frame, ip, look, numbered_tcp, quoted, sctp, tcp, udp, unreachable},
     services::{frontend, serve, udp_of},
 };
-use datapath::{Config, MapId, Program, TestRun, conntrack, kernel::Kernel, nat, plan::service::Services};
-use netlink::{Netlink, Underlay};
+use datapath::{Config, MapId, Program, TestRun, Uplink, conntrack, kernel::Kernel, nat, plan::service::Services};
 use std::{
     collections::BTreeSet,
     net::{IpAddr, SocketAddr},
@@ -15,7 +14,7 @@ use tables::{Frontend, FrontendKind, Outside};
 
 const NODE: [&str; 2] = ["192.168.77.1", "fd77::1"];
 /// The loopback device stands for the uplink.
-const UPLINK: u32 = 1;
+pub(crate) const UPLINK: u32 = 1;
 
 fn node_ip(family: usize) -> IpAddr {
     NODE[family].parse().unwrap()
@@ -24,14 +23,27 @@ fn node_ip(family: usize) -> IpAddr {
 pub(crate) fn with_everything(config: &mut Config) {
     (config.replaces_kube_proxy, config.masquerade.ipv4, config.masquerade.ipv6) = (true, true, true);
     (config.direct_return, config.egress_gateway, config.host_firewall) = (true, true, true);
+    config.announces = true;
     config.acceleration = datapath::Acceleration::BestEffort;
     config.flows = datapath::FlowSizes::all(100_000);
 }
 
-fn on_uplink(test: &str, body: impl Fn(&mut Node, usize) + Send + Sync) {
+pub(crate) fn on_uplink(test: &str, body: impl Fn(&mut Node, usize) + Send + Sync) {
     on_node_with(test, with_everything, |node| {
-        let link = Netlink::open().unwrap().link("lo").unwrap();
-        let device = Underlay { link, ipv4: NODE[0].parse().ok(), ipv6: NODE[1].parse().ok() };
+        let (name, ipv4, ipv6) = ("lo".to_owned(), NODE[0].parse().ok(), NODE[1].parse().ok());
+        let device = Uplink {
+            index: UPLINK,
+            name,
+            has_ethernet: true,
+            is_bridge: false,
+            ipv4,
+            ipv6,
+            has_router: true,
+            is_accelerated: false,
+        };
+        for ip in NODE {
+            node.announce(ip, 1, None);
+        }
         node.datapath.uplinks().unwrap().set_devices(&[device]).unwrap();
         FAMILIES.into_iter().for_each(|family| body(node, family));
     });

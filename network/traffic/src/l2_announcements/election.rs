@@ -24,6 +24,8 @@ pub(crate) struct Election {
     node: NodeName,
     /// The addresses of this node.
     pub(super) held: BTreeSet<IpAddr>,
+    /// The addresses that some node had in the last round.
+    pub(super) claimed: BTreeSet<IpAddr>,
     /// The eligible addresses of the last round that succeeded; `None` if a key has changed since.
     settled: Option<BTreeSet<IpAddr>>,
     /// The watch of the keys, while this node takes part.
@@ -33,7 +35,7 @@ pub(crate) struct Election {
 impl Election {
     pub(crate) fn new(store: Arc<dyn Backend>, leases: Arc<Leases>, cluster: &ClusterName, node: NodeName) -> Self {
         let prefix = wire::own::announcers_prefix(cluster);
-        Self { store, leases, prefix, node, held: BTreeSet::new(), settled: None, keys: None }
+        Self { store, leases, prefix, node, held: BTreeSet::new(), claimed: BTreeSet::new(), settled: None, keys: None }
     }
 
     /// Waits between two rounds, and notes whether a key has changed.
@@ -48,9 +50,10 @@ impl Election {
         }
     }
 
-    /// Claims the eligible addresses that nobody has, and gives up all others. Asks the store only after a change.
-    pub(super) async fn round(&mut self, eligible: &BTreeSet<IpAddr>) -> Result<(), Notice> {
-        if eligible.is_empty() && self.held.is_empty() {
+    /// Claims the eligible addresses that nobody has, and gives up all others. Asks the store only after a change, and
+    /// only if the node takes part or `observes`.
+    pub(super) async fn round(&mut self, eligible: &BTreeSet<IpAddr>, observes: bool) -> Result<(), Notice> {
+        if !observes && eligible.is_empty() && self.held.is_empty() {
             (self.settled, self.keys) = (None, None);
             return Ok(());
         }
@@ -80,6 +83,7 @@ impl Election {
                 false => self.held.remove(&ip),
             };
         }
+        self.claimed = &self.held | &keys.into_keys().collect();
         Ok(())
     }
 
@@ -123,18 +127,18 @@ mod tests {
         let fake = Arc::new(Fake::new());
         let (mut holder, mut other) = (election(&fake, "n1"), election(&fake, "n2"));
         let eligible = [IpAddr::from([192, 0, 2, 1])].into();
-        holder.round(&eligible).await.unwrap();
+        holder.round(&eligible, false).await.unwrap();
         let mut rounds = async |count| {
             for _ in 0..count {
                 other.pause(Duration::from_secs(2)).await;
-                other.round(&eligible).await.unwrap();
+                other.round(&eligible, false).await.unwrap();
             }
             (other.held.len(), fake.requests().len())
         };
         let (held, requests) = rounds(2).await;
         assert_eq!(held, 0);
         assert_eq!(rounds(10).await, (0, requests));
-        holder.round(&BTreeSet::new()).await.unwrap();
+        holder.round(&BTreeSet::new(), false).await.unwrap();
         assert_eq!(rounds(1).await.0, 1);
     }
 
@@ -143,9 +147,9 @@ mod tests {
         let fake = Arc::new(Fake::new());
         let mut election = election(&fake, "n1");
         let [first, second]: [IpAddr; 2] = [[192, 0, 2, 1], [192, 0, 2, 2]].map(Into::into);
-        election.round(&[first].into()).await.unwrap();
+        election.round(&[first].into(), false).await.unwrap();
         fake.set_unavailable(true);
-        let notice = election.round(&[first, second].into()).await.unwrap_err();
+        let notice = election.round(&[first, second].into(), false).await.unwrap_err();
         assert!(notice.0.starts_with("cannot claim addresses"), "{notice}");
         assert_eq!(election.held, [first].into());
     }

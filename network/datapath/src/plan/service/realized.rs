@@ -49,13 +49,15 @@ impl Realized {
         let flag = |is_set: bool, flag: u16| if is_set { flag } else { 0 };
         let SourceRanges { ranges, excludes_node } = &frontend.source_ranges;
         let restricted = flag(!ranges.is_empty(), ServiceFlags::SOURCE_RANGES);
+        let external = flag(frontend.kind == FrontendKind::ExternalIp, ServiceFlags::EXTERNAL_IP);
         let inside = restricted
             | flag(*excludes_node, ServiceFlags::EXCLUDES_NODE)
             | flag(frontend.addr.ip.is_loopback(), ServiceFlags::NODE_ONLY)
-            | flag(frontend.kind == FrontendKind::ExternalIp, ServiceFlags::EXTERNAL_IP)
+            | external
             | flag(frontend.kind == FrontendKind::HostPort, ServiceFlags::HOST_PORT);
         let outside = frontend.outside.as_ref().map(|outside| {
             restricted
+                | external
                 | flag(frontend.has_backends_only_elsewhere(), ServiceFlags::BACKENDS_ELSEWHERE)
                 | flag(outside.maglev.is_some(), ServiceFlags::MAGLEV)
                 | flag(outside.returns_directly, ServiceFlags::DIRECT_RETURN)

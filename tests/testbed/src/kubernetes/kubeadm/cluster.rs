@@ -41,7 +41,7 @@ impl Cluster {
         process::run(&plan.store_netns, &["sh", "-ec", &routes])?;
         let mut nodes = Vec::new();
         for node in &plan.nodes {
-            network.check_sources(node, LOAD_BALANCERS)?;
+            network.check_sources(node, &[LOAD_BALANCERS])?;
             nodes.push(Node::start_for_kubeadm(
                 node.clone(),
                 &run.dir,
