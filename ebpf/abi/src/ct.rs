@@ -60,6 +60,10 @@ impl CtFlags {
     pub const MASQUERADED: u16 = 1 << 13;
     /// With [`Self::DIRECT_RETURN`]: the connection began through another node, so its backend's node may not know it.
     pub const MOVED: u16 = 1 << 14;
+    /// Of a NAT entry that only one direction of its flow passes, so that it never sees the second FIN.
+    pub const ONE_WAY: u16 = 1 << 15;
+    /// Those of a flow with direct return, at the node that the client reaches.
+    pub const DIRECT: u16 = Self::DIRECT_RETURN | Self::ONE_WAY;
 }
 
 /// The tuple of the original direction. For ICMP echo, the identifier is in `dport`, so that the

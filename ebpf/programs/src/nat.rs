@@ -7,7 +7,7 @@ use crate::{
     clock, ct, event,
     family_maps::FamilyMaps,
     fault::{Fault, fault},
-    globals::{EGRESS_GATEWAY, SERVES_OUTSIDE},
+    globals::{CT_SYN, EGRESS_GATEWAY, SERVES_OUTSIDE},
     packet::{Icmp, Packet, RST, UNKNOWN},
     rewrite::{self, Rewrite},
     skb::Skb,
@@ -112,7 +112,7 @@ fn find<F: FamilyMaps>(skb: Skb, packet: &mut Packet<F>) -> bool {
         return true;
     }
     let mut flags = entry.flags;
-    let lifetime = now + ct::advance(skb, &mut flags, packet, entry.reply != 0, false);
+    let lifetime = now + advance(skb, &mut flags, packet, entry.reply != 0);
     if (flags, lifetime) != (entry.flags, entry.lifetime) {
         (entry.flags, entry.lifetime) = (flags, lifetime);
         packet.nat = NatEntry { to: packet.flow.reversed(0), reply: entry.reply ^ 1, ..*entry };
@@ -128,6 +128,13 @@ fn find<F: FamilyMaps>(skb: Skb, packet: &mut Packet<F>) -> bool {
         }
     }
     true
+}
+
+/// Notes a packet in the flags, and returns how long the entry lives. One that cannot see a connection's end would fill the map.
+#[inline(always)]
+fn advance<F: FamilyMaps>(skb: Skb, flags: &mut u16, packet: &Packet<F>, reply: bool) -> u32 {
+    let life = ct::advance(skb, flags, packet, reply, false);
+    if *flags & CtFlags::ONE_WAY != 0 && *flags & CtFlags::CLOSED != 0 { life.min(2 * CT_SYN.load()) } else { life }
 }
 
 /// False if the entry has expired, a new connection has the tuple of an old one, or the flow's backend is gone.
@@ -147,7 +154,7 @@ fn is_usable<F: FamilyMaps>(packet: &Packet<F>, entry: &NatEntry<F::Addr>, now: 
 fn create<F: FamilyMaps>(skb: Skb, packet: &mut Packet<F>, backend_id: u32) -> bool {
     prepare_reply(packet);
     let (now, mut flags) = (clock::now(), packet.nat_flags);
-    let lifetime = now + ct::advance(skb, &mut flags, packet, false, false);
+    let lifetime = now + advance(skb, &mut flags, packet, false);
     (packet.nat.lifetime, packet.nat.backend_id, packet.nat.flags) = (lifetime, backend_id, flags);
     if ct::awaits_copy(packet) || !(0..TRIES).any(|tried| claim(packet, now, tried >= TRIES / 2)) {
         return false;
@@ -209,7 +216,7 @@ fn claim<F: FamilyMaps>(packet: &mut Packet<F>, now: u32, takes_closed: bool) ->
     let port = if packet.proto == F::ICMP { &mut packet.target.dport } else { &mut packet.target.sport };
     *port = source_port::random();
     // The backend's node would not know the client's own port.
-    packet.nat.flags &= !(CtFlags::DIRECT_RETURN | CtFlags::MOVED);
+    packet.nat.flags &= !(CtFlags::DIRECT | CtFlags::MOVED);
     false
 }
 

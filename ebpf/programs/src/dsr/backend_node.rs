@@ -116,7 +116,7 @@ fn store<F: FamilyMaps>(skb: Skb, packet: &mut Packet<F>) -> u32 {
         return REFUSED;
     }
     (packet.flow.daddr, packet.flow.dport, packet.flow.scope) = (packet.service.addr, packet.service.port, CtScope::IN);
-    let mut flags = 0;
+    let mut flags = CtFlags::ONE_WAY;
     let lifetime = clock::now() + ct::advance(skb, &mut flags, packet, false, false);
     packet.nat = NatEntry { to: packet.flow.reversed(0), lifetime, backend_id: 0, flags, reply: 1, pad: 0 };
     let is_stored = nat::set_reply(packet);

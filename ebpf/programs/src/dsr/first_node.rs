@@ -35,15 +35,11 @@ pub fn flags_for<F: FamilyMaps>(packet: &Packet<F>) -> u16 {
         return 0;
     }
     if packet.proto != TCP || packet.is_syn() {
-        return if (packet.proto == TCP || packet.proto == UDP) && option::fits(packet) {
-            CtFlags::DIRECT_RETURN
-        } else {
-            0
-        };
+        return if (packet.proto == TCP || packet.proto == UDP) && option::fits(packet) { CtFlags::DIRECT } else { 0 };
     }
     // If this node has known the connection, its backend is gone. The next one resets it, and the client must get that.
     let is_known = F::nat().get(&packet.flow).is_some_and(|old| old.backend_id != 0 && old.lifetime > clock::now());
-    if is_known { 0 } else { CtFlags::DIRECT_RETURN | CtFlags::MOVED }
+    if is_known { 0 } else { CtFlags::DIRECT | CtFlags::MOVED }
 }
 
 /// For an ICMP error about a flow that this node does not know. Routers spread their errors over nodes by another hash than the

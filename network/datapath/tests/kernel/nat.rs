@@ -2,10 +2,11 @@
 
 use crate::{
     fixture::{FAMILIES, NEXT, Node, at, emulated, on_node_with, remote_ip, world_ip},
-    packet::{ACK, RST, SYN, echo, frame, ip, look, numbered_tcp, quoted, sctp, tcp, udp, unreachable},
+    packet::{ACK, FIN, RST, SYN, echo, frame, ip, look, numbered_tcp, quoted, sctp, tcp, udp, unreachable},
     services::{frontend, serve, udp_of},
 };
 use datapath::{Config, MapId, Program, TestRun, Uplink, conntrack, kernel::Kernel, nat, plan::service::Services};
+use netlink::{Netlink, PeerSpec, VethSpec};
 use std::{
     collections::BTreeSet,
     net::{IpAddr, SocketAddr},
@@ -169,6 +170,24 @@ fn a_connection_from_outside_keeps_its_backend_while_that_drains() {
     });
 }
 
+/// Cilium's issue 28939: such entries stayed for hours.
+#[test]
+fn a_connection_with_direct_return_is_forgotten_after_its_one_fin() {
+    on_uplink("half-closed DSR", |node, family| {
+        let (client, front) = (at(world_ip(family), 5000), at(node_ip(family), 30_080));
+        let mut service = node_port(frontend(front, &[at(remote_ip(family), 8000)], &[]));
+        service.outside.as_mut().unwrap().returns_directly = true;
+        serve(node, &mut Services::default(), &service);
+        let now = conntrack::now().unwrap();
+        passes(node, Program::NetdevIn, &tcp(client, front, SYN));
+        for (flags, deleted) in [(ACK, 0), (ACK | FIN, 1)] {
+            run(node, Program::NetdevIn, &tcp(client, front, flags));
+            let found = nat::collect(&mut node.kernel, conntrack::Now { tick: now.tick + 600, ..now }).unwrap();
+            assert_eq!(found[family].map(|found| found.deleted), [deleted; 2]);
+        }
+    });
+}
+
 #[test]
 fn a_forged_reset_ends_no_translation() {
     on_uplink("resets of translated flows", |node, family| {
@@ -219,5 +238,38 @@ fn what_the_firewall_cannot_parse_does_not_pass_it() {
         let mut tagged = frame(&packet);
         tagged.splice(12..12, [0x81, 0, 0, 0]);
         node.dropped(166, |node| node.run(Program::NetdevIn, &tagged, UPLINK, 0));
+    });
+}
+
+/// Each verifier must take both. What they do is tested with real devices, in `tests/it/traffic`.
+#[test]
+fn programs_load_for_devices_without_ethernet_and_for_jumbo_frames() {
+    let native = |config: &mut Config| {
+        with_everything(config);
+        config.acceleration = datapath::Acceleration::Native;
+    };
+    on_node_with("other devices", native, |node| {
+        let (mut netlink, end) =
+            (Netlink::open().unwrap(), |name| PeerSpec { name, mtu: Some(9000), ..PeerSpec::default() });
+        netlink.create_veth(&VethSpec { host: end("jumbo0"), peer: end("vpn0") }).unwrap();
+        let devices = [("jumbo0", true), ("vpn0", false)].map(|(name, has_ethernet)| {
+            let (index, name) = (netlink.link(name).unwrap().index, name.to_owned());
+            Uplink {
+                index,
+                name,
+                has_ethernet,
+                is_bridge: false,
+                ipv4: None,
+                ipv6: None,
+                has_router: false,
+                is_accelerated: has_ethernet,
+            }
+        });
+        let mut uplinks = node.datapath.uplinks().unwrap();
+        uplinks.set_devices(&devices).unwrap();
+        // Frames in pieces came with Linux 5.18.
+        let is_old = std::fs::read_to_string("/proc/sys/kernel/osrelease").unwrap().starts_with("5.");
+        let accelerated = uplinks.accelerate(&devices);
+        assert!(accelerated.is_ok() || is_old, "{accelerated:?}");
     });
 }
