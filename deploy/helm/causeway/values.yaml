@@ -114,6 +114,9 @@ kubeProxyReplacement: false
 kubeProxyReplacementHealthzBindAddr: ""
 hostPort:
   enabled: true
+nodePort:
+  # Ranges of the addresses at which node ports and host ports are served. Empty: all of a node's.
+  addresses: []
 cgroup:
   # Where nodes have their cgroups mounted. Cilium's /run/cilium/cgroupv2 means this default.
   hostRoot: /sys/fs/cgroup
@@ -177,7 +180,10 @@ dnsProxy:
   proxyPort: 0
   proxyResponseMaxDelay: 100ms
 labels: ""
+# Names or patterns such as eth+ and !eth1. Empty: all that face a network.
 devices: ""
+# false leaves all bits of packet marks to others, such as Tailscale.
+enableIdentityMark: true
 # 0: 8472.
 tunnelPort: 0
 healthChecking: true
@@ -203,7 +209,13 @@ bpf:
   lbAlgorithmAnnotation: false
   lbModeAnnotation: false
   policyMapMax: 16384
+  # Entries for TCP connections, for other flows, and for translations. 0: by this share of the node's memory.
+  ctTcpMax: 0
+  ctAnyMax: 0
+  natMax: 0
+  mapDynamicSizeRatio: 0.0025
   monitorAggregation: medium
+  monitorInterval: 5s
 debug:
   enabled: false
 # Further options of agents and operators, by their names in docs/configuration.md.

@@ -19,7 +19,6 @@ fn protection_that_would_be_missing_fails_the_rendering_unless_it_is_waived() {
             "etcd.ssl=true",
             "extraConfig.enable-ipsec=true",
             "k8sClusterNetworkPolicy.enabled=true",
-            "nodePort.addresses={192.0.2.0/24}",
             "operator.prometheus.tls.enabled=true",
         ];
         let values = format!(

@@ -60,10 +60,17 @@ fn schema(path: &str, value: &Value) -> Value {
         (".policyEnforcementMode", _) => json!({"enum": ["default", "always", "never"]}),
         (".serviceNoBackendResponse", _) => json!({"enum": ["reject", "drop"]}),
         // `--set-string` is common for these.
-        (".kubeProxyReplacement" | ".cgroup.autoMount.enabled", _) => json!({"type": ["boolean", "string"]}),
+        (".kubeProxyReplacement" | ".cgroup.autoMount.enabled" | ".enableIdentityMark", _) => {
+            json!({"type": ["boolean", "string"]})
+        }
         (".cni.exclusive", _) => json!({"type": ["boolean", "null"]}),
-        (".k8sServicePort", _) => json!({"type": ["string", "integer"]}),
-        _ if [".devices", ".k8s.apiServerURLs"].contains(&path) || path.ends_with("CIDRList") => {
+        (".k8sServicePort" | ".bpf.ctTcpMax" | ".bpf.ctAnyMax" | ".bpf.natMax", _) => {
+            json!({"type": ["string", "integer"]})
+        }
+        (".bpf.mapDynamicSizeRatio", _) => json!({"type": ["string", "number"]}),
+        _ if [".devices", ".k8s.apiServerURLs", ".nodePort.addresses"].contains(&path)
+            || path.ends_with("CIDRList") =>
+        {
             json!({"type": ["string", "array"]})
         }
         (_, Value::Bool(_)) => json!({"type": "boolean"}),

@@ -19,8 +19,6 @@ extraConfig.bpf-lb-source-range-all-types: &ranges
   loses: source ranges of a Service do NOT guard its node ports and cluster IPs
   protects: true
 bpf.lbSourceRangeAllTypes: {<<: *ranges, option: bpf-lb-source-range-all-types}
-extraConfig.nodeport-addresses: &addresses {loses: node ports are NOT limited to these addresses, protects: true}
-nodePort.addresses: {<<: *addresses, option: nodeport-addresses}
 extraConfig.enable-k8s-cluster-network-policy: &cluster {loses: ClusterNetworkPolicies are NOT enforced, protects: true}
 k8sClusterNetworkPolicy.enabled: {<<: *cluster, option: enable-k8s-cluster-network-policy}
 extraConfig.enable-non-default-deny-policies: &deny

@@ -2,9 +2,9 @@
 
 # Helm's notes name these in one line: sizes, rates and ways to save work, and details of Kubernetes objects.
 tuning: >-
-  annotations apiRateLimit bandwidthManager.bbr bandwidthManager.bbrHostNamespaceOnly bpf.authMapMax bpf.ctAccounting bpf.ctAnyMax
-  bpf.ctTcpMax bpf.distributedLRU bpf.events bpf.hostLegacyRouting bpf.lbMapMax bpf.mapDynamicSizeRatio bpf.monitorFlags
-  bpf.monitorInterval bpf.natMax bpf.neighMax bpf.nodeMapMax bpf.policyStatsMapMax bpf.preallocateMaps bpf.tproxy bpfClockProbe
+  annotations apiRateLimit bandwidthManager.bbr bandwidthManager.bbrHostNamespaceOnly bpf.authMapMax bpf.ctAccounting
+  bpf.distributedLRU bpf.events bpf.hostLegacyRouting bpf.lbMapMax bpf.monitorFlags
+  bpf.neighMax bpf.nodeMapMax bpf.policyStatsMapMax bpf.preallocateMaps bpf.tproxy bpfClockProbe
   ciliumEndpointSlice clustermesh.apiserver.etcdQPS clustermesh.apiserver.kvstoremesh.etcdQPS clustermesh.apiserver.podDisruptionBudget
   clustermesh.apiserver.updateStrategy conntrackGCInterval conntrackGCMaxInterval debug.verbose enableIPv4BIGTCP enableIPv6BIGTCP
   enableTunnelBIGTCP endpointRoutes installNoConntrackIptablesRules k8sClientExponentialBackoff k8sClientRateLimit livenessProbe

@@ -47,6 +47,8 @@
   "kube-proxy-replacement-healthz-bind-address" (ternary .Values.kubeProxyReplacementHealthzBindAddr "" $replaces)
   "cni-exclusive" $exclusive
   "enable-host-port" $hostPorts
+  "nodeport-addresses" (join "," .Values.nodePort.addresses)
+  "enable-identity-mark" .Values.enableIdentityMark
   "service-no-backend-response" .Values.serviceNoBackendResponse
   "policy-deny-response" .Values.policyDenyResponse
   "default-lb-service-ipam" .Values.defaultLBServiceIPAM
@@ -75,7 +77,12 @@
   "enable-ip-masq-agent" .Values.ipMasqAgent.enabled
   "enable-tcx" .Values.bpf.enableTCX
   "bpf-policy-map-max" .Values.bpf.policyMapMax
+  "bpf-ct-global-tcp-max" (.Values.bpf.ctTcpMax | default "")
+  "bpf-ct-global-any-max" (.Values.bpf.ctAnyMax | default "")
+  "bpf-nat-global-max" (.Values.bpf.natMax | default "")
+  "bpf-map-dynamic-size-ratio" (.Values.bpf.mapDynamicSizeRatio | default "")
   "monitor-aggregation" .Values.bpf.monitorAggregation
+  "monitor-aggregation-interval" .Values.bpf.monitorInterval
   "debug" .Values.debug.enabled
   "clustermesh-config" "/etc/causeway/mesh"
   "clustermesh-cache-ttl" .Values.clustermesh.cacheTTL
