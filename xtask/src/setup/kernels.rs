@@ -12,8 +12,8 @@ use anyhow::{Context, Result, ensure};
 use super::packages::{self, Purpose, install};
 use crate::repo;
 
-/// Debian 11 has Linux 5.10, Debian 12 has 6.1; neither has tcx.
-const SUITES: [&str; 2] = ["bullseye", "bookworm"];
+/// Debian 11 has Linux 5.10, Debian 12 has 6.1; neither has tcx. Debian 13 has 6.12.
+const SUITES: [&str; 3] = ["bullseye", "bookworm", "trixie"];
 const MIRROR: &str = "http://deb.debian.org/debian";
 const KEYS: &str = "/usr/share/keyrings/debian-archive-keyring.gpg";
 /// The kernel for virtual machines. It has a third of the size of the normal one.
@@ -32,7 +32,7 @@ pub(crate) fn fetch() -> Result<PathBuf> {
         if tree.exists() {
             continue;
         }
-        // Mirrors keep a suite only for some years. Tests with the other kernel alone are still useful.
+        // Mirrors keep a suite only for some years. Tests with the other kernels alone are still useful.
         if let Err(error) = unpack(suite, &folder.join(format!("{suite}.new")), &tree) {
             println!("older kernels: none of Debian {suite}: {error:#}");
         }

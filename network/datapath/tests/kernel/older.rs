@@ -12,7 +12,7 @@ use std::{
 };
 
 /// How long a kernel may take, in seconds: emulated on a busy machine.
-const TIMEOUT: &str = "1200";
+const TIMEOUT: &str = "2400";
 /// Memory of a machine, in MiB: on kernels before 5.14 conntrack's maps are allocated whole, and the tests are in memory too.
 const MEMORY: &str = "2048";
 
@@ -25,7 +25,8 @@ fn the_datapath_works_on_older_kernels() {
     trees.sort();
     assert!(!trees.is_empty(), "no kernel lies below {}", kernels.display());
     for tree in trees {
-        let console = boot(&tree);
+        // The newest also has many CPUs.
+        let console = boot(&tree, if tree.ends_with("trixie") { "8" } else { "2" });
         let said = |what: &str| console.lines().find(|line| line.contains(what)).map(str::trim).map(str::to_owned);
         let result = said("test result: ").unwrap_or_default();
         assert!(result.contains("test result: ok"), "{}: {console}", tree.display());
@@ -34,13 +35,13 @@ fn the_datapath_works_on_older_kernels() {
 }
 
 /// Runs the tests on a kernel; what the machine's console said.
-fn boot(tree: &Path) -> String {
+fn boot(tree: &Path, cpus: &str) -> String {
     let image = fs::read_dir(tree.join("boot")).unwrap().map(|entry| entry.unwrap().path());
     let image = image.into_iter().find(|path| path.to_string_lossy().contains("vmlinuz-")).unwrap();
     let archive = std::env::temp_dir().join(format!("causeway-{}.cpio", std::process::id()));
-    fs::write(&archive, initramfs::build(&tree.join("lib/modules"))).unwrap();
+    fs::write(&archive, initramfs::build(tree)).unwrap();
     let output = Command::new("timeout")
-        .args([TIMEOUT, "qemu-system-x86_64", "-accel", "tcg,thread=multi", "-cpu", "max", "-smp", "2"])
+        .args([TIMEOUT, "qemu-system-x86_64", "-accel", "tcg,thread=multi", "-cpu", "max", "-smp", cpus])
         .args(["-m", MEMORY, "-nographic", "-no-reboot", "-append", "console=ttyS0 quiet panic=-1 mitigations=off"])
         .arg("-kernel")
         .arg(image)

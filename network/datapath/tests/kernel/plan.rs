@@ -434,3 +434,14 @@ fn a_difference_is_what_it_takes() {
     assert!(show(&difference.updates).contains("key: [2]") && difference.updates.len() == 1);
     assert!(show(&difference.deletes).contains("key: [3]") && difference.deletes.len() == 1);
 }
+
+#[test]
+fn a_pod_starts_only_with_its_ways_to_egress_gateways() {
+    let intent = Intent::new();
+    let mut reconciler = Reconciler::new(Fake::default(), &intent.tables, intent.realized.clone());
+    reconciler.set_egress_revision(0);
+    add_pod(&intent, &pod(7, 1001));
+    assert_eq!(reconciler.round().unwrap().waiting, 1);
+    reconciler.set_egress_revision(intent.tables.endpoints.snapshot().revision());
+    assert_eq!(reconciler.round().unwrap().waiting, 0);
+}

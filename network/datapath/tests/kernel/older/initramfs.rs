@@ -26,20 +26,21 @@ for module in $(cat /modules/order); do insmod /modules/$module; done
 ip link set lo up
 echo "kernel: $(uname -r)"
 cd /tmp
-/test --skip older:: --skip explained:: --test-threads 1
+/test --skip older:: --skip explained:: --test-threads 1 $(cat /filter)
 poweroff -f
 "#;
 
 const DIRECTORY: u32 = 0o040_755;
 const PROGRAM: u32 = 0o100_755;
 
-/// The archive, with modules from `modules`.
+/// The archive, with the modules below `modules`. `CAUSEWAY_TEST_GUEST_FILTER` chooses among the tests.
 pub(super) fn build(modules: &Path) -> Vec<u8> {
     let mut archive = Archive::default();
     for folder in ["bin", "proc", "sys", "dev", "tmp", "run", "modules", "lib", "lib64", "usr"] {
         archive.add(folder, DIRECTORY, &[]);
     }
     archive.add("init", PROGRAM, INIT.as_bytes());
+    archive.add("filter", PROGRAM, std::env::var("CAUSEWAY_TEST_GUEST_FILTER").unwrap_or_default().as_bytes());
     archive.add("bin/busybox", PROGRAM, &fs::read("/bin/busybox").expect("busybox-static is installed"));
     let test = std::env::current_exe().unwrap();
     archive.add("test", PROGRAM, &fs::read(&test).unwrap());
@@ -49,8 +50,10 @@ pub(super) fn build(modules: &Path) -> Vec<u8> {
     let mut order = String::new();
     for module in MODULES {
         let file = format!("{module}.ko");
-        if let Some(path) = find(modules, &file) {
-            archive.add(&format!("modules/{file}"), PROGRAM, &fs::read(path).unwrap());
+        let unpack = |path| Command::new("/bin/busybox").arg("xzcat").arg(path).output().unwrap().stdout;
+        let plain = find(modules, &file).map(|path| fs::read(path).unwrap());
+        if let Some(bytes) = plain.or_else(|| find(modules, &format!("{file}.xz")).map(unpack)) {
+            archive.add(&format!("modules/{file}"), PROGRAM, &bytes);
             order += &format!("{file}\n");
         }
     }
