@@ -3,18 +3,22 @@
 mod announcements;
 mod balancing;
 mod cluster;
+mod devices;
 mod dns;
 mod egress_gateway;
 mod fragments;
 mod from_cilium;
 mod host_firewall;
 mod kube_proxy;
+mod long_connections;
+mod model;
 mod node;
 mod outside;
 mod packets;
 mod peer;
 mod pods;
 mod policy;
+mod site;
 mod strict_network;
 mod underlay;
 
@@ -198,6 +202,62 @@ fn the_tunnel_runs_over_ipv6() {
         Cluster::start(&["--underlay-protocol=ipv6", "--policy-deny-response=icmp"]).expect("the cluster comes up");
     check(&cluster, &[("pods", underlay::over_ipv6), ("denied connections", policy::denied_connections_are_refused)]);
     underlay::address_changes(&cluster, true).expect("the node gets another address");
+}
+
+#[test]
+fn every_device_and_address_of_a_node_is_served() {
+    let Some(_machine) = crate::lock_machine("traffic") else { return };
+    let more = ["--enable-host-firewall", "--enable-l2-announcements", "--l2-announcements-retry-period=200ms"];
+    let mut cluster = Cluster::with_sites(2, 1, &[&EDGE[..4], &more].concat()).expect("the cluster comes up");
+    announcements::go_on_without_the_agent(&mut cluster).unwrap_or_else(|error| panic!("announcements: {error:#}"));
+    check(
+        &cluster,
+        &[
+            ("macvlan", devices::a_guest_is_not_the_node),
+            ("a VPN", devices::without_ethernet),
+            ("a new address", devices::the_source_changes),
+            ("host ports at floating addresses", devices::host_ports_make_way_for_load_balancers),
+            ("host firewall", host_firewall::covers_every_way_in),
+            ("routing loops", devices::a_load_balancers_address_never_loops),
+        ],
+    );
+    devices::options_narrow_it_down(&mut cluster).unwrap_or_else(|error| panic!("options: {error:#}"));
+}
+
+#[test]
+fn connections_live_as_long_as_their_ends_want() {
+    let Some(_machine) = crate::lock_machine("traffic") else { return };
+    let more = ["--bpf-lb-algorithm-annotation", "--enable-egress-gateway"];
+    let flags = [&EDGE[..5], &more, &long_connections::FLAGS].concat();
+    let mut cluster = Cluster::with_sites(3, 1, &flags).expect("the cluster comes up");
+    check(
+        &cluster,
+        &[
+            ("backends that are not ready", long_connections::a_backend_that_is_not_ready_keeps_them),
+            ("half-closed", long_connections::a_half_closed_one_keeps_its_backend),
+            ("DSR's replies", balancing::direct_replies_have_the_address_that_the_client_knows),
+            ("DSR and path MTU", balancing::path_mtu_is_learnt_through_any_node),
+            ("egress gateway at a second card", egress_gateway::leaves_through_a_second_card),
+            ("a flood of datagrams", long_connections::datagrams_do_not_evict_them),
+        ],
+    );
+    egress_gateway::another_node_takes_over(&mut cluster).unwrap_or_else(|error| panic!("failover: {error:#}"));
+}
+
+#[test]
+fn random_networks_carry_what_the_model_says() {
+    let Some(_machine) = crate::lock_machine("traffic") else { return };
+    model::judge(7..13).unwrap_or_else(|error| panic!("{error:#}"));
+}
+
+/// `CAUSEWAY_TEST_SEEDS=FIRST..END` tries others.
+#[test]
+#[ignore = "needs --long: 300 networks on 30 clusters"]
+fn many_random_networks_carry_what_the_model_says() {
+    let Some(_machine) = crate::lock_machine("traffic") else { return };
+    let seeds = std::env::var("CAUSEWAY_TEST_SEEDS").unwrap_or_else(|_| "0..300".to_owned());
+    let ends = seeds.split_once("..").and_then(|(first, end)| Some(first.parse().ok()?..end.parse().ok()?));
+    model::judge(ends.expect("the seeds are FIRST..END")).unwrap_or_else(|error| panic!("{error:#}"));
 }
 
 fn check(cluster: &Cluster, checks: &[Check]) {

@@ -9,6 +9,7 @@ use testbed::wait_until;
 
 use super::cluster::Cluster;
 use super::peer::PORT;
+use super::site::Link;
 
 pub(super) fn an_address_from_a_pool_moves_when_its_node_dies(cluster: &mut Cluster) -> Result<()> {
     let addresses: [SocketAddr; 2] = ["192.168.240.201:80".parse()?, "[fd00:240::201]:80".parse()?];
@@ -54,5 +55,47 @@ pub(super) fn an_address_from_a_pool_moves_when_its_node_dies(cluster: &mut Clus
 
     // The client still has the neighbour entries of the second node, whose kernel still serves.
     cluster.mesh.agents.get_mut("east-2").context("the node has an agent")?.kill()?;
-    answers(cluster, "near")
+    answers(cluster, "near")?;
+    // By then it has fallen silent. Nobody else answers once the first node is cut off.
+    cluster.mesh.network.set_port(&cluster.mesh.node("east-1")?.uplink, false)?;
+    wait_until("a node without its agent falls silent", SETTLE, || {
+        cluster.outside.run("ip neigh flush dev eth0")?;
+        addresses.iter().try_for_each(|to| cluster.outside.is_dropped(*to))
+    })
+}
+
+/// At a card that has no address. The agent's lease is the default.
+pub(super) fn go_on_without_the_agent(cluster: &mut Cluster) -> Result<()> {
+    let (node, site) = (&cluster.nodes[0], &cluster.sites[0]);
+    let wire = site.connect(node, Link::Card, false)?;
+    let addresses = [false, true].map(|ipv6| SocketAddr::new(wire.ip(ipv6, 200), 80));
+    node.run(&format!(
+        "ip address flush dev {0} scope global; ip route add 172.20.1.0/24 dev {0}; ip route add fd20:1::/64 dev {0}",
+        wire.device
+    ))?;
+    for to in addresses {
+        cluster.service(to.is_ipv6(), "app=near", &json!({"externalIPs": [to.ip()]}))?;
+    }
+    let announce = |interface: &str| {
+        let spec = json!({"externalIPs": true, "interfaces": [interface]});
+        cluster.apply("cilium.io/v2alpha1", "CiliumL2AnnouncementPolicy", &spec)
+    };
+    announce("^nowhere$")?;
+    cluster.shows("status --verbose", "no node announces 172.20.1.200")?;
+    announce("^site")?;
+    let answers = |cluster: &Cluster| {
+        cluster.sites[0].router.run("ip neigh flush all")?;
+        addresses.iter().try_for_each(|to| cluster.sites[0].router.connect(*to)?.echo())
+    };
+    wait_until("the addresses are announced", SETTLE * 2, || answers(cluster))?;
+    cluster.mesh.agents.get_mut("east-1").context("the node has an agent")?.kill()?;
+    answers(cluster).context("without the agent")?;
+    cluster.mesh.restart(|parts| parts.agents.get_mut("east-1"))?;
+    answers(cluster).context("while the agent starts")?;
+    cluster.mesh.wait_ready(&cluster.mesh.node("east-1")?.clone())?;
+    cluster.delete("CiliumL2AnnouncementPolicy")?;
+    wait_until("the node falls silent", SETTLE, || {
+        cluster.sites[0].router.run("ip neigh flush all")?;
+        addresses.iter().try_for_each(|to| cluster.sites[0].router.is_dropped(*to))
+    })
 }

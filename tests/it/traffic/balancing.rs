@@ -1,11 +1,17 @@
 //! How nodes select and reach backends for clients outside.
 
 use std::collections::BTreeSet;
+use std::io::{ErrorKind, Read, Write};
+use std::net::IpAddr;
 
-use anyhow::{Result, ensure};
+use anyhow::{Context, Result, ensure};
 use serde_json::json;
+use testbed::demo::SETTLE;
+use testbed::wait_until;
 
-use super::cluster::Cluster;
+use super::cluster::{Cluster, Service};
+use super::peer::PORT;
+use super::site::Link;
 
 pub(super) fn maglev(cluster: &Cluster, ipv6: bool) -> Result<()> {
     let more = json!({"type": "NodePort", "annotations": {"service.cilium.io/lb-algorithm": "maglev"}});
@@ -58,4 +64,70 @@ pub(super) fn xdp(cluster: &Cluster, ipv6: bool) -> Result<()> {
     ensure!(bytes >= 100_000.0, "XDP has forwarded {bytes} bytes of 50,000 each way");
     let near = cluster.service(ipv6, "app=near", &json!({"type": "NodePort"}))?;
     cluster.outside.exchange(cluster.nodes[1].at(ipv6, near.node_port)).map(drop)
+}
+
+/// A Service whose backends answer directly, chosen by Maglev.
+fn direct(cluster: &Cluster, ipv6: bool, label: &str) -> Result<Service> {
+    let annotations = json!({"service.cilium.io/forwarding-mode": "dsr", "service.cilium.io/lb-algorithm": "maglev"});
+    cluster.service(ipv6, label, &json!({"type": "LoadBalancer", "annotations": annotations}))
+}
+
+/// Makes the host outside send to a Service through a node.
+fn route(cluster: &Cluster, service: &Service, node: &str) -> Result<()> {
+    let (plan, to) = (cluster.mesh.node(node)?, service.balancer.ip());
+    let via: IpAddr = if to.is_ipv6() { plan.ipv6.into() } else { plan.ipv4.into() };
+    cluster.outside.run(&format!("ip route replace {to} via {via}")).map(drop)
+}
+
+/// With three nodes. The second has the backend.
+pub(super) fn direct_replies_have_the_address_that_the_client_knows(cluster: &Cluster, ipv6: bool) -> Result<()> {
+    let Cluster { outside, near, far, .. } = cluster;
+    let [one, two] = [direct(cluster, ipv6, "")?, direct(cluster, ipv6, "app=far")?];
+    cluster.set_backend(&one, far.at(ipv6, PORT))?;
+    for (port, nodes) in (6300..).zip([["east-1", "east-3"], ["east-2", "east-3"], ["east-1", "east-2"]]) {
+        route(cluster, &one, nodes[0]).and(route(cluster, &two, nodes[1]))?;
+        let open = [outside.connect_from(port, one.balancer)?, outside.connect_from(port, two.balancer)?];
+        for connection in [0, 1, 0] {
+            ensure!(open[connection].seen_as == outside.ip(ipv6));
+            open[connection]
+                .echo()
+                .with_context(|| format!("connection {connection} of one port through {nodes:?}"))?;
+        }
+    }
+    // No other Service has this backend.
+    cluster.set_backend(&one, cluster.client.at(ipv6, PORT))?;
+    route(cluster, &one, "east-2")?;
+    let open = [outside.connect(one.balancer)?, outside.connect(one.balancer)?];
+    route(cluster, &one, "east-3")?;
+    open[0].echo().context("a connection that has moved to another node")?;
+    cluster.set_backend(&one, near.at(ipv6, PORT))?;
+    // The node knows the first one, and not the second.
+    for mut stream in [&open[0].stream, &open[1].stream] {
+        let error = stream.write(b"x").and_then(|_| stream.read(&mut [0])).err().map(|error| error.kind());
+        ensure!(error == Some(ErrorKind::ConnectionReset), "a connection whose backend is gone gets {error:?}");
+    }
+    Ok(())
+}
+
+/// A router reports a small MTU to another node than the one that has the connection.
+pub(super) fn path_mtu_is_learnt_through_any_node(cluster: &Cluster, ipv6: bool) -> Result<()> {
+    let (Cluster { outside, .. }, site) = (cluster, &cluster.sites[0]);
+    let (service, third) = (direct(cluster, ipv6, "app=far")?, cluster.mesh.node("east-3")?);
+    let wire = site.connect(outside, Link::Card, false)?;
+    let (ip, icmp, via) =
+        if ipv6 { ("ip -6", "ipv6-icmp", third.ipv6.to_string()) } else { ("ip", "icmp", third.ipv4.to_string()) };
+    outside.run(&format!(
+        "sysctl -qw net.ipv4.ip_forward=1 net.ipv6.conf.all.forwarding=1
+         {ip} route add {} via {} mtu lock 1300
+         {ip} route replace {2} via {via} table 9; {ip} rule add ipproto {icmp} to {2} lookup 9",
+        site.range(ipv6),
+        wire.router_ip(ipv6),
+        service.balancer.ip(),
+    ))?;
+    let connection = wait_until("the site reaches the Service", SETTLE, || site.host.connect(service.balancer))?;
+    ensure!(connection.seen_as == site.host.ip(ipv6));
+    connection.echo()?;
+    let learnt = cluster.far.run(&format!("ip route get {}", site.host.ip(ipv6)))?;
+    ensure!(learnt.contains("mtu 1300"), "{learnt}");
+    outside.run("sysctl -qw net.ipv4.ip_forward=0 net.ipv6.conf.all.forwarding=0").map(drop)
 }

@@ -10,9 +10,13 @@ use testbed::demo::SETTLE;
 use testbed::{Mesh, Plan, PodSpec, wait_until};
 
 use super::peer::{PORT, Peer};
+use super::site::Site;
 
 /// It leads to the pod `near`.
 pub(super) const HOST_PORT: u16 = 8443;
+
+/// The addresses of load balancers. The host outside routes them to the first node.
+pub(super) const BALANCERS: [&str; 2] = ["203.0.113.0/24", "2001:db8::/64"];
 
 pub(super) struct Cluster {
     /// Pods on the first node. Each pod has its name as the label `app`; `near` and `far` also have `tier=web`.
@@ -22,6 +26,8 @@ pub(super) struct Cluster {
     pub(super) far: Peer,
     pub(super) nodes: [Peer; 2],
     pub(super) outside: Peer,
+    /// Networks that tests connect to nodes.
+    pub(super) sites: Vec<Site>,
     pub(super) mesh: Mesh,
     ip_masq_file: PathBuf,
     services: Cell<u16>,
@@ -44,12 +50,32 @@ impl Cluster {
 
     /// With `kubernetes`, Services are objects of an API server.
     pub(super) fn start_with(kubernetes: bool, flags: &[&str]) -> Result<Self> {
+        Self::start_nodes(2, kubernetes, flags)
+    }
+
+    /// Further nodes have no pods. Each node gets a default route, and there are so many sites.
+    pub(super) fn with_sites(nodes: u8, sites: u8, flags: &[&str]) -> Result<Self> {
+        let mut cluster = Self::start_nodes(nodes, false, flags)?;
+        let [via4, via6] = [false, true].map(|ipv6| cluster.outside.ip(ipv6));
+        for node in &cluster.mesh.cluster("east")?.nodes {
+            let script = format!(
+                "sysctl -qw net.ipv6.conf.default.accept_dad=0; ip route add default via {via4}; ip route add default via {via6}"
+            );
+            testbed::run(&node.netns, &["sh", "-ec", &script])?;
+        }
+        cluster.sites = (1..=sites).map(|number| Site::new(&mut cluster.mesh, number)).collect::<Result<_>>()?;
+        Ok(cluster)
+    }
+
+    fn start_nodes(nodes: u8, kubernetes: bool, flags: &[&str]) -> Result<Self> {
         let folder = tempfile::tempdir()?;
         let ip_masq_file = folder.path().join("ip-masq-agent");
         std::fs::write(&ip_masq_file, "nonMasqueradeCIDRs: []")?;
         let file = format!("--ip-masq-agent-config-path={}", ip_masq_file.display());
         let agent_flags = flags.iter().chain(&["--enable-ip-masq-agent", &file]).map(ToString::to_string).collect();
-        let mut mesh = crate::mesh(Plan { agent_flags, kubernetes, ..crate::plan(folder.path(), 1) })?;
+        let usual = crate::plan(folder.path(), 1);
+        let clusters = Plan::of_one_cluster(&usual.run_id, folder.path(), nodes).clusters;
+        let mut mesh = crate::mesh(Plan { agent_flags, kubernetes, clusters, ..usual })?;
         let plan = mesh.cluster("east")?.clone();
         if let Some(api) = mesh.kubernetes.get("east") {
             api.request("POST", "/api/v1/namespaces", Some("metadata: {name: demo}"))?;
@@ -88,7 +114,7 @@ impl Cluster {
         }
         // The first cluster IP is the API server's.
         let services = Cell::new(kubernetes.into());
-        Ok(Self { client, near, far, nodes, outside, mesh, ip_masq_file, services, _folder: folder })
+        Ok(Self { client, near, far, nodes, outside, sites: Vec::new(), mesh, ip_masq_file, services, _folder: folder })
     }
 
     /// Adds a Service for the pods with a label such as `app=far`. `more` has further fields of its spec, or `annotations`.
@@ -127,14 +153,23 @@ impl Cluster {
 
     /// Gives a Service without a selector this backend alone.
     pub(super) fn set_backend(&self, service: &Service, backend: SocketAddr) -> Result<()> {
+        self.set_backends(service, &[(backend, json!({}))])
+    }
+
+    /// Likewise several, each with its conditions. Waits until the first gets the connections.
+    pub(super) fn set_backends(&self, service: &Service, backends: &[(SocketAddr, Value)]) -> Result<()> {
+        let backend = backends[0].0;
         let port = |name: &str| json!({"name": name, "protocol": name.to_uppercase(), "port": backend.port()});
         let pods = [(&self.client, "east-1"), (&self.near, "east-1"), (&self.far, "east-2")];
-        let node = pods.iter().find(|(pod, _)| pod.ip(backend.is_ipv6()) == backend.ip()).map(|(_, node)| node);
+        let endpoint = |(backend, conditions): &(SocketAddr, Value)| {
+            let node = pods.iter().find(|(pod, _)| pod.ip(backend.is_ipv6()) == backend.ip()).map(|(_, node)| node);
+            json!({"addresses": [backend.ip()], "nodeName": node, "conditions": conditions})
+        };
         let slice = json!({
             "apiVersion": "discovery.k8s.io/v1", "kind": "EndpointSlice",
             "metadata": {"namespace": "demo", "name": service.name, "labels": {"kubernetes.io/service-name": service.name}},
             "addressType": if backend.is_ipv6() { "IPv6" } else { "IPv4" },
-            "endpoints": [{"addresses": [backend.ip()], "nodeName": node}], "ports": [port("tcp"), port("udp")],
+            "endpoints": backends.iter().map(endpoint).collect::<Vec<_>>(), "ports": [port("tcp"), port("udp")],
         });
         match self.mesh.kubernetes.get("east") {
             Some(api) => drop(api.apply("/apis/discovery.k8s.io/v1/namespaces/demo/endpointslices", &slice)?),

@@ -1,14 +1,17 @@
 //! Selected pods reach the outside through a gateway node.
 
-use std::net::IpAddr;
+use std::net::{IpAddr, TcpStream};
+use std::time::{Duration, Instant};
 
-use anyhow::{Result, ensure};
+use anyhow::{Context, Result, ensure};
+use netlink::Namespace;
 use serde_json::{Value, json};
 use testbed::demo::SETTLE;
-use testbed::wait_until;
+use testbed::{PodSpec, wait_until};
 
 use super::cluster::Cluster;
-use super::peer::{PORT, Peer};
+use super::peer::{ANSWER, Connection, PORT, Peer};
+use super::site::Link;
 
 const KIND: &str = "CiliumEgressGatewayPolicy";
 
@@ -50,5 +53,68 @@ pub(super) fn selected_pods_get_its_address(cluster: &Cluster, ipv6: bool) -> Re
     wait_until("without a gateway nothing leaves", SETTLE, || near.is_dropped(to))?;
     apply("nowhere", json!({}), &[format!("{}/24", to.ip())])?;
     is_seen(near, nodes[0].ip(ipv6))?;
+    cluster.delete(KIND)
+}
+
+/// A policy for the pods with the label `tier=web`, whose gateway is one of these nodes.
+fn through(cluster: &Cluster, nodes: &[&str], range: &str, mut gateway: Value) -> Result<()> {
+    gateway["nodeSelector"] =
+        json!({"matchExpressions": [{"key": "kubernetes.io/hostname", "operator": "In", "values": nodes}]});
+    let selectors = json!([{"podSelector": {"matchLabels": {"tier": "web"}}}]);
+    cluster.apply(
+        "cilium.io/v2",
+        KIND,
+        &json!({"selectors": selectors, "destinationCIDRs": [range], "egressGateway": gateway}),
+    )
+}
+
+/// Only a rule for its address leads to the router of the gateway's card, which has a strict reverse path filter.
+pub(super) fn leaves_through_a_second_card(cluster: &Cluster, ipv6: bool) -> Result<()> {
+    let (node, site, ip) = (&cluster.nodes[1], &cluster.sites[0], if ipv6 { "ip -6" } else { "ip" });
+    for link in [Link::Card, Link::Tun] {
+        let wire = site.connect(node, link, false)?;
+        let (source, device) = (wire.node_ip(ipv6), &wire.device);
+        node.run(&format!(
+            "sysctl -qw net.ipv4.conf.{device}.rp_filter=1
+             {ip} route add default via {} dev {device} table 100; {ip} rule add from {source} lookup 100",
+            wire.router_ip(ipv6)
+        ))?;
+        through(cluster, &["east-2"], &site.range(ipv6), json!({"egressIP": source}))?;
+        for pod in [&cluster.near, &cluster.far] {
+            let to = site.host.at(ipv6, PORT);
+            wait_until("the gateway works", SETTLE * 2, || pod.is_dropped(to).err().context("no answer"))?;
+            let connection = wait_until("the gateway works", SETTLE, || pod.connect(to))?;
+            ensure!(connection.seen_as == source, "the host sees {}", connection.seen_as);
+            connection.echo()?;
+        }
+        node.run(&format!("{ip} rule del from {source} lookup 100"))?;
+    }
+    cluster.delete(KIND)
+}
+
+/// With three nodes.
+pub(super) fn another_node_takes_over(cluster: &mut Cluster) -> Result<()> {
+    let (second, third) = (cluster.mesh.node("east-2")?.clone(), cluster.mesh.node("east-3")?.clone());
+    let to = cluster.outside.at(false, PORT);
+    through(cluster, &["east-2", "east-3"], &format!("{}/32", to.ip()), json!({}))?;
+    let is_seen = |pod: &Peer, ip: IpAddr| {
+        ensure!(pod.is_dropped(to).is_err() && pod.connect(to)?.seen_as == ip);
+        Ok(())
+    };
+    wait_until("the first node by name is the gateway", SETTLE * 2, || is_seen(&cluster.near, second.ipv4.into()))?;
+    for name in ["new-1", "new-2", "new-3"] {
+        let mut spec = PodSpec::new("demo", name, name);
+        spec.labels.insert("tier".to_owned(), "web".to_owned());
+        let netns = cluster.mesh.add_pod("east", 0, spec)?.netns.clone();
+        let stream = Namespace::open(&netns)?.enter(|| TcpStream::connect_timeout(&to, ANSWER))??;
+        let seen = Connection::new(stream)?.seen_as;
+        ensure!(seen == second.ipv4, "a new pod's first connection comes from {seen}");
+    }
+    cluster.mesh.network.set_port(&second.uplink, false)?;
+    let died = Instant::now();
+    wait_until("the next node is the gateway", SETTLE, || is_seen(&cluster.near, third.ipv4.into()))?;
+    println!("the gateway was replaced after {:?}", died.elapsed());
+    ensure!(died.elapsed() <= Duration::from_secs(5), "it took {:?}", died.elapsed());
+    cluster.mesh.network.set_port(&second.uplink, true)?;
     cluster.delete(KIND)
 }

@@ -1,5 +1,7 @@
 //! Policies with a `nodeSelector` protect the node, and not what it forwards.
 
+use std::net::{IpAddr, SocketAddr};
+
 use anyhow::Result;
 use serde_json::json;
 use testbed::demo::SETTLE;
@@ -7,6 +9,7 @@ use testbed::wait_until;
 
 use super::cluster::Cluster;
 use super::peer::PORT;
+use super::site::Link;
 
 const KIND: &str = "CiliumClusterwideNetworkPolicy";
 
@@ -48,4 +51,30 @@ pub(super) fn only_allowed_peers_pass(cluster: &Cluster, ipv6: bool) -> Result<(
     cluster.explains(outside, own, "default deny")?;
     cluster.delete(KIND)?;
     wait_until("the node is open again", SETTLE, || outside.connect(own)).map(drop)
+}
+
+/// A second card, a VPN, an address by a local route, and another node's node port.
+pub(super) fn covers_every_way_in(cluster: &Cluster, ipv6: bool) -> Result<()> {
+    let (Cluster { nodes: [node, other], outside, client, .. }, site) = (cluster, &cluster.sites[0]);
+    let wires = [site.connect(node, Link::Card, false)?, site.connect(node, Link::Tun, true)?];
+    let routed: IpAddr = if ipv6 { "2001:db8::207" } else { "203.0.113.207" }.parse()?;
+    node.run(&format!("ip route add local {routed} dev eth0"))?;
+    let service = cluster.service(ipv6, "", &json!({"type": "NodePort"}))?;
+    cluster.set_backend(&service, node.at(ipv6, PORT))?;
+    let ways = [
+        (&site.router, SocketAddr::new(wires[0].node_ip(ipv6), PORT)),
+        (&site.router, SocketAddr::new(wires[1].node_ip(ipv6), PORT)),
+        (outside, SocketAddr::new(routed, PORT)),
+        (outside, other.at(ipv6, service.node_port)),
+    ];
+    ways.iter().try_for_each(|(from, to)| wait_until("the way is open", SETTLE, || from.connect(*to))?.echo())?;
+    let nodes = json!({"matchLabels": {"kubernetes.io/hostname": "east-1"}});
+    cluster.apply("cilium.io/v2", KIND, &json!({"nodeSelector": nodes, "ingress": [{"fromEntities": ["cluster"]}]}))?;
+    wait_until("the policy applies", SETTLE, || outside.is_dropped(node.at(ipv6, PORT)))?;
+    ways.iter().try_for_each(|(from, to)| from.is_dropped(*to))?;
+    other.connect(node.at(ipv6, PORT))?;
+    client.connect(other.at(ipv6, service.node_port))?.echo()?;
+    cluster.delete(KIND)?;
+    node.run(&format!("ip route del local {routed} dev eth0"))?;
+    wait_until("the node is open again", SETTLE, || outside.connect(node.at(ipv6, PORT))).map(drop)
 }

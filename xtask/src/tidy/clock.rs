@@ -11,17 +11,18 @@ use crate::repo;
 const ELSEWHERE: [&str; 5] = ["base/runtime/", "chaos/", "cli/", "tests/", "xtask/"];
 
 /// Files that only measure how long something takes, wait for the machine, or show the time to people.
-const MEASURE: [&str; 15] = [
+const MEASURE: [&str; 16] = [
     "agent/src/propagation.rs",
     "agent/src/endpoint_history.rs",
     "agent/src/preflight/directory.rs",
     "agent/src/status/maps.rs",
     "base/certificates/src/authority.rs",
     "clustermesh-apiserver/src/kvstoremesh/process.rs",
-    "network/datapath/src/driver.rs",
+    "network/datapath/src/flows.rs",
     "network/datapath/src/journal.rs",
     "network/datapath/src/load.rs",
     "network/health/src/probe.rs",
+    "network/traffic/src/egress_gateway/liveness.rs",
     "kvstore/client/src/client.rs",
     "kvstore/client/src/etcd.rs",
     "kvstore/client/src/fake.rs",

@@ -43,7 +43,7 @@ const EDGES: [Uses<'_>; 42] = [
     ("datapath", &["ebpf-abi", "model", "netlink", "statedb", "tables"]),
     ("clustermesh", &["api", "atomic-file", "certificates", "kvstore", "model", "reflector", "statedb", "tables",
         "wire"]),
-    ("traffic", &["datapath", "kvstore", "model", "netlink", "policy", "statedb", "tables", "wire"]),
+    ("traffic", &["datapath", "health", "kvstore", "model", "netlink", "policy", "statedb", "tables", "wire"]),
     ("agent", &["api", "atomic-file", "clustermesh", "datapath", "dns", "endpoint", "health", "identity-allocator",
         "ipam", "ipcache", "k8s", "kvstore", "loadbalancer", "model", "netlink", "policy", "reflector", "statedb",
         "tables", "traffic", "wire"]),
