@@ -4,17 +4,18 @@ use crate::{
     dsr,
     fault::{Fault, fault},
     globals::{REJECT, TUNNEL_PORT},
-    host_services, lb,
+    host_services, ipcache, lb,
     maps::SOURCE_RANGES,
     nat,
-    packet::{Packet, UDP},
+    packet::{Packet, TCP, UDP},
     parse::Parse,
     ranges,
     rewrite::Rewrite,
     select,
     skb::Skb,
+    source_port,
 };
-use ebpf_abi::{ServiceFlags, SourceFile};
+use ebpf_abi::{ServiceFlags, SourceFile, is_world};
 
 const FILE: SourceFile = SourceFile::OutsideLb;
 
@@ -58,6 +59,18 @@ pub fn begin<F: Parse + Rewrite>(skb: Skb, packet: &mut Packet<F>, arrival: Arri
     if arrival == Arrival::Uplink && service.flags & ServiceFlags::DIRECT_RETURN != 0 {
         packet.nat_flags = dsr::flags_for(packet);
     }
+    if !is_own {
+        keep_apart(packet);
+    }
     nat::begin(skb, packet, id)?;
     nat::apply(skb, packet).map(|()| is_own)
+}
+
+/// A client in the mesh also reaches the backend directly or through its cluster IP, and may use the same port for that. The
+/// replies to both flows would look alike, so this one gets a port that the client's kernel does not choose.
+#[inline(never)]
+fn keep_apart<F: Parse>(packet: &mut Packet<F>) {
+    if (packet.proto == TCP || packet.proto == UDP) && !is_world(ipcache::resolve::<F>(&packet.flow.saddr).identity) {
+        packet.target.sport = source_port::above_ephemeral();
+    }
 }

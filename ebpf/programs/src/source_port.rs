@@ -40,6 +40,12 @@ pub fn random() -> u16 {
     (unsafe { bpf_get_prandom_u32() } as u16 | LOWEST).to_be()
 }
 
+/// Likewise one of the last 4,096. Linux gives sockets ports up to 60999.
+#[inline(always)]
+pub fn above_ephemeral() -> u16 {
+    random() | 0xf000u16.to_be()
+}
+
 /// For a packet whose tuple has no entry of its own flow in `scope`. Returns the [`FlowState`] under its final port.
 #[inline(always)]
 pub fn assign<F: FamilyMaps>(skb: Skb, packet: &mut Packet<F>, scope: u8) -> Result<u8, Fault> {

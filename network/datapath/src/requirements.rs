@@ -30,6 +30,7 @@ const HELPERS: &[(i32, &str, Version)] = &[
     (38, "skb_change_tail", (4, 9)),
     (39, "skb_pull_data", (4, 9)),
     (40, "csum_update", (4, 9)),
+    (43, "skb_change_head", (5, 8)),
     (44, "xdp_adjust_head", (4, 10)),
     (46, "get_socket_cookie", (4, 19)),
     (50, "skb_adjust_room", (4, 13)),

@@ -170,6 +170,19 @@ fn a_connection_from_outside_keeps_its_backend_while_that_drains() {
     });
 }
 
+/// The reply to the direct flow got the node port's address.
+#[test]
+fn a_pod_may_use_one_port_for_a_node_port_and_for_its_backend() {
+    on_uplink("one port for two ways", |node, family| {
+        let (client, front, backend) =
+            (at(remote_ip(family), 40_000), at(node_ip(family), 30_080), at(node.server_ip(family), 8000));
+        serve(node, &mut Services::default(), &node_port(udp_of(frontend(front, &[backend], &[]))));
+        let seen = look(&passes(node, Program::NetdevIn, &udp(client, front))).src;
+        assert_eq!(passes(node, Program::NetdevOut, &udp(backend, seen)), frame(&udp(front, client)));
+        assert_eq!(passes(node, Program::NetdevOut, &udp(backend, client)), frame(&udp(backend, client)));
+    });
+}
+
 /// Cilium's issue 28939: such entries stayed for hours.
 #[test]
 fn a_connection_with_direct_return_is_forgotten_after_its_one_fin() {
