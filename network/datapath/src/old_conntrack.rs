@@ -72,6 +72,13 @@ pub(crate) fn is_conntrack(spec: &MapSpec) -> bool {
     destinations(spec).is_some()
 }
 
+/// The pin of version 1 that has a map's flows, if it is there, and whether the map is that of TCP.
+pub(crate) fn single_pin(root: &Path, map: MapId) -> Option<(PathBuf, bool)> {
+    let [tcp, _] = destinations(map.spec())?;
+    let pin = pins::maps(root).join(format!("{}_v1", tcp.spec().name));
+    pin.exists().then_some((pin, map == tcp))
+}
+
 /// Where the entries of a map belong now: those of TCP, and the others.
 fn destinations(spec: &MapSpec) -> Option<[MapId; 2]> {
     let pairs = [MapId::CONNTRACK, MapId::NAT];

@@ -7,7 +7,7 @@ use super::{
 use crate::{
     Journal, MapId,
     attach::{Attacher, Attachment, Place},
-    pins, return_path,
+    old_conntrack, pins, return_path,
     sys::{self, Hook},
 };
 use ebpf_abi::{ConfigCell, Plain, maps};
@@ -73,7 +73,13 @@ impl Pinned {
                 let Some(id) = sys::lookup_elem(outer, set.as_bytes(), 4).map_err(failed)? else { return Ok(None) };
                 sys::map_by_id(u32::from_bytes(&id).unwrap_or_default()).map_err(failed)?
             } else {
-                sys::object_get(&pins::map(&self.root, map.spec())).map_err(failed)?
+                match (sys::object_get(&pins::map(&self.root, map.spec())), old_conntrack::single_pin(&self.root, map))
+                {
+                    // A new command beside an agent that has not been restarted yet: one map has the flows of both.
+                    (Err(_), Some((pin, true))) => sys::object_get(&pin).map_err(failed)?,
+                    (Err(_), Some((_, false))) => return Ok(None),
+                    (opened, _) => opened.map_err(failed)?,
+                }
             };
             self.maps.insert(map, fd);
         }
