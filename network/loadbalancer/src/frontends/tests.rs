@@ -90,11 +90,11 @@ fn affinity_and_readiness_choose_backends() {
     let (one, two) = ("10.1.0.1", "10.2.0.1");
     check(false, Affinity::None, &[one], &[two], "10.1.0.1 / ");
     check(true, Affinity::None, &[one], &[two], "10.1.0.1 10.2.0.1 / ");
-    check(true, Affinity::Local, &[one], &[two], "10.1.0.1 / ");
+    check(true, Affinity::Local, &[one], &[two], "10.1.0.1 / 10.2.0.1");
     check(true, Affinity::Local, &[], &[two], "10.2.0.1 / ");
-    check(true, Affinity::Local, &["10.1.0.1!"], &[two], "10.2.0.1 / ");
+    check(true, Affinity::Local, &["10.1.0.1!"], &[two], "10.2.0.1 / 10.1.0.1");
     check(true, Affinity::Local, &["10.1.0.1!"], &[], "10.1.0.1 / ");
-    check(true, Affinity::Remote, &[one], &[two], "10.2.0.1 / ");
+    check(true, Affinity::Remote, &[one], &[two], "10.2.0.1 / 10.1.0.1");
     check(true, Affinity::Remote, &[one], &[], "10.1.0.1 / ");
     check(false, Affinity::None, &[one, "10.1.0.2!"], &[], "10.1.0.1 / 10.1.0.2");
     check(false, Affinity::None, &["10.1.0.2!"], &[], "10.1.0.2 / ");
