@@ -7,8 +7,10 @@ use std::time::Duration;
 use tokio::sync::watch;
 use tokio::task::{AbortHandle, JoinSet};
 
-/// Time between two probes, and how long each waits for its answer.
+/// Time between two probes.
 const EVERY: Duration = Duration::from_secs(1);
+/// How long each waits for its answer. After a first miss the next probes follow at once.
+const TIMEOUT: Duration = Duration::from_millis(600);
 /// Probes in a row without an answer after which a node is dead.
 const MISSES: u32 = 3;
 /// Answers in a row after which it is back. Each change of the gateway ends the open connections.
@@ -59,12 +61,12 @@ impl Liveness {
 async fn probe(ip: IpAddr, dead: watch::Sender<BTreeSet<IpAddr>>) {
     let mut record = Record::default();
     loop {
-        let next = tokio::time::Instant::now() + EVERY;
-        record.note(matches!(tokio::time::timeout_at(next, health::ping(ip, 3)).await, Ok(Ok(()))));
+        let began = tokio::time::Instant::now();
+        record.note(matches!(tokio::time::timeout(TIMEOUT, health::ping(ip, 3)).await, Ok(Ok(()))));
         if dead.send_if_modified(|dead| if record.is_dead { dead.insert(ip) } else { dead.remove(&ip) }) {
             tracing::info!(router = %ip, answers = !record.is_dead, "a node that can be an egress gateway has changed");
         }
-        tokio::time::sleep_until(next).await;
+        tokio::time::sleep_until(began + if !record.is_dead && record.doubts > 0 { TIMEOUT } else { EVERY }).await;
     }
 }
 
