@@ -36,6 +36,8 @@ pub(super) struct Uplinks {
     /// The node's addresses at the last update.
     addresses: BTreeSet<IpAddr>,
     left_out: Vec<String>,
+    /// The devices that were last given XDP.
+    accelerated: Option<Vec<u32>>,
     without_xdp: Option<String>,
 }
 
@@ -59,6 +61,7 @@ impl Uplinks {
             behind_rules: Vec::new(),
             addresses: BTreeSet::new(),
             left_out: Vec::new(),
+            accelerated: None,
             without_xdp: None,
         }
     }
@@ -110,10 +113,11 @@ impl Uplinks {
         let sources = self.kernel.set_sources(&sources::by_destination(&node, &served));
         let rules = self.kernel.set_source_rules(&rules.iter().map(|rule| rule.from).collect::<Vec<_>>());
         let attached = self.kernel.set_devices(&served);
-        let accelerated = |devices: &[Uplink]| Vec::from_iter(devices.iter().map(|it| (it.index, it.is_accelerated)));
+        let accelerated = Some(served.iter().filter(|it| it.is_accelerated).map(|it| it.index).collect());
         // Not tried more often, because a driver may reset its queues for each try.
-        if accelerated(&self.in_use.borrow()) != accelerated(&served) {
+        if accelerated != self.accelerated {
             self.without_xdp = self.kernel.accelerate(&served).err().map(|error| runtime::chain(&error));
+            self.accelerated = accelerated;
         }
         self.in_use.send_if_modified(|known| std::mem::replace(known, served) != *known);
         let present = node.addresses.iter().map(|address| address.ip).filter(|ip| is_routable(*ip)).collect();
