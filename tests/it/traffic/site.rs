@@ -1,11 +1,11 @@
 //! A further network: a router that drops foreign sources, and a host behind it. Neither has a route to pods.
 
+use std::io::{BufRead, BufReader};
 use std::net::IpAddr;
-use std::process::{Child, Command};
+use std::process::{Child, Command, Stdio};
 
-use anyhow::Result;
-use testbed::demo::SETTLE;
-use testbed::{Mesh, wait_until};
+use anyhow::{Context, Result, ensure};
+use testbed::Mesh;
 
 use super::cluster::BALANCERS;
 use super::peer::Peer;
@@ -83,10 +83,13 @@ impl Site {
             Link::Tun => {
                 let ends = [&device, &end].map(|name| format!("TUN,tun-name={name},iff-no-pi"));
                 let netns = format!("--net=/run/netns/{}", node.netns);
-                wire.vpn = Some(Command::new("nsenter").args([&netns, "socat"]).args(ends).spawn()?);
-                wait_until("socat makes its devices", SETTLE, || {
-                    node.run(&format!("ip link set {end} netns {router}"))
-                })?;
+                let mut socat = Command::new("nsenter");
+                socat.args([&netns, "socat", "-d", "-d"]).args(ends).stderr(Stdio::piped());
+                let log = wire.vpn.insert(socat.spawn()?).stderr.as_mut().context("socat has a log")?;
+                // It ends if a device is moved away before it has set both up.
+                let mut lines = BufReader::new(log).lines().map_while(Result::ok);
+                ensure!(lines.any(|line| line.contains("starting data transfer loop")), "socat makes no devices");
+                node.run(&format!("ip link set {end} netns {router}"))?;
                 // socat ends if it cannot deliver a packet, so the router sends none before the node's end is up.
                 self.router.run(&format!(
                     "ip link set {end} mtu 1400 addrgenmode none; sysctl -qw net.ipv6.conf.{end}.disable_ipv6=1"
