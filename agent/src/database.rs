@@ -75,3 +75,14 @@ tables! {
     realized: Realized,
     exports: Export,
 }
+
+impl Tables {
+    pub(crate) fn network(&self) -> traffic::NetworkWriters {
+        traffic::NetworkWriters {
+            devices: self.devices.write.clone(),
+            addresses: self.device_addresses.write.clone(),
+            routes: self.routes.write.clone(),
+            rules: self.source_rules.write.clone(),
+        }
+    }
+}

@@ -10,6 +10,7 @@ use runtime::Tasks;
 use statedb::Snapshot;
 use tables::{Alarm, Device, DeviceAddress, HostRoute};
 use tokio::sync::watch;
+use traffic::is_routable;
 
 use crate::Args;
 use crate::database::Tables;
@@ -33,12 +34,7 @@ pub(crate) struct LocalAddresses {
 pub(crate) fn follow(tasks: &Tasks, args: &Args, own: &Node, tables: &Tables) -> LocalAddresses {
     let (all, floating) = (watch::Sender::new(BTreeSet::new()), watch::Sender::new(Vec::new()));
     let channels = LocalAddresses { all: all.subscribe(), floating: floating.subscribe() };
-    let network = traffic::Network {
-        devices: tables.devices.read.clone(),
-        addresses: tables.device_addresses.read.clone(),
-        routes: tables.routes.read.clone(),
-        rules: tables.source_rules.read.clone(),
-    };
+    let network = tables.network().readers();
     let (own, alarms): (Vec<_>, _) = (own.ips(AddressKind::InternalIp).collect(), tables.alarms.write.clone());
     let (ranges, serves_ports, has_firewall) =
         (args.traffic.nodeport_addresses.clone(), args.traffic.serves_host_ports(), args.enable_host_firewall);
@@ -96,7 +92,7 @@ fn for_ports(
     let is_of_pods = |name: &str| name == SERVICES || datapath::is_for_pods(name) || name.starts_with("cilium_");
     let has_ports = |address: &&DeviceAddress| {
         device_name(devices, address).is_some_and(|name| !is_of_pods(name))
-            && is_reachable(address.ip)
+            && is_routable(address.ip)
             && !address.is_temporary
             && !own.contains(&address.ip)
             && (ranges.is_empty() || ranges.iter().any(|range| range.contains(address.ip)))
@@ -111,7 +107,7 @@ fn for_ports(
 /// Also returns a range that is left out for its size.
 fn of_local_routes(routes: &Snapshot<HostRoute>) -> (BTreeSet<IpAddr>, Option<Prefix>) {
     let (mut ips, mut too_large) = (BTreeSet::new(), None);
-    for route in routes.iter().filter(|route| route.is_local && is_reachable(route.destination.addr())) {
+    for route in routes.iter().filter(|route| route.is_local && is_routable(route.destination.addr())) {
         let Ok(net) = IpNet::new(route.destination.addr(), route.destination.bits()) else { continue };
         if net.max_prefix_len() - net.prefix_len() > MAX_HOST_BITS {
             too_large = Some(route.destination);
@@ -122,16 +118,11 @@ fn of_local_routes(routes: &Snapshot<HostRoute>) -> (BTreeSet<IpAddr>, Option<Pr
     (ips, too_large)
 }
 
-/// No pod can reach loopback, and link-local IPv6 belongs to the host in any case.
-fn is_reachable(ip: IpAddr) -> bool {
-    !ip.is_loopback() && !matches!(ip, IpAddr::V6(ip) if ip.is_unicast_link_local())
-}
-
 /// Returns an address and the broadcast address of its network.
 fn answered(address: &DeviceAddress) -> Vec<IpAddr> {
     let net = IpNet::new(address.ip, address.network.bits()).ok();
     let broadcast = net.filter(|net| net.addr().is_ipv4() && net.prefix_len() <= 30).map(|net| net.broadcast());
-    [Some(address.ip), broadcast].into_iter().flatten().filter(|_| is_reachable(address.ip)).collect()
+    [Some(address.ip), broadcast].into_iter().flatten().filter(|_| is_routable(address.ip)).collect()
 }
 
 #[cfg(test)]

@@ -71,14 +71,8 @@ pub(super) fn attach_traffic(base: Base<'_>, devices: Option<String>, datapath: 
         bpf_root: args.bpf_root.clone(),
         state_dir: args.state_dir.clone(),
     };
-    let network = traffic::NetworkWriters {
-        devices: tables.devices.write.clone(),
-        addresses: tables.device_addresses.write.clone(),
-        routes: tables.routes.write.clone(),
-        rules: tables.source_rules.write.clone(),
-    };
     let tables = traffic::Tables {
-        network: network.follow(&process.tasks, tables.alarms.write.clone())?,
+        network: tables.network().follow(&process.tasks, tables.alarms.write.clone())?,
         nodes: tables.nodes.read.clone(),
         node_objects: tables.node_objects.read.clone(),
         identities: tables.identities.read.clone(),

@@ -33,6 +33,7 @@ use tokio::sync::watch;
 use self::alarm::repeat;
 pub use self::network::{Network, NetworkWatch, NetworkWriters};
 pub use self::options::TrafficOptions;
+pub use self::uplinks::is_routable;
 
 /// What this crate needs to know of its agent.
 #[derive(Clone)]

@@ -50,8 +50,7 @@ impl NetworkWriters {
     pub fn follow(self, tasks: &Tasks, alarms: Writer<Alarm>) -> Result<Network> {
         let mut changes = datapath::watch_network().context("watch the node's network devices")?;
         self.read()?;
-        let (devices, addresses) = (self.devices.reader(), self.addresses.reader());
-        let network = Network { devices, addresses, routes: self.routes.reader(), rules: self.rules.reader() };
+        let network = self.readers();
         let devices = network.devices.clone();
         tasks.spawn("node-network", async move {
             let mut wait = READ_ANYWAY;
@@ -67,6 +66,11 @@ impl NetworkWriters {
             }
         });
         Ok(network)
+    }
+
+    pub fn readers(&self) -> Network {
+        let (devices, addresses) = (self.devices.reader(), self.addresses.reader());
+        Network { devices, addresses, routes: self.routes.reader(), rules: self.rules.reader() }
     }
 
     fn read(&self) -> Result<()> {

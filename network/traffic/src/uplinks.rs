@@ -14,7 +14,7 @@ use tables::{Alarm, HostRoute};
 use tokio::sync::watch;
 
 use self::selection::{Node, Selection};
-pub(crate) use self::sources::is_routable;
+pub use self::sources::is_routable;
 use super::alarm::{INTERVAL, Notice, report};
 use super::ip_masq_file;
 use super::options::TrafficOptions;

@@ -54,7 +54,7 @@ pub(super) fn by_destination(node: &Node<'_>, served: &[Uplink]) -> Sources {
 }
 
 /// Whether packets from or to an address can leave its link.
-pub(crate) fn is_routable(ip: IpAddr) -> bool {
+pub fn is_routable(ip: IpAddr) -> bool {
     let is_of_link = matches!(ip, IpAddr::V6(ip) if ip.is_unicast_link_local());
     !is_of_link && !ip.is_loopback() && !ip.is_multicast()
 }
