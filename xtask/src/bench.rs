@@ -24,8 +24,8 @@ use record::Figure;
 /// Which benchmarks run.
 #[derive(clap::Args)]
 pub(crate) struct Args {
-    /// Only the benchmarks whose name contains this: packet, manifests, list, memory, control, propagation, cni, restart, store, growth, mesh,
-    /// clusters, failover, kubernetes, traffic, dns, policy
+    /// Only the benchmarks whose name contains this: packet, instructions, manifests, list, memory, control, propagation, cni, restart, store,
+    /// growth, mesh, clusters, failover, kubernetes, traffic, dns, policy
     name: Option<String>,
 }
 
@@ -36,8 +36,9 @@ struct Bench {
     run: fn() -> Result<Vec<Figure>>,
 }
 
-const BENCHES: [Bench; 17] = [
+const BENCHES: [Bench; 18] = [
     Bench { name: "packet", root: true, run: packet::run },
+    Bench { name: "instructions", root: false, run: packet::instructions },
     Bench { name: "traffic", root: true, run: traffic },
     Bench { name: "policy", root: true, run: policy::run },
     Bench { name: "memory", root: false, run: || binary::run("memory") },

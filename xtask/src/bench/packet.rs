@@ -1,9 +1,10 @@
-//! `packet`: nanoseconds per packet in the eBPF programs, measured by the benchmark of `datapath`.
+//! `packet` and `instructions`: what a packet costs in the eBPF programs, measured by the benchmark of `datapath`.
 
-use anyhow::Result;
+use anyhow::{Result, ensure};
 
 use super::binary;
 use super::record::{Aim, Figure};
+use crate::setup;
 
 /// Nanoseconds per packet.
 const AIM: f64 = 200.0;
@@ -30,5 +31,22 @@ pub(super) fn run() -> Result<Vec<Figure>> {
         let command = "cargo bench --workspace --bench packet".to_owned();
         figures.push(Figure { name, value, unit: unit.to_owned(), aim, command });
     }
+    Ok(figures)
+}
+
+/// Counts them in an emulator, where the machine's load changes nothing.
+pub(super) fn instructions() -> Result<Vec<Figure>> {
+    let lines = binary::lines("packet", &[("CAUSEWAY_BENCH_KERNEL", setup::fetch_kernels()?.join("trixie"))])?;
+    let figure = |line: &serde_json::Value| {
+        Some(Figure {
+            name: format!("{}, {}", line["walk"].as_str()?, line["family"].as_str()?),
+            value: line["ns_per_packet"].as_f64()?,
+            unit: "instructions/packet".to_owned(),
+            aim: None,
+            command: "cargo xtask bench instructions".to_owned(),
+        })
+    };
+    let figures: Vec<Figure> = lines.iter().filter_map(figure).collect();
+    ensure!(!figures.is_empty(), "the emulated machine printed no figure");
     Ok(figures)
 }

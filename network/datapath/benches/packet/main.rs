@@ -1,5 +1,8 @@
 //! Nanoseconds a packet for the common ways through the datapath, one JSON line each, and tcx links beside clsact filters.
 //! Needs root; `cargo bench -p datapath --bench packet`.
+//!
+//! With `CAUSEWAY_BENCH_KERNEL` it boots that kernel in an emulator, whose clock advances by a nanosecond for each instruction.
+//! The figures then count instructions, those of the kernel's helpers included.
 
 #![expect(clippy::unwrap_used, reason = "a benchmark")]
 #![expect(dead_code, unused_imports, reason = "shares the fixture of the tests, not all of it")]
@@ -9,21 +12,30 @@ mod attachments;
 mod cluster;
 #[path = "../../tests/kernel/fixture.rs"]
 mod fixture;
+#[path = "../../tests/kernel/machine.rs"]
+mod machine;
 #[path = "../../tests/kernel/packet.rs"]
 mod packet;
 mod sizes;
+mod uplink;
 
 use datapath::{Program, measure::Stopwatch, plan::service::Services};
 use fixture::{CLIENT, DROP, FAMILIES, Node, PASS, REDIRECT, REMOTE, SERVER, at, remote_ip, tcp_port, world_ip};
 use model::{Backend, BackendState, ClusterId, Direction, L3n4Addr, PortProto, Protocol, Source};
 use packet::{ACK, SYN, frame, tcp};
 use serde_json::json;
-use std::net::IpAddr;
+use std::net::{IpAddr, SocketAddr};
 use tables::Frontend;
 
 const FAMILY_NAMES: [&str; 2] = ["ipv4", "ipv6"];
 
+/// Its name, the program and its device, the two ends, and the action to expect.
+type Walk = (&'static str, Program, u32, SocketAddr, SocketAddr, u32);
+
 fn main() {
+    if let Some(tree) = std::env::var_os("CAUSEWAY_BENCH_KERNEL") {
+        return print!("{}", machine::run(tree.as_ref(), "-accel tcg -icount shift=0,sleep=off -smp 1", ""));
+    }
     fixture::on_node("bench", |node| {
         for cost in node.datapath.costs() {
             println!(
@@ -37,8 +49,12 @@ fn main() {
             walks(node, family);
         }
     });
-    sizes::compare();
-    attachments::compare();
+    uplink::compare();
+    // What these compare depends on caches, which the emulator does not have.
+    if !fixture::emulated() {
+        sizes::compare();
+        attachments::compare();
+    }
 }
 
 /// Four rules a direction, as a small deployment has.
@@ -75,20 +91,21 @@ fn walks(node: &mut Node, family: usize) {
         ("world", Program::LxcIn, ifindex, client, at(world_ip(family), 443), PASS),
         ("host to pod", Program::LxcOut, other, at(router, 40_000), server, PASS),
     ];
-    for (name, program, ifindex, src, dst, action) in cases {
-        node.run(program, &frame(&tcp(src, dst, SYN)), ifindex, 0);
-        let stopwatch = Stopwatch::new(ifindex).unwrap();
-        let measured = stopwatch.measure(node.datapath.program(program), &[frame(&tcp(src, dst, ACK))]).unwrap();
-        assert_eq!(measured.action, action, "{name}");
-        println!(
-            "{}",
-            json!({"bench": "packet", "walk": name, "family": FAMILY_NAMES[family],
-                   "ns_per_packet": measured.nanos_per_packet})
-        );
-    }
+    cases.into_iter().for_each(|walk| measure(node, family, walk));
 }
 
-fn frontend(addr: L3n4Addr, backend: std::net::SocketAddr) -> Frontend {
+fn measure(node: &mut Node, family: usize, (name, program, ifindex, src, dst, action): Walk) {
+    node.run(program, &frame(&tcp(src, dst, SYN)), ifindex, 0);
+    let stopwatch = Stopwatch::new(ifindex).unwrap();
+    let measured = stopwatch.measure(node.datapath.program(program), &[frame(&tcp(src, dst, ACK))]).unwrap();
+    assert_eq!(measured.action, action, "{name}");
+    println!(
+        "{}",
+        json!({"bench": "packet", "walk": name, "family": FAMILY_NAMES[family], "ns_per_packet": measured.nanos_per_packet})
+    );
+}
+
+fn frontend(addr: L3n4Addr, backend: SocketAddr) -> Frontend {
     Frontend {
         addr,
         kind: Default::default(),

@@ -14,6 +14,7 @@ mod fixture;
 mod fragments;
 mod lifecycle;
 mod link_local;
+mod machine;
 mod many_cpus;
 mod monitor;
 mod nat;

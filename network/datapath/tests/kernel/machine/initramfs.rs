@@ -1,4 +1,4 @@
-//! The files of a machine that runs this test binary and goes off: a `newc` archive (the kernel's
+//! The files of a machine that runs this binary and goes off: a `newc` archive (the kernel's
 //! `Documentation/driver-api/early-userspace/buffer-format.rst`).
 
 use std::{
@@ -11,8 +11,6 @@ use std::{
 const MODULES: [&str; 9] =
     ["llc", "stp", "bridge", "udp_tunnel", "ip6_udp_tunnel", "vxlan", "veth", "sch_ingress", "cls_bpf"];
 
-/// One test at a time, because some wait for packets and an emulated machine is slow. `explained` compares thousands of
-/// verdicts with user space's, which is no question of the kernel.
 const INIT: &str = r#"#!/bin/busybox sh
 /bin/busybox --install -s /bin
 export PATH=/bin CI=true CAUSEWAY_TEST_EMULATED=1
@@ -26,21 +24,21 @@ for module in $(cat /modules/order); do insmod /modules/$module; done
 ip link set lo up
 echo "kernel: $(uname -r)"
 cd /tmp
-/test --skip older:: --skip explained:: --test-threads 1 $(cat /filter)
+/test $(cat /arguments)
 poweroff -f
 "#;
 
 const DIRECTORY: u32 = 0o040_755;
 const PROGRAM: u32 = 0o100_755;
 
-/// The archive, with the modules below `modules`. `CAUSEWAY_TEST_GUEST_FILTER` chooses among the tests.
-pub(super) fn build(modules: &Path) -> Vec<u8> {
+/// The archive, with the modules below `modules`.
+pub(super) fn build(modules: &Path, arguments: &str) -> Vec<u8> {
     let mut archive = Archive::default();
     for folder in ["bin", "proc", "sys", "dev", "tmp", "run", "modules", "lib", "lib64", "usr"] {
         archive.add(folder, DIRECTORY, &[]);
     }
     archive.add("init", PROGRAM, INIT.as_bytes());
-    archive.add("filter", PROGRAM, std::env::var("CAUSEWAY_TEST_GUEST_FILTER").unwrap_or_default().as_bytes());
+    archive.add("arguments", PROGRAM, arguments.as_bytes());
     archive.add("bin/busybox", PROGRAM, &fs::read("/bin/busybox").expect("busybox-static is installed"));
     let test = std::env::current_exe().unwrap();
     archive.add("test", PROGRAM, &fs::read(&test).unwrap());
