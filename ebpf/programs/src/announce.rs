@@ -39,6 +39,16 @@ struct Arp {
 struct Host(Mac, [u16; 2]);
 
 #[repr(C)]
+#[derive(Clone, Copy)]
+struct Solicitation {
+    kind: u8,
+    code: u8,
+    check: u16,
+    reserved: u32,
+    target: Addr6,
+}
+
+#[repr(C)]
 struct Advertisement {
     kind: [u8; 2],
     check: u16,
@@ -77,14 +87,20 @@ pub extern "C" fn answer_solicitation(skb: *mut __sk_buff) -> i32 {
     const L4: u32 = ETH + size_of::<Header6>() as u32;
     let skb = Skb(skb);
     let Some(mut header) = skb.load_far::<Header6>(ETH) else { return ACT_NEXT };
-    let (Some(asker), Some(target)) = (skb.load_far::<Mac>(6), skb.load_far::<Addr6>(L4 + 8)) else { return ACT_NEXT };
-    if header.next != V6::ICMP || header.hops != FROM_LINK {
+    let Some(asker) = skb.load_far::<Mac>(6) else { return ACT_NEXT };
+    let Some(Solicitation { code: 0, target, .. }) = skb.load_far(L4) else { return ACT_NEXT };
+    let len = u32::from(u16::from_be(header.payload_len));
+    let is_whole = len >= size_of::<Solicitation>() as u32 && L4 + len <= skb.len();
+    if !is_whole || header.next != V6::ICMP || header.hops != FROM_LINK {
         return ACT_NEXT;
     }
     let Some(mac) = mac_for::<V6>(skb, target) else { return ACT_NEXT };
     // Who has no address yet checks whether this one is free.
-    let (to, flags) =
-        if V6::is_none(&header.saddr) { (ALL_NODES, OVERRIDE) } else { ((asker, header.saddr), SOLICITED | OVERRIDE) };
+    let (to, flags) = if V6::equal(header.saddr, [0; 4]) {
+        (ALL_NODES, OVERRIDE)
+    } else {
+        ((asker, header.saddr), SOLICITED | OVERRIDE)
+    };
     let len = size_of::<Advertisement>() as u32;
     (header.payload_len, header.saddr, header.daddr) = ((len as u16).to_be(), target, to.1);
     let mut message = Advertisement { kind: [136, 0], check: 0, flags: [flags, 0, 0, 0], target, option: [2, 1], mac };

@@ -3,6 +3,7 @@
 
 #![expect(clippy::unwrap_used, reason = "a test")]
 
+mod announcements;
 mod attachment;
 mod cluster;
 mod conntrack;
