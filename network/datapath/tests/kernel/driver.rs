@@ -2,16 +2,19 @@
 
 use crate::{
     cluster::Intent,
-    fixture::{CLIENT, Node, on_node},
+    fixture::{CLIENT, Node, V4, at, on_node, tcp_port, world_ip},
+    packet::{SYN, frame, tcp},
 };
 use datapath::{
-    Datapath, HOST_DEVICE, MapId, NET_DEVICE, Status, VXLAN_DEVICE,
+    Datapath, HOST_DEVICE, MapId, NET_DEVICE, Program, Status, VXLAN_DEVICE,
     kernel::{Kernel, Pinned},
+    test_run,
 };
 use ebpf_abi::{CtEntry, CtKey, Plain};
+use model::Direction;
 use netlink::{Netlink, read_sysctl, write_sysctl};
 use statedb::Reader;
-use std::{future::Future, time::Duration};
+use std::{future::Future, net::IpAddr, time::Duration};
 use tables::{Endpoint, NodeRow};
 use tokio::sync::watch;
 
@@ -36,7 +39,7 @@ fn driven<F: Future<Output = ()>>(
         journal: datapath::Journal::default(),
     };
     let (status, changed) = watch::channel(Status::default());
-    let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build().unwrap();
+    let runtime = tokio::runtime::Builder::new_current_thread().max_blocking_threads(1).enable_all().build().unwrap();
     runtime.block_on(async {
         tokio::select! {
             () = datapath::driver::run(inputs, status) => {}
@@ -90,6 +93,42 @@ fn the_driver_carries_rows_and_routes_into_the_kernel() {
             assert!(routed("10.1.0.0/24").is_some(), "our own stays");
             intent.endpoints.delete(&row.id);
             realized.wait_for(|rows| rows.is_empty()).await;
+        });
+    });
+}
+
+/// Reading full maps of flows takes long. Here it cannot even begin, because the only thread for such work is taken.
+#[test]
+fn changes_do_not_wait_while_the_flows_of_a_pod_are_deleted() {
+    on_node("deletion of flows", |node| {
+        let intent = Intent::new();
+        let (_nodes, nodes_reader) = statedb::table();
+        let mut kernel = Pinned::new(&node.datapath.config().bpf_root);
+        let syn = frame(&tcp(at(node.client_ip(V4), 40_000), at(world_ip(V4), 80), SYN));
+        driven(node, &intent, nodes_reader, async |_| {
+            let (row, realized) = (run_client(node, &intent), intent.realized.reader());
+            intent.allow(CLIENT, Direction::Egress, 0, tcp_port(80));
+            intent.policy_is_current();
+            realized.wait_for(|rows| rows.len() == 1).await;
+            test_run(node.datapath.program(Program::LxcIn), &syn, row.host_ifindex, 0, 1).unwrap();
+            let (release, released) = std::sync::mpsc::channel::<()>();
+            let taken = tokio::task::spawn_blocking(move || released.recv());
+
+            intent.endpoints.delete(&row.id);
+            let heir = Endpoint { id: model::EndpointId(8), ..row };
+            intent.endpoints.upsert(heir.clone());
+            intent.policy_is_current();
+            for other in [[10, 9, 0, 1], [10, 9, 0, 2]] {
+                intent.announce(IpAddr::from(other).into(), CLIENT, None);
+                until(|| kernel.lookup(MapId::Ipcache4, &other).unwrap().is_some()).await;
+            }
+            assert_eq!(kernel.dump(MapId::Ct4).unwrap().len(), 1);
+            assert!(realized.snapshot().get(&heir.id).is_none(), "a pod with the same address would inherit the flow");
+
+            drop(release);
+            taken.await.unwrap().unwrap_err();
+            realized.wait_for(|rows| rows.get(&heir.id).is_some()).await;
+            assert_eq!(kernel.dump(MapId::Ct4).unwrap().len(), 0);
         });
     });
 }
