@@ -193,6 +193,7 @@ fn native_routing_needs_no_tunnel() {
     balancing::prepare_for_xdp(&cluster).expect("ethtool works");
     check(&cluster, &[("pods", underlay::native), ("DNS proxy", dns::is_transparent)]);
     check(&cluster, &AT_THE_EDGE);
+    check(&cluster, &[("XDP with jumbo frames", balancing::xdp_with_jumbo_frames)]);
 }
 
 #[test]
@@ -219,6 +220,8 @@ fn every_device_and_address_of_a_node_is_served() {
             ("host ports at floating addresses", devices::host_ports_make_way_for_load_balancers),
             ("host firewall", host_firewall::covers_every_way_in),
             ("routing loops", devices::a_load_balancers_address_never_loops),
+            ("queues", devices::the_queue_of_a_pod_is_forgotten),
+            ("too many addresses", devices::addresses_that_are_left_out_are_named),
         ],
     );
     devices::options_narrow_it_down(&mut cluster).unwrap_or_else(|error| panic!("options: {error:#}"));

@@ -10,7 +10,7 @@ use testbed::demo::SETTLE;
 use testbed::wait_until;
 
 use super::cluster::{Cluster, Service};
-use super::peer::PORT;
+use super::peer::{PORT, pattern};
 use super::site::Link;
 
 pub(super) fn maglev(cluster: &Cluster, ipv6: bool) -> Result<()> {
@@ -64,6 +64,31 @@ pub(super) fn xdp(cluster: &Cluster, ipv6: bool) -> Result<()> {
     ensure!(bytes >= 100_000.0, "XDP has forwarded {bytes} bytes of 50,000 each way");
     let near = cluster.service(ipv6, "app=near", &json!({"type": "NodePort"}))?;
     cluster.outside.exchange(cluster.nodes[1].at(ipv6, near.node_port)).map(drop)
+}
+
+/// The driver has such frames in pieces. All devices keep the large MTU afterwards.
+pub(super) fn xdp_with_jumbo_frames(cluster: &Cluster, ipv6: bool) -> Result<()> {
+    let Cluster { nodes: [first, second], outside, far, .. } = cluster;
+    let ports =
+        "for port in $(ip -o link show type veth | awk -F '[:@]' '{print $2}'); do ip link set $port mtu 9000; done";
+    testbed::run(&cluster.mesh.plan.underlay, &["sh", "-ec", ports])?;
+    [first, second, outside].iter().try_for_each(|host| host.run("ip link set eth0 mtu 9000").map(drop))?;
+    outside.run("ethtool -K eth0 tx off")?;
+    let forwarded = || cluster.metric("cilium_forward_bytes_total{direction=\"SERVICE\"}");
+    let socket = outside.udp(cluster.service(ipv6, "app=far", &json!({"type": "LoadBalancer"}))?.balancer)?;
+    let (sent, mut back) = (pattern(8900), vec![0; 9000]);
+    wait_until("XDP forwards a jumbo frame each way", SETTLE * 3, || {
+        // Both ends may remember the smaller MTU.
+        [outside, far]
+            .iter()
+            .try_for_each(|end| end.run("ip -4 route flush cache; ip -6 route flush cache").map(drop))?;
+        let before = forwarded()?;
+        let length = socket.send(&sent).and_then(|_| socket.recv(&mut back))?;
+        ensure!(back[..length] == sent, "the datagram comes back changed");
+        let bytes = forwarded()? - before;
+        ensure!(bytes > 2.0 * 8900.0, "XDP has forwarded {bytes} bytes");
+        Ok(())
+    })
 }
 
 /// A Service whose backends answer directly, chosen by Maglev.
