@@ -44,6 +44,30 @@ fn nodes_may_have_only_ipv6_addresses_or_none_yet() {
 }
 
 #[test]
+fn values_for_large_machines_become_options() {
+    with_helm(|| {
+        let cases = [
+            ("nodePort.addresses={10.0.0.0/8,fd00::/8}", "nodeport-addresses", "10.0.0.0/8,fd00::/8"),
+            ("enableIdentityMark=false", "enable-identity-mark", "false"),
+            ("devices={eth+,!eth1}", "devices", "eth+,!eth1"),
+            ("bpf.monitorInterval=9s", "monitor-aggregation-interval", "9s"),
+        ];
+        let objects = Objects::of(&cases.map(|(value, ..)| value).join(","));
+        cases.iter().for_each(|(value, option, expected)| assert_eq!(objects.option(option), expected, "{value}"));
+        assert!(objects.option("bpf-ct-global-tcp-max").is_null(), "by default the memory decides");
+        // As in a file of values, where Helm takes numbers for floats.
+        let sizes =
+            r#"bpf={"ctTcpMax": 2097152, "ctAnyMax": 1048576, "natMax": 3000000, "mapDynamicSizeRatio": 0.005}"#;
+        let objects = Objects::try_of(&["--set-json", sizes]).unwrap();
+        let options = ["ct-global-tcp-max", "ct-global-any-max", "nat-global-max", "map-dynamic-size-ratio"];
+        assert_eq!(
+            options.map(|name| objects.option(&format!("bpf-{name}"))),
+            ["2097152", "1048576", "3000000", "0.005"]
+        );
+    });
+}
+
+#[test]
 fn the_plugin_gets_host_ports_unless_another_one_serves_them() {
     with_helm(|| {
         for (values, expected) in [

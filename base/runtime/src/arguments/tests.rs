@@ -4,11 +4,12 @@ use clap::{Arg, Command, value_parser};
 
 use super::*;
 
-/// Options of another program: we support only the value grey for `colour`, but any value for `depth`.
+/// Options of another program: we support only the value grey for `colour`, but any value for `depth`. `width` has no effect.
 fn foreign(name: &str, value: &str) -> Option<Foreign> {
     match (name, value) {
         ("colour", "grey" | "false") | ("depth", _) => Some(Foreign::Idle),
         ("colour", _) => Some(Foreign::Lacking("there are no colours")),
+        ("width", _) => Some(Foreign::Ignored),
         _ => None,
     }
 }
@@ -158,4 +159,16 @@ fn what_another_program_has_and_we_have_not_is_named() {
     assert_eq!(gathered.lacking, [format!("{}/colour is \"red\": there are no colours", folder.display())]);
     assert_eq!(gathered.unknown, ["frob"]);
     std::fs::remove_dir_all(folder).unwrap();
+}
+
+#[test]
+fn options_without_effect_are_named_wherever_they_are_set() {
+    let command = kinds();
+    let variables = ["CILIUM_WIDTH", "CILIUM_COLOUR", "CILIUM_DEPTH"];
+    let environment = |name: &str| variables.contains(&name).then(|| "7".to_owned());
+    let gathered = gather(known(&command), &[], environment, variables.map(str::to_owned).into_iter()).unwrap();
+    assert_eq!(gathered.ignored, ["width"]);
+    assert_eq!(gathered.lacking, ["$CILIUM_COLOUR is \"7\": there are no colours"]);
+    let gathered = gather(known(&command), &words("--width=7|--depth=7"), |_| None, std::iter::empty()).unwrap();
+    assert_eq!((gathered.ignored, gathered.arguments), (vec!["width".to_owned()], Vec::new()));
 }
