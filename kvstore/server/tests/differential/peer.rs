@@ -64,9 +64,10 @@ impl Peer {
                 // It was restarted, and asks who this is.
                 return peer;
             }
+            // etcd raises the version of its storage in steps, while it already serves.
             if let Ok(status) = status
                 && status.leader != 0
-                && (!status.storage_version.is_empty()
+                && (status.storage_version.rsplit_once('.').is_some_and(|(minor, _)| status.version.starts_with(minor))
                     || ["3.4", "3.5"].iter().any(|old| status.version.starts_with(old)))
             {
                 let header = status.header.unwrap();
