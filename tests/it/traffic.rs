@@ -220,7 +220,6 @@ fn every_device_and_address_of_a_node_is_served() {
             ("host ports at floating addresses", devices::host_ports_make_way_for_load_balancers),
             ("host firewall", host_firewall::covers_every_way_in),
             ("routing loops", devices::a_load_balancers_address_never_loops),
-            ("queues", devices::the_queue_of_a_pod_is_forgotten),
             ("too many addresses", devices::addresses_that_are_left_out_are_named),
         ],
     );

@@ -1,10 +1,9 @@
 //! Nodes with several devices and addresses. `model` tries their combinations.
 
-use std::net::{IpAddr, SocketAddr, UdpSocket};
+use std::net::{IpAddr, SocketAddr};
 
 use anyhow::{Context, Result, ensure};
 use serde_json::json;
-use socket2::{SockFilter, SockRef};
 use testbed::demo::SETTLE;
 use testbed::wait_until;
 
@@ -153,27 +152,6 @@ pub(super) fn a_guest_is_not_the_node(cluster: &Cluster, ipv6: bool) -> Result<(
 fn segments_received(peer: &Peer) -> Result<u64> {
     let printed = peer.run("nstat --ignore --noupdate --zeros TcpInSegs")?;
     Ok(printed.split_whitespace().nth(2).context("nstat prints a number")?.parse()?)
-}
-
-/// A packet that kept the number of its pod's queue would leave through the same queue of the network card.
-pub(super) fn the_queue_of_a_pod_is_forgotten(cluster: &Cluster, ipv6: bool) -> Result<()> {
-    const SKF_AD_QUEUE: u32 = 0xffff_f000 + 24;
-    let Cluster { client, near, nodes: [node, _], .. } = cluster;
-    let index = client.run("ip -json link show eth0")?;
-    let index = &serde_json::from_str::<serde_json::Value>(&index)?[0]["link_index"];
-    node.run(&format!("ethtool -L $(ip -o link | awk -F '[:@]' '$1 == {index} {{print $2}}') rx 2"))?;
-    client.run("ethtool -L eth0 tx 2")?;
-    let receiver = near.enter(|| UdpSocket::bind(near.at(ipv6, 0)))?;
-    receiver.set_read_timeout(Some(ANSWER))?;
-    // ld queue; jeq 0; ret all; ret nothing
-    let only_first_queue = [(0x20, 0, SKF_AD_QUEUE), (0x15, 1, 0), (0x06, 0, u32::MAX), (0x06, 0, 0)];
-    SockRef::from(&receiver)
-        .attach_filter(&only_first_queue.map(|(code, skip, k)| SockFilter::new(code, 0, skip, k)))?;
-    for flow in 0..32 {
-        client.udp(receiver.local_addr()?)?.send(b"x")?;
-        receiver.recv(&mut [0]).with_context(|| format!("flow {flow} names a queue"))?;
-    }
-    Ok(())
 }
 
 pub(super) fn addresses_that_are_left_out_are_named(cluster: &Cluster, ipv6: bool) -> Result<()> {

@@ -124,7 +124,7 @@ fn a_packet_never_gets_the_row_of_another_pod() {
                 return;
             }
             let mut wrong = 0;
-            for _ in 0..u32::from(flows()) * 20 {
+            for _ in 0..if emulated() { 2000 } else { 200_000 } {
                 test_run(programs[0], &packet, ifindex, 0, 1).unwrap();
                 let run = test_run(programs[1], &from_host, UPLINK, 0, 1).unwrap();
                 wrong += usize::from(run.action == REDIRECT && run.packet != delivered);
