@@ -98,7 +98,12 @@ fn flows_of_another_version_are_carried_over_and_its_pin_goes() {
 /// Releases up to 0.2.0 have all protocols in `ct4_v1` and `nat4_v1`, with the same keys and values.
 #[test]
 fn flows_of_the_single_maps_are_sorted_by_protocol() {
-    crate::nat::on_uplink("single maps", |node, family| {
+    // In an emulator, loading the programs can take longer than a new flow usually lives.
+    let lasting = |config: &mut datapath::Config| {
+        crate::nat::with_everything(config);
+        (config.timeouts.syn_secs, config.timeouts.any_secs) = (3600, 3600);
+    };
+    crate::nat::on_uplink_with("single maps", lasting, |node, family| {
         let (pod, far) = (at(node.client_ip(family), 2000), at(crate::fixture::world_ip(family), 443));
         let packets = [tcp(pod, far, SYN), crate::packet::udp(pod, far)].map(|packet| crate::packet::frame(&packet));
         let send = |node: &mut Node| {

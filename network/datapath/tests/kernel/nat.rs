@@ -30,7 +30,11 @@ pub(crate) fn with_everything(config: &mut Config) {
 }
 
 pub(crate) fn on_uplink(test: &str, body: impl Fn(&mut Node, usize) + Send + Sync) {
-    on_node_with(test, with_everything, |node| {
+    on_uplink_with(test, with_everything, body);
+}
+
+pub(crate) fn on_uplink_with(test: &str, adjust: fn(&mut Config), body: impl Fn(&mut Node, usize) + Send + Sync) {
+    on_node_with(test, adjust, |node| {
         let (name, ipv4, ipv6) = ("lo".to_owned(), NODE[0].parse().ok(), NODE[1].parse().ok());
         let device = Uplink {
             index: UPLINK,
