@@ -118,11 +118,13 @@ fn of_local_routes(routes: &Snapshot<HostRoute>) -> (BTreeSet<IpAddr>, Option<Pr
     (ips, too_large)
 }
 
-/// Returns an address and the broadcast address of its network.
+/// Returns an address and the broadcast address of its network. A group that a device has joined by address (`autojoin`) counts:
+/// the host gets its packets, so its firewall must see them.
 fn answered(address: &DeviceAddress) -> Vec<IpAddr> {
     let net = IpNet::new(address.ip, address.network.bits()).ok();
     let broadcast = net.filter(|net| net.addr().is_ipv4() && net.prefix_len() <= 30).map(|net| net.broadcast());
-    [Some(address.ip), broadcast].into_iter().flatten().filter(|_| is_routable(address.ip)).collect()
+    let counts = is_routable(address.ip) || address.ip.is_multicast();
+    [Some(address.ip), broadcast].into_iter().flatten().filter(|_| counts).collect()
 }
 
 #[cfg(test)]
@@ -142,6 +144,7 @@ mod tests {
         check("10.0.0.1/32", &["10.0.0.1"]);
         check("10.0.0.1/31", &["10.0.0.1"]);
         check("fd00::1/64", &["fd00::1"]);
+        check("239.1.1.1/32", &["239.1.1.1"]);
         check("127.0.0.1/8", &[]);
         check("fe80::1/64", &[]);
     }
