@@ -27,11 +27,11 @@ pub struct Pod {
     pub named_ports: Vec<NamedPort>,
     /// The pools from which it gets its addresses.
     pub pools: PoolChoice,
-    /// What is only reported back to Kubernetes.
+    /// What is only reported.
     pub details: PodDetails,
 }
 
-/// The fields of a Pod that its CiliumEndpoint and warnings about it need.
+/// The fields of a Pod that its CiliumEndpoint, its flows and warnings about it need.
 #[derive(Debug, Clone, Default, PartialEq)]
 pub struct PodDetails {
     /// The UID of the object. That of a static pod differs from the container runtime's.
@@ -42,6 +42,8 @@ pub struct PodDetails {
     pub was_connected: bool,
     /// Whether a container has a `hostPort`.
     pub has_host_port: bool,
+    /// Kind and name of what has made it, such as a Deployment.
+    pub workload: Option<(Arc<str>, Arc<str>)>,
 }
 
 // === impl Pod ===

@@ -54,6 +54,7 @@ pub(super) fn parse(value: &Value, namespace: Arc<str>, name: Arc<str>) -> Resul
         is_on_pod_network: is_running && value["status"]["podIP"].is_string() && value["spec"]["hostNetwork"] != true,
         was_connected: (value["status"]["podIP"].is_string() || has_ended) && value["spec"]["hostNetwork"] != true,
         has_host_port: ports.any(|port| port.host_port.is_some_and(|port| port > 0)),
+        workload: workload(value),
     };
     // A static pod has another UID at the API server than at the kubelet, which writes its own into this annotation.
     let uid = annotations.get("kubernetes.io/config.mirror").cloned().or(meta.uid).map(Into::into);
@@ -78,6 +79,25 @@ pub(super) fn parse(value: &Value, namespace: Arc<str>, name: Arc<str>) -> Resul
     let account = spec.service_account_name.filter(|account| !account.is_empty());
     let service_account = account.as_deref().unwrap_or("default").into();
     Ok((Pod { namespace, name, uid, labels, service_account, named_ports, pools, details }, remarks))
+}
+
+/// The pod's controller. The ReplicaSets of a Deployment and the Jobs of a CronJob are known by their names, so that nobody has to
+/// watch them.
+fn workload(pod: &Value) -> Option<(Arc<str>, Arc<str>)> {
+    let metadata = &pod["metadata"];
+    let owner = metadata["ownerReferences"].as_array()?.iter().find(|owner| owner["controller"] == true)?;
+    let (kind, name) = (owner["kind"].as_str()?, owner["name"].as_str()?);
+    let label = |key: &str| metadata["labels"][key].as_str();
+    let is_time = |text: &str| (8..=10).contains(&text.len()) && text.bytes().all(|byte| byte.is_ascii_digit());
+    let (kind, name) = match (kind, name.rsplit_once('-'), label("deploymentconfig")) {
+        ("ReplicaSet", Some((stem, hash)), _) if label("pod-template-hash") == Some(hash) => ("Deployment", stem),
+        ("Job", Some((stem, time)), _) if is_time(time) => ("CronJob", stem),
+        ("ReplicationController", _, Some(config)) => ("DeploymentConfig", config),
+        // The kubelet makes its node the owner of a static pod.
+        ("Node", ..) => return None,
+        _ => (kind, name),
+    };
+    Some((kind.into(), name.into()))
 }
 
 /// Finds unknown fields in the sections that are used.
@@ -124,5 +144,22 @@ mod tests {
         assert_eq!(pod.labels.len(), 1);
         assert!(remarks.contains("metadata.label: ") && remarks.contains("is labels meant?"), "{remarks}");
         assert!(remarks.contains("no label has the value \"front end\""), "{remarks}");
+    }
+
+    #[test]
+    fn the_workload_is_the_object_that_people_write() {
+        let check = |kind: &str, name: &str, expected: Option<&str>| {
+            let owners =
+                serde_json::json!([{"kind": "Other", "name": "x"}, {"kind": kind, "name": name, "controller": true}]);
+            let pod =
+                serde_json::json!({"metadata": {"labels": {"pod-template-hash": "5d9f"}, "ownerReferences": owners}});
+            assert_eq!(workload(&pod).map(|(kind, name)| format!("{kind}/{name}")).as_deref(), expected);
+        };
+        check("ReplicaSet", "my-web-5d9f", Some("Deployment/my-web"));
+        check("ReplicaSet", "my-web", Some("ReplicaSet/my-web"));
+        check("Job", "backup-29012345", Some("CronJob/backup"));
+        check("Job", "backup-1", Some("Job/backup-1"));
+        check("StatefulSet", "db", Some("StatefulSet/db"));
+        check("Node", "one", None);
     }
 }
