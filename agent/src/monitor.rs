@@ -1,9 +1,8 @@
 //! Serves `monitor.sock`: packet events with the labels of their identities, and the agent's events, as JSON lines.
 
 use std::net::{IpAddr, SocketAddr};
-use std::sync::Arc;
 
-use datapath::events::Events;
+use datapath::events::{Batch, Events};
 use model::{DatapathEvent, Direction, EventKind, NumericIdentity, TracePoint};
 use statedb::{Reader, Snapshot};
 use tables::{Endpoint, Identity};
@@ -12,7 +11,7 @@ use tokio::net::{UnixListener, UnixStream};
 use tokio::sync::broadcast::error::RecvError;
 use tokio::task::JoinSet;
 
-use crate::endpoint_history::{History, now};
+use crate::endpoint_history::{History, agent_event, millis};
 
 /// Maximum number of simultaneous connections. Each needs a queue.
 const LISTENERS: usize = 32;
@@ -51,28 +50,29 @@ pub(crate) async fn serve(listener: UnixListener, sources: Sources) {
 async fn send(mut stream: UnixStream, sources: Sources) {
     let (mut packets, mut own) = (sources.packets.subscribe(), sources.history.subscribe());
     loop {
-        let event = tokio::select! {
-            packet = packets.recv() => match packet {
-                Ok(packet) => describe(&packet, &sources.identities.snapshot(), &sources.endpoints.snapshot()),
-                Err(RecvError::Lagged(_)) => continue,
-                Err(RecvError::Closed) => return,
-            },
+        let events = tokio::select! {
+            batch = packets.next() => {
+                let Some(Batch { events, lost_in_kernel, lost_in_queue }) = batch else { return };
+                let (identities, endpoints) = (sources.identities.snapshot(), sources.endpoints.snapshot());
+                let lost = Some(lost_in_kernel + lost_in_queue).filter(|lost| *lost > 0);
+                let lost = lost.map(|lost| agent_event(0, format!("{lost} packet events were lost")));
+                lost.into_iter().chain(events.iter().map(|event| describe(event, &identities, &endpoints))).collect()
+            }
             own = own.recv() => match own {
-                Ok(own) => own,
+                Ok(own) => vec![own],
                 Err(RecvError::Lagged(_)) => continue,
                 Err(RecvError::Closed) => return,
             },
         };
-        let Ok(mut line) = serde_json::to_vec(&event) else { continue };
-        line.push(b'\n');
-        if stream.write_all(&line).await.is_err() {
+        let lines = events.iter().filter_map(|event| serde_json::to_string(event).ok()).map(|line| line + "\n");
+        if stream.write_all(lines.collect::<String>().as_bytes()).await.is_err() {
             return;
         }
     }
 }
 
 /// Converts a packet event into the form that the API sends.
-fn describe(event: &Arc<DatapathEvent>, identities: &Snapshot<Identity>, endpoints: &Snapshot<Endpoint>) -> api::Event {
+fn describe(event: &DatapathEvent, identities: &Snapshot<Identity>, endpoints: &Snapshot<Endpoint>) -> api::Event {
     let labelled = |identity: NumericIdentity| api::LabelledIdentity {
         identity: identity.get(),
         labels: identities
@@ -112,7 +112,7 @@ fn describe(event: &Arc<DatapathEvent>, identities: &Snapshot<Identity>, endpoin
     detail.push(format!("ifindex {}", event.ifindex));
     let (source_endpoint, destination_endpoint) = ends(event, direction, endpoints);
     api::Event {
-        time: now(),
+        time: millis(event.time),
         kind: kind.to_owned(),
         summary,
         reason,

@@ -1,33 +1,34 @@
 //! Reads packet events from the ring buffer, only while somebody listens.
 
 mod decode;
+mod listeners;
 
-use crate::{Error, pins, sys};
+use crate::{Error, dump, kernel::Pinned, pins, sys};
 use aya::maps::{Map, MapData, RingBuf};
-use ebpf_abi::{ConfigCell, Event, Plain, maps};
+use ebpf_abi::{ConfigCell, EVENT_LOST, Event, Plain, maps};
 use model::DatapathEvent;
+use nix::time::ClockId;
 use std::{
     os::fd::OwnedFd,
     path::{Path, PathBuf},
-    sync::{
-        Arc,
-        atomic::{AtomicU64, Ordering},
-    },
-    time::Duration,
+    time::{Duration, SystemTime},
 };
-use tokio::sync::{Notify, broadcast};
 
 pub use decode::decode;
 pub use ebpf_abi::MonitorLevel;
+pub use listeners::{Batch, Events, Listener};
 
-/// How often the ring is read. A wake-up for each event would cost as much CPU time as thirty packets.
+/// How often the ring is read while there are events. A wake-up for each would cost as much CPU time as thirty packets.
 const POLL: Duration = Duration::from_millis(3);
+/// The pause doubles up to this while there are none. The ring then still takes a sudden 450,000 events a second.
+pub const SLOWEST_POLL: Duration = Duration::from_millis(48);
 /// How often the reader checks for listeners.
 const IDLE: Duration = Duration::from_secs(1);
-/// Events a slow listener may lag behind before it loses the oldest: a second of a busy node.
-const BACKLOG: usize = 65_536;
 /// Events that are read in one go; then listeners may run.
-const BURST: usize = 4096;
+const BATCH: usize = 256;
+/// The kernel loses events only when the ring is full. So its counter is read only after this many events without a pause, which
+/// is a sixth of the ring, and again at the pause.
+const CROWDED: usize = 16 * BATCH;
 
 /// The file of a program's source, by the number in a drop.
 #[must_use]
@@ -35,62 +36,13 @@ pub fn source_file(number: u8) -> &'static str {
     ebpf_abi::SourceFile::name(number)
 }
 
-/// Hands events to any number of listeners.
-#[derive(Clone)]
-pub struct Events(Arc<Inner>);
-
-struct Inner {
-    sender: broadcast::Sender<Arc<DatapathEvent>>,
-    wake: Notify,
-    level: AtomicU64,
-    seen: AtomicU64,
-}
-
 /// The consumer of the ring; one a node.
 pub struct EventReader {
     events: Events,
     ring: RingBuf<MapData>,
     config: OwnedFd,
+    counters: Pinned,
     path: PathBuf,
-}
-
-impl Default for Events {
-    fn default() -> Self {
-        let (sender, _) = broadcast::channel(BACKLOG);
-        Self(Arc::new(Inner {
-            sender,
-            wake: Notify::new(),
-            level: AtomicU64::new(MonitorLevel::Medium as u64),
-            seen: AtomicU64::new(0),
-        }))
-    }
-}
-
-impl Events {
-    /// Listens from now on. The programs start to report within a scheduling delay.
-    pub fn subscribe(&self) -> broadcast::Receiver<Arc<DatapathEvent>> {
-        let receiver = self.0.sender.subscribe();
-        self.0.wake.notify_one();
-        receiver
-    }
-
-    /// `--monitor-aggregation`; takes effect at once.
-    pub fn set_level(&self, level: MonitorLevel) {
-        self.0.level.store(level as u64, Ordering::Relaxed);
-        self.0.wake.notify_one();
-    }
-
-    /// Somebody listens.
-    #[must_use]
-    pub fn is_listened_to(&self) -> bool {
-        self.0.sender.receiver_count() > 0
-    }
-
-    /// Events read so far.
-    #[must_use]
-    pub fn seen(&self) -> u64 {
-        self.0.seen.load(Ordering::Relaxed)
-    }
 }
 
 impl EventReader {
@@ -104,7 +56,7 @@ impl EventReader {
         let ring = RingBuf::try_from(Map::RingBuf(MapData::from_pin(&path).map_err(failed)?)).map_err(failed)?;
         let config = pins::map(bpf_root, &maps::CONFIG);
         let config = sys::object_get(&config).map_err(|source| Error::CheckPin { path: config, source })?;
-        Ok(Self { events, ring, config, path })
+        Ok(Self { events, ring, config, counters: Pinned::new(bpf_root), path })
     }
 
     /// Reads for as long as it is polled.
@@ -112,41 +64,67 @@ impl EventReader {
         loop {
             self.switch(None);
             while !self.events.is_listened_to() {
-                let _ = tokio::time::timeout(IDLE, self.events.0.wake.notified()).await;
+                let _ = tokio::time::timeout(IDLE, self.events.changed()).await;
             }
             // Events that are in the ring already were meant for earlier listeners.
             while self.ring.next().is_some() {}
-            let mut level = None;
-            while self.events.is_listened_to() {
-                let wanted = self.events.0.level.load(Ordering::Relaxed);
-                if level != Some(wanted) {
-                    self.switch(Some(wanted));
-                    level = Some(wanted);
-                }
-                if self.read() < BURST {
-                    tokio::time::sleep(POLL).await;
-                } else {
-                    tokio::task::yield_now().await;
-                }
-            }
+            self.serve().await;
         }
     }
 
-    /// Reads what is there, at most a burst.
-    fn read(&mut self) -> usize {
-        let mut count = 0;
-        while count < BURST
+    /// Returns when the last listener has left.
+    async fn serve(&mut self) {
+        let (mut level, mut pause, mut without_pause) = (None, POLL, 0);
+        let mut lost_before = self.count_lost();
+        while self.events.is_listened_to() {
+            let wanted = self.events.level();
+            if level.replace(wanted) != Some(wanted) {
+                self.switch(Some(wanted));
+            }
+            let (events, count) = self.read();
+            without_pause += count;
+            let mut lost = 0;
+            if without_pause >= CROWDED && (count < BATCH || without_pause.is_multiple_of(CROWDED)) {
+                let total = self.count_lost().or(lost_before);
+                lost = total.zip(lost_before).map_or(0, |(total, before)| total.saturating_sub(before));
+                lost_before = total;
+            }
+            self.events.send(events, lost);
+            if count == BATCH {
+                tokio::task::yield_now().await;
+                continue;
+            }
+            pause = if without_pause == 0 { SLOWEST_POLL.min(2 * pause) } else { POLL };
+            without_pause = 0;
+            tokio::time::sleep(pause).await;
+        }
+    }
+
+    /// Reads what is there, at most a batch. Returns the events, and the number of records.
+    fn read(&mut self) -> (Vec<DatapathEvent>, usize) {
+        let now = SystemTime::now();
+        let boot = now - ClockId::CLOCK_MONOTONIC.now().map_or(Duration::ZERO, Duration::from);
+        let (mut events, mut count) = (Vec::new(), 0);
+        while count < BATCH
             && let Some(record) = self.ring.next()
         {
             count += 1;
-            let event = record.get(..size_of::<Event>()).and_then(Event::from_bytes);
-            if let Some(event) = event.as_ref().and_then(decode) {
-                // Sending fails when the last receiver has just left, which is no error.
-                let _ = self.events.0.sender.send(Arc::new(event));
-            }
+            events
+                .extend(record.get(..size_of::<Event>()).and_then(Event::from_bytes).and_then(|it| decode(&it, boot)));
         }
-        self.events.0.seen.fetch_add(count as u64, Ordering::Relaxed);
-        count
+        // A translation has no time of its own. It belongs to the packet of the next event.
+        let mut later = now;
+        for event in events.iter_mut().rev() {
+            later = if event.time == boot { later } else { event.time };
+            event.time = later;
+        }
+        (events, count)
+    }
+
+    /// How many events have ever found the ring full.
+    fn count_lost(&mut self) -> Option<u64> {
+        let counters = dump::metrics(&mut self.counters).ok()?;
+        Some(counters.iter().filter(|row| row.code == EVENT_LOST).map(|row| row.packets).sum())
     }
 
     /// Tells the programs what to report.

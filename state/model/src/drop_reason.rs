@@ -114,6 +114,7 @@ impl DropReason {
             204 => "No Egress IP configured",
             205 => "Punt to proxy",
             206 => "No device",
+            207 => "First logical datagram fragment not found from world",
             _ => return None,
         })
     }

@@ -1,12 +1,15 @@
 //! Events of the datapath about packets.
 
 use std::net::IpAddr;
+use std::time::SystemTime;
 
 use crate::{Direction, DropReason, EndpointId, NumericIdentity, Protocol};
 
 /// A decoded event of the ring buffer. The printer adds labels and names.
-#[derive(Debug, Clone, PartialEq, Eq)]
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct DatapathEvent {
+    /// When the kernel saw the packet.
+    pub time: SystemTime,
     /// The endpoint whose program sent the event; 0 for programs without an endpoint.
     pub endpoint: EndpointId,
     pub src_identity: NumericIdentity,
@@ -18,6 +21,10 @@ pub struct DatapathEvent {
     pub packet_len: u32,
     /// `None` if the captured bytes are not an IP packet.
     pub tuple: Option<EventTuple>,
+    /// Source and destination of the Ethernet header, if the packet has one.
+    pub macs: Option<[[u8; 6]; 2]>,
+    /// The first bytes of the header after IP's, filled up with zeros; `None` for a later fragment.
+    pub transport_header: Option<[u8; 14]>,
     pub kind: EventKind,
 }
 

@@ -7,6 +7,7 @@ use model::{
     TraceReason, Verdict,
 };
 use std::net::IpAddr;
+use std::time::{Duration, SystemTime};
 
 const ETHERNET: usize = 14;
 const ICMP: u8 = 1;
@@ -17,12 +18,18 @@ const SCTP: u8 = 132;
 /// IPv6 extension headers walked at most, as in the programs.
 const EXTENSIONS: usize = 4;
 
-/// The event; `None` for a kind of another version.
+/// The event; `None` for a kind of another version. `boot` is the time of day at which the kernel's monotonic clock showed zero.
 #[must_use]
-pub fn decode(event: &Event) -> Option<DatapathEvent> {
+pub fn decode(event: &Event, boot: SystemTime) -> Option<DatapathEvent> {
     let direction = if event.flags & EventFlags::EGRESS != 0 { Direction::Egress } else { Direction::Ingress };
     let captured = event.data.get(..usize::from(event.captured)).unwrap_or(&event.data);
-    let mut tuple = captured.get(ETHERNET..).and_then(tuple);
+    let (mut tuple, transport) = captured.get(ETHERNET..).and_then(tuple).unzip();
+    let transport_header = transport
+        .filter(|bytes| !bytes.is_empty())
+        .map(|bytes| std::array::from_fn(|at| bytes.get(at).copied().unwrap_or_default()));
+    let mac = |at: usize| <[u8; 6]>::try_from(captured.get(at..at + 6)?).ok();
+    // The programs write zeros for a device without an Ethernet header.
+    let macs = mac(6).zip(mac(0)).map(<[_; 2]>::from).filter(|macs| *macs != [[0; 6]; 2]);
     let kind = match event.kind {
         Kind::TRANSLATION => {
             let Translation { before, after } = Translation::from_bytes(&event.data[..size_of::<Translation>()])?;
@@ -47,6 +54,7 @@ pub fn decode(event: &Event) -> Option<DatapathEvent> {
         _ => return None,
     };
     Some(DatapathEvent {
+        time: boot + Duration::from_nanos(event.time),
         endpoint: EndpointId(event.endpoint),
         src_identity: NumericIdentity::new(event.src_identity),
         dst_identity: NumericIdentity::new(event.dst_identity),
@@ -54,6 +62,8 @@ pub fn decode(event: &Event) -> Option<DatapathEvent> {
         ifindex: event.ifindex,
         packet_len: event.len,
         tuple,
+        macs,
+        transport_header,
         kind,
     })
 }
@@ -64,8 +74,8 @@ fn of_flow(Ct6Key { daddr, saddr, dport, sport, proto, .. }: Ct6Key) -> EventTup
     EventTuple { src, dst, proto, src_port, dst_port, tcp_flags: 0 }
 }
 
-/// Addresses and ports of a captured packet, from its IP header on.
-fn tuple(packet: &[u8]) -> Option<EventTuple> {
+/// Addresses and ports of a packet that was captured from its IP header on, and the bytes after that header.
+fn tuple(packet: &[u8]) -> Option<(EventTuple, &[u8])> {
     let (src, dst, proto, rest): (IpAddr, IpAddr, u8, &[u8]) = match packet.first()? >> 4 {
         4 => {
             let header = packet.get(..20)?;
@@ -91,7 +101,7 @@ fn tuple(packet: &[u8]) -> Option<EventTuple> {
         _ => (0, 0),
     };
     let tcp_flags = if proto == TCP { rest.get(13).copied().unwrap_or_default() } else { 0 };
-    Some(EventTuple { src, dst, proto, src_port, dst_port, tcp_flags })
+    Some((EventTuple { src, dst, proto, src_port, dst_port, tcp_flags }, rest))
 }
 
 fn skip_extensions(mut next: u8, mut rest: &[u8]) -> (u8, &[u8]) {
@@ -116,6 +126,10 @@ fn skip_extensions(mut next: u8, mut rest: &[u8]) -> (u8, &[u8]) {
 mod tests {
     use super::*;
     use ebpf_abi::CAPTURE_BYTES;
+
+    fn decode(event: &Event) -> Option<DatapathEvent> {
+        super::decode(event, SystemTime::UNIX_EPOCH)
+    }
 
     fn event(kind: u8, code: u8, packet: &[u8]) -> Event {
         let mut data = [0; CAPTURE_BYTES];

@@ -9,7 +9,7 @@ use datapath::{
     events::{EventReader, Events, MonitorLevel},
 };
 use model::{DatapathEvent, Direction, DropReason, EventKind, MatchType, TracePoint, TraceReason, Verdict};
-use std::{sync::Arc, time::Duration};
+use std::time::{Duration, SystemTime};
 
 /// Listens while `send` works and returns what was heard.
 fn hear(node: &mut Node, level: MonitorLevel, send: impl FnOnce(&mut Node)) -> Vec<DatapathEvent> {
@@ -19,12 +19,13 @@ fn hear(node: &mut Node, level: MonitorLevel, send: impl FnOnce(&mut Node)) -> V
     let reader = EventReader::open(&node.datapath.config().bpf_root, events.clone()).unwrap();
     let heard = runtime.block_on(async {
         let mut receiver = events.subscribe();
-        let mut heard = Vec::new();
+        let mut heard = Vec::<DatapathEvent>::new();
         let listen = async {
             tokio::time::sleep(Duration::from_millis(20)).await;
             send(node);
-            while let Ok(Ok(event)) = tokio::time::timeout(Duration::from_millis(100), receiver.recv()).await {
-                heard.push(Arc::unwrap_or_clone(event));
+            while let Ok(Some(batch)) = tokio::time::timeout(Duration::from_millis(200), receiver.next()).await {
+                assert_eq!((batch.lost_in_kernel, batch.lost_in_queue), (0, 0));
+                heard.extend(batch.events.iter());
             }
         };
         tokio::select! {
@@ -185,5 +186,39 @@ fn a_full_ring_loses_events_not_packets_and_says_how_many() {
         datapath::test_run(program, &forged, node.client.host_ifindex, 0, runs).unwrap();
         assert_eq!(node.counted(132), u64::from(runs));
         assert!((1000..3000).contains(&node.counted(EVENT_LOST)), "{}", node.counted(EVENT_LOST));
+    });
+}
+
+#[test]
+fn a_listener_gets_the_kernels_times_and_the_exact_number_of_lost_events() {
+    on_node("counted losses", |node| {
+        const DROPS: u32 = 30_000;
+        let events = Events::default();
+        let reader = EventReader::open(&node.datapath.config().bpf_root, events.clone()).unwrap();
+        let forged = crate::packet::frame(&tcp(at(node.server_ip(0), 1), at(remote_ip(0), 80), SYN));
+        let listen = async {
+            let mut listener = events.subscribe();
+            tokio::time::sleep(Duration::from_millis(20)).await;
+            // The reader shares this thread, so it cannot run before the pause is over.
+            let program = node.datapath.program(datapath::Program::LxcIn);
+            datapath::test_run(program, &forged, node.client.host_ifindex, 0, DROPS).unwrap();
+            std::thread::sleep(Duration::from_millis(300));
+            let (read_at, mut heard, mut lost) = (SystemTime::now(), 0, 0);
+            while heard + lost < u64::from(DROPS) {
+                let batch = tokio::time::timeout(Duration::from_secs(30), listener.next()).await.unwrap().unwrap();
+                assert!(batch.events.iter().all(|event| event.time < read_at));
+                (heard, lost) = (heard + batch.events.len() as u64, lost + batch.lost_in_kernel);
+            }
+            (heard + lost, lost > 0)
+        };
+        let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build().unwrap();
+        let counted = runtime.block_on(async {
+            tokio::select! {
+                biased;
+                counted = listen => Some(counted),
+                () = reader.run() => None,
+            }
+        });
+        assert_eq!(counted, Some((DROPS.into(), true)));
     });
 }
