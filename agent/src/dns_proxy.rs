@@ -8,16 +8,18 @@ use std::time::Duration;
 
 use anyhow::Result;
 use datapath::conntrack::{self, Scope};
-use model::{Aggregates, Families};
+use model::{Aggregates, DnsEvent, Families};
 use runtime::Process;
 use statedb::Reader;
 use tables::{Alarm, Endpoint};
-use tokio::sync::watch;
+use tokio::sync::{broadcast, watch};
 
 use crate::Args;
 use crate::database::Tables;
 
 const ALARM: &str = "dns/proxy";
+/// Events that their listener may lag behind: a tenth of a second at the rate that the proxy can reach.
+const BACKLOG: usize = 8192;
 /// Between attempts to open the proxy's sockets.
 const RETRY: Duration = Duration::from_secs(2);
 
@@ -74,7 +76,7 @@ pub(crate) fn listen(args: &Args) -> Result<dns::Listeners> {
     Ok(listeners)
 }
 
-/// Starts to answer queries. Without its sockets the agent runs on, because only pods with DNS rules need them.
+/// Starts to answer queries, and returns their events. Without its sockets the agent runs on, because only pods with DNS rules need them.
 pub(crate) fn start(
     process: &Process,
     args: &Args,
@@ -82,7 +84,8 @@ pub(crate) fn start(
     mut listeners: Result<dns::Listeners>,
     names: dns::Names,
     mut datapath: watch::Receiver<datapath::Status>,
-) {
+) -> broadcast::Sender<Arc<DnsEvent>> {
+    let events = broadcast::Sender::new(BACKLOG);
     let (revision, kernel_ipcache) = watch::channel(0);
     process.tasks.spawn_finite("dns-kernel-revision", async move {
         while datapath.changed().await.is_ok() {
@@ -100,6 +103,7 @@ pub(crate) fn start(
         aggregates: Aggregates::new(args.own.layout, args.own.id),
         families: families(args),
         names,
+        events: events.clone(),
     };
     let is_refused = args.dns.tofqdns_dns_reject_response_code.eq_ignore_ascii_case("refused");
     let options = dns::Options {
@@ -122,6 +126,7 @@ pub(crate) fn start(
         alarms.delete(&ALARM.into());
         dns::run_proxy(listeners, inputs, options, &registry).await;
     });
+    events
 }
 
 fn families(args: &Args) -> Families {

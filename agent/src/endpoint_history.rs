@@ -115,23 +115,28 @@ impl History {
     }
 
     fn tell(&self, endpoint: u16, summary: String) {
-        let nobody = || LabelledIdentity { identity: 0, labels: Vec::new() };
         // Sending fails if no monitor is connected.
-        let _ = self.0.events.send(Event {
-            time: now(),
-            kind: "agent".to_owned(),
-            summary,
-            reason: 0,
-            direction: None,
-            endpoint,
-            source_endpoint: endpoint,
-            destination_endpoint: endpoint,
-            source: nobody(),
-            destination: nobody(),
-            tuple: None,
-            bytes: 0,
-            detail: Vec::new(),
-        });
+        let _ = self.0.events.send(agent_event(endpoint, summary));
+    }
+}
+
+/// An event that is about no packet.
+pub(crate) fn agent_event(endpoint: u16, summary: String) -> Event {
+    let nobody = || LabelledIdentity { identity: 0, labels: Vec::new() };
+    Event {
+        time: now(),
+        kind: "agent".to_owned(),
+        summary,
+        reason: 0,
+        direction: None,
+        endpoint,
+        source_endpoint: endpoint,
+        destination_endpoint: endpoint,
+        source: nobody(),
+        destination: nobody(),
+        tuple: None,
+        bytes: 0,
+        detail: Vec::new(),
     }
 }
 
@@ -187,7 +192,11 @@ fn story(before: Option<&Endpoint>, row: &Endpoint, gone: bool) -> Vec<(String, 
 
 /// Milliseconds since 1970.
 pub(crate) fn now() -> u64 {
-    let since = SystemTime::now().duration_since(UNIX_EPOCH).unwrap_or_default();
+    millis(SystemTime::now())
+}
+
+pub(crate) fn millis(time: SystemTime) -> u64 {
+    let since = time.duration_since(UNIX_EPOCH).unwrap_or_default();
     u64::try_from(since.as_millis()).unwrap_or(u64::MAX)
 }
 

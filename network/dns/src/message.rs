@@ -1,10 +1,11 @@
-//! Reads what policy needs of DNS messages, and writes the rejection of a query.
+//! Reads what policy and flows need of DNS messages, and writes the rejection of a query.
 
 #[cfg(test)]
 pub(crate) mod tests;
 
 use std::fmt::Write;
 use std::net::IpAddr;
+use std::time::Duration;
 
 use domain::base::iana::{Class, Opcode, Rcode, Rtype};
 use domain::base::name::ToLabelIter;
@@ -12,9 +13,12 @@ use domain::base::{Message, MessageBuilder, ParsedName, Record, UnknownRecordDat
 use domain::dep::octseq::{Array, Parser};
 use domain::rdata::svcb::value::{Ipv4Hint, Ipv6Hint};
 use domain::rdata::{A, Aaaa, Cname, Svcb};
+use model::DnsAnswer;
 
 /// Aliases that are followed in one answer. Resolvers give up at about this length, too.
 const MAX_ALIASES: usize = 16;
+/// Records of an answer that its flow shows.
+const MAX_SHOWN: usize = 64;
 /// The size of UDP messages that a rejection announces, as the DNS flag day of 2020 recommends.
 const EDNS_SIZE: u16 = 1232;
 
@@ -98,6 +102,31 @@ pub(crate) fn addresses(bytes: &[u8]) -> Vec<Resolved> {
         }
     }
     found
+}
+
+/// The name and the type that a message asks for; both empty if it has no readable question.
+pub(crate) fn question(bytes: &[u8]) -> (String, String) {
+    let question = Message::from_slice(bytes).ok().and_then(|message| message.sole_question().ok());
+    question.map(|question| (text(question.qname()), question.qtype().to_string())).unwrap_or_default()
+}
+
+/// What the flow of an answer shows of it.
+pub(crate) fn summary(bytes: &[u8], latency: Duration) -> DnsAnswer {
+    let mut answer = DnsAnswer { latency, ..DnsAnswer::default() };
+    let Ok(message) = Message::from_slice(bytes) else { return answer };
+    let records: Vec<_> = message.answer().into_iter().flatten().map_while(Result::ok).take(MAX_SHOWN).collect();
+    answer.code = message.header().rcode().to_int();
+    answer.addresses = addresses(bytes).iter().take(MAX_SHOWN).map(|found| found.address).collect();
+    answer.ttl_secs = records.iter().map(|record| record.ttl().as_secs()).min().unwrap_or_default();
+    for record in &records {
+        let alias = record.to_record::<Cname<_>>().ok().flatten();
+        answer.aliases.extend(alias.map(|alias| text(alias.data().cname())));
+        let record_type = record.rtype().to_string();
+        if !answer.record_types.contains(&record_type) {
+            answer.record_types.push(record_type);
+        }
+    }
+    answer
 }
 
 /// The addresses in an HTTPS or SVCB record, to which clients may connect without another query (RFC 9460).

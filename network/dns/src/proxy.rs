@@ -8,17 +8,17 @@ mod sockets;
 mod tcp;
 mod udp;
 
-use std::net::{IpAddr, SocketAddr};
+use std::net::SocketAddr;
 use std::sync::Arc;
 use std::time::{Duration, Instant};
 
 use futures_util::future::try_join_all;
-use model::{Aggregates, EndpointId, Families, Protocol};
+use model::{Aggregates, DnsEvent, DnsStep, EndpointId, Families, Protocol};
 use parking_lot::Mutex;
 use prometheus::Registry;
 use statedb::{Reader, Snapshot};
 use tables::{Endpoint, Identity, IpcacheRow, PolicyMapRow, PolicyProgress};
-use tokio::sync::{oneshot, watch};
+use tokio::sync::{broadcast, oneshot, watch};
 
 pub use self::sockets::{ListenError, Listeners, SocketOptions};
 use crate::enforcement::Awaited;
@@ -45,6 +45,8 @@ pub struct Inputs {
     /// The families that the node's pods have.
     pub families: Families,
     pub names: Names,
+    /// Gets every query and answer, while somebody listens.
+    pub events: broadcast::Sender<Arc<DnsEvent>>,
 }
 
 /// The options of the proxy.
@@ -62,6 +64,14 @@ struct Proxy {
     options: Options,
     metrics: ProxyMetrics,
     logged_at: Mutex<Option<Instant>>,
+}
+
+/// Who asks whom.
+#[derive(Debug, Clone, Copy)]
+struct Ends {
+    client: SocketAddr,
+    server: SocketAddr,
+    protocol: Protocol,
 }
 
 /// A query that goes to its server.
@@ -130,7 +140,8 @@ impl Proxy {
         }
     }
 
-    fn decide(&self, pod: IpAddr, server: SocketAddr, protocol: Protocol, bytes: &[u8]) -> Decision {
+    fn decide(&self, ends: Ends, bytes: &[u8]) -> Decision {
+        let (pod, server, protocol) = (ends.client.ip(), ends.server, ends.protocol);
         self.metrics.received.inc();
         let Some(Head { id, name, is_answer: false }) = Head::read(bytes) else {
             self.metrics.parse_errors.inc();
@@ -145,6 +156,11 @@ impl Proxy {
             return Decision::Drop;
         };
         let asked = runtime::now();
+        self.tell(ends, endpoint, bytes, || match (verdict, self.options.audit) {
+            (Verdict::Allowed, _) => DnsStep::Forwarded,
+            (Verdict::Forbidden, false) => DnsStep::Denied,
+            (Verdict::Forbidden, true) => DnsStep::Audited,
+        });
         if verdict == Verdict::Forbidden {
             self.report_denial(asked, endpoint, server, name.as_deref().unwrap_or("unreadable"));
             if !self.options.audit {
@@ -156,8 +172,10 @@ impl Proxy {
     }
 
     /// Notes the addresses of an answer. Returns what the kernel still lacks of them.
-    fn learn(&self, query: &Query, answer: &[u8]) -> Option<Awaited> {
-        self.metrics.upstream_time.observe((runtime::now() - query.asked).as_secs_f64());
+    fn learn(&self, ends: Ends, query: &Query, answer: &[u8]) -> Option<Awaited> {
+        let latency = runtime::now() - query.asked;
+        self.metrics.upstream_time.observe(latency.as_secs_f64());
+        self.tell(ends, query.endpoint, answer, || DnsStep::Answered(message::summary(answer, latency)));
         let (name, found) = (query.name.as_deref()?, message::addresses(answer));
         if found.is_empty() {
             return None;
@@ -183,6 +201,16 @@ impl Proxy {
             () = runtime::sleep(self.options.max_hold) => self.metrics.hold_timeouts.inc(),
         }
         self.metrics.hold_time.observe((runtime::now() - start).as_secs_f64());
+    }
+
+    fn tell(&self, ends: Ends, endpoint: EndpointId, bytes: &[u8], step: impl FnOnce() -> DnsStep) {
+        if self.inputs.events.receiver_count() > 0 {
+            let (Ends { client, server, protocol }, (name, record_type)) = (ends, message::question(bytes));
+            let (time, step) = (runtime::wall(), step());
+            let event = DnsEvent { time, endpoint, client, server, protocol, name, record_type, step };
+            // Sending fails when the last listener has just left.
+            let _ = self.inputs.events.send(Arc::new(event));
+        }
     }
 
     fn report_denial(&self, now: Instant, endpoint: EndpointId, server: SocketAddr, name: &str) {

@@ -3,7 +3,7 @@
 
 use std::collections::{HashMap, VecDeque};
 use std::io;
-use std::net::{IpAddr, SocketAddr};
+use std::net::IpAddr;
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -16,7 +16,7 @@ use tokio::net::{TcpListener, TcpStream};
 use tokio::sync::{mpsc, oneshot};
 use tokio::task::JoinSet;
 
-use super::{Decision, Proxy, Query, SocketOptions};
+use super::{Decision, Ends, Proxy, Query, SocketOptions};
 use crate::message::Head;
 use crate::metrics::Loss;
 
@@ -32,8 +32,7 @@ const ACCEPT_PAUSE: Duration = Duration::from_millis(100);
 
 struct Connection {
     proxy: Arc<Proxy>,
-    pod: IpAddr,
-    server: SocketAddr,
+    ends: Ends,
     options: SocketOptions,
     open: Mutex<VecDeque<Query>>,
 }
@@ -45,17 +44,18 @@ pub(super) async fn serve(proxy: &Arc<Proxy>, listener: Socket, options: &Socket
         tokio::select! {
             accepted = listener.accept() => {
                 // A transparent socket has the address that the pod connected to.
-                let Ok((server, client, pod)) = accepted.and_then(|(it, pod)| Ok((it.local_addr()?, it, pod.ip()))) else {
+                let Ok((server, stream, client)) = accepted.and_then(|(it, client)| Ok((it.local_addr()?, it, client))) else {
                     runtime::sleep(ACCEPT_PAUSE).await;
                     continue;
                 };
+                let (pod, ends) = (client.ip(), Ends { client, server, protocol: Protocol::Tcp });
                 if connections.len() >= MAX_CONNECTIONS || by_pod.get(&pod).is_some_and(|count| *count >= MAX_PER_POD) {
                     proxy.metrics.lose(Loss::Limit, 1);
                     continue;
                 }
                 *by_pod.entry(pod).or_default() += 1;
                 let (proxy, options) = (Arc::clone(proxy), options.clone());
-                connections.spawn(Connection { proxy, pod, server, options, open: Mutex::default() }.run(client));
+                connections.spawn(Connection { proxy, ends, options, open: Mutex::default() }.run(stream));
             }
             Some(ended) = connections.join_next() => {
                 by_pod.entry(ended?).and_modify(|count| *count -= 1);
@@ -93,7 +93,7 @@ impl Connection {
         let error = ended.and_then(|(relayed, ())| relayed).err();
         let is_timeout = error.as_ref().is_some_and(|error| error.kind() == io::ErrorKind::TimedOut);
         self.proxy.metrics.lose(if is_timeout { Loss::Timeout } else { Loss::Unreachable }, self.open.lock().len());
-        self.pod
+        self.ends.client.ip()
     }
 
     async fn relay_queries(
@@ -103,7 +103,7 @@ impl Connection {
         rejections: mpsc::Sender<Vec<u8>>,
     ) -> io::Result<()> {
         let Some(first) = self.next_allowed(&mut from_pod, &rejections).await else { return Ok(()) };
-        let socket = self.options.connect(self.pod, self.server, Type::STREAM)?;
+        let socket = self.options.connect(self.ends.client.ip(), self.ends.server, Type::STREAM)?;
         socket.set_tcp_nodelay(true)?;
         let (from_server, mut to_server) = TcpStream::from_std(socket.into())?.into_split();
         let _ = connected.send(from_server);
@@ -118,7 +118,7 @@ impl Connection {
     async fn next_allowed(&self, from_pod: &mut OwnedReadHalf, rejections: &mpsc::Sender<Vec<u8>>) -> Option<Vec<u8>> {
         loop {
             let bytes = read(from_pod).await.ok()?;
-            match self.proxy.decide(self.pod, self.server, Protocol::Tcp, &bytes) {
+            match self.proxy.decide(self.ends, &bytes) {
                 Decision::Drop => return None,
                 Decision::Reject(answer) => rejections.send(answer).await.ok()?,
                 Decision::Forward(query) => {
@@ -146,7 +146,7 @@ impl Connection {
                 let mut open = self.open.lock();
                 open.iter().position(|query| query.is_answered_by(&head)).and_then(|at| open.remove(at))
             });
-            if let Some(awaited) = query.and_then(|query| self.proxy.learn(&query, &answer)) {
+            if let Some(awaited) = query.and_then(|query| self.proxy.learn(self.ends, &query, &answer)) {
                 self.proxy.hold(awaited).await;
             }
             to_pod.send(answer).await.map_err(|_| io::ErrorKind::BrokenPipe)?;

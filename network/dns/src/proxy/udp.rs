@@ -18,7 +18,7 @@ use tokio::net::UdpSocket;
 
 use super::exchanges::{Exchanges, Key};
 use super::raw::RawSender;
-use super::{Decision, Proxy, SocketOptions};
+use super::{Decision, Ends, Proxy, SocketOptions};
 use crate::message::Head;
 use crate::metrics::Loss;
 
@@ -46,7 +46,7 @@ pub(super) async fn serve(proxy: &Proxy, listener: Socket, raw: RawSender, optio
             received = listener.async_io(Interest::READABLE, || receive(&listener, &mut buffer, &mut control)) => {
                 let Ok(Some((client, server, len))) = received else { continue };
                 let bytes = &buffer[..len];
-                match proxy.decide(client.ip(), server, Protocol::Udp, bytes) {
+                match proxy.decide(Ends { client, server, protocol: Protocol::Udp }, bytes) {
                     Decision::Drop => {}
                     Decision::Reject(answer) => reply(server, client, &answer),
                     Decision::Forward(query) => {
@@ -71,7 +71,7 @@ pub(super) async fn serve(proxy: &Proxy, listener: Socket, raw: RawSender, optio
                 let Some((client, query)) = Head::read(&answer).and_then(|head| exchanges.answer(key, &head)) else {
                     continue;
                 };
-                match proxy.learn(&query, &answer) {
+                match proxy.learn(Ends { client, server: key.server, protocol: Protocol::Udp }, &query, &answer) {
                     Some(awaited) if held.len() < MAX_HELD => held.push(async move {
                         proxy.hold(awaited).await;
                         (key.server, client, answer)
