@@ -150,6 +150,9 @@ pub struct Args {
     /// How much to reduce trace events of forwarded packets: none, low, medium, maximum
     #[arg(long, default_value = "medium", ignore_case = true, value_parser = monitor_aggregation())]
     pub monitor_aggregation: datapath::events::MonitorLevel,
+    /// Hubble
+    #[command(flatten)]
+    pub hubble: hubble_recorder::Options,
     /// Start even if another machine is registered with this node's name or address, and replace it
     #[arg(long, default_value_t = false, num_args = 0..=1, default_missing_value = "true", action = clap::ArgAction::Set)]
     pub take_over: bool,

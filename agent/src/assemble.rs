@@ -1,5 +1,6 @@
 //! Creates and connects every part of the agent.
 
+mod hubble;
 mod kernel;
 mod local_api;
 mod pods;
@@ -94,7 +95,8 @@ pub(crate) async fn assemble(process: &Process, given: &Args) -> Result<Agent> {
     traffic.follow_tables(tasks, Arc::clone(&store.cluster.backend));
     kernel.journal.listen(Arc::new(propagation::Arrivals(store.propagation.clone())));
     let (status, events) = kernel.drive(base, datapath, egress)?;
-    dns_proxy::start(process, args, tables, dns_listeners, names.clone(), status.clone());
+    let queries = dns_proxy::start(process, args, tables, dns_listeners, names.clone(), status.clone());
+    hubble::start(base, &events, &queries, &names);
     tasks.spawn("arrivals", propagation::identities(tables.readers(), status.clone(), store.propagation.clone()));
     readiness::start(tasks, ready, &tables.readers(), Arc::clone(&store.client), status.clone());
     raise_alarms(base, status.clone());

@@ -62,7 +62,7 @@ mod tests {
     #[test]
     fn each_feature_that_is_asked_for_has_an_alarm() {
         let folder = tempfile::tempdir().unwrap();
-        for (name, value) in [("enable-wireguard", "true"), ("enable-hubble", "false"), ("tunnel-protocol", "vxlan")] {
+        for (name, value) in [("enable-wireguard", "true"), ("enable-ipsec", "false"), ("tunnel-protocol", "vxlan")] {
             std::fs::write(folder.path().join(name), value).unwrap();
         }
         let mut args = Args::of_words(&[&format!("--config-dir={}", folder.path().display())]);
@@ -77,10 +77,10 @@ mod tests {
     #[test]
     fn only_an_options_usual_value_passes_without_a_word() {
         let meaning = |text: &str| text.split_once('=').and_then(|(option, value)| meaning_in_cilium(option, value));
-        let usual = "enable-hubble=false enable-wireguard=0 enable-wireguard=disabled tunnel-protocol=vxlan enable-ipv4=True \
-                     proxy-connect-timeout=2 hubble-listen-address=:4244 pprof=False identity-change-grace-period=5000ms";
+        let usual = "enable-ipsec=false enable-wireguard=0 enable-wireguard=disabled tunnel-protocol=vxlan enable-ipv4=True \
+                     proxy-connect-timeout=2 hubble-drop-events-interval=2m pprof=False identity-change-grace-period=5000ms";
         usual.split_whitespace().for_each(|text| assert_eq!(meaning(text), Some(Foreign::Idle), "{text}"));
-        for text in ["enable-hubble=true", "enable-wireguard=1", "tunnel-protocol=geneve", "enable-ipv4=false"] {
+        for text in ["enable-ipsec=true", "enable-wireguard=1", "tunnel-protocol=geneve", "enable-ipv4=false"] {
             assert!(matches!(meaning(text), Some(Foreign::Lacking(_))), "{text}");
         }
         for text in ["bpf-lb-map-max=131072", "pprof=true", "enable-ipv4-fragment-tracking=false"] {

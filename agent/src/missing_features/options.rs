@@ -69,7 +69,6 @@ pub(super) const LACKING: &[(&str, Wish, &str)] = &[
     ("k8s-require-ipv6-pod-cidr", On, "the option ipam says where the ranges of nodes come from"),
     ("auto-create-cilium-pod-ip-pools", On, "pools are CiliumPodIPPool objects in k8s-manifests"),
     // Observability
-    ("enable-hubble", On, "there is no Hubble: `causeway monitor` shows packets"),
     ("log-driver", On, "logs go to the standard error alone"),
     ("agent-health-port", OtherThan(&["9879", ""]), "the address is in the option agent-health-addr"),
     ("local-router-ipv4", On, OWN_ROUTERS),

@@ -48,11 +48,11 @@ fn an_agent_reads_the_whole_stock_config_map() {
     let (args, gathered) = read("agent", folder.path());
     assert_eq!(gathered.unknown, [""; 0]);
     assert_eq!(gathered.ignored, [""; 0]);
-    let lacking = ["enable-hubble"];
-    assert_eq!(names(&gathered.lacking), lacking);
+    assert_eq!(names(&gathered.lacking), [""; 0]);
     let Command::Agent(agent) = args.command else { panic!("another process") };
     assert_eq!((agent.devices, agent.ipam.map(|mode| mode.as_str())), (None, Some("cluster-pool")));
     assert_eq!((agent.bpf_policy_map_max, agent.enable_tcx, agent.enable_service_topology), (16_384, true, false));
+    assert!(agent.hubble.enable_hubble);
     assert!(agent.traffic.enable_ipv4_masquerade && !agent.traffic.kube_proxy_replacement);
     mount(folder.path(), "ipv4-native-routing-cidr \nenable-ipv6-masquerade True\n");
     for (word, is_on) in [("strict", true), ("disabled", false)] {
@@ -66,7 +66,7 @@ fn an_agent_reads_the_whole_stock_config_map() {
 
     mount(folder.path(), ETCD);
     let (args, gathered) = read("agent", folder.path());
-    assert_eq!(names(&gathered.lacking), ["enable-hubble"]);
+    assert_eq!(names(&gathered.lacking), [""; 0]);
     let Command::Agent(agent) = args.command else { panic!("another process") };
     assert_eq!(agent.kvstore_opt, "etcd.config=/var/lib/etcd-config/etcd.config");
     assert_eq!(agent.prometheus_serve_addr.unwrap().port(), 9962);
