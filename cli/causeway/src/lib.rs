@@ -75,6 +75,8 @@ enum Command {
     Map(commands::map::Args),
     /// Print packet drops, traces and policy verdicts as they happen
     Monitor(commands::monitor::Args),
+    /// Show recorded flows of all nodes and clusters: who talks to whom, and why packets are dropped
+    Hubble(hubble_commands::Args),
     /// Show the agent's internal tables
     Statedb(commands::statedb::Args),
     /// Run, inspect and change the key-value store
@@ -228,6 +230,7 @@ async fn run(command: Command) -> anyhow::Result<ExitCode> {
         Command::Bpf(args) => commands::bpf::run(args).await,
         Command::Map(args) => commands::map::run(args).await,
         Command::Monitor(args) => commands::monitor::run(args).await,
+        Command::Hubble(args) => hubble_commands::run(args).await,
         Command::Statedb(args) => commands::statedb::run(args).await,
         Command::Kvstore(args) => kvstore_commands::run(args).await,
         Command::Clustermesh(args) => clustermesh_commands::run(args).await,

@@ -11,11 +11,12 @@ use runtime::{Gathered, Known};
 use crate::Args;
 
 /// The commands that read configuration files: the processes, and `preflight`, which checks the agent's options.
-const PROCESSES: [&[&str]; 6] = [
+const PROCESSES: [&[&str]; 7] = [
     &["agent"],
     &["preflight"],
     &["operator"],
     &["join-server"],
+    &["hubble", "relay"],
     &["clustermesh-apiserver", "clustermesh"],
     &["clustermesh-apiserver", "kvstoremesh"],
 ];

@@ -124,11 +124,16 @@ pub fn complaint(text: impl std::fmt::Display) -> String {
     visible(&runtime::without_passwords(&text.to_string()))
 }
 
-/// Adds a colour if standard output is a terminal and `NO_COLOR` is not set.
-pub fn paint(tone: Tone, text: &str) -> String {
+/// Whether standard output is a terminal that shows colours, and `NO_COLOR` is not set.
+pub fn has_colours() -> bool {
     let set = |name: &str| std::env::var_os(name).is_some_and(|value| !value.is_empty());
     let dumb = std::env::var_os("TERM").is_some_and(|term| term == "dumb");
-    if !io::stdout().is_terminal() || set("NO_COLOR") || dumb {
+    io::stdout().is_terminal() && !set("NO_COLOR") && !dumb
+}
+
+/// Adds a colour if standard output [has them](has_colours).
+pub fn paint(tone: Tone, text: &str) -> String {
+    if !has_colours() {
         return text.to_owned();
     }
     let code = match tone {

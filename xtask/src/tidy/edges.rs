@@ -13,7 +13,7 @@ type Uses<'a> = (&'a str, &'a [&'a str]);
 
 /// Every crate, lowest first.
 #[rustfmt::skip]
-const EDGES: [Uses<'_>; 42] = [
+const EDGES: [Uses<'_>; 46] = [
     ("model", &[]),
     ("ebpf-abi", &[]),
     ("runtime", &[]),
@@ -44,9 +44,12 @@ const EDGES: [Uses<'_>; 42] = [
     ("clustermesh", &["api", "atomic-file", "certificates", "kvstore", "model", "reflector", "statedb", "tables",
         "wire"]),
     ("traffic", &["datapath", "health", "kvstore", "model", "netlink", "policy", "statedb", "tables", "wire"]),
-    ("agent", &["api", "atomic-file", "clustermesh", "datapath", "dns", "endpoint", "health", "identity-allocator",
-        "ipam", "ipcache", "k8s", "kvstore", "loadbalancer", "model", "netlink", "policy", "reflector", "statedb",
-        "tables", "traffic", "wire"]),
+    ("hubble-flows", &["certificates"]),
+    ("hubble-recorder", &["datapath", "hubble-flows", "model", "policy", "statedb", "tables"]),
+    ("hubble-relay", &["api", "hubble-flows"]),
+    ("agent", &["api", "atomic-file", "clustermesh", "datapath", "dns", "endpoint", "health", "hubble-recorder",
+        "identity-allocator", "ipam", "ipcache", "k8s", "kvstore", "loadbalancer", "model", "netlink", "policy",
+        "reflector", "statedb", "tables", "traffic", "wire"]),
     ("operator", &["clustermesh", "health", "ipam", "k8s", "kvstore", "loadbalancer", "model", "reflector", "statedb",
         "tables", "wire"]),
     ("bootstrap", &["atomic-file", "certificates", "clustermesh", "kvstore", "model", "netlink", "wire"]),
@@ -61,8 +64,9 @@ const EDGES: [Uses<'_>; 42] = [
         "kvstore", "model", "operator", "peering", "wire"]),
     ("connectivity", &["api", "atomic-file", "cli-support", "health", "model", "netlink"]),
     ("kvstore-commands", &["bootstrap", "certificates", "cli-support", "kvstore", "kvstore-server"]),
+    ("hubble-commands", &["api", "cli-support", "hubble-flows", "hubble-relay", "model"]),
     ("causeway", &["agent", "api", "bootstrap", "certificates", "chaos", "cli-support", "clustermesh-apiserver",
-        "clustermesh-commands", "connectivity", "datapath", "diagnostics", "health", "k8s", "kvstore",
+        "clustermesh-commands", "connectivity", "datapath", "diagnostics", "health", "hubble-commands", "k8s", "kvstore",
         "kvstore-commands", "model", "netlink", "operator", "policy-check", "testbed", "wire"]),
     ("tests", &[]),
 ];

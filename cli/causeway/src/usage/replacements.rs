@@ -54,7 +54,6 @@ pub(super) const INSTEAD: &[(&str, &str)] = &[
     ("envoy", NO_PROXY),
     ("features", "`causeway config` shows the agent's options, `causeway metrics list` what it counts"),
     ("fqdn names", "`causeway statedb show fqdn-addresses` shows the patterns that each address matches"),
-    ("hubble", "`causeway monitor` shows the packets of this node"),
     ("loadinfo", "`uptime` shows the load of the machine, `causeway status --verbose` what the agent does"),
     ("lrp", "there are no local redirect policies"),
     ("multicast", "there is no multicast between nodes"),
