@@ -6,19 +6,37 @@ use std::path::Path;
 
 use anyhow::{Context, Result, bail, ensure};
 use hubble_flows::json::{self, Unknown};
-use hubble_flows::pb::ExportEvent;
+use hubble_flows::pb::export_event::Content;
+use hubble_flows::pb::{ExportEvent, Flow};
 
 /// A flow has a few KB.
 const MAX_LINE: u64 = 1 << 20;
 /// Lines that cannot be read and are named one by one.
 const MAX_WARNINGS: u64 = 10;
 
-/// Calls `each` for every event of a file, or of the standard input for `-`, until it returns false. A line that cannot be read is
-/// skipped with a warning: a log has other lines too, and its last one may be cut.
+/// Calls `each` for every flow of a file. Warns if the file says that flows are missing.
 ///
 /// # Errors
 /// If the file cannot be read, or has lines but no event; and those of `each`.
-pub fn read(path: &Path, mut each: impl FnMut(ExportEvent) -> Result<bool>) -> Result<()> {
+pub fn read_flows(path: &Path, mut each: impl FnMut(&Flow) -> Result<()>) -> Result<()> {
+    let mut lost = 0_u64;
+    read(path, |event| {
+        match event.content {
+            Some(Content::Flow(flow)) => each(&flow)?,
+            Some(Content::LostEvents(events)) => lost = lost.saturating_add(events.num_events_lost),
+            _ => {}
+        }
+        Ok(true)
+    })?;
+    if lost > 0 {
+        eprintln!("warning: {}: {lost} flows were lost while it was recorded", path.display());
+    }
+    Ok(())
+}
+
+/// Calls `each` for every event of a file, or of the standard input for `-`, until it returns false. A line that cannot be read is
+/// skipped with a warning: a log has other lines too, and its last one may be cut.
+pub(crate) fn read(path: &Path, mut each: impl FnMut(ExportEvent) -> Result<bool>) -> Result<()> {
     let (name, mut input) = (path.display(), open(path).with_context(|| format!("read {}", path.display()))?);
     let (mut line, mut events, mut skipped) = (Vec::new(), 0_u64, 0);
     for number in 1_u64.. {

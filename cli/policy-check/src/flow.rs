@@ -17,7 +17,7 @@ pub struct Flow {
 }
 
 /// The sender or the receiver.
-#[derive(Debug, Clone, PartialEq, Eq)]
+#[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord)]
 pub enum End {
     Pod {
         cluster: Option<String>,
@@ -32,6 +32,8 @@ pub enum End {
     Address(IpAddr),
     /// A host outside, whose name was resolved.
     Name(String),
+    /// An address outside, with the names under which the sender has resolved it.
+    Resolved(Vec<String>, IpAddr),
 }
 
 const RESERVED: [ReservedIdentity; 8] = {
@@ -44,7 +46,9 @@ const RESERVED: [ReservedIdentity; 8] = {
 impl Flow {
     /// Whether it uses IPv4, as it does unless an address or the protocol says otherwise.
     pub(crate) fn family(&self) -> Result<IpFamily, String> {
-        let of_end = |end: &End| if let End::Address(address) = end { Some(address.is_ipv4()) } else { None };
+        let of_end = |end: &End| {
+            if let End::Address(address) | End::Resolved(_, address) = end { Some(address.is_ipv4()) } else { None }
+        };
         let proto = self.port.proto;
         let of_protocol = [Protocol::Icmp, Protocol::Icmpv6].contains(&proto).then_some(proto == Protocol::Icmp);
         let said = [of_end(&self.from), of_end(&self.to), of_protocol];
@@ -106,6 +110,7 @@ impl fmt::Display for End {
             Self::Reserved(reserved) => reserved.fmt(f),
             Self::Address(address) => address.fmt(f),
             Self::Name(name) => name.fmt(f),
+            Self::Resolved(names, address) => write!(f, "{} ({address})", names.join(",")),
         }
     }
 }

@@ -7,8 +7,8 @@ use policy::explain::Request;
 
 use crate::{Flow, Settings};
 
-const API_VERSION: &str = "causeway.io/v1alpha1";
-const KIND: &str = "PolicyTest";
+pub(crate) const API_VERSION: &str = "causeway.io/v1alpha1";
+pub(crate) const KIND: &str = "PolicyTest";
 
 pub(crate) struct PolicyTest {
     pub(crate) name: String,

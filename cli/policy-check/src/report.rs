@@ -44,21 +44,7 @@ pub struct FlowResult {
 
 pub fn run_tests(files: &[File]) -> Report {
     let mut report = Report::default();
-    let mut documents = Vec::new();
-    for (file, reading) in files {
-        match reading {
-            Ok(reading) => {
-                documents.extend(&reading.documents);
-                report
-                    .errors
-                    .extend(reading.unreadable.iter().map(|part| format!("{file}:{}: {}", part.line, part.why)));
-            }
-            Err(why) => report.errors.push(format!("{file}: {why}")),
-        }
-    }
-    let (tests, mut objects): (Vec<&Document>, _) = documents.into_iter().partition(|one| policy_test::is_test(one));
-    objects.retain(|document| report.check(document));
-    report.notes.extend(replaced(&objects));
+    let (tests, objects) = report.read(files);
     if tests.is_empty() {
         report.errors.push("the files have no document of the kind PolicyTest, so nothing was tested".to_owned());
     }
@@ -93,6 +79,26 @@ fn replaced<'a>(objects: &[&'a Document]) -> Vec<String> {
 impl Report {
     pub fn has_passed(&self) -> bool {
         self.errors.is_empty() && self.flows.iter().all(|flow| flow.verdict == flow.expected)
+    }
+
+    /// The tests in some files, and the other objects that count. Notes what is wrong with them.
+    pub(crate) fn read<'a>(&mut self, files: &'a [File]) -> (Vec<&'a Document>, Vec<&'a Document>) {
+        let mut documents = Vec::new();
+        for (file, reading) in files {
+            match reading {
+                Ok(reading) => {
+                    documents.extend(&reading.documents);
+                    self.errors
+                        .extend(reading.unreadable.iter().map(|part| format!("{file}:{}: {}", part.line, part.why)));
+                }
+                Err(why) => self.errors.push(format!("{file}: {why}")),
+            }
+        }
+        let (tests, mut objects): (Vec<&Document>, _) =
+            documents.into_iter().partition(|one| policy_test::is_test(one));
+        objects.retain(|document| self.check(document));
+        self.notes.extend(replaced(&objects));
+        (tests, objects)
     }
 
     /// Notes what is wrong with an object. Returns whether it counts.
@@ -167,7 +173,7 @@ fn sides(judgement: &Judgement) -> impl Iterator<Item = (Direction, &Explanation
         .filter(|(_, side)| side.allowed == judgement.is_allowed())
 }
 
-fn reason(judgement: &Judgement) -> String {
+pub(crate) fn reason(judgement: &Judgement) -> String {
     let list = |rules: &[RuleResource]| rules.iter().map(ToString::to_string).collect::<Vec<_>>().join(", ");
     let text = |(direction, side): (Direction, &Explanation)| match side.reason {
         Reason::Rule => format!("{direction}: allowed by {}", list(&side.decided_by)),

@@ -8,10 +8,14 @@ use std::net::IpAddr;
 use std::sync::Arc;
 
 use k8s::{Document, Object, Objects, ParseOptions, Verdict};
-use model::{Aggregates, ClusterId, ClusterIdLayout, ClusterName, IpFamily, Node, ServiceName};
+use model::{
+    Aggregates, ClusterId, ClusterIdLayout, ClusterName, IpFamily, Labels, Node, NumericIdentity, ServiceName,
+};
+use policy::explain::Party;
 use policy::{EnablePolicy, HttpRules, Options};
 use tables::PolicyRule;
 
+use crate::End;
 use crate::agent::{Agent, Inputs};
 
 pub use judge::Judgement;
@@ -81,17 +85,39 @@ impl World {
         let mut world = Self { settings, clusters, pods, nodes, agents, names };
         let mut by_cluster: Vec<_> = by_cluster.into_iter().collect();
         by_cluster.sort_by_key(|(name, _)| *name != world.settings.cluster);
-        for ((name, documents), id) in by_cluster.into_iter().zip(1..) {
-            let id = ClusterId::try_new(id)
-                .and_then(|id| LAYOUT.check(id).map(|()| id))
-                .map_err(|error| error.to_string())?;
-            world.add_cluster(&name, id, &documents)?;
+        for (name, documents) in by_cluster {
+            world.add_cluster(&name, &documents)?;
         }
         Ok(world)
     }
 
     pub fn pods(&self) -> &[Pod] {
         &self.pods
+    }
+
+    pub(crate) fn cluster_names(&self) -> BTreeSet<String> {
+        self.clusters.keys().map(ToString::to_string).collect()
+    }
+
+    /// Takes pods by the labels of their identities, in place of those of the documents.
+    pub(crate) fn replace_pods(&mut self, pods: &BTreeMap<Labels, End>) -> Result<(), String> {
+        let (mut numbers, mut all) = (BTreeMap::new(), Vec::new());
+        for (labels, end) in pods {
+            let End::Pod { cluster: Some(cluster), namespace, name } = end.clone() else { continue };
+            let cluster = ClusterName::try_new(&cluster).map_err(|error| format!("{end}: {error}"))?;
+            if !self.clusters.contains_key(&cluster) {
+                self.add_cluster(&cluster, &[])?;
+            }
+            let id = self.clusters[&cluster].id;
+            let number = numbers.entry(id).or_insert_with(|| LAYOUT.allocation_range(id)).next();
+            let identity =
+                NumericIdentity::new(number.ok_or_else(|| format!("{end}: its cluster has no identity left"))?);
+            let party = Party::new(identity, labels.clone());
+            all.push(Pod { cluster, namespace, name, node: None, is_on_host: false, addresses: Vec::new(), party });
+        }
+        self.pods = all;
+        self.agents.clear();
+        Ok(())
     }
 
     /// The agent of a node, or of one that no Node object describes.
@@ -113,7 +139,9 @@ impl World {
         })
     }
 
-    fn add_cluster(&mut self, name: &ClusterName, id: ClusterId, documents: &[&Document]) -> Result<(), String> {
+    fn add_cluster(&mut self, name: &ClusterName, documents: &[&Document]) -> Result<(), String> {
+        let id = ClusterId::try_new(self.clusters.len() as u32 + 1).and_then(|id| LAYOUT.check(id).map(|()| id));
+        let id = id.map_err(|error| error.to_string())?;
         let default_local_cluster = self.settings.default_local_cluster;
         let options = ParseOptions { default_local_cluster, ..ParseOptions::new(name.as_str()) };
         let mut objects = Objects::new();

@@ -3,6 +3,7 @@
 mod check;
 mod explain;
 mod get;
+mod recorded;
 
 use std::process::ExitCode;
 
@@ -34,6 +35,10 @@ enum Command {
     Validate(check::Validate),
     /// Compare the verdicts of the policies in some files with the expected ones; needs no agent
     Test(check::Test),
+    /// List the recorded connections whose verdict the policies in some files would change; needs no agent
+    Simulate(recorded::Simulate),
+    /// Write the smallest policies that allow recorded connections; needs no agent
+    Suggest(recorded::Suggest),
 }
 
 pub(crate) async fn run(args: Args) -> Result<ExitCode> {
@@ -48,6 +53,8 @@ async fn list(view: &View, command: &Command) -> Result<ExitCode> {
         Command::Trace(question) => return question.run(view).await,
         Command::Validate(files) => return files.run(view.output),
         Command::Test(files) => return files.run(view.output),
+        Command::Simulate(files) => return files.run(view.output),
+        Command::Suggest(files) => return files.run(view.output),
         Command::Selectors => {
             let selectors: Vec<Selector> = view.socket.get(paths::SELECTORS).await?;
             view.output.list(&["SELECTOR", "USERS", "IDENTITIES"], &selectors, |selector| {

@@ -23,8 +23,8 @@ enum Found {
     /// With an address of it, if it has one.
     Node(Place, Option<IpAddr>),
     Reserved(ReservedIdentity),
-    /// With the name that it was given for.
-    Outside(IpAddr, Option<String>),
+    /// With the names that it was given for.
+    Outside(IpAddr, Vec<String>),
 }
 
 impl Judgement {
@@ -67,8 +67,8 @@ impl World {
                 address.map_or(NumericIdentity::REMOTE_NODE, |address| agent.identity_at(address))
             }
             Found::Reserved(reserved) => reserved.number(),
-            Found::Outside(address, name) => {
-                name.iter().for_each(|name| agent.learn(name, *address));
+            Found::Outside(address, names) => {
+                names.iter().for_each(|name| agent.learn(name, *address));
                 agent.identity_at(*address)
             }
         };
@@ -93,10 +93,11 @@ impl World {
                 of_node(node.ok_or_else(|| format!("the files have no Node {name}"))?, family)
             }
             End::Address(address) => self.at(*address),
+            End::Resolved(names, address) => Found::Outside(*address, names.clone()),
             End::Name(name) => {
                 let count = self.names.len() as u32;
                 let key = (name.trim_end_matches('.').to_lowercase(), family);
-                Found::Outside(*self.names.entry(key).or_insert_with(|| made_up(count, family)), Some(name.clone()))
+                Found::Outside(*self.names.entry(key).or_insert_with(|| made_up(count, family)), vec![name.clone()])
             }
             End::Reserved(ReservedIdentity::World) => Found::Reserved(if family == IpFamily::Ipv4 {
                 ReservedIdentity::WorldIpv4
@@ -117,7 +118,7 @@ impl World {
         match (node, self.pods.iter().find(|pod| pod.addresses.contains(&address))) {
             (Some(node), _) => Found::Node((node.cluster.clone(), Some(node.name.to_string())), Some(address)),
             (None, Some(pod)) => self.of_pod(pod, IpFamily::of(address)),
-            (None, None) => Found::Outside(address, None),
+            (None, None) => Found::Outside(address, Vec::new()),
         }
     }
 

@@ -33,7 +33,7 @@ const STATES: [(State, &str, Tone); 4] = [
     (State::Ignored, "ignored", Tone::Good),
 ];
 
-fn read(paths: &[PathBuf]) -> Vec<File> {
+pub(super) fn read(paths: &[PathBuf]) -> Vec<File> {
     paths.iter().flat_map(|path| k8s::read_path(path)).collect()
 }
 
