@@ -133,7 +133,8 @@ impl Command {
     /// creates, and its operators choose who may use its socket.
     fn is_process(&self) -> bool {
         let is_mirror_or_server = matches!(self, Self::ClustermeshApiserver(ApiServer::Process(_)));
-        is_mirror_or_server || matches!(self, Self::Agent(_) | Self::Operator(_) | Self::JoinServer(_))
+        let is_relay = matches!(self, Self::Hubble(args) if args.is_process());
+        is_mirror_or_server || is_relay || matches!(self, Self::Agent(_) | Self::Operator(_) | Self::JoinServer(_))
     }
 }
 

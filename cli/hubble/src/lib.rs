@@ -6,6 +6,7 @@ mod filter_flags;
 pub mod flow_file;
 mod list;
 mod observe;
+mod port_forward;
 mod print;
 mod server;
 mod status;
@@ -32,6 +33,13 @@ enum Command {
     List(list::Command),
     /// Serve the flows of all nodes of all meshed clusters
     Relay(Box<hubble_relay::Args>),
+}
+
+impl Args {
+    /// Whether the command is the relay, which runs until it is stopped.
+    pub fn is_process(&self) -> bool {
+        matches!(self.command, Command::Relay(_))
+    }
 }
 
 /// Runs a command.

@@ -8,6 +8,8 @@ use hubble_flows::transport::{self, ClientTls, Target, Trust};
 use tonic::transport::Channel;
 use tonic::{Code, Response, Status};
 
+use crate::port_forward;
+
 const RELAY: &str = "localhost:4245";
 /// The authorities of the system, where the usual distributions have them.
 const SYSTEM_AUTHORITIES: [&str; 3] =
@@ -19,6 +21,8 @@ pub(crate) struct Options {
     /// A relay or an agent: HOST:PORT, tls://HOST:PORT or unix://PATH [default: localhost:4245, else the agent of this host]
     #[arg(long, env = "HUBBLE_SERVER", value_name = "ADDRESS")]
     server: Option<String>,
+    #[command(flatten)]
+    kubernetes: port_forward::Options,
     /// Time limit for the connection
     #[arg(long, default_value = "5s", value_parser = cli_support::timeout)]
     timeout: Duration,
@@ -49,12 +53,18 @@ pub(crate) struct Server {
     pub(crate) target: Target,
     pub(crate) channel: Channel,
     request_timeout: Duration,
+    is_forwarded: bool,
 }
 
 impl Options {
     pub(crate) async fn server(&self) -> Result<Server> {
         let socket = Path::new(api::paths::SOCKET).with_file_name(hubble_flows::SOCKET_NAME);
-        let tls = self.tls();
+        let (tls, request_timeout) = (self.tls(), self.request_timeout);
+        if self.kubernetes.is_given() {
+            ensure!(self.server.is_none(), "give a Kubernetes cluster or --server (HUBBLE_SERVER), not both");
+            let (target, channel) = self.kubernetes.connect(tls, self.timeout).await?;
+            return Ok(Server { target, channel, request_timeout, is_forwarded: true });
+        }
         let target = match &self.server {
             Some(server) => Target::parse(server, tls.clone()),
             None if tls.is_none() && socket.exists() && tokio::net::TcpStream::connect(RELAY).await.is_err() => {
@@ -67,7 +77,7 @@ impl Options {
             "{target} has no TLS: leave the options for it out"
         );
         let channel = transport::channel(target.clone(), self.timeout, false);
-        Ok(Server { target, channel, request_timeout: self.request_timeout })
+        Ok(Server { target, channel, request_timeout, is_forwarded: false })
     }
 
     fn tls(&self) -> Option<(ClientTls, Option<String>)> {
@@ -99,7 +109,8 @@ impl Server {
         let hint = match (&self.target, status.code()) {
             _ if !is_of_connection => "",
             (Target::Unix(_), _) => "; an agent needs --enable-hubble, and only root may ask it",
-            (_, Code::Unavailable) => "; start `causeway hubble relay`, or give --server",
+            (_, Code::Unavailable) if self.is_forwarded => "",
+            (_, Code::Unavailable) => "; start `causeway hubble relay`, or give --server or --context",
             (Target::Tcp(_), _) => "; if it has TLS, give --tls",
             _ => "",
         };

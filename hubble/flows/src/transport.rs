@@ -4,7 +4,7 @@ mod client;
 mod server;
 mod tls;
 
-pub use self::client::{Target, channel, reason};
+pub use self::client::{Target, channel, channel_through, reason};
 pub use self::server::{Health, Listener, serve};
 pub use self::tls::{ClientTls, ServerTls, TlsError, Trust};
 

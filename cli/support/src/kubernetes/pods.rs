@@ -1,4 +1,4 @@
-//! Finds pods, and runs commands in their containers.
+//! Finds pods, runs commands in their containers, and connects to their ports.
 
 use std::time::Duration;
 
@@ -7,7 +7,7 @@ use k8s_openapi::api::core::v1;
 use kube::api::{Api, AttachParams};
 use serde::de::DeserializeOwned;
 use serde_json::Value;
-use tokio::io::{AsyncRead, AsyncReadExt};
+use tokio::io::{AsyncRead, AsyncReadExt, DuplexStream};
 
 use super::Cluster;
 
@@ -51,6 +51,13 @@ impl Cluster {
         let path = format!("/api/v1/namespaces/{namespace}/pods?labelSelector={}", label.replace('=', "%3D"));
         let pods = self.list(&path).await?;
         Ok(pods.iter().filter(|pod| pod["metadata"]["deletionTimestamp"].is_null()).map(Pod::of).collect())
+    }
+
+    /// Connects to a port of a pod, through the API server.
+    pub async fn forward(&self, pod: &Pod, port: u16) -> Result<DuplexStream> {
+        let pods = Api::<v1::Pod>::namespaced(self.client.clone(), &pod.namespace);
+        let failed = || format!("context {}: forward a port, which needs the right for pods/portforward", self.context);
+        pods.portforward(&pod.name, &[port]).await.with_context(failed)?.take_stream(port).with_context(failed)
     }
 
     /// Runs a command in a container. That it fails is not an error.

@@ -8,6 +8,7 @@ use std::time::Duration;
 
 use hyper_util::rt::TokioIo;
 use rustls::pki_types::ServerName;
+use tokio::io::DuplexStream;
 use tokio::net::{TcpStream, UnixStream};
 use tokio_rustls::TlsConnector;
 use tonic::transport::{Channel, Endpoint};
@@ -36,6 +37,24 @@ pub enum Target {
 
 /// A channel that connects when it is used, and again after a failure. `pings` makes it notice a server that hangs.
 pub fn channel(target: Target, timeout: Duration, pings: bool) -> Channel {
+    channel_with(target, timeout, pings, || std::future::ready(Ok(None)))
+}
+
+/// A channel over the streams that `dial` opens, such as those that Kubernetes forwards. The target's address is not dialled.
+pub fn channel_through<F>(target: Target, timeout: Duration, dial: impl Fn() -> F + Send + 'static) -> Channel
+where
+    F: Future<Output = Result<DuplexStream, String>> + Send + 'static,
+{
+    channel_with(target, timeout, false, move || {
+        let stream = dial();
+        async { stream.await.map(Some) }
+    })
+}
+
+fn channel_with<F>(target: Target, timeout: Duration, pings: bool, dial: impl Fn() -> F + Send + 'static) -> Channel
+where
+    F: Future<Output = Result<Option<DuplexStream>, String>> + Send + 'static,
+{
     let origin = match &target {
         Target::Unix(_) => None,
         Target::Tcp(address) => format!("http://{address}").parse().ok(),
@@ -52,9 +71,9 @@ pub fn channel(target: Target, timeout: Duration, pings: bool) -> Channel {
     }
     let target = Arc::new(target);
     endpoint.connect_with_connector_lazy(tower::service_fn(move |_| {
-        let target = Arc::clone(&target);
+        let (target, given) = (Arc::clone(&target), dial());
         async move {
-            let connected = tokio::time::timeout(timeout, target.connect()).await;
+            let connected = tokio::time::timeout(timeout, async { target.connect(given.await?).await }).await;
             connected.unwrap_or_else(|_| Err(format!("no connection within {timeout:?}").into())).map(TokioIo::new)
         }
     }))
@@ -79,20 +98,20 @@ impl Target {
         Self::Tls { address, server_name: name.unwrap_or(host), files }
     }
 
-    async fn connect(&self) -> Result<Box<dyn Io>, Box<dyn Error + Send + Sync>> {
-        let tcp = async |address: &String| {
-            let stream = TcpStream::connect(address.clone()).await?;
-            stream.set_nodelay(true).map(|()| stream)
-        };
-        Ok(match self {
-            Self::Unix(path) => Box::new(UnixStream::connect(path).await?),
-            Self::Tcp(address) => Box::new(tcp(address).await?),
-            Self::Tls { address, server_name, files } => {
-                let config = files.load().map_err(|error| runtime::chain(&error))?;
-                let name = ServerName::try_from(server_name.clone())?;
-                Box::new(TlsConnector::from(Arc::new(config)).connect(name, tcp(address).await?).await?)
+    async fn connect(&self, given: Option<DuplexStream>) -> Result<Box<dyn Io>, Box<dyn Error + Send + Sync>> {
+        let stream: Box<dyn Io> = match (given, self) {
+            (Some(stream), _) => Box::new(stream),
+            (None, Self::Unix(path)) => Box::new(UnixStream::connect(path).await?),
+            (None, Self::Tcp(address) | Self::Tls { address, .. }) => {
+                let stream = TcpStream::connect(address.clone()).await?;
+                stream.set_nodelay(true)?;
+                Box::new(stream)
             }
-        })
+        };
+        let Self::Tls { server_name, files, .. } = self else { return Ok(stream) };
+        let config = files.load().map_err(|error| runtime::chain(&error))?;
+        let name = ServerName::try_from(server_name.clone())?;
+        Ok(Box::new(TlsConnector::from(Arc::new(config)).connect(name, stream).await?))
     }
 }
 

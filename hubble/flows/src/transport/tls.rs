@@ -1,6 +1,6 @@
 //! TLS from files. They are read for each handshake, so renewed certificates count at once; handshakes are rare.
 
-use std::path::PathBuf;
+use std::path::{Path, PathBuf};
 use std::sync::Arc;
 use std::time::SystemTime;
 
@@ -113,10 +113,16 @@ impl ClientTls {
 
 fn roots(files: &[PathBuf]) -> Result<RootCertStore, TlsError> {
     let mut roots = RootCertStore::empty();
-    for file in files {
-        roots.add_parsable_certificates(Authorities::read(file, SystemTime::now())?.certificates);
+    for file in files.iter().flat_map(|path| files_at(path)) {
+        roots.add_parsable_certificates(Authorities::read(&file, SystemTime::now())?.certificates);
     }
     Ok(roots)
+}
+
+/// A directory stands for its files `*.crt`. It may have none: a cluster's list of other authorities is empty at first.
+fn files_at(path: &Path) -> Vec<PathBuf> {
+    let Ok(entries) = std::fs::read_dir(path) else { return vec![path.to_owned()] };
+    entries.flatten().map(|entry| entry.path()).filter(|file| file.extension().is_some_and(|it| it == "crt")).collect()
 }
 
 // === impl Unverified ===
