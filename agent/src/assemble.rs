@@ -96,7 +96,7 @@ pub(crate) async fn assemble(process: &Process, given: &Args) -> Result<Agent> {
     kernel.journal.listen(Arc::new(propagation::Arrivals(store.propagation.clone())));
     let (status, events) = kernel.drive(base, datapath, egress)?;
     let queries = dns_proxy::start(process, args, tables, dns_listeners, names.clone(), status.clone());
-    hubble::start(base, &events, &queries, &names);
+    hubble::start(base, &events, &queries, &names, &store);
     tasks.spawn("arrivals", propagation::identities(tables.readers(), status.clone(), store.propagation.clone()));
     readiness::start(tasks, ready, &tables.readers(), Arc::clone(&store.client), status.clone());
     raise_alarms(base, status.clone());

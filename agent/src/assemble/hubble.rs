@@ -7,9 +7,16 @@ use model::DnsEvent;
 use tokio::sync::broadcast;
 
 use super::Base;
+use crate::store::Store;
 use crate::{api_server, controllers};
 
-pub(super) fn start(base: Base<'_>, packets: &Events, queries: &broadcast::Sender<Arc<DnsEvent>>, names: &dns::Names) {
+pub(super) fn start(
+    base: Base<'_>,
+    packets: &Events,
+    queries: &broadcast::Sender<Arc<DnsEvent>>,
+    names: &dns::Names,
+    store: &Store,
+) {
     let Base { process, args, own, tables, .. } = base;
     if !args.hubble.enable_hubble {
         return;
@@ -21,6 +28,7 @@ pub(super) fn start(base: Base<'_>, packets: &Events, queries: &broadcast::Sende
         agent_socket: args.socket_path.clone(),
         bind: api_server::bind,
         lib_dir: args.lib_dir.clone(),
+        store_problem: store_problem(store),
     };
     let sources = hubble_recorder::Sources {
         packets: packets.subscribe(),
@@ -43,4 +51,17 @@ pub(super) fn start(base: Base<'_>, packets: &Events, queries: &broadcast::Sende
         alarms: tables.alarms.write.clone(),
     };
     hubble_recorder::start(&process.tasks, config, tables, sources);
+}
+
+/// The two cases in which `causeway status` says that the store has failed.
+fn store_problem(store: &Store) -> Box<dyn Fn() -> Option<String> + Send + Sync> {
+    let (client, quorum, max_errors) = (Arc::clone(&store.client), Arc::clone(&store.quorum), store.max_quorum_errors);
+    Box::new(move || {
+        let (connection, quorum) = (client.connection_status(), quorum.status());
+        if !connection.connected {
+            return Some(connection.last_error.unwrap_or_else(|| "not connected yet".to_owned()));
+        }
+        (quorum.consecutive_errors > max_errors)
+            .then(|| format!("no quorum: {}", quorum.last_error.unwrap_or_default()))
+    })
 }

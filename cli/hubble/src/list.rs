@@ -42,6 +42,8 @@ pub(crate) async fn run(command: Command) -> Result<()> {
     let mut client = ObserverClient::new(server.channel.clone()).max_decoding_message_size(64 << 20);
     let (as_json, titles, narrow, mut rows): (_, &[&str], _, Vec<_>) = if let Command::Nodes(_) = command {
         let mut nodes = server.answer(client.get_nodes(Empty {})).await?.nodes;
+        // They are for the web page, and the stock command would not print them.
+        nodes.iter_mut().for_each(|node| node.stores.clear());
         nodes.sort_by(|one, other| one.name.cmp(&other.name));
         for node in nodes.iter().filter(|node| !node.problem.is_empty() && args.output != Form::Json) {
             eprintln!("warning: {}: {}", safe(&node.name), safe(&node.problem));

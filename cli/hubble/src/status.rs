@@ -28,6 +28,8 @@ pub(crate) async fn run(args: Args) -> Result<()> {
     let health = server.answer(HealthClient::new(server.channel.clone()).check(HealthCheckRequest { service })).await?;
     ensure!(health.status() == ServingStatus::Serving, "{} is not ready: a relay's log says why", server.target);
     let status = server.answer(ObserverClient::new(server.channel.clone()).server_status(Empty {})).await?;
+    // They are for the web page, and the stock command would not print them.
+    let status = ServerStatusResponse { stores: Vec::new(), ..status };
     let (titles, cells): (Vec<_>, Vec<_>) = fields(&status).into_iter().unzip();
     print(&match args.output {
         Form::Compact => format!("Healthcheck (via {}): Ok\n{}", server.target, compact(&status)),

@@ -48,6 +48,8 @@ pub struct Config {
     /// Opens a socket that only root may use.
     pub bind: fn(&Path) -> std::io::Result<tokio::net::UnixListener>,
     pub lib_dir: PathBuf,
+    /// Says why the cluster's own store does not work, if so. It must not block.
+    pub store_problem: Box<dyn Fn() -> Option<String> + Send + Sync>,
 }
 
 #[derive(Clone)]

@@ -21,6 +21,9 @@ const MAX_NAMED: usize = 100;
 /// What is taken of a node's namespaces, and the longest name of one or of a cluster.
 const MAX_NAMESPACES: usize = 16_384;
 const MAX_NAME: usize = 63;
+/// What is taken of a node's stores: one for each cluster of the largest mesh, and the bytes of its problem.
+const MAX_STORES: usize = 512;
+const MAX_PROBLEM: usize = 256;
 
 type Answer<T> = Result<Response<T>, Status>;
 
@@ -110,9 +113,12 @@ async fn describe(node: Arc<Node>) -> pb::Node {
         (node.name().to_owned(), node.announced.address.clone(), pb::Tls { enabled: node.has_tls, server_name });
     let bare = pb::Node { name, address, tls: Some(tls), ..pb::Node::default() };
     match node.status().await {
-        Ok(pb::ServerStatusResponse { num_flows, max_flows, seen_flows, uptime_ns, version, .. }) => {
+        Ok(pb::ServerStatusResponse { num_flows, max_flows, seen_flows, uptime_ns, version, mut stores, .. }) => {
+            stores.truncate(MAX_STORES);
+            stores.retain(|store| store.cluster.len() <= MAX_NAME);
+            stores.iter_mut().for_each(|store| store.problem.truncate(store.problem.floor_char_boundary(MAX_PROBLEM)));
             let (version, state) = (runtime::printable(&version), NodeState::NodeConnected.into());
-            pb::Node { version, state, uptime_ns, num_flows, max_flows, seen_flows, ..bare }
+            pb::Node { version, state, uptime_ns, num_flows, max_flows, seen_flows, stores, ..bare }
         }
         Err(problem) => pb::Node { state: problem.state.into(), problem: problem.message, ..bare },
     }

@@ -36,7 +36,7 @@ impl Observer {
 
     fn status(&self) -> pb::ServerStatusResponse {
         let (records, now) = (self.inputs.recorded.latest.borrow().records.clone(), runtime::now());
-        let summary = self.inputs.recorded.summary.lock();
+        let (stores, summary) = (self.stores(), self.inputs.recorded.summary.lock());
         pb::ServerStatusResponse {
             num_flows: records.end() - records.first(),
             max_flows: records.capacity(),
@@ -44,8 +44,20 @@ impl Observer {
             uptime_ns: summary.uptime(now).as_nanos() as u64,
             version: hubble_flows::VERSION.to_owned(),
             flows_rate: summary.rate(now),
+            stores,
             ..pb::ServerStatusResponse::default()
         }
+    }
+
+    fn stores(&self) -> Vec<pb::Store> {
+        let Inputs { config, tables, .. } = &*self.inputs;
+        let problem = (config.store_problem)().unwrap_or_default();
+        let mut stores = vec![pb::Store { cluster: config.own.cluster.to_string(), problem }];
+        for remote in tables.remote_clusters.snapshot().iter() {
+            let problem = if remote.is_ready() { String::new() } else { remote.status.to_string() };
+            stores.push(pb::Store { cluster: remote.name.to_string(), problem });
+        }
+        stores
     }
 }
 
@@ -93,10 +105,20 @@ impl observer_server::Observer for Observer {
     }
 
     async fn get_nodes(&self, _: Request<pb::Empty>) -> Answer<pb::GetNodesResponse> {
-        let pb::ServerStatusResponse { num_flows, max_flows, seen_flows, uptime_ns, version, .. } = self.status();
+        let pb::ServerStatusResponse { num_flows, max_flows, seen_flows, uptime_ns, version, stores, .. } =
+            self.status();
         let (name, state) = (self.inputs.config.node_name(), pb::NodeState::NodeConnected.into());
-        let node =
-            pb::Node { name, version, state, uptime_ns, num_flows, max_flows, seen_flows, ..pb::Node::default() };
+        let node = pb::Node {
+            name,
+            version,
+            state,
+            uptime_ns,
+            num_flows,
+            max_flows,
+            seen_flows,
+            stores,
+            ..pb::Node::default()
+        };
         Ok(Response::new(pb::GetNodesResponse { nodes: vec![node] }))
     }
 
