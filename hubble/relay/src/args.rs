@@ -27,6 +27,12 @@ pub struct Args {
     /// Address at which flows are served
     #[arg(long, default_value = "127.0.0.1:4245", value_parser = runtime::listen_address)]
     pub listen_address: SocketAddr,
+    /// Address of the web page, which has no login, or `off`
+    #[arg(long, default_value = "127.0.0.1:12000", value_parser = page_address)]
+    pub ui_listen_address: PageAddress,
+    /// Path below which the web page is served, such as /hubble/
+    #[arg(long, default_value = "/", value_name = "PATH")]
+    pub ui_base_path: hubble_web::BasePath,
     /// Address of gRPC's health service without TLS, such as :4222
     #[arg(long, value_parser = runtime::listen_address)]
     pub health_listen_address: Option<SocketAddr>,
@@ -73,6 +79,10 @@ pub struct Args {
     #[command(flatten)]
     pub log: runtime::LogOptions,
 }
+
+/// Where the web page is served, if at all.
+#[derive(Debug, Clone, Copy)]
+pub struct PageAddress(pub Option<SocketAddr>);
 
 impl Args {
     pub(crate) fn peer_service(&self) -> String {
@@ -121,6 +131,13 @@ impl Args {
             }
             (None, _) => Ok(None),
         }
+    }
+}
+
+fn page_address(text: &str) -> Result<PageAddress, String> {
+    match text {
+        "off" => Ok(PageAddress(None)),
+        _ => runtime::listen_address(text).map(|address| PageAddress(Some(address))).map_err(|error| format!("{error}, or off")),
     }
 }
 

@@ -20,10 +20,11 @@ use std::sync::Arc;
 use anyhow::{Context, Result};
 use hubble_flows::pb::observer_server::ObserverServer;
 use hubble_flows::transport::{self, Health, Listener};
+use hubble_web::Hosts;
 use runtime::{AdminPages, Process};
 use tokio::net::TcpListener;
 
-pub use self::args::Args;
+pub use self::args::{Args, PageAddress};
 use self::discovery::Discovery;
 
 /// Runs the relay until it is stopped.
@@ -55,7 +56,15 @@ pub async fn start(process: &Process, args: &Args) -> Result<std::net::SocketAdd
     if let Some(address) = args.metrics_listen_address {
         process.serve_admin(address, AdminPages::default()).await?;
     }
-    let observer = ObserverServer::new(observer::Observer::new(nodes, args)).max_decoding_message_size(256 << 10);
+    let observer = Arc::new(observer::Observer::new(nodes, args));
+    if let Some(address) = args.ui_listen_address.0 {
+        let listener = bind(address).await.context("serve the web page: give another --ui-listen-address, or `off`")?;
+        let hosts = if address.ip().is_loopback() { Hosts::Loopback } else { Hosts::Any };
+        let routes = hubble_web::routes(Arc::<observer::Observer>::clone(&observer), &args.ui_base_path, hosts);
+        process.tasks.spawn("page", transport::serve(Listener::Tcp(listener, None), move |_| routes.clone()));
+        tracing::info!(%address, "web page started");
+    }
+    let observer = ObserverServer::from_arc(observer).max_decoding_message_size(256 << 10);
     let routes = of_health.add_service(observer).prepare().into_axum_router();
     process.tasks.spawn(
         "observer",

@@ -13,7 +13,7 @@ type Uses<'a> = (&'a str, &'a [&'a str]);
 
 /// Every crate, lowest first.
 #[rustfmt::skip]
-const EDGES: [Uses<'_>; 46] = [
+const EDGES: [Uses<'_>; 47] = [
     ("model", &[]),
     ("ebpf-abi", &[]),
     ("runtime", &[]),
@@ -37,16 +37,17 @@ const EDGES: [Uses<'_>; 46] = [
     ("ipcache", &["model", "statedb", "tables"]),
     ("policy", &["model", "statedb", "tables"]),
     ("k8s", &["atomic-file", "model", "statedb", "tables"]),
-    ("policy-check", &["identity-allocator", "k8s", "model", "policy", "statedb", "tables"]),
+    ("hubble-flows", &["certificates"]),
+    ("policy-check", &["hubble-flows", "identity-allocator", "k8s", "model", "policy", "statedb", "tables"]),
     ("loadbalancer", &["model", "statedb", "tables"]),
     ("ipam", &["atomic-file", "model"]),
     ("datapath", &["ebpf-abi", "model", "netlink", "statedb", "tables"]),
     ("clustermesh", &["api", "atomic-file", "certificates", "kvstore", "model", "reflector", "statedb", "tables",
         "wire"]),
     ("traffic", &["datapath", "health", "kvstore", "model", "netlink", "policy", "statedb", "tables", "wire"]),
-    ("hubble-flows", &["certificates"]),
     ("hubble-recorder", &["datapath", "hubble-flows", "model", "policy", "statedb", "tables"]),
-    ("hubble-relay", &["api", "hubble-flows"]),
+    ("hubble-web", &["hubble-flows"]),
+    ("hubble-relay", &["api", "hubble-flows", "hubble-web"]),
     ("agent", &["api", "atomic-file", "clustermesh", "datapath", "dns", "endpoint", "health", "hubble-recorder",
         "identity-allocator", "ipam", "ipcache", "k8s", "kvstore", "loadbalancer", "model", "netlink", "policy",
         "reflector", "statedb", "tables", "traffic", "wire"]),
