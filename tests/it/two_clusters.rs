@@ -1,5 +1,6 @@
 //! Connects two clusters on plain hosts to a mesh, with the commands that users type.
 
+mod hubble;
 mod invitation;
 
 use anyhow::{Context, Result, ensure};
@@ -13,11 +14,12 @@ type Step = (&'static str, fn(&Hosts) -> Result<()>);
 fn two_clusters_are_joined_without_a_certificate_made_by_hand() {
     let Some(_machine) = crate::lock_machine("joined") else { return };
     let hosts = Hosts::with_package(&[("a1", 31), ("a2", 32), ("b1", 33)]).expect("the hosts start");
-    let steps: [Step; 7] = [
+    let steps: [Step; 8] = [
         ("up", begin_both_clusters),
         ("access and connect", each_direction_by_itself),
         ("a second host", add_a_host),
         ("docs/clustermesh.md", invitation::the_page_holds),
+        ("Hubble", hubble::a_relay_reads_its_cluster_and_those_that_allow_it),
         ("refusals", invitation::what_does_not_fit_changes_nothing),
         ("renewal", invitation::certificates_are_renewed_and_rotated),
         ("disconnect", invitation::any_host_ends_the_mesh),

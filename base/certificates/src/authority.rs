@@ -143,11 +143,24 @@ impl Authority {
     ///
     /// [`AuthorityError::Request`], and [`AuthorityError::Make`].
     pub fn sign(&self, request: &str, name: &str) -> Result<String, AuthorityError> {
+        self.sign_for(request, name, &[], Purpose::Client)
+    }
+
+    /// Signs the certificate of a server with this one DNS name.
+    ///
+    /// # Errors
+    ///
+    /// As [`Authority::sign`].
+    pub fn sign_server(&self, request: &str, name: &str) -> Result<String, AuthorityError> {
+        self.sign_for(request, name, &[name.to_owned()], Purpose::Server)
+    }
+
+    fn sign_for(&self, request: &str, name: &str, hosts: &[String], usage: Purpose) -> Result<String, AuthorityError> {
+        let failed = |source| AuthorityError::Make { name: name.to_owned(), source };
         let mut request = CertificateSigningRequestParams::from_pem(request).map_err(AuthorityError::Request)?;
-        request.params = CertificateParams::default();
-        shape(&mut request.params, name, &[Purpose::Client], self.validity);
-        let certificate = request.signed_by(&self.issuer);
-        Ok(self.with_chain(certificate.map_err(|source| AuthorityError::Make { name: name.to_owned(), source })?.pem()))
+        request.params = CertificateParams::new(hosts).map_err(failed)?;
+        shape(&mut request.params, name, &[usage], self.validity);
+        Ok(self.with_chain(request.signed_by(&self.issuer).map_err(failed)?.pem()))
     }
 
     fn issue_for(

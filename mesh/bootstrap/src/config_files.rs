@@ -36,7 +36,7 @@ pub(crate) fn cluster(own: &Own, overrides: Overrides, layout: &Layout) -> Strin
     if let Some(pool) = overrides.pool {
         line("cluster-pool-ipv4-cidr", pool.to_string());
     }
-    text
+    text + &crate::hubble::agent_options(layout)
 }
 
 /// `store-client.yaml`: etcd's format for clients.
@@ -109,7 +109,7 @@ fn list<'a>(items: impl Iterator<Item = &'a String>) -> String {
     items.map(|item| format!("- {}\n", quoted(item))).collect()
 }
 
-fn path(path: &Path) -> String {
+pub(crate) fn path(path: &Path) -> String {
     quoted(&path.display().to_string())
 }
 
@@ -128,8 +128,10 @@ mod tests {
     fn files_read_as_a_person_would_write_them() {
         let own = Own { name: "alpha".parse().unwrap(), id: "7".parse().unwrap(), layout: ClusterIdLayout::default() };
         let layout = Layout::default();
+        let text = cluster(&own, Overrides { address: "192.0.2.1".parse().ok(), pool: None }, &layout);
         assert_eq!(
-            cluster(&own, Overrides { address: "192.0.2.1".parse().ok(), pool: None }, &layout),
+            // What follows depends on the files of this machine.
+            text.split_once("enable-hubble: true\n").unwrap().0,
             "# What every process of this host shares: a key is an option, a later --config file wins.\n\
              cluster-name: \"alpha\"\ncluster-id: 7\nkvstore-opt: etcd.config=/etc/causeway/store-client.yaml\n\
              ipv4-node: 192.0.2.1\n"

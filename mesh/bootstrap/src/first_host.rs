@@ -17,7 +17,7 @@ use crate::accounts::{ROOT, user};
 use crate::config_files::{self, Overrides};
 use crate::hosts::{self, Hosts};
 use crate::token::Secret;
-use crate::{Layout, Token, files, membership, token};
+use crate::{Layout, Token, files, hubble, membership, token};
 
 /// The store's port on every host.
 const STORE_PORT: u16 = 2379;
@@ -87,6 +87,10 @@ pub fn set_up(layout: &Layout, options: &SetupOptions, default_pool: fn(ClusterI
                 if !layout.store_admin().exists() {
                     writer.put(layout.store_admin(), &config_files::store_admin(&member.endpoints, layout))?;
                 }
+            }
+            if hubble::is_wanted(layout)? {
+                let authority = writer.authority(&member.own.name)?;
+                writer.hubble(&authority, &member.own.name)?;
             }
             (member.own, address)
         }
@@ -194,6 +198,7 @@ impl Writer<'_> {
         hosts.extend(others.collect::<Vec<_>>());
         self.pair("store", || Ok(authority.issue("store", &hosts, Purpose::Server)?))?;
         self.pair("client", || Ok(authority.issue(&user(&options.node), &[], Purpose::Client)?))?;
+        self.hubble(&authority, &own.name)?;
         if files::write_new(&layout.secret(), &format!("{}\n", Secret::random().text()), files::PRIVATE)? {
             self.written.push(layout.secret());
         }
@@ -214,6 +219,12 @@ impl Writer<'_> {
             self.written.push(hosts::place(&pki));
         }
         self.pair(ROOT, || Ok(authority.issue(ROOT, &[], Purpose::Client)?))
+    }
+
+    fn hubble(&mut self, authority: &Authority, cluster: &ClusterName) -> Result<()> {
+        let names = [hubble::server_name(cluster.as_str())];
+        self.pair(hubble::PAIR, || Ok(authority.issue(&names[0], &names, Purpose::Server)?))?;
+        hubble::write_relay_options(self.layout)
     }
 
     fn authority(&mut self, name: &ClusterName) -> Result<Authority> {

@@ -18,6 +18,7 @@ mod config_files;
 pub mod files;
 mod first_host;
 mod hosts;
+mod hubble;
 mod layout;
 mod member;
 mod protocol;

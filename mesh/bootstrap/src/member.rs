@@ -80,6 +80,7 @@ pub(crate) fn write_defaults(layout: &Layout) -> Result<()> {
     for name in ["manifests", "mesh"] {
         files::folder(&layout.config.join(name))?;
     }
+    crate::hubble::write_relay_options(layout)?;
     files::write_new(&layout.process("agent"), &config_files::agent(layout), files::PUBLIC)?;
     files::write_new(&layout.process("operator"), &config_files::operator(layout), files::PUBLIC).map(drop)
 }

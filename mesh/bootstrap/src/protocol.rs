@@ -12,7 +12,7 @@ use serde::{Deserialize, Serialize};
 /// Path of the join request.
 pub(crate) const PATH: &str = "/v1/join";
 
-/// Maximum size of a request or response. They contain two certificates at most.
+/// Maximum size of a request or response. They contain three certificates at most.
 pub(crate) const MAX_BODY: usize = 32 << 10;
 
 /// Maximum number of store endpoints that are accepted.
@@ -36,6 +36,10 @@ pub(crate) struct Answer {
     pub(crate) authority: String,
     /// Certificate of the host, PEM.
     pub(crate) certificate: String,
+    /// Certificate of the host for Hubble's relays, PEM; earlier releases send none. It is for the same key, because they also
+    /// refuse a request with further fields.
+    #[serde(default)]
+    pub(crate) hubble_certificate: Option<String>,
     pub(crate) cluster_name: String,
     pub(crate) cluster_id: u32,
     pub(crate) max_connected_clusters: u32,
@@ -91,6 +95,7 @@ mod tests {
         let good = Answer {
             authority: authority.certificate().to_owned(),
             certificate: String::new(),
+            hubble_certificate: None,
             cluster_name: "alpha".to_owned(),
             cluster_id: 7,
             max_connected_clusters: 255,

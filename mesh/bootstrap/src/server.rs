@@ -32,10 +32,10 @@ use tokio_rustls::TlsAcceptor;
 
 use self::connection_limiter::{ConnectionLimiter, ConnectionPermit};
 use crate::accounts::{Accounts, user};
-use crate::files;
 use crate::hosts::Hosts;
 use crate::protocol::{Answer, MAX_BODY, PATH, Refusal, Request};
 use crate::token::Secret;
+use crate::{files, hubble};
 
 /// Default port of the join server, next to the store's ports.
 pub(crate) const PORT: u16 = 2381;
@@ -75,7 +75,7 @@ pub struct Args {
 struct Server {
     authority: Authority,
     secret: PathBuf,
-    /// The response to every host, without its certificate.
+    /// The response to every host, without its certificates.
     answer: Answer,
     limiter: ConnectionLimiter,
     pki: PathBuf,
@@ -195,9 +195,12 @@ impl Server {
             Ok(node) => node,
             Err(error) => return refuse(StatusCode::BAD_REQUEST, &error.to_string()),
         };
-        let certificate = match self.authority.sign(&request.certificate_request, &user(&node)) {
-            Ok(certificate) => certificate,
-            Err(error) => return refuse(StatusCode::BAD_REQUEST, &error.to_string()),
+        let of_host = self.authority.sign(&request.certificate_request, &user(&node));
+        let name = hubble::server_name(&self.answer.cluster_name);
+        let (certificate, for_hubble) = match (of_host, self.authority.sign_server(&request.certificate_request, &name))
+        {
+            (Ok(certificate), Ok(for_hubble)) => (certificate, for_hubble),
+            (Err(error), _) | (_, Err(error)) => return refuse(StatusCode::BAD_REQUEST, &error.to_string()),
         };
         if let Some(accounts) = &self.accounts {
             if let Err(error) = Hosts::change(&self.pki, |hosts| hosts.admit(&node)) {
@@ -212,7 +215,7 @@ impl Server {
             }
         }
         tracing::info!(%peer, %node, "a host joins");
-        json(StatusCode::OK, &Answer { certificate, ..self.answer.clone() })
+        json(StatusCode::OK, &Answer { certificate, hubble_certificate: Some(for_hubble), ..self.answer.clone() })
     }
 }
 

@@ -15,6 +15,8 @@ use crate::{Layout, files};
 const STORE_TIMEOUT: Duration = Duration::from_secs(10);
 
 const FILES: [&str; 3] = ["client.key", "client.crt", "ca.crt"];
+/// They exist only if the server has sent a certificate for Hubble.
+const HUBBLE_FILES: [&str; 2] = ["hubble.key", "hubble.crt"];
 
 /// A temporary folder. It is removed when this is dropped.
 pub(super) struct Staged<'a> {
@@ -32,7 +34,8 @@ impl<'a> Staged<'a> {
         let staged = Self { layout, folder: layout.config.join(format!(".joining.{:016x}", rand::random::<u64>())) };
         files::folder(&staged.folder)?;
         let texts = [key, &answer.certificate, &answer.authority];
-        for (name, text) in FILES.iter().zip(texts) {
+        let of_hubble = answer.hubble_certificate.iter().flat_map(|certificate| [key, certificate]);
+        for (name, text) in FILES.iter().zip(texts).chain(HUBBLE_FILES.iter().zip(of_hubble)) {
             let mode = if name.ends_with(".key") { files::PRIVATE } else { files::PUBLIC };
             files::write(&staged.folder.join(name), text, mode)?;
         }
@@ -46,6 +49,10 @@ impl<'a> Staged<'a> {
         let issued =
             issued.is_some_and(|((_, leaf), (_, issuer))| leaf.verify_signature(Some(issuer.public_key())).is_ok());
         anyhow::ensure!(issued, "the certificate that it sent is not signed by the cluster's authority");
+        if answer.hubble_certificate.is_some() {
+            let [key, certificate] = HUBBLE_FILES.map(|name| staged.folder.join(name));
+            Pair::read(&certificate, &key, Purpose::Server, now).context("the certificate that it sent for Hubble")?;
+        }
         Ok(staged)
     }
 
@@ -74,15 +81,17 @@ impl<'a> Staged<'a> {
     /// Moves the files into place and calls `rest`, which writes the others. If any step fails, all of it is undone.
     pub(super) fn install(self, rest: impl FnOnce() -> Result<()>) -> Result<()> {
         let pki = self.layout.pki();
+        let of_hubble = HUBBLE_FILES.into_iter().filter(|name| self.folder.join(name).exists());
+        let names: Vec<_> = FILES.into_iter().chain(of_hubble).collect();
         let moved = files::folder(&pki).and_then(|()| {
-            for name in FILES {
+            for name in &names {
                 let place = pki.join(name);
                 fs::rename(self.folder.join(name), &place).with_context(|| format!("write {}", place.display()))?;
             }
             rest()
         });
         if moved.is_err() {
-            for path in FILES.iter().map(|name| pki.join(name)).chain([self.layout.store_client()]) {
+            for path in names.iter().map(|name| pki.join(name)).chain([self.layout.store_client()]) {
                 fs::remove_file(path).ok();
             }
             fs::remove_dir(&pki).ok();

@@ -34,6 +34,7 @@ pub(super) async fn load(args: &Args) -> Result<(Server, ServerConfig)> {
     let answer = Answer {
         authority: made.certificate.clone(),
         certificate: String::new(),
+        hubble_certificate: None,
         cluster_name: args.own.name.to_string(),
         cluster_id: args.own.id.get(),
         max_connected_clusters: args.own.layout.max_clusters(),
