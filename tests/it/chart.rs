@@ -1,6 +1,7 @@
 //! Renders the Helm chart without a cluster: values that are wrong, values without effect, and Cilium's own values.
 
 mod cluster;
+mod hubble;
 mod places;
 mod protection;
 mod reports;
@@ -83,16 +84,16 @@ fn the_notes_name_what_is_lost_and_nothing_else() {
         assert!(render(&[]).unwrap().trim_end().ends_with("The status names them."));
         let values = "l7Proxy=true,kubeProxyReplacement=true,routingMode=tunnel,hubble.relay.enabled=true,operator.replica=1,\
                       operator.replicas=1,nodeSelector.disk=ssd,extraConfig.log-level=warn,encryption.enabled=false,\
-                      hubble.relay.replicas=2,socketLB.hostNamespaceOnly=true,gatewayAPI.enabled=false,pprof.port=1,\
+                      hubble.dropEventEmitter.enabled=true,socketLB.hostNamespaceOnly=true,gatewayAPI.enabled=false,pprof.port=1,\
                       pprof.enabled=false,endpointRoutes.enabled=true,bgpControlPlane.enabled=true";
         let rendered = render(&["--set", values]).unwrap();
-        assert_eq!(losses(&rendered), ["bgpControlPlane.enabled", "hubble.relay.enabled", "l7Proxy"]);
+        assert_eq!(losses(&rendered), ["bgpControlPlane.enabled", "hubble.dropEventEmitter.enabled", "l7Proxy"]);
         for text in [
             "Tuning without effect: endpointRoutes\n",
             "have no effect: operator.replica\n",
             "bgpControlPlane.enabled: there is no BGP, so routers learn neither",
             "enable-bgp-control-plane: \"true\"",
-            "enable-hubble: \"true\"",
+            "hubble-drop-events: \"true\"",
         ] {
             assert!(rendered.contains(text), "{text}");
         }
@@ -134,8 +135,8 @@ fn objects_for_other_operators_are_there_on_request() {
         );
         let rendered = render(&["--set", &values]).unwrap();
         for (text, count) in [
-            ("kind: Certificate\n", 6),
-            (r#"issuerRef: {"name":"company"}"#, 2),
+            ("kind: Certificate\n", 7),
+            (r#"issuerRef: {"name":"company"}"#, 3),
             ("kubernetes.io/tls", 0),
             ("kind: PodMonitor", 1),
             ("alert: CausewayAlarm", 1),
@@ -161,7 +162,7 @@ fn the_whole_values_file_of_cilium_is_accepted() {
             rendered.contains("identity-allocation-mode: \"crd\"") && rendered.contains("ipv4-cidr: \"10.0.0.0/8\"")
         );
         assert!(!rendered.contains("cilium/cilium"), "pods would run Cilium's image");
-        assert_eq!(losses(&rendered), ["hubble.enabled", "image", "l7Proxy"]);
+        assert_eq!(losses(&rendered), ["image", "l7Proxy"]);
     });
 }
 

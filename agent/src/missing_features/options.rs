@@ -69,6 +69,7 @@ pub(super) const LACKING: &[(&str, Wish, &str)] = &[
     ("k8s-require-ipv6-pod-cidr", On, "the option ipam says where the ranges of nodes come from"),
     ("auto-create-cilium-pod-ip-pools", On, "pools are CiliumPodIPPool objects in k8s-manifests"),
     // Observability
+    ("hubble-drop-events", On, "drops do not become Events of Kubernetes: `causeway hubble observe` shows them"),
     ("log-driver", On, "logs go to the standard error alone"),
     ("agent-health-port", OtherThan(&["9879", ""]), "the address is in the option agent-health-addr"),
     ("local-router-ipv4", On, OWN_ROUTERS),

@@ -1,5 +1,5 @@
-# Every value that has an effect. The names are those of Cilium's chart, except for `store`, `waive` and `prometheus.rules`.
-# Other values are accepted, and the notes that `helm install` prints say what is lost.
+# Every value that has an effect. The names are those of Cilium's chart, except for `store`, `waive`, `prometheus.rules` and
+# `hubble.allowClusters`. Other values are accepted, and the notes that `helm install` prints say what is lost.
 
 # A value that promises protection which Causeway cannot give fails the rendering, unless it is named here: [encryption.enabled].
 waive: []
@@ -263,6 +263,236 @@ dashboards:
   label: grafana_dashboard
   labelValue: "1"
   annotations: {}
+
+hubble:
+  # Agents record flows: docs/hubble.md.
+  enabled: true
+  # Meshed clusters whose relays may read this cluster's flows; "*" for all. Cilium's chart has no such value.
+  allowClusters: []
+  listenAddress: ":4244"
+  # Default: /var/run/causeway/hubble.sock. The node has it there, or below /var/run/cilium.
+  socketPath: ""
+  preferIpv6: false
+  # Flows that a node keeps in memory, and flows that wait for exporters or metrics. Default: 4095 and 65536.
+  eventBufferCapacity: ~
+  eventQueueSize: ~
+  lostEventSendInterval: ~
+  networkPolicyCorrelation:
+    enabled: true
+  # Of the Services hubble-peer and hubble-metrics, and of the ServiceMonitor.
+  annotations: {}
+  # The Service hubble-peer, for relays of yours. The chart's relay asks the agent of its node, and needs no DNS.
+  peerService:
+    # Default: 443, or 80 without TLS; and the port of listenAddress.
+    servicePort: ~
+    targetPort: ~
+  tls:
+    # Mutual TLS between relays and agents.
+    enabled: true
+    auto:
+      # false: give each certificate as existingSecret, or as cert and key (PEM in base64) with tls.ca.cert.
+      enabled: true
+      # helm (valid for ten years), cronJob or certmanager. Default: as before, else as the mesh's, else as the store's.
+      method: ""
+      # Days, for cronJob and certmanager.
+      certValidityDuration: 365
+      schedule: "0 3 * * *"
+      # For certmanager. The default issuer is the mesh's.
+      certManagerIssuerRef: {}
+      subject: {}
+      privateKey: {}
+    server:
+      existingSecret: ""
+      cert: ""
+      key: ""
+      extraDnsNames: []
+      extraIpAddresses: []
+  metrics:
+    # Such as [dns, "drop:sourceContext=namespace", flow].
+    enabled: ~
+    # If clustermesh.apiserver.metrics has this port too, Hubble takes the next but one.
+    port: 9965
+    # The metrics in a ConfigMap instead. Changes restart nothing.
+    dynamic:
+      enabled: false
+      config:
+        configMapName: cilium-dynamic-metrics-config
+        createConfigMap: true
+        content: []
+    tls:
+      enabled: false
+      server:
+        existingSecret: ""
+        cert: ""
+        key: ""
+        extraDnsNames: []
+        extraIpAddresses: []
+        # Readers need a certificate of the authority in this ConfigMap or Secret.
+        mtls:
+          enabled: false
+          useSecret: false
+          name: ""
+          key: ca.crt
+    serviceAnnotations: {}
+    serviceMonitor:
+      enabled: false
+      labels: {}
+      annotations: {}
+      interval: 10s
+      scrapeTimeout: ~
+      relabelings: []
+      metricRelabelings: []
+      jobLabel: ""
+      tlsConfig: {}
+    dashboards:
+      enabled: false
+      namespace: ""
+      label: grafana_dashboard
+      labelValue: "1"
+      annotations: {}
+  # Flows as JSON lines. Files below /var/run/cilium and /var/run/causeway are the node's; others need extraVolumes.
+  export:
+    static:
+      enabled: false
+      # Or stdout.
+      filePath: /var/run/cilium/hubble/events.log
+      fieldMask: []
+      fieldAggregate: []
+      aggregationInterval: 0s
+      allowList: []
+      denyList: []
+      fileMaxSizeMb: 10
+      fileMaxBackups: 5
+      fileCompress: false
+    # Exporters in a ConfigMap. Changes restart nothing.
+    dynamic:
+      enabled: false
+      config:
+        configMapName: cilium-flowlog-config
+        createConfigMap: true
+        # Default: one that writes all flows to static.filePath.
+        content: []
+    # Older names, which hold for all exporters.
+    fileMaxSizeMb: ~
+    fileMaxBackups: ~
+    fileCompress: ~
+    aggregationInterval: ~
+  # Serves the flows of all nodes, and of the clusters that allow it.
+  relay:
+    enabled: false
+    listenHost: ""
+    listenPort: 4245
+    # Default: 80, or 443 with TLS.
+    servicePort: ~
+    service:
+      type: ClusterIP
+      nodePort: 31234
+    retryTimeout: ~
+    sortBufferLenMax: ~
+    sortBufferDrainTimeout: ~
+    logOptions:
+      format: ~
+      level: ~
+    tls:
+      client:
+        existingSecret: ""
+        cert: ""
+        key: ""
+      # Without it, every pod that reaches the Service reads all flows.
+      server:
+        enabled: false
+        mtls: false
+        existingSecret: ""
+        cert: ""
+        key: ""
+        extraDnsNames: []
+        extraIpAddresses: []
+    prometheus:
+      enabled: false
+      port: 9966
+      serviceMonitor:
+        enabled: false
+        labels: {}
+        annotations: {}
+        interval: 10s
+        scrapeTimeout: ~
+        relabelings: []
+        metricRelabelings: []
+    replicas: 1
+    nodeSelector: {kubernetes.io/os: linux}
+    tolerations: []
+    affinity: {}
+    topologySpreadConstraints: []
+    priorityClassName: ""
+    annotations: {}
+    podLabels: {}
+    podAnnotations: {}
+    updateStrategy: {}
+    podDisruptionBudget:
+      enabled: false
+      minAvailable: ~
+      # Without either: 1.
+      maxUnavailable: ~
+      unhealthyPodEvictionPolicy: ~
+    terminationGracePeriodSeconds: 1
+    # Added to defaults that run it without root and without capabilities.
+    podSecurityContext: {}
+    securityContext: {}
+    resources: {}
+    extraEnv: []
+    extraVolumes: []
+    extraVolumeMounts: []
+  # The web page. Its pods are relays of their own, with one container. It has no login.
+  ui:
+    enabled: false
+    baseUrl: /
+    service:
+      type: ClusterIP
+      nodePort: 31235
+      annotations: {}
+      labels: {}
+    ingress:
+      enabled: false
+      className: ""
+      hosts: []
+      tls: []
+      annotations: {}
+      labels: {}
+    replicas: 1
+    nodeSelector: {kubernetes.io/os: linux}
+    tolerations: []
+    affinity: {}
+    topologySpreadConstraints: []
+    priorityClassName: ""
+    annotations: {}
+    podLabels: {}
+    podAnnotations: {}
+    updateStrategy: {}
+    podDisruptionBudget:
+      enabled: false
+      minAvailable: ~
+      # Without either: 1.
+      maxUnavailable: ~
+      unhealthyPodEvictionPolicy: ~
+    labels: {}
+    # Of the pod.
+    securityContext: {}
+    # The container gets the lists of both. It has the frontend's resources and securityContext only if the backend has none.
+    backend:
+      securityContext: {}
+      resources: {}
+      extraEnv: []
+      extraVolumes: []
+      extraVolumeMounts: []
+    frontend:
+      securityContext: {}
+      resources: {}
+      extraEnv: []
+      extraVolumes: []
+      extraVolumeMounts: []
+      server:
+        ipv6:
+          enabled: true
 
 operator:
   # Each needs a node of its own.

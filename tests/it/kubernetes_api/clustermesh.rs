@@ -88,6 +88,12 @@ pub(super) fn enable_and_connect_write_values_that_arrive_at_once(mesh: &mut Mes
     // Helm's authority has an RSA key. Its upgrades must keep what a rotation has written.
     admin.causeway("certificates rotate --context east")?;
     has("tls.crt", "BEGIN", 2)?;
+    // rancher/rke2#10807: nothing replaced Hubble's certificates.
+    let trusted = |name: &str| {
+        let path = format!("/api/v1/namespaces/kube-system/secrets/{name}");
+        anyhow::Ok(mesh.kubernetes["east"].get(&path)?["data"]["ca.crt"].take())
+    };
+    ensure!(trusted("hubble-server-certs")? == trusted("cilium-ca")?, "Hubble still has the old authority");
     admin.is_refused("certificates rotate --finish --context east", &["connected are also west"])?;
     let shown = admin.causeway("certificates show --context east")?;
     admin.causeway("clustermesh disconnect --context east --destination-context west")?;

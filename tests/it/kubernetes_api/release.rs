@@ -31,7 +31,8 @@ pub(super) fn certificates_outlive_upgrades(mesh: &mut Mesh) -> Result<()> {
     let upgrade = |values: &str| api.helm(&["upgrade", "causeway", CHART, "--reuse-values", "--set", values]);
     let of_store = secret("causeway-store-client-cert")?;
     upgrade(
-        "cluster.name=east,cluster.id=1,clustermesh.useAPIServer=true,clustermesh.apiserver.tls.auto.method=cronJob",
+        "cluster.name=east,cluster.id=1,clustermesh.useAPIServer=true,clustermesh.apiserver.tls.auto.method=cronJob,\
+         hubble.tls.auto.method=cronJob",
     )?;
     api.log_in("causeway-certificates")?;
     let kubeconfig = format!("--k8s-kubeconfig-path={}", api.kubeconfig("causeway-certificates"));
@@ -44,6 +45,7 @@ pub(super) fn certificates_outlive_upgrades(mesh: &mut Mesh) -> Result<()> {
     job()?;
     let (server, remote) = (secret("clustermesh-apiserver-server-cert")?, secret("clustermesh-apiserver-remote-cert")?);
     ensure!(remote["ca.crt"] == secret("cilium-ca")?["ca.crt"], "the mesh has one authority");
+    ensure!(secret("hubble-server-certs")?["ca.crt"] == remote["ca.crt"], "other clusters would not trust Hubble");
     ensure!(remote["ca.crt"] != of_store["ca.crt"], "the store has another authority than the mesh");
 
     upgrade("clustermesh.apiserver.tls.auto.server.extraIpAddresses={192.0.2.7}")?;

@@ -52,6 +52,12 @@ fn schema(path: &str, value: &Value) -> Value {
         (".clustermesh.apiserver.tls.auto.method" | ".store.tls.method", _) => {
             json!({"enum": ["helm", "cronJob", "certmanager"]})
         }
+        (".hubble.tls.auto.method", _) => json!({"enum": ["", "helm", "cronJob", "certmanager"]}),
+        // Cilium's chart has no default for these, and its users write them as texts, numbers or lists.
+        (_, Value::Null) if path.starts_with(".hubble.") => json!({}),
+        (".hubble.relay.listenPort" | ".hubble.metrics.port" | ".hubble.relay.prometheus.port", _) => {
+            json!({"type": ["string", "integer"]})
+        }
         (".identityAllocationMode", _) => {
             json!({"enum": ["kvstore", "doublewrite-readkvstore", "doublewrite-readcrd", "crd"]})
         }

@@ -90,7 +90,7 @@ pub(super) async fn run(places: &[Place], args: &Issue) -> Result<()> {
         all.push((kind, name, made));
     }
     for (kind, name, made) in all {
-        place.write_certificate(kind, &made, authority.certificate()).await?;
+        place.write_certificate(&kind.secret(), &made, authority.certificate()).await?;
         print(&format!("{place}: issued {} for {}\n", kind.secret(), visible(&name)))?;
     }
     Ok(())

@@ -13,6 +13,10 @@ use serde_json::{Value, json};
 /// The Secret of the authority.
 pub(super) const AUTHORITY: &str = "cilium-ca";
 
+/// The Secrets of Hubble. In a mesh the chart has them signed by [`AUTHORITY`].
+pub(super) const OF_HUBBLE: [&str; 4] =
+    ["hubble-server-certs", "hubble-relay-client-certs", "hubble-relay-server-certs", "hubble-metrics-server-certs"];
+
 /// The certificates of a cluster.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, clap::ValueEnum)]
 pub(super) enum Kind {
@@ -91,8 +95,8 @@ impl Place {
     }
 
     /// Writes a certificate with its key, and the authorities that its holder trusts.
-    pub(super) async fn write_certificate(&self, kind: Kind, made: &CertifiedKey, trusted: &str) -> Result<()> {
-        self.write(&kind.secret(), "tls", made, Some(trusted)).await
+    pub(super) async fn write_certificate(&self, secret: &str, made: &CertifiedKey, trusted: &str) -> Result<()> {
+        self.write(secret, "tls", made, Some(trusted)).await
     }
 
     async fn write(&self, secret: &str, stem: &str, made: &CertifiedKey, trusted: Option<&str>) -> Result<()> {

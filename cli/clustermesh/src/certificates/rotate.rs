@@ -5,7 +5,7 @@ use certificates::Details;
 use certificates::authority::{Authority, CertifiedKey};
 use cli_support::output::print;
 
-use super::place::{AUTHORITY, Kind, Place};
+use super::place::{AUTHORITY, Kind, OF_HUBBLE, Place};
 
 #[derive(clap::Args)]
 #[group(id = "rotate")]
@@ -68,12 +68,18 @@ pub(super) async fn run(places: &[Place], args: &Args) -> Result<()> {
 /// Issues the certificates again whose authorities differ. Returns whether there were any.
 async fn renew_all(place: &Place, authority: &Authority) -> Result<bool> {
     let mut is_changed = false;
-    for kind in Kind::ALL {
-        let Some(present) = place.text(&kind.secret(), "tls.crt").await? else { continue };
-        let trusted = place.text(&kind.secret(), "ca.crt").await?;
+    let ours = Details::all(authority.certificate());
+    for secret in Kind::ALL.map(Kind::secret).into_iter().chain(OF_HUBBLE.map(str::to_owned)) {
+        let Some(present) = place.text(&secret, "tls.crt").await? else { continue };
+        let trusted = place.text(&secret, "ca.crt").await?;
+        // Hubble may have certificates of another authority, which is none of our business.
+        let is_of_ours = trusted.iter().flat_map(|text| Details::all(text)).any(|one| ours.contains(&one));
+        if OF_HUBBLE.contains(&secret.as_str()) && !is_of_ours {
+            continue;
+        }
         if !authority.has_issued(&present) || trusted.as_deref() != Some(authority.certificate()) {
-            place.write_certificate(kind, &authority.renew(&present)?, authority.certificate()).await?;
-            print(&format!("{place}: issued {}\n", kind.secret()))?;
+            place.write_certificate(&secret, &authority.renew(&present)?, authority.certificate()).await?;
+            print(&format!("{place}: issued {secret}\n"))?;
             is_changed = true;
         }
     }

@@ -12,13 +12,16 @@ use cli_support::output::Output;
 use clustermesh::{CertificateFiles, expiry_warning};
 use serde::Serialize;
 
-use super::place::{AUTHORITY, Kind, Place};
+use super::place::{AUTHORITY, Kind, OF_HUBBLE, Place};
 
 const HEAD: [&str; 8] = ["Where", "Subject", "Use", "Issuer", "Names", "Expires", "Fingerprint", "Status"];
 
 /// Secrets of the chart that are not about the mesh, but end it as surely when they expire.
 const OF_STORE: [&str; 4] =
     ["causeway-store-ca", "causeway-store-server-cert", "causeway-store-client-cert", "causeway-store-root-cert"];
+
+/// Signs for Hubble in a cluster that is in no mesh.
+const HUBBLE_AUTHORITY: &str = "causeway-hubble-ca";
 
 #[derive(clap::Args)]
 #[group(id = "show")]
@@ -47,9 +50,8 @@ struct Row {
 pub(super) async fn run(output: Output, places: &[Place], args: &Args) -> Result<ExitCode> {
     let mut found = Vec::new();
     for place in places {
-        for secret in
-            [AUTHORITY].iter().chain(&OF_STORE).map(|name| (*name).to_owned()).chain(Kind::ALL.map(Kind::secret))
-        {
+        let secrets = [AUTHORITY].into_iter().chain(OF_STORE).map(str::to_owned).chain(Kind::ALL.map(Kind::secret));
+        for secret in secrets.chain(OF_HUBBLE.into_iter().chain([HUBBLE_AUTHORITY]).map(str::to_owned)) {
             let key = if secret.ends_with("-ca") { "ca.crt" } else { "tls.crt" };
             let name = match place {
                 Place::Directory(directory) => directory.join(&secret).join(key).display().to_string(),
@@ -83,7 +85,9 @@ pub(super) async fn run(output: Output, places: &[Place], args: &Args) -> Result
 fn of_host() -> Vec<PathBuf> {
     let layout = Layout::default();
     let mut files = CertificateFiles::default().with_remotes(Some(layout.config.join("mesh")));
-    for folder in [layout.pki(), layout.config.join("store"), layout.config.join("server")] {
+    for folder in
+        [layout.pki(), layout.config.join("store"), layout.config.join("server"), layout.config.join("hubble/tls")]
+    {
         let paths = fs::read_dir(folder).into_iter().flatten().flatten().map(|entry| entry.path());
         files.files.extend(paths.filter(|path| path.extension().is_some_and(|extension| extension == "crt")));
     }

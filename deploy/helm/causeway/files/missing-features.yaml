@@ -30,10 +30,10 @@ extraConfig.static-cnp-path: {loses: the policies in this directory are NOT enfo
 extraConfig.enable-xdp-prefilter: {loses: NO filter runs before the node's stack, protects: true}
 operator.prometheus.tls.enabled: {loses: the operator serves its metrics WITHOUT TLS, protects: true}
 
-hubble.enabled: &hubble {loses: "there is no Hubble, so no flow logs, flow metrics or UI; `causeway monitor` shows packets", option: enable-hubble}
-hubble.relay.enabled: *hubble
-hubble.ui.enabled: *hubble
-hubble.metrics.enabled: *hubble
+hubble.dropEventEmitter.enabled:
+  loses: "drops do not become Events of Kubernetes; `causeway hubble observe` shows them"
+  option: hubble-drop-events
+hubble.ui.standalone.enabled: {loses: "the page asks the agents of this release, not another relay"}
 l7Proxy: &proxy {loses: "there is no Envoy, so ports with HTTP rules are closed; DNS rules work", option: enable-envoy-config}
 envoy.enabled: *proxy
 envoyConfig.enabled: {loses: CiliumEnvoyConfigs have no effect, option: enable-envoy-config}

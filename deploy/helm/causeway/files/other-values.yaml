@@ -2,35 +2,39 @@
 
 # Helm's notes name these in one line: sizes, rates and ways to save work, and details of Kubernetes objects.
 tuning: >-
-  annotations apiRateLimit bandwidthManager.bbr bandwidthManager.bbrHostNamespaceOnly bpf.authMapMax bpf.ctAccounting
-  bpf.distributedLRU bpf.events bpf.hostLegacyRouting bpf.lbMapMax bpf.monitorFlags
-  bpf.neighMax bpf.nodeMapMax bpf.policyStatsMapMax bpf.preallocateMaps bpf.tproxy bpfClockProbe
-  ciliumEndpointSlice clustermesh.apiserver.etcdQPS clustermesh.apiserver.kvstoremesh.etcdQPS clustermesh.apiserver.podDisruptionBudget
-  clustermesh.apiserver.updateStrategy conntrackGCInterval conntrackGCMaxInterval debug.verbose enableIPv4BIGTCP enableIPv6BIGTCP
-  enableTunnelBIGTCP endpointRoutes installNoConntrackIptablesRules k8sClientExponentialBackoff k8sClientRateLimit livenessProbe
-  minReadySeconds nat nodeinit operator.podDisruptionBudget operator.pprof operator.topologySpreadConstraints
-  operator.unmanagedPodWatcher operator.updateStrategy pmtuDiscovery pprof prometheus.metricsService operator.prometheus.metricsService
+  annotations apiRateLimit bandwidthManager.bbr bandwidthManager.bbrHostNamespaceOnly bpf.authMapMax bpf.ctAccounting bpf.distributedLRU
+  bpf.events bpf.hostLegacyRouting bpf.lbMapMax bpf.monitorFlags bpf.neighMax bpf.nodeMapMax bpf.policyStatsMapMax bpf.preallocateMaps
+  bpf.tproxy bpfClockProbe ciliumEndpointSlice clustermesh.apiserver.etcdQPS clustermesh.apiserver.kvstoremesh.etcdQPS
+  clustermesh.apiserver.podDisruptionBudget clustermesh.apiserver.updateStrategy conntrackGCInterval conntrackGCMaxInterval debug.verbose
+  enableIPv4BIGTCP enableIPv6BIGTCP enableTunnelBIGTCP endpointRoutes hubble.relay.pprof hubble.skipUnknownCGroupIDs
+  installNoConntrackIptablesRules k8sClientExponentialBackoff k8sClientRateLimit livenessProbe minReadySeconds nat nodeinit
+  operator.podDisruptionBudget operator.pprof operator.prometheus.metricsService operator.topologySpreadConstraints
+  operator.unmanagedPodWatcher operator.updateStrategy pmtuDiscovery pprof prometheus.metricsService
   prometheus.serviceMonitor.metricRelabelings prometheus.serviceMonitor.relabelings readinessProbe resourceQuotas serviceAccounts
   startupProbe terminationGracePeriodSeconds
 
 # The notes leave these out: Causeway does the same anyway, has no such part, or they are details of a missing feature.
+# No flow has HTTP, so hubble.redact has nothing to remove, and there are none of the exemplars that need OpenMetrics.
 idle: >-
   alibabacloud authentication azure bandwidthManager.enabled bgp bgpControlPlane bpf.masquerade certgen clustermesh.apiserver.etcd
   clustermesh.apiserver.image clustermesh.apiserver.kvstoremesh.securityContext clustermesh.apiserver.metrics.etcd
   clustermesh.apiserver.metrics.kvstoremesh.enabled clustermesh.apiserver.metrics.serviceMonitor clustermesh.apiserver.podSecurityContext
   clustermesh.apiserver.securityContext clustermesh.apiserver.service.enableSessionAffinity
   clustermesh.apiserver.terminationGracePeriodSeconds clustermesh.mcsapi.corednsAutoConfigure.ttlSecondsAfterFinished
-  cni.confFileMountPath cni.hostConfDirMountPath cni.iptablesRemoveAWSRules
-  cni.logFile cni.resources configDriftDetection containerRuntime daemon.runPath datapathPlugins.stateDir debug.metricsSamplingInterval
-  dnsProxy.enableDnsCompression dnsProxy.preAllocateIdentities dnsProxy.socketLingerTimeout egressGateway.reconciliationTriggerInterval
-  enableCriticalPriorityClass enableInternalTrafficPolicy enableK8sEndpointSlice enableNoServiceEndpointsRoutable enableXTSocketFallback
-  encryption endpointLockdownOnMapOverflow eni envoy envoyConfig externalIPs gatewayAPI global healthCheckICMPFailureThreshold
-  hostServices hubble identityManagementMode ingressController ipam.ciliumNodeUpdateRate k8s.requireIPv4PodCIDR k8s.requireIPv6PodCIDR
-  l2announcements.leaseRenewDeadline l2podAnnouncements loadBalancer.l7 localRedirectPolicies monitor name nodePort.autoProtectPortRange
-  nodePort.bindProtection nodePort.enableHealthCheck nodePort.enabled operator.dashboards operator.endpointGCInterval
-  operator.hostNetwork operator.hostUsers operator.identityHeartbeatTimeout operator.image operator.podSecurityContext
-  operator.prometheus.serviceMonitor operator.prometheus.tls operator.rollOutPods operator.securityContext podSecurityContext preflight
-  prometheus.controllerGroupMetrics prometheus.serviceMonitor.trustCRDsExist proxy rollOutCiliumPods scheduling sctp
-  securityContext.allowPrivilegeEscalation securityContext.capabilities.applySysctlOverwrites securityContext.capabilities.cleanCiliumState
+  cni.confFileMountPath cni.hostConfDirMountPath cni.iptablesRemoveAWSRules cni.logFile cni.resources configDriftDetection
+  containerRuntime daemon.runPath datapathPlugins.stateDir debug.metricsSamplingInterval dnsProxy.enableDnsCompression
+  dnsProxy.preAllocateIdentities dnsProxy.socketLingerTimeout egressGateway.reconciliationTriggerInterval enableCriticalPriorityClass
+  enableInternalTrafficPolicy enableK8sEndpointSlice enableNoServiceEndpointsRoutable enableXTSocketFallback encryption
+  endpointLockdownOnMapOverflow eni envoy envoyConfig externalIPs gatewayAPI global healthCheckICMPFailureThreshold hostServices
+  hubble.dropEventEmitter hubble.hostUsers hubble.metrics.enableOpenMetrics hubble.peerService.clusterDomain hubble.redact
+  hubble.relay.gops hubble.relay.image hubble.relay.rollOutPods hubble.relay.tls.server.relayName hubble.ui.backend.image
+  hubble.ui.frontend.image hubble.ui.rollOutPods hubble.ui.standalone hubble.ui.tls hubble.ui.tmpVolume identityManagementMode
+  ingressController ipam.ciliumNodeUpdateRate k8s.requireIPv4PodCIDR k8s.requireIPv6PodCIDR l2announcements.leaseRenewDeadline
+  l2podAnnouncements loadBalancer.l7 localRedirectPolicies monitor name nodePort.autoProtectPortRange nodePort.bindProtection
+  nodePort.enableHealthCheck nodePort.enabled operator.dashboards operator.endpointGCInterval operator.hostNetwork operator.hostUsers
+  operator.identityHeartbeatTimeout operator.image operator.podSecurityContext operator.prometheus.serviceMonitor operator.prometheus.tls
+  operator.rollOutPods operator.securityContext podSecurityContext preflight prometheus.controllerGroupMetrics
+  prometheus.serviceMonitor.trustCRDsExist proxy rollOutCiliumPods scheduling sctp securityContext.allowPrivilegeEscalation
+  securityContext.capabilities.applySysctlOverwrites securityContext.capabilities.cleanCiliumState
   securityContext.capabilities.mountCgroup socketLB standaloneDnsProxy synchronizeK8sNodes sysctlfix tls.ca.certValidityDuration
   tls.secretsNamespace tunnelSourcePortRange upgradeCompatibility vtep

@@ -5,11 +5,18 @@ minute. The volumes are what it starts from while the Kubernetes API server is d
 Each template takes (list $ ROLE...). A role is reader (agents and operators), mirror or server.
 */}}
 
+{{/* Takes $ alone. */}}
+{{- define "causeway.isMeshed" }}{{ if or .Values.clustermesh.useAPIServer .Values.clustermesh.config.enabled }}true{{ end }}{{ end }}
+
+{{/* The ConfigMap with the authorities of clusters that have their own. Takes $ alone. */}}
+{{- define "causeway.meshAuthorities" }}
+{{- with .Values.tls.caBundle }}{{ ternary .name "causeway-mesh-authorities" (and .enabled (not .content)) }}{{ end }}
+{{- end }}
+
 {{/* The objects of some roles, as a JSON list of {kind, name, optional}. Only who connects to other clusters gets the certificate for them. */}}
 {{- define "causeway.meshObjects" }}
 {{- $values := (first .).Values }}
-{{- $bundle := $values.tls.caBundle }}
-{{- $authorities := dict "kind" "configmap" "name" (ternary $bundle.name "causeway-mesh-authorities" (and $bundle.enabled (not $bundle.content))) }}
+{{- $authorities := dict "kind" "configmap" "name" (include "causeway.meshAuthorities" (first .)) }}
 {{- $all := list }}
 {{- if and (has "reader" (rest .)) (include "causeway.hasMirror" (first .)) }}
   {{- $all = list (dict "kind" "configmap" "name" "causeway-mirrored-clusters") }}

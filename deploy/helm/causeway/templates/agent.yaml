@@ -4,6 +4,8 @@
 {{- $mountsCgroup := and (eq (toString .Values.cgroup.autoMount.enabled) "true") (not (hasPrefix "/sys/fs/cgroup" $cgroup)) }}
 {{- /* Debian's containerd looks in /usr/lib/cni. A volume of that path would fail where it is missing and /usr is read-only. */}}
 {{- $debian := and $cni.install (eq $cni.binPath "/opt/cni/bin") }}
+{{- $hubble := include "causeway.hubble" . | fromJson }}
+{{- $ofHubble := include "causeway.hubbleAgentVolumes" . | fromJson }}
 apiVersion: apps/v1
 kind: DaemonSet
 metadata: {{- include "causeway.metadata" (list . "causeway") | nindent 2 }}
@@ -59,11 +61,18 @@ spec:
             {{- end }}
             # For `causeway kvstore` and `causeway node remove` in this container.
             - {name: CAUSEWAY_KVSTORE_OPT, value: {{ get .Values.extraConfig "kvstore-opt" | default "etcd.config=/etc/causeway/store/client.yaml" | quote }}}
+            {{- with and .Values.hubble.enabled .Values.hubble.socketPath }}
+            - {name: HUBBLE_SERVER, value: {{ print "unix://" . | quote }}}
+            {{- end }}
             {{- include "causeway.apiServerEnv" . | nindent 12 }}
             {{- include "causeway.items" .Values.extraEnv | nindent 12 }}
-          {{- if .Values.prometheus.enabled }}
-          ports: [{name: metrics, containerPort: {{ .Values.prometheus.port }}}]
-          {{- end }}
+          ports:
+            {{- if .Values.prometheus.enabled }}
+            - {name: metrics, containerPort: {{ .Values.prometheus.port }}}
+            {{- end }}
+            {{- with $hubble.metricsPort }}
+            - {name: hubble-metrics, containerPort: {{ . }}}
+            {{- end }}
           {{- include "causeway.probes" .Values.healthPort | nindent 10 }}
           resources: {{ toJson .Values.resources }}
           {{- include "causeway.agentSecurity" . | nindent 10 }}
@@ -79,6 +88,7 @@ spec:
             - {name: ip-masq-agent, mountPath: /etc/causeway/ip-masq-agent, readOnly: true}
             {{- include "causeway.storeMount" . | nindent 12 }}
             {{- include "causeway.meshMounts" (list . "reader") | nindent 12 }}
+            {{- include "causeway.items" $ofHubble.mounts | nindent 12 }}
             {{- include "causeway.items" .Values.extraVolumeMounts | nindent 12 }}
       volumes:
         - {name: config, configMap: {name: causeway-config}}
@@ -96,4 +106,5 @@ spec:
         - {name: ip-masq-agent, configMap: {name: ip-masq-agent, optional: true}}
         {{- include "causeway.storeVolume" . | nindent 8 }}
         {{- include "causeway.meshVolumes" (list . "reader") | nindent 8 }}
+        {{- include "causeway.items" $ofHubble.volumes | nindent 8 }}
         {{- include "causeway.items" .Values.extraVolumes | nindent 8 }}

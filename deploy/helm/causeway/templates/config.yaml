@@ -93,9 +93,10 @@
   "operator-prometheus-serve-addr" (ternary (print ":" .Values.operator.prometheus.port) "" .Values.operator.prometheus.enabled)
 }}
 {{- range $name, $value := include "causeway.poolOptions" . | fromJson }}{{ $_ := set $options $name $value }}{{ end }}
+{{- range $name, $value := include "causeway.hubbleOptions" . | fromJson }}{{ $_ := set $options $name $value }}{{ end }}
 {{- /* Agents raise an alarm for each of these. */}}
 {{- range include "causeway.missingFeatures" . | fromJson }}
-  {{- if .option }}{{ $_ := set $options (tpl .option $) (ternary "true" .value (eq .option "enable-hubble")) }}{{ end }}
+  {{- if .option }}{{ $_ := set $options (tpl .option $) .value }}{{ end }}
 {{- end }}
 {{- range $name, $value := .Values.extraConfig }}{{ $_ := set $options $name $value }}{{ end }}
 apiVersion: v1

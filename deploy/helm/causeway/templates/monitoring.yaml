@@ -7,7 +7,7 @@ metadata:
   namespace: {{ .namespace | default $.Release.Namespace }}
   labels: {{ dict .label (toString .labelValue) | toJson }}
   annotations: {{ toJson .annotations }}
-data: {{- ($.Files.Glob "files/dashboards/*.json").AsConfig | nindent 2 }}
+data: {{- ($.Files.Glob "files/dashboards/causeway-*.json").AsConfig | nindent 2 }}
 {{- end }}{{ end }}
 {{- with .Values.prometheus.serviceMonitor }}{{ if or .enabled $.Values.operator.prometheus.serviceMonitor.enabled }}
 ---

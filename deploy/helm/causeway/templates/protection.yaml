@@ -13,6 +13,14 @@
 {{- range ternary .Values.etcd.endpoints list (and .Values.etcd.enabled .Values.etcd.ssl) }}
   {{- if hasPrefix "http://" . }}{{ $_ := set $broken "etcd.ssl" (printf "it needs https, so %s is reached WITHOUT TLS" .) }}{{ end }}
 {{- end }}
+{{- with .Values.hubble }}
+  {{- if and .enabled .relay.enabled .relay.tls.server.mtls (not .relay.tls.server.enabled) }}
+    {{- $_ := set $broken "hubble.relay.tls.server.mtls" "it needs hubble.relay.tls.server.enabled, so EVERY pod may read the relay" }}
+  {{- end }}
+  {{- if and (include "causeway.hubble" $ | fromJson).metricsPort .metrics.tls.server.mtls.enabled (not .metrics.tls.enabled) }}
+    {{- $_ := set $broken "hubble.metrics.tls.server.mtls.enabled" "it needs hubble.metrics.tls.enabled, so EVERYBODY may read the metrics" }}
+  {{- end }}
+{{- end }}
 {{- range .Values.waive }}{{ $_ := unset $broken . }}{{ end }}
 {{- if $broken }}
   {{- $lines := list }}

@@ -24,6 +24,12 @@ The store has an authority of its own. That of the mesh is shared with other clu
   {{- $all = append $all (dict "secret" "clustermesh-apiserver-server-cert" "authority" "cilium-ca" "commonName" $name "hosts" $hosts "days" $days) }}
   {{- $all = append $all (dict "secret" "clustermesh-apiserver-remote-cert" "authority" "cilium-ca" "commonName" $user "days" $days) }}
 {{- end }}
+{{- $ofHubble := include "causeway.hubbleIssuer" (first .) | fromJson }}
+{{- if eq $ofHubble.method (last .) }}
+  {{- range include "causeway.hubbleCertificates" (first .) | fromJson }}
+    {{- if not .isGiven }}{{ $all = append $all (merge (pick . "secret" "commonName" "hosts") (omit $ofHubble "method")) }}{{ end }}
+  {{- end }}
+{{- end }}
 {{- toJson $all }}
 {{- end }}
 

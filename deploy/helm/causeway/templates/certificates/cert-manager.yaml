@@ -24,7 +24,9 @@ spec: {ca: {secretName: causeway-store-ca}}
 {{- range include "causeway.certificates" (list . "certmanager") | fromJsonArray }}
 {{- $hosts := include "causeway.hosts" .hosts | fromJson }}
 {{- $issuer := ternary $.Values.clustermesh.apiserver.tls.auto.certManagerIssuerRef (dict "name" .authority) (eq .authority "cilium-ca") }}
-{{- if not $issuer }}{{ fail "the method certmanager needs clustermesh.apiserver.tls.auto.certManagerIssuerRef" }}{{ end }}
+{{- $value := "clustermesh.apiserver.tls.auto.certManagerIssuerRef" }}
+{{- if hasKey . "issuer" }}{{ $issuer = .issuer }}{{ $value = "hubble.tls.auto.certManagerIssuerRef" }}{{ end }}
+{{- if not $issuer }}{{ fail (print "the method certmanager needs " $value) }}{{ end }}
 ---
 apiVersion: cert-manager.io/v1
 kind: Certificate
@@ -38,6 +40,9 @@ spec:
   duration: {{ mul . 24 }}h
   {{- end }}
   usages: [digital signature, {{ if .hosts }}server{{ else }}client{{ end }} auth]
-  privateKey: {algorithm: ECDSA}
+  privateKey: {{ .privateKey | default (dict "algorithm" "ECDSA") | toJson }}
+  {{- with .subject }}
+  subject: {{ toJson . }}
+  {{- end }}
   issuerRef: {{ toJson $issuer }}
 {{- end }}

@@ -3,7 +3,9 @@
 {{- $days := 3650 }}
 {{- $authorities := dict }}
 {{- $ours := list }}
-{{- if .Values.tls.ca.cert }}
+{{- /* With certificates for Hubble in the values, and no mesh, the authority has nothing to sign. */}}
+{{- $isOnlyTrusted := not (or .Values.tls.ca.key .Values.hubble.tls.auto.enabled (include "causeway.isMeshed" .)) }}
+{{- if and .Values.tls.ca.cert (not $isOnlyTrusted) }}
   {{- $_ := set $authorities "cilium-ca" (buildCustomCert .Values.tls.ca.cert (required "tls.ca.cert needs tls.ca.key" .Values.tls.ca.key)) }}
   {{- $ours = list "cilium-ca" }}
 {{- end }}
@@ -12,6 +14,9 @@
   {{- $secret := lookup "v1" "Secret" $.Release.Namespace .authority }}
   {{- if $secret }}
     {{- $_ := set $authorities .authority (buildCustomCert (get $secret.data "ca.crt") (get $secret.data "ca.key")) }}
+  {{- else if eq .authority "causeway-hubble-ca" }}
+    {{- /* Most renderings make this one, and an RSA key takes as long as all the rest. */}}
+    {{- $_ := set $authorities .authority (genCAWithKey .authority $days (genPrivateKey "ecdsa")) }}
   {{- else }}
     {{- $_ := set $authorities .authority (genCA .authority $days) }}
   {{- end }}

@@ -38,16 +38,24 @@ metadata: {{- include "causeway.metadata" (list . (print "causeway-certificates-
 spec:
   template:
     spec: {{- $pod | nindent 6 }}
+{{- $schedules := dict "causeway-certificates" .Values.clustermesh.apiserver.tls.auto.schedule }}
+{{- if eq (include "causeway.hubbleIssuer" . | fromJson).method "cronJob" }}
+  {{- with .Values.hubble.tls.auto.schedule }}
+    {{- if not (has . (values $schedules)) }}{{ $_ := set $schedules "hubble-generate-certs" . }}{{ end }}
+  {{- end }}
+{{- end }}
+{{- range $name, $schedule := $schedules }}
 ---
 # It renews the certificates of which half the validity has passed.
 apiVersion: batch/v1
 kind: CronJob
-metadata: {{- include "causeway.metadata" (list . "causeway-certificates") | nindent 2 }}
+metadata: {{- include "causeway.metadata" (list $ $name) | nindent 2 }}
 spec:
-  schedule: {{ quote .Values.clustermesh.apiserver.tls.auto.schedule }}
+  schedule: {{ quote $schedule }}
   concurrencyPolicy: Forbid
   jobTemplate:
     spec:
       template:
         spec: {{- $pod | nindent 10 }}
+{{- end }}
 {{- end }}
