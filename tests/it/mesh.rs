@@ -14,7 +14,8 @@ const IDLE: Duration = Duration::from_secs(3);
 fn every_proof_of_the_demo_holds() {
     let Some(_machine) = crate::lock_machine("mesh") else { return };
     let folder = tempfile::tempdir().unwrap();
-    let mut demo = crate::demo(folder.path()).expect("the mesh comes up");
+    let plan = testbed::Plan { hubble: true, ..crate::plan(folder.path(), 2) };
+    let mut demo = crate::demo_of(plan, folder.path()).expect("the mesh comes up");
     for proof in &PROOFS {
         match (proof.prove)(&mut demo) {
             Ok(observed) => println!("{}: {observed}", proof.promise),

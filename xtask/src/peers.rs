@@ -36,7 +36,7 @@ const PEERS: [Peer; 8] = [
 ];
 
 /// Peers that take too long to build for every test run.
-const SLOW: [Peer; 6] = [
+const SLOW: [Peer; 8] = [
     Peer { name: "kube-apiserver", module: "kube-apiserver", package: "./server" },
     Peer { name: "kube-client", module: "kube-apiserver", package: "./client" },
     Peer {
@@ -44,6 +44,8 @@ const SLOW: [Peer; 6] = [
         module: "cilium-apiserver",
         package: "github.com/cilium/cilium/clustermesh-apiserver",
     },
+    Peer { name: "hubble", module: "cilium-apiserver", package: "github.com/cilium/cilium/hubble" },
+    Peer { name: "hubble-relay", module: "cilium-apiserver", package: "github.com/cilium/cilium/hubble-relay" },
     Peer { name: "interop-mcs", module: "cilium-apiserver", package: "./mcs" },
     Peer {
         name: "clustermesh-apiserver-1.19",

@@ -156,7 +156,7 @@ pub(crate) fn files(dir: &Path) -> Result<Vec<PathBuf>> {
             let path = entry?.path();
             let name = path.file_name().unwrap_or_default();
             if path.is_dir() {
-                if name != "target" && name != ".git" {
+                if name != "target" && name != ".git" && name != "node_modules" {
                     pending.push(path);
                 }
             } else {

@@ -1,4 +1,8 @@
-// Package tools pins Cilium's clustermesh-apiserver, which is built as it is.
+// Package tools pins Cilium's clustermesh-apiserver, hubble and hubble-relay, which are built as they are.
 package tools
 
-import _ "github.com/cilium/cilium/clustermesh-apiserver/cmd"
+import (
+	_ "github.com/cilium/cilium/clustermesh-apiserver/cmd"
+	_ "github.com/cilium/cilium/hubble-relay/cmd"
+	_ "github.com/cilium/cilium/hubble/cmd"
+)

@@ -127,8 +127,8 @@ pub fn run(options: &Options) -> Result<bool> {
             "etcdctl is not installed: our own client reads the stores in its place (Debian: apt-get install etcd-client)",
         );
     }
-    let plan =
-        Plan { store: options.store, api_servers: options.clusters > 2, ..Plan::new(&run_id, &dir, options.clusters) };
+    let plan = Plan::new(&run_id, &dir, options.clusters);
+    let plan = Plan { store: options.store, api_servers: options.clusters > 2, hubble: true, ..plan };
     let mut demo = Demo::start(plan, Binaries::beside_us()?, &ledger, &mut print)?;
     assert!(!options.panic, "asked to fail by --panic");
     let mut held = proofs::run(&mut demo, &options.only, &mut print);

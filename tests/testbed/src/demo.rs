@@ -20,6 +20,7 @@ pub mod dns;
 pub mod dump;
 pub mod explain;
 pub mod global_service;
+pub mod hubble;
 pub mod latency;
 pub mod outage;
 pub mod policy;

@@ -2,6 +2,7 @@
 
 mod api_servers;
 pub(crate) mod describe;
+mod hubble;
 mod pods;
 mod processes;
 
@@ -50,6 +51,9 @@ pub struct Parts {
     pub operators: BTreeMap<String, Process>,
     /// Each node's agent.
     pub agents: BTreeMap<String, Process>,
+    /// Hubble's relay, if the plan has Hubble.
+    #[serde(default)]
+    pub relay: Option<Process>,
     /// Pods by name.
     pub pods: BTreeMap<String, Pod>,
     /// Servers that are processes, by the name of their pod.
@@ -73,6 +77,7 @@ impl Parts {
             mirrors: BTreeMap::new(),
             operators: BTreeMap::new(),
             agents: BTreeMap::new(),
+            relay: None,
             pods: BTreeMap::new(),
             servers: BTreeMap::new(),
             stand_ins: BTreeMap::new(),
@@ -120,6 +125,9 @@ impl Mesh {
             progress("an API server and a mirror for each cluster, with TLS, and a user for each of the others");
         }
         mesh.write_mesh_files()?;
+        if mesh.plan.hubble {
+            mesh.issue_hubble_certificates()?;
+        }
         // A cluster without nodes is a store: whoever writes it is the cluster.
         for cluster in mesh.plan.clusters.clone().into_iter().filter(|cluster| !cluster.nodes.is_empty()) {
             mesh.start_operator(&cluster)?;
@@ -132,6 +140,10 @@ impl Mesh {
                 mesh.wait_ready(node)?;
             }
             progress(&format!("{}: operator and {} agents ready", cluster.name, cluster.nodes.len()));
+        }
+        if mesh.plan.hubble {
+            mesh.start_relay()?;
+            progress(&format!("Hubble's relay on {} asks all nodes by mutual TLS", mesh.relay_node().name));
         }
         Ok(mesh)
     }

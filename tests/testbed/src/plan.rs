@@ -26,6 +26,9 @@ pub struct Plan {
     /// Whether agents and operators read objects from a Kubernetes API server instead of manifests.
     #[serde(default)]
     pub kubernetes: bool,
+    /// Whether agents record flows, and a relay serves those of all clusters.
+    #[serde(default)]
+    pub hubble: bool,
     /// What every agent is told besides.
     pub agent_flags: Vec<String>,
     /// What every operator is told besides.
@@ -114,6 +117,7 @@ impl Plan {
             store,
             api_servers: false,
             kubernetes: false,
+            hubble: false,
             underlay: format!("cw{run_id}-net"),
             clusters,
             dir,

@@ -27,8 +27,11 @@ run {run_id} goes on; {} describes it. Enter node east-1 and try:
   {binary} status
   {binary} endpoint list
   {binary} monitor
+  {binary} hubble observe --follow
   {binary} bpf ipcache list --bpf-root {}
   nsenter --net=/run/netns/cw{run_id}-p-client-a curl -s http://{echo}:8080 --http0.9
+Hubble's page is at http://127.0.0.1:12000 on that node. This brings it to the same address of this machine:
+  sudo socat TCP-LISTEN:12000,bind=127.0.0.1,fork,reuseaddr EXEC:'nsenter --net=/run/netns/{netns} nc 127.0.0.1 12000'
 break it, and see what still holds:
   {binary} chaos list
   sudo {binary} chaos run agent-killed --demo-dir {dir}

@@ -42,11 +42,15 @@ impl Administrator {
 
     /// Runs `causeway`. Arguments are separated by blanks.
     pub fn causeway(&self, arguments: &str) -> Result<String> {
+        self.run(&Binaries::beside_us()?.causeway.display().to_string(), arguments)
+    }
+
+    /// Runs any program so.
+    pub(super) fn run(&self, path: &str, arguments: &str) -> Result<String> {
         let (kubeconfig, home) = (format!("KUBECONFIG={}", self.kubeconfig), format!("HOME={}", self.home));
         let helm = format!("HELM_BIN={}", program("helm")?);
-        let causeway = Binaries::beside_us()?.causeway.display().to_string();
         // Without the caller's environment, which may name a proxy.
-        let words = ["env", "-i", &kubeconfig, &home, &helm, &causeway].into_iter().chain(arguments.split_whitespace());
+        let words = ["env", "-i", &kubeconfig, &home, &helm, path].into_iter().chain(arguments.split_whitespace());
         process::run(&self.netns, &words.collect::<Vec<_>>())
     }
 

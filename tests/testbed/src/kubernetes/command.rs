@@ -100,6 +100,13 @@ fn run_steps(mut stage: Stage, steps: &[Step], options: &Options, print: impl Fn
         print_line(&format!(
             "  sudo nsenter --net=/run/netns/{netns} causeway clustermesh status --kubeconfig={file} --context=east"
         ));
+        print_line(&format!(
+            "  sudo nsenter --net=/run/netns/{netns} causeway hubble observe --follow --kubeconfig={file} --context=east"
+        ));
+        print_line("\nHubble's page, at http://127.0.0.1:12000 in that network namespace:");
+        print_line(&format!(
+            "  sudo nsenter --net=/run/netns/{netns} {kubectl} --kubeconfig={file} -n kube-system port-forward service/hubble-ui 12000:80"
+        ));
         print_line("\nremove both with: cargo xtask demo --kubernetes --down");
     }
     Ok(())

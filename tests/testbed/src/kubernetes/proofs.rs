@@ -4,6 +4,7 @@ mod chaining;
 mod cilium;
 mod clustermesh;
 mod diagnostics;
+mod hubble;
 mod outside;
 
 use std::collections::BTreeSet;
@@ -19,18 +20,20 @@ use crate::{Pod, wait_until};
 /// A name, and a function that returns what it saw.
 pub(super) type Step = (&'static str, fn(&mut Stage) -> Result<String>);
 
-pub(super) const PROOFS: [Step; 17] = [
+pub(super) const PROOFS: [Step; 19] = [
     ("nodes", nodes),
     ("clustermesh", clustermesh::meet),
     ("pods", pods),
     ("services", services),
     ("without-kube-proxy", outside::without_kube_proxy),
     ("policy", policy),
+    ("hubble", hubble::shows_both_clusters),
     ("doctor", diagnostics::doctor),
     ("connectivity", diagnostics::connectivity),
     ("stock-cilium", cilium::joins),
     ("store-access", store_access),
     ("certificates", clustermesh::rotate),
+    ("hubble-after-rotation", hubble::outlives_a_rotation),
     ("disconnect", clustermesh::part_and_meet_again),
     ("host-port", chaining::host_port),
     ("bandwidth", chaining::bandwidth),

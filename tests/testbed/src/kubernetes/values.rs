@@ -9,6 +9,7 @@
 //! | the other cluster | mirrored | read by each agent |
 //! | kube-proxy | missing | replaced |
 //! | egress gateways | off | on |
+//! | Hubble | with relay, page and metrics | with relay, exporter, and certificates by the CronJob |
 
 use std::fs;
 
@@ -26,6 +27,10 @@ pub(super) fn east(east: &Cluster) -> Value {
     values["cni"]["chainingMode"] = "portmap".into();
     values["clustermesh"]["apiserver"]["tls"] = json!({"auto": {"method": "helm"}});
     values["prometheus"]["enabled"] = true.into();
+    values["hubble"] = json!({
+        "allowClusters": ["west"], "relay": {"enabled": true}, "ui": {"enabled": true},
+        "metrics": {"enabled": ["dns:query;ignoreAAAA", "drop:labelsContext=source_namespace,source_workload", "httpV2"]},
+    });
     values
 }
 
@@ -37,6 +42,10 @@ pub(super) fn west(west: &Cluster, ledger: &mut Ledger) -> Result<Value> {
     values["egressGateway"]["enabled"] = true.into();
     values["etcd"] = json!({"enabled": true, "ssl": true, "endpoints": [start_etcd(west, ledger)?]});
     values["clustermesh"]["apiserver"]["tls"] = json!({"authMode": "cluster"});
+    values["hubble"] = json!({
+        "allowClusters": ["east"], "relay": {"enabled": true}, "tls": {"auto": {"method": "cronJob"}},
+        "export": {"static": {"enabled": true, "filePath": "stdout", "allowList": [r#"{"verdict":["DROPPED"]}"#]}},
+    });
     Ok(values)
 }
 

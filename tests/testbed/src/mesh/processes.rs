@@ -55,6 +55,9 @@ impl Mesh {
         if !self.plan.agent_flags.iter().any(|flag| flag.starts_with("--ipam=")) {
             words.extend([format!("--ipv4-range={}", node.range4), format!("--ipv6-range={}", node.range6)]);
         }
+        if self.plan.hubble {
+            words.extend(self.hubble_flags(cluster));
+        }
         words.extend(self.plan.agent_flags.iter().cloned());
         let name = format!("agent of {}", node.name);
         let process = self.spawn(&name, &node.netns, &node.log, &words)?;
