@@ -6,7 +6,7 @@ use serde_json::json;
 use crate::fake::Server;
 
 #[tokio::test(flavor = "multi_thread")]
-#[ignore = "needs --long: it needs Chromium, and takes a minute"]
+#[ignore = "needs --long: it needs Chromium, and takes two minutes"]
 async fn the_page_works_in_chromium() {
     let server = Server::start("/hubble", Hosts::Loopback, &json!({})).await;
     let mut npm = tokio::process::Command::new("npm");

@@ -87,7 +87,8 @@ export function ArrowDetails({ arrow, live, filters }: Context & { arrow: Arrow 
           <p class="faint">
             {(from.isFolded || to.isFolded) &&
               `${live.services.get(link.from)?.name} → ${live.services.get(link.to)?.name}: `}
-            {counted(link.count, "flow")}, the last {span((now - link.last) / 1000)} ago
+            {counted(link.count, "flow")}, the last{" "}
+            {now - link.last < 2000 ? "just now" : `${span((now - link.last) / 1000)} ago`}
           </p>
           {inForce.has(link) ? (
             <Decision

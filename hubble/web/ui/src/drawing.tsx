@@ -1,7 +1,7 @@
 // How one card and one arrow look.
 // biome-ignore-all lint/a11y/useSemanticElements: SVG has no button element.
 
-import type { Service } from "./api";
+import { isDenied, type Service } from "./api";
 import { type Arrow, type Card, place } from "./graph";
 import { CARD, type Point } from "./shapes";
 import { counted, cut, signOf } from "./words";
@@ -14,6 +14,9 @@ const KINDS: Record<Service["kind"], string> = {
   world: "outside",
 };
 
+/** A triangle with an exclamation mark, in the lower right corner of a card. */
+const WARNING = `M${CARD.width - 15},26l8,14h-16zm-1,5v5h2v-5zm0,6v2h2v-2z`;
+
 export function kindOf(card: Card): string {
   const kind = card.services[0]?.kind ?? "pods";
   if (card.isFolded) return counted(card.services.length, kind === "dns" ? "name" : "service");
@@ -24,14 +27,15 @@ interface CardProps {
   card: Card;
   at: Point | undefined;
   look: string;
+  hasText: boolean;
   isStop: boolean;
   select(): void;
   focus(): void;
   move(event: KeyboardEvent): void;
 }
 
-export function CardShape({ card, at, look, isStop, select, focus, move }: CardProps) {
-  const title = [card.name, place(card), card.hasDenials && "has denied flows"].filter(Boolean).join(", ");
+export function CardShape({ card, at, look, hasText, isStop, select, focus, move }: CardProps) {
+  const title = [card.name, place(card), isDenied(card.verdict) && "has denied flows"].filter(Boolean).join(", ");
   return (
     <g
       id={`card ${card.id}`}
@@ -50,17 +54,17 @@ export function CardShape({ card, at, look, isStop, select, focus, move }: CardP
       <title>{title}</title>
       <rect {...CARD} rx={8} />
       <circle cx={16} cy={23} r={5} />
-      <text x={30} y={20} class="name">
-        {cut(card.name, 17)}
-      </text>
-      <text x={30} y={36}>
-        {cut(kindOf(card), 18)}
-      </text>
-      {card.hasDenials && (
-        <text x={CARD.width - 16} y={37} class="denials">
-          ✕
-        </text>
+      {hasText && (
+        <>
+          <text x={30} y={20} class="name">
+            {cut(card.name, 17)}
+          </text>
+          <text x={30} y={36}>
+            {cut(kindOf(card), 18)}
+          </text>
+        </>
       )}
+      {isDenied(card.verdict) && <path class={`warning ${card.verdict}`} d={WARNING} />}
     </g>
   );
 }

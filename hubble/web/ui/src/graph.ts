@@ -3,7 +3,7 @@
 import type { Link, Service, Verdict } from "./api";
 
 /** More cards than this cannot be read on one screen. */
-const MAX_UNFOLDED = 60;
+const MAX_UNFOLDED = 40;
 /** A port counts as open again when packets have passed for this long after its last drop. */
 const HEALED_MS = 10_000;
 /** An arrow fades after this time without a flow. */
@@ -19,8 +19,8 @@ export interface Card {
   island: string;
   isFolded: boolean;
   services: Service[];
-  /** Whether an arrow from or to it is denied. */
-  hasDenials: boolean;
+  /** The worst of the arrows from and to it. */
+  verdict: Verdict;
 }
 
 export interface Arrow {
@@ -62,7 +62,16 @@ export function graphOf(
     const own = kind === "world" ? service.id : service.filter;
     const id = JSON.stringify(isFolded ? [cluster, namespace] : [cluster, namespace, kind, own]);
     const [name, island] = isFolded ? [namespace || "DNS names", cluster] : [service.name, namespace && place(service)];
-    const card = cards.get(id) ?? { id, name, cluster, namespace, island, isFolded, services: [], hasDenials: false };
+    const card: Card = cards.get(id) ?? {
+      id,
+      name,
+      cluster,
+      namespace,
+      island,
+      isFolded,
+      services: [],
+      verdict: "forwarded",
+    };
     card.services.push(service);
     cards.set(id, card);
     cardOf.set(service.id, card);
@@ -82,6 +91,7 @@ export function graphOf(
 
 /** The sender's node forwards what the receiver's node drops, so the latest flow alone does not tell. */
 export function current(links: Link[]): Link[] {
+  if (links.length === 1) return links;
   const latest = new Map<string, Link>();
   const weight = (link: Link) => link.last + (link.verdict === "forwarded" ? 0 : HEALED_MS);
   for (const link of links) {
@@ -99,5 +109,7 @@ function judge(arrow: Arrow, now: number) {
   arrow.ports = [...new Set(links.filter((link) => link.verdict === arrow.verdict).map((link) => link.port))];
   arrow.isMixed = arrow.verdict !== "forwarded" && has("forwarded");
   arrow.isIdle = links.every((link) => now - link.last > IDLE_MS);
-  if (arrow.verdict !== "forwarded") arrow.from.hasDenials = arrow.to.hasDenials = true;
+  for (const card of [arrow.from, arrow.to]) {
+    if (card.verdict === "forwarded" || arrow.verdict === "dropped") card.verdict = arrow.verdict;
+  }
 }

@@ -1,17 +1,19 @@
 // The service map. It is one stop of the Tab key; arrow keys go from card to card, and a card's panel lists its arrows.
 
-import { useState } from "preact/hooks";
+import { useLayoutEffect, useRef, useState } from "preact/hooks";
 import { ArrowHeads, ArrowShape, CardShape } from "./drawing";
 import type { Filters } from "./filters";
 import type { Graph } from "./graph";
 import type { Selection } from "./panel";
 import { usePlacement } from "./placement";
-import type { Placement } from "./shapes";
+import { type Box, CARD, type Placement } from "./shapes";
 import { Viewport } from "./viewport";
 import { counted, cut, number } from "./words";
 
 /** More arrows than this hide each other. */
 const MAX_DRAWN = 150;
+/** Below this scale no name can be read, and text is what makes drawing slow. */
+const LEAST_FOR_TEXT = 0.4;
 const DIRECTIONS: Record<string, [number, number]> = {
   ArrowLeft: [-1, 0],
   ArrowRight: [1, 0],
@@ -31,6 +33,12 @@ interface Props {
 export function ServiceMap({ graph, filters, clusters, selection, select }: Props) {
   const placement = usePlacement(graph);
   const [focused, setFocused] = useState("");
+  // The next card may be out of sight, and is then drawn only because it gets the focus.
+  const wanted = useRef("");
+  useLayoutEffect(() => {
+    if (wanted.current) document.getElementById(`card ${wanted.current}`)?.focus();
+    wanted.current = "";
+  });
   const cards = [...graph.cards.values()].filter((card) => placement?.cards.has(card.id));
   if (!placement || cards.length === 0) return null;
 
@@ -49,49 +57,69 @@ export function ServiceMap({ graph, filters, clusters, selection, select }: Prop
     if (!direction || event.altKey) return;
     event.preventDefault();
     const next = neighbour(placement, from, direction);
-    if (next) document.getElementById(`card ${next}`)?.focus();
+    if (!next) return;
+    wanted.current = next;
+    setFocused(next);
+  };
+  const isIn = (visible: Box, card: string) => {
+    const { x, y } = placement.cards.get(card) ?? visible;
+    const [right, bottom] = [visible.x + visible.width, visible.y + visible.height];
+    return x + CARD.width > visible.x && x < right && y + CARD.height > visible.y && y < bottom;
   };
 
   return (
     <>
       <Viewport width={placement.width} height={placement.height}>
-        <ArrowHeads />
-        {[...placement.islands].map(
-          ([name, box]) =>
-            islands.has(name) && (
-              <g key={name} class={`island ${colour(islands.get(name) ?? "")}`}>
-                <rect {...box} rx={10} />
-                <text x={box.x + 10} y={box.y + 16}>
-                  {cut(name, Math.floor(box.width / 7.5))}
-                </text>
-              </g>
-            ),
+        {(visible, scale) => (
+          <>
+            <ArrowHeads />
+            {[...placement.islands].map(
+              ([name, box]) =>
+                islands.has(name) && (
+                  <g key={name} class={`island ${colour(islands.get(name) ?? "")}`}>
+                    <rect {...box} rx={10} />
+                    <text x={box.x + 10} y={box.y + 16}>
+                      {cut(name, Math.floor(box.width / 7.5))}
+                    </text>
+                  </g>
+                ),
+            )}
+            <g class={`${placement.isGrid ? "grid" : ""} ${near.size > 0 ? "dimmed" : ""}`}>
+              {drawn.map((arrow) => (
+                <ArrowShape
+                  key={arrow.id}
+                  arrow={arrow}
+                  route={placement.arrows.get(arrow.id)}
+                  isNear={near.has(arrow)}
+                  select={() => select({ kind: "arrow", id: arrow.id })}
+                />
+              ))}
+            </g>
+            <g>
+              {cards
+                .filter(({ id }) => id === stop || isIn(visible, id))
+                .map((card) => (
+                  <CardShape
+                    key={card.id}
+                    card={card}
+                    at={placement.cards.get(card.id)}
+                    look={`${colour(card.cluster)} ${card.id === chosen ? "chosen" : ""}`}
+                    hasText={scale >= LEAST_FOR_TEXT}
+                    isStop={card.id === stop}
+                    select={() => select({ kind: "card", id: card.id })}
+                    focus={() => setFocused(card.id)}
+                    move={(event) => move(event, card.id)}
+                  />
+                ))}
+            </g>
+            {placement.isGrid &&
+              drawn
+                .filter((arrow) => near.has(arrow))
+                .map((arrow) => (
+                  <path key={arrow.id} class={`over ${arrow.verdict}`} d={placement.arrows.get(arrow.id)?.path} />
+                ))}
+          </>
         )}
-        <g>
-          {drawn.map((arrow) => (
-            <ArrowShape
-              key={arrow.id}
-              arrow={arrow}
-              route={placement.arrows.get(arrow.id)}
-              isNear={near.has(arrow)}
-              select={() => select({ kind: "arrow", id: arrow.id })}
-            />
-          ))}
-        </g>
-        <g>
-          {cards.map((card) => (
-            <CardShape
-              key={card.id}
-              card={card}
-              at={placement.cards.get(card.id)}
-              look={`${colour(card.cluster)} ${card.id === chosen ? "chosen" : ""}`}
-              isStop={card.id === stop}
-              select={() => select({ kind: "card", id: card.id })}
-              focus={() => setFocused(card.id)}
-              move={(event) => move(event, card.id)}
-            />
-          ))}
-        </g>
       </Viewport>
       <p class="legend">
         <span class="key forwarded">forwarded</span>

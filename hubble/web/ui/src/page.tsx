@@ -36,7 +36,7 @@ function Page() {
       <header class="top">
         <img src="icon.svg" alt="" />
         <h1>
-          Hubble <span class="faint">Causeway</span>
+          Hubble <span class="faint wide">Causeway</span>
         </h1>
         <nav>
           <button type="button" aria-current={!isHealth} onClick={() => filters.set({ view: "" })}>
@@ -48,7 +48,10 @@ function Page() {
         </nav>
         <ThemeButton />
       </header>
-      {isHealth ? <Health health={health} /> : <Traffic filters={filters} live={live} clusters={health.value} />}
+      <div class={isHealth ? "view hidden" : "view"}>
+        <Traffic filters={filters} live={live} clusters={health.value} />
+      </div>
+      {isHealth && <Health health={health} />}
     </>
   );
 }
@@ -56,10 +59,11 @@ function Page() {
 function Traffic({ filters, live, clusters }: { filters: Filters; live: Live; clusters: Cluster[] | undefined }) {
   const [selection, select] = useState<Selection>();
   const choose = useCallback((row: NumberedRow) => select({ kind: "flow", row }), []);
+  const isUnfolded = filters.one("unfold") !== "";
   const graph = useMemo(() => {
-    const [open, isUnfolded] = [filters.all("namespace"), filters.one("unfold") !== ""];
+    const open = new URLSearchParams(live.query).getAll("namespace");
     return graphOf(live.services, live.links, live.frame?.now ?? 0, (name) => isUnfolded || open.includes(name));
-  }, [live, filters]);
+  }, [live, isUnfolded]);
   const missing = gaps(clusters ?? [], live, filters.all("cluster"));
   const isEmpty = graph.cards.size === 0;
   const notices = [

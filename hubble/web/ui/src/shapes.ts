@@ -14,8 +14,9 @@ export interface Sketch {
 export interface Placement {
   width: number;
   height: number;
+  /** In a grid arrows have no labels, and pass behind cards. */
+  isGrid: boolean;
   cards: Map<string, Point>;
   islands: Map<string, Box>;
-  /** An arrow from a card to itself has no place. */
   arrows: Map<string, { path: string; label?: Point }>;
 }

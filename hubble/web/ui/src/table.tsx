@@ -6,6 +6,9 @@ import { place } from "./graph";
 import { type Live, type NumberedRow, ROWS } from "./live";
 import { Badge, clock, counted, number } from "./words";
 
+/** The least height of a row in pixels, and the rows that are drawn beyond those in sight. */
+const [ROW_HEIGHT, SPARE_ROWS] = [27, 5];
+
 interface Props {
   live: Live;
   chosen: NumberedRow | undefined;
@@ -16,6 +19,9 @@ export function FlowTable({ live, chosen, choose }: Props) {
   const [isPaused, setPaused] = useState(false);
   const [hasPointer, setPointer] = useState(false);
   const [focused, setFocused] = useState<number>();
+  // Most rows are replaced before anybody scrolls to them, so they are drawn only then. At most half the window is ours.
+  const [scrolled, setScrolled] = useState(0);
+  const count = scrolled + Math.ceil(innerHeight / 2 / ROW_HEIGHT) + SPARE_ROWS;
   const shown = useRef(live);
   const isHeld = isPaused || hasPointer || focused !== undefined;
   if (!isHeld || shown.current.query !== live.query || shown.current.rows.length === 0) shown.current = live;
@@ -24,7 +30,7 @@ export function FlowTable({ live, chosen, choose }: Props) {
 
   const body = useMemo(
     () =>
-      rows.map((row) => (
+      rows.slice(0, count).map((row) => (
         <tr
           key={row.key}
           class={row.key === chosen?.key ? "chosen" : undefined}
@@ -49,12 +55,15 @@ export function FlowTable({ live, chosen, choose }: Props) {
             <Badge verdict={row.verdict} />
           </td>
           <td>
-            {row.policies.length > 0 && `${row.policies.map((policy) => policy.split(" ").at(-1)).join(", ")} `}
-            <span class="faint">{row.reason || row.summary}</span>
+            {row.policies.length > 0 && `${row.policies.map((policy) => policy.split(" ").at(-1)).join(", ")}`}
+            <span class="faint">
+              {row.policies.length > 0 && (row.reason || row.summary) && " · "}
+              {row.reason || row.summary}
+            </span>
           </td>
         </tr>
       )),
-    [rows, chosen, stop, choose],
+    [rows, count, chosen, stop, choose],
   );
 
   const { flows = 0, lost = 0 } = live.frame ?? {};
@@ -64,14 +73,19 @@ export function FlowTable({ live, chosen, choose }: Props) {
         <h2>Flows</h2>
         <span class="faint" id="rate">
           {number(flows)} seen{live.perSecond > 0 && `, ${number(live.perSecond)} a second`}
-          {flows > ROWS && `; the latest ${ROWS} that passed and ${ROWS} that were denied are listed`}
+          {flows > ROWS && (
+            <span class="wide">
+              {" "}
+              · the latest {ROWS} that passed and {ROWS} that were denied
+            </span>
+          )}
         </span>
         {lost > 0 && <span class="audit">{counted(lost, "event")} lost by nodes</span>}
         <button type="button" aria-pressed={isPaused} onClick={() => setPaused(!isPaused)}>
           {isPaused ? "Resume" : isHeld ? "Held" : "Pause"}
         </button>
       </header>
-      <div class="scroller">
+      <div class="scroller" onScroll={(event) => setScrolled(Math.floor(event.currentTarget.scrollTop / ROW_HEIGHT))}>
         <table onPointerEnter={() => setPointer(true)} onPointerLeave={() => setPointer(false)}>
           <thead>
             <tr>
@@ -82,6 +96,7 @@ export function FlowTable({ live, chosen, choose }: Props) {
           </thead>
           <tbody>{body}</tbody>
         </table>
+        <div style={{ height: `${Math.max(0, rows.length - count) * ROW_HEIGHT}px` }} />
       </div>
     </section>
   );

@@ -22,7 +22,8 @@ export function ThemeButton() {
   const isDark = theme ? theme === "dark" : matchMedia("(prefers-color-scheme: dark)").matches;
   return (
     <button type="button" onClick={() => setTheme(stored(isDark ? "light" : "dark"))}>
-      {isDark ? "Light" : "Dark"} theme
+      {isDark ? "Light" : "Dark"}
+      <span class="wide"> theme</span>
     </button>
   );
 }
