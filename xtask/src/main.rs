@@ -23,6 +23,7 @@ mod repo;
 mod setup;
 mod test;
 mod tidy;
+mod web;
 
 /// Set-up, eBPF build, demo, test, bench, tidy.
 #[derive(Parser)]
@@ -38,6 +39,8 @@ enum Command {
     Setup,
     /// Build the eBPF programs into ebpf/objects/, which is committed
     Ebpf,
+    /// Build Hubble's web page into hubble/web/built/, which is committed
+    Web,
     /// Two clusters of two nodes each on this machine, meshed; prints what it proves
     Demo(demo::Args),
     /// All set-up, then every test
@@ -62,6 +65,7 @@ fn main() -> ExitCode {
     let result = match Args::parse().command {
         Command::Setup => setup::run(Purpose::Test),
         Command::Ebpf => setup::build_ebpf(),
+        Command::Web => web::build(),
         Command::Demo(args) => demo::run(&args),
         Command::Test(args) => test::run(&args),
         Command::Bench(args) => bench::run(&args),

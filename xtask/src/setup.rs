@@ -11,9 +11,11 @@ use anyhow::{Context, Result, bail};
 use crate::{ebpf, repo};
 
 mod kernels;
+mod node;
 mod packages;
 
 pub(crate) use kernels::fetch as fetch_kernels;
+pub(crate) use node::{NO_NODE, find as node};
 pub(crate) use packages::{Purpose, install};
 
 /// The version of bpf-linker. Its LLVM must be the one that the eBPF compiler uses.

@@ -16,7 +16,7 @@ pub(crate) use self::sandbox::sandboxed;
 use self::times::Times;
 use self::totals::Totals;
 use crate::peers::{self, Peers};
-use crate::{kubernetes, repo, setup, tidy};
+use crate::{kubernetes, repo, setup, tidy, web};
 
 /// Which tests run.
 #[derive(clap::Args)]
@@ -83,7 +83,11 @@ pub(crate) fn run(args: &Args) -> Result<()> {
         variables.push(("CAUSEWAY_TEST_KERNELS", setup::fetch_kernels()?.into()));
     }
     let choice = jobs::Choice { filter: args.filter.as_deref(), is_long: args.long, is_sandboxed: !quick, variables };
-    let totals = run_jobs(choice.jobs(&binaries)?, args.jobs, times)?;
+    let mut jobs = choice.jobs(&binaries)?;
+    if let Some(job) = jobs.iter_mut().find(|job| job.name == jobs::BROWSER) {
+        job.command.env("PATH", web::install_browser()?);
+    }
+    let totals = run_jobs(jobs, args.jobs, times)?;
     // Tests that need Go may be skipped where Go is missing. In CI, missing Go has already ended this run.
     totals.check(|skip| quick || (peers == Peers::NoGo && skip.ends_with("with Go)")))
 }

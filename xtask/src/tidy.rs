@@ -5,7 +5,7 @@ use std::process::Command;
 
 use anyhow::{Result, bail};
 
-use crate::{codegen, ebpf, metadata, repo};
+use crate::{codegen, ebpf, metadata, repo, web};
 
 mod clock;
 mod deny;
@@ -43,6 +43,7 @@ pub(crate) fn run_without_clippy() -> Result<()> {
             "ebpf/objects: built of other sources than ebpf/ has: run cargo xtask ebpf, and commit both".to_owned(),
         );
     }
+    complaints.extend(web::check()?);
     complaints.extend(deny::check(root, &metadata)?);
     complaints.extend(style::check_formatting(&root.join("Cargo.toml"), true));
     complaints.extend(style::check_formatting(&root.join("ebpf/programs/Cargo.toml"), false));

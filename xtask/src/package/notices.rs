@@ -6,7 +6,7 @@ use std::path::{Path, PathBuf};
 
 use anyhow::{Context, Result};
 
-use crate::{metadata, repo};
+use crate::{metadata, repo, web};
 
 /// Where packages and images have the licences.
 const FOLDER: &str = "usr/share/doc/causeway";
@@ -39,6 +39,7 @@ fn third_party() -> Result<String> {
     let linked: BTreeSet<&str> = tree.lines().map(|line| line.trim_end_matches(" (*)")).collect();
     let mut notices = "Causeway contains Rust's standard library (MIT OR Apache-2.0) and these crates:\n\n".to_owned();
     let mut files: Vec<(String, PathBuf)> = SYSTEM.map(|(name, file)| (name.to_owned(), file.into())).into();
+    files.push(("Hubble's web page".to_owned(), repo::root().join(web::FOLDER).join("built/licences.txt")));
     for package in metadata::read()?["packages"].as_array().into_iter().flatten() {
         let text = |field: &str| package[field].as_str().unwrap_or_default();
         let name = format!("{} v{}", text("name"), text("version"));
@@ -74,6 +75,7 @@ mod tests {
         for wanted in ["\ntokio v1.", "Tokio Contributors", "Jason Evans", "GNU LESSER GENERAL PUBLIC LICENSE"] {
             assert!(text.contains(wanted), "{wanted}");
         }
+        assert!(text.contains("\npreact v") && text.contains("\n@dagrejs/dagre v"));
         assert!(!text.contains("proptest v"));
     }
 }

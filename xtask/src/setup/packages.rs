@@ -24,10 +24,12 @@ pub(crate) enum Purpose {
     Kubernetes,
     /// The images of Kubernetes' own tests.
     E2e,
+    /// The long tests of Hubble's web page.
+    Browser,
 }
 
 /// Every package, with the reason it is needed.
-const PACKAGES: [(Purpose, &str, &str); 31] = [
+const PACKAGES: [(Purpose, &str, &str); 32] = [
     (Purpose::Demo, "etcd-client", "etcdctl, the witness in the demo's proofs"),
     (Purpose::Demo, "libprotobuf-dev", "the well-known types that etcd's API imports"),
     (Purpose::Demo, "make", "builds the allocator of `causeway`"),
@@ -57,6 +59,7 @@ const PACKAGES: [(Purpose, &str, &str); 31] = [
     (Purpose::E2e, "netcat-openbsd", "nc, which tests call in their pods"),
     (Purpose::E2e, "socat", "the server of the Multi-Cluster Services API's tests"),
     (Purpose::E2e, "wget", "which tests call in their pods; that of busybox lacks -T"),
+    (Purpose::Browser, "chromium", "shows the page"),
     (Purpose::Machines, "busybox-static", "all that runs in the machines beside the tests"),
     (Purpose::Machines, "qemu-system-x86", "the machines"),
 ];

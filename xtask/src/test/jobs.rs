@@ -13,6 +13,10 @@ use crate::{repo, tidy};
 /// Integration tests that need the whole machine: they measure time or memory, or count what the kernel has.
 const ALONE: [&str; 3] = ["hostile::a_hundred", "leftovers::", "reconnects::"];
 
+/// The test of Hubble's page that measures time too, and the name of the job of its binary.
+const IN_CHROMIUM: &str = "browser::the_page_works_in_chromium";
+pub(super) const BROWSER: &str = "hubble/web (test web, with Chromium)";
+
 /// These take longest, so they begin first. Each run prints the slowest tests.
 const LONGEST: [&str; 8] = [
     "chaos::nothing_is_lost_when",
@@ -93,6 +97,10 @@ impl Choice<'_> {
                     let lane = if ALONE.iter().any(|it| test.starts_with(it)) { Lane::Alone } else { Lane::Waiting };
                     Job { name: test.to_owned(), command: self.command(binary, ["--exact", test]), lane }
                 }));
+            } else if self.is_long && tests.contains(&IN_CHROMIUM) {
+                let mut command = self.command(binary, self.filter);
+                command.env("RUST_TEST_THREADS", "1");
+                jobs.push(Job { name: BROWSER.to_owned(), command, lane: Lane::Alone });
             } else if !tests.is_empty() {
                 let command = self.command(binary, self.filter);
                 jobs.push(Job { name: binary.name.clone(), command, lane: Lane::Computing });
