@@ -137,7 +137,9 @@ impl Args {
 fn page_address(text: &str) -> Result<PageAddress, String> {
     match text {
         "off" => Ok(PageAddress(None)),
-        _ => runtime::listen_address(text).map(|address| PageAddress(Some(address))).map_err(|error| format!("{error}, or off")),
+        _ => runtime::listen_address(text)
+            .map(|address| PageAddress(Some(address)))
+            .map_err(|error| format!("{error}, or off")),
     }
 }
 

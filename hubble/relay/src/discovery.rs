@@ -21,6 +21,8 @@ use crate::node::{Node, Nodes, PROBE, Problem, TIMEOUT};
 const SETTLE: Duration = Duration::from_secs(30);
 /// Each node needs a connection. A remote cluster can invent nodes, so it has a limit of its own.
 const MAX_PER_REMOTE_CLUSTER: usize = 5000;
+/// The longest names of a cluster and of a node, and the slash between them.
+const MAX_NAME: usize = 63 + 1 + 253;
 
 pub(crate) struct Discovery {
     target: Target,
@@ -90,14 +92,16 @@ impl Discovery {
     }
 
     fn apply(&mut self, change: ChangeNotification) {
+        if !(1..=MAX_NAME).contains(&change.name.len()) || change.name.contains(runtime::is_unprintable) {
+            return tracing::warn!(node = runtime::printable(&change.name), "left out a node with an impossible name");
+        }
         let is_deleted = change.r#type() == ChangeNotificationType::PeerDeleted;
         let (name, announced) = (change.name.clone(), ChangeNotification { r#type: 0, ..change });
         if !is_deleted && self.nodes.borrow().get(&name).is_some_and(|known| known.announced == announced) {
             return;
         }
-        self.remove(&name);
         if is_deleted {
-            return;
+            return self.remove(&name);
         }
         let own = self
             .cluster
@@ -105,15 +109,20 @@ impl Discovery {
         let node = Arc::new(Node::new(announced, own, self.tls.as_ref()));
         // `0` follows `/`.
         let count = |cluster| self.probe_of.range(format!("{cluster}/")..format!("{cluster}0")).count();
-        if node.remote_cluster.as_ref().is_some_and(|cluster| count(cluster) >= MAX_PER_REMOTE_CLUSTER) {
+        if !self.probe_of.contains_key(&name)
+            && node.remote_cluster.as_ref().is_some_and(|cluster| count(cluster) >= MAX_PER_REMOTE_CLUSTER)
+        {
             return tracing::warn!(
                 node = name,
                 MAX_PER_REMOTE_CLUSTER,
                 "left out a node of a cluster that has too many"
             );
         }
-        self.probe_of.insert(name.clone(), self.probes.spawn(Arc::clone(&node).probe(self.longest_pause)));
-        self.nodes.send_modify(|nodes| drop(nodes.insert(name, node)));
+        self.probe_of
+            .insert(name.clone(), self.probes.spawn(Arc::clone(&node).probe(self.longest_pause)))
+            .inspect(|old| old.abort());
+        // In one step, so that a node with a new address is never missing from the list.
+        self.nodes.send_modify(|nodes| drop(nodes.insert(name, node).inspect(|old| old.remove())));
     }
 
     fn remove(&mut self, name: &str) {

@@ -86,6 +86,12 @@ impl Node {
         if let State::Down(problem) = state { Err(problem) } else { self.call(request).await }
     }
 
+    /// For a stream, whose reader keeps the time itself. It fails if the last probe has.
+    pub(crate) fn client(&self) -> Result<ObserverClient<Channel>, Problem> {
+        let state = self.state.borrow().clone();
+        if let State::Down(problem) = state { Err(problem) } else { self.connection() }
+    }
+
     pub(crate) async fn status(&self) -> Result<pb::ServerStatusResponse, Problem> {
         self.ask(|mut client| async move { client.server_status(pb::Empty {}).await }).await
     }
@@ -114,18 +120,16 @@ impl Node {
         }
     }
 
+    fn connection(&self) -> Result<ObserverClient<Channel>, Problem> {
+        let why = if self.name().ends_with("/*") { "the cluster is not connected" } else { "it has no address" };
+        self.client.clone().ok_or_else(|| Problem::unavailable(why))
+    }
+
     async fn call<T, F>(&self, request: impl FnOnce(ObserverClient<Channel>) -> F) -> Result<T, Problem>
     where
         F: Future<Output = Result<Response<T>, Status>>,
     {
-        let Some(client) = self.client.clone() else {
-            let is_cluster = self.name().ends_with("/*");
-            return Err(Problem::unavailable(if is_cluster {
-                "the cluster is not connected"
-            } else {
-                "it has no address"
-            }));
-        };
+        let client = self.connection()?;
         let answer = tokio::time::timeout(TIMEOUT, request(client)).await.map_err(|_| Problem::silence(TIMEOUT))?;
         answer.map(Response::into_inner).map_err(|status| Problem::of(&status))
     }

@@ -1,12 +1,13 @@
 //! The Observer service of all nodes together.
 
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
 use futures_util::future::join_all;
 use futures_util::stream::{self, BoxStream, StreamExt};
 use hubble_flows::pb::{self, NodeState, observer_server};
 use hubble_flows::{Filters, Mask};
+use prost::Message;
 use tokio::sync::Semaphore;
 use tonic::{Request, Response, Status};
 
@@ -24,6 +25,8 @@ const MAX_NAME: usize = 63;
 /// What is taken of a node's stores: one for each cluster of the largest mesh, and the bytes of its problem.
 const MAX_STORES: usize = 512;
 const MAX_PROBLEM: usize = 256;
+/// The bytes of stores, or of namespaces, that all nodes of another cluster add to a list. Clients take 4 MB.
+const MAX_OF_REMOTE_CLUSTER: usize = 256 << 10;
 
 type Answer<T> = Result<Response<T>, Status>;
 
@@ -31,6 +34,21 @@ pub(crate) struct Observer {
     nodes: Nodes,
     limits: Limits,
     streams: Arc<Semaphore>,
+}
+
+/// The bytes that each other cluster has added to a list.
+#[derive(Default)]
+struct Shares(BTreeMap<String, usize>);
+
+impl Shares {
+    /// Whether an item of this node still fits.
+    fn take(&mut self, node: &Node, bytes: usize) -> bool {
+        let Some(cluster) = &node.remote_cluster else { return true };
+        let used = self.0.entry(cluster.clone()).or_default();
+        // An empty item needs room too.
+        *used += bytes + 8;
+        *used <= MAX_OF_REMOTE_CLUSTER
+    }
 }
 
 impl Observer {
@@ -54,6 +72,9 @@ impl observer_server::Observer for Observer {
 
     async fn get_flows(&self, request: Request<pb::GetFlowsRequest>) -> Answer<Self::GetFlowsStream> {
         let (request, invalid) = (request.into_inner(), |error: String| Status::invalid_argument(error));
+        if request.first && request.follow {
+            return Err(invalid("a request cannot both count from the first flow and follow new ones".to_owned()));
+        }
         Filters::new(&request.whitelist, &request.blacklist).map_err(|error| invalid(error.to_string()))?;
         Mask::new(request.field_mask.as_ref().map_or(&[][..], |mask| &mask.paths))
             .map_err(|error| invalid(error.to_string()))?;
@@ -75,12 +96,24 @@ impl observer_server::Observer for Observer {
     }
 
     async fn get_nodes(&self, _: Request<pb::Empty>) -> Answer<pb::GetNodesResponse> {
-        Ok(Response::new(pb::GetNodesResponse { nodes: join_all(self.nodes()?.into_iter().map(describe)).await }))
+        let (known, mut shares) = (self.nodes()?, Shares::default());
+        let mut nodes = join_all(known.iter().cloned().map(describe)).await;
+        for (node, described) in known.iter().zip(&mut nodes) {
+            described.stores.retain(|store| shares.take(node, store.encoded_len()));
+        }
+        Ok(Response::new(pb::GetNodesResponse { nodes }))
     }
 
     async fn get_namespaces(&self, _: Request<pb::Empty>) -> Answer<pb::GetNamespacesResponse> {
-        let answers = stream::iter(self.nodes()?).map(namespaces).buffer_unordered(64);
-        let all: BTreeSet<_> = answers.flat_map(stream::iter).collect().await;
+        let mut answers = stream::iter(self.nodes()?).map(namespaces).buffer_unordered(64);
+        let (mut all, mut shares) = (BTreeSet::new(), Shares::default());
+        while let Some((node, names)) = answers.next().await {
+            for name in names {
+                if !all.contains(&name) && shares.take(&node, name.0.len() + name.1.len()) {
+                    all.insert(name);
+                }
+            }
+        }
         let namespaces = all.into_iter().map(|(cluster, namespace)| pb::Namespace { cluster, namespace }).collect();
         Ok(Response::new(pb::GetNamespacesResponse { namespaces }))
     }
@@ -117,7 +150,8 @@ async fn describe(node: Arc<Node>) -> pb::Node {
             stores.truncate(MAX_STORES);
             stores.retain(|store| store.cluster.len() <= MAX_NAME);
             stores.iter_mut().for_each(|store| store.problem.truncate(store.problem.floor_char_boundary(MAX_PROBLEM)));
-            let (version, state) = (runtime::printable(&version), NodeState::NodeConnected.into());
+            let (mut version, state) = (runtime::printable(&version), NodeState::NodeConnected.into());
+            version.truncate(version.floor_char_boundary(MAX_PROBLEM));
             pb::Node { version, state, uptime_ns, num_flows, max_flows, seen_flows, stores, ..bare }
         }
         Err(problem) => pb::Node { state: problem.state.into(), problem: problem.message, ..bare },
@@ -125,7 +159,7 @@ async fn describe(node: Arc<Node>) -> pb::Node {
 }
 
 /// A node of another cluster may name only that cluster's.
-async fn namespaces(node: Arc<Node>) -> Vec<(String, String)> {
+async fn namespaces(node: Arc<Node>) -> (Arc<Node>, Vec<(String, String)>) {
     let answer =
         node.ask(|mut client| async move { client.get_namespaces(pb::Empty {}).await }).await.unwrap_or_default();
     let is_name = |name: &str| name.len() <= MAX_NAME && !name.contains(runtime::is_unprintable);
@@ -134,11 +168,12 @@ async fn namespaces(node: Arc<Node>) -> Vec<(String, String)> {
             && is_name(&it.namespace)
             && node.remote_cluster.as_ref().is_none_or(|own| *own == it.cluster)
     };
-    answer
+    let names = answer
         .namespaces
         .into_iter()
         .filter(is_believed)
         .take(MAX_NAMESPACES)
         .map(|it| (it.cluster, it.namespace))
-        .collect()
+        .collect();
+    (node, names)
 }

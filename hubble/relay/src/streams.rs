@@ -3,13 +3,13 @@
 mod core;
 mod reader;
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 use std::time::Duration;
 
 use futures_util::future::join_all;
 use futures_util::stream::{self, BoxStream, SelectAll, Stream, StreamExt};
-use hubble_flows::pb::{GetFlowsRequest, GetFlowsResponse};
+use hubble_flows::pb::{GetFlowsRequest, GetFlowsResponse, NodeState};
 use hubble_flows::time;
 use tokio::time::{Interval, MissedTickBehavior};
 
@@ -20,6 +20,8 @@ use crate::node::{Node, Nodes};
 
 /// How often flows that have waited long enough are sent on. Sending many at once saves most of the cost.
 const TICK: Duration = Duration::from_millis(50);
+/// Nodes that have gone and whose place in their flows is kept. Another cluster can invent any number.
+const MAX_GONE: usize = 8192;
 
 #[derive(Clone, Copy)]
 pub(crate) struct Limits {
@@ -32,7 +34,9 @@ struct Following {
     nodes: Nodes,
     readers: Readers,
     /// The nodes that have a reader.
-    known: BTreeMap<String, Arc<Node>>,
+    known: BTreeSet<String>,
+    /// Where to go on with a node that comes back.
+    gone: BTreeMap<String, i64>,
     items: SelectAll<BoxStream<'static, Item>>,
     held: ByTime<GetFlowsResponse>,
     notices: Notices,
@@ -54,7 +58,7 @@ pub(crate) fn recorded(
     limits: Limits,
 ) -> impl Stream<Item = GetFlowsResponse> {
     let mut readers = Readers::new(request, limits.remote_per_second);
-    let unread: Vec<_> = nodes.into_iter().map(|node| readers.start(node)).collect();
+    let unread: Vec<_> = nodes.into_iter().map(|node| readers.start(node, None)).collect();
     let steps = stream::unfold((unread, ByTime::default()), |(unread, mut heads)| async move {
         let mut notices = Notices::default();
         for (told, next) in join_all(unread.into_iter().map(next_flow)).await {
@@ -76,10 +80,15 @@ async fn next_flow(mut items: BoxStream<'static, Item>) -> (Vec<core::Notice>, N
     loop {
         match items.next().await {
             Some(Item::Notice(notice)) => notices.push(notice),
+            Some(Item::Gone(node, _)) => notices.push(gone(node)),
             Some(Item::Response(at, response)) => return (notices, Some((at, response, items))),
             None => return (notices, None),
         }
     }
+}
+
+fn gone(node: String) -> core::Notice {
+    core::Notice { node, state: NodeState::NodeGone, message: String::new() }
 }
 
 /// New flows. A quiet node does not say that it has nothing earlier, so each flow is held for a while.
@@ -87,9 +96,9 @@ pub(crate) fn follow(nodes: Nodes, request: GetFlowsRequest, limits: Limits) -> 
     // Flows that were recorded before are due at once, so the first tick waits for those of all nodes.
     let mut ticks = tokio::time::interval_at(tokio::time::Instant::now() + limits.hold, TICK);
     ticks.set_missed_tick_behavior(MissedTickBehavior::Delay);
-    let (readers, (known, items, held, notices)) =
+    let (readers, (known, gone, items, held, notices)) =
         (Readers::new(request, limits.remote_per_second), Default::default());
-    let mut following = Following { nodes, readers, known, items, held, notices, ticks, limits };
+    let mut following = Following { nodes, readers, known, gone, items, held, notices, ticks, limits };
     following.add_nodes();
     stream::unfold(following, |mut following| async { Some((stream::iter(following.next().await?), following)) })
         .flatten()
@@ -103,6 +112,7 @@ impl Following {
                 _ = self.ticks.tick() => return self.tick(),
                 Some(item) = self.items.next() => match item {
                     Item::Notice(notice) => self.notices.add(notice),
+                    Item::Gone(name, resume_at) => self.replace(name, resume_at),
                     // A clock that is ahead must not keep its flows here.
                     Item::Response(at, response) => self.held.push(at.min(time::now()), response),
                 },
@@ -129,12 +139,25 @@ impl Following {
     /// The reader of a node that has gone ends by itself.
     fn add_nodes(&mut self) {
         let nodes = self.nodes.borrow_and_update().clone();
-        for (name, node) in &nodes {
-            if self.known.get(name).is_none_or(|known| !Arc::ptr_eq(known, node)) {
-                self.items.push(self.readers.start(Arc::clone(node)));
+        for (name, node) in nodes {
+            if self.known.insert(name.clone()) {
+                self.items.push(self.readers.start(node, self.gone.remove(&name)));
             }
         }
-        self.known = nodes;
         self.readers.end_first_round();
+    }
+
+    /// A node that is still listed only has a new address.
+    fn replace(&mut self, name: String, resume_at: i64) {
+        let listed = self.nodes.borrow().get(&name).cloned();
+        if let Some(node) = listed {
+            return self.items.push(self.readers.start(node, Some(resume_at)));
+        }
+        if self.gone.len() >= MAX_GONE {
+            self.gone.pop_first();
+        }
+        self.known.remove(&name);
+        self.gone.insert(name.clone(), resume_at);
+        self.notices.add(gone(name));
     }
 }
