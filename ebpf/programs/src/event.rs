@@ -142,14 +142,34 @@ pub fn translated<F: Family>(skb: Skb, packet: &mut Packet<F>) {
 
 #[inline(always)]
 fn emit_translation<F: Family>(skb: Skb, packet: &mut Packet<F>) -> bool {
-    let trace = TraceContext::new(Direction::SERVICE, F::V6);
-    if trace.monitor == 0 {
+    if !is_monitored() {
         return false;
     }
-    let event = reserve(skb, &trace);
-    if event.is_null() {
-        return false;
+    let event = reserve(Direction::SERVICE, skb.len());
+    if !event.is_null() {
+        submit_translation::<F>(event, packet.len, skb.ifindex(), &packet.flow, &packet.target);
     }
+    true
+}
+
+/// A socket that names a frontend gets a backend. Ask [`is_monitored`] first.
+#[inline(always)]
+pub fn translated_at_socket<F: Family>(before: &CtKey<F::Addr>, after: &CtKey<F::Addr>) {
+    // A packet may interrupt this program, so its losses are counted in a cell that no packet uses.
+    let event = reserve(0, 0);
+    if !event.is_null() {
+        submit_translation::<F>(event, 0, 0, before, after);
+    }
+}
+
+#[inline(always)]
+fn submit_translation<F: Family>(
+    event: *mut Event,
+    len: u32,
+    ifindex: u32,
+    before: &CtKey<F::Addr>,
+    after: &CtKey<F::Addr>,
+) {
     let widen = |&CtKey { daddr, saddr, dport, sport, proto, .. }: &CtKey<F::Addr>| CtKey {
         daddr: F::widen(daddr),
         saddr: F::widen(saddr),
@@ -162,22 +182,27 @@ fn emit_translation<F: Family>(skb: Skb, packet: &mut Packet<F>) -> bool {
     // SAFETY: as in `emit`; the data is long enough, and aligned.
     unsafe {
         event.cast::<[u64; core::mem::offset_of!(Event, data) / 8]>().write_volatile([0; _]);
-        ((*event).kind, (*event).len, (*event).ifindex) = (EventKind::TRANSLATION, packet.len, skb.ifindex());
+        (*event).time = bpf_ktime_get_ns();
+        ((*event).kind, (*event).len, (*event).ifindex) = (EventKind::TRANSLATION, len, ifindex);
         let translation = (&raw mut (*event).data).cast::<Translation>();
-        (*translation).before = widen(&packet.flow);
-        (*translation).after = widen(&packet.target);
+        (*translation).before = widen(before);
+        (*translation).after = widen(after);
         bpf_ringbuf_submit(event.cast(), BPF_RB_NO_WAKEUP.into());
     }
-    true
+}
+
+#[inline(always)]
+pub fn is_monitored() -> bool {
+    CONFIG.get(ConfigCell::Monitor as u32).is_some_and(|cell| *cell as u8 != 0)
 }
 
 /// Room in the ring; null if it is full.
 #[inline(always)]
-fn reserve(skb: Skb, trace: &TraceContext) -> *mut Event {
+fn reserve(direction: u8, len: u32) -> *mut Event {
     // SAFETY: the size is a constant.
     let event = unsafe { bpf_ringbuf_reserve((&raw const EVENTS) as *mut c_void, size_of::<Event>() as u64, 0) };
     if event.is_null() {
-        metrics::count(EVENT_LOST, trace.direction, skb.len());
+        metrics::count(EVENT_LOST, direction, len);
     }
     event.cast()
 }
@@ -186,7 +211,7 @@ fn reserve(skb: Skb, trace: &TraceContext) -> *mut Event {
 #[inline(never)]
 fn emit(skb: *mut __sk_buff, trace: &TraceContext, detail: &Detail) -> i32 {
     let skb = Skb(skb);
-    let event = reserve(skb, trace);
+    let event = reserve(trace.direction, skb.len());
     if event.is_null() {
         return 0;
     }

@@ -4,6 +4,7 @@
 //! a proxy within a pod sees the service's address. Unlike the other hooks these can be preempted: they use no scratch space.
 
 use crate::{
+    event,
     family::{Family, V4, V6},
     family_maps::FamilyMaps,
     globals::{NETNS_COOKIE, REPLACES_KUBE_PROXY},
@@ -19,7 +20,7 @@ use aya_ebpf::{
     programs::SockAddrContext,
 };
 use core::ptr::{null_mut, read_volatile, write_volatile};
-use ebpf_abi::{Addr6, ReverseNat, ServiceFlags, ServiceKey, ServiceScope, SocketKey, reserved};
+use ebpf_abi::{Addr6, CtKey, ReverseNat, ServiceFlags, ServiceKey, ServiceScope, SocketKey, reserved};
 
 const ALLOW: i32 = 1;
 /// The system call fails with EPERM.
@@ -74,16 +75,31 @@ fn balance<S: Family, F: FamilyMaps>(call: Call, addr: F::Addr) -> i32 {
     let id = select::backend::<F>(&mut key, &service, &F::router(), draw);
     // SAFETY: as above.
     let Some(backend) = unsafe { F::backends().get(id) }.copied() else {
+        if event::is_monitored() {
+            report::<F>(&key, F::router(), 0);
+        }
         // Nobody listens on port 0, so the connection is refused. Only Linux 5.18 could choose the error itself.
         call.set_peer::<S>(F::widen(F::router()), 0);
         return if proto == TCP { ALLOW } else { DENY };
     };
     let socket = SocketKey { cookie, addr: F::widen(backend.addr), port: backend.port, pad: [0; 3] };
+    // Only the first of a socket's datagrams is reported.
+    if event::is_monitored() && SOCKETS.get_ptr(&socket).is_none() {
+        report::<F>(&key, backend.addr, backend.port);
+    }
     if SOCKETS.insert(&socket, &ReverseNat { addr: F::widen(key.addr), port: key.port, pad: 0 }, 0).is_err() {
         return DENY;
     }
     call.set_peer::<S>(socket.addr, socket.port);
     ALLOW
+}
+
+/// The socket has no address of its own yet, so the event has the router's, which names the node.
+#[inline(always)]
+fn report<F: FamilyMaps>(frontend: &ServiceKey<F::Addr>, backend: F::Addr, port: u16) {
+    let (daddr, saddr, dport, proto) = (frontend.addr, F::router(), frontend.port, frontend.proto);
+    let before = CtKey { daddr, saddr, dport, sport: 0, proto, scope: 0, rev_nat: 0 };
+    event::translated_at_socket::<F>(&before, &CtKey { daddr: backend, dport: port, ..before });
 }
 
 #[inline(always)]

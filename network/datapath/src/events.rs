@@ -102,8 +102,7 @@ impl EventReader {
 
     /// Reads what is there, at most a batch. Returns the events, and the number of records.
     fn read(&mut self) -> (Vec<DatapathEvent>, usize) {
-        let now = SystemTime::now();
-        let boot = now - ClockId::CLOCK_MONOTONIC.now().map_or(Duration::ZERO, Duration::from);
+        let boot = SystemTime::now() - ClockId::CLOCK_MONOTONIC.now().map_or(Duration::ZERO, Duration::from);
         let (mut events, mut count) = (Vec::new(), 0);
         while count < BATCH
             && let Some(record) = self.ring.next()
@@ -111,12 +110,6 @@ impl EventReader {
             count += 1;
             events
                 .extend(record.get(..size_of::<Event>()).and_then(Event::from_bytes).and_then(|it| decode(&it, boot)));
-        }
-        // A translation has no time of its own. It belongs to the packet of the next event.
-        let mut later = now;
-        for event in events.iter_mut().rev() {
-            later = if event.time == boot { later } else { event.time };
-            event.time = later;
         }
         (events, count)
     }
