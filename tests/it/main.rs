@@ -17,6 +17,7 @@ mod failing_checks;
 mod from_source;
 mod hostile;
 mod hosts;
+mod hubble;
 mod input;
 mod installed;
 mod interop;

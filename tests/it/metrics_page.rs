@@ -41,14 +41,14 @@ fn sources(folder: &Path, found: &mut Vec<PathBuf>) {
 fn defined() -> BTreeSet<String> {
     let root = Path::new(env!("CARGO_MANIFEST_DIR")).join("..");
     let with_help = Regex::new(r#""([a-z][a-z0-9_]*)"\)?,\s*(?:"[A-Z0-9]|help\b)"#).unwrap();
-    let whole = Regex::new("^(cilium|causeway|etcd|grpc|process)_").unwrap();
+    let whole = Regex::new("^(cilium|causeway|etcd|grpc|hubble|process)_").unwrap();
     let requests = Regex::new(r#"observe_store\([^,]+,\s*"([a-z_]+)""#).unwrap();
     let (mut files, mut names) = (Vec::new(), BTreeSet::new());
     sources(&root, &mut files);
     for file in files {
         let text = std::fs::read_to_string(&file).unwrap();
         let code = text.split("#[cfg(test)]\nmod tests").next().unwrap();
-        if !["prometheus::", "metrics::", "observe_store("].iter().any(|word| code.contains(word)) {
+        if !["prometheus::", "metrics::", "observe_store(", "\"hubble_"].iter().any(|word| code.contains(word)) {
             continue;
         }
         let prefix = PREFIXES.iter().find(|(of, _)| file.ends_with(of)).map_or("", |(_, prefix)| prefix);
@@ -104,7 +104,7 @@ fn the_queries_of_dashboards_are_valid_and_ask_for_metrics_that_exist() {
 fn check_rules(rules: &str) {
     assert!(rules.contains("expr: "), "{rules}");
     let described = described();
-    let metric = Regex::new(r"\b(?:cilium|causeway|etcd)_[a-z_]+").unwrap();
+    let metric = Regex::new(r"\b(?:cilium|causeway|etcd|hubble)_[a-z_]+").unwrap();
     for expression in rules.lines().filter_map(|line| line.trim().strip_prefix("expr: ")) {
         for name in metric.find_iter(expression) {
             let name = name.as_str().trim_end_matches("_bucket");

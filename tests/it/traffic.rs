@@ -15,7 +15,7 @@ mod model;
 mod node;
 mod outside;
 mod packets;
-mod peer;
+pub(crate) mod peer;
 mod pods;
 mod policy;
 mod site;

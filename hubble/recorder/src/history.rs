@@ -132,3 +132,31 @@ impl Frame {
         u64::from_le_bytes(self.0.as_chunks().0[at])
     }
 }
+
+#[cfg(test)]
+mod tests {
+    use proptest::prelude::*;
+
+    use super::*;
+
+    /// A file of version 1. Each frame has the time 5, run 6, number 7, and a flow with the verdict DROPPED.
+    fn file(frames: usize) -> Vec<u8> {
+        let content = [&5_u64.to_le_bytes()[..], &6_u64.to_le_bytes(), &7_u64.to_le_bytes(), &[0x10, 2]].concat();
+        let frame = [&26_u32.to_le_bytes()[..], &crc32c::crc32c(&content).to_le_bytes(), &content].concat();
+        [b"causeway-flows 1\n".to_vec(), frame.repeat(frames)].concat()
+    }
+
+    proptest! {
+        #![proptest_config(ProptestConfig { rng_seed: proptest::test_runner::RngSeed::Fixed(1), ..ProptestConfig::default() })]
+
+        #[test]
+        fn damage_costs_only_the_frames_from_it_on(at in 0..file(5).len(), bits in 0..=u8::MAX) {
+            let (mut bytes, path) = (file(5), tempfile::NamedTempFile::new()?);
+            if bits == 0 { bytes.truncate(at) } else { bytes[at] ^= bits }
+            fs::write(&path, bytes)?;
+            let read: Vec<_> = frames(path.path()).into_iter().flatten().collect();
+            prop_assert_eq!(read.len(), at.saturating_sub(MAGIC.len()) / 34);
+            prop_assert!(read.iter().all(|it| (it.time(), it.origin()) == (5, (6, 7)) && it.flow().is_some_and(|it| it.is_denied())));
+        }
+    }
+}

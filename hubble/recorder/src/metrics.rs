@@ -4,6 +4,8 @@ mod context;
 mod metric;
 mod series;
 mod spec;
+#[cfg(test)]
+mod tests;
 
 use std::net::IpAddr;
 use std::sync::Arc;

@@ -11,7 +11,10 @@ use std::time::SystemTime;
 use datapath::events::{Listener, SLOWEST_POLL};
 use hubble_flows::pb::LostEventSource;
 use hubble_flows::time;
-use model::{DatapathEvent, DnsEvent, DnsStep, EndpointId, EventKind, EventTuple, NumericIdentity, TracePoint};
+use model::{
+    DatapathEvent, DnsEvent, DnsStep, EndpointId, EventKind, EventTuple, MatchType, NumericIdentity, TracePoint,
+    Verdict,
+};
 use parking_lot::Mutex;
 use tokio::sync::broadcast::{self, error::RecvError, error::TryRecvError};
 use tokio::sync::watch;
@@ -48,7 +51,8 @@ pub(crate) struct Latest {
 
 pub(crate) struct Recorder {
     ends: Ends,
-    policies: Option<Policies>,
+    policies: Policies,
+    names_policies: bool,
     /// Empty for all.
     kinds: Vec<i32>,
     latest: Latest,
@@ -75,10 +79,24 @@ impl Recorder {
         let recorded = Recorded { latest: published.subscribe(), summary: Arc::clone(&summary), run };
         let ends = Ends::new(&config.own, run, tables.clone());
         resolved.iter().for_each(|(endpoint, address, name)| ends.learn(*endpoint, *address, name));
-        let policies =
-            options.hubble_network_policy_correlation_enabled.then(|| Policies::new(tables.clone(), &config.policy));
+        let policies = Policies::new(tables.clone(), &config.policy);
+        let names_policies = options.hubble_network_policy_correlation_enabled;
         let kinds = options.hubble_monitor_events.clone();
-        (Self { ends, policies, kinds, latest, new: Vec::new(), published, summary, queues, counters }, recorded)
+        (
+            Self {
+                ends,
+                policies,
+                names_policies,
+                kinds,
+                latest,
+                new: Vec::new(),
+                published,
+                summary,
+                queues,
+                counters,
+            },
+            recorded,
+        )
     }
 
     /// Records until the future is dropped.
@@ -118,7 +136,7 @@ impl Recorder {
     /// Records both lists, merged by time.
     pub(crate) fn record(&mut self, packets: &[DatapathEvent], queries: &[Arc<DnsEvent>]) {
         self.ends.refresh();
-        self.policies.iter_mut().for_each(Policies::refresh);
+        self.policies.refresh();
         let mut queries = queries.iter().peekable();
         for packet in packets {
             while let Some(query) = queries.next_if(|query| query.time <= packet.time) {
@@ -149,7 +167,10 @@ impl Recorder {
         if (before.dst, before.dst_port) != (after.dst, after.dst_port) && !is_icmp(&before) {
             let after = EventTuple { src: before.src, src_port: before.src_port, ..after };
             self.add(packet.time, Event::BeforeBalancing(before), Some(before));
-            self.add(packet.time, Event::AfterBalancing(after, source), Some(after));
+            // A socket gets the port 0 if the Service has no backend.
+            if after.dst_port != 0 {
+                self.add(packet.time, Event::AfterBalancing(after, source), Some(after));
+            }
         } else if let Some(source) = source {
             self.add(packet.time, Event::Masqueraded(before, source), Some(before));
         }
@@ -176,7 +197,16 @@ impl Recorder {
             EventKind::Trace { point: TracePoint::ToEndpoint, .. } => self.ends.interface_of(packet.dst_endpoint),
             _ => self.ends.interface(packet.ifindex),
         });
-        let decision = self.policies.as_mut().and_then(|it| it.behind(&event, &source.endpoint, &destination.endpoint));
+        let decision = self.policies.behind(&event, &source.endpoint, &destination.endpoint);
+        // As in Cilium, a direction without policies has no verdicts. They would only repeat the traces.
+        let allows_all = matches!(
+            packet.map(|packet| packet.kind),
+            Some(EventKind::PolicyVerdict { verdict: Verdict::Allow, match_type: MatchType::All, .. })
+        );
+        if allows_all && decision.as_ref().is_none_or(|decision| decision.policies.is_empty()) {
+            return;
+        }
+        let decision = decision.filter(|_| self.names_policies);
         let (node, number, time) = (self.ends.node(), self.latest.records.end(), time::of_system(at));
         let record = Arc::new(Record { node, number, time, event, source, destination, interface, decision });
         self.latest.records.push(Arc::clone(&record));

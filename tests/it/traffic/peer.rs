@@ -10,30 +10,30 @@ use anyhow::{Context, Result, ensure};
 use netlink::Namespace;
 use socket2::{Domain, Socket, Type};
 
-pub(super) const PORT: u16 = 8080;
+pub(crate) const PORT: u16 = 8080;
 /// How long an expected answer may take.
-pub(super) const ANSWER: Duration = Duration::from_secs(5);
+pub(crate) const ANSWER: Duration = Duration::from_secs(5);
 /// A connection without an answer after this time counts as dropped.
 const SILENCE: Duration = Duration::from_millis(300);
 
-pub(super) struct Peer {
-    pub(super) netns: String,
+pub(crate) struct Peer {
+    pub(crate) netns: String,
     ips: [IpAddr; 2],
     /// The server ends when this is dropped.
     _alive: Arc<()>,
 }
 
-pub(super) struct Connection {
-    pub(super) stream: TcpStream,
-    pub(super) server: String,
+pub(crate) struct Connection {
+    pub(crate) stream: TcpStream,
+    pub(crate) server: String,
     /// The client's address as the server sees it.
-    pub(super) seen_as: IpAddr,
+    pub(crate) seen_as: IpAddr,
 }
 
 // === impl Peer ===
 
 impl Peer {
-    pub(super) fn start(name: &'static str, netns: &str, ips: [IpAddr; 2]) -> Result<Self> {
+    pub(crate) fn start(name: &'static str, netns: &str, ips: [IpAddr; 2]) -> Result<Self> {
         let alive = Arc::new(());
         let owner = Arc::downgrade(&alive);
         let peer = Self { netns: netns.to_owned(), ips, _alive: alive };
@@ -57,28 +57,28 @@ impl Peer {
         Ok(peer)
     }
 
-    pub(super) fn ip(&self, ipv6: bool) -> IpAddr {
+    pub(crate) fn ip(&self, ipv6: bool) -> IpAddr {
         self.ips[usize::from(ipv6)]
     }
 
-    pub(super) fn at(&self, ipv6: bool, port: u16) -> SocketAddr {
+    pub(crate) fn at(&self, ipv6: bool, port: u16) -> SocketAddr {
         SocketAddr::new(self.ip(ipv6), port)
     }
 
-    pub(super) fn enter<T: Send>(&self, work: impl FnOnce() -> io::Result<T> + Send) -> Result<T> {
+    pub(crate) fn enter<T: Send>(&self, work: impl FnOnce() -> io::Result<T> + Send) -> Result<T> {
         Ok(Namespace::open(&self.netns)?.enter(work)??)
     }
 
-    pub(super) fn run(&self, script: &str) -> Result<String> {
+    pub(crate) fn run(&self, script: &str) -> Result<String> {
         testbed::run(&self.netns, &["sh", "-ec", script])
     }
 
-    pub(super) fn connect(&self, to: SocketAddr) -> Result<Connection> {
+    pub(crate) fn connect(&self, to: SocketAddr) -> Result<Connection> {
         let stream = self.enter(|| TcpStream::connect_timeout(&to, ANSWER));
         stream.and_then(Connection::new).with_context(|| format!("from {} to {to}", self.netns))
     }
 
-    pub(super) fn connect_from(&self, port: u16, to: SocketAddr) -> Result<Connection> {
+    pub(crate) fn connect_from(&self, port: u16, to: SocketAddr) -> Result<Connection> {
         let socket = self.enter(|| Socket::new(Domain::for_address(to), Type::STREAM, None))?;
         socket.set_reuse_address(true)?;
         socket.bind(&self.at(to.is_ipv6(), port).into())?;
@@ -87,7 +87,7 @@ impl Peer {
     }
 
     /// A connected UDP socket.
-    pub(super) fn udp(&self, to: SocketAddr) -> Result<UdpSocket> {
+    pub(crate) fn udp(&self, to: SocketAddr) -> Result<UdpSocket> {
         let socket = self.enter(|| UdpSocket::bind(if to.is_ipv6() { "[::]:0" } else { "0.0.0.0:0" }))?;
         socket.set_read_timeout(Some(ANSWER))?;
         socket.connect(to)?;
@@ -95,7 +95,7 @@ impl Peer {
     }
 
     /// Sends datagrams of several sizes and a long stream there and back.
-    pub(super) fn exchange(&self, to: SocketAddr) -> Result<Connection> {
+    pub(crate) fn exchange(&self, to: SocketAddr) -> Result<Connection> {
         // TCP first: it makes both ends learn the path's MTU, which would cost a datagram.
         let connection = self.connect(to)?;
         connection.echo().with_context(|| format!("a stream from {} to {to}", self.netns))?;
@@ -115,7 +115,7 @@ impl Peer {
         Ok(connection)
     }
 
-    pub(super) fn is_refused(&self, to: SocketAddr) -> Result<()> {
+    pub(crate) fn is_refused(&self, to: SocketAddr) -> Result<()> {
         let socket = self.udp(to)?;
         let udp = socket.send(b"x").and_then(|_| socket.recv(&mut [0])).err().map(|error| error.kind());
         let errors = [self.failure(to, ANSWER)?, udp];
@@ -123,13 +123,13 @@ impl Peer {
         Ok(())
     }
 
-    pub(super) fn is_dropped(&self, to: SocketAddr) -> Result<()> {
+    pub(crate) fn is_dropped(&self, to: SocketAddr) -> Result<()> {
         let error = self.failure(to, SILENCE)?;
         ensure!(error == Some(ErrorKind::TimedOut), "{to} should not answer: {error:?}");
         Ok(())
     }
 
-    pub(super) fn failure(&self, to: SocketAddr, within: Duration) -> Result<Option<ErrorKind>> {
+    pub(crate) fn failure(&self, to: SocketAddr, within: Duration) -> Result<Option<ErrorKind>> {
         self.enter(|| Ok(TcpStream::connect_timeout(&to, within).err().map(|error| error.kind())))
     }
 }
@@ -137,7 +137,7 @@ impl Peer {
 // === impl Connection ===
 
 impl Connection {
-    pub(super) fn new(stream: TcpStream) -> Result<Self> {
+    pub(crate) fn new(stream: TcpStream) -> Result<Self> {
         stream.set_read_timeout(Some(ANSWER))?;
         stream.set_write_timeout(Some(ANSWER))?;
         let line = BufReader::new(&stream).lines().next().context("no greeting")??;
@@ -145,7 +145,7 @@ impl Connection {
         Ok(Self { server: server.to_owned(), seen_as: ip.parse()?, stream })
     }
 
-    pub(super) fn echo(&self) -> Result<()> {
+    pub(crate) fn echo(&self) -> Result<()> {
         let (sent, mut back) = (pattern(50_000), vec![0; 50_000]);
         (&self.stream).write_all(&sent)?;
         (&self.stream).read_exact(&mut back)?;
@@ -154,6 +154,6 @@ impl Connection {
     }
 }
 
-pub(super) fn pattern(size: usize) -> Vec<u8> {
+pub(crate) fn pattern(size: usize) -> Vec<u8> {
     (0..size).map(|at| (at % 251) as u8).collect()
 }

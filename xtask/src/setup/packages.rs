@@ -29,7 +29,7 @@ pub(crate) enum Purpose {
 }
 
 /// Every package, with the reason it is needed.
-const PACKAGES: [(Purpose, &str, &str); 32] = [
+const PACKAGES: [(Purpose, &str, &str); 33] = [
     (Purpose::Demo, "etcd-client", "etcdctl, the witness in the demo's proofs"),
     (Purpose::Demo, "libprotobuf-dev", "the well-known types that etcd's API imports"),
     (Purpose::Demo, "make", "builds the allocator of `causeway`"),
@@ -40,6 +40,7 @@ const PACKAGES: [(Purpose, &str, &str); 32] = [
     (Purpose::Test, "etcd-server", "the other store of meshes"),
     (Purpose::Test, "iproute2", "ip, which makes what tests find on a host"),
     (Purpose::Test, "iptables", "what kube-proxy and the plugin portmap call"),
+    (Purpose::Test, "iputils-ping", "ping, of which Hubble must show flows"),
     (Purpose::Test, "ethtool", "makes a veth pair carry XDP"),
     (Purpose::Test, "nftables", "a firewall for `causeway preflight` to find"),
     (Purpose::Test, "nghttp2-client", "h2load, the neutral client of the store's benchmark"),

@@ -18,13 +18,14 @@ const IN_CHROMIUM: &str = "browser::the_page_works_in_chromium";
 pub(super) const BROWSER: &str = "hubble/web (test web, with Chromium)";
 
 /// These take longest, so they begin first. Each run prints the slowest tests.
-const LONGEST: [&str; 8] = [
+const LONGEST: [&str; 9] = [
     "chaos::nothing_is_lost_when",
     "chaos::",
     "kubernetes_api::",
     "chart::cluster::",
     "traffic::",
     "mesh::",
+    "hubble::",
     "installed::",
     "node_health::",
 ];

@@ -11,13 +11,15 @@ use crate::repo;
 const ELSEWHERE: [&str; 5] = ["base/runtime/", "chaos/", "cli/", "tests/", "xtask/"];
 
 /// Files that only measure how long something takes, wait for the machine, or show the time to people.
-const MEASURE: [&str; 16] = [
+const MEASURE: [&str; 18] = [
     "agent/src/propagation.rs",
     "agent/src/endpoint_history.rs",
     "agent/src/preflight/directory.rs",
     "agent/src/status/maps.rs",
     "base/certificates/src/authority.rs",
     "clustermesh-apiserver/src/kvstoremesh/process.rs",
+    "hubble/flows/src/transport/tls.rs",
+    "network/datapath/src/events.rs",
     "network/datapath/src/flows.rs",
     "network/datapath/src/journal.rs",
     "network/datapath/src/load.rs",
