@@ -12,6 +12,7 @@ mod binary;
 mod callgrind;
 mod control;
 mod growth;
+mod hubble;
 mod mesh;
 mod one_more;
 mod packet;
@@ -25,7 +26,7 @@ use record::Figure;
 #[derive(clap::Args)]
 pub(crate) struct Args {
     /// Only the benchmarks whose name contains this: packet, instructions, manifests, list, memory, control, propagation, cni, restart, store,
-    /// growth, mesh, clusters, failover, kubernetes, traffic, dns, policy
+    /// growth, mesh, clusters, failover, kubernetes, traffic, dns, policy, hubble
     name: Option<String>,
 }
 
@@ -36,7 +37,7 @@ struct Bench {
     run: fn() -> Result<Vec<Figure>>,
 }
 
-const BENCHES: [Bench; 18] = [
+const BENCHES: [Bench; 19] = [
     Bench { name: "packet", root: true, run: packet::run },
     Bench { name: "instructions", root: false, run: packet::instructions },
     Bench { name: "traffic", root: true, run: traffic },
@@ -48,6 +49,7 @@ const BENCHES: [Bench; 18] = [
     Bench { name: "propagation", root: true, run: || binary::run("propagation") },
     Bench { name: "cni", root: true, run: || binary::run("cni") },
     Bench { name: "dns", root: true, run: || binary::run("dns") },
+    Bench { name: "hubble", root: true, run: hubble::run },
     Bench { name: "restart", root: true, run: || binary::run("restart") },
     Bench { name: "store", root: false, run: store::run },
     Bench { name: "growth", root: false, run: growth::run },

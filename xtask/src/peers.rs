@@ -71,6 +71,9 @@ const KUBERNETES: [Peer; 4] = [
     Peer { name: "kube-informers", module: "kube-apiserver", package: "./informers" },
 ];
 
+/// Peers that only a benchmark needs.
+const BENCHMARKS: [Peer; 1] = [Peer { name: "hubble-parser", module: "cilium-apiserver", package: "./parser" }];
+
 /// Kubernetes' own network tests, and what runs in their clusters.
 const E2E: [Peer; 8] = [
     Peer { name: "mcs-conformance.test", module: "mcs-conformance", package: "." },
@@ -108,7 +111,15 @@ pub(crate) fn build() -> Result<Peers> {
 /// # Errors
 /// As for [`build`].
 pub(crate) fn build_these(names: &[&str]) -> Result<Peers> {
-    build_all(PEERS.iter().chain(&SLOW).chain(&KUBERNETES).chain(&E2E).filter(|peer| names.contains(&peer.name)))
+    build_all(
+        PEERS
+            .iter()
+            .chain(&SLOW)
+            .chain(&KUBERNETES)
+            .chain(&E2E)
+            .chain(&BENCHMARKS)
+            .filter(|peer| names.contains(&peer.name)),
+    )
 }
 
 /// Does the same as [`build`], and also builds the slow peers.

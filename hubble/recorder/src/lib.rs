@@ -12,6 +12,7 @@
 //! it has missed. This crate writes no table but `alarms`.
 
 mod agent_events;
+mod bench;
 mod config_file;
 mod export;
 mod history;
@@ -36,6 +37,7 @@ use tables::{
 };
 use tokio::sync::broadcast;
 
+pub use self::bench::BareRecorder;
 pub use self::options::Options;
 use self::queue::Queue;
 

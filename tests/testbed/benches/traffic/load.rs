@@ -16,9 +16,9 @@ use crate::rounds::quantiles;
 
 /// Services are spread over this many ports of the server, as they would be over pods.
 pub(crate) const PORTS: usize = 64;
-const STREAM_BYTES: usize = 1 << 29;
-const EXCHANGES: usize = 10_000;
-const CONNECTIONS: usize = 500;
+pub(crate) const STREAM_BYTES: usize = 1 << 29;
+pub(crate) const EXCHANGES: usize = 10_000;
+pub(crate) const CONNECTIONS: usize = 500;
 
 /// An address that leads to the listener with this index.
 pub(crate) type Target = (SocketAddr, usize);
