@@ -44,6 +44,8 @@ enum Process {
     Kvstoremesh,
     /// `causeway join-server`
     JoinServer,
+    /// `causeway hubble relay`
+    HubbleRelay,
 }
 
 pub(crate) fn run(args: &Args, command: &clap::Command) -> Result<ExitCode> {
@@ -57,7 +59,8 @@ pub(crate) fn run(args: &Args, command: &clap::Command) -> Result<ExitCode> {
 // === impl Process ===
 
 impl Process {
-    const ALL: [Self; 5] = [Self::Agent, Self::Operator, Self::Clustermesh, Self::Kvstoremesh, Self::JoinServer];
+    const ALL: [Self; 6] =
+        [Self::Agent, Self::Operator, Self::Clustermesh, Self::Kvstoremesh, Self::JoinServer, Self::HubbleRelay];
 
     /// The command that starts it.
     fn words(self) -> &'static [&'static str] {
@@ -67,6 +70,7 @@ impl Process {
             Self::Clustermesh => &["clustermesh-apiserver", "clustermesh"],
             Self::Kvstoremesh => &["clustermesh-apiserver", "kvstoremesh"],
             Self::JoinServer => &["join-server"],
+            Self::HubbleRelay => &["hubble", "relay"],
         }
     }
 
@@ -78,6 +82,7 @@ impl Process {
             Self::Clustermesh => "API server",
             Self::Kvstoremesh => "kvstoremesh",
             Self::JoinServer => "Join server",
+            Self::HubbleRelay => "Hubble relay",
         }
     }
 
