@@ -73,9 +73,11 @@ fn flags() -> impl Iterator<Item = (String, Option<char>, &'static str, String)>
     of_ends.chain(OTHERS.map(|(name, letter, value, help)| (name.to_owned(), letter, value, help.to_owned())))
 }
 
+/// Name, letter, name of the value, and help.
+type Described = (String, Option<char>, &'static str, String);
+
 /// clap wants names that live for ever.
-static FLAGS: std::sync::LazyLock<Vec<(String, Option<char>, &'static str, String)>> =
-    std::sync::LazyLock::new(|| flags().collect());
+static FLAGS: std::sync::LazyLock<Vec<Described>> = std::sync::LazyLock::new(|| flags().collect());
 
 impl clap::Args for FilterFlags {
     fn augment_args(command: Command) -> Command {

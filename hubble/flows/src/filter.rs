@@ -28,7 +28,9 @@ pub struct InvalidFilter {
 
 /// A flow must pass every test.
 #[derive(Default)]
-struct Filter(Vec<Box<dyn Fn(&Flow) -> bool + Send + Sync>>);
+struct Filter(Vec<Check>);
+
+type Check = Box<dyn Fn(&Flow) -> bool + Send + Sync>;
 
 // === impl Filters ===
 

@@ -94,7 +94,8 @@ fn gone(node: String) -> core::Notice {
 /// New flows. A quiet node does not say that it has nothing earlier, so each flow is held for a while.
 pub(crate) fn follow(nodes: Nodes, request: GetFlowsRequest, limits: Limits) -> impl Stream<Item = GetFlowsResponse> {
     // Flows that were recorded before are due at once, so the first tick waits for those of all nodes.
-    let mut ticks = tokio::time::interval_at(tokio::time::Instant::now() + limits.hold, TICK);
+    let mut ticks = tokio::time::interval(TICK);
+    ticks.reset_after(limits.hold);
     ticks.set_missed_tick_behavior(MissedTickBehavior::Delay);
     let (readers, (known, gone, items, held, notices)) =
         (Readers::new(request, limits.remote_per_second), Default::default());

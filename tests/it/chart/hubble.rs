@@ -48,8 +48,12 @@ hubble:
 
 /// The options are read before `--help` ends the command.
 fn is_taken(command: &[&str], flags: impl Iterator<Item = String>) {
-    let output = Command::new(Binaries::beside_us().unwrap().causeway).args(command).args(flags).arg("--help").output();
-    let output = output.unwrap();
+    let output = Command::new(Binaries::beside_us().expect("it is built").causeway)
+        .args(command)
+        .args(flags)
+        .arg("--help")
+        .output();
+    let output = output.expect("it starts");
     assert!(output.status.success(), "{command:?}: {}", String::from_utf8_lossy(&output.stderr));
 }
 

@@ -66,7 +66,7 @@ pub(super) fn drops_outlive_ring_and_agent(scene: &mut Scene) -> Result<()> {
     let is_found_once = |scene: &Scene| {
         let flags = format!("--since 6h --uuid {}", drop["uuid"]);
         wait_until("the drop is remembered", SETTLE, || {
-            ensure!(scene.flows(&flags)? == [drop.clone()]);
+            ensure!(scene.flows(&flags)? == std::slice::from_ref(&drop));
             Ok(())
         })
     };

@@ -72,7 +72,7 @@ pub(super) fn recorder() -> Result<BareRecorder> {
 
 fn filled<R: Row>(rows: impl Iterator<Item = R>) -> Reader<R> {
     let (writer, reader) = table();
-    writer.write(|txn| rows.for_each(|row| drop(txn.upsert(row))));
+    writer.write(|txn| rows.for_each(|row| _ = txn.upsert(row)));
     reader
 }
 
