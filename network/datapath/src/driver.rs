@@ -131,7 +131,7 @@ pub async fn run(inputs: Inputs, status: watch::Sender<Status>) {
                     gc = flows::next_interval(gc, collected);
                     gc_at = runtime::now() + gc;
                 }
-                inspect_at = runtime::now() + inspection.as_ref().map_or(INSPECT, |done| INSPECT.max(done.took * 100));
+                inspect_at = runtime::now() + inspection.as_ref().map_or(INSPECT, |done| INSPECT.max(done.cost * 100));
                 reconciler.note_inspection(inspection);
             }
         }

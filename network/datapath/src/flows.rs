@@ -6,6 +6,7 @@ use crate::{
     nat,
 };
 use model::EndpointId;
+use nix::time::ClockId;
 use std::{
     collections::BTreeMap,
     net::IpAddr,
@@ -37,6 +38,8 @@ pub(crate) struct Inspection {
     pub(crate) collected: Option<(conntrack::Collected, nat::NatCollected)>,
     pub(crate) crowded: Vec<Crowded>,
     pub(crate) took: Duration,
+    /// Its CPU time, which does not grow when the node is busy.
+    pub(crate) cost: Duration,
 }
 
 #[derive(Debug, thiserror::Error)]
@@ -57,14 +60,21 @@ impl FlowsOfEndpoints {
 
 /// Looks how full the maps are, and deletes expired flows if that is due or needed.
 pub(crate) fn inspect(kernel: &mut Pinned, is_due: bool) -> Result<Inspection, InspectError> {
-    let start = Instant::now();
+    let (start, cpu_before) = (Instant::now(), cpu_time()?);
+    let done = |collected, crowded| {
+        Ok(Inspection { collected, crowded, took: start.elapsed(), cost: cpu_time()?.saturating_sub(cpu_before) })
+    };
     if !is_due && crowded(kernel)?.is_empty() {
-        return Ok(Inspection { collected: None, crowded: Vec::new(), took: start.elapsed() });
+        return done(None, Vec::new());
     }
     let now = conntrack::now()?;
     let (nat, flows) = (nat::collect(kernel, now)?, conntrack::collect(kernel, now)?);
     tracing::debug!(live = flows.live, deleted = flows.deleted, "expired flows collected");
-    Ok(Inspection { collected: Some((flows, nat)), crowded: crowded(kernel)?, took: start.elapsed() })
+    done(Some((flows, nat)), crowded(kernel)?)
+}
+
+fn cpu_time() -> std::io::Result<Duration> {
+    Ok(ClockId::CLOCK_THREAD_CPUTIME_ID.now()?.into())
 }
 
 fn crowded(kernel: &mut Pinned) -> Result<Vec<Crowded>, KernelError> {

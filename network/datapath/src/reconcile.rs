@@ -219,7 +219,7 @@ impl<K: Kernel> Reconciler<K> {
     /// `None`: it failed.
     pub(crate) fn note_inspection(&mut self, inspection: Option<Inspection>) {
         let gc = &mut self.status.gc;
-        let Some(Inspection { collected, crowded, took }) = inspection else { return gc.failed += 1 };
+        let Some(Inspection { collected, crowded, took, .. }) = inspection else { return gc.failed += 1 };
         if let Some(collected) = collected {
             (gc.completed, (gc.last, gc.last_nat), gc.last_duration) = (gc.completed + 1, collected, took);
         }
