@@ -1,5 +1,6 @@
 //! A cluster's own store: dead, standing still, and slow.
 
+use std::thread::JoinHandle;
 use std::time::{Duration, Instant};
 
 use anyhow::{Result, anyhow, ensure};
@@ -49,26 +50,28 @@ pub(crate) fn paused(run: &mut Run) -> Result<()> {
 pub(crate) fn slow(run: &mut Run) -> Result<()> {
     run.inject(format!("the store of east answers only every {} s", LATE.as_secs()));
     let (since, full) = (Instant::now(), run.time(SLOW.0, SLOW.1));
-    let (mut slowest, mut rounds) = (Duration::ZERO, 0);
     let endpoint = format!("--endpoints={}", run.demo.mesh.stores["east"].endpoint);
     let netns = run.demo.mesh.cluster("east")?.store_netns.clone();
+    let mut readers: Vec<JoinHandle<Result<Duration>>> = Vec::new();
     while since.elapsed() < full {
         run.demo.mesh.store("east")?.0.process.pause()?;
-        let (endpoint, netns, asked) = (endpoint.clone(), netns.clone(), Instant::now());
-        let reader = std::thread::spawn(move || {
-            let words = ["env", "ETCDCTL_API=3", "etcdctl", &endpoint, "--command-timeout=20s", "get", "none"];
-            testbed::run(&netns, &words).map(|_| asked.elapsed())
-        });
+        // On a busy machine a read takes several turns.
+        if readers.last().is_none_or(JoinHandle::is_finished) {
+            let (endpoint, netns, asked) = (endpoint.clone(), netns.clone(), Instant::now());
+            readers.push(std::thread::spawn(move || {
+                let etcdctl = ["env", "ETCDCTL_API=3", "etcdctl", "--dial-timeout=60s", "--command-timeout=60s"];
+                testbed::run(&netns, &[&etcdctl[..], &[&endpoint, "get", "none"]].concat()).map(|_| asked.elapsed())
+            }));
+        }
         std::thread::sleep(LATE);
         run.demo.mesh.store("east")?.0.process.resume()?;
         std::thread::sleep(AWAKE);
-        if reader.is_finished() {
-            slowest = slowest.max(reader.join().map_err(|_| anyhow!("a reader died"))??);
-            rounds += 1;
-        }
     }
+    let join = |reader: JoinHandle<_>| reader.join().map_err(|_| anyhow!("a reader died"))?;
+    let times: Vec<Duration> = readers.into_iter().map(join).collect::<Result<_>>()?;
+    let slowest = times.iter().max().copied().unwrap_or_default();
     ensure!(slowest >= LATE, "the slowest read took {slowest:?}");
-    run.evidence(format!("{rounds} reads took up to {:.1} s", slowest.as_secs_f64()));
+    run.evidence(format!("{} reads took up to {:.1} s", times.len(), slowest.as_secs_f64()));
     run.log_agent_status("east-1")?;
     run.repaired("the store answers without delay");
     Ok(())
