@@ -47,7 +47,7 @@ fn defined() -> BTreeSet<String> {
     sources(&root, &mut files);
     for file in files {
         let text = std::fs::read_to_string(&file).unwrap();
-        let code = text.split("#[cfg(test)]\nmod tests").next().unwrap();
+        let code = text.split("#[cfg(test)]\nmod tests {").next().unwrap();
         if !["prometheus::", "metrics::", "observe_store(", "\"hubble_"].iter().any(|word| code.contains(word)) {
             continue;
         }
