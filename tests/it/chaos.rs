@@ -43,12 +43,13 @@ fn on_a_demo(test: &str, run: impl FnOnce(&Path) -> Result<()>) {
 
 fn scenario(dir: &Path) -> Result<()> {
     ensure!(chaos(dir, &["run", "all"]).is_err(), "there is nothing to break yet");
-    demo(dir, &["--keep", "--only", "1"])?;
+    let long = std::env::var("CAUSEWAY_TEST_LONG").is_ok_and(|value| value == "1");
+    // Proof 10 turns Hubble on. In a debug build, recording the probes' drops takes a third of a core.
+    demo(dir, &["--keep", "--only", if long { "1,10" } else { "1" }])?;
     let unknown = chaos(dir, &["run", "everything"]).err().map(|error| error.to_string()).unwrap_or_default();
     ensure!(unknown.contains("there is no scenario"), "{unknown}");
     let mut listed: Vec<Value> = serde_json::from_str(&chaos(dir, &["list", "-o", "json"])?)?;
     listed.retain(|row| row["mesh"] == "any");
-    let long = std::env::var("CAUSEWAY_TEST_LONG").is_ok_and(|value| value == "1");
     let mut words = vec!["run", "all", "-o", "json"];
     words.extend(long.then_some("--long"));
     let run = chaos(dir, &words);

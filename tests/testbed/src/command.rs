@@ -39,7 +39,7 @@ pub struct Options {
     /// Directory for its files [default: /var/tmp/causeway-demo]
     #[arg(long)]
     pub dir: Option<PathBuf>,
-    /// Only these proofs, by number
+    /// Only these proofs, by number; Hubble runs only if its proof is among them
     #[arg(long, value_delimiter = ',', hide = true)]
     pub only: Vec<usize>,
     /// Fail in the middle, to test that nothing is left behind
@@ -128,7 +128,8 @@ pub fn run(options: &Options) -> Result<bool> {
         );
     }
     let plan = Plan::new(&run_id, &dir, options.clusters);
-    let plan = Plan { store: options.store, api_servers: options.clusters > 2, hubble: true, ..plan };
+    let hubble = options.only.is_empty() || options.only.contains(&proofs::HUBBLE);
+    let plan = Plan { store: options.store, api_servers: options.clusters > 2, hubble, ..plan };
     let mut demo = Demo::start(plan, Binaries::beside_us()?, &ledger, &mut print)?;
     assert!(!options.panic, "asked to fail by --panic");
     let mut held = proofs::run(&mut demo, &options.only, &mut print);

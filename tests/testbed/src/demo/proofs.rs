@@ -30,6 +30,9 @@ pub const PROOFS: [Proof; 10] = [
     Proof { promise: "Hubble shows the flows of both clusters", store: false, prove: hubble::prove },
 ];
 
+/// The number of the proof that needs Hubble.
+pub const HUBBLE: usize = 10;
+
 /// Runs the proofs of these numbers, every one when there is none, and prints a line for each; true when all held.
 pub fn run(demo: &mut Demo, only: &[usize], print: &mut impl FnMut(&str)) -> bool {
     let mut held = true;
