@@ -88,6 +88,7 @@ impl FlowMetrics {
         };
         let metrics =
             metrics.inspect_err(|why| tables.report("metrics", Some(format!("flows are not counted: {why}")))).ok()?;
+        tables.report("metrics", without_flows(&metrics));
         let series = AllSeries::new(options.hubble_metrics_max_series as usize);
         let (series, skipped) =
             (runtime::metrics::register(registry, series), counters.skipped.with_label_values(&["series"]));
@@ -103,7 +104,7 @@ impl FlowMetrics {
                 let is_kept = |old: &&Metric| metrics.iter().any(|new| new.has_labels_of(old));
                 self.series.keep_only(&self.metrics.iter().filter(is_kept).map(Metric::name).collect::<Vec<_>>());
                 self.metrics = metrics;
-                self.tables.report("metrics", None);
+                self.tables.report("metrics", without_flows(&self.metrics));
             }
         }
     }
@@ -142,6 +143,12 @@ impl Consumer for FlowMetrics {
             self.sweep();
         }
     }
+}
+
+/// Names a metric that can count nothing.
+fn without_flows(metrics: &[Metric]) -> Option<String> {
+    let name = metrics.iter().map(Metric::name).find(|name| name.starts_with("http"))?;
+    Some(format!("the metric {name} stays empty, because Causeway has no proxy for HTTP: remove it from the list"))
 }
 
 fn of_specs(specs: Vec<Spec>) -> Result<Vec<Metric>, String> {

@@ -8,6 +8,7 @@ use testbed::demo::SETTLE;
 use testbed::wait_until;
 
 use super::Scene;
+use super::scene::CAPACITY;
 use crate::traffic::peer::PORT;
 
 const METRICS: &str = "metrics:
@@ -54,6 +55,9 @@ pub(super) fn follow_their_files(scene: &mut Scene) -> Result<()> {
         ensure!(status.contains("the exporters stay as they were") && status.contains("filPath"), "{status}");
         Ok(())
     })?;
+    // cilium/cilium#44725: an export dried up after the ring had overflowed.
+    super::history::flood(scene, 40_000, 3 * CAPACITY as u16)?;
+    scene.flow(&format!("--to-port {}", 39_999 + 3 * CAPACITY), &json!({"node_name": "east/east-1"}))?;
     let length = fs::metadata(&later)?.len();
     after_traffic("the exporter goes on", &|| {
         ensure!(fs::metadata(&later)?.len() > length);
@@ -69,10 +73,12 @@ pub(super) fn follow_their_files(scene: &mut Scene) -> Result<()> {
         ensure!(page.lines().filter(|line| line.starts_with("hubble_port_distribution_total")).count() == 20, "{page}");
         Ok(())
     })?;
-    fs::write(&metrics, "metrics: [{name: flow}]")?;
+    fs::write(&metrics, "metrics: [{name: flow}, {name: httpV2}]")?;
     after_traffic("other metrics take their place", &|| {
         let page = page()?;
         ensure!(page.contains("hubble_flows_processed_total{") && !page.contains("hubble_tcp_flags"), "{page}");
+        let status = scene.mesh.causeway(node, &["status"])?;
+        ensure!(status.contains("the metric httpV2 stays empty"), "{status}");
         Ok(())
     })
 }
