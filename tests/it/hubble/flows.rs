@@ -40,7 +40,8 @@ pub(super) fn connections(scene: &mut Scene) -> Result<()> {
     scene.shows("list namespaces -o wide", "west").map(drop)
 }
 
-/// A Service is named before and after its translation, also one without backends; masquerading shows the new address.
+/// A Service is named before and after its translation, also one without backends (cilium/hubble#1299). Masquerading shows
+/// the new address.
 pub(super) fn translations(scene: &mut Scene) -> Result<()> {
     scene.mesh.add_service("east", "shop", "web", &["10.96.0.1".to_owned()], &[])?;
     scene.mesh.add_service("east", "empty", "nobody", &["10.96.0.2".to_owned()], &[])?;
@@ -68,7 +69,7 @@ pub(super) fn translations(scene: &mut Scene) -> Result<()> {
     scene.flow(&format!("--snat-ip {seen_as}"), &json!({"source": {"pod_name": "client"}})).map(drop)
 }
 
-/// Every verdict names its policy, also a default deny.
+/// Every verdict names its policy, also a default deny (cilium/cilium#42044, #48588).
 pub(super) fn verdicts(scene: &mut Scene) -> Result<()> {
     let rule = |port: u16| json!([{"fromEndpoints": [{"matchLabels": {"app": "client"}}], "toPorts": [{"ports": [{"port": port.to_string()}]}]}]);
     let (manifests, web) = (scene.mesh.manifests("east")?, json!({"matchLabels": {"app": "web"}}));

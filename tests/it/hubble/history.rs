@@ -3,6 +3,7 @@
 use std::fs;
 use std::io::Write;
 use std::net::{SocketAddr, UdpSocket};
+use std::time::Instant;
 
 use anyhow::{Context, Result, ensure};
 use serde_json::{Value, json};
@@ -13,6 +14,9 @@ use super::Scene;
 use super::scene::CAPACITY;
 
 /// A reader that stands still is told how many flows it has missed; the recorder does not wait for it.
+///
+/// cilium/cilium#15112, #34981: a report for each lost flow, and ever more of them after one peak. cilium/cilium#17036, #19202,
+/// #46584, cilium/hubble#1737: errors and losses for everybody who reads up to the oldest flow of a full ring.
 pub(super) fn losses_are_exact(scene: &mut Scene) -> Result<()> {
     let (socket, binary) = (scene.socket("east-1")?, scene.binary());
     let seen = |scene: &Scene| {
@@ -38,6 +42,7 @@ pub(super) fn losses_are_exact(scene: &mut Scene) -> Result<()> {
         Ok(())
     })?;
     ensure!(read()?.1 == 0, "a loss is reported where there is none");
+    let paused = Instant::now();
     reader.pause()?;
     // More than the buffers of the connection hold, in parts that the kernel's ring holds.
     for part in 0..10 {
@@ -54,6 +59,17 @@ pub(super) fn losses_are_exact(scene: &mut Scene) -> Result<()> {
         ensure!(lost > 0 && flows + lost == seen, "{flows} flows and {lost} lost, of {seen}");
         Ok(())
     })?;
+    let (reports, lost) = (fs::read_to_string(&log)?.matches("lost_events").count(), read()?.1);
+    ensure!(reports as u64 <= 1 + paused.elapsed().as_secs(), "{reports} reports, more than one a second");
+    flood(scene, 20_000, 100)?;
+    wait_until("the reader has recovered", SETTLE, || {
+        ensure!(read()? == (seen(scene)? - lost, lost));
+        Ok(())
+    })?;
+    for flags in ["--all", "--last 200 --verdict AUDIT", "--since 10m --protocol http"] {
+        let text = scene.hubble(&format!("observe {flags} --server {socket}"))?;
+        ensure!(!text.contains("LOST"), "{flags}: a loss is reported where there is none: {text}");
+    }
     reader.kill()
 }
 
@@ -82,11 +98,16 @@ pub(super) fn drops_outlive_ring_and_agent(scene: &mut Scene) -> Result<()> {
         fs::OpenOptions::new().append(true).open(file?.path())?.write_all(&[200, 0, 0, 0, 1, 2, 3, 4, 5])?;
     }
     scene.restart_agent("east-1", &[])?;
-    is_found_once(scene)
+    is_found_once(scene)?;
+    // cilium/hubble#911: after the restart of one agent, the relay told a thousand times the true rate.
+    let status: Value = serde_json::from_str(&scene.hubble("status -o json")?)?;
+    let seen: f64 = status["seen_flows"].as_str().context("a number of flows")?.parse()?;
+    ensure!(status["flows_rate"].as_f64().is_some_and(|rate| rate < seen / 5.0), "{status}");
+    Ok(())
 }
 
 /// Sends a datagram to each of so many ports, for a flow each.
-fn flood(scene: &Scene, first: u16, count: u16) -> Result<()> {
+pub(super) fn flood(scene: &Scene, first: u16, count: u16) -> Result<()> {
     let socket = scene.client.enter(|| UdpSocket::bind("0.0.0.0:0"))?;
     (first..first + count)
         .try_for_each(|port| Ok(socket.send_to(b"x", SocketAddr::new(scene.web.ip(false), port)).map(drop)?))
