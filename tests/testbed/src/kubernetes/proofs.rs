@@ -170,7 +170,9 @@ fn identity_migration(stage: &mut Stage) -> Result<String> {
     traffic::during(stage, None, |Stage { east, .. }| {
         let numbers = |node: usize| east.nodes[node].causeway("endpoint list -o 'jsonpath={[*].status.identity.id}'");
         let before = [numbers(0)?, numbers(1)?];
-        ensure!(before[0].split_whitespace().count() == 3, "three pods have the identities {}", before[0]);
+        // Hubble's relay and page may run on either node.
+        let count = before[0].split_whitespace().count();
+        ensure!((3..=5).contains(&count), "three to five pods have the identities {}", before[0]);
         before[0].split_whitespace().try_for_each(|number| east.shows("get ciliumidentities", number))?;
         for mode in ["doublewrite-readcrd", "doublewrite-readkvstore", "kvstore"] {
             east.install(&json!({"identityAllocationMode": mode}))?;
@@ -200,7 +202,7 @@ fn helm_uninstall(stage: &mut Stage) -> Result<String> {
         cluster.kubectl("wait nodes --all --for=condition=Ready=False --timeout=2m")?;
         let objects = || cluster.kubectl("-n kube-system get all,secrets,configmaps,roles,clusterroles -o name");
         wait_for_output("no object is left", objects, |names| {
-            !names.contains("causeway") && !names.contains("clustermesh")
+            !["causeway", "clustermesh", "hubble"].iter().any(|ours| names.contains(ours))
         })?;
     }
     Ok("devices, routes, pins and files of all 4 nodes are as before".to_owned())

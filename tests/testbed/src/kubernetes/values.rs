@@ -29,7 +29,7 @@ pub(super) fn east(east: &Cluster) -> Value {
     values["prometheus"]["enabled"] = true.into();
     values["hubble"] = json!({
         "allowClusters": ["west"], "relay": {"enabled": true}, "ui": {"enabled": true},
-        "metrics": {"enabled": ["dns:query;ignoreAAAA", "drop:labelsContext=source_namespace,source_workload", "httpV2"]},
+        "metrics": {"enabled": ["dns:query;ignoreAAAA", "drop:labelsContext=source_app,destination_workload", "httpV2"]},
     });
     values
 }

@@ -38,9 +38,10 @@ pub(super) fn shows_both_clusters(stage: &mut Stage) -> Result<String> {
     let page = east.kubectl("-n kube-system get service hubble-ui -o jsonpath={.spec.clusterIP}")?.parse()?;
     wait_for_text("<html", || get(&clients[0], page, 80, "/"))?;
     workload::is_kept_out(&intruders[0], &web[1])?;
-    wait_for_text("source_workload=\"intruder\"", || {
-        get(&clients[0], east.nodes[1].plan.ipv4.into(), 9965, "/metrics")
-    })?;
+    // The receiver's node drops, and knows the workloads of its own pods only.
+    for label in [r#"source_app="intruder""#, r#"destination_workload="web""#] {
+        wait_for_text(label, || get(&clients[0], east.nodes[1].plan.ipv4.into(), 9965, "/metrics"))?;
+    }
     Ok("through either relay, our command and Cilium's show flows of both clusters and the policy behind a drop; \
         the page, metrics and the exporter work"
         .to_owned())
