@@ -81,7 +81,9 @@ pub(crate) fn compare(is_short: bool) -> Result<()> {
 
 fn side(mesh: &mut Mesh, number: usize) -> Result<Side> {
     let node = mesh.cluster("east")?.nodes[number].clone();
-    let mut words = mesh.agents.get(&node.name).context("each node has an agent")?.command_line().to_vec();
+    let agent = mesh.agents.get_mut(&node.name).context("each node has an agent")?;
+    let mut words = agent.command_line().to_vec();
+    agent.stop()?;
     words.extend(SIDES[number].1.iter().map(|flag| (*flag).to_owned()));
     mesh.restart_agent_as(&node.name, words)?;
     mesh.wait_ready(&node)?;
