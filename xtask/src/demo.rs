@@ -5,7 +5,7 @@ use std::process::Command;
 
 use anyhow::{Context, Result, bail};
 
-use crate::{kubernetes, repo, setup};
+use crate::{kubernetes, peers, repo, setup};
 
 /// How the demo runs.
 #[derive(clap::Args)]
@@ -16,7 +16,7 @@ pub(crate) struct Args {
     /// Remove what an earlier run left
     #[arg(long, conflicts_with = "keep")]
     down: bool,
-    /// Break everything that can be broken, not only what is quickly mended
+    /// Break everything that can be broken, not only what is quickly mended; with Go, Cilium's Hubble reads flows too
     #[arg(long)]
     long: bool,
     /// Kind of the stores: embedded (the default), or etcd
@@ -53,6 +53,9 @@ fn on_plain_nodes(args: &Args) -> Result<Command> {
     setup::run(setup::Purpose::Demo)?;
     // The second version takes as long to build as the rest of our crates, so only `--long` runs use it.
     if args.long { repo::build_next_version() } else { repo::hide_next_version() }?;
+    if args.long {
+        peers::build_these(&["hubble", "hubble-relay"])?;
+    }
     repo::build(&["causeway", "causeway-cni"])?;
     if args.keep {
         // For scripts that start servers in the pods of a kept demo.

@@ -57,7 +57,7 @@ fn install_nodes(more: &[&str]) -> Result<()> {
 
 /// Installs and builds everything that the demo on real nodes needs. Returns the command that runs it.
 pub(crate) fn stage() -> Result<Command> {
-    install_nodes(&["clustermesh-apiserver", "hubble"])?;
+    install_nodes(&["clustermesh-apiserver", "hubble", "hubble-relay"])?;
     repo::build_binaries()?;
     let built = |name: &str| repo::target().join("debug").join(name);
     let write = |file: &str, name, programs: &[(&str, &Path)], entrypoint| {

@@ -14,6 +14,7 @@ mod binaries;
 pub mod capture;
 mod cgroup;
 mod cilium;
+mod cilium_hubble;
 pub mod command;
 pub mod demo;
 pub mod dns;

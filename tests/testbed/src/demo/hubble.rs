@@ -4,6 +4,7 @@ use anyhow::{Context, Result, ensure};
 use serde_json::{Value, json};
 
 use super::{Demo, SETTLE};
+use crate::cilium_hubble::CiliumRelay;
 use crate::wait_until;
 
 const POLICY: &str = "only-clients";
@@ -21,17 +22,29 @@ pub fn prove(demo: &mut Demo) -> Result<String> {
     manifests.policy("demo", POLICY, &spec)?;
     demo.expect("intruder-a", "echo-w", false, false)?;
     demo.expect("client-a", "echo-w", false, true)?;
-    let observe = |filters: &str| {
-        let command = format!("hubble observe -o json --to-pod demo/echo-w {filters}");
+    has_both_calls("the relay", |filters| {
+        let command = format!("hubble observe -o json {filters}");
         demo.mesh.causeway(demo.mesh.relay_node(), &command.split(' ').collect::<Vec<_>>())
-    };
-    wait_until("the relay has the flows of both clusters", SETTLE, || {
-        is_seen_in_both_clusters(&observe("--from-pod demo/client-a --verdict FORWARDED")?)?;
-        is_denied_in_west(&observe("--from-pod demo/intruder-a --verdict DROPPED")?, POLICY)
     })?;
+    let cilium = if CiliumRelay::is_built() {
+        let relay = demo.mesh.start_cilium_relay()?;
+        has_both_calls("Cilium's relay", |filters| relay.observe(filters))?;
+        "; Cilium's hubble and hubble-relay show the same"
+    } else {
+        ""
+    };
     manifests.remove_policy("demo", POLICY)?;
     demo.expect("intruder-a", "echo-w", false, true).context("control, after the policy")?;
-    Ok(format!("nodes of east and west tell of client-a's call to echo-w; intruder-a is dropped by demo/{POLICY}"))
+    Ok(format!(
+        "nodes of east and west tell of client-a's call to echo-w; intruder-a is dropped by demo/{POLICY}{cilium}"
+    ))
+}
+
+fn has_both_calls(relay: &str, observe: impl Fn(&str) -> Result<String>) -> Result<()> {
+    wait_until(&format!("{relay} has the flows of both clusters"), SETTLE, || {
+        is_seen_in_both_clusters(&observe("--from-pod demo/client-a --to-pod demo/echo-w --verdict FORWARDED")?)?;
+        is_denied_in_west(&observe("--from-pod demo/intruder-a --to-pod demo/echo-w --verdict DROPPED")?, POLICY)
+    })
 }
 
 /// Takes what `observe -o json` has printed.

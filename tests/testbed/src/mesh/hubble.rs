@@ -4,6 +4,7 @@ use std::path::PathBuf;
 
 use anyhow::Result;
 
+use crate::cilium_hubble::CiliumRelay;
 use crate::{Authority, ClusterPlan, Mesh, NodePlan, authority_file};
 
 /// The name of the relay's certificate.
@@ -52,6 +53,12 @@ impl Mesh {
         ];
         self.relay = Some(self.spawn("Hubble's relay", &node.netns, &folder.join("relay.log"), &words)?);
         Ok(())
+    }
+
+    /// Starts Cilium's relay beside ours, with the same certificate.
+    pub(crate) fn start_cilium_relay(&mut self) -> Result<CiliumRelay> {
+        let (folder, node) = (self.hubble_folder(), self.relay_node().clone());
+        CiliumRelay::start(&mut self.ledger, &node, &folder.join(RELAY), &[authority_file(&folder)])
     }
 
     fn hubble_folder(&self) -> PathBuf {

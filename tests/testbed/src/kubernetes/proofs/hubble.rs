@@ -1,17 +1,23 @@
 //! Hubble as the chart installs it. The clusters have different authorities and no DNS, and each lets the other read.
 
+use std::fs;
 use std::io::{Read, Write};
 use std::net::{IpAddr, SocketAddr, TcpStream};
 use std::time::Duration;
 
 use anyhow::{Result, ensure};
+use base64::prelude::{BASE64_STANDARD, Engine};
 
-use super::super::cluster::{SETTLE, wait_for_text};
+use super::super::cluster::{Cluster, SETTLE, wait_for_text};
 use super::super::stage::Stage;
 use super::super::tools::program;
 use super::super::workload;
+use crate::cilium_hubble::CiliumRelay;
 use crate::demo::hubble::{is_denied_in_west, is_seen_in_both_clusters};
 use crate::{Binaries, Pod, wait_until};
+
+/// Gives the flows that match some filters.
+type Observe<'a> = &'a dyn Fn(&str) -> Result<String>;
 
 /// The policy `web` of the proof before is still in force.
 pub(super) fn shows_both_clusters(stage: &mut Stage) -> Result<String> {
@@ -20,12 +26,17 @@ pub(super) fn shows_both_clusters(stage: &mut Stage) -> Result<String> {
     let (web, clients, intruders) = (stage.pods("web")?, stage.pods("client")?, stage.pods("intruder")?);
     let ours = Binaries::beside_us()?.causeway.display().to_string();
     let stock = "observe --port-forward --port-forward-port 0 --kube-context west";
-    for (path, command) in [(ours, "hubble observe --context east"), (program("hubble")?, stock)] {
+    let cilium_relay = start_cilium_relay(stage)?;
+    let readers: [(&str, Observe<'_>); 3] = [
+        ("our command", &|filters| admin.run(&ours, &format!("hubble observe --context east -o json {filters}"))),
+        ("Cilium's command", &|filters| admin.run(&program("hubble")?, &format!("{stock} -o json {filters}"))),
+        ("Cilium's relay", &|filters| cilium_relay.observe(filters)),
+    ];
+    for (reader, observe) in readers {
         let observe = |from: &Pod, verdict: &str| {
-            let filters = format!("--from-pod {} --to-pod {} --verdict {verdict}", from.spec.name, web[3].spec.name);
-            admin.run(&path, &format!("{command} -o json {filters}"))
+            observe(&format!("--from-pod {} --to-pod {} --verdict {verdict}", from.spec.name, web[3].spec.name))
         };
-        wait_until(&format!("{path} shows the flows of both clusters"), SETTLE, || {
+        wait_until(&format!("{reader} shows the flows of both clusters"), SETTLE, || {
             workload::ask(&clients[0], web[3].ip(false))?;
             ensure!(workload::ask(&intruders[0], web[3].ip(false)).is_err(), "the intruder is answered");
             is_seen_in_both_clusters(&observe(&clients[0], "FORWARDED")?)?;
@@ -42,7 +53,7 @@ pub(super) fn shows_both_clusters(stage: &mut Stage) -> Result<String> {
     for label in [r#"source_app="intruder""#, r#"destination_workload="web""#] {
         wait_for_text(label, || get(&clients[0], east.nodes[1].plan.ipv4.into(), 9965, "/metrics"))?;
     }
-    Ok("through either relay, our command and Cilium's show flows of both clusters and the policy behind a drop; \
+    Ok("our command, Cilium's command and Cilium's relay show flows of both clusters and the policy behind a drop; \
         the page, metrics and the exporter work"
         .to_owned())
 }
@@ -58,6 +69,22 @@ pub(super) fn outlives_a_rotation(stage: &mut Stage) -> Result<String> {
     }
     all_nodes_answer(stage)?;
     Ok("with the new authorities each relay reads all 4 nodes, and no agent was restarted".to_owned())
+}
+
+/// Starts it on a node of east, with the certificate that the chart has made for our relay there.
+fn start_cilium_relay(stage: &mut Stage) -> Result<CiliumRelay> {
+    let folder = stage.plan.dir.join("cilium-relay");
+    fs::create_dir_all(&folder)?;
+    let copy = |cluster: &Cluster, key: &str, name: &str| {
+        let field = format!("jsonpath={{.data.{}}}", key.replace('.', "\\."));
+        let text = cluster.kubectl(&format!("-n kube-system get secret hubble-relay-client-certs -o {field}"))?;
+        fs::write(folder.join(name), BASE64_STANDARD.decode(text.trim())?)?;
+        anyhow::Ok(folder.join(name))
+    };
+    copy(&stage.east, "tls.crt", "relay.crt")?;
+    copy(&stage.east, "tls.key", "relay.key")?;
+    let authorities = [copy(&stage.east, "ca.crt", "east.crt")?, copy(&stage.west, "ca.crt", "west.crt")?];
+    CiliumRelay::start(&mut stage.ledger, &stage.east.nodes[0].plan, &folder.join("relay"), &authorities)
 }
 
 fn all_nodes_answer(stage: &Stage) -> Result<()> {
