@@ -20,6 +20,13 @@ pub(super) fn keep(mut demo: Demo, dir: &Path) -> Result<()> {
     let node = demo.mesh.node("east-1")?;
     let echo = demo.mesh.pod("echo-w")?.ipv4;
     let (netns, socket, dir) = (&node.netns, node.socket.display(), dir.display());
+    let hubble = format!(
+        "  {binary} hubble observe --follow
+Hubble's page is at http://127.0.0.1:12000 on that node. This brings it to the same address of this machine:
+  sudo socat TCP-LISTEN:12000,bind=127.0.0.1,fork,reuseaddr EXEC:'nsenter --net=/run/netns/{netns} nc 127.0.0.1 12000'
+"
+    );
+    let hubble = if demo.mesh.plan.hubble { hubble } else { String::new() };
     print_line(&format!(
         "
 run {run_id} goes on; {} describes it. Enter node east-1 and try:
@@ -27,12 +34,9 @@ run {run_id} goes on; {} describes it. Enter node east-1 and try:
   {binary} status
   {binary} endpoint list
   {binary} monitor
-  {binary} hubble observe --follow
   {binary} bpf ipcache list --bpf-root {}
   nsenter --net=/run/netns/cw{run_id}-p-client-a curl -s http://{echo}:8080 --http0.9
-Hubble's page is at http://127.0.0.1:12000 on that node. This brings it to the same address of this machine:
-  sudo socat TCP-LISTEN:12000,bind=127.0.0.1,fork,reuseaddr EXEC:'nsenter --net=/run/netns/{netns} nc 127.0.0.1 12000'
-break it, and see what still holds:
+{hubble}break it, and see what still holds:
   {binary} chaos list
   sudo {binary} chaos run agent-killed --demo-dir {dir}
 remove it with:
