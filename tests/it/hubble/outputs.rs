@@ -58,9 +58,10 @@ pub(super) fn follow_their_files(scene: &mut Scene) -> Result<()> {
     // cilium/cilium#44725: an export dried up after the ring had overflowed.
     super::history::flood(scene, 40_000, 3 * CAPACITY as u16)?;
     scene.flow(&format!("--to-port {}", 39_999 + 3 * CAPACITY), &json!({"node_name": "east/east-1"}))?;
-    let length = fs::metadata(&later)?.len();
-    after_traffic("the exporter goes on", &|| {
-        ensure!(fs::metadata(&later)?.len() > length);
+    let after_flood = scene.now()?;
+    after_traffic("the exporter writes flows from after the flood", &|| {
+        let text = scene.hubble(&format!("observe --input-file {} --since {after_flood}", later.display()))?;
+        ensure!(text.contains("<- demo/web:8080"), "{text}");
         Ok(())
     })?;
 
