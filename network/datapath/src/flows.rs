@@ -73,7 +73,8 @@ pub(crate) fn inspect(kernel: &mut Pinned, is_due: bool) -> Result<Inspection, I
     done(Some((flows, nat)), crowded(kernel)?)
 }
 
-fn cpu_time() -> std::io::Result<Duration> {
+/// The CPU time of this thread.
+pub(crate) fn cpu_time() -> std::io::Result<Duration> {
     Ok(ClockId::CLOCK_THREAD_CPUTIME_ID.now()?.into())
 }
 

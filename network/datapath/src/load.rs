@@ -1,5 +1,6 @@
 //! Loads the programs into the kernel and pins their maps.
 
+use crate::flows::cpu_time;
 use crate::{
     Acceleration, Config, Error,
     addr::{addr4, addr6},
@@ -17,7 +18,7 @@ use std::{
     os::fd::{AsFd, OwnedFd},
     path::Path,
     sync::Arc,
-    time::{Duration, Instant},
+    time::Duration,
 };
 
 /// Committed, so that a build needs no compiler for BPF; `cargo xtask tidy` compares it with its sources.
@@ -48,6 +49,7 @@ pub(crate) struct Programs {
 pub struct Cost {
     pub program: &'static str,
     pub verified_instructions: u32,
+    /// CPU time, which does not depend on what else the machine does.
     pub duration: Duration,
 }
 
@@ -187,14 +189,14 @@ fn ensure_policy(root: &Path) -> Result<(), Error> {
 fn load_program(object: &mut Ebpf, name: &'static str, costs: &mut Vec<Cost>) -> Result<Arc<OwnedFd>, Error> {
     let program = object.program_mut(name).ok_or(Error::NoProgram(name))?;
     let failed = |source| Error::Program { name, source: Box::new(source) };
-    let started = Instant::now();
+    let started = cpu_time().unwrap_or_default();
     match program {
         Loadable::SchedClassifier(program) => program.load().map_err(failed)?,
         Loadable::Xdp(program) => program.load().map_err(failed)?,
         Loadable::CgroupSockAddr(program) => program.load().map_err(failed)?,
         _ => return Err(Error::NoProgram(name)),
     }
-    let duration = started.elapsed();
+    let duration = cpu_time().unwrap_or_default().saturating_sub(started);
     let info = program.info().map_err(failed)?;
     let verified_instructions = info.verified_instruction_count().unwrap_or_default();
     costs.push(Cost { program: name, verified_instructions, duration });

@@ -12,7 +12,7 @@ use std::time::Duration;
 
 /// Verifier steps: the limit of the kernel is a million; ours leaves room for what is to come.
 const BUDGET: u32 = 250_000;
-/// Verifying all programs, on a slow and shared machine.
+/// CPU time for verifying all programs, on a slow machine.
 const LOAD: Duration = Duration::from_secs(5);
 
 #[test]
@@ -25,7 +25,8 @@ fn programs_stay_within_their_budget() {
             // Linux says it since 5.16; before, it is 0.
             assert!(cost.verified_instructions < BUDGET, "{cost:?}");
         }
-        assert!(emulated() || costs.iter().map(|cost| cost.duration).sum::<Duration>() < LOAD, "{costs:?}");
+        let load: Duration = costs.iter().map(|cost| cost.duration).sum();
+        assert!(!load.is_zero() && (emulated() || load < LOAD), "{costs:?}");
     });
 }
 
