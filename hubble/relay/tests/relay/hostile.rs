@@ -87,7 +87,9 @@ async fn another_cluster_cannot_make_the_lists_too_large_to_read() {
         scene.agent.tell(PeerAdded, &node.name, Some(served.address));
         servers.push(served);
     }
-    let nodes = scene.until_listed(|node| node.name == "west/29").await;
+    scene.until_listed(|node| node.name == "west/29").await;
+    // All nodes share the test's one thread with the relay, so a status can be late on a busy machine.
+    let nodes = scene.until_listed(|node| node.name == "east/a" && node.state() == NodeConnected).await;
     assert_eq!((nodes.len(), nodes[0].stores.len()), (31, 512));
     assert!(nodes.iter().all(|node| node.version.len() <= 256 && !node.version.contains('\x1b')));
     let namespaces = scene.client().get_namespaces(pb::Empty {}).await.unwrap().into_inner().namespaces;

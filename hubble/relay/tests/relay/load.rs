@@ -15,7 +15,8 @@ fn of_cluster(reading: &Reading, cluster: &str) -> usize {
 /// The relay drops nothing itself. It reads more slowly, and each node counts what its ring has forgotten meanwhile.
 #[tokio::test]
 async fn a_flood_of_another_cluster_is_slowed_down_and_what_is_missing_is_counted() {
-    const RATE: usize = 1000;
+    // What is left in the two rings takes 3 s, well beyond the second for which the relay holds any flow.
+    const RATE: usize = 500;
     let mut scene = Scene::start(&[&format!("--remote-flows-per-second={RATE}")]).await;
     let floods = [scene.add(Node::named("west/a")).await, scene.add(Node::named("west/b")).await];
     let others = [scene.add(Node::named("east/a")).await, scene.add(Node::named("north/a")).await];
