@@ -15,7 +15,7 @@ use kvstore::{Backend, LOCK_LEASE_TTL, Leases, Locks};
 use model::{ClusterId, ClusterIdLayout, ClusterName, NodeName, Source};
 use runtime::Tasks;
 use statedb::{Reader, Writer};
-use tables::{Alarm, Export, Identity, IpClaim, NodeRow, Rejected, ServiceAddresses};
+use tables::{Alarm, AppliedObject, Export, Identity, IpClaim, NodeRow, Rejected, ServiceAddresses};
 
 use crate::{Exporter, Freshness, Import, Metrics};
 
@@ -135,6 +135,11 @@ impl ClusterStore {
     /// Follows the addresses that the operator gave to Services.
     pub fn import_service_addresses(&self, addresses: Writer<ServiceAddresses>) {
         self.tasks.spawn("import-service-addresses", self.import.clone().service_addresses(addresses));
+    }
+
+    /// Follows the objects of `causeway apply`.
+    pub fn import_applied_objects(&self, objects: Writer<AppliedObject>) {
+        self.tasks.spawn("import-applied-objects", self.import.clone().applied_objects(objects));
     }
 
     /// Releases the locks, so that others need not wait for our lease to expire. Call it once this process has stopped

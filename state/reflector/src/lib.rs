@@ -17,6 +17,7 @@
 //! [`Origin`]: tables::Origin
 
 mod alarm_metrics;
+mod applied_objects;
 mod claim_error;
 mod claim_validator;
 mod cluster_store;

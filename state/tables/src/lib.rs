@@ -12,6 +12,7 @@
 //! This crate has only the types and how to look rows up: no other logic, and no I/O. A table that only one crate uses is defined in that crate.
 
 mod alarm;
+mod applied_object;
 mod backends;
 mod cidr_identity;
 mod departed;
@@ -49,6 +50,7 @@ mod service_exposure;
 mod traffic_object;
 
 pub use alarm::Alarm;
+pub use applied_object::AppliedObject;
 pub use backends::{BackendSet, BackendSource};
 pub use cidr_identity::CidrIdentity;
 pub use departed::Departed;

@@ -11,7 +11,8 @@
 //!
 //! ```text
 //! root                    role root     everything
-//! node:<host>             role host     all keys of Cilium and Causeway, also to write: agents, operators, API servers
+//! node:<host>             role host     all keys of Cilium and Causeway, also to write: agents, operators, API servers;
+//!                                       applied objects only to read
 //! ```
 //! The user name is the common name of the client's certificate.
 
@@ -64,6 +65,11 @@ pub fn local(cluster: &ClusterName) -> Vec<Grant> {
 pub fn host() -> Vec<Grant> {
     // `cilium/` also contains the canaries, the locks and the copies of remote clusters.
     ["cilium/", "causeway/"].map(|prefix| Grant::Prefix(prefix.to_owned())).into()
+}
+
+/// The keys that they may only read.
+pub fn host_reads() -> Vec<Grant> {
+    vec![Grant::Prefix(crate::own::objects::ROOT.to_owned())]
 }
 
 #[cfg(test)]

@@ -2,6 +2,7 @@
 
 mod diagnostics;
 mod exposure;
+pub(crate) mod objects;
 mod services;
 
 use std::collections::BTreeSet;
@@ -18,6 +19,7 @@ pub use exposure::{
     announcers_prefix, decode_service_exposure, encode_service_exposure, exposure_prefix, exposure_turn_key,
     service_exposures_prefix,
 };
+pub use objects::{decode_deleted_object, encode_deleted_object, objects_prefix};
 pub use services::{
     decode_service_addresses, encode_service_addresses, service_addresses_key, service_addresses_prefix,
     services_prefix, services_turn_key,

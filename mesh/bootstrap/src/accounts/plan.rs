@@ -16,6 +16,8 @@ pub(super) struct Found {
     pub(super) asks: bool,
     /// Permissions of the role `host`; `None` if the role does not exist.
     pub(super) granted: Option<Vec<Range>>,
+    /// What that role may read, with or without writing it.
+    pub(super) readable: Vec<Range>,
     /// Users with their roles.
     pub(super) users: BTreeMap<String, Vec<String>>,
 }
@@ -24,6 +26,7 @@ pub(super) struct Found {
 pub(super) enum Change {
     AddRole,
     Grant(Range),
+    GrantRead(Range),
     AddUser(String),
     GiveRole(String, &'static str),
     RemoveUser(String),
@@ -37,7 +40,8 @@ pub(super) fn changes(found: &Found, hosts: &Hosts) -> Vec<Change> {
         changes.push(Change::AddRole);
     }
     let granted = found.granted.as_deref().unwrap_or_default();
-    changes.extend(wanted().into_iter().filter(|range| !granted.contains(range)).map(Change::Grant));
+    changes.extend(ranges(access::host()).filter(|range| !granted.contains(range)).map(Change::Grant));
+    changes.extend(ranges(access::host_reads()).filter(|range| !found.readable.contains(range)).map(Change::GrantRead));
     let admitted = hosts.those(true).map(|host| (user(host), access::HOST));
     for (user, role) in std::iter::once((ROOT.to_owned(), ROOT)).chain(admitted) {
         let roles = found.users.get(&user);
@@ -56,13 +60,11 @@ pub(super) fn changes(found: &Found, hosts: &Hosts) -> Vec<Change> {
     changes
 }
 
-/// The keys that hosts may read and write.
-fn wanted() -> Vec<Range> {
-    let range = |grant| match grant {
+fn ranges(grants: Vec<Grant>) -> impl Iterator<Item = Range> {
+    grants.into_iter().map(|grant| match grant {
         Grant::Key(key) => Range::key(key),
         Grant::Prefix(prefix) => Range::prefix(prefix),
-    };
-    access::host().into_iter().map(range).collect()
+    })
 }
 
 // === impl Change ===
@@ -73,6 +75,9 @@ impl fmt::Display for Change {
             Self::AddRole => write!(f, "role {} is added", access::HOST),
             Self::Grant(range) => {
                 write!(f, "role {} may use keys below {}", access::HOST, String::from_utf8_lossy(&range.key))
+            }
+            Self::GrantRead(range) => {
+                write!(f, "role {} may read keys below {}", access::HOST, String::from_utf8_lossy(&range.key))
             }
             Self::AddUser(name) => write!(f, "{name} is added"),
             Self::GiveRole(name, role) => write!(f, "{name} gets role {role}"),
@@ -95,6 +100,7 @@ mod tests {
         match change {
             Change::AddRole => found.granted = Some(Vec::new()),
             Change::Grant(range) => found.granted.as_mut().expect("the role is there").push(range),
+            Change::GrantRead(range) => found.readable.push(range),
             Change::AddUser(name) => assert!(found.users.insert(name, Vec::new()).is_none()),
             Change::GiveRole(name, role) => found.users.get_mut(&name).expect("it is there").push(role.to_owned()),
             Change::RemoveUser(name) => assert!(found.users.remove(&name).is_some()),
@@ -113,6 +119,7 @@ mod tests {
             "role host is added",
             "role host may use keys below cilium/",
             "role host may use keys below causeway/",
+            "role host may read keys below causeway-objects/",
             "root is added",
             "root gets role root",
             "node:a1 is added",

@@ -11,9 +11,12 @@ pub(super) async fn read_users(store: &mut Client, status: AuthStatus) -> Result
     let mut found = Found { asks: status.enabled, ..Found::default() };
     if store.role_list().await.context("list the store's roles")?.roles().iter().any(|role| role == access::HOST) {
         let role = store.role_get(access::HOST).await.with_context(|| format!("ask for role {}", access::HOST))?;
-        let granted = role.permissions().into_iter();
-        let granted = granted.filter(|permission| permission.get_type() == PermissionType::Readwrite as i32);
-        found.granted = Some(granted.map(|permission| range(&permission)).collect());
+        let of_types = |types: &[PermissionType]| {
+            let is_one = |permission: &&Permission| types.iter().any(|it| *it as i32 == permission.get_type());
+            role.permissions().iter().filter(is_one).map(range).collect()
+        };
+        found.granted = Some(of_types(&[PermissionType::Readwrite]));
+        found.readable = of_types(&[PermissionType::Readwrite, PermissionType::Read]);
     }
     for name in store.user_list().await.context("list the store's users")?.users() {
         let user = store.user_get(name.as_str()).await.with_context(|| format!("ask for user {name}"))?;
@@ -32,8 +35,10 @@ pub(super) async fn apply_change(store: &mut Client, change: &Change) -> Result<
         Change::AddRole => {
             store.role_add(access::HOST).await?;
         }
-        Change::Grant(range) => {
-            let permission = Permission::read_write(&range.key[..]);
+        Change::Grant(range) | Change::GrantRead(range) => {
+            let is_read = matches!(change, Change::GrantRead(_));
+            let permission =
+                if is_read { Permission::read(&range.key[..]) } else { Permission::read_write(&range.key[..]) };
             let permission = permission.with_range_end(range.end.clone().unwrap_or_default());
             store.role_grant_permission(access::HOST, permission).await?;
         }

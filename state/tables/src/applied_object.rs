@@ -1,0 +1,31 @@
+//! Table `applied-objects`: what the cluster's store has of `causeway apply` and `causeway delete`.
+//!
+//! Written by `reflector`; read by `k8s`, which keeps an object in force when its row goes.
+
+use std::sync::Arc;
+
+use statedb::Row;
+
+/// One key of the store.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub struct AppliedObject {
+    /// `Kind/namespace/name`, or `Kind/name`.
+    pub name: Arc<str>,
+    /// The object, unchecked; `None` if it was deleted.
+    pub json: Option<Arc<[u8]>>,
+}
+
+impl Row for AppliedObject {
+    type Key = Arc<str>;
+    const TABLE: &'static str = "applied-objects";
+    const COLUMNS: &'static [&'static str] = &["OBJECT", "BYTES"];
+
+    fn key(&self) -> Arc<str> {
+        Arc::clone(&self.name)
+    }
+
+    fn cells(&self) -> Vec<String> {
+        let bytes = self.json.as_ref().map_or_else(|| "deleted".to_owned(), |json| json.len().to_string());
+        vec![self.name.to_string(), bytes]
+    }
+}
