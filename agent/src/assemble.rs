@@ -65,7 +65,7 @@ pub(crate) async fn assemble(process: &Process, given: &Args) -> Result<Agent> {
     let tables = Tables::new(&database);
     let base @ Base { args, own, tables, .. } =
         Base { process, args: &args, own: &own, database: &database, tables: &tables };
-    let saved = args.lib_dir.join("snapshots");
+    let saved = snapshots::folder(args);
     startup::fill_tables(base, &held, &saved)?;
 
     // The kernel, and the state that an earlier run left in it.

@@ -7,9 +7,9 @@ use model::{ClusterIdLayout, Families, Node};
 use runtime::Tasks;
 use tables::Endpoint;
 
-use crate::Args;
 use crate::database::Tables;
 use crate::local_addresses::{self, LocalAddresses};
+use crate::{Args, snapshots};
 
 /// Longest wait for a store that does not answer, before Services get their backends without it.
 const STORE_TIMEOUT: Duration = Duration::from_secs(10);
@@ -48,7 +48,13 @@ fn read_objects(tasks: &Tasks, args: &Args, families: Families, tables: &Tables,
         mesh_objects: statedb::table().0,
         alarms: tables.alarms.write.clone(),
     };
-    tasks.spawn("k8s", k8s::run(objects, source, parse));
+    let applied = k8s::Applied {
+        rows: tables.applied_objects.read.clone(),
+        copy: Some(args.lib_dir.join("applied.json")),
+        // An agent that has run before starts from its copy, also while the store is down.
+        waits: !snapshots::exist(&snapshots::folder(args)),
+    };
+    tasks.spawn("k8s", k8s::run(objects, source, Some(applied), parse));
 }
 
 fn balance_services(tasks: &Tasks, args: &Args, own: &Node, tables: &Tables, addresses: &LocalAddresses) {

@@ -3,10 +3,11 @@
 use policy::SelectorRow;
 use statedb::{Database, Reader, Table};
 use tables::{
-    Alarm, BackendSet, CidrIdentity, Departed, Device, DeviceAddress, Endpoint, Export, FqdnAddress, Frontend,
-    HostRoute, Identity, IdentityGrant, IdentityRequest, IpClaim, IpcacheRow, Namespace, NodeHealth, NodeObject,
-    NodeRow, Pod, PolicyMapRow, PolicyProgress, PolicyRule, Realized, RefusedPolicy, Rejected, RemoteCluster,
-    RemoteService, RemoteSlice, ServiceAddresses, ServiceExposure, ServiceRow, SourceRule, TrafficObject,
+    Alarm, AppliedObject, BackendSet, CidrIdentity, Departed, Device, DeviceAddress, Endpoint, Export, FqdnAddress,
+    Frontend, HostRoute, Identity, IdentityGrant, IdentityRequest, IpClaim, IpcacheRow, Namespace, NodeHealth,
+    NodeObject, NodeRow, Pod, PolicyMapRow, PolicyProgress, PolicyRule, Realized, RefusedPolicy, Rejected,
+    RemoteCluster, RemoteService, RemoteSlice, ServiceAddresses, ServiceExposure, ServiceRow, SourceRule,
+    TrafficObject,
 };
 
 macro_rules! tables {
@@ -51,6 +52,7 @@ tables! {
     remote_clusters: RemoteCluster,
     rejected: Rejected,
     alarms: Alarm,
+    applied_objects: AppliedObject,
     node_objects: NodeObject,
     pods: Pod,
     namespaces: Namespace,

@@ -13,6 +13,7 @@ use runtime::{Backoff, Tasks};
 use statedb::{Reader, RowRef};
 use tables::RemoteCluster;
 
+use crate::Args;
 use crate::database::{Readers, Tables};
 
 /// Shortest and longest pause between two saves for newly complete clusters. It doubles each time, because the clusters
@@ -21,6 +22,15 @@ const PAUSE: (Duration, Duration) = (Duration::from_secs(1), Duration::from_secs
 
 /// The pause is at least this many times as long as the last save, so that saving takes at most 5 % of the time.
 const SHARE: u32 = 20;
+
+pub(crate) fn folder(args: &Args) -> PathBuf {
+    args.lib_dir.join("snapshots")
+}
+
+/// Whether an earlier run has saved rows.
+pub(crate) fn exist(folder: &Path) -> bool {
+    std::fs::read_dir(folder).is_ok_and(|mut files| files.next().is_some())
+}
 
 /// Restores the rows that the last run saved. Call it before any import starts.
 pub(crate) fn restore(folder: &Path, tables: &Tables) {

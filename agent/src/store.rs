@@ -81,6 +81,9 @@ pub(crate) async fn start(
             cluster.import.clone().service_exposures(tables.service_exposures.write.clone()),
         );
     }
+    if !args.api_server.is_enabled() {
+        cluster.import_applied_objects(tables.applied_objects.write.clone());
+    }
     cluster.import_ips(tables.ips.write.clone());
 
     let allocator = identity_allocator::Inputs {

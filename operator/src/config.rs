@@ -37,6 +37,8 @@ pub struct Config {
     pub global_by_default: bool,
     /// Where Kubernetes objects come from.
     pub objects: k8s::Source,
+    /// The file for the copy of the objects of `causeway apply`.
+    pub applied_copy: Option<PathBuf>,
     /// Which policies agents enforce.
     pub policy: k8s::PolicyOptions,
     /// What to write back, if they come from an API server.
@@ -103,6 +105,7 @@ impl Config {
             }),
             global_by_default: args.clustermesh_default_global_namespace,
             objects: k8s::Source::open(&args.api_server, manifests, kinds).await?,
+            applied_copy: args.lib_dir.as_ref().map(|directory| directory.join("operator-applied.json")),
             policy: args.policy,
             kubernetes: args.api_server.is_enabled().then(|| args.kubernetes.clone()),
             identity: format!("{}-{}", host.trim(), std::process::id()),

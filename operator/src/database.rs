@@ -3,11 +3,11 @@
 use reflector::RemoteExport;
 use statedb::{Database, Table};
 use tables::{
-    Alarm, BackendSet, Departed, Export, Identity, IpClaim, IpPool, MeshObject, Namespace, NodeObject, NodeRow, Pod,
-    PolicyRule, Rejected, RemoteService, RemoteSlice, ServiceRow, TrafficObject,
+    Alarm, AppliedObject, BackendSet, Departed, Export, Identity, IpClaim, IpPool, MeshObject, Namespace, NodeObject,
+    NodeRow, Pod, PolicyRule, Rejected, RemoteService, RemoteSlice, ServiceRow, TrafficObject,
 };
 
-/// The tables, in the order in which data flows through them. The first four hold the state of the cluster's store, the
+/// The tables, in the order in which data flows through them. The first five hold the state of the cluster's store, the
 /// next ones up to `mesh_objects` the manifests.
 #[derive(Clone)]
 pub(crate) struct Tables {
@@ -15,6 +15,7 @@ pub(crate) struct Tables {
     pub(crate) ips: Table<IpClaim>,
     pub(crate) identities: Table<Identity>,
     pub(crate) departed: Table<Departed>,
+    pub(crate) applied_objects: Table<AppliedObject>,
     pub(crate) node_objects: Table<NodeObject>,
     pub(crate) ip_pools: Table<IpPool>,
     pub(crate) traffic_objects: Table<TrafficObject>,
@@ -46,6 +47,7 @@ impl Tables {
             ips: database.make(),
             identities: database.make(),
             departed: database.make(),
+            applied_objects: database.make(),
             node_objects: database.make(),
             ip_pools: database.make(),
             traffic_objects: database.make(),

@@ -23,7 +23,6 @@ pub(crate) struct Duties {
     service_addresses: service_addresses::Inputs,
     nodes_gc_interval: Duration,
     tables: Tables,
-    /// Whether objects come from a directory, so that nobody else assigns node ports.
     has_directory: bool,
 }
 
@@ -64,7 +63,7 @@ impl Duties {
                 ranges: config.service_ranges,
                 pod_ranges: config.pools.iter().flat_map(|pool| pool.ranges().to_vec()).collect(),
                 ip_pools: tables.ip_pools.read.clone(),
-                services: config.objects.is_directory().then(|| tables.services.read.clone()),
+                services: tables.services.read.clone(),
                 nodes: tables.nodes.read.clone(),
                 alarms: tables.alarms.write.clone(),
             },
@@ -85,9 +84,20 @@ impl Duties {
             () = reflector::keep_heartbeat(store(), Arc::clone(&self.cluster.leases)) => {}
             () = identity_gc::run(self.identities.clone()) => {}
             () = lock_gc::run(store()) => {}
-            () = exposure::store::run(&*self.cluster.backend, &self.identities.cluster, &self.tables), if self.has_directory => {}
+            () = self.assign_to_services() => {}
             () = node_gc::run(store(), self.identities.cluster.clone(), self.nodes_gc_interval) => {}
             () = pod_ranges::run(self.pod_ranges.clone()) => {}
+        }
+    }
+
+    /// Hands out cluster IPs and node ports. An operator without objects must not take back what another has handed out, and an
+    /// API server does this itself.
+    async fn assign_to_services(&self) {
+        if !self.has_directory {
+            self.tables.applied_objects.read.wait_for(|rows| !rows.is_empty()).await;
+        }
+        tokio::select! {
+            () = exposure::store::run(&*self.cluster.backend, &self.identities.cluster, &self.tables) => {}
             () = service_addresses::run(self.service_addresses.clone()) => {}
         }
     }

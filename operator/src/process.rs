@@ -71,6 +71,9 @@ pub fn start(process: &Process, store: Arc<dyn Backend>, config: Config) -> Data
     cluster.import_nodes(None, tables.nodes.write.clone());
     cluster.import_ips(tables.ips.write.clone());
     cluster.import_identities(tables.identities.write.clone());
+    if config.objects.connection().is_none() {
+        cluster.import_applied_objects(tables.applied_objects.write.clone());
+    }
 
     // What other clusters read.
     let namespaces =

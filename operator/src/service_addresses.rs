@@ -48,15 +48,14 @@ pub(crate) struct Inputs {
     pub(crate) pod_ranges: Vec<Prefix>,
     /// The ranges of pod addresses from CiliumPodIPPool objects.
     pub(crate) ip_pools: Reader<IpPool>,
-    /// `None`: this operator reads no objects, so it gives out no addresses.
-    pub(crate) services: Option<Reader<ServiceRow>>,
+    pub(crate) services: Reader<ServiceRow>,
     pub(crate) nodes: Reader<NodeRow>,
     pub(crate) alarms: Writer<Alarm>,
 }
 
 /// Runs until the future is dropped.
 pub(crate) async fn run(inputs: Inputs) {
-    let Some(services) = inputs.services.clone() else { return std::future::pending().await };
+    let services = inputs.services.clone();
     services.wait_for(Snapshot::is_initialised).await;
     inputs.nodes.wait_for(Snapshot::is_initialised).await;
     let (mut service_changes, mut node_changes) = (services.watch(), inputs.nodes.watch());

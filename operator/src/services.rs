@@ -39,7 +39,9 @@ pub(crate) fn follow(
         policy: config.policy,
         ..k8s::ParseOptions::new(config.own.name.as_str())
     };
-    let objects = k8s::run(objects, config.objects.clone(), parse);
+    let applied =
+        k8s::Applied { rows: tables.applied_objects.read.clone(), copy: config.applied_copy.clone(), waits: true };
+    let objects = k8s::run(objects, config.objects.clone(), Some(applied), parse);
     let selected = loadbalancer::run_selector_backends(BackendInputs {
         services: tables.services.read.clone(),
         ips: tables.ips.read.clone(),

@@ -81,7 +81,7 @@ pub(super) fn start(
     let parse = k8s::ParseOptions::new(own.name.as_str());
     let source = k8s::Manifests { directory: Some(manifests.directory.clone()), copies: manifests.copies.clone() };
     // `k8s::run` registers as a source of each table when it is called, not when the task first runs.
-    tasks.spawn("k8s", k8s::run(objects, source.into(), parse));
+    tasks.spawn("k8s", k8s::run(objects, source.into(), None, parse));
     let tables = Tables {
         nodes: node_reader,
         namespaces: namespace_reader,

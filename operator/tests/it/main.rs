@@ -91,6 +91,7 @@ impl Bench {
             global_slices: false,
             certificates: Default::default(),
             global_by_default: true,
+            applied_copy: None,
             objects: k8s::Manifests { directory: Some(self.folder.path().to_owned()), copies: None }.into(),
             kubernetes: None,
             identity: name.to_owned(),

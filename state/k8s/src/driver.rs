@@ -3,6 +3,7 @@
 use crate::ParseOptions;
 use crate::api_objects::{self, ApiServer};
 use crate::api_server::{ApiServerOptions, Connection, ConnectionError, WatchedKind};
+use crate::applied::Applied;
 use crate::current::Tables;
 use crate::manifests::{self, Manifests};
 
@@ -29,8 +30,13 @@ pub enum SourceError {
 }
 
 /// Follows a source until the future is dropped. The source is announced to the tables before this function returns,
-/// so that nobody takes the empty tables for complete.
-pub fn run(tables: Tables, source: Source, options: ParseOptions) -> impl Future<Output = ()> + Send + 'static {
+/// so that nobody takes the empty tables for complete. `applied` counts beside a directory, and not beside an API server.
+pub fn run(
+    tables: Tables,
+    source: Source,
+    applied: Option<Applied>,
+    options: ParseOptions,
+) -> impl Future<Output = ()> + Send + 'static {
     let name = "k8s";
     let nodes = tables.nodes.announce(name);
     let ip_pools = tables.ip_pools.announce(name);
@@ -56,7 +62,7 @@ pub fn run(tables: Tables, source: Source, options: ParseOptions) -> impl Future
     };
     async move {
         match source {
-            Source::Manifests(manifests) => manifests::follow(tables, manifests, options, complete).await,
+            Source::Manifests(manifests) => manifests::follow(tables, manifests, applied, options, complete).await,
             Source::ApiServer(server) => api_objects::follow(tables, *server, options, complete).await,
         }
     }

@@ -3,14 +3,15 @@
 //! - The last valid version of a refused object stays in force. If a part of a file cannot be parsed, no object of the
 //!   file is removed.
 //! - If a file becomes empty, its objects stay in force. To remove them, delete the file or leave a comment in it.
-//! - If two files have the same object, the last file by name wins, as with `kubectl apply` on the directory.
+//! - If two files have the same object, the last file by name wins, as with `kubectl apply` on the directory. An applied object
+//!   wins over all files.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
 use crate::finding::Finding;
 use crate::source::ObjectEvent;
-use crate::{Document, Object, ObjectKey, ParseOptions, Reading, Verdict, parse};
+use crate::{Document, Object, ObjectKey, ParseOptions, Reading, Verdict, is_applied, parse};
 
 /// The files of a directory.
 pub(crate) struct Files {
@@ -182,7 +183,10 @@ impl Files {
     /// The file whose version of an object is in force.
     fn file_in_force(&self, key: &ObjectKey) -> Option<&Arc<str>> {
         // Compares by path components, so that the files of a directory stay together.
-        self.holders.get(key)?.iter().max_by(|a, b| a.split('/').cmp(b.split('/')))
+        self.holders
+            .get(key)?
+            .iter()
+            .max_by(|a, b| is_applied(a).cmp(&is_applied(b)).then_with(|| a.split('/').cmp(b.split('/'))))
     }
 }
 

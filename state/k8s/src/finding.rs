@@ -90,6 +90,11 @@ impl Finding {
 
     /// Another file has the same object, and wins.
     pub(crate) fn overridden(key: &ObjectKey, file: &str) -> Self {
+        if crate::is_applied(file) {
+            let why = "the version of `causeway apply` counts, and this one does not: remove it here".to_owned();
+            let cause = Some("files have objects that were applied");
+            return Self { key: Some(key.clone()), cause, degrades: false, ..Self::new(None, why) };
+        }
         let why =
             format!("{file} has it too and counts, for it comes later by name, as with `kubectl apply`: remove one");
         Self { key: Some(key.clone()), cause: Some("several files have one object"), ..Self::new(None, why) }

@@ -61,7 +61,34 @@ const CLUSTER_WIDE: [&str; 11] = [
     EGRESS_POLICY,
 ];
 
-pub(crate) fn is_namespaced(kind: &str) -> bool {
+/// The short names that kubectl knows.
+const SHORT: [(&str, &str); 9] = [
+    ("ns", "Namespace"),
+    ("no", "Node"),
+    ("po", "Pod"),
+    ("svc", "Service"),
+    ("cnp", "CiliumNetworkPolicy"),
+    ("ccnp", CLUSTERWIDE),
+    ("ccg", CIDR_GROUP),
+    ("cegp", EGRESS_POLICY),
+    ("netpol", NETWORK_POLICY),
+];
+
+/// The kind that a command line means, as kubectl reads it: in any case, in the plural, or by its short name.
+///
+/// # Errors
+/// With all kinds, if it is none of them.
+pub fn kind_named(text: &str) -> Result<&'static str, String> {
+    let word = text.split('.').next().unwrap_or_default().to_lowercase();
+    let singular =
+        word.strip_suffix("ies").map_or_else(|| word.trim_end_matches('s').to_owned(), |stem| format!("{stem}y"));
+    let kinds = SUPPORTED.map(|(.., kind)| kind);
+    let found = kinds.into_iter().find(|kind| kind.eq_ignore_ascii_case(&singular));
+    let found = SHORT.iter().find(|(short, _)| *short == word).map(|(_, kind)| *kind).or(found);
+    found.ok_or_else(|| format!("{text:?} is no kind that Causeway reads; there are {}", kinds.join(", ")))
+}
+
+pub fn is_namespaced(kind: &str) -> bool {
     !CLUSTER_WIDE.contains(&kind)
 }
 

@@ -122,7 +122,7 @@ fn names(keys: &BTreeSet<ObjectKey>) -> BTreeSet<[&str; 3]> {
     keys.iter().map(|key| [key.kind, &key.namespace, &key.name]).collect()
 }
 
-fn name_of(object: &Value) -> [&str; 3] {
+pub(crate) fn name_of(object: &Value) -> [&str; 3] {
     let fields = [&object["kind"], &object["metadata"]["namespace"], &object["metadata"]["name"]];
     match fields.map(|field| field.as_str().unwrap_or_default()) {
         [kind, _, name] if !is_namespaced(kind) => [kind, "", name],

@@ -3,6 +3,7 @@
 //!
 //! ```text
 //!   manifests (which files changed) ──text──> document ─┐
+//!   applied (rows of the cluster's store) ──objects─────┤
 //!   api_objects (lists and watches) ──objects───────────┴─> sink
 //!
 //!   sink: objects ──> files ──source::ObjectEvent──> current ──> pods, namespaces, services, policy-rules, ...
@@ -18,6 +19,7 @@
 
 mod api_objects;
 mod api_server;
+mod applied;
 mod current;
 mod derived;
 mod directory;
@@ -52,12 +54,14 @@ mod yaml;
 
 pub use api_objects::ApiServer;
 pub use api_server::{ApiServerOptions, Connection, ConnectionError, PodCidrError, RequestError, WatchedKind};
+pub use applied::{Applied, applied_form, applied_name, is_applied};
 pub use current::Tables;
 pub use derived::{derived_name, short_hash};
 pub use document::{Document, Reading, Text, Unreadable, read};
 pub use driver::{Source, SourceError, run};
 pub use excerpt::{Excerpt, excerpt};
 pub use identity_mode::IdentityMode;
+pub use kinds::{is_namespaced, kind_named};
 pub use kubeconfig::client_config;
 pub use lease::Lease;
 pub use manifests::{Follower, Manifests};

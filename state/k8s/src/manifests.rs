@@ -6,6 +6,7 @@ use std::sync::Arc;
 
 use runtime::{Changed, DirectoryWatch};
 
+use crate::applied::{Applied, AppliedFollower, is_applied};
 use crate::current::Tables;
 use crate::directory::{self, Stamp};
 use crate::sink::ObjectSink;
@@ -21,34 +22,54 @@ pub struct Manifests {
     pub copies: Option<PathBuf>,
 }
 
-/// Follows a directory until the future is dropped. `complete` is called once all objects have been read.
+/// Follows a directory and the applied objects until the future is dropped. `complete` is called once all objects have been read.
 pub(crate) async fn follow(
     tables: Tables,
     manifests: Manifests,
+    applied: Option<Applied>,
     options: ParseOptions,
     complete: impl FnOnce() + Send + 'static,
 ) {
     let mut complete = Some(complete);
-    let Some(directory) = manifests.directory else {
-        if let Some(complete) = complete.take() {
-            complete();
-        }
-        return std::future::pending().await;
-    };
-    let mut watch = DirectoryWatch::tree(&directory);
-    let mut follower = Follower::new(directory, manifests.copies.as_deref(), options, tables);
+    let Manifests { directory, copies } = manifests;
+    let mut watch = directory.as_deref().map(DirectoryWatch::tree);
+    let copies = copies.filter(|_| directory.is_some() || applied.is_some());
+    let mut follower = Follower::new(directory.unwrap_or_default(), copies.as_deref(), options, tables);
+    let mut events = Vec::new();
+    let mut applied = applied.map(|applied| AppliedFollower::restore(applied, &mut follower.sink, &mut events));
     let mut changed = Changed::Anything;
     loop {
-        watch.begin();
-        if !follower.look(&changed) {
-            watch.is_gone();
+        if let Some(watch) = &mut watch {
+            watch.begin();
+            if !follower.read_changed(&changed, &mut events) {
+                watch.is_gone();
+            }
         }
-        if follower.is_complete
-            && let Some(complete) = complete.take()
-        {
-            complete();
-        }
-        changed = watch.changed().await;
+        let has_files = follower.is_complete || watch.is_none();
+        // This wait gathers the changes of files, so a change in the store must not cancel it.
+        let mut files = std::pin::pin!(or_never(watch.as_mut().map(DirectoryWatch::changed)));
+        changed = loop {
+            if let Some(applied) = &mut applied {
+                applied.look(&mut follower.sink, &mut events);
+            }
+            // Both in one write: after a restart, a Pod without its Namespace would change its identity.
+            follower.sink.write(std::mem::take(&mut events));
+            let is_complete = has_files && applied.as_ref().is_none_or(AppliedFollower::is_complete);
+            if let Some(complete) = complete.take_if(|_| is_complete) {
+                complete();
+            }
+            tokio::select! {
+                changed = &mut files => break changed,
+                () = or_never(applied.as_mut().map(AppliedFollower::changed)) => {}
+            }
+        };
+    }
+}
+
+async fn or_never<T>(future: Option<impl Future<Output = T>>) -> T {
+    match future {
+        Some(future) => future.await,
+        None => std::future::pending().await,
     }
 }
 
@@ -73,27 +94,32 @@ impl Follower {
 
     /// Reads the files that may have changed. Returns `false` if the directory cannot be read; then nothing changes.
     pub fn look(&mut self, changed: &Changed) -> bool {
+        let mut events = Vec::new();
+        let is_readable = self.read_changed(changed, &mut events);
+        self.sink.write(events);
+        is_readable
+    }
+
+    fn read_changed(&mut self, changed: &Changed, events: &mut Vec<ObjectEvent>) -> bool {
         let named = match changed {
             Changed::Files(paths) if self.is_complete => {
                 paths.iter().map(|path| directory::name(&self.root, path)).collect::<Option<BTreeSet<_>>>()
             }
             _ => None,
         };
-        let mut events = Vec::new();
         if let Some(named) = named {
             for name in named {
-                self.read(&name, &mut events);
+                self.read(&name, events);
             }
         } else {
             match directory::list(&self.root) {
-                Ok(listing) => self.compare(listing, &mut events),
+                Ok(listing) => self.compare(listing, events),
                 Err(error) => {
                     self.sink.report.directory(&self.root, Some(&error));
                     return false;
                 }
             }
         }
-        self.sink.write(events);
         true
     }
 
@@ -102,7 +128,8 @@ impl Follower {
         self.sink.report.directory(&self.root, None);
         self.sink.report.closed(&listing.closed);
         let is_hidden = |name: &str| listing.closed.keys().any(|folder| name.starts_with(&format!("{folder}/")));
-        let gone = self.sink.files.names().filter(|name| !listing.files.contains_key(*name) && !is_hidden(name));
+        let ours = self.sink.files.names().filter(|name| !is_applied(name));
+        let gone = ours.filter(|name| !listing.files.contains_key(*name) && !is_hidden(name));
         for name in gone.cloned().collect::<Vec<_>>() {
             self.read(&name, events);
         }

@@ -76,6 +76,12 @@ impl Report {
         self.tell(&name.clone(), FileReport { alarms, ..FileReport::default() });
     }
 
+    /// Reports applied objects that the store lacks.
+    pub(crate) fn applied(&mut self, alarm: Option<Alarm>) {
+        let alarms = alarm.map(|alarm| (Arc::clone(&alarm.name), alarm)).into_iter().collect();
+        self.tell(&"applied".into(), FileReport { alarms, ..FileReport::default() });
+    }
+
     /// Reports subdirectories that cannot be read.
     pub(crate) fn closed(&mut self, folders: &BTreeMap<Arc<str>, String>) {
         let alarm = |(folder, why): (&Arc<str>, &String)| {

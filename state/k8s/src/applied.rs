@@ -1,0 +1,168 @@
+//! Follows the objects that `causeway apply` keeps in the cluster's store.
+//!
+//! An object goes only when the store says that it was deleted. One that the store merely lacks stays in force with an alarm,
+//! also after a restart: its copy is on disk before it takes effect. To `files`, each object is a file of its own.
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::path::PathBuf;
+use std::sync::Arc;
+
+use serde_json::{Value, json};
+use statedb::{Change, Changes, Reader};
+use tables::{Alarm, AppliedObject};
+
+use crate::api_server::WatchedKind;
+use crate::excerpt::harmless;
+use crate::kinds::is_namespaced;
+use crate::last_valid::name_of;
+use crate::sink::ObjectSink;
+use crate::source::ObjectEvent;
+use crate::{Document, Reading};
+
+/// What stands in the place of a file's name, before the object's.
+const FILE: &str = "applied:";
+/// Objects that an alarm names.
+const MAX_NAMED: usize = 3;
+
+/// Where applied objects come from.
+pub struct Applied {
+    pub rows: Reader<AppliedObject>,
+    /// The file for their copy, which `causeway apply` can read.
+    pub copy: Option<PathBuf>,
+    /// Whether objects count as complete only when the store has been listed.
+    pub waits: bool,
+}
+
+pub(crate) struct AppliedFollower {
+    source: Applied,
+    changes: Changes<AppliedObject>,
+    objects: BTreeMap<Arc<str>, Value>,
+    /// Objects that the store has not shown, or no longer has.
+    missing: BTreeSet<Arc<str>>,
+    is_listed: bool,
+}
+
+/// Whether what stands as the name of an object's file means the store.
+pub fn is_applied(file: &str) -> bool {
+    file.starts_with(FILE)
+}
+
+/// The name of an object in the store: `Kind/namespace/name`, or `Kind/name`.
+pub fn applied_name(object: &Value) -> String {
+    name_of(object).into_iter().filter(|part| !part.is_empty()).collect::<Vec<_>>().join("/")
+}
+
+/// What the store gets of a valid object: with its namespace, without an API server's bookkeeping and a pod's environment.
+pub fn applied_form(object: &Value) -> Value {
+    let [kind, namespace, _] = name_of(object);
+    let mut form = if kind == "Pod" { harmless(kind, object) } else { object.clone() };
+    if let Some(metadata) = form["metadata"].as_object_mut() {
+        metadata.retain(|field, _| !["managedFields", "resourceVersion", "generation"].contains(&field.as_str()));
+        if let Some(annotations) = metadata.get_mut("annotations").and_then(Value::as_object_mut) {
+            annotations.remove("kubectl.kubernetes.io/last-applied-configuration");
+        }
+        if is_namespaced(kind) {
+            metadata.insert("namespace".to_owned(), namespace.into());
+        }
+    }
+    form
+}
+
+// === impl AppliedFollower ===
+
+impl AppliedFollower {
+    /// Starts with the objects of the copy.
+    pub(crate) fn restore(source: Applied, sink: &mut ObjectSink, events: &mut Vec<ObjectEvent>) -> Self {
+        let text = source.copy.as_ref().and_then(|path| std::fs::read(path).ok());
+        let list = text.map(|text| serde_json::from_slice::<Value>(&text)).transpose();
+        let list = list.inspect_err(|error| tracing::error!(%error, "the copy of the applied objects is damaged"));
+        let items = list.iter().flatten().filter_map(|list| list["items"].as_array()).flatten();
+        let objects: BTreeMap<Arc<str>, Value> = items.map(|item| (applied_name(item).into(), item.clone())).collect();
+        for (name, object) in &objects {
+            read(sink, name, Ok(object), events);
+        }
+        let missing = objects.keys().cloned().collect();
+        Self { changes: source.rows.changes(), source, objects, missing, is_listed: false }
+    }
+
+    pub(crate) fn is_complete(&self) -> bool {
+        self.is_listed || !self.source.waits
+    }
+
+    pub(crate) async fn changed(&mut self) {
+        tokio::select! {
+            () = self.changes.wait() => {}
+            () = tables::own_store_listed(&self.source.rows), if !self.is_listed => {}
+        }
+    }
+
+    /// Takes the store's changes.
+    pub(crate) fn look(&mut self, sink: &mut ObjectSink, events: &mut Vec<ObjectEvent>) {
+        let (changes, rows) = self.changes.drain_with_snapshot();
+        self.is_listed = rows.is_initialised();
+        let mut has_changed = false;
+        for change in changes {
+            let AppliedObject { name, json } = &**change.row();
+            self.missing.remove(name);
+            match (&change, json) {
+                (Change::Delete(_), _) if self.objects.contains_key(name) => {
+                    self.missing.insert(Arc::clone(name));
+                    read(sink, name, Ok(&self.objects[name]), events);
+                }
+                (Change::Delete(_), _) | (_, None) => {
+                    has_changed |= self.objects.remove(name).is_some();
+                    sink.remove(&format!("{FILE}{name}").into(), events);
+                }
+                (_, Some(json)) => {
+                    let object = decode(name, json);
+                    read(sink, name, object.as_ref().map_err(String::as_str), events);
+                    if let Ok(object) = object {
+                        has_changed |= self.objects.get(name) != Some(&object);
+                        self.objects.insert(Arc::clone(name), object);
+                    }
+                }
+            }
+        }
+        if has_changed {
+            self.save();
+        }
+        sink.report.applied(self.missing_alarm());
+    }
+
+    fn save(&self) {
+        let Some(path) = &self.source.copy else { return };
+        let list = json!({"apiVersion": "v1", "kind": "List", "items": self.objects.values().collect::<Vec<_>>()});
+        if let Err(error) = atomic_file::write(path, list.to_string(), atomic_file::PRIVATE) {
+            tracing::error!(path = %path.display(), %error, "cannot save the applied objects for the next start");
+        }
+    }
+
+    fn missing_alarm(&self) -> Option<Alarm> {
+        if !self.is_listed || self.missing.is_empty() {
+            return None;
+        }
+        let named = self.missing.iter().take(MAX_NAMED).map(|name| &**name).collect::<Vec<_>>().join(", ");
+        let more = self.missing.len().saturating_sub(MAX_NAMED);
+        let more = if more > 0 { format!(" and {more} more") } else { String::new() };
+        let file = self.source.copy.as_ref().map_or("FILE".into(), |path| path.display().to_string());
+        let message = format!(
+            "the store lacks {named}{more}: in force here, but not on hosts that join. `causeway apply -f {file}` writes \
+             this host's copy back; `causeway delete --force KIND NAME` removes an object"
+        );
+        Some(Alarm::new("k8s/applied", message))
+    }
+}
+
+fn decode(name: &str, json: &[u8]) -> Result<Value, String> {
+    let advice = "`causeway apply` the object again";
+    let object = serde_json::from_slice(json).map_err(|error| format!("its value is not JSON ({error}): {advice}"))?;
+    if applied_name(&object) == name { Ok(object) } else { Err(format!("its value is another object: {advice}")) }
+}
+
+fn read(sink: &mut ObjectSink, name: &str, object: Result<&Value, &str>, events: &mut Vec<ObjectEvent>) {
+    let file: Arc<str> = format!("{FILE}{name}").into();
+    let document = |object: &Value| Document::kept(Arc::clone(&file), 1, object.clone());
+    let reading = object.map(|object| Reading { documents: vec![document(object)], ..Reading::default() });
+    let is_policy = name.split('/').next().is_some_and(WatchedKind::is_policy);
+    sink.read(&file, reading.as_ref().map_err(|why| *why), is_policy, events);
+}
