@@ -23,6 +23,7 @@ pub(crate) mod map;
 pub(crate) mod metrics;
 pub(crate) mod monitor;
 pub(crate) mod node;
+pub(crate) mod objects;
 pub(crate) mod policy;
 pub(crate) mod service;
 pub(crate) mod statedb;

@@ -40,6 +40,12 @@ enum Command {
     Join(commands::join::Args),
     /// Print the token that other hosts need to join this cluster
     Token(commands::token::Args),
+    /// Create or change Services, policies and other objects for all hosts of the cluster
+    Apply(commands::objects::apply::Args),
+    /// Show applied objects
+    Get(commands::objects::get::Args),
+    /// Delete applied objects
+    Delete(commands::objects::delete::Args),
     /// Run the server through which other hosts join this cluster
     JoinServer(Box<bootstrap::ServerArgs>),
     /// Run the agent of this node
@@ -213,6 +219,9 @@ async fn run(command: Command) -> anyhow::Result<ExitCode> {
         Command::Up(args) => commands::up::run(args).await,
         Command::Join(args) => commands::join::run(args).await,
         Command::Token(args) => commands::token::run(&args).await,
+        Command::Apply(args) => commands::objects::apply::run(args).await,
+        Command::Get(args) => commands::objects::get::run(args).await,
+        Command::Delete(args) => commands::objects::delete::run(args).await,
         Command::JoinServer(args) => bootstrap::serve(*args).await,
         Command::Agent(args) => agent::run(*args).await,
         Command::Operator(args) => operator::run(*args).await,

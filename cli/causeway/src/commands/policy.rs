@@ -7,6 +7,7 @@ mod recorded;
 
 use std::process::ExitCode;
 
+pub(super) use self::check::object_lines;
 use anyhow::Result;
 use api::{Selector, paths};
 use cli_support::view::View;

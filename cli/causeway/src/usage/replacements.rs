@@ -4,7 +4,8 @@ const NO_PROXY: &str = "there is no proxy for HTTP";
 const NO_ENCRYPTION: &str = "nothing is encrypted between nodes, so there are no keys";
 const NO_FILTER: &str = "there is no filter before the node's own stack";
 const NO_NODE_NUMBERS: &str = "nodes have no numbers: `causeway node list` shows them by address";
-const FILES: &str = "objects are files in the directory that the option k8s-manifests names, and changes apply at once";
+const FILES: &str =
+    "`causeway apply` and `causeway delete` change objects; so do the files in the directory of k8s-manifests";
 const BUGTOOL: &str = "`causeway bugtool` packs everything that a bug report needs into one archive";
 const THE_AGENT_S_MAP: &str = "the agent alone writes to this map";
 const MANY_HOSTS: &str = "`causeway` is about the host that it runs on; --socket-path chooses an agent";

@@ -56,7 +56,7 @@ impl Validate {
     }
 }
 
-fn object_lines(object: &ObjectState) -> String {
+pub(crate) fn object_lines(object: &ObjectState) -> String {
     let ObjectState { file, line, kind, namespace, name, .. } = object;
     let state = STATES.iter().find(|(state, ..)| *state == object.state);
     let state = state.map(|(_, word, tone)| paint(*tone, &format!("{word:<8}"))).unwrap_or_default();

@@ -1,0 +1,136 @@
+//! Finds the cluster's store, and reads and writes its objects.
+
+use std::collections::BTreeMap;
+use std::sync::Arc;
+
+use anyhow::{Context, Result, anyhow, ensure};
+use api::paths;
+use cli_support::client::Socket;
+use kvstore::{Backend, Cause, Op, Txn};
+use kvstore_commands::default_store;
+use model::ClusterName;
+use serde_json::Value;
+use wire::own;
+
+/// Limits of a transaction. etcd takes 128 operations and 1.5 MiB by default.
+const MAX_OPERATIONS: usize = 100;
+pub(super) const MAX_BYTES: usize = 1 << 20;
+/// How long the store remembers a delete. A host that was away for longer keeps the object, with an alarm.
+const REMEMBERED_SECS: u64 = 30 * 86_400;
+
+#[derive(clap::Args)]
+pub(super) struct Options {
+    #[command(flatten)]
+    socket: Socket,
+    /// How to connect to the cluster's store, as for `causeway kvstore`
+    #[arg(long, env = "CAUSEWAY_KVSTORE_OPT")]
+    kvstore_opt: Option<String>,
+    /// The cluster [default: that of this host]
+    #[arg(long)]
+    cluster_name: Option<ClusterName>,
+}
+
+pub(super) struct Store {
+    client: Arc<kvstore::Client>,
+    pub(super) cluster: ClusterName,
+    /// By name. A value that is not JSON is `null`.
+    pub(super) objects: BTreeMap<String, Value>,
+    /// The names of objects that were deleted long ago.
+    forgotten: Vec<String>,
+}
+
+// === impl Options ===
+
+impl Options {
+    /// Connects, and reads all objects.
+    pub(super) async fn open(&self) -> Result<Store> {
+        let cluster = self.cluster().await?;
+        let chosen = self.kvstore_opt.clone().unwrap_or_else(default_store);
+        let client = kvstore::Options::parse(&chosen)?.connect().await?;
+        let prefix = own::objects_prefix(&cluster);
+        let listed = kvstore::list(&*client, prefix.clone(), 0).await;
+        let listed = listed.with_context(|| format!("read the store at {chosen} (--kvstore-opt chooses another)"))?;
+        let mut store = Store { client, cluster, objects: BTreeMap::new(), forgotten: Vec::new() };
+        for kv in listed.kvs {
+            let Some(name) = wire::key::name_after(&prefix, &kv.key).map(str::to_owned) else { continue };
+            match own::decode_deleted_object(&kv.value) {
+                Some(at) => store.forgotten.extend((now().saturating_sub(at) > REMEMBERED_SECS).then_some(name)),
+                None => drop(store.objects.insert(name, serde_json::from_slice(&kv.value).unwrap_or_default())),
+            }
+        }
+        Ok(store)
+    }
+
+    async fn cluster(&self) -> Result<ClusterName> {
+        if let Some(cluster) = &self.cluster_name {
+            return Ok(cluster.clone());
+        }
+        let options: BTreeMap<String, String> = match self.socket.get(paths::OPTIONS).await {
+            Ok(options) => options,
+            Err(_) => {
+                runtime::read_config_file(&bootstrap::Layout::default().cluster()).into_iter().flatten().collect()
+            }
+        };
+        ensure!(
+            options.get("enable-k8s").is_none_or(|value| value != "true"),
+            "this cluster's objects come from Kubernetes: use kubectl"
+        );
+        let name = options.get("cluster-name").context("this host is in no cluster: --cluster-name is required")?;
+        Ok(name.parse()?)
+    }
+}
+
+// === impl Store ===
+
+impl Store {
+    /// Writes objects, and for `None` that they are deleted. `done` gets the index of each as soon as the store has it.
+    pub(super) async fn write(&self, changes: &[(&str, Option<&Value>)], mut done: impl FnMut(usize)) -> Result<()> {
+        let value = |object: Option<&Value>| {
+            object.map_or_else(|| own::encode_deleted_object(now()), |it| it.to_string().into())
+        };
+        let mut rest = changes.iter().map(|(name, object)| (self.key(name), value(*object))).peekable();
+        let mut written = 0;
+        while rest.peek().is_some() {
+            let (mut puts, mut bytes) = (Vec::new(), 0);
+            while let Some((key, value)) = rest.next_if(|(key, value)| {
+                bytes += key.len() + value.len();
+                puts.is_empty() || (puts.len() < MAX_OPERATIONS && bytes <= MAX_BYTES)
+            }) {
+                puts.push(Op::put(key, value, None));
+            }
+            let end = written + puts.len();
+            self.client.txn(Txn::default().then(puts)).await.map_err(|error| match error.cause {
+                Cause::PermissionDenied(_) => anyhow!(
+                    "only administrators may change objects: run this as root on the cluster's first host, \
+                     or name the store's user root with --kvstore-opt"
+                ),
+                _ => anyhow!(error)
+                    .context(format!("{written} of {} changes are made: repeat the command", changes.len())),
+            })?;
+            (written..end).for_each(&mut done);
+            written = end;
+        }
+        Ok(())
+    }
+
+    /// Removes the keys of objects that were deleted long ago, unless somebody has applied them meanwhile.
+    pub(super) async fn forget_old_deletes(&self) -> Result<()> {
+        for key in self.forgotten.iter().map(|name| self.key(name)) {
+            let found = self.client.range(kvstore::Range::key(key.clone())).await?.kvs.pop();
+            let is_old = |at| now().saturating_sub(at) > REMEMBERED_SECS;
+            if let Some(kv) = found.filter(|kv| own::decode_deleted_object(&kv.value).is_some_and(is_old)) {
+                let is_same = kvstore::Compare::ModRevision(kv.key, kv.mod_revision);
+                self.client.txn(Txn::when([is_same]).then([Op::delete(key)])).await?;
+            }
+        }
+        Ok(())
+    }
+
+    fn key(&self, name: &str) -> String {
+        own::objects_prefix(&self.cluster) + name
+    }
+}
+
+fn now() -> u64 {
+    runtime::wall().duration_since(std::time::UNIX_EPOCH).unwrap_or_default().as_secs()
+}
