@@ -147,6 +147,9 @@ pub struct Args {
     /// The DNS proxy
     #[command(flatten)]
     pub dns: crate::dns_proxy::DnsOptions,
+    /// The name server for pods
+    #[command(flatten)]
+    pub service_dns: crate::service_dns::ServiceDnsOptions,
     /// How much to reduce trace events of forwarded packets: none, low, medium, maximum
     #[arg(long, default_value = "medium", ignore_case = true, value_parser = monitor_aggregation())]
     pub monitor_aggregation: datapath::events::MonitorLevel,

@@ -42,6 +42,7 @@ mod readiness;
 mod refused_policies;
 mod registration;
 mod restore;
+mod service_dns;
 pub mod simulated_nodes;
 mod snapshots;
 mod stale_addresses;

@@ -56,10 +56,28 @@ pub(super) async fn trace(
             (TraceVerdict::Elsewhere, _) | (_, TraceVerdict::Elsewhere) => TraceVerdict::Elsewhere,
             _ => TraceVerdict::Allowed,
         };
-        let (source, destination, note) = (show(source), show(destination), note.clone());
+        let elsewhere =
+            [(*source, &egress), (destination, &ingress)].map(|(party, trace)| by_another_node(&shared, party, trace));
+        let notes: Vec<_> = note.clone().into_iter().chain(elsewhere.into_iter().flatten()).collect();
+        let (source, destination, note) =
+            (show(source), show(destination), (!notes.is_empty()).then(|| notes.join("; ")));
         traces.push(PolicyTrace { source, destination, port: port.to_string(), note, verdict, egress, ingress });
     }
     Ok(Json(traces))
+}
+
+/// Says so if the verdict for a pod of another node rests on files, which that node may not have.
+fn by_another_node(shared: &Shared, pod: &Found, trace: &TraceDirection) -> Option<String> {
+    let is_elsewhere = pod.endpoint.is_none() && pod.party.labels.cluster() == Some(&*shared.policy.cluster);
+    let rules = shared.tables.rules.snapshot();
+    let has_files =
+        || rules.iter().filter_map(|row| row.rule.resource.file.as_deref()).any(|file| !k8s::is_applied(file));
+    (is_elsewhere && !trace.enforced_by.is_empty() && has_files()).then(|| {
+        format!(
+            "{} is on another node, which decides by its own manifests; this is by those here (`causeway doctor` compares them)",
+            show(pod).name
+        )
+    })
 }
 
 /// Parses `80`, `80/TCP` or `8/ICMP`; `0/ANY` means every packet.

@@ -17,7 +17,7 @@ use crate::api_server::{self, Shared};
 use crate::endpoint_history::History;
 use crate::metrics::StatusMetrics;
 use crate::store::Store;
-use crate::{Args, controllers, examination, monitor, node, pod_ranges, status};
+use crate::{Args, controllers, examination, monitor, node, pod_ranges, service_dns, status};
 
 /// The running parts that the answers come from.
 pub(super) struct Parts {
@@ -51,7 +51,7 @@ pub(super) fn serve(base: Base<'_>, parts: Parts, netlink: Netlink) -> Result<()
     });
     registry.register(Box::new(StatusMetrics { health: Arc::clone(&health), journal: kernel.journal.clone() }))?;
     let shared = Arc::new(Shared {
-        config: cni_config(args, &kernel.config),
+        config: cni_config(args, &kernel.config, service_dns::start(tasks, args, tables)?),
         options: args.by_name()?,
         policy: controllers::policy_options(args),
         host: args.enable_host_firewall.then(|| controllers::host(own, tables)),
@@ -101,7 +101,7 @@ fn bind(path: &Path) -> Result<tokio::net::UnixListener> {
     api_server::bind(path).with_context(|| format!("listen on {}", path.display()))
 }
 
-fn cni_config(args: &Args, config: &datapath::Config) -> api::Config {
+fn cni_config(args: &Args, config: &datapath::Config, dns: Option<api::Dns>) -> api::Config {
     let family = |range: Option<model::Prefix>| {
         range.map(|range| api::FamilyAddress {
             enabled: true,
@@ -114,6 +114,7 @@ fn cni_config(args: &Args, config: &datapath::Config) -> api::Config {
         device_mtu: config.device_mtu,
         route_mtu: config.route_mtu(),
         datapath_mode: "veth".to_owned(),
+        dns,
     }
 }
 

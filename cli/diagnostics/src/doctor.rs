@@ -13,6 +13,7 @@ mod diagnosis;
 mod fixes;
 mod host;
 mod kubernetes;
+mod manifests;
 mod node;
 mod stores;
 

@@ -1,5 +1,6 @@
 //! `causeway endpoint add` and `delete`: call the CNI plugin as a container runtime would, for hosts without one.
 
+use std::fs;
 use std::io::Write;
 use std::path::{Path, PathBuf};
 use std::process::{Command, Stdio};
@@ -64,6 +65,7 @@ pub async fn add_pod(socket: &Socket, namespace: &str, name: &str, netns: &str) 
 /// Undoes [`add_pod`], or as much as was done of it.
 pub fn remove_pod(socket: &Socket, namespace: &str, name: &str, netns: &str) -> Result<()> {
     Call { socket, container: &container_id(namespace, name), namespace, name }.run("DEL", None, &[], "")?;
+    remove_resolv_conf(Path::new(netns));
     Ok(Namespace::delete_if_exists(netns).map(drop)?)
 }
 
@@ -92,6 +94,9 @@ pub async fn add(socket: &Socket, add: &Add) -> Result<Endpoint> {
         }
         return Err(error);
     }
+    if let Some(dns) = socket.get::<api::Config>(paths::CONFIG).await?.dns {
+        write_resolv_conf(&netns, &dns.resolv_conf(&add.namespace))?;
+    }
     socket.get(&format!("{}/cni-attachment-id:{container}:{INTERFACE}", paths::ENDPOINT)).await
 }
 
@@ -118,6 +123,26 @@ pub async fn delete(socket: &Socket, delete: &Delete) -> Result<()> {
             eprintln!("warning: {error:#}; the agent will free the endpoint's addresses when it starts");
             Ok(())
         }
+    }
+}
+
+/// The file that `ip netns exec` mounts as `/etc/resolv.conf`; `None` if somebody else has written it.
+fn resolv_conf(netns: &Path) -> Option<PathBuf> {
+    let file = Path::new("/etc/netns").join(netns.file_name()?).join("resolv.conf");
+    fs::read_to_string(&file).ok().is_none_or(|text| text.starts_with(api::Dns::HEAD)).then_some(file)
+}
+
+fn write_resolv_conf(netns: &Path, text: &str) -> Result<()> {
+    let is_named =
+        netns.parent().and_then(|parent| parent.canonicalize().ok()).is_some_and(|it| it == Path::new(NETNS_DIR));
+    let Some(file) = resolv_conf(netns).filter(|_| is_named) else { return Ok(()) };
+    let written = file.parent().map_or(Ok(()), fs::create_dir_all).and_then(|()| fs::write(&file, text));
+    written.with_context(|| format!("the endpoint is connected, but has no name server: write {}", file.display()))
+}
+
+fn remove_resolv_conf(netns: &Path) {
+    if let Some(file) = resolv_conf(netns).filter(|file| fs::remove_file(file).is_ok()) {
+        file.parent().map(fs::remove_dir);
     }
 }
 

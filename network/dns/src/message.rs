@@ -20,7 +20,7 @@ const MAX_ALIASES: usize = 16;
 /// Records of an answer that its flow shows.
 const MAX_SHOWN: usize = 64;
 /// The size of UDP messages that a rejection announces, as the DNS flag day of 2020 recommends.
-const EDNS_SIZE: u16 = 1232;
+pub(crate) const EDNS_SIZE: u16 = 1232;
 
 /// The answer to a name that policy forbids.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]

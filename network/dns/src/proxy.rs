@@ -5,7 +5,7 @@
 mod exchanges;
 mod raw;
 mod sockets;
-mod tcp;
+pub(crate) mod tcp;
 mod udp;
 
 use std::net::SocketAddr;

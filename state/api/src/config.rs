@@ -1,5 +1,7 @@
 //! `GET /config`: the settings of the node that the CNI plugin needs.
 
+use std::net::IpAddr;
+
 use serde::{Deserialize, Serialize};
 
 use crate::FamilyAddress;
@@ -18,6 +20,37 @@ pub struct Config {
     /// How pods are connected: always `veth`.
     #[serde(rename = "datapathMode")]
     pub datapath_mode: String,
+    /// The name server for pods, if the agent is one.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub dns: Option<Dns>,
+}
+
+/// How pods look up names.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+pub struct Dns {
+    pub nameserver: IpAddr,
+    /// The cluster's domain.
+    pub domain: String,
+    /// The host's search domains.
+    pub search: Vec<String>,
+}
+
+impl Dns {
+    /// The first line of the files that Causeway writes.
+    pub const HEAD: &str = "# Written by Causeway.\n";
+    /// As in Kubernetes, so that `NAME.NAMESPACE` is tried as a Service first.
+    pub const OPTION: &str = "ndots:5";
+
+    /// The search domains of a pod in this namespace.
+    pub fn search_in(&self, namespace: &str) -> Vec<String> {
+        let domain = &self.domain;
+        [format!("{namespace}.svc.{domain}"), format!("svc.{domain}")].into_iter().chain(self.search.clone()).collect()
+    }
+
+    pub fn resolv_conf(&self, namespace: &str) -> String {
+        let (search, server) = (self.search_in(namespace).join(" "), self.nameserver);
+        format!("{}nameserver {server}\nsearch {search}\noptions {}\n", Self::HEAD, Self::OPTION)
+    }
 }
 
 /// Router addresses and ranges of both families.

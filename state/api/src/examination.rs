@@ -22,6 +22,19 @@ pub struct Examination {
     pub probed: usize,
     /// Its findings, errors first. The list is limited.
     pub findings: Vec<Finding>,
+    /// Its directory of manifests, if it has one.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub manifests: Option<ManifestHashes>,
+}
+
+/// The objects of a directory that should be the same on all hosts.
+#[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(default)]
+pub struct ManifestHashes {
+    /// A hash of them all.
+    pub all: String,
+    /// The hash of each by its name; `None` if there are too many.
+    pub each: Option<BTreeMap<String, String>>,
 }
 
 /// Something that is wrong, and how to fix it.
@@ -73,6 +86,8 @@ pub enum Layer {
     Canaries,
     /// The cluster's data is old.
     Staleness,
+    /// Hosts have different manifests.
+    Manifests,
     /// Address ranges overlap.
     Ranges,
     /// The reverse path filter drops packets.

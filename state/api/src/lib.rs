@@ -33,14 +33,14 @@ pub use address::{AddressPair, FamilyAddress};
 pub use alarms::{AlarmGroup, AlarmSummary};
 pub use cluster_health::{ClusterHealth, Connectivity, HealthSummary, HostHealth, NodeHealth, PathHealth, SelfName};
 pub use cluster_mesh::{ClusterMesh, RemoteCluster, RemoteConfig, RemoteSynced};
-pub use config::{Addressing, Config};
+pub use config::{Addressing, Config, Dns};
 pub use data_path::{DataPaths, Overlap, PeerPath};
 pub use endpoint::{
     BY_HAND, Endpoint, EndpointChangeRequest, EndpointNetworking, EndpointPolicy, EndpointStatus, ExternalIdentifiers,
 };
 pub use endpoint_log::{EndpointChange, EndpointHealth};
 pub use event::{Event, EventTuple, LabelledIdentity};
-pub use examination::{Examination, Examinations, Finding, Layer, Severity};
+pub use examination::{Examination, Examinations, Finding, Layer, ManifestHashes, Severity};
 pub use fqdn::DnsLookup;
 pub use healthz::{
     Controller, Healthz, IpamStatus, KvstoreDetail, MapUse, RejectedCount, SourceStaleness, State, Status, Versions,

@@ -6,6 +6,8 @@ use api::{Examination, Finding, Layer, Severity};
 use cli_support::output::{Tone, columns, paint, visible, width};
 use serde::Serialize;
 
+use super::manifests;
+
 /// Nodes that the text names for one finding, and findings that it shows. JSON has all.
 const NAMED: usize = 5;
 const SHOWN: usize = 50;
@@ -50,11 +52,13 @@ impl Diagnosis {
             let all = remotes.iter().map(|name| name.as_str()).chain([*from]);
             pairs.extend(all.map(|to| ((*from, to.to_owned()), BTreeMap::new())));
         }
+        let common = manifests::most_common(examinations);
         let mut shared: BTreeMap<(Finding, &str), Vec<String>> = BTreeMap::new();
         for examination in examinations {
             let Examination { cluster, node, .. } = examination;
-            for finding in examination.findings.iter().cloned().chain(lacking(examination, &remotes[cluster.as_str()]))
-            {
+            let differs = common.get(cluster.as_str()).and_then(|other| manifests::difference(examination, other));
+            let compared = lacking(examination, &remotes[cluster.as_str()]).into_iter().chain(differs);
+            for finding in examination.findings.iter().cloned().chain(compared) {
                 if finding.severity == Severity::Error {
                     pairs
                         .entry((cluster, finding.to.clone()))

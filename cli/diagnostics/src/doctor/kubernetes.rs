@@ -86,5 +86,6 @@ async fn mirror(cluster: &Cluster, name: &str, pod: &Pod, limit: Duration) -> Re
         findings: stores::remotes(name, &reports, &states, &Platform::Kubernetes(cluster.namespace.clone())),
         remotes: states.into_iter().map(|state| state.name).collect(),
         probed: 0,
+        manifests: Default::default(),
     })
 }

@@ -12,7 +12,7 @@ use serde::de::DeserializeOwned;
 
 use super::agent_options::Options;
 use super::fixes::Platform;
-use super::{data_path, host, silent, stores};
+use super::{data_path, host, manifests, silent, stores};
 use crate::troubleshoot::{self, Report};
 
 /// Time limit for an answer of the agent, which may have to wait for probes or for its store.
@@ -62,7 +62,14 @@ async fn with_agent(socket: &Socket, options: &Options, platform: &Platform) -> 
     findings.extend(host::findings(options, host::filtered_packets().saturating_sub(filtered), is_losing));
     let names = remotes.iter().map(|report| &report.name).chain(states.iter().map(|state| &state.name));
     let remotes = names.cloned().collect::<BTreeSet<_>>().into_iter().collect();
-    Ok(Examination { remotes, probed: data_paths.peers.len(), findings: limited(findings), ..Examination::default() })
+    let manifests = manifests::hashes(options.get("k8s-manifests"));
+    Ok(Examination {
+        remotes,
+        probed: data_paths.peers.len(),
+        findings: limited(findings),
+        manifests,
+        ..Examination::default()
+    })
 }
 
 /// Checks the store of each client file. An agent without a directory has no remote clusters.

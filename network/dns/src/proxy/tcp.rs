@@ -155,7 +155,7 @@ impl Connection {
 }
 
 /// Reads a message, which follows its length.
-async fn read(from: &mut OwnedReadHalf) -> io::Result<Vec<u8>> {
+pub(crate) async fn read(from: &mut OwnedReadHalf) -> io::Result<Vec<u8>> {
     in_time(async {
         let mut message = vec![0; from.read_u16().await?.into()];
         from.read_exact(&mut message).await?;
@@ -164,7 +164,7 @@ async fn read(from: &mut OwnedReadHalf) -> io::Result<Vec<u8>> {
     .await
 }
 
-async fn write(to: &mut OwnedWriteHalf, message: &[u8]) -> io::Result<()> {
+pub(crate) async fn write(to: &mut OwnedWriteHalf, message: &[u8]) -> io::Result<()> {
     let len = u16::try_from(message.len()).map_err(io::Error::other)?;
     in_time(to.write_all(&[&len.to_be_bytes(), message].concat())).await
 }

@@ -61,6 +61,7 @@ const GROUPS: &[(&str, &[&str])] = &[
         ],
     ),
     ("DNS proxy", &["tofqdns-*"]),
+    ("Names of Services", &["enable-service-dns", "service-dns-*"]),
     ("Hubble's exporters", &["hubble-export-*", "hubble-flowlogs-*"]),
     ("Hubble's metrics", &["hubble-metrics*", "hubble-dynamic-metrics-*"]),
     ("Hubble", &["enable-hubble", "hubble-*"]),

@@ -3,7 +3,7 @@ use super::*;
 
 fn node(name: &str, remotes: &[&str], findings: Vec<Finding>) -> Examination {
     let remotes = remotes.iter().map(|name| (*name).to_owned()).collect();
-    Examination { cluster: "east".into(), node: name.into(), remotes, probed: 2, findings }
+    Examination { cluster: "east".into(), node: name.into(), remotes, probed: 2, findings, manifests: None }
 }
 
 #[test]
