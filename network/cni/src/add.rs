@@ -59,6 +59,7 @@ pub(crate) fn run(call: &Call) -> Result<String, Error> {
             mtu: config.device_mtu,
             route_mtu: config.route_mtu,
             ips: addresses.iter().map(ip).collect(),
+            dns: config.dns.as_ref().map(|dns| (dns, &*call.namespace)),
         };
         Ok(added.to_json())
     };

@@ -10,7 +10,7 @@ use crate::bandwidth::Bandwidth;
 use crate::error::Error;
 use crate::pod_arguments::PodArguments;
 use crate::port_mapping::PortMapping;
-use crate::result;
+use crate::{container, result};
 
 /// A call of the plugin.
 #[derive(Debug)]
@@ -197,33 +197,54 @@ impl Call {
         if command != Command::Del && call.netns.is_none() {
             return Err(Error::Environment { name: "CNI_NETNS", rule: "is required" });
         }
-        let arguments = set("CNI_ARGS").unwrap_or_default();
+        let mut arguments = set("CNI_ARGS").unwrap_or_default();
+        let is_podman = call.netns.as_deref().is_some_and(container::is_of_podman);
+        if is_podman && command == Command::Add {
+            arguments = container::with_saved_arguments(
+                container::ARGUMENTS.as_ref(),
+                &call.attachment.container_id,
+                arguments,
+            )
+            .map_err(|source| Error::Io { what: "keep CNI_ARGS for the container's next start", source })?;
+        }
+        call.read_arguments(&arguments, is_podman)?;
+        Ok(call)
+    }
+
+    fn read_arguments(&mut self, arguments: &str, is_podman: bool) -> Result<(), Error> {
         let (mut labels, mut ports) = ("", "");
         for (key, value) in arguments.split(';').filter_map(|argument| argument.split_once('=')) {
             match key {
-                "K8S_POD_NAMESPACE" => call.namespace = value.to_owned(),
-                "K8S_POD_NAME" => call.pod_name = value.to_owned(),
-                "K8S_POD_UID" => call.pod_uid = value.to_owned(),
+                "K8S_POD_NAMESPACE" => self.namespace = value.to_owned(),
+                "K8S_POD_NAME" => self.pod_name = value.to_owned(),
+                "K8S_POD_UID" => self.pod_uid = value.to_owned(),
                 "K8S_POD_LABELS" => labels = value,
                 "K8S_POD_PORTS" => ports = value,
                 _ => {}
             }
         }
+        let knows_no_pods = self.namespace.is_empty() || self.pod_name.is_empty();
+        if knows_no_pods || (is_podman && self.pod_name.contains('_')) {
+            self.pod_name = container::name(&self.pod_name, &self.attachment.container_id);
+        }
+        if self.namespace.is_empty() {
+            self.namespace = "default".to_owned();
+        }
         let name = |text: &str| text.chars().all(|c| c.is_ascii_alphanumeric() || ".-".contains(c));
-        if ![&call.namespace, &call.pod_name, &call.pod_uid].into_iter().all(|text| name(text)) {
+        if ![&self.namespace, &self.pod_name, &self.pod_uid].into_iter().all(|text| name(text)) {
             let rule =
                 "must hold names of letters, digits, '-' and '.' in K8S_POD_NAMESPACE, K8S_POD_NAME and K8S_POD_UID";
             return Err(Error::Environment { name: "CNI_ARGS", rule });
         }
-        if command == Command::Add && (call.namespace.is_empty() || call.pod_name.is_empty()) {
-            let rule = "must hold K8S_POD_NAMESPACE and K8S_POD_NAME: an identity needs the pod's name";
-            return Err(Error::Environment { name: "CNI_ARGS", rule });
+        // Only ADD reads these arguments: a DEL must succeed even if they are invalid.
+        if self.command == Command::Add {
+            self.pod = PodArguments::read(&self.conf.args, labels, ports)?;
+            // Without labels it would have no traffic until a Pod object comes.
+            if knows_no_pods && self.pod.labels.is_empty() {
+                self.pod.labels.push(format!("k8s:{}={}", container::LABEL, self.pod_name));
+            }
         }
-        if command == Command::Add {
-            // Only ADD reads these arguments: a DEL must succeed even if they are invalid.
-            call.pod = PodArguments::read(&call.conf.args, labels, ports)?;
-        }
-        Ok(call)
+        Ok(())
     }
 
     /// Returns the owner under which the agent allocates the addresses: `namespace/pod:container:interface`.
@@ -276,6 +297,19 @@ mod tests {
         assert_eq!(Attachment::of_owner("router"), None);
     }
 
+    /// podman#12083, projectcalico/cni-plugin#989: plugins refused podman's arguments.
+    #[test]
+    fn a_container_outside_of_kubernetes_is_a_pod_with_its_name_as_label() {
+        for (arguments, name) in [("IgnoreUnknown=1;K8S_POD_NAME=nifty_pasteur", "nifty-pasteur"), ("", "abc")] {
+            let mut env = ADD.to_vec();
+            env[4].1 = arguments;
+            let call = parse(&env, CONF).unwrap();
+            assert_eq!(call.owner(), format!("default/{name}:abc:eth0"));
+            assert_eq!(call.pod.labels, [format!("k8s:container={name}")]);
+        }
+        assert_eq!(parse(&ADD, CONF).unwrap().pod.labels, [""; 0]);
+    }
+
     #[test]
     fn gc_is_told_what_lives_and_refuses_to_guess() {
         let gc = |version: &str, keys: &str| {
@@ -313,7 +347,6 @@ mod tests {
         refused(("CNI_CONTAINERID", "../x"), CONF, "CNI_CONTAINERID must begin");
         refused(("CNI_IFNAME", "a/b"), CONF, "CNI_IFNAME is no interface name");
         refused(("CNI_NETNS", ""), CONF, "CNI_NETNS is required");
-        refused(("CNI_ARGS", "K8S_POD_NAME=cart"), CONF, "CNI_ARGS must hold");
         refused(("CNI_CONTAINERID", &"a".repeat(256)), CONF, "longer than 255");
         refused(("CNI_ARGS", "K8S_POD_NAMESPACE=a/b;K8S_POD_NAME=cart"), CONF, "CNI_ARGS must hold names");
         refused(("x", "x"), r#"{"cniVersion":"1.0.0"}"#, "name is required");

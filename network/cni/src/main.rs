@@ -8,9 +8,9 @@
 //! ```
 //! Under the name `loopback` it is the plugin that sets up loopback devices.
 //!
-//! The plugin runs in the node's network namespace and sets up the pod's side itself. Between calls it keeps only two
-//! things: a network's name, as the alias of the pod's interface on the host, and the deletes that it queued for the
-//! agent. It finds everything else by name. An ADD that fails undoes everything it did.
+//! The plugin runs in the node's network namespace and sets up the pod's side itself. Between calls it keeps only a
+//! network's name, as the alias of the pod's interface on the host, the deletes that it queued for the agent, and
+//! arguments that podman would forget. It finds everything else by name. An ADD that fails undoes everything it did.
 
 use std::io::{Read, Write};
 use std::process::ExitCode;
@@ -21,6 +21,7 @@ mod attachment;
 mod bandwidth;
 mod call;
 mod check;
+mod container;
 mod del;
 mod error;
 mod gc;

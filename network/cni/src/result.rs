@@ -1,5 +1,6 @@
 //! Formats the results of ADD and VERSION.
 
+use api::Dns;
 use serde_json::{Value, json};
 
 /// The supported versions of the CNI specification.
@@ -21,6 +22,8 @@ pub(crate) struct Added<'a> {
     pub(crate) route_mtu: u32,
     /// Pairs of an address with prefix length and its gateway.
     pub(crate) ips: Vec<(String, String)>,
+    /// The agent as name server, with the pod's namespace.
+    pub(crate) dns: Option<(&'a Dns, &'a str)>,
 }
 
 /// Returns the result of VERSION, in the format of the version that the runtime asked with, if supported.
@@ -53,12 +56,13 @@ impl Added<'_> {
         if newest {
             interfaces.iter_mut().for_each(|interface| interface["mtu"] = Value::from(self.mtu));
         }
+        let dns = |(dns, namespace): (&Dns, &str)| json!({"nameservers": [dns.nameserver], "search": dns.search_in(namespace), "options": [Dns::OPTION]});
         json!({
             "cniVersion": self.version,
             "interfaces": interfaces,
             "ips": self.ips.iter().map(ip).collect::<Vec<_>>(),
             "routes": self.ips.iter().map(route).collect::<Vec<_>>(),
-            "dns": {},
+            "dns": self.dns.map_or_else(|| json!({}), dns),
         })
         .to_string()
     }
@@ -72,7 +76,8 @@ mod tests {
         let ips = vec![("10.1.0.9/32".to_owned(), "10.1.0.1".to_owned()), ("fd01::9/128".into(), "fd01::1".into())];
         let (host_mac, mac) = ("02:00:00:00:00:01".to_owned(), "02:00:00:00:00:02".to_owned());
         let (host_ifname, ifname, netns) = ("lxc0", "eth0", "/run/netns/p");
-        let added = Added { version, host_ifname, host_mac, ifname, mac, netns, mtu: 1500, route_mtu: 1450, ips };
+        let added =
+            Added { version, host_ifname, host_mac, ifname, mac, netns, mtu: 1500, route_mtu: 1450, ips, dns: None };
         serde_json::from_str(&added.to_json()).unwrap()
     }
 
