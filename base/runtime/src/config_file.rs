@@ -3,6 +3,7 @@
 //! Values are kept as written: `1.10` does not become the number 1.1, nor `010` the number 8. The option's own parser
 //! interprets them. Nested mappings, aliases and additional documents are errors.
 
+use std::collections::HashMap;
 use std::fs::File;
 use std::io::{self, Read};
 use std::path::{Path, PathBuf};
@@ -10,6 +11,7 @@ use std::path::{Path, PathBuf};
 use granit_parser::{Event, Parser, ScalarStyle};
 
 use crate::text_file::decode;
+use crate::yaml;
 
 /// Maximum size of a configuration file. All options of all processes, with comments, need about a tenth of it.
 const MAX_BYTES: u64 = 1 << 20;
@@ -85,12 +87,14 @@ pub(crate) fn parse(text: &str) -> Result<Vec<Setting>, (usize, String)> {
     // `name` is the option whose value comes next, `items` the elements of its list so far.
     let (mut name, mut items): (Option<(String, usize)>, Option<Vec<String>>) = (None, None);
     let (mut documents, mut depth) = (0, 0);
-    // The parser accepts at most 32 consecutive comments after a key without a value, and a commented file has more. So
-    // remove them first. A line that begins with `#` is always a comment, because continued values are indented.
-    let lines = text.lines().map(|line| if line.starts_with('#') { "" } else { line });
-    let text = lines.collect::<Vec<_>>().join("\n");
-    for next in Parser::new_from_str(&text) {
-        let (event, span) = next.map_err(|error| (error.marker().line(), error.info().to_owned()))?;
+    let text = yaml::respell(text).unwrap_or_else(|| text.to_owned());
+    // The syntax comes first: a slip of the pen can look like a nested option or a second document.
+    if let Some(error) = Parser::new_from_str(&text).find_map(Result::err) {
+        let error = yaml::Error::from(error).explained(&text);
+        return Err((error.line, error.why));
+    }
+    let mut first_lines = HashMap::new();
+    for (event, span) in Parser::new_from_str(&text).map_while(Result::ok) {
         let line = span.start.line();
         let refused = |what: &str| Err((line, what.to_owned()));
         match event {
@@ -110,6 +114,7 @@ pub(crate) fn parse(text: &str) -> Result<Vec<Setting>, (usize, String)> {
             Event::SequenceStart(..) => return refused("a list within a list is no option's value"),
             Event::SequenceEnd => {
                 let (name, line) = name.take().unwrap_or_default();
+                first_lines.insert(name.clone(), line);
                 settings.push(Setting { name, value: items.take().unwrap_or_default().join(","), line });
             }
             Event::Alias(_) => return refused("aliases are not supported: write the value out"),
@@ -117,17 +122,19 @@ pub(crate) fn parse(text: &str) -> Result<Vec<Setting>, (usize, String)> {
                 let is_null = style == ScalarStyle::Plain && ["", "~", "null"].contains(&&*value);
                 match (&mut name, &mut items) {
                     _ if depth == 0 && is_null => {}
-                    _ if depth == 0 => return refused(FORM),
+                    _ if depth == 0 => {
+                        return yaml::cause(&text, line, "", yaml::Quoting::Nothing).map_or_else(|| refused(FORM), Err);
+                    }
                     (Some(_), Some(items)) => items.push(value.into_owned()),
                     (Some(_), None) => {
                         let (name, line) = name.take().unwrap_or_default();
                         if !is_null {
+                            first_lines.insert(name.clone(), line);
                             settings.push(Setting { name, value: value.into_owned(), line });
                         }
                     }
                     (None, _) => {
-                        if let Some(other) = settings.iter().find(|other| other.name == value) {
-                            let first = other.line;
+                        if let Some(first) = first_lines.get(&*value) {
                             return Err((line, format!("{value} is given twice, first in line {first}: remove one")));
                         }
                         name = Some((value.into_owned(), line));
@@ -180,5 +187,10 @@ mod tests {
         check("a: 1\n---\nb: 1\n", "2: a second document");
         check("a: &x 1\nb: *x\n", "2: aliases");
         check("a: \"1\n", "");
+        check("a: 1\n b: 2\n", "2: the line is indented further than line 1");
+        check("# note\n a: 1\nb: 2\n", "2: the line is indented further than line 3");
+        check("a: 1\nb:2\nc: 3\n", "2: a space is missing after the colon");
+        check("a:1\n", "1: a space is missing after the colon");
+        check("a: 1\nb:\u{a0}2\n", "2: there is a no-break space");
     }
 }

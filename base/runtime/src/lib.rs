@@ -27,6 +27,7 @@ mod signals;
 mod tasks;
 mod text_file;
 mod time;
+pub mod yaml;
 
 pub use admin::{AdminError, AdminPages, Audience, ShowTable};
 pub use arguments::{Foreign, GatherError, Gathered, Known, about_ignored, gather as gather_arguments};

@@ -1,4 +1,6 @@
 //! Decodes text files that people write, with or without a byte-order mark (which editors on Windows add).
+//!
+//! A lone CR becomes LF, so that every reader takes it for the end of a line.
 
 use std::io;
 use std::path::Path;
@@ -53,7 +55,11 @@ pub(crate) fn decode(bytes: Vec<u8>) -> Result<String, usize> {
             good.iter().filter(|byte| **byte == b'\n').count() + 1
         })?,
     };
-    Ok(without_mark(&text).map(str::to_owned).unwrap_or(text))
+    let text = without_mark(&text).map(str::to_owned).unwrap_or(text);
+    if !text.contains('\r') {
+        return Ok(text);
+    }
+    Ok(text.split("\r\n").map(|part| part.replace('\r', "\n")).collect::<Vec<_>>().join("\r\n"))
 }
 
 /// The text after a byte-order mark, or `None` if there is none.
@@ -72,6 +78,7 @@ mod tests {
         assert_eq!(decode(b"\xfe\xff\0a\0:".to_vec()).unwrap(), "a:");
         assert_eq!(decode(b"a\0:\0\n\0".to_vec()).unwrap(), "a:\n");
         assert_eq!(decode(b"\0a\0:".to_vec()).unwrap(), "a:");
+        assert_eq!(decode(b"a\rb\r\nc\r".to_vec()).unwrap(), "a\nb\r\nc\n");
         assert_eq!(decode(b"a: 1\nb: \xfc".to_vec()), Err(2));
         assert_eq!(text_with_gaps(b"# \xfc\na".to_vec()), ("# \u{fffd}\na".to_owned(), false));
     }

@@ -44,12 +44,7 @@ impl AccessFile {
     /// Parses the file. Fields that a later version added are ignored.
     pub(super) fn parse(text: &str) -> Result<Self> {
         ensure!(text.len() as u64 <= MAX_BYTES, "it has more than {MAX_BYTES} bytes, and no access to a cluster has");
-        serde_saphyr::from_str(text).map_err(|error| {
-            // Without the snippet, which may contain the key.
-            let what = error.without_snippet().to_string();
-            anyhow::anyhow!("{}", what.lines().next().unwrap_or_default())
-                .context("it is not what `causeway clustermesh access` prints")
-        })
+        runtime::yaml::from_str(text).context("it is not what `causeway clustermesh access` prints")
     }
 
     /// The file as text.

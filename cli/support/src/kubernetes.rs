@@ -12,7 +12,6 @@ use std::time::Duration;
 
 use anyhow::{Context, Result, anyhow};
 use base64::prelude::{BASE64_STANDARD, Engine};
-use kube::config::Kubeconfig;
 use model::Prefix;
 use serde_json::Value;
 
@@ -60,7 +59,7 @@ pub struct Cluster {
 /// users leave `--context` out.
 pub fn suggest_context(socket: &Socket) {
     if !socket.socket_path.exists()
-        && let Some(context) = Kubeconfig::read().ok().and_then(|config| config.current_context)
+        && let Some(context) = k8s::read_kubeconfig(None).ok().and_then(|config| config.current_context)
     {
         eprintln!("note: this machine has no agent; for Kubernetes add --context {}", visible(&context));
     }
@@ -87,10 +86,7 @@ impl Options {
 
     /// The cluster of another context of the same file.
     pub async fn cluster_of(&self, context: Option<&str>) -> Result<Cluster> {
-        let file = match &self.kubeconfig {
-            Some(path) => Kubeconfig::read_from(path),
-            None => Kubeconfig::read(),
-        };
+        let file = k8s::read_kubeconfig(self.kubeconfig.as_deref());
         let file = file.context("read the kubeconfig file (--kubeconfig or KUBECONFIG names one)")?;
         let known = file.contexts.iter().map(|context| context.name.as_str()).collect::<Vec<_>>().join(", ");
         let context = context.map(str::to_owned).or_else(|| file.current_context.clone());

@@ -69,8 +69,8 @@ enum UsersError {
     Read(#[from] std::io::Error),
     #[error("a list of users must be a regular file of at most {MAX_BYTES} bytes")]
     NotAFile,
-    #[error("{}", .0.without_snippet())]
-    Yaml(Box<serde_saphyr::Error>),
+    #[error(transparent)]
+    Yaml(#[from] runtime::yaml::Error),
     #[error("a user has no name: set it to the common name of the cluster's certificate")]
     NoName,
     #[error("user {name:?} always exists, with role {role:?}: remove it from the file")]
@@ -91,7 +91,7 @@ enum UsersError {
 fn parse(text: &str, cluster: &ClusterName) -> Result<Users, UsersError> {
     let file: UsersFile = match text.trim() {
         "" => UsersFile { users: Vec::new() },
-        text => serde_saphyr::from_str(text).map_err(|error| UsersError::Yaml(Box::new(error)))?,
+        _ => runtime::yaml::from_str(text)?,
     };
     let ours = store_roles::users(cluster);
     let mut users = Users::new();

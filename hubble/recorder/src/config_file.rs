@@ -27,9 +27,7 @@ impl ConfigFile {
         if self.last.replace(text.clone()).is_some_and(|last| last == text) {
             return None;
         }
-        let parse = |text: String| {
-            serde_saphyr::from_str::<Option<T>>(&text).map_err(|error| error.without_snippet().to_string())
-        };
+        let parse = |text: String| runtime::yaml::from_str::<Option<T>>(&text).map_err(|error| error.to_string());
         let checked = text.and_then(parse).map(Option::unwrap_or_default).and_then(check);
         Some(checked.map_err(|why| format!("{}: {why}", self.path.display())))
     }

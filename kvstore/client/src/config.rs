@@ -141,11 +141,9 @@ pub fn parse_config(path: &Path, text: &str) -> Result<EtcdConfig, ConfigError> 
     if text.trim().is_empty() {
         return Err(ConfigError::Empty { path: path.to_owned() });
     }
-    let config: EtcdConfig = serde_saphyr::from_str(text).map_err(|error| {
-        let place = error.location().map(|at| format!(":{}:{}", at.line(), at.column())).unwrap_or_default();
-        let what = error.without_snippet().to_string();
-        let what = runtime::without_passwords(what.lines().next().unwrap_or_default());
-        ConfigError::Parse { path: path.to_owned(), place, what }
+    let config: EtcdConfig = runtime::yaml::from_str(text).map_err(|error| {
+        let place = format!(":{}:{}", error.line, error.column);
+        ConfigError::Parse { path: path.to_owned(), place, what: error.why }
     })?;
     config.check().map_err(|source| ConfigError::In { path: path.to_owned(), source: Box::new(source) })?;
     Ok(config)

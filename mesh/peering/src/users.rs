@@ -29,7 +29,7 @@ impl Users {
         if text.lines().all(|line| line.trim().is_empty() || line.trim_start().starts_with('#')) {
             return Ok(Self::default());
         }
-        serde_saphyr::from_str(text).map_err(|error| anyhow::anyhow!("{}", error.without_snippet()))
+        Ok(runtime::yaml::from_str(text)?)
     }
 
     /// The file.

@@ -44,10 +44,7 @@ pub(super) fn read(path: &Path) -> Result<Vec<Prefix>> {
 
 fn parse(text: &str) -> Result<Vec<Prefix>> {
     let is_empty = text.lines().map(str::trim).all(|line| line.is_empty() || line.starts_with('#'));
-    let file: File = serde_saphyr::from_str(if is_empty { DEFAULT } else { text }).map_err(|error| {
-        // Further lines draw the place in the file.
-        anyhow::anyhow!("{}", error.to_string().lines().next().unwrap_or_default())
-    })?;
+    let file: File = runtime::yaml::from_str(if is_empty { DEFAULT } else { text })?;
     let link_local = (!file.masquerades_link_local).then(|| "169.254.0.0/16".to_owned());
     let range = |text: String| {
         text.trim().parse().ok().with_context(|| format!("nonMasqueradeCIDRs: {text:?} is no range like 10.0.0.0/8"))

@@ -1,9 +1,39 @@
-//! Reads a context of a kubeconfig file, and chooses the proxy as kubectl does.
+//! Reads kubeconfig files and their contexts, and chooses the proxy as kubectl does.
 
+use std::env;
 use std::net::IpAddr;
+use std::path::{Path, PathBuf};
 
 use kube::Config;
 use kube::config::{KubeConfigOptions, Kubeconfig, KubeconfigError};
+
+/// Reads a kubeconfig file; without a path, those of `KUBECONFIG` or else `~/.kube/config`.
+///
+/// # Errors
+///
+/// When a file cannot be read, is no kubeconfig, or its aliases stand for too much.
+pub fn read_kubeconfig(path: Option<&Path>) -> Result<Kubeconfig, KubeconfigError> {
+    let listed = env::var_os("KUBECONFIG").unwrap_or_default();
+    let mut paths: Vec<PathBuf> = match path {
+        Some(path) => vec![path.to_owned()],
+        None => env::split_paths(&listed).filter(|path| !path.as_os_str().is_empty()).collect(),
+    };
+    if paths.is_empty() {
+        paths.extend(env::home_dir().map(|home| home.join(".kube/config")));
+    }
+    // A pipe can be read only once. For it, the library's own limit of 64 MiB holds.
+    let check = |path: PathBuf| {
+        let error = runtime::yaml::check(&runtime::read_text(&path).ok()?).err()?;
+        Some((error.is_of_parser, KubeconfigError::ReadConfig(std::io::Error::other(error), path)))
+    };
+    let read = || path.map_or_else(Kubeconfig::read, Kubeconfig::read_from);
+    match paths.into_iter().filter(|path| path.is_file()).filter_map(check).min_by_key(|(is_syntax, _)| *is_syntax) {
+        None => read(),
+        // The library has a parser of another version, which decides what is YAML.
+        Some((true, explained)) => read().or(Err(explained)),
+        Some((false, too_large)) => Err(too_large),
+    }
+}
 
 /// The settings of a context, by default of the current one.
 ///

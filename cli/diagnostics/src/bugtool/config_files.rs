@@ -61,7 +61,7 @@ fn manifests(path: &Path, text: &str) -> Option<String> {
 }
 
 fn client(text: &str, secrets: &mut dyn FnMut(&str)) -> Option<String> {
-    let Value::Object(fields) = serde_saphyr::from_str::<Value>(text).ok()? else { return None };
+    let Value::Object(fields) = runtime::yaml::from_str::<Value>(text).ok()? else { return None };
     fields.get("endpoints")?;
     let mut shown = Map::new();
     for (name, value) in fields {
@@ -96,7 +96,7 @@ fn is_option(path: &Path) -> bool {
 fn other(path: &Path, text: &str, secrets: &mut dyn FnMut(&str)) -> Option<String> {
     let says = path.extension().is_some_and(|end| ["yaml", "yml", "json"].iter().any(|known| end == *known));
     let documents: Option<Vec<Value>> =
-        if says || text.len() <= LARGEST { serde_saphyr::from_multiple(text).ok() } else { None };
+        if says || text.len() <= LARGEST { runtime::yaml::from_multiple(text).ok() } else { None };
     let is_structure = |value: &Value| value.is_object() || value.is_array();
     match documents {
         Some(documents) if documents.iter().any(|document| document.get("kind").is_some()) => manifests(path, text),
@@ -127,7 +127,7 @@ fn clean(value: Value, secrets: &mut dyn FnMut(&str)) -> Value {
             Value::Object(fields.into_iter().map(field).collect())
         }
         Value::Array(values) => Value::Array(values.into_iter().map(|value| clean(value, secrets)).collect()),
-        Value::String(text) if text.contains(['\n', '{', '[']) => match serde_saphyr::from_str::<Value>(&text) {
+        Value::String(text) if text.contains(['\n', '{', '[']) => match runtime::yaml::from_str::<Value>(&text) {
             Ok(inner) if inner.is_object() || inner.is_array() => {
                 serde_saphyr::to_string(&clean(inner, secrets)).unwrap_or_else(|_| GONE.to_owned()).into()
             }

@@ -145,7 +145,7 @@ pub(super) fn file(path: &Path, kind: Kind, redactor: &mut Redactor) -> (String,
     let name = path.display().to_string();
     let content = match std::fs::read(path) {
         Ok(bytes) => {
-            let text = String::from_utf8_lossy(&bytes);
+            let (text, _) = runtime::text_with_gaps(bytes);
             config_files::shown(kind, path, &text, &mut |secret| redactor.learn_secret(secret))
         }
         Err(error) => format!("cannot be read: {error}\n"),

@@ -53,10 +53,8 @@ fn parse(path: &str, text: &str) -> Result<Settings, String> {
     let keys: BTreeMap<String, Value> = if text.lines().all(|line| line.trim().is_empty() || line.starts_with('#')) {
         BTreeMap::new()
     } else {
-        serde_saphyr::from_str(text).map_err(|error| {
-            let place = error.location().map(|at| format!(":{}:{}", at.line(), at.column())).unwrap_or_default();
-            let what = error.without_snippet().to_string();
-            format!("{path}{place} is no configuration of etcd: {}", what.lines().next().unwrap_or_default())
+        runtime::yaml::from_str(text).map_err(|error| {
+            format!("{path}:{}:{} is no configuration of etcd: {}", error.line, error.column, error.why)
         })?
     };
     let mut settings = Settings::new();

@@ -31,7 +31,7 @@ pub fn command_for(cluster: &Cluster) -> Command {
 pub async fn run(helm: &mut Command) -> Result<String> {
     let started = helm.stdin(Stdio::inherit()).stdout(Stdio::piped()).stderr(Stdio::piped()).spawn();
     let done = started.context("run helm: install it, or name it in HELM_BIN")?.wait_with_output().await?;
-    ensure!(done.status.success(), "{}", String::from_utf8_lossy(&done.stderr).trim());
+    ensure!(done.status.success(), "{}", String::from_utf8_lossy(&done.stderr).trim().replace('\n', "\n  "));
     Ok(String::from_utf8_lossy(&done.stdout).into_owned())
 }
 

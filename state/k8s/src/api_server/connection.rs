@@ -5,7 +5,7 @@ use std::sync::atomic::{AtomicUsize, Ordering};
 use std::time::Duration;
 
 use futures_util::future::select_ok;
-use kube::config::{Kubeconfig, KubeconfigError};
+use kube::config::KubeconfigError;
 use kube::{Client, Config};
 use tokio::net::TcpStream;
 use tokio::sync::Notify;
@@ -62,7 +62,7 @@ impl Connection {
         let config = match &options.k8s_kubeconfig_path {
             Some(path) => {
                 let invalid = |error| ConnectionError::Kubeconfig(Box::new(error));
-                let file = Kubeconfig::read_from(path).map_err(invalid)?;
+                let file = crate::read_kubeconfig(Some(path)).map_err(invalid)?;
                 Some(crate::client_config(file, None).await.map_err(invalid)?)
             }
             None => match Config::incluster() {

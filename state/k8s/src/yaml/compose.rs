@@ -1,19 +1,13 @@
-//! Builds a value from parser events.
+//! Builds a value from parser events. The caller has counted the aliases.
 
 use std::collections::HashMap;
 
 use granit_parser::{Event, Parser, ScalarStyle, Tag};
+use runtime::yaml::MAX_DEPTH;
 use serde_json::{Map, Value};
 
-use super::explain::PARSER;
 use super::scalar::plain;
-use super::{YamlError, line_of, small};
-
-/// Limit of nesting. Objects of Kubernetes are less deep, and dropping a value needs stack for each level.
-const MAX_DEPTH: usize = 128;
-
-/// Limit of values from aliases in a document: a few lines with aliases can expand to billions of values.
-const MAX_COPIED: usize = 1 << 20;
+use super::{Lines, YamlError, small};
 
 /// The merge key: its value is merged into the mapping.
 const MERGE: &str = "<<";
@@ -21,8 +15,6 @@ const MERGE: &str = "<<";
 /// An incomplete list or mapping.
 struct Open {
     anchor: usize,
-    /// Number of values before it.
-    before: usize,
     node: Node,
 }
 
@@ -36,18 +28,14 @@ struct Composer {
     /// The line in which the text begins, for lines in messages.
     first: u32,
     open: Vec<Open>,
-    /// The values of anchors, with their sizes.
-    anchors: HashMap<usize, (Value, usize)>,
-    made: usize,
-    copied: usize,
+    anchors: HashMap<usize, Value>,
     root: Value,
 }
 
 pub(super) fn compose(text: &str, first: u32, is_whole: bool) -> Result<Value, YamlError> {
     let mut composer = Composer { first, ..Composer::default() };
     for next in Parser::new_from_str(text) {
-        let (event, span) =
-            next.map_err(|error| broken(error.marker().line(), &format!("{PARSER}{}", error.info())))?;
+        let (event, span) = next.map_err(runtime::yaml::Error::from)?;
         let line = span.start.line();
         let scalar = |value: &str, style, tag: Option<&Tag>| match style {
             _ if !is_whole && value.contains(char::REPLACEMENT_CHARACTER) => {
@@ -60,24 +48,20 @@ pub(super) fn compose(text: &str, first: u32, is_whole: bool) -> Result<Value, Y
             Event::Scalar(value, style, anchor, tag) if composer.expects_key() => {
                 // A key is always text.
                 scalar(&value, style, tag.as_deref())?;
-                composer.remember(anchor, &Value::from(&*value), 1);
+                composer.remember(anchor, &Value::from(&*value));
                 composer.key(text, value.into_owned(), small(line))?;
             }
             Event::Scalar(value, style, anchor, tag) => {
                 let value = scalar(&value, style, tag.as_deref())?;
-                composer.remember(anchor, &value, 1);
-                composer.add(value, 1);
+                composer.remember(anchor, &value);
+                composer.add(value);
             }
             Event::Alias(anchor) => {
-                let (value, count) = composer.anchors.get(&anchor).cloned().unwrap_or_default();
-                composer.copied += count;
-                if composer.copied > MAX_COPIED {
-                    return Err(broken(line, "aliases up to here stand for more than a million values"));
-                }
+                let value = composer.anchors.get(&anchor).cloned().unwrap_or_default();
                 match (composer.expects_key(), value) {
                     (true, Value::String(key)) => composer.key(text, key, small(line))?,
                     (true, _) => return Err(broken(line, "an alias for a list or a number cannot be a key")),
-                    (false, value) => composer.add(value, count),
+                    (false, value) => composer.add(value),
                 }
             }
             Event::SequenceStart(_, anchor, _) => composer.begin(line, anchor, Node::List(Vec::new()))?,
@@ -103,18 +87,16 @@ impl Composer {
     }
 
     fn key(&mut self, text: &str, key: String, line: u32) -> Result<(), YamlError> {
-        let (is_root, path) = (self.open.len() == 1, self.path());
-        let first = self.first;
         let Some(Open { node: Node::Map { map, key: open, .. }, .. }) = self.open.last_mut() else { return Ok(()) };
         if key == MERGE || !map.contains_key(&key) {
             *open = Some((key, line));
             return Ok(());
         }
-        if is_root && ["apiVersion", "kind"].contains(&&*key) {
+        if self.open.len() == 1 && ["apiVersion", "kind"].contains(&&*key) {
             let why = format!("a second object begins here: write a line with --- before it ({key} is there already)");
             return Err(YamlError { line, why });
         }
-        let before = line_of(text, &format!("{path}[{key:?}]")).unwrap_or(1) + first - 1;
+        let before = Lines::of(text).find(&format!("{}[{key:?}]", self.path())).unwrap_or(1) + self.first - 1;
         Err(YamlError { line, why: format!("{key} stands in line {before} already: put both under one {key}") })
     }
 
@@ -134,12 +116,12 @@ impl Composer {
         if self.open.len() >= MAX_DEPTH {
             return Err(broken(line, "more than 128 levels are nested here"));
         }
-        self.open.push(Open { anchor, before: self.made, node });
+        self.open.push(Open { anchor, node });
         Ok(())
     }
 
     fn end(&mut self) {
-        let Some(Open { anchor, before, node }) = self.open.pop() else { return };
+        let Some(Open { anchor, node }) = self.open.pop() else { return };
         let value = match node {
             Node::List(items) => Value::Array(items),
             Node::Map { mut map, merged, .. } => {
@@ -149,20 +131,18 @@ impl Composer {
                 Value::Object(map)
             }
         };
-        let count = self.made - before + 1;
-        self.remember(anchor, &value, count);
-        self.add(value, 1);
+        self.remember(anchor, &value);
+        self.add(value);
     }
 
-    fn remember(&mut self, anchor: usize, value: &Value, count: usize) {
+    fn remember(&mut self, anchor: usize, value: &Value) {
         if anchor != 0 {
-            self.anchors.insert(anchor, (value.clone(), count));
+            self.anchors.insert(anchor, value.clone());
         }
     }
 
-    /// Adds a complete value, which consists of `count` values.
-    fn add(&mut self, value: Value, count: usize) {
-        self.made += count;
+    /// Adds a complete value.
+    fn add(&mut self, value: Value) {
         match self.open.last_mut().map(|open| &mut open.node) {
             None => self.root = value,
             Some(Node::List(items)) => items.push(value),

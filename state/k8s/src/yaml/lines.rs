@@ -1,66 +1,84 @@
 //! Finds the line of a field.
 
+use std::collections::HashMap;
+
 use granit_parser::{Event, Parser};
 
 use super::small;
 
-/// An open list or mapping, with the wanted key and the last key that was read.
-struct Level {
-    /// Whether all its parents are on the path.
-    is_on_path: bool,
-    /// The index of the next item; `None` in a mapping.
-    index: Option<usize>,
-    key: Option<String>,
+/// The lines of all fields and items of a document.
+///
+/// This parses the document again, and is needed only for lists and messages. So values need not store their lines.
+#[derive(Debug, Default)]
+pub(crate) struct Lines {
+    /// By the number of the value; the whole document has 0.
+    lines: Vec<u32>,
+    /// The number of a value, by that of its parent and its key or index.
+    children: HashMap<(usize, String), usize>,
 }
 
-/// The line of a field by its path (`spec.ingress[0].fromEndpoints`), or of its nearest existing parent.
-///
-/// This parses the document again, and is used only for messages. So values need not store their lines.
-pub(crate) fn line_of(text: &str, path: &str) -> Option<u32> {
-    let wanted = steps(path);
-    let (mut levels, mut best): (Vec<Level>, Option<(usize, u32)>) = (Vec::new(), None);
-    for next in Parser::new_from_str(text) {
-        let Ok((event, span)) = next else { break };
-        let line = small(span.start.line());
-        let depth = levels.len();
-        let mut found = |is_on_path: bool, depth: usize| {
-            if is_on_path && best.is_none_or(|(deepest, _)| depth > deepest) {
-                best = Some((depth, line));
-            }
-        };
-        let is_value =
-            matches!(event, Event::Scalar(..) | Event::Alias(_) | Event::SequenceStart(..) | Event::MappingStart(..));
-        // Whether the value matches the path at this depth.
-        let mut is_on_path = levels.is_empty();
-        if let Some(level) = levels.last_mut().filter(|_| is_value) {
-            let step = match (&mut level.index, level.key.take()) {
-                (Some(index), _) => {
-                    *index += 1;
-                    format!("{}", *index - 1)
-                }
-                (None, Some(key)) => key,
-                (None, None) => {
-                    if let Event::Scalar(key, ..) = &event {
-                        found(level.is_on_path && wanted.get(depth - 1).is_some_and(|step| step == key), depth);
-                        level.key = Some(key.clone().into_owned());
-                    }
+/// An open list or mapping.
+struct Level {
+    number: usize,
+    /// The index of the next item; `None` in a mapping.
+    index: Option<usize>,
+    /// The number of the value whose key was read last.
+    keyed: Option<usize>,
+}
+
+impl Lines {
+    /// Reads a document up to its first error.
+    pub(crate) fn of(text: &str) -> Self {
+        let (mut all, mut levels) = (Self::default(), Vec::<Level>::new());
+        for (event, span) in Parser::new_from_str(text).map_while(Result::ok) {
+            let line = small(span.start.line());
+            let (key, index) = match &event {
+                Event::Scalar(text, ..) => (&**text, None),
+                Event::Alias(_) | Event::MappingStart(..) => ("", None),
+                Event::SequenceStart(..) => ("", Some(0)),
+                Event::SequenceEnd | Event::MappingEnd => {
+                    levels.pop();
                     continue;
                 }
+                _ => continue,
             };
-            is_on_path = level.is_on_path && wanted.get(depth - 1) == Some(&step);
-        }
-        match event {
-            Event::SequenceStart(..) | Event::MappingStart(..) => {
-                found(is_on_path, depth);
-                let index = matches!(event, Event::SequenceStart(..)).then_some(0);
-                levels.push(Level { is_on_path, index, key: None });
+            let number = match levels.last_mut() {
+                None => all.add(None, line),
+                Some(Level { number, index: Some(index), .. }) => {
+                    *index += 1;
+                    all.add(Some((*number, (*index - 1).to_string())), line)
+                }
+                Some(Level { number, keyed, .. }) => match keyed.take() {
+                    Some(value) => value,
+                    None => *keyed.insert(all.add(Some((*number, key.to_owned())), line)),
+                },
+            };
+            if matches!(event, Event::SequenceStart(..) | Event::MappingStart(..)) {
+                levels.push(Level { number, index, keyed: None });
             }
-            Event::Scalar(..) | Event::Alias(_) => found(is_on_path, depth),
-            Event::SequenceEnd | Event::MappingEnd => drop(levels.pop()),
-            _ => {}
         }
+        all
     }
-    best.map(|(_, line)| line)
+
+    /// The line of a field by its path (`spec.ingress[0].fromEndpoints`), or of its nearest existing parent.
+    pub(crate) fn find(&self, path: &str) -> Option<u32> {
+        let mut number = 0;
+        for step in steps(path) {
+            let Some(child) = self.children.get(&(number, step)) else { break };
+            number = *child;
+        }
+        self.lines.get(number).copied()
+    }
+
+    /// Of two equal keys, the first is found.
+    fn add(&mut self, place: Option<(usize, String)>, line: u32) -> usize {
+        let number = self.lines.len();
+        self.lines.push(line);
+        if let Some(place) = place {
+            self.children.entry(place).or_insert(number);
+        }
+        number
+    }
 }
 
 /// Splits `a.b[0]["c.d"]` into a, b, 0, c.d.
@@ -99,8 +117,8 @@ mod tests {
             ("spec.missing", 5),
             ("", 1),
         ] {
-            assert_eq!(line_of(text, path), Some(line), "{path}");
+            assert_eq!(Lines::of(text).find(path), Some(line), "{path}");
         }
-        assert_eq!(line_of("", "spec"), None);
+        assert_eq!(Lines::of("").find("spec"), None);
     }
 }

@@ -4,12 +4,12 @@ use super::*;
 
 #[track_caller]
 fn check(text: &str, expected: Value) {
-    assert_eq!(value(text, 1, true), Ok(expected), "{text:?}");
+    assert_eq!(value(text, 1, true, &mut Aliases::default()), Ok(expected), "{text:?}");
 }
 
 #[track_caller]
 fn refused(text: &str, line: u32, part: &str) {
-    let broken = value(text, 1, true).expect_err("it is no YAML");
+    let broken = value(text, 1, true, &mut Aliases::default()).expect_err("it is no YAML");
     assert!(broken.line == line && broken.why.contains(part), "{text:?}: {broken:?}");
 }
 
@@ -37,9 +37,9 @@ fn faults_are_named_by_line_with_what_to_do() {
     refused("```yaml\na: 1\n```\n", 1, "a line of ``` is no part");
     refused("// note\n{\"a\": 1}\n", 2, "JSON has none");
     refused("a: [1\n", 1, "not YAML");
-    let broken = value("a: \u{fffd}\n", 1, false).unwrap_err();
+    let broken = value("a: \u{fffd}\n", 1, false, &mut Aliases::default()).unwrap_err();
     assert!(broken.why.contains("save the file as UTF-8"), "{broken:?}");
-    assert!(value("a: 1 # \u{fffd}\n", 1, false).is_ok(), "a comment may hold anything");
+    assert!(value("a: 1 # \u{fffd}\n", 1, false, &mut Aliases::default()).is_ok(), "a comment may hold anything");
 }
 
 #[test]
@@ -49,6 +49,6 @@ fn a_few_lines_cannot_mean_billions_of_values() {
         let last = level - 1;
         text += &format!("a{level}: &a{level} [{}]\n", vec![format!("*a{last}"); 10].join(", "));
     }
-    refused(&text, 6, "a million values");
+    refused(&text, 6, "more than 16 MiB");
     refused(&"- ".repeat(200), 1, "128 levels");
 }

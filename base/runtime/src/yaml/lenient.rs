@@ -4,7 +4,7 @@
 /// Returns `None` if there are neither.
 ///
 /// Text in blocks (`|`, `>`) is not changed.
-pub(super) fn respell(text: &str) -> Option<String> {
+pub fn respell(text: &str) -> Option<String> {
     let mut spelled = String::with_capacity(text.len());
     // Lines with more indentation than this belong to a block.
     let mut block: Option<usize> = None;
