@@ -1,14 +1,21 @@
 //! Splits a file into objects as `kubectl` does: documents between `---`, consecutive JSON objects, and the items of
 //! lists.
 
+mod part;
+
 use std::sync::Arc;
 
+use runtime::yaml::Aliases;
 use serde_json::Value;
 
+use self::part::Part;
 use crate::{Refused, json, yaml};
 
 /// Limit of nested lists.
 const MAX_LISTS: usize = 4;
+
+/// No `kind` or `apiVersion` is longer: a group has at most 253 letters, and a version 63.
+const MAX_TYPE: usize = 317;
 
 /// The text of a file.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -28,9 +35,7 @@ pub struct Document {
     pub line: u32,
     /// The content.
     pub value: Value,
-    text: Arc<str>,
-    /// The line of the file in which the text begins, from 1.
-    first: u32,
+    part: Arc<Part>,
     /// The path in the text, if it is an item of a list.
     item: String,
 }
@@ -58,6 +63,7 @@ pub struct Reading {
 /// Parses the text of a file.
 pub fn read(file: &Arc<str>, text: &Text) -> Reading {
     let mut reading = Reading { is_blank: true, ..Reading::default() };
+    let mut aliases = Aliases::default();
     for (first, part) in parts(&text.text) {
         let is_content = |line: &str| !line.trim().is_empty();
         let is_aside = |line: &str| line.trim_start().starts_with('#') || line.starts_with('%');
@@ -65,33 +71,37 @@ pub fn read(file: &Arc<str>, text: &Text) -> Reading {
         if part.lines().filter(|line| is_content(line)).all(is_aside) {
             continue;
         }
-        let part: Arc<str> = part.into();
-        let (values, broken) = values(&part, first, text.is_whole);
-        for (line, value) in values {
-            let (file, text) = (Arc::clone(file), Arc::clone(&part));
-            reading.flatten(Document { file, line, value, text, first, item: String::new() }, 0);
+        let (values, broken) = values(&part, first, text.is_whole, &mut aliases);
+        for (line, value, part) in values {
+            let (file, part) = (Arc::clone(file), Arc::new(part));
+            reading.flatten(Document { file, line, value, part, item: String::new() }, 0);
         }
         reading.unreadable.extend(broken.map(|broken| Unreadable { line: broken.line, why: broken.why }));
     }
     reading
 }
 
-fn values(text: &str, first: u32, is_whole: bool) -> (Vec<(u32, Value)>, Option<yaml::YamlError>) {
+/// The values of a part, each with its line and its text.
+fn values(
+    text: &str,
+    first: u32,
+    is_whole: bool,
+    aliases: &mut Aliases,
+) -> (Vec<(u32, Value, Part)>, Option<yaml::YamlError>) {
+    let mut not_json = None;
     if json::looks_like_json(text) && is_whole {
         let found = json::values(text, first);
         // `{a: b}` is YAML and no JSON.
         if found.broken.is_none() || !found.values.is_empty() {
-            return (found.values, found.broken);
+            let values = found.values.into_iter().map(|(line, value, text)| (line, value, Part::new(text, line)));
+            return (values.collect(), found.broken);
         }
-        return match yaml::value(text, first, is_whole) {
-            Ok(value) => (vec![(first + begin(text), value)], None),
-            Err(_) => (Vec::new(), found.broken),
-        };
+        not_json = found.broken;
     }
-    match yaml::value(text, first, is_whole) {
+    match yaml::value(text, first, is_whole, aliases) {
         Ok(Value::Null) => (Vec::new(), None),
-        Ok(value) => (vec![(first + begin(text), value)], None),
-        Err(broken) => (Vec::new(), Some(broken)),
+        Ok(value) => (vec![(first + begin(text), value, Part::new(text, first))], None),
+        Err(broken) => (Vec::new(), not_json.or(Some(broken))),
     }
 }
 
@@ -137,32 +147,34 @@ fn parts(text: &str) -> Vec<(u32, String)> {
 
 impl Reading {
     /// Adds an object, or each item of a list.
-    fn flatten(&mut self, document: Document, depth: usize) {
+    fn flatten(&mut self, mut document: Document, depth: usize) {
         let kind = document.value.get("kind").and_then(Value::as_str).and_then(|kind| kind.strip_suffix("List"));
-        let (Some(kind), Some(items)) = (kind, document.value.get("items")) else {
+        let (kind, version) = (kind.map(str::to_owned), document.value.get("apiVersion").and_then(Value::as_str));
+        // Every item may get a copy of both.
+        let is_short = |text: &str| text.len() <= MAX_TYPE;
+        let (kind, version) = (kind.filter(|it| is_short(it)), version.filter(|it| is_short(it)).map(str::to_owned));
+        let (Some(kind), Some(items)) = (kind, document.value.get_mut("items")) else {
             return self.documents.push(document);
         };
         let items = match items {
             // `kubectl get` prints this if it finds nothing, for example in the wrong namespace.
             Value::Null => return self.is_blank = true,
             Value::Array(items) if items.is_empty() => return self.is_blank = true,
-            Value::Array(items) if depth < MAX_LISTS => items,
+            Value::Array(items) if depth < MAX_LISTS => std::mem::take(items),
             _ => return self.documents.push(document),
         };
-        for (index, item) in items.iter().enumerate() {
-            let mut value = item.clone();
-            if let (Value::Object(item), Some(version)) = (&mut value, document.value.get("apiVersion")) {
+        for (index, mut value) in items.into_iter().enumerate() {
+            if let (Value::Object(item), Some(version)) = (&mut value, &version) {
                 // The API omits both fields in the items of a list.
                 if !kind.is_empty() {
-                    item.entry("apiVersion").or_insert_with(|| version.clone());
-                    item.entry("kind").or_insert_with(|| kind.into());
+                    item.entry("apiVersion").or_insert_with(|| version.as_str().into());
+                    item.entry("kind").or_insert_with(|| kind.as_str().into());
                 }
             }
-            let item = format!("{}items[{index}]", document.item);
-            let mut found = Document { value, item, ..document.clone() };
-            found.line = found.line_of("");
-            found.item.push('.');
-            self.flatten(found, depth + 1);
+            let item = format!("{}items[{index}].", document.item);
+            let line = document.part.line_of(&item).unwrap_or(document.line);
+            let (file, part) = (Arc::clone(&document.file), Arc::clone(&document.part));
+            self.flatten(Document { file, line, value, part, item }, depth + 1);
         }
     }
 }
@@ -172,7 +184,7 @@ impl Reading {
 impl Document {
     /// Creates a document from a saved copy.
     pub(crate) fn kept(file: Arc<str>, line: u32, value: Value) -> Self {
-        Self { file, line, value, text: "".into(), first: line, item: String::new() }
+        Self { file, line, value, part: Arc::default(), item: String::new() }
     }
 
     /// Creates a document from an object of an API server.
@@ -189,24 +201,18 @@ impl Document {
     /// The line of a field, or of the nearest parent that exists.
     pub fn line_of(&self, path: &str) -> u32 {
         let path = format!("{}{path}", self.item);
-        let line = if path.is_empty() { None } else { yaml::line_of(&self.text, &path) };
-        line.map_or(self.line, |line| self.first + line - 1)
+        if path.is_empty() { self.line } else { self.part.line_of(&path).unwrap_or(self.line) }
     }
 
     /// The line of a refused field, and the refusal with a hint at its probable cause.
     pub fn describe(&self, refused: &Refused) -> (u32, String) {
         let line = self.line_of(&refused.path);
-        let hint = match self.odd_space(line) {
+        let hint = match self.part.odd_space(line) {
             Some(hint) => format!("; {hint}"),
             None if refused.rule.contains("${") => "; it has a variable that was not filled in".to_owned(),
             None => String::new(),
         };
         (line, format!("{refused}{hint}"))
-    }
-
-    /// Reports a Unicode space, which YAML treats as a letter.
-    fn odd_space(&self, line: u32) -> Option<String> {
-        yaml::odd_space(self.text.lines().nth(line.checked_sub(self.first)? as usize)?)
     }
 }
 

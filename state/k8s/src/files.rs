@@ -68,7 +68,6 @@ impl Files {
                     file.findings.extend(Finding::unsupported(document, &key, &object));
                     if file.objects.insert(key.clone(), Arc::new(*object)).is_some() {
                         file.findings.push(Finding::duplicate(document, &key));
-                        order.retain(|known| *known != key);
                     }
                     order.push(key);
                 }
@@ -85,6 +84,9 @@ impl Files {
                 (_, Verdict::NotOurs) | (None, Verdict::Taken(..)) => {}
             }
         }
+        // Of an object that stands twice, the last place counts.
+        let last: BTreeMap<_, _> = order.iter().cloned().zip(0..).collect();
+        order = order.into_iter().zip(0..).filter(|(key, at)| last[key] == *at).map(|(key, _)| key).collect();
         refused.retain(|key| !file.objects.contains_key(key));
         let is_emptied = reading.is_ok_and(|reading| reading.documents.is_empty() && reading.is_blank);
         let (mut known, mut held) = (before.map_or_else(BTreeMap::new, |before| before.objects), BTreeSet::new());

@@ -9,9 +9,9 @@ use crate::yaml::{self, YamlError};
 
 /// The content of a text.
 #[derive(Debug, Default, PartialEq)]
-pub(crate) struct Values {
-    /// Each value with the line in which it begins, from 1.
-    pub(crate) values: Vec<(u32, Value)>,
+pub(crate) struct Values<'a> {
+    /// Each value with the line in which it begins, from 1, and its text.
+    pub(crate) values: Vec<(u32, Value, &'a str)>,
     /// Why the rest cannot be parsed.
     pub(crate) broken: Option<YamlError>,
 }
@@ -22,8 +22,14 @@ pub(crate) fn looks_like_json(text: &str) -> bool {
 }
 
 /// Parses the text. It begins in line `first` of its file.
-pub(crate) fn values(text: &str, first: u32) -> Values {
-    let line_at = |offset| first + breaks(text, offset);
+pub(crate) fn values(text: &str, first: u32) -> Values<'_> {
+    // Offsets are asked for in their order, so each line is counted once.
+    let (mut counted, mut line) = (0, first);
+    let mut line_at = |offset| {
+        line += breaks(&text[counted..offset]);
+        counted = offset;
+        line
+    };
     let mut found = Values::default();
     let mut stream = serde_json::Deserializer::from_str(text).into_iter::<Unique>();
     loop {
@@ -31,13 +37,13 @@ pub(crate) fn values(text: &str, first: u32) -> Values {
         let begin = stream.byte_offset() + rest.len() - rest.trim_start().len();
         match stream.next() {
             None => return found,
-            Some(Ok(Unique(value))) => found.values.push((line_at(begin), value)),
+            Some(Ok(Unique(value))) => found.values.push((line_at(begin), value, &text[begin..stream.byte_offset()])),
             Some(Err(error)) => {
                 // An extra brace ends the object before it too early, so that object is incomplete.
                 let half = (!text[begin..].starts_with('{')).then(|| found.values.pop()).flatten();
                 let why = match half {
-                    Some((line, _)) => {
-                        let last = line_at(text[..begin].trim_end().len());
+                    Some((line, _, object)) => {
+                        let last = line + breaks(object);
                         format!(
                             "text follows the object that begins in line {line} and ends in line {last}: is there a brace too many?"
                         )
@@ -61,8 +67,8 @@ fn sentence(error: &str) -> String {
     if what.contains(": ") { what.to_owned() } else { format!("not JSON: {what}") }
 }
 
-fn breaks(text: &str, offset: usize) -> u32 {
-    let breaks = text.as_bytes()[..offset].iter().filter(|byte| **byte == b'\n').count();
+fn breaks(text: &str) -> u32 {
+    let breaks = text.bytes().filter(|byte| *byte == b'\n').count();
     u32::try_from(breaks).unwrap_or(u32::MAX)
 }
 
@@ -142,7 +148,8 @@ mod tests {
     #[test]
     fn several_objects_may_follow_one_another() {
         let found = values("{\"a\": 1}\n\n{\"b\": [true, null, 1.5, 80.0, \"x\"]} ", 1);
-        assert_eq!(found.values, [(1, json!({"a": 1})), (3, json!({"b": [true, null, 1.5, 80, "x"]}))]);
+        let read: Vec<_> = found.values.into_iter().map(|(line, value, _)| (line, value)).collect();
+        assert_eq!(read, [(1, json!({"a": 1})), (3, json!({"b": [true, null, 1.5, 80, "x"]}))]);
         assert_eq!(found.broken, None);
         assert_eq!(values(" \n", 1), Values::default());
     }

@@ -10,6 +10,9 @@ use crate::Remark;
 
 const UNKNOWN: &str = "Kubernetes knows no such field, and it has no effect";
 
+/// No known name is nearly as long.
+const MAX_LETTERS: usize = 128;
+
 /// Finds fields that a type does not have, each with a suggestion. Fields with `null` are ignored.
 pub(crate) fn unknown<T: for<'de> Deserialize<'de>>(value: &Value, path: &str) -> Vec<Remark> {
     let known = fields_of::<T>();
@@ -33,9 +36,12 @@ pub(crate) fn is_about_unknown_field(remark: &Remark) -> bool {
 
 /// The most similar name, if one is similar enough.
 pub(crate) fn most_similar<'a>(word: &str, known: &[&'a str]) -> Option<&'a str> {
-    let distance = |known: &&&str| strsim::damerau_levenshtein(&word.to_lowercase(), &known.to_lowercase());
-    let near = known.iter().min_by_key(distance)?;
-    (distance(&near) <= 1 + word.len() / 5).then_some(*near)
+    let (word, allowed) = (word.to_lowercase(), 1 + word.len() / 5);
+    // The distance takes time and memory for each pair of letters, and is at least the difference of the lengths.
+    let letters = word.chars().take(MAX_LETTERS).count();
+    let near = known.iter().filter(|known| letters < MAX_LETTERS && known.len().abs_diff(letters) <= allowed);
+    let distances = near.map(|known| (strsim::damerau_levenshtein(&word, &known.to_lowercase()), *known));
+    distances.min_by_key(|(distance, _)| *distance).filter(|(distance, _)| *distance <= allowed).map(|(_, known)| known)
 }
 
 /// The field names of a type, from its `Deserialize` implementation.

@@ -255,3 +255,21 @@ fn a_pod_keeps_its_labels_whatever_else_it_says() {
         found.alarms.snapshot().text()
     );
 }
+
+/// The ranges of one namespace filled a map that all share, and no pod of the node started.
+#[test]
+fn the_policy_for_whose_ranges_no_room_is_left_closes_its_own_pods() {
+    let policy = |namespace: &str, name: &str, numbers: std::ops::Range<u32>| {
+        let ranges: Vec<_> = numbers.map(|at| format!("10.{}.{}.0/24", at >> 8, at & 255)).collect();
+        let spec = serde_json::json!({"endpointSelector": {}, "egressDeny": [{"toCIDR": ranges}]});
+        let metadata = serde_json::json!({"namespace": namespace, "name": name});
+        serde_json::json!({"apiVersion": "cilium.io/v2", "kind": "CiliumNetworkPolicy", "metadata": metadata, "spec": spec})
+    };
+    // Ranges that are named twice take room once.
+    let all = [("a", "large", 0..30_000), ("a", "twin", 30_000..50_000), ("b", "other", 30_000..50_000)];
+    let found = read("all.json", all.map(|(a, b, c)| policy(a, b, c).to_string()).concat().as_bytes());
+    let rules = found.rules.snapshot();
+    let closed: Vec<_> = rules.iter().map(|row| &row.rule).filter(|rule| !rule.missing.is_empty()).collect();
+    assert_eq!(closed.iter().map(|rule| &*rule.resource.name).collect::<Vec<_>>(), ["large"]);
+    assert_eq!(closed[0].egress, [model::RuleEntry { action: model::Action::Deny, peers: None, ports: Vec::new() }]);
+}

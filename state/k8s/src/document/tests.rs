@@ -46,6 +46,19 @@ fn items_of_lists_are_objects_with_lines_of_their_own() {
 }
 
 #[test]
+fn fields_of_a_later_json_object_are_found_in_that_object() {
+    let found = reading("{\"a\": 1,\n\"b\": 1}\n{\"a\": 2,\n\"b\": 2}\n");
+    assert_eq!(found.documents.iter().map(|one| one.line_of("b")).collect::<Vec<_>>(), [2, 4]);
+}
+
+/// 10 KB of aliases took gigabytes, and ended the agent at every start.
+#[test]
+fn the_documents_of_a_file_share_one_limit_for_aliases() {
+    let document = format!("n: a\nx: &x {}\ny: [{}]\n---\n", "x".repeat(10_000), "*x, ".repeat(700));
+    check(&(document.repeat(3) + "n: b\n"), &[(1, "a"), (5, "a"), (13, "b")], &[11]);
+}
+
+#[test]
 fn a_file_of_comments_is_not_blank() {
     assert!(reading("\n---\n \n").is_blank && reading("").is_blank);
     assert!(!reading("# policy: off for now\n").is_blank);
