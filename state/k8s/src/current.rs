@@ -14,7 +14,7 @@ use tables::{
 use crate::derived::Derived;
 use crate::source::{Change, ObjectEvent};
 use crate::write::Write;
-use crate::{Object, ObjectKey, Objects, ParseOptions, references};
+use crate::{Object, ObjectKey, Objects, ParseOptions, Policies, references};
 
 /// The tables for the objects.
 #[derive(Clone)]
@@ -49,8 +49,7 @@ pub struct Tables {
 pub(crate) struct Current {
     options: ParseOptions,
     objects: Objects,
-    /// The policies that refer to other objects, with the peers of these.
-    resolved: Objects,
+    policies: Policies,
     /// Derived Services of the Multi-Cluster Services API, if enabled.
     derived: Option<Derived>,
 }
@@ -74,7 +73,7 @@ struct Rows {
 impl Current {
     pub(crate) fn new(options: ParseOptions) -> Self {
         let derived = options.derive_services.then(Derived::default);
-        Self { options, objects: Objects::new(), resolved: Objects::new(), derived }
+        Self { options, objects: Objects::new(), policies: Policies::default(), derived }
     }
 
     /// Brings the tables up to date.
@@ -96,8 +95,8 @@ impl Current {
                 None => self.objects.remove(&key),
             };
             for object in before.iter().chain(&now).filter(|_| before != now) {
-                unresolved.extend(references::has_references(object).then(|| key.clone()));
-                unresolved.extend(references::users(&key, object, &self.objects, self.resolved.keys()));
+                unresolved.extend(matches!(**object, Object::Policy(_)).then(|| key.clone()));
+                unresolved.extend(references::users(&key, object, &self.objects, self.policies.referring()));
             }
             if let Some(derived) = self.derived.as_mut().filter(|_| before != now) {
                 names.extend(derived.note(&key, &Change { before, now }));
@@ -111,11 +110,11 @@ impl Current {
                 }
             }
         }
-        for key in unresolved {
+        for (key, before) in self.policies.update(unresolved, &self.objects, &self.options) {
             if seen.insert(key.clone()) {
-                touched.push((key.clone(), self.get(&key).cloned()));
+                let before = before.or_else(|| self.objects.get(&key).cloned());
+                touched.push((key, before));
             }
-            self.resolve(key);
         }
         let change = |(key, before): (ObjectKey, Option<Arc<Object>>)| Change { before, now: self.get(&key).cloned() };
         let changes: Vec<Change> =
@@ -125,19 +124,9 @@ impl Current {
         }
     }
 
-    fn resolve(&mut self, key: ObjectKey) {
-        match self.objects.get(&key).map(|object| &**object).filter(|object| references::has_references(object)) {
-            Some(Object::Policy(rules)) => {
-                let resolve = |rule| references::resolve_references(rule, &self.objects, &self.options);
-                self.resolved.insert(key, Arc::new(Object::Policy(rules.iter().map(resolve).collect())))
-            }
-            _ => self.resolved.remove(&key),
-        };
-    }
-
     /// The object in force. A written one has precedence over a derived one, because it has an address.
     fn get(&self, key: &ObjectKey) -> Option<&Arc<Object>> {
-        self.resolved.get(key).or_else(|| self.objects.get(key)).or_else(|| self.derived.as_ref()?.get(key))
+        self.policies.get(key).or_else(|| self.objects.get(key)).or_else(|| self.derived.as_ref()?.get(key))
     }
 }
 

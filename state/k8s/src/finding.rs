@@ -3,7 +3,7 @@
 use std::collections::BTreeSet;
 use std::sync::Arc;
 
-use model::{Missing, PolicyKind, Rule, RuleResource};
+use model::{PolicyKind, RuleResource};
 use tables::{Alarm, RefusedPolicy};
 
 use crate::document::Unreadable;
@@ -71,11 +71,16 @@ impl Finding {
     /// The parts of an object that cannot be enforced, each with the pods that it concerns.
     pub(crate) fn unsupported(document: &Document, key: &ObjectKey, object: &Object) -> Vec<Self> {
         let Object::Policy(rules) = object else { return Vec::new() };
-        let finding = |(rule, missing): (&Arc<Rule>, &Missing)| {
-            let why = format!("{missing} ({} of {})", missing.direction, rule.subject);
-            Self { key: Some(key.clone()), kind: FindingKind::Unsupported, ..Self::new(Some(document.line), why) }
-        };
-        rules.iter().flat_map(|rule| rule.missing.iter().map(move |missing| (rule, missing))).map(finding).collect()
+        let mut findings = Vec::new();
+        for rule in rules.iter().filter(|rule| !rule.missing.is_empty()) {
+            // Shortened, because every finding has a copy.
+            let subject = runtime::printable(&rule.subject.to_string());
+            findings.extend(rule.missing.iter().map(|missing| {
+                let why = format!("{missing} ({} of {subject})", missing.direction);
+                Self { key: Some(key.clone()), kind: FindingKind::Unsupported, ..Self::new(Some(document.line), why) }
+            }));
+        }
+        findings
     }
 
     pub(crate) fn without_effect(document: &Document, why: &Refused) -> Self {

@@ -17,7 +17,7 @@ use crate::{Object, ObjectKey, ParseOptions};
 pub type Objects = BTreeMap<ObjectKey, Arc<Object>>;
 
 /// Returns a rule with the peers of its references.
-pub fn resolve_references(rule: &Arc<Rule>, objects: &Objects, options: &ParseOptions) -> Arc<Rule> {
+pub(crate) fn resolve_references(rule: &Arc<Rule>, objects: &Objects, options: &ParseOptions) -> Arc<Rule> {
     if references(rule).next().is_none() {
         return Arc::clone(rule);
     }
@@ -28,6 +28,31 @@ pub fn resolve_references(rule: &Arc<Rule>, objects: &Objects, options: &ParseOp
         peers.extend(found);
     }
     Arc::new(rule)
+}
+
+/// About how many peers the references of some rules stand for, without making them. Counting stops beyond `limit`.
+pub(crate) fn count_peers(rules: &[Arc<Rule>], objects: &Objects, limit: usize) -> usize {
+    let mut count = 0;
+    for reference in rules.iter().flat_map(|rule| references(rule)) {
+        for object in meant(reference, objects) {
+            count += match object {
+                Object::CidrGroup(group) => group.cidrs.len() + except(reference).len(),
+                Object::Service(service) if service.selector.is_empty() => backends(&service.name, objects).len(),
+                Object::Service(service) => service.selector.len(),
+                _ => 0,
+            };
+            if count > limit {
+                return count;
+            }
+        }
+    }
+    count
+}
+
+/// The references of some rules that mean none of the objects, each once.
+pub fn dangling_references(rules: &[Arc<Rule>], objects: &Objects) -> Vec<Peer> {
+    let all: BTreeSet<&Reference> = rules.iter().flat_map(|rule| references(rule)).collect();
+    all.into_iter().filter(|one| meant(one, objects).next().is_none()).cloned().map(Peer::Reference).collect()
 }
 
 /// Whether an object is a policy with references.
@@ -82,18 +107,35 @@ fn means(reference: &Reference, key: &ObjectKey, object: &Object) -> bool {
     }
 }
 
-fn peers_of(reference: &Reference, objects: &Objects, options: &ParseOptions) -> Vec<Peer> {
-    let (kind, namespace, except) = match reference {
-        Reference::Services { namespace, .. } => ("Service", namespace.as_deref(), &[][..]),
-        Reference::CidrGroups { except, .. } => (CIDR_GROUP, None, &except[..]),
+/// The objects that a reference means.
+fn meant<'a>(reference: &'a Reference, objects: &'a Objects) -> impl Iterator<Item = &'a Object> {
+    let (kind, namespace, which) = match reference {
+        Reference::Services { namespace, which } => ("Service", namespace.as_deref(), which),
+        Reference::CidrGroups { which, .. } => (CIDR_GROUP, Some(""), which),
     };
+    let named = match (namespace, which) {
+        (Some(namespace), Which::Named(name)) => {
+            Some(ObjectKey { kind, namespace: namespace.into(), name: name.clone() })
+        }
+        _ => None,
+    };
+    let searched = named.is_none().then(|| of_kind(objects, kind, namespace)).into_iter().flatten();
+    let candidates = named.and_then(|key| objects.get_key_value(&key)).into_iter().chain(searched);
+    candidates.filter(|(key, object)| means(reference, key, object)).map(|(_, object)| &**object)
+}
+
+fn except(reference: &Reference) -> &[Prefix] {
+    if let Reference::CidrGroups { except, .. } = reference { except } else { &[] }
+}
+
+fn peers_of(reference: &Reference, objects: &Objects, options: &ParseOptions) -> Vec<Peer> {
     let mut peers = Vec::new();
-    let range = |cidr| cidr_peer(cidr, except.to_vec(), options);
-    for (_, object) in of_kind(objects, kind, namespace).filter(|(key, object)| means(reference, key, object)) {
-        match &**object {
+    let range = |cidr| cidr_peer(cidr, except(reference), options);
+    for object in meant(reference, objects) {
+        match object {
             Object::CidrGroup(group) => peers.extend(group.cidrs.iter().copied().map(range)),
             Object::Service(service) if service.selector.is_empty() => {
-                peers.extend(backends(&service.name, objects).map(range))
+                peers.extend(backends(&service.name, objects).into_iter().map(range))
             }
             Object::Service(service) => peers.extend(pods(service, options).map(Peer::Endpoints)),
             _ => {}
@@ -110,13 +152,13 @@ fn pods(service: &Service, options: &ParseOptions) -> Option<Selector> {
     Selector::try_new(requirements).ok()
 }
 
-fn backends<'a>(service: &'a ServiceName, objects: &'a Objects) -> impl Iterator<Item = Prefix> + 'a {
+fn backends(service: &ServiceName, objects: &Objects) -> BTreeSet<Prefix> {
     let sets =
         of_kind(objects, "EndpointSlice", Some(service.namespace())).filter_map(move |(_, object)| match &**object {
             Object::Slice(set, _) if set.service == *service => Some(set),
             _ => None,
         });
-    sets.flat_map(|set| &set.backends).map(|backend| Prefix::host(backend.addr.ip))
+    sets.flat_map(|set| &set.backends).map(|backend| Prefix::host(backend.addr.ip)).collect()
 }
 
 fn of_kind<'a>(

@@ -13,6 +13,10 @@ use crate::finding::{Finding, FindingKind};
 /// Maximum number of files in an alarm.
 const MAX_NAMED: usize = 3;
 
+/// An alarm of this many bytes takes no further findings. One line of JSON may have thousands.
+const MAX_JOINED: usize = 1500;
+const MORE: &str = "; and more";
+
 /// The current reports, by file.
 pub(crate) struct Report {
     alarms: Writer<Alarm>,
@@ -138,6 +142,10 @@ impl Report {
 
 /// Findings of the same line share an alarm.
 fn join(known: &mut Alarm, other: &Alarm) {
-    known.message = format!("{}; {}", known.message, other.message).into();
+    if known.message.len() < MAX_JOINED {
+        known.message = format!("{}; {}", known.message, other.message).into();
+    } else if !known.message.ends_with(MORE) {
+        known.message = format!("{}{MORE}", known.message).into();
+    }
     known.degrades |= other.degrades;
 }

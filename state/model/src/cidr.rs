@@ -8,7 +8,7 @@ use crate::{IpFamily, Label, Labels, Prefix, ReservedIdentity};
 #[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub struct CidrPeer {
     pub cidr: Prefix,
-    /// Excluded ranges.
+    /// Excluded ranges, sorted.
     pub except: Vec<Prefix>,
     /// The reserved identity for addresses outside the cluster, which a range of 0 bits includes.
     pub world: ReservedIdentity,
@@ -32,7 +32,7 @@ impl CidrPeer {
 
     pub fn selects(&self, labels: &Labels) -> bool {
         match prefix_of(labels) {
-            Some(prefix) => self.cidr.covers(prefix) && !self.except.iter().any(|except| except.covers(prefix)),
+            Some(prefix) => self.cidr.covers(prefix) && !prefix.is_within(&self.except),
             None => self.cidr.bits() == 0 && labels.get(Some(Label::RESERVED), self.world.name()).is_some(),
         }
     }

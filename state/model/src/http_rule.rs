@@ -5,7 +5,7 @@ use std::{fmt, str::FromStr};
 use regex::{Regex, RegexBuilder};
 
 /// The most memory that a compiled expression may take.
-const MAX_COMPILED: usize = 1 << 20;
+const MAX_COMPILED: usize = 64 << 20;
 
 /// All parts must match; a missing part matches everything.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
@@ -59,7 +59,7 @@ impl fmt::Display for HttpRequest {
 
 impl HttpPattern {
     fn matches(&self, text: &str) -> bool {
-        compile(&format!("^(?:{})$", self.0)).is_ok_and(|expression| expression.is_match(text))
+        compile(&format!("^(?:{})$", self.0), MAX_COMPILED).is_ok_and(|expression| expression.is_match(text))
     }
 }
 
@@ -68,17 +68,19 @@ impl FromStr for HttpPattern {
 
     fn from_str(text: &str) -> Result<Self, InvalidHttpPattern> {
         let translated = translate(text);
-        compile(&translated).map_err(|error| {
-            let error = error.to_string();
-            let reason = error.lines().last().unwrap_or_default().trim_start_matches("error: ");
-            InvalidHttpPattern(text.to_owned(), reason.to_owned())
-        })?;
-        Ok(Self(translated))
+        // Only the syntax is checked: ten letters such as `\pL{1000}` compile to megabytes, and agents read every policy.
+        match compile(&translated, 0) {
+            Err(regex::Error::Syntax(error)) => {
+                let reason = error.lines().last().unwrap_or_default().trim_start_matches("error: ");
+                Err(InvalidHttpPattern(text.to_owned(), reason.to_owned()))
+            }
+            _ => Ok(Self(translated)),
+        }
     }
 }
 
-fn compile(text: &str) -> Result<Regex, regex::Error> {
-    RegexBuilder::new(text).size_limit(MAX_COMPILED).build()
+fn compile(text: &str, max_bytes: usize) -> Result<Regex, regex::Error> {
+    RegexBuilder::new(text).size_limit(max_bytes).build()
 }
 
 /// Writes out what RE2 reads differently from the crate `regex`: a brace that starts no repetition is a letter, as in

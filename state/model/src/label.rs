@@ -90,7 +90,7 @@ impl Label {
     }
 
     /// A name without a dot gets its final one, so that `world` does not replace the label `reserved:world`.
-    pub(crate) fn fqdn_key(pattern: &NamePattern) -> Cow<'_, str> {
+    pub fn fqdn_key(pattern: &NamePattern) -> Cow<'_, str> {
         if pattern.as_str().contains(['.', '*']) { pattern.as_str().into() } else { format!("{pattern}.").into() }
     }
 

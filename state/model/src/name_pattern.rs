@@ -28,6 +28,12 @@ impl NamePattern {
         &self.0
     }
 
+    /// The last labels that have no `*`. Every name that it matches ends with them.
+    pub fn fixed_end(&self) -> &str {
+        let Some((_, rest)) = self.0.rsplit_once('*') else { return &self.0 };
+        rest.split_once('.').map_or("", |(_, labels)| labels)
+    }
+
     /// Whether it matches a name, which may have any case and a final dot.
     pub fn matches(&self, name: &str) -> bool {
         if &*self.0 == "*" {

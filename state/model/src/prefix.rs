@@ -74,6 +74,14 @@ impl Prefix {
         (0..=self.len).rev().map(move |len| Self { addr: mask(self.addr, len), len })
     }
 
+    /// Whether one of some sorted prefixes covers it.
+    pub fn is_within(self, sorted: &[Self]) -> bool {
+        match sorted.len() <= usize::from(self.len) {
+            true => sorted.iter().any(|wider| wider.covers(self)),
+            false => self.widening().any(|wider| sorted.binary_search(&wider).is_ok()),
+        }
+    }
+
     pub fn covers(self, other: Self) -> bool {
         self.len <= other.len && self.contains(other.addr)
     }

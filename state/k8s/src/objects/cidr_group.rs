@@ -1,5 +1,7 @@
 //! Parses CiliumCIDRGroups.
 
+use std::collections::BTreeSet;
+
 use model::{Labels, Prefix};
 use serde_json::Value;
 
@@ -12,7 +14,7 @@ use crate::strict::PathValue;
 pub struct CidrGroup {
     /// The labels of the object.
     pub labels: Labels,
-    /// Its ranges.
+    /// Its ranges, each once.
     pub cidrs: Vec<Prefix>,
 }
 
@@ -23,6 +25,6 @@ pub(super) fn parse(value: &Value) -> Result<CidrGroup, Refused> {
     let list = fields.take("externalCIDRs");
     fields.finish()?;
     let Some(list) = list else { return spec.refuse("externalCIDRs is required; [] is an empty group") };
-    let cidrs = list.items()?.iter().map(PathValue::parse).collect::<Result<_, _>>()?;
+    let cidrs = list.items()?.iter().map(PathValue::parse).collect::<Result<BTreeSet<_>, _>>()?.into_iter().collect();
     Ok(CidrGroup { labels: Labels::of_object(&labels), cidrs })
 }

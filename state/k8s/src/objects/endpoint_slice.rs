@@ -1,5 +1,6 @@
 //! Parses EndpointSlices: the backends for this cluster, and the complete slice for others.
 
+use std::collections::BTreeMap;
 use std::sync::Arc;
 
 use k8s_openapi::api::discovery::v1;
@@ -19,6 +20,9 @@ use crate::{Document, Refused, Remark};
 /// export them.
 const MADE_FOR_MESH: [(&str, &str); 1] =
     [("endpointslice.kubernetes.io/managed-by", "endpointslice-mesh-controller.cilium.io")];
+
+/// Addresses times ports of a slice. The kernel has room for this many backends in all, and each takes about 200 bytes here.
+const MAX_BACKENDS: usize = 65_536;
 
 /// Parses the backends, and the complete slice.
 pub(super) fn parse(document: &Document, cluster: &str, namespace: &str, name: Arc<str>) -> Result<Verdict, Refused> {
@@ -60,7 +64,15 @@ fn backends(object: v1::EndpointSlice, namespace: &str, name: Arc<str>) -> Resul
     let service = ServiceName::try_new(namespace, service)
         .map_err(|error| Refused::at("metadata.labels[\"kubernetes.io/service-name\"]", error.to_string()))?;
     let ports = object.ports.unwrap_or_default();
-    let mut backends: Vec<Backend> = Vec::new();
+    let addresses: usize = object.endpoints.iter().flatten().map(|endpoint| endpoint.addresses.len()).sum();
+    if addresses.saturating_mul(ports.len()) > MAX_BACKENDS {
+        let rule = format!(
+            "{addresses} addresses times {} ports are more than the {MAX_BACKENDS} backends that a node holds: use fewer ports",
+            ports.len()
+        );
+        return Err(Refused::at("ports", rule));
+    }
+    let mut backends: BTreeMap<L3n4Addr, Backend> = BTreeMap::new();
     for (index, endpoint) in object.endpoints.unwrap_or_default().into_iter().enumerate() {
         let conditions = endpoint.conditions.unwrap_or_default();
         let state = BackendState::of_conditions(conditions.ready, conditions.serving, conditions.terminating);
@@ -78,22 +90,19 @@ fn backends(object: v1::EndpointSlice, namespace: &str, name: Arc<str>) -> Resul
                 let proto = proto.parse().map_err(|_| refused())?;
                 let addr = L3n4Addr::new(ip, number, proto);
                 let name = port.name.clone().filter(|name| !name.is_empty());
-                match backends.iter_mut().find(|backend| backend.addr == addr) {
-                    Some(backend) => backend.port_names.extend(name),
-                    None => backends.push(Backend {
-                        addr,
-                        port_names: name.into_iter().collect(),
-                        state,
-                        place: place.clone(),
-                        cluster_id: ClusterId::NONE,
-                        source: Source::Kubernetes,
-                    }),
-                }
+                let backend = backends.entry(addr).or_insert_with(|| Backend {
+                    addr,
+                    port_names: Vec::new(),
+                    state,
+                    place: place.clone(),
+                    cluster_id: ClusterId::NONE,
+                    source: Source::Kubernetes,
+                });
+                backend.port_names.extend(name);
             }
         }
     }
-    backends.sort_by_key(|backend| backend.addr);
-    Ok(BackendSet { service, source: BackendSource::Slice(name), backends })
+    Ok(BackendSet { service, source: BackendSource::Slice(name), backends: backends.into_values().collect() })
 }
 
 /// Converts the slice for export to other clusters.

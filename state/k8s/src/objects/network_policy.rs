@@ -91,7 +91,7 @@ fn ip_block(at: &PathValue<'_>, options: &ParseOptions) -> Result<Peer, Refused>
     if except.contains(&prefix) {
         return at.refuse(format!("except must be smaller than {prefix}"));
     }
-    fields.finish().map(|()| cidr::peer(prefix, except, options))
+    fields.finish().map(|()| cidr::peer(prefix, &except, options))
 }
 
 fn port(at: &PathValue<'_>) -> Result<PortRule, Refused> {

@@ -1,6 +1,6 @@
 //! Parses Services.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::net::IpAddr;
 use std::sync::Arc;
 
@@ -100,6 +100,7 @@ pub(super) fn is_of_another_proxy(labels: &BTreeMap<String, String>) -> bool {
 /// would enforce this; without one, missing names are generated.
 fn ports(written: Vec<v1::ServicePort>, remarks: &mut Vec<Remark>) -> Result<Vec<ServicePort>, Refused> {
     let mut ports: Vec<ServicePort> = Vec::new();
+    let (mut numbers, mut names) = (BTreeSet::new(), BTreeSet::new());
     let are_many = written.len() > 1;
     for (index, port) in written.into_iter().enumerate() {
         let path = |field: &str| format!("spec.ports[{index}]{field}");
@@ -110,16 +111,17 @@ fn ports(written: Vec<v1::ServicePort>, remarks: &mut Vec<Remark>) -> Result<Vec
         let proto = proto.parse().map_err(|_| refused(".protocol", format!("{proto:?} is not TCP, UDP or SCTP")))?;
         let target = target(port.target_port, number).map_err(|rule| refused(".targetPort", rule))?;
         let mut remark = |field: &str, rule: String| remarks.push(Remark { path: path(field), rule, degrades: true });
-        if ports.iter().any(|other| (other.port, other.proto) == (number, proto)) {
+        if !numbers.insert((number, proto)) {
             remark("", format!("port {number}/{proto} stands twice, and the first counts"));
             continue;
         }
         let mut name = port.name.unwrap_or_default();
-        if are_many && (name.is_empty() || ports.iter().any(|other| other.name == name)) {
+        if are_many && (name.is_empty() || names.contains(&name)) {
             let made = format!("{proto}-{number}").to_lowercase();
             remark(".name", format!("each of several ports needs a name of its own: taken as {made}"));
             name = made;
         }
+        names.insert(name.clone());
         ports.push(ServicePort { name, port: number, proto, target, app_protocol: port.app_protocol });
     }
     Ok(ports)

@@ -9,7 +9,7 @@ use crate::strict::{Fields, PathValue};
 
 /// Parses an element of `toCIDR` and `fromCIDR`.
 pub(super) fn plain(at: &PathValue<'_>, options: &ParseOptions) -> Result<Peer, Refused> {
-    Ok(peer(at.parse()?, Vec::new(), options))
+    Ok(peer(at.parse()?, &[], options))
 }
 
 /// Parses an element of `toCIDRSet` and `fromCIDRSet`.
@@ -20,7 +20,7 @@ pub(super) fn set(at: &PathValue<'_>, options: &ParseOptions) -> Result<Peer, Re
     let except = except(&mut fields, cidr)?;
     fields.finish()?;
     let which = match (cidr, given) {
-        (Some(cidr), [_, None, None]) => return Ok(peer(cidr, except, options)),
+        (Some(cidr), [_, None, None]) => return Ok(peer(cidr, &except, options)),
         (None, [_, Some(name), None]) => Which::Named(name.text()?.into()),
         (None, [_, None, Some(labels)]) => Which::Labelled(selector::plain(Some(labels))?),
         _ => return at.refuse("exactly one of cidr, cidrGroupRef and cidrGroupSelector is required"),
@@ -42,11 +42,12 @@ pub(crate) fn except(fields: &mut Fields<'_>, cidr: Option<Prefix>) -> Result<Ve
     Ok(except)
 }
 
-/// A range without those parts of `except` that lie within it.
-pub(crate) fn peer(cidr: Prefix, except: Vec<Prefix>, options: &ParseOptions) -> Peer {
-    if except.iter().any(|except| except.covers(cidr)) {
+/// A range without those parts of `except`, which is sorted, that lie within it.
+pub(crate) fn peer(cidr: Prefix, except: &[Prefix], options: &ParseOptions) -> Peer {
+    if cidr.is_within(except) {
         return Peer::Entity(model::Entity::None);
     }
-    let except = except.into_iter().filter(|except| cidr.covers(*except)).collect();
+    let later = &except[except.partition_point(|except| *except < cidr)..];
+    let except = later.iter().copied().take_while(|except| cidr.covers(*except)).collect();
     Peer::Cidr(CidrPeer { cidr, except, world: options.families.world(cidr.family()) })
 }

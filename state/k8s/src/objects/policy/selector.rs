@@ -36,8 +36,8 @@ pub(super) fn subject(at: &PathValue<'_>, namespace: &str, remarks: &mut Vec<Rem
             }
     };
     let gives_way = |asked: &Requirement| asked.key.source.as_deref() == Some(Label::K8S);
-    for other in labels.iter().filter(names_another).chain(expressions.iter().filter(names_another)) {
-        let is_label = labels.iter().any(|label| std::ptr::eq(label, other));
+    let asked = labels.iter().map(|label| (label, true)).chain(expressions.iter().map(|other| (other, false)));
+    for (other, is_label) in asked.filter(|(other, _)| names_another(other)) {
         let effect = match is_label && gives_way(other) {
             true => format!("pods of {namespace} are selected instead"),
             false => "nobody is selected".to_owned(),
@@ -116,7 +116,9 @@ fn parse_selector(at: &PathValue<'_>) -> Result<ParsedSelector, Refused> {
     let mut asked = ParsedSelector { labels: Vec::new(), expressions: Vec::new() };
     if let Some(labels) = fields.take("matchLabels") {
         for (key, value) in labels.entries()? {
-            asked.labels.push(Requirement::is(self::key(&value, key)?, self::value(&value, key)?));
+            let key = self::key(&value, key)?;
+            let value = self::value(&value, &key)?;
+            asked.labels.push(Requirement::is(key, value));
         }
     }
     if let Some(expressions) = fields.take("matchExpressions") {
@@ -134,12 +136,11 @@ fn expression(at: &PathValue<'_>) -> Result<Requirement, Refused> {
     let Some(operator) = fields.take("operator") else { return at.refuse("operator is required") };
     let listed = fields.take("values");
     fields.finish()?;
-    let name = key.text()?;
+    let key = self::key(&key, key.text()?)?;
     let values = match &listed {
-        Some(values) => values.items()?.iter().map(|value| self::value(value, name)).collect::<Result<Vec<_>, _>>()?,
+        Some(values) => values.items()?.iter().map(|value| self::value(value, &key)).collect::<Result<Vec<_>, _>>()?,
         None => Vec::new(),
     };
-    let key = self::key(&key, name)?;
     match (operator.text()?, values.is_empty()) {
         ("In", false) => Ok(Requirement::is_in(key, values)),
         ("NotIn", false) => Ok(Requirement::not_in(key, values)),
@@ -162,10 +163,10 @@ fn key(at: &PathValue<'_>, text: &str) -> Result<SelectorKey, Refused> {
 }
 
 /// Parses a value, and checks that a label can have it.
-fn value<'a>(at: &PathValue<'a>, key: &str) -> Result<&'a str, Refused> {
-    let (key, value) = (SelectorKey::parse(key), at.text()?);
+fn value<'a>(at: &PathValue<'a>, key: &SelectorKey) -> Result<&'a str, Refused> {
+    let value = at.text()?;
     // The name of a service account may be longer than a label value.
-    let is_label = is_kubernetes(&key) && &*key.key != keys::POLICY_SERVICE_ACCOUNT;
+    let is_label = is_kubernetes(key) && &*key.key != keys::POLICY_SERVICE_ACCOUNT;
     match is_label.then(|| label::check_value(value)) {
         Some(Err(rule)) => at.refuse(rule),
         _ => Ok(value),
