@@ -120,11 +120,9 @@ fn name(set: u32) -> Arc<str> {
     format!("policy/{set}/full").into()
 }
 
-fn message(Overflow { set, needed, max }: &Overflow) -> String {
-    format!(
-        "the policy of identity {set} needs {needed} map entries, and at most {max} fit: all traffic of its endpoints \
-         is denied; select fewer peers and ports, or raise --bpf-policy-map-max"
-    )
+fn message(Overflow { set, excess, max }: &Overflow) -> String {
+    let (what, remedy) = (excess.what(*max), excess.remedy());
+    format!("the policy of identity {set} {what}: all traffic of its endpoints is denied; {remedy}")
 }
 
 #[cfg(test)]

@@ -84,6 +84,10 @@ fn balance_services(tasks: &Tasks, args: &Args, own: &Node, tables: &Tables, add
         remote_slices: tables.remote_slices.read.clone(),
         frontends: tables.frontends.write.clone(),
         alarms: tables.alarms.write.clone(),
+        sizes: loadbalancer::MapSizes {
+            entries: datapath::MapId::Services4.spec().max_entries as usize,
+            maglev: datapath::MAGLEV_ENTRIES,
+        },
         precedence: args.lib_dir.join("service-precedence.snap"),
         own_node: Some(loadbalancer::OwnNode {
             follows_topology: args.enable_service_topology,
@@ -179,6 +183,7 @@ pub(crate) fn policy_options(args: &Args) -> policy::Options {
     policy::Options {
         enable: args.enable_policy,
         allow_localhost: args.allow_localhost != "policy",
+        limits: policy::Limits { rows: args.bpf_policy_map_max, ..policy::Limits::default() },
         ..policy::Options::new(args.own.name.as_str(), model::Aggregates::new(args.own.layout, args.own.id))
     }
 }

@@ -64,3 +64,6 @@ pub use return_path::accept_other_return_path;
 pub use socket_lb::SocketLb;
 pub use sys::{TestRun, test_run, test_run_summed, watch_network};
 pub use uplinks::{Sources, Uplink, Uplinks};
+
+/// The entries of all Maglev tables of a node together.
+pub const MAGLEV_ENTRIES: usize = ebpf_abi::maps::MAGLEV_MAX * ebpf_abi::MaglevPart::LEN;

@@ -26,7 +26,7 @@ use std::{
     fmt,
     net::IpAddr,
 };
-use tables::{Endpoint, EndpointState, Frontend, IpcacheRow, PolicyMapRow, PolicyProgress, Realized};
+use tables::{Endpoint, EndpointState, Excess, Frontend, IpcacheRow, PolicyMapRow, PolicyProgress, Realized};
 
 /// The tables it reads.
 #[derive(Clone)]
@@ -85,15 +85,15 @@ pub struct GcStatus {
 pub struct Overflow {
     /// The identity whose endpoints are locked down.
     pub set: u32,
-    /// Rows that its policy needs.
-    pub needed: usize,
+    /// In what its policy is too large.
+    pub excess: Excess,
     /// Rows that fit.
     pub max: u32,
 }
 
 impl fmt::Display for Overflow {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        write!(f, "{} ({} rows needed, {} fit)", self.set, self.needed, self.max)
+        write!(f, "{} ({})", self.set, self.excess.what(self.max))
     }
 }
 
@@ -134,6 +134,13 @@ struct Versions {
     policy: Snapshot<PolicyMapRow>,
     frontends: Snapshot<Frontend>,
     progress: PolicyProgress,
+}
+
+impl Versions {
+    /// Why policy has given up a set.
+    fn excess(&self, set: u32) -> Option<Excess> {
+        self.policy.range(|key| key.set.get().cmp(&set)).next()?.excess
+    }
 }
 
 impl<K: Kernel> Reconciler<K> {
@@ -318,9 +325,9 @@ impl<K: Kernel> Reconciler<K> {
 
     fn overflows(&self, versions: &Versions) -> Vec<Overflow> {
         let overflow = |set: &u32| {
-            let rows = versions.policy.range(|key| key.set.get().cmp(set));
-            let needed = rows.count();
-            Overflow { set: *set, needed, max: self.kernel.policy_max() }
+            // The kernel may have refused a set that policy lets pass: an earlier agent has made its map smaller.
+            let rows = || Excess::Rows(versions.policy.range(|key| key.set.get().cmp(set)).count() as u32);
+            Overflow { set: *set, excess: versions.excess(*set).unwrap_or_else(rows), max: self.kernel.policy_max() }
         };
         self.planner.overflowed.iter().map(overflow).collect()
     }

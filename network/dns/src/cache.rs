@@ -4,6 +4,7 @@
 
 mod addresses;
 mod of_endpoint;
+mod patterns;
 #[cfg(test)]
 mod tests;
 
@@ -15,6 +16,7 @@ use model::{EndpointId, NamePattern};
 
 use self::addresses::Addresses;
 use self::of_endpoint::{Lease, OfEndpoint};
+use self::patterns::Patterns;
 use crate::message::Resolved;
 
 /// How long an address stays after its time to live. Answers with a time of 0 exist, and programs keep answers longer
@@ -65,7 +67,7 @@ pub struct Lookup {
 
 pub(crate) struct Cache {
     options: CacheOptions,
-    patterns: BTreeSet<NamePattern>,
+    patterns: Patterns,
     endpoints: BTreeMap<EndpointId, OfEndpoint>,
     addresses: Addresses,
 }
@@ -74,7 +76,7 @@ pub(crate) struct Cache {
 
 impl Cache {
     pub(crate) fn new(options: CacheOptions) -> Self {
-        Self { options, patterns: BTreeSet::new(), endpoints: BTreeMap::new(), addresses: Addresses::default() }
+        Self { options, patterns: Patterns::default(), endpoints: BTreeMap::new(), addresses: Addresses::default() }
     }
 
     /// Notes an answer. Returns the patterns that its name matches.
@@ -113,14 +115,14 @@ impl Cache {
 
     /// Replaces the `toFQDNs` patterns. New ones apply to the names that are cached already.
     pub(crate) fn set_patterns(&mut self, patterns: BTreeSet<NamePattern>) {
-        if patterns == self.patterns {
+        if patterns == self.patterns.all {
             return;
         }
-        let added: Vec<_> = patterns.difference(&self.patterns).cloned().collect();
+        let added = Patterns::new(patterns.difference(&self.patterns.all).cloned().collect());
         for of_endpoint in self.endpoints.values_mut() {
             of_endpoint.match_again(&patterns, &added, &mut self.addresses);
         }
-        self.patterns = patterns;
+        self.patterns = Patterns::new(patterns);
     }
 
     /// Whether a sweep could change anything. Listing the flows for it is expensive.
@@ -172,7 +174,7 @@ impl Cache {
     }
 
     pub(crate) fn patterns(&self) -> usize {
-        self.patterns.len()
+        self.patterns.all.len()
     }
 
     fn retain(&mut self, mut keep: impl FnMut(&str, IpAddr, &mut Lease) -> bool) -> usize {

@@ -7,14 +7,15 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
 use model::{Labels, NamedPort, NumericIdentity, Rule};
-use tables::{PolicyKey, PolicyMapRow, RuleKey};
+use tables::{Excess, PolicyKey, PolicyMapRow, RuleKey};
 
-use crate::resolved_rules::{ResolvedRules, Subject, Term, resolve_rules};
-use crate::rows::rows_for;
+use crate::grants::{Grants, Pool, Shared};
+use crate::resolved_rules::{ResolvedRules, Subject, resolve_rules};
 use crate::selector_cache::SelectorId;
+use crate::set_rows::{Profile, SetRows};
 use crate::{Options, SelectorCache};
 
-/// A change of table `policy-map`.
+/// A change of table `policy-map`. Changes must be applied in their order.
 #[derive(Debug, Clone, PartialEq)]
 pub enum RowOp {
     /// The row is new or changed.
@@ -27,6 +28,7 @@ pub enum RowOp {
 pub struct Core {
     options: Options,
     cache: SelectorCache,
+    pool: Pool,
     rules: BTreeMap<RuleKey, Arc<Rule>>,
     sets: BTreeMap<NumericIdentity, Set>,
     /// The named ports of identities whose labels do not tell them.
@@ -34,19 +36,20 @@ pub struct Core {
     /// Deleted identities. Their rows stay until no address has the identity any more.
     leaving: BTreeSet<NumericIdentity>,
     /// Rows of deleted sets that are still to be deleted.
-    gone: Vec<PolicyKey>,
+    gone: Vec<RowOp>,
     dirty_sets: BTreeSet<NumericIdentity>,
-    /// Set and peer.
-    dirty_pairs: BTreeSet<(NumericIdentity, NumericIdentity)>,
+    /// Peers by set.
+    dirty_pairs: BTreeMap<NumericIdentity, BTreeSet<NumericIdentity>>,
 }
 
 #[derive(Default)]
 struct Set {
     labels: Labels,
-    fixed: BTreeMap<NumericIdentity, Vec<Term>>,
-    peers: BTreeMap<SelectorId, Vec<Term>>,
-    /// By peer, each list sorted by key.
-    rows: BTreeMap<NumericIdentity, Vec<PolicyMapRow>>,
+    fixed: BTreeMap<NumericIdentity, Shared<Grants>>,
+    peers: BTreeMap<SelectorId, Shared<Grants>>,
+    rows: SetRows,
+    /// The number of identities at which its selectors needed too many comparisons. It then uses none.
+    too_wide_at: Option<usize>,
 }
 
 // === impl Core ===
@@ -55,8 +58,8 @@ impl Core {
     /// Creates the state of a node without rules, identities and endpoints.
     pub fn new(options: Options) -> Self {
         let cache = SelectorCache::new(options.aggregates);
-        let (rules, sets, named_ports, leaving, gone, dirty_sets, dirty_pairs) = Default::default();
-        Self { options, cache, rules, sets, named_ports, leaving, gone, dirty_sets, dirty_pairs }
+        let (pool, rules, sets, named_ports, leaving, gone, dirty_sets, dirty_pairs) = Default::default();
+        Self { options, cache, pool, rules, sets, named_ports, leaving, gone, dirty_sets, dirty_pairs }
     }
 
     /// Adds or replaces a rule, or removes it (`None`).
@@ -78,6 +81,15 @@ impl Core {
         if let Some(before) = self.cache.upsert(id, labels) {
             self.touch(id, &before);
         }
+        // The identities of a policy's ranges come after its selectors, so a set can outgrow its limit here.
+        if self.cache.has_compared(self.options.limits.comparisons / 8) {
+            for id in self.sets.keys().copied().collect::<Vec<_>>() {
+                let keys = self.sets[&id].peers.keys().map(|selector| self.cache.key(*selector));
+                if self.cache.exceeds(keys, self.options.limits_of(id).comparisons) {
+                    self.resolve_again(id);
+                }
+            }
+        }
     }
 
     /// Marks an identity as deleted. Its rows stay until [`handle_unused`](Self::handle_unused) is called.
@@ -95,6 +107,9 @@ impl Core {
         if self.leaving.remove(&id) {
             let before = self.cache.remove(id);
             self.touch(id, &before);
+            // To try again takes a pass over all identities, so it waits until an eighth of them has gone.
+            let may_fit = |set: &Set| set.too_wide_at.is_some_and(|count| self.cache.identities() <= count - count / 8);
+            self.dirty_sets.extend(self.sets.iter().filter(|(_, set)| may_fit(set)).map(|(id, _)| *id));
         }
     }
 
@@ -122,30 +137,31 @@ impl Core {
             }
             None => {
                 let Some(set) = self.sets.remove(&id) else { return };
-                set.peers.keys().for_each(|selector| self.cache.release(*selector, id));
-                self.gone.extend(set.rows.values().flatten().map(|row| row.key));
+                set.peers.keys().rev().for_each(|selector| self.cache.release(*selector, id));
+                set.rows.delete(id, &mut self.gone);
             }
         }
     }
 
     /// Returns the changes of rows that result from all calls since the last one.
     pub fn resolve(&mut self) -> Vec<RowOp> {
-        let mut ops: Vec<RowOp> = self.gone.drain(..).map(RowOp::Delete).collect();
+        let mut ops = std::mem::take(&mut self.gone);
+        let has_unused_grants = !ops.is_empty() || !self.dirty_sets.is_empty();
         for id in std::mem::take(&mut self.dirty_sets) {
             self.resolve_again(id);
         }
-        for (id, remote) in std::mem::take(&mut self.dirty_pairs) {
-            let Some(set) = self.sets.get_mut(&id) else { continue };
-            let selected = self.cache.selected_by(remote).iter().filter_map(|selector| set.peers.get(selector));
-            let terms = set.fixed.get(&remote).into_iter().chain(selected).flatten();
-            let now =
-                rows_for(id, remote, terms, || named_ports(self.cache.labels(remote), self.named_ports.get(&remote)));
-            diff(set.rows.get(&remote).map_or(&[], Vec::as_slice), &now, &mut ops);
-            if now.is_empty() {
-                set.rows.remove(&remote)
-            } else {
-                set.rows.insert(remote, now)
+        for (id, remotes) in std::mem::take(&mut self.dirty_pairs) {
+            let Some(Set { fixed, peers, rows, too_wide_at, .. }) = self.sets.get_mut(&id) else { continue };
+            let profile = |remote| {
+                let selected = self.cache.selected_by(remote).iter().filter_map(|selector| peers.get(selector));
+                let grants = fixed.get(&remote).into_iter().chain(selected).cloned().collect();
+                (remote, Profile::new(grants, || named_ports(self.cache.labels(remote), self.named_ports.get(&remote))))
             };
+            let bounds = (self.options.limits_of(id), too_wide_at.map(|_| Excess::Selectors));
+            rows.update(id, remotes.into_iter().map(profile), bounds, &mut ops);
+        }
+        if has_unused_grants {
+            self.pool.sweep();
         }
         ops
     }
@@ -158,7 +174,9 @@ impl Core {
     /// Marks a peer in the sets that use a selector that selects it, or selected it `before`.
     fn touch(&mut self, remote: NumericIdentity, before: &[SelectorId]) {
         let selectors = before.iter().chain(self.cache.selected_by(remote));
-        self.dirty_pairs.extend(selectors.flat_map(|selector| self.cache.users(*selector)).map(|set| (set, remote)));
+        for set in selectors.flat_map(|selector| self.cache.users(*selector)) {
+            self.dirty_pairs.entry(set).or_default().insert(remote);
+        }
     }
 
     /// Combines the rules for a set anew, and marks the peers of all terms that differ from before.
@@ -166,12 +184,19 @@ impl Core {
         let Some(set) = self.sets.get_mut(&identity) else { return };
         let named_ports = named_ports(Some(&set.labels), self.named_ports.get(&identity));
         let subject = Subject { identity, labels: &set.labels, named_ports: &named_ports };
-        let ResolvedRules { fixed, peers } = resolve_rules(&subject, self.rules.values(), &self.options);
-        let peers: BTreeMap<_, _> =
-            peers.into_iter().map(|(key, terms)| (self.cache.acquire(key, identity), terms)).collect();
+        let mut resolved = resolve_rules(&subject, self.rules.values(), &self.options, &mut self.pool);
+        let is_too_wide = self.cache.exceeds(resolved.peers.keys(), self.options.limits_of(identity).comparisons);
+        set.too_wide_at = is_too_wide.then(|| self.cache.identities());
+        if is_too_wide {
+            resolved = ResolvedRules::default();
+        }
+        let fixed = resolved.fixed.into_iter().map(|(remote, grants)| (remote, self.pool.join(grants))).collect();
+        let acquire = |(key, grants)| (self.cache.acquire(key, identity), self.pool.join(grants));
+        let peers: BTreeMap<_, _> = resolved.peers.into_iter().map(acquire).collect();
         let selected = differing(&set.peers, &peers).flat_map(|selector| self.cache.members(selector));
-        self.dirty_pairs.extend(differing(&set.fixed, &fixed).chain(selected).map(|remote| (identity, remote)));
-        for unused in set.peers.keys().filter(|selector| !peers.contains_key(selector)) {
+        self.dirty_pairs.entry(identity).or_default().extend(differing(&set.fixed, &fixed).chain(selected));
+        // The last first, because that is the cheap end of an identity's list of selectors.
+        for unused in set.peers.keys().rev().filter(|selector| !peers.contains_key(selector)) {
             self.cache.release(*unused, identity);
         }
         (set.fixed, set.peers) = (fixed, peers);
@@ -192,13 +217,7 @@ fn differing<'a, K: Ord + Copy, V: PartialEq>(
     changed.chain(before.keys().filter(|key| !now.contains_key(key))).copied()
 }
 
-/// Adds the changes from one sorted list of rows to another.
-fn diff(before: &[PolicyMapRow], now: &[PolicyMapRow], ops: &mut Vec<RowOp>) {
-    let find = |rows: &[PolicyMapRow], row: &PolicyMapRow| rows.binary_search_by_key(&row.key, |other| other.key).ok();
-    let changed = now.iter().filter(|row| find(before, row).is_none_or(|at| before[at] != **row));
-    ops.extend(changed.cloned().map(RowOp::Upsert));
-    ops.extend(before.iter().filter(|row| find(now, row).is_none()).map(|row| RowOp::Delete(row.key)));
-}
-
+#[cfg(test)]
+mod limit_tests;
 #[cfg(test)]
 mod tests;

@@ -10,6 +10,9 @@
 //!
 //! An entity takes one row for each of its [aggregates](model::Aggregates), however many identities these have.
 //!
+//! Rows are counted before they are made. A set beyond its [`Limits`] gets two rows that deny everything, and the datapath
+//! locks its endpoints down.
+//!
 //! This crate knows nothing of BPF layouts, Kubernetes objects (`k8s`
 //! converts them) or the kvstore. Policy fails closed: in an enforced direction, the datapath denies everything that no
 //! row allows.
@@ -17,6 +20,7 @@
 mod core;
 mod driver;
 pub mod explain;
+mod grants;
 mod host;
 mod options;
 mod peer;
@@ -24,11 +28,12 @@ mod resolved_rules;
 mod rows;
 mod selector_cache;
 mod selector_row;
+mod set_rows;
 
 pub use self::core::{Core, RowOp};
 pub use driver::{Inputs, run};
 pub use host::{Host, host_labels};
-pub use options::{EnablePolicy, HttpRules, Options};
+pub use options::{EnablePolicy, HttpRules, Limits, Options};
 pub use peer::PeerKey;
 pub use selector_cache::SelectorCache;
 pub use selector_row::SelectorRow;

@@ -39,6 +39,34 @@ pub struct Options {
     pub http: HttpRules,
     /// Whether the local host may always reach local endpoints, like Cilium's `--allow-localhost=auto` with Kubernetes.
     pub allow_localhost: bool,
+    /// How large the policy of one identity may be.
+    pub limits: Limits,
+}
+
+/// The size of one identity's policy beyond which its endpoints are locked down. The node itself has no limits: cut off, it
+/// could not read the corrected policy.
+#[derive(Debug, Clone, Copy)]
+pub struct Limits {
+    /// `--bpf-policy-map-max`.
+    pub rows: u32,
+    /// Blocks of ports and DNS names, summed over the different combinations of rules that its peers have.
+    pub steps: usize,
+    /// Comparisons of one of its selectors with an identity.
+    pub comparisons: usize,
+}
+
+// === impl Limits ===
+
+impl Limits {
+    pub(crate) const NONE: Self = Self { rows: u32::MAX, steps: usize::MAX, comparisons: usize::MAX };
+}
+
+impl Default for Limits {
+    /// Any number of rows. The steps would fill the largest map 64 times, and the comparisons are those of 128 selectors
+    /// with every identity of a cluster. Other pods wait meanwhile, so neither may be much more.
+    fn default() -> Self {
+        Self { steps: 64 << 16, comparisons: 128 << 16, ..Self::NONE }
+    }
 }
 
 // === impl Options ===
@@ -47,7 +75,11 @@ impl Options {
     /// The defaults of an agent.
     pub fn new(cluster: &str, aggregates: Aggregates) -> Self {
         let (enable, http) = (EnablePolicy::Default, HttpRules::Closed);
-        Self { enable, cluster: cluster.into(), aggregates, http, allow_localhost: true }
+        Self { enable, cluster: cluster.into(), aggregates, http, allow_localhost: true, limits: Limits::default() }
+    }
+
+    pub(crate) fn limits_of(&self, subject: NumericIdentity) -> Limits {
+        if subject == NumericIdentity::HOST { Limits::NONE } else { self.limits }
     }
 
     /// Whether policy is enforced even if no rule selects the endpoint. This never applies to the node's health

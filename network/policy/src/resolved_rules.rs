@@ -1,6 +1,7 @@
 //! The policy of one local identity: the rules that select it, and what they allow and deny.
 
 use std::collections::BTreeMap;
+use std::hash::{Hash, Hasher};
 use std::sync::Arc;
 
 use model::{
@@ -9,6 +10,7 @@ use model::{
 };
 use tables::PolicyVerdict;
 
+use crate::grants::{Grant, Pool, Shared};
 use crate::{EnablePolicy, HttpRules, Options, PeerKey};
 
 /// The endpoints that share a set of rows.
@@ -19,15 +21,15 @@ pub(crate) struct Subject<'a> {
 }
 
 /// What the rules for one local identity say. Selectors are not yet expanded to identities.
-#[derive(Debug, Default, PartialEq)]
+#[derive(Debug, Default)]
 pub(crate) struct ResolvedRules {
     /// For any peer (identity 0), and for aggregates.
-    pub(crate) fixed: BTreeMap<NumericIdentity, Vec<Term>>,
-    pub(crate) peers: BTreeMap<PeerKey, Vec<Term>>,
+    pub(crate) fixed: BTreeMap<NumericIdentity, Vec<Shared<Grant>>>,
+    pub(crate) peers: BTreeMap<PeerKey, Vec<Shared<Grant>>>,
 }
 
 /// The verdict of one rule on some ports.
-#[derive(Debug, Clone, PartialEq)]
+#[derive(Debug, Clone, PartialEq, Eq)]
 pub(crate) struct Term {
     pub(crate) direction: Direction,
     pub(crate) ports: TermPorts,
@@ -38,7 +40,7 @@ pub(crate) struct Term {
     pub(crate) origin: Arc<str>,
 }
 
-#[derive(Debug, Clone, PartialEq)]
+#[derive(Debug, Clone, PartialEq, Eq)]
 pub(crate) enum TermPorts {
     Known(Arc<[PortPrefix]>),
     /// A name, whose number depends on the peer.
@@ -50,6 +52,7 @@ pub(crate) fn resolve_rules<'a>(
     subject: &Subject<'_>,
     rules: impl Iterator<Item = &'a Arc<Rule>>,
     options: &Options,
+    pool: &mut Pool,
 ) -> ResolvedRules {
     let is_enforced = options.enable != EnablePolicy::Never;
     let rules: Vec<_> = rules.filter(|rule| is_enforced && rule.subject.matches(subject.labels)).collect();
@@ -59,24 +62,23 @@ pub(crate) fn resolve_rules<'a>(
     for direction in Direction::BOTH {
         let is_closed = is_always_closed || rules.iter().any(|rule| rule.denies_by_default(direction));
         if !is_closed {
-            resolved.add(None, &Term::everything(direction, Action::Allow, "".into()));
+            resolved.add(None, vec![Term::everything(direction, Action::Allow, "".into())], pool);
         } else if direction == Direction::Ingress
             && (options.allow_localhost || subject.identity == NumericIdentity::HOST)
         {
             // This also keeps the node's set from being empty. It would be deleted, and a node without one is open.
             let host = [Peer::Entity(Entity::Host)];
-            resolved.add(Some(&host), &Term::everything(direction, Action::Allow, "reserved:host".into()));
+            resolved.add(Some(&host), vec![Term::everything(direction, Action::Allow, "reserved:host".into())], pool);
         }
         for rule in rules.iter().filter(|rule| !rule.entries(direction).is_empty()) {
             let origin: Arc<str> = rule.resource.to_string().into();
             for entry in rule.entries(direction) {
                 let whole = Term::everything(direction, entry.action, Arc::clone(&origin));
-                if entry.ports.is_empty() {
-                    resolved.add(entry.peers.as_deref(), &whole);
-                }
-                for term in entry.ports.iter().filter_map(|port| whole.on(port, entry, subject, is_closed, options)) {
-                    resolved.add(entry.peers.as_deref(), &term);
-                }
+                let terms = entry.ports.iter().filter_map(|port| whole.on(port, entry, subject, is_closed, options));
+                let terms = terms.chain(entry.ports.is_empty().then(|| whole.clone()));
+                let (known, named) = terms.partition(|term| matches!(term.ports, TermPorts::Known(_)));
+                resolved.add(entry.peers.as_deref(), known, pool);
+                resolved.add(entry.peers.as_deref(), named, pool);
             }
         }
     }
@@ -86,28 +88,50 @@ pub(crate) fn resolve_rules<'a>(
 // === impl ResolvedRules ===
 
 impl ResolvedRules {
-    fn add(&mut self, peers: Option<&[Peer]>, term: &Term) {
+    /// The ports of the terms are all known, or all of the peer.
+    fn add(&mut self, peers: Option<&[Peer]>, terms: Vec<Term>, pool: &mut Pool) {
+        let Some(ports) = terms.first().map(|term| term.ports.clone()) else { return };
+        let grant = pool.grant(terms);
         for peer in peers.unwrap_or(&[Peer::Entity(Entity::All)]) {
-            let key = match (peer, &term.ports) {
+            let key = match (peer, &ports) {
                 (Peer::Reference(_), _) => continue,
                 (Peer::Entity(Entity::All), TermPorts::Known(_)) => {
-                    self.fixed.entry(NumericIdentity::UNKNOWN).or_default().push(term.clone());
+                    self.fixed.entry(NumericIdentity::UNKNOWN).or_default().push(grant.clone());
                     continue;
                 }
                 (Peer::Entity(entity), TermPorts::Known(_)) => PeerKey::Rest(*entity),
                 _ => PeerKey::Each(peer.clone()),
             };
             for aggregate in key.aggregates() {
-                self.fixed.entry(*aggregate).or_default().push(term.clone());
+                self.fixed.entry(*aggregate).or_default().push(grant.clone());
             }
-            self.peers.entry(key).or_default().push(term.clone());
+            self.peers.entry(key).or_default().push(grant.clone());
         }
     }
 }
 
 // === impl Term ===
 
+impl Hash for Term {
+    fn hash<H: Hasher>(&self, state: &mut H) {
+        (self.direction, self.verdict.precedence(), &self.names, &self.origin).hash(state);
+        match &self.ports {
+            TermPorts::Known(ports) => ports.hash(state),
+            TermPorts::OfPeer(port, _) => port.to_string().hash(state),
+        }
+    }
+}
+
 impl Term {
+    /// The work of making rows of it. Every row has its own list of names.
+    pub(crate) fn steps(&self) -> usize {
+        let blocks = match &self.ports {
+            TermPorts::Known(ports) => ports.len().max(1),
+            TermPorts::OfPeer(..) => 1,
+        };
+        blocks * (1 + self.names.len())
+    }
+
     fn everything(direction: Direction, action: Action, origin: Arc<str>) -> Self {
         let verdict = if action == Action::Deny { PolicyVerdict::Deny } else { PolicyVerdict::Allow };
         Self { direction, ports: TermPorts::Known([PortPrefix::ALL].into()), verdict, names: Arc::default(), origin }

@@ -11,22 +11,15 @@ use tables::{PolicyKey, PolicyMapRow, PolicyVerdict};
 
 use crate::resolved_rules::{Term, TermPorts};
 
-/// The rows of a set for one peer, sorted by key. `named_ports` is called only if a term needs the peer's ports.
-pub(crate) fn rows_for<'a>(
-    set: NumericIdentity,
-    remote: NumericIdentity,
-    terms: impl Iterator<Item = &'a Term>,
-    named_ports: impl Fn() -> Vec<NamedPort>,
-) -> Vec<PolicyMapRow> {
+/// The rows for a peer with these named ports, sorted by key. The caller fills in set and peer.
+pub(crate) fn rows_for<'a>(terms: impl Iterator<Item = &'a Term>, named_ports: &[NamedPort]) -> Vec<PolicyMapRow> {
+    let (set, remote) = (NumericIdentity::UNKNOWN, NumericIdentity::UNKNOWN);
     let mut by_port: BTreeMap<(Direction, PortPrefix), Vec<&Term>> = BTreeMap::new();
-    let mut of_peer = None;
     for term in terms {
         let mut add = |port: &PortPrefix| by_port.entry((term.direction, *port)).or_default().push(term);
         match &term.ports {
             TermPorts::Known(ports) => ports.iter().for_each(&mut add),
-            TermPorts::OfPeer(port, action) => {
-                port.prefixes(of_peer.get_or_insert_with(&named_ports), *action).iter().for_each(&mut add);
-            }
+            TermPorts::OfPeer(port, action) => port.prefixes(named_ports, *action).iter().for_each(&mut add),
         }
     }
     let mut rows = Vec::new();
@@ -54,7 +47,7 @@ fn row(key: PolicyKey, verdict: PolicyVerdict, mut terms: Vec<&Term>) -> PolicyM
         PolicyVerdict::Allow | PolicyVerdict::Deny => Arc::default(),
     };
     let derived_from = sorted(terms.iter().map(|term| &term.origin).filter(|origin| !origin.is_empty()));
-    PolicyMapRow { key, verdict, names, derived_from }
+    PolicyMapRow { key, verdict, names, derived_from, excess: None }
 }
 
 fn sorted<'a, T: Ord + Clone + 'a>(items: impl Iterator<Item = &'a T>) -> Arc<[T]> {

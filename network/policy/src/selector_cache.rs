@@ -24,6 +24,8 @@ pub struct SelectorCache {
     selectors: Vec<InUse>,
     free: Vec<SelectorId>,
     index: Index,
+    /// Comparisons for changed identities since [`Self::has_compared`] was last true.
+    compared: usize,
 }
 
 struct Known {
@@ -43,7 +45,7 @@ struct InUse {
 impl SelectorCache {
     pub(crate) fn new(aggregates: Aggregates) -> Self {
         let (identities, ids, selectors, free, index) = Default::default();
-        Self { aggregates, identities, ids, selectors, free, index }
+        Self { aggregates, identities, ids, selectors, free, index, compared: 0 }
     }
 
     /// Adds a set to the users of a selector.
@@ -60,7 +62,11 @@ impl SelectorCache {
             return;
         }
         for member in self.members(id) {
-            self.identities.entry(member).and_modify(|known| known.selected_by.retain(|other| *other != id));
+            if let Some(known) = self.identities.get_mut(&member)
+                && let Ok(at) = known.selected_by.binary_search(&id)
+            {
+                known.selected_by.remove(at);
+            }
         }
         let key = &self.selectors[id as usize].key;
         self.index.remove_selector(id, key);
@@ -75,6 +81,7 @@ impl SelectorCache {
         }
         let before = self.remove(id);
         let mut selected_by = self.index.selectors_for(id, &labels);
+        self.compared += selected_by.len();
         selected_by.retain(|selector| self.selectors[*selector as usize].key.selects(id, &labels, self.aggregates));
         selected_by.sort_unstable();
         selected_by.shrink_to_fit();
@@ -105,6 +112,30 @@ impl SelectorCache {
         let mut members = self.index.identities_for(&self.selectors[id as usize].key, &self.identities);
         members.retain(|member| self.selected_by(*member).binary_search(&id).is_ok());
         members
+    }
+
+    pub(crate) fn key(&self, id: SelectorId) -> &PeerKey {
+        &self.selectors[id as usize].key
+    }
+
+    /// The number of identities.
+    pub(crate) fn identities(&self) -> usize {
+        self.identities.len()
+    }
+
+    /// Whether these selectors must be compared with identities more than `limit` times. None is compared for that.
+    pub(crate) fn exceeds<'a>(&self, keys: impl ExactSizeIterator<Item = &'a PeerKey>, limit: usize) -> bool {
+        keys.len().saturating_mul(self.identities.len()) > limit
+            && self.index.comparisons(keys, &self.identities) > limit
+    }
+
+    /// Whether changed identities have needed this many comparisons since it was last true.
+    pub(crate) fn has_compared(&mut self, count: usize) -> bool {
+        let has = self.compared > count;
+        if has {
+            self.compared = 0;
+        }
+        has
     }
 
     pub(crate) fn users(&self, id: SelectorId) -> impl Iterator<Item = NumericIdentity> {

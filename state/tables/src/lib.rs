@@ -73,7 +73,7 @@ pub use node_object::{NodeObject, NodeObjectKind};
 pub use origin::Origin;
 pub use pod::{Pod, PodDetails};
 pub use policy_lookup::PolicyLookup;
-pub use policy_map::{PolicyKey, PolicyMapRow, PolicyVerdict};
+pub use policy_map::{Excess, PolicyKey, PolicyMapRow, PolicyVerdict};
 pub use policy_progress::PolicyProgress;
 pub use policy_rule::{PolicyRule, RuleKey};
 pub use pool_choice::PoolChoice;

@@ -32,6 +32,43 @@ pub struct PolicyMapRow {
     pub names: Arc<[NamePattern]>,
     /// The policy objects that caused this row, for explanations. Empty for rows that no policy requested.
     pub derived_from: Arc<[Arc<str>]>,
+    /// Set if the policy is too large. Its set then has only two rows, which deny everything, and its endpoints are locked
+    /// down.
+    pub excess: Option<Excess>,
+}
+
+/// In what a policy is too large.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum Excess {
+    /// It needs this many rows.
+    Rows(u32),
+    /// Counting its rows was stopped at this number.
+    AtLeast(u32),
+    /// Too many of its ports and names overlap to count its rows.
+    Overlaps,
+    /// Too many of its selectors must be compared with too many identities.
+    Selectors,
+}
+
+impl Excess {
+    /// What the policy does, given the rows that fit: `needs 300 map entries, and at most 256 fit`.
+    pub fn what(self, max_rows: u32) -> String {
+        match self {
+            Self::Rows(rows) => format!("needs {rows} map entries, and at most {max_rows} fit"),
+            Self::AtLeast(rows) => format!("needs {rows} or more map entries, and at most {max_rows} fit"),
+            Self::Overlaps => "has too many different combinations of peers, ports and names".to_owned(),
+            Self::Selectors => "has too many selectors that may each match many identities".to_owned(),
+        }
+    }
+
+    /// How to fix it.
+    pub fn remedy(self) -> &'static str {
+        match self {
+            Self::Rows(_) | Self::AtLeast(_) => "select fewer peers and ports, or raise --bpf-policy-map-max",
+            Self::Overlaps => "select fewer peers and ports",
+            Self::Selectors => "join selectors, or narrow each by a label or a smaller range",
+        }
+    }
 }
 
 /// What happens to a packet. Of the rows that match it, the one with the last verdict of this list decides.
@@ -59,7 +96,7 @@ impl PolicyVerdict {
 impl PolicyMapRow {
     /// A row that no policy requested.
     pub fn new(key: PolicyKey, verdict: PolicyVerdict) -> Self {
-        Self { key, verdict, names: Arc::default(), derived_from: Arc::default() }
+        Self { key, verdict, names: Arc::default(), derived_from: Arc::default(), excess: None }
     }
 }
 

@@ -81,6 +81,9 @@ impl Planner {
         upserts.sort_by_key(|row| std::cmp::Reverse(row.verdict));
         for row in &upserts {
             let set = row.key.set.get();
+            if row.excess.is_some() {
+                round.grow.extend(self.set_overflowed(set, true));
+            }
             if self.overflowed.contains(&set) {
                 round.recheck.insert(set);
                 continue;

@@ -4,6 +4,7 @@ mod maglev;
 mod numbers;
 mod realized;
 mod rows;
+mod tally;
 
 use crate::{
     kernel::Pair,
@@ -15,6 +16,7 @@ use numbers::Numbers;
 use realized::{Realized, Steps};
 use std::{collections::BTreeMap, net::IpAddr};
 use tables::{Frontend, FrontendKind};
+use tally::Tally;
 
 pub use rows::MAPS;
 
@@ -32,11 +34,12 @@ pub struct Services {
     numbers: Numbers<u16>,
     backend_numbers: Numbers<u32>,
     frontends: BTreeMap<L3n4Addr, Realized>,
-    /// Who uses a backend, and as what.
-    users: BTreeMap<L3n4Addr, BTreeMap<L3n4Addr, u8>>,
+    /// The frontends that use a backend, by the state that they give it.
+    users: BTreeMap<L3n4Addr, Tally<u8>>,
     /// What state the map gives a backend.
     states: BTreeMap<L3n4Addr, u8>,
-    addresses: BTreeMap<IpAddr, BTreeMap<L3n4Addr, FrontendKind>>,
+    /// The frontends at an address, by whether only their Service has it.
+    addresses: BTreeMap<IpAddr, Tally<bool>>,
 }
 
 impl Services {
@@ -81,7 +84,7 @@ impl Services {
         }
         let mut ops = Vec::new();
         for (backend, state) in &wanted.uses {
-            self.users.entry(*backend).or_default().insert(addr, *state);
+            self.users.entry(*backend).or_default().set(addr, Some(*state));
             self.write_backend(*backend, &mut ops)?;
         }
         let known = self.frontends.remove(&addr);
@@ -166,11 +169,8 @@ impl Services {
     fn set_kind(&mut self, addr: L3n4Addr, kind: Option<FrontendKind>) -> Option<Op> {
         let before = self.address_flags(addr.ip);
         let ports = self.addresses.entry(addr.ip).or_default();
-        match kind {
-            Some(kind) => ports.insert(addr, kind),
-            None => ports.remove(&addr),
-        };
-        if ports.is_empty() {
+        ports.set(addr, kind.map(|kind| kind == FrontendKind::ClusterIp));
+        if ports.least().is_none() {
             self.addresses.remove(&addr.ip);
         }
         let flags = self.address_flags(addr.ip);
@@ -178,14 +178,14 @@ impl Services {
     }
 
     fn address_flags(&self, ip: IpAddr) -> Option<u16> {
-        let is_shared = self.addresses.get(&ip)?.values().any(|kind| *kind != FrontendKind::ClusterIp);
+        let is_shared = !self.addresses.get(&ip)?.least()?;
         Some(if is_shared { ServiceFlags::SHARED_ADDRESS } else { 0 })
     }
 
     /// Writes a backend's row when it is new or its state changed.
     fn write_backend(&mut self, backend: L3n4Addr, ops: &mut Vec<Op>) -> Result<(), Exhausted> {
         // A backend has one state for all services: it is active as soon as one of them says so.
-        let Some(state) = self.users.get(&backend).and_then(|users| users.values().min().copied()) else {
+        let Some(state) = self.users.get(&backend).and_then(Tally::least) else {
             return Ok(());
         };
         let id = self.backend_numbers.take(backend).ok_or(Exhausted { what: "backend", addr: backend })?;
@@ -198,8 +198,8 @@ impl Services {
     /// `frontend` no longer uses `backend`.
     fn release(&mut self, frontend: L3n4Addr, backend: L3n4Addr, ops: &mut Vec<Op>) -> Result<(), Exhausted> {
         let Some(users) = self.users.get_mut(&backend) else { return Ok(()) };
-        users.remove(&frontend);
-        if !users.is_empty() {
+        users.set(frontend, None);
+        if users.least().is_some() {
             return self.write_backend(backend, ops);
         }
         self.users.remove(&backend);

@@ -5,7 +5,7 @@ use crate::{
     MapId,
     addr::Address,
     conntrack,
-    kernel::{Kernel, KernelError},
+    kernel::{Kernel, KernelError, Pair},
     nat,
     plan::{Op, apply, difference, endpoint, ipcache, policy, service, service::Services, tunnels::Tunnels},
 };
@@ -20,10 +20,11 @@ impl<K: Kernel> Reconciler<K> {
     pub(super) fn resync(&mut self, versions: &Versions, complete: Pruned) -> Result<(), KernelError> {
         let gone = self.fill_sets(versions)?;
         self.resync_ipcache(versions, complete.ipcache)?;
-        self.resync_services(versions, complete.frontends)?;
+        // Pods start and policy takes effect also if a Service is refused.
+        let services = self.resync_services(versions, complete.frontends);
         self.resync_endpoints(versions, complete.endpoints)?;
         self.run_waiting(versions)?;
-        self.shrink_sets(gone, versions, complete)
+        self.shrink_sets(gone, versions, complete).and(services)
     }
 
     /// Called when a table has become complete, or is no longer: deletes what the kernel has beyond the complete
@@ -53,7 +54,7 @@ impl<K: Kernel> Reconciler<K> {
         self.planner.sets = self.kernel.sets()?.into_iter().collect();
         let mut gone = Vec::new();
         for (set, rows) in &self.wanted_sets(versions) {
-            gone.extend(self.fill_set(*set, rows)?);
+            gone.extend(self.fill_set(*set, rows, versions)?);
         }
         Ok(gone)
     }
@@ -84,18 +85,26 @@ impl<K: Kernel> Reconciler<K> {
         let rows = versions.policy.range(|key| key.set.get().cmp(&set)).map(|row| &**row);
         let mut wanted = policy::wanted(rows, &BTreeSet::from([set]));
         let rows = wanted.remove(&set).unwrap_or_default();
-        let gone = self.fill_set(set, &rows)?;
+        let gone = self.fill_set(set, &rows, versions)?;
         apply(&mut self.kernel, gone)
     }
 
     /// Writes what a set lacks and returns what it has too much. A set that is too large is locked
     /// down; one that was, and fits again, is opened.
-    fn fill_set(&mut self, set: u32, rows: &crate::plan::Rows) -> Result<Vec<Op>, KernelError> {
+    fn fill_set(&mut self, set: u32, rows: &crate::plan::Rows, versions: &Versions) -> Result<Vec<Op>, KernelError> {
         let map = MapId::PolicySet(set);
         let mut ops = Vec::new();
         self.planner.ensure_set(set, &mut ops);
         apply(&mut self.kernel, ops)?;
         let difference = difference(map, rows, self.kernel.dump(map)?);
+        if versions.excess(set).is_some() {
+            self.overflow(set)?;
+            // Its rows deny everything, which also holds for endpoints that still run as an earlier process left them.
+            return match apply(&mut self.kernel, difference.updates) {
+                Ok(()) | Err(KernelError::Full { .. }) => Ok(difference.deletes),
+                Err(error) => Err(error),
+            };
+        }
         let was_overflowed = self.planner.overflowed.contains(&set);
         let mut deletes = difference.deletes;
         if was_overflowed {
@@ -144,11 +153,12 @@ impl<K: Kernel> Reconciler<K> {
         apply(&mut self.kernel, self.planner.tunnels.prune())
     }
 
+    fn dump_services(&mut self) -> Result<BTreeMap<MapId, Vec<Pair>>, KernelError> {
+        service::MAPS.into_iter().map(|map| Ok((map, self.kernel.dump(map)?))).collect()
+    }
+
     fn resync_services(&mut self, versions: &Versions, prune: bool) -> Result<(), KernelError> {
-        let mut dumps = BTreeMap::new();
-        for map in service::MAPS {
-            dumps.insert(map, self.kernel.dump(map)?);
-        }
+        let dumps = self.dump_services()?;
         if self.planner.services.is_empty() {
             self.planner.services = Services::restored(&dumps);
         }
@@ -162,8 +172,16 @@ impl<K: Kernel> Reconciler<K> {
         for addr in stale {
             self.planner.services.remove(addr);
         }
-        let ops = self.planner.services.resync(dumps, prune);
-        apply(&mut self.kernel, ops)
+        match apply(&mut self.kernel, self.planner.services.resync(dumps, prune)) {
+            // The rows of Services that have gone may hold the room that others need.
+            Err(KernelError::Full { .. }) if prune => {
+                let dumps = self.dump_services()?;
+                let mut ops = self.planner.services.resync(dumps, prune);
+                ops.sort_by_key(|op| !matches!(op, Op::Delete { .. }));
+                apply(&mut self.kernel, ops)
+            }
+            result => result,
+        }
     }
 
     fn resync_endpoints(&mut self, versions: &Versions, prune: bool) -> Result<(), KernelError> {

@@ -317,7 +317,7 @@ fn a_policy_set_that_does_not_fit_locks_its_endpoints_until_it_fits() {
     }
     let overflowed = &reconciler.status().overflowed;
     assert_eq!(overflowed.iter().map(|overflow| overflow.set).collect::<Vec<_>>(), [1001]);
-    assert!(overflowed[0].needed > 0);
+    assert_eq!(overflowed[0].excess, tables::Excess::Rows(5));
     for remote in 1..=2 {
         intent.revoke(1001, Direction::Ingress, 3000 + remote, WEB);
         reconciler.round().unwrap();
@@ -326,6 +326,56 @@ fn a_policy_set_that_does_not_fit_locks_its_endpoints_until_it_fits() {
     }
     let rows = dump::policy(reconciler.kernel(), Some(1001)).unwrap();
     assert_eq!(rows.iter().map(|row| row.identity).collect::<Vec<_>>(), [3003, 3004, 3005]);
+}
+
+#[test]
+fn a_set_that_policy_has_given_up_is_locked_also_after_a_restart() {
+    let intent = Intent::new();
+    let mut reconciler = Reconciler::new(Fake::default(), &intent.tables, intent.realized.clone());
+    add_pod(&intent, &pod(7, 1001));
+    reconciler.round().unwrap();
+    let is_locked = |reconciler: &mut Reconciler<Fake>| {
+        reconciler.round().unwrap();
+        let is_locked = dump::endpoints(reconciler.kernel()).unwrap().iter().all(|row| row.locked_down);
+        assert_eq!(reconciler.status().overflowed.len(), usize::from(is_locked));
+        is_locked
+    };
+    let key = crate::cluster::policy_key(1001, Direction::Ingress, 0, PortProto::new(0, Protocol::Any));
+    let denies = tables::PolicyMapRow::new(key, tables::PolicyVerdict::Deny);
+    intent.policy.upsert(tables::PolicyMapRow { excess: Some(tables::Excess::Overlaps), ..denies.clone() });
+    assert!(is_locked(&mut reconciler));
+    let mut reconciler = Reconciler::new(reconciler.into_kernel(), &intent.tables, intent.realized.clone());
+    assert!(is_locked(&mut reconciler));
+    intent.policy.upsert(denies);
+    assert!(!is_locked(&mut reconciler));
+}
+
+/// While the map of Services was full, no pod started, and it stayed full when Services were replaced.
+#[test]
+fn a_full_map_of_services_stops_no_pod_and_recovers() {
+    let intent = Intent::new();
+    let mut kernel = Fake::default();
+    kernel.limit(MapId::Services4, 1);
+    let mut reconciler = Reconciler::new(kernel, &intent.tables, intent.realized.clone());
+    let frontend = |port| tables::Frontend {
+        addr: model::L3n4Addr::new([10, 96, 0, 1].into(), port, Protocol::Tcp),
+        service: "shop/web".parse().unwrap(),
+        backends: Vec::new(),
+        draining: Vec::new(),
+        kind: tables::FrontendKind::ClusterIp,
+        affinity_secs: None,
+        source_ranges: tables::SourceRanges::default(),
+        outside: None,
+    };
+    intent.frontends.upsert(frontend(80));
+    reconciler.round().unwrap();
+    intent.frontends.upsert(frontend(81));
+    reconciler.round().unwrap_err();
+    add_pod(&intent, &pod(7, 1001));
+    reconciler.round().unwrap_err();
+    assert_eq!(intent.realized.reader().snapshot().len(), 1);
+    intent.frontends.delete(&frontend(80).addr);
+    reconciler.round().unwrap();
 }
 
 #[test]

@@ -6,6 +6,7 @@ use std::sync::Arc;
 
 use model::NamePattern;
 
+use super::patterns::Patterns;
 use super::{Addresses, CacheOptions, MAX_PER_ENDPOINT, State};
 
 /// How long an address counts for a name.
@@ -56,11 +57,11 @@ impl OfEndpoint {
         &mut self,
         name: &str,
         leases: impl Iterator<Item = (IpAddr, Lease)>,
-        patterns: &BTreeSet<NamePattern>,
+        patterns: &Patterns,
         addresses: &mut Addresses,
     ) -> Arc<[NamePattern]> {
         if !self.names.contains_key(name) {
-            let patterns = patterns.iter().filter(|pattern| pattern.matches(name)).cloned().collect();
+            let patterns = patterns.matching(name).into();
             self.names.insert(name.into(), Name { patterns, leases: BTreeMap::new() });
         }
         let entry = self.names.get_mut(name).expect("it was inserted above");
@@ -109,15 +110,10 @@ impl OfEndpoint {
     }
 
     /// Gives each name its patterns among `all`, of which only `added` are new.
-    pub(super) fn match_again(
-        &mut self,
-        all: &BTreeSet<NamePattern>,
-        added: &[NamePattern],
-        addresses: &mut Addresses,
-    ) {
+    pub(super) fn match_again(&mut self, all: &BTreeSet<NamePattern>, added: &Patterns, addresses: &mut Addresses) {
         for (name, entry) in &mut self.names {
             let kept = entry.patterns.iter().filter(|pattern| all.contains(pattern));
-            let patterns: Vec<_> = kept.chain(added.iter().filter(|pattern| pattern.matches(name))).cloned().collect();
+            let patterns: Vec<_> = kept.cloned().chain(added.matching(name)).collect();
             if *patterns != *entry.patterns {
                 for address in entry.leases.keys() {
                     addresses.add(*address, &patterns);

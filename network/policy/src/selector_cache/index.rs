@@ -1,9 +1,10 @@
 //! Finds the selectors that could select an identity, and the identities that a selector could select.
 
+use std::borrow::Cow;
 use std::collections::{BTreeMap, BTreeSet, HashMap};
 use std::sync::Arc;
 
-use model::{Entity, Labels, NumericIdentity, Peer, Prefix, Selector, prefix_of};
+use model::{Entity, Label, Labels, NumericIdentity, Peer, Prefix, Selector, prefix_of};
 
 use super::{Known, SelectorId};
 use crate::PeerKey;
@@ -18,6 +19,9 @@ pub(super) struct Index {
     by_label: HashMap<Arc<str>, ByValue>,
     selectors_by_prefix: BTreeMap<Prefix, BTreeSet<SelectorId>>,
     identities_by_prefix: BTreeSet<(Prefix, NumericIdentity)>,
+    /// By the key of the label that a DNS pattern gives its addresses.
+    by_name: HashMap<Box<str>, SelectorId>,
+    identities_by_name: BTreeSet<(Box<str>, NumericIdentity)>,
     not_for_pods: BTreeSet<SelectorId>,
     unindexed: BTreeSet<SelectorId>,
 }
@@ -32,6 +36,7 @@ struct ByValue {
 enum Place<'a> {
     Label(&'a Arc<str>, &'a [Arc<str>]),
     Within(Prefix),
+    Name(Cow<'a, str>),
     NotPods,
     Anywhere,
 }
@@ -51,6 +56,7 @@ impl Index {
                 }
             }
             Place::Within(prefix) => drop(self.selectors_by_prefix.entry(prefix).or_default().insert(id)),
+            Place::Name(name) => drop(self.by_name.insert(name.into(), id)),
             Place::NotPods => drop(self.not_for_pods.insert(id)),
             Place::Anywhere => drop(self.unindexed.insert(id)),
         }
@@ -75,6 +81,7 @@ impl Index {
                     self.selectors_by_prefix.remove(&prefix);
                 }
             }
+            Place::Name(name) => drop(self.by_name.remove(&*name)),
             Place::NotPods => drop(self.not_for_pods.remove(&id)),
             Place::Anywhere => drop(self.unindexed.remove(&id)),
         }
@@ -86,6 +93,7 @@ impl Index {
                 by_value.identities.insert((label.value().into(), id));
             }
         }
+        self.identities_by_name.extend(names(id, labels).map(|name| (name.into(), id)));
         self.identities_by_prefix.extend(prefix(id, labels).map(|prefix| (prefix, id)));
     }
 
@@ -94,6 +102,9 @@ impl Index {
             if let Some(by_value) = self.by_label.get_mut(label.key()) {
                 by_value.identities.remove(&(label.value().into(), id));
             }
+        }
+        for name in names(id, labels) {
+            self.identities_by_name.remove(&(name.into(), id));
         }
         if let Some(prefix) = prefix(id, labels) {
             self.identities_by_prefix.remove(&(prefix, id));
@@ -106,7 +117,15 @@ impl Index {
         let wider = prefix(id, labels).into_iter().flat_map(Prefix::widening);
         let by_prefix = wider.filter_map(|prefix| self.selectors_by_prefix.get(&prefix));
         let not_for_pods = (!id.is_allocated()).then_some(&self.not_for_pods);
-        by_label.chain(by_prefix).chain(not_for_pods).chain([&self.unindexed]).flatten().copied().collect()
+        let by_name = names(id, labels).filter_map(|name| self.by_name.get(name));
+        by_label
+            .chain(by_prefix)
+            .chain(not_for_pods)
+            .chain([&self.unindexed])
+            .flatten()
+            .chain(by_name)
+            .copied()
+            .collect()
     }
 
     /// The identities that an indexed selector could select, each once.
@@ -126,6 +145,10 @@ impl Index {
                 let later = self.identities_by_prefix.range((prefix, lowest)..);
                 later.take_while(|(other, _)| prefix.covers(*other)).map(|(_, id)| *id).collect()
             }
+            Place::Name(name) => {
+                let named = self.identities_by_name.range(((*name).into(), lowest)..=((*name).into(), highest));
+                named.map(|(_, id)| *id).collect()
+            }
             Place::NotPods => {
                 known.range(..FIRST_ALLOCATED).chain(known.range(FIRST_LOCAL..)).map(|(id, _)| *id).collect()
             }
@@ -133,9 +156,39 @@ impl Index {
         }
     }
 
+    /// How many identities these selectors could select, each counted for every selector. They need not be indexed. The
+    /// work is that of one pass over selectors and identities.
+    pub(super) fn comparisons<'a>(
+        &self,
+        keys: impl Iterator<Item = &'a PeerKey>,
+        known: &BTreeMap<NumericIdentity, Known>,
+    ) -> usize {
+        let (mut by_label, mut within, mut not_pods) = (HashMap::<_, usize>::new(), HashMap::new(), None);
+        let mut count = 0;
+        for key in keys {
+            let candidates = || self.identities_for(key, known).len();
+            match place(key) {
+                Place::Label(key, values) => {
+                    values.iter().for_each(|value| *by_label.entry((&**key, &**value)).or_default() += 1);
+                }
+                Place::Within(prefix) => count += *within.entry(prefix).or_insert_with(candidates),
+                Place::Name(_) => count += candidates(),
+                Place::NotPods => count += *not_pods.get_or_insert_with(candidates),
+                Place::Anywhere => count += known.len(),
+            }
+        }
+        let labels = known.values().take_while(|_| !by_label.is_empty()).flat_map(|known| &known.labels);
+        count + labels.filter_map(|label| by_label.get(&(label.key(), label.value()))).sum::<usize>()
+    }
+
     #[cfg(test)]
     pub(super) fn has_selectors(&self) -> bool {
-        self.by_label.len() + self.selectors_by_prefix.len() + self.not_for_pods.len() + self.unindexed.len() > 0
+        self.by_label.len()
+            + self.selectors_by_prefix.len()
+            + self.not_for_pods.len()
+            + self.unindexed.len()
+            + self.by_name.len()
+            > 0
     }
 }
 
@@ -143,10 +196,15 @@ fn prefix(id: NumericIdentity, labels: &Labels) -> Option<Prefix> {
     if id.is_allocated() { None } else { prefix_of(labels) }
 }
 
+fn names(id: NumericIdentity, labels: &Labels) -> impl Iterator<Item = &str> {
+    labels.iter().filter(move |label| !id.is_allocated() && label.source() == Label::FQDN).map(Label::key)
+}
+
 fn place(key: &PeerKey) -> Place<'_> {
     match key {
         PeerKey::Each(Peer::Endpoints(selector)) => required_label(selector).unwrap_or(Place::Anywhere),
         PeerKey::Each(Peer::Cidr(peer)) if peer.cidr.bits() > 0 => Place::Within(peer.cidr),
+        PeerKey::Each(Peer::Name(pattern)) => Place::Name(Label::fqdn_key(pattern)),
         PeerKey::Each(Peer::Entity(Entity::Cluster | Entity::ClusterMesh | Entity::All))
         | PeerKey::Rest(Entity::All) => Place::Anywhere,
         PeerKey::Each(_) | PeerKey::Rest(_) => Place::NotPods,
