@@ -13,7 +13,8 @@ use tables::{
 use tokio::sync::watch;
 
 use crate::address_conflicts::AddressConflicts;
-use crate::{Location, OwnNode, frontends, host_ports, missing_address, precedence};
+use crate::room::Room;
+use crate::{Location, MapSizes, OwnNode, frontends, host_ports, missing_address, precedence};
 
 /// The tables that [`run_frontends`] reads and writes, and its settings.
 pub struct FrontendInputs {
@@ -33,8 +34,10 @@ pub struct FrontendInputs {
     pub remote_slices: Reader<RemoteSlice>,
     /// The resulting frontends.
     pub frontends: Writer<Frontend>,
-    /// Receives an alarm for each service that lacks its address.
+    /// Receives an alarm for each service that lacks its address, or room.
     pub alarms: Writer<Alarm>,
+    /// How much the kernel holds.
+    pub sizes: MapSizes,
     /// The file with the services that hold contested addresses. A restart does not change the holders.
     pub precedence: PathBuf,
     /// The node whose clients are served. Without one, no backend is local.
@@ -69,6 +72,7 @@ async fn balance(tables: FrontendInputs, announced: Initializer<Frontend>) {
     let mut here = Location::default();
     let mut of_slice = BTreeMap::new();
     let mut addresses_in_use = AddressesInUse::default();
+    let mut room = Room::new(tables.sizes);
     let mut first = precedence::load(&tables.precedence);
     loop {
         let mut look_at = BTreeSet::new();
@@ -110,22 +114,37 @@ async fn balance(tables: FrontendInputs, announced: Initializer<Frontend>) {
         queue.extend(in_order);
         queue.retain(|name| look_at.remove(name));
         queue.extend(look_at);
+        let make = |name: &ServiceName| {
+            let key = name.to_string();
+            let mut made = all_services.get(name).map_or(Some(Vec::new()), |row| {
+                let local = all_backends.by("service", key.as_str()).map(|set| &**set);
+                let shared = all_remote.by("service", key.as_str()).map(|row| &**row);
+                let sliced = all_slices.by("service", key.as_str()).map(|row| &**row);
+                let given = all_addresses.get(name).map_or(&[][..], |row| &row.ips);
+                let mut service = Cow::Borrowed(&*row.service);
+                if let Some(exposure) = all_exposures.get(name) {
+                    service.to_mut().traits.exposure.complete(&exposure.assigned);
+                }
+                frontends(&service, given, local, shared, sliced, &here)
+            })?;
+            made.extend(of_pods.get(name).into_iter().flatten().cloned());
+            Some(made)
+        };
         tables.frontends.write(|txn| {
+            // While room is short, frontends are only measured at first, and made again for the Services that get room.
+            let mut undecided = VecDeque::new();
             while let Some(name) = queue.pop_front() {
-                let key = name.to_string();
-                let made = all_services.get(&name).map(|row| {
-                    let local = all_backends.by("service", key.as_str()).map(|set| &**set);
-                    let shared = all_remote.by("service", key.as_str()).map(|row| &**row);
-                    let sliced = all_slices.by("service", key.as_str()).map(|row| &**row);
-                    let given = all_addresses.get(&name).map_or(&[][..], |row| &row.ips);
-                    let mut service = Cow::Borrowed(&*row.service);
-                    if let Some(exposure) = all_exposures.get(&name) {
-                        service.to_mut().traits.exposure.complete(&exposure.assigned);
-                    }
-                    frontends(&service, given, local, shared, sliced, &here)
-                });
-                let made: Vec<Frontend> = made.into_iter().chain(of_pods.get(&name).cloned()).flatten().collect();
-                queue.extend(addresses_in_use.replace(txn, &name, made, &here));
+                let made = make(&name);
+                room.note(&name, made.as_deref());
+                match made.filter(|_| undecided.is_empty() && !room.is_tight()) {
+                    Some(made) => queue.extend(addresses_in_use.replace(txn, &name, made, &here)),
+                    None => undecided.push_back(name),
+                }
+            }
+            undecided.extend(room.share(&tables.alarms));
+            while let Some(name) = undecided.pop_front() {
+                let made = if room.is_left_out(&name) { None } else { make(&name) };
+                undecided.extend(addresses_in_use.replace(txn, &name, made.unwrap_or_default(), &here));
             }
         });
         let conflicts = &mut addresses_in_use.conflicts;

@@ -8,9 +8,14 @@ use tables::{BackendSet, Frontend, FrontendKind, Outside, RemoteService, RemoteS
 
 use crate::Location;
 use crate::nearest::nearest;
+use crate::port_backends::PortBackends;
+
+/// The most that the frontends of one Service may hold: itself, its backends and its source ranges for each. That is eight
+/// times what fits the kernel, because backends that get no new connections are counted too.
+const MAX_HELD: usize = 8 << 16;
 
 /// Returns the frontends of a service: one for each address and port. `given` contains the addresses assigned to the
-/// service, which are used if it names none.
+/// service, which are used if it names none. `None` if they are far too many for any node; none is made then.
 ///
 /// - Remote backends are only used if the service is global.
 /// - Affinity `none` uses local and remote backends together. `local` uses remote ones only if no local backend is
@@ -29,72 +34,66 @@ pub fn frontends<'a>(
     remote: impl Iterator<Item = &'a RemoteService>,
     slices: impl Iterator<Item = &'a RemoteSlice>,
     here: &Location,
-) -> Vec<Frontend> {
-    let local: Vec<Backend> = local.flat_map(|set| set.backends.iter().cloned()).collect();
+) -> Option<Vec<Frontend>> {
+    let local: Vec<&Backend> = local.flat_map(|set| &set.backends).collect();
     let shared = remote.filter(|row| service.sharing.global && row.service.shared);
     let sliced = slices.filter(|_| service.sharing.global).flat_map(|row| row.slice.to_backends());
     let remote: Vec<Backend> = shared.flat_map(|row| row.service.to_backends()).chain(sliced).collect();
-    let mut frontends = Vec::new();
+    let (backends, exposure) = (PortBackends::new(local.into_iter().chain(&remote)), &service.traits.exposure);
     let ips = if service.wants_address() { given } else { &service.cluster_ips };
+    let (mut ports, mut held) = (Vec::new(), 0);
     for ip in ips.iter().filter(|_| !service.headless) {
         for port in &service.ports {
-            let serves = |backend: &&Backend| {
-                backend.addr.ip.is_ipv4() == ip.is_ipv4()
-                    && backend.addr.proto == port.proto
-                    && carries(backend, &port.name)
-            };
-            let every: Vec<&Backend> = local.iter().chain(&remote).filter(serves).collect();
-            let select = |only_local: bool| {
-                let mut all: Vec<Backend> = every.iter().copied().cloned().collect();
-                match only_local {
-                    true => all.retain(|backend| here.hosts(backend)),
-                    false => nearest(service.prefers, here, &mut all),
-                }
-                let (remote, local) = all.into_iter().partition(|backend| backend.source == Source::ClusterMesh);
-                let (chosen, terminating) = split(choose(service.sharing.affinity, local, remote));
-                if port.proto == Protocol::Udp {
-                    (chosen, terminating)
-                } else {
-                    let others = others(&every, &chosen);
-                    (chosen, others)
-                }
-            };
-            let exposure = &service.traits.exposure;
-            for (addr, kind) in addresses(exposure, *ip, port, here) {
-                let is_cluster_ip = kind == FrontendKind::ClusterIp;
-                let (backends, mut draining) =
-                    select(is_cluster_ip && service.traits.internal_traffic_policy == "Local");
-                let outside = (!is_cluster_ip && here.serves_outside && !addr.ip.is_loopback()).then(|| {
-                    let (backends, leaving) = select(exposure.is_local);
-                    if port.proto == Protocol::Udp {
-                        draining.extend(leaving);
-                        draining.sort_by_key(|backend| backend.addr);
-                        draining.dedup();
-                    }
-                    Outside {
-                        maglev: here.balancing.maglev_for(exposure),
-                        // The nodes of another cluster may not be set up for it.
-                        returns_directly: here.balancing.returns_directly(exposure, port.proto)
-                            && backends.iter().all(|backend| backend.source != Source::ClusterMesh),
-                        backends,
-                    }
-                });
-                let (service, affinity_secs) = (service.name.clone(), service.affinity_secs());
-                let source_ranges = source_ranges(exposure, addr.ip, kind, here);
-                frontends.push(Frontend {
-                    addr,
-                    service,
-                    backends,
-                    draining,
-                    kind,
-                    affinity_secs,
-                    source_ranges,
-                    outside,
-                });
+            let (every, addresses) = (backends.of(ip.is_ipv4(), port), addresses(exposure, *ip, port, here));
+            let restricted = addresses.values().filter(|kind| **kind == FrontendKind::LoadBalancer).count();
+            held += addresses.len() * (1 + every.len()) + restricted * exposure.source_ranges.len();
+            if held > MAX_HELD {
+                return None;
             }
+            ports.push((port, every, addresses));
         }
     }
-    frontends
+    let mut frontends = Vec::new();
+    for (port, every, addresses) in ports {
+        let select = |only_local: bool| {
+            let mut all: Vec<Backend> = every.iter().copied().cloned().collect();
+            match only_local {
+                true => all.retain(|backend| here.hosts(backend)),
+                false => nearest(service.prefers, here, &mut all),
+            }
+            let (remote, local) = all.into_iter().partition(|backend| backend.source == Source::ClusterMesh);
+            let (chosen, terminating) = split(choose(service.sharing.affinity, local, remote));
+            if port.proto == Protocol::Udp {
+                (chosen, terminating)
+            } else {
+                let others = others(&every, &chosen);
+                (chosen, others)
+            }
+        };
+        for (addr, kind) in addresses {
+            let is_cluster_ip = kind == FrontendKind::ClusterIp;
+            let (backends, mut draining) = select(is_cluster_ip && service.traits.internal_traffic_policy == "Local");
+            let outside = (!is_cluster_ip && here.serves_outside && !addr.ip.is_loopback()).then(|| {
+                let (backends, leaving) = select(exposure.is_local);
+                if port.proto == Protocol::Udp {
+                    draining.extend(leaving);
+                    draining.sort_by_key(|backend| backend.addr);
+                    draining.dedup();
+                }
+                Outside {
+                    maglev: here.balancing.maglev_for(exposure),
+                    // The nodes of another cluster may not be set up for it.
+                    returns_directly: here.balancing.returns_directly(exposure, port.proto)
+                        && backends.iter().all(|backend| backend.source != Source::ClusterMesh),
+                    backends,
+                }
+            });
+            let (service, affinity_secs) = (service.name.clone(), service.affinity_secs());
+            let source_ranges = source_ranges(exposure, addr.ip, kind, here);
+            frontends.push(Frontend { addr, service, backends, draining, kind, affinity_secs, source_ranges, outside });
+        }
+    }
+    Some(frontends)
 }
 
 /// Where a port is served in the family of a cluster IP. An address that is named twice has the more restricted kind.
@@ -128,11 +127,6 @@ fn source_ranges(exposure: &Exposure, frontend: IpAddr, kind: FrontendKind, here
     let listed = SourceRanges { ranges: exposure.source_ranges.clone(), excludes_node: false };
     let excludes_node = !here.ips.iter().any(|ip| ip.is_ipv4() == frontend.is_ipv4() && listed.admit(*ip));
     SourceRanges { excludes_node, ..listed }
-}
-
-/// Compares port names if both sides have one, as in Cilium. A port without a name is the only one of its Service.
-fn carries(backend: &Backend, name: &String) -> bool {
-    name.is_empty() || backend.port_names.is_empty() || backend.port_names.contains(name)
 }
 
 fn choose(affinity: Affinity, local: Vec<Backend>, remote: Vec<Backend>) -> Vec<Backend> {

@@ -23,7 +23,9 @@ mod host_ports;
 mod location;
 mod missing_address;
 mod nearest;
+mod port_backends;
 mod precedence;
+mod room;
 mod selector_backends;
 
 pub use balance::{FrontendInputs, run_frontends};
@@ -32,4 +34,5 @@ pub use driver::{BackendInputs, run_selector_backends};
 pub use frontends::frontends;
 pub use global::{add_topology, global_service};
 pub use location::{Location, OwnNode};
+pub use room::MapSizes;
 pub use selector_backends::SelectorBackends;

@@ -8,6 +8,10 @@ use model::{
 };
 use tables::{BackendSet, BackendSource};
 
+/// A Service gets no further pods once it has more backends than this, which is more than a node holds of both address
+/// families together. So no node serves it, and the rest would only take memory.
+const MAX_BACKENDS: usize = 2 << 16;
+
 /// The addresses of this cluster and the services whose selectors match them. A changed address is compared only with
 /// the services in its namespace, and a changed service only with the addresses there.
 #[derive(Default)]
@@ -63,8 +67,11 @@ impl SelectorBackends {
     }
 
     fn set(&self, service: &Service) -> BackendSet {
-        let mut backends = Vec::new();
+        let mut backends = BTreeMap::new();
         for (prefix, (entry, labels)) in self.addresses.get(service.name.namespace()).into_iter().flatten() {
+            if backends.len() > MAX_BACKENDS {
+                break;
+            }
             if !prefix.is_host() || !selects(service, labels) {
                 continue;
             }
@@ -77,20 +84,18 @@ impl SelectorBackends {
                 let Some(number) = number else { continue };
                 let addr = L3n4Addr::new(prefix.addr(), number, port.proto);
                 let name = Some(port.name.clone()).filter(|name| !name.is_empty());
-                match backends.iter_mut().find(|backend: &&mut Backend| backend.addr == addr) {
-                    Some(backend) => backend.port_names.extend(name),
-                    None => backends.push(Backend {
-                        addr,
-                        port_names: name.into_iter().collect(),
-                        state: BackendState::Active,
-                        place: Place::default(),
-                        cluster_id: ClusterId::NONE,
-                        source: model::Source::Kvstore,
-                    }),
-                }
+                let backend = backends.entry(addr).or_insert_with(|| Backend {
+                    addr,
+                    port_names: Vec::new(),
+                    state: BackendState::Active,
+                    place: Place::default(),
+                    cluster_id: ClusterId::NONE,
+                    source: model::Source::Kvstore,
+                });
+                backend.port_names.extend(name);
             }
         }
-        backends.sort_by_key(|backend| backend.addr);
+        let backends = backends.into_values().collect();
         BackendSet { service: service.name.clone(), source: BackendSource::Selector, backends }
     }
 }

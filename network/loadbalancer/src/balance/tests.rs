@@ -6,6 +6,8 @@ use statedb::table;
 
 use super::*;
 
+const SIZES: MapSizes = MapSizes { entries: 64, maglev: 1 << 25 };
+
 pub(crate) fn service(name: &str, ip: Option<&str>) -> ServiceRow {
     let target = TargetPort::Number(8080);
     let port = ServicePort { name: String::new(), port: 80, proto: Protocol::Tcp, target, app_protocol: None };
@@ -40,6 +42,7 @@ async fn a_second_service_with_the_same_address_waits_until_the_first_one_lets_g
         remote_slices: table().1,
         frontends: frontends.clone(),
         alarms: alarms.clone(),
+        sizes: SIZES,
         precedence: folder.path().join("precedence.snap"),
         own_node: None,
     };
@@ -88,6 +91,7 @@ async fn a_service_that_names_no_address_has_the_one_that_it_was_given() {
         remote_slices: table().1,
         frontends,
         alarms,
+        sizes: SIZES,
         precedence: PathBuf::new(),
         own_node: None,
     };
@@ -134,6 +138,7 @@ async fn of_services_that_come_together_the_first_has_the_address() {
         remote_slices: table().1,
         frontends,
         alarms: table().0,
+        sizes: SIZES,
         precedence: PathBuf::new(),
         own_node: None,
     };
@@ -160,6 +165,7 @@ async fn a_silent_remote_cluster_does_not_hold_up_what_is_known_here() {
         remote_slices: table().1,
         frontends,
         alarms: table().0,
+        sizes: SIZES,
         precedence: PathBuf::new(),
         own_node: None,
     };
@@ -168,5 +174,47 @@ async fn a_silent_remote_cluster_does_not_hold_up_what_is_known_here() {
         done = tokio::time::timeout(Duration::from_secs(5), seen.wait_for(Snapshot::is_initialised)) => {
             done.expect("deleted services leave the kernel");
         }
+    }
+}
+
+/// One namespace filled the kernel's maps, and no Service of any other could change or be added.
+#[tokio::test(start_paused = true)]
+async fn the_namespace_that_needs_most_makes_room() {
+    let ((services, rows), (frontends, seen), (alarms, told)) = (table(), table::<Frontend>(), table::<Alarm>());
+    let with_ports = |name, ip, count| {
+        let mut service = Service::clone(&service(name, Some(ip)).service);
+        service.ports = (1..=count).map(|port| ServicePort { port, ..service.ports[0].clone() }).collect();
+        ServiceRow { service: Arc::new(service) }
+    };
+    let inputs = FrontendInputs {
+        services: rows,
+        addresses: table().1,
+        backends: table().1,
+        exposures: table().1,
+        endpoints: table().1,
+        remote: table().1,
+        remote_slices: table().1,
+        frontends,
+        alarms,
+        sizes: SIZES,
+        precedence: PathBuf::new(),
+        own_node: None,
+    };
+    services.upsert(with_ports("game/large", "10.96.0.1", 40));
+    services.upsert(with_ports("game/small", "10.96.0.2", 20));
+    let story = async {
+        seen.wait_for(|rows| rows.len() == 60).await;
+        services.upsert(with_ports("shop/web", "10.96.0.3", 30));
+        seen.wait_for(|rows| rows.len() == 50).await;
+        let alarms = told.snapshot();
+        assert!(alarms.len() == 1 && alarms.text().contains("service game/large is not served"), "{}", alarms.text());
+        services.delete(&"game/small".parse().unwrap());
+        services.upsert(with_ports("shop/web", "10.96.0.3", 1));
+        seen.wait_for(|rows| rows.len() == 41).await;
+        assert!(told.snapshot().is_empty());
+    };
+    tokio::select! {
+        () = run_frontends(inputs) => panic!("it ended"),
+        done = tokio::time::timeout(Duration::from_secs(5), story) => done.unwrap(),
     }
 }

@@ -66,7 +66,8 @@ fn check(global: bool, affinity: Affinity, local: &[&str], remotes: &[&str], exp
         std::iter::once(&remote(remotes, true)),
         std::iter::empty(),
         &Location::default(),
-    );
+    )
+    .unwrap();
     assert_eq!(made.len(), 2, "one frontend a family");
     let show =
         |backends: &[Backend]| backends.iter().map(|backend| backend.addr.ip.to_string()).collect::<Vec<_>>().join(" ");
@@ -131,7 +132,8 @@ fn a_remote_cluster_may_say_it_by_slices_with_readiness() {
             std::iter::empty(),
             slices.iter(),
             &Location::default(),
-        );
+        )
+        .unwrap();
         let show = |backends: &[Backend]| backends.iter().map(|it| it.addr.to_string()).collect::<Vec<_>>().join(" ");
         format!("{} / {}", show(&made[0].backends), show(&made[0].draining))
     };
@@ -149,11 +151,13 @@ fn unshared_remote_counts_as_absent_and_a_headless_service_has_no_frontend() {
         std::iter::once(&remote(&["10.2.0.1"], false)),
         std::iter::empty(),
         &Location::default(),
-    );
+    )
+    .unwrap();
     assert!(made[0].backends.is_empty());
     global.headless = true;
     assert!(
         frontends(&global, &[], std::iter::empty(), std::iter::empty(), std::iter::empty(), &Location::default())
+            .unwrap()
             .is_empty()
     );
 }
@@ -181,7 +185,8 @@ fn near_backends_are_preferred_while_there_are_any() {
             ..Location::default()
         };
         let service = Service { prefers, ..service(Sharing::default()) };
-        let made = frontends(&service, &[], std::iter::once(&set), std::iter::empty(), std::iter::empty(), &here);
+        let made =
+            frontends(&service, &[], std::iter::once(&set), std::iter::empty(), std::iter::empty(), &here).unwrap();
         let numbers = made[0].backends.iter().map(|it| it.addr.ip.to_string().replace("10.1.0.", ""));
         assert_eq!(numbers.collect::<Vec<_>>().join(" "), expected, "{prefers:?} {zone:?} {backends:?}");
     }
