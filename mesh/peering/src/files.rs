@@ -3,10 +3,12 @@
 //! Fields that a later version adds are ignored, and are not part of the fingerprint.
 
 mod introduction;
+mod pasted;
 
-use anyhow::{Context, Result, anyhow, bail, ensure};
+use anyhow::{Context, Result, bail, ensure};
 use certificates::authority::fingerprint;
 use ring::hmac;
+use runtime::yaml;
 use serde::de::DeserializeOwned;
 use serde::{Deserialize, Serialize};
 
@@ -62,8 +64,10 @@ impl Invitation {
     pub fn text(&self) -> Result<String> {
         let (from, to) = (&self.from.cluster_name, &self.to);
         let head = format!(
-            "# Cluster {from} invites cluster {to} to a mesh. Valid once, for a day. Show it to nobody else.\n\
-             # On the first host of {to}: causeway clustermesh join FILE > reply\n"
+            "# Cluster {from} invites cluster {to} to a mesh.\n\
+             # Valid once, for a day. Show it to nobody else.\n\
+             # On the first host of {to}:\n\
+             #   causeway clustermesh join FILE > reply\n"
         );
         Ok(format!("{head}kind: {INVITATION}\n{}", serde_saphyr::to_string(self)?))
     }
@@ -96,7 +100,8 @@ impl Reply {
         let (from, to) = (&self.from.cluster_name, &self.to);
         let head = format!(
             "# Cluster {from} replies to the invitation of cluster {to}.\n\
-             # On the first host of {to}: causeway clustermesh accept FILE\n"
+             # On the first host of {to}:\n\
+             #   causeway clustermesh accept FILE\n"
         );
         Ok(format!("{head}kind: {REPLY}\n{}", serde_saphyr::to_string(self)?))
     }
@@ -127,18 +132,22 @@ fn parse<T: DeserializeOwned>(text: &str, kind: &str) -> Result<T> {
     let command = if kind == REPLY { "join" } else { "invite" };
     let other = || format!("it is not what `causeway clustermesh {command}` prints");
     ensure!(!text.trim().is_empty(), "it is empty: did `causeway clustermesh {command}` fail?");
-    match yaml::<Head>(text).with_context(other)?.kind.as_deref() {
-        Some(found) if found == kind => yaml(text).with_context(other),
+    let found = pasted::files(text, kind);
+    ensure!(found.len() < 2, "it has {} lines `kind: {kind}`: keep only the one that is meant", found.len());
+    if let Some(file) = found.first() {
+        // A tool may have sorted the keys, so that `kind` is not the first.
+        return yaml::from_str(file)
+            .or_else(|error| yaml::from_str(text).or(Err(error)))
+            .with_context(|| format!("{}; was it cut off or wrapped? Send it as an attachment", other()));
+    }
+    let pasted = [INVITATION, REPLY].into_iter().find(|kind| !pasted::files(text, kind).is_empty());
+    let head = pasted.map_or_else(|| yaml::from_str(text), |kind| Ok(Head { kind: Some(kind.to_owned()) }));
+    match head.with_context(other)?.kind.as_deref() {
+        Some(found) if found == kind => yaml::from_str(text).with_context(other),
         Some(INVITATION) => bail!("it is an invitation: give it to `causeway clustermesh join` in the invited cluster"),
         Some(REPLY) => bail!("it is a reply: give it to `causeway clustermesh accept` in the cluster that has invited"),
         _ => bail!("{}: it has no line `kind: {kind}`", other()),
     }
-}
-
-fn yaml<T: DeserializeOwned>(text: &str) -> Result<T> {
-    // Without the snippet, which may contain the token.
-    let first_line = |error: String| anyhow!("{}", error.lines().next().unwrap_or_default());
-    serde_saphyr::from_str(text).map_err(|error| first_line(error.without_snippet().to_string()))
 }
 
 /// The fields of a file without blanks and line ends, which editors and mail programs change.

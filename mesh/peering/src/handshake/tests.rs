@@ -179,3 +179,43 @@ fn no_change_of_a_file_goes_unnoticed() {
         }
     }
 }
+
+/// People paste these files into mail and chat, which refused them in the words of a YAML parser.
+#[test]
+fn a_pasted_file_is_the_same_file() {
+    fn each_line(text: &str, change: impl Fn(&str) -> String) -> String {
+        text.lines().map(|line| change(line) + "\n").collect()
+    }
+    let wrap = |line: &str| match line.get(..72).filter(|_| line.len() > 72).and_then(|start| start.rfind(' ')) {
+        Some(at) => format!("{}\n{}", &line[..at], &line[at + 1..]),
+        None => line.to_owned(),
+    };
+    let forms = |text: String| {
+        let quoted = each_line(&text, |line| format!("> {line}"));
+        [
+            each_line(&text, wrap),
+            each_line(&quoted, wrap),
+            each_line(&quoted, |line| format!(">{line}\n>>")),
+            each_line(&text, |line| format!("    {line}")),
+            each_line(&text, |line| line.replace("  ", "\u{a0} ")),
+            text.replace('\n', "\r\n\r\n"),
+            format!("```yaml\n{text}```\n"),
+            format!("Hello,\n\nhere it is:\n{text}\nRegards\n-- \nphone: 1\n"),
+            format!("On Monday you wrote:\n{quoted}\nThanks\n"),
+        ]
+    };
+    let (east, west) = (Side::new("east", 1), Side::new("west", 2));
+    let invitation = east.invite("west");
+    let reply = west.join(&invitation).unwrap();
+    for text in forms(invitation.text().unwrap()) {
+        assert!(Invitation::parse(&text).expect(&text) == invitation, "{text}");
+        refused(Reply::parse(&text), "it is an invitation");
+    }
+    for text in forms(reply.text().unwrap()) {
+        assert!(Reply::parse(&text).expect(&text) == reply, "{text}");
+    }
+    let text = invitation.text().unwrap();
+    assert!(text.lines().all(|line| line.len() <= 70), "mail wraps longer lines: {text}");
+    refused(Invitation::parse(&text.repeat(2)), "keep only the one that is meant");
+    refused(Invitation::parse(&text[..text.len() / 2]), "was it cut off or wrapped?");
+}
