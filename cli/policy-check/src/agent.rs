@@ -99,11 +99,17 @@ impl Agent {
 
     /// The policy rows for these local endpoints.
     pub fn rows<'a>(&self, subjects: impl IntoIterator<Item = &'a Party>) -> Vec<PolicyMapRow> {
+        let mut core = self.core();
+        subjects.into_iter().for_each(|subject| core.handle_local(subject.identity, Some(subject.labels.clone())));
+        core.resolve().into_iter().filter_map(|op| if let RowOp::Upsert(row) = op { Some(row) } else { None }).collect()
+    }
+
+    /// Its policy, without endpoints.
+    pub(crate) fn core(&self) -> Core {
         let mut core = Core::new(self.options.clone());
         self.identities.iter().for_each(|(identity, labels)| core.handle_identity(*identity, labels.clone()));
         self.rules.iter().for_each(|row| core.handle_rule(row.key(), Some(Arc::clone(&row.rule))));
-        subjects.into_iter().for_each(|subject| core.handle_local(subject.identity, Some(subject.labels.clone())));
-        core.resolve().into_iter().filter_map(|op| if let RowOp::Upsert(row) = op { Some(row) } else { None }).collect()
+        core
     }
 
     fn resolve(&mut self) {

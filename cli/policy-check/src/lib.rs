@@ -10,6 +10,7 @@
 //! code that agents run.
 
 mod agent;
+mod fit;
 mod flow;
 mod policy_test;
 mod recording;
@@ -25,7 +26,7 @@ pub use recording::Recording;
 pub use report::{FlowResult, Report, run_tests};
 pub use simulate::{Change, Simulation, simulate};
 pub use suggest::{Scope, Suggestion, suggest};
-pub use validate::{ObjectState, State, validate};
+pub use validate::{MAX_ROWS, ObjectState, State, validate, validate_for};
 pub use world::{Judgement, Pod, Settings, World};
 
 /// A file's name, and its documents or why it cannot be read.

@@ -8,14 +8,12 @@ use policy::explain::{Explanation, Reason};
 use serde::Serialize;
 
 use crate::policy_test::{self, PolicyTest};
+use crate::validate;
 use crate::world::CLUSTER;
 use crate::{File, Judgement, World};
 
 /// The annotation of an object that must be refused.
 const EXPECT: &str = "causeway.io/expect";
-
-/// Finding the line of a flow takes a pass over its document, so only this many failed flows of a test get theirs.
-const MAX_LINES: usize = 100;
 
 #[derive(Debug, Default, Serialize)]
 pub struct Report {
@@ -74,6 +72,21 @@ fn replaced<'a>(objects: &[&'a Document]) -> Vec<String> {
     objects.iter().filter_map(note).collect()
 }
 
+/// Names the groups and Services that policies refer to, and that the files do not have.
+fn dangling(documents: &[&Document]) -> Vec<String> {
+    let options = ParseOptions::new(model::ClusterName::DEFAULT);
+    let parsed: Vec<_> = documents.iter().map(|document| k8s::parse(document, &options)).collect();
+    let (objects, mut notes) = (validate::valid(parsed.iter()), Vec::new());
+    for (Document { file, line, .. }, parsed) in documents.iter().zip(&parsed) {
+        if let (Some(key), Verdict::Taken(object, _)) = parsed
+            && let k8s::Object::Policy(rules) = &**object
+        {
+            notes.extend(validate::dangling(rules, &objects).map(|note| format!("{file}:{line}: {key}: {note}")));
+        }
+    }
+    notes
+}
+
 // === impl Report ===
 
 impl Report {
@@ -98,6 +111,7 @@ impl Report {
             documents.into_iter().partition(|one| policy_test::is_test(one));
         objects.retain(|document| self.check(document));
         self.notes.extend(replaced(&objects));
+        self.notes.extend(dangling(&objects));
         (tests, objects)
     }
 
@@ -139,12 +153,9 @@ impl Report {
             Err(why) => return self.errors.push(why),
         };
         let word = |is_allowed| if is_allowed { "allowed" } else { "denied" };
-        let mut lines_left = MAX_LINES;
         for case in &test.cases {
-            let mut place = |has_failed: bool| {
-                let is_exact = has_failed && lines_left > 0;
-                lines_left -= usize::from(is_exact);
-                format!("{}:{}", document.file, if is_exact { document.line_of(&case.path) } else { document.line })
+            let place = |has_failed: bool| {
+                format!("{}:{}", document.file, if has_failed { document.line_of(&case.path) } else { document.line })
             };
             match world.judge(&case.flow) {
                 Ok(judgement) => self.flows.push(FlowResult {

@@ -7,7 +7,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::net::IpAddr;
 use std::sync::Arc;
 
-use k8s::{Document, Object, Objects, ParseOptions, Verdict};
+use k8s::{Document, Object, Objects, ParseOptions, Policies, Verdict};
 use model::{
     Aggregates, ClusterId, ClusterIdLayout, ClusterName, IpFamily, Labels, Node, NumericIdentity, ServiceName,
 };
@@ -151,11 +151,11 @@ impl World {
             }
         }
         let (mut rules, mut nodes) = (Vec::new(), BTreeMap::new());
-        for object in objects.values() {
-            match &**object {
+        let policies = Policies::of(&objects, &options);
+        for (key, object) in &objects {
+            match &**policies.get(key).unwrap_or(object) {
                 Object::Policy(all) => {
-                    let row =
-                        |(index, rule)| PolicyRule { rule: k8s::resolve_references(rule, &objects, &options), index };
+                    let row = |(index, rule)| PolicyRule { rule: Arc::clone(rule), index };
                     rules.extend(all.iter().enumerate().map(row));
                 }
                 Object::Node(object) => {

@@ -89,3 +89,21 @@ fn each_object_has_a_state() {
     options.policy.policy_on_unsupported = k8s::OnUnsupported::Open;
     assert_eq!(states(options)[1].1, State::Refused);
 }
+
+/// A deny rule with a misspelt group was "in force", and denied nothing.
+#[test]
+fn a_reference_to_nothing_gets_a_note() {
+    let text =
+        "apiVersion: cilium.io/v2\nkind: CiliumCIDRGroup\nmetadata: {name: blocked}\nspec: {externalCIDRs: []}\n---
+apiVersion: cilium.io/v2\nkind: CiliumClusterwideNetworkPolicy\nmetadata: {name: block}\nspec:
+  endpointSelector: {}
+  egressDeny:
+  - toCIDRSet: [{cidrGroupRef: blocked}, {cidrGroupRef: bloked}, {cidrGroupSelector: {matchLabels: {a: b}}}]
+  - toServices: [{k8sService: {serviceName: db, namespace: shop}}]\n";
+    let policy = validate(&files(text), &k8s::ParseOptions::new("east")).remove(1);
+    let named: Vec<_> =
+        policy.remarks.iter().map(|note| note.split(" is not among these files").next().unwrap()).collect();
+    assert_eq!(named, ["Service db in shop", "CIDR group bloked", "CIDR group with any:a=b"]);
+    assert_eq!(policy.state, State::InForce);
+    assert!(run_tests(&files(text)).notes.iter().any(|note| note.contains("CIDR group bloked is not among")));
+}

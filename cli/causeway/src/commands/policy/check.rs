@@ -8,12 +8,15 @@ use anyhow::Result;
 use cli_support::output::{Form, Output, Tone, paint, print, visible};
 use policy_check::{File, FlowResult, ObjectState, Report, State};
 
-/// Exits with 1 if an object is refused
+/// Exits with 1 if an object is refused, or a policy is too large
 #[derive(clap::Args)]
 pub(super) struct Validate {
     /// Manifests, or directories with manifests; - is standard input
     #[arg(required = true, value_name = "PATH")]
     paths: Vec<PathBuf>,
+    /// Most policy entries that one identity may have in the kernel, as the agents have it
+    #[arg(long, default_value_t = policy_check::MAX_ROWS, value_parser = clap::value_parser!(u32).range(256..=65_536))]
+    bpf_policy_map_max: u32,
     #[command(flatten)]
     policy: k8s::PolicyOptions,
 }
@@ -43,7 +46,7 @@ impl Validate {
     pub(super) fn run(&self, output: Output) -> Result<ExitCode> {
         let defaults = k8s::ParseOptions::new(model::ClusterName::DEFAULT);
         let options = k8s::ParseOptions { policy: self.policy, ..defaults };
-        let objects = policy_check::validate(&read(&self.paths), &options);
+        let objects = policy_check::validate_for(&read(&self.paths), &options, self.bpf_policy_map_max);
         match output.output {
             Form::Table => print(&(objects.iter().map(object_lines).collect::<String>() + &totals(&objects)))?,
             _ => output.value(&objects)?,
