@@ -5,7 +5,7 @@ use std::time::Duration;
 
 use anyhow::{Context, Result};
 use cli_support::kubernetes::{AGENT, Options};
-use cli_support::output::{Form, Output, print, visible};
+use cli_support::output::{Form, Output, print, visible_lines};
 use cli_support::timeout;
 use diagnostics::troubleshoot;
 use model::ClusterName;
@@ -52,7 +52,7 @@ pub(super) async fn run(output: Output, place: &Options, args: &Args) -> Result<
         let printed = installation.cluster.exec(&pod, container, &command, LIMIT).await?;
         is_good &= printed.is_success;
         if is_text {
-            let said = visible(&(printed.stdout + &printed.stderr));
+            let said = visible_lines(&(printed.stdout + &printed.stderr));
             print(&format!("From pod {}, container {container}, on node {}:\n\n{said}\n", pod.name, pod.node))?;
         } else {
             reports.insert(pod.name, printed.json::<Value>()?);

@@ -5,7 +5,7 @@ use std::io::Write;
 use std::path::Path;
 
 use anyhow::{Context, Result};
-use cli_support::output::visible;
+use cli_support::output::visible_lines;
 
 use super::results::{Results, Verdict};
 
@@ -67,7 +67,7 @@ fn xml(results: &Results, error: Option<&anyhow::Error>, properties: &[(String, 
 
 /// XML cannot hold control characters, U+FFFE or U+FFFF, not even as references.
 fn escape(text: &str) -> String {
-    let text = visible(text).replace(['\u{fffe}', '\u{ffff}'], "\u{fffd}");
+    let text = visible_lines(text).replace(['\u{fffe}', '\u{ffff}'], "\u{fffd}");
     text.replace('&', "&amp;").replace('<', "&lt;").replace('>', "&gt;").replace('"', "&quot;")
 }
 

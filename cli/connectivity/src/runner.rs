@@ -77,7 +77,7 @@ async fn deploy(site: &mut impl Site, options: &Options) -> Result<Topology> {
             format!("on {}/{}", party.cluster, party.node)
         };
         let ips: Vec<_> = party.ips.iter().map(ToString::to_string).collect();
-        print(&visible(&format!("{} {place}: {}\n", party.name, ips.join(", "))))?;
+        print(&(visible(&format!("{} {place}: {}", party.name, ips.join(", "))) + "\n"))?;
     }
     topology.remarks.iter().try_for_each(|remark| print(&format!("note: {}\n", visible(remark))))?;
     print("\n")?;

@@ -4,7 +4,7 @@ use std::process::ExitCode;
 use std::time::Instant;
 
 use anyhow::{Context, Result};
-use cli_support::output::{print, print_names};
+use cli_support::output::{print, print_names, visible};
 use etcd_client::{AlarmAction, AlarmType, Client, CompactionOptions, LeaseGrantOptions, LeaseTimeToLiveOptions};
 
 #[derive(clap::Subcommand)]
@@ -145,7 +145,7 @@ pub(crate) async fn lease(mut client: Client, command: Lease) -> Result<ExitCode
             if left.ttl() < 0 {
                 anyhow::bail!("lease {lease:016x} does not exist: it expired, or was never granted");
             }
-            let names: Vec<_> = left.keys().iter().map(|key| String::from_utf8_lossy(key).into_owned()).collect();
+            let names: Vec<_> = left.keys().iter().map(|key| visible(&String::from_utf8_lossy(key))).collect();
             let held = if keys { format!(", attached keys({})", names.join(" ")) } else { String::new() };
             format!("lease {lease:016x} granted with TTL({}s), remaining({}s){held}\n", left.granted_ttl(), left.ttl())
         }

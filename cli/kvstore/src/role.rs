@@ -3,7 +3,7 @@
 use std::process::ExitCode;
 
 use anyhow::{Context, Result, bail};
-use cli_support::output::print_names;
+use cli_support::output::{print_names, visible};
 use etcd_client::{Client, Permission, PermissionType, RoleRevokePermissionOptions};
 
 /// The role that has all permissions.
@@ -90,7 +90,7 @@ pub(crate) async fn run(mut client: Client, command: Command) -> Result<ExitCode
         }
         Command::List => {
             let roles = client.role_list().await.context("list roles")?;
-            roles.roles().iter().map(|role| format!("{role}\n")).collect()
+            roles.roles().iter().map(|role| visible(role) + "\n").collect()
         }
         Command::GrantPermission { keys, name, permission, key, endkey } => {
             let (key, end) = keys.range(&key, endkey.as_deref())?;
@@ -130,7 +130,7 @@ pub(crate) fn shown(name: &str, permissions: &[Permission]) -> String {
         granted.map(|permission| line(permission.key(), permission.range_end())).collect()
     };
     let (read, write) = (lines(PermissionType::Read), lines(PermissionType::Write));
-    format!("Role {name}\nKV Read:\n{read}KV Write:\n{write}")
+    format!("Role {}\nKV Read:\n{read}KV Write:\n{write}", visible(name))
 }
 
 fn line(key: &[u8], end: &[u8]) -> String {
@@ -139,7 +139,7 @@ fn line(key: &[u8], end: &[u8]) -> String {
     } else {
         String::new()
     };
-    format!("\t{}{prefix}\n", range(key, end))
+    format!("\t{}\n", visible(&(range(key, end) + &prefix)))
 }
 
 fn range(key: &[u8], end: &[u8]) -> String {

@@ -3,7 +3,7 @@
 use std::process::ExitCode;
 
 use anyhow::{Context, Result};
-use cli_support::output::print_names;
+use cli_support::output::{print_names, visible};
 use etcd_client::{Client, UserAddOptions};
 
 use super::{password, role};
@@ -87,7 +87,7 @@ pub(crate) async fn run(mut client: Client, command: Command) -> Result<ExitCode
         }
         Command::List => {
             let users = client.user_list().await.context("list users")?;
-            users.users().iter().map(|user| format!("{user}\n")).collect()
+            users.users().iter().map(|user| visible(user) + "\n").collect()
         }
         Command::Passwd { name, input } => {
             let password = input.new_password(&name)?;
@@ -112,7 +112,7 @@ pub(crate) async fn run(mut client: Client, command: Command) -> Result<ExitCode
 }
 
 fn roles(name: &str, roles: &[String]) -> String {
-    let roles: String = roles.iter().map(|role| format!(" {role}")).collect();
+    let roles: String = roles.iter().map(|role| format!(" {}", visible(role))).collect();
     format!("User: {name}\nRoles:{roles}\n")
 }
 

@@ -6,10 +6,12 @@ use anyhow::Result;
 use comfy_table::{ContentArrangement, Table, presets};
 use serde::Serialize;
 
+mod cell;
 mod escape;
 mod jsonpath;
 
-pub use escape::{print_exactly, print_names};
+pub use cell::Cell;
+pub use escape::{complaint, print_exactly, print_names, visible, visible_lines};
 
 /// The format of the output.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
@@ -64,7 +66,12 @@ pub enum Tone {
 
 impl Output {
     /// Prints a list of values, or a table with a header.
-    pub fn list<T: Serialize>(self, head: &[&str], values: &[T], row: impl Fn(&T) -> Vec<String>) -> Result<()> {
+    pub fn list<T: Serialize, C: Into<Cell>>(
+        self,
+        head: &[&str],
+        values: &[T],
+        row: impl Fn(&T) -> Vec<C>,
+    ) -> Result<()> {
         match self.output {
             Form::Table => print(&columns(head, values.iter().map(row), width())),
             _ => self.value(&values),
@@ -91,7 +98,7 @@ pub fn width() -> Option<u16> {
 }
 
 /// Formats aligned columns, wrapped to `width`, without blanks at line ends.
-pub fn columns(head: &[&str], rows: impl Iterator<Item = Vec<String>>, width: Option<u16>) -> String {
+pub fn columns<C: Into<Cell>>(head: &[&str], rows: impl Iterator<Item = Vec<C>>, width: Option<u16>) -> String {
     let mut table = Table::new();
     table.load_preset(presets::NOTHING).set_content_arrangement(ContentArrangement::Disabled);
     if let Some(width) = width {
@@ -101,27 +108,12 @@ pub fn columns(head: &[&str], rows: impl Iterator<Item = Vec<String>>, width: Op
         table.set_header(head.iter().map(ToString::to_string));
     }
     for row in rows {
-        table.add_row(row.iter().map(|cell| visible(cell)));
+        table.add_row(row.into_iter().map(|cell| cell.into().0));
     }
     for column in table.column_iter_mut() {
         column.set_padding((0, 2));
     }
     table.lines().map(|line| format!("{}\n", line.trim_end())).collect()
-}
-
-/// Escapes control characters except line ends, so that text from others cannot control the terminal.
-pub fn visible(text: &str) -> String {
-    let mut shown = String::with_capacity(text.len());
-    for c in text.chars() {
-        if c.is_control() && c != '\n' { shown.extend(c.escape_default()) } else { shown.push(c) }
-    }
-    shown
-}
-
-/// Formats an error for standard error. It may contain user input or a server's response, so passwords in URLs and
-/// control characters are hidden, as in log lines.
-pub fn complaint(text: impl std::fmt::Display) -> String {
-    visible(&runtime::without_passwords(&text.to_string()))
 }
 
 /// Whether standard output is a terminal that shows colours, and `NO_COLOR` is not set.
@@ -175,7 +167,7 @@ mod tests {
 
     #[test]
     fn columns_are_aligned_and_cells_of_several_lines_stay_in_theirs() {
-        let rows = [vec!["1".to_owned(), "a\nb".to_owned(), "x".to_owned()]];
+        let rows = [vec![Cell::lines([1]), Cell::lines(["a", "b"]), "x".to_owned().into()]];
         assert_eq!(columns(&["ID", "LABELS", "Z"], rows.into_iter(), None), "ID  LABELS  Z\n1   a       x\n    b\n");
     }
 
@@ -189,7 +181,7 @@ mod tests {
 
     #[test]
     fn names_from_elsewhere_do_not_steer_the_terminal() {
-        let rows = [vec!["a\x1b[2Jb\rc".to_owned()]];
-        assert_eq!(columns(&["NAME"], rows.into_iter(), None), "NAME\na\\u{1b}[2Jb\\rc\n");
+        let rows = [vec!["a\x1b[2Jb\rc\nd".to_owned()]];
+        assert_eq!(columns(&["NAME"], rows.into_iter(), None), "NAME\na\\u{1b}[2Jb\\rc\\nd\n");
     }
 }

@@ -5,7 +5,7 @@ use std::process::ExitCode;
 use anyhow::{Result, ensure};
 use api::{Endpoint, EndpointChange, EndpointHealth, paths};
 use cli_support::cni_plugin;
-use cli_support::output::{Form, print, time_of_day, visible};
+use cli_support::output::{Cell, Form, print, time_of_day, visible};
 use cli_support::view::View;
 
 use crate::labels::has_all;
@@ -132,12 +132,12 @@ fn added(endpoint: &Endpoint) -> String {
         .addressing
         .iter()
         .flat_map(|pair| pair.ipv4.map(|ip| ip.to_string()).into_iter().chain(pair.ipv6.map(|ip| ip.to_string())));
-    let mut text = format!("endpoint  {} ({})\n", endpoint.id, status.external_identifiers.pod_name);
+    let mut text = format!("endpoint  {} ({})\n", endpoint.id, visible(&status.external_identifiers.pod_name));
     text += &format!("address   {}\n", addresses.collect::<Vec<_>>().join(", "));
     if let Some(identity) = &status.identity {
-        text += &format!("identity  {} ({})\n", identity.id, identity.labels.join(", "));
+        text += &format!("identity  {} ({})\n", identity.id, visible(&identity.labels.join(", ")));
     }
-    visible(&text)
+    text
 }
 
 fn health_text(health: &EndpointHealth) -> String {
@@ -147,22 +147,22 @@ fn health_text(health: &EndpointHealth) -> String {
     text + &health.problems.iter().map(|problem| format!("   {}\n", visible(problem))).collect::<String>()
 }
 
-fn row(endpoint: &Endpoint) -> Vec<String> {
+fn row(endpoint: &Endpoint) -> Vec<Cell> {
     let status = &endpoint.status;
-    let enforced = |enforced: bool| if enforced { "Enabled" } else { "Disabled" }.to_owned();
+    let enforced = |enforced: bool| if enforced { "Enabled" } else { "Disabled" }.to_owned().into();
     let (identity, labels) = match &status.identity {
-        Some(identity) => (identity.id.to_string(), identity.labels.join("\n")),
+        Some(identity) => (identity.id.to_string(), Cell::lines(&identity.labels)),
         None => Default::default(),
     };
     let address = status.networking.addressing.first().cloned().unwrap_or_default();
     vec![
-        endpoint.id.to_string(),
+        endpoint.id.to_string().into(),
         enforced(status.policy.ingress_enforced),
         enforced(status.policy.egress_enforced),
-        identity,
+        identity.into(),
         labels,
-        address.ipv6.map(|ip| ip.to_string()).unwrap_or_default(),
-        address.ipv4.map(|ip| ip.to_string()).unwrap_or_default(),
-        status.state.clone(),
+        address.ipv6.map(|ip| ip.to_string()).unwrap_or_default().into(),
+        address.ipv4.map(|ip| ip.to_string()).unwrap_or_default().into(),
+        status.state.clone().into(),
     ]
 }

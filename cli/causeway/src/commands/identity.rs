@@ -4,6 +4,7 @@ use std::process::ExitCode;
 
 use anyhow::{Result, ensure};
 use api::{Endpoint, Identity, paths};
+use cli_support::output::Cell;
 use cli_support::view::View;
 
 use crate::labels::has_all;
@@ -44,7 +45,7 @@ pub(crate) async fn run(args: Args) -> Result<ExitCode> {
 }
 
 async fn list(view: &View, command: &Command) -> Result<ExitCode> {
-    let row = |identity: &Identity| vec![identity.id.to_string(), identity.labels.join("\n")];
+    let row = |identity: &Identity| vec![identity.id.to_string().into(), Cell::lines(&identity.labels)];
     match command {
         Command::List { labels, endpoints } => {
             let mut identities = with_labels(view, labels).await?;

@@ -10,6 +10,7 @@ use std::process::ExitCode;
 pub(super) use self::check::object_lines;
 use anyhow::Result;
 use api::{Selector, paths};
+use cli_support::output::Cell;
 use cli_support::view::View;
 
 #[derive(clap::Args)]
@@ -59,8 +60,8 @@ async fn list(view: &View, command: &Command) -> Result<ExitCode> {
         Command::Selectors => {
             let selectors: Vec<Selector> = view.socket.get(paths::SELECTORS).await?;
             view.output.list(&["SELECTOR", "USERS", "IDENTITIES"], &selectors, |selector| {
-                let identities = selector.identities.iter().map(ToString::to_string).collect::<Vec<_>>();
-                vec![selector.selector.replace(',', "\n"), selector.users.to_string(), identities.join("\n")]
+                let users = selector.users.to_string().into();
+                vec![Cell::lines(selector.selector.split(',')), users, Cell::lines(&selector.identities)]
             })?;
         }
     }

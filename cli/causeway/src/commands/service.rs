@@ -4,6 +4,7 @@ use std::process::ExitCode;
 
 use anyhow::{Result, ensure};
 use api::{Service, paths};
+use cli_support::output::Cell;
 use cli_support::view::View;
 
 #[derive(clap::Args)]
@@ -52,11 +53,11 @@ async fn list(view: &View, command: &Command) -> Result<ExitCode> {
         };
         let backends: Vec<String> = service.backend_addresses.iter().enumerate().map(backend).collect();
         vec![
-            service.id.map(|id| id.to_string()).unwrap_or_default(),
-            address(&frontend.ip, frontend.port, &frontend.protocol),
-            service.service_type.clone(),
-            format!("{}/{}", service.namespace, service.name),
-            backends.join("\n"),
+            service.id.map(|id| id.to_string()).unwrap_or_default().into(),
+            address(&frontend.ip, frontend.port, &frontend.protocol).into(),
+            service.service_type.clone().into(),
+            format!("{}/{}", service.namespace, service.name).into(),
+            Cell::lines(backends),
         ]
     })?;
     Ok(ExitCode::SUCCESS)

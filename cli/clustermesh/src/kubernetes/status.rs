@@ -39,7 +39,7 @@ pub(in super::super) async fn run(view: &View, place: &Options, args: &Args) -> 
     let show = async || {
         let status = Status::read(&installation).await?;
         match view.output.output {
-            Form::Table => print(&visible(&status.text(&installation)))?,
+            Form::Table => print(&status.text(&installation))?,
             _ => view.output.value(&status.json(&installation).await)?,
         }
         Ok(if status.missing().is_none() { ExitCode::SUCCESS } else { ExitCode::FAILURE })
@@ -132,6 +132,7 @@ impl Status {
             Err(error) => format!("❌ {error:#}"),
         });
         lines.push(format!("ℹ️  KVStoreMesh is {}", if self.mirrors.is_some() { "enabled" } else { "disabled" }));
+        let lines: Vec<String> = lines.iter().map(|line| visible(line)).collect();
         format!("{}\n\n{}", lines.join("\n"), self.agents.text(self.mirrors.as_ref(), &installation.cluster.context))
     }
 

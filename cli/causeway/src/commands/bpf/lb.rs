@@ -1,7 +1,7 @@
 //! The load-balancing maps: frontends, backends and reverse NAT.
 
 use anyhow::Result;
-use cli_support::output::Output;
+use cli_support::output::{Cell, Output};
 use datapath::dump;
 use datapath::kernel::Pinned;
 use serde::Serialize;
@@ -67,7 +67,7 @@ fn show_services(output: Output, rows: Vec<dump::ServiceDump>) -> Result<()> {
     };
     let rows: Vec<_> = rows.into_iter().map(row).collect();
     output.list(&["ID", "SERVICE ADDRESS", "BACKEND ADDRESS"], &rows, |row| {
-        vec![row.id.to_string(), row.frontend.clone(), row.backends.join("\n")]
+        vec![row.id.to_string().into(), row.frontend.clone().into(), Cell::lines(&row.backends)]
     })
 }
 

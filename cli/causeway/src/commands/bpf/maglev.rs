@@ -3,7 +3,7 @@
 use std::collections::BTreeMap;
 
 use anyhow::{Result, ensure};
-use cli_support::output::Output;
+use cli_support::output::{Cell, Output};
 use datapath::dump;
 use datapath::kernel::Pinned;
 use serde::Serialize;
@@ -35,6 +35,6 @@ pub(super) fn run(output: Output, kernel: &mut Pinned, command: &Maglev) -> Resu
         let mut shares: BTreeMap<u32, usize> = BTreeMap::new();
         table.backends.iter().for_each(|id| *shares.entry(*id).or_default() += 1);
         let shares: Vec<_> = shares.iter().map(|(id, entries)| format!("{id}: {entries}")).collect();
-        vec![table.id.to_string(), shares.join("\n")]
+        vec![table.id.to_string().into(), Cell::lines(shares)]
     })
 }

@@ -2,7 +2,7 @@
 
 use anyhow::Result;
 use api::{PolicyEntry, RefusedPolicy, paths};
-use cli_support::output::{Form, print};
+use cli_support::output::{Cell, Form, print};
 use cli_support::view::View;
 
 /// Prints the rules in force, and for people the refused policies below them. Programs take each entry of the list for
@@ -13,18 +13,18 @@ pub(super) async fn rules(view: &View) -> Result<()> {
     let refused: Vec<RefusedPolicy> = view.socket.find(paths::REFUSED_POLICIES).await?.unwrap_or_default();
     view.output.list(&["POLICY", "FROM FILE", "SUBJECT", "INGRESS", "EGRESS"], &rules, |rule| {
         vec![
-            title(rule),
-            rule.place.clone().unwrap_or_default(),
-            rule.subject.replace(',', "\n"),
-            rule.ingress.join("\n"),
-            rule.egress.join("\n"),
+            title(rule).into(),
+            rule.place.clone().unwrap_or_default().into(),
+            Cell::lines(rule.subject.split(',')),
+            Cell::lines(&rule.ingress),
+            Cell::lines(&rule.egress),
         ]
     })?;
     let partial: Vec<&PolicyEntry> = rules.iter().filter(|rule| !rule.missing.is_empty()).collect();
     if !partial.is_empty() && view.output.output == Form::Table {
         print("\n")?;
         view.output.list(&["IN FORCE IN PART", "MISSING", "CONCERNS ON THIS NODE"], &partial, |rule| {
-            vec![title(rule), rule.missing.join("\n"), rule.concerns.join("\n")]
+            vec![title(rule).into(), Cell::lines(&rule.missing), Cell::lines(&rule.concerns)]
         })?;
     }
     match (refused.len(), view.output.output) {

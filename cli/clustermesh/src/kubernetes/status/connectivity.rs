@@ -4,6 +4,7 @@ use std::collections::BTreeMap;
 
 use anyhow::Result;
 use api::RemoteCluster;
+use cli_support::output::visible;
 use serde::Serialize;
 
 /// What one pod says.
@@ -95,7 +96,7 @@ impl Connectivity {
         for name in self.clusters.keys() {
             let mirrored =
                 mirrors.map(|mirrors| format!(" - KVStoreMesh: {}", mirrors.counts(name))).unwrap_or_default();
-            lines.push(format!("  - {name}: {}{mirrored}", self.counts(name)));
+            lines.push(visible(&format!("  - {name}: {}{mirrored}", self.counts(name))));
         }
         lines.push(format!("\n🔀 Global services: [ {} ]", self.global_services));
         let errors: Vec<_> = mirrors.into_iter().chain([self]).flat_map(|all| &all.errors).collect();
@@ -104,7 +105,7 @@ impl Connectivity {
             for (pod, (name, Errors { errors })) in
                 errors.iter().flat_map(|(pod, all)| all.iter().map(move |one| (pod, one)))
             {
-                lines.push(format!("  ❌ {pod} is not connected to cluster {name}: {}", errors.join("; ")));
+                lines.push(visible(&format!("  ❌ {pod} is not connected to cluster {name}: {}", errors.join("; "))));
             }
             lines.push(format!(
                 "     💡 `causeway clustermesh troubleshoot --context {context}` shows where a connection fails"
