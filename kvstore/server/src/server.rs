@@ -1,5 +1,6 @@
 //! Starts and stops a store: its threads, sockets and scheduled backups.
 
+mod cluster_token;
 mod tls;
 
 use std::{
@@ -103,7 +104,7 @@ impl Server {
         let given = tls::from_files(&config, &metrics)?;
         let fresh = || identity(config.initial_cluster_token.as_deref(), &config.initial_advertise_peer_urls);
         let recovered = recover((Arc::new(RealFiles), &config.data_dir), options, limits, fresh)?;
-        check_cluster(&config, recovered.core.state().cluster)?;
+        cluster_token::check(&config, recovered.core.state().cluster)?;
         let tls = given.or(tls::self_signed(&config, &metrics)?);
         let bind = |urls: &[String]| -> Result<Vec<_>, _> {
             urls.iter().map(|url| Listener::bind(url, tls.as_ref())).collect()
@@ -214,16 +215,6 @@ impl Server {
         self.backups = None;
         ended
     }
-}
-
-/// etcd starts with any data that it finds. We refuse data of another cluster when the operator names a cluster token.
-fn check_cluster(config: &Config, found: u64) -> Result<(), StartError> {
-    let Some(token) = config.initial_cluster_token.clone() else { return Ok(()) };
-    let wanted = identity(Some(&token), &config.initial_advertise_peer_urls).cluster_id;
-    if wanted == found {
-        return Ok(());
-    }
-    Err(StartError::OtherCluster { data_dir: config.data_dir.clone(), token, found, wanted })
 }
 
 impl Drop for Server {

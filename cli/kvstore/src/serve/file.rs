@@ -37,6 +37,9 @@ const GROUPS: [(&str, &str, &str); 24] = [
     ("", "experimental-snapshot-catch-up-entries", "experimental-snapshot-catchup-entries"),
 ];
 
+/// This store's own flags, which the file may have beside etcd's.
+pub(super) const OWN_FLAGS: [&str; 4] = ["backup-dir", "backup-interval", "backup-retention", "log-opt"];
+
 /// # Errors
 /// If the file is invalid, with its path and, if known, the line.
 pub(super) fn read(path: &Path) -> Result<Settings, String> {
@@ -79,7 +82,8 @@ fn add(settings: &mut Settings, path: &str, (group, key): (&str, &str), value: &
     let shown = if group.is_empty() { key.to_owned() } else { format!("{group}.{key}") };
     let grouped = GROUPS.iter().find(|(of, name, _)| (*of, *name) == (group, key)).map(|(.., flag)| *flag);
     let name = grouped.or_else(|| group.is_empty().then_some(key));
-    let Some(flag) = name.and_then(flags::find) else {
+    let own = || OWN_FLAGS.into_iter().find(|own| Some(*own) == name);
+    let Some(flag) = name.and_then(flags::find).map(|flag| flag.name).or_else(own) else {
         return Err(format!("{path}: {shown} is no key of etcd's configuration{}", similar(&shown)));
     };
     let text = match value {
@@ -88,7 +92,7 @@ fn add(settings: &mut Settings, path: &str, (group, key): (&str, &str), value: &
         Value::String(text) => text.clone(),
         Value::Bool(on) => on.to_string(),
         // In a file Go writes durations as numbers of nanoseconds.
-        Value::Number(number) if is_duration(flag.name) => format!("{number}ns"),
+        Value::Number(number) if is_duration(flag) => format!("{number}ns"),
         Value::Number(number) => number.to_string(),
         Value::Array(items) => {
             let items: Option<Vec<&str>> = items.iter().map(Value::as_str).collect();
@@ -96,7 +100,7 @@ fn add(settings: &mut Settings, path: &str, (group, key): (&str, &str), value: &
         }
         Value::Object(_) => return Err(format!("{path}: {shown} is a group, and etcd has none of that name")),
     };
-    settings.insert(flag.name, Setting { value: text, place: format!("{path}: {shown}") });
+    settings.insert(flag, Setting { value: text, place: format!("{path}: {shown}") });
     Ok(())
 }
 
@@ -106,7 +110,8 @@ fn is_duration(flag: &str) -> bool {
 }
 
 fn similar(key: &str) -> String {
-    let near = flags::FLAGS.iter().map(|flag| flag.name).find(|name| strsim::levenshtein(key, name) <= 2);
+    let near =
+        flags::FLAGS.iter().map(|flag| flag.name).chain(OWN_FLAGS).find(|name| strsim::levenshtein(key, name) <= 2);
     near.map(|name| format!(": did you mean {name}?")).unwrap_or_default()
 }
 

@@ -52,6 +52,13 @@ pub fn gather(
     gathered.warnings.extend(checked.warnings);
     gathered.arguments = given[..3].to_vec();
     gathered.arguments.extend(checked.honoured.iter().map(|(name, value)| format!("--{name}={value}").into()));
+    // This store's own flags count beside a file, and win over it.
+    let is_given = |flag: &str| rest.iter().any(|word| word.to_string_lossy().split('=').next() == Some(flag));
+    for name in file::OWN_FLAGS {
+        let flag = format!("--{name}");
+        let setting = settings.get(name).filter(|setting| !setting.value.is_empty() && !is_given(&flag));
+        gathered.arguments.extend(setting.map(|setting| format!("{flag}={}", setting.value).into()));
+    }
     gathered.arguments.extend(rest);
     Ok(Some(gathered))
 }

@@ -22,6 +22,11 @@ fn who_names_a_cluster_gets_that_one_or_none() {
     start(Some("east")).unwrap().unwrap();
     let refused = chain(&start(Some("west")).map(drop).unwrap_err());
     assert!(refused.contains("data holds a member of cluster ") && refused.contains("\"west\""), "{refused}");
+    // A host with another address found its own data refused.
+    let moved =
+        |token| Config { initial_advertise_peer_urls: vec!["http://192.0.2.9:2380".to_owned()], ..config(token) };
+    Server::start(moved(Some("east"))).unwrap().stop().unwrap();
+    assert!(Server::start(moved(Some("west"))).is_err());
     // Who names none takes what is there.
     start(None).unwrap().unwrap();
 }

@@ -116,3 +116,17 @@ fn peers_certificates_are_checked_and_then_refused() {
     let half = gathered(&["--peer-cert-file=/x"], &[]).unwrap_err();
     assert_eq!(half, "--peer-cert-file is given without --peer-key-file: give both");
 }
+
+/// `backup-dir` in `store.yaml` kept the store from starting.
+#[test]
+fn a_file_has_the_stores_own_flags_unless_the_command_line_does() {
+    let folder = tempfile::tempdir().unwrap();
+    let path = folder.path().join("store.yaml");
+    let file = format!("--config-file={}", path.display());
+    std::fs::write(&path, "backup-dir: /b\nbackup-interval: 10m\nbackup-retention: 3\n").unwrap();
+    let (arguments, warnings) = gathered(&[&file, "--backup-retention", "5"], &[]).unwrap();
+    let expected = ["--backup-dir=/b", "--backup-interval=10m", "--backup-retention", "5"];
+    assert!(arguments.ends_with(&expected.map(str::to_owned)) && warnings.is_empty(), "{arguments:?} {warnings:?}");
+    std::fs::write(&path, "backups-dir: /b\n").unwrap();
+    assert!(gathered(&[&file], &[]).unwrap_err().ends_with("did you mean backup-dir?"));
+}
