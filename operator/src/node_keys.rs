@@ -6,9 +6,12 @@ use std::time::Duration;
 
 use anyhow::Result;
 use bytes::Bytes;
-use kvstore::{Backend, Cause, LeaseId, Op, Range, Txn, list};
+use kvstore::{Backend, Cause, Compare, KeyValue, LeaseId, Op, Range, Txn, list};
 use model::{ClusterName, NodeName, Prefix};
 use wire::{Source, identity, ip, own};
+
+/// How long a node's key says that it is removed before it is deleted, so that API servers and mirrors pass that on.
+const ANNOUNCED: Duration = Duration::from_secs(1);
 
 /// The keys of a node in the store.
 #[derive(Debug, Default)]
@@ -19,6 +22,8 @@ pub struct NodeKeys {
     addresses: usize,
     /// The node's own keys.
     own: Vec<Bytes>,
+    /// The one of them that other nodes import.
+    published: Option<KeyValue>,
     ranges: Vec<Prefix>,
     /// The key that must be updated when a pod CIDR is released.
     turn: Bytes,
@@ -48,6 +53,7 @@ impl NodeKeys {
             if key == node_key {
                 let node = wire::node::decode(&key, name.as_str(), &kv.value);
                 hosts.extend(node.iter().flat_map(|node| node.addresses.iter().map(|address| address.ip)));
+                left.published = Some(kv.clone());
             } else if key == range_key {
                 let ranges = own::decode_ranges(&kv.value).unwrap_or_default();
                 left.ranges = ranges.into_iter().map(|range| range.cidr).collect();
@@ -91,6 +97,11 @@ impl NodeKeys {
         self.own.is_empty() && self.users.is_empty()
     }
 
+    /// Whether the node's agent still writes to the store. It takes some seconds to find out that it does not.
+    pub async fn is_agent_running(store: &dyn Backend, cluster: &ClusterName, name: &NodeName) -> Result<bool> {
+        Ok(reflector::is_agent_running(store, cluster, name, reflector::AGENT_ANSWERS_WITHIN).await?)
+    }
+
     /// The longest remaining time of its leases; `None` if it has no lease.
     pub async fn lease_time_left(&self, store: &dyn Backend) -> Result<Option<Duration>> {
         let mut longest = None;
@@ -109,6 +120,14 @@ impl NodeKeys {
     pub async fn remove(self, store: &dyn Backend) -> Result<String> {
         for key in &self.users {
             store.delete(key.clone()).await?;
+        }
+        // Without the mark, readers take the delete of a node for the end of its lease.
+        if let Some(kv) = &self.published
+            && let Some(marked) = wire::node::mark_removed(&kv.value)
+        {
+            let on_its_lease = Compare::CreateRevision(kv.key.clone(), kv.create_revision);
+            store.txn(Txn::when([on_its_lease]).then([Op::put(kv.key.clone(), marked, kv.lease)])).await?;
+            runtime::sleep(ANNOUNCED).await;
         }
         for key in &self.own {
             // Makes a concurrent allocation of pod CIDRs fail and start again.
@@ -139,7 +158,7 @@ mod tests {
 
     use super::*;
 
-    #[tokio::test]
+    #[tokio::test(start_paused = true)]
     async fn everything_of_the_node_goes_and_nothing_of_others() {
         let fake = Fake::new();
         let (cluster, name): (ClusterName, NodeName) = ("east".parse().unwrap(), "n2".parse().unwrap());

@@ -56,6 +56,10 @@ impl<S: Shape> Decode for Copied<S> {
         })
     }
 
+    fn announces_delete(value: &[u8]) -> bool {
+        S::announces_delete(value)
+    }
+
     /// Accepts every row: no other source writes these keys.
     fn admit(&self, row: Export) -> Admitted<Export> {
         Ok((row, None))

@@ -14,6 +14,11 @@ pub(super) trait Shape: Send + Sync + 'static {
 
     fn prefix(own: &Own) -> String;
 
+    /// The same as `reflector::Decode::announces_delete`. The value is copied, so that other clusters see it, too.
+    fn announces_delete(_value: &[u8]) -> bool {
+        false
+    }
+
     /// Whether this key belongs to the cluster.
     ///
     /// # Errors
@@ -37,6 +42,10 @@ impl Shape for Nodes {
 
     fn prefix(own: &Own) -> String {
         wire::node::prefix(Source::State, &own.name)
+    }
+
+    fn announces_delete(value: &[u8]) -> bool {
+        wire::node::is_removed(value)
     }
 }
 

@@ -10,16 +10,15 @@ use std::time::Duration;
 use anyhow::Result;
 use futures_util::future::join_all;
 use k8s::{Connection, WatchedKind};
-use kvstore::{Backend, Compare, Op, Range, Txn, list};
+use kvstore::{Backend, Op, Txn, list};
 use model::{ClusterName, NodeName};
+use reflector::{AGENT_ANSWERS_WITHIN, is_agent_running};
 use serde_json::Value;
 use statedb::Snapshot;
 use wire::own;
 
 use crate::NodeKeys;
 
-/// How long an agent has to show that it runs. It repairs its key within a second.
-const ANSWER: Duration = Duration::from_secs(8);
 /// Interval between two looks at nodes that still run, and at a store that may have lost the marks.
 const RETRY: Duration = Duration::from_secs(30);
 /// Marks in one transaction; etcd takes 128 operations.
@@ -60,7 +59,8 @@ async fn round(store: &dyn Backend, cluster: &ClusterName, nodes: impl Fn() -> B
         store.txn(Txn::when([]).then(marks)).await?;
     }
     let deleted: Vec<&NodeName> = marked.difference(&existing).collect();
-    let running = join_all(deleted.iter().map(|node| is_running(store, cluster, node))).await;
+    let running =
+        join_all(deleted.iter().map(|node| is_agent_running(store, cluster, node, AGENT_ANSWERS_WITHIN))).await;
     for (node, is_running) in deleted.into_iter().zip(running) {
         if !is_running? && !nodes().contains(node) {
             let removed = NodeKeys::find(store, cluster, node).await?.remove(store).await?;
@@ -69,17 +69,6 @@ async fn round(store: &dyn Backend, cluster: &ClusterName, nodes: impl Fn() -> B
         }
     }
     Ok(())
-}
-
-/// Appends a space to the node's JSON. That means nothing to readers, but a running agent writes its own value again.
-async fn is_running(store: &dyn Backend, cluster: &ClusterName, node: &NodeName) -> Result<bool> {
-    let key = wire::node::key(cluster, node);
-    let Some(kv) = store.range(Range::key(key.clone())).await?.kvs.pop() else { return Ok(false) };
-    let changed = [kv.value.trim_ascii_end(), b" "].concat();
-    let put = Op::put(key.clone(), changed.clone(), kv.lease);
-    store.txn(Txn::when([Compare::ModRevision(kv.key, kv.mod_revision)]).then([put])).await?;
-    runtime::sleep(ANSWER).await;
-    Ok(store.range(Range::key(key)).await?.kvs.pop().is_some_and(|kv| kv.value != changed))
 }
 
 #[cfg(test)]

@@ -47,6 +47,8 @@ pub struct Core<D: Decode> {
     /// Claims were refused since the alarm about them was raised. It is raised once for a whole batch.
     has_new_claims: bool,
     hold: Hold<D::Row>,
+    /// Keys whose last value announced their delete. At most as many as the store has.
+    announced: BTreeSet<String>,
     absence: AbsenceProof,
     effects: VecDeque<Effect<D::Row>>,
 }
@@ -94,6 +96,7 @@ impl<D: Decode> Core<D> {
             listed: false,
             has_new_claims: false,
             hold: Hold::new(),
+            announced: BTreeSet::new(),
             absence: AbsenceProof::default(),
             effects: VecDeque::new(),
         }
@@ -235,8 +238,9 @@ impl<D: Decode> Core<D> {
                 self.absence.handle_change();
                 let Some(name) = wire::key::name_after(&self.prefix, &key) else { return };
                 self.unquarantine(name);
+                let was_announced = self.announced.remove(name);
                 if let Some(key) = self.decode.row_key(name) {
-                    if self.is_deliberate(revision, gone.by_revision.as_ref()) {
+                    if was_announced || self.is_deliberate(revision, gone.by_revision.as_ref()) {
                         self.effects.push_back(Effect::Delete(key));
                         return;
                     }
@@ -328,6 +332,10 @@ impl<D: Decode> Core<D> {
             let key = String::from_utf8_lossy(&kv.key).into_owned();
             let error = BrokenRule::NotUtf8.of(&key);
             return self.reject_invalid(&key, &key, error);
+        };
+        match D::announces_delete(&kv.value) {
+            true => self.announced.insert(name.to_owned()),
+            false => self.announced.remove(name),
         };
         // Usually nothing was deleted recently, and the lookup can be skipped.
         if !(gone.is_empty() && self.hold.is_idle())

@@ -32,6 +32,11 @@ pub trait Decode: Send + Sync + 'static {
     /// Which rule the key breaks; it is then quarantined.
     fn decode(&self, key: &str, name: &str, kv: &KeyValue) -> Result<Decoded<Self::Row>, KeyError>;
 
+    /// Whether this value says that its key is about to be deleted on purpose. That delete is never held.
+    fn announces_delete(_value: &[u8]) -> bool {
+        false
+    }
+
     /// Checks a well-formed row against the claims of all other clusters, and removes what is not its cluster's.
     ///
     /// # Errors
@@ -69,8 +74,8 @@ pub enum DeleteHold {
     /// Also deletes of several keys at one revision: etcd deletes the keys of an ended lease in one revision, while writers
     /// delete their keys one by one.
     SameRevision,
-    /// Every delete: a node that leaves ends its lease, and one that only lost its lease comes back (Cilium delays deletes of
-    /// nodes, too).
+    /// Every delete that was not announced: a node that leaves ends its lease, and one that only lost its lease comes back
+    /// (Cilium delays deletes of nodes, too).
     Every,
 }
 

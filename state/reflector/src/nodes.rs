@@ -63,13 +63,17 @@ impl Decode for NodeDecode {
             let (found, cluster, expected) = (node.cluster_id, self.cluster.clone(), self.cluster_id);
             return Err(BrokenRule::ClusterId { field: "ClusterID", found, cluster, expected }.of(key));
         }
-        if self.own.as_ref() == Some(&node.name) {
+        if self.own.as_ref() == Some(&node.name) || Self::announces_delete(&kv.value) {
             return Ok(Decoded::Absent);
         }
         node.source = self.source;
         // All rows share one allocation of the name.
         node.cluster = self.cluster.clone();
         Ok(Decoded::Row(NodeRow { node: Arc::new(node) }))
+    }
+
+    fn announces_delete(value: &[u8]) -> bool {
+        wire::node::is_removed(value)
     }
 
     fn admit(&self, row: NodeRow) -> Admitted<NodeRow> {

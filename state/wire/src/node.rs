@@ -84,6 +84,20 @@ pub fn encode(node: &Node) -> Vec<u8> {
     })
 }
 
+/// Begins the value of a node that is being removed on purpose. Cilium and earlier releases ignore the field.
+const REMOVED: &[u8] = br#"{"CausewayRemoved":true,"#;
+
+/// Marks a node's value as its last one before the key is deleted. Returns `None` if it is no object with fields.
+pub fn mark_removed(value: &[u8]) -> Option<Vec<u8>> {
+    let fields = value.strip_prefix(REMOVED).or_else(|| value.strip_prefix(b"{"))?;
+    fields.starts_with(b"\"").then(|| [REMOVED, fields].concat())
+}
+
+/// Whether [`mark_removed`] made this value.
+pub fn is_removed(value: &[u8]) -> bool {
+    value.starts_with(REMOVED)
+}
+
 fn list<'a, T>(w: &mut Writer, items: Option<&'a Vec<T>>, write: impl FnMut(&mut Writer, &'a T)) {
     match items {
         Some(items) => w.array(items, write),
@@ -242,6 +256,16 @@ mod tests {
         let node = Node::new("n".parse().unwrap(), "east".parse().unwrap(), ClusterId::NONE);
         let expect = r#"{"Name":"n","Cluster":"east","IPAddresses":null,"IPv4AllocCIDR":null,"IPv4SecondaryAllocCIDRs":null,"IPv6AllocCIDR":null,"IPv6SecondaryAllocCIDRs":null,"IPv4HealthIP":"","IPv6HealthIP":"","IPv4IngressIP":"","IPv6IngressIP":"","ClusterID":0,"Source":"","EncryptionKey":0,"Labels":null,"Annotations":null,"WireguardPubKey":"","BootID":""}"#;
         assert_eq!(String::from_utf8(encode(&node)).unwrap(), expect);
+    }
+
+    #[test]
+    fn a_removed_node_is_the_same_node_to_readers_that_do_not_know_the_mark() {
+        let value = br#"{"Name":"a","Cluster":"east"}"#;
+        let marked = mark_removed(value).unwrap();
+        assert!(is_removed(&marked) && !is_removed(value));
+        assert_eq!(decode("k", "a", &marked).unwrap(), decode("k", "a", value).unwrap());
+        assert_eq!(mark_removed(&marked), Some(marked));
+        assert_eq!(mark_removed(b"{}"), None);
     }
 
     #[test]

@@ -202,6 +202,29 @@ fn a_node_is_held_for_its_owner_to_come_back() {
     assert!(matches!(core.poll_effect(), Some(Effect::Delete(_))));
 }
 
+/// After `causeway node remove` the node stayed for 30 s, and every agent was degraded.
+#[test]
+fn a_node_that_is_removed_on_purpose_goes_at_once_unless_its_agent_answers() {
+    let check = |values: &[&[u8]], expected: &str| {
+        let (cluster, cluster_id) = ("east".parse().unwrap(), ClusterId::try_new(1).unwrap());
+        let decode = NodeDecode { cluster, cluster_id, source: Source::Kvstore, own: None, validator: None };
+        let mut core = Core::new(decode, "n/".to_owned()).leased();
+        let puts = values.iter().map(|value| Event::Modified(kv("n/a", str::from_utf8(value).unwrap(), 1)));
+        let events = puts.chain([Event::Deleted { key: "n/a".into(), revision: 9 }]).collect();
+        core.handle_events(Instant::now(), events, &statedb::table().1.snapshot());
+        let word = |effect| match effect {
+            Effect::Upsert(_) => "upsert",
+            Effect::Delete(_) => "delete",
+            _ => "alarm",
+        };
+        assert_eq!(std::iter::from_fn(|| core.poll_effect()).map(word).collect::<Vec<_>>().join(" "), expected);
+    };
+    let node = br#"{"Name":"a","Cluster":"east","ClusterID":1}"#;
+    let removed = wire::node::mark_removed(node).unwrap();
+    check(&[node, &removed], "upsert delete delete");
+    check(&[&removed, node], "delete upsert alarm");
+}
+
 #[test]
 fn a_mirrors_deletes_that_trickle_count_together_and_what_left_first_comes_back() {
     let mut bench = Bench::of_mirror();

@@ -1,6 +1,9 @@
 //! `causeway node remove`: deletes the keys of a dead node, which otherwise stay until its lease expires.
 
+use std::collections::BTreeMap;
+use std::net::IpAddr;
 use std::process::ExitCode;
+use std::time::Duration;
 
 use anyhow::{Context, Result, bail, ensure};
 use api::{ClusterHealth, paths};
@@ -11,6 +14,9 @@ use kvstore_commands::default_store;
 use model::{ClusterName, NodeName};
 use operator::NodeKeys;
 use wire::own;
+
+/// How long a connection to the other agent's health port may take.
+const CONNECT: Duration = Duration::from_secs(2);
 
 #[derive(clap::Args)]
 pub(super) struct Args {
@@ -25,6 +31,16 @@ pub(super) struct Args {
     /// Cluster of the node [default: that of the agent on this host]
     #[arg(long)]
     cluster_name: Option<ClusterName>,
+}
+
+/// What answers this host at a node's address.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+enum Answers {
+    Agent,
+    /// The machine answered the last probe. It may have left the cluster, or its address may be another one's now.
+    Machine,
+    /// Nothing, or there are no probes yet.
+    Nothing,
 }
 
 pub(super) async fn run(args: &Args, socket: &Socket) -> Result<ExitCode> {
@@ -47,9 +63,14 @@ pub(super) async fn run(args: &Args, socket: &Socket) -> Result<ExitCode> {
     let left = NodeKeys::find(&*store, &cluster, &name).await.with_context(at)?;
     ensure!(!left.is_empty(), "the store has no keys of a node {cluster}/{name}: `causeway node list` shows all nodes");
     if !args.force {
-        let answers = health.as_ref().and_then(|health| answers(health, &format!("{cluster}/{name}")));
+        let answers = match &health {
+            Some(health) => answers(socket, health, &format!("{cluster}/{name}")).await?,
+            None => Answers::Nothing,
+        };
         if let Some(alive) = sign_of_life(&*store, &cluster, &name, answers, &left).await.with_context(at)? {
-            bail!("node {cluster}/{name} is not removed: {alive}. Stop its agent first, or use --force");
+            bail!(
+                "node {cluster}/{name} is not removed: {alive}. Run `causeway leave` there, stop its agent, or use --force"
+            );
         }
     }
     let removed = left.remove(&*store).await.with_context(at)?;
@@ -57,17 +78,17 @@ pub(super) async fn run(args: &Args, socket: &Socket) -> Result<ExitCode> {
     Ok(ExitCode::SUCCESS)
 }
 
-/// Whether this host's agent can reach the node; `None`: there are not enough probes yet.
-fn answers(health: &ClusterHealth, name: &str) -> Option<bool> {
-    let node = health.nodes.iter().find(|node| node.name == name)?;
+/// Looks at the probes of this host's agent. They may be older than the other agent's end, so its port is tried again.
+async fn answers(socket: &Socket, health: &ClusterHealth, name: &str) -> Result<Answers> {
+    let Some(node) = health.nodes.iter().find(|node| node.name == name) else { return Ok(Answers::Nothing) };
     let endpoint = node.health_endpoint.as_ref().map(|endpoint| &endpoint.primary_address);
-    let reach: Vec<&str> =
-        [Some(&node.host.primary_address), endpoint].into_iter().flatten().map(|path| &*path.reach).collect();
-    match (reach.contains(&"reachable"), reach.contains(&"unreachable")) {
-        (true, _) => Some(true),
-        (false, true) => Some(false),
-        (false, false) => None,
-    }
+    let mut paths = [Some(&node.host.primary_address), endpoint].into_iter().flatten();
+    let Some(path) = paths.find(|path| path.reach == "reachable") else { return Ok(Answers::Nothing) };
+    let options: BTreeMap<String, String> = socket.get(paths::OPTIONS).await?;
+    let port = options.get("cluster-health-port").and_then(|port| port.parse::<u16>().ok());
+    let Some(address) = path.ip.parse::<IpAddr>().ok().zip(port) else { return Ok(Answers::Machine) };
+    let connected = tokio::time::timeout(CONNECT, tokio::net::TcpStream::connect(address)).await;
+    Ok(if matches!(connected, Ok(Ok(_))) { Answers::Agent } else { Answers::Machine })
 }
 
 /// Why a node does not count as dead; `None` if it does.
@@ -75,11 +96,13 @@ async fn sign_of_life(
     store: &dyn Backend,
     cluster: &ClusterName,
     name: &NodeName,
-    answers: Option<bool>,
+    answers: Answers,
     left: &NodeKeys,
 ) -> Result<Option<String>> {
-    if answers == Some(true) {
-        return Ok(Some("this host can reach it".to_owned()));
+    if answers != Answers::Nothing {
+        // A firewall may close the health port of an agent that runs.
+        let is_running = answers == Answers::Agent || NodeKeys::is_agent_running(store, cluster, name).await?;
+        return Ok(is_running.then(|| "this host can reach it, and its agent runs".to_owned()));
     }
     let lost = store.range(Range::key(own::lost_key(cluster))).await?.kvs.pop();
     if lost.is_some_and(|kv| own::decode_nodes(&kv.value).contains(name)) {
@@ -105,7 +128,7 @@ mod tests {
     use super::*;
 
     /// Whether a node counts as dead if its lease was renewed this many seconds ago.
-    async fn check(answers: Option<bool>, lost: &'static str, seconds: u64, expected: Option<&str>) {
+    async fn check(answers: Answers, lost: &'static str, seconds: u64, expected: Option<&str>) {
         let fake = Fake::new();
         let (cluster, name): (ClusterName, NodeName) = ("east".parse().unwrap(), "n2".parse().unwrap());
         let lease = fake.lease_grant(KEY_LEASE_TTL).await.unwrap().id;
@@ -122,12 +145,12 @@ mod tests {
 
     #[tokio::test]
     async fn a_node_that_answers_or_renews_is_alive_unless_most_others_miss_it() {
-        check(Some(true), "n2", 800, Some("can reach it")).await;
-        check(Some(false), "", 60, Some("renewed its lease 60 s ago")).await;
-        check(None, "n1", 300, Some("renewed its lease 300 s ago")).await;
-        check(Some(false), "n1,n2", 60, None).await;
-        check(None, "n2", 10, None).await;
-        check(Some(false), "", 400, None).await;
-        check(None, "", 1000, None).await;
+        check(Answers::Agent, "n2", 800, Some("can reach it")).await;
+        check(Answers::Machine, "", 10, None).await;
+        check(Answers::Nothing, "", 60, Some("renewed its lease 60 s ago")).await;
+        check(Answers::Nothing, "n1", 300, Some("renewed its lease 300 s ago")).await;
+        check(Answers::Nothing, "n1,n2", 60, None).await;
+        check(Answers::Nothing, "", 400, None).await;
+        check(Answers::Nothing, "", 1000, None).await;
     }
 }
