@@ -158,6 +158,13 @@ impl Args {
         );
         Ok(pools)
     }
+
+    /// The default pool if only `--cluster-pool-ipv6-cidr` has put it out of force. It goes on where nodes have ranges of it.
+    pub(crate) fn displaced_pool(&self) -> Option<ClusterPool> {
+        let only_ipv6 = self.cluster_pool_ipv4_cidr.is_empty() && !self.cluster_pool_ipv6_cidr.is_empty();
+        let range = default_pool(self.own.id).filter(|_| self.ipam.is_none() && only_ipv6)?;
+        ClusterPool::try_new(vec![range], self.cluster_pool_ipv4_mask_size, IpFamily::Ipv4).ok()
+    }
 }
 
 /// The range of a cluster's pods when nobody chose one: different for each cluster of a mesh. Numbers above 255 have none.

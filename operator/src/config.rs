@@ -23,6 +23,8 @@ pub struct Config {
     pub nodes_gc_interval: Duration,
     /// The pools from which nodes get ranges of pod addresses. Empty: nodes have ranges of their own.
     pub pools: Vec<ClusterPool>,
+    /// An IPv4 pool that counts only if a node has a range of it: the cluster had it before IPv6 was added.
+    pub displaced_pool: Option<ClusterPool>,
     /// Whether nodes also get ranges of CiliumPodIPPool objects.
     pub multi_pool: bool,
     /// The ranges from which Services without an address get one.
@@ -92,6 +94,7 @@ impl Config {
             identity_gc: args.identity_gc(),
             nodes_gc_interval: args.nodes_gc_interval,
             pools: args.pools()?,
+            displaced_pool: args.displaced_pool(),
             multi_pool: args.ipam == Some(ipam::Mode::MultiPool),
             service_ranges: ServiceRanges::parse(&args.ipv4_service_range, &args.ipv6_service_range)?,
             service_exports: args.clustermesh_enable_mcs_api,

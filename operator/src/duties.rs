@@ -49,6 +49,7 @@ impl Duties {
                 store: Arc::clone(&cluster.backend),
                 cluster: name.clone(),
                 pools: config.pools.clone(),
+                displaced_pool: config.displaced_pool.clone(),
                 ip_pools: config.multi_pool.then(|| tables.ip_pools.read.clone()),
                 lease_ttl: config.lease_ttl,
                 nodes: tables.nodes.read.clone(),

@@ -32,6 +32,8 @@ pub(crate) struct Inputs {
     pub(crate) cluster: ClusterName,
     /// The default pool, from the options.
     pub(crate) pools: Vec<ClusterPool>,
+    /// It is part of the default pool while a node has a range of it.
+    pub(crate) displaced_pool: Option<ClusterPool>,
     /// The pools of CiliumPodIPPool objects; `None` if they are not used.
     pub(crate) ip_pools: Option<Reader<IpPool>>,
     /// How long keys outlive their writer.
@@ -61,10 +63,10 @@ pub(crate) async fn run(inputs: Inputs) {
         if let Some(services) = &inputs.services {
             services.wait_for(|rows| rows.is_initialised()).await;
         }
-        handout.set_pools(inputs.pools());
+        let pools = inputs.pools();
         inputs.nodes.wait_for(|rows| rows.is_initialised()).await;
         inputs.ips.wait_for(|rows| rows.is_initialised()).await;
-        if let Err(error) = inputs.turn(&mut handout).await {
+        if let Err(error) = inputs.turn(&mut handout, pools).await {
             tracing::warn!(error = error.full(), "cannot hand out pod address ranges");
         }
         runtime::sleep(EVERY).await;
@@ -74,8 +76,16 @@ pub(crate) async fn run(inputs: Inputs) {
 // === impl Inputs ===
 
 impl Inputs {
-    async fn turn(&self, handout: &mut RangeAllocator) -> Result<(), Error> {
+    async fn turn(
+        &self,
+        handout: &mut RangeAllocator,
+        mut pools: BTreeMap<Arc<str>, Vec<ClusterPool>>,
+    ) -> Result<(), Error> {
         let (seen, turn) = self.look().await?;
+        if let Some(pool) = self.displaced_pool.as_ref().filter(|pool| seen.has_range_of(pool)) {
+            pools.entry(DEFAULT_POOL.into()).or_default().push(pool.clone());
+        }
+        handout.set_pools(pools);
         let decisions = handout.plan(runtime::now(), &seen);
         let full = |decision: &RangeDecision| match decision {
             RangeDecision::Full(node, pool) => Some(format!("{node} (pool {pool})")),

@@ -33,6 +33,14 @@ pub struct RangeState {
     pub reserved: Vec<Prefix>,
 }
 
+impl RangeState {
+    /// Whether a node has a range of this pool.
+    pub fn has_range_of(&self, pool: &ClusterPool) -> bool {
+        let assigned = self.assigned.values().flatten().map(|range| range.cidr);
+        assigned.chain(self.published.values().flatten().copied()).any(|cidr| pool.covers(cidr))
+    }
+}
+
 /// What the caller must write, or report.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub enum RangeDecision {

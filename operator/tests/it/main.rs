@@ -82,6 +82,7 @@ impl Bench {
             },
             lease_ttl: Duration::from_secs(900),
             pools: self.pools.clone(),
+            displaced_pool: None,
             multi_pool: true,
             service_ranges: operator::ServiceRanges::default(),
             identity_gc: operator::Pace { interval: ROUND, ..operator::Pace::default() },
