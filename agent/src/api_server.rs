@@ -46,6 +46,8 @@ pub(crate) struct Shared {
     pub(crate) delete_queue: PathBuf,
     pub(crate) database: Database,
     pub(crate) ipam: Arc<Mutex<::ipam::Ipam>>,
+    /// Says whether pods may get addresses, if the operator hands out the ranges.
+    pub(crate) permit: Option<crate::pod_ranges::Permit>,
     /// Whether pods may name address pools, and the operator adds ranges when pods need them.
     pub(crate) of_pools: bool,
     pub(crate) endpoints: ::endpoint::Manager,

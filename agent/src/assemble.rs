@@ -14,7 +14,7 @@ use model::Node;
 use netlink::Netlink;
 use runtime::{AdminPages, Process};
 use statedb::Database;
-use tokio::sync::watch;
+use tokio::sync::{Notify, watch};
 
 use self::kernel::Kernel;
 use self::pods::Pods;
@@ -42,6 +42,8 @@ pub(crate) struct Agent {
     saved: PathBuf,
     names: dns::Names,
     pub(crate) underlay: Underlay,
+    /// Notified when the agent must start over to use the pod ranges that it has saved.
+    pub(crate) other_ranges: Arc<Notify>,
     _held: preflight::Held,
 }
 
@@ -59,7 +61,7 @@ impl Agent {
 pub(crate) async fn assemble(process: &Process, given: &Args) -> Result<Agent> {
     let Process { tasks, readiness: ready, registry } = process;
     let mut netlink = Netlink::open().context("reach the kernel's routing tables")?;
-    let Startup { args, own, layout, ranges, objects, cni_file, mut held } =
+    let Startup { args, own, layout, ranges, are_ranges_saved, objects, cni_file, mut held } =
         Startup::check(tasks, given, &mut netlink).await?;
     let database = Database::default();
     let tables = Tables::new(&database);
@@ -80,7 +82,7 @@ pub(crate) async fn assemble(process: &Process, given: &Args) -> Result<Agent> {
     tasks.spawn("node-events", node_events::count(tables.nodes.read.clone(), registry.clone()));
     let store = store::start(process, args, layout, own, tables).await?;
     let client = || Arc::clone(&store.client) as Arc<dyn kvstore::Backend>;
-    pods.follow_pools(base, client(), hand_out);
+    let (permit, other_ranges) = pods.follow_ranges(base, &store, hand_out, are_ranges_saved);
     let prober = node_health::start(tasks, args, own, tables, client(), &kernel.config, registry);
     snapshots::save(tasks, &saved, &tables.readers());
     if let Some(connection) = objects.connection() {
@@ -98,11 +100,18 @@ pub(crate) async fn assemble(process: &Process, given: &Args) -> Result<Agent> {
     let queries = dns_proxy::start(process, args, tables, dns_listeners, names.clone(), status.clone());
     hubble::start(base, &events, &queries, &names, &store);
     tasks.spawn("arrivals", propagation::identities(tables.readers(), status.clone(), store.propagation.clone()));
-    readiness::start(tasks, ready, &tables.readers(), Arc::clone(&store.client), status.clone());
+    readiness::start(
+        tasks,
+        ready,
+        &tables.readers(),
+        Arc::clone(&store.client),
+        store.standing.clone(),
+        status.clone(),
+    );
     raise_alarms(base, status.clone());
 
     // What others can ask.
-    let parts = local_api::Parts { layout, kernel, status, events, pods, store, names: names.clone(), prober };
+    let parts = local_api::Parts { layout, kernel, status, events, pods, permit, store, names: names.clone(), prober };
     local_api::serve(base, parts, netlink)?;
     if let Some(file) = cni_file {
         tasks.spawn("cni-configuration", file.keep(ready.clone(), tables.alarms.write.clone()));
@@ -112,7 +121,7 @@ pub(crate) async fn assemble(process: &Process, given: &Args) -> Result<Agent> {
         process.serve_admin(address, AdminPages::default()).await?;
     }
     tracing::info!(node = %own.name, cluster = %own.cluster, id = %own.cluster_id, "agent started");
-    Ok(Agent { tables: tables.readers(), saved, names, underlay, _held: held })
+    Ok(Agent { tables: tables.readers(), saved, names, underlay, other_ranges, _held: held })
 }
 
 fn write_to_kubernetes(base: Base<'_>, connection: k8s::Connection, config: &datapath::Config, lacks_host_ports: bool) {

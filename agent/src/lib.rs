@@ -76,8 +76,14 @@ pub async fn run(args: Args) -> anyhow::Result<ExitCode> {
     // The kernel keeps forwarding packets after the agent has ended.
     let mut change = None;
     let changed = async {
-        change = Some(agent.underlay.changed().await);
-        "the node's address or MTU has changed, so the agent starts over"
+        let (found, why) = tokio::select! {
+            found = agent.underlay.changed() => (found, "the node's address or MTU has changed, so the agent starts over"),
+            () = agent.other_ranges.notified() => {
+                (underlay_change::Change::default(), "the node has other pod ranges, so the agent starts over")
+            }
+        };
+        change = Some(found);
+        why
     };
     let code = process.until_end_or(changed).await?;
     agent.end();

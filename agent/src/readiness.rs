@@ -1,4 +1,5 @@
-//! Decides when the agent is ready: it has listed the store and read Kubernetes objects, and the kernel has both.
+//! Decides when the agent is ready: it has listed the store, read Kubernetes objects and tried to register, and the kernel
+//! has what it read.
 
 use std::sync::Arc;
 
@@ -9,6 +10,7 @@ use statedb::Snapshot;
 use tokio::sync::watch;
 
 use crate::database::Readers;
+use crate::registration::Standing;
 
 /// Adds the conditions of readiness, and starts the tasks that fulfil them.
 pub(crate) fn start(
@@ -16,6 +18,7 @@ pub(crate) fn start(
     readiness: &Readiness,
     tables: &Readers,
     store: Arc<Client>,
+    mut standing: watch::Receiver<Standing>,
     datapath: watch::Receiver<Status>,
 ) {
     let ready = readiness.condition("kvstore");
@@ -25,6 +28,8 @@ pub(crate) fn start(
         tables::own_store_listed(&ips).await;
         tables::own_store_listed(&identities).await;
         store.end_bootstrap();
+        // Otherwise the status would be good for a moment before the alarm of a refusal.
+        standing.wait_for(|standing| !matches!(standing, Standing::Unknown | Standing::InDoubt)).await.ok();
         ready.ready();
     });
     let ready = readiness.condition("kubernetes objects");

@@ -7,6 +7,9 @@
 //! ```
 //! If another machine takes over the registration of a running agent, the agent stops: somebody started that machine
 //! with `--take-over`, or the lease had ended.
+//!
+//! A cloned disk has the ID of its original. It differs from a machine that has moved to another address in that the
+//! registered agent still runs.
 
 mod claim;
 
@@ -21,6 +24,7 @@ use model::{Node, Source};
 use runtime::Backoff;
 use statedb::{Reader, Writer};
 use tables::{Alarm, Export, NodeRow};
+use tokio::sync::watch;
 use wire::own::{self, Registration};
 
 use claim::{Holder, judge};
@@ -29,7 +33,24 @@ use claim::{Holder, judge};
 const RETRY: Duration = Duration::from_secs(5);
 const FIRST_RETRY: Duration = Duration::from_secs(1);
 
+/// How long the registered agent has to answer if it has our boot ID. It is then nearly always this one, with a new address.
+const SAME_BOOT_ANSWERS_WITHIN: Duration = Duration::from_secs(2);
+
 const ALARM: &str = "node/registration";
+
+/// How far the registration is.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub(crate) enum Standing {
+    /// The first attempt has not ended.
+    Unknown,
+    /// This machine may be a clone of the registered one.
+    InDoubt,
+    /// The store failed the last attempt.
+    Failed,
+    /// Another machine holds the name or an address; with the reason.
+    Refused(Arc<str>),
+    Registered,
+}
 
 pub(crate) struct Inputs {
     pub(crate) store: Arc<dyn Backend>,
@@ -42,6 +63,7 @@ pub(crate) struct Inputs {
     pub(crate) id: String,
     /// Register even if another machine holds the name or an address (`--take-over`).
     pub(crate) take_over: bool,
+    pub(crate) standing: watch::Sender<Standing>,
 }
 
 /// Returns the installation's ID. The first start creates it.
@@ -59,8 +81,16 @@ pub(crate) fn id(lib_dir: &Path) -> Result<String> {
     }
 }
 
-/// Registers the node, signals `registered`, and watches the registration. Ends if another machine takes the name.
-pub(crate) async fn run(inputs: Inputs, registered: tokio::sync::oneshot::Sender<()>) {
+/// Waits until this machine is registered as the node.
+pub(crate) async fn registered(mut standing: watch::Receiver<Standing>) {
+    // The sender is gone only if the process is stopping.
+    if standing.wait_for(|standing| *standing == Standing::Registered).await.is_err() {
+        std::future::pending::<()>().await;
+    }
+}
+
+/// Registers the node, and watches the registration. Ends if another machine takes the name.
+pub(crate) async fn run(inputs: Inputs) {
     let key = own::node_key(&inputs.own.cluster, &inputs.own.name);
     // Holders of our addresses are known only after the nodes have been listed.
     inputs.nodes.wait_for(|rows| !rows.pending().any(|source| source == tables::KVSTORE)).await;
@@ -69,15 +99,15 @@ pub(crate) async fn run(inputs: Inputs, registered: tokio::sync::oneshot::Sender
     let value = own::encode_registration(&registration);
     // From now on the exporter keeps the key, like the agent's other keys.
     inputs.exports.upsert(Export { key: key.clone().into(), value: value.into(), leased: true });
-    // The receiver is gone only if the process is stopping.
-    let _ = registered.send(());
+    inputs.standing.send_replace(Standing::Registered);
     let (mut follower, driver) = follow(Arc::clone(&inputs.store), key.clone());
     let watch = async {
         while let Some(events) = follower.next().await {
             for event in events {
                 let (Event::Created(kv) | Event::Modified(kv)) = event else { continue };
                 let holder = own::decode_registration(&kv.value);
-                if kv.key == key.as_bytes() && holder.as_ref().is_some_and(|holder| holder.id != registration.id) {
+                let is_other = |it: &Registration| it.id != registration.id || claim::is_elsewhere(it, &registration);
+                if kv.key == key.as_bytes() && holder.as_ref().is_some_and(is_other) {
                     return holder;
                 }
             }
@@ -111,12 +141,17 @@ impl Inputs {
     async fn register(&self, key: &str) {
         let mut said = String::new();
         let mut backoff = Backoff::new(FIRST_RETRY, RETRY);
+        // Once known, it holds while the original restarts its agent.
+        let mut is_clone = false;
         loop {
-            let refused = match self.try_once(key).await {
+            let refused = match self.try_once(key, &mut is_clone).await {
                 Ok(None) => break,
                 Ok(Some(refused)) => refused,
                 Err(error) => {
                     tracing::debug!(error = error.full(), "cannot register the node yet");
+                    if said.is_empty() {
+                        self.standing.send_replace(Standing::Failed);
+                    }
                     runtime::sleep(backoff.next(1.0)).await;
                     continue;
                 }
@@ -125,6 +160,7 @@ impl Inputs {
                 tracing::error!(node = %self.own.name, refused, "the node cannot register");
             }
             self.alarms.upsert(Alarm::new(ALARM, refused.as_str()));
+            self.standing.send_replace(Standing::Refused(refused.as_str().into()));
             said = refused;
             runtime::sleep(RETRY).await;
         }
@@ -132,10 +168,13 @@ impl Inputs {
     }
 
     /// Tries once to register. Returns the reason if another machine holds the name or an address.
-    async fn try_once(&self, key: &str) -> Result<Option<String>, Error> {
+    async fn try_once(&self, key: &str, is_clone: &mut bool) -> Result<Option<String>, Error> {
         let registered = self.store.range(Range::key(key.to_owned())).await?.kvs.pop();
         let mut holders = Vec::new();
         holders.extend(self.holder(&self.own.name, registered.as_ref()).await?);
+        if let Some(holder) = holders.first().filter(|_| !self.take_over && !*is_clone) {
+            *is_clone = self.is_clone_of(holder).await?;
+        }
         let addresses: Vec<IpAddr> = claim::internal(&self.own).collect();
         let twins: Vec<Arc<Node>> = {
             let rows = self.nodes.snapshot();
@@ -152,6 +191,11 @@ impl Inputs {
             let registered = self.store.range(Range::key(twin_key)).await?.kvs.pop();
             holders.extend(self.holder(&twin.name, registered.as_ref()).await?);
         }
+        if let Some(refused) =
+            holders.first().filter(|_| *is_clone).and_then(|it| claim::refuse_clone(it, &self.registration()))
+        {
+            return Ok(Some(refused));
+        }
         if let Some(refused) = judge(&self.own.name, &self.registration(), &holders, self.take_over) {
             return Ok(Some(refused));
         }
@@ -167,6 +211,20 @@ impl Inputs {
             }
         })?;
         Ok((!answer.succeeded).then(|| format!("node name {} is being claimed by another machine", self.own.name)))
+    }
+
+    /// Whether the holder of our name is this installation at another address, and its agent runs.
+    async fn is_clone_of(&self, holder: &Holder) -> Result<bool, Error> {
+        let own = self.registration();
+        if claim::refuse_clone(holder, &own).is_none() {
+            return Ok(false);
+        }
+        self.standing.send_replace(Standing::InDoubt);
+        let within = match holder.registration.boot_id == own.boot_id {
+            true => SAME_BOOT_ANSWERS_WITHIN,
+            false => reflector::AGENT_ANSWERS_WITHIN,
+        };
+        reflector::is_agent_running(&*self.store, &self.own.cluster, &self.own.name, within).await
     }
 
     /// Returns the holder of a name: from its registration, or else from the node's key, because Cilium's own agents
@@ -201,7 +259,6 @@ impl Inputs {
 mod tests {
     use kvstore::{KEY_LEASE_TTL, fake::Fake};
     use model::{AddressKind, ClusterId, NodeAddress};
-    use tokio::sync::oneshot;
 
     use super::*;
 
@@ -219,14 +276,14 @@ mod tests {
         exports: Reader<Export>,
     }
 
-    fn start(fake: &Fake, ip: &str, id: &str) -> (Bench, impl Future<Output = ()>, oneshot::Receiver<()>) {
+    fn start(fake: &Fake, ip: &str, id: &str) -> (Bench, impl Future<Output = ()>, impl Future<Output = ()>) {
         let store: Arc<dyn Backend> = Arc::new(fake.clone());
         let ((_, nodes), (exports, told), (alarms, seen)) = (statedb::table(), statedb::table(), statedb::table());
         let leases = Leases::new(Arc::clone(&store), KEY_LEASE_TTL);
-        let inputs =
-            Inputs { store, leases, nodes, exports, alarms, own: node(ip), id: id.to_owned(), take_over: false };
-        let (sender, registered) = oneshot::channel();
-        (Bench { fake: fake.clone(), alarms: seen, exports: told }, run(inputs, sender), registered)
+        let (standing, seen_standing) = watch::channel(Standing::Unknown);
+        let (own, id) = (node(ip), id.to_owned());
+        let inputs = Inputs { store, leases, nodes, exports, alarms, own, id, take_over: false, standing };
+        (Bench { fake: fake.clone(), alarms: seen, exports: told }, run(inputs), registered(seen_standing))
     }
 
     /// Two machines with one name overwrote each other's node key for ever, and their pods lost their routes in turns.
@@ -241,7 +298,7 @@ mod tests {
             bench.alarms.wait_for(|alarms| alarms.text().contains("held by 192.0.2.9 (boot id unknown)")).await;
             assert!(bench.exports.snapshot().is_empty(), "nothing is published");
             bench.fake.advance(Duration::from_secs(901));
-            registered.await.unwrap();
+            registered.await;
             assert!(bench.alarms.snapshot().is_empty());
             let kv = bench.fake.range(Range::key(KEY)).await.unwrap().kvs.pop().unwrap();
             assert_eq!((&kv.value[..], kv.lease.is_some()), (&b"us - 192.0.2.1"[..], true));
@@ -268,7 +325,7 @@ mod tests {
         let story = async {
             tokio::time::sleep(Duration::from_millis(500)).await;
             fake.set_unavailable(false);
-            tokio::time::timeout(Duration::from_secs(1), registered).await.unwrap().unwrap();
+            tokio::time::timeout(Duration::from_secs(1), registered).await.unwrap();
         };
         tokio::select! {
             () = node => panic!("it ended"),
@@ -284,8 +341,38 @@ mod tests {
         let (_bench, node, registered) = start(&fake, "192.0.2.1", "us");
         tokio::select! {
             () = node => panic!("it ended"),
-            done = tokio::time::timeout(Duration::from_secs(4), registered) => done.unwrap().unwrap(),
+            done = tokio::time::timeout(Duration::from_secs(4), registered) => done.unwrap(),
         }
+    }
+
+    /// A cloned disk passed for its original at a new address, and both published one name and one range.
+    #[tokio::test(start_paused = true)]
+    async fn a_clone_is_refused_if_its_original_runs() {
+        let check = async |original_runs: bool| {
+            let fake = Fake::new();
+            let lease = Some(fake.lease_grant(Duration::from_secs(900)).await.unwrap().id);
+            let publish = async || {
+                let value = wire::node::encode(&node("192.0.2.9"));
+                fake.put("cilium/state/nodes/v1/east/n1".into(), value.into(), lease).await.unwrap();
+            };
+            fake.put(KEY.into(), "us b0 192.0.2.9".into(), lease).await.unwrap();
+            publish().await;
+            let (bench, node, registered) = start(&fake, "192.0.2.1", "us");
+            let original = async {
+                tokio::time::sleep(Duration::from_secs(1)).await;
+                if original_runs {
+                    publish().await;
+                }
+                tokio::time::sleep(Duration::from_secs(60)).await;
+            };
+            tokio::select! {
+                () = node => panic!("it ended"),
+                () = registered => "registered".to_owned(),
+                () = original => bench.alarms.snapshot().text(),
+            }
+        };
+        assert!(check(true).await.contains("a copy of the one at 192.0.2.9"));
+        assert_eq!(check(false).await, "registered");
     }
 
     #[test]

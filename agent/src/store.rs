@@ -13,10 +13,11 @@ use reflector::{Cluster, ClusterStore, Reports};
 use runtime::{Process, Tasks};
 use statedb::reconciler;
 use tables::Export;
-use tokio::sync::oneshot;
+use tokio::sync::watch;
 
 use crate::database::Tables;
-use crate::{Args, exports, mesh_view, own_node, pod_ranges, registration, stale_addresses, store_access};
+use crate::registration::Standing;
+use crate::{Args, exports, mesh_view, own_node, registration, stale_addresses, store_access};
 
 /// The store's connections and counters, as the status shows them.
 pub(crate) struct Store {
@@ -29,6 +30,7 @@ pub(crate) struct Store {
     pub(crate) max_quorum_errors: u32,
     pub(crate) propagation: reflector::Propagation,
     pub(crate) exports: reconciler::Handle<Export>,
+    pub(crate) standing: watch::Receiver<Standing>,
 }
 
 /// Starts every task that uses a store. It does not wait until a store answers.
@@ -67,7 +69,7 @@ pub(crate) async fn start(
     let exports = reconciler::Handle::new(reconciler::Options::default());
     tasks.spawn("foreign-writes", foreign_writes::run(exporter.foreign_writes(), tables.alarms.write.clone()));
     tasks.spawn("export", exporter.clone().run(exports.clone()));
-    publish_own(tasks, args, own, tables, &cluster)?;
+    let standing = publish_own(tasks, args, own, tables, &cluster)?;
 
     // The imports tell the exporter when somebody else changes or deletes this agent's keys.
     cluster.import.exporter = Some(exporter);
@@ -101,21 +103,19 @@ pub(crate) async fn start(
     join_mesh(tasks, args, options, tables, &cluster, &reports);
     let propagation = reports.metrics.propagation;
     let max_quorum_errors = args.kvstore_max_consecutive_quorum_errors;
-    Ok(Store { client, endpoints, cluster, probed, quorum, max_quorum_errors, propagation, exports })
+    Ok(Store { client, endpoints, cluster, probed, quorum, max_quorum_errors, propagation, exports, standing })
 }
 
 /// Registers the node, and then publishes it and its endpoints.
-fn publish_own(tasks: &Tasks, args: &Args, own: &Node, tables: &Tables, cluster: &ClusterStore) -> Result<()> {
+fn publish_own(
+    tasks: &Tasks,
+    args: &Args,
+    own: &Node,
+    tables: &Tables,
+    cluster: &ClusterStore,
+) -> Result<watch::Receiver<Standing>> {
     let exports = tables.exports.write.clone();
-    if pod_ranges::are_of_operator(args) && !pod_ranges::of_pools(args) {
-        let key = wire::own::ipam_request_key(&args.own.name, &own.name);
-        exports.upsert(Export {
-            key: key.into(),
-            value: Arc::from(pod_ranges::mode(args).as_str().as_bytes()),
-            leased: true,
-        });
-    }
-    let (sender, registered) = oneshot::channel();
+    let (sender, standing) = watch::channel(Standing::Unknown);
     let registration = registration::Inputs {
         store: Arc::clone(&cluster.backend),
         leases: Arc::clone(&cluster.leases),
@@ -125,8 +125,9 @@ fn publish_own(tasks: &Tasks, args: &Args, own: &Node, tables: &Tables, cluster:
         own: own.clone(),
         id: registration::id(&args.lib_dir)?,
         take_over: args.take_over,
+        standing: sender,
     };
-    tasks.spawn("registration", registration::run(registration, sender));
+    tasks.spawn("registration", registration::run(registration));
     let endpoints = exports::run(tables.endpoints.read.clone(), exports.clone(), own.name.clone(), args.node_ip()?);
     let node = own_node::publish(own.clone(), tables.node_objects.read.clone(), tables.nodes.read.clone(), exports);
     let leftovers = stale_addresses::run(stale_addresses::Inputs {
@@ -144,14 +145,13 @@ fn publish_own(tasks: &Tasks, args: &Args, own: &Node, tables: &Tables, cluster:
         tables.exports.write.clone(),
         cluster.freshness.clone(),
     );
+    let registered = registration::registered(standing.clone());
     tasks.spawn("export-own", async move {
         // Publish nothing before this machine is registered as the node.
-        if registered.await.is_err() {
-            std::future::pending::<()>().await;
-        }
+        registered.await;
         tokio::join!(node, endpoints, leftovers, view);
     });
-    Ok(())
+    Ok(standing)
 }
 
 /// Starts the tasks that read remote clusters.

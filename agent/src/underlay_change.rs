@@ -26,8 +26,8 @@ pub(crate) struct Underlay {
     present: BTreeSet<IpAddr>,
 }
 
-/// The node's addresses from now on.
-#[derive(PartialEq)]
+/// The node's addresses from now on; none if they stay.
+#[derive(Default, PartialEq)]
 pub(crate) struct Change(Vec<IpAddr>);
 
 impl Underlay {

@@ -44,6 +44,9 @@ pub(super) async fn allocate(
 ) -> Result<(StatusCode, Json<api::IpamResponse>), Failure> {
     let owner = query.get("owner").filter(|owner| !owner.is_empty());
     let owner = owner.ok_or_else(|| Failure::new(StatusCode::BAD_REQUEST, "query parameter owner is required"))?;
+    if let Some(permit) = &shared.permit {
+        permit.wait().await.map_err(|why| Failure::new(StatusCode::SERVICE_UNAVAILABLE, why))?;
+    }
     let pools = pools(&shared, owner).await;
     let _asking = Asking { shared: &shared, owner };
     let deadline = runtime::now() + RANGES;

@@ -26,6 +26,7 @@ pub(super) struct Parts {
     pub(super) status: watch::Receiver<datapath::Status>,
     pub(super) events: Events,
     pub(super) pods: Pods,
+    pub(super) permit: Option<pod_ranges::Permit>,
     pub(super) store: Store,
     pub(super) names: dns::Names,
     pub(super) prober: examination::Prober,
@@ -33,7 +34,7 @@ pub(super) struct Parts {
 
 pub(super) fn serve(base: Base<'_>, parts: Parts, netlink: Netlink) -> Result<()> {
     let Base { process: Process { tasks, readiness, registry }, args, own, database, tables } = base;
-    let Parts { layout, kernel, status, events, pods, store, names, prober } = parts;
+    let Parts { layout, kernel, status, events, pods, permit, store, names, prober } = parts;
     let history = serve_monitor(base, events)?;
     let health = Arc::new(status::Health {
         node: format!("{}/{}", own.cluster, own.name),
@@ -62,6 +63,7 @@ pub(super) fn serve(base: Base<'_>, parts: Parts, netlink: Netlink) -> Result<()
         delete_queue: pods.delete_queue,
         database: database.clone(),
         ipam: pods.ipam,
+        permit,
         of_pools: pod_ranges::of_pools(args),
         endpoints: pods.endpoints,
         names,

@@ -8,9 +8,10 @@ use ipam::Ipam;
 use model::PodRange;
 use netlink::Netlink;
 use parking_lot::Mutex;
-use tokio::sync::watch;
+use tokio::sync::{Notify, watch};
 
 use super::Base;
+use crate::store::Store;
 use crate::{controllers, own_node, pod_mtu, pod_ranges, restore};
 
 pub(super) struct Pods {
@@ -54,21 +55,34 @@ impl Pods {
         Ok((Self { ipam, endpoints, delete_queue }, hand_out))
     }
 
-    /// With pools, asks the operator for further ranges when pods need them.
-    pub(super) fn follow_pools(&self, base: Base<'_>, store: Arc<dyn kvstore::Backend>, ranges: HandOut) {
+    /// Follows what the operator hands out. Returns what pods ask for an address, and the signal to start over.
+    pub(super) fn follow_ranges(
+        &self,
+        base: Base<'_>,
+        store: &Store,
+        ranges: HandOut,
+        are_saved: bool,
+    ) -> (Option<pod_ranges::Permit>, Arc<Notify>) {
         let Base { process, args, own, tables, .. } = base;
-        if pod_ranges::of_pools(args) {
-            let follow = pod_ranges::Inputs {
-                store,
-                cluster: own.cluster.clone(),
-                node: own.name.clone(),
-                file: pod_ranges::path(args),
-                pre_allocation: args.ipam_multi_pool_pre_allocation.clone(),
-                ipam: Arc::clone(&self.ipam),
-                exports: tables.exports.write.clone(),
-                ranges,
-            };
-            process.tasks.spawn("pod-ranges", pod_ranges::run(follow));
+        let start_over = Arc::new(Notify::new());
+        if !pod_ranges::are_of_operator(args) {
+            return (None, start_over);
         }
+        let permit = pod_ranges::Permit::new(store.standing.clone(), are_saved);
+        let follow = pod_ranges::Inputs {
+            store: Arc::clone(&store.client) as _,
+            args: args.clone(),
+            own: own.clone(),
+            permit: permit.clone(),
+            ipam: Arc::clone(&self.ipam),
+            nodes: tables.nodes.read.clone(),
+            endpoints: tables.endpoints.read.clone(),
+            exports: tables.exports.write.clone(),
+            alarms: tables.alarms.write.clone(),
+            ranges,
+            start_over: Arc::clone(&start_over),
+        };
+        process.tasks.spawn("pod-ranges", pod_ranges::run(follow));
+        (Some(permit), start_over)
     }
 }

@@ -21,6 +21,7 @@ pub(super) struct Startup {
     pub(super) layout: ClusterIdLayout,
     /// Those that the operator or Kubernetes has handed out.
     pub(super) ranges: Vec<PodRange>,
+    pub(super) are_ranges_saved: bool,
     pub(super) objects: k8s::Source,
     pub(super) cni_file: Option<cni_configuration::File>,
     pub(super) held: preflight::Held,
@@ -34,14 +35,15 @@ impl Startup {
         // One of these files may have the address of the store.
         args.k8s_files.start(tasks, &args.api_server).await?;
         // After the checks: an agent that cannot start must not get ranges from the operator.
-        let (args, ranges) = pod_ranges::resolve(&args, netlink).await?;
+        let pod_ranges::Resolved { args, ranges, are_saved: are_ranges_saved } =
+            pod_ranges::resolve(&args, netlink).await?;
         let own = node::own(&args)?;
         range_check::check(&args, netlink)?;
         let manifests =
             k8s::Manifests { directory: args.k8s_manifests.clone(), copies: Some(args.lib_dir.join("manifests")) };
         let objects = k8s::Source::open(&args.api_server, manifests, k8s::WatchedKind::of_agent(&own.name)).await?;
         let cni_file = cni_configuration::File::of(&args)?;
-        Ok(Self { args, own, layout, ranges, objects, cni_file, held })
+        Ok(Self { args, own, layout, ranges, are_ranges_saved, objects, cni_file, held })
     }
 }
 

@@ -25,7 +25,7 @@ impl PreAllocation {
     }
 
     /// Returns the addresses in use, those that pods asked for without success, and those to keep ready, for each
-    /// family that the node has.
+    /// family that the node has. It asks for one address of the other family, in case the default pool gets it later.
     pub(crate) fn demand(&self, ipam: &Ipam) -> RangeDemand {
         let mut demand = RangeDemand::new();
         let mut add = |pool: &Arc<str>, family: IpFamily, count: u32| {
@@ -42,6 +42,8 @@ impl PreAllocation {
             add(pool, IpFamily::Ipv4, *count);
             add(pool, IpFamily::Ipv6, *count);
         }
+        let default = demand.entry(DEFAULT_POOL.into()).or_default();
+        *default = Wanted { ipv4: default.ipv4.max(1), ipv6: default.ipv6.max(1) };
         demand
     }
 }

@@ -26,6 +26,24 @@ pub(super) fn text(addresses: &[IpAddr]) -> String {
     addresses.iter().map(ToString::to_string).collect::<Vec<_>>().join(", ")
 }
 
+/// Whether two registrations have no address in common.
+pub(super) fn is_elsewhere(one: &Registration, other: &Registration) -> bool {
+    !one.addresses.iter().any(|ip| other.addresses.contains(ip))
+}
+
+/// Returns the refusal for a holder that is our installation at another address, in case its agent runs.
+pub(super) fn refuse_clone(holder: &Holder, own: &Registration) -> Option<String> {
+    let theirs = &holder.registration;
+    (theirs.id == own.id && is_elsewhere(theirs, own) && holder.left.is_some()).then(|| {
+        format!(
+            "this machine is a copy of the one at {}, which is node {}: run `causeway leave` here, give this host another \
+             name, and join again",
+            text(&theirs.addresses),
+            holder.name
+        )
+    })
+}
+
 /// Returns why this machine may not register as node `name`; `None` if it may.
 pub(super) fn judge(name: &NodeName, own: &Registration, holders: &[Holder], take_over: bool) -> Option<String> {
     holders.iter().filter(|_| !take_over).find_map(|holder| {
