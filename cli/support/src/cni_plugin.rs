@@ -17,8 +17,8 @@ use crate::output::visible;
 /// Arguments of `add`.
 #[derive(clap::Args)]
 pub struct Add {
-    /// Name of the endpoint, unique in its Kubernetes namespace
-    #[arg(value_parser = name)]
+    /// Name of the endpoint, unique in its Kubernetes namespace; or NAMESPACE/NAME
+    #[arg(value_parser = full_name)]
     name: String,
     /// Network namespace to connect, by path or by its name in /run/netns
     #[arg(long, value_name = "PATH")]
@@ -41,8 +41,8 @@ pub struct Add {
 /// Arguments of `delete`.
 #[derive(clap::Args)]
 pub struct Delete {
-    /// Name of the endpoint
-    #[arg(value_parser = name)]
+    /// Name of the endpoint, or NAMESPACE/NAME
+    #[arg(value_parser = full_name)]
     name: String,
     /// Kubernetes namespace of the endpoint
     #[arg(long, default_value = "default", value_parser = name)]
@@ -75,10 +75,11 @@ pub async fn add(socket: &Socket, add: &Add) -> Result<Endpoint> {
     let labels = GivenLabels::try_new(labels).context("--label")?;
     let port = |text: &String| text.replacen('=', ":", 1).parse::<NamedPort>().context("--port-name");
     let ports = add.ports.iter().map(port).collect::<Result<Vec<_>>>()?;
-    let container = container_id(&add.namespace, &add.name);
-    let there = format!("{}/pod-name:{}:{}", paths::ENDPOINT, add.namespace, add.name);
+    let (namespace, name) = split(&add.namespace, &add.name)?;
+    let container = container_id(namespace, name);
+    let there = format!("{}/pod-name:{namespace}:{name}", paths::ENDPOINT);
     if let Some(there) = socket.find::<Endpoint>(&there).await? {
-        let (id, named) = (there.id, format!("{}/{}", add.namespace, add.name));
+        let (id, named) = (there.id, format!("{namespace}/{name}"));
         bail!(
             "{named} is endpoint {id} already: choose another name, or delete it first with `causeway endpoint delete`"
         );
@@ -86,7 +87,7 @@ pub async fn add(socket: &Socket, add: &Add) -> Result<Endpoint> {
     let (netns, made) = sandbox(&add.netns, add.create)?;
     let labels: Vec<Value> = labels.iter().map(|(key, value)| json!({"key": key, "value": value})).collect();
     let ports: Vec<String> = ports.iter().map(ToString::to_string).collect();
-    let call = Call { socket, container: &container, namespace: &add.namespace, name: &add.name };
+    let call = Call { socket, container: &container, namespace, name };
     if let Err(error) = call.run("ADD", Some(&netns), &labels, &ports.join(",")) {
         if let Some(name) = made {
             // A failed command leaves nothing behind.
@@ -102,7 +103,7 @@ pub async fn add(socket: &Socket, add: &Add) -> Result<Endpoint> {
 
 /// Disconnects an endpoint that [`add`] connected. Its network namespace may be gone; if not, it is kept.
 pub async fn delete(socket: &Socket, delete: &Delete) -> Result<()> {
-    let Delete { name, namespace } = delete;
+    let (namespace, name) = split(&delete.namespace, &delete.name)?;
     let container = container_id(namespace, name);
     let found = socket.find::<Endpoint>(&format!("{}/pod-name:{namespace}:{name}", paths::ENDPOINT)).await;
     if let Ok(Some(endpoint)) = &found {
@@ -192,6 +193,22 @@ fn name(text: &str) -> Result<String, String> {
         return Ok(text.to_owned());
     }
     Err("a name has up to 63 of a-z, 0-9 and '-', with a letter or digit at both ends".to_owned())
+}
+
+/// Checks `NAME` or `NAMESPACE/NAME`.
+fn full_name(text: &str) -> Result<String, String> {
+    text.splitn(2, '/').try_for_each(|part| name(part).map(drop))?;
+    Ok(text.to_owned())
+}
+
+/// Returns namespace and name, from `--namespace` and a name that may have its own.
+fn split<'a>(option: &'a str, full_name: &'a str) -> Result<(&'a str, &'a str)> {
+    let (namespace, name) = full_name.split_once('/').unwrap_or((option, full_name));
+    ensure!(
+        [namespace, "default"].contains(&option),
+        "{full_name} is not in --namespace {option}: leave the option out"
+    );
+    Ok((namespace, name))
 }
 
 /// The container ID for the CNI plugin. It is derived from the endpoint's name, so nothing has to be stored. Names

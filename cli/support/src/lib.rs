@@ -3,6 +3,7 @@
 pub mod abridge;
 pub mod client;
 pub mod cni_plugin;
+pub mod endpoint_name;
 pub mod kubernetes;
 pub mod output;
 pub mod retry;

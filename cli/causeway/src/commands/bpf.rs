@@ -1,4 +1,4 @@
-//! `causeway bpf`: reads the pinned maps directly. It needs no running agent.
+//! `causeway bpf`: reads the pinned maps directly. It needs a running agent only to look up the name of an endpoint.
 
 mod ct;
 mod endpoint;
@@ -13,6 +13,8 @@ use std::path::PathBuf;
 use std::process::ExitCode;
 
 use anyhow::{Context, Result, bail};
+use cli_support::client::Socket;
+use cli_support::endpoint_name::EndpointName;
 use cli_support::output::Output;
 use datapath::kernel::Pinned;
 use datapath::{MapId, dump};
@@ -23,6 +25,8 @@ pub(crate) struct Args {
     /// Directory in which the maps are pinned
     #[arg(long, global = true, env = "CAUSEWAY_BPF_ROOT", default_value = "/sys/fs/bpf/causeway", value_parser = agent::pins)]
     bpf_root: PathBuf,
+    #[command(flatten)]
+    socket: Socket,
     #[command(flatten)]
     output: Output,
     #[command(subcommand)]
@@ -84,9 +88,9 @@ enum Policy {
     List,
     /// Show the policy entries of one endpoint
     Get {
-        /// ID of the endpoint
+        /// ID of the endpoint, or NAMESPACE/NAME
         #[arg(required_unless_present = "all")]
-        endpoint: Option<u16>,
+        endpoint: Option<EndpointName>,
         /// Show all endpoints, like `list`
         #[arg(long, conflicts_with = "endpoint")]
         all: bool,
@@ -103,6 +107,7 @@ pub(crate) async fn run(args: Args) -> Result<ExitCode> {
             policy::show(output, dump::policy(&mut kernel, None).with_context(from)?)?;
         }
         Command::Policy(Policy::Get { endpoint: Some(endpoint), .. }) => {
+            let endpoint = endpoint.number(&args.socket).await?;
             let set = find(&mut kernel, endpoint).with_context(from)??[0].identity;
             policy::show(output, dump::policy(&mut kernel, Some(set)).with_context(from)?)?;
         }
@@ -112,7 +117,10 @@ pub(crate) async fn run(args: Args) -> Result<ExitCode> {
             entries::show(output, &mut kernel, &[MapId::Egress], &["SOURCE IP AND DESTINATION CIDR", "WAY OUT"])
                 .with_context(from)?
         }
-        Command::Ct(command) => ct::run(output, &mut kernel, &command).with_context(from)?,
+        Command::Ct(command) => {
+            let endpoint = command.endpoint(&args.socket).await?;
+            ct::run(output, &mut kernel, &command, endpoint).with_context(from)?
+        }
         Command::Nat(List::List) => {
             entries::show(output, &mut kernel, &MapId::NAT, &["FLOW", "TRANSLATED TO"]).with_context(from)?
         }

@@ -5,6 +5,7 @@ use std::process::ExitCode;
 use anyhow::{Result, ensure};
 use api::{Endpoint, EndpointChange, EndpointHealth, paths};
 use cli_support::cni_plugin;
+use cli_support::endpoint_name::EndpointName;
 use cli_support::output::{Cell, Form, print, time_of_day, visible};
 use cli_support::view::View;
 
@@ -26,12 +27,12 @@ enum Command {
         #[arg(long)]
         no_headers: bool,
     },
-    /// Show one endpoint, by ID, container-id:ID, cni-attachment-id:ID:INTERFACE or pod-name:NAMESPACE:NAME; or those
-    /// with given labels
+    /// Show one endpoint, by ID, NAMESPACE/NAME, container-id:ID or cni-attachment-id:ID:INTERFACE; or those with given
+    /// labels
     Get {
         /// The endpoint
         #[arg(required_unless_present = "labels")]
-        id: Option<String>,
+        id: Option<EndpointName>,
         /// Only endpoints with this label; may be given several times
         #[arg(long, short, value_delimiter = ',', conflicts_with = "id")]
         labels: Vec<String>,
@@ -39,7 +40,7 @@ enum Command {
     /// Show the state changes of an endpoint, with times and reasons; also of a deleted one, by its ID
     Log {
         /// The endpoint, in a form that `get` accepts
-        id: String,
+        id: EndpointName,
     },
     /// Connect a network namespace to the pod network, for hosts without a container runtime
     Add(cni_plugin::Add),
@@ -48,7 +49,7 @@ enum Command {
     /// Show the health of an endpoint; fails if it is not healthy
     Health {
         /// The endpoint, in a form that `get` accepts
-        id: String,
+        id: EndpointName,
     },
 }
 
@@ -91,11 +92,11 @@ async fn list(view: &View, command: &Command) -> Result<ExitCode> {
             view.output.value(&endpoints)?;
         }
         Command::Get { id: Some(id), .. } => {
-            let endpoint: Endpoint = view.socket.get(&format!("{}/{id}", paths::ENDPOINT)).await?;
+            let endpoint: Endpoint = view.socket.get(&id.path()).await?;
             view.output.value(&endpoint)?;
         }
         Command::Log { id } => {
-            let path = format!("{}/{id}/{}", paths::ENDPOINT, paths::LOG);
+            let path = format!("{}/{}", id.path(), paths::LOG);
             let log: Vec<EndpointChange> = view.socket.get(&path).await?;
             view.output.list(&["TIME", "STATE", "REASON"], &log, |change| {
                 vec![time_of_day(change.time), change.state.clone(), change.reason.clone()]
@@ -103,7 +104,7 @@ async fn list(view: &View, command: &Command) -> Result<ExitCode> {
         }
         Command::Add(_) | Command::Delete(_) => {}
         Command::Health { id } => {
-            let path = format!("{}/{id}/{}", paths::ENDPOINT, paths::ENDPOINT_HEALTH);
+            let path = format!("{}/{}", id.path(), paths::ENDPOINT_HEALTH);
             let health: EndpointHealth = view.socket.get(&path).await?;
             match view.output.output {
                 Form::Table => print(&health_text(&health))?,

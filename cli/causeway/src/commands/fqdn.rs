@@ -5,6 +5,7 @@ use std::process::ExitCode;
 use anyhow::{Result, ensure};
 use api::{DnsLookup, paths};
 use cli_support::client::{Socket, encode};
+use cli_support::endpoint_name::EndpointName;
 use cli_support::output::print;
 use cli_support::view::View;
 use model::NamePattern;
@@ -34,9 +35,9 @@ enum Cache {
 struct List {
     #[command(flatten)]
     view: View,
-    /// Only what the endpoint with this number has resolved
+    /// Only what this endpoint has resolved: its number, or NAMESPACE/NAME
     #[arg(long, short)]
-    endpoint: Option<u16>,
+    endpoint: Option<EndpointName>,
     /// Only names that match, as in matchPattern
     #[arg(long, short = 'p')]
     matchpattern: Option<NamePattern>,
@@ -65,7 +66,10 @@ pub(crate) async fn run(args: Args) -> Result<ExitCode> {
 }
 
 async fn list(args: &List) -> Result<ExitCode> {
-    let endpoint = args.endpoint.map(|id| format!("/{id}")).unwrap_or_default();
+    let endpoint = match &args.endpoint {
+        Some(name) => format!("/{}", name.number(&args.view.socket).await?),
+        None => String::new(),
+    };
     let (pattern, source) = (query(args.matchpattern.as_ref()), args.source.as_deref().unwrap_or_default());
     let path = format!("{}{endpoint}?{pattern}&source={source}", paths::FQDN_CACHE);
     let lookups: Vec<DnsLookup> = args.view.socket.get(&path).await?;

@@ -5,6 +5,7 @@ use std::process::ExitCode;
 use anyhow::{Context, Result};
 use api::{Event, LabelledIdentity};
 use cli_support::client::{Socket, connect};
+use cli_support::endpoint_name::EndpointName;
 use cli_support::output::{Form, Output, Tone, paint, print, time_of_day, visible};
 use tokio::io::{AsyncBufReadExt, BufReader};
 
@@ -17,15 +18,15 @@ pub(crate) struct Args {
     /// Only events of this type; may be given several times
     #[arg(long = "type", short = 't', value_parser = ["drop", "trace", "policy-verdict", "agent"])]
     types: Vec<String>,
-    /// Only packets from this endpoint; may be given several times
+    /// Only packets from this endpoint, by number or NAMESPACE/NAME; may be given several times
     #[arg(long, value_name = "ENDPOINT")]
-    from: Vec<u16>,
+    from: Vec<EndpointName>,
     /// Only packets to this endpoint; may be given several times
     #[arg(long, value_name = "ENDPOINT")]
-    to: Vec<u16>,
+    to: Vec<EndpointName>,
     /// Only packets from or to this endpoint; may be given several times
     #[arg(long, value_name = "ENDPOINT")]
-    related_to: Vec<u16>,
+    related_to: Vec<EndpointName>,
     /// Also print time and endpoints; given twice, also debug messages of the eBPF programs
     #[arg(long, short, action = clap::ArgAction::Count)]
     verbose: u8,
@@ -34,12 +35,21 @@ pub(crate) struct Args {
     json: bool,
 }
 
+/// Which events are printed.
+struct Filter {
+    types: Vec<String>,
+    from: Vec<u16>,
+    to: Vec<u16>,
+    related_to: Vec<u16>,
+}
+
 pub(crate) async fn run(args: Args) -> Result<ExitCode> {
+    let filter = Filter::of(&args).await?;
     let stream = connect(&args.socket.monitor()).await?;
     let mut lines = BufReader::new(stream).lines();
     while let Some(line) = lines.next_line().await.context("read events")? {
         let event: Event = serde_json::from_str(&line).context("understand an event of the agent")?;
-        if !args.wants(&event) {
+        if !filter.wants(&event) {
             continue;
         }
         match args.output.output {
@@ -52,7 +62,19 @@ pub(crate) async fn run(args: Args) -> Result<ExitCode> {
     Ok(ExitCode::SUCCESS)
 }
 
-impl Args {
+impl Filter {
+    async fn of(args: &Args) -> Result<Self> {
+        let numbers = async |names: &[EndpointName]| {
+            let mut numbers = Vec::new();
+            for name in names {
+                numbers.push(name.number(&args.socket).await?);
+            }
+            anyhow::Ok(numbers)
+        };
+        let (from, to) = (numbers(&args.from).await?, numbers(&args.to).await?);
+        Ok(Self { types: args.types.clone(), from, to, related_to: numbers(&args.related_to).await? })
+    }
+
     /// An event must match one of the types and one of the endpoints.
     fn wants(&self, event: &Event) -> bool {
         let kind = self.types.is_empty() || self.types.contains(&event.kind);
@@ -119,8 +141,8 @@ mod tests {
         args: Args,
     }
 
-    #[test]
-    fn filters_take_what_fits_type_and_either_end() {
+    #[tokio::test]
+    async fn filters_take_what_fits_type_and_either_end() {
         let event = |kind: &str, source_endpoint: u16, destination_endpoint: u16| Event {
             time: 0,
             kind: kind.to_owned(),
@@ -136,23 +158,23 @@ mod tests {
             bytes: 0,
             detail: Vec::new(),
         };
-        let check = |words: &str, event: &Event, wanted: bool| {
+        let check = async |words: &str, event: &Event, wanted: bool| {
             let words = std::iter::once("monitor").chain(words.split_whitespace());
             let args = Command::try_parse_from(words.clone()).unwrap().args;
-            assert_eq!(args.wants(event), wanted, "{:?}", words.collect::<Vec<_>>());
+            assert_eq!(Filter::of(&args).await.unwrap().wants(event), wanted, "{:?}", words.collect::<Vec<_>>());
         };
         let drop = event("drop", 7, 8);
-        check("", &drop, true);
-        check("-t drop", &drop, true);
-        check("-t trace -t policy-verdict", &drop, false);
-        check("--from 7", &drop, true);
-        check("--from 8", &drop, false);
-        check("--to 8", &drop, true);
-        check("--to 7 --to 9", &drop, false);
-        check("--related-to 8", &drop, true);
-        check("--related-to 9 --from 7", &drop, true);
-        check("--related-to 9", &drop, false);
-        check("-t trace --from 7", &drop, false);
-        check("--related-to 7", &event("agent", 7, 7), true);
+        check("", &drop, true).await;
+        check("-t drop", &drop, true).await;
+        check("-t trace -t policy-verdict", &drop, false).await;
+        check("--from 7", &drop, true).await;
+        check("--from 8", &drop, false).await;
+        check("--to 8", &drop, true).await;
+        check("--to 7 --to 9", &drop, false).await;
+        check("--related-to 8", &drop, true).await;
+        check("--related-to 9 --from 7", &drop, true).await;
+        check("--related-to 9", &drop, false).await;
+        check("-t trace --from 7", &drop, false).await;
+        check("--related-to 7", &event("agent", 7, 7), true).await;
     }
 }

@@ -3,6 +3,8 @@
 use std::net::IpAddr;
 
 use anyhow::{Context, Result};
+use cli_support::client::Socket;
+use cli_support::endpoint_name::EndpointName;
 use cli_support::output::{Output, print};
 use datapath::conntrack::{self, Flow};
 use datapath::kernel::Pinned;
@@ -12,7 +14,7 @@ use serde::Serialize;
 pub(super) enum Ct {
     /// List the connections of the node, or of one endpoint
     List {
-        /// `global`, or the ID of an endpoint
+        /// `global`, or an endpoint: its ID, or NAMESPACE/NAME
         #[arg(default_value = "global", value_parser = scope)]
         scope: Scope,
         /// Print when each entry expires as a duration
@@ -21,42 +23,50 @@ pub(super) enum Ct {
     },
     /// Delete the entries. Connections that policy allows continue, the others are cut
     Flush {
-        /// `global`, or the ID of an endpoint
+        /// `global`, or an endpoint: its ID, or NAMESPACE/NAME
         #[arg(value_parser = scope)]
         scope: Scope,
     },
 }
 
 /// The connections to select.
-#[derive(Clone, Copy)]
+#[derive(Clone)]
 pub(super) enum Scope {
     Global,
-    Endpoint(u16),
+    Endpoint(EndpointName),
 }
 
 fn scope(text: &str) -> Result<Scope, String> {
     match text {
         "global" => Ok(Scope::Global),
-        number => number
-            .parse()
-            .map(Scope::Endpoint)
-            .map_err(|_| format!("{text:?} is neither `global` nor an endpoint's number")),
+        endpoint => endpoint.parse().map(Scope::Endpoint),
     }
 }
 
-pub(super) fn run(output: Output, kernel: &mut Pinned, command: &Ct) -> Result<()> {
+impl Ct {
+    /// The number of the endpoint that is meant; `None` for all connections.
+    pub(super) async fn endpoint(&self, socket: &Socket) -> Result<Option<u16>> {
+        let (Self::List { scope, .. } | Self::Flush { scope }) = self;
+        match scope {
+            Scope::Global => Ok(None),
+            Scope::Endpoint(name) => name.number(socket).await.map(Some),
+        }
+    }
+}
+
+pub(super) fn run(output: Output, kernel: &mut Pinned, command: &Ct, endpoint: Option<u16>) -> Result<()> {
     match command {
-        Ct::List { scope, time_diff } => {
+        Ct::List { time_diff, .. } => {
             let now = conntrack::now().context("read the clock")?;
-            let ips = ips(kernel, *scope)?;
+            let ips = ips(kernel, endpoint)?;
             let mut flows = conntrack::list(kernel, now)?;
             let of =
                 |flow: &Flow, ips: &[IpAddr]| ips.contains(&flow.source.ip()) || ips.contains(&flow.destination.ip());
             flows.retain(|flow| ips.as_ref().is_none_or(|ips| of(flow, ips)));
             show(output, flows, *time_diff)
         }
-        Ct::Flush { scope } => {
-            let deleted = match ips(kernel, *scope)? {
+        Ct::Flush { .. } => {
+            let deleted = match ips(kernel, endpoint)? {
                 Some(ips) => conntrack::delete_flows_of(kernel, &ips)?,
                 None => conntrack::flush(kernel)?,
             };
@@ -66,8 +76,8 @@ pub(super) fn run(output: Output, kernel: &mut Pinned, command: &Ct) -> Result<(
 }
 
 /// The addresses of an endpoint; `None` for all connections.
-fn ips(kernel: &mut Pinned, scope: Scope) -> Result<Option<Vec<IpAddr>>> {
-    let Scope::Endpoint(endpoint) = scope else { return Ok(None) };
+fn ips(kernel: &mut Pinned, endpoint: Option<u16>) -> Result<Option<Vec<IpAddr>>> {
+    let Some(endpoint) = endpoint else { return Ok(None) };
     Ok(Some(super::find(kernel, endpoint)??.iter().map(|row| row.ip).collect()))
 }
 
