@@ -11,12 +11,12 @@ mod open_access;
 mod peers;
 mod tls;
 
-use std::path::PathBuf;
+use std::path::{Path, PathBuf};
 use std::process::ExitCode;
 use std::time::Duration;
 
 use anyhow::{Context, Result};
-use kvstore_server::{Backups, Config, Server, TlsSource};
+use kvstore_server::{Backups, Config, Server, StartError, TlsSource};
 
 use duration::duration;
 
@@ -27,7 +27,7 @@ const LOOK: Duration = Duration::from_millis(200);
 
 #[derive(clap::Args)]
 pub(crate) struct Args {
-    /// Configuration file in etcd's YAML format; if given, other flags and ETCD_* variables are ignored
+    /// Configuration file in etcd's YAML format; if given, etcd's other flags and ETCD_* variables are ignored
     #[arg(long)]
     config_file: Option<PathBuf>,
     /// Name of the member
@@ -116,6 +116,7 @@ pub(crate) async fn run(args: Args) -> Result<ExitCode> {
     let certificates = matches!(&config.tls, Some(TlsSource::Files(files)) if files.trusted_ca_file.is_some());
     let server = tokio::task::spawn_blocking(move || Server::start(config))
         .await?
+        .map_err(|error| explain(error, &data_dir))
         .with_context(|| format!("start the store in {}", data_dir.display()))?;
     tracing::info!(urls = %server.client_urls().join(","), data_dir = %data_dir.display(), quota, "the store serves clients");
     if !server.is_auth_enabled() {
@@ -137,6 +138,13 @@ pub(crate) async fn run(args: Args) -> Result<ExitCode> {
     tell_systemd(sd_notify::NotifyState::Stopping);
     tokio::task::spawn_blocking(move || server.stop()).await?.context("the store stopped by itself")?;
     Ok(ExitCode::SUCCESS)
+}
+
+/// On a first host with another address, a flag of the store is not the cure: certificates and clients have it, too.
+fn explain(error: StartError, data_dir: &Path) -> anyhow::Error {
+    let layout = bootstrap::Layout::default();
+    let is_ours = matches!(error, StartError::Listen(_)) && data_dir == layout.store_data;
+    is_ours.then(|| bootstrap::check_store_address(&layout).err()).flatten().unwrap_or_else(|| error.into())
 }
 
 /// Notifies systemd. Does nothing if it did not start the process with a notification socket.

@@ -22,8 +22,9 @@ use tokio::net::TcpStream;
 use tokio_rustls::{TlsConnector, client::TlsStream};
 
 use self::staged::Staged;
+use crate::config_files::Overrides;
 use crate::member::write_membership;
-use crate::protocol::{Answer, MAX_BODY, PATH, Refusal, Request};
+use crate::protocol::{Answer, MAX_BODY, NODE_ADDRESS, PATH, Refusal, Request, TAKE_OVER};
 use crate::server::PORT;
 use crate::{Layout, Token};
 
@@ -36,8 +37,18 @@ const RESPONSE_TIMEOUT: Duration = Duration::from_secs(40);
 /// Address of a join server: a name or an IP, with the default port unless another is given.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Address {
-    host: String,
+    pub(crate) host: String,
     port: u16,
+}
+
+/// The host that joins.
+pub struct Newcomer {
+    /// The name of its node.
+    pub node: NodeName,
+    /// The address at which other nodes reach it; by default that from which it reaches the first host.
+    pub address: Option<Ipv4Addr>,
+    /// Whether its agent replaces a machine that has the name.
+    pub take_over: bool,
 }
 
 /// Why a host could not join. No files were written.
@@ -80,24 +91,22 @@ pub enum JoinError {
 /// # Errors
 ///
 /// [`JoinError`]; then nothing is written.
-pub async fn join(
-    layout: &Layout,
-    address: &Address,
-    token: &Token,
-    node: &NodeName,
-    node_address: Option<Ipv4Addr>,
-) -> Result<Own, JoinError> {
+pub async fn join(layout: &Layout, address: &Address, token: &Token, host: &Newcomer) -> Result<Own, JoinError> {
     let unusable = |error: anyhow::Error| JoinError::Unusable(error);
     check_no_other_cluster(layout, token).map_err(unusable)?;
     let (key, certificate_request) = authority::request().map_err(|error| unusable(error.into()))?;
     let (stream, local) = connect(address, token).await?;
-    let request = Request { secret: token.secret.text().to_owned(), node_name: node.to_string(), certificate_request };
-    let answer = ask(address, stream, &request).await?;
+    let request =
+        Request { secret: token.secret.text().to_owned(), node_name: host.node.to_string(), certificate_request };
+    let mut headers = vec![(NODE_ADDRESS, host.address.map_or(local, IpAddr::V4).to_string())];
+    headers.extend(host.take_over.then(|| (TAKE_OVER, "true".to_owned())));
+    let answer = ask(address, stream, &request, &headers).await?;
     let own = answer.check(&token.pin).map_err(unusable)?;
     let staged = Staged::new(layout, &answer, &key).map_err(unusable)?;
     staged.reach_store(&answer.endpoints).await.map_err(unusable)?;
-    let address = node_address.or_else(|| other_than_default(local));
-    staged.install(|| write_membership(layout, &own, &answer.endpoints, address)).map_err(unusable)?;
+    let address = host.address.or_else(|| other_than_default(local));
+    let overrides = Overrides { address, pool: None, masquerade: answer.masquerade };
+    staged.install(|| write_membership(layout, &own, &answer.endpoints, overrides)).map_err(unusable)?;
     Ok(own)
 }
 
@@ -141,11 +150,17 @@ async fn connect(address: &Address, token: &Token) -> Result<(TlsStream<TcpStrea
     Ok((shaken.map_err(|error| pin::explain(address, error))?, local))
 }
 
-async fn ask(address: &Address, stream: TlsStream<TcpStream>, request: &Request) -> Result<Answer, JoinError> {
+async fn ask(
+    address: &Address,
+    stream: TlsStream<TcpStream>,
+    request: &Request,
+    headers: &[(&str, String)],
+) -> Result<Answer, JoinError> {
     let exchange = async {
         let (mut sender, connection) = hyper::client::conn::http1::handshake(TokioIo::new(stream)).await?;
         let body = Full::new(Bytes::from(serde_json::to_vec(request)?));
         let request = hyper::Request::post(PATH).header("host", address.host.as_str());
+        let request = headers.iter().fold(request, |request, (name, value)| request.header(*name, value));
         let request = request.header("content-type", "application/json").body(body)?;
         // `connection` does the I/O of the single request.
         let call = async {

@@ -17,6 +17,19 @@ pub(crate) struct Overrides {
     pub(crate) address: Option<Ipv4Addr>,
     /// The cluster's range of pod addresses.
     pub(crate) pool: Option<Prefix>,
+    pub(crate) masquerade: Masquerade,
+}
+
+/// Which families the cluster's hosts masquerade. Clusters of earlier releases have neither option.
+#[derive(Debug, Clone, Copy, Default, PartialEq, Eq, clap::Args, serde::Serialize, serde::Deserialize)]
+#[serde(default, rename_all = "kebab-case")]
+pub struct Masquerade {
+    /// Hosts that join give IPv4 packets of pods their own address when they leave the mesh
+    #[arg(long, default_value_t = false, num_args = 0..=1, default_missing_value = "true", action = clap::ArgAction::Set)]
+    pub enable_ipv4_masquerade: bool,
+    /// The same for IPv6
+    #[arg(long, default_value_t = false, num_args = 0..=1, default_missing_value = "true", action = clap::ArgAction::Set)]
+    pub enable_ipv6_masquerade: bool,
 }
 
 /// `cluster.yaml`.
@@ -35,6 +48,10 @@ pub(crate) fn cluster(own: &Own, overrides: Overrides, layout: &Layout) -> Strin
     }
     if let Some(pool) = overrides.pool {
         line("cluster-pool-ipv4-cidr", pool.to_string());
+    }
+    let Masquerade { enable_ipv4_masquerade: ipv4, enable_ipv6_masquerade: ipv6 } = overrides.masquerade;
+    for (key, _) in [("enable-ipv4-masquerade", ipv4), ("enable-ipv6-masquerade", ipv6)].iter().filter(|(_, on)| *on) {
+        line(key, "true".to_owned());
     }
     text + &crate::hubble::agent_options(layout)
 }
@@ -128,7 +145,7 @@ mod tests {
     fn files_read_as_a_person_would_write_them() {
         let own = Own { name: "alpha".parse().unwrap(), id: "7".parse().unwrap(), layout: ClusterIdLayout::default() };
         let layout = Layout::default();
-        let text = cluster(&own, Overrides { address: "192.0.2.1".parse().ok(), pool: None }, &layout);
+        let text = cluster(&own, Overrides { address: "192.0.2.1".parse().ok(), ..Overrides::default() }, &layout);
         assert_eq!(
             // What follows depends on the files of this machine.
             text.split_once("enable-hubble: true\n").unwrap().0,

@@ -1,4 +1,4 @@
-//! Reads and atomically writes small files.
+//! Reads, atomically writes and removes small files.
 
 use std::fs::{self, DirBuilder};
 use std::io::{ErrorKind, Read};
@@ -58,6 +58,19 @@ pub fn read(path: &Path) -> Result<Option<String>> {
 pub fn folder(path: &Path) -> Result<()> {
     let made = DirBuilder::new().recursive(true).mode(0o755).create(path);
     made.with_context(|| format!("make the folder {}", path.display()))
+}
+
+/// Removes a file, or a folder with all in it, if it exists. A folder that is a mount point is left empty.
+///
+/// # Errors
+///
+/// When it cannot be removed.
+pub fn remove(path: &Path) -> Result<()> {
+    match if path.is_dir() { fs::remove_dir_all(path) } else { fs::remove_file(path) } {
+        Err(error) if error.kind() == ErrorKind::NotFound => Ok(()),
+        Err(_) if path.read_dir().is_ok_and(|mut entries| entries.next().is_none()) => Ok(()),
+        removed => removed.with_context(|| format!("remove {}", path.display())),
+    }
 }
 
 #[cfg(test)]

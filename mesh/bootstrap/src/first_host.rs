@@ -14,10 +14,11 @@ use model::{ClusterId, ClusterIdLayout, ClusterName, NodeName, Prefix};
 use netlink::Netlink;
 
 use crate::accounts::{ROOT, user};
-use crate::config_files::{self, Overrides};
+use crate::address_change::{check_store_address, lost_address, replace_address};
+use crate::config_files::{self, Masquerade, Overrides};
 use crate::hosts::{self, Hosts};
 use crate::token::Secret;
-use crate::{Layout, Token, files, hubble, membership, token};
+use crate::{Layout, Token, files, hubble, membership, options_of, token};
 
 /// The store's port on every host.
 const STORE_PORT: u16 = 2379;
@@ -45,6 +46,8 @@ pub struct Setup {
     pub written: Vec<PathBuf>,
     /// Where other hosts join.
     pub address: String,
+    /// The address that the store had until now, if it has moved. The processes must be restarted then.
+    pub moved_from: Option<Ipv4Addr>,
     /// The token that they need.
     pub token: Token,
 }
@@ -60,24 +63,35 @@ pub fn set_up(layout: &Layout, options: &SetupOptions, default_pool: fn(ClusterI
     let found = netlink.underlay(None)?;
     let networks: Vec<IpNet> = netlink.addresses(None)?.into_iter().map(|(_, net)| net).collect();
     let mut writer = Writer { layout, written: Vec::new() };
+    let mut moved_from = None;
     let (own, address) = match membership(layout)? {
         Some(member) => {
             check_same_cluster(options, &member.own)?;
             ensure!(
                 member.is_first,
-                "this host has joined cluster {}, which began on another host: nothing is changed",
+                "this host has joined cluster {}, which began on another host: nothing is changed; `causeway leave` takes \
+                 it out",
                 member.own.name
             );
             let endpoint = member
                 .endpoints
                 .first()
                 .with_context(|| format!("{} names no endpoint", layout.store_client().display()))?;
-            let address = host_of(endpoint).to_owned();
-            if let Some(given) = options.address.filter(|given| given.to_string() != address) {
-                bail!(
-                    "the store of cluster {} is at {address} already, not at {given}: leave out --address",
+            let mut address = host_of(endpoint).to_owned();
+            match (lost_address(layout)?, options.address) {
+                (Some(old), Some(new)) => {
+                    check_own_address(new, &networks)?;
+                    let authority = writer.authority(&member.own.name)?;
+                    writer.replace_pair("store", &store_certificate(&authority, new, &options.node, &networks)?)?;
+                    replace_address(layout, old, new)?;
+                    (address, moved_from) = (new.to_string(), Some(old));
+                }
+                (None, Some(given)) if given.to_string() != address => bail!(
+                    "the store of cluster {} is at {address} already, not at {given}: leave out --address, or take \
+                     {address} from this host first to move the store",
                     member.own.name
-                );
+                ),
+                _ => check_store_address(layout)?,
             }
             // A cluster without users in its store gets them once an administrator has created the list of its hosts,
             // because nothing else knows all of them.
@@ -85,7 +99,8 @@ pub fn set_up(layout: &Layout, options: &SetupOptions, default_pool: fn(ClusterI
                 let authority = writer.authority(&member.own.name)?;
                 writer.users(&authority, &options.node)?;
                 if !layout.store_admin().exists() {
-                    writer.put(layout.store_admin(), &config_files::store_admin(&member.endpoints, layout))?;
+                    let endpoints = kvstore::load_config(&layout.store_client())?.endpoints;
+                    writer.put(layout.store_admin(), &config_files::store_admin(&endpoints, layout))?;
                 }
             }
             if hubble::is_wanted(layout)? {
@@ -99,18 +114,41 @@ pub fn set_up(layout: &Layout, options: &SetupOptions, default_pool: fn(ClusterI
             let default = found.and_then(|found| found.ipv4);
             let address = options.address.or(default);
             let address = address.context("this host has no default route with an IPv4 address: give --address")?;
-            ensure!(
-                networks.iter().any(|net| net.addr() == IpAddr::V4(address)),
-                "no device of this host has the address {address}: check --address"
-            );
+            check_own_address(address, &networks)?;
             writer.write_files(&own, options, address, &networks)?;
-            let overrides =
-                Overrides { address: Some(address).filter(|address| Some(*address) != default), pool: options.pool };
+            // The pool is written down, or an IPv6 pool that is added later would take the default's place.
+            let operator = options_of(layout, "operator")?;
+            let is_chosen = operator
+                .keys()
+                .any(|key| key == "ipam" || key.starts_with("cluster-pool-ipv") && key.ends_with("-cidr"));
+            let overrides = Overrides {
+                address: Some(address).filter(|address| Some(*address) != default),
+                pool: options.pool.or_else(|| default_pool(own.id).filter(|_| !is_chosen)),
+                masquerade: Masquerade { enable_ipv4_masquerade: true, enable_ipv6_masquerade: true },
+            };
             writer.put(layout.cluster(), &config_files::cluster(&own, overrides, layout))?;
             (own, address.to_string())
         }
     };
-    Ok(Setup { own, written: writer.written, address, token: token::current(layout)? })
+    Ok(Setup { own, written: writer.written, address, moved_from, token: token::current(layout)? })
+}
+
+fn check_own_address(address: Ipv4Addr, networks: &[IpNet]) -> Result<()> {
+    let is_here = networks.iter().any(|net| net.addr() == IpAddr::V4(address));
+    ensure!(is_here, "no device of this host has the address {address}: check --address");
+    Ok(())
+}
+
+/// Issues the certificate of the store and the join server, for every name and address of this host.
+fn store_certificate(
+    authority: &Authority,
+    address: Ipv4Addr,
+    node: &NodeName,
+    networks: &[IpNet],
+) -> Result<CertifiedKey> {
+    let mut hosts = vec![address.to_string(), "localhost".to_owned(), node.to_string()];
+    hosts.extend(networks.iter().map(IpNet::addr).filter(|other| *other != address).map(|other| other.to_string()));
+    Ok(authority.issue("store", &hosts, Purpose::Server)?)
 }
 
 /// Refuses to change name or ID of an existing cluster.
@@ -175,7 +213,7 @@ fn hash_of(name: &ClusterName) -> u32 {
 }
 
 /// The host in a URL of the store.
-fn host_of(endpoint: &str) -> &str {
+pub(crate) fn host_of(endpoint: &str) -> &str {
     let rest = endpoint.split_once("://").map_or(endpoint, |(_, rest)| rest);
     rest.rsplit_once(':').map_or(rest, |(host, _)| host)
 }
@@ -193,10 +231,7 @@ impl Writer<'_> {
         let layout = self.layout;
         files::folder(&layout.pki())?;
         let authority = self.authority(&own.name)?;
-        let mut hosts = vec![address.to_string(), "localhost".to_owned(), options.node.to_string()];
-        let others = networks.iter().map(|net| net.addr().to_string()).filter(|other| *other != hosts[0]);
-        hosts.extend(others.collect::<Vec<_>>());
-        self.pair("store", || Ok(authority.issue("store", &hosts, Purpose::Server)?))?;
+        self.pair("store", || store_certificate(&authority, address, &options.node, networks))?;
         self.pair("client", || Ok(authority.issue(&user(&options.node), &[], Purpose::Client)?))?;
         self.hubble(&authority, &own.name)?;
         if files::write_new(&layout.secret(), &format!("{}\n", Secret::random().text()), files::PRIVATE)? {
@@ -251,7 +286,11 @@ impl Writer<'_> {
         if certificate.exists() && key.exists() {
             return Ok(());
         }
-        let made = make()?;
+        self.replace_pair(name, &make()?)
+    }
+
+    fn replace_pair(&mut self, name: &str, made: &CertifiedKey) -> Result<()> {
+        let (certificate, key) = self.layout.pair(name);
         files::write(&key, &made.key, files::PRIVATE)?;
         files::write(&certificate, &made.certificate, files::PUBLIC)?;
         self.written.extend([certificate, key]);

@@ -1,4 +1,4 @@
-//! Sets up a cluster on its first host, and lets other hosts join it.
+//! Sets up a cluster on its first host, and lets other hosts join and leave it.
 //!
 //! ```text
 //!   first host:  up ──> authority, certificates, join secret, configuration files ──systemctl──> store, join-server, ...
@@ -13,6 +13,7 @@
 //! Deliberately absent: the agent, the operator and the store. They only read the files that are written here.
 
 mod accounts;
+mod address_change;
 mod client;
 mod config_files;
 pub mod files;
@@ -20,6 +21,7 @@ mod first_host;
 mod hosts;
 mod hubble;
 mod layout;
+mod leave;
 mod member;
 mod protocol;
 mod server;
@@ -27,10 +29,12 @@ mod token;
 mod units;
 
 pub use accounts::{keep_users, revoke};
-pub use client::{Address, JoinError, join};
+pub use address_change::{check_store_address, follow_store};
+pub use client::{Address, JoinError, Newcomer, join};
 pub use first_host::{Setup, SetupOptions, set_up};
 pub use layout::Layout;
-pub use member::{Membership, membership};
+pub use leave::forget_cluster;
+pub use member::{Membership, membership, options_of};
 pub use server::{Args as ServerArgs, run as serve};
 pub use token::{InvalidToken, Token, current, renew};
-pub use units::{FIRST_HOST, OTHER_HOSTS, Started, disable, enable};
+pub use units::{FIRST_HOST, OTHER_HOSTS, Started, disable, enable, last_error, restart};

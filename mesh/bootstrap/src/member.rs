@@ -1,7 +1,6 @@
 //! Reads and writes the cluster membership of this host.
 
 use std::collections::BTreeMap;
-use std::net::Ipv4Addr;
 
 use anyhow::{Context, Result};
 use certificates::{Authorities, authority::fingerprint};
@@ -54,25 +53,29 @@ pub fn membership(layout: &Layout) -> Result<Option<Membership>> {
     Ok(Some(Membership { own, is_first: key.exists(), authority, endpoints }))
 }
 
+/// The options of a process of this host: those of `cluster.yaml`, and above them those of its own file.
+///
+/// # Errors
+///
+/// When a file exists and cannot be read.
+pub fn options_of(layout: &Layout, process: &str) -> Result<BTreeMap<String, String>> {
+    let mut options = BTreeMap::new();
+    for path in [layout.cluster(), layout.process(process)].iter().filter(|path| path.exists()) {
+        options.extend(runtime::read_config_file(path)?);
+    }
+    Ok(options)
+}
+
 /// Writes the configuration files of a member. Its certificates exist already. `cluster.yaml` is written last, so a
 /// host that has it has everything.
 ///
 /// # Errors
 ///
 /// When a file cannot be written.
-pub(crate) fn write_membership(
-    layout: &Layout,
-    own: &Own,
-    endpoints: &[String],
-    address: Option<Ipv4Addr>,
-) -> Result<()> {
+pub(crate) fn write_membership(layout: &Layout, own: &Own, endpoints: &[String], overrides: Overrides) -> Result<()> {
     files::write(&layout.store_client(), &config_files::store_client(endpoints, layout), files::PUBLIC)?;
     write_defaults(layout)?;
-    files::write(
-        &layout.cluster(),
-        &config_files::cluster(own, Overrides { address, pool: None }, layout),
-        files::PUBLIC,
-    )
+    files::write(&layout.cluster(), &config_files::cluster(own, overrides, layout), files::PUBLIC)
 }
 
 /// Writes the folders and option files that a package would have installed, unless they exist.

@@ -9,8 +9,15 @@ use model::{ClusterId, ClusterIdLayout, ClusterName};
 use rustls::pki_types::{CertificateDer, pem::PemObject};
 use serde::{Deserialize, Serialize};
 
+use crate::config_files::Masquerade;
+
 /// Path of the join request.
 pub(crate) const PATH: &str = "/v1/join";
+
+/// Headers of the request, because earlier releases refuse further fields: the address with which the host's agent will
+/// register, and whether it has `--take-over`.
+pub(crate) const NODE_ADDRESS: &str = "causeway-node-address";
+pub(crate) const TAKE_OVER: &str = "causeway-take-over";
 
 /// Maximum size of a request or response. They contain three certificates at most.
 pub(crate) const MAX_BODY: usize = 32 << 10;
@@ -45,6 +52,8 @@ pub(crate) struct Answer {
     pub(crate) max_connected_clusters: u32,
     /// Endpoints of the cluster's store.
     pub(crate) endpoints: Vec<String>,
+    #[serde(default)]
+    pub(crate) masquerade: Masquerade,
 }
 
 /// Response to a host that is refused.
@@ -100,6 +109,7 @@ mod tests {
             cluster_id: 7,
             max_connected_clusters: 255,
             endpoints: vec!["https://192.0.2.1:2379".to_owned()],
+            masquerade: Masquerade::default(),
         };
         assert_eq!(good.check(&pin).unwrap().name.as_str(), "alpha");
         let check = |change: &dyn Fn(&mut Answer), part: &str| {

@@ -10,6 +10,7 @@
 
 mod config;
 mod connection_limiter;
+mod name_in_use;
 
 use std::convert::Infallible;
 use std::net::{IpAddr, SocketAddr};
@@ -32,8 +33,9 @@ use tokio_rustls::TlsAcceptor;
 
 use self::connection_limiter::{ConnectionLimiter, ConnectionPermit};
 use crate::accounts::{Accounts, user};
+use crate::config_files::Masquerade;
 use crate::hosts::Hosts;
-use crate::protocol::{Answer, MAX_BODY, PATH, Refusal, Request};
+use crate::protocol::{Answer, MAX_BODY, NODE_ADDRESS, PATH, Refusal, Request, TAKE_OVER};
 use crate::token::Secret;
 use crate::{files, hubble};
 
@@ -67,6 +69,9 @@ pub struct Args {
     /// Directory with the cluster's authority, the store's certificate and the join secret
     #[arg(long, default_value = "/etc/causeway/pki")]
     pub pki_dir: PathBuf,
+    /// What hosts that join write into their options
+    #[command(flatten)]
+    pub masquerade: Masquerade,
     /// Logging options
     #[command(flatten)]
     pub log: runtime::LogOptions,
@@ -81,6 +86,7 @@ struct Server {
     pki: PathBuf,
     /// `None`: the cluster was created by a release without users in the store, so every certificate has full access.
     accounts: Option<Accounts>,
+    names: name_in_use::Names,
 }
 
 /// Runs until a signal arrives.
@@ -165,6 +171,9 @@ impl Server {
         if request.method() != Method::POST {
             return refuse(StatusCode::METHOD_NOT_ALLOWED, "/v1/join takes POST");
         }
+        let headers = request.headers();
+        let told = headers.get(NODE_ADDRESS).and_then(|value| value.to_str().ok()?.parse().ok());
+        let (address, takes_over) = (told.unwrap_or(peer.to_canonical()), headers.contains_key(TAKE_OVER));
         let body = tokio::time::timeout(REQUEST_TIMEOUT, Limited::new(request.into_body(), MAX_BODY).collect()).await;
         let Ok(Ok(body)) = body else {
             return refuse(StatusCode::BAD_REQUEST, "the request is too large, or came too slowly");
@@ -186,11 +195,11 @@ impl Server {
             return refuse(StatusCode::FORBIDDEN, "wrong token");
         }
         self.limiter.clear_failures(peer);
-        self.admit(&request, peer).await
+        self.admit(&request, peer, (!takes_over).then_some(address)).await
     }
 
-    /// Admits a host that sent the right secret.
-    async fn admit(&self, request: &Request, peer: IpAddr) -> Response<Full<Bytes>> {
+    /// Admits a host that sent the right secret. Its name must be free, or registered at `address` if there is one.
+    async fn admit(&self, request: &Request, peer: IpAddr, address: Option<IpAddr>) -> Response<Full<Bytes>> {
         let node = match NodeName::try_new(&request.node_name) {
             Ok(node) => node,
             Err(error) => return refuse(StatusCode::BAD_REQUEST, &error.to_string()),
@@ -213,6 +222,12 @@ impl Server {
                 tracing::warn!(%peer, %node, error, "a host cannot join");
                 return refuse(StatusCode::SERVICE_UNAVAILABLE, &error);
             }
+        }
+        if let Some(address) = address
+            && let Err((status, error)) = self.names.check(&node, address).await
+        {
+            tracing::warn!(%peer, %node, error, "a host cannot join");
+            return refuse(status, &error);
         }
         tracing::info!(%peer, %node, "a host joins");
         json(StatusCode::OK, &Answer { certificate, hubble_certificate: Some(for_hubble), ..self.answer.clone() })

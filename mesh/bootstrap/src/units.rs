@@ -3,6 +3,7 @@
 
 use std::io::ErrorKind;
 use std::process::{Command, Output};
+use std::time::{SystemTime, UNIX_EPOCH};
 
 use anyhow::{Result, bail};
 
@@ -54,6 +55,31 @@ pub fn disable(unit: &str) -> Result<()> {
         return Ok(());
     }
     bail!("systemctl does not stop {unit}: {}", String::from_utf8_lossy(&done.stderr).trim())
+}
+
+/// Restarts those of the units that run, so that they read their options again. [`enable`] reports what does not start.
+///
+/// # Errors
+///
+/// When `systemctl` cannot be run.
+pub fn restart(units: &[&str]) -> Result<()> {
+    let names: Vec<String> = units.iter().map(|unit| format!("{unit}.service")).collect();
+    systemctl(&["try-restart"], &names).map(drop)
+}
+
+/// The last error with which the unit's process has ended since then, or else its last warning, from the journal.
+pub fn last_error(unit: &str, since: SystemTime) -> Option<String> {
+    let since = format!("--since=@{}", since.duration_since(UNIX_EPOCH).ok()?.as_secs());
+    let words = [&format!("--unit={unit}.service"), &since, "--lines=50", "--output=cat", "--no-pager"];
+    let log = Command::new("journalctl").args(words).output().ok()?.stdout;
+    let log = String::from_utf8_lossy(&log);
+    let warning = |line: &str| {
+        Some(
+            line.split_once(" level=warn").or_else(|| line.split_once(" level=error"))?.1.split_once(' ')?.1.to_owned(),
+        )
+    };
+    let error = log.lines().rev().find_map(|line| line.strip_prefix("error: "));
+    error.map(str::to_owned).or_else(|| log.lines().rev().find_map(warning))
 }
 
 fn is_known(name: &String) -> Result<bool> {

@@ -1,7 +1,7 @@
-//! Code that `up`, `join` and `token` share: the paths of the host's files, and waiting for its agent.
+//! Code that `up`, `join`, `leave` and `token` share: the paths of the host's files, and waiting for its agent.
 
 use std::path::PathBuf;
-use std::time::Duration;
+use std::time::{Duration, SystemTime};
 
 use anyhow::{Context, Result, bail};
 use api::{Healthz, State, paths};
@@ -16,6 +16,12 @@ const LOOK: Duration = Duration::from_millis(250);
 
 /// If the agent takes longer, the command prints what is missing.
 const QUIET: Duration = Duration::from_secs(10);
+
+/// A refusal that lasts this long ends the wait: only the user can change it.
+const REFUSED: Duration = Duration::from_secs(3);
+
+/// The agent's alarm when another machine has its name or address.
+const REGISTRATION: &str = "node/registration";
 
 #[derive(clap::Args)]
 pub(crate) struct Host {
@@ -32,6 +38,14 @@ pub(crate) struct Host {
     store_data: PathBuf,
 }
 
+/// Why the agent is not healthy.
+enum Lack {
+    Answer,
+    /// What it says, with the text of its alarms.
+    Health(String),
+    Registration(String),
+}
+
 // === impl Host ===
 
 impl Host {
@@ -39,27 +53,39 @@ impl Host {
         Layout { config: self.config_root.clone(), store_data: self.store_data.clone() }
     }
 
-    /// Waits until the agent is healthy.
-    pub(crate) async fn wait_ready(&self) -> Result<()> {
+    /// Waits until the agent is healthy. Its unit was started after `since`.
+    pub(crate) async fn wait_ready(&self, since: SystemTime) -> Result<()> {
         let began = Instant::now();
-        let mut said = String::new();
+        let (mut said, mut refused) = (String::new(), None);
         loop {
-            let Err(lacks) = self.look().await else {
+            let Err(lack) = self.look().await else {
                 eprintln!("the agent is ready");
                 return Ok(());
             };
-            if began.elapsed() > self.wait {
+            let is_late = began.elapsed() > self.wait;
+            let is_told = is_late || began.elapsed() > QUIET;
+            let lacks = match lack {
+                Lack::Registration(why) if is_late || refused.get_or_insert(Instant::now()).elapsed() > REFUSED => {
+                    bail!("the agent cannot register: {why}")
+                }
+                Lack::Registration(why) | Lack::Health(why) => why,
+                Lack::Answer => match is_told.then(|| bootstrap::last_error("causeway-agent", since)).flatten() {
+                    Some(error) => format!("it does not answer, and its log says: {}", visible(&error)),
+                    None => "it does not answer yet".to_owned(),
+                },
+            };
+            if is_late {
                 bail!(
                     "the agent is not ready after {} s: {lacks}; `journalctl -u causeway-agent` has its log, and the same \
                      command can be repeated",
                     self.wait.as_secs()
                 );
             }
-            if began.elapsed() > QUIET && said != lacks {
+            if is_told && said != lacks {
                 eprintln!("waiting for the agent: {lacks}");
                 said = lacks;
             }
-            tokio::time::sleep(LOOK).await;
+            tokio::time::sleep(if is_told { LOOK * 4 } else { LOOK }).await;
         }
     }
 
@@ -76,21 +102,29 @@ impl Host {
         false
     }
 
-    /// Why the agent is not healthy yet.
-    async fn look(&self) -> Result<(), String> {
-        match self.socket.get::<Healthz>(paths::HEALTHZ).await {
-            Ok(health) if health.cilium.state == State::Ok => Ok(()),
-            Ok(health) => Err(visible(&health.cilium.msg)),
-            Err(_) => Err("it does not answer yet".to_owned()),
+    async fn look(&self) -> Result<(), Lack> {
+        let health: Healthz = self.socket.get(paths::HEALTHZ).await.map_err(|_| Lack::Answer)?;
+        if health.cilium.state == State::Ok {
+            return Ok(());
         }
+        let groups = health.alarm_summary.iter().flat_map(|summary| &summary.groups);
+        let alarms: Vec<_> = groups.filter(|group| group.degrading > 0).collect();
+        if let Some(alarm) = alarms.iter().find(|alarm| alarm.name == REGISTRATION) {
+            return Err(Lack::Registration(visible(&alarm.message)));
+        }
+        let store = (health.kvstore.state != State::Ok).then_some(&*health.kvstore.msg);
+        let causes = store.into_iter().chain(alarms.iter().map(|alarm| &*alarm.message));
+        let parts: Vec<&str> = std::iter::once(&*health.cilium.msg).chain(causes).collect();
+        Err(Lack::Health(visible(&parts.join(": "))))
     }
 }
 
 /// The node name of this host's agent.
-pub(crate) fn node_name() -> Result<NodeName> {
-    let name = match std::env::var("K8S_NODE_NAME") {
-        Ok(name) => name,
-        Err(_) => std::fs::read_to_string("/proc/sys/kernel/hostname").context("read the host name")?.trim().to_owned(),
+pub(crate) fn node_name(layout: &Layout) -> Result<NodeName> {
+    let name = match std::env::var("K8S_NODE_NAME").ok().or(bootstrap::options_of(layout, "agent")?.remove("node-name"))
+    {
+        Some(name) => name,
+        None => std::fs::read_to_string("/proc/sys/kernel/hostname").context("read the host name")?.trim().to_owned(),
     };
     NodeName::try_new(&name).with_context(|| format!("the host name {name:?} cannot name a node: set another one"))
 }

@@ -2,15 +2,17 @@
 
 use std::net::Ipv4Addr;
 use std::process::ExitCode;
+use std::time::SystemTime;
 
 use anyhow::{Result, ensure};
-use bootstrap::{Address, OTHER_HOSTS, Started, Token};
+use bootstrap::{Address, Newcomer, OTHER_HOSTS, Started, Token};
 
 use super::host::{self, Host};
 
 /// Add this host to a cluster that was created on another host
 ///
-/// Run `causeway token` on the cluster's first host: it prints the complete command.
+/// Run `causeway token` on the cluster's first host: it prints the complete command. On a host that has joined, the
+/// command follows a first host that has another address.
 #[derive(clap::Args)]
 pub(crate) struct Args {
     /// Name or address of the cluster's first host, with :PORT if it is not 2381
@@ -27,28 +29,36 @@ pub(crate) struct Args {
 
 pub(crate) async fn run(args: Args) -> Result<ExitCode> {
     let layout = args.host.layout();
+    let since = SystemTime::now();
     let own = match bootstrap::membership(&layout)? {
         Some(member) => {
             ensure!(
                 member.authority.as_deref() == Some(args.token.authority()),
-                "this host belongs to cluster {} already, and the token is for another: nothing is changed; to move the \
-                 host, stop causeway-agent and remove {} and {} first",
-                member.own.name,
-                layout.cluster().display(),
-                layout.pki().display()
+                "this host belongs to cluster {} already, and the token is for another: nothing is changed; `causeway \
+                 leave` takes the host out of it",
+                member.own.name
             );
             eprintln!("this host belongs to cluster {} already", member.own.name);
+            if !member.is_first && bootstrap::follow_store(&layout, &args.first_host).await? {
+                eprintln!("its store has moved: {} has the new address", layout.store_client().display());
+                tokio::task::block_in_place(|| bootstrap::restart(&["causeway-agent", "causeway-operator"]))?;
+            }
             member.own
         }
         None => {
-            let node = host::node_name()?;
-            bootstrap::join(&layout, &args.first_host, &args.token, &node, args.address).await?
+            let agent = bootstrap::options_of(&layout, "agent")?;
+            let host = Newcomer {
+                node: host::node_name(&layout)?,
+                address: args.address.or_else(|| agent.get("ipv4-node")?.parse().ok()),
+                take_over: agent.get("take-over").is_some_and(|value| value == "true"),
+            };
+            bootstrap::join(&layout, &args.first_host, &args.token, &host).await?
         }
     };
     let started = tokio::task::block_in_place(|| bootstrap::enable(&OTHER_HOSTS))?;
     let is_ready = match started {
         Started::Yes => {
-            args.host.wait_ready().await?;
+            args.host.wait_ready(since).await?;
             true
         }
         Started::NotInstalled => args.host.start_by_hand(&[host::process(&layout, "agent")]).await,

@@ -24,7 +24,7 @@ pub(crate) struct Args {
 pub(crate) async fn run(args: &Args) -> Result<ExitCode> {
     let layout = args.host.layout();
     if let Some(host) = &args.revoke {
-        bootstrap::revoke(&layout, &host::node_name()?, host).await?;
+        bootstrap::revoke(&layout, &host::node_name(&layout)?, host).await?;
         let text = "Whoever has the token can still join by another name: `causeway token --renew` ends that.\n";
         print(&format!("Host {host} can no longer use the store. {text}"))?;
         return Ok(ExitCode::SUCCESS);

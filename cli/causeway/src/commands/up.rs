@@ -2,6 +2,7 @@
 
 use std::net::Ipv4Addr;
 use std::process::ExitCode;
+use std::time::SystemTime;
 
 use anyhow::Result;
 use bootstrap::{FIRST_HOST, Layout, SetupOptions, Started};
@@ -21,7 +22,7 @@ pub(crate) struct Args {
     /// Its number in a mesh, different for each cluster [default: follows from the name]
     #[arg(long)]
     cluster_id: Option<ClusterId>,
-    /// This host's address for other hosts [default: that of the default route's device]
+    /// This host's address for other hosts; if the host has lost the one it had, the store moves to this one [default: that of the default route's device]
     #[arg(long, value_name = "IP")]
     address: Option<Ipv4Addr>,
     /// Addresses of the cluster's pods; no network of any host may have them [default: 10.<cluster-id>.0.0/16]
@@ -38,11 +39,16 @@ pub(crate) async fn run(args: Args) -> Result<ExitCode> {
         id: args.cluster_id,
         address: args.address,
         pool: args.cluster_pool_ipv4_cidr,
-        node: host::node_name()?,
+        node: host::node_name(&layout)?,
     };
     let setup = bootstrap::set_up(&layout, &options, operator::default_pool)?;
     let own = &setup.own;
+    let since = SystemTime::now();
     match setup.written.len() {
+        _ if setup.moved_from.is_some() => {
+            eprintln!("the store of cluster {} moves to {}", own.name, setup.address);
+            tokio::task::block_in_place(|| bootstrap::restart(&FIRST_HOST))?;
+        }
         0 => eprintln!("cluster {} (number {}) is set up on this host already", own.name, own.id),
         count => {
             let place = layout.config.display();
@@ -52,12 +58,23 @@ pub(crate) async fn run(args: Args) -> Result<ExitCode> {
     let started = tokio::task::block_in_place(|| bootstrap::enable(&FIRST_HOST))?;
     let is_ready = match started {
         Started::Yes => {
-            args.host.wait_ready().await?;
+            args.host.wait_ready(since).await?;
             true
         }
         Started::NotInstalled => args.host.start_by_hand(&by_hand(&layout)).await,
     };
-    eprintln!("other hosts join by this command, as root:");
+    match setup.moved_from {
+        None => eprintln!("other hosts join by this command, as root:"),
+        Some(old) => {
+            let served = bootstrap::options_of(&layout, "apiserver")?.remove("listen-client-urls");
+            if served.is_some_and(|urls| urls.contains(&format!("//{old}:"))) {
+                eprintln!(
+                    "other clusters look for this one at {old}: run `causeway clustermesh disable`, and invite each again"
+                );
+            }
+            eprintln!("every other host of the cluster finds the store by this command, as root:");
+        }
+    }
     print(&format!("causeway join {} {}\n", setup.address, setup.token))?;
     Ok(if is_ready { ExitCode::SUCCESS } else { ExitCode::FAILURE })
 }

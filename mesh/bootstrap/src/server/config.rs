@@ -9,6 +9,7 @@ use certificates::{Authorities, Pair, Purpose};
 use rustls::ServerConfig;
 
 use super::connection_limiter::ConnectionLimiter;
+use super::name_in_use::Names;
 use super::{Args, Server};
 use crate::accounts::Accounts;
 use crate::protocol::Answer;
@@ -23,7 +24,8 @@ pub(super) async fn load(args: &Args) -> Result<(Server, ServerConfig)> {
         })
     };
     let made = CertifiedKey { certificate: needed(file("ca.crt"))?, key: needed(file("ca.key"))? };
-    let store = kvstore::Options::parse(&args.kvstore_opt)?.etcd_config()?;
+    let options = kvstore::Options::parse(&args.kvstore_opt)?;
+    let store = options.etcd_config()?;
     let endpoints = store.endpoints.clone();
     let is_shared = |endpoint: &String| endpoint.starts_with("https://") && !endpoint.contains("//127.");
     ensure!(
@@ -39,6 +41,7 @@ pub(super) async fn load(args: &Args) -> Result<(Server, ServerConfig)> {
         cluster_id: args.own.id.get(),
         max_connected_clusters: args.own.layout.max_clusters(),
         endpoints,
+        masquerade: args.masquerade,
     };
     let now = runtime::wall();
     let pair = Pair::read(&file("store.crt"), &file("store.key"), Purpose::Server, now)?;
@@ -53,6 +56,7 @@ pub(super) async fn load(args: &Args) -> Result<(Server, ServerConfig)> {
         limiter: ConnectionLimiter::default(),
         pki: args.pki_dir.clone(),
         accounts: Accounts::open(&args.pki_dir, store).await?,
+        names: Names { store: options.connect().await?, cluster: args.own.name.clone() },
     };
     Ok((server, config.with_single_cert(chain, pair.key)?))
 }

@@ -1,0 +1,85 @@
+//! The first host has another address, and so has the store.
+//!
+//! ```text
+//!   first host:  up --address NEW ──> the store's certificate, and the address in the files of options
+//!   other host:  join NEW TOKEN   ──> store-client.yaml, if the store answers only there
+//! ```
+//! Files are edited, not written anew, so that what their owner has added stays.
+
+use std::net::{IpAddr, Ipv4Addr};
+use std::os::unix::fs::PermissionsExt;
+use std::path::Path;
+use std::time::Duration;
+
+use anyhow::{Context, Result, bail};
+use kvstore::{Backend, Etcd, EtcdConfig};
+use netlink::Netlink;
+
+use crate::first_host::host_of;
+use crate::{Address, Layout, files};
+
+/// How long the store has to answer at an address.
+const TIMEOUT: Duration = Duration::from_secs(5);
+
+/// Fails, with the way forward, if this host no longer has the address of its store.
+///
+/// # Errors
+///
+/// Also when a file or the host's addresses cannot be read.
+pub fn check_store_address(layout: &Layout) -> Result<()> {
+    let Some(lost) = lost_address(layout)? else { return Ok(()) };
+    bail!(
+        "the cluster's store is at {lost}, which this host no longer has: give the host that address again, or move the \
+         store with `causeway up --address NEW`"
+    )
+}
+
+/// The address at which this host's own store is offered, if the host does not have it.
+pub(crate) fn lost_address(layout: &Layout) -> Result<Option<Ipv4Addr>> {
+    let options = files::read(&layout.store())?.unwrap_or_default();
+    let url = options.lines().find_map(|line| line.strip_prefix("advertise-client-urls:"));
+    let address = url.and_then(|url| host_of(url).parse::<Ipv4Addr>().ok());
+    // With an address that a router forwards, the store listens on another one.
+    let listens = |address: &Ipv4Addr| options.matches(&format!("//{address}:")).count() > 1;
+    let Some(address) = address.filter(listens) else { return Ok(None) };
+    let is_here = Netlink::open()?.addresses(None)?.iter().any(|(_, net)| net.addr() == IpAddr::V4(address));
+    Ok((!is_here).then_some(address))
+}
+
+/// Replaces the address in the first host's files.
+pub(crate) fn replace_address(layout: &Layout, old: Ipv4Addr, new: Ipv4Addr) -> Result<()> {
+    for path in [layout.cluster(), layout.process("agent")] {
+        replace(&path, &format!("ipv4-node: {old}\n"), &format!("ipv4-node: {new}\n"))?;
+    }
+    // The store's own file is last, so that a run that was cut short can be repeated.
+    let paths = [layout.store_admin(), layout.store_client(), layout.store()];
+    paths.iter().try_for_each(|path| replace(path, &format!("//{old}:"), &format!("//{new}:")))
+}
+
+/// Points a host that has joined at the store on `first_host`, if its own endpoint is silent and the store answers there
+/// with a certificate of the cluster. Returns whether it did.
+///
+/// # Errors
+///
+/// When `store-client.yaml` cannot be read or written.
+pub async fn follow_store(layout: &Layout, first_host: &Address) -> Result<bool> {
+    let config = kvstore::load_config(&layout.store_client())?;
+    let [endpoint] = &config.endpoints[..] else { return Ok(false) };
+    let (old, new) = (format!("//{}:", host_of(endpoint)), format!("//{}:", first_host.host));
+    let moved = EtcdConfig { endpoints: vec![endpoint.replace(&old, &new)], ..config.clone() };
+    if old == new || answers(&config).await || !answers(&moved).await {
+        return Ok(false);
+    }
+    replace(&layout.store_client(), &old, &new).map(|()| true)
+}
+
+async fn answers(config: &EtcdConfig) -> bool {
+    let Ok(store) = Etcd::connect(config, false) else { return false };
+    matches!(tokio::time::timeout(TIMEOUT, store.status()).await, Ok(Ok(_)))
+}
+
+fn replace(path: &Path, old: &str, new: &str) -> Result<()> {
+    let Some(text) = files::read(path)?.filter(|text| text.contains(old)) else { return Ok(()) };
+    let mode = path.metadata().with_context(|| format!("look at {}", path.display()))?.permissions().mode();
+    files::write(path, &text.replace(old, new), mode & 0o777)
+}
