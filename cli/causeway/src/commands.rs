@@ -18,6 +18,7 @@ pub(crate) mod install;
 pub(crate) mod ip;
 pub(crate) mod join;
 pub(crate) mod kvstoremesh_dbg;
+pub(crate) mod leave;
 pub(crate) mod man;
 pub(crate) mod map;
 pub(crate) mod metrics;

@@ -38,6 +38,8 @@ enum Command {
     Up(commands::up::Args),
     /// Add this host to a cluster that was created on another host
     Join(commands::join::Args),
+    /// Take this host out of its cluster, so that it can join another one
+    Leave(commands::leave::Args),
     /// Print the token that other hosts need to join this cluster
     Token(commands::token::Args),
     /// Create or change Services, policies and other objects for all hosts of the cluster
@@ -218,6 +220,7 @@ async fn run(command: Command) -> anyhow::Result<ExitCode> {
         Command::Upgrade(args) => commands::install::upgrade(*args).await,
         Command::Up(args) => commands::up::run(args).await,
         Command::Join(args) => commands::join::run(args).await,
+        Command::Leave(args) => commands::leave::run(&args).await,
         Command::Token(args) => commands::token::run(&args).await,
         Command::Apply(args) => commands::objects::apply::run(args).await,
         Command::Get(args) => commands::objects::get::run(args).await,

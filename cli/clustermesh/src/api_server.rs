@@ -2,7 +2,6 @@
 
 mod setup;
 
-use std::fs;
 use std::net::{IpAddr, Ipv4Addr, SocketAddr};
 use std::time::Duration;
 
@@ -107,24 +106,35 @@ pub(super) async fn start(layout: &Layout, address: Option<IpAddr>, limit: Durat
 }
 
 pub(super) fn disable(layout: &Layout) -> Result<()> {
+    print(match stop_serving(layout)? {
+        true => {
+            "The API server is stopped. Clusters that read this one keep what they know until they run `disconnect`.\n"
+        }
+        false => "Nothing was changed: `causeway clustermesh enable` did not run here.\n",
+    })
+}
+
+/// Stops this host's API server, and removes what `enable` wrote. Returns whether there was one.
+///
+/// # Errors
+///
+/// When its unit does not stop, or a file cannot be changed.
+pub fn stop_serving(layout: &Layout) -> Result<bool> {
     let path = layout.process(PROCESS);
     let text = files::read(&path)?.unwrap_or_default();
     if options::urls(&text).is_none() {
-        return print("Nothing was changed: `causeway clustermesh enable` did not run here.\n");
+        return Ok(false);
     }
     bootstrap::disable(UNIT)?;
     let pki = Pki::of(layout);
     let pairs = [Pki::CLIENTS, Pki::SERVER, PROCESS].into_iter().flat_map(|name| <[_; 2]>::from(pki.pair(name)));
-    for path in pairs.chain(pki.state()).filter(|path| path.exists()) {
-        let removed = if path.is_dir() { fs::remove_dir_all(&path) } else { fs::remove_file(&path) };
-        removed.with_context(|| format!("remove {}", path.display()))?;
-    }
+    pairs.chain(pki.state()).try_for_each(|path| files::remove(&path))?;
     // Last, so that an interrupted run can be repeated.
     match options::remove(&text) {
-        rest if rest.is_empty() => fs::remove_file(&path).with_context(|| format!("remove {}", path.display()))?,
+        rest if rest.is_empty() => files::remove(&path)?,
         rest => files::write(&path, &rest, files::PUBLIC)?,
     }
-    print("The API server is stopped. Clusters that read this one keep what they know until they run `disconnect`.\n")
+    Ok(true)
 }
 
 /// Waits for the API server to become ready, and returns its status. `once`: asks a single time, because nothing is

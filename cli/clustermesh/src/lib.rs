@@ -28,6 +28,7 @@ use std::process::ExitCode;
 use anyhow::{Result, ensure};
 use cli_support::view::View;
 
+pub use self::api_server::stop_serving;
 pub use self::status::{block, lines};
 
 #[derive(clap::Args)]

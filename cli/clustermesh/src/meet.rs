@@ -4,7 +4,6 @@
 
 mod carried_file;
 
-use std::collections::BTreeMap;
 use std::net::IpAddr;
 use std::time::{Duration, SystemTime, UNIX_EPOCH};
 
@@ -143,10 +142,7 @@ async fn look(invitation: &Invitation) -> Result<()> {
 /// This cluster, as its options and the agent of this host describe it.
 async fn this_host(layout: &Layout, socket: &Socket) -> Result<Host> {
     first_host(layout)?;
-    let mut options = BTreeMap::new();
-    for path in [layout.cluster(), layout.process("operator")].iter().filter(|path| path.exists()) {
-        options.extend(runtime::read_config_file(path)?);
-    }
+    let options = bootstrap::options_of(layout, "operator")?;
     let mut facts = facts::of_options(&options)?;
     if let Some(why) = facts.unfit(Platform::Hosts) {
         bail!(why);

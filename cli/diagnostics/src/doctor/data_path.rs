@@ -38,7 +38,8 @@ fn finding(peer: &PeerPath, options: &Options, config: &api::Config, platform: &
                 cluster,
                 message,
                 format!(
-                    "ip route get {ip}    # if the node is gone for good: causeway node remove {node}, in {cluster}"
+                    "ip route get {ip}    # if the node is gone for good: causeway node remove {node}, in {cluster}; \
+                     if it ran the store, first see \"The first host is gone\" in docs/troubleshooting.md"
                 ),
             )
         }

@@ -1,0 +1,123 @@
+//! `causeway leave`: takes this host out of its cluster, so that it can join another one.
+//!
+//! The host's files go last, so a run that was cut short can be repeated.
+
+use std::collections::BTreeMap;
+use std::path::{Path, PathBuf};
+use std::process::ExitCode;
+use std::time::Duration;
+
+use anyhow::{Context, Result, bail, ensure};
+use bootstrap::{Layout, Membership, files};
+use cli_support::output::print;
+use kvstore::{Backend, Range};
+use model::NodeName;
+use netlink::Netlink;
+use operator::NodeKeys;
+use wire::own;
+
+use super::host;
+
+/// In the order in which they are stopped. The store follows when the host's keys are deleted.
+const UNITS: [&str; 4] = ["causeway-hubble-relay", "causeway-agent", "causeway-join", "causeway-operator"];
+
+/// The agent's directories by option, and where they are unless somebody chose others.
+const DIRECTORIES: [(&str, &str); 2] = [("state-dir", "/var/run/causeway"), ("lib-dir", "/var/lib/causeway")];
+
+/// How long the store has to answer the first request.
+const STORE_TIMEOUT: Duration = Duration::from_secs(10);
+
+/// Take this host out of its cluster, so that it can join another one
+///
+/// Stops the host's processes, removes its node from the store, and deletes its certificates, its state and the network of
+/// its pods. Manifests, and the options in agent.yaml and operator.yaml, stay.
+#[derive(clap::Args)]
+pub(crate) struct Args {
+    /// Leave although the host has pods, or is the first host: that ends the cluster and deletes its store
+    #[arg(long, short)]
+    force: bool,
+}
+
+pub(crate) async fn run(args: &Args) -> Result<ExitCode> {
+    let layout = Layout::default();
+    let Some(member) = bootstrap::membership(&layout)? else {
+        print("This host is in no cluster: nothing is changed.\n")?;
+        return Ok(ExitCode::SUCCESS);
+    };
+    ensure!(nix::unistd::geteuid().is_root(), "only root can take this host out of cluster {}", member.own.name);
+    if !args.force {
+        check_nothing_is_lost(&member)?;
+    }
+    let (node, options) = (host::node_name(&layout)?, bootstrap::options_of(&layout, "agent")?);
+    let path = |option: &str, default: &str| PathBuf::from(options.get(option).map_or(default, String::as_str));
+    tokio::task::block_in_place(|| UNITS.into_iter().try_for_each(bootstrap::disable))?;
+    let socket = path("socket-path", api::paths::SOCKET);
+    ensure!(
+        std::os::unix::net::UnixStream::connect(&socket).is_err(),
+        "an agent that systemd did not start runs at {}: stop it and this host's other processes, and repeat the command",
+        socket.display()
+    );
+    if member.is_first {
+        tokio::task::block_in_place(|| {
+            clustermesh_commands::stop_serving(&layout)?;
+            bootstrap::disable("causeway-store")
+        })?;
+    } else if let Err(error) = remove_node(&layout, &member, &node).await {
+        eprintln!(
+            "warning: the node is not removed from the store: {error:#}; its keys expire, or `causeway node remove {node}` \
+             on another host deletes them"
+        );
+    }
+    let pins = path("bpf-root", "/sys/fs/bpf/causeway");
+    datapath::cleanup(&pins).with_context(|| format!("clean up after pins at {}", pins.display()))?;
+    remove_state(&options)?;
+    bootstrap::forget_cluster(&layout)?;
+    let manifests = layout.config.join("manifests");
+    print(&format!("This host has left cluster {}. The files in {} stay.\n", member.own.name, manifests.display()))?;
+    Ok(ExitCode::SUCCESS)
+}
+
+fn check_nothing_is_lost(member: &Membership) -> Result<()> {
+    if member.is_first {
+        bail!(
+            "this is the first host of cluster {}: leaving deletes its store and its authority, and ends the cluster for \
+             all its hosts; repeat with --force to confirm",
+            member.own.name
+        );
+    }
+    // The kernel knows them also while the agent is down.
+    let links = Netlink::open()?.links()?;
+    let pods = links.iter().filter(|link| link.name.starts_with("lxc") && link.name != "lxc_health").count();
+    ensure!(
+        pods == 0,
+        "pods of this host would lose their network ({pods} in all): delete those of `causeway endpoint list`, or repeat \
+         with --force"
+    );
+    Ok(())
+}
+
+/// Deletes the node's keys, unless they are those of another machine: this one may be its clone.
+async fn remove_node(layout: &Layout, member: &Membership, node: &NodeName) -> Result<()> {
+    let cluster = &member.own.name;
+    let store = kvstore::Options::parse(&format!("etcd.config={}", layout.store_client().display()))?.connect().await?;
+    let read = tokio::time::timeout(STORE_TIMEOUT, store.range(Range::key(own::node_key(cluster, node)))).await;
+    let registered = read.context("it does not answer")??.kvs.pop().and_then(|kv| own::decode_registration(&kv.value));
+    let addresses = Netlink::open()?.addresses(None)?;
+    let is_here = |ip| addresses.iter().any(|(_, net)| net.addr() == ip);
+    if registered.is_some_and(|holder| !holder.addresses.into_iter().any(is_here)) {
+        eprintln!("node {node} stays in the store: it is registered at an address that this host does not have");
+        return Ok(());
+    }
+    NodeKeys::find(&*store, cluster, node).await?.remove(&*store).await.map(drop)
+}
+
+/// Removes the agent's directories. One that the owner chose may have other files, so it is only named.
+fn remove_state(options: &BTreeMap<String, String>) -> Result<()> {
+    for (option, default) in DIRECTORIES {
+        files::remove(Path::new(default))?;
+        if let Some(chosen) = options.get(option).filter(|chosen| Path::new(chosen).exists()) {
+            eprintln!("warning: remove the agent's files in {chosen} ({option}) before this host joins a cluster");
+        }
+    }
+    Ok(())
+}
