@@ -15,6 +15,7 @@ mod documented_commands;
 mod exposure;
 mod failing_checks;
 mod from_source;
+mod host_changes;
 mod hostile;
 mod hosts;
 mod hubble;

@@ -8,7 +8,7 @@ mount --make-rprivate /
 mount -t tmpfs tmpfs "$folder"
 mkdir "$folder/changes" "$folder/work" "$folder/root"
 mount -t overlay overlay -o "lowerdir=/,upperdir=$folder/changes,workdir=$folder/work" "$folder/root"
-cp "$here/systemctl" "$folder/root/usr/local/bin/"
+cp "$here/systemctl" "$here/journalctl" "$folder/root/usr/local/bin/"
 
 cd "$folder/root"
 # Or each installation would index all manual pages of the machine.
