@@ -96,7 +96,7 @@ pub async fn add(socket: &Socket, add: &Add) -> Result<Endpoint> {
         return Err(error);
     }
     if let Some(dns) = socket.get::<api::Config>(paths::CONFIG).await?.dns {
-        write_resolv_conf(&netns, &dns.resolv_conf(&add.namespace))?;
+        write_resolv_conf(&netns, &dns.resolv_conf(namespace))?;
     }
     socket.get(&format!("{}/cni-attachment-id:{container}:{INTERFACE}", paths::ENDPOINT)).await
 }

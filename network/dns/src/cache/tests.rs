@@ -144,7 +144,7 @@ proptest! {
             it.rows();
             let mut fresh: BTreeMap<_, BTreeSet<_>> = BTreeMap::new();
             for lookup in it.cache.lookups() {
-                for pattern in it.cache.patterns.iter().filter(|pattern| pattern.matches(&lookup.name)) {
+                for pattern in it.cache.patterns.all.iter().filter(|pattern| pattern.matches(&lookup.name)) {
                     fresh.entry(lookup.address).or_default().insert(pattern.clone());
                 }
             }

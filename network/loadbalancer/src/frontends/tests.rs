@@ -77,12 +77,14 @@ fn check(global: bool, affinity: Affinity, local: &[&str], remotes: &[&str], exp
 
 #[test]
 fn names_of_ports_are_compared_where_both_sides_have_one() {
-    for (service, backend, is_served) in
+    for (port_name, backend, is_served) in
         [("http", "http", true), ("", "http", true), ("http", "", true), ("", "", true), ("http", "dns", false)]
     {
         let names = [backend.to_owned()].into_iter().filter(|name| !name.is_empty()).collect();
         let backend = Backend { port_names: names, ..self::backend("10.1.0.1", BackendState::Active) };
-        assert_eq!(carries(&backend, &service.to_owned()), is_served, "{service:?} {:?}", backend.port_names);
+        let port = ServicePort { name: port_name.to_owned(), ..service(Sharing::default()).ports[0].clone() };
+        let found = crate::port_backends::PortBackends::new([&backend].into_iter()).of(true, &port);
+        assert_eq!(!found.is_empty(), is_served, "{port_name:?} {:?}", backend.port_names);
     }
 }
 

@@ -35,7 +35,7 @@ async fn a_directory_is_followed_live_with_its_folders() {
     let (tables, reader, _) = tables();
     let alarms = tables.alarms.reader();
     let source = Manifests { directory: Some(manifests.clone()), copies: None };
-    let run = crate::run(tables, source.into(), ParseOptions::test());
+    let run = crate::run(tables, source.into(), None, ParseOptions::test());
     let story = async {
         reader.wait_for(statedb::Snapshot::is_initialised).await;
         fs::create_dir(manifests.join("shop")).unwrap();

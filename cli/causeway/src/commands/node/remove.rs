@@ -134,7 +134,7 @@ mod tests {
         let lease = fake.lease_grant(KEY_LEASE_TTL).await.unwrap().id;
         fake.put(own::node_key(&cluster, &name).into(), "id b 192.0.2.2".into(), Some(lease)).await.unwrap();
         fake.put(own::lost_key(&cluster).into(), lost.into(), None).await.unwrap();
-        fake.advance(std::time::Duration::from_secs(seconds));
+        fake.advance(Duration::from_secs(seconds));
         let left = NodeKeys::find(&fake, &cluster, &name).await.unwrap();
         let alive = sign_of_life(&fake, &cluster, &name, answers, &left).await.unwrap();
         match expected {
