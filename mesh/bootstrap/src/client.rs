@@ -105,7 +105,7 @@ pub async fn join(layout: &Layout, address: &Address, token: &Token, host: &Newc
     let staged = Staged::new(layout, &answer, &key).map_err(unusable)?;
     staged.reach_store(&answer.endpoints).await.map_err(unusable)?;
     let address = host.address.or_else(|| other_than_default(local));
-    let overrides = Overrides { address, pool: None, masquerade: answer.masquerade };
+    let overrides = Overrides { address, pool: None, features: answer.features };
     staged.install(|| write_membership(layout, &own, &answer.endpoints, overrides)).map_err(unusable)?;
     Ok(own)
 }

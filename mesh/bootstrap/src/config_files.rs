@@ -17,19 +17,44 @@ pub(crate) struct Overrides {
     pub(crate) address: Option<Ipv4Addr>,
     /// The cluster's range of pod addresses.
     pub(crate) pool: Option<Prefix>,
-    pub(crate) masquerade: Masquerade,
+    pub(crate) features: Features,
 }
 
-/// Which families the cluster's hosts masquerade. Clusters of earlier releases have neither option.
+/// Options of agents that are on in new clusters. Clusters of earlier releases have none of them.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq, clap::Args, serde::Serialize, serde::Deserialize)]
 #[serde(default, rename_all = "kebab-case")]
-pub struct Masquerade {
+pub struct Features {
     /// Hosts that join give IPv4 packets of pods their own address when they leave the mesh
     #[arg(long, default_value_t = false, num_args = 0..=1, default_missing_value = "true", action = clap::ArgAction::Set)]
     pub enable_ipv4_masquerade: bool,
     /// The same for IPv6
     #[arg(long, default_value_t = false, num_args = 0..=1, default_missing_value = "true", action = clap::ArgAction::Set)]
     pub enable_ipv6_masquerade: bool,
+    /// Hosts that join serve the published ports of containers
+    #[arg(long, default_value_t = false, num_args = 0..=1, default_missing_value = "true", action = clap::ArgAction::Set)]
+    pub enable_host_port: bool,
+    /// Hosts that join are the name server of their pods
+    #[arg(long, default_value_t = false, num_args = 0..=1, default_missing_value = "true", action = clap::ArgAction::Set)]
+    pub enable_service_dns: bool,
+}
+
+impl Features {
+    pub(crate) const ALL: Self = Self {
+        enable_ipv4_masquerade: true,
+        enable_ipv6_masquerade: true,
+        enable_host_port: true,
+        enable_service_dns: true,
+    };
+
+    fn enabled(self) -> impl Iterator<Item = &'static str> {
+        let options = [
+            ("enable-ipv4-masquerade", self.enable_ipv4_masquerade),
+            ("enable-ipv6-masquerade", self.enable_ipv6_masquerade),
+            ("enable-host-port", self.enable_host_port),
+            ("enable-service-dns", self.enable_service_dns),
+        ];
+        options.into_iter().filter_map(|(key, is_on)| is_on.then_some(key))
+    }
 }
 
 /// `cluster.yaml`.
@@ -49,8 +74,7 @@ pub(crate) fn cluster(own: &Own, overrides: Overrides, layout: &Layout) -> Strin
     if let Some(pool) = overrides.pool {
         line("cluster-pool-ipv4-cidr", pool.to_string());
     }
-    let Masquerade { enable_ipv4_masquerade: ipv4, enable_ipv6_masquerade: ipv6 } = overrides.masquerade;
-    for (key, _) in [("enable-ipv4-masquerade", ipv4), ("enable-ipv6-masquerade", ipv6)].iter().filter(|(_, on)| *on) {
+    for key in overrides.features.enabled() {
         line(key, "true".to_owned());
     }
     text + &crate::hubble::agent_options(layout)

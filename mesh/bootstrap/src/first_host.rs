@@ -15,7 +15,7 @@ use netlink::Netlink;
 
 use crate::accounts::{ROOT, user};
 use crate::address_change::{check_store_address, lost_address, replace_address};
-use crate::config_files::{self, Masquerade, Overrides};
+use crate::config_files::{self, Features, Overrides};
 use crate::hosts::{self, Hosts};
 use crate::token::Secret;
 use crate::{Layout, Token, files, hubble, membership, options_of, token};
@@ -124,7 +124,7 @@ pub fn set_up(layout: &Layout, options: &SetupOptions, default_pool: fn(ClusterI
             let overrides = Overrides {
                 address: Some(address).filter(|address| Some(*address) != default),
                 pool: options.pool.or_else(|| default_pool(own.id).filter(|_| !is_chosen)),
-                masquerade: Masquerade { enable_ipv4_masquerade: true, enable_ipv6_masquerade: true },
+                features: Features::ALL,
             };
             writer.put(layout.cluster(), &config_files::cluster(&own, overrides, layout))?;
             (own, address.to_string())

@@ -9,7 +9,7 @@ use model::{ClusterId, ClusterIdLayout, ClusterName};
 use rustls::pki_types::{CertificateDer, pem::PemObject};
 use serde::{Deserialize, Serialize};
 
-use crate::config_files::Masquerade;
+use crate::config_files::Features;
 
 /// Path of the join request.
 pub(crate) const PATH: &str = "/v1/join";
@@ -53,7 +53,7 @@ pub(crate) struct Answer {
     /// Endpoints of the cluster's store.
     pub(crate) endpoints: Vec<String>,
     #[serde(default)]
-    pub(crate) masquerade: Masquerade,
+    pub(crate) features: Features,
 }
 
 /// Response to a host that is refused.
@@ -109,7 +109,7 @@ mod tests {
             cluster_id: 7,
             max_connected_clusters: 255,
             endpoints: vec!["https://192.0.2.1:2379".to_owned()],
-            masquerade: Masquerade::default(),
+            features: Features::default(),
         };
         assert_eq!(good.check(&pin).unwrap().name.as_str(), "alpha");
         let check = |change: &dyn Fn(&mut Answer), part: &str| {

@@ -33,7 +33,7 @@ use tokio_rustls::TlsAcceptor;
 
 use self::connection_limiter::{ConnectionLimiter, ConnectionPermit};
 use crate::accounts::{Accounts, user};
-use crate::config_files::Masquerade;
+use crate::config_files::Features;
 use crate::hosts::Hosts;
 use crate::protocol::{Answer, MAX_BODY, NODE_ADDRESS, PATH, Refusal, Request, TAKE_OVER};
 use crate::token::Secret;
@@ -71,7 +71,7 @@ pub struct Args {
     pub pki_dir: PathBuf,
     /// What hosts that join write into their options
     #[command(flatten)]
-    pub masquerade: Masquerade,
+    pub features: Features,
     /// Logging options
     #[command(flatten)]
     pub log: runtime::LogOptions,

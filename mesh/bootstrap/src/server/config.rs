@@ -41,7 +41,7 @@ pub(super) async fn load(args: &Args) -> Result<(Server, ServerConfig)> {
         cluster_id: args.own.id.get(),
         max_connected_clusters: args.own.layout.max_clusters(),
         endpoints,
-        masquerade: args.masquerade,
+        features: args.features,
     };
     let now = runtime::wall();
     let pair = Pair::read(&file("store.crt"), &file("store.key"), Purpose::Server, now)?;
