@@ -15,7 +15,7 @@ use crate::sandbox;
 pub(crate) fn run(call: &Call) -> Result<String, Error> {
     let agent = Agent::new(&call.conf.socket_path);
     let netns = call.netns.as_deref().ok_or(Error::Environment { name: "CNI_NETNS", rule: "is required" })?;
-    let config = agent.config()?;
+    let config = if call.is_only_attempt { agent.config_once_started() } else { agent.config() }?;
     sandbox::check_not_ours(netns)?;
     // An unfinished earlier call may have left an endpoint, which would keep its addresses.
     agent.delete(&call.attachment.id())?;

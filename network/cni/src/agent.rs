@@ -14,6 +14,8 @@ use crate::error::Error;
 /// Time limit of each read and write. The agent itself waits at most 20 s: 5 s for a Pod, 5 s for an identity, 10 s for
 /// the datapath.
 const TIMEOUT: Duration = Duration::from_secs(30);
+/// Between two attempts to reach an agent that is starting.
+const PAUSE: Duration = Duration::from_millis(250);
 /// Size limit of an answer, 4 MiB. Real answers are far smaller.
 const MAX_ANSWER: u64 = 4 << 20;
 
@@ -29,6 +31,17 @@ impl Agent {
 
     pub(crate) fn config(&self) -> Result<Config, Error> {
         self.json("GET", paths::CONFIG, None)
+    }
+
+    /// Waits for an agent that is not there yet: at boot, containers start beside it.
+    pub(crate) fn config_once_started(&self) -> Result<Config, Error> {
+        for _ in 0..TIMEOUT.as_millis() / PAUSE.as_millis() {
+            match UnixStream::connect(&self.socket) {
+                Ok(_) => break,
+                Err(_) => std::thread::sleep(PAUSE),
+            }
+        }
+        self.config()
     }
 
     /// Returns the addresses in use. `None` if the agent is of an earlier version that does not list them.

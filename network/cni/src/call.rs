@@ -27,6 +27,8 @@ pub(crate) struct Call {
     pub(crate) pod_uid: String,
     /// The pod's labels and named ports, for ADD only.
     pub(crate) pod: PodArguments,
+    /// Whether the runtime gives up after one failure, as podman and `ctr` do. The kubelet tries again.
+    pub(crate) is_only_attempt: bool,
 }
 
 /// The CNI command.
@@ -172,6 +174,7 @@ impl Call {
             pod_name: String::new(),
             pod_uid: String::new(),
             pod: PodArguments::default(),
+            is_only_attempt: false,
         };
         if matches!(command, Command::Version | Command::Status | Command::Gc) {
             return Ok(call);
@@ -224,6 +227,7 @@ impl Call {
             }
         }
         let knows_no_pods = self.namespace.is_empty() || self.pod_name.is_empty();
+        self.is_only_attempt = knows_no_pods || is_podman;
         if knows_no_pods || (is_podman && self.pod_name.contains('_')) {
             self.pod_name = container::name(&self.pod_name, &self.attachment.container_id);
         }
