@@ -6,14 +6,10 @@ mod first_host;
 mod ipv6;
 mod leaving;
 
-use std::time::Instant;
+use anyhow::{Context, Result};
 
-use anyhow::{Context, Result, ensure};
-use testbed::wait_until;
-
-use crate::hosts::{Host, Hosts, WITHIN};
-
-type Step = (&'static str, fn(&Hosts) -> Result<()>);
+use crate::hosts::steps::{refuses, run, says};
+use crate::hosts::{Host, Hosts};
 
 /// The command by which a host joins `alpha`.
 const JOIN: &str = "$(cat /mnt/join-alpha)";
@@ -29,48 +25,41 @@ while True:
 
 #[test]
 fn hosts_come_go_and_change() {
-    run(&[
-        ("a cluster", begin),
-        ("a way out", pods_reach_the_outside),
-        ("endpoints by name", commands_take_an_endpoint_as_add_prints_it),
-        ("a name in use", clones::join_refuses_a_name_in_use),
-        ("a cloned disk", clones::a_cloned_disk_gets_neither_name_nor_range),
-        ("leave", leaving::a_host_leaves_at_once_and_without_an_alarm),
-        ("IPv6", ipv6::a_pool_is_added),
-        ("another address", first_host::it_gets_another_address),
-    ]);
+    run(
+        "host-changes",
+        with_package,
+        &[
+            ("a cluster", begin),
+            ("a way out", pods_reach_the_outside),
+            ("endpoints by name", commands_take_an_endpoint_as_add_prints_it),
+            ("a name in use", clones::join_refuses_a_name_in_use),
+            ("a cloned disk", clones::a_cloned_disk_gets_neither_name_nor_range),
+            ("leave", leaving::a_host_leaves_at_once_and_without_an_alarm),
+            ("IPv6", ipv6::a_pool_is_added),
+            ("another address", first_host::it_gets_another_address),
+        ],
+    );
 }
 
 #[test]
 #[ignore = "needs --long: it waits for agents that do not answer, and sets up a cluster three times"]
 fn hosts_are_lost_and_replaced() {
-    run(&[
-        ("a cluster", begin),
-        ("a clone of an earlier release", clones::ranges_without_a_name_go_back_to_their_node),
-        ("node remove", leaving::a_purged_host_is_removed_and_its_name_is_free),
-        ("another cluster", leaving::a_host_moves_to_another_cluster),
-        ("IPv6 without an IPv4 pool", ipv6::a_cluster_of_an_earlier_release_keeps_its_default_pool),
-        ("a dead first host", first_host::it_is_replaced_from_a_backup),
-    ]);
+    run(
+        "host-changes",
+        with_package,
+        &[
+            ("a cluster", begin),
+            ("a clone of an earlier release", clones::ranges_without_a_name_go_back_to_their_node),
+            ("node remove", leaving::a_purged_host_is_removed_and_its_name_is_free),
+            ("another cluster", leaving::a_host_moves_to_another_cluster),
+            ("IPv6 without an IPv4 pool", ipv6::a_cluster_of_an_earlier_release_keeps_its_default_pool),
+            ("a dead first host", first_host::it_is_replaced_from_a_backup),
+        ],
+    );
 }
 
-fn run(steps: &[Step]) {
-    let Some(_machine) = crate::lock_machine("host-changes") else { return };
-    let hosts = Hosts::with_package(&[("a1", 31), ("a2", 32), ("a3", 33)]).expect("the hosts start");
-    for (name, step) in steps {
-        let began = Instant::now();
-        if let Err(error) = step(&hosts) {
-            for host in hosts.all() {
-                println!(
-                    "{}:\n{}",
-                    host.name,
-                    host.run("tail -n 15 /var/log/causeway-*.log; true").unwrap_or_default()
-                );
-            }
-            panic!("{name}: {error:#}");
-        }
-        println!("{name}: {:.1} s", began.elapsed().as_secs_f64());
-    }
+fn with_package() -> Result<Hosts> {
+    Hosts::with_package(&[("a1", 31), ("a2", 32), ("a3", 33)])
 }
 
 /// Leaves the pod `client` on `a1`, and `web` at 10.3.1.2 on `a2`.
@@ -100,21 +89,6 @@ fn is_seen_as(host: &Host, pod: &str, server: &str, source: &str) -> Result<()> 
 
 fn pods_talk(hosts: &Hosts) -> Result<()> {
     is_seen_as(hosts.host("a1")?, "client", "10.3.1.2", "10.3.0.2")
-}
-
-/// Waits until the output of commands is as expected.
-fn says(host: &Host, lines: &str, is_expected: impl Fn(&str) -> bool) -> Result<()> {
-    wait_until(&format!("{lines} on {}", host.name), WITHIN, || {
-        let printed = host.run(lines)?;
-        ensure!(is_expected(&printed), "it prints:\n{printed}");
-        Ok(())
-    })
-}
-
-fn refuses(host: &Host, lines: &str, cause: &str) -> Result<()> {
-    let said = host.fails(lines)?;
-    ensure!(said.contains(cause), "{lines} should say {cause:?}: {said}");
-    Ok(())
 }
 
 /// A pod's packets left with its own address, to which nobody outside has a route.

@@ -3,6 +3,9 @@
 //! Files that a host writes are kept in memory, in an overlay above the machine's files, which stay unchanged. A
 //! replacement for `systemctl` starts the units.
 
+mod cgroup;
+pub(crate) mod steps;
+
 use std::fs::File;
 use std::path::{Path, PathBuf};
 use std::process::{Child, Command, ExitStatus, Stdio};
@@ -10,6 +13,8 @@ use std::time::Duration;
 
 use anyhow::{Context, Result, ensure};
 use testbed::{Binaries, wait_until};
+
+use self::cgroup::Cgroup;
 
 /// The network between the hosts: 192.168.50.0/24, as in `docs/install.md`.
 const NETWORK: &str = "192.168.50";
@@ -31,6 +36,7 @@ pub(crate) struct Host {
     outer: Child,
     /// The process ID of the host's first process.
     pid: u32,
+    cgroup: Cgroup,
 }
 
 // === impl Hosts ===
@@ -115,15 +121,17 @@ impl Host {
         std::fs::create_dir(&folder)?;
         let script = Path::new(env!("CARGO_MANIFEST_DIR")).join("it/hosts/host.sh");
         let log = shared.join(format!("{name}.host.log"));
-        let outer = Command::new("unshare")
-            .args(["--mount", "--uts", "--pid", "--net", "--fork", "--kill-child", "--mount-proc"])
+        let cgroup = Cgroup::create(&format!("{name}{}", shared.file_name().unwrap_or_default().display()))?;
+        let outer = cgroup
+            .command("", "unshare")
+            .args(["--mount", "--uts", "--pid", "--net", "--cgroup", "--fork", "--kill-child", "--mount-proc"])
             .args([&script, Path::new(name), &folder])
             .stdin(Stdio::null())
             .stdout(File::create(&log)?)
             .stderr(File::options().append(true).open(&log)?)
             .spawn()
             .with_context(|| format!("start host {name}"))?;
-        let mut host = Self { name: name.to_owned(), outer, pid: 0 };
+        let mut host = Self { name: name.to_owned(), outer, pid: 0, cgroup };
         let up = shared.join(format!("{name}.up"));
         let started = wait_until(&format!("host {name} starts"), Duration::from_secs(10), || {
             ensure!(up.exists(), "{}", std::fs::read_to_string(&log)?);
@@ -157,8 +165,11 @@ impl Host {
         // Use a file, because background processes started by the commands would keep a pipe open.
         let mut printed = tempfile::NamedTempFile::new()?;
         let output = printed.reopen()?;
-        let status = Command::new("nsenter")
-            .args(["--target", &self.pid.to_string(), "--mount", "--uts", "--pid", "--net", "--root", "--wd"])
+        let status = self
+            .cgroup
+            .command(cgroup::SYSTEM, "nsenter")
+            .args(["--target", &self.pid.to_string()])
+            .args(["--mount", "--uts", "--pid", "--net", "--cgroup", "--root", "--wd"])
             .args(["env", "-i", "HOME=/root", "PATH=/usr/local/sbin:/usr/local/bin:/usr/sbin:/usr/bin:/sbin:/bin"])
             .args(["bash", "-e", "-o", "pipefail", "-c", &format!("cd\n{lines}")])
             .stdin(Stdio::null())
@@ -167,6 +178,20 @@ impl Host {
             .status()
             .with_context(|| format!("start a shell on {}", self.name))?;
         Ok((status, std::io::read_to_string(printed.as_file_mut())?))
+    }
+
+    /// Ends all processes at once, forgets what a reboot forgets, and starts the enabled units.
+    pub(crate) fn reboot(&self) -> Result<()> {
+        self.cgroup.kill_others()?;
+        self.run(
+            "umount --recursive /run /dev/shm /sys/fs/bpf
+             mount -t tmpfs tmpfs /run; mount -t tmpfs tmpfs /dev/shm; mount -t bpf bpf /sys/fs/bpf
+             mkdir -p /run/systemd/system /run/lock
+             cat /proc/sys/kernel/random/uuid >/run/boot_id; mount --bind /run/boot_id /proc/sys/kernel/random/boot_id
+             for link in $(ls /sys/class/net | grep -E 'causeway|lxc'); do ip link delete $link 2>/dev/null || true; done
+             systemctl start $(ls /etc/systemd/system/multi-user.target.wants | grep causeway)",
+        )
+        .map(drop)
     }
 
     /// Returns the path of a host's file, as seen from outside.

@@ -28,7 +28,7 @@ fn whole() -> Result<()> {
     for host in hosts.all() {
         host.run(&format!("cp /mnt/{first} ."))?;
     }
-    follow_the_page(&hosts).context("docs/install.md does not do what it says")?;
+    follow_the_page(&hosts, PAGE).context("docs/install.md does not do what it says")?;
     let complaints = hosts.host("a1")?.run("systemd-analyze verify /usr/lib/systemd/system/causeway-*.service")?;
     ensure!(complaints.is_empty(), "systemd finds fault with the units:\n{complaints}");
     upgrade(&hosts, &second).context("upgrade")?;
@@ -36,9 +36,9 @@ fn whole() -> Result<()> {
 }
 
 /// Runs every code block of the page, and compares the output with the one shown there.
-fn follow_the_page(hosts: &Hosts) -> Result<()> {
+pub(crate) fn follow_the_page(hosts: &Hosts, text: &str) -> Result<()> {
     let mut token: Option<String> = None;
-    for mut block in page::blocks(PAGE)? {
+    for mut block in page::blocks(text)? {
         if let Some(token) = &token {
             block.lines = block.lines.replace("TOKEN", token);
         }

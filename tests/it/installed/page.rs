@@ -18,7 +18,7 @@ pub(crate) struct Block {
 impl Block {
     /// Whether it only lists things or sends requests from pods, and so can be repeated.
     pub(crate) fn is_question(&self) -> bool {
-        let is_request = |line: &str| line.starts_with("ip netns exec ") && line.contains(" curl ");
+        let is_request = |line: &str| line.split(' ').any(|word| ["curl", "wget"].contains(&word));
         let is_list = |line: &str| line.starts_with("causeway ") && line.ends_with(" list");
         self.lines.lines().all(|line| is_request(line) || is_list(line))
     }
@@ -43,7 +43,7 @@ pub(crate) fn blocks(page: &str) -> Result<Vec<Block>> {
             }
             "text" => blocks.last_mut().context("the page begins with output")?.output = text.to_owned(),
             // Files to read, not commands to type.
-            "yaml" => {}
+            "yaml" | "toml" => {}
             other => bail!("the page has a block of {other:?}, of which this test knows nothing"),
         }
         ensure!(!between.contains("```"), "a block begins within a line: {between}");

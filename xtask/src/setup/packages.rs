@@ -29,12 +29,17 @@ pub(crate) enum Purpose {
 }
 
 /// Every package, with the reason it is needed.
-const PACKAGES: [(Purpose, &str, &str); 33] = [
+const PACKAGES: [(Purpose, &str, &str); 38] = [
     (Purpose::Demo, "etcd-client", "etcdctl, the witness in the demo's proofs"),
     (Purpose::Demo, "libprotobuf-dev", "the well-known types that etcd's API imports"),
     (Purpose::Demo, "make", "builds the allocator of `causeway`"),
     (Purpose::Demo, "protobuf-compiler", "protoc, for the build of crate etcd-client"),
     (Purpose::Demo, "util-linux", "nsenter, to enter a node of the demo"),
+    (Purpose::Test, "busybox-static", "the image of containers"),
+    (Purpose::Test, "containerd", "with ctr, a runtime of docs/containers.md"),
+    (Purpose::Test, "containernetworking-plugins", "what podman needs for CNI"),
+    (Purpose::Test, "podman", "the other runtime of docs/containers.md"),
+    (Purpose::Test, "runc", "starts the containers of both"),
     (Purpose::Test, "curl", "what docs/install.md asks pods with"),
     (Purpose::Test, "dnsmasq-base", "the DNS server behind the proxy"),
     (Purpose::Test, "etcd-server", "the other store of meshes"),
@@ -67,7 +72,12 @@ const PACKAGES: [(Purpose, &str, &str); 33] = [
 
 /// Packages that are needed only for a program, with the units that they enable. These would start at the next boot, and
 /// etcd would take the port of our store.
-const SERVICES: [(&str, &str); 2] = [("etcd-server", "etcd"), ("prometheus", "prometheus")];
+const SERVICES: [(&str, &str); 4] = [
+    ("containerd", "containerd"),
+    ("etcd-server", "etcd"),
+    ("podman", "podman podman.socket podman-restart podman-auto-update podman-auto-update.timer"),
+    ("prometheus", "prometheus"),
+];
 
 /// Installers run this script before they start a service. Exit code 101 forbids the start
 /// (Debian's policy-rc.d interface).
@@ -103,8 +113,8 @@ pub(crate) fn install(missing: &[&str]) -> Result<()> {
     let _gate = ServiceGate::close()?;
     repo::run(apt().arg("update"))?;
     repo::run(apt().args(["install", "--yes", "--no-install-recommends"]).args(missing))?;
-    for (_, unit) in SERVICES.iter().filter(|(package, _)| missing.contains(package)) {
-        repo::run(Command::new("systemctl").args(["disable", "--quiet", unit]))?;
+    for (_, units) in SERVICES.iter().filter(|(package, _)| missing.contains(package)) {
+        repo::run(Command::new("systemctl").args(["disable", "--quiet"]).args(units.split(' ')))?;
     }
     Ok(())
 }
