@@ -38,6 +38,7 @@ mod node_health;
 mod node_objects;
 mod own_addresses;
 mod plain_host;
+mod plain_hosts;
 mod pools;
 mod power_cut;
 mod preflight;

@@ -83,7 +83,7 @@ fn names_of_ports_are_compared_where_both_sides_have_one() {
         let names = [backend.to_owned()].into_iter().filter(|name| !name.is_empty()).collect();
         let backend = Backend { port_names: names, ..self::backend("10.1.0.1", BackendState::Active) };
         let port = ServicePort { name: port_name.to_owned(), ..service(Sharing::default()).ports[0].clone() };
-        let found = crate::port_backends::PortBackends::new([&backend].into_iter()).of(true, &port);
+        let found = PortBackends::new([&backend].into_iter()).of(true, &port);
         assert_eq!(!found.is_empty(), is_served, "{port_name:?} {:?}", backend.port_names);
     }
 }

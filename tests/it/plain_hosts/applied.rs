@@ -1,0 +1,95 @@
+//! `causeway apply`, `get` and `delete`.
+
+use anyhow::{Result, ensure};
+
+use super::{POLICY, SERVICE, apply, get, is_in_force};
+use crate::hosts::Hosts;
+use crate::hosts::steps::{refuses, says};
+
+const KEY: &str = "causeway-objects/v1/alpha/CiliumNetworkPolicy/default/web";
+
+pub(super) fn objects_reach_all_hosts(hosts: &Hosts) -> Result<()> {
+    let (a1, a2) = (hosts.host("a1")?, hosts.host("a2")?);
+    a1.run(&format!("mkdir objects; echo '{SERVICE}' >objects/service.yaml; echo '{POLICY}' >objects/policy.yaml"))?;
+    refuses(a1, "sed s/fromEnd/formEnd/ objects/policy.yaml | causeway apply -f objects -f -", "nothing was applied")?;
+    refuses(a1, "causeway apply --diff -f objects", "+kind: Service")?;
+    refuses(a1, "causeway apply --dry-run -f objects; causeway get svc web", "the store has no Service default/web")?;
+    let said = a1.run("causeway apply -f objects")?;
+    ensure!(said == "CiliumNetworkPolicy default/web created\nService default/web created\n", "{said}");
+    is_in_force(hosts)?;
+
+    // What `get` prints is what was applied.
+    a1.run("causeway get -o yaml | causeway apply --diff -f -; causeway apply --diff -f objects")?;
+    let listed = a2.run("causeway get networkpolicies; causeway get cnp")?;
+    ensure!(listed.matches("web").count() == 1, "{listed}");
+    refuses(a2, "causeway delete cnp web", "only administrators may change objects")?;
+    refuses(a2, &format!("causeway kvstore set --key {KEY} --value x"), "permission denied")?;
+
+    // projectcalico/kube-controllers#243: one value that was not JSON ended the process.
+    a1.run(&format!("causeway kvstore set --key {KEY} --value '{{'"))?;
+    says(a2, "causeway status || true", |status| status.contains("its value is not JSON"))?;
+    is_in_force(hosts)?;
+    a1.run("causeway apply -f objects")?;
+    says(a2, "causeway status --brief", |_| true)
+}
+
+pub(super) fn a_host_that_joins_has_them_at_once(hosts: &Hosts) -> Result<()> {
+    let printed = hosts.host("a3")?.run("$(cat /mnt/join); causeway policy get; causeway service list")?;
+    ensure!(printed.matches("default/web").count() >= 2, "{printed}");
+    Ok(())
+}
+
+pub(super) fn they_outlast_the_store(hosts: &Hosts) -> Result<()> {
+    let (a1, a2) = (hosts.host("a1")?, hosts.host("a2")?);
+    a1.run("systemctl stop causeway-store; rm -r /var/lib/causeway-store/*")?;
+    a2.run("systemctl restart causeway-agent")?;
+    says(a2, "causeway policy get", |policies| policies.contains("default/web"))?;
+    a1.run("systemctl start causeway-store; systemctl restart causeway-join")?;
+    let advice = "causeway apply -f /var/lib/causeway/applied.json";
+    says(a2, "causeway status || true", |status| status.contains(advice))?;
+    is_in_force(hosts)?;
+    says(a1, advice, |_| true)?;
+    says(a2, "causeway status || true", |status| !status.contains("k8s/applied"))
+}
+
+pub(super) fn a_delete_reaches_a_host_that_was_away(hosts: &Hosts) -> Result<()> {
+    let (a1, a2) = (hosts.host("a1")?, hosts.host("a2")?);
+    a2.run("systemctl stop causeway-agent")?;
+    refuses(a1, "causeway delete cnp web other", "nothing was deleted")?;
+    a1.run("causeway delete -f objects/policy.yaml")?;
+    a2.run("systemctl start causeway-agent")?;
+    says(a1, &get("stranger", "web"), |answer| answer == "hello\n")?;
+    a1.run("causeway delete service web")?;
+    says(a2, "causeway service list", |services| !services.contains("web"))
+}
+
+/// projectcalico/calico#4374 asks for objects that come back with a restore.
+pub(super) fn they_are_in_backups(hosts: &Hosts) -> Result<()> {
+    let a1 = hosts.host("a1")?;
+    a1.run("causeway kvstore snapshot save backup; causeway delete cnp web")?;
+    says(a1, &get("stranger", "web"), |answer| answer == "hello\n")?;
+    a1.run(
+        "systemctl stop causeway-store; rm -r /var/lib/causeway-store
+         causeway kvstore snapshot restore backup --data-dir=/var/lib/causeway-store; systemctl start causeway-store",
+    )?;
+    is_in_force(hosts)
+}
+
+/// With the policy in a file of `a1` and its pod on `a2`, `explain` said DENIED and `doctor` had no warning.
+pub(super) fn doctor_says_where_directories_differ(hosts: &Hosts) -> Result<()> {
+    let (a1, a2) = (hosts.host("a1")?, hosts.host("a2")?);
+    a1.run("causeway delete cnp web; cp objects/policy.yaml /etc/causeway/manifests")?;
+    says(a1, "causeway policy explain default/stranger default/web 8080 || true", |said| {
+        said.contains("is on another node")
+    })?;
+    let lack = "differs from that of a1: CiliumNetworkPolicy default/web is missing";
+    says(a1, "causeway doctor -o json || true", |said| said.contains(lack))?;
+    a2.run(&format!("echo '{POLICY}' >/etc/causeway/manifests/other-name.yaml"))?;
+    is_in_force(hosts)?;
+    says(a1, "causeway doctor -o json || true", |said| said.contains("alpha") && !said.contains("differs"))?;
+
+    apply(a1, &POLICY.replace("app: client", "app: stranger"))?;
+    says(a1, &get("stranger", "web"), |answer| answer == "hello\n")?;
+    a1.run("causeway delete cnp web")?;
+    is_in_force(hosts)
+}
