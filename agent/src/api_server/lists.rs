@@ -53,10 +53,11 @@ pub(super) async fn nodes(State(shared): State<Arc<Shared>>) -> Json<Vec<api::No
 }
 
 fn node_of(node: &Node) -> api::Node {
+    // Pods can have a family in which their node has no address: the tunnel carries it.
     let family = |ip: Option<String>, range: Option<model::Prefix>| {
-        Some(api::FamilyAddress {
-            enabled: ip.is_some(),
-            ip: ip?,
+        (ip.is_some() || range.is_some()).then(|| api::FamilyAddress {
+            enabled: true,
+            ip: ip.unwrap_or_default(),
             alloc_range: range.map(|range| range.to_string()).unwrap_or_default(),
         })
     };
