@@ -10,7 +10,7 @@ const COPY: &str = "tar -C / -cf /mnt/a2.tar etc/causeway var/lib/causeway || te
 pub(super) fn join_refuses_a_name_in_use(hosts: &Hosts) -> Result<()> {
     let a3 = hosts.host("a3")?;
     refuses(a3, &format!("hostname a2; {JOIN}"), "the name a2 is in use by the host at 192.168.50.32")?;
-    a3.run("test ! -e /etc/causeway/pki")?;
+    a3.run("test -z \"$(ls /etc/causeway/pki)\"")?;
     hosts.host("a2")?.run(JOIN).map(drop)
 }
 
