@@ -34,8 +34,9 @@ pub(super) fn objects_reach_all_hosts(hosts: &Hosts) -> Result<()> {
 }
 
 pub(super) fn a_host_that_joins_has_them_at_once(hosts: &Hosts) -> Result<()> {
-    let printed = hosts.host("a3")?.run("$(cat /mnt/join); causeway policy get; causeway service list")?;
+    let printed = hosts.host("a3")?.run("$(cat /mnt/join) 2>&1; causeway policy get; causeway service list")?;
     ensure!(printed.matches("default/web").count() >= 2, "{printed}");
+    ensure!(printed.contains("files in /etc/causeway/manifests, copy them"), "{printed}");
     Ok(())
 }
 

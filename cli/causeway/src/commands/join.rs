@@ -64,7 +64,8 @@ pub(crate) async fn run(args: Args) -> Result<ExitCode> {
         Started::NotInstalled => args.host.start_by_hand(&[host::process(&layout, "agent")]).await,
     };
     if is_ready {
-        eprintln!("this host is one of cluster {}", own.name);
+        eprintln!("this host is one of cluster {}, with its applied objects", own.name);
+        eprintln!("if other hosts have files in {}, copy them here", layout.config.join("manifests").display());
     }
     Ok(if is_ready { ExitCode::SUCCESS } else { ExitCode::FAILURE })
 }
