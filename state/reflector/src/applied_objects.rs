@@ -29,8 +29,8 @@ impl Import {
             loop {
                 let events = following.next().await;
                 write(&writer, &prefix, &events);
-                if events.contains(&Event::ListDone) {
-                    first.take().map(Initializer::done);
+                if let Some(first) = first.take_if(|_| events.contains(&Event::ListDone)) {
+                    first.done();
                 }
                 if events.iter().any(|event| matches!(event, Event::Relisted { unproven: 1.. })) {
                     following.accept_absence();

@@ -34,7 +34,7 @@ fn objects_of_ten_times_the_size_leave_the_others_alone() {
 
 fn run(name: &str, (size, megabytes, seconds): (usize, u64, u64), count: usize) {
     let Some(_machine) = crate::lock_machine(name) else { return };
-    let folder = tempfile::tempdir().unwrap();
+    let folder = tempfile::tempdir().expect("there is a temporary folder");
     let mut plan = crate::plan(folder.path(), 1);
     plan.clusters[0].nodes.truncate(1);
     let mut mesh = crate::mesh(plan).expect("the mesh comes up");
