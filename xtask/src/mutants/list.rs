@@ -63,8 +63,8 @@ pub(super) const MUTANTS: [Mutant; 12] = [
     Mutant {
         name: "reused-selector-keeps-its-members",
         file: "network/policy/src/selector_cache.rs",
-        right: "retain(|other| *other != id)",
-        wrong: "retain(|other| *other != id + 1)",
+        right: "known.selected_by.remove(at);",
+        wrong: "let _ = known.selected_by.get(at);",
         caught_by: INCREMENTAL,
     },
     Mutant {
@@ -91,8 +91,8 @@ pub(super) const MUTANTS: [Mutant; 12] = [
     Mutant {
         name: "except-spares-only-itself",
         file: "state/model/src/cidr.rs",
-        right: "except.covers(prefix)",
-        wrong: "*except == prefix",
+        right: "prefix.is_within(&self.except)",
+        wrong: "self.except.contains(&prefix)",
         caught_by: ENGINE,
     },
     Mutant {

@@ -39,7 +39,7 @@ fn tabs_after_colons_and_long_comments_are_read() {
 
 #[test]
 fn aliases_are_limited_by_what_they_stand_for() {
-    refused(&levels(&"x".repeat(10_000), 5), 5, "more than 16 MiB");
+    refused(&levels(&"x".repeat(10_000), 5), 4, "more than 16 MiB");
     refused(&levels("''", 12), 7, "more than 16 MiB");
     let nested = format!("a: {}{}{}", "&a [".repeat(60), "x".repeat(300_000), "]".repeat(60));
     refused(&nested, 1, "more than 16 MiB");

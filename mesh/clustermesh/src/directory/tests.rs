@@ -56,6 +56,6 @@ fn ranges_lie_beside_the_file_of_their_cluster() {
         }
     };
     check("# pods\n10.2.0.0/16\n\nfd00:2::/48 # and IPv6\n", Ok(&["10.2.0.0/16", "fd00:2::/48"]));
-    check("# of west\r10.2.0.0/16\r10.3.0.0/33\r", Err("west.cidrs:3: prefix length 33"));
+    check("# of west\r10.2.0.0/16\r10.3.0.0/33\r", Err("west.cidrs:3: prefix length 33 is too long for 10.3.0.0"));
     check("10.2.0.0/16\n10.3.0.0/33\n", Err("west.cidrs:2: prefix length 33 is too long for 10.3.0.0"));
 }

@@ -355,7 +355,8 @@ fn a_set_that_policy_has_given_up_is_locked_also_after_a_restart() {
 fn a_full_map_of_services_stops_no_pod_and_recovers() {
     let intent = Intent::new();
     let mut kernel = Fake::default();
-    kernel.limit(MapId::Services4, 1);
+    // One row for the address, and one for a port.
+    kernel.limit(MapId::Services4, 2);
     let mut reconciler = Reconciler::new(kernel, &intent.tables, intent.realized.clone());
     let frontend = |port| tables::Frontend {
         addr: model::L3n4Addr::new([10, 96, 0, 1].into(), port, Protocol::Tcp),
