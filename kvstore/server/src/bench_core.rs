@@ -8,8 +8,8 @@ use prost::Message;
 
 use crate::{
     core::{
-        Answer, CallId, Caller, Core, Limits, Request, StreamId, StreamRequest, consensus::Consensus,
-        raft_log::RaftLog, state::State,
+        Answer, CallId, Caller, Core, Limits, Options, Request, StreamId, StreamRequest, raft_log::RaftLog,
+        state::State,
     },
     pb::etcdserverpb as pb,
 };
@@ -36,10 +36,10 @@ impl BenchCore {
     /// When raft refuses an empty log.
     #[expect(clippy::new_without_default, reason = "what is made here has begun to work")]
     pub fn new() -> Self {
-        let log = RaftLog::new(vec![1], raft::eraftpb::HardState::default(), (0, 0), Vec::new());
-        let consensus = Consensus::new(1, log, 0, 1).expect("an empty log begins");
+        let state = State::new(1, 1);
+        let log = RaftLog::new(state.members.conf_state(1), raft::eraftpb::HardState::default(), (0, 0), Vec::new());
         let mut bench = Self {
-            core: Core::new(consensus, State::new(1, 1), LIMITS, 1),
+            core: Core::new(state, log, LIMITS, Options::default(), 1).expect("an empty log begins"),
             now: Instant::now(),
             next: 0,
             watch_messages: 0,
@@ -82,7 +82,7 @@ impl BenchCore {
 
     fn settle(&mut self) {
         loop {
-            while self.core.next_write().is_some() {
+            while self.core.next_write(self.now).is_some() {
                 self.core.write_done(self.now);
             }
             let more = self.core.run_background_work();

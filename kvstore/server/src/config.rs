@@ -24,6 +24,42 @@ pub enum TlsSource {
     Auto { years: u32 },
 }
 
+/// How a member finds the others and talks to them.
+#[derive(Debug, Clone)]
+pub struct Replication {
+    /// Empty: a member that is alone does not listen, and another listens on its advertised peer URLs.
+    pub listen_peer_urls: Vec<String>,
+    /// Names and peer URLs of the members, for an empty data directory. Empty: this member alone.
+    pub initial_cluster: Vec<(String, String)>,
+    /// An empty data directory joins a running cluster, to which the member was added.
+    pub joins: bool,
+    /// Removes all other members at the start.
+    pub force_new_cluster: bool,
+    pub tls: Option<PeerTls>,
+    /// At most a second.
+    pub heartbeat_interval: Duration,
+    pub election_timeout: Duration,
+    pub snapshot_catchup_entries: u64,
+    pub max_learners: usize,
+    pub strict_reconfig_check: bool,
+    /// Time between two comparisons of the members' hashes.
+    pub corrupt_check_time: Duration,
+}
+
+/// Mutual TLS between members.
+#[derive(Debug, Clone)]
+pub struct PeerTls {
+    pub cert_file: PathBuf,
+    pub key_file: PathBuf,
+    /// Certificate and key for outgoing connections, if they are others.
+    pub client: Option<(PathBuf, PathBuf)>,
+    pub trusted_ca_file: PathBuf,
+    pub crl_file: Option<PathBuf>,
+    /// A member's certificate must have one of these common names, and be valid for one of these hosts. Empty: any.
+    pub allowed_common_names: Vec<String>,
+    pub allowed_hostnames: Vec<String>,
+}
+
 #[derive(Debug, Clone)]
 pub struct Config {
     /// The member's name, as member lists show it.
@@ -41,8 +77,9 @@ pub struct Config {
     pub root_socket: Option<PathBuf>,
     /// Client URLs in the member list. Empty: the URLs that the store listens on.
     pub advertise_client_urls: Vec<String>,
-    /// Peer URLs in the member list. A single member does not listen on them.
+    /// Peer URLs in the member list.
     pub initial_advertise_peer_urls: Vec<String>,
+    pub replication: Replication,
     /// With a token the cluster ID is derived from it, as in etcd. Without one the ID is random.
     pub initial_cluster_token: Option<String>,
     /// Writes are refused when the accounted size exceeds this many bytes.
@@ -82,6 +119,7 @@ impl Default for Config {
             root_socket: None,
             advertise_client_urls: Vec::new(),
             initial_advertise_peer_urls: vec!["http://localhost:2380".to_owned()],
+            replication: Replication::default(),
             initial_cluster_token: None,
             quota_backend_bytes: QUOTA_BYTES,
             max_request_bytes: MAX_REQUEST_BYTES,
@@ -98,4 +136,32 @@ impl Default for Config {
             workers: std::thread::available_parallelism().map_or(2, usize::from).min(8),
         }
     }
+}
+
+impl Default for Replication {
+    fn default() -> Self {
+        let options = crate::core::Options::default();
+        Self {
+            listen_peer_urls: Vec::new(),
+            initial_cluster: Vec::new(),
+            joins: false,
+            force_new_cluster: false,
+            tls: None,
+            heartbeat_interval: options.tick,
+            election_timeout: options.election(),
+            snapshot_catchup_entries: options.catch_up_entries,
+            max_learners: options.max_learners,
+            strict_reconfig_check: options.strict_changes,
+            corrupt_check_time: options.hash_every,
+        }
+    }
+}
+
+/// Whether a peer URL has TLS, and its host and port; `None` unless it has the form `http[s]://HOST:PORT`.
+pub fn peer_address(url: &str) -> Option<(bool, &str, u16)> {
+    let (scheme, authority) = url.split_once("://").filter(|(scheme, _)| ["http", "https"].contains(scheme))?;
+    let (host, port) = authority.trim_end_matches('/').rsplit_once(':')?;
+    let host = host.strip_prefix('[').and_then(|host| host.strip_suffix(']')).unwrap_or(host);
+    rustls::pki_types::ServerName::try_from(host).ok()?;
+    Some((scheme == "https", host, port.parse().ok().filter(|port| *port > 0)?))
 }

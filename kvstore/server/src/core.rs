@@ -1,13 +1,15 @@
-//! The store as a state machine without I/O. Inputs are requests, ticks and completed writes; outputs are responses,
-//! watch messages and the next write. It has no clock, socket, task, disk or random source.
+//! The store as a state machine without I/O. Inputs are requests, messages of other members, ticks and completed writes;
+//! outputs are responses, watch messages, messages to other members and the next write. It has no clock, socket, task,
+//! disk or random source.
 //!
 //! ```text
 //!  handle_request ─┬─ reads ──> wait for a read index ──> answered from the state
-//!                  └─ writes ─> proposed ─> next_write() ─> [disk] ─> write_done() ─> applied ─> answered, published
+//!                  └─ writes ─> the leader's log ─> next_write() ─> [disks] ─> write_done() ─> applied ─> answered, published
 //! ```
-//! Nothing is applied before it is on disk. Long work (large ranges, hashes, compaction, lagging watches) runs in
-//! slices, one per driver iteration.
+//! Nothing is applied before it is on a quorum's disks and on this one's. Long work (large ranges, hashes, compaction,
+//! lagging watches) runs in slices, one per driver iteration.
 
+mod alarms;
 mod answers;
 mod apply;
 mod audit;
@@ -17,44 +19,63 @@ pub(crate) mod consensus;
 mod encode;
 mod entry;
 mod failure;
+mod halt;
 mod hash;
+mod hash_check;
+mod jobs;
+mod large_answers;
+mod lease_calls;
 mod leases;
+mod member_calls;
+pub(crate) mod members;
+pub(crate) mod message;
+mod options;
+mod peers;
+mod proposals;
 pub(crate) mod raft_log;
+mod reads;
 mod request;
 mod snapshot;
 mod span;
 pub(crate) mod state;
 mod store;
+mod transfers;
 mod watch;
 
 #[cfg(test)]
 mod tests;
 
 use std::{
-    collections::{HashMap, VecDeque},
+    collections::VecDeque,
     time::{Duration, Instant},
 };
 
 use bytes::Bytes;
+use rand::{Rng, SeedableRng, rngs::SmallRng};
 
-use apply::ApplyError;
-use auth::Principal;
 use checkpoint::Checkpointer;
 use consensus::Consensus;
-use entry::Entry;
-use hash::HashJob;
-use state::{RangeJob, State, Write};
+use jobs::{Job, QueuedJob};
+use raft_log::RaftLog;
+use state::{State, Write};
 use watch::Hub;
 
+pub(crate) use apply::apply_alone;
 pub(crate) use audit::Audit;
 pub(crate) use auth::{Auth, Caller, Proof};
 pub(crate) use encode::varint;
 pub(crate) use failure::Failure;
+pub(crate) use halt::Halt;
 pub(crate) use leases::MIN_TTL_SECS;
-pub(crate) use request::{Read, Request, StreamRequest};
+pub(crate) use options::Options;
+pub(crate) use request::{LeaseCall, Read, Request, StreamRequest};
 pub(crate) use snapshot::SnapshotMeta;
 pub(crate) use store::VersionPlace;
+pub(crate) use transfers::Transfer;
 pub(crate) use watch::{Outgoing, StreamId};
+
+/// Elections without a leader after which streams that need one are ended, as in etcd.
+const CUT_OFF_AFTER: u32 = 3;
 
 /// Identifies a request until it is answered. Not to be confused with the tokens of authenticated users.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Hash, PartialOrd, Ord)]
@@ -72,27 +93,16 @@ pub(crate) struct Limits {
     pub(crate) notify_every: Duration,
 }
 
-/// Writes that may be proposed and not applied yet: etcd's limit for the same.
-const MAX_PENDING: usize = 5_000;
-
-/// A write that was proposed and is not applied yet.
-struct Pending {
-    call: Option<CallId>,
-    principal: Principal,
-    write: Write,
-    physical: bool,
-}
-
-/// A long read, and the revision of the permissions when it started.
-struct QueuedJob {
-    call: CallId,
-    permitted_at: Option<u64>,
-    job: Job,
-}
-
-enum Job {
-    Range(Box<RangeJob>),
-    Hash(HashJob),
+/// Events since the start.
+#[derive(Debug, Clone, Copy, Default)]
+pub(crate) struct Counts {
+    pub(crate) leader_changes: u64,
+    pub(crate) failed_proposals: u64,
+    pub(crate) snapshots_sent: u64,
+    /// Times that the state was replaced by the leader's.
+    pub(crate) installs: u64,
+    /// Times that the list of members may have changed.
+    pub(crate) member_lists: u64,
 }
 
 pub(crate) struct Core {
@@ -100,52 +110,114 @@ pub(crate) struct Core {
     state: State,
     hub: Hub,
     limits: Limits,
-    /// Added to a call ID to make the request ID in the log. Random for each start, so that entries of an earlier run
-    /// never match a request of this one.
+    options: Options,
+    /// Added to a call ID to make the request ID in the log. Random for each start, so that entries of another member or
+    /// of an earlier run never match a request of this one.
     id_base: u64,
-    next_internal: u64,
-    pending: HashMap<u64, Pending>,
-    /// Linearizable reads that wait until the next read index is requested, and those that wait for the result of the
-    /// current one.
-    new_reads: Vec<(CallId, Caller, Read)>,
-    reads_at_index: Vec<(CallId, Caller, Read)>,
+    own_ids: u64,
+    ticks: u64,
+    /// The term and the leader that the parts below know of.
+    leadership: (u64, u64),
+    leaderless_since: Option<Instant>,
+    proposals: proposals::Proposals,
+    reads: reads::Reads,
+    lease_calls: lease_calls::LeaseCalls,
+    member_calls: member_calls::MemberCalls,
+    peers: peers::Peers,
+    transfers: transfers::Transfers,
+    hash_check: hash_check::HashCheck,
     jobs: VecDeque<QueuedJob>,
+    /// Ranges that have turned out to be large, and wait for their turn since this tick.
+    large_ranges: VecDeque<(u64, QueuedJob)>,
+    large_answers: large_answers::LargeAnswers,
     /// Compactions with `physical`, answered when everything is freed.
     awaiting_sweep: Vec<(CallId, Bytes)>,
     checkpointer: Option<Checkpointer>,
     /// A client's snapshot is in progress.
     snapshotting: bool,
-    /// The NOSPACE alarm was proposed and is not applied yet.
-    space_alarmed: bool,
+    /// The request ID of the last change of the NOSPACE alarm that this member proposed.
+    space_alarm: Option<u64>,
     answers: Vec<(CallId, Answer)>,
     audits: Vec<Audit>,
-    stopped: Option<ApplyError>,
+    counts: Counts,
+    stopped: Option<Halt>,
 }
 
 // === impl Core ===
 
 impl Core {
-    pub(crate) fn new(consensus: Consensus, state: State, limits: Limits, id_base: u64) -> Self {
-        let hub = Hub::new(state.store.revision(), limits.max_request_bytes, limits.notify_every);
-        Self {
-            consensus,
+    /// `log` goes on from `state`. All chance comes from `seed`.
+    ///
+    /// # Errors
+    /// When raft refuses the log or the options.
+    pub(crate) fn new(
+        mut state: State,
+        log: RaftLog,
+        limits: Limits,
+        options: Options,
+        seed: u64,
+    ) -> Result<Self, raft::Error> {
+        let mut random = SmallRng::seed_from_u64(seed);
+        state.leases.pause();
+        Ok(Self {
+            consensus: Consensus::new(state.member, log, state.applied, options.election_ticks, random.random())?,
+            hub: Hub::new(state.store.revision(), limits.max_request_bytes, limits.notify_every),
+            stopped: state.members.removed.contains(&state.member).then_some(Halt::Removed),
             state,
-            hub,
             limits,
-            id_base,
-            next_internal: 0,
-            pending: HashMap::new(),
-            new_reads: Vec::new(),
-            reads_at_index: Vec::new(),
+            options,
+            id_base: random.random(),
+            own_ids: 0,
+            ticks: 0,
+            leadership: (0, 0),
+            leaderless_since: None,
+            proposals: Default::default(),
+            reads: Default::default(),
+            lease_calls: Default::default(),
+            member_calls: Default::default(),
+            peers: Default::default(),
+            transfers: Default::default(),
+            hash_check: Default::default(),
             jobs: VecDeque::new(),
+            large_ranges: VecDeque::new(),
+            large_answers: Default::default(),
             awaiting_sweep: Vec::new(),
             checkpointer: None,
             snapshotting: false,
-            space_alarmed: false,
+            space_alarm: None,
             answers: Vec::new(),
             audits: Vec::new(),
-            stopped: None,
-        }
+            counts: Counts::default(),
+        })
+    }
+
+    pub(crate) fn options(&self) -> &Options {
+        &self.options
+    }
+
+    /// Completes the options by what is known only once the member listens.
+    pub(crate) fn set_listeners(&mut self, client_urls: Vec<String>, listens_for_peers: bool) {
+        (self.options.own.client_urls, self.options.listens) = (client_urls, listens_for_peers);
+    }
+
+    pub(crate) fn counts(&self) -> Counts {
+        self.counts
+    }
+
+    /// Member ID of the leader; 0 if there is none, or if this member cannot follow it because its disk hangs.
+    pub(crate) fn leader(&self) -> u64 {
+        if self.consensus.is_hung() { 0 } else { self.consensus.leader() }
+    }
+
+    /// Whether this member has had no leader for so long that its clients should go to another.
+    pub(crate) fn is_cut_off(&self, now: Instant) -> bool {
+        self.leaderless_since.is_some_and(|since| now >= since + CUT_OFF_AFTER * self.options.election())
+    }
+
+    /// Whether something waits for [`advance`](Self::advance) that should not wait for this member's disk, too.
+    pub(crate) fn has_urgent_work(&self) -> bool {
+        let forwards = self.proposals.has_unsent() && !self.consensus.is_leader();
+        forwards || self.reads.is_round_due() || self.peers.has_outgoing()
     }
 
     pub(crate) fn state(&self) -> &State {
@@ -161,7 +233,7 @@ impl Core {
     }
 
     pub(crate) fn pending_count(&self) -> usize {
-        self.pending.len()
+        self.proposals.count()
     }
 
     /// The response, if the request could be answered at once from the applied state.
@@ -181,15 +253,25 @@ impl Core {
         self.hub.take_outgoing()
     }
 
-    /// Why this version cannot apply the log. If set, the process must end.
-    pub(crate) fn stopped(&self) -> Option<&ApplyError> {
+    /// If set, the process must end.
+    pub(crate) fn stopped(&self) -> Option<&Halt> {
         self.stopped.as_ref()
     }
 
     pub(crate) fn handle_tick(&mut self, now: Instant) {
+        self.ticks += 1;
         self.consensus.tick();
+        self.follow_leader(now);
+        self.leaderless_since = (self.leader() == 0).then(|| self.leaderless_since.unwrap_or(now));
+        self.time_out_proposals(now);
+        self.time_out_reads(now);
+        self.time_out_large_ranges();
+        self.repeat_lease_questions(now);
+        self.expire_leases(now);
+        self.tick_members(now);
+        self.compare_hashes(now);
+        self.ping();
         self.hub.notify(now, self.header());
-        self.expire(now);
     }
 
     pub(crate) fn handle_stream(&mut self, now: Instant, stream: StreamId, request: StreamRequest) {
@@ -214,7 +296,6 @@ impl Core {
     /// Starts a checkpoint of the applied state; returns its index and term.
     pub(crate) fn begin_checkpoint(&mut self) -> (u64, u64) {
         self.checkpointer = Some(Checkpointer::new(&self.state));
-        self.update_sweep_pause();
         (self.state.applied, self.state.applied_term)
     }
 
@@ -230,36 +311,17 @@ impl Core {
     /// Ends the checkpoint, complete or not.
     pub(crate) fn end_checkpoint(&mut self) {
         self.checkpointer = None;
-        self.update_sweep_pause();
-    }
-
-    pub(crate) fn is_full(&self) -> bool {
-        self.state.alarms.iter().any(|(kind, _)| *kind == state::NO_SPACE)
     }
 
     pub(crate) fn quota_bytes(&self) -> u64 {
         self.limits.quota_bytes
     }
 
-    /// Proposes a compaction for `--auto-compaction-retention`.
-    pub(crate) fn compact_automatically(&mut self, revision: i64) {
+    /// On the leader: proposes a compaction for `--auto-compaction-retention`. Returns false on other members.
+    pub(crate) fn compact_automatically(&mut self, now: Instant, revision: i64) -> bool {
         let compact = crate::pb::etcdserverpb::CompactionRequest { revision, physical: false };
-        let raw = prost::Message::encode_to_vec(&compact).into();
-        self.propose_internal((entry::Kind::Compact, 0, raw), Write::Compact(compact));
-    }
-
-    /// Proposes the NOSPACE alarm. Once it is applied, writes that need space are refused until an operator disarms it.
-    pub(crate) fn raise_no_space(&mut self) {
-        if self.space_alarmed || self.is_full() {
-            return;
-        }
-        let alarm = crate::pb::etcdserverpb::AlarmRequest {
-            action: crate::pb::etcdserverpb::alarm_request::AlarmAction::Activate as i32,
-            member_id: self.state.member,
-            alarm: state::NO_SPACE,
-        };
-        let raw = prost::Message::encode_to_vec(&alarm).into();
-        self.space_alarmed = self.propose_internal((entry::Kind::Alarm, 0, raw), Write::Alarm(alarm));
+        let entry = (entry::Kind::Compact, 0, prost::Message::encode_to_vec(&compact).into());
+        self.consensus.is_leader().then(|| self.submit_own(now, entry, Write::Compact(compact))).is_some()
     }
 
     fn header(&self) -> encode::Header {
@@ -270,38 +332,9 @@ impl Core {
         self.answers.push((call, answer));
     }
 
-    /// Proposes the end of expired leases.
-    fn expire(&mut self, now: Instant) {
-        if !self.consensus.is_leader() || self.pending.len() >= MAX_PENDING {
-            return;
-        }
-        loop {
-            let ids = self.state.leases.expired(now);
-            if ids.is_empty() {
-                return;
-            }
-            let term = self.consensus.term();
-            let request = ids.iter().flat_map(|id| id.to_le_bytes()).collect::<Vec<u8>>().into();
-            let write = Write::LeaseExpire { ids: ids.clone(), term };
-            let entry = (entry::Kind::LeaseExpire, term as i64, request);
-            if !self.propose_internal(entry, write) {
-                self.state.leases.retry(now, &ids);
-                return;
-            }
-        }
-    }
-
-    /// Proposes a write of the store itself: a lease expiry, an alarm or an automatic compaction.
-    fn propose_internal(&mut self, (kind, chosen, request): (entry::Kind, i64, Bytes), write: Write) -> bool {
-        // IDs of requests count up from `id_base`; these count down from it, so the two never meet.
-        self.next_internal += 1;
-        let id = self.id_base.wrapping_sub(self.next_internal);
-        let principal = Principal::Store;
-        let entry = Entry { kind, id, auth_revision: principal.revision(), chosen, principal: String::new(), request };
-        let proposed = self.consensus.propose(entry.encode());
-        if proposed {
-            self.pending.insert(id, Pending { call: None, principal, write, physical: false });
-        }
-        proposed
+    /// An ID for something of the store itself. Those of requests count up from `id_base`, and these down.
+    fn next_id(&mut self) -> u64 {
+        self.own_ids += 1;
+        self.id_base.wrapping_sub(self.own_ids)
     }
 }

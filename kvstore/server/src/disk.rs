@@ -24,12 +24,14 @@ mod wal;
 mod tests;
 
 pub(crate) use checkpoint::{Checkpoint, CheckpointWriter};
-pub(crate) use data_dir::{DataDir, Recovered};
+pub(crate) use data_dir::{DataDir, Existing, Recovered};
 pub(crate) use error::DiskError;
 pub(crate) use files::{RealFiles, SharedFiles};
 #[cfg(test)]
 pub(crate) use snapshot::SnapshotWriter;
 pub(crate) use snapshot::{DIGEST, Hashing, SnapshotReader, check_digest, is_frame_snapshot};
+#[cfg(test)]
+pub(crate) use wal::Prepare;
 pub(crate) use wal::{Replay, Vote, Wal, WalOptions};
 
 /// Identifies the owner of the data. Every segment, checkpoint and snapshot starts with it.

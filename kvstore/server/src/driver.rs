@@ -1,4 +1,4 @@
-//! The thread that owns the disk and the timers. In a loop it writes all proposed entries with one sync, applies them,
+//! The thread that owns the disk. In a loop it writes all proposed entries with one sync, applies them,
 //! and sends the responses.
 //!
 //! ```text
@@ -7,46 +7,47 @@
 //! ```
 //! No timer delays a write to form a batch: a batch is whatever was proposed during the last sync. When a sync fails,
 //! the thread ends at once, and the process with it, because the contents of the disk are unknown then.
+//!
+//! While it waits for the disk, the timer's thread and that of the other members' connections advance the core.
 
 mod checkpoints;
 mod clock;
 mod compaction;
-mod disk_space;
 mod handle;
+mod inbox;
 mod mailbox;
 mod recover;
 mod shared_core;
 mod snapshots;
+mod timer;
+mod writes;
 
+#[cfg(test)]
+mod simulation;
 #[cfg(test)]
 mod tests;
 
-use std::{
-    sync::Arc,
-    time::{Duration, Instant},
-};
+use std::{sync::Arc, time::Instant};
 
 use parking_lot::MutexGuard;
 
 use crate::{
-    disk::{DiskError, Vote, Wal},
+    core::{Halt, consensus::LogWrite},
+    disk::{CheckpointWriter, DiskError, Wal},
     shared_state::SharedState,
 };
 use checkpoints::{CheckpointOutcome, Checkpoints};
 use shared_core::LockedCore;
 use snapshots::Snapshots;
+use timer::Timer;
 
 pub use compaction::AutoCompaction;
 pub(crate) use handle::Handle;
+pub(crate) use inbox::SnapshotInbox;
 pub(crate) use mailbox::Mailbox;
-pub use recover::RecoverError;
-pub(crate) use recover::{Recovered, recover};
+pub(crate) use recover::{NewMember, Recovered, Setup, recover, save};
+pub use recover::{RecoverError, force_new_cluster};
 pub(crate) use shared_core::SharedCore;
-
-/// etcd's heartbeat interval, a tenth of its election timeout.
-const TICK: Duration = Duration::from_millis(100);
-/// Ticks between two updates of the metrics: one second.
-const TICKS_A_COUNT: u64 = 10;
 
 /// Why the store ended.
 #[derive(Debug, thiserror::Error)]
@@ -55,7 +56,7 @@ pub enum Stopped {
     Disk(#[source] Box<dyn std::error::Error + Send + Sync>),
     #[error(transparent)]
     Log(Box<dyn std::error::Error + Send + Sync>),
-    #[error("the store's thread panicked: its message is in the log above")]
+    #[error("a thread of the store panicked: its message is in the log above")]
     Panicked,
 }
 
@@ -66,27 +67,18 @@ pub(crate) struct Driver {
     snapshots: Snapshots,
     compaction: AutoCompaction,
     shared: Arc<SharedState>,
-    next_tick: Instant,
-    ticks: u64,
-    warned: bool,
 }
+
+/// Stops the store when a thread of it ends, also by a panic.
+struct StopOnDrop<'a>(&'a SharedCore);
 
 // === impl Driver ===
 
 impl Driver {
     pub(crate) fn new(recovered: Recovered, compaction: AutoCompaction, shared: Arc<SharedState>) -> Self {
         let Recovered { core, wal, checkpoints } = recovered;
-        Self {
-            shared_core: SharedCore::new(core),
-            wal,
-            checkpoints,
-            snapshots: Snapshots::default(),
-            compaction,
-            shared,
-            next_tick: Instant::now() + TICK,
-            ticks: 0,
-            warned: false,
-        }
+        let shared_core = SharedCore::new(core, shared.clone());
+        Self { shared_core, wal, checkpoints, snapshots: Snapshots::default(), compaction, shared }
     }
 
     /// The handle by which connections send requests.
@@ -94,13 +86,26 @@ impl Driver {
         Handle::new(self.shared_core.clone())
     }
 
+    pub(crate) fn inbox(&self) -> SnapshotInbox {
+        self.checkpoints.inbox()
+    }
+
     /// Runs until the store is stopped.
     ///
     /// # Errors
-    /// When the disk fails, or the log has an entry that this version cannot apply.
+    /// When the disk fails, the log has an entry that this version cannot apply, or the member no longer is one.
     pub(crate) fn run(mut self) -> Result<(), Stopped> {
-        let shared_core = self.shared_core.clone();
-        self.run_loop(&shared_core)
+        let (shared_core, shared) = (&*self.shared_core.clone(), &*self.shared.clone());
+        let timer = Timer::new(std::mem::take(&mut self.compaction));
+        std::thread::scope(|scope| {
+            let _stop = StopOnDrop(shared_core);
+            let timer = std::thread::Builder::new().name("store-timer".to_owned()).spawn_scoped(scope, move || {
+                let _stop = StopOnDrop(shared_core);
+                timer.run(shared_core, shared);
+            });
+            timer.map_err(|error| Stopped::Log(Box::new(error)))?;
+            self.run_loop(shared_core)
+        })
     }
 
     fn run_loop(&mut self, shared_core: &SharedCore) -> Result<(), Stopped> {
@@ -108,83 +113,95 @@ impl Driver {
         loop {
             let mut locked = shared_core.lock();
             if !more {
-                shared_core.wait(&mut locked, self.next_tick);
+                shared_core.wait(&mut locked);
             }
             if locked.stopping {
-                return Ok(());
+                return if locked.has_panicked { Err(Stopped::Panicked) } else { Ok(()) };
             }
             more = self.run_once(&mut locked)?;
-            let (deliveries, messages) = locked.deliver();
-            let audits = locked.core.take_audits();
             // If there is more to do, threads that wait for the lock get it first.
-            MutexGuard::unlock_fair(locked);
-            audits.iter().for_each(|audit| self.shared.audit(audit));
-            deliveries.send();
-            self.shared.metrics.sent(messages);
+            shared_core.deliver(locked);
         }
     }
 
-    /// One iteration: tick, write, apply, checkpoint. Returns true if there is more to do at once.
+    /// One iteration: write, apply, checkpoint. Returns true if there is more to do at once.
     fn run_once(&mut self, locked: &mut MutexGuard<'_, LockedCore>) -> Result<bool, Stopped> {
         let disk = |error: DiskError| Stopped::Disk(Box::new(error));
-        if Instant::now() >= self.next_tick {
-            self.next_tick = Instant::now() + TICK;
-            self.tick(locked);
+        if let Some(halt) = locked.core.stopped() {
+            if matches!(halt, Halt::LostData { .. }) {
+                // The member that knows of the loss may be away at the next start.
+                self.checkpoints.dir().retire(&halt.to_string()).map_err(disk)?;
+            }
+            return Err(Stopped::Log(Box::new(halt.clone())));
         }
-        let mut more = self.write(locked).map_err(disk)?;
-        if let Some(error) = locked.core.stopped() {
-            return Err(Stopped::Log(Box::new(error.clone())));
-        }
-        more |= locked.core.run_background_work();
-        // Before responses are sent, so that a client that was refused already sees the alarm.
-        self.shared.observe(&locked.core, None);
-        more |= self.advance_copies(locked).map_err(disk)?;
-        Ok(more)
-    }
-
-    fn tick(&mut self, locked: &mut LockedCore) {
-        let now = locked.now();
-        locked.core.handle_tick(now);
-        if let Some(revision) = self.compaction.due(Instant::now(), locked.core.state().store.revision()) {
-            tracing::info!(revision, "compacting automatically");
-            locked.core.compact_automatically(revision);
-        }
-        self.ticks = self.ticks.wrapping_add(1);
-        let counted = self.ticks % TICKS_A_COUNT == 1;
-        self.shared.observe(&locked.core, counted.then(|| self.wal.segments()));
-        self.warn_without_compaction(locked);
+        let mut more = self.write(locked).map_err(disk)? || self.install(locked).map_err(disk)?;
+        // Checked after each write: a fast client could fill the remaining space before the next tick.
         self.check_disk_space(locked);
+        more |= locked.core.run_background_work();
+        more |= self.advance_copies(locked).map_err(disk)?;
+        Ok(more || locked.core.stopped().is_some())
     }
 
     /// Writes what was proposed, and applies what is committed by that. Returns true if it synced, and so may have more
-    /// to write.
+    /// to write. Requests that arrive during the sync wait for the next iteration, so that finished ones are answered first.
     fn write(&mut self, locked: &mut MutexGuard<'_, LockedCore>) -> Result<bool, DiskError> {
-        let mut synced = false;
-        // Requests that arrive during the sync wait for the next iteration, so that finished ones are answered first.
-        while !synced && let Some(write) = locked.core.next_write() {
-            if let Some(indices) = &write.entries {
-                let entries = indices.clone().filter_map(|index| locked.core.entry(index));
-                self.wal.append_entries(
-                    entries.map(|entry| (entry.index, entry.term, entry.entry_type as u8, [&entry.data[..]])),
-                );
-            }
-            if let Some(hard_state) = &write.hard_state {
-                let &raft::eraftpb::HardState { term, vote, commit } = hard_state;
-                self.wal.set_vote(Vote { term, vote, commit });
-            }
-            // The commit index can be derived from the entries, so it alone does not need a sync.
-            if write.entries.is_some() || write.must_sync {
-                let began = Instant::now();
-                MutexGuard::unlocked(locked, || self.wal.sync())?;
-                self.shared.metrics.synced(began.elapsed());
-                synced = true;
-            }
-            let now = locked.now();
-            locked.core.write_done(now);
-            // Checked after each write: a fast client could fill the remaining space before the next tick.
-            self.check_disk_space(locked);
+        let now = locked.now();
+        let Some(write) = locked.core.next_write(now) else { return Ok(false) };
+        self.persist(locked, &write, None).map(|()| true)
+    }
+
+    /// Takes the leader's snapshot, if one has arrived. No write may be waiting.
+    fn install(&mut self, locked: &mut MutexGuard<'_, LockedCore>) -> Result<bool, DiskError> {
+        let Some((received, done)) = locked.received.take() else { return Ok(false) };
+        let now = locked.now();
+        let unneeded = locked.core.install(now, received.envelope, received.state);
+        let mut file = Some(received.file);
+        if let Some(write) = locked.core.next_write(now) {
+            self.persist(locked, &write, file.take_if(|_| write.install.is_some()))?;
         }
-        Ok(synced)
+        MutexGuard::unlocked(locked, || drop((unneeded, file)));
+        // The leader may have gone.
+        let _ = done.send(());
+        Ok(true)
+    }
+
+    fn persist(
+        &mut self,
+        locked: &mut MutexGuard<'_, LockedCore>,
+        write: &LogWrite,
+        snapshot: Option<CheckpointWriter>,
+    ) -> Result<(), DiskError> {
+        writes::stage(&mut self.wal, &locked.core, write);
+        // Followers write at the same time.
+        locked.send_to_peers();
+        locked.is_writing = true;
+        let began = Instant::now();
+        MutexGuard::unlocked(locked, || {
+            if let Some(install) = &write.install {
+                tracing::info!(index = install.index, "took the leader's snapshot");
+                self.checkpoints.give_way(install.index);
+            }
+            writes::persist(&mut self.wal, write, snapshot)
+        })?;
+        self.shared.metrics.synced(began.elapsed(), self.wal.segments());
+        locked.is_writing = false;
+        let now = locked.now();
+        locked.core.write_done(now);
+        Ok(())
+    }
+
+    /// Raises the NOSPACE alarm if there is no space for the next WAL segment, which is prepared when the current one
+    /// is half full. From then on only requests that free space are accepted, and the rest of the segment is reserved
+    /// for them. The alarm stays until an operator frees space and disarms it.
+    fn check_disk_space(&mut self, locked: &mut LockedCore) {
+        let Some(error) = self.wal.take_housekeeping_failure() else { return };
+        if !(error.is_full() && locked.core.is_full()) {
+            let error = &error as &dyn std::error::Error;
+            tracing::error!(error, "the log's next segment cannot be prepared, or old ones not removed");
+        }
+        if error.is_full() {
+            locked.raise_no_space();
+        }
     }
 
     /// Continues the checkpoint by a few frames, and starts the next snapshot. Returns true if there is more to do at
@@ -195,7 +212,7 @@ impl Driver {
         self.snapshots.start_next(&self.shared_core, &self.shared);
         match self.checkpoints.finished(now, &mut locked.core)? {
             Some(CheckpointOutcome::Written(index)) => self.wal.release(index)?,
-            Some(CheckpointOutcome::NoRoom) => locked.core.raise_no_space(),
+            Some(CheckpointOutcome::NoRoom) => locked.raise_no_space(),
             None => {}
         }
         if self.checkpoints.is_writing() {
@@ -212,5 +229,12 @@ impl Drop for Driver {
     /// Answers all waiting clients with an error, however the driver ends.
     fn drop(&mut self) {
         self.shared_core.lock().close();
+    }
+}
+
+impl Drop for StopOnDrop<'_> {
+    fn drop(&mut self) {
+        self.0.lock().has_panicked |= std::thread::panicking();
+        self.0.stop();
     }
 }

@@ -11,14 +11,23 @@ use crate::disk::Identity;
 pub(crate) fn identity(token: Option<&str>, peer_urls: &[String]) -> Identity {
     match token {
         Some(token) => {
-            let mut urls = peer_urls.to_vec();
-            urls.sort();
-            let member_id = first_word(format!("{}{token}", urls.concat()).as_bytes());
-            Identity { cluster_id: first_word(&member_id.to_be_bytes()), member_id }
+            let member_id = member_id(token, peer_urls);
+            Identity { cluster_id: cluster_id([member_id].into_iter()), member_id }
         }
         // 0 means "none" in raft and in etcd.
         None => Identity { cluster_id: rand::random::<u64>().max(1), member_id: rand::random::<u64>().max(1) },
     }
+}
+
+pub(crate) fn member_id(token: &str, peer_urls: &[String]) -> u64 {
+    let mut urls = peer_urls.to_vec();
+    urls.sort();
+    first_word(format!("{}{token}", urls.concat()).as_bytes())
+}
+
+/// `members` must be sorted.
+pub(crate) fn cluster_id(members: impl Iterator<Item = u64>) -> u64 {
+    first_word(&members.flat_map(u64::to_be_bytes).collect::<Vec<_>>())
 }
 
 fn first_word(bytes: &[u8]) -> u64 {

@@ -1,13 +1,14 @@
 //! The embedded store: an etcd v3 server.
 //!
 //! ```text
-//!  sockets ──> edge (gRPC, HTTP) ──requests──> SharedCore: core (raft, MVCC, leases, watch hub) behind a lock
-//!                 ^  └────reads answered at once───┘   │                ^
-//!                 │                                    v                │ applies what is on disk
-//!                 └─mailboxes: responses, events── driver (one thread: timers, syncs) ──> disk (WAL, checkpoints)
+//!  clients <──> edge (gRPC, HTTP) ──requests──> SharedCore: core (raft, MVCC, leases, watch hub) behind a lock
+//!                 ^                               │         ^ ticks        ^ applies what is on disk
+//!                 └─mailboxes: responses, events──┤         timer          driver ──> disk (WAL, checkpoints)
+//!  other members <──> transport <──messages───────┘
 //! ```
-//! The core has no clock, socket, task, disk or random source. The driver owns the disk and the timers; one sync serves
-//! every request that waits, and the lock is free while it lasts. The edge turns bytes into requests and back.
+//! The core has no clock, socket, task, disk or random source. The driver owns the disk; one sync serves every request
+//! that waits, and the lock is free while it lasts. The edge turns bytes into requests and back. Any member takes any
+//! request: the core asks the leader for what it needs.
 //!
 //! The edge finds out who sends a request, from a token or a certificate. What each user may do is part of the
 //! replicated state: it is checked when a request arrives, and again when its log entry is applied.
@@ -32,11 +33,12 @@ mod server;
 mod shared_state;
 pub mod snapshot;
 mod tokens;
+mod transport;
 mod version;
 
 pub use backups::Backups;
-pub use config::{Config, TlsSource};
-pub use driver::{AutoCompaction, RecoverError, Stopped};
+pub use config::{Config, PeerTls, Replication, TlsSource, peer_address};
+pub use driver::{AutoCompaction, RecoverError, Stopped, force_new_cluster};
 pub use edge::{ClientOptions, ListenError, SideProtocol, TlsConfig, TlsError, TlsVersion};
 pub use server::{Server, StartError};
 pub use tokens::TokenError;

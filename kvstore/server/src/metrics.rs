@@ -3,9 +3,9 @@
 mod calls;
 mod connections;
 
-use std::time::Duration;
+use std::time::{Duration, Instant};
 
-use prometheus::{Gauge, Histogram, HistogramOpts, IntCounter, IntGauge, Opts, Registry};
+use prometheus::{Gauge, Histogram, HistogramOpts, IntCounter, IntGauge, IntGaugeVec, Opts, Registry};
 use runtime::metrics::{register, text};
 
 use crate::core::Core;
@@ -18,6 +18,13 @@ pub(crate) struct Metrics {
     pub(crate) connections: Connections,
     pub(crate) calls: Calls,
     leader_changes: IntCounter,
+    failed: IntCounter,
+    snapshots_sent: IntCounter,
+    snapshots_taken: IntCounter,
+    is_learner: IntGauge,
+    members: IntGaugeVec,
+    peer_active: IntGaugeVec,
+    peer_lag: IntGaugeVec,
     resident: IntGauge,
     commits: Histogram,
     has_leader: IntGauge,
@@ -62,8 +69,9 @@ impl Metrics {
         )
         .buckets(prometheus::exponential_buckets(0.001, 2.0, 14).expect("the start and factor are valid"));
         let counter = |name, help| register(&registry, IntCounter::new(name, help).expect("the names below are valid"));
-        // Always 0: proposals of a single member do not fail, because a failed sync ends the process.
-        counter("etcd_server_proposals_failed_total", "The total number of failed proposals seen.");
+        let gauges = |name, help, label| {
+            register(&registry, IntGaugeVec::new(Opts::new(name, help), &[label]).expect("the names below are valid"))
+        };
         let version = IntGauge::with_opts(
             Opts::new(
                 "etcd_server_version",
@@ -76,6 +84,24 @@ impl Metrics {
             connections: Connections::new(&registry),
             calls: Calls::new(&registry),
             leader_changes: counter("etcd_server_leader_changes_seen_total", "The number of leader changes seen."),
+            failed: counter("etcd_server_proposals_failed_total", "The total number of failed proposals seen."),
+            snapshots_sent: counter("causeway_store_snapshots_sent_total", "Snapshots sent to members that lagged."),
+            snapshots_taken: counter("causeway_store_snapshots_installed_total", "Snapshots taken over from a leader."),
+            is_learner: gauge(
+                "etcd_server_is_learner",
+                "Whether or not this member is a learner. 1 if is, 0 otherwise.",
+            ),
+            members: gauges("causeway_store_members", "Members of the cluster.", "role"),
+            peer_active: gauges(
+                "causeway_store_peer_active",
+                "1 if the member was heard within an election timeout.",
+                "peer",
+            ),
+            peer_lag: gauges(
+                "causeway_store_peer_lag_entries",
+                "Committed entries that the member has not reported.",
+                "peer",
+            ),
             resident: gauge("process_resident_memory_bytes", "Resident memory size in bytes."),
             commits: register(&registry, Histogram::with_opts(commits).expect("the name is valid")),
             has_leader: gauge("etcd_server_has_leader", "Whether or not a leader exists. 1 is existence, 0 is not."),
@@ -129,7 +155,8 @@ impl Metrics {
         text(&self.registry).unwrap_or_else(|error| format!("# {error}\n"))
     }
 
-    pub(crate) fn synced(&self, took: Duration) {
+    pub(crate) fn synced(&self, took: Duration, segments: usize) {
+        self.segments.set(segments as i64);
         self.syncs.observe(took.as_secs_f64());
         self.commits.observe(took.as_secs_f64());
     }
@@ -142,13 +169,18 @@ impl Metrics {
         self.refused.inc();
     }
 
-    pub(crate) fn observe(&self, core: &Core, segments: usize) {
+    pub(crate) fn observe(&self, core: &Core, now: Instant) {
         let (state, consensus, hub) = (core.state(), core.consensus(), core.hub());
-        let has_leader = i64::from(consensus.leader() != 0);
-        if has_leader != self.has_leader.get() {
-            self.leader_changes.inc_by(has_leader as u64);
-        }
-        self.has_leader.set(has_leader);
+        let counts = core.counts();
+        let counters = [
+            (&self.leader_changes, counts.leader_changes),
+            (&self.failed, counts.failed_proposals),
+            (&self.snapshots_sent, counts.snapshots_sent),
+            (&self.snapshots_taken, counts.installs),
+        ];
+        counters.into_iter().for_each(|(counter, count)| counter.inc_by(count - counter.get()));
+        self.observe_members(core, now);
+        self.has_leader.set(i64::from(core.leader() != 0));
         self.is_leader.set(i64::from(consensus.is_leader()));
         self.applied.set(state.applied as i64);
         self.committed.set(consensus.committed() as i64);
@@ -164,7 +196,25 @@ impl Metrics {
         self.slow_watches.set(hub.slow_count() as i64);
         self.leases.set(state.leases.count() as i64);
         self.auth_revision.set(state.auth.revision() as i64);
-        self.segments.set(segments as i64);
+    }
+
+    fn observe_members(&self, core: &Core, now: Instant) {
+        let members = core.members();
+        let learners = || members.iter().filter(|member| member.is_learner);
+        self.is_learner.set(learners().filter(|member| member.id == core.state().member).count() as i64);
+        self.members.with_label_values(&["learner"]).set(learners().count() as i64);
+        self.members.with_label_values(&["voter"]).set((members.len() - learners().count()) as i64);
+        for removed in &core.state().members.removed {
+            for series in [&self.peer_active, &self.peer_lag] {
+                // It is gone after the first time.
+                drop(series.remove_label_values(&[format!("{removed:x}")]));
+            }
+        }
+        for peer in core.peer_status(now) {
+            let label = [format!("{:x}", peer.id)];
+            self.peer_active.with_label_values(&label).set(i64::from(peer.is_active));
+            self.peer_lag.with_label_values(&label).set(peer.lag as i64);
+        }
     }
 
     fn started(self) -> Self {

@@ -1,6 +1,8 @@
 //! Starts and stops a store: its threads, sockets and scheduled backups.
 
 mod cluster_token;
+mod new_member;
+mod peers;
 mod tls;
 
 use std::{
@@ -17,15 +19,15 @@ use crate::{
     backups::Schedule,
     config::Config,
     core::Limits,
-    disk::{RealFiles, WalOptions},
-    driver::{Driver, Handle, RecoverError, Stopped, recover},
+    disk::{Identity, RealFiles, WalOptions},
+    driver::{Driver, Handle, RecoverError, Setup, Stopped, recover},
     edge::{ClientContext, ListenError, Listener, TlsError, Workers},
-    identity::identity,
     metrics::Metrics,
     passwords::Passwords,
     pb::etcdserverpb::Member,
     shared_state::SharedState,
     tokens::{self, TokenError},
+    transport::{self, Dialer, Transport},
 };
 
 /// A single member becomes leader as soon as its vote is on disk, so a longer wait means that the disk hangs.
@@ -48,6 +50,12 @@ pub enum StartError {
         data_dir.display()
     )]
     OtherCluster { data_dir: PathBuf, token: String, found: u64, wanted: u64 },
+    #[error("the certificates for other members cannot be used")]
+    PeerTls(#[source] TlsError),
+    #[error("the certificate for connections to other members cannot be used")]
+    PeerClient(#[source] std::io::Error),
+    #[error("cannot listen for other members on {url}: {rule}; see --listen-peer-urls")]
+    PeerUrl { url: String, rule: String },
     #[error("snapshots cannot be saved in {}", dir.display())]
     Backups { dir: PathBuf, source: std::io::Error },
     #[error("cannot start a thread")]
@@ -63,6 +71,8 @@ pub struct Server {
     opened: watch::Sender<bool>,
     handle: Handle,
     driver: Option<JoinHandle<Result<(), Stopped>>>,
+    transport: Option<Transport>,
+    election: Duration,
     workers: Workers,
     backups: Option<Schedule>,
     urls: Vec<String>,
@@ -72,7 +82,8 @@ pub struct Server {
 // === impl Server ===
 
 impl Server {
-    /// Opens the data directory, recovers its contents, and listens for clients once there is a leader.
+    /// Opens the data directory, recovers its contents, and listens for clients. The only voter does that once it leads;
+    /// one of several does not wait for the others.
     ///
     /// # Errors
     /// When the directory cannot be used, a URL cannot be listened on, or tokens cannot be made as asked for.
@@ -95,16 +106,27 @@ impl Server {
             quota_bytes: config.quota_backend_bytes,
             notify_every: config.watch_progress_notify_interval,
         };
-        let options = WalOptions {
+        let wal = WalOptions {
             segment_bytes: config.wal_segment_bytes,
             sync: !config.unsafe_no_fsync,
             ..WalOptions::default()
         };
         let metrics = Metrics::new();
         let given = tls::from_files(&config, &metrics)?;
-        let fresh = || identity(config.initial_cluster_token.as_deref(), &config.initial_advertise_peer_urls);
-        let recovered = recover((Arc::new(RealFiles), &config.data_dir), options, limits, fresh)?;
-        cluster_token::check(&config, recovered.core.state().cluster)?;
+        let peer_tls = peers::tls(&config)?;
+        let dialer = Dialer::new(config.replication.tls.as_ref()).map_err(StartError::PeerClient)?;
+        let (options, force_new_cluster) = (peers::options(&config), config.replication.force_new_cluster);
+        let election = options.election();
+        let setup = Setup { wal, limits, options, force_new_cluster, seed: rand::random() };
+        new_member::check(&config)?;
+        let fresh = || new_member::new_member(&config, &dialer);
+        let mut recovered = recover(Instant::now(), (Arc::new(RealFiles), &config.data_dir), setup, fresh)?;
+        let state = recovered.core.state();
+        let identity = Identity { cluster_id: state.cluster, member_id: state.member };
+        if !state.members.has_list() {
+            cluster_token::check(&config, state.cluster)?;
+        }
+        let peer_listeners = peers::listen(&config, peer_tls.as_ref(), state.members.is_alone())?;
         let tls = given.or(tls::self_signed(&config, &metrics)?);
         let bind = |urls: &[String]| -> Result<Vec<_>, _> {
             urls.iter().map(|url| Listener::bind(url, tls.as_ref())).collect()
@@ -119,8 +141,9 @@ impl Server {
         listeners.extend(bind(&config.listen_metrics_urls)?.into_iter().map(Listener::only_pages));
         listeners.extend(config.root_socket.as_deref().map(Listener::of_root).transpose()?);
         let client_urls = if config.advertise_client_urls.is_empty() { &urls } else { &config.advertise_client_urls };
+        recovered.core.set_listeners(client_urls.clone(), !peer_listeners.is_empty());
         let member = Member {
-            id: recovered.core.state().member,
+            id: identity.member_id,
             name: config.name.clone(),
             peer_ur_ls: config.initial_advertise_peer_urls.clone(),
             client_ur_ls: client_urls.clone(),
@@ -132,6 +155,12 @@ impl Server {
             Arc::new(shared.with_auth(tokens, Passwords::new(config.bcrypt_cost)).with_clients(config.clients.clone()));
         let driver = Driver::new(recovered, config.auto_compaction.clone(), shared.clone());
         let handle = driver.handle();
+        let allowed_names = config.replication.tls.iter().flat_map(|tls| tls.allowed_common_names.clone()).collect();
+        let peer_urls = config.initial_advertise_peer_urls.clone();
+        let options = transport::Options { identity, peer_urls, dialer, allowed_names, election };
+        let transport = (!peer_listeners.is_empty())
+            .then(|| Transport::start(options, peer_listeners, handle.clone(), driver.inbox()));
+        let transport = transport.transpose().map_err(StartError::Thread)?;
         let driver = std::thread::Builder::new()
             .name("store".to_owned())
             .spawn(move || {
@@ -145,8 +174,8 @@ impl Server {
         let client = ClientContext::new(handle.clone(), shared.clone());
         let workers = Workers::new(tasks);
         let mut server =
-            Self { opened, handle, driver: Some(driver), workers, backups: None, urls, shared: Arc::clone(&shared) };
-        server.wait_for_leader(&shared)?;
+            Self { opened, handle, driver: Some(driver), transport, election, workers, backups: None, urls, shared };
+        server.wait_for_leader()?;
         server.workers.start(config.workers.max(1), &client, listeners).map_err(StartError::Thread)?;
         if let Some(backups) = config.backups {
             let dir = backups.dir.clone();
@@ -177,22 +206,29 @@ impl Server {
         self.handle.is_auth_enabled()
     }
 
-    /// True when the store's thread ended by itself: the disk failed, or the log holds an entry that cannot be applied.
+    /// True when the store's thread ended by itself: the disk failed, the log holds an entry that cannot be applied, or
+    /// the member was removed or has lost data.
     pub fn has_ended(&self) -> bool {
         self.driver.as_ref().is_none_or(JoinHandle::is_finished)
     }
 
-    /// Stops the store. Everything acknowledged is on disk already.
+    /// Stops the store. Everything acknowledged is on disk already. A leader lets another member lead first.
     ///
     /// # Errors
     /// The reason why the store had already ended before this call.
     pub fn stop(mut self) -> Result<(), Stopped> {
+        let began = Instant::now();
+        if !self.has_ended() && self.handle.hand_over() {
+            while !self.handle.follows_a_leader() && began.elapsed() < self.election {
+                std::thread::sleep(Duration::from_millis(1));
+            }
+        }
         self.end()
     }
 
-    fn wait_for_leader(&mut self, shared: &SharedState) -> Result<(), StartError> {
+    fn wait_for_leader(&mut self) -> Result<(), StartError> {
         let began = Instant::now();
-        while !shared.has_leader() {
+        while !self.handle.has_started() {
             if self.has_ended() {
                 return Err(self.end().err().map_or(StartError::NoLeader, StartError::Stopped));
             }
@@ -211,6 +247,7 @@ impl Server {
             Some(Err(_)) => Err(Stopped::Panicked),
             None => Ok(()),
         };
+        self.transport = None;
         self.workers.stop();
         self.backups = None;
         ended

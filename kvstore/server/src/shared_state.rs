@@ -22,6 +22,7 @@ pub(crate) struct SharedState {
     leader: AtomicU64,
     full: AtomicBool,
     corrupt: AtomicBool,
+    learner: AtomicBool,
     pub(crate) max_request_bytes: usize,
     pub(crate) member: Member,
     pub(crate) metrics: Metrics,
@@ -47,6 +48,7 @@ impl SharedState {
             leader: AtomicU64::new(0),
             full: AtomicBool::new(false),
             corrupt: AtomicBool::new(false),
+            learner: AtomicBool::new(false),
             max_request_bytes,
             member,
             admission: Admission::new(metrics.connections.clone()),
@@ -112,14 +114,21 @@ impl SharedState {
         self.corrupt.load(Ordering::Relaxed)
     }
 
-    /// Updates the status flags. The driver calls it at each tick, and once a second with the number of WAL `segments`,
-    /// which also updates the metrics.
-    pub(crate) fn observe(&self, core: &Core, segments: Option<usize>) {
-        self.leader.store(core.consensus().leader(), Ordering::Relaxed);
+    /// Updates the status flags.
+    pub(crate) fn observe(&self, core: &Core) {
+        let leader = core.leader();
+        if self.leader.swap(leader, Ordering::Relaxed) != leader && !core.state().members.is_alone() {
+            let (term, leader) = (core.consensus().term(), (leader != 0).then(|| format!("{leader:x}")));
+            tracing::info!(term, leader = leader.as_deref().unwrap_or("none"), "the leader has changed");
+        }
         self.full.store(core.is_full(), Ordering::Relaxed);
         self.corrupt.store(core.state().check_not_corrupt().is_err(), Ordering::Relaxed);
-        if let Some(segments) = segments {
-            self.metrics.observe(core, segments);
-        }
+        let is_learner = core.state().members.get(core.state().member).is_some_and(|member| member.is_learner);
+        self.learner.store(is_learner, Ordering::Relaxed);
+        self.tokens.share_key(&core.state().members.token_key);
+    }
+
+    pub(crate) fn is_learner(&self) -> bool {
+        self.learner.load(Ordering::Relaxed)
     }
 }

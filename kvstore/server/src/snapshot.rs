@@ -11,8 +11,8 @@ use std::{
 };
 
 use crate::{
-    core::checkpoint::Checkpointer,
-    disk::{CheckpointWriter, DataDir, DiskError, Identity, RealFiles, Recovered, Vote, WalOptions},
+    disk::{DataDir, DiskError, Identity, RealFiles, Recovered, Vote, WalOptions},
+    driver::save,
     identity::identity,
 };
 use source::{Checksum, Source};
@@ -98,13 +98,7 @@ pub fn restore(path: &Path, to: &Restore) -> Result<Summary, SnapshotError> {
     let new = Identity { cluster_id, member_id };
     // The WAL is created last: if the restore dies before that, the directory has a checkpoint without a WAL, and no
     // store starts on it.
-    let mut writer =
-        CheckpointWriter::create(dir.files().clone(), dir.checkpoints(), new, FIRST.0, FIRST.1).map_err(of_disk)?;
-    let mut frames = Checkpointer::new(&state);
-    while let Some(frame) = frames.next(&state) {
-        writer.write(&frame).map_err(of_disk)?;
-    }
-    writer.finish().map_err(of_disk)?;
+    save(&dir, &state).map_err(of_disk)?;
     let mut wal = dir.create_wal(new, WalOptions::default()).map_err(of_disk)?;
     wal.set_vote(Vote { term: FIRST.1, vote: 0, commit: FIRST.0 });
     wal.sync().map_err(of_disk)?;

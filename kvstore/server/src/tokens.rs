@@ -23,14 +23,14 @@ pub(crate) use options::parse;
 #[derive(Debug)]
 pub(crate) enum Tokens {
     /// Random tokens, stored in memory.
-    Simple(Simple),
+    Simple(Box<Simple>),
     /// Signed tokens (JWT), verified with a key.
     Jwt(Box<Jwt>),
 }
 
 /// Simple tokens with etcd's default TTL.
 pub(crate) fn simple() -> Tokens {
-    Tokens::Simple(Simple::new(options::SIMPLE_TTL))
+    Tokens::Simple(Box::new(Simple::new(options::SIMPLE_TTL)))
 }
 
 // === impl Tokens ===
@@ -44,6 +44,15 @@ impl Tokens {
         match self {
             Self::Simple(simple) => Ok(simple.assign(now, user, credential)),
             Self::Jwt(jwt) => jwt.assign(user, credential.auth_revision),
+        }
+    }
+
+    /// Sets the key that all members have; empty while there is none.
+    pub(crate) fn share_key(&self, key: &[u8]) {
+        if let Self::Simple(simple) = self
+            && !key.is_empty()
+        {
+            simple.share_key(key);
         }
     }
 

@@ -6,10 +6,13 @@ use bytes::Bytes;
 use prost::Message;
 
 use super::{
-    CallId, Core, Failure, Job, QueuedJob,
-    auth::{AuthRead, Caller, Principal},
-    request::Read,
-    state::{RangeJob, Step},
+    CallId, Core, Failure, Job,
+    auth::{Access, AuthRead, Caller, Principal, Privilege},
+    entry::Kind,
+    members::Member,
+    message::Reply,
+    request::{LeaseCall, Read},
+    state::{RangeJob, Step, Write},
 };
 use crate::pb::etcdserverpb as pb;
 
@@ -17,13 +20,17 @@ use crate::pb::etcdserverpb as pb;
 
 impl Core {
     /// Answers a read whose read index has been applied.
-    pub(super) fn answer_read(&mut self, call: CallId, caller: &Caller, read: Read) {
+    pub(super) fn answer_read(&mut self, now: Instant, call: CallId, caller: Caller, read: Read) {
         let begun = match read {
-            Read::Range(range) => self.range(call, caller, range),
-            Read::Txn(txn, raw) => self.txn(call, caller, txn, raw),
-            Read::Auth(read) => self.auth_read(call, caller, &read),
+            Read::Request(request) => self.begin(now, call, caller, *request),
+            Read::Write(write) => self.propose_now(now, (call, &caller), write.0, write.1),
+            Read::Members => self.list_members(call, &caller),
+            Read::Lease(asked, reply) => self.tell_of_leases(call, &caller, asked, reply),
+            Read::Range { range, is_piece } => self.range(call, &caller, range, is_piece),
+            Read::Txn(txn, raw) => self.txn(now, call, &caller, txn, raw),
+            Read::Auth(read) => self.auth_read(call, &caller, &read),
             Read::Barrier(privilege) => {
-                self.check_privilege(caller, privilege).and_then(|()| self.answer_with_header(call))
+                self.check_privilege(&caller, privilege).and_then(|()| self.answer_with_header(call))
             }
         };
         if let Err(failure) = begun {
@@ -37,7 +44,17 @@ impl Core {
         self.respond(call, &pb::MemberListResponse { header, members: Vec::new() })
     }
 
+    pub(super) fn list_members(&mut self, call: CallId, caller: &Caller) -> Result<(), Failure> {
+        self.check_privilege(caller, Privilege::User)?;
+        let header = Some(pb::ResponseHeader { revision: 0, ..self.header().message() });
+        self.respond(
+            call,
+            &pb::MemberListResponse { header, members: self.members().iter().map(Member::message).collect() },
+        )
+    }
+
     pub(super) fn status(&self) -> pb::StatusResponse {
+        let no_leader = (self.leader() == 0).then(|| Failure::NoLeader.to_string());
         let errors = self.state.alarms.iter().map(|(kind, member)| {
             let name = pb::AlarmType::try_from(*kind).map_or("UNKNOWN", |alarm| alarm.as_str_name());
             // Same text as protobuf's text format, which omits a member ID of 0.
@@ -48,13 +65,13 @@ impl Core {
             header: Some(self.header().message()),
             version: crate::version::ETCD_VERSION.to_owned(),
             db_size: self.state.size() as i64,
-            leader: self.consensus.leader(),
+            leader: self.leader(),
             raft_index: self.consensus.committed(),
             raft_term: self.consensus.term(),
             raft_applied_index: self.state.applied,
-            errors: errors.collect(),
+            errors: no_leader.into_iter().chain(errors).collect(),
             db_size_in_use: self.state.size_in_use() as i64,
-            is_learner: false,
+            is_learner: self.state.members.get(self.state.member).is_some_and(|member| member.is_learner),
             storage_version: crate::version::ETCD_CLUSTER_VERSION.to_owned(),
             db_size_quota: self.limits.quota_bytes as i64,
             downgrade_info: Some(pb::DowngradeInfo::default()),
@@ -62,18 +79,25 @@ impl Core {
     }
 
     /// Permissions are checked when the read is answered, not when it arrived.
-    pub(super) fn range(&mut self, call: CallId, caller: &Caller, range: pb::RangeRequest) -> Result<(), Failure> {
+    pub(super) fn range(
+        &mut self,
+        call: CallId,
+        caller: &Caller,
+        range: pb::RangeRequest,
+        is_piece: bool,
+    ) -> Result<(), Failure> {
         let principal = self.state.auth.identify(caller)?;
         self.state.permit_range(&principal, &range)?;
-        match RangeJob::begin(&self.state.store, range, self.header())? {
+        match RangeJob::begin(&self.state.store, range, is_piece, self.header())? {
             Step::Done(answer) => self.answer(call, Ok(answer)),
-            Step::Again(job) => self.enqueue_job(call, Job::Range(job)),
+            Step::Again(job) => self.enqueue_job(Some(call), Job::Range(job)),
         }
         Ok(())
     }
 
     pub(super) fn txn(
         &mut self,
+        now: Instant,
         call: CallId,
         caller: &Caller,
         txn: pb::TxnRequest,
@@ -82,8 +106,8 @@ impl Core {
         let principal = self.state.auth.identify(caller)?;
         self.state.permit_txn(&principal, &txn)?;
         match self.state.read_txn(&txn, self.consensus.term()) {
-            Some(response) => self.respond(call, &response?),
-            None => self.propose_txn(call, caller, txn, raw),
+            Some(job) => job.map(|job| self.finish_txn(call, job)),
+            None => self.propose_now(now, (call, caller), (Kind::Txn, 0, raw), Write::Txn(txn)),
         }
     }
 
@@ -98,23 +122,32 @@ impl Core {
         Ok(())
     }
 
-    pub(super) fn enqueue_job(&mut self, call: CallId, job: Job) {
-        let permitted_at = self.state.auth.is_enabled().then(|| self.state.auth.revision());
-        self.jobs.push_back(QueuedJob { call, permitted_at, job });
-    }
-
-    pub(super) fn time_to_live(&self, now: Instant, asked: &pb::LeaseTimeToLiveRequest) -> pb::LeaseTimeToLiveResponse {
+    /// Answers with what the leader has replied.
+    fn tell_of_leases(&mut self, call: CallId, caller: &Caller, asked: LeaseCall, reply: Reply) -> Result<(), Failure> {
         let header = Some(self.header().message());
-        let Some(lease) = self.state.leases.status(now, asked.id) else {
-            return pb::LeaseTimeToLiveResponse { header, id: asked.id, ttl: -1, ..Default::default() };
-        };
-        let mut keys: Vec<Bytes> = Vec::new();
-        if asked.keys {
-            keys.extend(self.state.leases.keys(asked.id).map(|key| Bytes::copy_from_slice(self.state.store.name(key))));
-            keys.sort_unstable();
+        match asked {
+            LeaseCall::KeepAlive(id) => {
+                self.respond(call, &pb::LeaseKeepAliveResponse { header, id, ttl: reply.granted_secs })
+            }
+            LeaseCall::TimeToLive(pb::LeaseTimeToLiveRequest { id, keys: wants_keys }) => {
+                let mut keys: Vec<Bytes> = Vec::new();
+                if wants_keys {
+                    self.state.permit_lease(&self.state.auth.identify(caller)?, id, Access::Read)?;
+                    keys.extend(
+                        self.state.leases.keys(id).map(|key| Bytes::copy_from_slice(self.state.store.name(key))),
+                    );
+                    keys.sort_unstable();
+                }
+                let (ttl, granted_ttl) =
+                    (if reply.granted_secs == 0 { -1 } else { reply.left_secs }, reply.granted_secs);
+                self.respond(call, &pb::LeaseTimeToLiveResponse { header, id, ttl, granted_ttl, keys })
+            }
+            LeaseCall::List => {
+                self.state.permit_leases(&self.state.auth.identify(caller)?)?;
+                let leases = reply.leases.into_iter().map(|id| pb::LeaseStatus { id }).collect();
+                self.respond(call, &pb::LeaseLeasesResponse { header, leases })
+            }
         }
-        let (ttl, granted_ttl) = (lease.left_secs, lease.granted_secs);
-        pb::LeaseTimeToLiveResponse { header, id: asked.id, ttl, granted_ttl, keys }
     }
 
     pub(super) fn respond(&mut self, call: CallId, message: &impl Message) -> Result<(), Failure> {

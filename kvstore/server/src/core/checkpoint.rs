@@ -14,14 +14,16 @@ use prost::Message;
 
 use super::{
     auth::{Auth, AuthRows},
-    leases::Leases,
+    leases::{LeaseRow, Leases},
+    members::Members,
     state::State,
     store::{KeyDump, Store, VersionDump},
 };
 
 /// The version of these frames.
-const FORMAT: u32 = 2;
-/// The older format without users. Still written while there are none, so that older releases can read it.
+const FORMAT: u32 = 3;
+/// The older formats are still written while they suffice, so that older releases can read them.
+const WITHOUT_MEMBERS: u32 = 2;
 const WITHOUT_USERS: u32 = 1;
 /// A frame is complete when it reaches either limit: about a millisecond of work.
 const FRAME_BYTES: usize = 256 << 10;
@@ -49,14 +51,11 @@ pub(crate) struct Head {
     pub(crate) alarms: Vec<AlarmRow>,
     #[prost(message, optional, tag = "10")]
     pub(crate) auth: Option<AuthRows>,
-}
-
-#[derive(Clone, PartialEq, Message)]
-pub(crate) struct LeaseRow {
-    #[prost(int64, tag = "1")]
-    pub(crate) id: i64,
-    #[prost(int64, tag = "2")]
-    pub(crate) ttl_secs: i64,
+    #[prost(message, optional, tag = "11")]
+    pub(crate) members: Option<Members>,
+    /// The members whose NOSPACE alarm is for the quota.
+    #[prost(uint64, repeated, tag = "12")]
+    pub(crate) over_quota: Vec<u64>,
 }
 
 #[derive(Clone, PartialEq, Message)]
@@ -124,12 +123,17 @@ pub(crate) struct Checkpointer {
 
 impl Checkpointer {
     pub(crate) fn new(state: &State) -> Self {
-        let leases = state.leases.rows().map(|(id, ttl_secs)| LeaseRow { id, ttl_secs }).collect();
+        let leases = state.leases.replicated().collect();
         let alarms = state.alarms.iter().map(|(kind, member)| AlarmRow { kind: *kind, member: *member }).collect();
         let auth = state.auth.rows();
+        let members = state.members.has_list().then(|| state.members.clone());
         let head = Head {
-            // A release that does not know users would let everybody in, so it must refuse this format.
-            format: if auth.is_some() { FORMAT } else { WITHOUT_USERS },
+            // A release that does not know members would act alone, and one that does not know users would let everybody in.
+            format: match (&members, &auth) {
+                (Some(_), _) => FORMAT,
+                (None, Some(_)) => WITHOUT_MEMBERS,
+                (None, None) => WITHOUT_USERS,
+            },
             cluster: state.cluster,
             member: state.member,
             index: state.applied,
@@ -139,6 +143,8 @@ impl Checkpointer {
             leases,
             alarms,
             auth,
+            members,
+            over_quota: state.over_quota.iter().copied().collect(),
         };
         Self { head: Some(head), revision: state.store.revision(), next: Some(Bytes::from_static(&[0])) }
     }
@@ -160,7 +166,13 @@ impl Checkpointer {
     }
 }
 
-/// Reads the state from frames. Every lease gets its whole TTL from `now` on.
+/// The log index and term in the first frame.
+pub(crate) fn position(head: &[u8]) -> Result<(u64, u64), CheckpointError> {
+    let head = Head::decode(head).map_err(|source| CheckpointError::Decode { what: "head", source })?;
+    Ok((head.index, head.term))
+}
+
+/// Reads the state from frames.
 ///
 /// # Errors
 /// When the frames are damaged or have an unknown format.
@@ -170,11 +182,11 @@ pub(crate) fn load<E: From<CheckpointError>>(
 ) -> Result<State, E> {
     let head = frames.next().ok_or(CheckpointError::NoHead)??;
     let head = Head::decode(&head[..]).map_err(|source| CheckpointError::Decode { what: "head", source })?;
-    if ![WITHOUT_USERS, FORMAT].contains(&head.format) {
+    if !(WITHOUT_USERS..=FORMAT).contains(&head.format) {
         return Err(CheckpointError::Format(head.format).into());
     }
     let mut leases = Leases::default();
-    head.leases.iter().for_each(|lease| leases.grant(now, lease.id, lease.ttl_secs));
+    head.leases.iter().for_each(|lease| leases.insert(now, *lease));
     let mut failed = None;
     let mut last = Bytes::new();
     let keys = frames.map_while(|frame| {
@@ -210,6 +222,8 @@ pub(crate) fn load<E: From<CheckpointError>>(
         store,
         leases,
         alarms,
+        over_quota: head.over_quota.into_iter().collect(),
+        members: head.members.unwrap_or_default(),
         auth: head.auth.map(Auth::from).unwrap_or_default(),
         applied: head.index,
         applied_term: head.term,

@@ -6,6 +6,8 @@
 //! ```
 //! Numbers are little-endian. The request is stored as the client encoded it.
 
+use std::borrow::Cow;
+
 use bytes::Bytes;
 
 const FORMAT: u8 = 1;
@@ -23,7 +25,12 @@ pub(crate) enum Kind {
     LeaseRevoke = 6,
     /// `chosen` is the term of the leader that saw the leases expire. The request is a list of lease IDs of 8 bytes
     /// each.
+    ///
+    /// With the term negated, the entry notes remaining times instead: the applied index at which they were measured,
+    /// then pairs of ID and seconds. Releases up to 0.2.0 skip it as an expiry of another term, so they can still open
+    /// the log of a single member.
     LeaseExpire = 7,
+    /// `chosen` is 1 if the store raises NOSPACE for its quota.
     Alarm = 8,
     AuthEnable = 9,
     AuthDisable = 10,
@@ -37,6 +44,9 @@ pub(crate) enum Kind {
     RoleDelete = 17,
     RoleGrantPermission = 18,
     RoleRevokePermission = 19,
+    Member = 20,
+    /// Every member computes a hash of its state. There is no request.
+    Hash = 21,
 }
 
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -63,6 +73,24 @@ pub(crate) enum EntryError {
     Kind(u8),
     #[error("the principal of an entry is not text")]
     Principal,
+    #[error("a change of members does not decode")]
+    Change,
+}
+
+/// raft's change of its configuration, whose context is an entry.
+#[derive(prost::Message)]
+struct ConfChange {
+    #[prost(bytes = "vec", tag = "4")]
+    context: Vec<u8>,
+}
+
+/// The encoded [`Entry`] in an entry of raft. It is empty in the one that a new leader appends.
+pub(crate) fn payload(entry: &raft::eraftpb::Entry) -> Result<Cow<'_, [u8]>, EntryError> {
+    if entry.entry_type() == raft::eraftpb::EntryType::EntryNormal {
+        return Ok(Cow::Borrowed(&entry.data));
+    }
+    let change = <ConfChange as prost::Message>::decode(&entry.data[..]);
+    change.map(|change| Cow::Owned(change.context)).map_err(|_| EntryError::Change)
 }
 
 // === impl Entry ===
@@ -102,6 +130,10 @@ impl Entry {
         })
     }
 
+    pub(crate) fn is_of_kind(data: &[u8], kind: Kind) -> bool {
+        data.get(1) == Some(&(kind as u8))
+    }
+
     /// Reads only the request ID, to find the waiting request without decoding the entry.
     pub(crate) fn peek_id(data: &[u8]) -> Option<u64> {
         let bytes = data.get(2..10)?;
@@ -135,6 +167,8 @@ impl TryFrom<u8> for Kind {
             17 => Self::RoleDelete,
             18 => Self::RoleGrantPermission,
             19 => Self::RoleRevokePermission,
+            20 => Self::Member,
+            21 => Self::Hash,
             _ => return Err(EntryError::Kind(number)),
         })
     }
@@ -148,7 +182,7 @@ mod tests {
 
     proptest! {
         #[test]
-        fn what_was_written_is_read(id: u64, auth: i64, chosen: i64, kind in 1u8..=19, who in "[a-z]{0,9}", request: Vec<u8>) {
+        fn what_was_written_is_read(id: u64, auth: i64, chosen: i64, kind in 1u8..=21, who in "[a-z]{0,9}", request: Vec<u8>) {
             let entry = Entry {
                 kind: Kind::try_from(kind).unwrap(),
                 id,

@@ -12,7 +12,6 @@ pub(crate) enum Code {
     ResourceExhausted = 8,
     FailedPrecondition = 9,
     OutOfRange = 11,
-    Unimplemented = 12,
     Unavailable = 14,
     DataLoss = 15,
     Unauthenticated = 16,
@@ -59,10 +58,29 @@ pub(crate) enum Failure {
     Stopped,
     #[error("etcdserver: bad leader transferee")]
     BadLeaderTransferee,
-    #[error(
-        "etcdserver: this store has one member, and a change of members needs several members, which it does not have yet"
-    )]
-    NeedsSeveralMembers,
+    /// A write may still take effect.
+    #[error("etcdserver: request timed out")]
+    Timeout,
+    #[error("etcdserver: member ID already exist")]
+    MemberExists,
+    #[error("etcdserver: Peer URLs already exists")]
+    PeerUrlExists,
+    #[error("etcdserver: given member URLs are invalid")]
+    BadMemberUrls,
+    #[error("etcdserver: member not found")]
+    MemberNotFound,
+    #[error("etcdserver: can only promote a learner member")]
+    MemberNotLearner,
+    #[error("etcdserver: can only promote a learner member which is in sync with leader")]
+    LearnerNotReady,
+    #[error("etcdserver: too many learner members in cluster")]
+    TooManyLearners,
+    #[error("etcdserver: re-configuration failed due to not enough started members")]
+    NotEnoughStarted,
+    #[error("etcdserver: unhealthy cluster")]
+    Unhealthy,
+    #[error("etcdserver: this member does not listen for peers: start it with --listen-peer-urls")]
+    NoPeerListener,
     #[error("etcdserver: wrong downgrade target version format")]
     DowngradeVersion,
     #[error("etcdserver: invalid downgrade target version")]
@@ -138,13 +156,21 @@ impl Failure {
             | Self::PermissionNotGiven
             | Self::InvalidAuthManagement
             | Self::AuthOldRevision
+            | Self::BadMemberUrls
             | Self::NameTooLong => Code::InvalidArgument,
             Self::Compacted | Self::FutureRevision | Self::LeaseTtlTooLarge => Code::OutOfRange,
             Self::NoSpace | Self::TooManyRequests => Code::ResourceExhausted,
             Self::Corrupt => Code::DataLoss,
-            Self::LeaseNotFound => Code::NotFound,
+            Self::LeaseNotFound | Self::MemberNotFound => Code::NotFound,
             Self::LeaseExists
             | Self::BadLeaderTransferee
+            | Self::MemberExists
+            | Self::PeerUrlExists
+            | Self::MemberNotLearner
+            | Self::LearnerNotReady
+            | Self::TooManyLearners
+            | Self::NotEnoughStarted
+            | Self::NoPeerListener
             | Self::AuthNotEnabled
             | Self::RootUserNotExist
             | Self::RootRoleNotExist
@@ -157,8 +183,7 @@ impl Failure {
             Self::PermissionDenied => Code::PermissionDenied,
             Self::InvalidAuthToken => Code::Unauthenticated,
             Self::NoPasswordUser | Self::PasswordTooLong | Self::VerifyOnly => Code::Unknown,
-            Self::NoLeader | Self::Stopped => Code::Unavailable,
-            Self::NeedsSeveralMembers => Code::Unimplemented,
+            Self::NoLeader | Self::Stopped | Self::Timeout | Self::Unhealthy => Code::Unavailable,
         }
     }
 }

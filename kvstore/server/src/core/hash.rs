@@ -26,6 +26,11 @@ impl HashJob {
         Self { revision, compacted: state.store.compacted(), next: Bytes::from_static(&[0]), hash: 0 }
     }
 
+    /// The compact revision and the hash, after the last step.
+    pub(crate) fn result(&self) -> (i64, u32) {
+        (self.compacted, self.hash)
+    }
+
     /// Hashes the next slice. Returns the response when done.
     pub(crate) fn step(&mut self, state: &State, term: u64) -> Option<Answer> {
         if state.store.compacted() != self.compacted {

@@ -1,7 +1,12 @@
 //! Leases: their keys, and when each expires.
 //!
-//! Grants, attachments and revocations are in the log. Expiry times are local, measured by a clock that skips pauses of
-//! the process, so a lease lives at least as long as its TTL. After a restart every lease has its whole TTL again.
+//! Grants, attachments and revocations are in the log. Only the leader counts time, by a clock that skips pauses of the
+//! process, so a lease lives at least as long as its TTL.
+//!
+//! A new leader, also after a restart, must not end a lease early, and should not start it over either: a dead client's
+//! keys would stay for as long as elections keep coming. So the leader notes in the log how much time is left of a lease
+//! that has not been renewed for a while, and its successor goes on from there. Renewing such a lease removes the note,
+//! and is answered only after that.
 
 use std::{
     cmp::Reverse,
@@ -18,6 +23,11 @@ pub(crate) const MAX_TTL_SECS: i64 = 9_000_000_000;
 /// Keys deleted by one expiry entry, at most, unless a single lease has more. Bounds the time to apply it.
 const KEYS_AN_EXPIRY: usize = 1_000;
 const LEASES_AN_EXPIRY: usize = 100;
+/// A remaining time is noted when it has fallen by this much, or by a thirtieth of a longer lease. For a short lease it is
+/// half of the TTL, which clients that renew at a third never reach.
+const NOTE_STEP_SECS: i64 = 30;
+/// Remaining times in one entry.
+const NOTES_AN_ENTRY: usize = 10_000;
 /// A hundred years: an `Instant` cannot hold etcd's largest TTL.
 const MAX_TTL: Duration = Duration::from_secs(100 * 365 * 24 * 3600);
 
@@ -27,6 +37,12 @@ const COST: usize = 2 * (size_of::<(i64, Lease)>() + size_of::<Reverse<(Instant,
 #[derive(Debug)]
 struct Lease {
     ttl_secs: i64,
+    /// The log index of the grant. A client may use an ID again.
+    granted_at: u64,
+    /// The remaining time in the log; 0 if there is none.
+    noted_secs: i64,
+    /// Notes and removals of notes that were proposed and are not applied yet.
+    proposed_notes: u32,
     expires_at: Instant,
     keys: BTreeSet<KeyId>,
     /// Its expiry was proposed and is not applied yet.
@@ -38,6 +54,21 @@ pub(crate) struct Leases {
     rows: BTreeMap<i64, Lease>,
     /// When to check each lease next: at its expiry or earlier.
     due: BinaryHeap<Reverse<(Instant, i64)>>,
+    /// This member does not lead, and `due` is empty.
+    is_paused: bool,
+}
+
+/// The replicated part of a lease.
+#[derive(Clone, Copy, PartialEq, prost::Message)]
+pub(crate) struct LeaseRow {
+    #[prost(int64, tag = "1")]
+    pub(crate) id: i64,
+    #[prost(int64, tag = "2")]
+    pub(crate) ttl_secs: i64,
+    #[prost(int64, tag = "3")]
+    pub(crate) noted_secs: i64,
+    #[prost(uint64, tag = "4")]
+    pub(crate) granted_at: u64,
 }
 
 /// TTL of a lease.
@@ -51,9 +82,67 @@ pub(crate) struct LeaseStatus {
 
 impl Leases {
     pub(crate) fn grant(&mut self, now: Instant, id: i64, ttl_secs: i64) {
-        let expires_at = now + ttl(ttl_secs);
-        self.rows.insert(id, Lease { ttl_secs, expires_at, keys: BTreeSet::new(), expiring: false });
-        self.due.push(Reverse((expires_at, id)));
+        self.insert(now, LeaseRow { id, ttl_secs, ..LeaseRow::default() });
+    }
+
+    pub(crate) fn insert(&mut self, now: Instant, LeaseRow { id, ttl_secs, noted_secs, granted_at }: LeaseRow) {
+        let (expires_at, keys) = (now + ttl(ttl_secs), BTreeSet::new());
+        let lease = Lease { ttl_secs, granted_at, noted_secs, proposed_notes: 0, expires_at, keys, expiring: false };
+        self.rows.insert(id, lease);
+        if !self.is_paused {
+            self.due.push(Reverse((expires_at, id)));
+        }
+    }
+
+    pub(crate) fn pause(&mut self) {
+        self.is_paused = true;
+        self.due.clear();
+    }
+
+    pub(crate) fn is_paused(&self) -> bool {
+        self.is_paused
+    }
+
+    /// Starts to count, from the times in the log.
+    pub(crate) fn resume(&mut self, now: Instant) {
+        self.is_paused = false;
+        for lease in self.rows.values_mut() {
+            (lease.expires_at, lease.expiring, lease.proposed_notes) = (now + ttl(lease.logged_secs()), false, 0);
+        }
+        self.due = self.rows.iter().map(|(id, lease)| Reverse((lease.expires_at, *id))).collect();
+    }
+
+    /// Adds time in which clients could not renew.
+    pub(crate) fn extend(&mut self, now: Instant, by: Duration) {
+        for lease in self.rows.values_mut() {
+            lease.expires_at = (lease.expires_at + by).min(now + ttl(lease.ttl_secs));
+        }
+    }
+
+    /// IDs and remaining seconds that should be noted now. The caller must propose them.
+    pub(crate) fn notes_due(&mut self, now: Instant) -> Vec<(i64, i64)> {
+        let due = self.rows.iter_mut().filter_map(|(id, lease)| {
+            let left_secs = lease.expires_at.saturating_duration_since(now).as_secs() as i64 + 1;
+            let step = NOTE_STEP_SECS.max(lease.ttl_secs / 30).min((lease.ttl_secs + 1) / 2);
+            let is_due = lease.logged_secs() - left_secs >= step && lease.proposed_notes == 0 && !lease.expiring;
+            lease.proposed_notes += u32::from(is_due);
+            is_due.then_some((*id, left_secs))
+        });
+        due.take(NOTES_AN_ENTRY).collect()
+    }
+
+    /// Whether the log may have a note for a lease that was just renewed. If so, the caller must propose a note of 0.
+    pub(crate) fn must_remove_note(&mut self, id: i64) -> bool {
+        let lease = self.rows.get_mut(&id).filter(|lease| lease.noted_secs > 0 || lease.proposed_notes > 0);
+        lease.map(|lease| lease.proposed_notes += 1).is_some()
+    }
+
+    /// Applies a note that was made at the log index `measured_at`.
+    pub(crate) fn note(&mut self, id: i64, left_secs: i64, measured_at: u64) {
+        if let Some(lease) = self.rows.get_mut(&id).filter(|lease| lease.granted_at <= measured_at) {
+            lease.noted_secs = left_secs;
+            lease.proposed_notes = lease.proposed_notes.saturating_sub(1);
+        }
     }
 
     pub(crate) fn has(&self, id: i64) -> bool {
@@ -89,6 +178,15 @@ impl Leases {
         self.rows.iter().map(|(id, lease)| (*id, lease.ttl_secs))
     }
 
+    pub(crate) fn replicated(&self) -> impl Iterator<Item = LeaseRow> + '_ {
+        self.rows.iter().map(|(&id, &Lease { ttl_secs, noted_secs, granted_at, .. })| LeaseRow {
+            id,
+            ttl_secs,
+            noted_secs,
+            granted_at,
+        })
+    }
+
     /// Accounted bytes.
     pub(crate) fn size(&self) -> u64 {
         (self.rows.len() * COST) as u64
@@ -119,8 +217,7 @@ impl Leases {
         }
     }
 
-    /// Expired leases, a limited number per call. Each is returned once, unless [`retry`](Self::retry) is called for
-    /// it.
+    /// Expired leases, a limited number per call. Each is returned once in a term.
     pub(crate) fn expired(&mut self, now: Instant) -> Vec<i64> {
         let (mut expired, mut keys) = (Vec::new(), 0);
         while let Some(Reverse((at, id))) = self.due.peek().copied() {
@@ -146,16 +243,14 @@ impl Leases {
         }
         expired
     }
+}
 
-    /// The expiry of these leases could not be proposed: they can be renewed, and will be returned by
-    /// [`expired`](Self::expired) again.
-    pub(crate) fn retry(&mut self, now: Instant, ids: &[i64]) {
-        for id in ids {
-            if let Some(lease) = self.rows.get_mut(id) {
-                lease.expiring = false;
-                self.due.push(Reverse((now, *id)));
-            }
-        }
+// === impl Lease ===
+
+impl Lease {
+    /// The time that a new leader would give it.
+    fn logged_secs(&self) -> i64 {
+        if self.noted_secs > 0 { self.noted_secs } else { self.ttl_secs }
     }
 }
 
@@ -196,13 +291,13 @@ mod tests {
     }
 
     #[test]
-    fn an_expiry_that_failed_is_tried_again() {
+    fn an_expiry_that_was_lost_with_the_term_is_tried_again() {
         let (mut leases, start) = (Leases::default(), Instant::now());
         leases.grant(start, 7, 2);
         assert_eq!(leases.expired(start + 3 * SECOND), [7]);
         assert_eq!(leases.expired(start + 3 * SECOND), [0; 0]);
-        leases.retry(start + 3 * SECOND, &[7]);
-        assert_eq!(leases.expired(start + 3 * SECOND), [7]);
+        leases.resume(start + 3 * SECOND);
+        assert_eq!(leases.expired(start + 5 * SECOND), [7]);
     }
 
     #[test]

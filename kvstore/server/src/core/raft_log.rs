@@ -4,53 +4,75 @@ use std::collections::VecDeque;
 
 use raft::{
     GetEntriesContext, RaftState, Storage, StorageError,
-    eraftpb::{ConfState, Entry, HardState, Snapshot},
+    eraftpb::{ConfState, Entry, HardState, Snapshot, SnapshotMetadata},
 };
+
+/// Applied entries are dropped once the log has more bytes, whoever still needs them.
+const MAX_BYTES: usize = 128 << 20;
 
 #[derive(Debug)]
 pub(crate) struct RaftLog {
+    /// As it was at the start.
     hard_state: HardState,
     members: ConfState,
     /// Index and term of the entry before the first.
     before: (u64, u64),
     entries: VecDeque<Entry>,
+    bytes: usize,
 }
 
 // === impl RaftLog ===
 
 impl RaftLog {
-    /// Everything in a checkpoint is committed, even if the last hard state was written earlier.
-    pub(crate) fn new(members: Vec<u64>, hard_state: HardState, before: (u64, u64), entries: Vec<Entry>) -> Self {
-        let hard_state = HardState { commit: hard_state.commit.max(before.0), ..hard_state };
-        let members = ConfState { voters: members, ..ConfState::default() };
-        Self { hard_state, members, before, entries: entries.into() }
+    /// Everything in a checkpoint is committed and its term was seen, even if the last hard state was written earlier.
+    pub(crate) fn new(members: ConfState, hard_state: HardState, before: (u64, u64), entries: Vec<Entry>) -> Self {
+        let (term, vote) = if hard_state.term < before.1 { (before.1, 0) } else { (hard_state.term, hard_state.vote) };
+        let hard_state = HardState { term, vote, commit: hard_state.commit.max(before.0) };
+        let mut log = Self { hard_state, members, before, entries: VecDeque::new(), bytes: 0 };
+        log.append(entries);
+        log
     }
 
-    pub(crate) fn set_hard_state(&mut self, hard_state: &HardState) {
-        self.hard_state = hard_state.clone();
+    pub(crate) fn set_members(&mut self, members: ConfState) {
+        self.members = members;
     }
 
     /// Appends entries. An entry with an existing index replaces that entry and all after it.
     pub(crate) fn append(&mut self, entries: Vec<Entry>) {
         if let Some(first) = entries.first() {
-            self.entries.truncate((first.index - self.before.0 - 1) as usize);
+            let replaced = self.entries.drain((first.index - self.before.0 - 1) as usize..);
+            self.bytes -= replaced.map(|entry| cost(&entry)).sum::<usize>();
         }
+        self.bytes += entries.iter().map(cost).sum::<usize>();
         self.entries.extend(entries);
+    }
+
+    /// Empties the log, which goes on after the snapshot.
+    pub(crate) fn replace(&mut self, snapshot: SnapshotMetadata) {
+        self.members = snapshot.conf_state.unwrap_or_default();
+        self.before = (snapshot.index, snapshot.term);
+        (self.entries, self.bytes) = (VecDeque::new(), 0);
     }
 
     pub(crate) fn get(&self, index: u64) -> Option<&Entry> {
         self.entries.get(index.checked_sub(self.before.0 + 1)? as usize)
     }
 
-    /// Removes entries up to this index.
-    pub(crate) fn forget(&mut self, index: u64) {
+    /// Removes the entries up to `unneeded`, and if the log is too large, more of those up to `applied`.
+    pub(crate) fn forget(&mut self, unneeded: u64, applied: u64) {
         while let Some(entry) = self.entries.front()
-            && entry.index <= index
+            && entry.index <= applied
+            && (entry.index <= unneeded || self.bytes > MAX_BYTES)
         {
             self.before = (entry.index, entry.term);
+            self.bytes -= cost(entry);
             self.entries.pop_front();
         }
     }
+}
+
+fn cost(entry: &Entry) -> usize {
+    size_of::<Entry>() + entry.data.len()
 }
 
 impl Storage for RaftLog {
@@ -76,9 +98,14 @@ impl Storage for RaftLog {
         }
         let held = self.entries.range(range);
         if context.can_async() {
-            let mut whole = held.cloned().collect();
-            raft::util::limit_size(&mut whole, max_size.into());
-            return Ok(whole);
+            // raft asks for all that a follower lacks. The entry that reaches the limit is the last.
+            let (limit, mut bytes) = (max_size.into().unwrap_or(u64::MAX), 0);
+            let fits = |entry: &&Entry| {
+                let before = bytes;
+                bytes += cost(entry) as u64;
+                before <= limit
+            };
+            return Ok(held.take_while(fits).cloned().collect());
         }
         Ok(held
             .map(|entry| Entry {
@@ -108,8 +135,10 @@ impl Storage for RaftLog {
         Ok(self.before.0 + self.entries.len() as u64)
     }
 
+    /// Only says where the log begins. What is sent is the state at the time of the transfer, which is no older.
     fn snapshot(&self, _request_index: u64, _to: u64) -> raft::Result<Snapshot> {
-        // A single member has no followers to send a snapshot to.
-        Err(raft::Error::Store(StorageError::SnapshotTemporarilyUnavailable))
+        let (index, term) = self.before;
+        let metadata = SnapshotMetadata { conf_state: Some(self.members.clone()), index, term };
+        Ok(Snapshot { data: Vec::new(), metadata: Some(metadata) })
     }
 }

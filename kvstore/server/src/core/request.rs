@@ -3,13 +3,19 @@
 use std::time::Instant;
 
 use bytes::Bytes;
+use prost::Message;
 
 use super::{
-    CallId, Core, Failure, Job, MAX_PENDING, Pending,
-    auth::{Access, AuthRead, AuthWrite, Caller, Privilege},
-    entry::{Entry, Kind},
+    CallId, Core, Failure, Job,
+    auth::{Access, AuthRead, AuthWrite, Caller, Privilege, Proof},
+    entry::Kind,
     hash::HashJob,
+    members::MemberChange,
+    message::Reply,
+    proposals::MAX_PENDING,
+    reads::Reader,
     state::{self, Write},
+    watch,
 };
 use crate::pb::etcdserverpb as pb;
 
@@ -17,6 +23,8 @@ use crate::pb::etcdserverpb as pb;
 #[derive(Debug)]
 pub(crate) enum Request {
     Range(pb::RangeRequest),
+    /// A range that ends early once its answer is large.
+    RangePiece(pb::RangeRequest),
     Put(pb::PutRequest, Bytes),
     DeleteRange(pb::DeleteRangeRequest, Bytes),
     Txn(pb::TxnRequest, Bytes),
@@ -28,9 +36,7 @@ pub(crate) enum Request {
         raw: Bytes,
     },
     LeaseRevoke(i64, Bytes),
-    LeaseKeepAlive(i64),
-    LeaseTimeToLive(pb::LeaseTimeToLiveRequest),
-    LeaseLeases,
+    Lease(LeaseCall),
     Alarm(pb::AlarmRequest, Bytes),
     HashKv {
         revision: i64,
@@ -43,15 +49,39 @@ pub(crate) enum Request {
     /// Returns a header at once.
     Header(Privilege),
     Status,
+    Members {
+        linearizable: bool,
+    },
+    ChangeMembers(Box<MemberChange>),
+    MoveLeader(u64),
+    /// Returns once this member can decide whether the caller may watch these keys.
+    BeforeWatch(Box<pb::WatchCreateRequest>),
+}
+
+/// A request that the leader must answer.
+#[derive(Debug, Clone, Copy)]
+pub(crate) enum LeaseCall {
+    KeepAlive(i64),
+    TimeToLive(pb::LeaseTimeToLiveRequest),
+    List,
 }
 
 /// A read that waits for a read index.
 #[derive(Debug)]
 pub(crate) enum Read {
-    Range(pb::RangeRequest),
+    Range {
+        range: pb::RangeRequest,
+        is_piece: bool,
+    },
     Txn(pb::TxnRequest, Bytes),
     Auth(AuthRead),
     Barrier(Privilege),
+    Members,
+    Lease(LeaseCall, Reply),
+    /// A request whose user this member did not know.
+    Request(Box<Request>),
+    /// A write that this member would have refused for its permissions.
+    Write(Box<((Kind, i64, Bytes), Write)>),
 }
 
 /// An event on a watch stream.
@@ -72,110 +102,106 @@ pub(crate) enum StreamRequest {
 
 impl Core {
     pub(crate) fn handle_request(&mut self, now: Instant, call: CallId, caller: Caller, request: Request) {
+        if self.may_lack_user(&caller) {
+            return self.read(now, Reader::Client(call, caller, Read::Request(Box::new(request))));
+        }
         if let Err(failure) = self.begin(now, call, caller, request) {
             self.answer(call, Err(failure));
         }
     }
 
-    fn begin(&mut self, now: Instant, call: CallId, caller: Caller, request: Request) -> Result<(), Failure> {
+    pub(super) fn begin(
+        &mut self,
+        now: Instant,
+        call: CallId,
+        caller: Caller,
+        request: Request,
+    ) -> Result<(), Failure> {
+        let is_piece = matches!(request, Request::RangePiece(_));
         match request {
-            Request::Range(range) => {
+            Request::Range(range) | Request::RangePiece(range) => {
                 state::check_range(&range)?;
                 if range.serializable {
-                    self.range(call, &caller, range)
+                    self.range(call, &caller, range, is_piece)
                 } else {
-                    self.read(call, caller, Read::Range(range))
+                    self.read_for(now, call, caller, Read::Range { range, is_piece })
                 }
             }
             Request::Put(put, raw) => {
                 state::check_put(&put)?;
                 self.check_size(&raw)?;
-                self.check_quota(raw.len())?;
-                self.propose((call, &caller), (Kind::Put, 0, raw), Write::Put(put))
+                self.check_quota(now, raw.len())?;
+                self.propose(now, (call, &caller), (Kind::Put, 0, raw), Write::Put(put))
             }
             Request::DeleteRange(delete, raw) => {
                 state::check_delete(&delete)?;
                 self.check_size(&raw)?;
                 self.state.check_not_corrupt()?;
-                self.propose((call, &caller), (Kind::DeleteRange, 0, raw), Write::DeleteRange(delete))
+                self.propose(now, (call, &caller), (Kind::DeleteRange, 0, raw), Write::DeleteRange(delete))
             }
             Request::Txn(txn, raw) => {
                 state::check_txn(&txn, self.limits.max_txn_ops)?;
                 if state::is_read_only(&txn) {
                     if state::is_serializable(&txn) {
-                        return self.txn(call, &caller, txn, raw);
+                        return self.txn(now, call, &caller, txn, raw);
                     }
                 } else {
                     // A transaction that could write is checked as a write, whichever branch it takes.
                     self.check_size(&raw)?;
                     self.state.check_not_corrupt()?;
                     if state::puts(&txn) {
-                        self.check_quota(raw.len())?;
+                        self.check_quota(now, raw.len())?;
                     }
                 }
                 // A transaction that would write nothing now is handled as a read. It is proposed only if it would
                 // write when its read index is reached.
                 if self.state.would_only_read(&txn) {
-                    self.read(call, caller, Read::Txn(txn, raw))
+                    self.read_for(now, call, caller, Read::Txn(txn, raw))
                 } else {
-                    self.propose_txn(call, &caller, txn, raw)
+                    self.propose(now, (call, &caller), (Kind::Txn, 0, raw), Write::Txn(txn))
                 }
             }
             Request::Compact(compact, raw) => {
                 let principal = self.state.auth.identify(&caller)?;
                 self.state.auth.permit_root(&principal)?;
                 self.check_size(&raw)?;
-                self.propose((call, &caller), (Kind::Compact, 0, raw), Write::Compact(compact))
+                self.propose(now, (call, &caller), (Kind::Compact, 0, raw), Write::Compact(compact))
             }
             Request::LeaseGrant { id, ttl_secs, raw } => {
-                self.check_quota(raw.len())?;
-                self.propose((call, &caller), (Kind::LeaseGrant, id, raw), Write::LeaseGrant { id, ttl_secs })
+                self.check_quota(now, raw.len())?;
+                self.propose(now, (call, &caller), (Kind::LeaseGrant, id, raw), Write::LeaseGrant { id, ttl_secs })
             }
             Request::LeaseRevoke(id, raw) => {
                 self.state.check_not_corrupt()?;
-                self.propose((call, &caller), (Kind::LeaseRevoke, 0, raw), Write::LeaseRevoke(id))
+                self.propose(now, (call, &caller), (Kind::LeaseRevoke, 0, raw), Write::LeaseRevoke(id))
             }
-            Request::LeaseKeepAlive(id) => {
-                self.check_leader()?;
+            Request::Lease(asked) => {
                 let principal = self.state.auth.identify(&caller)?;
                 self.state.auth.permit_user(&principal)?;
-                self.state.permit_lease(&principal, id, Access::Write)?;
-                let header = Some(self.header().message());
-                let ttl = self.state.leases.keep_alive(now, id).unwrap_or(0);
-                self.respond(call, &pb::LeaseKeepAliveResponse { header, id, ttl })
-            }
-            Request::LeaseTimeToLive(asked) => {
-                self.check_leader()?;
-                let principal = self.state.auth.identify(&caller)?;
-                self.state.auth.permit_user(&principal)?;
-                if asked.keys {
-                    self.state.permit_lease(&principal, asked.id, Access::Read)?;
+                if let LeaseCall::KeepAlive(id) = asked {
+                    self.state.permit_lease(&principal, id, Access::Write)?;
                 }
-                let response = self.time_to_live(now, &asked);
-                self.respond(call, &response)
+                self.ask_about_leases(now, call, caller, asked);
+                Ok(())
             }
-            Request::LeaseLeases => {
-                self.check_leader()?;
-                self.state.permit_leases(&self.state.auth.identify(&caller)?)?;
-                let leases = self.state.leases.ids().into_iter().map(|id| pb::LeaseStatus { id }).collect();
-                self.respond(call, &pb::LeaseLeasesResponse { header: Some(self.header().message()), leases })
+            Request::Alarm(request, raw) => {
+                self.propose(now, (call, &caller), (Kind::Alarm, 0, raw), Write::Alarm { request, for_quota: false })
             }
-            Request::Alarm(alarm, raw) => self.propose((call, &caller), (Kind::Alarm, 0, raw), Write::Alarm(alarm)),
             Request::HashKv { revision } => {
                 self.check_privilege(&caller, Privilege::Root)?;
                 let reads_at = self.state.store.reads_at(revision, self.state.store.revision())?;
                 // etcd accepts a negative revision as one before any write.
                 let revision = if revision < 0 { revision } else { reads_at };
                 let job = HashJob::new(&self.state, revision);
-                self.enqueue_job(call, Job::Hash(job));
+                self.enqueue_job(Some(call), Job::Hash(job));
                 Ok(())
             }
             Request::Auth(change, raw) => {
                 self.check_size(&raw)?;
-                self.propose((call, &caller), (change.kind(), 0, raw), Write::Auth(change))
+                self.propose(now, (call, &caller), (change.kind(), 0, raw), Write::Auth(change))
             }
-            Request::AuthRead(read) => self.read(call, caller, Read::Auth(read)),
-            Request::Barrier(privilege) => self.read(call, caller, Read::Barrier(privilege)),
+            Request::AuthRead(read) => self.read_for(now, call, caller, Read::Auth(read)),
+            Request::Barrier(privilege) => self.read_for(now, call, caller, Read::Barrier(privilege)),
             Request::Header(privilege) => {
                 self.check_privilege(&caller, privilege)?;
                 self.answer_with_header(call)
@@ -185,17 +211,26 @@ impl Core {
                 let status = self.status();
                 self.respond(call, &status)
             }
+            Request::Members { linearizable: true } => self.read_for(now, call, caller, Read::Members),
+            Request::Members { linearizable: false } => self.list_members(call, &caller),
+            Request::ChangeMembers(change) => {
+                self.check_privilege(&caller, Privilege::Root)?;
+                let change = self.prepare_change(*change)?;
+                let entry = (Kind::Member, 0, change.encode_to_vec().into());
+                self.propose(now, (call, &caller), entry, Write::Member(Box::new(change)))
+            }
+            Request::MoveLeader(to) => {
+                self.check_privilege(&caller, Privilege::Root)?;
+                self.move_leader(now, call, to)
+            }
+            Request::BeforeWatch(create) => {
+                if self.may_lag(&caller) && self.state.auth.permit_watch(&caller, &watch::span(&create)).is_err() {
+                    return self.read_for(now, call, caller, Read::Barrier(Privilege::None));
+                }
+                self.answer(call, Ok(Bytes::new()));
+                Ok(())
+            }
         }
-    }
-
-    pub(super) fn propose_txn(
-        &mut self,
-        call: CallId,
-        caller: &Caller,
-        txn: pb::TxnRequest,
-        raw: Bytes,
-    ) -> Result<(), Failure> {
-        self.propose((call, caller), (Kind::Txn, 0, raw), Write::Txn(txn))
     }
 
     pub(super) fn check_privilege(&self, caller: &Caller, privilege: Privilege) -> Result<(), Failure> {
@@ -205,44 +240,53 @@ impl Core {
         self.state.permit_privilege(&self.state.auth.identify(caller)?, privilege)
     }
 
-    fn read(&mut self, call: CallId, caller: Caller, read: Read) -> Result<(), Failure> {
-        // A barrier checks that the store's thread and its disk still work, so it always goes through them.
-        if !matches!(read, Read::Barrier(_))
-            && self.consensus.read_now().is_some_and(|index| index <= self.state.applied)
-        {
-            self.answer_read(call, &caller, read);
-            return Ok(());
-        }
-        self.new_reads.push((call, caller, read));
-        self.consensus.want_read();
+    fn read_for(&mut self, now: Instant, call: CallId, caller: Caller, read: Read) -> Result<(), Failure> {
+        self.read(now, Reader::Client(call, caller, read));
         Ok(())
     }
 
-    /// Proposes a write. Permissions are checked here, and again when the entry is applied.
+    /// Whether the others may know of permissions for this caller that this member has not applied yet.
+    fn may_lag(&self, caller: &Caller) -> bool {
+        !self.state.members.is_alone() && matches!(caller, Caller::User { .. })
+    }
+
+    fn may_lack_user(&self, caller: &Caller) -> bool {
+        let revision = self.state.auth.revision();
+        let is_newer =
+            matches!(caller, Caller::User { proof: Proof::Signed { revision: signed }, .. } if *signed > revision);
+        self.may_lag(caller) && (is_newer || self.check_privilege(caller, Privilege::User).is_err())
+    }
+
+    /// Proposes a write. If this member would refuse it, it catches up first.
     fn propose(
         &mut self,
+        now: Instant,
         (call, caller): (CallId, &Caller),
-        (kind, chosen, request): (Kind, i64, Bytes),
+        entry: (Kind, i64, Bytes),
         write: Write,
     ) -> Result<(), Failure> {
-        if self.pending.len() >= MAX_PENDING {
+        let is_refused = || self.state.auth.identify(caller).and_then(|who| self.state.permit(&who, &write)).is_err();
+        if self.may_lag(caller) && is_refused() {
+            return self.read_for(now, call, caller.clone(), Read::Write(Box::new((entry, write))));
+        }
+        self.propose_now(now, (call, caller), entry, write)
+    }
+
+    /// Permissions are checked here, and again when the entry is applied.
+    pub(super) fn propose_now(
+        &mut self,
+        now: Instant,
+        (call, caller): (CallId, &Caller),
+        entry: (Kind, i64, Bytes),
+        write: Write,
+    ) -> Result<(), Failure> {
+        if self.proposals.count() >= MAX_PENDING {
             return Err(Failure::TooManyRequests);
         }
         let principal = self.state.auth.identify(caller)?;
         self.state.permit(&principal, &write)?;
-        let id = self.id_base.wrapping_add(call.0);
-        let (auth_revision, name) = (principal.revision(), principal.name().to_owned());
-        let entry = Entry { kind, id, auth_revision, chosen, principal: name, request };
-        if !self.consensus.propose(entry.encode()) {
-            return Err(Failure::NoLeader);
-        }
-        let physical = matches!(&write, Write::Compact(compact) if compact.physical);
-        self.pending.insert(id, Pending { call: Some(call), principal, write, physical });
+        self.submit(now, (Some(call), principal), entry, write);
         Ok(())
-    }
-
-    fn check_leader(&self) -> Result<(), Failure> {
-        if self.consensus.is_leader() { Ok(()) } else { Err(Failure::NoLeader) }
     }
 
     fn check_size(&self, raw: &Bytes) -> Result<(), Failure> {
@@ -250,7 +294,7 @@ impl Core {
     }
 
     /// Checks that this many more bytes fit into the quota. The first refusal raises the NOSPACE alarm.
-    fn check_quota(&mut self, bytes: usize) -> Result<(), Failure> {
+    fn check_quota(&mut self, now: Instant, bytes: usize) -> Result<(), Failure> {
         self.state.check_not_corrupt()?;
         if self.is_full() {
             return Err(Failure::NoSpace);
@@ -258,7 +302,7 @@ impl Core {
         if self.state.size() + bytes as u64 <= self.limits.quota_bytes {
             return Ok(());
         }
-        self.raise_no_space();
+        self.raise_quota_alarm(now);
         Err(Failure::NoSpace)
     }
 }

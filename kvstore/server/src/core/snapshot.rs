@@ -44,17 +44,10 @@ impl Core {
     /// Until [`end_snapshot`](Self::end_snapshot) nothing is freed. One at a time.
     pub(crate) fn begin_snapshot(&mut self) -> SnapshotMeta {
         self.snapshotting = true;
-        self.update_sweep_pause();
         SnapshotMeta::of(&self.state)
     }
 
     pub(crate) fn end_snapshot(&mut self) {
         self.snapshotting = false;
-        self.update_sweep_pause();
-    }
-
-    /// Compaction frees nothing while a snapshot or a checkpoint is in progress.
-    pub(super) fn update_sweep_pause(&mut self) {
-        self.state.store.pause_sweep(self.snapshotting || self.checkpointer.is_some());
     }
 }

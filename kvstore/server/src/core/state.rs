@@ -1,10 +1,11 @@
-//! The replicated state: keys, leases, alarms and users. Entries are applied in order, and the same log produces the
+//! The replicated state: keys, leases, alarms, users and members. Entries are applied in order, and the same log produces the
 //! same state on every member.
 
 mod checks;
 mod compare;
 mod permissions;
 mod range;
+mod range_collector;
 mod txn;
 
 use std::{collections::BTreeSet, time::Instant};
@@ -17,7 +18,8 @@ use super::{
     encode::Header,
     entry::{Entry, Kind},
     failure::Failure,
-    leases::{self, Leases},
+    leases::{self, LeaseRow, Leases},
+    members::{Action, Member, MemberChange, Members},
     span::Span,
     store::{Change, Store},
 };
@@ -25,10 +27,10 @@ use crate::pb::etcdserverpb as pb;
 
 pub(crate) use checks::{check_delete, check_put, check_range, check_txn, is_read_only, is_serializable, puts};
 pub(crate) use range::{RangeJob, Step};
+pub(crate) use txn::TxnJob;
 
-/// The only alarm that the store raises by itself.
 pub(crate) const NO_SPACE: i32 = pb::AlarmType::Nospace as i32;
-const CORRUPT: i32 = pb::AlarmType::Corrupt as i32;
+pub(crate) const CORRUPT: i32 = pb::AlarmType::Corrupt as i32;
 
 /// The decoded request of a log entry.
 #[derive(Debug, Clone, PartialEq)]
@@ -37,11 +39,28 @@ pub(crate) enum Write {
     DeleteRange(pb::DeleteRangeRequest),
     Txn(pb::TxnRequest),
     Compact(pb::CompactionRequest),
-    LeaseGrant { id: i64, ttl_secs: i64 },
+    LeaseGrant {
+        id: i64,
+        ttl_secs: i64,
+    },
     LeaseRevoke(i64),
-    LeaseExpire { ids: Vec<i64>, term: u64 },
-    Alarm(pb::AlarmRequest),
+    LeaseExpire {
+        ids: Vec<i64>,
+        term: u64,
+    },
+    /// IDs and remaining seconds, as the leader of `term` saw them at a log index.
+    LeaseNotes {
+        notes: Vec<(i64, i64)>,
+        measured_at: u64,
+        term: u64,
+    },
+    Alarm {
+        request: pb::AlarmRequest,
+        for_quota: bool,
+    },
     Auth(AuthWrite),
+    Member(Box<MemberChange>),
+    Hash,
 }
 
 pub(crate) struct State {
@@ -49,7 +68,10 @@ pub(crate) struct State {
     pub(crate) leases: Leases,
     /// Raised alarms: type and member ID.
     pub(crate) alarms: BTreeSet<(i32, u64)>,
+    /// The members whose NOSPACE alarm the store raised for its quota. It ends these itself when there is room again.
+    pub(crate) over_quota: BTreeSet<u64>,
     pub(crate) auth: Auth,
+    pub(crate) members: Members,
     pub(crate) applied: u64,
     pub(crate) applied_term: u64,
     pub(crate) cluster: u64,
@@ -77,13 +99,26 @@ impl Write {
             }
             Kind::LeaseRevoke => Self::LeaseRevoke(pb::LeaseRevokeRequest::decode(bytes)?.id),
             Kind::LeaseExpire => {
-                let ids = entry.request.chunks_exact(8);
-                let ids = ids.map(|id| i64::from_le_bytes(std::array::from_fn(|i| id[i]))).collect();
-                Self::LeaseExpire { ids, term: entry.chosen as u64 }
+                let numbers = entry.request.as_chunks().0.iter().map(|number| i64::from_le_bytes(*number));
+                let (numbers, term): (Vec<i64>, _) = (numbers.collect(), entry.chosen.unsigned_abs());
+                match numbers.split_first() {
+                    Some((measured_at, pairs)) if entry.chosen < 0 => {
+                        let notes = pairs.as_chunks().0.iter().map(|[id, left_secs]| (*id, *left_secs)).collect();
+                        Self::LeaseNotes { notes, measured_at: *measured_at as u64, term }
+                    }
+                    _ => Self::LeaseExpire { ids: numbers, term },
+                }
             }
+            Kind::Member => Self::Member(Box::new(MemberChange::decode(bytes)?)),
+            Kind::Hash => Self::Hash,
             // The other kinds were decoded above.
-            _ => Self::Alarm(pb::AlarmRequest::decode(bytes)?),
+            _ => Self::Alarm { request: pb::AlarmRequest::decode(bytes)?, for_quota: entry.chosen == 1 },
         })
+    }
+
+    fn is_about_keys(&self) -> bool {
+        use Write::{Compact, DeleteRange, LeaseGrant, LeaseRevoke, Put, Txn};
+        matches!(self, Put(_) | DeleteRange(_) | Txn(_) | Compact(_) | LeaseGrant { .. } | LeaseRevoke(_))
     }
 }
 
@@ -95,7 +130,9 @@ impl State {
             store: Store::new(),
             leases: Leases::default(),
             alarms: BTreeSet::new(),
+            over_quota: BTreeSet::new(),
             auth: Auth::default(),
+            members: Members::default(),
             applied: 0,
             applied_term: 0,
             cluster,
@@ -117,8 +154,8 @@ impl State {
         write: &Write,
     ) -> Result<Bytes, Failure> {
         // With a CORRUPT alarm leases still expire, because clients rely on it. Users can be changed too: they are not
-        // what was damaged.
-        if !matches!(write, Write::Alarm(_) | Write::LeaseExpire { .. } | Write::Auth(_)) {
+        // what was damaged. Replacing a member is the cure.
+        if write.is_about_keys() {
             self.check_not_corrupt()?;
         }
         self.permit(principal, write)?;
@@ -136,14 +173,8 @@ impl State {
                 response.header = Some(self.header(term).message());
                 Ok(response.encode_to_vec().into())
             }
-            Write::Txn(txn) => {
-                if puts(txn) {
-                    self.check_space()?;
-                }
-                let mut response = self.txn(txn)?;
-                response.header = Some(self.header(term).message());
-                Ok(response.encode_to_vec().into())
-            }
+            // Whoever wants the response calls `apply_txn`.
+            Write::Txn(txn) => self.apply_txn(term, principal, txn).map(|_| Bytes::new()),
             Write::Compact(compact) => {
                 self.store.compact(compact.revision)?;
                 Ok(pb::CompactionResponse { header: Some(self.header(term).message()) }.encode_to_vec().into())
@@ -163,7 +194,15 @@ impl State {
                 }
                 Ok(Bytes::new())
             }
-            Write::Alarm(alarm) => Ok(self.alarm(term, alarm).encode_to_vec().into()),
+            Write::LeaseNotes { notes, measured_at, term: seen } => {
+                if *seen == term {
+                    notes.iter().for_each(|(id, left_secs)| self.leases.note(*id, *left_secs, *measured_at));
+                }
+                Ok(Bytes::new())
+            }
+            Write::Alarm { request, for_quota } => Ok(self.alarm(term, request, *for_quota).encode_to_vec().into()),
+            Write::Member(change) => self.change_members(term, change),
+            Write::Hash => Ok(Bytes::new()),
             Write::Auth(change) => {
                 self.auth.change(change)?;
                 // All responses of the Auth service's writes have this form.
@@ -257,7 +296,7 @@ impl State {
             return Err(Failure::LeaseExists);
         }
         let ttl = ttl_secs.max(leases::MIN_TTL_SECS);
-        self.leases.grant(now, id, ttl);
+        self.leases.insert(now, LeaseRow { id, ttl_secs: ttl, noted_secs: 0, granted_at: self.applied });
         let header = Some(self.header(term).message());
         Ok(pb::LeaseGrantResponse { header, id, ttl, error: String::new() }.encode_to_vec().into())
     }
@@ -275,8 +314,37 @@ impl State {
         Ok(())
     }
 
-    fn alarm(&mut self, term: u64, request: &pb::AlarmRequest) -> pb::AlarmResponse {
+    fn change_members(&mut self, term: u64, change: &MemberChange) -> Result<Bytes, Failure> {
+        self.members = self.members.after(change)?;
+        let header = Some(Header { revision: 0, ..self.header(term) }.message());
+        let members = self.members.rows.iter().map(Member::message).collect();
+        if change.action() == Action::Remove {
+            // Nobody else could end them by that member's name.
+            self.alarms.retain(|(_, member)| *member != change.member.id);
+            self.over_quota.remove(&change.member.id);
+        }
+        Ok(match change.action() {
+            Action::Add => {
+                pb::MemberAddResponse { header, member: Some(change.member.message()), members }.encode_to_vec()
+            }
+            // The other responses have this form.
+            _ => pb::MemberListResponse { header, members }.encode_to_vec(),
+        }
+        .into())
+    }
+
+    fn alarm(&mut self, term: u64, request: &pb::AlarmRequest, for_quota: bool) -> pb::AlarmResponse {
         let row = (request.alarm, request.member_id);
+        if request.alarm == NO_SPACE && request.action() != pb::alarm_request::AlarmAction::Get {
+            let is_new = request.action() == pb::alarm_request::AlarmAction::Activate && !self.alarms.contains(&row);
+            match (for_quota, is_new) {
+                (true, true) => drop(self.over_quota.insert(request.member_id)),
+                // A client has taken the alarm over since the store decided to end it.
+                (true, false) if !self.over_quota.contains(&request.member_id) => return pb::AlarmResponse::default(),
+                (true, false) if request.action() == pb::alarm_request::AlarmAction::Activate => {}
+                _ => drop(self.over_quota.remove(&request.member_id)),
+            }
+        }
         let mut shown = Vec::new();
         match request.action() {
             pb::alarm_request::AlarmAction::Get => {

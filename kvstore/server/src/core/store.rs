@@ -44,8 +44,6 @@ pub(crate) struct Store {
     compacted: i64,
     /// Compaction has freed everything before this revision.
     swept: i64,
-    /// Nothing is freed while a checkpoint or a snapshot is in progress.
-    sweep_paused: bool,
     /// Accounted size in bytes.
     size: u64,
 }
@@ -61,7 +59,6 @@ impl Store {
             revision: 1,
             compacted: NEVER,
             swept: NEVER,
-            sweep_paused: false,
             size: 0,
         }
     }

@@ -13,7 +13,7 @@ use prost::Message;
 use raft::eraftpb::HardState;
 
 use super::{
-    Answer, CallId, Caller, Core, Limits, Outgoing, Request, StreamId, StreamRequest, checkpoint, consensus::Consensus,
+    Answer, CallId, Caller, Core, Limits, Options, Outgoing, Request, StreamId, StreamRequest, checkpoint,
     raft_log::RaftLog, state::State,
 };
 use crate::pb::etcdserverpb as pb;
@@ -41,13 +41,12 @@ const LIMITS: Limits = Limits {
 
 impl Machine {
     fn new() -> Self {
-        let log = RaftLog::new(vec![1], HardState::default(), (0, 0), Vec::new());
-        Self::with(State::new(7, 1), log, 0)
+        Self::with(State::new(7, 1), HardState::default(), Vec::new())
     }
 
-    fn with(state: State, log: RaftLog, applied: u64) -> Self {
-        let consensus = Consensus::new(1, log, applied, 5).unwrap();
-        let core = Core::new(consensus, state, LIMITS, 99);
+    fn with(state: State, hard_state: HardState, entries: Vec<raft::eraftpb::Entry>) -> Self {
+        let log = RaftLog::new(state.members.conf_state(1), hard_state, (state.applied, state.applied_term), entries);
+        let core = Core::new(state, log, LIMITS, Options::default(), rand::random()).unwrap();
         let mut machine = Self {
             core,
             now: Instant::now(),
@@ -64,7 +63,7 @@ impl Machine {
     /// Runs the core until nothing is left to do.
     fn settle(&mut self) {
         loop {
-            while let Some(write) = self.core.next_write() {
+            while let Some(write) = self.core.next_write(self.now) {
                 for index in write.entries.into_iter().flatten() {
                     self.log.push(self.core.entry(index).unwrap().clone());
                 }

@@ -325,6 +325,7 @@ impl Hub {
                 watch.quiet = true;
             }
         }
+        due.sort_unstable();
         for (stream, id) in due {
             self.send(stream, id, pb::WatchResponse { header: Some(header.message()), ..Default::default() });
         }

@@ -48,7 +48,21 @@ impl CheckpointWriter {
         index: u64,
         term: u64,
     ) -> Result<Self, DiskError> {
-        let unfinished = dir.join(format!("{}{UNFINISHED}", file_name(index)));
+        Self::begin(files, dir, &file_name(index), FrameHeader { identity, index, term })
+    }
+
+    /// Begins one that comes from another member. This member may be writing its own of the same index.
+    pub(crate) fn receive(
+        files: SharedFiles,
+        dir: &Path,
+        identity: Identity,
+        (index, term): (u64, u64),
+    ) -> Result<Self, DiskError> {
+        Self::begin(files, dir, "received", FrameHeader { identity, index, term })
+    }
+
+    fn begin(files: SharedFiles, dir: &Path, name: &str, header: FrameHeader) -> Result<Self, DiskError> {
+        let (unfinished, index) = (dir.join(format!("{name}{UNFINISHED}")), header.index);
         match files.remove(&unfinished) {
             Err(error) if error.kind() != std::io::ErrorKind::NotFound => {
                 return Err(DiskError::io("remove", &unfinished)(error));
@@ -58,7 +72,7 @@ impl CheckpointWriter {
         let file = files.open(&unfinished, Mode::CreateNew).map_err(DiskError::io("create", &unfinished))?;
         let to = BufWriter::with_capacity(BUFFER_BYTES, Sink::new(file));
         let mut writer = Self { files, dir: dir.to_owned(), index, unfinished, frames: None };
-        let frames = FrameWriter::new(to, Kind::Checkpoint, &FrameHeader { identity, index, term });
+        let frames = FrameWriter::new(to, Kind::Checkpoint, &header);
         writer.frames = Some(frames.map_err(DiskError::io("write", &writer.unfinished))?);
         Ok(writer)
     }
@@ -72,14 +86,20 @@ impl CheckpointWriter {
         written.map_err(DiskError::io("write", &self.unfinished))
     }
 
-    /// Completes the checkpoint durably, and removes older ones. Once this returned `Ok`, the log up to its index may
-    /// be released.
-    pub(crate) fn finish(mut self) -> Result<(), DiskError> {
+    /// Ends the file and syncs it. It does not count before [`finish`](Self::finish).
+    pub(crate) fn seal(&mut self) -> Result<(), DiskError> {
         if let Some(frames) = self.frames.take() {
             let mut to = frames.finish().map_err(DiskError::io("write", &self.unfinished))?;
             to.flush().map_err(DiskError::io("write", &self.unfinished))?;
             to.get_mut().sync().map_err(DiskError::io("sync", &self.unfinished))?;
         }
+        Ok(())
+    }
+
+    /// Completes the checkpoint durably, and removes older ones. Once this returned `Ok`, the log up to its index may
+    /// be released.
+    pub(crate) fn finish(mut self) -> Result<(), DiskError> {
+        self.seal()?;
         let path = self.dir.join(file_name(self.index));
         self.files.rename(&self.unfinished, &path).map_err(DiskError::io("rename", &self.unfinished))?;
         self.files.sync_dir(&self.dir).map_err(DiskError::io("sync", &self.dir))?;

@@ -5,17 +5,19 @@
 //!    lock               held while it is
 //!    wal/               segments                   0700, since keys and values of every tenant lie in them
 //!    checkpoints/       checkpoints                0700
+//!    retired            only if the member must never run again; says why
 //! ```
 //! The identity has no separate file: every segment and checkpoint contains it, and they must agree.
 
 use std::io;
 use std::path::{Path, PathBuf};
 
-use super::files::{Lock, SharedFiles};
+use super::files::{Lock, Mode, SharedFiles};
 use super::{Checkpoint, DiskError, Identity, Replay, Wal, WalOptions};
 
 /// The subdirectory in which etcd stores its data.
 const ETCD_DIRECTORY: &str = "member";
+const RETIRED: &str = "retired";
 
 /// A data directory that this process has locked.
 #[derive(Debug)]
@@ -98,6 +100,12 @@ impl DataDir {
         if !Wal::exists(&self.files, &self.wal)? {
             return match checkpoint {
                 None => Ok(Recovered::Fresh),
+                // The first start ended after it had noted the other members.
+                Some(checkpoint) if checkpoint.index() == 0 => {
+                    self.files.remove(checkpoint.path()).map_err(DiskError::io("remove", checkpoint.path()))?;
+                    self.files.sync_dir(&self.checkpoints).map_err(DiskError::io("sync", &self.checkpoints))?;
+                    Ok(Recovered::Fresh)
+                }
                 Some(checkpoint) => Err(DiskError::NotUsable {
                     path: self.path.clone(),
                     rule: format!(
@@ -120,6 +128,32 @@ impl DataDir {
             });
         }
         Ok(Recovered::Existing(Box::new(Existing { checkpoint, wal, replay })))
+    }
+
+    /// Notes that the member must never run again.
+    pub(crate) fn retire(&self, reason: &str) -> Result<(), DiskError> {
+        let path = self.path.join(RETIRED);
+        let mut file = self.files.open(&path, Mode::CreateNew).map_err(DiskError::io("create", &path))?;
+        let written = file.write_at(reason.as_bytes(), 0).and_then(|()| file.sync_data());
+        written.and_then(|()| self.files.sync_dir(&self.path)).map_err(DiskError::io("write", &path))
+    }
+
+    /// The reason that was given to [`retire`](Self::retire).
+    pub(crate) fn retirement(&self) -> Result<Option<String>, DiskError> {
+        let (path, mut reason) = (self.path.join(RETIRED), [0; 1024]);
+        match self.files.open(&path, Mode::Read).and_then(|file| file.read_at(&mut reason, 0)) {
+            Ok(read) => Ok(Some(format!("{}: {}", path.display(), String::from_utf8_lossy(&reason[..read])))),
+            Err(error) if error.kind() == io::ErrorKind::NotFound => Ok(None),
+            Err(error) => Err(DiskError::io("read", &path)(error)),
+        }
+    }
+
+    pub(crate) fn end_retirement(&self) -> Result<(), DiskError> {
+        let path = self.path.join(RETIRED);
+        match self.files.remove(&path) {
+            Err(error) if error.kind() != io::ErrorKind::NotFound => Err(DiskError::io("remove", &path)(error)),
+            _ => Ok(()),
+        }
     }
 
     /// Creates the log of a new member.

@@ -7,6 +7,7 @@ use std::{
     time::{Duration, Instant},
 };
 
+use super::SnapshotInbox;
 use crate::{
     core::Core,
     disk::{CheckpointWriter, DataDir, DiskError, Identity},
@@ -62,6 +63,23 @@ pub(super) enum CheckpointOutcome {
 impl Checkpoints {
     pub(super) fn new(dir: DataDir, identity: Identity, last: u64) -> Self {
         Self { dir, identity, last, not_before: None, writing: None }
+    }
+
+    pub(super) fn dir(&self) -> &DataDir {
+        &self.dir
+    }
+
+    pub(super) fn inbox(&self) -> SnapshotInbox {
+        SnapshotInbox {
+            files: self.dir.files().clone(),
+            dir: self.dir.checkpoints().to_owned(),
+            identity: self.identity,
+        }
+    }
+
+    /// The leader's snapshot becomes the last checkpoint. Waits until the one in progress is discarded or complete.
+    pub(super) fn give_way(&mut self, index: u64) {
+        (self.writing, self.last) = (None, index);
     }
 
     pub(super) fn is_due(&self, now: Instant, applied: u64, segments: usize) -> bool {

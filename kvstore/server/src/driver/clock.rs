@@ -3,7 +3,7 @@
 
 use std::time::{Duration, Instant};
 
-/// The driver reads the clock at least every 100 ms. A longer gap means that the process was paused or the disk hung.
+/// The timer reads the clock at each tick, which is at most this long. A longer gap means that the process was paused.
 const LONGEST_GAP: Duration = Duration::from_secs(1);
 
 #[derive(Debug)]

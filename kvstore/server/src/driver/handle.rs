@@ -1,18 +1,26 @@
 //! The interface through which connections use the store.
 
-use std::sync::{
-    Arc,
-    atomic::{AtomicU64, Ordering},
+use std::{
+    io,
+    sync::{
+        Arc,
+        atomic::{AtomicU64, Ordering},
+    },
 };
 
+use tokio::sync::{mpsc, oneshot};
+
 use super::{
+    StopOnDrop,
+    inbox::Received,
     mailbox::Mailbox,
     shared_core::PartSender,
     shared_core::{Reply, SharedCore},
 };
 use crate::{
-    core::{Answer, Caller, Failure, Request, StreamId, StreamRequest},
+    core::{Answer, Caller, Failure, Request, StreamId, StreamRequest, members::Member, message::Envelope},
     edge::Outbox,
+    transport::ToPeers,
 };
 
 #[derive(Clone)]
@@ -63,5 +71,75 @@ impl Handle {
 
     pub(crate) fn stop(&self) {
         self.shared_core.stop();
+    }
+
+    /// False while the only voter has not applied all of its log. With other voters nobody can tell when that will be.
+    pub(crate) fn has_started(&self) -> bool {
+        let core = &self.shared_core.lock().core;
+        let state = core.state();
+        state.members.conf_state(state.member).voters != [state.member]
+            || core.consensus().read_now().is_some_and(|index| index <= state.applied)
+    }
+
+    /// Starts to hand the leadership to another member. Returns false if there is nothing to hand over, or nobody.
+    pub(crate) fn hand_over(&self) -> bool {
+        let mut locked = self.shared_core.lock();
+        let has_begun = locked.core.hand_over();
+        self.shared_core.advance(locked);
+        has_begun
+    }
+
+    pub(crate) fn follows_a_leader(&self) -> bool {
+        let core = &self.shared_core.lock().core;
+        ![0, core.state().member].contains(&core.leader())
+    }
+}
+
+/// For the connections between members.
+impl Handle {
+    pub(crate) fn connect_peers(&self) -> mpsc::UnboundedReceiver<ToPeers> {
+        self.shared_core.lock().connect_peers()
+    }
+
+    pub(crate) fn members(&self) -> Vec<Member> {
+        self.shared_core.lock().core.members()
+    }
+
+    pub(crate) fn receive(&self, messages: Vec<Envelope>) {
+        // After a panic the state may be half changed, and a task's panic would end only that task.
+        let stop = StopOnDrop(&self.shared_core);
+        let mut locked = self.shared_core.lock();
+        if !locked.stopping {
+            let now = locked.now();
+            messages.into_iter().for_each(|message| locked.core.handle_message(now, message));
+            self.shared_core.advance(locked);
+        }
+        std::mem::forget(stop);
+    }
+
+    pub(crate) fn unreachable(&self, member: u64, has_ended: bool) {
+        self.shared_core.lock().core.handle_unreachable(member, has_ended);
+    }
+
+    pub(crate) fn next_transfer_frame(&self, id: u64) -> io::Result<Option<Vec<u8>>> {
+        let mut locked = self.shared_core.lock();
+        let frame = locked.core.next_transfer_frame(id);
+        parking_lot::MutexGuard::unlock_fair(locked);
+        frame.map_err(|_| io::Error::other("the leader has changed"))
+    }
+
+    pub(crate) fn end_transfer(&self, id: u64, has_arrived: bool) {
+        self.shared_core.lock().core.end_transfer(id, has_arrived);
+    }
+
+    /// Returns once the snapshot is installed, or was found to be needless.
+    pub(crate) async fn install(&self, received: Received) -> io::Result<()> {
+        let (done, installed) = oneshot::channel();
+        {
+            let mut locked = self.shared_core.lock();
+            locked.received = (!locked.stopping).then_some((received, done));
+            self.shared_core.wake_driver(locked);
+        }
+        installed.await.map_err(|_| io::Error::other("the store stops"))
     }
 }

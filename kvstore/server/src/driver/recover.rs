@@ -1,19 +1,19 @@
 //! Recovers the core from a data directory: loads the state from the checkpoint, and gives raft the log after it.
 
-use std::{path::Path, time::Instant};
+use std::{path::Path, sync::Arc, time::Instant};
 
 use raft::eraftpb::{Entry, HardState};
 
 use super::Checkpoints;
 use crate::{
     core::{
-        Core, Limits,
-        checkpoint::{self, CheckpointError},
-        consensus::Consensus,
+        Core, Limits, Options, apply_alone,
+        checkpoint::{self, CheckpointError, Checkpointer},
+        members::Members,
         raft_log::RaftLog,
         state::State,
     },
-    disk::{self, DataDir, DiskError, Identity, SharedFiles, Wal, WalOptions},
+    disk::{self, CheckpointWriter, DataDir, DiskError, Identity, SharedFiles, Wal, WalOptions},
 };
 
 /// A recovered member, ready to run.
@@ -21,6 +21,23 @@ pub(crate) struct Recovered {
     pub(crate) core: Core,
     pub(super) wal: Wal,
     pub(super) checkpoints: Checkpoints,
+}
+
+/// How the member is to run.
+pub(crate) struct Setup {
+    pub(crate) wal: WalOptions,
+    pub(crate) limits: Limits,
+    pub(crate) options: Options,
+    /// Removes all other members.
+    pub(crate) force_new_cluster: bool,
+    pub(crate) seed: u64,
+}
+
+/// What an empty data directory becomes.
+pub(crate) struct NewMember {
+    pub(crate) identity: Identity,
+    /// Without a list the member is alone.
+    pub(crate) members: Members,
 }
 
 /// Why a data directory cannot be used.
@@ -32,6 +49,12 @@ pub enum RecoverError {
     Checkpoint { path: String, source: Box<dyn std::error::Error + Send + Sync> },
     #[error("the log does not continue what is stored: {0}")]
     Raft(String),
+    #[error("cannot join the cluster: {0}")]
+    Join(String),
+    #[error("{0}")]
+    Retired(String),
+    #[error("--force-new-cluster needs the data of a member, and this directory has none: choose another member")]
+    NothingToKeep,
 }
 
 #[derive(Debug, thiserror::Error)]
@@ -42,71 +65,131 @@ enum FrameError {
     Contents(#[from] CheckpointError),
 }
 
-/// Opens the data directory, or creates a new member in it with the identity that `fresh` returns.
+/// What the directory holds.
+struct Stored {
+    state: State,
+    hard_state: HardState,
+    entries: Vec<Entry>,
+    wal: Wal,
+}
+
+/// Opens the data directory, or creates in it the member that `fresh` returns. Applies what is known to be committed.
 ///
 /// # Errors
 /// When the directory is locked, damaged, or cannot be used.
 pub(crate) fn recover(
+    now: Instant,
     (files, path): (SharedFiles, &Path),
-    options: WalOptions,
-    limits: Limits,
-    fresh: impl FnOnce() -> Identity,
+    setup: Setup,
+    fresh: impl FnOnce() -> Result<NewMember, RecoverError>,
 ) -> Result<Recovered, RecoverError> {
     let dir = DataDir::open(files, path).map_err(of_disk)?;
-    let now = Instant::now();
-    let (state, wal, log, last) = match dir.recover(options).map_err(of_disk)? {
-        disk::Recovered::Fresh => {
-            let identity = fresh();
-            let wal = dir.create_wal(identity, options).map_err(of_disk)?;
-            let state = State::new(identity.cluster_id, identity.member_id);
-            let log = RaftLog::new(vec![identity.member_id], HardState::default(), (0, 0), Vec::new());
-            (state, wal, log, 0)
-        }
-        disk::Recovered::Existing(existing) => {
-            let identity = existing.replay.identity;
-            let (state, last) = match existing.checkpoint {
-                Some(checkpoint) => load(now, checkpoint)?,
-                None => (State::new(identity.cluster_id, identity.member_id), 0),
-            };
-            if let Some((path, offset)) = &existing.replay.truncated {
-                tracing::info!(path = %path.display(), offset, "removed an incomplete write from the end of the log");
-            }
-            let vote = existing.replay.vote.unwrap_or_default();
-            // Checked here, because raft would panic.
-            let end = existing.replay.entries.last().map_or(last, |entry| entry.index);
-            if vote.commit > end {
-                let rule =
-                    format!("it says that entry {} is committed, but ends at {end}: entries are missing", vote.commit);
-                return Err(RecoverError::Raft(rule));
-            }
-            let hard_state = HardState { term: vote.term, vote: vote.vote, commit: vote.commit };
-            let entries = existing.replay.entries.into_iter().map(|entry| Entry {
-                entry_type: i32::from(entry.kind),
-                term: entry.term,
-                index: entry.index,
-                data: entry.data,
-                ..Entry::default()
-            });
-            let before = (last, state.applied_term);
-            let log = RaftLog::new(vec![identity.member_id], hard_state, before, entries.collect());
-            (state, existing.wal, log, last)
-        }
+    if let Some(reason) = dir.retirement().map_err(of_disk)?.filter(|_| !setup.force_new_cluster) {
+        return Err(RecoverError::Retired(reason));
+    }
+    let mut stored = match dir.recover(setup.wal).map_err(of_disk)? {
+        disk::Recovered::Fresh if setup.force_new_cluster => return Err(RecoverError::NothingToKeep),
+        disk::Recovered::Fresh => create(&dir, fresh()?, setup.wal).map_err(of_disk)?,
+        disk::Recovered::Existing(existing) => read(now, *existing)?,
     };
-    let identity = wal.identity();
-    let consensus = Consensus::new(identity.member_id, log, last, rand::random())
-        .map_err(|error| RecoverError::Raft(error.to_string()))?;
-    let core = Core::new(consensus, state, limits, rand::random());
-    Ok(Recovered { core, wal, checkpoints: Checkpoints::new(dir, identity, last) })
+    if setup.force_new_cluster {
+        stand_alone(now, &dir, &mut stored)?;
+    }
+    let Stored { state, hard_state, entries, wal } = stored;
+    let (last, members) = (state.applied, state.members.conf_state(state.member));
+    let log = RaftLog::new(members, hard_state, (last, state.applied_term), entries);
+    let core = Core::new(state, log, setup.limits, setup.options, setup.seed);
+    let mut core = core.map_err(|error| RecoverError::Raft(error.to_string()))?;
+    core.advance(now);
+    Ok(Recovered { core, checkpoints: Checkpoints::new(dir, wal.identity(), last), wal })
 }
 
-fn load(now: Instant, mut checkpoint: disk::Checkpoint) -> Result<(State, u64), RecoverError> {
+/// Removes all other members from the data of a member that does not run.
+///
+/// # Errors
+/// When the directory is locked or damaged, or has no member.
+pub fn force_new_cluster(data_dir: &Path) -> Result<(), RecoverError> {
+    let (now, dir) = (Instant::now(), DataDir::open(Arc::new(disk::RealFiles), data_dir).map_err(of_disk)?);
+    match dir.recover(WalOptions::default()).map_err(of_disk)? {
+        disk::Recovered::Fresh => Err(RecoverError::NothingToKeep),
+        disk::Recovered::Existing(existing) => stand_alone(now, &dir, &mut read(now, *existing)?),
+    }
+}
+
+/// Writes a checkpoint at once.
+pub(crate) fn save(dir: &DataDir, state: &State) -> Result<(), DiskError> {
+    let identity = Identity { cluster_id: state.cluster, member_id: state.member };
+    let mut writer =
+        CheckpointWriter::create(dir.files().clone(), dir.checkpoints(), identity, state.applied, state.applied_term)?;
+    let mut frames = Checkpointer::new(state);
+    while let Some(frame) = frames.next(state) {
+        writer.write(&frame)?;
+    }
+    writer.finish()
+}
+
+fn create(dir: &DataDir, NewMember { identity, members }: NewMember, options: WalOptions) -> Result<Stored, DiskError> {
+    let state = State { members, ..State::new(identity.cluster_id, identity.member_id) };
+    // Before the log: a log without this checkpoint is that of a member that is alone.
+    if state.members.has_list() {
+        save(dir, &state)?;
+    }
+    let wal = dir.create_wal(identity, options)?;
+    Ok(Stored { state, hard_state: HardState::default(), entries: Vec::new(), wal })
+}
+
+fn read(now: Instant, existing: disk::Existing) -> Result<Stored, RecoverError> {
+    let disk::Existing { checkpoint, wal, replay } = existing;
+    let Identity { cluster_id, member_id } = replay.identity;
+    let state = match checkpoint {
+        // One that came from the leader has that one's ID inside.
+        Some(checkpoint) => State { member: member_id, ..load(now, checkpoint)? },
+        None => State::new(cluster_id, member_id),
+    };
+    if let Some((path, offset)) = &replay.truncated {
+        tracing::info!(path = %path.display(), offset, "removed an incomplete write from the end of the log");
+    }
+    let disk::Vote { term, vote, commit } = replay.vote.unwrap_or_default();
+    // Checked here, because raft would panic.
+    let end = replay.entries.last().map_or(state.applied, |entry| entry.index);
+    if commit > end {
+        let rule = format!("it says that entry {commit} is committed, but ends at {end}: entries are missing");
+        return Err(RecoverError::Raft(rule));
+    }
+    let entries = replay.entries.into_iter().map(|entry| Entry {
+        entry_type: i32::from(entry.kind),
+        term: entry.term,
+        index: entry.index,
+        data: entry.data,
+        ..Entry::default()
+    });
+    Ok(Stored { state, hard_state: HardState { term, vote, commit }, entries: entries.collect(), wal })
+}
+
+/// Makes this member a cluster of its own. All of its log counts: it cannot know which of the last writes were acknowledged.
+fn stand_alone(now: Instant, dir: &DataDir, stored: &mut Stored) -> Result<(), RecoverError> {
+    let state = &mut stored.state;
+    for entry in stored.entries.drain(..) {
+        apply_alone(now, state, &entry).map_err(|halt| RecoverError::Raft(halt.to_string()))?;
+    }
+    if state.members.is_joining || (state.members.has_list() && state.members.get(state.member).is_none()) {
+        return Err(RecoverError::NothingToKeep);
+    }
+    let removed = state.members.rows.len().saturating_sub(1);
+    state.members.keep_only(state.member);
+    state.alarms.retain(|(_, member)| !state.members.removed.contains(member));
+    (state.applied, state.applied_term) = (state.applied + 1, stored.hard_state.term.max(state.applied_term) + 1);
+    save(dir, state).and_then(|()| dir.end_retirement()).map_err(of_disk)?;
+    tracing::warn!(removed, "this member is now the only one; remove --force-new-cluster before you add others");
+    Ok(())
+}
+
+fn load(now: Instant, mut checkpoint: disk::Checkpoint) -> Result<State, RecoverError> {
     let path = checkpoint.path().display().to_string();
-    let index = checkpoint.index();
     let frames =
         std::iter::from_fn(|| checkpoint.next_frame().transpose().map(|frame| frame.map_err(FrameError::from)));
-    let state = checkpoint::load::<FrameError>(now, frames)
-        .map_err(|error| RecoverError::Checkpoint { path, source: Box::new(error) })?;
-    Ok((state, index))
+    checkpoint::load::<FrameError>(now, frames)
+        .map_err(|error| RecoverError::Checkpoint { path, source: Box::new(error) })
 }
 
 fn of_disk(error: DiskError) -> RecoverError {

@@ -1,4 +1,4 @@
-//! The core behind a lock, shared by the clients' threads and the driver.
+//! The core behind a lock, shared by the clients' threads, the driver, the timer and the connections of other members.
 //!
 //! A request that needs only the applied state (a read, a keep-alive) is answered on the thread that received it,
 //! without waking another. The driver releases the lock while the disk writes, so only writes wait for the disk.
@@ -11,23 +11,28 @@ use std::{
 
 use bytes::Bytes;
 use parking_lot::{Condvar, Mutex, MutexGuard};
-use tokio::sync::oneshot;
+use tokio::sync::{mpsc, oneshot};
 
 use super::{
     clock::LeaseClock,
+    inbox::Received,
     mailbox::{Deliveries, Mailbox},
 };
 use crate::{
     core::{Answer, CallId, Caller, Core, Failure, Request, StreamId, StreamRequest},
     edge::{Framer, Outbox},
+    shared_state::SharedState,
+    transport::ToPeers,
 };
 
 /// Sends parts of a snapshot, each with the number of bytes that remain after it.
-pub(crate) type PartSender = tokio::sync::mpsc::Sender<Result<(Bytes, u64), Failure>>;
+pub(crate) type PartSender = mpsc::Sender<Result<(Bytes, u64), Failure>>;
 
 pub(crate) struct SharedCore {
     locked: Mutex<LockedCore>,
     wakeup: Condvar,
+    timer_wakeup: Condvar,
+    shared: Arc<SharedState>,
 }
 
 /// The state that the lock protects.
@@ -40,7 +45,16 @@ pub(crate) struct LockedCore {
     streams: HashMap<StreamId, (Outbox, Option<Arc<Mailbox>>)>,
     /// New requests for a snapshot.
     pub(super) snapshots: Vec<PartSender>,
+    /// A snapshot of the leader, and who waits until it is installed.
+    pub(super) received: Option<(Received, oneshot::Sender<()>)>,
+    /// The way to other members, and the [`Counts::member_lists`](crate::core::Counts) that it knows.
+    peers: Option<(mpsc::UnboundedSender<ToPeers>, Option<u64>)>,
     pub(super) stopping: bool,
+    pub(super) has_panicked: bool,
+    /// The driver waits for the disk.
+    pub(super) is_writing: bool,
+    /// There is work for the timer's thread, because the driver cannot do it now.
+    is_urgent: bool,
     /// There is work that the driver has not seen yet.
     has_work: bool,
     /// The driver waits for work.
@@ -61,7 +75,7 @@ pub(super) enum Reply {
 // === impl SharedCore ===
 
 impl SharedCore {
-    pub(crate) fn new(core: Core) -> Arc<Self> {
+    pub(crate) fn new(core: Core, shared: Arc<SharedState>) -> Arc<Self> {
         let locked = LockedCore {
             core,
             clock: LeaseClock::new(Instant::now()),
@@ -69,11 +83,16 @@ impl SharedCore {
             first_call: 0,
             streams: HashMap::new(),
             snapshots: Vec::new(),
+            received: None,
+            peers: None,
             stopping: false,
+            has_panicked: false,
+            is_writing: false,
+            is_urgent: false,
             has_work: false,
             driver_sleeps: false,
         };
-        Arc::new(Self { locked: Mutex::new(locked), wakeup: Condvar::new() })
+        Arc::new(Self { locked: Mutex::new(locked), wakeup: Condvar::new(), timer_wakeup: Condvar::new(), shared })
     }
 
     pub(crate) fn lock(&self) -> MutexGuard<'_, LockedCore> {
@@ -84,6 +103,10 @@ impl SharedCore {
         let mut locked = self.lock();
         let answered = locked.ask(caller, request, mailbox);
         if matches!(answered, Reply::Pending(_)) {
+            if locked.is_writing && !locked.is_urgent && locked.core.has_urgent_work() {
+                locked.is_urgent = true;
+                self.timer_wakeup.notify_one();
+            }
             self.wake_driver(locked);
         }
         answered
@@ -102,7 +125,7 @@ impl SharedCore {
     pub(super) fn open(&self, stream: StreamId, outbox: Outbox, mailbox: Option<Arc<Mailbox>>) {
         let mut locked = self.lock();
         if locked.stopping {
-            return outbox.close();
+            return outbox.fail(Failure::Stopped);
         }
         locked.streams.insert(stream, (outbox, mailbox));
         let now = locked.now();
@@ -121,22 +144,58 @@ impl SharedCore {
     pub(super) fn stop(&self) {
         let mut locked = self.lock();
         locked.stopping = true;
+        self.timer_wakeup.notify_one();
         self.wake_driver(locked);
     }
 
-    /// Waits until there is work, or until the deadline.
-    pub(super) fn wait(&self, locked: &mut MutexGuard<'_, LockedCore>, until: Instant) {
+    /// Does what follows from new inputs on this thread, and leaves the disk and long work to the driver.
+    pub(super) fn advance(&self, mut locked: MutexGuard<'_, LockedCore>) {
+        let now = locked.now();
+        locked.core.advance(now);
+        let core = &locked.core;
+        if core.consensus().has_write() || core.has_background_work() || core.stopped().is_some() {
+            locked.has_work = true;
+            if std::mem::take(&mut locked.driver_sleeps) {
+                self.wakeup.notify_one();
+            }
+        }
+        self.deliver(locked);
+    }
+
+    /// Releases the lock, and sends all that the core has produced.
+    pub(super) fn deliver(&self, mut locked: MutexGuard<'_, LockedCore>) {
+        // Before responses are sent, so that a client that was refused already sees the alarm.
+        self.shared.observe(&locked.core);
+        locked.send_to_peers();
+        let (deliveries, messages) = locked.deliver();
+        let audits = locked.core.take_audits();
+        MutexGuard::unlock_fair(locked);
+        audits.iter().for_each(|audit| self.shared.audit(audit));
+        deliveries.send();
+        self.shared.metrics.sent(messages);
+    }
+
+    pub(super) fn wait_as_timer(&self, locked: &mut MutexGuard<'_, LockedCore>, until: Instant) {
+        if !locked.is_urgent && !locked.stopping {
+            self.timer_wakeup.wait_until(locked, until);
+        }
+        locked.is_urgent = false;
+    }
+
+    /// Waits until there is work, for at most a tick: the threads of checkpoints and snapshots wake nobody.
+    pub(super) fn wait(&self, locked: &mut MutexGuard<'_, LockedCore>) {
         if !locked.has_work && !locked.stopping {
             locked.driver_sleeps = true;
             // A spurious wakeup only costs one empty iteration.
-            self.wakeup.wait_until(locked, until);
+            let tick = locked.core.options().tick;
+            self.wakeup.wait_for(locked, tick);
             locked.driver_sleeps = false;
         }
         locked.has_work = false;
     }
 
     /// Releases the lock and wakes the driver, which needs the lock first.
-    fn wake_driver(&self, mut locked: MutexGuard<'_, LockedCore>) {
+    pub(super) fn wake_driver(&self, mut locked: MutexGuard<'_, LockedCore>) {
         locked.has_work = true;
         let sleeps = std::mem::take(&mut locked.driver_sleeps);
         drop(locked);
@@ -152,6 +211,38 @@ impl LockedCore {
     /// The time by which leases expire.
     pub(crate) fn now(&mut self) -> Instant {
         self.clock.now(Instant::now())
+    }
+
+    pub(super) fn connect_peers(&mut self) -> mpsc::UnboundedReceiver<ToPeers> {
+        let (sender, receiver) = mpsc::unbounded_channel();
+        self.peers = Some((sender, None));
+        receiver
+    }
+
+    /// Called under the lock, so that messages keep their order.
+    pub(super) fn send_to_peers(&mut self) {
+        let (messages, transfers) = (self.core.take_messages(), self.core.take_transfers());
+        let Some((peers, known_list)) = &mut self.peers else { return };
+        let list = self.core.counts().member_lists;
+        let members = (known_list.replace(list) != Some(list)).then(|| ToPeers::Members(self.core.members()));
+        let messages = (!messages.is_empty()).then_some(ToPeers::Messages(messages));
+        for next in members.into_iter().chain(messages).chain(transfers.into_iter().map(ToPeers::Snapshot)) {
+            // Fails only while the server stops.
+            drop(peers.send(next));
+        }
+    }
+
+    pub(super) fn raise_no_space(&mut self) {
+        let now = self.now();
+        self.core.raise_no_space(now);
+        self.has_work = true;
+    }
+
+    pub(super) fn end_streams_that_need_a_leader(&mut self) {
+        self.streams
+            .values()
+            .filter(|(outbox, _)| outbox.needs_leader())
+            .for_each(|(outbox, _)| outbox.fail(Failure::NoLeader));
     }
 
     fn ask(&mut self, caller: Caller, request: Request, mailbox: Option<&Arc<Mailbox>>) -> Reply {
@@ -216,6 +307,7 @@ impl LockedCore {
             let _ = pending.answer.send(Err(Failure::Stopped));
         }
         self.snapshots.clear();
-        self.streams.drain().for_each(|(_, (outbox, _))| outbox.close());
+        self.received = None;
+        self.streams.drain().for_each(|(_, (outbox, _))| outbox.fail(Failure::Stopped));
     }
 }

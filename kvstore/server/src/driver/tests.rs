@@ -5,15 +5,20 @@ mod full;
 mod snapshots;
 mod stopping;
 
-use std::{path::Path, sync::Arc, thread::JoinHandle, time::Duration};
+use std::{
+    path::Path,
+    sync::Arc,
+    thread::JoinHandle,
+    time::{Duration, Instant},
+};
 
 use bytes::Bytes;
 use prost::Message;
 use runtime::Tasks;
 
-use super::{AutoCompaction, Driver, Recovered, SharedCore, Stopped, recover, shared_core::Reply};
+use super::{AutoCompaction, Driver, NewMember, Setup, SharedCore, Stopped, recover, shared_core::Reply};
 use crate::{
-    core::{Answer, Caller, Failure, Limits, Request},
+    core::{Answer, Caller, Failure, Limits, Options, Request, members::Members},
     disk::{Identity, WalOptions, fake::FaultyFiles},
     driver::RecoverError,
     pb::etcdserverpb::{self as pb, alarm_request::AlarmAction},
@@ -45,10 +50,10 @@ impl Running {
     /// # Errors
     /// When the directory cannot be recovered, or the store ends before it leads.
     fn start(fake: &FaultyFiles) -> Result<Self, String> {
-        let (driver, shared) = driver(fake).map_err(|error| error.to_string())?;
-        let shared_core = driver.shared_core.clone();
+        let (driver, _) = driver(fake).map_err(|error| error.to_string())?;
+        let (shared_core, handle) = (driver.shared_core.clone(), driver.handle());
         let driver = std::thread::spawn(move || driver.run());
-        while !shared.has_leader() {
+        while !handle.has_started() {
             if driver.is_finished() {
                 return Err(format!("{:?}", driver.join().unwrap()));
             }
@@ -117,7 +122,15 @@ fn driver(fake: &FaultyFiles) -> Result<(Driver, Arc<SharedState>), RecoverError
 }
 
 fn driver_with(fake: &FaultyFiles, options: WalOptions) -> Result<(Driver, Arc<SharedState>), RecoverError> {
-    let recovered: Recovered = recover((fake.shared(), Path::new("/data")), options, LIMITS, || IDENTITY)?;
+    let setup = Setup {
+        wal: options,
+        limits: LIMITS,
+        options: Options::default(),
+        force_new_cluster: false,
+        seed: rand::random(),
+    };
+    let fresh = || Ok(NewMember { identity: IDENTITY, members: Members::default() });
+    let recovered = recover(Instant::now(), (fake.shared(), Path::new("/data")), setup, fresh)?;
     let shared = Arc::new(SharedState::new(pb::Member::default(), LIMITS.max_request_bytes, Tasks::default()));
     Ok((Driver::new(recovered, AutoCompaction::Off, shared.clone()), shared))
 }

@@ -111,14 +111,14 @@ impl Body {
     }
 }
 
-/// Trailers with the status OK; returned once.
-fn trailers(done: &mut bool) -> Option<Result<Frame<Bytes>, Status>> {
+/// Trailers with the error, or else with the status OK; returned once.
+fn trailers(done: &mut bool, error: Option<Status>) -> Option<Result<Frame<Bytes>, Status>> {
     if std::mem::replace(done, true) {
         return None;
     }
     let mut trailers = HeaderMap::with_capacity(1);
     trailers.insert("grpc-status", HeaderValue::from_static("0"));
-    Some(Ok(Frame::trailers(trailers)))
+    Some(error.map_or(Ok(()), |error| error.add_header(&mut trailers)).map(|()| Frame::trailers(trailers)))
 }
 
 impl http_body::Body for Body {
@@ -130,14 +130,14 @@ impl http_body::Body for Body {
             Self::Other(body) => Pin::new(body).poll_frame(context),
             Self::Watch { messages, done } => messages.poll_together(context).map(|some| match some {
                 Some(framed) => Some(Ok(Frame::data(framed))),
-                None => trailers(done),
+                None => trailers(done, messages.take_error()),
             }),
             Self::Answer { prefix, message, done } => Poll::Ready(if !prefix.is_empty() {
                 Some(Ok(Frame::data(std::mem::take(prefix))))
             } else if !message.is_empty() {
                 Some(Ok(Frame::data(std::mem::take(message))))
             } else {
-                trailers(done)
+                trailers(done, None)
             }),
         }
     }

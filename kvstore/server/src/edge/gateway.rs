@@ -17,7 +17,7 @@ use std::fmt::Display;
 
 use bytes::Bytes;
 use http::{
-    HeaderValue, Method, Request, Response, StatusCode,
+    HeaderName, HeaderValue, Method, Request, Response, StatusCode,
     header::{AUTHORIZATION, CONTENT_TYPE, WWW_AUTHENTICATE},
 };
 use http_body_util::Full;
@@ -25,11 +25,11 @@ use tonic::{Code, Status, body::Body};
 
 use super::{
     ClientContext, Peer, full_body, grpc,
-    grpc_encoding::{framed, too_long},
+    grpc_encoding::{framed, status, too_long},
     http_response::{JSON, TEXT, page},
     unary,
 };
-use crate::core::{Caller, Request as Ask, auth::Privilege};
+use crate::core::{Caller, Failure, Request as Ask, auth::Privilege};
 pub(super) use http_access::is_host_allowed;
 use json_lines::JsonLines;
 use schema::SCHEMA;
@@ -93,6 +93,10 @@ where
     if let Some(long) = messages.iter().map(Vec::len).find(|length| *length > limit) {
         return Err(too_long(long, limit));
     }
+    let needs_leader = head.headers.get("grpc-metadata-hasleader");
+    if needs_leader.is_some() && !client.shared.has_leader() {
+        return Err(status(Failure::NoLeader));
+    }
     let mut counted_call = client.shared.metrics.calls.begin(path);
     if let Some(method) = unary::Method::find(path) {
         let message = messages.into_iter().next().unwrap_or_default();
@@ -109,6 +113,9 @@ where
     *request.uri_mut() = http::Uri::from_static(path);
     request.headers_mut().insert(CONTENT_TYPE, HeaderValue::from_static("application/grpc"));
     request.headers_mut().extend(token.map(|token| (AUTHORIZATION, token.clone())));
+    request
+        .headers_mut()
+        .extend(needs_leader.map(|value| (HeaderName::from_static(grpc::NEEDS_LEADER), value.clone())));
     let answers = grpc::answer_by_tonic(client, request).await;
     if let Some(status) = Status::from_header_map(answers.headers()).filter(|status| status.code() != Code::Ok) {
         return Ok(page(http_code(status.code()), JSON, json_lines::error(&status)));

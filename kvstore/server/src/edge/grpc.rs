@@ -9,7 +9,7 @@ use super::{
     codec::Raw,
     concurrency, fast_path,
     grpc_encoding::{status, too_long},
-    health, lease, maintenance, peer, reflection,
+    health, lease, maintenance, peer, range_stream, reflection,
     request_body::RequestBody,
     unary, watch,
 };
@@ -17,6 +17,9 @@ use crate::core::Failure;
 
 /// Allowance for gRPC's overhead per request, as in etcd.
 pub(super) const OVERHEAD_BYTES: usize = 512 << 10;
+
+/// The header of a client that would rather try another member than wait for this one to find a leader.
+pub(super) const NEEDS_LEADER: &str = "hasleader";
 
 const WATCH: &str = "/etcdserverpb.Watch/Watch";
 
@@ -35,7 +38,7 @@ pub(super) enum Call {
 }
 
 fn lacks_leader(client: &ClientContext, request: &Request<RequestBody>) -> bool {
-    request.headers().get("hasleader").is_some() && !client.shared.has_leader()
+    request.headers().contains_key(NEEDS_LEADER) && !client.shared.has_leader()
 }
 
 pub(super) fn classify(client: &ClientContext, mut request: Request<RequestBody>) -> Call {
@@ -60,8 +63,9 @@ pub(super) async fn answer(client: &ClientContext, request: Request<RequestBody>
         None if request.uri().path() == WATCH && fast_path::is_plain(&request) => {
             let limit = Some(client.shared.max_request_bytes + OVERHEAD_BYTES);
             let token = peer::token(request.headers()).cloned();
+            let needs_leader = request.headers().contains_key(NEEDS_LEADER);
             let requests = Streaming::new_request(Raw, request.into_body(), None, limit);
-            fast_path::watch(watch::begin(client, token, requests))
+            fast_path::watch(watch::begin(client, token, needs_leader, requests))
         }
         _ => Box::pin(answer_by_tonic(client, request)).await.map(fast_path::Body::Other),
     }
@@ -84,6 +88,13 @@ where
         WATCH => grpc.streaming(watch::WatchService(client.clone(), token), request).await,
         "/etcdserverpb.Lease/LeaseKeepAlive" => {
             grpc.streaming(lease::KeepAliveService(client.clone(), token), request).await
+        }
+        "/etcdserverpb.KV/RangeStream" => {
+            grpc.server_streaming(
+                range_stream::RangeStreamService(client.clone(), client.caller(token.as_ref())),
+                request,
+            )
+            .await
         }
         "/etcdserverpb.Maintenance/Snapshot" => {
             grpc.server_streaming(maintenance::SnapshotService(client.clone(), client.caller(token.as_ref())), request)

@@ -12,7 +12,10 @@ use tokio_stream::{Stream, StreamExt};
 use tonic::{Request, Response, Status, Streaming};
 
 use super::{ClientContext, client_context::ask_and_audit, grpc_encoding::decode};
-use crate::{core::Request as Ask, pb::etcdserverpb as pb};
+use crate::{
+    core::{LeaseCall, Request as Ask},
+    pb::etcdserverpb as pb,
+};
 
 /// A lease keep-alive stream, for tonic.
 pub(super) struct KeepAliveService(pub(super) ClientContext, pub(super) Option<HeaderValue>);
@@ -42,7 +45,7 @@ impl tower_service::Service<Request<Streaming<Bytes>>> for KeepAliveService {
             let (client, caller) = (client.clone(), client.caller(token.as_ref()));
             async move {
                 let asked: pb::LeaseKeepAliveRequest = decode(&raw?)?;
-                let ask = Ask::LeaseKeepAlive(asked.id);
+                let ask = Ask::Lease(LeaseCall::KeepAlive(asked.id));
                 ask_and_audit(&client, caller, || "LeaseKeepAlive".to_owned(), ask).await
             }
         });

@@ -1,4 +1,4 @@
-//! Listens for clients at a TCP address or a Unix socket.
+//! Listens at a TCP address or a Unix socket.
 
 use std::{
     io,
@@ -42,7 +42,7 @@ enum Bound {
 }
 
 /// A listener that is registered with a runtime.
-pub(super) struct ActiveListener {
+pub(crate) struct ActiveListener {
     listening: Listening,
     options: ListenerOptions,
 }
@@ -53,10 +53,10 @@ enum Listening {
 }
 
 /// An accepted connection, not yet registered with a runtime.
-pub(super) struct Accepted {
+pub(crate) struct Accepted {
     socket: StdSocket,
     /// The client's address; `None` at a Unix socket.
-    pub(super) address: Option<IpAddr>,
+    pub(crate) address: Option<IpAddr>,
     options: ListenerOptions,
 }
 
@@ -66,7 +66,7 @@ enum StdSocket {
 }
 
 /// A connection from which nothing was read yet.
-pub(super) struct IncomingConnection {
+pub(crate) struct IncomingConnection {
     pub(super) socket: BoxedSocket,
     pub(super) options: ListenerOptions,
 }
@@ -80,6 +80,19 @@ pub enum ListenError {
     Bind { url: String, source: io::Error },
     #[error("cannot listen on {url}: another server answers there")]
     Taken { url: String },
+}
+
+// === impl ListenError ===
+
+impl ListenError {
+    /// The reason alone, without the URL and the flag for clients.
+    pub(crate) fn cause(&self) -> String {
+        match self {
+            Self::Url { rule, .. } => (*rule).to_owned(),
+            Self::Bind { source, .. } => source.to_string(),
+            Self::Taken { .. } => "another server answers there".to_owned(),
+        }
+    }
 }
 
 // === impl Listener ===
@@ -194,7 +207,7 @@ impl Listener {
     ///
     /// # Errors
     /// When the process has too many open files.
-    pub(super) fn open(self) -> io::Result<ActiveListener> {
+    pub(crate) fn open(self) -> io::Result<ActiveListener> {
         let listening = match self.bound {
             Bound::Tcp(listener) => Listening::Tcp(tokio::net::TcpListener::from_std(listener)?),
             Bound::Unix(listener, _) => Listening::Unix(tokio::net::UnixListener::from_std(listener)?),
@@ -206,7 +219,7 @@ impl Listener {
 // === impl ActiveListener ===
 
 impl ActiveListener {
-    pub(super) async fn accept(&self) -> io::Result<Accepted> {
+    pub(crate) async fn accept(&self) -> io::Result<Accepted> {
         let (socket, address) = match &self.listening {
             Listening::Tcp(listener) => {
                 let (stream, client) = listener.accept().await?;
@@ -226,11 +239,23 @@ impl Accepted {
     ///
     /// # Errors
     /// When the process has too many open files.
-    pub(super) fn open(self) -> io::Result<IncomingConnection> {
+    pub(crate) fn open(self) -> io::Result<IncomingConnection> {
         let socket: BoxedSocket = match self.socket {
             StdSocket::Tcp(stream) => Box::pin(tokio::net::TcpStream::from_std(stream)?),
             StdSocket::Unix(stream) => Box::pin(tokio::net::UnixStream::from_std(stream)?),
         };
         Ok(IncomingConnection { socket, options: self.options })
+    }
+}
+
+// === impl IncomingConnection ===
+
+impl IncomingConnection {
+    /// Performs the TLS handshake, if the listener has TLS. Also returns the common name of the other side's certificate.
+    pub(crate) async fn authenticate(self) -> io::Result<(BoxedSocket, Option<Arc<str>>)> {
+        let Some(tls) = &self.options.tls else { return Ok((self.socket, None)) };
+        let accepted = tls.accept(self.socket).await.map_err(|error| io::Error::other(error.text))?;
+        let (stream, peer) = accepted.ok_or(io::ErrorKind::InvalidData)?;
+        Ok((Box::pin(stream), peer.common_name))
     }
 }

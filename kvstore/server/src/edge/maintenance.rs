@@ -1,4 +1,4 @@
-//! The Cluster and Maintenance services: members, status and snapshots.
+//! The Maintenance service: hashes, downgrades and snapshots.
 
 use std::{
     pin::Pin,
@@ -36,22 +36,6 @@ async fn header(
 fn header_of(answer: &Bytes) -> Result<Option<pb::ResponseHeader>, Status> {
     let answer = pb::MemberListResponse::decode(answer.clone()).map_err(|error| Status::internal(error.to_string()))?;
     Ok(answer.header)
-}
-
-/// Lists the members. A linearizable request waits until everything acknowledged before it is applied.
-pub(super) async fn members(
-    client: &ClientContext,
-    caller: Caller,
-    request: pb::MemberListRequest,
-) -> Result<Bytes, Status> {
-    let header = if request.linearizable {
-        header_of(&ask_and_audit(client, caller, || "MemberList".to_owned(), Ask::Barrier(Privilege::User)).await?)?
-    } else {
-        header(client, caller, "MemberList", Privilege::User).await?
-    };
-    let header = header.map(|header| pb::ResponseHeader { revision: 0, ..header });
-    let members = vec![client.shared.member.clone()];
-    Ok(pb::MemberListResponse { header, members }.encode_to_vec().into())
 }
 
 /// Does nothing: freed memory is reused in place. The response has no header, like etcd's.

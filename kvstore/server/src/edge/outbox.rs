@@ -11,7 +11,7 @@ use bytes::{BufMut, Bytes, BytesMut};
 use parking_lot::Mutex;
 
 use super::grpc_encoding::framed;
-use crate::core::varint;
+use crate::core::{Failure, varint};
 
 /// A queue of this size is full. The message that reaches the limit may exceed it.
 const FULL_BYTES: usize = 4 << 20;
@@ -26,6 +26,10 @@ struct Queue {
     bytes: usize,
     full: bool,
     closed: bool,
+    /// Why it was closed, if the client should try again.
+    failure: Option<Failure>,
+    /// The client wants the stream to end when the member has no leader.
+    needs_leader: bool,
     /// The reader was not woken yet for new messages.
     unflushed: bool,
     waker: Option<Waker>,
@@ -53,6 +57,24 @@ pub(crate) struct Outbox(Arc<Mutex<Queue>>);
 // === impl Outbox ===
 
 impl Outbox {
+    pub(super) fn new(needs_leader: bool) -> Self {
+        Self(Arc::new(Mutex::new(Queue { needs_leader, ..Queue::default() })))
+    }
+
+    pub(crate) fn needs_leader(&self) -> bool {
+        self.0.lock().needs_leader
+    }
+
+    /// Closes it with an error, after the messages that are queued.
+    pub(crate) fn fail(&self, failure: Failure) {
+        self.0.lock().failure = Some(failure);
+        self.close();
+    }
+
+    pub(super) fn take_failure(&self) -> Option<Failure> {
+        self.0.lock().failure.take()
+    }
+
     pub(crate) fn push(&self, message: Bytes) -> Pushed {
         let mut queue = self.0.lock();
         queue.bytes += message.len();

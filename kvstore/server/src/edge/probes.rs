@@ -5,7 +5,7 @@ use std::time::Duration;
 use http::StatusCode;
 
 use super::ClientContext;
-use crate::core::{Caller, Request as Ask, auth::Privilege};
+use crate::core::{Caller, Failure, Request as Ask, auth::Privilege};
 
 /// Timeout of the read in a health check, as in etcd: the election timeout plus 5 s.
 const READ_TIMEOUT: Duration = Duration::from_secs(6);
@@ -13,9 +13,8 @@ const READ_TIMEOUT: Duration = Duration::from_secs(6);
 const CHECKS: [(&str, bool, bool); 4] = [
     ("serializable_read", true, true),
     ("linearizable_read", false, true),
-    // Always true for a single member.
     ("non_learner", false, true),
-    // Damaged data is refused at the start; a client may still raise the CORRUPT alarm later.
+    // Damaged data is refused at the start; the leader or a client may still raise the CORRUPT alarm later.
     ("data_corruption", false, true),
 ];
 
@@ -39,6 +38,7 @@ pub(super) async fn answer(client: &ClientContext, path: &str, query: &str) -> O
         // leader.
         let checked = match name {
             "linearizable_read" => serves(client).await,
+            "non_learner" if client.shared.is_learner() => Err("not supported for learner".to_owned()),
             "data_corruption" if client.shared.is_corrupt() => Err("alarm activated: CORRUPT".to_owned()),
             _ => Ok(()),
         };
@@ -61,6 +61,9 @@ pub(super) async fn answer(client: &ClientContext, path: &str, query: &str) -> O
 
 /// Whether a linearizable read succeeds in time.
 pub(super) async fn serves(client: &ClientContext) -> Result<(), String> {
+    if !client.shared.has_leader() {
+        return Err(Failure::NoLeader.to_string());
+    }
     match tokio::time::timeout(READ_TIMEOUT, client.handle.ask(Caller::Anonymous, Ask::Barrier(Privilege::None))).await
     {
         Ok(Ok(_)) => Ok(()),

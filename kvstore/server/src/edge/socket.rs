@@ -4,7 +4,7 @@ use std::pin::Pin;
 
 use tokio::io::{AsyncRead, AsyncWrite};
 
-pub(super) trait Socket: AsyncRead + AsyncWrite + Send {}
+pub(crate) trait Socket: AsyncRead + AsyncWrite + Send {}
 impl<T: AsyncRead + AsyncWrite + Send> Socket for T {}
 
-pub(super) type BoxedSocket = Pin<Box<dyn Socket>>;
+pub(crate) type BoxedSocket = Pin<Box<dyn Socket>>;

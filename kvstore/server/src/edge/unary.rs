@@ -11,12 +11,12 @@ use tonic::{Request, Response, Status};
 use super::{
     ClientContext, auth,
     client_context::ask_and_audit,
-    concurrency,
+    cluster, concurrency,
     grpc_encoding::{decode, status},
     health, lease, maintenance,
 };
 use crate::{
-    core::{Caller, Failure, Request as Ask, auth::Privilege},
+    core::{Caller, Failure, LeaseCall, Request as Ask, auth::Privilege, members::Action},
     pb::etcdserverpb as pb,
 };
 
@@ -34,8 +34,7 @@ pub(super) enum Method {
     LeaseTimeToLive,
     LeaseLeases,
     MemberList,
-    /// Adding, removing, updating or promoting a member.
-    Members,
+    Member(Action),
     Alarm,
     Status,
     Defragment,
@@ -71,7 +70,10 @@ impl Method {
             ("Lease", "LeaseTimeToLive") => Self::LeaseTimeToLive,
             ("Lease", "LeaseLeases") => Self::LeaseLeases,
             ("Cluster", "MemberList") => Self::MemberList,
-            ("Cluster", "MemberAdd" | "MemberRemove" | "MemberUpdate" | "MemberPromote") => Self::Members,
+            ("Cluster", "MemberAdd") => Self::Member(Action::Add),
+            ("Cluster", "MemberRemove") => Self::Member(Action::Remove),
+            ("Cluster", "MemberUpdate") => Self::Member(Action::Update),
+            ("Cluster", "MemberPromote") => Self::Member(Action::Promote),
             ("Maintenance", "Alarm") => Self::Alarm,
             ("Maintenance", "Status") => Self::Status,
             ("Maintenance", "Defragment") => Self::Defragment,
@@ -120,27 +122,23 @@ pub(super) async fn ask(client: &ClientContext, caller: Caller, method: Method, 
         Method::Compact => Ask::Compact(decode(&raw)?, raw),
         Method::LeaseGrant => lease::grant(&decode(&raw)?),
         Method::LeaseRevoke => Ask::LeaseRevoke(decode::<pb::LeaseRevokeRequest>(&raw)?.id, raw),
-        Method::LeaseTimeToLive => Ask::LeaseTimeToLive(decode(&raw)?),
-        Method::LeaseLeases => Ask::LeaseLeases,
+        Method::LeaseTimeToLive => Ask::Lease(LeaseCall::TimeToLive(decode(&raw)?)),
+        Method::LeaseLeases => Ask::Lease(LeaseCall::List),
         Method::Alarm => Ask::Alarm(decode(&raw)?, raw),
         Method::HashKv => Ask::HashKv { revision: decode::<pb::HashKvRequest>(&raw)?.revision },
         Method::Hash => return Box::pin(maintenance::hash(client, caller)).await,
         Method::Status => Ask::Status,
-        Method::Defragment | Method::MoveLeader | Method::Members => Ask::Header(Privilege::Root),
+        Method::Defragment => Ask::Header(Privilege::Root),
+        Method::MoveLeader => Ask::MoveLeader(decode::<pb::MoveLeaderRequest>(&raw)?.target_id),
+        Method::Member(action) => cluster::change(action, &raw)?,
         Method::Downgrade => return Box::pin(maintenance::downgrade(client, caller, decode(&raw)?)).await,
-        Method::MemberList => return Box::pin(maintenance::members(client, caller, decode(&raw)?)).await,
+        Method::MemberList => Ask::Members { linearizable: decode::<pb::MemberListRequest>(&raw)?.linearizable },
         Method::Auth(method) => return Box::pin(auth::ask(client, caller, method, raw)).await,
         Method::Concurrency(method) => return Box::pin(concurrency::ask(client, caller, method, raw)).await,
         Method::Health => return health::check(client, &decode(&raw)?),
     };
     let answer = ask_and_audit(client, caller, || format!("{method:?}"), ask).await?;
-    // The permission was checked above. Only root learns what a single member cannot do.
-    match method {
-        Method::Defragment => Ok(maintenance::defragment()),
-        Method::MoveLeader => Err(status(Failure::BadLeaderTransferee)),
-        Method::Members => Err(status(Failure::NeedsSeveralMembers)),
-        _ => Ok(answer),
-    }
+    Ok(if method == Method::Defragment { maintenance::defragment() } else { answer })
 }
 
 /// prost limits the nesting of messages, to about 48 transactions. etcd limits the number of operations instead, so the

@@ -7,9 +7,9 @@ use http::HeaderValue;
 use tokio_stream::StreamExt;
 use tonic::{Request, Response, Status, Streaming};
 
-use super::{ClientContext, Outbox, grpc_encoding::decode, watch_messages::Messages};
+use super::{ClientContext, Outbox, grpc::NEEDS_LEADER, grpc_encoding::decode, watch_messages::Messages};
 use crate::{
-    core::StreamRequest,
+    core::{Request as Ask, StreamRequest},
     pb::etcdserverpb::{self as pb, watch_request::RequestUnion},
 };
 
@@ -25,16 +25,22 @@ impl tower_service::Service<Request<Streaming<Bytes>>> for WatchService {
     }
 
     fn call(&mut self, request: Request<Streaming<Bytes>>) -> Self::Future {
-        std::future::ready(Ok(Response::new(begin(&self.0, self.1.clone(), request.into_inner()))))
+        let needs_leader = request.metadata().contains_key(NEEDS_LEADER);
+        std::future::ready(Ok(Response::new(begin(&self.0, self.1.clone(), needs_leader, request.into_inner()))))
     }
 }
 
 /// Starts a watch stream. As in etcd, a client that closes its side of the stream still receives events; its watches
 /// end when it disconnects.
-pub(super) fn begin(client: &ClientContext, token: Option<HeaderValue>, mut requests: Streaming<Bytes>) -> Messages {
+pub(super) fn begin(
+    client: &ClientContext,
+    token: Option<HeaderValue>,
+    needs_leader: bool,
+    mut requests: Streaming<Bytes>,
+) -> Messages {
     let client = client.clone();
     let (handle, shared) = (client.handle.clone(), client.shared.clone());
-    let outbox = Outbox::default();
+    let outbox = Outbox::new(needs_leader);
     let stream = handle.open_stream(outbox.clone());
     let messages = Messages::new(outbox.clone(), stream, handle.clone());
     shared.tasks.spawn_finite("watch requests", async move {
@@ -44,6 +50,9 @@ pub(super) fn begin(client: &ClientContext, token: Option<HeaderValue>, mut requ
                 Some(RequestUnion::CreateRequest(create)) => {
                     // The token may expire before the next watch is created.
                     let caller = client.caller(token.as_ref());
+                    if let Err(failure) = handle.ask(caller.clone(), Ask::BeforeWatch(Box::new(create.clone()))).await {
+                        return outbox.fail(failure);
+                    }
                     handle.stream(stream, StreamRequest::Create(create, caller));
                 }
                 Some(RequestUnion::CancelRequest(cancel)) => {

@@ -8,7 +8,10 @@ use std::{
 use bytes::Bytes;
 use tonic::Status;
 
-use super::{Outbox, grpc_encoding::PREFIX};
+use super::{
+    Outbox,
+    grpc_encoding::{PREFIX, status},
+};
 use crate::{
     core::{StreamId, StreamRequest},
     driver::Handle,
@@ -42,6 +45,11 @@ impl Messages {
         }))
     }
 
+    /// The error with which the stream has ended; returned once.
+    pub(super) fn take_error(&self) -> Option<Status> {
+        self.outbox.take_failure().map(status)
+    }
+
     pub(super) fn poll_together(&self, context: &mut Context<'_>) -> Poll<Option<Bytes>> {
         self.poll_some(context, TOGETHER_BYTES)
     }
@@ -52,7 +60,8 @@ impl tokio_stream::Stream for Messages {
     type Item = Result<Bytes, Status>;
 
     fn poll_next(self: Pin<&mut Self>, context: &mut Context<'_>) -> Poll<Option<Self::Item>> {
-        self.poll_some(context, 0).map(|one| one.map(|framed| Ok(framed.slice(PREFIX..))))
+        self.poll_some(context, 0)
+            .map(|one| one.map(|framed| Ok(framed.slice(PREFIX..))).or_else(|| self.take_error().map(Err)))
     }
 }
 

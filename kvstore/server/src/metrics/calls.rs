@@ -11,8 +11,9 @@ const SERVER: &str = "server_stream";
 const BIDI: &str = "bidi_stream";
 
 /// Services and methods, by type. Other names are not counted, because any client could create series.
-const METHODS: [(&str, &str, &[&str]); 13] = [
+const METHODS: [(&str, &str, &[&str]); 14] = [
     ("etcdserverpb.KV", UNARY, &["Range", "Put", "DeleteRange", "Txn", "Compact"]),
+    ("etcdserverpb.KV", SERVER, &["RangeStream"]),
     ("etcdserverpb.Watch", BIDI, &["Watch"]),
     ("etcdserverpb.Lease", UNARY, &["LeaseGrant", "LeaseRevoke", "LeaseTimeToLive", "LeaseLeases"]),
     ("etcdserverpb.Lease", BIDI, &["LeaseKeepAlive"]),

@@ -4,7 +4,7 @@ use std::fs;
 
 use super::*;
 use crate::{
-    core::state::State,
+    core::{checkpoint::Checkpointer, state::State},
     disk::{Identity, SnapshotWriter},
 };
 

@@ -30,7 +30,9 @@ pub(crate) fn parse(text: &str, simple_ttl: Duration) -> Result<Tokens, TokenErr
         }
     }
     match kind {
-        "simple" => Ok(Tokens::Simple(Simple::new(if simple_ttl.is_zero() { SIMPLE_TTL } else { simple_ttl }))),
+        "simple" => {
+            Ok(Tokens::Simple(Box::new(Simple::new(if simple_ttl.is_zero() { SIMPLE_TTL } else { simple_ttl }))))
+        }
         "jwt" => {
             let method = method.unwrap_or_default();
             let ttl = ttl.map_or(Ok(JWT_TTL), |ttl| duration(&ttl).ok_or(TokenError::Ttl(ttl)))?;

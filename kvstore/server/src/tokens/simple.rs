@@ -1,13 +1,19 @@
 //! Simple tokens: sixteen random letters and a log index. A token expires when it was not used for a while.
+//!
+//! Among several members the letters are a signed description of the token instead. A member that sees it for the first
+//! time accepts it if it is younger than that while, and from then on counts its uses by itself, as etcd's members do.
 
 use std::{
     collections::HashMap,
-    sync::Arc,
-    time::{Duration, Instant},
+    sync::{Arc, OnceLock},
+    time::{Duration, Instant, SystemTime},
 };
 
+use base64::{Engine, engine::general_purpose::URL_SAFE_NO_PAD};
 use parking_lot::Mutex;
+use prost::Message;
 use rand::Rng;
+use ring::hmac;
 
 use crate::core::auth::{Credential, Proof};
 
@@ -23,6 +29,20 @@ pub(crate) struct Simple {
     /// Lifetime of a token after its last use.
     ttl: Duration,
     tokens: Mutex<HashMap<String, Token>>,
+    key: OnceLock<hmac::Key>,
+}
+
+/// What a signed token says.
+#[derive(Message)]
+struct Claim {
+    #[prost(string, tag = "1")]
+    user: String,
+    #[prost(uint64, tag = "2")]
+    credential: u64,
+    #[prost(uint64, tag = "3")]
+    issued_secs: u64,
+    #[prost(string, tag = "4")]
+    letters: String,
 }
 
 #[derive(Debug)]
@@ -36,14 +56,32 @@ struct Token {
 
 impl Simple {
     pub(super) fn new(ttl: Duration) -> Self {
-        Self { ttl, tokens: Mutex::default() }
+        Self { ttl, tokens: Mutex::default(), key: OnceLock::new() }
+    }
+
+    pub(super) fn share_key(&self, key: &[u8]) {
+        self.key.get_or_init(|| hmac::Key::new(hmac::HMAC_SHA256, key));
     }
 
     pub(super) fn assign(&self, now: Instant, user: &str, credential: &Credential) -> String {
         // Cryptographically secure: a cipher seeded by the operating system.
         let mut random = rand::rng();
         let letters: String = (0..LENGTH).map(|_| char::from(LETTERS[random.random_range(0..LETTERS.len())])).collect();
-        let token = format!("{letters}.{}", credential.index);
+        let text = match self.key.get() {
+            Some(key) => {
+                let claim =
+                    Claim { user: user.to_owned(), credential: credential.credential, issued_secs: secs(), letters };
+                let claim = claim.encode_to_vec();
+                URL_SAFE_NO_PAD.encode([hmac::sign(key, &claim).as_ref(), &claim].concat())
+            }
+            None => letters,
+        };
+        let token = format!("{text}.{}", credential.index);
+        self.insert(now, text_of(&token), user, credential.credential);
+        token
+    }
+
+    fn insert(&self, now: Instant, token: &str, user: &str, credential: u64) {
         let mut tokens = self.tokens.lock();
         if tokens.len() >= MAX_TOKENS {
             tokens.retain(|_, token| token.ends > now);
@@ -53,14 +91,23 @@ impl Simple {
         {
             tokens.remove(&first);
         }
-        tokens.insert(
-            token.clone(),
-            Token { user: user.into(), credential: credential.credential, ends: now + self.ttl },
-        );
-        token
+        tokens.insert(token.to_owned(), Token { user: user.into(), credential, ends: now + self.ttl });
     }
 
     pub(super) fn find(&self, now: Instant, token: &str) -> Option<(Arc<str>, Proof)> {
+        let token = text_of(token);
+        self.find_known(now, token).or_else(|| {
+            let signed = URL_SAFE_NO_PAD.decode(token).ok()?;
+            let (signature, claim) = signed.split_at_checked(hmac::HMAC_SHA256.digest_algorithm().output_len())?;
+            hmac::verify(self.key.get()?, claim, signature).ok()?;
+            let claim =
+                Claim::decode(claim).ok().filter(|claim| secs().abs_diff(claim.issued_secs) < self.ttl.as_secs())?;
+            self.insert(now, token, &claim.user, claim.credential);
+            self.find_known(now, token)
+        })
+    }
+
+    fn find_known(&self, now: Instant, token: &str) -> Option<(Arc<str>, Proof)> {
         let mut tokens = self.tokens.lock();
         let known = tokens.get_mut(token)?;
         if known.ends <= now {
@@ -72,9 +119,33 @@ impl Simple {
     }
 }
 
+/// The token without the log index, which proves nothing.
+fn text_of(token: &str) -> &str {
+    token.rsplit_once('.').map_or("", |(text, _)| text)
+}
+
+fn secs() -> u64 {
+    SystemTime::UNIX_EPOCH.elapsed().unwrap_or_default().as_secs()
+}
+
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn members_with_the_same_key_take_each_others_tokens() {
+        let member = |key: &[u8], ttl_secs| {
+            let simple = Simple::new(Duration::from_secs(ttl_secs));
+            simple.share_key(key);
+            simple
+        };
+        let now = Instant::now();
+        let token = member(b"ours", 300).assign(now, "alice", &Credential { credential: 4, ..Credential::default() });
+        assert_eq!(member(b"ours", 300).find(now, &token), Some(("alice".into(), Proof::Token { credential: 4 })));
+        assert_eq!(member(b"theirs", 300).find(now, &token), None);
+        assert_eq!(member(b"ours", 0).find(now, &token), None, "it is too old");
+        assert_eq!(member(b"ours", 300).find(now, &token[1..]), None);
+    }
 
     #[test]
     fn a_token_lives_as_long_as_it_is_used() {

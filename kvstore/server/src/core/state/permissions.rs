@@ -32,9 +32,9 @@ impl State {
                 self.auth.permit_user(principal)?;
                 self.permit_lease(principal, *id, Access::Write)
             }
-            Write::LeaseExpire { .. } => Ok(()),
-            Write::Compact(_) | Write::Auth(_) => self.auth.permit_root(principal),
-            Write::Alarm(alarm) => self.permit_privilege(principal, alarm_privilege(alarm)),
+            Write::LeaseExpire { .. } | Write::LeaseNotes { .. } | Write::Hash => Ok(()),
+            Write::Compact(_) | Write::Auth(_) | Write::Member(_) => self.auth.permit_root(principal),
+            Write::Alarm { request, .. } => self.permit_privilege(principal, alarm_privilege(request)),
         }
     }
 

@@ -1,8 +1,14 @@
 //! Executes transactions. All branches are chosen, and all checks made, before anything is written.
+//!
+//! Large ranges are read afterwards, in slices, at the revision that they would have seen. Only a range between two
+//! writes has no such revision, and is read at once.
 
-use super::{State, compare, range};
+use bytes::Bytes;
+use prost::Message;
+
+use super::{State, compare, puts, range_collector::RangeCollector};
 use crate::{
-    core::failure::Failure,
+    core::{auth::Principal, failure::Failure, store::Store},
     pb::etcdserverpb::{self as pb, request_op::Request, response_op::Response},
 };
 
@@ -12,34 +18,94 @@ struct Path {
     nested: Vec<Path>,
 }
 
+/// A transaction that is done, and whose response may still lack ranges.
+#[derive(Debug, Default)]
+pub(crate) struct TxnJob {
+    /// Missing ranges are operations without a response.
+    response: pb::TxnResponse,
+    ranges: Vec<RangeCollector>,
+    /// How many of them are complete.
+    done: usize,
+}
+
+/// How far a transaction has run.
+#[derive(Default)]
+struct Run {
+    /// Changes so far.
+    sub: u32,
+    writes_left: usize,
+    ranges: Vec<RangeCollector>,
+}
+
+// === impl TxnJob ===
+
+impl TxnJob {
+    pub(crate) fn step(&mut self, store: &Store) {
+        if let Some(range) = self.ranges.get_mut(self.done) {
+            self.done += usize::from(range.step(store));
+        }
+    }
+
+    pub(crate) fn reads_before(&self, revision: i64) -> bool {
+        self.ranges[self.done..].iter().any(|range| range.revision() < revision)
+    }
+
+    /// The response; or the job, if ranges are missing.
+    pub(crate) fn finish(mut self) -> Result<Bytes, Box<Self>> {
+        if self.done < self.ranges.len() {
+            return Err(Box::new(self));
+        }
+        fill(&mut self.response, &mut self.ranges.into_iter());
+        Ok(self.response.encode_to_vec().into())
+    }
+}
+
+fn fill(response: &mut pb::TxnResponse, ranges: &mut impl Iterator<Item = RangeCollector>) {
+    for op in &mut response.responses {
+        match &mut op.response {
+            Some(Response::ResponseTxn(nested)) => fill(nested, ranges),
+            Some(_) => {}
+            None => op.response = ranges.next().map(|range| Response::ResponseRange(range.finish())),
+        }
+    }
+}
+
 // === impl State ===
 
 impl State {
-    pub(super) fn txn(&mut self, txn: &pb::TxnRequest) -> Result<pb::TxnResponse, Failure> {
-        let path = self.path(txn);
-        self.check_branch(txn, &path)?;
-        let mut sub = 0;
-        let response = self.run(txn, &path, &mut sub)?;
-        self.commit(sub);
-        Ok(response)
+    /// [`apply`](Self::apply) for a transaction whose response is wanted.
+    pub(crate) fn apply_txn(
+        &mut self,
+        term: u64,
+        principal: &Principal,
+        txn: &pb::TxnRequest,
+    ) -> Result<TxnJob, Failure> {
+        self.check_not_corrupt()?;
+        self.permit_txn(principal, txn)?;
+        if puts(txn) {
+            self.check_space()?;
+        }
+        self.execute(term, txn, &self.path(txn))
     }
 
     /// The response, if the transaction would write nothing now; `None` if it would write.
-    pub(crate) fn read_txn(&mut self, txn: &pb::TxnRequest, term: u64) -> Option<Result<pb::TxnResponse, Failure>> {
+    pub(crate) fn read_txn(&mut self, txn: &pb::TxnRequest, term: u64) -> Option<Result<TxnJob, Failure>> {
         let path = self.path(txn);
-        if !is_reading(txn, &path) {
-            return None;
-        }
-        let header = self.header(term).message();
-        Some(self.check_branch(txn, &path).and_then(|()| {
-            let response = self.run(txn, &path, &mut 0)?;
-            Ok(pb::TxnResponse { header: Some(header), ..response })
-        }))
+        (writes(txn, &path) == 0).then(|| self.execute(term, txn, &path))
     }
 
     /// Whether the transaction would write nothing now.
     pub(crate) fn would_only_read(&self, txn: &pb::TxnRequest) -> bool {
-        is_reading(txn, &self.path(txn))
+        writes(txn, &self.path(txn)) == 0
+    }
+
+    fn execute(&mut self, term: u64, txn: &pb::TxnRequest, path: &Path) -> Result<TxnJob, Failure> {
+        self.check_branch(txn, path)?;
+        let mut run = Run { writes_left: writes(txn, path), ..Run::default() };
+        let response = self.run(txn, path, &mut run)?;
+        self.commit(run.sub);
+        let response = pb::TxnResponse { header: Some(self.header(term).message()), ..response };
+        Ok(TxnJob { response, ranges: run.ranges, done: 0 })
     }
 
     fn path(&self, txn: &pb::TxnRequest) -> Path {
@@ -80,28 +146,38 @@ impl State {
         Ok(())
     }
 
-    fn run(&mut self, txn: &pb::TxnRequest, path: &Path, sub: &mut u32) -> Result<pb::TxnResponse, Failure> {
+    fn run(&mut self, txn: &pb::TxnRequest, path: &Path, run: &mut Run) -> Result<pb::TxnResponse, Failure> {
         let mut nested = path.nested.iter();
         let mut responses = Vec::new();
         for op in branch(txn, path.succeeded) {
             let response = match &op.request {
                 Some(Request::RequestRange(range)) => {
-                    Response::ResponseRange(range::whole(&self.store, range, self.written(*sub))?)
+                    let mut range = RangeCollector::new(&self.store, range.clone(), self.written(run.sub))?;
+                    let can_wait = run.writes_left == 0 || range.revision() <= self.store.revision();
+                    if can_wait && range.is_large(&self.store) {
+                        run.ranges.push(range);
+                        responses.push(pb::ResponseOp { response: None });
+                        continue;
+                    }
+                    while !range.step(&self.store) {}
+                    Response::ResponseRange(range.finish())
                 }
                 Some(Request::RequestPut(put)) => {
-                    let response = self.put_in(put, sub);
-                    Response::ResponsePut(pb::PutResponse { header: self.nested_header(*sub), ..response })
+                    run.writes_left -= 1;
+                    let response = self.put_in(put, &mut run.sub);
+                    Response::ResponsePut(pb::PutResponse { header: self.nested_header(run.sub), ..response })
                 }
                 Some(Request::RequestDeleteRange(delete)) => {
-                    let response = self.delete_in(delete, sub);
+                    run.writes_left -= 1;
+                    let response = self.delete_in(delete, &mut run.sub);
                     Response::ResponseDeleteRange(pb::DeleteRangeResponse {
-                        header: self.nested_header(*sub),
+                        header: self.nested_header(run.sub),
                         ..response
                     })
                 }
                 Some(Request::RequestTxn(txn)) => {
                     let path = nested.next().expect("a path has one for each transaction in it");
-                    let response = self.run(txn, path, sub)?;
+                    let response = self.run(txn, path, run)?;
                     Response::ResponseTxn(pb::TxnResponse { header: Some(pb::ResponseHeader::default()), ..response })
                 }
                 None => continue,
@@ -125,11 +201,13 @@ fn branch(txn: &pb::TxnRequest, succeeded: bool) -> &[pb::RequestOp] {
     if succeeded { &txn.success } else { &txn.failure }
 }
 
-fn is_reading(txn: &pb::TxnRequest, path: &Path) -> bool {
+/// Puts and deletes in the chosen branches.
+fn writes(txn: &pb::TxnRequest, path: &Path) -> usize {
     let mut nested = path.nested.iter();
-    branch(txn, path.succeeded).iter().all(|op| match &op.request {
-        Some(Request::RequestRange(_)) | None => true,
-        Some(Request::RequestTxn(txn)) => nested.next().is_some_and(|path| is_reading(txn, path)),
-        Some(Request::RequestPut(_) | Request::RequestDeleteRange(_)) => false,
-    })
+    let each = branch(txn, path.succeeded).iter().map(|op| match &op.request {
+        Some(Request::RequestRange(_)) | None => 0,
+        Some(Request::RequestTxn(txn)) => nested.next().map_or(0, |path| writes(txn, path)),
+        Some(Request::RequestPut(_) | Request::RequestDeleteRange(_)) => 1,
+    });
+    each.sum()
 }

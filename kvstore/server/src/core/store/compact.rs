@@ -24,15 +24,6 @@ impl Store {
         Ok(())
     }
 
-    /// Pauses or resumes freeing, while a checkpoint or a snapshot is being read.
-    pub(crate) fn pause_sweep(&mut self, sweep_paused: bool) {
-        self.sweep_paused = sweep_paused;
-    }
-
-    pub(crate) fn is_sweep_paused(&self) -> bool {
-        self.sweep_paused
-    }
-
     /// Whether everything that compaction allows is freed.
     pub(crate) fn is_swept(&self) -> bool {
         self.swept == self.compacted
@@ -49,9 +40,6 @@ impl Store {
 
     /// Frees what compaction allows, at most this many changes. Returns true when done.
     pub(crate) fn sweep(&mut self, mut changes: usize) -> bool {
-        if self.sweep_paused {
-            return self.is_swept();
-        }
         while let Some((revision, number)) = self.versions.oldest_logged() {
             if revision > self.compacted || (revision == self.compacted && self.swept == revision) {
                 break;

@@ -3,7 +3,6 @@
 use proptest::prelude::*;
 
 use super::{Machine, load};
-use crate::core::raft_log::RaftLog;
 
 #[derive(Debug, Clone)]
 enum Step {
@@ -80,8 +79,7 @@ proptest! {
         let state = load(machine.now, frames);
         prop_assert_eq!((state.applied, state.applied_term), (index, term));
         let behind = machine.log.iter().filter(|entry| entry.index > index).cloned().collect();
-        let log = RaftLog::new(vec![1], machine.hard_state.clone(), (index, term), behind);
-        let again = Machine::with(state, log, index);
+        let again = Machine::with(state, machine.hard_state.clone(), behind);
         let (one, other) = (machine.core.state(), again.core.state());
         prop_assert_eq!(one.store.revision(), other.store.revision());
         prop_assert_eq!(one.store.compacted(), other.store.compacted());

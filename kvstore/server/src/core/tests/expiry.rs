@@ -3,7 +3,7 @@
 use std::time::Duration;
 
 use super::{Machine, load};
-use crate::core::{Request, raft_log::RaftLog};
+use crate::core::{LeaseCall, Request, state::State};
 
 const SECOND: Duration = Duration::from_secs(1);
 
@@ -44,29 +44,51 @@ fn a_thousand_leases_end_within_two_seconds_and_each_at_a_revision_of_its_own() 
     assert_eq!(machine.core.state().store.revision(), before + 1_000);
 }
 
-/// Who was kept alive just before a crash must not lose time by it.
+/// Starts again from a checkpoint or from the log, and returns after how many seconds the lease has ended.
+fn seconds_after_a_restart(machine: &mut Machine, has_checkpoint: bool) -> usize {
+    let (state, entries) = match has_checkpoint {
+        true => (load(machine.now, machine.checkpoint()), Vec::new()),
+        false => (State::new(7, 1), machine.log.clone()),
+    };
+    let mut again = Machine::with(state, machine.hard_state.clone(), entries);
+    let has_ended = |_: &usize| {
+        again.pass(SECOND);
+        again.keys().is_empty()
+    };
+    (1..1_000).find(has_ended).unwrap()
+}
+
+/// etcd-io/etcd#9395: restarts and elections kept a dead client's lease for ever.
 #[test]
-fn a_restart_gives_every_lease_its_whole_time() {
+fn a_restart_keeps_the_remaining_time_and_a_renewal_brings_all_of_it_back() {
+    for has_checkpoint in [true, false] {
+        let mut machine = Machine::new();
+        machine.grant(1, 900);
+        machine.put_leased("held", "x", 1);
+        (0..310).for_each(|_| machine.pass(SECOND));
+        let left = seconds_after_a_restart(&mut machine, has_checkpoint);
+        assert!((590..=620).contains(&left), "{left} s of 590");
+        machine.ask(Request::Lease(LeaseCall::KeepAlive(1))).unwrap();
+        assert_eq!(seconds_after_a_restart(&mut machine, has_checkpoint), 900);
+    }
+}
+
+#[test]
+fn a_short_lease_that_is_renewed_in_time_writes_nothing() {
     let mut machine = Machine::new();
-    machine.grant(1, 10);
-    machine.put_leased("held", "x", 1);
-    machine.pass(9 * SECOND);
-    let frames = machine.checkpoint();
-    let state = load(machine.now, frames);
-    let log = RaftLog::new(vec![1], machine.hard_state.clone(), (state.applied, state.applied_term), Vec::new());
-    let (now, applied) = (machine.now, state.applied);
-    let mut again = Machine::with(state, log, applied);
-    again.now = now;
-    again.pass(9 * SECOND);
-    assert_eq!(again.keys(), ["held"]);
-    again.pass(2 * SECOND);
-    assert_eq!(again.keys(), [""; 0]);
+    machine.grant(1, 9);
+    let entries = machine.log.len();
+    for _ in 0..10 {
+        (0..3).for_each(|_| machine.pass(SECOND));
+        machine.ask(Request::Lease(LeaseCall::KeepAlive(1))).unwrap();
+    }
+    assert_eq!(machine.log.len(), entries);
 }
 
 #[test]
 fn keeping_alive_what_is_not_there_says_so() {
     let mut machine = Machine::new();
-    let answer = machine.ask(Request::LeaseKeepAlive(5)).unwrap();
+    let answer = machine.ask(Request::Lease(LeaseCall::KeepAlive(5))).unwrap();
     let answer: crate::pb::etcdserverpb::LeaseKeepAliveResponse = prost::Message::decode(answer).unwrap();
     assert_eq!(answer.ttl, 0);
 }

@@ -124,7 +124,7 @@ fn what_was_asked_by_nobody_is_refused_when_permissions_are_asked_for_meanwhile(
     assert!(answers[0].is_ok());
     assert_eq!(answers[1..], [const { Err(Failure::UserEmpty) }; 3]);
     // The store's own compactions go on.
-    machine.core.compact_automatically(1);
+    machine.core.compact_automatically(machine.now, 1);
     machine.settle();
     assert_eq!(machine.core.state().store.compacted(), 1);
 }
@@ -154,7 +154,7 @@ fn a_long_read_ends_when_permissions_change_meanwhile() {
     let call = CallId(machine.next);
     machine.core.handle_request(machine.now, call, user("alice"), range("a", "b"));
     // Far enough to begin with it, not to its end.
-    while machine.core.next_write().is_some() {
+    while machine.core.next_write(machine.now).is_some() {
         machine.core.write_done(machine.now);
     }
     assert_eq!(machine.core.take_answers(), []);
@@ -243,8 +243,7 @@ fn users_are_in_checkpoints_and_in_the_log() {
     let loaded = load(machine.now, frames);
     assert_eq!(loaded.auth, machine.core.state().auth);
     assert_eq!(loaded.hash(), machine.core.state().hash());
-    let log = super::RaftLog::new(vec![1], machine.hard_state.clone(), (0, 0), machine.log.clone());
-    let again = Machine::with(super::State::new(7, 1), log, 0);
+    let again = Machine::with(super::State::new(7, 1), machine.hard_state.clone(), machine.log.clone());
     assert_eq!(again.core.state().auth, machine.core.state().auth);
 }
 

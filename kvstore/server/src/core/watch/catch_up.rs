@@ -19,6 +19,19 @@ impl Hub {
         !self.lagging.is_empty()
     }
 
+    /// The store was replaced by a later one. Every watch goes on from that one's log, or learns that it is compacted.
+    pub(crate) fn continue_in(&mut self, store: &Store) {
+        let mut streams: Vec<StreamId> = self.streams.iter().filter(|(_, row)| !row.full).map(|(id, _)| *id).collect();
+        streams.sort_unstable();
+        self.lagging.clear();
+        for stream in streams {
+            self.set_full(stream);
+            self.set_ready(stream);
+        }
+        self.published = store.revision();
+        self.wake_future();
+    }
+
     /// Sends lagging watches their next events.
     pub(crate) fn catch_up(&mut self, store: &Store, header: Header) {
         let mut budget = CHANGES_A_TURN;

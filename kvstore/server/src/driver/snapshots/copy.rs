@@ -23,7 +23,8 @@ use crate::{
 const KEYS: usize = 1_000;
 
 /// While this exists, compaction frees nothing.
-struct CompactionPause<'a>(&'a SharedCore);
+/// The number is that of the leader's snapshots that the store had taken at its start.
+struct CompactionPause<'a>(&'a SharedCore, u64);
 
 /// # Errors
 /// When the client disconnects, or the store stops.
@@ -52,14 +53,17 @@ pub(super) fn copy(shared_core: &SharedCore, member: &Member, parts: &PartSender
 
 impl<'a> CompactionPause<'a> {
     fn new(shared_core: &'a SharedCore) -> (Self, SnapshotMeta) {
-        let meta = shared_core.lock().core.begin_snapshot();
-        (Self(shared_core), meta)
+        let core = &mut shared_core.lock().core;
+        (Self(shared_core, core.counts().installs), core.begin_snapshot())
     }
 
     fn with<T>(&self, look: impl FnOnce(&LockedCore) -> T) -> io::Result<T> {
         let locked = self.0.lock();
         if locked.stopping {
             return Err(io::Error::other("the store stops"));
+        }
+        if locked.core.counts().installs != self.1 {
+            return Err(io::Error::other("the leader has replaced this member's state"));
         }
         let seen = look(&locked);
         // Threads that wait for the lock get it before the next slice.

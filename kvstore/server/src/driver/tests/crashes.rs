@@ -48,7 +48,7 @@ impl StoreContents {
     fn by(store: &Running) -> Result<Self, Failure> {
         store.ask(Request::Barrier(Privilege::None))?;
         let hash = pb::HashKvResponse::decode(store.ask(Request::HashKv { revision: 0 })?).unwrap();
-        let leases = pb::LeaseLeasesResponse::decode(store.ask(Request::LeaseLeases)?).unwrap();
+        let leases = pb::LeaseLeasesResponse::decode(store.ask(Request::Lease(crate::core::LeaseCall::List))?).unwrap();
         let mut leases: Vec<i64> = leases.leases.iter().map(|lease| lease.id).collect();
         leases.sort_unstable();
         Ok(Self { revision: hash.header.unwrap().revision, compacted: hash.compact_revision, hash: hash.hash, leases })

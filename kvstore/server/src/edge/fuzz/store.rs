@@ -15,7 +15,7 @@ use tonic::Status;
 
 use crate::{
     core::{
-        Caller, Core, Limits, Request, StreamId, StreamRequest, consensus::Consensus, raft_log::RaftLog, state::State,
+        Caller, Core, LeaseCall, Limits, Options, Request, StreamId, StreamRequest, raft_log::RaftLog, state::State,
     },
     driver::{Handle, SharedCore},
     edge::{
@@ -63,11 +63,12 @@ impl Store {
     }
 
     fn with(log: Vec<Entry>, hard_state: HardState) -> Self {
-        let log = RaftLog::new(vec![1], hard_state, (0, 0), log);
-        let consensus = Consensus::new(1, log, 0, 5).unwrap();
+        let state = State::new(7, 1);
+        let log = RaftLog::new(state.members.conf_state(1), hard_state, (0, 0), log);
         let shared = SharedState::new(pb::Member::default(), LIMITS.max_request_bytes, Tasks::default());
         let shared = Arc::new(shared.with_auth(tokens::simple(), Passwords::new(4)));
-        let shared_core = SharedCore::new(Core::new(consensus, State::new(7, 1), LIMITS, 99));
+        let shared_core =
+            SharedCore::new(Core::new(state, log, LIMITS, Options::default(), 99).unwrap(), shared.clone());
         let handle = Handle::new(shared_core.clone());
         let mut store = Self {
             shared_core,
@@ -94,7 +95,7 @@ impl Store {
         let answer = if method == "Lease/LeaseKeepAlive" {
             self.drive(async {
                 let asked: pb::LeaseKeepAliveRequest = decode(&raw)?;
-                client.handle.ask(caller, Request::LeaseKeepAlive(asked.id)).await.map_err(status)
+                client.handle.ask(caller, Request::Lease(LeaseCall::KeepAlive(asked.id))).await.map_err(status)
             })
         } else {
             let path =
@@ -188,7 +189,7 @@ impl Store {
         let mut locked = self.shared_core.lock();
         for _ in 0..MAX_TURNS {
             let now = Instant::now() + self.ahead;
-            while let Some(write) = locked.core.next_write() {
+            while let Some(write) = locked.core.next_write(now) {
                 for index in write.entries.into_iter().flatten() {
                     self.log.push(locked.core.entry(index).unwrap().clone());
                 }

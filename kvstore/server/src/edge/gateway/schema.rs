@@ -167,6 +167,6 @@ mod tests {
         let health = |path: &&String| !path.starts_with("/grpc.");
         let missing: Vec<&String> =
             SCHEMA.calls.keys().filter(health).filter(|call| ROUTES.iter().all(|(_, path)| path != call)).collect();
-        assert!(missing.is_empty(), "{missing:?}");
+        assert_eq!(missing, ["/etcdserverpb.KV/RangeStream"], "etcd has no route for this one either");
     }
 }

@@ -69,7 +69,7 @@ async fn unary(
         }
         Err(status) => Err(status),
     };
-    log_unsent(reply::send(counted(fast_path::answer(answered), call), &mut respond, SendMode::Whole).await);
+    log_unsent(reply::send(counted(fast_path::answer(answered), call), &mut respond, SendMode::Answer).await);
 }
 
 async fn other(

@@ -1,6 +1,6 @@
 //! Sends a response. Waits for the client before more of the response is produced.
 
-use std::{future::poll_fn, pin::Pin, task::Poll};
+use std::{future::poll_fn, pin::Pin, task::Poll, time::Duration};
 
 use bytes::Bytes;
 use h2::{Reason, SendStream, server::SendResponse};
@@ -9,12 +9,17 @@ use http_body::{Body, Frame};
 
 /// Send window requested at once.
 const PIECE_BYTES: usize = 16 << 10;
+/// Larger data is given to h2 in parts of this size. Other large answers wait for its memory, so the client loses it if it
+/// takes longer than this for a part.
+const LARGE: (usize, Duration) = (1 << 20, Duration::from_secs(30));
 
 /// How much data is given to h2, which buffers it until the client's window allows more.
 #[derive(Clone, Copy, PartialEq, Eq)]
 pub(super) enum SendMode {
     /// Everything available, as soon as the client accepts any data: avoids a wakeup per piece.
     Whole,
+    /// The same for the one message of a call, unless that is large.
+    Answer,
     /// Only as much as the client accepts now, so that the rest stays in memory that is accounted for.
     AsTaken,
 }
@@ -38,6 +43,9 @@ where
     let mut stream = respond.send_response(head, false)?;
     while let Some(frame) = next(&mut body, &mut stream).await? {
         match frame.map(Frame::into_data) {
+            Ok(Ok(data)) if mode == SendMode::Answer && data.len() > LARGE.0 => {
+                Box::pin(send_large(&mut stream, data, mode)).await?
+            }
             Ok(Ok(data)) => send_data(&mut stream, data, mode).await?,
             Ok(Err(frame)) => {
                 if let Ok(trailers) = frame.into_trailers() {
@@ -67,10 +75,22 @@ where
     .await
 }
 
+async fn send_large(stream: &mut SendStream<Bytes>, mut data: Bytes, mode: SendMode) -> Result<(), h2::Error> {
+    while !data.is_empty() {
+        let part = data.split_to(LARGE.0.min(data.len()));
+        let Ok(sent) = tokio::time::timeout(LARGE.1, send_data(stream, part, mode)).await else {
+            stream.send_reset(Reason::ENHANCE_YOUR_CALM);
+            return Err(Reason::ENHANCE_YOUR_CALM.into());
+        };
+        sent?;
+    }
+    Ok(())
+}
+
 async fn send_data(stream: &mut SendStream<Bytes>, mut data: Bytes, mode: SendMode) -> Result<(), h2::Error> {
     while !data.is_empty() {
         // Window that is assigned to one stream is not available to others, so a waiting stream requests little.
-        stream.reserve_capacity(if mode == SendMode::Whole { 1 } else { data.len().min(PIECE_BYTES) });
+        stream.reserve_capacity(if mode != SendMode::AsTaken { 1 } else { data.len().min(PIECE_BYTES) });
         while stream.capacity() == 0 {
             poll_fn(|context| {
                 if let Poll::Ready(reset) = stream.poll_reset(context) {
@@ -84,7 +104,7 @@ async fn send_data(stream: &mut SendStream<Bytes>, mut data: Bytes, mode: SendMo
             })
             .await?;
         }
-        let taken = if mode == SendMode::Whole { data.len() } else { stream.capacity().min(data.len()) };
+        let taken = if mode != SendMode::AsTaken { data.len() } else { stream.capacity().min(data.len()) };
         let sent = data.split_to(taken);
         stream.send_data(sent, false)?;
     }

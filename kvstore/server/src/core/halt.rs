@@ -1,0 +1,29 @@
+//! Why a member must stop.
+
+use super::{
+    entry::{EntryError, Kind},
+    message::Progress,
+};
+
+#[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
+pub(crate) enum Halt {
+    #[error("entry {0} is committed, but missing in the log")]
+    Missing(u64),
+    #[error("entry {index} of the log cannot be applied: {error}")]
+    Entry { index: u64, error: EntryError },
+    #[error("entry {index} of the log cannot be applied: its {kind:?} request: {error}")]
+    Request { index: u64, kind: Kind, error: prost::DecodeError },
+    #[error("a change of members cannot be applied: {0}")]
+    Members(String),
+    #[error(
+        "this member was removed from its cluster; to join again, add it as a new member and empty its data directory"
+    )]
+    Removed,
+    /// Its vote could elect a leader that lacks acknowledged writes.
+    #[error(
+        "this member has lost data: member {witness:x} has seen it at term {} and entry {}, and its log ends at term {} \
+         and entry {}; remove member {member:x} from the cluster, add it as a new one, and empty its data directory",
+        had.term, had.index, has.term, has.index
+    )]
+    LostData { member: u64, witness: u64, had: Progress, has: Progress },
+}

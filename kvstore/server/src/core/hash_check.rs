@@ -1,0 +1,68 @@
+//! Members compare hashes of their keys, leases and users, and the leader raises CORRUPT for one that differs.
+//!
+//! The leader appends an entry from time to time. Each member hashes its state as of that entry, and pings carry the result.
+
+use std::time::Instant;
+
+use super::{Core, Job, entry::Kind, hash::HashJob, message::StateHash, state::CORRUPT};
+
+#[derive(Default)]
+pub(super) struct HashCheck {
+    pub(super) own: StateHash,
+    due_at: Option<Instant>,
+    /// The log index of the last entry that asked for a hash, and of the last comparison that raised an alarm.
+    asked: u64,
+    alarmed: u64,
+}
+
+impl Core {
+    /// The entry was applied.
+    pub(super) fn begin_hash(&mut self) {
+        let mut seed = self.state.auth.hash(0);
+        for (id, ttl_secs) in self.state.leases.rows() {
+            seed = crc32c::crc32c_append(crc32c::crc32c_append(seed, &id.to_le_bytes()), &ttl_secs.to_le_bytes());
+        }
+        let revision = self.state.store.revision();
+        let seed = crc32c::crc32c_append(seed, &revision.to_le_bytes());
+        self.hash_check.asked = self.state.applied;
+        self.jobs.retain(|queued| !matches!(queued.job, Job::Compare { .. }));
+        let job = Job::Compare { index: self.state.applied, seed, job: HashJob::new(&self.state, revision) };
+        self.enqueue_job(None, job);
+    }
+
+    /// On the leader, at each tick.
+    pub(super) fn compare_hashes(&mut self, now: Instant) {
+        if !self.consensus.is_leader() || self.state.members.is_alone() {
+            return;
+        }
+        let check = &mut self.hash_check;
+        if *check.due_at.get_or_insert(now + self.options.hash_every) <= now {
+            check.due_at = None;
+            // One entry after the last request would be that request alone: nothing has changed.
+            if self.state.applied > check.asked {
+                self.append_own(Kind::Hash, 0, bytes::Bytes::new());
+            }
+        }
+        let own = self.hash_check.own;
+        if own.index <= self.hash_check.alarmed {
+            return;
+        }
+        let hashes = self.peers.rows.iter().map(|(id, peer)| (*id, peer.hash)).chain([(self.state.member, own)]);
+        let hashes: Vec<_> = hashes.filter(|(_, it)| (it.index, it.compacted) == (own.index, own.compacted)).collect();
+        let count = |hash: StateHash| hashes.iter().filter(|(_, other)| *other == hash).count();
+        let is_awaited =
+            |(id, peer): (&u64, &super::peers::Peer)| self.is_active(now, *id) && peer.hash.index < own.index;
+        if count(own) == hashes.len() || self.peers.rows.iter().any(is_awaited) {
+            return;
+        }
+        // Without a majority nobody can be blamed, which etcd says by the member ID 0.
+        let wrong: Vec<u64> = match hashes.iter().find(|(_, hash)| count(*hash) > hashes.len() / 2) {
+            Some((_, right)) => hashes.iter().filter(|(_, hash)| hash != right).map(|(id, _)| *id).collect(),
+            None => vec![0],
+        };
+        self.hash_check.alarmed = own.index;
+        for member in wrong {
+            self.submit_alarm(now, (CORRUPT, member), true, false);
+        }
+    }
+}

@@ -1,0 +1,202 @@
+//! Changes of members and of the leader: what the leader checks before, and what every member does afterwards.
+
+use std::time::Instant;
+
+use prost::Message;
+use raft::ProgressState;
+
+use super::{
+    CallId, Core, Failure, Halt,
+    entry::{Entry, Kind},
+    members::{Action, Member, MemberChange, RULES},
+    message::{Body, Refusal},
+    state::Write,
+};
+use crate::pb::etcdserverpb as pb;
+
+/// Entries that a learner may lack when it is promoted.
+const NEARLY_IN_SYNC: u64 = 1_000;
+
+/// What the leader may refuse a change for.
+const REFUSALS: [Failure; 8] = [
+    Failure::MemberExists,
+    Failure::PeerUrlExists,
+    Failure::MemberNotFound,
+    Failure::MemberNotLearner,
+    Failure::LearnerNotReady,
+    Failure::TooManyLearners,
+    Failure::NotEnoughStarted,
+    Failure::Unhealthy,
+];
+
+#[derive(Default)]
+pub(super) struct MemberCalls {
+    /// Clients that wait for a member to lead, and their deadlines.
+    moves: Vec<(CallId, u64, Instant)>,
+    /// The request ID of this member's description, and whether that was applied since the start.
+    publishing: Option<u64>,
+    is_published: bool,
+    /// When this member, which was removed, stops. Until then its last answers and messages leave.
+    stops_at: Option<Instant>,
+}
+
+// === impl Core ===
+
+impl Core {
+    /// The members, as this one knows them.
+    pub(crate) fn members(&self) -> Vec<Member> {
+        if self.state.members.has_list() { self.state.members.rows.clone() } else { vec![self.own_row()] }
+    }
+
+    /// Before a stop: lets another member lead. Returns false if there is none, or this one does not lead.
+    pub(crate) fn hand_over(&mut self) -> bool {
+        self.consensus.hand_over()
+    }
+
+    /// Completes a client's change.
+    pub(super) fn prepare_change(&self, mut change: MemberChange) -> Result<MemberChange, Failure> {
+        if !self.state.members.has_list() {
+            change.founder = Some(self.own_row());
+            self.state.members.after(&change)?;
+        }
+        // Nobody could ever reach this member again.
+        if change.action() == Action::Add && !self.options.listens {
+            return Err(Failure::NoPeerListener);
+        }
+        Ok(change)
+    }
+
+    /// On the leader: appends the next change of members, or refuses it.
+    pub(super) fn append_changes(&mut self, now: Instant) {
+        while self.consensus.can_change_members()
+            && let Some((from, data)) = self.proposals.changes.pop_front()
+        {
+            let Ok(entry) = Entry::decode(&data) else { continue };
+            let Ok(change) = MemberChange::decode(entry.request) else { continue };
+            let checked = self.check_change(now, &change).and_then(|()| {
+                let removes_leader = change.action() == Action::Remove && change.member.id == self.state.member;
+                if removes_leader && !self.consensus.hand_over() { Err(Failure::Unhealthy) } else { Ok(removes_leader) }
+            });
+            match checked {
+                // The others might never learn that it was committed. The next leader is asked again.
+                Ok(true) => self.proposals.changes.push_front((from, data)),
+                Ok(false) if change.changes_quorum() => self.consensus.append_change(&change, data),
+                Ok(false) => self.accept_own(data),
+                Err(failure) => {
+                    let refusal = Refusal { id: entry.id, reason: failure.to_string() };
+                    if from == self.state.member {
+                        self.handle_refusal(&refusal)
+                    } else {
+                        self.send(from, Body::Refusal(refusal))
+                    }
+                }
+            }
+        }
+    }
+
+    pub(super) fn handle_refusal(&mut self, refusal: &Refusal) {
+        let failure = REFUSALS.into_iter().find(|failure| failure.to_string() == refusal.reason);
+        if let Some(call) = self.proposals.take(refusal.id).and_then(|pending| pending.call) {
+            self.answer(call, Err(failure.unwrap_or(Failure::Unhealthy)));
+        }
+    }
+
+    /// The change was applied to the list.
+    pub(super) fn follow_change(&mut self, now: Instant, change: &MemberChange, is_ours: bool) {
+        let own = self.state.member;
+        self.member_calls.is_published |= is_ours && change.action() == Action::Publish;
+        self.counts.member_lists += 1;
+        if change.changes_quorum()
+            && let Err(error) = self.consensus.apply_change(change, self.state.members.conf_state(own))
+        {
+            self.stopped = Some(Halt::Members(error.to_string()));
+        }
+        self.consensus.sync_commit();
+        if change.action() == Action::Remove {
+            self.peers.forget(change.member.id);
+            if change.member.id == own {
+                self.handle_removal(now);
+            }
+        }
+    }
+
+    pub(super) fn handle_removal(&mut self, now: Instant) {
+        self.consensus.step_down();
+        self.member_calls.stops_at.get_or_insert(now + self.options.election());
+    }
+
+    pub(super) fn move_leader(&mut self, now: Instant, call: CallId, to: u64) -> Result<(), Failure> {
+        if !self.state.members.conf_state(self.state.member).voters.contains(&to) {
+            return Err(Failure::BadLeaderTransferee);
+        }
+        self.member_calls.moves.push((call, to, now + self.options.request_timeout()));
+        self.continue_moves(now);
+        Ok(())
+    }
+
+    /// Answers those whose member leads, and asks again for the others.
+    pub(super) fn continue_moves(&mut self, now: Instant) {
+        let leader = self.consensus.leader();
+        for waiting @ (call, to, deadline) in std::mem::take(&mut self.member_calls.moves) {
+            if to == leader {
+                self.answer(call, Ok(pb::MoveLeaderResponse::default().encode_to_vec().into()));
+            } else if deadline <= now {
+                self.answer(call, Err(Failure::Timeout));
+            } else {
+                self.member_calls.moves.push(waiting);
+                self.consensus.hand_over_to(to);
+                if leader != 0 && leader != self.state.member {
+                    self.send(leader, Body::MoveLeader(to));
+                }
+            }
+        }
+    }
+
+    pub(super) fn tick_members(&mut self, now: Instant) {
+        self.continue_moves(now);
+        if self.member_calls.stops_at.is_some_and(|at| at <= now) {
+            self.stopped = Some(Halt::Removed);
+        }
+        self.publish(now);
+    }
+
+    /// Tells the others of this member, once after each start.
+    pub(super) fn publish(&mut self, now: Instant) {
+        let (calls, members) = (&self.member_calls, &self.state.members);
+        let is_due = !calls.is_published && !self.proposals.has(calls.publishing) && members.has_list();
+        if is_due && !members.is_joining && self.consensus.progress().index > 0 {
+            let change = MemberChange::new(Action::Publish, self.own_row());
+            let change = MemberChange { token_key: self.options.token_key.clone(), ..change };
+            let entry = (Kind::Member, 0, change.encode_to_vec().into());
+            self.member_calls.publishing = Some(self.submit_own(now, entry, Write::Member(Box::new(change))));
+        }
+    }
+
+    fn own_row(&self) -> Member {
+        let started_with = Some(self.consensus.progress());
+        Member { id: self.state.member, started_with, rules: RULES, ..self.options.own.clone() }
+    }
+
+    fn check_change(&self, now: Instant, change: &MemberChange) -> Result<(), Failure> {
+        let (next, id) = (self.state.members.after(change)?, change.member.id);
+        let voters = next.voters().count();
+        let is_active = |id: &u64| *id == self.state.member || self.is_active(now, *id);
+        let keeps_quorum = next.voters().filter(is_active).count() > voters / 2 || !self.options.strict_changes;
+        let is_in_sync = |learner: &raft::Progress| {
+            learner.state == ProgressState::Replicate && learner.matched + NEARLY_IN_SYNC >= self.consensus.committed()
+        };
+        let refusal = match change.action() {
+            Action::Add if change.member.is_learner => {
+                (next.rows.len() - voters > self.options.max_learners).then_some(Failure::TooManyLearners)
+            }
+            // As in etcd a single member may add a voter, although it then has no quorum until that one starts.
+            Action::Add => (!keeps_quorum && voters > 2).then_some(Failure::NotEnoughStarted),
+            Action::Promote if !(is_active(&id) && self.consensus.follower(id).is_some_and(is_in_sync)) => {
+                Some(Failure::LearnerNotReady)
+            }
+            Action::Promote | Action::Remove => (!keeps_quorum).then_some(Failure::Unhealthy),
+            Action::Update | Action::Publish => None,
+        };
+        refusal.map_or(Ok(()), Err)
+    }
+}

@@ -1,0 +1,189 @@
+//! Messages from and to the other members, and what this one knows about them.
+
+use std::{collections::BTreeMap, time::Instant};
+
+use raft::{ProgressState, eraftpb::MessageType};
+
+use super::{
+    Core, Halt,
+    message::{Body, Envelope, Progress, StateHash},
+};
+
+/// Ticks between two pings. Followers would not hear of each other otherwise.
+const PING_TICKS: u64 = 4;
+
+#[derive(Debug, Default)]
+pub(super) struct Peer {
+    heard_at: Option<Instant>,
+    /// The most that it has reported.
+    progress: Progress,
+    pub(super) hash: StateHash,
+}
+
+#[derive(Default)]
+pub(super) struct Peers {
+    pub(super) rows: BTreeMap<u64, Peer>,
+    outgoing: Vec<Envelope>,
+}
+
+/// Another member, for metrics.
+pub(crate) struct PeerStatus {
+    pub(crate) id: u64,
+    pub(crate) is_active: bool,
+    /// Entries that are committed here, and that it has not reported.
+    pub(crate) lag: u64,
+}
+
+// === impl Peers ===
+
+impl Peers {
+    pub(super) fn forget(&mut self, id: u64) {
+        self.rows.remove(&id);
+    }
+
+    pub(super) fn has_outgoing(&self) -> bool {
+        !self.outgoing.is_empty()
+    }
+}
+
+// === impl Core ===
+
+impl Core {
+    /// Takes a message of another member. [`advance`](Self::advance) must follow, once for any number of them.
+    pub(crate) fn handle_message(&mut self, now: Instant, envelope: Envelope) {
+        let (from, own) = (envelope.from, self.state.member);
+        let Some(body) = self.open(now, envelope) else { return };
+        match body {
+            Body::Raft(message) => {
+                let Some(message) = message.into_raft(from, own) else { return };
+                // The leader counts only on entries that this member has acknowledged. raft would panic.
+                let is_heartbeat = message.msg_type() == MessageType::MsgHeartbeat;
+                if is_heartbeat && message.term >= self.consensus.term() && message.commit > self.consensus.last_index()
+                {
+                    return self.halt_for_lost_data(from, Progress { term: message.term, index: message.commit });
+                }
+                // A snapshot comes with its state, by `install`.
+                if message.msg_type() != MessageType::MsgSnapshot {
+                    self.consensus.step(message);
+                    self.follow_leader(now);
+                }
+            }
+            Body::Proposals(proposals) => self.handle_proposals(from, proposals),
+            Body::Refusal(refusal) => self.handle_refusal(&refusal),
+            Body::Question(question) => self.handle_question(now, from, question),
+            Body::Reply(reply) => {
+                self.reads.confirm(reply.id, reply.index);
+                self.handle_lease_reply(now, reply);
+            }
+            Body::Ping(hash) => self.peers.rows.entry(from).or_default().hash = hash,
+            Body::Removed(_) => self.handle_removal(now),
+            Body::MoveLeader(to) => self.consensus.hand_over_to(to),
+        }
+    }
+
+    /// Messages to this member were dropped. `has_ended`: nothing listens at its address any more.
+    pub(crate) fn handle_unreachable(&mut self, id: u64, has_ended: bool) {
+        self.consensus.report_unreachable(id);
+        if has_ended && id == self.consensus.leader() {
+            // One after the other, so that they do not split the vote.
+            let before = self.state.members.voters().filter(|voter| *voter != id && *voter < self.state.member).count();
+            self.consensus.expect_election(2 * before + 1);
+        }
+    }
+
+    pub(crate) fn take_messages(&mut self) -> Vec<Envelope> {
+        std::mem::take(&mut self.peers.outgoing)
+    }
+
+    pub(crate) fn peer_status(&self, now: Instant) -> impl Iterator<Item = PeerStatus> + '_ {
+        self.others().map(move |id| PeerStatus {
+            id,
+            is_active: self.is_active(now, id),
+            lag: self.consensus.committed().saturating_sub(self.known_progress(id).index),
+        })
+    }
+
+    /// The body, unless the message must be ignored.
+    pub(super) fn open(&mut self, now: Instant, envelope: Envelope) -> Option<Body> {
+        let Envelope { from, to, sender_has, receiver_had, body } = envelope;
+        // A sender that is not in the list may have been added while this member was away.
+        if to != self.state.member || from == to || !self.state.members.has_list() || self.stopped.is_some() {
+            return None;
+        }
+        if self.state.members.removed.contains(&from) {
+            if !matches!(body, Some(Body::Removed(_))) {
+                self.send(from, Body::Removed(true));
+            }
+            return None;
+        }
+        if receiver_had.term > self.consensus.term() || receiver_had.index > self.consensus.last_index() {
+            self.halt_for_lost_data(from, receiver_had);
+            return None;
+        }
+        let peer = self.peers.rows.entry(from).or_default();
+        (peer.heard_at, peer.progress) = (Some(now), peer.progress.max(sender_has));
+        body
+    }
+
+    pub(super) fn send(&mut self, to: u64, body: Body) {
+        let envelope = self.envelope(to, body);
+        self.peers.outgoing.push(envelope);
+    }
+
+    pub(super) fn envelope(&self, to: u64, body: Body) -> Envelope {
+        let (sender_has, receiver_had) = (self.consensus.progress(), self.known_progress(to));
+        Envelope { from: self.state.member, to, sender_has, receiver_had, body: Some(body) }
+    }
+
+    pub(super) fn send_raft_messages(&mut self) {
+        for message in self.consensus.take_messages() {
+            if message.msg_type() == MessageType::MsgSnapshot {
+                self.begin_transfer(message);
+            } else {
+                self.send(message.to, Body::Raft(message.into()));
+            }
+        }
+    }
+
+    pub(super) fn ping(&mut self) {
+        if self.ticks % PING_TICKS == 1 {
+            let others: Vec<u64> = self.others().collect();
+            others.into_iter().for_each(|id| self.send(id, Body::Ping(self.hash_check.own)));
+        }
+    }
+
+    /// Whether the member was heard within the time of an election.
+    pub(super) fn is_active(&self, now: Instant, id: u64) -> bool {
+        self.peers.rows.get(&id).and_then(|peer| peer.heard_at).is_some_and(|at| now <= at + self.options.election())
+    }
+
+    /// Drops applied entries that no follower needs.
+    pub(super) fn trim_log(&mut self, now: Instant) {
+        let applied = self.state.applied;
+        let needed = self.others().filter(|id| self.is_active(now, *id)).filter_map(|id| {
+            let follower = self.consensus.follower(id)?;
+            let has = if follower.state == ProgressState::Probe { follower.next_idx - 1 } else { follower.matched };
+            Some(has.max(follower.pending_snapshot))
+        });
+        // A follower that loads a snapshot needs all that was written meanwhile, or it would never catch up.
+        let needed = needed.chain(self.transfers.oldest_index()).min().unwrap_or(applied);
+        let spare = if self.state.members.is_alone() { 0 } else { self.options.catch_up_entries };
+        // Without the first entry a new member starts from a snapshot, which tells it the members.
+        let unneeded = needed.min(applied.saturating_sub(spare)).max(1);
+        self.consensus.log_mut().forget(unneeded, applied);
+    }
+
+    fn others(&self) -> impl Iterator<Item = u64> + '_ {
+        self.state.members.rows.iter().map(|member| member.id).filter(|id| *id != self.state.member)
+    }
+
+    fn known_progress(&self, id: u64) -> Progress {
+        let published = self.state.members.get(id).and_then(|member| member.started_with).unwrap_or_default();
+        self.peers.rows.get(&id).map_or(published, |peer| peer.progress.max(published))
+    }
+
+    fn halt_for_lost_data(&mut self, witness: u64, had: Progress) {
+        let has = Progress { term: self.consensus.term(), index: self.consensus.last_index() };
+        self.stopped = Some(Halt::LostData { member: self.state.member, witness, had, has });
+    }
+}

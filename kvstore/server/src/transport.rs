@@ -1,0 +1,163 @@
+//! Connections between members.
+//!
+//! ```text
+//!  core ──ToPeers──> router ──> one link for each member ──TCP, mutual TLS──> listener of that member ──> its core
+//!                       └─────> one connection for each snapshot ───────────────┘
+//! ```
+//! A connection carries messages in one direction. Nothing is sent twice: when a member cannot be reached, its messages are
+//! dropped, and the core repeats what matters. All of it runs on one thread.
+
+mod dial;
+mod frames;
+mod incoming;
+mod link;
+mod snapshots;
+
+use std::{
+    collections::HashMap,
+    io,
+    sync::Arc,
+    thread::JoinHandle,
+    time::{Duration, Instant},
+};
+
+use parking_lot::Mutex;
+use runtime::Tasks;
+use tokio::sync::mpsc;
+
+use crate::{
+    core::{Transfer, members::Member, message::Envelope},
+    disk::Identity,
+    driver::{Handle, SnapshotInbox},
+    edge::Listener,
+};
+use frames::{Hello, Purpose};
+use link::Link;
+
+pub(crate) use dial::{Dialer, ask_for_members};
+
+/// A connection, or a write on one, that takes longer has failed.
+const PATIENCE: Duration = Duration::from_secs(5);
+/// Time between two equal warnings about connections.
+const WARN_EVERY: Duration = Duration::from_secs(30);
+
+/// What the core has for other members.
+pub(crate) enum ToPeers {
+    Messages(Vec<Envelope>),
+    Snapshot(Transfer),
+    Members(Vec<Member>),
+}
+
+pub(crate) struct Options {
+    pub(crate) identity: Identity,
+    pub(crate) peer_urls: Vec<String>,
+    pub(crate) dialer: Dialer,
+    /// Common names of which a member's certificate must have one. Empty: any.
+    pub(crate) allowed_names: Vec<String>,
+    pub(crate) election: Duration,
+}
+
+/// The thread of the connections. Dropping it closes them.
+pub(crate) struct Transport {
+    tasks: Tasks,
+    thread: Option<JoinHandle<()>>,
+}
+
+/// What all connections share.
+struct Network {
+    options: Options,
+    handle: Handle,
+    inbox: SnapshotInbox,
+    tasks: Tasks,
+    /// Peer URLs by member. Those of removed members stay, so that these can be told.
+    addresses: Mutex<HashMap<u64, Vec<String>>>,
+    /// Taken while a snapshot is received.
+    receiving: tokio::sync::Mutex<()>,
+    warned_at: Mutex<Option<Instant>>,
+}
+
+// === impl Transport ===
+
+impl Transport {
+    /// # Errors
+    /// When no thread can be started.
+    pub(crate) fn start(
+        options: Options,
+        listeners: Vec<Listener>,
+        handle: Handle,
+        inbox: SnapshotInbox,
+    ) -> io::Result<Self> {
+        let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build()?;
+        let (tasks, outgoing) = (Tasks::default(), handle.connect_peers());
+        let (addresses, receiving, warned_at) = Default::default();
+        let network =
+            Arc::new(Network { options, handle, inbox, tasks: tasks.clone(), addresses, receiving, warned_at });
+        let thread = std::thread::Builder::new().name("store-peers".to_owned()).spawn(move || {
+            runtime.block_on(async move {
+                for listener in listeners {
+                    network.tasks.spawn_finite("peer listener", incoming::accept(network.clone(), listener));
+                }
+                let stopping = network.tasks.stopping();
+                tokio::select! {
+                    () = stopping.cancelled() => {}
+                    () = route(&network, outgoing) => {}
+                }
+            });
+        })?;
+        Ok(Self { tasks, thread: Some(thread) })
+    }
+}
+
+impl Drop for Transport {
+    fn drop(&mut self) {
+        self.tasks.stopping().cancel();
+        // A thread that panicked has ended as well.
+        drop(self.thread.take().map(JoinHandle::join));
+    }
+}
+
+// === impl Network ===
+
+impl Network {
+    /// Connects to a member at the first of its URLs that works.
+    async fn connect(&self, to: u64, purpose: Purpose) -> io::Result<frames::Connection> {
+        let Identity { cluster_id: cluster, member_id: from } = self.options.identity;
+        let hello = Hello { cluster, from, to, peer_urls: self.options.peer_urls.clone(), ..Hello::new(purpose) };
+        let urls = self.addresses.lock().get(&to).cloned().unwrap_or_default();
+        let mut failed = io::Error::other("its peer URLs are not known");
+        for url in urls {
+            match self.options.dialer.connect(&url, &hello).await {
+                Ok((connection, _)) => return Ok(connection),
+                Err(error) => failed = io::Error::new(error.kind(), format!("{url}: {error}")),
+            }
+        }
+        Err(failed)
+    }
+
+    fn may_warn(&self) -> bool {
+        let mut warned_at = self.warned_at.lock();
+        let is_due = warned_at.is_none_or(|at| at.elapsed() > WARN_EVERY);
+        *warned_at = if is_due { Some(Instant::now()) } else { *warned_at };
+        is_due
+    }
+}
+
+async fn route(network: &Arc<Network>, mut outgoing: mpsc::UnboundedReceiver<ToPeers>) {
+    let mut links: HashMap<u64, Link> = HashMap::new();
+    while let Some(next) = outgoing.recv().await {
+        match next {
+            ToPeers::Messages(messages) => {
+                links.retain(|_, link| link.is_running());
+                for message in messages {
+                    links.entry(message.to).or_insert_with(|| Link::start(network, message.to)).send(message);
+                }
+            }
+            ToPeers::Snapshot(transfer) => {
+                network.tasks.spawn_finite("snapshot to a member", snapshots::send(network.clone(), transfer));
+            }
+            ToPeers::Members(members) => {
+                network.addresses.lock().extend(members.into_iter().map(|member| (member.id, member.peer_urls)));
+            }
+        }
+    }
+}
