@@ -1,10 +1,10 @@
-//! While somebody says that the data is damaged: what is refused, and that it ends. The same on etcd and on ours.
+//! What is refused during an alarm, and that it ends.
 
 use etcd_client::{AlarmAction, AlarmOptions, AlarmType, Client, Txn, TxnOp};
 
 use crate::{
     peer::Etcd,
-    server::{Store, get},
+    server::{SOON, Store, get},
 };
 
 type Told = (&'static str, Result<(), (tonic::Code, String)>);
@@ -80,4 +80,31 @@ async fn what_is_damaged_takes_nothing_until_it_is_disarmed() {
     assert_eq!(ours.while_corrupt, theirs.while_corrupt);
     assert!(theirs.health.contains("ALARM CORRUPT"), "{}", theirs.health);
     assert_eq!(ours.after, theirs.after);
+}
+
+/// A cluster's store has nobody who would disarm it.
+#[tokio::test(flavor = "multi_thread")]
+async fn the_alarm_for_the_quota_ends_when_compaction_has_made_room() {
+    let store = Store::start(|config| config.quota_backend_bytes = 2 << 20);
+    let (mut client, mut revision) = (store.client().await, 0);
+    let full = loop {
+        match client.put("k", vec![0; 300_000], None).await {
+            Ok(put) => revision = put.header().unwrap().revision(),
+            Err(error) => break error.to_string(),
+        }
+    };
+    assert!(full.contains("database space exceeded"), "{full}");
+    health_says(&store, "ALARM NOSPACE").await;
+    client.compact(revision, None).await.unwrap();
+    health_says(&store, "true").await;
+    client.put("k", vec![0; 300_000], None).await.unwrap();
+}
+
+async fn health_says(store: &Store, text: &str) {
+    let says = async {
+        while !store.page("/health").await.contains(text) {
+            tokio::time::sleep(SOON / 100).await;
+        }
+    };
+    tokio::time::timeout(SOON, says).await.unwrap_or_else(|_| panic!("/health does not say {text}"));
 }
