@@ -247,7 +247,7 @@ fn what_is_not_honoured_is_refused_by_name() {
     assert!(serve("--enable-pprof").contains("--enable-pprof"));
     assert!(serve("--nonsense").contains("--nonsense"));
     let several = serve("--initial-cluster=default=http://127.0.0.1:1,b=http://127.0.0.1:2");
-    assert!(several.contains("needs several members"), "{several}");
+    assert!(several.contains("--initial-advertise-peer-urls says http://localhost:2380"), "{several}");
     let other = serve("--initial-cluster=other=http://127.0.0.1:1");
     assert!(other.contains("\"other\"") && other.contains("--name"), "{other}");
     let folder = tempfile::tempdir().unwrap();

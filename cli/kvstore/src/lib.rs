@@ -11,6 +11,7 @@ use kvstore::{Backend, Event, KeyValue, Range};
 
 mod auth;
 mod check;
+mod member;
 mod migrate;
 mod operate;
 mod password;
@@ -81,7 +82,7 @@ enum Command {
         /// Prefix of the keys
         prefix: String,
     },
-    /// Run the embedded store: an etcd v3 server of one member
+    /// Run the embedded store: an etcd v3 server
     Serve(Box<serve::Args>),
     /// Show the status of the store: member, version, size, leader and indices
     Status,
@@ -104,9 +105,9 @@ enum Command {
     /// Check the endpoint: status, health and hash
     #[command(subcommand)]
     Endpoint(operate::Endpoint),
-    /// List the members of the store
+    /// List, add, promote and remove members of the store
     #[command(subcommand)]
-    Member(operate::Member),
+    Member(member::Command),
     /// Measure the performance and the memory use of the store
     #[command(subcommand)]
     Check(check::Command),
@@ -160,6 +161,15 @@ pub async fn run(args: Args) -> Result<ExitCode> {
     done.context(at).map_err(|error| permission_error::explained(error, &chosen))
 }
 
+/// Makes the stopped member in this directory the only one of its cluster.
+///
+/// # Errors
+///
+/// When the directory is in use, or has no member.
+pub fn force_new_cluster(data_dir: &Path) -> Result<()> {
+    kvstore_server::force_new_cluster(data_dir).with_context(|| format!("recover the store in {}", data_dir.display()))
+}
+
 /// The default store: that of this host's cluster if its certificate is readable (as root), else one on this machine.
 pub fn default_store() -> String {
     let admin = bootstrap::Layout::default().store_admin();
@@ -181,7 +191,7 @@ async fn operate(command: Command, client: etcd_client::Client) -> Result<ExitCo
         Command::Alarm(command) => operate::alarm(client, &command).await,
         Command::Lease(command) => operate::lease(client, command).await,
         Command::Endpoint(command) => operate::endpoint(client, &command).await,
-        Command::Member(operate::Member::List) => operate::members(client).await,
+        Command::Member(command) => member::run(client, command).await,
         Command::Snapshot(snapshot::Command::Save { file }) => snapshot::save(client, file).await,
         Command::User(command) => user::run(client, command).await,
         Command::Role(command) => role::run(client, command).await,

@@ -64,12 +64,6 @@ pub(crate) enum Endpoint {
     },
 }
 
-#[derive(clap::Subcommand)]
-pub(crate) enum Member {
-    /// Print ID, status, name, peer URLs and client URLs of each member, and whether it is a learner
-    List,
-}
-
 fn id(text: &str) -> Result<i64, String> {
     i64::from_str_radix(text.trim_start_matches("0x"), 16).map_err(|_| format!("{text:?} is not a hexadecimal number"))
 }
@@ -78,18 +72,6 @@ pub(crate) async fn compact(mut client: Client, revision: i64, physical: bool) -
     let options = if physical { CompactionOptions::new().with_physical() } else { CompactionOptions::new() };
     client.compact(revision, Some(options)).await.context("compact")?;
     print(&format!("compacted revision {revision}\n"))?;
-    Ok(ExitCode::SUCCESS)
-}
-
-/// Formats a member as etcdctl does. A member that has not started has no name yet.
-pub(crate) async fn members(mut client: Client) -> Result<ExitCode> {
-    let listed = client.member_list().await.context("list the members")?;
-    let lines = listed.members().iter().map(|member| {
-        let status = if member.name().is_empty() { "unstarted" } else { "started" };
-        let (peers, clients) = (member.peer_urls().join(","), member.client_urls().join(","));
-        format!("{:x}, {status}, {}, {peers}, {clients}, {}\n", member.id(), member.name(), member.is_learner())
-    });
-    print(&lines.collect::<String>())?;
     Ok(ExitCode::SUCCESS)
 }
 

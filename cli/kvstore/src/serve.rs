@@ -48,18 +48,6 @@ pub(crate) struct Args {
     /// Client URLs in the member list; those of --listen-client-urls by default
     #[arg(long, value_delimiter = ',')]
     advertise_client_urls: Vec<String>,
-    /// Peer URLs in the member list
-    #[arg(long, value_delimiter = ',', default_value = "http://localhost:2380")]
-    initial_advertise_peer_urls: Vec<String>,
-    /// Members of the cluster, which can only be this one: NAME=URL
-    #[arg(long, value_delimiter = ',')]
-    initial_cluster: Vec<String>,
-    /// Token from which the cluster ID is computed; by default the ID is random
-    #[arg(long)]
-    initial_cluster_token: Option<String>,
-    /// `new` creates a member if the data directory has none; `existing` is not supported
-    #[arg(long, default_value = "new", value_parser = ["new", "existing"])]
-    initial_cluster_state: String,
     /// Size of the data in bytes from which on writes are refused; 0 means 2 GiB
     #[arg(long, default_value_t = 0)]
     quota_backend_bytes: u64,
@@ -106,6 +94,8 @@ pub(crate) struct Args {
     tls: tls::Args,
     #[command(flatten)]
     log: runtime::LogOptions,
+    #[command(flatten)]
+    cluster: cluster::Args,
 }
 
 pub(crate) async fn run(args: Args) -> Result<ExitCode> {
@@ -155,7 +145,8 @@ fn tell_systemd(state: sd_notify::NotifyState<'_>) {
 }
 
 fn config(args: Args) -> Result<Config> {
-    cluster::check(&args)?;
+    args.advertise_client_urls.iter().try_for_each(|url| cluster::check_advertised("--advertise-client-urls", url))?;
+    let replication = args.cluster.replication(&args.name)?;
     let defaults = Config::default();
     let quota = if args.quota_backend_bytes == 0 { defaults.quota_backend_bytes } else { args.quota_backend_bytes };
     let (every, keep) = (args.backup_interval, args.backup_retention as usize);
@@ -170,8 +161,9 @@ fn config(args: Args) -> Result<Config> {
         name: args.name,
         listen_client_urls: args.listen_client_urls,
         advertise_client_urls: args.advertise_client_urls,
-        initial_advertise_peer_urls: args.initial_advertise_peer_urls,
-        initial_cluster_token: args.initial_cluster_token,
+        initial_advertise_peer_urls: args.cluster.initial_advertise_peer_urls,
+        replication,
+        initial_cluster_token: args.cluster.initial_cluster_token,
         quota_backend_bytes: quota,
         max_request_bytes: args.max_request_bytes,
         max_txn_ops: args.max_txn_ops,

@@ -12,6 +12,10 @@ pub(super) fn duration(text: &str) -> Result<Duration, String> {
     }
 }
 
+pub(super) fn duration_or_zero(text: &str) -> Result<Duration, String> {
+    runtime::duration(text).map_or_else(|| duration(text), Ok)
+}
+
 #[cfg(test)]
 mod tests {
     use super::*;

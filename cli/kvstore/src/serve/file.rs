@@ -106,7 +106,9 @@ fn add(settings: &mut Settings, path: &str, (group, key): (&str, &str), value: &
 
 /// Whether it is one of the supported flags.
 fn is_duration(flag: &str) -> bool {
-    flag.ends_with("watch-progress-notify-interval") || flag.starts_with("grpc-keepalive-")
+    flag.ends_with("watch-progress-notify-interval")
+        || flag.ends_with("corrupt-check-time")
+        || flag.starts_with("grpc-keepalive-")
 }
 
 fn similar(key: &str) -> String {

@@ -89,12 +89,12 @@ fn the_sample_of_etcd_is_understood() {
     let (arguments, warnings) = gathered(&[&file], &[]).unwrap();
     assert!(arguments.contains(&"--initial-cluster-token=etcd-cluster".to_owned()), "{arguments:?}");
     assert!(arguments.contains(&"--tls-max-version=TLS1.3".to_owned()), "{arguments:?}");
-    assert_eq!(warnings.len(), 1, "{warnings:?}");
+    assert!(arguments.contains(&"--listen-peer-urls=http://localhost:2380".to_owned()), "{arguments:?}");
+    assert!(warnings.is_empty(), "{warnings:?}");
 }
 
-/// Files of peers' TLS are looked at before they are refused.
 #[test]
-fn peers_certificates_are_checked_and_then_refused() {
+fn errors_in_peers_certificates_name_the_flag() {
     let folder = tempfile::tempdir().unwrap();
     let key = rcgen::KeyPair::generate().unwrap();
     let cert = rcgen::CertificateParams::new(vec!["a.test".to_owned()]).unwrap().self_signed(&key).unwrap();
@@ -110,7 +110,6 @@ fn peers_certificates_are_checked_and_then_refused() {
         gathered(&[&format!("--peer-cert-file={}", path(cert)), &format!("--peer-key-file={}", path(key))], &[])
             .unwrap_err()
     };
-    assert!(refused("peer.crt", "peer.key").contains("peers need several members, and this store has one"));
     assert!(refused("peer.crt", "other.key").contains("--peer-cert-file: certificate"));
     assert!(refused("none.crt", "peer.key").contains("cannot read"));
     let half = gathered(&["--peer-cert-file=/x"], &[]).unwrap_err();
