@@ -12,7 +12,7 @@ use std::{
 
 use serde::Deserialize;
 
-use self::address::check_endpoint;
+pub(crate) use self::address::check_endpoint;
 pub use self::host_alias::HostAlias;
 use certificates::{Authorities, CertificateError, Pair, Purpose};
 
@@ -47,6 +47,9 @@ pub struct EtcdConfig {
     /// A file with the IP address of the endpoints' host, for a store that moves. It is read for each connection.
     #[serde(default)]
     pub address_file: Option<PathBuf>,
+    /// Nanoseconds between two reads of the member list, whose client URLs then count as endpoints too. 0: never.
+    #[serde(default)]
+    pub auto_sync_interval: Option<u64>,
     // Nanoseconds, as Go marshals them. Cilium overrides all of these, and so do we.
     #[serde(default)]
     pub dial_timeout: Option<u64>,
@@ -55,9 +58,10 @@ pub struct EtcdConfig {
     #[serde(default)]
     pub dial_keep_alive_timeout: Option<u64>,
     #[serde(default)]
-    pub auto_sync_interval: Option<u64>,
-    #[serde(default)]
     pub permit_without_stream: Option<bool>,
+    /// Where the learned endpoints are kept for the next process.
+    #[serde(skip)]
+    pub members_file: Option<PathBuf>,
     /// From our own options, not from the file.
     #[serde(skip)]
     pub keep_alive_time: Option<Duration>,
@@ -71,6 +75,10 @@ pub(crate) struct Files {
     pub(crate) ca: Option<Authorities>,
     pub(crate) pair: Option<Pair>,
 }
+
+/// The list is read before a request, and an idle agent makes one every 5 s.
+const HOST_SYNC_INTERVAL: Duration = Duration::from_secs(4);
+const HOST_MEMBERS_FILE: &str = "/var/lib/causeway/store-members";
 
 /// A client file of more bytes is none: ten endpoints take one thousandth of it.
 const MAX_FILE: u64 = 64 << 10;
@@ -129,7 +137,14 @@ pub fn load_config(path: &Path) -> Result<EtcdConfig, ConfigError> {
     if metadata.len() > MAX_FILE {
         return Err(ConfigError::TooLarge { path: path.to_owned(), size: metadata.len() });
     }
-    parse_config(path, &runtime::read_text(path).map_err(failed)?)
+    let mut config = parse_config(path, &runtime::read_text(path).map_err(failed)?)?;
+    // The store of a plain host gets further members without a change of the host's files.
+    if path == Path::new(crate::CLIENT_FILE) || path == Path::new(crate::CLIENT_FILE).with_file_name("store-admin.yaml")
+    {
+        config.auto_sync_interval.get_or_insert(HOST_SYNC_INTERVAL.as_nanos() as u64);
+        config.members_file = Some(HOST_MEMBERS_FILE.into());
+    }
+    Ok(config)
 }
 
 /// `path` is for error messages only.

@@ -11,6 +11,7 @@ mod convert;
 mod dial;
 mod handshake;
 mod low_memory_watch;
+mod members;
 mod services;
 mod stream;
 mod watch;

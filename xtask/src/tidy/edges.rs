@@ -23,7 +23,7 @@ const EDGES: [Uses<'_>; 47] = [
     ("api", &[]),
     ("atomic-file", &[]),
     ("statedb", &["atomic-file"]),
-    ("kvstore", &["certificates"]),
+    ("kvstore", &["atomic-file", "certificates"]),
     ("kvstore-server", &["certificates"]),
     ("testbed", &["ebpf-abi", "netlink"]),
     ("wire", &["model"]),

@@ -36,7 +36,7 @@ fn unix_path(endpoint: &str) -> Option<&str> {
 }
 
 /// What is wrong with an endpoint.
-pub(super) fn check_endpoint(endpoint: &str) -> Result<(), &'static str> {
+pub(crate) fn check_endpoint(endpoint: &str) -> Result<(), &'static str> {
     if let Some(path) = unix_path(endpoint) {
         return if path.starts_with('/') {
             Ok(())

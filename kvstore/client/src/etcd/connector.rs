@@ -10,10 +10,7 @@ use std::{
     future::Future,
     io,
     pin::Pin,
-    sync::{
-        Arc,
-        atomic::{AtomicUsize, Ordering},
-    },
+    sync::Arc,
     task::{Context, Poll},
     time::Duration,
 };
@@ -27,7 +24,11 @@ use tokio_rustls::TlsConnector;
 use tonic::transport::{Channel, Endpoint};
 use tower_service::Service;
 
-use super::{dial::dial, stream::Stream};
+use super::{
+    dial::{Attempt, dial, first},
+    members::Members,
+    stream::Stream,
+};
 use crate::{
     ConfigError, EtcdConfig,
     config::{Address, Files},
@@ -40,6 +41,10 @@ const CONNECT_TIMEOUT: Duration = Duration::from_secs(5);
 /// 25 s leave a connection over a link that was cut for half a minute dead for as long again, because TCP backs off. More
 /// often than every 5 s etcd takes for an attack.
 const KEEP_ALIVE: (Duration, Duration) = (Duration::from_secs(6), Duration::from_secs(4));
+/// The same if there is another endpoint to go to: a dead machine then costs 8 s, and a wrong guess little.
+const KEEP_ALIVE_WITH_CHOICE: (Duration, Duration) = (Duration::from_millis(5_500), Duration::from_millis(2_500));
+/// A member is also left when its machine has not acknowledged a request for so long, which needs no ping.
+const UNACKNOWLEDGED: Duration = Duration::from_secs(3);
 
 /// Clones share where the next connection begins.
 #[derive(Clone)]
@@ -47,10 +52,7 @@ pub(super) struct Connector(Arc<Inner>);
 
 struct Inner {
     config: EtcdConfig,
-    /// In the order in which they are asked.
-    endpoints: Vec<(String, Address)>,
-    /// The endpoint that is asked first.
-    next: AtomicUsize,
+    members: Mutex<Members>,
     /// What the files said when they were last in order.
     tls: Mutex<Option<Arc<ClientConfig>>>,
     /// Authorities of which the log says already that they are left out.
@@ -65,20 +67,29 @@ impl Connector {
     /// Nothing is connected yet, but the files must be in order.
     pub(super) fn new(config: &EtcdConfig) -> Result<Self, ConfigError> {
         let files = config.certificates(runtime::wall())?;
-        let addresses = |endpoint: &String| {
-            config.addresses(endpoint).into_iter().map(|address| (endpoint.clone(), address)).collect::<Vec<_>>()
-        };
-        let mut endpoints: Vec<_> = config.endpoints.iter().flat_map(addresses).collect();
-        rand::seq::SliceRandom::shuffle(endpoints.as_mut_slice(), &mut rand::rng());
-        let (config, next) = (config.clone(), AtomicUsize::new(0));
         let (tls, left_out, server_names) = Default::default();
-        let inner = Inner { config, endpoints, next, tls, left_out, server_names };
+        let members = Mutex::new(Members::new(config, files.is_some()));
+        let inner = Inner { config: config.clone(), members, tls, left_out, server_names };
         *inner.tls.lock() = files.map(|files| inner.client_config(files).map(Arc::new)).transpose()?;
         Ok(Self(Arc::new(inner)))
     }
 
     pub(super) fn endpoints(&self) -> Vec<String> {
         self.0.config.endpoints.clone()
+    }
+
+    /// Whether there is more than one address to connect to.
+    pub(super) fn has_choice(&self) -> bool {
+        self.0.members.lock().has_choice()
+    }
+
+    pub(super) fn sync_interval(&self) -> Option<Duration> {
+        self.0.config.auto_sync_interval.filter(|nanos| *nanos > 0).map(Duration::from_nanos)
+    }
+
+    /// Takes the client URLs of the members. The configured endpoints stay, whatever the list says.
+    pub(super) fn learn<'a>(&self, urls: impl Iterator<Item = &'a String>) {
+        self.0.members.lock().learn(urls.map(String::as_str));
     }
 
     pub(super) fn is_tls(&self) -> bool {
@@ -93,42 +104,42 @@ impl Connector {
     pub(super) fn channel(&self) -> Channel {
         let config = &self.0.config;
         // Servers see this name where they look at it at all; which one we are connected to may change.
-        let authority = match self.0.endpoints.first() {
-            Some((_, Address::Tcp { authority, .. })) => authority.as_str(),
-            _ => "localhost",
+        let authority = match self.0.members.lock().first_configured() {
+            Some(Address::Tcp { authority, .. }) => authority.clone(),
+            _ => "localhost".to_owned(),
         };
         let scheme = if self.is_tls() { "https" } else { "http" };
         let origin = Uri::builder().scheme(scheme).authority(authority).path_and_query("/").build();
+        let may_have_choice = self.has_choice() || self.sync_interval().is_some();
+        let keep_alive = if may_have_choice { KEEP_ALIVE_WITH_CHOICE } else { KEEP_ALIVE };
         // The connector does TLS itself: the channel shall not know of it.
         let mut endpoint = Endpoint::from_static("http://etcd")
             .keep_alive_while_idle(true)
-            .http2_keep_alive_interval(config.keep_alive_time.unwrap_or(KEEP_ALIVE.0))
-            .keep_alive_timeout(config.keep_alive_timeout.unwrap_or(KEEP_ALIVE.1));
+            .http2_keep_alive_interval(config.keep_alive_time.unwrap_or(keep_alive.0))
+            .keep_alive_timeout(config.keep_alive_timeout.unwrap_or(keep_alive.1));
         if let Ok(origin) = origin {
             endpoint = endpoint.origin(origin);
         }
         endpoint.connect_with_connector_lazy(self.clone())
     }
 
-    /// Asks each endpoint once, beginning after the one that took us last.
+    /// Asks each endpoint once, beginning after the one that took us last. A dead machine does not hold up the next.
     async fn connect(self) -> io::Result<Stream> {
-        let inner = &self.0;
-        let (count, first) = (inner.endpoints.len(), inner.next.load(Ordering::Relaxed));
-        let mut failed = Vec::new();
-        for step in 0..count {
-            let at = (first + step) % count;
-            let (name, address) = &inner.endpoints[at];
-            let error = match timeout(CONNECT_TIMEOUT, inner.dial(address)).await {
-                Ok(Ok(stream)) => {
-                    inner.next.store(at + 1, Ordering::Relaxed);
-                    return Ok(stream);
-                }
-                Ok(Err(error)) => error.to_string(),
-                Err(_) => format!("no connection within {CONNECT_TIMEOUT:?}"),
-            };
-            failed.push(format!("{name}: {error}"));
-        }
-        Err(io::Error::other(failed.join("; ")))
+        let endpoints = self.0.members.lock().to_try();
+        let attempt = |(name, address): (String, Address)| -> Attempt<(String, Address), _> {
+            let inner = Arc::clone(&self.0);
+            Box::pin(async move {
+                let late = |_| Err(io::Error::other(format!("no connection within {CONNECT_TIMEOUT:?}")));
+                let dialled = timeout(CONNECT_TIMEOUT, inner.dial(&address)).await.unwrap_or_else(late);
+                ((name, address.clone()), dialled.map(|stream| (address, stream)))
+            })
+        };
+        let (address, stream) = first(endpoints, attempt).await.map_err(|failed| {
+            let each: Vec<String> = failed.iter().map(|((name, _), error)| format!("{name}: {error}")).collect();
+            io::Error::other(each.join("; "))
+        })?;
+        self.0.members.lock().connected(address);
+        Ok(stream)
     }
 }
 
@@ -158,6 +169,9 @@ impl Inner {
         };
         let stream = dial(authority).await?;
         stream.set_nodelay(true)?;
+        if self.config.endpoints.len() > 1 || self.config.auto_sync_interval.is_some_and(|nanos| nanos > 0) {
+            socket2::SockRef::from(&stream).set_tcp_user_timeout(Some(UNACKNOWLEDGED))?;
+        }
         let known = self.tls.lock().clone();
         let Some(known) = known else { return Ok(Stream::Tcp(stream)) };
         let name = ServerName::try_from(host.clone()).map_err(io::Error::other)?;

@@ -13,7 +13,7 @@ use tokio::{
 /// Until the next address is tried beside those before; RFC 8305 recommends it.
 const STAGGER: Duration = Duration::from_millis(250);
 
-type Attempt<T> = Pin<Box<dyn Future<Output = (SocketAddr, io::Result<T>)> + Send>>;
+pub(super) type Attempt<A, T> = Pin<Box<dyn Future<Output = (A, io::Result<T>)> + Send>>;
 
 /// Connects to a name's first address that answers. Without a limit of its own: a dead address may take minutes to fail.
 ///
@@ -21,7 +21,7 @@ type Attempt<T> = Pin<Box<dyn Future<Output = (SocketAddr, io::Result<T>)> + Sen
 /// What each address said.
 pub async fn dial(host: impl ToSocketAddrs) -> io::Result<TcpStream> {
     let addresses = in_turn(lookup_host(host).await?.collect());
-    first(addresses, |address| Box::pin(async move { (address, TcpStream::connect(address).await) })).await
+    first(addresses, |address| Box::pin(async move { (address, TcpStream::connect(address).await) })).await.map_err(why)
 }
 
 /// One of each family in turn, beginning with the resolver's first.
@@ -40,13 +40,16 @@ pub(super) fn in_turn(addresses: Vec<SocketAddr>) -> Vec<SocketAddr> {
 }
 
 /// What the first attempt gives that succeeds. The next one begins when one before has failed, or takes long.
-async fn first<T>(addresses: Vec<SocketAddr>, dial: impl Fn(SocketAddr) -> Attempt<T>) -> io::Result<T> {
+pub(super) async fn first<A, T>(
+    addresses: Vec<A>,
+    dial: impl Fn(A) -> Attempt<A, T>,
+) -> Result<T, Vec<(A, io::Error)>> {
     let mut waiting = addresses.into_iter();
-    let (mut running, mut failed): (Vec<Attempt<T>>, Vec<(SocketAddr, io::Error)>) = (Vec::new(), Vec::new());
+    let (mut running, mut failed) = (Vec::new(), Vec::new());
     loop {
         running.extend(waiting.next().map(&dial));
         if running.is_empty() {
-            return Err(why(failed));
+            return Err(failed);
         }
         let is_last = waiting.len() == 0;
         tokio::select! {
@@ -60,7 +63,7 @@ async fn first<T>(addresses: Vec<SocketAddr>, dial: impl Fn(SocketAddr) -> Attem
 }
 
 /// The answer of the attempt that ends first; it is taken out.
-async fn any<T>(running: &mut Vec<Attempt<T>>) -> (SocketAddr, io::Result<T>) {
+async fn any<A, T>(running: &mut Vec<Attempt<A, T>>) -> (A, io::Result<T>) {
     poll_fn(|cx| {
         let ended = running.iter_mut().enumerate().find_map(|(at, attempt)| match attempt.as_mut().poll(cx) {
             Poll::Ready(answer) => Some((at, answer)),
@@ -111,7 +114,7 @@ mod tests {
     /// With dead IPv6, a name of both families was never reached.
     #[tokio::test(start_paused = true)]
     async fn an_address_that_leads_nowhere_costs_a_quarter_of_a_second() {
-        let dial = |address: SocketAddr| -> Attempt<SocketAddr> {
+        let dial = |address: SocketAddr| -> Attempt<SocketAddr, SocketAddr> {
             Box::pin(async move {
                 if address.is_ipv6() {
                     std::future::pending::<()>().await;
@@ -123,7 +126,7 @@ mod tests {
         let start = Instant::now();
         let check = async |texts: &[&str], expect: Result<&str, &str>, millis: u128| {
             let start = Instant::now();
-            let got = first(addresses(texts), dial).await;
+            let got = first(addresses(texts), dial).await.map_err(why);
             assert_eq!(
                 got.map(|address| address.to_string()).map_err(|error| error.to_string()),
                 expect.map(str::to_owned).map_err(str::to_owned)

@@ -161,6 +161,30 @@ async fn a_dead_endpoint_fails_no_request() {
 }
 
 #[tokio::test]
+async fn a_member_without_a_leader_is_left_after_one_refusal() {
+    let (healthy, folder) = (Server::start(Kind::Embedded).await, tempfile::tempdir().unwrap());
+    let [url, own, absent] = [(); 3].map(|()| Server::stopped(Kind::Embedded).endpoint());
+    let mut lonely = kvstore_server::Config {
+        data_dir: folder.path().join("data"),
+        listen_client_urls: vec![url.clone()],
+        initial_advertise_peer_urls: vec![own.clone()],
+        ..kvstore_server::Config::default()
+    };
+    lonely.replication.initial_cluster = vec![(lonely.name.clone(), own), ("absent".to_owned(), absent)];
+    let _lonely = kvstore_server::Server::start(lonely).unwrap();
+    let config = EtcdConfig { endpoints: vec![url, healthy.endpoint()], ..EtcdConfig::default() };
+    loop {
+        // The order of the endpoints is another one each time.
+        let store = Etcd::connect(&config, false).unwrap();
+        if let Err(error) = store.put("who".into(), "x".into(), None).await {
+            assert!(matches!(error.cause, Cause::Unavailable(_)), "{error:?}");
+            store.put("who".into(), "x".into(), None).await.unwrap();
+            break;
+        }
+    }
+}
+
+#[tokio::test]
 async fn a_server_that_takes_connections_and_says_nothing_is_left_for_the_next() {
     let (server, seen) = (Server::start(Kind::Embedded).await, Arc::new(Seen::default()));
     let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();

@@ -1,0 +1,120 @@
+//! The endpoints of a store: those of the configuration, and those that its member list has named.
+
+use std::path::PathBuf;
+
+use rand::seq::SliceRandom;
+
+use crate::{
+    EtcdConfig,
+    config::{Address, check_endpoint},
+};
+
+/// More members than any etcd has.
+const MAX_LEARNED: usize = 16;
+
+pub(super) type Endpoint = (String, Address);
+
+pub(super) struct Members {
+    configured: Vec<Endpoint>,
+    /// Sorted.
+    urls: Vec<String>,
+    /// In the order in which they are asked. Configured ones that are no members any more come last.
+    order: Vec<Endpoint>,
+    /// The one that took the last connection.
+    last: Option<Address>,
+    scheme: &'static str,
+    /// The file of learned URLs, and its first line. They count only for the configuration that they were learned with.
+    file: Option<(PathBuf, String)>,
+}
+
+impl Members {
+    pub(super) fn new(config: &EtcdConfig, is_tls: bool) -> Self {
+        let of = |endpoint: &String| {
+            config.addresses(endpoint).into_iter().map(|it| (endpoint.clone(), it)).collect::<Vec<_>>()
+        };
+        let mut configured: Vec<Endpoint> = config.endpoints.iter().flat_map(of).collect();
+        configured.shuffle(&mut rand::rng());
+        let file = config.members_file.clone().filter(|_| config.auto_sync_interval != Some(0));
+        let file = file.map(|path| (path, format!("# members of {}", config.endpoints.join(","))));
+        let scheme = if is_tls { "https://" } else { "http://" };
+        let mut members = Self { order: configured.clone(), configured, urls: Vec::new(), last: None, scheme, file };
+        let saved = members.file.as_ref().and_then(|(path, head)| {
+            Some(std::fs::read_to_string(path).ok()?.strip_prefix(head.as_str())?.strip_prefix('\n')?.to_owned())
+        });
+        members.set(saved.unwrap_or_default().lines());
+        members
+    }
+
+    pub(super) fn first_configured(&self) -> Option<&Address> {
+        self.configured.first().map(|(_, address)| address)
+    }
+
+    pub(super) fn has_choice(&self) -> bool {
+        self.order.len() > 1
+    }
+
+    /// All, with the one that took the last connection at the end.
+    pub(super) fn to_try(&self) -> Vec<Endpoint> {
+        let mut order = self.order.clone();
+        if let Some(at) = order.iter().position(|(_, address)| Some(address) == self.last.as_ref()) {
+            order.rotate_left(at + 1);
+        }
+        order
+    }
+
+    pub(super) fn connected(&mut self, address: Address) {
+        self.last = Some(address);
+    }
+
+    /// Takes the client URLs of the members.
+    pub(super) fn learn<'a>(&mut self, urls: impl Iterator<Item = &'a str>) {
+        if self.set(urls)
+            && let Some((path, head)) = &self.file
+            && let Err(error) =
+                atomic_file::write_without_sync(path, format!("{head}\n{}\n", self.urls.join("\n")), 0o644)
+        {
+            // Only root's processes can.
+            tracing::debug!(%error, file = %path.display(), "cannot save the members of the store");
+        }
+    }
+
+    /// Returns whether they have changed.
+    fn set<'a>(&mut self, urls: impl Iterator<Item = &'a str>) -> bool {
+        let usable = urls.filter(|url| url.starts_with(self.scheme) && check_endpoint(url).is_ok());
+        let mut urls: Vec<String> = usable.take(MAX_LEARNED).map(str::to_owned).collect();
+        urls.sort_unstable();
+        // A single member's URL adds nothing, and behind a proxy it may be of no use.
+        if urls == self.urls || (urls.len() < 2 && self.urls.is_empty()) {
+            return false;
+        }
+        let mut order: Vec<Endpoint> = urls.iter().map(|url| (url.clone(), Address::of(url))).collect();
+        order.shuffle(&mut rand::rng());
+        let others = self.configured.iter().filter(|(_, address)| order.iter().all(|(_, member)| member != address));
+        self.order = [order.clone(), others.cloned().collect()].concat();
+        self.urls = urls;
+        true
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn the_next_process_knows_the_members_unless_it_is_given_another_store() {
+        let folder = tempfile::tempdir().unwrap();
+        let members = |url: &str| {
+            Members::new(
+                &EtcdConfig { members_file: Some(folder.path().join("m")), ..EtcdConfig::insecure(url) },
+                false,
+            )
+        };
+        members("http://a:1").learn(["http://b:1", "http://c:1", "https://d:1", "http://no port"].into_iter());
+        let mut next = members("http://a:1");
+        let names = |members: &Members| members.to_try().into_iter().map(|(name, _)| name).collect::<Vec<_>>();
+        assert_eq!((names(&next).len(), names(&next)[2].as_str()), (3, "http://a:1"));
+        next.connected(Address::of("http://b:1"));
+        assert_eq!(names(&next)[2], "http://b:1");
+        assert_eq!(names(&members("http://a:11")), ["http://a:11"]);
+    }
+}
