@@ -23,7 +23,7 @@ struct Peer {
     package: &'static str,
 }
 
-const PEERS: [Peer; 8] = [
+const PEERS: [Peer; 9] = [
     Peer { name: "etcd-3.6.16", module: "etcd", package: "go.etcd.io/etcd/server/v3" },
     Peer { name: "etcdctl", module: "etcd", package: "go.etcd.io/etcd/etcdctl/v3" },
     Peer { name: "etcdutl", module: "etcd", package: "go.etcd.io/etcd/etcdutl/v3" },
@@ -31,6 +31,7 @@ const PEERS: [Peer; 8] = [
     Peer { name: "etcdutl-3.5", module: "etcd-3.5", package: "go.etcd.io/etcd/etcdutl/v3" },
     Peer { name: "benchmark", module: "etcd-benchmark", package: "go.etcd.io/etcd/v3/tools/benchmark" },
     Peer { name: "interop-etcd", module: "etcd", package: "./client" },
+    Peer { name: "robustness", module: "robustness", package: "." },
     // The first build of this one takes minutes, because it needs much of Cilium.
     Peer { name: "interop-cilium", module: "cilium-kvstore", package: "." },
 ];

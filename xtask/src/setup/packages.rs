@@ -29,7 +29,7 @@ pub(crate) enum Purpose {
 }
 
 /// Every package, with the reason it is needed.
-const PACKAGES: [(Purpose, &str, &str); 38] = [
+const PACKAGES: [(Purpose, &str, &str); 39] = [
     (Purpose::Demo, "etcd-client", "etcdctl, the witness in the demo's proofs"),
     (Purpose::Demo, "libprotobuf-dev", "the well-known types that etcd's API imports"),
     (Purpose::Demo, "make", "builds the allocator of `causeway`"),
@@ -53,6 +53,7 @@ const PACKAGES: [(Purpose, &str, &str); 38] = [
     (Purpose::Test, "prometheus", "promtool, which checks what /metrics says"),
     (Purpose::Test, "python3", "the web server of docs/install.md, and the stand-in for systemctl"),
     (Purpose::Test, "socat", "joins two tun devices, as a VPN does"),
+    (Purpose::Test, "strace", "makes the disk of a member of the store hang"),
     (Purpose::Test, "systemd", "systemd-analyze, which checks the units of the package"),
     (Purpose::Ebpf, "g++", "links bpf-linker against LLVM"),
     (Purpose::Ebpf, "llvm-22-dev", "what bpf-linker links"),
