@@ -75,6 +75,18 @@ pub async fn keep_users(pki: PathBuf, store: EtcdConfig) -> Result<impl Future<O
     Ok(async move { accounts.keep_in_sync().await })
 }
 
+/// Gives the other servers a changed secret at once. Otherwise the join server does within seconds.
+///
+/// # Errors
+///
+/// When the store does not answer.
+pub async fn share_secrets(layout: &Layout) -> Result<()> {
+    match Accounts::open(&layout.pki(), kvstore::load_config(&layout.store_client())?).await? {
+        Some(accounts) => accounts.sync().await,
+        None => Ok(()),
+    }
+}
+
 // === impl Accounts ===
 
 impl Accounts {
@@ -92,6 +104,16 @@ impl Accounts {
         let root = EtcdConfig { cert_file: Some(cert_file), key_file: Some(key_file), ..config };
         let store = kvstore::etcd_client(&root).await.context("use the certificate of the store's user root")?;
         Ok(Some(Self { pki: pki.to_owned(), root, store, synced: Mutex::default() }))
+    }
+
+    /// Takes what other servers have changed, if the store answers soon. Without the store nobody can join anyway.
+    pub(crate) async fn take_shared_files(&self) {
+        drop(tokio::time::timeout(2 * RETRY_DELAY, crate::servers::share(&self.pki, &mut self.store.clone())).await);
+    }
+
+    /// Promotes the learners of further servers. Never returns.
+    pub(crate) async fn keep_promoting(&self) {
+        crate::servers::keep_promoting(self.pki.clone(), self.root.clone(), self.store.clone()).await;
     }
 
     /// Keeps the users synchronised. Never returns.
@@ -136,6 +158,7 @@ impl Accounts {
 
     async fn try_sync(&self) -> Result<()> {
         let mut synced = self.synced.lock().await;
+        crate::servers::share(&self.pki, &mut self.store.clone()).await?;
         let hosts = Hosts::read(&self.pki)?;
         let status = kvstore::auth_status(&self.root).await.context("ask the store whether it has users")?;
         if synced.as_ref().is_some_and(|(was, of)| (was, of) == (&status, &hosts)) {

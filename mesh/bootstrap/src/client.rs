@@ -24,9 +24,9 @@ use tokio_rustls::{TlsConnector, client::TlsStream};
 use self::staged::Staged;
 use crate::config_files::Overrides;
 use crate::member::write_membership;
-use crate::protocol::{Answer, MAX_BODY, NODE_ADDRESS, PATH, Refusal, Request, TAKE_OVER};
+use crate::protocol::{Answer, MAX_BODY, MAX_KIT, NODE_ADDRESS, PATH, Refusal, Request, SERVER_PATH, TAKE_OVER};
 use crate::server::PORT;
-use crate::{Layout, Token};
+use crate::{Layout, ServerKit, Token};
 
 /// Timeout for the connection, and again for the TLS handshake.
 const CONNECT_TIMEOUT: Duration = Duration::from_secs(5);
@@ -78,6 +78,11 @@ pub enum JoinError {
     /// The secret is not the current one.
     #[error("{0} does not accept the token: it was renewed or mistyped; `causeway token` there prints the current one")]
     WrongToken(Address),
+    /// The secret is not the one for servers.
+    #[error(
+        "{0} does not accept the token for a server: `causeway token --server` there prints the one that is needed"
+    )]
+    WrongServerToken(Address),
     /// The server returned another error.
     #[error("{0} refuses: {1}")]
     Refused(Address, String),
@@ -100,7 +105,7 @@ pub async fn join(layout: &Layout, address: &Address, token: &Token, host: &Newc
         Request { secret: token.secret.text().to_owned(), node_name: host.node.to_string(), certificate_request };
     let mut headers = vec![(NODE_ADDRESS, host.address.map_or(local, IpAddr::V4).to_string())];
     headers.extend(host.take_over.then(|| (TAKE_OVER, "true".to_owned())));
-    let answer = ask(address, stream, &request, &headers).await?;
+    let answer: Answer = ask(address, stream, (PATH, MAX_BODY), &request, &headers).await?;
     let own = answer.check(&token.pin).map_err(unusable)?;
     let staged = Staged::new(layout, &answer, &key).map_err(unusable)?;
     staged.reach_store(&answer.endpoints).await.map_err(unusable)?;
@@ -108,6 +113,29 @@ pub async fn join(layout: &Layout, address: &Address, token: &Token, host: &Newc
     let overrides = Overrides { address, pool: None, features: answer.features };
     staged.install(|| write_membership(layout, &own, &answer.endpoints, overrides)).map_err(unusable)?;
     Ok(own)
+}
+
+/// Fetches what a further server needs. Also returns this host's address on the way there.
+///
+/// # Errors
+///
+/// [`JoinError`]; nothing is written.
+pub async fn fetch_server_kit(
+    address: &Address,
+    token: &Token,
+    node: &NodeName,
+) -> Result<(ServerKit, IpAddr), JoinError> {
+    let (stream, local) = connect(address, token).await?;
+    let request = Request {
+        secret: token.secret.text().to_owned(),
+        node_name: node.to_string(),
+        certificate_request: String::new(),
+    };
+    let kit = ask(address, stream, (SERVER_PATH, MAX_KIT), &request, &[]).await.map_err(|error| match error {
+        JoinError::WrongToken(address) => JoinError::WrongServerToken(address),
+        other => other,
+    });
+    Ok((kit?, local))
 }
 
 /// Refuses to replace certificates of another cluster, which something on this host may use.
@@ -150,23 +178,24 @@ async fn connect(address: &Address, token: &Token) -> Result<(TlsStream<TcpStrea
     Ok((shaken.map_err(|error| pin::explain(address, error))?, local))
 }
 
-async fn ask(
+async fn ask<T: serde::de::DeserializeOwned>(
     address: &Address,
     stream: TlsStream<TcpStream>,
+    (path, max_bytes): (&str, usize),
     request: &Request,
     headers: &[(&str, String)],
-) -> Result<Answer, JoinError> {
+) -> Result<T, JoinError> {
     let exchange = async {
         let (mut sender, connection) = hyper::client::conn::http1::handshake(TokioIo::new(stream)).await?;
         let body = Full::new(Bytes::from(serde_json::to_vec(request)?));
-        let request = hyper::Request::post(PATH).header("host", address.host.as_str());
+        let request = hyper::Request::post(path).header("host", address.host.as_str());
         let request = headers.iter().fold(request, |request, (name, value)| request.header(*name, value));
         let request = request.header("content-type", "application/json").body(body)?;
         // `connection` does the I/O of the single request.
         let call = async {
             let response = sender.send_request(request).await?;
             let status = response.status();
-            let body = Limited::new(response.into_body(), MAX_BODY).collect().await;
+            let body = Limited::new(response.into_body(), max_bytes).collect().await;
             let body = body.map_err(|error| anyhow::anyhow!(error)).context("read the answer")?;
             anyhow::Ok((status, body.to_bytes()))
         };

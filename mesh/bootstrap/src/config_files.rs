@@ -126,6 +126,26 @@ pub(crate) fn store(url: &str, port: u16, layout: &Layout) -> String {
     )
 }
 
+/// What `store.yaml` needs for further members. `members` has `NAME=URL` of all, or nothing on the first.
+pub(crate) fn store_peers(url: &str, members: &[String], layout: &Layout) -> String {
+    let ((cert, key), (client_cert, client_key)) = (layout.pair("member"), layout.pair("member-client"));
+    let members =
+        if members.is_empty() { String::new() } else { format!("initial-cluster: {}\n", quoted(&members.join(","))) };
+    format!(
+        "# With an empty data directory this member must not begin a cluster of its own.\n\
+         initial-cluster-state: existing\n{members}\
+         listen-peer-urls: {url}\ninitial-advertise-peer-urls: {url}\nmax-learners: 2\n\
+         peer-transport-security:\n  cert-file: {}\n  key-file: {}\n  client-cert-file: {}\n  client-key-file: {}\n  \
+         trusted-ca-file: {}\n",
+        path(&cert),
+        path(&key),
+        path(&client_cert),
+        path(&client_key),
+        path(&layout.pair("members-ca").0),
+        url = quoted(url),
+    )
+}
+
 /// `agent.yaml`, where no package brought one.
 pub(crate) fn agent(layout: &Layout) -> String {
     let (manifests, mesh) = (layout.config.join("manifests"), layout.config.join("mesh"));

@@ -21,7 +21,7 @@ use crate::token::Secret;
 use crate::{Layout, Token, files, hubble, membership, options_of, token};
 
 /// The store's port on every host.
-const STORE_PORT: u16 = 2379;
+pub(crate) const STORE_PORT: u16 = 2379;
 
 /// Options of `causeway up`.
 pub struct SetupOptions {
@@ -62,7 +62,7 @@ pub fn set_up(layout: &Layout, options: &SetupOptions, default_pool: fn(ClusterI
     let mut netlink = Netlink::open().context("reach the kernel's routing tables")?;
     let found = netlink.underlay(None)?;
     let networks: Vec<IpNet> = netlink.addresses(None)?.into_iter().map(|(_, net)| net).collect();
-    let mut writer = Writer { layout, written: Vec::new() };
+    let mut writer = Writer::new(layout);
     let mut moved_from = None;
     let (own, address) = match membership(layout)? {
         Some(member) => {
@@ -80,6 +80,11 @@ pub fn set_up(layout: &Layout, options: &SetupOptions, default_pool: fn(ClusterI
             let mut address = host_of(endpoint).to_owned();
             match (lost_address(layout)?, options.address) {
                 (Some(old), Some(new)) => {
+                    ensure!(
+                        !crate::may_have_other_servers(layout),
+                        "the other servers look for this one at {old}: give it that address again, or replace it as \
+                         docs/store.md says"
+                    );
                     check_own_address(new, &networks)?;
                     let authority = writer.authority(&member.own.name)?;
                     writer.replace_pair("store", &store_certificate(&authority, new, &options.node, &networks)?)?;
@@ -140,7 +145,7 @@ fn check_own_address(address: Ipv4Addr, networks: &[IpNet]) -> Result<()> {
 }
 
 /// Issues the certificate of the store and the join server, for every name and address of this host.
-fn store_certificate(
+pub(crate) fn store_certificate(
     authority: &Authority,
     address: Ipv4Addr,
     node: &NodeName,
@@ -218,14 +223,18 @@ pub(crate) fn host_of(endpoint: &str) -> &str {
     rest.rsplit_once(':').map_or(rest, |(host, _)| host)
 }
 
-struct Writer<'a> {
+pub(crate) struct Writer<'a> {
     layout: &'a Layout,
     written: Vec<PathBuf>,
 }
 
 // === impl Writer ===
 
-impl Writer<'_> {
+impl<'a> Writer<'a> {
+    pub(crate) fn new(layout: &'a Layout) -> Self {
+        Self { layout, written: Vec::new() }
+    }
+
     /// Writes all files except `cluster.yaml`.
     fn write_files(&mut self, own: &Own, options: &SetupOptions, address: Ipv4Addr, networks: &[IpNet]) -> Result<()> {
         let layout = self.layout;
@@ -281,7 +290,7 @@ impl Writer<'_> {
     }
 
     /// Creates certificate and key, unless both exist.
-    fn pair(&mut self, name: &str, make: impl FnOnce() -> Result<CertifiedKey>) -> Result<()> {
+    pub(crate) fn pair(&mut self, name: &str, make: impl FnOnce() -> Result<CertifiedKey>) -> Result<()> {
         let (certificate, key) = self.layout.pair(name);
         if certificate.exists() && key.exists() {
             return Ok(());
@@ -289,7 +298,7 @@ impl Writer<'_> {
         self.replace_pair(name, &make()?)
     }
 
-    fn replace_pair(&mut self, name: &str, made: &CertifiedKey) -> Result<()> {
+    pub(crate) fn replace_pair(&mut self, name: &str, made: &CertifiedKey) -> Result<()> {
         let (certificate, key) = self.layout.pair(name);
         files::write(&key, &made.key, files::PRIVATE)?;
         files::write(&certificate, &made.certificate, files::PUBLIC)?;
@@ -360,7 +369,7 @@ mod tests {
         let options = options(Some("alpha"), None);
         let own = choose_name_and_id(&options, &[], pool).unwrap();
         let write_files = |layout: &Layout| {
-            let mut writer = Writer { layout, written: Vec::new() };
+            let mut writer = Writer::new(layout);
             writer.write_files(&own, &options, "192.0.2.1".parse().unwrap(), &[])?;
             anyhow::Ok((writer.written, token::current(layout)?))
         };

@@ -37,16 +37,26 @@ impl Hosts {
 
     /// Reads, changes and writes the file under a lock.
     pub(crate) fn change<T>(pki: &Path, change: impl FnOnce(&mut Self) -> Result<T>) -> Result<T> {
-        let authority = pki.join("ca.crt");
-        let lock = File::open(&authority).and_then(|file| file.lock().map(|()| file));
-        let _lock = lock.with_context(|| format!("lock {}", authority.display()))?;
-        let before = Self::read(pki)?;
-        let mut hosts = before.clone();
-        let changed = change(&mut hosts)?;
-        if hosts != before {
-            files::write(&place(pki), &hosts.text(), files::PUBLIC)?;
+        locked(pki, || {
+            let before = Self::read(pki)?;
+            let mut hosts = before.clone();
+            let changed = change(&mut hosts)?;
+            if hosts != before {
+                files::write(&place(pki), &hosts.text(), files::PUBLIC)?;
+            }
+            Ok(changed)
+        })
+    }
+
+    /// These hosts, changed in the way that leads from `before` to `after`.
+    pub(crate) fn with_changes(mut self, before: &Self, after: &Self) -> Self {
+        self.0.retain(|host, _| after.0.contains_key(host) || !before.0.contains_key(host));
+        for (host, is_in) in after.0.iter().filter(|(host, is_in)| before.0.get(*host) != Some(is_in)) {
+            // A host that joins here while another server revokes its name stays out.
+            let is_revoked = !before.0.contains_key(host) && self.0.get(host) == Some(&false);
+            self.0.insert(host.clone(), *is_in && !is_revoked);
         }
-        Ok(changed)
+        self
     }
 
     /// Admits a host.
@@ -103,7 +113,7 @@ impl Hosts {
         Ok(Self(hosts))
     }
 
-    fn text(&self) -> String {
+    pub(crate) fn text(&self) -> String {
         let mut text = HEAD.to_owned();
         for (host, is_in) in &self.0 {
             let line = if *is_in { writeln!(text, "{host}") } else { writeln!(text, "{host} {REVOKED}") };
@@ -111,6 +121,14 @@ impl Hosts {
         }
         text
     }
+}
+
+/// Runs `work` while no other process changes the file.
+pub(crate) fn locked<T>(pki: &Path, work: impl FnOnce() -> Result<T>) -> Result<T> {
+    let authority = pki.join("ca.crt");
+    let lock = File::open(&authority).and_then(|file| file.lock().map(|()| file));
+    let _lock = lock.with_context(|| format!("lock {}", authority.display()))?;
+    work()
 }
 
 /// Path of the file.

@@ -9,6 +9,7 @@
 //! ```
 //! Afterwards hosts only connect to the store, by mutual TLS. The join server stays running to admit further hosts, and
 //! to maintain the store's users: root, and one for each host. Only root may change users, or take a snapshot.
+//! A second token makes a host one more server, which has all that the first host has.
 //!
 //! Deliberately absent: the agent, the operator and the store. They only read the files that are written here.
 
@@ -25,16 +26,20 @@ mod leave;
 mod member;
 mod protocol;
 mod server;
+mod servers;
 mod token;
 mod units;
 
-pub use accounts::{keep_users, revoke};
+pub use accounts::{keep_users, revoke, share_secrets};
 pub use address_change::{check_store_address, follow_store};
-pub use client::{Address, JoinError, Newcomer, join};
+pub use client::{Address, JoinError, Newcomer, fetch_server_kit, join};
 pub use first_host::{Setup, SetupOptions, set_up};
 pub use layout::Layout;
 pub use leave::forget_cluster;
 pub use member::{Membership, membership, options_of};
 pub use server::{Args as ServerArgs, run as serve};
+pub use servers::{
+    ServerKit, admit_servers, become_server, count_members, may_have_other_servers, remove_own_member, use_own_store,
+};
 pub use token::{InvalidToken, Token, current, renew};
 pub use units::{FIRST_HOST, OTHER_HOSTS, Started, disable, enable, last_error, restart};

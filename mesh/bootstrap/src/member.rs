@@ -15,7 +15,7 @@ use crate::{Layout, files};
 pub struct Membership {
     /// The cluster.
     pub own: Own,
-    /// Whether the cluster was created on this host. Then this host has the authority's key, and admits others.
+    /// Whether this host is the first, or a further server. Then it has the authority's key, and admits others.
     pub is_first: bool,
     /// SHA-256 of the authority's certificate.
     pub authority: Option<String>,

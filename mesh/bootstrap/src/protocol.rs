@@ -13,6 +13,11 @@ use crate::config_files::Features;
 
 /// Path of the join request.
 pub(crate) const PATH: &str = "/v1/join";
+/// Path at which the secret for servers gets a [`ServerKit`](crate::ServerKit). The request is the same, and so far only its
+/// secret and name count.
+pub(crate) const SERVER_PATH: &str = "/v1/server";
+/// Maximum size of that response. It has the list of all hosts twice.
+pub(crate) const MAX_KIT: usize = 4 << 20;
 
 /// Headers of the request, because earlier releases refuse further fields: the address with which the host's agent will
 /// register, and whether it has `--take-over`.

@@ -4,7 +4,7 @@
 //!   TCP ──ConnectionLimiter──> TLS ──> POST /v1/join ──> right secret? ──> sign, add the store's user, respond, log
 //!                                                             └─ no: 403 after a delay that grows, log
 //! ```
-//! There is a single route. The secret is read for every request, so a renewed token is valid at once. A host becomes a
+//! `/v1/server` works alike, with a secret of its own, and gives the authorities' keys to a further server. A secret is read for every request, so a renewed token is valid at once. A host becomes a
 //! user of the store before it gets its certificate. The store authenticates its clients, so before any other host has
 //! joined only the first one can use it.
 
@@ -35,9 +35,9 @@ use self::connection_limiter::{ConnectionLimiter, ConnectionPermit};
 use crate::accounts::{Accounts, user};
 use crate::config_files::Features;
 use crate::hosts::Hosts;
-use crate::protocol::{Answer, MAX_BODY, NODE_ADDRESS, PATH, Refusal, Request, TAKE_OVER};
+use crate::protocol::{Answer, MAX_BODY, NODE_ADDRESS, PATH, Refusal, Request, SERVER_PATH, TAKE_OVER};
 use crate::token::Secret;
-use crate::{files, hubble};
+use crate::{ServerKit, files, hubble, servers};
 
 /// Default port of the join server, next to the store's ports.
 pub(crate) const PORT: u16 = 2381;
@@ -109,7 +109,9 @@ pub async fn run(args: Args) -> Result<ExitCode> {
 
 async fn keep_users_in_sync(server: Arc<Server>) {
     match &server.accounts {
-        Some(accounts) => accounts.keep_in_sync().await,
+        Some(accounts) => {
+            tokio::join!(accounts.keep_in_sync(), accounts.keep_promoting());
+        }
         None => {
             tracing::warn!("the cluster was created without users in its store: every host has full access to it");
             std::future::pending().await
@@ -165,8 +167,9 @@ async fn serve(stream: TcpStream, peer: SocketAddr, tls: TlsAcceptor, server: Ar
 
 impl Server {
     async fn respond(&self, request: hyper::Request<Incoming>, peer: IpAddr) -> Response<Full<Bytes>> {
-        if request.uri().path() != PATH {
-            return refuse(StatusCode::NOT_FOUND, "there is only /v1/join");
+        let is_server = request.uri().path() == SERVER_PATH;
+        if request.uri().path() != PATH && !is_server {
+            return refuse(StatusCode::NOT_FOUND, "there is only /v1/join, and /v1/server");
         }
         if request.method() != Method::POST {
             return refuse(StatusCode::METHOD_NOT_ALLOWED, "/v1/join takes POST");
@@ -181,7 +184,11 @@ impl Server {
         let Ok(request) = serde_json::from_slice::<Request>(&body.to_bytes()) else {
             return refuse(StatusCode::BAD_REQUEST, "the request cannot be read: do both hosts run the same version?");
         };
-        let secret = match files::read(&self.secret) {
+        // Another server may have renewed the secret, or revoked the host.
+        if let Some(accounts) = &self.accounts {
+            accounts.take_shared_files().await;
+        }
+        let secret = match files::read(&if is_server { self.pki.join(servers::SECRET) } else { self.secret.clone() }) {
             Ok(text) => Secret::of_file(&text.unwrap_or_default()),
             Err(error) => {
                 tracing::error!(error = format!("{error:#}"), "nobody can join");
@@ -195,6 +202,13 @@ impl Server {
             return refuse(StatusCode::FORBIDDEN, "wrong token");
         }
         self.limiter.clear_failures(peer);
+        if is_server {
+            tracing::info!(%peer, node = ?request.node_name, "a host becomes a server");
+            return match ServerKit::read(&self.pki) {
+                Ok(kit) => json(StatusCode::OK, &kit),
+                Err(error) => refuse(StatusCode::INTERNAL_SERVER_ERROR, &format!("{error:#}")),
+            };
+        }
         self.admit(&request, peer, (!takes_over).then_some(address)).await
     }
 

@@ -29,7 +29,7 @@ pub(crate) struct Host {
     socket: Socket,
     /// How long to wait for the agent
     #[arg(long, default_value = "5m", value_parser = kvstore::time)]
-    wait: Duration,
+    pub(crate) wait: Duration,
     /// Directory of configuration, certificates and keys
     #[arg(long, hide = true, default_value = "/etc/causeway")]
     config_root: PathBuf,

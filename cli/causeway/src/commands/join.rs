@@ -1,11 +1,11 @@
 //! `causeway join`: adds this host to a cluster.
 
-use std::net::Ipv4Addr;
+use std::net::{IpAddr, Ipv4Addr};
 use std::process::ExitCode;
 use std::time::SystemTime;
 
-use anyhow::{Result, ensure};
-use bootstrap::{Address, Newcomer, OTHER_HOSTS, Started, Token};
+use anyhow::{Result, bail, ensure};
+use bootstrap::{Address, FIRST_HOST, Layout, Newcomer, OTHER_HOSTS, Started, Token};
 
 use super::host::{self, Host};
 
@@ -23,14 +23,50 @@ pub(crate) struct Args {
     /// Address at which other nodes reach this host [default: the source address of connections to the first host]
     #[arg(long, value_name = "IP")]
     address: Option<Ipv4Addr>,
+    /// Also run a member of the store, an operator and a join server; needs the token of `causeway token --server`
+    #[arg(long)]
+    server: bool,
     #[command(flatten)]
     host: Host,
 }
 
-pub(crate) async fn run(args: Args) -> Result<ExitCode> {
+pub(crate) async fn run(mut args: Args) -> Result<ExitCode> {
     let layout = args.host.layout();
+    if !args.server {
+        return join(&args, &layout).await;
+    }
+    let node = host::node_name(&layout)?;
+    let (kit, local) = bootstrap::fetch_server_kit(&args.first_host, &args.token, &node).await?;
+    args.token = kit.plain_token(&args.token);
+    if join(&args, &layout).await? != ExitCode::SUCCESS {
+        return Ok(ExitCode::FAILURE);
+    }
+    let chosen = bootstrap::options_of(&layout, "agent")?.get("ipv4-node").and_then(|address| address.parse().ok());
+    let IpAddr::V4(address) = args.address.or(chosen).map_or(local, IpAddr::V4) else {
+        bail!("a server needs an IPv4 address: give --address");
+    };
+    if !layout.store().exists() {
+        bootstrap::become_server(&layout, &kit, &node, address).await?;
+    }
+    if tokio::task::block_in_place(|| bootstrap::enable(&FIRST_HOST[..1]))? == Started::NotInstalled {
+        eprintln!(
+            "start `causeway kvstore serve --config-file {}` by hand, then the join server and the operator",
+            layout.store().display()
+        );
+    }
+    bootstrap::use_own_store(&layout, address, args.host.wait).await?;
+    tokio::task::block_in_place(|| bootstrap::enable(&FIRST_HOST))?;
+    let (voters, learners) = bootstrap::count_members(&layout).await?;
+    eprintln!("this host is a server, and the store has {} members", voters + learners);
+    if (voters + learners) % 2 == 0 {
+        eprintln!("its member votes once there is one more: only an odd number of voters survives more failures");
+    }
+    Ok(ExitCode::SUCCESS)
+}
+
+async fn join(args: &Args, layout: &Layout) -> Result<ExitCode> {
     let since = SystemTime::now();
-    let own = match bootstrap::membership(&layout)? {
+    let own = match bootstrap::membership(layout)? {
         Some(member) => {
             ensure!(
                 member.authority.as_deref() == Some(args.token.authority()),
@@ -39,20 +75,20 @@ pub(crate) async fn run(args: Args) -> Result<ExitCode> {
                 member.own.name
             );
             eprintln!("this host belongs to cluster {} already", member.own.name);
-            if !member.is_first && bootstrap::follow_store(&layout, &args.first_host).await? {
+            if !member.is_first && bootstrap::follow_store(layout, &args.first_host).await? {
                 eprintln!("its store has moved: {} has the new address", layout.store_client().display());
                 tokio::task::block_in_place(|| bootstrap::restart(&["causeway-agent", "causeway-operator"]))?;
             }
             member.own
         }
         None => {
-            let agent = bootstrap::options_of(&layout, "agent")?;
+            let agent = bootstrap::options_of(layout, "agent")?;
             let host = Newcomer {
-                node: host::node_name(&layout)?,
+                node: host::node_name(layout)?,
                 address: args.address.or_else(|| agent.get("ipv4-node")?.parse().ok()),
                 take_over: agent.get("take-over").is_some_and(|value| value == "true"),
             };
-            bootstrap::join(&layout, &args.first_host, &args.token, &host).await?
+            bootstrap::join(layout, &args.first_host, &args.token, &host).await?
         }
     };
     let started = tokio::task::block_in_place(|| bootstrap::enable(&OTHER_HOSTS))?;
@@ -61,7 +97,7 @@ pub(crate) async fn run(args: Args) -> Result<ExitCode> {
             args.host.wait_ready(since).await?;
             true
         }
-        Started::NotInstalled => args.host.start_by_hand(&[host::process(&layout, "agent")]).await,
+        Started::NotInstalled => args.host.start_by_hand(&[host::process(layout, "agent")]).await,
     };
     if is_ready {
         eprintln!("this host is one of cluster {}, with its applied objects", own.name);

@@ -33,7 +33,7 @@ const STORE_TIMEOUT: Duration = Duration::from_secs(10);
 /// its pods. Manifests, and the options in agent.yaml and operator.yaml, stay.
 #[derive(clap::Args)]
 pub(crate) struct Args {
-    /// Leave although the host has pods, or is the first host: that ends the cluster and deletes its store
+    /// Leave although the host has pods, or is its only server: that ends the cluster and deletes its store
     #[arg(long, short)]
     force: bool,
 }
@@ -45,8 +45,11 @@ pub(crate) async fn run(args: &Args) -> Result<ExitCode> {
         return Ok(ExitCode::SUCCESS);
     };
     ensure!(nix::unistd::geteuid().is_root(), "only root can take this host out of cluster {}", member.own.name);
+    // Without an answer it counts as the last server, so that --force is needed.
+    let has_other_servers = bootstrap::may_have_other_servers(&layout)
+        && bootstrap::count_members(&layout).await.is_ok_and(|(voters, learners)| voters + learners > 1);
     if !args.force {
-        check_nothing_is_lost(&member)?;
+        check_nothing_is_lost(&member, has_other_servers)?;
     }
     let (node, options) = (host::node_name(&layout)?, bootstrap::options_of(&layout, "agent")?);
     let path = |option: &str, default: &str| PathBuf::from(options.get(option).map_or(default, String::as_str));
@@ -57,16 +60,28 @@ pub(crate) async fn run(args: &Args) -> Result<ExitCode> {
         "an agent that systemd did not start runs at {}: stop it and this host's other processes, and repeat the command",
         socket.display()
     );
+    if (has_other_servers || !member.is_first)
+        && let Err(error) = remove_node(&layout, &member, &node).await
+    {
+        eprintln!(
+            "warning: the node is not removed from the store: {error:#}; its keys expire, or `causeway node remove {node}` \
+             on another host deletes them"
+        );
+    }
+    if has_other_servers && let Err(error) = bootstrap::remove_own_member(&layout, &node).await {
+        ensure!(
+            args.force,
+            "the store does not let this host's member go: {error:#}; `causeway up` starts the host again"
+        );
+        eprintln!(
+            "warning: the member is not removed: {error:#}; run `causeway kvstore member remove {node}` on another server"
+        );
+    }
     if member.is_first {
         tokio::task::block_in_place(|| {
             clustermesh_commands::stop_serving(&layout)?;
             bootstrap::disable("causeway-store")
         })?;
-    } else if let Err(error) = remove_node(&layout, &member, &node).await {
-        eprintln!(
-            "warning: the node is not removed from the store: {error:#}; its keys expire, or `causeway node remove {node}` \
-             on another host deletes them"
-        );
     }
     let pins = path("bpf-root", "/sys/fs/bpf/causeway");
     datapath::cleanup(&pins).with_context(|| format!("clean up after pins at {}", pins.display()))?;
@@ -77,8 +92,8 @@ pub(crate) async fn run(args: &Args) -> Result<ExitCode> {
     Ok(ExitCode::SUCCESS)
 }
 
-fn check_nothing_is_lost(member: &Membership) -> Result<()> {
-    if member.is_first {
+fn check_nothing_is_lost(member: &Membership, has_other_servers: bool) -> Result<()> {
+    if member.is_first && !has_other_servers {
         bail!(
             "this is the first host of cluster {}: leaving deletes its store and its authority, and ends the cluster for \
              all its hosts; repeat with --force to confirm",

@@ -14,6 +14,9 @@ pub(crate) struct Args {
     /// Create a new token; the old one becomes invalid, and hosts that have joined stay
     #[arg(long)]
     renew: bool,
+    /// Print the token for `causeway join --server`; whoever has it controls the cluster. The first time, the store restarts
+    #[arg(long, conflicts_with = "revoke")]
+    server: bool,
     /// Remove a host that has joined: the store refuses its certificate, and no host can join with its name again
     #[arg(long, value_name = "HOST", conflicts_with = "renew")]
     revoke: Option<NodeName>,
@@ -29,7 +32,24 @@ pub(crate) async fn run(args: &Args) -> Result<ExitCode> {
         print(&format!("Host {host} can no longer use the store. {text}"))?;
         return Ok(ExitCode::SUCCESS);
     }
-    let token = if args.renew { bootstrap::renew(&layout)? } else { bootstrap::current(&layout)? };
+    let token = match (args.server, args.renew) {
+        (true, renew) => {
+            let (token, has_new_options) = bootstrap::admit_servers(&layout, &host::node_name(&layout)?, renew)?;
+            if has_new_options {
+                eprintln!("the store restarts, to listen for further members at TCP 2380");
+                tokio::task::block_in_place(|| bootstrap::restart(&["causeway-store"]))?;
+            }
+            token
+        }
+        (false, true) => bootstrap::renew(&layout)?,
+        (false, false) => bootstrap::current(&layout)?,
+    };
+    if args.renew
+        && bootstrap::may_have_other_servers(&layout)
+        && let Err(error) = bootstrap::share_secrets(&layout).await
+    {
+        eprintln!("warning: the other servers take the old token until the store is back: {error:#}");
+    }
     print(&format!("{token}\n"))?;
     Ok(ExitCode::SUCCESS)
 }

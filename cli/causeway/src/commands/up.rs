@@ -28,6 +28,9 @@ pub(crate) struct Args {
     /// Addresses of the cluster's pods; no network of any host may have them [default: 10.<cluster-id>.0.0/16]
     #[arg(long, value_name = "RANGE")]
     cluster_pool_ipv4_cidr: Option<Prefix>,
+    /// Make this server's member the only one of the store, after most servers are lost for good
+    #[arg(long)]
+    force_new_cluster: bool,
     #[command(flatten)]
     host: Host,
 }
@@ -41,6 +44,16 @@ pub(crate) async fn run(args: Args) -> Result<ExitCode> {
         pool: args.cluster_pool_ipv4_cidr,
         node: host::node_name(&layout)?,
     };
+    if args.force_new_cluster {
+        anyhow::ensure!(layout.store().exists(), "this host has no store: run the command on a server");
+        tokio::task::block_in_place(|| {
+            bootstrap::disable("causeway-store")?;
+            kvstore_commands::force_new_cluster(&layout.store_data)
+        })?;
+        eprintln!(
+            "this host's member is now the only one of the store; run `causeway leave --force` on other servers that return"
+        );
+    }
     let setup = bootstrap::set_up(&layout, &options, operator::default_pool)?;
     let own = &setup.own;
     let since = SystemTime::now();

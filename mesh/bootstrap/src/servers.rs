@@ -1,0 +1,269 @@
+//! Further servers: hosts that have a member of the store, an operator, a join server and the authorities' keys.
+//!
+//! ```text
+//!   a server:   token --server ──> an authority for members, a second secret, peer options in store.yaml
+//!   other host: join --server  ──> all keys, for that secret ──> its own certificates ──> a learner of the store
+//!   every join server:  promotes learners, and keeps secrets and the list of hosts equal on all servers
+//! ```
+//! Members have an authority of their own, because any certificate of the cluster's would do to act as one.
+
+mod promotion;
+mod shared_files;
+
+use std::collections::BTreeMap;
+use std::net::{IpAddr, Ipv4Addr};
+use std::path::Path;
+use std::time::{Duration, Instant};
+
+use anyhow::{Context, Result, bail, ensure};
+use certificates::Purpose;
+use certificates::authority::{Authority, CertifiedKey};
+use etcd_client::{Client, GetOptions, MemberAddOptions};
+use kvstore::EtcdConfig;
+use model::NodeName;
+use netlink::Netlink;
+use serde::{Deserialize, Serialize};
+
+use crate::accounts::ROOT;
+use crate::first_host::{STORE_PORT, Writer, host_of, store_certificate};
+use crate::token::Secret;
+use crate::{Layout, Token, config_files, files, membership, options_of, token};
+
+pub(crate) use promotion::keep_promoting;
+pub(crate) use shared_files::share;
+
+const PEER_PORT: u16 = 2380;
+/// The name of the members' authority in `pki/`, and of the secret that makes a host a server.
+const MEMBERS_CA: &str = "members-ca";
+pub(crate) const SECRET: &str = "server-secret";
+/// What every server has in `pki/`: these never change, and [`shared_files`] has the others.
+const KEYS: [&str; 3] = ["ca.key", "members-ca.crt", "members-ca.key"];
+const POOL: &str = "cluster-pool-ipv4-cidr";
+/// Time for one request to the store.
+const STORE_TIMEOUT: Duration = Duration::from_secs(15);
+
+/// What a new server gets from another. Never printed.
+#[derive(Serialize, Deserialize)]
+#[serde(rename_all = "kebab-case")]
+pub struct ServerKit {
+    /// Files of `pki/` by name.
+    pki: BTreeMap<String, String>,
+    /// All operators must hand out the same ranges.
+    operator_options: String,
+    pool: Option<String>,
+}
+
+/// Lets this server's store have further members, and returns the token for them. The flag says that its options have
+/// changed, so that it must be restarted.
+///
+/// # Errors
+///
+/// When this host is no server, or a file cannot be written.
+pub fn admit_servers(layout: &Layout, node: &NodeName, renew: bool) -> Result<(Token, bool)> {
+    let plain = token::current(layout)?;
+    let member = membership(layout)?.context("this host is in no cluster: run `causeway up`")?;
+    ensure!(
+        layout.pair(ROOT).0.exists(),
+        "this cluster began without users in its store: add them first, as docs/store.md says under \"Who may do what\""
+    );
+    let mut writer = Writer::new(layout);
+    writer.pair(MEMBERS_CA, || Ok(Authority::create(&format!("members of {}", member.own.name))?.1))?;
+    let path = layout.pki().join(SECRET);
+    if renew || !path.exists() {
+        files::write(&path, &format!("{}\n", Secret::random().text()), files::PRIVATE)?;
+    }
+    let options = files::read(&layout.store())?.with_context(|| format!("{} is missing", layout.store().display()))?;
+    let lacks_peers = !options.contains("peer-transport-security:");
+    if lacks_peers {
+        let address = own_address(&member.endpoints)?;
+        issue_member(&mut writer, layout, address, node)?;
+        let named = options.replace("name: default\n", &format!("name: \"{node}\"\n"));
+        files::write(
+            &layout.store(),
+            &(named + &config_files::store_peers(&peer_url(address), &[], layout)),
+            files::PUBLIC,
+        )?;
+    }
+    let secret = Secret::of_file(&files::read(&path)?.unwrap_or_default());
+    Ok((Token { secret, ..plain }, lacks_peers))
+}
+
+/// Writes all that makes a host of the cluster a server, and adds its store as a learner. `store.yaml` is written last, so a
+/// run that was cut short can be repeated.
+///
+/// # Errors
+///
+/// When the store refuses the member, or a file cannot be written.
+pub async fn become_server(layout: &Layout, kit: &ServerKit, node: &NodeName, address: Ipv4Addr) -> Result<()> {
+    ensure!(
+        layout.store_data.read_dir().map_or(true, |mut files| files.next().is_none()),
+        "{} holds the data of another store: remove it",
+        layout.store_data.display()
+    );
+    for name in KEYS.iter().chain(&shared_files::NAMES) {
+        let text = kit.pki.get(*name).with_context(|| format!("the other server has not sent {name}"))?;
+        files::write(&layout.pki().join(name), text, files::PRIVATE)?;
+    }
+    let (mut writer, authority) = (Writer::new(layout), authority(layout, "ca")?);
+    let networks: Vec<_> = Netlink::open()?.addresses(None)?.into_iter().map(|(_, net)| net).collect();
+    writer.replace_pair("store", &store_certificate(&authority, address, node, &networks)?)?;
+    writer.pair(ROOT, || Ok(authority.issue(ROOT, &[], Purpose::Client)?))?;
+    issue_member(&mut writer, layout, address, node)?;
+    files::write(&layout.process("operator"), &kit.operator_options, files::PUBLIC)?;
+    let has_pool = options_of(layout, "operator")?.contains_key(POOL);
+    if let Some(pool) = kit.pool.as_ref().filter(|_| !has_pool) {
+        let options = files::read(&layout.cluster())?.unwrap_or_default();
+        files::write(&layout.cluster(), &format!("{options}{POOL}: {}\n", serde_json::json!(pool)), files::PUBLIC)?;
+    }
+    let members = tokio::time::timeout(STORE_TIMEOUT, add_learner(layout, node, &peer_url(address))).await;
+    let members = members.context("the store does not answer: it needs a majority of its members")??;
+    let store = config_files::store(&client_url(address), STORE_PORT, layout)
+        .replace("name: default\n", &format!("name: \"{node}\"\n"));
+    files::write(
+        &layout.store(),
+        &(store + &config_files::store_peers(&peer_url(address), &members, layout)),
+        files::PUBLIC,
+    )
+}
+
+/// Waits until this server's store has caught up, and makes it the one that this host asks first and names to others.
+///
+/// # Errors
+///
+/// When it has not caught up in time.
+pub async fn use_own_store(layout: &Layout, address: Ipv4Addr, wait: Duration) -> Result<()> {
+    let (endpoints, began) = ([client_url(address)], Instant::now());
+    let config = EtcdConfig { endpoints: endpoints.to_vec(), ..root_config(layout)? };
+    while let Err(error) = is_in_sync(&config).await {
+        if began.elapsed() > wait {
+            return Err(error).context(format!(
+                "this host's store has not caught up: does a firewall let TCP {PEER_PORT} through between the servers? \
+                 `journalctl -u causeway-store` has its log"
+            ));
+        }
+        tokio::time::sleep(Duration::from_millis(250)).await;
+    }
+    files::write(&layout.store_admin(), &config_files::store_admin(&endpoints, layout), files::PRIVATE)?;
+    files::write(&layout.store_client(), &config_files::store_client(&endpoints, layout), files::PUBLIC)
+}
+
+/// The numbers of the store's voters and learners.
+///
+/// # Errors
+///
+/// When the store does not answer.
+pub async fn count_members(layout: &Layout) -> Result<(usize, usize)> {
+    let listing = async { anyhow::Ok(kvstore::etcd_client(&root_config(layout)?).await?.member_list().await?) };
+    let list = tokio::time::timeout(STORE_TIMEOUT, listing).await.context("the store does not answer")??;
+    let learners = list.members().iter().filter(|member| member.is_learner()).count();
+    Ok((list.members().len() - learners, learners))
+}
+
+/// Whether this host was prepared for further servers, or is one.
+pub fn may_have_other_servers(layout: &Layout) -> bool {
+    layout.pair(MEMBERS_CA).0.exists()
+}
+
+/// Removes this server's member from the store.
+///
+/// # Errors
+///
+/// When the store refuses, or does not answer.
+pub async fn remove_own_member(layout: &Layout, node: &NodeName) -> Result<()> {
+    let removing = async {
+        let mut store = kvstore::etcd_client(&root_config(layout)?).await?;
+        let list = store.member_list().await?;
+        for member in list.members().iter().filter(|member| member.name() == node.as_str()) {
+            store.member_remove(member.id()).await?;
+        }
+        anyhow::Ok(())
+    };
+    tokio::time::timeout(STORE_TIMEOUT, removing).await.context("the store does not answer")?
+}
+
+// === impl ServerKit ===
+
+impl ServerKit {
+    pub(crate) fn read(pki: &Path) -> Result<Self> {
+        let layout = Layout { config: pki.parent().unwrap_or(pki).to_owned(), ..Layout::default() };
+        let read = |name: &&str| Ok(((*name).to_owned(), files::read(&pki.join(name))?.unwrap_or_default()));
+        Ok(Self {
+            pki: KEYS.iter().chain(&shared_files::NAMES).map(read).collect::<Result<_>>()?,
+            operator_options: files::read(&layout.process("operator"))?.unwrap_or_default(),
+            pool: options_of(&layout, "operator")?.remove(POOL),
+        })
+    }
+
+    /// The token for plain hosts, of which a new server is one first.
+    pub fn plain_token(&self, of_servers: &Token) -> Token {
+        let secret = Secret::of_file(self.pki.get("join-secret").map_or("", String::as_str));
+        Token { secret, ..of_servers.clone() }
+    }
+}
+
+/// Returns `NAME=URL` of all members. A learner that an earlier attempt has added at this URL is taken over.
+async fn add_learner(layout: &Layout, node: &NodeName, url: &str) -> Result<Vec<String>> {
+    let mut store = kvstore::etcd_client(&root_config(layout)?).await?;
+    let list = store.member_list().await.context("list the members of the store")?;
+    let is_here = |member: &&etcd_client::Member| member.peer_urls().iter().any(|known| known == url);
+    if let Some(old) =
+        list.members().iter().find(|it| it.name() == node.as_str() || (is_here(it) && !it.name().is_empty()))
+    {
+        bail!(
+            "the store has a member {} with this host's name or address, whose data is not here: remove it with `causeway \
+             kvstore member remove {:x}` on another server",
+            old.name(),
+            old.id()
+        );
+    }
+    if !list.members().iter().any(|member| is_here(&member)) {
+        let added = store.member_add([url], Some(MemberAddOptions::new().with_is_learner())).await;
+        added
+            .context("add a member to the store; `causeway kvstore member list` on a server shows those that it has")?;
+    }
+    let others = list.members().iter().filter(|member| !member.name().is_empty());
+    let others = others.flat_map(|member| member.peer_urls().iter().map(|url| format!("{}={url}", member.name())));
+    Ok(others.chain([format!("{node}={url}")]).collect())
+}
+
+/// Only a member that has applied all that is committed answers a linearizable read.
+async fn is_in_sync(member: &EtcdConfig) -> Result<()> {
+    let config = EtcdConfig { auto_sync_interval: None, members_file: None, ..member.clone() };
+    let reading = async {
+        let mut store: Client = kvstore::etcd_client(&config).await?;
+        anyhow::Ok(store.get("health", Some(GetOptions::new().with_count_only())).await.map(drop)?)
+    };
+    tokio::time::timeout(Duration::from_secs(3), reading).await.context("it does not answer")?
+}
+
+fn root_config(layout: &Layout) -> Result<EtcdConfig> {
+    let (cert, key) = layout.pair(ROOT);
+    Ok(EtcdConfig { cert_file: Some(cert), key_file: Some(key), ..kvstore::load_config(&layout.store_client())? })
+}
+
+fn issue_member(writer: &mut Writer<'_>, layout: &Layout, address: Ipv4Addr, node: &NodeName) -> Result<()> {
+    let authority = authority(layout, MEMBERS_CA)?;
+    writer.replace_pair("member", &authority.issue(node.as_str(), &[address.to_string()], Purpose::Server)?)?;
+    writer.replace_pair("member-client", &authority.issue(node.as_str(), &[], Purpose::Client)?)
+}
+
+fn authority(layout: &Layout, name: &str) -> Result<Authority> {
+    let (certificate, key) = layout.pair(name);
+    let read = |path: &Path| files::read(path)?.with_context(|| format!("{} is missing", path.display()));
+    Ok(Authority::load(&CertifiedKey { certificate: read(&certificate)?, key: read(&key)? })?)
+}
+
+fn own_address(endpoints: &[String]) -> Result<Ipv4Addr> {
+    let addresses = Netlink::open()?.addresses(None)?;
+    let is_here = |address: &Ipv4Addr| addresses.iter().any(|(_, net)| net.addr() == IpAddr::V4(*address));
+    let own = endpoints.iter().filter_map(|url| host_of(url).parse().ok()).find(is_here);
+    own.with_context(|| format!("the store is at {}, which is no address of this host", endpoints.join(", ")))
+}
+
+fn client_url(address: Ipv4Addr) -> String {
+    format!("https://{address}:{STORE_PORT}")
+}
+
+fn peer_url(address: Ipv4Addr) -> String {
+    format!("https://{address}:{PEER_PORT}")
+}
