@@ -180,6 +180,12 @@ impl Host {
         Ok((status, std::io::read_to_string(printed.as_file_mut())?))
     }
 
+    /// Loses the machine for good. Its link goes first, so nobody is told that its connections end.
+    pub(crate) fn lose(&self) -> Result<()> {
+        self.run("ip link set eth0 down")?;
+        self.cgroup.kill_others()
+    }
+
     /// Ends all processes at once, forgets what a reboot forgets, and starts the enabled units.
     pub(crate) fn reboot(&self) -> Result<()> {
         self.cgroup.kill_others()?;

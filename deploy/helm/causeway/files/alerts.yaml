@@ -33,6 +33,18 @@ groups:
     expr: etcd_mvcc_db_total_size_in_bytes / etcd_server_quota_backend_bytes > 0.8
     for: 5m
     annotations: {summary: "The store {{ $labels.instance }} refuses writes when it reaches its quota"}
+  - alert: CausewayStoreHasNoLeader
+    expr: etcd_server_has_leader == 0
+    for: 1m
+    annotations: {summary: "The member {{ $labels.instance }} of the store has no leader, and refuses writes"}
+  - alert: CausewayStoreMemberDown
+    expr: causeway_store_peer_active == 0 and on (instance) etcd_server_is_leader == 1
+    for: 5m
+    annotations: {summary: "The leader {{ $labels.instance }} does not hear the member {{ $labels.peer }}"}
+  - alert: CausewayStoreMemberLags
+    expr: causeway_store_peer_lag_entries > 5000 and on (instance) etcd_server_is_leader == 1
+    for: 10m
+    annotations: {summary: "The member {{ $labels.peer }} does not catch up with the leader {{ $labels.instance }}"}
   - alert: CausewayStoreSyncsSlowly
     expr: histogram_quantile(0.99, rate(etcd_disk_wal_fsync_duration_seconds_bucket[5m])) > 0.5
     for: 10m

@@ -1,0 +1,136 @@
+//! Plain hosts with three servers, by the commands of `docs/store-members.md`.
+
+use std::time::{Duration, Instant};
+
+use anyhow::{Context, Result, ensure};
+use testbed::wait_until;
+
+use crate::hosts::steps::{refuses, run, says};
+use crate::hosts::{Host, Hosts};
+
+const PAGE: &str = include_str!("../../docs/store-members.md");
+
+#[test]
+fn a_cluster_survives_its_first_server() {
+    run(
+        "servers",
+        start,
+        &[("a cluster", begin), ("three servers", grow), ("the first is lost", lose_the_first), ("replace", replace)],
+    );
+}
+
+#[test]
+#[ignore = "needs --long: it waits for servers that do not answer"]
+fn servers_share_secrets_leave_and_recover() {
+    run(
+        "servers",
+        start,
+        &[
+            ("a cluster", begin),
+            ("three servers", grow),
+            ("secrets", a_new_token_holds_on_every_server),
+            ("leave", a_server_leaves_and_returns),
+            ("no majority", the_last_one_goes_on),
+        ],
+    );
+}
+
+fn start() -> Result<Hosts> {
+    Hosts::with_package(&[("a1", 31), ("a2", 32), ("a3", 33), ("a4", 34)])
+}
+
+/// `a4` joins while there is one member, and has the pod `web` at 10.3.1.2.
+fn begin(hosts: &Hosts) -> Result<()> {
+    hosts.host("a1")?.run("causeway up --cluster-name alpha >/mnt/join")?;
+    hosts.host("a4")?.run(&format!("$(cat /mnt/join)\n{}", add_pod("web")))?;
+    refuses(hosts.host("a2")?, "$(cat /mnt/join) --server", "token")
+}
+
+fn grow(hosts: &Hosts) -> Result<()> {
+    follow(hosts, "Three servers")?;
+    has_voters(hosts.host("a3")?, &["a1", "a2", "a3"])?;
+    // Agents read the list of members every 5 s.
+    std::thread::sleep(Duration::from_secs(6));
+    Ok(())
+}
+
+fn lose_the_first(hosts: &Hosts) -> Result<()> {
+    let (a1, a2) = (hosts.host("a1")?, hosts.host("a2")?);
+    a1.run("causeway kvstore member move-leader a1")?;
+    a2.run(&add_pod("client"))?;
+    says(a2, "ip netns exec client ping -c1 -W1 10.3.1.2; true", |ping| ping.contains("1 received"))?;
+    a2.run("ip netns exec client ping -q -i 0.02 -c 600 10.3.1.2 >/mnt/ping 2>&1 &")?;
+    a1.lose()?;
+    let lost = Instant::now();
+    let start_pod = |name| {
+        let host = hosts.host(name)?;
+        wait_until("a pod with new labels starts", Duration::from_secs(30), || host.run(&add_pod(name)).map(drop))?;
+        anyhow::Ok(lost.elapsed())
+    };
+    let started = std::thread::scope(|scope| {
+        ["a2", "a3", "a4"].map(|name| (name, scope.spawn(move || start_pod(name)))).map(|(name, it)| (name, it.join()))
+    });
+    for (name, took) in started {
+        let took = took.expect("it does not panic")?;
+        println!("a pod with new labels on {name}: {took:.1?}");
+        ensure!(took < Duration::from_secs(10), "a pod with new labels took {took:.1?} on {name}");
+    }
+    says(a2, "cat /mnt/ping", |ping| ping.contains("600 packets transmitted, 600 received"))?;
+    // Its files name only the lost server.
+    hosts.host("a4")?.run("systemctl restart causeway-agent")?;
+    says(hosts.host("a4")?, &format!("{}; true", add_pod("later")), |added| added.contains("10.3.1."))
+}
+
+fn replace(hosts: &Hosts) -> Result<()> {
+    follow(hosts, "Replace a server")?;
+    has_voters(hosts.host("a4")?, &["a2", "a3", "a4"])
+}
+
+fn a_new_token_holds_on_every_server(hosts: &Hosts) -> Result<()> {
+    let token = hosts.host("a2")?.run("causeway token --renew")?;
+    ["a1", "a3"].into_iter().try_for_each(|name| says(hosts.host(name)?, "causeway token", |own| own == token))
+}
+
+fn a_server_leaves_and_returns(hosts: &Hosts) -> Result<()> {
+    let (a1, a3) = (hosts.host("a1")?, hosts.host("a3")?);
+    a3.run("causeway leave")?;
+    has_voters(a1, &["a1", "a2"])?;
+    let token = a1.run("causeway token --server")?;
+    a3.run(&format!("causeway join --server 192.168.50.31 {token}"))?;
+    has_voters(a1, &["a1", "a2", "a3"])
+}
+
+fn the_last_one_goes_on(hosts: &Hosts) -> Result<()> {
+    ["a1", "a3"].into_iter().try_for_each(|name| hosts.host(name)?.lose())?;
+    hosts.host("a2")?.fails("causeway kvstore set --key greeting --value hello")?;
+    follow(hosts, "After the loss of a majority")?;
+    has_voters(hosts.host("a2")?, &["a2"])?;
+    says(hosts.host("a4")?, &format!("{}; true", add_pod("later")), |added| added.contains("10.3.1."))
+}
+
+/// Types the commands of a section, on the hosts that their comments name.
+fn follow(hosts: &Hosts, heading: &str) -> Result<()> {
+    let (_, section) = PAGE.split_once(&format!("## {heading}\n")).context("the page has no such section")?;
+    let mut token = String::new();
+    for line in section.split("```\n").nth(1).context("it has no commands")?.lines() {
+        let (command, comment) = line.split_once("# on ").with_context(|| format!("{line:?} names no host"))?;
+        for name in comment.trim_end_matches(": prints TOKEN").split(" and ") {
+            let printed = hosts.host(name)?.run(&command.replace("TOKEN", &token))?;
+            if comment.ends_with("TOKEN") {
+                printed.lines().last().context("no token is printed")?.clone_into(&mut token);
+            }
+        }
+    }
+    Ok(())
+}
+
+fn add_pod(name: &str) -> String {
+    format!("causeway endpoint add {name} --netns {name} --create --label app={name}")
+}
+
+fn has_voters(host: &Host, names: &[&str]) -> Result<()> {
+    says(host, "causeway kvstore member list; true", |list| {
+        let votes = |name| list.lines().any(|line| line.contains(&format!(", {name}, ")) && line.ends_with("false"));
+        list.lines().count() == names.len() && names.iter().all(votes)
+    })
+}
