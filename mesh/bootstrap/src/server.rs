@@ -203,7 +203,7 @@ impl Server {
         }
         self.limiter.clear_failures(peer);
         if is_server {
-            tracing::info!(%peer, node = ?request.node_name, "a host becomes a server");
+            tracing::info!(%peer, node = request.node_name, "a host becomes a server");
             return match ServerKit::read(&self.pki) {
                 Ok(kit) => json(StatusCode::OK, &kit),
                 Err(error) => refuse(StatusCode::INTERNAL_SERVER_ERROR, &format!("{error:#}")),

@@ -13,7 +13,7 @@ mod shared_files;
 use std::collections::BTreeMap;
 use std::net::{IpAddr, Ipv4Addr};
 use std::path::Path;
-use std::time::{Duration, Instant};
+use std::time::Duration;
 
 use anyhow::{Context, Result, bail, ensure};
 use certificates::Purpose;
@@ -132,10 +132,10 @@ pub async fn become_server(layout: &Layout, kit: &ServerKit, node: &NodeName, ad
 ///
 /// When it has not caught up in time.
 pub async fn use_own_store(layout: &Layout, address: Ipv4Addr, wait: Duration) -> Result<()> {
-    let (endpoints, began) = ([client_url(address)], Instant::now());
+    let (endpoints, began) = ([client_url(address)], runtime::now());
     let config = EtcdConfig { endpoints: endpoints.to_vec(), ..root_config(layout)? };
     while let Err(error) = is_in_sync(&config).await {
-        if began.elapsed() > wait {
+        if runtime::now() > began + wait {
             return Err(error).context(format!(
                 "this host's store has not caught up: does a firewall let TCP {PEER_PORT} through between the servers? \
                  `journalctl -u causeway-store` has its log"

@@ -33,16 +33,17 @@ const MEASURE: [&str; 18] = [
 ];
 
 /// The parts of the store that give the time to its core. As etcd does, it serves by the machine's clock.
-const STORE_DRIVERS: [&str; 9] = [
+const STORE_DRIVERS: [&str; 10] = [
     "kvstore/server/src/audit.rs",
     "kvstore/server/src/backups.rs",
     "kvstore/server/src/bench_core.rs",
     "kvstore/server/src/driver",
     "kvstore/server/src/edge/",
     "kvstore/server/src/metrics",
-    "kvstore/server/src/server.rs",
+    "kvstore/server/src/server",
     "kvstore/server/src/snapshot/source.rs",
     "kvstore/server/src/tokens/jwt.rs",
+    "kvstore/server/src/transport",
 ];
 
 /// Lines that read another clock than that of `runtime`.

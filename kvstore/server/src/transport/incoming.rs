@@ -31,7 +31,7 @@ pub(super) async fn accept(network: Arc<Network>, listener: Listener) {
 }
 
 async fn serve(network: Arc<Network>, accepted: Accepted, permit: OwnedSemaphorePermit) {
-    let address = accepted.address;
+    let address = accepted.address.map(tracing::field::display);
     let greeted = tokio::time::timeout(PATIENCE, greet(&network, accepted)).await;
     drop(permit);
     let ended = match greeted.unwrap_or_else(|late| Err(late.into())) {
@@ -39,12 +39,12 @@ async fn serve(network: Arc<Network>, accepted: Accepted, permit: OwnedSemaphore
         Ok((connection, Purpose::Snapshot)) => snapshots::receive(&network, connection).await,
         Ok((_, Purpose::Members)) => Ok(()),
         Err(error) if network.may_warn() => {
-            return tracing::warn!(?address, %error, "refused a connection at the peer port");
+            return tracing::warn!(address, %error, "refused a connection at the peer port");
         }
         Err(error) => Err(error),
     };
     if let Err(error) = ended {
-        tracing::debug!(?address, %error, "a connection of a member ended");
+        tracing::debug!(address, %error, "a connection of a member ended");
     }
 }
 

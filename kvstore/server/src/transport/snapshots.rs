@@ -17,7 +17,9 @@ pub(super) async fn send(network: Arc<Network>, transfer: Transfer) {
     let (peer, began) = (format!("{:x}", transfer.envelope.to), Instant::now());
     let sent = send_frames(&network, &transfer).await;
     match &sent {
-        Ok(bytes) => tracing::info!(peer, bytes, took = ?began.elapsed(), "sent a snapshot to a member"),
+        Ok(bytes) => {
+            tracing::info!(peer, bytes, milliseconds = began.elapsed().as_millis(), "sent a snapshot to a member")
+        }
         Err(error) => {
             tracing::warn!(peer, %error, "cannot send a snapshot to a member");
             // raft asks for the next one as soon as it knows.
