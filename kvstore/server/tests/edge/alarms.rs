@@ -82,10 +82,13 @@ async fn what_is_damaged_takes_nothing_until_it_is_disarmed() {
     assert_eq!(ours.after, theirs.after);
 }
 
-/// A cluster's store has nobody who would disarm it.
+/// A store that compacts by itself has nobody who would disarm it.
 #[tokio::test(flavor = "multi_thread")]
 async fn the_alarm_for_the_quota_ends_when_compaction_has_made_room() {
-    let store = Store::start(|config| config.quota_backend_bytes = 2 << 20);
+    let store = Store::start(|config| {
+        config.quota_backend_bytes = 2 << 20;
+        config.auto_compaction = kvstore_server::AutoCompaction::periodic(std::time::Duration::from_secs(3600));
+    });
     let (mut client, mut revision) = (store.client().await, 0);
     let full = loop {
         match client.put("k", vec![0; 300_000], None).await {
