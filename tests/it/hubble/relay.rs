@@ -12,14 +12,16 @@ use super::scene::issue_certificates;
 use crate::traffic::peer::PORT;
 
 pub(super) fn merges_by_time(scene: &mut Scene) -> Result<()> {
+    // The scene's first connection may have been recorded before its node knew the name of the other pod.
+    let since = scene.now()?;
     (0..10).try_for_each(|_| scene.client.connect(scene.db.at(false, PORT)).map(drop))?;
-    let flags = "--all --to-pod demo/db --tcp-flags syn -4";
+    let flags = &format!("--since {since} --to-pod demo/db --tcp-flags syn -4");
     wait_until("both nodes have the connections", SETTLE, || {
-        ensure!(scene.flows(flags)?.len() >= 22);
+        ensure!(scene.flows(flags)?.len() >= 20);
         Ok(())
     })?;
     let flows = scene.flows(flags)?;
-    let nodes: Vec<_> = flows.iter().rev().take(20).map(|flow| flow["node_name"].as_str()).collect();
+    let nodes: Vec<_> = flows.iter().rev().map(|flow| flow["node_name"].as_str()).collect();
     ensure!(nodes == [Some("west/west-1"), Some("east/east-1")].repeat(10), "{nodes:?}");
     Ok(())
 }
