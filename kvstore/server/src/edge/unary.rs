@@ -57,6 +57,11 @@ pub(super) struct UnaryService {
 // === impl Method ===
 
 impl Method {
+    /// What the audit log calls it.
+    fn name(self) -> String {
+        if matches!(self, Self::Member(_)) { "Members".to_owned() } else { format!("{self:?}") }
+    }
+
     pub(super) fn find(path: &str) -> Option<Self> {
         let (service, method) = path.strip_prefix('/')?.split_once('/')?;
         Some(match (service.strip_prefix("etcdserverpb.").unwrap_or(service), method) {
@@ -112,7 +117,7 @@ pub(super) async fn ask(client: &ClientContext, caller: Caller, method: Method, 
     // A lock or an election takes a lease for a client that has none.
     let is_about_leases = matches!(method, Method::LeaseGrant | Method::LeaseRevoke | Method::Concurrency(_));
     if is_about_leases && client.shared.clients.leases_need_root {
-        Box::pin(ask_and_audit(client, caller.clone(), || format!("{method:?}"), Ask::Header(Privilege::Root))).await?;
+        Box::pin(ask_and_audit(client, caller.clone(), || method.name(), Ask::Header(Privilege::Root))).await?;
     }
     let ask = match method {
         Method::Range => Ask::Range(decode(&raw)?),
@@ -137,7 +142,7 @@ pub(super) async fn ask(client: &ClientContext, caller: Caller, method: Method, 
         Method::Concurrency(method) => return Box::pin(concurrency::ask(client, caller, method, raw)).await,
         Method::Health => return health::check(client, &decode(&raw)?),
     };
-    let answer = ask_and_audit(client, caller, || format!("{method:?}"), ask).await?;
+    let answer = ask_and_audit(client, caller, || method.name(), ask).await?;
     Ok(if method == Method::Defragment { maintenance::defragment() } else { answer })
 }
 
