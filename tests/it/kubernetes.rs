@@ -1,5 +1,5 @@
 //! Runs a real kube-apiserver on the embedded store. Objects are created, watched, listed in pages and updated while
-//! the store is killed and restarted. Nothing may be lost.
+//! the store, or its leader, is killed and restarted. Nothing may be lost.
 #![expect(clippy::unwrap_used, reason = "a test may fail where it stands")]
 
 use std::io::{BufRead, BufReader};
@@ -7,9 +7,10 @@ use std::path::Path;
 use std::process::{Child, Command, Stdio};
 use std::time::{Duration, Instant};
 
-use testbed::Binaries;
+use testbed::{Binaries, wait_until};
 
 use crate::interop::peer::slow_binary;
+use crate::kvstoremesh::page;
 
 const TOKEN: &str = "trial";
 
@@ -67,13 +68,40 @@ fn store(kind: Kind, port: u16, dir: &Path) -> Process {
     Process::start(&program, &words, &dir.join("store.log"))
 }
 
-fn api_server(port: u16, store: u16, dir: &Path) -> Process {
+/// One of several members, each with a port for clients and one for peers.
+fn member(at: usize, ports: &[[u16; 2]], dir: &Path) -> Process {
+    let all: Vec<_> = (0..).zip(ports).map(|(at, [_, peer])| format!("m{at}=http://127.0.0.1:{peer}")).collect();
+    let words = [
+        "kvstore".to_owned(),
+        "serve".to_owned(),
+        format!("--name=m{at}"),
+        format!("--data-dir={}/m{at}", dir.display()),
+        format!("--listen-client-urls=http://127.0.0.1:{}", ports[at][0]),
+        format!("--initial-advertise-peer-urls=http://127.0.0.1:{}", ports[at][1]),
+        format!("--initial-cluster={}", all.join(",")),
+    ];
+    Process::start(&Binaries::beside_us().unwrap().causeway, &words, &dir.join("store.log"))
+}
+
+/// Waits for a member that leads and has reached the revision.
+fn leader(ports: &[[u16; 2]], revision: u64) -> usize {
+    let leads = |[port, _]: &[u16; 2]| {
+        let metrics = page(*port, "/metrics").unwrap_or_default();
+        let value = |name: &str| metrics.lines().find_map(|line| line.strip_prefix(name)?.trim().parse::<u64>().ok());
+        value("etcd_server_is_leader") == Some(1) && value("etcd_debugging_mvcc_current_revision") >= Some(revision)
+    };
+    let find = || ports.iter().position(leads).ok_or_else(|| anyhow::anyhow!("no leader is at revision {revision}"));
+    wait_until("the store goes on", Duration::from_secs(120), find).unwrap()
+}
+
+fn api_server(port: u16, stores: &[u16], dir: &Path) -> Process {
+    let stores: Vec<_> = stores.iter().map(|port| format!("http://127.0.0.1:{port}")).collect();
     // The server creates this key for its own certificate before it reads the key for signing tokens.
     let key = dir.join("certificates/apiserver.key");
     let tokens = dir.join("tokens");
     std::fs::write(&tokens, format!("{TOKEN},admin,1,\"system:masters\"\n")).unwrap();
     let words = [
-        format!("--etcd-servers=http://127.0.0.1:{store}"),
+        format!("--etcd-servers={}", stores.join(",")),
         format!("--secure-port={port}"),
         "--bind-address=127.0.0.1".to_owned(),
         "--advertise-address=127.0.0.1".to_owned(),
@@ -88,18 +116,22 @@ fn api_server(port: u16, store: u16, dir: &Path) -> Process {
     Process::start(&slow_binary("kube-apiserver"), &words, &dir.join("api-server.log"))
 }
 
+fn client(port: u16) -> Child {
+    Command::new(slow_binary("kube-client"))
+        .args([format!("--server=https://127.0.0.1:{port}"), format!("--token={TOKEN}")])
+        .stdout(Stdio::piped())
+        .stderr(Stdio::piped())
+        .spawn()
+        .unwrap()
+}
+
 /// Runs the client against one kind of store; returns its measurements.
 fn trial(kind: Kind) -> String {
     let dir = tempfile::tempdir().unwrap();
     let (store_port, port) = (free_port(), free_port());
     let mut running = store(kind, store_port, dir.path());
-    let _api_server = api_server(port, store_port, dir.path());
-    let mut client = Command::new(slow_binary("kube-client"))
-        .args([format!("--server=https://127.0.0.1:{port}"), format!("--token={TOKEN}")])
-        .stdout(Stdio::piped())
-        .stderr(Stdio::piped())
-        .spawn()
-        .unwrap();
+    let _api_server = api_server(port, &[store_port], dir.path());
+    let mut client = client(port);
     let (mut figures, mut killed) = (String::new(), false);
     for line in BufReader::new(client.stdout.take().unwrap()).lines().map_while(Result::ok) {
         if line.starts_with("half of the objects") {
@@ -132,4 +164,24 @@ fn a_kubernetes_api_server_loses_nothing_when_its_store_is_killed() {
         println!("kube-apiserver on {kind:?}: {}", trial(kind));
     }
     println!("{:.0} s", began.elapsed().as_secs_f64());
+}
+
+#[test]
+#[ignore = "needs --long: kube-apiserver takes minutes to build"]
+fn a_kubernetes_api_server_loses_nothing_through_ten_leaders() {
+    let _shared = crate::share_machine();
+    let (dir, port, ports) = (tempfile::tempdir().unwrap(), free_port(), [(); 3].map(|()| [free_port(), free_port()]));
+    let mut members = [0, 1, 2].map(|at| member(at, &ports, dir.path()));
+    let _api_server = api_server(port, &ports.map(|[clients, _]| clients), dir.path());
+    let client = client(port);
+    // The client creates and updates 5,000 objects.
+    for revision in (1..=10).map(|change| change * 900) {
+        let at = leader(&ports, revision);
+        members[at].kill();
+        leader(&ports, revision);
+        members[at] = member(at, &ports, dir.path());
+    }
+    let ended = client.wait_with_output().unwrap();
+    assert!(ended.status.success(), "{}", String::from_utf8_lossy(&ended.stderr));
+    println!("{}", String::from_utf8_lossy(&ended.stdout));
 }
