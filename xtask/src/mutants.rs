@@ -1,6 +1,7 @@
-//! `cargo xtask mutants`: plants one mistake after the other in a copy of the policy engine, and demands that the test
-//! which is named for it fails. The checkout is never changed.
+//! `cargo xtask mutants`: plants one mistake after the other in a copy of the policy engine or the store, and demands
+//! that the test which is named for it fails. The checkout is never changed.
 
+use std::collections::BTreeSet;
 use std::fs;
 use std::path::Path;
 
@@ -9,8 +10,9 @@ use anyhow::{Context, Result, bail, ensure};
 use crate::{peers, repo, setup, test};
 
 mod list;
+mod store;
 
-use list::{MUTANTS, Mutant};
+use list::Mutant;
 
 /// Which mistakes are planted.
 #[derive(clap::Args)]
@@ -21,21 +23,24 @@ pub(crate) struct Args {
 
 pub(crate) fn run(args: &Args) -> Result<()> {
     let wanted = |mutant: &&Mutant| args.name.as_ref().is_none_or(|name| mutant.name.contains(name.as_str()));
-    let chosen: Vec<&Mutant> = MUTANTS.iter().filter(wanted).collect();
-    ensure!(!chosen.is_empty(), "there is no such mistake; there are {}", MUTANTS.map(|mutant| mutant.name).join(", "));
+    let chosen: Vec<&Mutant> = all().filter(wanted).collect();
+    let names: Vec<&str> = all().map(|mutant| mutant.name).collect();
+    ensure!(!chosen.is_empty(), "there is no such mistake; there are {}", names.join(", "));
     setup::run(setup::Purpose::Test)?;
     peers::build_these(&["interop-cilium"])?;
     let copy = repo::target().join("mutants");
     copy_checkout(&copy)?;
-    if let Some(failure) = failure(&copy, "")? {
-        bail!("the proof fails without any planted mistake: {failure}");
+    for tests in chosen.iter().map(|mutant| mutant.tests()).collect::<BTreeSet<_>>() {
+        if let Some(failure) = failure(&copy, tests, "")? {
+            bail!("a test fails without any planted mistake: {failure}");
+        }
     }
     let mut missed = Vec::new();
     for mutant in &chosen {
         let path = copy.join(mutant.file);
         let original = fs::read_to_string(&path).with_context(|| format!("read {}", path.display()))?;
         fs::write(&path, mutant.plant(&original)?)?;
-        let failure = failure(&copy, mutant.caught_by).with_context(|| format!("try {}", mutant.name));
+        let failure = failure(&copy, mutant.tests(), mutant.caught_by).with_context(|| format!("try {}", mutant.name));
         fs::write(&path, original)?;
         match failure? {
             Some(failure) => println!("caught {} by {}: {failure}", mutant.name, mutant.caught_by),
@@ -45,6 +50,10 @@ pub(crate) fn run(args: &Args) -> Result<()> {
     println!("{} of {} mistakes caught", chosen.len() - missed.len(), chosen.len());
     ensure!(missed.is_empty(), "not caught: {}", missed.join(", "));
     Ok(())
+}
+
+fn all() -> impl Iterator<Item = &'static Mutant> {
+    store::MUTANTS.iter().chain(&list::MUTANTS)
 }
 
 /// Copies the files that differ, so that a second run builds little. The copy has a build directory of its own, because
@@ -65,10 +74,10 @@ fn copy_checkout(copy: &Path) -> Result<()> {
     Ok(())
 }
 
-/// Runs the tests of the proof whose name contains `filter`. Returns the first line of the first failure.
-fn failure(copy: &Path, filter: &str) -> Result<Option<String>> {
+/// Runs the tests whose name contains `filter`. Returns the check that a simulation names, or the first line of the first failure.
+fn failure(copy: &Path, tests: [&str; 3], filter: &str) -> Result<Option<String>> {
     let mut cargo = repo::cargo();
-    cargo.args(["test", "--quiet", "--locked", "--workspace", "--test", "proof", "--target-dir", "target", filter]);
+    cargo.args(["test", "--quiet", "--locked", "--target-dir", "target"]).args(tests).arg(filter);
     cargo.current_dir(copy);
     let output = if repo::is_root() { test::sandboxed(&cargo) } else { cargo }.output().context("start cargo test")?;
     let printed = String::from_utf8_lossy(&output.stdout);
@@ -76,18 +85,30 @@ fn failure(copy: &Path, filter: &str) -> Result<Option<String>> {
         return Ok(None);
     }
     let mut report = printed.lines().skip_while(|line| !line.contains(" panicked at "));
-    let reason = report.nth(1).with_context(|| format!("no test ran: {}", String::from_utf8_lossy(&output.stderr)))?;
+    let check = printed.lines().find(|line| line.contains(" fails the check "));
+    let reason = check
+        .or_else(|| report.nth(1))
+        .with_context(|| format!("no test ran: {}", String::from_utf8_lossy(&output.stderr)))?;
     Ok(Some(reason.chars().take(160).collect()))
 }
 
 // === impl Mutant ===
 
 impl Mutant {
+    /// The arguments of `cargo test` for the tests of its code.
+    fn tests(&self) -> [&'static str; 3] {
+        if self.file.starts_with("kvstore/") {
+            ["--package", "kvstore-server", "--lib"]
+        } else {
+            ["--workspace", "--test", "proof"]
+        }
+    }
+
     fn plant(&self, source: &str) -> Result<String> {
         let found = source.matches(self.right).count();
         ensure!(
             found == 1,
-            "{}: {} has {:?} {found} times; mend xtask/src/mutants/list.rs",
+            "{}: {} has {:?} {found} times; mend its entry in xtask/src/mutants/",
             self.name,
             self.file,
             self.right
@@ -102,9 +123,10 @@ mod tests {
 
     #[test]
     fn every_mistake_can_still_be_planted_and_names_a_test() {
-        let tests = repo::files(&repo::root().join("cli/policy-check/tests/proof")).unwrap();
+        let mut tests = repo::files(&repo::root().join("cli/policy-check/tests/proof")).unwrap();
+        tests.push(repo::root().join("kvstore/server/src/driver/simulation.rs"));
         let tests: String = tests.iter().map(|file| fs::read_to_string(file).unwrap()).collect();
-        for mutant in MUTANTS {
+        for mutant in all() {
             mutant.plant(&fs::read_to_string(repo::root().join(mutant.file)).unwrap()).unwrap();
             assert!(tests.contains(&format!("fn {}(", mutant.caught_by)), "{} names no test", mutant.name);
         }

@@ -220,7 +220,11 @@ fn request(op: Op, number: usize) -> Request {
             let (target, target_union) =
                 (pb::compare::CompareTarget::Mod as i32, Some(pb::compare::TargetUnion::ModRevision(expected)));
             let compare = vec![pb::Compare { key: text(key), target, target_union, ..Default::default() }];
-            let success = vec![pb::RequestOp { request: Some(pb::request_op::Request::RequestPut(put(key, 0))) }];
+            // If that revision is compacted, every member must refuse the put too.
+            let old = pb::RangeRequest { key: text(key), revision: expected, ..Default::default() };
+            let steps = [pb::request_op::Request::RequestPut(put(key, 0)), pb::request_op::Request::RequestRange(old)];
+            let success =
+                steps.into_iter().take(1 + number % 2).map(|step| pb::RequestOp { request: Some(step) }).collect();
             with_bytes(Request::Txn, pb::TxnRequest { compare, success, failure: Vec::new() })
         }
         Op::Get { key, .. } => Request::Range(pb::RangeRequest { key: text(key), ..Default::default() }),
