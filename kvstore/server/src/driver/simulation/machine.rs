@@ -94,7 +94,24 @@ impl Machine {
         let (raft, state) = (core.consensus(), core.state());
         let log = (state.applied, raft.committed(), raft.last_index());
         let (id, members) = (self.id, state.members.conf_state(self.id));
-        format!("m{id}: term {}, leader {}, log {log:?}, shown {}, {members:?}", raft.term(), core.leader(), self.shown)
+        let followers = members.voters.iter().chain(&members.learners).filter_map(|id| Some((id, raft.follower(*id)?)));
+        let followers: String = followers
+            .map(|(id, it)| {
+                format!(
+                    "\n  m{id}: {:?}, has {}, next {}, paused: {}",
+                    it.state,
+                    it.matched,
+                    it.next_idx,
+                    it.is_paused()
+                )
+            })
+            .collect();
+        format!(
+            "m{id}: term {}, leader {}, log {log:?}, shown {}, {members:?}{followers}",
+            raft.term(),
+            core.leader(),
+            self.shown
+        )
     }
 }
 
@@ -251,7 +268,13 @@ impl World {
         let Some(to) = self.machine_of(envelope.to).filter(is_open) else { return Ok(false) };
         let is_free = |it: &&mut Process| it.received.is_none() && !it.store.core.consensus().is_installing();
         let Some(process) = self.machines[to].process.as_mut().filter(is_free) else { return Ok(false) };
-        process.received = process.store.checkpoints.inbox().receive(now, envelope, frames.into_iter().map(Ok)).ok();
+        process.received = match process.store.checkpoints.inbox().receive(now, envelope, frames.into_iter().map(Ok)) {
+            // The process outlives a full disk, but not a power cut.
+            Err(error) if error.to_string().ends_with("the power is cut") => {
+                return self.fail_on_disk(to, &error).map(|()| false);
+            }
+            received => received.ok(),
+        };
         let has_arrived = process.received.is_some();
         self.turn(to).map(|()| has_arrived)
     }
