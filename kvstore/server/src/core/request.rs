@@ -118,6 +118,15 @@ impl Core {
         request: Request,
     ) -> Result<(), Failure> {
         let is_piece = matches!(request, Request::RangePiece(_));
+        let is_local = match &request {
+            Request::Range(range) | Request::RangePiece(range) => range.serializable,
+            Request::Txn(txn, _) => state::is_read_only(txn) && state::is_serializable(txn),
+            other => matches!(other, Request::Status),
+        };
+        // Before its first snapshot, a new member would show an empty store.
+        if is_local && self.state.members.is_joining {
+            return Err(Failure::NoLeader);
+        }
         match request {
             Request::Range(range) | Request::RangePiece(range) => {
                 state::check_range(&range)?;

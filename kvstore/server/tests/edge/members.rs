@@ -109,6 +109,18 @@ async fn one_member_grows_to_three_and_is_removed() {
     refused(last.member_promote(other).await, "can only promote a learner");
 }
 
+#[tokio::test(flavor = "multi_thread")]
+async fn a_new_member_shows_no_empty_store() {
+    let mut cluster = Cluster::found(1, |_, _| {});
+    let (at, _) = cluster.add().await;
+    // The leader does not find it there, so it gets no snapshot.
+    cluster.configs[at].replication.listen_peer_urls = vec!["http://127.0.0.1:0".to_owned()];
+    cluster.start(at).unwrap();
+    let mut new = cluster.client(at).await;
+    refused(new.get("k", Some(GetOptions::new().with_serializable())).await, "no leader");
+    refused(new.status().await, "no leader");
+}
+
 /// etcd-io/etcd#2698: a follower was sent one snapshot after the other. etcd-io/etcd#13134: it refused tokens afterwards.
 #[tokio::test(flavor = "multi_thread")]
 async fn a_member_that_was_away_gets_one_snapshot_with_users_and_watches_go_on() {

@@ -61,8 +61,8 @@ impl Cluster {
         Self { servers: configs.iter().map(|_| None).collect(), configs, folder }
     }
 
-    /// Adds a member through the first, and promotes it through itself.
-    pub(super) async fn grow(&mut self) {
+    /// Adds a learner through the first member, and returns its place and ID. It does not run yet.
+    pub(super) async fn add(&mut self) -> (usize, u64) {
         self.plan();
         let at = self.configs.len() - 1;
         self.configs[at].replication.initial_cluster = self.initial_cluster();
@@ -70,6 +70,12 @@ impl Cluster {
         let (urls, learner) =
             (self.configs[at].initial_advertise_peer_urls.clone(), MemberAddOptions::new().with_is_learner());
         let id = self.client(0).await.member_add(urls, Some(learner)).await.unwrap().member().unwrap().id();
+        (at, id)
+    }
+
+    /// Adds a member, and promotes it through itself.
+    pub(super) async fn grow(&mut self) {
+        let (at, id) = self.add().await;
         self.start(at).unwrap();
         let mut new = self.client(at).await;
         eventually("it is promoted", async || new.member_promote(id).await.ok()).await;
