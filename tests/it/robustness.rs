@@ -15,12 +15,12 @@ const FAILED: i32 = 1;
 
 #[test]
 fn each_mix_passes_under_one_fault() {
-    MIXES.into_iter().zip(FAULTS).for_each(|(mix, fault)| expect(PASSED, 21_100, mix, fault, &["-rounds=1"]));
+    MIXES.into_iter().zip(FAULTS).for_each(|(mix, fault)| expect(PASSED, 31_100, mix, fault, &["-rounds=1"]));
 }
 
 #[test]
 fn a_member_that_forgets_writes_is_caught() {
-    expect(FAILED, 21_200, "put", "amnesia", &["-rounds=1", "-members=1"]);
+    expect(FAILED, 31_200, "put", "amnesia", &["-rounds=1", "-members=1"]);
 }
 
 #[test]
@@ -28,12 +28,12 @@ fn a_member_that_forgets_writes_is_caught() {
 fn every_mix_passes_under_every_fault() {
     for _ in 0..8 {
         for (mix, fault) in MIXES.into_iter().flat_map(|mix| FAULTS.map(|fault| (mix, fault))) {
-            expect(PASSED, 21_300, mix, fault, &["-rounds=2"]);
+            expect(PASSED, 31_300, mix, fault, &["-rounds=2"]);
         }
     }
 }
 
-/// Members keep their ports while they are down, so these lie below those that the kernel hands out.
+/// Members keep their ports while they are down, so these lie between those that `portpicker` and the kernel hand out.
 fn expect(code: i32, port: u16, mix: &str, fault: &str, flags: &[&str]) {
     let _shared = crate::share_machine();
     let Some(suite) = peer::binary("robustness", "robustness") else { return };
