@@ -77,7 +77,7 @@ pub fn admit_servers(layout: &Layout, node: &NodeName, renew: bool) -> Result<(T
     if lacks_peers {
         let address = own_address(&member.endpoints)?;
         issue_member(&mut writer, layout, address, node)?;
-        let named = options.replace("name: default\n", &format!("name: \"{node}\"\n"));
+        let named = with_name(&options, node.as_str());
         files::write(
             &layout.store(),
             &(named + &config_files::store_peers(&peer_url(address), &[], layout)),
@@ -117,8 +117,7 @@ pub async fn become_server(layout: &Layout, kit: &ServerKit, node: &NodeName, ad
     }
     let members = tokio::time::timeout(STORE_TIMEOUT, add_learner(layout, node, &peer_url(address))).await;
     let members = members.context("the store does not answer: it needs a majority of its members")??;
-    let store = config_files::store(&client_url(address), STORE_PORT, layout)
-        .replace("name: default\n", &format!("name: \"{node}\"\n"));
+    let store = with_name(&config_files::store(&client_url(address), STORE_PORT, layout), node.as_str());
     files::write(
         &layout.store(),
         &(store + &config_files::store_peers(&peer_url(address), &members, layout)),
@@ -266,4 +265,20 @@ fn client_url(address: Ipv4Addr) -> String {
 
 fn peer_url(address: Ipv4Addr) -> String {
     format!("https://{address}:{PEER_PORT}")
+}
+
+/// Names the member in `store.yaml`. The last line is ended too, however an editor has saved it, since options are appended.
+fn with_name(options: &str, name: &str) -> String {
+    let named = format!("name: \"{name}\"");
+    options.lines().flat_map(|line| [if line.trim_end() == "name: default" { &named } else { line }, "\n"]).collect()
+}
+
+#[cfg(test)]
+mod tests {
+    #[test]
+    fn an_edited_file_gets_the_name_and_can_be_appended_to() {
+        for saved in ["name: default\nbackup-dir: /b\n", "name: default \r\nbackup-dir: /b"] {
+            assert_eq!(super::with_name(saved, "a1"), "name: \"a1\"\nbackup-dir: /b\n");
+        }
+    }
 }
