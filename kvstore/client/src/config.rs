@@ -44,7 +44,7 @@ pub struct EtcdConfig {
     /// Addresses of hosts that no name server knows.
     #[serde(default)]
     pub cilium_host_aliases: Vec<HostAlias>,
-    /// A file with the IP address of the endpoints' host, for a store that moves. It is read for each connection.
+    /// A file with the IP addresses of the endpoints' host, one a line, for members that move. It is read for each connection.
     #[serde(default)]
     pub address_file: Option<PathBuf>,
     /// Nanoseconds between two reads of the member list, whose client URLs then count as endpoints too. 0: never.
@@ -209,27 +209,29 @@ impl EtcdConfig {
     pub fn addresses(&self, endpoint: &str) -> Vec<Address> {
         let address = Address::of(endpoint);
         let Address::Tcp { authority, host } = &address else { return vec![address] };
-        if let Ok(Some(current)) = self.current_address(&address) {
-            return vec![current];
-        }
-        let Some(alias) = self.cilium_host_aliases.iter().find(|alias| alias.hostname == *host) else {
+        let alias = self.cilium_host_aliases.iter().find(|alias| alias.hostname == *host);
+        let Some(ips) = self.current_ips().ok().flatten().or_else(|| Some(alias?.ips.clone())) else {
             return vec![address];
         };
         let port = authority.rsplit_once(':').and_then(|(_, port)| port.parse().ok()).unwrap_or_default();
         let one = |ip: &IpAddr| Address::Tcp { authority: SocketAddr::new(*ip, port).to_string(), host: host.clone() };
-        alias.ips.iter().map(one).collect()
+        ips.iter().map(one).collect()
     }
 
-    /// Where `address-file` says that an endpoint is now; `None` without that option.
-    pub(crate) fn current_address(&self, address: &Address) -> Result<Option<Address>, String> {
-        let (Some(file), Address::Tcp { authority, host }) = (&self.address_file, address) else { return Ok(None) };
+    /// What `address-file` says now; `None` without that option.
+    pub(crate) fn current_ips(&self) -> Result<Option<Vec<IpAddr>>, String> {
+        let Some(file) = &self.address_file else { return Ok(None) };
         let text = runtime::read_text(file).map_err(|error| {
             format!("the store has not told its address yet: address-file {}: {error}", file.display())
         })?;
-        let ip: IpAddr =
-            text.trim().parse().map_err(|_| format!("address-file {} has no IP address", file.display()))?;
-        let port = authority.rsplit_once(':').and_then(|(_, port)| port.parse().ok()).unwrap_or_default();
-        Ok(Some(Address::Tcp { authority: SocketAddr::new(ip, port).to_string(), host: host.clone() }))
+        let ips = text.split_whitespace().map(str::parse).collect::<Result<Vec<_>, _>>();
+        let ips = ips.ok().filter(|ips| !ips.is_empty());
+        ips.map(Some).ok_or_else(|| format!("address-file {} must have IP addresses, one a line", file.display()))
+    }
+
+    /// Whether a client may learn of further members while it runs.
+    pub(crate) fn may_change(&self) -> bool {
+        self.auto_sync_interval.is_some_and(|nanos| nanos > 0) || self.address_file.is_some()
     }
 
     fn ca(&self) -> Option<&PathBuf> {

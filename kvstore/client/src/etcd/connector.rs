@@ -80,7 +80,8 @@ impl Connector {
 
     /// Whether there is more than one address to connect to.
     pub(super) fn has_choice(&self) -> bool {
-        self.0.members.lock().has_choice()
+        let in_file = || self.0.config.current_ips().is_ok_and(|ips| ips.is_some_and(|ips| ips.len() > 1));
+        self.0.members.lock().has_choice() || in_file()
     }
 
     pub(super) fn sync_interval(&self) -> Option<Duration> {
@@ -110,8 +111,7 @@ impl Connector {
         };
         let scheme = if self.is_tls() { "https" } else { "http" };
         let origin = Uri::builder().scheme(scheme).authority(authority).path_and_query("/").build();
-        let may_have_choice = self.has_choice() || self.sync_interval().is_some();
-        let keep_alive = if may_have_choice { KEEP_ALIVE_WITH_CHOICE } else { KEEP_ALIVE };
+        let keep_alive = if self.has_choice() || config.may_change() { KEEP_ALIVE_WITH_CHOICE } else { KEEP_ALIVE };
         // The connector does TLS itself: the channel shall not know of it.
         let mut endpoint = Endpoint::from_static("http://etcd")
             .keep_alive_while_idle(true)
@@ -125,6 +125,9 @@ impl Connector {
 
     /// Asks each endpoint once, beginning after the one that took us last. A dead machine does not hold up the next.
     async fn connect(self) -> io::Result<Stream> {
+        if self.0.config.current_ips().map_err(io::Error::other)?.is_some() {
+            self.0.members.lock().configure(&self.0.config);
+        }
         let endpoints = self.0.members.lock().to_try();
         let attempt = |(name, address): (String, Address)| -> Attempt<(String, Address), _> {
             let inner = Arc::clone(&self.0);
@@ -162,14 +165,13 @@ impl Service<Uri> for Connector {
 
 impl Inner {
     async fn dial(&self, address: &Address) -> io::Result<Stream> {
-        let current = self.config.current_address(address).map_err(io::Error::other)?;
-        let (authority, host) = match current.as_ref().unwrap_or(address) {
+        let (authority, host) = match address {
             Address::Unix(path) => return Ok(Stream::Unix(UnixStream::connect(path).await?)),
             Address::Tcp { authority, host } => (authority, host),
         };
         let stream = dial(authority).await?;
         stream.set_nodelay(true)?;
-        if self.config.endpoints.len() > 1 || self.config.auto_sync_interval.is_some_and(|nanos| nanos > 0) {
+        if self.config.endpoints.len() > 1 || self.config.may_change() {
             socket2::SockRef::from(&stream).set_tcp_user_timeout(Some(UNACKNOWLEDGED))?;
         }
         let known = self.tls.lock().clone();

@@ -29,20 +29,27 @@ pub(super) struct Members {
 
 impl Members {
     pub(super) fn new(config: &EtcdConfig, is_tls: bool) -> Self {
-        let of = |endpoint: &String| {
-            config.addresses(endpoint).into_iter().map(|it| (endpoint.clone(), it)).collect::<Vec<_>>()
-        };
-        let mut configured: Vec<Endpoint> = config.endpoints.iter().flat_map(of).collect();
-        configured.shuffle(&mut rand::rng());
         let file = config.members_file.clone().filter(|_| config.auto_sync_interval != Some(0));
         let file = file.map(|path| (path, format!("# members of {}", config.endpoints.join(","))));
         let scheme = if is_tls { "https://" } else { "http://" };
-        let mut members = Self { order: configured.clone(), configured, urls: Vec::new(), last: None, scheme, file };
+        let (configured, order, urls) = Default::default();
+        let mut members = Self { configured, order, urls, last: None, scheme, file };
+        members.configure(config);
         let saved = members.file.as_ref().and_then(|(path, head)| {
             Some(std::fs::read_to_string(path).ok()?.strip_prefix(head.as_str())?.strip_prefix('\n')?.to_owned())
         });
         members.set(saved.unwrap_or_default().lines());
         members
+    }
+
+    /// Takes the addresses that the configuration has now.
+    pub(super) fn configure(&mut self, config: &EtcdConfig) {
+        let of = |endpoint: &String| {
+            config.addresses(endpoint).into_iter().map(|it| (endpoint.clone(), it)).collect::<Vec<_>>()
+        };
+        self.configured = config.endpoints.iter().flat_map(of).collect();
+        self.configured.shuffle(&mut rand::rng());
+        self.arrange();
     }
 
     pub(super) fn first_configured(&self) -> Option<&Address> {
@@ -87,12 +94,16 @@ impl Members {
         if urls == self.urls || (urls.len() < 2 && self.urls.is_empty()) {
             return false;
         }
-        let mut order: Vec<Endpoint> = urls.iter().map(|url| (url.clone(), Address::of(url))).collect();
+        self.urls = urls;
+        self.arrange();
+        true
+    }
+
+    fn arrange(&mut self) {
+        let mut order: Vec<Endpoint> = self.urls.iter().map(|url| (url.clone(), Address::of(url))).collect();
         order.shuffle(&mut rand::rng());
         let others = self.configured.iter().filter(|(_, address)| order.iter().all(|(_, member)| member != address));
         self.order = [order.clone(), others.cloned().collect()].concat();
-        self.urls = urls;
-        true
     }
 }
 

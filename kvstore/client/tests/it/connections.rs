@@ -142,7 +142,9 @@ async fn a_store_is_reached_where_its_address_file_says_now() {
     assert!(put().await.unwrap_err().contains("has not told its address"));
     std::fs::write(&file, "127.0.0.9").unwrap();
     assert!(put().await.unwrap_err().contains("refused"));
-    std::fs::write(&file, "127.0.0.1\n").unwrap();
+    std::fs::write(&file, "127.0.0.1 store").unwrap();
+    assert!(put().await.unwrap_err().contains("must have IP addresses"));
+    std::fs::write(&file, "127.0.0.9\r\n127.0.0.1\n127.0.0.8\n").unwrap();
     put().await.unwrap();
 }
 
