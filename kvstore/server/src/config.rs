@@ -58,6 +58,8 @@ pub struct PeerTls {
     /// A member's certificate must have one of these common names, and be valid for one of these hosts. Empty: any.
     pub allowed_common_names: Vec<String>,
     pub allowed_hostnames: Vec<String>,
+    /// The name that a member's certificate must be valid for, in place of the host of its peer URL.
+    pub server_name: Option<String>,
 }
 
 #[derive(Debug, Clone)]

@@ -24,7 +24,7 @@ mod wal;
 mod tests;
 
 pub(crate) use checkpoint::{Checkpoint, CheckpointWriter};
-pub(crate) use data_dir::{DataDir, Existing, Recovered};
+pub(crate) use data_dir::{DataDir, Existing, RETIRED, Recovered};
 pub(crate) use error::DiskError;
 pub(crate) use files::{RealFiles, SharedFiles};
 #[cfg(test)]

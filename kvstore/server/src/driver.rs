@@ -46,7 +46,7 @@ pub(crate) use handle::Handle;
 pub(crate) use inbox::SnapshotInbox;
 pub(crate) use mailbox::Mailbox;
 pub(crate) use recover::{NewMember, Recovered, Setup, recover, save};
-pub use recover::{RecoverError, force_new_cluster};
+pub use recover::{RecoverError, force_new_cluster, has_member, is_retired};
 pub(crate) use shared_core::SharedCore;
 
 /// Why the store ended.

@@ -38,7 +38,8 @@ const GROUPS: [(&str, &str, &str); 24] = [
 ];
 
 /// This store's own flags, which the file may have beside etcd's.
-pub(super) const OWN_FLAGS: [&str; 4] = ["backup-dir", "backup-interval", "backup-retention", "log-opt"];
+pub(super) const OWN_FLAGS: [&str; 5] =
+    ["backup-dir", "backup-interval", "backup-retention", "log-opt", "peer-server-name"];
 
 /// # Errors
 /// If the file is invalid, with its path and, if known, the line.

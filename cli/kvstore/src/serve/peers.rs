@@ -40,6 +40,9 @@ pub(super) struct Args {
     /// Names for one of which a member's certificate must be valid, separated by commas
     #[arg(long, value_delimiter = ',')]
     peer_cert_allowed_hostname: Vec<String>,
+    /// Name that the certificate of a member must be valid for, in place of the host of its peer URL
+    #[arg(long, value_name = "NAME", requires = "peer_cert_file")]
+    peer_server_name: Option<String>,
 }
 
 // === impl Args ===
@@ -67,6 +70,7 @@ impl Args {
             crl_file: self.peer_crl_file.clone(),
             allowed_common_names: self.peer_cert_allowed_cn.clone(),
             allowed_hostnames: self.peer_cert_allowed_hostname.clone(),
+            server_name: self.peer_server_name.clone(),
         }))
     }
 }

@@ -17,7 +17,7 @@ use super::{Checkpoint, DiskError, Identity, Replay, Wal, WalOptions};
 
 /// The subdirectory in which etcd stores its data.
 const ETCD_DIRECTORY: &str = "member";
-const RETIRED: &str = "retired";
+pub(crate) const RETIRED: &str = "retired";
 
 /// A data directory that this process has locked.
 #[derive(Debug)]
@@ -89,6 +89,16 @@ impl DataDir {
         }
         files.sync_dir(path).map_err(DiskError::io("sync", path))?;
         Ok(Self { files, wal, checkpoints, path: path.to_owned(), _lock: lock })
+    }
+
+    /// Whether there is a log, and its member has not retired. Needs no lock.
+    pub(crate) fn has_member(files: &SharedFiles, path: &Path) -> Result<bool, DiskError> {
+        let names = match files.list(path) {
+            Err(error) if error.kind() == io::ErrorKind::NotFound => return Ok(false),
+            names => names.map_err(DiskError::io("list", path))?,
+        };
+        let has = |wanted: &str| names.iter().any(|name| name == wanted);
+        Ok(has("wal") && !has(RETIRED) && Wal::exists(files, &path.join("wal"))?)
     }
 
     /// Reads the content.

@@ -2,7 +2,7 @@
 
 use std::{path::Path, sync::Arc, time::Instant};
 
-use raft::eraftpb::{Entry, HardState};
+use raft::eraftpb::{Entry, EntryType, HardState};
 
 use super::Checkpoints;
 use crate::{
@@ -112,8 +112,25 @@ pub fn force_new_cluster(data_dir: &Path) -> Result<(), RecoverError> {
     let (now, dir) = (Instant::now(), DataDir::open(Arc::new(disk::RealFiles), data_dir).map_err(of_disk)?);
     match dir.recover(WalOptions::default()).map_err(of_disk)? {
         disk::Recovered::Fresh => Err(RecoverError::NothingToKeep),
-        disk::Recovered::Existing(existing) => stand_alone(now, &dir, &mut read(now, *existing)?),
+        disk::Recovered::Existing(existing) => {
+            let mut stored = read(now, *existing)?;
+            let adds_members = stored.entries.iter().any(|entry| entry.entry_type != EntryType::EntryNormal as i32);
+            if stored.state.members.has_list() || adds_members { stand_alone(now, &dir, &mut stored) } else { Ok(()) }
+        }
     }
+}
+
+/// Whether a directory has the data of a member that may run. That member may be running.
+///
+/// # Errors
+/// When the directory cannot be read.
+pub fn has_member(data_dir: &Path) -> Result<bool, RecoverError> {
+    DataDir::has_member(&(Arc::new(disk::RealFiles) as SharedFiles), data_dir).map_err(of_disk)
+}
+
+/// Whether a directory has the data of a member that must never run again.
+pub fn is_retired(data_dir: &Path) -> bool {
+    data_dir.join(disk::RETIRED).exists()
 }
 
 /// Writes a checkpoint at once.

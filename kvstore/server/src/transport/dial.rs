@@ -26,6 +26,7 @@ struct Files {
     cert: PathBuf,
     key: PathBuf,
     authorities: PathBuf,
+    server_name: Option<String>,
 }
 
 /// The cluster's ID and members, as the member at this URL knows them.
@@ -42,7 +43,7 @@ impl Dialer {
     pub(crate) fn new(tls: Option<&PeerTls>) -> io::Result<Self> {
         let files = tls.map(|tls| {
             let (cert, key) = tls.client.clone().unwrap_or_else(|| (tls.cert_file.clone(), tls.key_file.clone()));
-            Files { cert, key, authorities: tls.trusted_ca_file.clone() }
+            Files { cert, key, authorities: tls.trusted_ca_file.clone(), server_name: tls.server_name.clone() }
         });
         files.as_ref().map(Files::read).transpose()?;
         Ok(Self(files))
@@ -68,7 +69,8 @@ impl Dialer {
         // After a long partition TCP would wait for minutes before it tries again.
         setsockopt(&stream, TcpUserTimeout, &(PATIENCE.as_millis() as u32))?;
         let Some(config) = config else { return Ok(Connection::new(Box::pin(stream))) };
-        let name = ServerName::try_from(host.to_owned()).map_err(io::Error::other)?;
+        let name = self.0.as_ref().and_then(|files| files.server_name.as_deref()).unwrap_or(host);
+        let name = ServerName::try_from(name.to_owned()).map_err(io::Error::other)?;
         Ok(Connection::new(Box::pin(TlsConnector::from(Arc::new(config)).connect(name, stream).await?)))
     }
 }

@@ -254,6 +254,7 @@ async fn only_a_certificate_of_the_members_authority_makes_a_member() {
             crl_file: None,
             allowed_common_names,
             allowed_hostnames,
+            server_name: None,
         };
         config.replication.tls = Some(tls);
         let urls = config.replication.initial_cluster.iter_mut().map(|(_, url)| url);

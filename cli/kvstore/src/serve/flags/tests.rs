@@ -51,7 +51,15 @@ fn what_is_honoured_is_what_our_parser_has() {
     let honoured = |flag: &&Flag| matches!(flag.standing, Standing::Honoured(_));
     let table: BTreeSet<&str> = FLAGS.iter().filter(honoured).map(|flag| flag.name).collect();
     let beside: Vec<&&str> = parser.difference(&table).collect();
-    let ours = [&"backup-dir", &"backup-interval", &"backup-retention", &"config-file", &"debug", &"log-opt"];
+    let ours = [
+        &"backup-dir",
+        &"backup-interval",
+        &"backup-retention",
+        &"config-file",
+        &"debug",
+        &"log-opt",
+        &"peer-server-name",
+    ];
     assert_eq!(beside, ours, "beside etcd's");
     assert_eq!(table.difference(&parser).count(), 0, "{table:?}");
 }
