@@ -39,7 +39,8 @@ pub use leave::forget_cluster;
 pub use member::{Membership, membership, options_of};
 pub use server::{Args as ServerArgs, run as serve};
 pub use servers::{
-    ServerKit, admit_servers, become_server, count_members, may_have_other_servers, remove_own_member, use_own_store,
+    ServerKit, admit_servers, become_server, count_members, may_have_other_servers, promote_learners,
+    remove_own_member, use_own_store,
 };
 pub use token::{InvalidToken, Token, current, renew};
 pub use units::{FIRST_HOST, OTHER_HOSTS, Started, disable, enable, last_error, restart};

@@ -5,7 +5,7 @@
 use std::{path::PathBuf, time::Duration};
 
 use anyhow::Result;
-use etcd_client::Client;
+use etcd_client::{Client, Member};
 use kvstore::EtcdConfig;
 
 use super::{MEMBERS_CA, STORE_TIMEOUT, is_in_sync};
@@ -14,10 +14,11 @@ const EVERY: Duration = Duration::from_secs(1);
 
 /// Never returns.
 pub(crate) async fn keep_promoting(pki: PathBuf, root: EtcdConfig, mut store: Client) {
+    let reach = |learner: &Member| EtcdConfig { endpoints: learner.client_urls().to_vec(), ..root.clone() };
     loop {
         tokio::time::sleep(EVERY).await;
         if pki.join(MEMBERS_CA).with_extension("crt").exists()
-            && let Ok(Err(error)) = tokio::time::timeout(STORE_TIMEOUT, promote(&root, &mut store)).await
+            && let Ok(Err(error)) = tokio::time::timeout(STORE_TIMEOUT, promote_learners(&mut store, reach)).await
         {
             // Mostly another server was first.
             tracing::debug!(error = format!("{error:#}"), "no learner is promoted");
@@ -25,7 +26,12 @@ pub(crate) async fn keep_promoting(pki: PathBuf, root: EtcdConfig, mut store: Cl
     }
 }
 
-async fn promote(root: &EtcdConfig, store: &mut Client) -> Result<()> {
+/// Promotes learners that have caught up. `reach` says how to connect to one of them.
+///
+/// # Errors
+///
+/// When the store refuses.
+pub async fn promote_learners(store: &mut Client, reach: impl Fn(&Member) -> EtcdConfig) -> Result<()> {
     let list = store.member_list().await?;
     let (learners, voters): (Vec<_>, Vec<_>) = list.members().iter().partition(|member| member.is_learner());
     if to_promote(voters.len(), learners.len()) == 0 {
@@ -33,8 +39,7 @@ async fn promote(root: &EtcdConfig, store: &mut Client) -> Result<()> {
     }
     let mut ready = Vec::new();
     for learner in learners.into_iter().filter(|learner| !learner.client_urls().is_empty()) {
-        let config = EtcdConfig { endpoints: learner.client_urls().to_vec(), ..root.clone() };
-        ready.extend(is_in_sync(&config).await.is_ok().then_some(learner));
+        ready.extend(is_in_sync(&reach(learner)).await.is_ok().then_some(learner));
     }
     for learner in &ready[..to_promote(voters.len(), ready.len())] {
         store.member_promote(learner.id()).await?;
