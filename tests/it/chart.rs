@@ -108,6 +108,7 @@ fn wrong_values_are_refused_by_name() {
             ("operator.replicas=two", "replicas"),
             ("ipam.mode=eni", "cluster-pool"),
             ("store.address=192.0.2.1", "set store.nodeName and store.address"),
+            ("store.members=2", "members"),
             ("store.uninstall=true", "needs cni.uninstall=true"),
             ("securityContext.capabilities.ciliumAgent={NET_ADMIN}", "lacks NET_RAW"),
             ("cluster.id=96", "10.96.0.0/16, overlaps 10.96.0.0/12"),
@@ -135,7 +136,7 @@ fn objects_for_other_operators_are_there_on_request() {
         );
         let rendered = render(&["--set", &values]).unwrap();
         for (text, count) in [
-            ("kind: Certificate\n", 7),
+            ("kind: Certificate\n", 10),
             (r#"issuerRef: {"name":"company"}"#, 3),
             ("kubernetes.io/tls", 0),
             ("kind: PodMonitor", 1),

@@ -161,15 +161,6 @@ pub async fn run(args: Args) -> Result<ExitCode> {
     done.context(at).map_err(|error| permission_error::explained(error, &chosen))
 }
 
-/// Makes the stopped member in this directory the only one of its cluster.
-///
-/// # Errors
-///
-/// When the directory is in use, or has no member.
-pub fn force_new_cluster(data_dir: &Path) -> Result<()> {
-    kvstore_server::force_new_cluster(data_dir).with_context(|| format!("recover the store in {}", data_dir.display()))
-}
-
 /// The default store: that of this host's cluster if its certificate is readable (as root), else one on this machine.
 pub fn default_store() -> String {
     let admin = bootstrap::Layout::default().store_admin();

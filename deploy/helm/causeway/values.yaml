@@ -49,12 +49,16 @@ etcd:
 
 # Causeway's own etcd server, on one node, with mutual TLS and users.
 store:
-  # The nodes that may have the store. It prefers the control plane, and moves when its Node is deleted or drained.
+  # The most members that it has: 1, 3 or 5. With fewer nodes for them, it has the next lower of these numbers.
+  members: 3
+  # The nodes that may have a member. Of these it takes the control plane, if that is among them.
   nodeSelector: {kubernetes.io/os: linux}
-  # Keep it on this node instead, and optionally at this address in place of the Node's InternalIP.
+  # Keep one member on this node instead, and optionally at this address in place of the Node's InternalIP.
   nodeName: ""
   address: ""
   port: 12379
+  # Where members reach each other.
+  peerPort: 12380
   # Health and metrics, on the node's loopback address unless prometheus.enabled is set.
   metricsPort: 12381
   # With cni.uninstall: delete the store's data, too.

@@ -40,8 +40,8 @@ fn a_release_goes_through_its_life() {
     agents::pods_outlive_a_new_name_and_id(&mut mesh).unwrap_or_else(|error| panic!("{error:#}"));
     let cluster = Cluster { mesh: &mesh, api: &mesh.kubernetes["east"] };
     let steps: &[Step] = &[
-        ("upgrade", store::a_pinned_store_stays_with_its_data),
-        ("move", store::the_store_moves_when_its_node_is_gone),
+        ("upgrade", store::a_pinned_store_is_set_free),
+        ("members", store::it_grows_and_keeps_its_data_through_losses),
         ("API servers", lookups::auto_finds_an_address_that_lasts),
         ("pool", lookups::the_default_pool_avoids_services_and_nodes_and_then_stays),
         ("CRDs", definitions::cilium_can_take_them_back),

@@ -8,18 +8,8 @@ fn every_client_of_kubernetes_knows_all_api_servers() {
         let objects = Objects::of(&format!(
             "{MESH},cni.uninstall=true,store.tls.method=cronJob,k8s.apiServerURLs=https://192.0.2.2:6443 https://[2001:db8::3]:6443"
         ));
-        let clients = [
-            "agent",
-            "operator",
-            "store",
-            "users",
-            "placer",
-            "apiserver",
-            "kvstoremesh",
-            "certificates",
-            "create",
-            "clean",
-        ];
+        let clients =
+            ["agent", "operator", "store", "placer", "apiserver", "kvstoremesh", "certificates", "create", "clean"];
         for name in clients {
             let variables = objects.container(name)["env"].to_string();
             assert!(variables.contains("https://192.0.2.2:6443,https://[2001:db8::3]:6443"), "{name}: {variables}");

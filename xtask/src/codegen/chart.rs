@@ -44,6 +44,7 @@ fn schema(path: &str, value: &Value) -> Value {
     match (path, value) {
         (".cluster.name", _) => json!({"type": "string", "pattern": "^[a-z0-9]([-a-z0-9]{0,30}[a-z0-9])?$"}),
         (".cluster.id", _) => json!({"type": "integer", "minimum": 0, "maximum": 511}),
+        (".store.members", _) => json!({"enum": [1, 3, 5]}),
         (".clustermesh.maxConnectedClusters", _) => json!({"enum": [255, 511]}),
         (".clustermesh.config.clusters", _) => json!({"type": ["array", "object"]}),
         (".clustermesh.apiserver.service.type", _) => json!({"enum": ["NodePort", "LoadBalancer", "ClusterIP"]}),

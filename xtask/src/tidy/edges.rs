@@ -68,7 +68,7 @@ const EDGES: [Uses<'_>; 47] = [
     ("hubble-commands", &["api", "cli-support", "hubble-flows", "hubble-relay", "model"]),
     ("causeway", &["agent", "api", "bootstrap", "certificates", "chaos", "cli-support", "clustermesh-apiserver",
         "clustermesh-commands", "connectivity", "datapath", "diagnostics", "health", "hubble-commands", "k8s", "kvstore",
-        "kvstore-commands", "model", "netlink", "operator", "policy-check", "testbed", "wire"]),
+        "kvstore-commands", "kvstore-server", "model", "netlink", "operator", "policy-check", "testbed", "wire"]),
     ("tests", &[]),
 ];
 

@@ -4,8 +4,7 @@ mod certificates;
 mod coredns;
 mod missing_objects;
 mod mount;
-mod store_address;
-mod store_place;
+mod store;
 mod uninstall;
 
 use std::path::PathBuf;
@@ -24,10 +23,10 @@ pub(crate) enum Command {
     CreateMissing(Object),
     /// Mount a file system of the kernel, unless it is mounted
     Mount(mount::Mount),
-    /// Keep the label causeway/store on the Node that should have the store. The ConfigMap says where its data is
-    PlaceStore(store_place::Placer),
-    /// Tell the clients of the store this node's address, then run `causeway kvstore serve` there
-    ServeStore(store_address::Serve),
+    /// Choose the nodes for the members of the store, list them in a ConfigMap, and replace those that are lost
+    PlaceStore(store::Placer),
+    /// Run the member of the store that a ConfigMap lists for this node
+    ServeStore(store::Serve),
     /// Keep the users of the cluster's store, and its authentication enabled
     StoreUsers {
         /// Client file of the store
@@ -36,8 +35,6 @@ pub(crate) enum Command {
         /// Directory with root.crt, root.key, and the file hosts, which names the other users
         #[arg(long)]
         pki_dir: PathBuf,
-        #[command(flatten)]
-        announcement: store_address::Announcement,
         #[command(flatten)]
         log: runtime::LogOptions,
     },
@@ -76,12 +73,9 @@ pub(crate) async fn run(command: Command) -> Result<ExitCode> {
         }
         Command::Mount(mount) => mount.run()?,
         Command::PlaceStore(placer) => return placer.run().await,
-        Command::ServeStore(serve) => serve.run().await?,
-        Command::StoreUsers { store, pki_dir, announcement, log } => {
+        Command::ServeStore(serve) => return serve.run().await,
+        Command::StoreUsers { store, pki_dir, log } => {
             let process = runtime::Process::start(&log, &[])?;
-            if let Some(record) = announcement.open().await? {
-                process.tasks.spawn("store-address", record.keep());
-            }
             process.tasks.spawn("store-users", bootstrap::keep_users(pki_dir, kvstore::load_config(&store)?).await?);
             return Ok(process.until_end().await?);
         }

@@ -4,7 +4,7 @@ use std::net::Ipv4Addr;
 use std::process::ExitCode;
 use std::time::SystemTime;
 
-use anyhow::Result;
+use anyhow::{Context, Result};
 use bootstrap::{FIRST_HOST, Layout, SetupOptions, Started};
 use cli_support::output::print;
 use model::{ClusterId, ClusterName, Prefix};
@@ -48,7 +48,8 @@ pub(crate) async fn run(args: Args) -> Result<ExitCode> {
         anyhow::ensure!(layout.store().exists(), "this host has no store: run the command on a server");
         tokio::task::block_in_place(|| {
             bootstrap::disable("causeway-store")?;
-            kvstore_commands::force_new_cluster(&layout.store_data)
+            kvstore_server::force_new_cluster(&layout.store_data)
+                .with_context(|| format!("recover the store in {}", layout.store_data.display()))
         })?;
         eprintln!(
             "this host's member is now the only one of the store; run `causeway leave --force` on other servers that return"

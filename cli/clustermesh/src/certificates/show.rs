@@ -17,8 +17,15 @@ use super::place::{AUTHORITY, Kind, OF_HUBBLE, Place};
 const HEAD: [&str; 8] = ["Where", "Subject", "Use", "Issuer", "Names", "Expires", "Fingerprint", "Status"];
 
 /// Secrets of the chart that are not about the mesh, but end it as surely when they expire.
-const OF_STORE: [&str; 4] =
-    ["causeway-store-ca", "causeway-store-server-cert", "causeway-store-client-cert", "causeway-store-root-cert"];
+const OF_STORE: [&str; 7] = [
+    "causeway-store-ca",
+    "causeway-store-server-cert",
+    "causeway-store-client-cert",
+    "causeway-store-root-cert",
+    "causeway-store-peer-ca",
+    "causeway-store-peer-server-cert",
+    "causeway-store-peer-client-cert",
+];
 
 /// Signs for Hubble in a cluster that is in no mesh.
 const HUBBLE_AUTHORITY: &str = "causeway-hubble-ca";

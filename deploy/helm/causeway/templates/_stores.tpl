@@ -1,6 +1,6 @@
 {{/* How processes reach the store of this cluster, and those of others. */}}
 
-{{/* Whether our own store tells its clients its address, in the ConfigMap causeway-store-address. */}}
+{{/* Whether our own store tells its clients its members' addresses, in the ConfigMap causeway-store-address. */}}
 {{- define "causeway.storeAnnounces" }}{{ if not (or .Values.etcd.enabled .Values.store.address) }}true{{ end }}{{ end }}
 
 {{/* The node that the running release keeps its store on, if it names one. */}}
@@ -8,7 +8,7 @@
 {{- lookup "apps/v1" "Deployment" .Release.Namespace "causeway-store" | dig "spec" "template" "spec" "nodeName" "" }}
 {{- end }}
 
-{{/* The node of a store that does not move; nothing for one that does. A store with a given address cannot. */}}
+{{/* The node of a store that does not move; nothing for one that does. A store with a given address has one member. */}}
 {{- define "causeway.storeNode" }}
 {{- $name := .Values.store.nodeName }}
 {{- if and .Values.store.address (not $name) }}

@@ -1,6 +1,6 @@
 {{- /*
-Where our own store runs. The placer labels one Node, the scheduler puts the store there, and the store writes its node and its
-address to the ConfigMap, which its clients watch. None of this needs `lookup`.
+Where the members of our own store run. The placer lists them in the ConfigMap and labels their Nodes, the scheduler puts a pod on
+each, and the pods add their addresses, which clients watch. None of this needs `lookup`.
 */}}
 {{- include "causeway.complete" . }}
 {{- if include "causeway.storeAnnounces" . }}
@@ -20,7 +20,14 @@ rules: [{apiGroups: [""], resources: [nodes], verbs: [get]}]
 ---
 {{ include "causeway.role" (dict "root" . "kind" "Role" "name" "causeway-store") }}
 rules: [{apiGroups: [""], resources: [configmaps], resourceNames: [causeway-store-address], verbs: [get, patch]}]
-{{- if not .Values.store.nodeName }}
+---
+apiVersion: policy/v1
+kind: PodDisruptionBudget
+metadata: {{- include "causeway.metadata" (list . "causeway-store") | nindent 2 }}
+spec:
+  selector: {matchLabels: {k8s-app: causeway-store}}
+  maxUnavailable: 1
+  unhealthyPodEvictionPolicy: AlwaysAllow
 ---
 {{ include "causeway.serviceAccount" (dict "root" . "name" "causeway-store-placer") }}
 ---
@@ -28,7 +35,11 @@ rules: [{apiGroups: [""], resources: [configmaps], resourceNames: [causeway-stor
 rules: [{apiGroups: [""], resources: [nodes], verbs: [list, patch]}]
 ---
 {{ include "causeway.role" (dict "root" . "kind" "Role" "name" "causeway-store-placer") }}
-rules: [{apiGroups: [""], resources: [configmaps], resourceNames: [causeway-store-address], verbs: [get]}]
+rules:
+  - {apiGroups: [""], resources: [configmaps], resourceNames: [causeway-store-address], verbs: [get, patch]}
+  - {apiGroups: [apps], resources: [deployments/scale], resourceNames: [causeway-store], verbs: [get, patch]}
+  - {apiGroups: [""], resources: [pods], verbs: [list]}
+  - {apiGroups: [""], resources: [pods/eviction], verbs: [create]}
 ---
 apiVersion: apps/v1
 kind: Deployment
@@ -49,10 +60,22 @@ spec:
           {{- include "causeway.unprivileged" . | nindent 10 }}
           command: [causeway, chart, place-store, {{ quote .Release.Namespace }}, causeway-store-address]
           args:
+            - --peer-port={{ .Values.store.peerPort }}
+            {{- with .Values.store.nodeName }}
+            - --members=1
+            - {{ print "--only-node=" . | quote }}
+            {{- else }}
+            - --members={{ .Values.store.members }}
             {{- range $key, $value := .Values.store.nodeSelector }}
             - {{ printf "--node-label=%s=%v" $key $value | quote }}
             {{- end }}
+            {{- end }}
           env: {{- include "causeway.apiServerEnv" . | nindent 12 }}
           resources: {{ toJson .Values.operator.resources }}
-{{- end }}
+          volumeMounts: [{name: root, mountPath: /etc/causeway/store, readOnly: true}]
+      volumes:
+        - name: root
+          projected:
+            defaultMode: 0400
+            sources: [configMap: {name: causeway-store-client}, secret: {name: causeway-store-root-cert}]
 {{- end }}

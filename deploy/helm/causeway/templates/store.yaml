@@ -3,7 +3,6 @@
 {{- $store := .Values.store }}
 {{- $announces := include "causeway.storeAnnounces" . }}
 {{- $node := include "causeway.storeNode" . }}
-{{- $announcement := list (print "--announce-in=" .Release.Namespace "/causeway-store-address") "--address-file=/etc/causeway/announced/store.address" }}
 apiVersion: v1
 kind: ConfigMap
 metadata: {{- include "causeway.metadata" (list . "causeway-store-users") | nindent 2 }}
@@ -15,23 +14,26 @@ apiVersion: apps/v1
 kind: Deployment
 metadata: {{- include "causeway.metadata" (list . "causeway-store") | nindent 2 }}
 spec:
-  replicas: 1
   selector: {matchLabels: {k8s-app: causeway-store}}
+  {{- if $announces }}
+  # The placer sets the number of replicas.
+  {{- include "causeway.strategy" . | nindent 2 }}
+  {{- else }}
+  replicas: 1
   strategy: {type: Recreate}
+  {{- end }}
   template:
     metadata:
       labels: {k8s-app: causeway-store, app.kubernetes.io/part-of: causeway{{ if $node }}, cluster.x-k8s.io/drain: skip{{ end }}}
-      # Agents refill a store that has moved, but new pods wait meanwhile. Saving a node is not worth that.
+      # New pods may wait while a member moves. Saving a node is not worth that.
       annotations: {cluster-autoscaler.kubernetes.io/safe-to-evict: "false", karpenter.sh/do-not-disrupt: "true"}
     spec:
-      {{- $place := dict "tolerations" (list (dict "operator" "Exists")) "nodeSelector" (ternary (dict "causeway/store" "true") dict (not $node)) }}
+      {{- $place := dict "tolerations" (list (dict "operator" "Exists")) "nodeSelector" (ternary dict (dict "causeway/store" "true") (not $announces)) }}
       {{- include "causeway.scheduling" (list . $place "system-node-critical") | nindent 6 }}
-      {{- with $node }}
-      nodeName: {{ quote . }}
-      {{- end }}
       {{- if $announces }}
       serviceAccountName: causeway-store
       {{- else }}
+      nodeName: {{ quote $node }}
       automountServiceAccountToken: false
       {{- end }}
       securityContext: {seccompProfile: {type: RuntimeDefault}, seLinuxOptions: {type: spc_t, level: s0}}
@@ -39,7 +41,9 @@ spec:
         - name: store
           {{- include "causeway.unprivileged" . | nindent 10 }}
           {{- if $announces }}
-          command: {{ concat (list "causeway" "chart" "serve-store" (print "--port=" $store.port)) $announcement | toJson }}
+          command: [causeway, chart, serve-store, {{ quote .Release.Namespace }}, causeway-store-address]
+          # Its successor gets a node only when this pod is gone. By then the placer has seen whether the node is cordoned.
+          lifecycle: {preStop: {sleep: {seconds: 2}}}
           env:
             - {name: K8S_NODE_NAME, valueFrom: {fieldRef: {fieldPath: spec.nodeName}}}
             {{- include "causeway.apiServerEnv" . | nindent 12 }}
@@ -49,7 +53,17 @@ spec:
           args:
             - --data-dir=/var/lib/causeway-store/data
             {{- if $announces }}
+            - --address-file=/etc/causeway/announced/store.address
+            - --port={{ $store.port }}
+            - --peer-port={{ $store.peerPort }}
             - --
+            - --max-learners=4
+            - --peer-server-name=causeway-store-peer
+            - --peer-trusted-ca-file=/etc/causeway/peer-server/ca.crt
+            - --peer-cert-file=/etc/causeway/peer-server/tls.crt
+            - --peer-key-file=/etc/causeway/peer-server/tls.key
+            - --peer-client-cert-file=/etc/causeway/peer-client/tls.crt
+            - --peer-client-key-file=/etc/causeway/peer-client/tls.key
             {{- else }}
             - --listen-client-urls=https://{{ include "causeway.urlHost" $store.address }}:{{ $store.port }}
             {{- end }}
@@ -60,24 +74,28 @@ spec:
             - --trusted-ca-file=/etc/causeway/server/ca.crt
             - --client-cert-auth
             {{- include "causeway.items" $store.extraArgs | nindent 12 }}
-          {{- if .Values.prometheus.enabled }}
-          ports: [{name: metrics, containerPort: {{ $store.metricsPort }}}]
-          {{- end }}
+          # By the ports the scheduler keeps members on different nodes.
+          ports:
+            - {name: client, containerPort: {{ $store.port }}}
+            {{- if .Values.prometheus.enabled }}
+            - {name: metrics, containerPort: {{ $store.metricsPort }}}
+            {{- end }}
           readinessProbe: {httpGet: {host: 127.0.0.1, port: {{ $store.metricsPort }}, path: /health}, periodSeconds: 3, timeoutSeconds: 5}
           resources: {{ toJson $store.resources }}
           volumeMounts:
             - {name: data, mountPath: /var/lib/causeway-store}
             - {name: server, mountPath: /etc/causeway/server, readOnly: true}
             - {name: announced, mountPath: /etc/causeway/announced}
+            {{- if $announces }}
+            - {name: peer-server, mountPath: /etc/causeway/peer-server, readOnly: true}
+            - {name: peer-client, mountPath: /etc/causeway/peer-client, readOnly: true}
+            {{- end }}
         - name: users
           {{- include "causeway.unprivileged" . | nindent 10 }}
           command: [causeway, chart, store-users, --store=/etc/causeway/store/client.yaml, --pki-dir=/etc/causeway/store]
-          args: {{ ternary list $announcement (not $announces) | toJson }}
           env:
             # `causeway kvstore` in this container is the user root.
             - {name: CAUSEWAY_KVSTORE_OPT, value: etcd.config=/etc/causeway/store/client.yaml}
-            - {name: K8S_NODE_NAME, valueFrom: {fieldRef: {fieldPath: spec.nodeName}}}
-            {{- include "causeway.apiServerEnv" . | nindent 12 }}
           volumeMounts:
             - {name: root, mountPath: /etc/causeway/store, readOnly: true}
             - {name: announced, mountPath: /etc/causeway/announced, readOnly: true}
@@ -85,6 +103,10 @@ spec:
         - {name: announced, emptyDir: {}}
         - {name: data, hostPath: {path: /var/lib/causeway-store, type: DirectoryOrCreate}}
         - {name: server, secret: {secretName: causeway-store-server-cert, defaultMode: 0400}}
+        {{- if $announces }}
+        - {name: peer-server, secret: {secretName: causeway-store-peer-server-cert, defaultMode: 0400}}
+        - {name: peer-client, secret: {secretName: causeway-store-peer-client-cert, defaultMode: 0400}}
+        {{- end }}
         - name: root
           projected:
             defaultMode: 0400

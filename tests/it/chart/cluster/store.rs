@@ -1,15 +1,21 @@
-//! The chart's store finds a node, and its clients find the store.
+//! The chart's store finds nodes for its members, replaces those that are lost, and its clients find them.
 
-use std::path::Path;
+mod pod;
 
-use anyhow::{Context, Result, ensure};
-use serde_json::json;
-use testbed::Binaries;
+use std::time::Duration;
 
+use anyhow::{Result, ensure};
+use serde_json::{Value, json};
+use testbed::wait_until;
+
+use self::pod::Machine;
 use super::{APPS, CORE, Cluster, NODES};
 
+const SETTLE: Duration = Duration::from_secs(60);
+const RECORD: &str = "configmaps/causeway-store-address";
+
 /// The cluster has no control-plane Node, as managed ones. Earlier charts pinned every store like this one.
-pub(super) fn a_pinned_store_stays_with_its_data(cluster: &Cluster) -> Result<()> {
+pub(super) fn a_pinned_store_is_set_free(cluster: &Cluster) -> Result<()> {
     let plan = cluster.mesh.cluster("east")?;
     plan.nodes.iter().try_for_each(|node| cluster.node(&node.name, &node.ipv4.to_string()))?;
     cluster.install(&format!("store.address={}", plan.nodes[1].ipv4))?;
@@ -22,68 +28,86 @@ pub(super) fn a_pinned_store_stays_with_its_data(cluster: &Cluster) -> Result<()
         cluster.install(&format!("operator.replicas={replicas}"))?;
     }
     ensure!(pod()?["nodeName"].is_null() && pod()?["nodeSelector"] == json!({"causeway/store": "true"}));
-    ["causeway-store", "causeway-store-placer"].iter().try_for_each(|account| cluster.api.log_in(account))?;
-    is_placed_on(cluster, "east-2")
+    ["causeway-store", "causeway-store-placer"].iter().try_for_each(|account| cluster.api.log_in(account))
 }
 
-pub(super) fn the_store_moves_when_its_node_is_gone(cluster: &Cluster) -> Result<()> {
+pub(super) fn it_grows_and_keeps_its_data_through_losses(cluster: &Cluster) -> Result<()> {
     let (plan, folder) = (cluster.mesh.cluster("east")?, tempfile::tempdir()?);
-    serves(cluster, 1, &folder.path().join("second"))?;
-    cluster.api.delete(&format!("{NODES}/east-2"))?;
-    is_placed_on(cluster, "east-1")?;
+    let places = plan.nodes.iter().map(|node| (&*node.name, &node.netns, node.ipv4));
+    let places = places.chain([("east-3", &plan.store_netns, plan.store_ip)]);
+    let machines = places.map(|place| Machine::new(cluster, folder.path(), place)).collect::<Result<Vec<_>>>()?;
+    let [a, b, c] = &machines[..] else { unreachable!() };
+    let result = (|| {
+        b.write_as_a_pinned_store()?;
+        let _placer = c.start("causeway-store-placer")?;
+        let mut pods = machines.iter().map(|it| it.start("causeway-store").map(Some)).collect::<Result<Vec<_>>>()?;
+        has_voters(cluster, &[b])?;
 
-    let first = folder.path().join("first");
-    std::fs::create_dir_all(first.join("data/stale"))?;
-    serves(cluster, 0, &first)?;
-    ensure!(first.join("data.before-move/stale").exists(), "the store has started from old data");
-    // A new pod on the same node, whose Node has none of the machine's addresses.
-    cluster.node("east-1", "203.0.113.9")?;
-    testbed::run(&plan.nodes[0].netns, &["ip", "route", "replace", "default", "via", &plan.nodes[1].ipv4.to_string()])?;
-    std::fs::remove_file(first.join("store.address"))?;
-    serves(cluster, 0, &first)?;
-    ensure!(first.join("data.before-move/stale").exists(), "the store has lost its data without a move");
+        // Until a cloud controller has run, a Node may have none of its machine's addresses.
+        testbed::run(c.netns, &["ip", "route", "replace", "default", "via", &a.address.to_string()])?;
+        cluster.node(c.name, "203.0.113.9")?;
+        let first = has_voters(cluster, &[a, b, c])?;
 
-    cluster.node("east-2", &plan.nodes[1].ipv4.to_string())?;
-    cluster.install("operator.replicas=1")?;
-    is_placed_on(cluster, "east-1")?;
-    is_announced(cluster, 0)
+        pods[1] = None;
+        std::fs::remove_dir_all(b.data())?;
+        pods[1] = Some(b.start("causeway-store")?);
+        wait_until("the founder's empty disk gets another member", SETTLE, || {
+            ensure!(members(cluster)?[b.name]["id"] != first[b.name]["id"]);
+            Ok(())
+        })?;
+        let second = has_voters(cluster, &[a, b, c])?;
+        ensure!([a, c].iter().all(|it| second[it.name] == first[it.name]), "{first} became {second}");
+
+        let mut emptied = cluster.api.get(&format!("{CORE}/{RECORD}"))?;
+        (emptied["data"], emptied["metadata"]["annotations"]["causeway/members"]) = (Value::Null, "{}".into());
+        cluster.api.request("PUT", &format!("{CORE}/{RECORD}"), Some(&emptied.to_string()))?;
+        cluster.install("operator.replicas=1")?;
+        ensure!(
+            has_voters(cluster, &[a, b, c])? == second,
+            "an upgrade or an emptied ConfigMap has changed the members"
+        );
+
+        for (at, left) in [(0, &[b, c][..]), (1, &[c])] {
+            pods[at] = None;
+            cluster.api.delete(&format!("{NODES}/{}", machines[at].name))?;
+            has_voters(cluster, left)?;
+        }
+        // These two have the data of a majority of the old cluster.
+        for (pod, machine) in pods.iter_mut().zip([a, b]) {
+            cluster.node(machine.name, &machine.address.to_string())?;
+            *pod = Some(machine.start("causeway-store")?);
+        }
+        has_voters(cluster, &[a, b, c])?;
+        ensure!([a, b].iter().all(|it| it.data().with_extension("before-move").exists()), "old data was used");
+        Ok(())
+    })();
+    result.inspect_err(|_| machines.iter().for_each(Machine::print_logs))
 }
 
-fn is_placed_on(cluster: &Cluster, name: &str) -> Result<()> {
-    let container = cluster.container("causeway-store-placer", 0)?;
-    let words: Vec<Vec<String>> = serde_json::from_value(json!([container["command"], container["args"], ["--once"]]))?;
-    cluster.run("causeway-store-placer", &words.iter().flatten().skip(2).map(String::as_str).collect::<Vec<_>>())?;
-    let labelled = cluster.api.get(&format!("{NODES}?labelSelector=causeway/store"))?;
-    let names: Vec<_> =
-        labelled["items"].as_array().into_iter().flatten().map(|node| &node["metadata"]["name"]).collect();
-    ensure!(names == [name], "the store would run on {names:?}, not on {name}");
-    Ok(())
+fn members(cluster: &Cluster) -> Result<Value> {
+    let record = cluster.api.get(&format!("{CORE}/{RECORD}"))?;
+    Ok(serde_json::from_str(record["metadata"]["annotations"]["causeway/members"].as_str().unwrap_or("{}"))?)
 }
 
-/// Runs the command of the store's container on a node, until the store answers at that node's address.
-fn serves(cluster: &Cluster, index: usize, folder: &Path) -> Result<()> {
-    let node = &cluster.mesh.cluster("east")?.nodes[index];
-    std::fs::create_dir_all(folder)?;
-    let command: Vec<String> = serde_json::from_value(cluster.container("causeway-store", 0)?["command"].take())?;
-    let command = command[1..].join(" ").replace("/etc/causeway/announced", &folder.to_string_lossy());
-    let script = format!(
-        "K8S_NODE_NAME={} {} {command} --k8s-kubeconfig-path={} --data-dir={}/data -- --auto-tls &
-         curl -sSk --noproxy '*' --retry 20 --retry-delay 1 --retry-connrefused https://{}:12379/health
-         kill $!; wait",
-        node.name,
-        Binaries::beside_us()?.causeway.display(),
-        cluster.api.kubeconfig("causeway-store"),
-        folder.display(),
-        node.ipv4,
-    );
-    let answer = testbed::run(&node.netns, &["sh", "-c", &script])?;
-    ensure!(answer.contains(r#""health":"true""#), "the store does not answer: {answer}");
-    is_announced(cluster, index)
-}
-
-fn is_announced(cluster: &Cluster, index: usize) -> Result<()> {
-    let record = cluster.api.get(&format!("{CORE}/configmaps/causeway-store-address"))?;
-    let address = record["data"]["store.address"].as_str().context("clients do not find the store")?;
-    ensure!(address == cluster.mesh.cluster("east")?.nodes[index].ipv4.to_string(), "clients are sent to {address}");
-    Ok(())
+/// Waits until exactly these machines have a voter with the first key, and Kubernetes and clients know it. Returns the record.
+fn has_voters(cluster: &Cluster, machines: &[&Machine]) -> Result<Value> {
+    let names: Vec<_> = machines.iter().map(|machine| machine.name).collect();
+    wait_until(&format!("the store runs on {names:?}"), SETTLE, || {
+        let members = members(cluster)?;
+        ensure!(names.iter().all(|name| members[name]["role"] == "voter"), "{members}");
+        let addresses: String = machines.iter().map(|machine| format!("{}\n", machine.address)).collect();
+        let record = cluster.api.get(&format!("{CORE}/{RECORD}"))?;
+        ensure!(record["data"]["store.address"] == addresses, "clients are sent to {}", record["data"]);
+        let labelled = cluster.api.get(&format!("{NODES}?labelSelector=causeway/store"))?;
+        let labelled: Vec<_> =
+            labelled["items"].as_array().into_iter().flatten().map(|it| &it["metadata"]["name"]).collect();
+        let replicas = cluster.api.get(&format!("{APPS}/deployments/causeway-store"))?["spec"]["replicas"].take();
+        ensure!(labelled == names && replicas == names.len(), "{replicas} pods would run on {labelled:?}");
+        for machine in machines {
+            let list = machine.kvstore("member list")?;
+            ensure!(list.lines().count() == names.len() && !list.contains("true"), "{} lists {list}", machine.name);
+            ensure!(machine.kvstore("get first")?.contains("kept"), "{} lacks the data", machine.name);
+        }
+        Ok(members)
+    })
 }

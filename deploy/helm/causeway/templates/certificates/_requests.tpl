@@ -2,6 +2,7 @@
 The certificates that one method issues, as a JSON list. Takes (list $ METHOD).
 
 The store has an authority of its own. That of the mesh is shared with other clusters, which must never write here.
+Its members have one more, so that no client can act as a member.
 */}}
 {{- define "causeway.certificates" }}
 {{- $values := (first .).Values }}
@@ -12,6 +13,11 @@ The store has an authority of its own. That of the mesh is shared with other clu
     (dict "secret" "causeway-store-client-cert" "authority" "causeway-store-ca" "commonName" "node:causeway")
     (dict "secret" "causeway-store-root-cert" "authority" "causeway-store-ca" "commonName" "root")
   }}
+  {{- if include "causeway.storeAnnounces" (first .) }}
+    {{- $peer := dict "authority" "causeway-store-peer-ca" "commonName" "causeway-store-peer" }}
+    {{- $all = append $all (merge (dict "secret" "causeway-store-peer-server-cert" "hosts" (list "causeway-store-peer")) $peer) }}
+    {{- $all = append $all (merge (dict "secret" "causeway-store-peer-client-cert") $peer) }}
+  {{- end }}
 {{- end }}
 {{- $mesh := $values.clustermesh }}
 {{- $tls := $mesh.apiserver.tls }}

@@ -4,22 +4,24 @@ apiVersion: cert-manager.io/v1
 kind: Issuer
 metadata: {{- include "causeway.metadata" (list . "causeway-self-signed") | nindent 2 }}
 spec: {selfSigned: {}}
+{{- range $name := compact (list "causeway-store-ca" (and (include "causeway.storeAnnounces" .) "causeway-store-peer-ca")) }}
 ---
 apiVersion: cert-manager.io/v1
 kind: Certificate
-metadata: {{- include "causeway.metadata" (list . "causeway-store-ca") | nindent 2 }}
+metadata: {{- include "causeway.metadata" (list $ $name) | nindent 2 }}
 spec:
   isCA: true
-  commonName: causeway-store-ca
-  secretName: causeway-store-ca
+  commonName: {{ $name }}
+  secretName: {{ $name }}
   duration: 87600h
   privateKey: {algorithm: ECDSA, rotationPolicy: Never}
   issuerRef: {name: causeway-self-signed}
 ---
 apiVersion: cert-manager.io/v1
 kind: Issuer
-metadata: {{- include "causeway.metadata" (list . "causeway-store-ca") | nindent 2 }}
-spec: {ca: {secretName: causeway-store-ca}}
+metadata: {{- include "causeway.metadata" (list $ $name) | nindent 2 }}
+spec: {ca: {secretName: {{ $name }}}}
+{{- end }}
 {{- end }}
 {{- range include "causeway.certificates" (list . "certmanager") | fromJsonArray }}
 {{- $hosts := include "causeway.hosts" .hosts | fromJson }}

@@ -14,8 +14,8 @@
   {{- $secret := lookup "v1" "Secret" $.Release.Namespace .authority }}
   {{- if $secret }}
     {{- $_ := set $authorities .authority (buildCustomCert (get $secret.data "ca.crt") (get $secret.data "ca.key")) }}
-  {{- else if eq .authority "causeway-hubble-ca" }}
-    {{- /* Most renderings make this one, and an RSA key takes as long as all the rest. */}}
+  {{- else if has .authority (list "causeway-hubble-ca" "causeway-store-peer-ca") }}
+    {{- /* Most renderings make these, and an RSA key takes as long as all the rest. */}}
     {{- $_ := set $authorities .authority (genCAWithKey .authority $days (genPrivateKey "ecdsa")) }}
   {{- else }}
     {{- $_ := set $authorities .authority (genCA .authority $days) }}

@@ -1,0 +1,59 @@
+//! What the placer needs to know of a Node.
+
+use std::collections::BTreeMap;
+
+use serde_json::Value;
+
+/// The label that the store's pods select.
+pub(super) const LABEL: &str = "causeway/store";
+pub(super) const CONTROL_PLANE: &str = "node-role.kubernetes.io/control-plane";
+
+/// By name.
+pub(super) type Nodes = BTreeMap<String, Node>;
+
+/// The order of the fields is that of their weight: the least Node is the best for a member.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
+pub(super) struct Node {
+    /// The values of the chart do not allow a member here.
+    pub(super) is_excluded: bool,
+    pub(super) is_down: bool,
+    /// It is cordoned or being deleted.
+    pub(super) is_leaving: bool,
+    pub(super) is_worker: bool,
+    pub(super) lacks_label: bool,
+    pub(super) lacks_pod: bool,
+}
+
+/// Which Nodes may have a member
+#[derive(clap::Args, Default)]
+pub(super) struct Selector {
+    /// Label that a Node needs to get a member; may be given several times
+    #[arg(long, value_name = "KEY=VALUE")]
+    pub(super) node_label: Vec<String>,
+    /// The only Node that may get a member
+    #[arg(long, value_name = "NAME")]
+    pub(super) only_node: Option<String>,
+}
+
+impl Node {
+    pub(super) fn of(object: &Value, selector: &Selector, has_pod: bool) -> Self {
+        let (metadata, labels) = (&object["metadata"], &object["metadata"]["labels"]);
+        let has = |label: &String| label.split_once('=').is_some_and(|(key, value)| labels[key] == value);
+        let is_other = selector.only_node.as_ref().is_some_and(|name| metadata["name"] != **name);
+        // Without a pod network no Node is ready, so only silence counts.
+        let mut conditions = object["status"]["conditions"].as_array().into_iter().flatten();
+        Self {
+            is_excluded: is_other || !selector.node_label.iter().all(has),
+            is_down: conditions.any(|condition| condition["type"] == "Ready" && condition["status"] == "Unknown"),
+            is_leaving: object["spec"]["unschedulable"] == true || !metadata["deletionTimestamp"].is_null(),
+            is_worker: labels[CONTROL_PLANE].is_null(),
+            lacks_label: labels[LABEL] != "true",
+            lacks_pod: !has_pod,
+        }
+    }
+
+    /// Whether a new member may start here.
+    pub(super) fn is_usable(&self) -> bool {
+        !(self.is_excluded || self.is_down || self.is_leaving)
+    }
+}

@@ -1,0 +1,128 @@
+//! Decides which nodes have a member.
+//!
+//! A member stays where it is while its Node exists, also if that is down or cordoned. It is replaced when its Node is deleted,
+//! when it has lost its data or address, or when a drain has evicted it and another node can take it.
+
+use std::collections::BTreeSet;
+
+use super::node::{Node, Nodes};
+use super::record::{Loss, Member, Members, Origin, Role};
+
+pub(super) struct Plan<'a> {
+    pub(super) members: &'a Members,
+    /// Those of the members, and all that could get one.
+    pub(super) nodes: &'a Nodes,
+    /// The most members that there should be.
+    pub(super) limit: usize,
+    pub(super) pinned_before: Option<&'a str>,
+    pub(super) instance: &'a str,
+}
+
+impl Plan<'_> {
+    /// The members of the next step, for a store that works.
+    pub(super) fn next(&self) -> Members {
+        let mut next = self.members.clone();
+        next.retain(|name, member| !self.is_lost(name, member));
+        // Nobody is added before the founder has been seen, and a node gets a new member only after its old one is removed.
+        if next.len() < self.members.len() || !next.values().any(|member| member.role.is_some()) {
+            return next;
+        }
+        let free = self.free_nodes();
+        let allowed = next.keys().filter(|name| !self.nodes[*name].is_excluded).count();
+        // An even number survives no more losses than the odd one below it.
+        let wanted = (self.limit.min(allowed + free.len()).saturating_sub(1)) | 1;
+        let added = free.into_iter().take(wanted.saturating_sub(next.len()));
+        next.extend(added.map(|name| self.new_member(name, Origin::OtherMembers)));
+
+        let is_busy = next.len() <= self.limit && next.values().any(|member| member.role != Some(Role::Voter));
+        let worst = self.members.iter().max_by_key(|(name, member)| (!member.is_voter(), self.nodes[*name]));
+        if let Some((name, _)) = worst
+            && (next.len() > self.limit || self.nodes[name].is_excluded)
+            && next.len() > 1
+            && !is_busy
+        {
+            next.remove(name);
+        }
+        next
+    }
+
+    /// Whether those that are left may be too few to remove the others. A learner counts as a voter when it is lost, since it
+    /// may have been promoted a moment before.
+    pub(super) fn may_lack_majority(&self) -> bool {
+        let (lost, left): (Vec<_>, Vec<_>) = self.members.iter().partition(|(name, member)| self.is_lost(name, member));
+        let lost = lost.iter().filter(|(_, member)| member.role.is_some() || member.is_founder()).count();
+        left.iter().filter(|(_, member)| member.is_voter()).count() <= lost
+    }
+
+    /// The one member of a new cluster. It keeps the data of the old one if any node has that.
+    pub(super) fn founder(&self) -> Option<Members> {
+        let has_data = |name: &String, node: &Node| match self.members.get(name) {
+            Some(member) => {
+                let has_run = member.role.is_some() || member.origin == Origin::OwnDisk;
+                has_run && member.loss != Some(Loss::Data) && !self.has_moved_out(node)
+            }
+            // After an uninstall the label tells where the data is.
+            None if self.members.is_empty() && !node.is_excluded && !node.is_leaving => {
+                self.pinned_before.map_or(!node.lacks_label, |pinned| pinned == name)
+            }
+            None => false,
+        };
+        let lacks_vote = |name: &String| self.members.get(name).is_some_and(|member| !member.is_voter());
+        let survivors = self.nodes.iter().filter(|(name, node)| has_data(name, node));
+        let survivor = survivors.min_by_key(|(name, node)| (node.is_down, lacks_vote(name), **node));
+        let others = self.nodes.iter().filter(|(_, node)| !node.is_excluded && !node.is_down);
+        let founder = match survivor {
+            Some((name, _)) => self.new_member(name, Origin::OwnDisk),
+            None => self.new_member(others.min_by_key(|(_, node)| **node)?.0, Origin::Nothing),
+        };
+        Some([founder].into())
+    }
+
+    /// The nodes on which the scheduler may put a pod. A member that is evicted from a cordoned node does not return, so that the
+    /// disruption budget holds up the next drain, unless the store would stop without it.
+    pub(super) fn labelled(&self) -> BTreeSet<&String> {
+        let is_leaving = |name: &&String| self.nodes.get(*name).is_none_or(|node| node.is_leaving);
+        let spared = self.members.values().filter(|member| member.is_voter()).count().saturating_sub(1) / 2;
+        let mut leaving: Vec<_> = self.members.keys().filter(is_leaving).collect();
+        leaving.sort_by_key(|name| self.nodes.get(*name).is_some_and(|node| !node.lacks_pod));
+        leaving.truncate(if self.has_replacement() { usize::MAX } else { spared });
+        self.members.keys().filter(|name| !leaving.contains(name)).collect()
+    }
+
+    fn is_lost(&self, name: &str, member: &Member) -> bool {
+        let Some(node) = self.nodes.get(name) else { return true };
+        let has_nothing = member.role != Some(Role::Voter) && member.origin != Origin::OwnDisk;
+        member.loss.is_some() || self.has_moved_out(node) || (node.is_down && has_nothing && self.has_replacement())
+    }
+
+    /// One of several members leaves an excluded node in [`next`](Self::next), and the only one after others were added.
+    fn has_moved_out(&self, node: &Node) -> bool {
+        let cannot_grow = self.members.len() == 1 && (self.limit == 1 || self.free_nodes().len() < 3);
+        ((node.is_leaving && node.lacks_pod) || (node.is_excluded && cannot_grow)) && self.has_replacement()
+    }
+
+    /// The only member takes a worker if it must.
+    fn has_replacement(&self) -> bool {
+        let is_free = |(name, node): (&String, &Node)| node.is_usable() && !self.members.contains_key(name);
+        if self.members.len() == 1 { self.nodes.iter().any(is_free) } else { !self.free_nodes().is_empty() }
+    }
+
+    /// Where further members may go, the best first: to the control plane, or to workers in a cluster that shows none.
+    fn free_nodes(&self) -> Vec<&String> {
+        let takes_workers = self.nodes.values().all(|node| node.is_excluded || node.is_worker);
+        let is_free = |name: &&String| {
+            let node = &self.nodes[*name];
+            node.is_usable() && (takes_workers || !node.is_worker) && !self.members.contains_key(*name)
+        };
+        let mut free: Vec<_> = self.nodes.keys().filter(is_free).collect();
+        free.sort_by_key(|name| self.nodes[*name]);
+        free
+    }
+
+    fn new_member(&self, name: &str, origin: Origin) -> (String, Member) {
+        (name.to_owned(), Member { instance: self.instance.to_owned(), origin, ..Member::default() })
+    }
+}
+
+#[cfg(test)]
+mod tests;

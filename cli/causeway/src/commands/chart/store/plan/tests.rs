@@ -1,0 +1,136 @@
+use serde_json::json;
+
+use super::super::node::{CONTROL_PLANE, LABEL, Selector};
+use super::*;
+
+/// Each Node is a letter and words for its state. Returns the members after one step: a new one with `+`, and a founder with `!`,
+/// or with `=` if it keeps the data. Then follow the nodes that have the label before that step.
+fn step(limit: usize, nodes: &str) -> (String, String) {
+    let selector = Selector { node_label: vec!["os=linux".to_owned()], only_node: None };
+    let (mut all, mut members, mut pinned_before) = (Nodes::new(), Members::new(), None);
+    for words in nodes.split(", ") {
+        let (name, has) = (&words[..1], |word| words.contains(word));
+        let labels = json!({
+            CONTROL_PLANE: has("control").then_some(""), LABEL: has("labelled").then_some("true"),
+            "os": if has("windows") { "windows" } else { "linux" },
+        });
+        let object = json!({
+            "metadata": {"name": name, "labels": labels}, "spec": {"unschedulable": has("cordoned") || has("drained")},
+            "status": {"conditions": [{"type": "Ready", "status": if has("down") { "Unknown" } else { "False" }}]},
+        });
+        let role = has("voter").then_some(Role::Voter).or(has("learner").then_some(Role::Learner));
+        if !has("deleted") {
+            all.insert(name.to_owned(), Node::of(&object, &selector, role.is_some() && !has("drained")));
+        }
+        if role.is_some() || has("founding") {
+            let loss = has("wiped").then_some(Loss::Data).or(has("readdressed").then_some(Loss::Address));
+            let origin = if has("founding") { Origin::Nothing } else { Origin::OtherMembers };
+            members.insert(name.to_owned(), Member { role, loss, origin, ..Member::default() });
+        }
+        pinned_before = pinned_before.or(has("pinned").then_some(name));
+    }
+    let plan = Plan { members: &members, nodes: &all, limit, pinned_before, instance: "new" };
+    let next = if plan.may_lack_majority() { plan.founder().unwrap_or(members.clone()) } else { plan.next() };
+    let mark = |member: &Member| match member.origin {
+        _ if member.instance != "new" => "",
+        Origin::OtherMembers => "+",
+        Origin::Nothing => "!",
+        Origin::OwnDisk => "=",
+    };
+    (
+        next.iter().map(|(name, member)| format!("{name}{}", mark(member))).collect(),
+        plan.labelled().into_iter().cloned().collect(),
+    )
+}
+
+fn check(cases: &[(usize, &str, &str)]) {
+    for (limit, nodes, expected) in cases {
+        assert_eq!(step(*limit, nodes).0, *expected, "at most {limit} on {nodes}");
+    }
+}
+
+#[test]
+fn one_member_founds_the_cluster_where_the_data_is() {
+    check(&[
+        (3, "a, b control, c control, d control", "b!"),
+        (3, "a windows, b down, c cordoned, d", "d!"),
+        (3, "a cordoned", "a!"),
+        (3, "a windows", ""),
+        (3, "a control, b labelled", "b="),
+        (3, "a control labelled, b pinned down", "b="),
+        (3, "a, b pinned cordoned", "a!"),
+        (3, "a founding, b, c", "a"),
+        (3, "a founding down, b", "b!"),
+    ]);
+}
+
+#[test]
+fn it_grows_to_an_odd_number_on_the_control_plane() {
+    check(&[
+        (3, "a voter control, b control, c, d", "a"),
+        (3, "a voter control, b control, c, d control, e control", "ab+d+"),
+        (3, "a voter, b control cordoned, c, d", "a"),
+        (3, "a voter, b, c windows, d", "ab+d+"),
+        (5, "a voter, b, c, d", "ab+c+"),
+        (5, "a voter, b voter, c voter, d, e, f", "abcd+e+"),
+        (1, "a voter, b, c", "a"),
+        (3, "a voter control, b voter control, c", "ab"),
+        (3, "a voter control, b voter control, c, d control", "abd+"),
+    ]);
+}
+
+#[test]
+fn a_member_is_removed_only_if_it_cannot_return() {
+    check(&[
+        (3, "a voter down, b voter down, c voter, d", "abc"),
+        (3, "a voter cordoned, b voter, c voter, d", "abc"),
+        (3, "a voter drained, b voter, c voter", "abc"),
+        (3, "a voter drained, b voter, c voter, d", "bc"),
+        (3, "a voter deleted, b voter, c voter", "bc"),
+        (3, "a voter wiped, b voter, c voter", "bc"),
+        (3, "a voter readdressed, b voter, c voter", "bc"),
+        (5, "a voter, b voter, c voter, d learner down, e learner, f", "abce"),
+        (3, "a voter down, b", "a"),
+        (3, "a voter drained", "a"),
+        (3, "a voter deleted", "a"),
+    ]);
+}
+
+#[test]
+fn without_a_majority_one_survivor_goes_on() {
+    check(&[
+        (3, "a voter deleted, b voter wiped, c voter, d", "c="),
+        (3, "a voter deleted, b voter deleted, c voter down, d", "c="),
+        (3, "a voter deleted, b learner", "b="),
+        (3, "a voter readdressed, b voter readdressed, c voter readdressed", "a="),
+        (3, "a voter wiped, b voter wiped, c voter wiped", "a!"),
+        (3, "a voter deleted, b, c control", "c!"),
+        (3, "a voter control drained, b, c, d", "b!"),
+    ]);
+}
+
+#[test]
+fn other_values_move_one_member_at_a_time() {
+    check(&[
+        (1, "a voter, b voter control, c voter control", "bc"),
+        (1, "a voter, b learner", "a"),
+        (3, "a voter windows, b, c, d", "ab+c+"),
+        (3, "a voter windows, b learner, c learner, d", "abc"),
+        (3, "a voter windows, b voter windows, c voter, d", "ac"),
+        (3, "a voter windows, b, c", "b!"),
+        (3, "a voter windows", "a"),
+    ]);
+}
+
+#[test]
+fn an_evicted_member_returns_only_if_the_store_needs_it() {
+    for (nodes, labelled) in [
+        ("a voter cordoned, b voter, c voter", "bc"),
+        ("a voter cordoned, b voter drained, c voter", "ac"),
+        ("a voter cordoned, b voter cordoned, c voter, d", "c"),
+        ("a voter cordoned", "a"),
+        ("a voter cordoned control, b", ""),
+    ] {
+        assert_eq!(step(3, nodes).1, labelled, "{nodes}");
+    }
+}

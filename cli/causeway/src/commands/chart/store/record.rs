@@ -1,0 +1,119 @@
+//! The ConfigMap that lists the members. Placer and pods both change it, each only if nobody else has since it was read.
+
+use std::collections::BTreeMap;
+use std::net::IpAddr;
+
+use anyhow::{Context, Result};
+use k8s::Connection;
+use serde::{Deserialize, Serialize};
+use serde_json::json;
+
+const MEMBERS: &str = "causeway/members";
+/// The annotation with the node of a store that ran before there was a record. The chart writes it.
+const PINNED_BEFORE: &str = "causeway/pinned-before";
+/// The key that clients read.
+const ADDRESSES: &str = "store.address";
+
+/// By the name of the node.
+pub(super) type Members = BTreeMap<String, Member>;
+
+#[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "camelCase")]
+pub(super) struct Member {
+    /// Tells this member's data from that of earlier members on the node, which would bring back deleted keys.
+    pub(super) instance: String,
+    pub(super) origin: Origin,
+    /// The ID in the store, once it has been added there.
+    pub(super) id: Option<u64>,
+    /// `None` until it has been seen running.
+    pub(super) role: Option<Role>,
+    /// From its pod.
+    pub(super) address: Option<IpAddr>,
+    pub(super) loss: Option<Loss>,
+}
+
+/// Where a member's first data comes from.
+#[derive(Debug, Clone, Copy, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "camelCase")]
+pub(super) enum Origin {
+    #[default]
+    OtherMembers,
+    /// It founds the cluster, and agents fill it.
+    Nothing,
+    /// It founds the cluster with what its node has.
+    OwnDisk,
+}
+
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "camelCase")]
+pub(super) enum Role {
+    Learner,
+    Voter,
+}
+
+/// Why a pod cannot run its member any more.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "camelCase")]
+pub(super) enum Loss {
+    Data,
+    Address,
+}
+
+/// The ConfigMap, as it was read.
+pub(super) struct Record {
+    pub(super) members: Members,
+    pub(super) pinned_before: Option<String>,
+    /// A name for new members that no earlier one has had.
+    pub(super) next_instance: String,
+    path: String,
+    version: String,
+}
+
+// === impl Member ===
+
+impl Member {
+    pub(super) fn is_founder(&self) -> bool {
+        self.origin != Origin::OtherMembers
+    }
+
+    pub(super) fn is_voter(&self) -> bool {
+        self.role.map_or(self.is_founder(), |role| role == Role::Voter)
+    }
+
+    /// Where it serves clients, if it does.
+    pub(super) fn serving_address(&self) -> Option<IpAddr> {
+        self.address.filter(|_| self.loss.is_none() && (self.role.is_some() || self.is_founder()))
+    }
+}
+
+// === impl Record ===
+
+impl Record {
+    pub(super) async fn read(connection: &Connection, namespace: &str, name: &str) -> Result<Self> {
+        let path = format!("/api/v1/namespaces/{namespace}/configmaps/{name}");
+        let object = connection.get(&path).await.with_context(|| format!("read ConfigMap {namespace}/{name}"))?;
+        let object = object.with_context(|| format!("there is no ConfigMap {namespace}/{name}"))?;
+        let text = |name: &str| object["metadata"][name].as_str().unwrap_or_default();
+        let annotation = |name: &str| object["metadata"]["annotations"][name].as_str();
+        let members = serde_json::from_str(annotation(MEMBERS).unwrap_or("{}")).with_context(|| {
+            format!("the annotation {MEMBERS} of ConfigMap {namespace}/{name} is damaged: remove it")
+        })?;
+        let (version, pinned_before) = (text("resourceVersion").to_owned(), annotation(PINNED_BEFORE).map(Into::into));
+        Ok(Self { members, pinned_before, next_instance: format!("{}/{version}", text("uid")), path, version })
+    }
+
+    /// Fails if the ConfigMap has changed since it was read.
+    pub(super) async fn write(&self, connection: &Connection, members: &Members) -> Result<()> {
+        if *members == self.members {
+            return Ok(());
+        }
+        let addresses: String =
+            members.values().filter_map(Member::serving_address).map(|ip| format!("{ip}\n")).collect();
+        let annotations = json!({MEMBERS: serde_json::to_string(members)?, PINNED_BEFORE: null});
+        let patch = json!({
+            "metadata": {"resourceVersion": self.version, "annotations": annotations},
+            "data": {ADDRESSES: (!addresses.is_empty()).then_some(addresses)},
+        });
+        connection.patch(&self.path, &patch).await.map(drop).context("record the members of the store")
+    }
+}

@@ -1,0 +1,205 @@
+//! `causeway chart serve-store`: runs the member that the record has for this node, for as long as it has it.
+
+use std::net::IpAddr;
+use std::path::PathBuf;
+use std::process::ExitCode;
+use std::time::Duration;
+use std::{fs, pin::pin};
+
+use anyhow::{Context, Result, bail};
+use bootstrap::files;
+use k8s::Connection;
+use kvstore_server::RecoverError;
+use nix::sys::signal::{Signal, kill};
+use nix::unistd::Pid;
+use tokio::process::{Child, Command};
+
+use super::membership::url;
+use super::own_address;
+use super::record::{Loss, Members, Origin, Record};
+use crate::commands::chart::Object;
+
+/// The time between two looks at the record.
+const EVERY: Duration = Duration::from_secs(1);
+
+#[derive(clap::Args)]
+pub(crate) struct Serve {
+    #[command(flatten)]
+    record: Object,
+    /// Name of this node
+    #[arg(long, env = "K8S_NODE_NAME")]
+    node_name: String,
+    /// File in which the pod keeps its member's address
+    #[arg(long, value_name = "FILE")]
+    address_file: PathBuf,
+    /// Port for clients
+    #[arg(long)]
+    port: u16,
+    /// Port for other members
+    #[arg(long)]
+    peer_port: u16,
+    /// Data directory of the store
+    #[arg(long)]
+    data_dir: PathBuf,
+    /// Further flags of `causeway kvstore serve`
+    #[arg(last = true)]
+    flags: Vec<String>,
+}
+
+/// How the member starts.
+struct Start {
+    instance: String,
+    address: IpAddr,
+    /// For one without data: `NAME=URL` of the members that it joins.
+    joins: Option<String>,
+}
+
+impl Serve {
+    pub(crate) async fn run(self) -> Result<ExitCode> {
+        let connection = Connection::open(&self.record.api_server).await?;
+        let mut terminated = pin!(runtime::terminated());
+        // A container that restarts in its pod does not need the API server.
+        let mut resumed = self.resume();
+        loop {
+            let start = tokio::select! {
+                _ = &mut terminated => return Ok(ExitCode::SUCCESS),
+                start = self.wait_for_start(&connection, resumed.take()) => start,
+            };
+            let mut store = self.spawn(&start)?;
+            tokio::select! {
+                _ = &mut terminated => return stop(store).await,
+                () = self.wait_for_removal(&connection, &start.instance) => drop(stop(store).await?),
+                ended = store.wait() => {
+                    // One that has retired is replaced. For other failures Kubernetes shows the error, and waits longer each time.
+                    if kvstore_server::is_retired(&self.data_dir) {
+                        continue;
+                    }
+                    return Ok(if ended?.success() { ExitCode::SUCCESS } else { ExitCode::FAILURE });
+                }
+            }
+        }
+    }
+
+    fn resume(&self) -> Option<Start> {
+        let address = fs::read_to_string(&self.address_file).ok()?.parse().ok().filter(own_address::is_local)?;
+        let instance = fs::read_to_string(self.instance_file()).ok()?;
+        kvstore_server::has_member(&self.data_dir).ok()?.then_some(Start { instance, address, joins: None })
+    }
+
+    async fn wait_for_start(&self, connection: &Connection, resumed: Option<Start>) -> Start {
+        if let Some(start) = resumed {
+            return start;
+        }
+        let mut said = String::new();
+        loop {
+            match self.prepare(connection).await.map_err(|error| format!("{error:#}")) {
+                Ok(start) => return start,
+                Err(reason) if reason == said => {}
+                Err(reason) => {
+                    eprintln!("waiting: {reason}");
+                    said = reason;
+                }
+            }
+            runtime::sleep(EVERY).await;
+        }
+    }
+
+    /// Makes disk and record ready for the start, or says what the member waits for.
+    async fn prepare(&self, connection: &Connection) -> Result<Start> {
+        let record = self.read(connection).await?;
+        let mut members = record.members.clone();
+        let own = members.get_mut(&self.node_name).context("the placer has no member for this node")?;
+        let is_own_data = files::read(&self.instance_file())?.is_some_and(|instance| instance == own.instance);
+        let address = match own.address.filter(own_address::is_local) {
+            Some(address) => address,
+            None => own_address::find(connection, &self.node_name).await?,
+        };
+        let has_data = is_own_data && kvstore_server::has_member(&self.data_dir)?;
+        if (own.role.is_some() && !has_data) || (is_own_data && kvstore_server::is_retired(&self.data_dir)) {
+            own.loss = Some(Loss::Data);
+        } else if own.id.is_some() && own.address != Some(address) {
+            own.loss = Some(Loss::Address);
+        } else if own.loss.is_none() {
+            if !is_own_data {
+                self.take_disk(own.origin, &own.instance)?;
+            }
+            own.address = Some(address);
+        }
+        let own = own.clone();
+        record.write(connection, &members).await?;
+        match own.loss {
+            Some(Loss::Data) => bail!("this member's data is gone, so the placer must replace it"),
+            Some(Loss::Address) => bail!("this node has another address now, so the placer must replace its member"),
+            None if own.id.is_none() && !own.is_founder() => bail!("the placer has not added this member yet"),
+            None => fs::write(&self.address_file, address.to_string()).context("write --address-file")?,
+        }
+        Ok(Start { joins: (!own.is_founder()).then(|| self.peers(&members)), instance: own.instance, address })
+    }
+
+    /// Leaves in the data directory only what a new member may start from.
+    fn take_disk(&self, origin: Origin, instance: &str) -> Result<()> {
+        let (data, aside) = (&self.data_dir, self.data_dir.with_extension("before-move"));
+        let keeps = origin == Origin::OwnDisk
+            && match kvstore_server::force_new_cluster(data) {
+                Err(RecoverError::NothingToKeep) => false,
+                forced => forced.map(|()| true).with_context(|| format!("go on from {}", data.display()))?,
+            };
+        if !keeps && data.exists() {
+            eprintln!(
+                "warning: the data in {} is of an earlier member, so it moves to {}",
+                data.display(),
+                aside.display()
+            );
+            files::remove(&aside)?;
+            fs::rename(data, &aside).with_context(|| format!("set {} aside", data.display()))?;
+        }
+        files::write(&self.instance_file(), instance, files::PRIVATE)
+    }
+
+    fn peers(&self, members: &Members) -> String {
+        let added = members.iter().filter(|(_, member)| member.id.is_some());
+        let peers = added.filter_map(|(node, member)| Some(format!("{node}={}", url(member.address?, self.peer_port))));
+        peers.collect::<Vec<_>>().join(",")
+    }
+
+    fn spawn(&self, start: &Start) -> Result<Child> {
+        let mut store = Command::new(std::env::current_exe().context("find this program")?);
+        store.args(["kvstore", "serve", "--name", &self.node_name, "--data-dir"]).arg(&self.data_dir);
+        store.args(["--listen-client-urls", &url(start.address, self.port)]);
+        let peer_url = url(start.address, self.peer_port);
+        store.args(["--listen-peer-urls", &peer_url, "--initial-advertise-peer-urls", &peer_url]);
+        if let Some(members) = &start.joins {
+            store.args(["--initial-cluster-state=existing", "--initial-cluster", members]);
+        }
+        store.args(&self.flags).kill_on_drop(true).spawn().context("start the store")
+    }
+
+    /// The others may have gone on without this member, which it would never hear from them.
+    async fn wait_for_removal(&self, connection: &Connection, instance: &str) {
+        loop {
+            if let Ok(Record { members, .. }) = self.read(connection).await
+                && !members.is_empty()
+                && members.get(&self.node_name).is_none_or(|own| own.instance != instance)
+            {
+                return;
+            }
+            runtime::sleep(2 * EVERY).await;
+        }
+    }
+
+    async fn read(&self, connection: &Connection) -> Result<Record> {
+        Record::read(connection, &self.record.namespace, &self.record.name).await
+    }
+
+    /// Beside the data, so that it stays when a snapshot is restored.
+    fn instance_file(&self) -> PathBuf {
+        self.data_dir.with_extension("instance")
+    }
+}
+
+async fn stop(mut store: Child) -> Result<ExitCode> {
+    if let Some(pid) = store.id() {
+        kill(Pid::from_raw(pid.try_into()?), Signal::SIGTERM).context("stop the store")?;
+    }
+    Ok(if store.wait().await?.success() { ExitCode::SUCCESS } else { ExitCode::FAILURE })
+}
