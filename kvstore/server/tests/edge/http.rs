@@ -45,9 +45,11 @@ fn head(path: &str, authority: &str) -> Vec<u8> {
 #[tokio::test(flavor = "multi_thread")]
 async fn the_authority_is_whatever_a_client_sends() {
     let store = Store::plain();
-    for authority in AUTHORITIES {
+    // An empty one: from the static table, as Go and Node send it, and as a literal.
+    let empty = ["81", "0100", "1180"].map(|authority| [authority; 3]);
+    for authorities in AUTHORITIES.map(|authority| [authority, THE_SAME, THE_SAME]).into_iter().chain(empty) {
         let mut wire = Wire::open(&store).await;
-        for (nth, authority) in [authority, THE_SAME, THE_SAME].into_iter().enumerate() {
+        for (nth, authority) in authorities.into_iter().enumerate() {
             let stream = 1 + 2 * nth as u32;
             let head = head("/etcdserverpb.KV/Range", authority);
             // The key "k".

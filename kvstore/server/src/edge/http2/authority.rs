@@ -19,6 +19,8 @@ const REGULAR: std::ops::RangeInclusive<usize> = 15..=61;
 const NAME: &[u8] = b":authority";
 /// Repeated, this is a valid authority of any length, and never a real host name.
 const FILLER: u8 = b'_';
+/// A whole header in one byte, from the static table.
+const EMPTY_ACCEPT_CHARSET: u8 = 0x8f;
 
 /// The first code of each length, and the symbols in the order of their codes. Longer codes do not occur in an
 /// authority.
@@ -50,7 +52,7 @@ struct Text {
 
 /// Overwrites an invalid `:authority` in the first part of a header block. Other errors are left to h2.
 pub(super) fn correct(block: &mut [u8]) {
-    let Some(text) = find(block) else { return };
+    let Some((_, text)) = find(block).filter(|(_, text)| !text.bytes.is_empty()) else { return };
     let bytes = &block[text.bytes.clone()];
     let plain = if text.coded { decode(bytes) } else { Some(bytes.to_vec()) };
     let is_one = plain.as_ref().is_some_and(|plain| Authority::try_from(plain.as_slice()).is_ok());
@@ -61,11 +63,25 @@ pub(super) fn correct(block: &mut [u8]) {
     }
 }
 
-/// The value of `:authority`, if the block contains it and does not refer to an earlier one.
-fn find(block: &[u8]) -> Option<Text> {
+/// Takes an empty `:authority` out of a whole header block, since it has no bytes to overwrite. Headers that mean nothing fill
+/// the end. One that enters the header table stays, but no encoder sends that: the static table has it.
+pub(super) fn remove_empty(block: &mut [u8]) {
+    let Some((field, text)) = find(block).filter(|(_, text)| text.bytes.is_empty()) else { return };
+    if block[field] & 0xc0 != 0x40 {
+        let (length, end) = (text.bytes.end - field, block.len());
+        block[field..].rotate_left(length);
+        block[end - length..].fill(EMPTY_ACCEPT_CHARSET);
+    }
+}
+
+/// Where `:authority` begins, and its value, if the block contains it and does not refer to an earlier one.
+fn find(block: &[u8]) -> Option<(usize, Text)> {
     let mut at = 0;
     loop {
         let first = *block.get(at)?;
+        if usize::from(first) == 0x80 | AUTHORITY {
+            return Some((at, Text { at, coded: false, bytes: at + 1..at + 1 }));
+        }
         if first & 0x80 != 0 {
             // An indexed header: name and value are in the table.
             at = number(block, at, 7)?.1;
@@ -87,7 +103,7 @@ fn find(block: &[u8]) -> Option<Text> {
         };
         let value = text(block, value)?;
         if found {
-            return Some(value);
+            return Some((at, value));
         }
         at = value.bytes.end;
     }

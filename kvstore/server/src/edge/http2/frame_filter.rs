@@ -26,6 +26,7 @@ const PIECE_BYTES: usize = 1 << 10;
 const HEADERS: u8 = 1;
 const PING: u8 = 6;
 const ACK: u8 = 1;
+const END_HEADERS: u8 = 4;
 const PADDED: u8 = 8;
 const PRIORITY: u8 = 32;
 
@@ -83,8 +84,12 @@ impl<S> FrameFilter<S> {
             let wanted = wanted(&bytes[at..]);
             let Some(frame) = bytes.get_mut(at..at + wanted) else { return at };
             if frame[3] == HEADERS && wanted == HEAD_BYTES + length(frame) {
+                let is_whole = frame[4] & END_HEADERS != 0;
                 if let Some(block) = block(frame) {
                     authority::correct(block);
+                    if is_whole {
+                        authority::remove_empty(block);
+                    }
                 }
             } else {
                 if frame[3] == PING && frame[4] & ACK == 0 {
