@@ -79,7 +79,8 @@ pub(crate) struct Config {
 
 /// What all mirrors of the process share.
 struct Shared {
-    /// Transactions to our own store.
+    /// Our own store, and transactions to it.
+    store: Arc<dyn Backend>,
     writes: Writes,
     /// The leases of mirrored keys, by name. The mirrors put up to 1,000 keys on each.
     leases: Arc<Leases>,

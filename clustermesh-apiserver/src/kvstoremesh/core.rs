@@ -5,7 +5,7 @@
 //!   events ──Rules──> Fingerprints (is it new?) ──> Queue ──> transactions of 128 keys on one lease ──> canaries
 //! ```
 //! A canary is written once all keys of its resource's list are written. Keys are deleted for delete events, for
-//! addresses whose new value is refused, and by `clear` and `revoke`.
+//! addresses whose new value is refused, and by `clear`, `revoke` and `delete_leftovers`.
 
 mod copied;
 mod fingerprints;
@@ -222,6 +222,25 @@ impl Core {
         self.queue.forget(resource);
         let prefix = copy.prefix.clone().into();
         self.queue.push(Change::new(Subject::Entry(resource), prefix, Action::DeletePrefix));
+    }
+
+    /// The prefix in our store of each resource, and how many keys were written there.
+    pub(super) fn written(&self) -> Vec<(Resource, String, usize)> {
+        self.copies.iter().map(|copy| (copy.resource, copy.prefix.clone(), copy.written.len())).collect()
+    }
+
+    /// Deletes those of these keys of our store that the cluster does not have. A store without canaries does not say when it is
+    /// complete, so it must have all the nodes that it had.
+    pub(super) fn delete_leftovers(&mut self, found: &[(Resource, Vec<String>)]) {
+        let names = found.iter().flat_map(|(resource, names)| names.iter().map(move |name| (*resource, name)));
+        let leftovers: Vec<_> =
+            names.filter(|(resource, name)| !self.copies[*resource as usize].written.has(name)).collect();
+        if self.leased || leftovers.iter().all(|(resource, _)| *resource != Resource::Nodes) {
+            for (resource, name) in leftovers {
+                let key = self.copies[resource as usize].key(name);
+                self.queue.push(Change::new(Subject::Entry(resource), key, Action::Delete { together: None }));
+            }
+        }
     }
 
     /// How many of the cluster's present keys are not copied, or not whole, and why the last one was refused.

@@ -2,11 +2,12 @@
 //!
 //! It keeps no values in memory. If our store loses keys, the task therefore mirrors the cluster again from the start,
 //! on new leases. The old leases keep their keys alive until that is complete. Then they end, together with all keys
-//! that were not written again. A restart of the process works the same way.
+//! that were not written again. A restart of the process works the same way, and then deletes what is left over.
 
 mod alarms;
 mod follow;
 mod lease_names;
+mod leftovers;
 mod list_permit;
 
 use std::hash::RandomState;
@@ -27,6 +28,7 @@ use wire::key::Resource;
 use self::alarms::Alarms;
 use self::follow::{Follow, Report};
 use self::lease_names::LeaseNames;
+use self::leftovers::Leftovers;
 use self::list_permit::ListPermit;
 use super::core::{Action, Change, Core};
 use super::key_loss::{self, KeyLoss};
@@ -54,6 +56,7 @@ pub(super) struct Mirror {
     /// Whether the last transaction failed. Further failures are then not logged.
     failing: bool,
     leases: LeaseNames,
+    leftovers: Leftovers,
     /// Names of leases that our store no longer has.
     lost_leases: mpsc::UnboundedReceiver<Bytes>,
     lost_keys: broadcast::Receiver<KeyLoss>,
@@ -131,6 +134,7 @@ impl Mirror {
             writing: None,
             failing: false,
             leases: LeaseNames::new(name.clone(), shared.next_generation()),
+            leftovers: Leftovers::default(),
             lost_leases: shared.leases.lost_keys(format!("{name}/")),
             lost_keys: shared.losses.subscribe(),
             returning: Some(Box::pin(Arc::clone(&shared.drains).take_back(name.clone()))),
@@ -259,6 +263,13 @@ impl Mirror {
         }
     }
 
+    fn look_for_leftovers(&mut self) {
+        let core = self.content.core().filter(|core| core.is_synced() && self.outage.closed.is_none());
+        let is_trusted = self.follows.iter().all(|follow| follow.doubt.unproven().is_none());
+        self.leftovers
+            .update(&self.shared, core.is_some() && is_trusted, || core.map(Core::written).unwrap_or_default());
+    }
+
     /// Handles everything that is due by now.
     fn handle_timeout(&mut self) {
         let now = runtime::now();
@@ -287,7 +298,7 @@ impl Mirror {
         let now = runtime::now();
         let doubts = self.follows.iter().filter_map(|follow| follow.doubt.poll_timeout(now));
         let write = self.content.core().and_then(|core| core.poll_timeout(now));
-        doubts.chain(write).chain(self.permit.poll_timeout()).min()
+        doubts.chain(write).chain(self.permit.poll_timeout()).chain(self.leftovers.poll_timeout()).min()
     }
 }
 
@@ -364,6 +375,7 @@ impl RemoteSink for Mirror {
         }
         loop {
             self.begin_write();
+            self.look_for_leftovers();
             let timeout = self.poll_timeout();
             let full = self.content.core().is_none_or(Core::is_full);
             let claims = self.content.core().map_or(0, Core::refused_claims);
@@ -376,6 +388,9 @@ impl RemoteSink for Mirror {
                 answer = pending(&mut self.writing) => {
                     self.writing = None;
                     self.handle_written(answer);
+                }
+                found = self.leftovers.found() => {
+                    self.content.core_mut().into_iter().for_each(|core| core.delete_leftovers(&found));
                 }
                 () = self.permit.granted() => {}
                 Some(()) = self.followers.next(), if lists => {}

@@ -65,6 +65,7 @@ impl Mirroring {
         let Outputs { mirrors, alarms, metrics } = outputs;
         metrics.leader.set(1);
         let shared = Arc::new(Shared {
+            store: Arc::clone(&store),
             leases: Arc::clone(&cluster.leases),
             layout: config.own.layout,
             claims,

@@ -262,9 +262,19 @@ async fn outages_and_restarts_remove_nothing_and_a_delete_does() {
     let process = bench.run();
     process.ready().await;
     assert_eq!(bench.count("cache/").await, 300, "a restart deletes nothing");
-    bench.pass(KEY_LEASE_TTL).await;
-    assert_eq!(bench.count("cache/").await, 299, "what was not written again went with its lease");
+    bench.pass(Duration::from_secs(40)).await;
+    assert_eq!(bench.count("cache/").await, 299, "cilium#24740: what was deleted meanwhile stays");
     assert!(process.status.clusters()[0].ready);
+    process.stop().await;
+
+    bench.delete("east", "cilium/state/nodes/v1/east/n1").await;
+    bench.delete("east", "cilium/state/ip/v1/default/10.2.0.9").await;
+    let process = bench.run();
+    process.ready().await;
+    bench.pass(KEY_LEASE_TTL / 2).await;
+    assert_eq!(bench.count("cache/").await, 299, "a store that lacks a node may have been wiped");
+    bench.pass(KEY_LEASE_TTL / 2 + Duration::from_secs(10)).await;
+    assert_eq!(bench.count("cache/").await, 297, "what was not written again went with its lease");
     process.stop().await;
 }
 

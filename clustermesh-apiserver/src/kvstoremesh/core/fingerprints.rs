@@ -62,6 +62,10 @@ impl Fingerprints {
         self.hasher.hash_one(name)
     }
 
+    pub(super) fn has(&self, name: &str) -> bool {
+        self.entries.contains_key(&self.hash(name))
+    }
+
     /// The hashes of all keys.
     pub(super) fn hashes(&self) -> impl Iterator<Item = u64> {
         self.entries.keys().copied()
