@@ -17,6 +17,9 @@ use kvstore::{Cause, EtcdConfig, load_config};
 
 pub use self::report::Report;
 
+/// The part of a report that is about the members of the store.
+pub(crate) const MEMBERS: &str = "Members";
+
 /// Fails if any step fails
 #[derive(clap::Args)]
 pub struct Args {
@@ -160,7 +163,16 @@ async fn examine(
     for address in &config.endpoints {
         is_served |= endpoint::check(&mut report, &config, address, timeout).await;
     }
+    // Hosts may know of members that their file does not name.
+    let is_reached = report.has_reached_a_store() || config.members_file.is_some();
     certificates::check(report.at(Layer::Tls), &config, is_served);
+    if remote.is_none() && is_reached {
+        report.at(Layer::Store);
+        for member in kvstore::member_states(&config, timeout).await {
+            let text = member.to_string();
+            if member.is_well() { report.good(MEMBERS, text) } else { report.bad(MEMBERS, text) }
+        }
+    }
     store::check(&mut report, &config, remote, timeout).await;
     report
 }

@@ -11,6 +11,7 @@ mod convert;
 mod dial;
 mod handshake;
 mod low_memory_watch;
+mod member_states;
 mod members;
 mod services;
 mod stream;
@@ -31,6 +32,7 @@ use parking_lot::Mutex;
 pub use auth_status::{AuthStatus, auth_status};
 pub use connect_error::ConnectError;
 pub use dial::dial;
+pub use member_states::{MemberState, Progress, member_states};
 
 use self::{connector::Connector, services::Services};
 use crate::{

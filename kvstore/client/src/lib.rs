@@ -45,7 +45,9 @@ pub use core::{
     watchdog::HeartbeatWatchdog,
 };
 pub use error::{Cause, Error, Operation};
-pub use etcd::{AuthStatus, ConnectError, Etcd, auth_status, client as etcd_client, dial};
+pub use etcd::{
+    AuthStatus, ConnectError, Etcd, MemberState, Progress, auth_status, client as etcd_client, dial, member_states,
+};
 pub use following::Following;
 pub use leases::{KEY_LEASE_TTL, LOCK_LEASE_TTL, Leases};
 pub use list::{Listed, list};

@@ -3,6 +3,7 @@
 mod alarms;
 mod sections;
 
+use std::collections::BTreeMap;
 use std::fmt::Write;
 use std::process::ExitCode;
 use std::time::Duration;
@@ -20,6 +21,8 @@ use super::health;
 
 /// Target number of lines for the whole output: a large terminal.
 const SCREEN: usize = 48;
+/// How long members of the store have to answer.
+const MEMBERS_WITHIN: Duration = Duration::from_secs(1);
 
 /// Fails if the agent is degraded, or if the cluster has an error.
 #[derive(clap::Args)]
@@ -87,7 +90,8 @@ pub(crate) async fn run(args: Args) -> Result<ExitCode> {
                 (true, _) => print("OK\n")?,
                 (false, Form::Table) => {
                     let nodes = nodes(&args).await?;
-                    print(&text(&health, args.verbose, &nodes))?;
+                    let members = if health.kvstore.state == State::Failure { None } else { members(&args).await };
+                    print(&(members.unwrap_or_default() + &text(&health, args.verbose, &nodes)))?;
                 }
                 (false, _) => args.view.output.value(&health)?,
             }
@@ -126,6 +130,16 @@ async fn of_cluster(args: &Args) -> Result<ExitCode> {
 /// The output of --brief. An agent of an earlier version repeats all alarms there, so only the first line counts.
 fn brief(health: &Healthz) -> String {
     format!("degraded: {}\n", shorten(&visible(&health.cilium.msg), REASON))
+}
+
+/// A line for a store with several members. This command asks them, so that thousands of agents need not.
+async fn members(args: &Args) -> Option<String> {
+    let options: BTreeMap<String, String> = args.view.socket.get(paths::OPTIONS).await.ok()?;
+    let config = kvstore::Options::parse(options.get("kvstore-opt")?).ok()?.etcd_config().ok()?;
+    let members = kvstore::member_states(&config, MEMBERS_WITHIN).await;
+    let msg = members.iter().map(ToString::to_string).collect::<Vec<_>>().join(", ");
+    let level = if members.iter().all(kvstore::MemberState::is_well) { State::Ok } else { State::Warning };
+    (!members.is_empty()).then(|| format!("{:<15}{}\n", "Store members:", state(&Status { state: level, msg }, true)))
 }
 
 /// Which probe results to print.

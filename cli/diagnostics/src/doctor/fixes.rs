@@ -47,6 +47,20 @@ impl Platform {
         }
     }
 
+    pub(super) fn store_member(&self) -> String {
+        match self {
+            Self::Host => {
+                "systemctl restart causeway-store    # on that server; if it is lost for good, run `causeway kvstore \
+                           member remove NAME` on another, and add a server"
+                    .to_owned()
+            }
+            Self::Kubernetes(namespace) => format!(
+                "kubectl -n {namespace} get pods -l k8s-app=causeway-store -o wide    # if that node is lost for good, delete \
+                 its Node, and the member is replaced"
+            ),
+        }
+    }
+
     pub(super) fn remote_store(&self, layer: Layer, own: &str, remote: &str) -> String {
         let connect = match self {
             Self::Host => format!(

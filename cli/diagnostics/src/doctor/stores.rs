@@ -7,7 +7,7 @@ use api::{Finding, LATE_SECS, Layer, RemoteCluster};
 
 use super::fixes::Platform;
 use super::{error, warning};
-use crate::troubleshoot::Report;
+use crate::troubleshoot::{MEMBERS, Report};
 
 /// The beginning of the status of a cluster whose ID or size of mesh does not fit ours.
 const REFUSED: &str = "cluster configuration refused";
@@ -18,7 +18,11 @@ pub(super) fn own(cluster: &str, report: &Report, heartbeat_age: Option<f64>, pl
         heartbeat_age.filter(|age| *age > LATE_SECS as f64)?;
         Some((Layer::Staleness, format!("the operator has written no heartbeat for more than {LATE_SECS} s")))
     };
-    findings(cluster, report.cause().or_else(late), Some(report), |layer| platform.own_store(layer))
+    let mut found = findings(cluster, report.cause().or_else(late), Some(report), |layer| platform.own_store(layer));
+    for finding in found.iter_mut().filter(|finding| finding.message.starts_with(MEMBERS)) {
+        finding.fix = platform.store_member();
+    }
+    found
 }
 
 /// Findings about the remote clusters of an agent or a mirror.

@@ -87,6 +87,10 @@ impl Report {
         self.steps.iter().filter(is_doubt).map(Step::summary)
     }
 
+    pub(super) fn has_reached_a_store(&self) -> bool {
+        self.steps.iter().any(|step| step.layer == Layer::Store && step.text.starts_with("etcd "))
+    }
+
     pub(super) fn failed(&self) -> bool {
         self.steps.iter().any(|step| step.mark == Mark::Bad)
     }

@@ -1,0 +1,100 @@
+//! Asks each member of a store how it is.
+
+use std::time::Duration;
+
+use futures_util::future::join_all;
+use tokio::time::timeout;
+
+use super::client;
+use crate::{Address, EtcdConfig, HostAlias};
+
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub struct MemberState {
+    /// Its ID in hexadecimal if it has never started.
+    pub name: String,
+    pub is_learner: bool,
+    pub is_leader: bool,
+    pub progress: Progress,
+}
+
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum Progress {
+    /// It has applied so many entries fewer than the member that is furthest.
+    Behind(u64),
+    /// It answers, and knows no leader.
+    NoLeader,
+    Silent,
+    /// It has not answered, but the configuration does not have an address for each member.
+    Unknown,
+}
+
+/// The members by name; none if the store does not list them within `limit`, or has only one.
+pub async fn member_states(config: &EtcdConfig, limit: Duration) -> Vec<MemberState> {
+    let listing = async { client(config).await.ok()?.member_list().await.ok() };
+    let Ok(Some(list)) = timeout(limit, listing).await else { return Vec::new() };
+    let members = list.members();
+    if members.len() < 2 {
+        return Vec::new();
+    }
+    let learned = members.iter().flat_map(etcd_client::Member::client_urls);
+    let is_learning = config.auto_sync_interval.is_some_and(|nanos| nanos > 0);
+    let urls = config.endpoints.iter().chain(learned.filter(|url| is_learning && !config.endpoints.contains(url)));
+    let places: Vec<_> =
+        urls.flat_map(|url| config.addresses(url).into_iter().map(|it| only(config, url, it))).collect();
+    let ask =
+        async |place| timeout(limit, async { client(place).await.ok()?.status().await.ok() }).await.ok().flatten();
+    let answers: Vec<_> = join_all(places.iter().map(ask)).await.into_iter().flatten().collect();
+    let furthest = answers.iter().map(etcd_client::StatusResponse::raft_applied_index).max().unwrap_or_default();
+    let leader = answers.iter().max_by_key(|status| status.raft_term()).map(etcd_client::StatusResponse::leader);
+    let state = |member: &etcd_client::Member| MemberState {
+        name: if member.name().is_empty() { format!("{:x}", member.id()) } else { member.name().to_owned() },
+        is_learner: member.is_learner(),
+        is_leader: leader == Some(member.id()),
+        progress: match answers.iter().find(|it| it.header().is_some_and(|header| header.member_id() == member.id())) {
+            Some(status) if status.leader() == 0 => Progress::NoLeader,
+            Some(status) => Progress::Behind(furthest - status.raft_applied_index()),
+            None if is_learning || config.address_file.is_some() || places.len() >= members.len() => Progress::Silent,
+            None => Progress::Unknown,
+        },
+    };
+    let mut states: Vec<_> = members.iter().map(state).collect();
+    states.sort_by(|a, b| a.name.cmp(&b.name));
+    states
+}
+
+/// The configuration for one address of an endpoint.
+fn only(config: &EtcdConfig, endpoint: &str, address: Address) -> EtcdConfig {
+    let alias = match address {
+        Address::Tcp { authority, host } if host.parse::<std::net::IpAddr>().is_err() => {
+            authority.parse().ok().map(|it: std::net::SocketAddr| HostAlias { hostname: host, ips: vec![it.ip()] })
+        }
+        _ => None,
+    };
+    let (endpoints, cilium_host_aliases) = (vec![endpoint.to_owned()], alias.into_iter().collect());
+    let config = EtcdConfig { endpoints, cilium_host_aliases, ..config.clone() };
+    EtcdConfig { address_file: None, auto_sync_interval: None, members_file: None, ..config }
+}
+
+// === impl MemberState ===
+
+impl MemberState {
+    /// A follower of a busy store is always a few entries behind. etcd refuses requests from 5,000 on.
+    pub fn is_well(&self) -> bool {
+        matches!(self.progress, Progress::Behind(..5_000) | Progress::Unknown)
+    }
+}
+
+impl std::fmt::Display for MemberState {
+    fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
+        write!(f, "{}{} ", self.name, if self.is_learner { " (learner)" } else { "" })?;
+        match self.progress {
+            Progress::Silent => f.write_str("does not answer"),
+            Progress::NoLeader => f.write_str("has no leader"),
+            _ if self.is_leader => f.write_str("leads"),
+            Progress::Unknown => f.write_str("is not among the endpoints"),
+            Progress::Behind(0) => f.write_str("is in sync"),
+            Progress::Behind(1) => f.write_str("is 1 entry behind"),
+            Progress::Behind(entries) => write!(f, "is {entries} entries behind"),
+        }
+    }
+}
