@@ -1,5 +1,7 @@
 //! Plain hosts with three servers, by the commands of `docs/store-members.md`.
 
+mod own_etcd;
+
 use std::time::{Duration, Instant};
 
 use anyhow::{Context, Result, ensure};
@@ -49,6 +51,9 @@ fn begin(hosts: &Hosts) -> Result<()> {
 fn grow(hosts: &Hosts) -> Result<()> {
     follow(hosts, "Three servers")?;
     has_voters(hosts.host("a3")?, &["a1", "a2", "a3"])?;
+    says(hosts.host("a4")?, "causeway status", |status| {
+        status.contains("a1 leads") && status.contains("a3 is in sync")
+    })?;
     // Agents read the list of members every 5 s.
     std::thread::sleep(Duration::from_secs(6));
     Ok(())
@@ -76,6 +81,7 @@ fn lose_the_first(hosts: &Hosts) -> Result<()> {
         ensure!(took < Duration::from_secs(10), "a pod with new labels took {took:.1?} on {name}");
     }
     says(a2, "cat /mnt/ping", |ping| ping.contains("600 packets transmitted, 600 received"))?;
+    says(a2, "causeway status; true", |status| status.contains("a1 does not answer") && status.contains(" leads"))?;
     // Its files name only the lost server.
     hosts.host("a4")?.run("systemctl restart causeway-agent")?;
     says(hosts.host("a4")?, &format!("{}; true", add_pod("later")), |added| added.contains("10.3.1."))
@@ -101,21 +107,29 @@ fn a_server_leaves_and_returns(hosts: &Hosts) -> Result<()> {
 }
 
 fn the_last_one_goes_on(hosts: &Hosts) -> Result<()> {
-    ["a1", "a3"].into_iter().try_for_each(|name| hosts.host(name)?.lose())?;
+    hosts.host("a1")?.lose()?;
+    says(hosts.host("a2")?, "causeway doctor; true", |found| {
+        found.contains("a1 does not answer") && found.contains("member remove")
+    })?;
+    hosts.host("a3")?.lose()?;
     hosts.host("a2")?.fails("causeway kvstore set --key greeting --value hello")?;
     follow(hosts, "After the loss of a majority")?;
     has_voters(hosts.host("a2")?, &["a2"])?;
     says(hosts.host("a4")?, &format!("{}; true", add_pod("later")), |added| added.contains("10.3.1."))
 }
 
-/// Types the commands of a section, on the hosts that their comments name.
 fn follow(hosts: &Hosts, heading: &str) -> Result<()> {
-    let (_, section) = PAGE.split_once(&format!("## {heading}\n")).context("the page has no such section")?;
+    follow_page(hosts, PAGE, heading)
+}
+
+/// Types the commands of a section, on the hosts that their comments name.
+fn follow_page(hosts: &Hosts, page: &str, heading: &str) -> Result<()> {
+    let (_, section) = page.split_once(&format!("## {heading}\n")).context("the page has no such section")?;
     let mut token = String::new();
-    for line in section.split("```\n").nth(1).context("it has no commands")?.lines() {
+    for line in section.split("```\n").nth(1).context("it has no commands")?.replace("\\\n", "").lines() {
         let (command, comment) = line.split_once("# on ").with_context(|| format!("{line:?} names no host"))?;
         for name in comment.trim_end_matches(": prints TOKEN").split(" and ") {
-            let printed = hosts.host(name)?.run(&command.replace("TOKEN", &token))?;
+            let printed = hosts.host(name)?.run(&format!("cd /mnt; {}", command.replace("TOKEN", &token)))?;
             if comment.ends_with("TOKEN") {
                 printed.lines().last().context("no token is printed")?.clone_into(&mut token);
             }

@@ -81,7 +81,14 @@ pub(super) async fn start(layout: &Layout, address: Option<IpAddr>, limit: Durat
         }
         None => {
             own.check_meshed().with_context(|| format!("see cluster-id in {}", layout.cluster().display()))?;
-            let address = address.or_else(|| address_of(&endpoints));
+            let own_address = || {
+                if layout.has_own_etcd() {
+                    bootstrap::node_address(layout).ok().map(IpAddr::V4)
+                } else {
+                    address_of(&endpoints)
+                }
+            };
+            let address = address.or_else(own_address);
             let address = address.context("the address of this host is not known: give --address")?;
             write(layout, own.name.as_str(), address)?;
             vec![url(address)]

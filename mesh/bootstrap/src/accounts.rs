@@ -6,7 +6,7 @@
 //!   the store ──found───┘
 //! ```
 //! Checked forever, because a store may be restored empty or from an old snapshot. Works with any etcd v3 store. Users
-//! that others added, and additional permissions of the role `host`, are kept.
+//! that others added, and additional permissions of the role `host`, are kept. In an etcd of the cluster's owner no user is changed.
 
 mod plan;
 mod requests;
@@ -21,8 +21,8 @@ use model::NodeName;
 use tokio::sync::Mutex;
 
 use self::plan::changes;
-use crate::Layout;
 use crate::hosts::Hosts;
+use crate::{Layout, own_etcd};
 
 /// The user and role with full access. The role exists in every store.
 pub(crate) const ROOT: &str = "root";
@@ -56,6 +56,10 @@ pub(crate) fn user(node: &NodeName) -> String {
 /// When the host is this one, or not in the cluster. Also when the store does not answer; the join server then retries.
 pub async fn revoke(layout: &Layout, own: &NodeName, host: &NodeName) -> Result<()> {
     crate::current(layout)?;
+    ensure!(
+        !layout.has_own_etcd(),
+        "all hosts share one certificate for this cluster's etcd: replace that, and run `causeway token --renew`"
+    );
     ensure!(host != own, "{host} is this host, which runs the cluster's store, so it cannot be removed");
     let config = kvstore::load_config(&layout.store_client())?;
     let accounts = Accounts::open(&layout.pki(), config).await?;
@@ -98,10 +102,13 @@ impl Accounts {
     pub(crate) async fn open(pki: &Path, config: EtcdConfig) -> Result<Option<Self>> {
         let file = |name: &str| pki.join(ROOT).with_extension(name);
         let (cert_file, key_file) = (file("crt"), file("key"));
-        if !cert_file.exists() {
+        let root = if own_etcd::is_used(pki) {
+            config
+        } else if cert_file.exists() {
+            EtcdConfig { cert_file: Some(cert_file), key_file: Some(key_file), ..config }
+        } else {
             return Ok(None);
-        }
-        let root = EtcdConfig { cert_file: Some(cert_file), key_file: Some(key_file), ..config };
+        };
         let store = kvstore::etcd_client(&root).await.context("use the certificate of the store's user root")?;
         Ok(Some(Self { pki: pki.to_owned(), root, store, synced: Mutex::default() }))
     }
@@ -113,6 +120,9 @@ impl Accounts {
 
     /// Promotes the learners of further servers. Never returns.
     pub(crate) async fn keep_promoting(&self) {
+        if own_etcd::is_used(&self.pki) {
+            return std::future::pending().await;
+        }
         crate::servers::keep_promoting(self.pki.clone(), self.root.clone(), self.store.clone()).await;
     }
 
@@ -159,6 +169,9 @@ impl Accounts {
     async fn try_sync(&self) -> Result<()> {
         let mut synced = self.synced.lock().await;
         crate::servers::share(&self.pki, &mut self.store.clone()).await?;
+        if own_etcd::is_used(&self.pki) {
+            return Ok(());
+        }
         let hosts = Hosts::read(&self.pki)?;
         let status = kvstore::auth_status(&self.root).await.context("ask the store whether it has users")?;
         if synced.as_ref().is_some_and(|(was, of)| (was, of) == (&status, &hosts)) {

@@ -24,7 +24,7 @@ use tokio_rustls::{TlsConnector, client::TlsStream};
 use self::staged::Staged;
 use crate::config_files::Overrides;
 use crate::member::write_membership;
-use crate::protocol::{Answer, MAX_BODY, MAX_KIT, NODE_ADDRESS, PATH, Refusal, Request, SERVER_PATH, TAKE_OVER};
+use crate::protocol::{Answer, MAX_ANSWER, NODE_ADDRESS, PATH, Refusal, Request, SERVER_PATH, TAKE_OVER};
 use crate::server::PORT;
 use crate::{Layout, ServerKit, Token};
 
@@ -105,13 +105,13 @@ pub async fn join(layout: &Layout, address: &Address, token: &Token, host: &Newc
         Request { secret: token.secret.text().to_owned(), node_name: host.node.to_string(), certificate_request };
     let mut headers = vec![(NODE_ADDRESS, host.address.map_or(local, IpAddr::V4).to_string())];
     headers.extend(host.take_over.then(|| (TAKE_OVER, "true".to_owned())));
-    let answer: Answer = ask(address, stream, (PATH, MAX_BODY), &request, &headers).await?;
+    let answer: Answer = ask(address, stream, PATH, &request, &headers).await?;
     let own = answer.check(&token.pin).map_err(unusable)?;
     let staged = Staged::new(layout, &answer, &key).map_err(unusable)?;
-    staged.reach_store(&answer.endpoints).await.map_err(unusable)?;
+    staged.reach_store(&answer).await.map_err(unusable)?;
     let address = host.address.or_else(|| other_than_default(local));
     let overrides = Overrides { address, pool: None, features: answer.features };
-    staged.install(|| write_membership(layout, &own, &answer.endpoints, overrides)).map_err(unusable)?;
+    staged.install(|| write_membership(layout, &own, &answer, overrides)).map_err(unusable)?;
     Ok(own)
 }
 
@@ -131,7 +131,7 @@ pub async fn fetch_server_kit(
         node_name: node.to_string(),
         certificate_request: String::new(),
     };
-    let kit = ask(address, stream, (SERVER_PATH, MAX_KIT), &request, &[]).await.map_err(|error| match error {
+    let kit = ask(address, stream, SERVER_PATH, &request, &[]).await.map_err(|error| match error {
         JoinError::WrongToken(address) => JoinError::WrongServerToken(address),
         other => other,
     });
@@ -181,7 +181,7 @@ async fn connect(address: &Address, token: &Token) -> Result<(TlsStream<TcpStrea
 async fn ask<T: serde::de::DeserializeOwned>(
     address: &Address,
     stream: TlsStream<TcpStream>,
-    (path, max_bytes): (&str, usize),
+    path: &str,
     request: &Request,
     headers: &[(&str, String)],
 ) -> Result<T, JoinError> {
@@ -195,7 +195,7 @@ async fn ask<T: serde::de::DeserializeOwned>(
         let call = async {
             let response = sender.send_request(request).await?;
             let status = response.status();
-            let body = Limited::new(response.into_body(), max_bytes).collect().await;
+            let body = Limited::new(response.into_body(), MAX_ANSWER).collect().await;
             let body = body.map_err(|error| anyhow::anyhow!(error)).context("read the answer")?;
             anyhow::Ok((status, body.to_bytes()))
         };

@@ -2,7 +2,7 @@
 
 use std::fmt::Write;
 use std::net::Ipv4Addr;
-use std::path::Path;
+use std::path::{Path, PathBuf};
 
 use clustermesh::Own;
 use model::{ClusterIdLayout, Prefix};
@@ -90,6 +90,15 @@ pub(crate) fn store_client(endpoints: &[String], layout: &Layout) -> String {
 pub(crate) fn store_admin(endpoints: &[String], layout: &Layout) -> String {
     let head = "# The cluster's store for its user root, who may do everything there. `causeway kvstore` finds it by itself.\n";
     head.to_owned() + &client(endpoints, layout, ROOT)
+}
+
+/// `store-client.yaml` for an etcd of the cluster's owner, with the paths of authority, certificate and key.
+pub(crate) fn etcd_client(endpoints: &[String], files: &[Option<PathBuf>; 3]) -> String {
+    let head = "# Where the cluster's etcd is; every process and command of this host reads it here.\n\
+                # Only these endpoints are used, whatever its members advertise.\nauto-sync-interval: 0\n";
+    let files = ["trusted-ca-file", "cert-file", "key-file"].into_iter().zip(files);
+    let files: String = files.filter_map(|(key, file)| Some(format!("{key}: {}\n", path(file.as_ref()?)))).collect();
+    format!("{head}endpoints:\n{}{files}", list(endpoints.iter()))
 }
 
 fn client(endpoints: &[String], layout: &Layout, pair: &str) -> String {

@@ -18,7 +18,7 @@ use crate::address_change::{check_store_address, lost_address, replace_address};
 use crate::config_files::{self, Features, Overrides};
 use crate::hosts::{self, Hosts};
 use crate::token::Secret;
-use crate::{Layout, Token, files, hubble, membership, options_of, token};
+use crate::{EtcdOptions, Layout, Token, files, hubble, membership, options_of, token};
 
 /// The store's port on every host.
 pub(crate) const STORE_PORT: u16 = 2379;
@@ -35,6 +35,8 @@ pub struct SetupOptions {
     pub pool: Option<Prefix>,
     /// The name of this host.
     pub node: NodeName,
+    /// The etcd to use, if any.
+    pub etcd: EtcdOptions,
 }
 
 /// Result of `causeway up`.
@@ -71,6 +73,21 @@ pub fn set_up(layout: &Layout, options: &SetupOptions, default_pool: fn(ClusterI
                 member.is_first,
                 "this host has joined cluster {}, which began on another host: nothing is changed; `causeway leave` takes \
                  it out",
+                member.own.name
+            );
+            if layout.has_own_etcd() {
+                let address = with_own_etcd(layout, options)?;
+                return Ok(Setup {
+                    own: member.own,
+                    written: Vec::new(),
+                    address,
+                    moved_from,
+                    token: token::current(layout)?,
+                });
+            }
+            ensure!(
+                !options.etcd.is_given(),
+                "cluster {} has the built-in store: leave out --etcd-endpoints, or move its data first, as docs/store.md says",
                 member.own.name
             );
             let endpoint = member
@@ -136,6 +153,19 @@ pub fn set_up(layout: &Layout, options: &SetupOptions, default_pool: fn(ClusterI
         }
     };
     Ok(Setup { own, written: writer.written, address, moved_from, token: token::current(layout)? })
+}
+
+/// Takes new endpoints and certificates for a cluster that exists. Returns the address at which hosts join.
+fn with_own_etcd(layout: &Layout, options: &SetupOptions) -> Result<String> {
+    if let Some(credentials) = options.etcd.credentials()? {
+        credentials.install(layout, &options.etcd.etcd_endpoints)?;
+    }
+    let address = crate::node_address(layout)?;
+    ensure!(
+        options.address.is_none_or(|given| given == address),
+        "this host has the address {address} in its cluster: leave out --address"
+    );
+    Ok(address.to_string())
 }
 
 fn check_own_address(address: Ipv4Addr, networks: &[IpNet]) -> Result<()> {
@@ -246,12 +276,17 @@ impl<'a> Writer<'a> {
         if files::write_new(&layout.secret(), &format!("{}\n", Secret::random().text()), files::PRIVATE)? {
             self.written.push(layout.secret());
         }
+        crate::member::write_defaults(layout)?;
+        if let Some(credentials) = options.etcd.credentials()? {
+            self.written.push(layout.store_client());
+            return credentials.install(layout, &options.etcd.etcd_endpoints);
+        }
+        ensure!(!layout.has_own_etcd(), "an earlier `causeway up` on this host had --etcd-endpoints: give them again");
         let url = format!("https://{address}:{STORE_PORT}");
         self.users(&authority, &options.node)?;
         self.put(layout.store_admin(), &config_files::store_admin(std::slice::from_ref(&url), layout))?;
         self.put(layout.store_client(), &config_files::store_client(std::slice::from_ref(&url), layout))?;
-        self.put(layout.store(), &config_files::store(&url, STORE_PORT, layout))?;
-        crate::member::write_defaults(layout)
+        self.put(layout.store(), &config_files::store(&url, STORE_PORT, layout))
     }
 
     /// Writes what the join server needs to maintain the store's users.
@@ -333,6 +368,7 @@ mod tests {
             address: None,
             pool: None,
             node,
+            etcd: EtcdOptions::default(),
         }
     }
 

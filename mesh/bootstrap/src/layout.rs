@@ -55,6 +55,11 @@ impl Layout {
         (self.pki().join(name).with_extension("crt"), self.pki().join(name).with_extension("key"))
     }
 
+    /// Whether the cluster's store is an etcd that its owner runs.
+    pub fn has_own_etcd(&self) -> bool {
+        crate::own_etcd::is_used(&self.pki())
+    }
+
     /// The join secret; on the first host.
     pub fn secret(&self) -> PathBuf {
         secret(&self.pki())

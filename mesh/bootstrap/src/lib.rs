@@ -24,6 +24,7 @@ mod hubble;
 mod layout;
 mod leave;
 mod member;
+mod own_etcd;
 mod protocol;
 mod server;
 mod servers;
@@ -36,11 +37,12 @@ pub use client::{Address, JoinError, Newcomer, fetch_server_kit, join};
 pub use first_host::{Setup, SetupOptions, set_up};
 pub use layout::Layout;
 pub use leave::forget_cluster;
-pub use member::{Membership, membership, options_of};
+pub use member::{Membership, membership, node_address, options_of};
+pub use own_etcd::EtcdOptions;
 pub use server::{Args as ServerArgs, run as serve};
 pub use servers::{
     ServerKit, admit_servers, become_server, count_members, may_have_other_servers, promote_learners,
     remove_own_member, use_own_store,
 };
 pub use token::{InvalidToken, Token, current, renew};
-pub use units::{FIRST_HOST, OTHER_HOSTS, Started, disable, enable, last_error, restart};
+pub use units::{OTHER_HOSTS, Started, disable, enable, last_error, of_server, restart};

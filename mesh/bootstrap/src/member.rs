@@ -1,6 +1,7 @@
 //! Reads and writes the cluster membership of this host.
 
 use std::collections::BTreeMap;
+use std::net::Ipv4Addr;
 
 use anyhow::{Context, Result};
 use certificates::{Authorities, authority::fingerprint};
@@ -8,6 +9,7 @@ use clustermesh::Own;
 use model::ClusterIdLayout;
 
 use crate::config_files::{self, Overrides};
+use crate::protocol::Answer;
 use crate::{Layout, files};
 
 /// Cluster membership of a host.
@@ -66,14 +68,30 @@ pub fn options_of(layout: &Layout, process: &str) -> Result<BTreeMap<String, Str
     Ok(options)
 }
 
+/// The address at which other hosts reach this one.
+///
+/// # Errors
+///
+/// When it has none.
+pub fn node_address(layout: &Layout) -> Result<Ipv4Addr> {
+    let chosen = options_of(layout, "agent")?.get("ipv4-node").and_then(|address| address.parse().ok());
+    let address = chosen.or(netlink::Netlink::open()?.underlay(None)?.and_then(|device| device.ipv4));
+    address.context("this host has no default route with an IPv4 address: set ipv4-node in cluster.yaml")
+}
+
 /// Writes the configuration files of a member. Its certificates exist already. `cluster.yaml` is written last, so a
 /// host that has it has everything.
 ///
 /// # Errors
 ///
 /// When a file cannot be written.
-pub(crate) fn write_membership(layout: &Layout, own: &Own, endpoints: &[String], overrides: Overrides) -> Result<()> {
-    files::write(&layout.store_client(), &config_files::store_client(endpoints, layout), files::PUBLIC)?;
+pub(crate) fn write_membership(layout: &Layout, own: &Own, answer: &Answer, overrides: Overrides) -> Result<()> {
+    match &answer.etcd {
+        Some(credentials) => credentials.install(layout, &answer.endpoints)?,
+        None => {
+            files::write(&layout.store_client(), &config_files::store_client(&answer.endpoints, layout), files::PUBLIC)?
+        }
+    }
     write_defaults(layout)?;
     files::write(&layout.cluster(), &config_files::cluster(own, overrides, layout), files::PUBLIC)
 }

@@ -10,21 +10,22 @@ use rustls::pki_types::{CertificateDer, pem::PemObject};
 use serde::{Deserialize, Serialize};
 
 use crate::config_files::Features;
+use crate::own_etcd::Credentials;
 
 /// Path of the join request.
 pub(crate) const PATH: &str = "/v1/join";
 /// Path at which the secret for servers gets a [`ServerKit`](crate::ServerKit). The request is the same, and so far only its
 /// secret and name count.
 pub(crate) const SERVER_PATH: &str = "/v1/server";
-/// Maximum size of that response. It has the list of all hosts twice.
-pub(crate) const MAX_KIT: usize = 4 << 20;
+/// Maximum size of a response. That one has the list of all hosts twice, and the other may have a bundle of authorities.
+pub(crate) const MAX_ANSWER: usize = 4 << 20;
 
 /// Headers of the request, because earlier releases refuse further fields: the address with which the host's agent will
 /// register, and whether it has `--take-over`.
 pub(crate) const NODE_ADDRESS: &str = "causeway-node-address";
 pub(crate) const TAKE_OVER: &str = "causeway-take-over";
 
-/// Maximum size of a request or response. They contain three certificates at most.
+/// Maximum size of a request.
 pub(crate) const MAX_BODY: usize = 32 << 10;
 
 /// Maximum number of store endpoints that are accepted.
@@ -59,6 +60,9 @@ pub(crate) struct Answer {
     pub(crate) endpoints: Vec<String>,
     #[serde(default)]
     pub(crate) features: Features,
+    /// If the store is an etcd of the cluster's owner.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub(crate) etcd: Option<Credentials>,
 }
 
 /// Response to a host that is refused.
@@ -88,7 +92,11 @@ impl Answer {
             "it names {count} endpoints of the store, not 1 to {MAX_ENDPOINTS}"
         );
         for endpoint in &self.endpoints {
-            ensure!(endpoint.starts_with("https://"), "the store's endpoint {endpoint:?} is not https://");
+            let is_plain_etcd = self.etcd.is_some() && endpoint.starts_with("http://");
+            ensure!(
+                endpoint.starts_with("https://") || is_plain_etcd,
+                "the store's endpoint {endpoint:?} is not https://"
+            );
         }
         let text = serde_json::json!({"endpoints": self.endpoints, "trusted-ca-file": "/"}).to_string();
         kvstore::parse_config(Path::new("the answer"), &text).context("the store's endpoints cannot be used")?;
@@ -115,6 +123,7 @@ mod tests {
             max_connected_clusters: 255,
             endpoints: vec!["https://192.0.2.1:2379".to_owned()],
             features: Features::default(),
+            etcd: None,
         };
         assert_eq!(good.check(&pin).unwrap().name.as_str(), "alpha");
         let check = |change: &dyn Fn(&mut Answer), part: &str| {

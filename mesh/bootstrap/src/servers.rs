@@ -64,7 +64,7 @@ pub fn admit_servers(layout: &Layout, node: &NodeName, renew: bool) -> Result<(T
     let plain = token::current(layout)?;
     let member = membership(layout)?.context("this host is in no cluster: run `causeway up`")?;
     ensure!(
-        layout.pair(ROOT).0.exists(),
+        layout.pair(ROOT).0.exists() || layout.has_own_etcd(),
         "this cluster began without users in its store: add them first, as docs/store.md says under \"Who may do what\""
     );
     let mut writer = Writer::new(layout);
@@ -72,6 +72,10 @@ pub fn admit_servers(layout: &Layout, node: &NodeName, renew: bool) -> Result<(T
     let path = layout.pki().join(SECRET);
     if renew || !path.exists() {
         files::write(&path, &format!("{}\n", Secret::random().text()), files::PRIVATE)?;
+    }
+    let token = Token { secret: Secret::of_file(&files::read(&path)?.unwrap_or_default()), ..plain };
+    if layout.has_own_etcd() {
+        return Ok((token, false));
     }
     let options = files::read(&layout.store())?.with_context(|| format!("{} is missing", layout.store().display()))?;
     let lacks_peers = !options.contains("peer-transport-security:");
@@ -85,11 +89,10 @@ pub fn admit_servers(layout: &Layout, node: &NodeName, renew: bool) -> Result<(T
             files::PUBLIC,
         )?;
     }
-    let secret = Secret::of_file(&files::read(&path)?.unwrap_or_default());
-    Ok((Token { secret, ..plain }, lacks_peers))
+    Ok((token, lacks_peers))
 }
 
-/// Writes all that makes a host of the cluster a server, and adds its store as a learner. `store.yaml` is written last, so a
+/// Writes all that makes a host of the cluster a server, and adds its store, if it has one, as a learner. `store.yaml` is written last, so a
 /// run that was cut short can be repeated.
 ///
 /// # Errors
@@ -108,14 +111,17 @@ pub async fn become_server(layout: &Layout, kit: &ServerKit, node: &NodeName, ad
     let (mut writer, authority) = (Writer::new(layout), authority(layout, "ca")?);
     let networks: Vec<_> = Netlink::open()?.addresses(None)?.into_iter().map(|(_, net)| net).collect();
     writer.replace_pair("store", &store_certificate(&authority, address, node, &networks)?)?;
-    writer.pair(ROOT, || Ok(authority.issue(ROOT, &[], Purpose::Client)?))?;
-    issue_member(&mut writer, layout, address, node)?;
     files::write(&layout.process("operator"), &kit.operator_options, files::PUBLIC)?;
     let has_pool = options_of(layout, "operator")?.contains_key(POOL);
     if let Some(pool) = kit.pool.as_ref().filter(|_| !has_pool) {
         let options = files::read(&layout.cluster())?.unwrap_or_default();
         files::write(&layout.cluster(), &format!("{options}{POOL}: {}\n", serde_json::json!(pool)), files::PUBLIC)?;
     }
+    if layout.has_own_etcd() {
+        return Ok(());
+    }
+    writer.pair(ROOT, || Ok(authority.issue(ROOT, &[], Purpose::Client)?))?;
+    issue_member(&mut writer, layout, address, node)?;
     let members = tokio::time::timeout(STORE_TIMEOUT, add_learner(layout, node, &peer_url(address))).await;
     let members = members.context("the store does not answer: it needs a majority of its members")??;
     let store = with_name(&config_files::store(&client_url(address), STORE_PORT, layout), node.as_str());

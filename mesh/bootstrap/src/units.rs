@@ -7,8 +7,10 @@ use std::time::{SystemTime, UNIX_EPOCH};
 
 use anyhow::{Result, bail};
 
-/// Units of the first host of a cluster, in the order of their dependencies.
-pub const FIRST_HOST: [&str; 4] = ["causeway-store", "causeway-join", "causeway-operator", "causeway-agent"];
+use crate::Layout;
+
+/// Units of a server, in the order of their dependencies.
+const SERVER: [&str; 4] = ["causeway-store", "causeway-join", "causeway-operator", "causeway-agent"];
 
 /// Units of the other hosts.
 pub const OTHER_HOSTS: [&str; 1] = ["causeway-agent"];
@@ -20,6 +22,11 @@ pub enum Started {
     Yes,
     /// There is no systemd, or it does not know the units.
     NotInstalled,
+}
+
+/// The units that run if this host is a server.
+pub fn of_server(layout: &Layout) -> &'static [&'static str] {
+    &SERVER[usize::from(layout.has_own_etcd())..]
 }
 
 /// Starts units now and at each boot.

@@ -5,22 +5,22 @@ use std::process::ExitCode;
 use std::time::SystemTime;
 
 use anyhow::{Result, bail, ensure};
-use bootstrap::{Address, FIRST_HOST, Layout, Newcomer, OTHER_HOSTS, Started, Token};
+use bootstrap::{Address, Layout, Newcomer, OTHER_HOSTS, Started, Token};
 
 use super::host::{self, Host};
 
 /// Add this host to a cluster that was created on another host
 ///
-/// Run `causeway token` on the cluster's first host: it prints the complete command. On a host that has joined, the
+/// `causeway up` on any server of the cluster prints the complete command. On a host that has joined, the
 /// command follows a first host that has another address.
 #[derive(clap::Args)]
 pub(crate) struct Args {
-    /// Name or address of the cluster's first host, with :PORT if it is not 2381
+    /// Name or address of a server, such as the cluster's first host, with :PORT if it is not 2381
     #[arg(value_name = "ADDRESS")]
     first_host: Address,
-    /// Token that `causeway token` prints on the cluster's first host
+    /// Token that `causeway token` prints on a server
     token: Token,
-    /// Address at which other nodes reach this host [default: the source address of connections to the first host]
+    /// Address at which other nodes reach this host [default: the source address of connections to that server]
     #[arg(long, value_name = "IP")]
     address: Option<Ipv4Addr>,
     /// Also run a member of the store, an operator and a join server; needs the token of `causeway token --server`
@@ -48,14 +48,22 @@ pub(crate) async fn run(mut args: Args) -> Result<ExitCode> {
     if !layout.store().exists() {
         bootstrap::become_server(&layout, &kit, &node, address).await?;
     }
-    if tokio::task::block_in_place(|| bootstrap::enable(&FIRST_HOST[..1]))? == Started::NotInstalled {
+    let units = bootstrap::of_server(&layout);
+    if layout.has_own_etcd() {
+        if tokio::task::block_in_place(|| bootstrap::enable(units))? == Started::NotInstalled {
+            eprintln!("start the join server and the operator by hand");
+        }
+        eprintln!("this host is a server");
+        return Ok(ExitCode::SUCCESS);
+    }
+    if tokio::task::block_in_place(|| bootstrap::enable(&units[..1]))? == Started::NotInstalled {
         eprintln!(
             "start `causeway kvstore serve --config-file {}` by hand, then the join server and the operator",
             layout.store().display()
         );
     }
     bootstrap::use_own_store(&layout, address, args.host.wait).await?;
-    tokio::task::block_in_place(|| bootstrap::enable(&FIRST_HOST))?;
+    tokio::task::block_in_place(|| bootstrap::enable(units))?;
     let (voters, learners) = bootstrap::count_members(&layout).await?;
     eprintln!("this host is a server, and the store has {} members", voters + learners);
     if (voters + learners) % 2 == 0 {
@@ -75,7 +83,7 @@ async fn join(args: &Args, layout: &Layout) -> Result<ExitCode> {
                 member.own.name
             );
             eprintln!("this host belongs to cluster {} already", member.own.name);
-            if !member.is_first && bootstrap::follow_store(layout, &args.first_host).await? {
+            if !member.is_first && !layout.has_own_etcd() && bootstrap::follow_store(layout, &args.first_host).await? {
                 eprintln!("its store has moved: {} has the new address", layout.store_client().display());
                 tokio::task::block_in_place(|| bootstrap::restart(&["causeway-agent", "causeway-operator"]))?;
             }

@@ -46,9 +46,17 @@ pub(crate) async fn run(args: &Args) -> Result<ExitCode> {
     };
     ensure!(nix::unistd::geteuid().is_root(), "only root can take this host out of cluster {}", member.own.name);
     // Without an answer it counts as the last server, so that --force is needed.
+    let has_own_etcd = layout.has_own_etcd();
     let has_other_servers = bootstrap::may_have_other_servers(&layout)
+        && !has_own_etcd
         && bootstrap::count_members(&layout).await.is_ok_and(|(voters, learners)| voters + learners > 1);
     if !args.force {
+        ensure!(
+            !(has_own_etcd && member.is_first),
+            "this is a server of cluster {}: if it is the last one, its authority and its operator go with it; repeat with \
+             --force to confirm",
+            member.own.name
+        );
         check_nothing_is_lost(&member, has_other_servers)?;
     }
     let (node, options) = (host::node_name(&layout)?, bootstrap::options_of(&layout, "agent")?);
@@ -60,7 +68,7 @@ pub(crate) async fn run(args: &Args) -> Result<ExitCode> {
         "an agent that systemd did not start runs at {}: stop it and this host's other processes, and repeat the command",
         socket.display()
     );
-    if (has_other_servers || !member.is_first)
+    if (has_other_servers || has_own_etcd || !member.is_first)
         && let Err(error) = remove_node(&layout, &member, &node).await
     {
         eprintln!(

@@ -8,7 +8,7 @@ use model::NodeName;
 
 use super::host::{self, Host};
 
-/// Print the token that other hosts need to join this cluster; run it on the cluster's first host
+/// Print the token that other hosts need to join this cluster; run it on a server
 #[derive(clap::Args)]
 pub(crate) struct Args {
     /// Create a new token; the old one becomes invalid, and hosts that have joined stay

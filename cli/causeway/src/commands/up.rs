@@ -5,7 +5,7 @@ use std::process::ExitCode;
 use std::time::SystemTime;
 
 use anyhow::{Context, Result};
-use bootstrap::{FIRST_HOST, Layout, SetupOptions, Started};
+use bootstrap::{EtcdOptions, Layout, SetupOptions, Started};
 use cli_support::output::print;
 use model::{ClusterId, ClusterName, Prefix};
 
@@ -32,12 +32,16 @@ pub(crate) struct Args {
     #[arg(long)]
     force_new_cluster: bool,
     #[command(flatten)]
+    etcd: EtcdOptions,
+    #[command(flatten)]
     host: Host,
 }
 
 pub(crate) async fn run(args: Args) -> Result<ExitCode> {
     let layout = args.host.layout();
+    args.etcd.check().await?;
     let options = SetupOptions {
+        etcd: args.etcd,
         name: args.cluster_name,
         id: args.cluster_id,
         address: args.address,
@@ -61,7 +65,11 @@ pub(crate) async fn run(args: Args) -> Result<ExitCode> {
     match setup.written.len() {
         _ if setup.moved_from.is_some() => {
             eprintln!("the store of cluster {} moves to {}", own.name, setup.address);
-            tokio::task::block_in_place(|| bootstrap::restart(&FIRST_HOST))?;
+            tokio::task::block_in_place(|| bootstrap::restart(bootstrap::of_server(&layout)))?;
+        }
+        0 if options.etcd.is_given() => {
+            eprintln!("this host now has these endpoints and certificates for etcd, and gives them to hosts that join");
+            tokio::task::block_in_place(|| bootstrap::restart(bootstrap::of_server(&layout)))?;
         }
         0 => eprintln!("cluster {} (number {}) is set up on this host already", own.name, own.id),
         count => {
@@ -69,7 +77,7 @@ pub(crate) async fn run(args: Args) -> Result<ExitCode> {
             eprintln!("cluster {} (number {}) is set up on this host: {count} files in {place}", own.name, own.id);
         }
     }
-    let started = tokio::task::block_in_place(|| bootstrap::enable(&FIRST_HOST))?;
+    let started = tokio::task::block_in_place(|| bootstrap::enable(bootstrap::of_server(&layout)))?;
     let is_ready = match started {
         Started::Yes => {
             args.host.wait_ready(since).await?;
@@ -97,10 +105,11 @@ pub(crate) async fn run(args: Args) -> Result<ExitCode> {
 fn by_hand(layout: &Layout) -> Vec<String> {
     let (cluster, store) = (layout.cluster(), layout.store());
     let process = |name: &str| host::process(layout, name);
-    vec![
+    let all = [
         format!("causeway kvstore serve --config-file {}", store.display()),
         format!("causeway join-server --config {} --pki-dir {}", cluster.display(), layout.pki().display()),
         process("operator"),
         process("agent"),
-    ]
+    ];
+    all[usize::from(layout.has_own_etcd())..].to_vec()
 }

@@ -57,9 +57,12 @@ impl<'a> Staged<'a> {
     }
 
     /// Connects to the store with the new certificate, to verify that it works.
-    pub(super) async fn reach_store(&self, endpoints: &[String]) -> Result<()> {
+    pub(super) async fn reach_store(&self, answer: &Answer) -> Result<()> {
+        if let Some(credentials) = &answer.etcd {
+            return credentials.try_in(&self.folder, &answer.endpoints).await;
+        }
         let [key, certificate, authority] = FILES.map(|name| Some(self.folder.join(name)));
-        let endpoints = endpoints.to_vec();
+        let endpoints = answer.endpoints.clone();
         let config = EtcdConfig {
             endpoints,
             trusted_ca_file: authority,
@@ -94,6 +97,7 @@ impl<'a> Staged<'a> {
             for path in names.iter().map(|name| pki.join(name)).chain([self.layout.store_client()]) {
                 fs::remove_file(path).ok();
             }
+            fs::remove_dir_all(pki.join(crate::own_etcd::FOLDER)).ok();
             fs::remove_dir(&pki).ok();
         }
         moved

@@ -12,6 +12,7 @@ use super::connection_limiter::ConnectionLimiter;
 use super::name_in_use::Names;
 use super::{Args, Server};
 use crate::accounts::Accounts;
+use crate::own_etcd::Credentials;
 use crate::protocol::Answer;
 use crate::{files, layout};
 
@@ -27,9 +28,10 @@ pub(super) async fn load(args: &Args) -> Result<(Server, ServerConfig)> {
     let options = kvstore::Options::parse(&args.kvstore_opt)?;
     let store = options.etcd_config()?;
     let endpoints = store.endpoints.clone();
+    let etcd = Credentials::read(&args.pki_dir)?;
     let is_shared = |endpoint: &String| endpoint.starts_with("https://") && !endpoint.contains("//127.");
     ensure!(
-        endpoints.iter().all(is_shared),
+        etcd.is_some() || endpoints.iter().all(is_shared),
         "hosts cannot use the store's endpoints {}: --kvstore-opt needs https:// and an address that they reach",
         endpoints.join(", ")
     );
@@ -42,6 +44,7 @@ pub(super) async fn load(args: &Args) -> Result<(Server, ServerConfig)> {
         max_connected_clusters: args.own.layout.max_clusters(),
         endpoints,
         features: args.features,
+        etcd,
     };
     let now = runtime::wall();
     let pair = Pair::read(&file("store.crt"), &file("store.key"), Purpose::Server, now)?;
