@@ -1,6 +1,8 @@
 //! Tests the embedded store as an operator uses it: options, tools, errors and recovery after a crash.
 #![expect(clippy::unwrap_used, reason = "a test may fail where it stands")]
 
+mod members;
+
 use std::path::Path;
 use std::process::{Child, Command, Output, Stdio};
 use std::time::{Duration, Instant};

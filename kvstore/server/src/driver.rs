@@ -128,8 +128,8 @@ impl Driver {
     fn run_once(&mut self, locked: &mut MutexGuard<'_, LockedCore>) -> Result<bool, Stopped> {
         let disk = |error: DiskError| Stopped::Disk(Box::new(error));
         if let Some(halt) = locked.core.stopped() {
-            if matches!(halt, Halt::LostData { .. }) {
-                // The member that knows of the loss may be away at the next start.
+            if matches!(halt, Halt::LostData { .. } | Halt::Removed) {
+                // The members that know of it may be away at the next start.
                 self.checkpoints.dir().retire(&halt.to_string()).map_err(disk)?;
             }
             return Err(Stopped::Log(Box::new(halt.clone())));

@@ -17,7 +17,7 @@ use tokio::sync::watch;
 
 use crate::{
     backups::Schedule,
-    config::Config,
+    config::{Config, Replication},
     core::Limits,
     disk::{Identity, RealFiles, WalOptions},
     driver::{Driver, Handle, RecoverError, Setup, Stopped, recover},
@@ -50,6 +50,12 @@ pub enum StartError {
         data_dir.display()
     )]
     OtherCluster { data_dir: PathBuf, token: String, found: u64, wanted: u64 },
+    #[error(
+        "{} holds a store of one member, so it would not join the others of --initial-cluster: restore a snapshot on one machine \
+         only, start it with only itself in --initial-cluster, and add the others with `causeway kvstore member add`",
+        data_dir.display()
+    )]
+    Alone { data_dir: PathBuf },
     #[error("the certificates for other members cannot be used")]
     PeerTls(#[source] TlsError),
     #[error("the certificate for connections to other members cannot be used")]
@@ -124,6 +130,11 @@ impl Server {
         let state = recovered.core.state();
         let identity = Identity { cluster_id: state.cluster, member_id: state.member };
         if !state.members.has_list() {
+            // etcd's way to restore, the same snapshot on every machine, would make a cluster of each.
+            let Replication { initial_cluster, joins, .. } = &config.replication;
+            if !joins && !force_new_cluster && initial_cluster.windows(2).any(|pair| pair[0].0 != pair[1].0) {
+                return Err(StartError::Alone { data_dir: config.data_dir });
+            }
             cluster_token::check(&config, state.cluster)?;
         }
         let peer_listeners = peers::listen(&config, peer_tls.as_ref(), state.members.is_alone())?;

@@ -58,6 +58,13 @@ pub(super) fn it_grows_and_keeps_its_data_through_losses(cluster: &Cluster) -> R
         let second = has_voters(cluster, &[a, b, c])?;
         ensure!([a, c].iter().all(|it| second[it.name] == first[it.name]), "{first} became {second}");
 
+        c.kvstore("member remove east-1")?;
+        wait_until("a member that somebody has removed is replaced", SETTLE, || {
+            ensure!(members(cluster)?[a.name]["id"] != first[a.name]["id"]);
+            Ok(())
+        })?;
+        let second = has_voters(cluster, &[a, b, c])?;
+
         let mut emptied = cluster.api.get(&format!("{CORE}/{RECORD}"))?;
         (emptied["data"], emptied["metadata"]["annotations"]["causeway/members"]) = (Value::Null, "{}".into());
         cluster.api.request("PUT", &format!("{CORE}/{RECORD}"), Some(&emptied.to_string()))?;
