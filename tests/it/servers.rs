@@ -128,8 +128,15 @@ fn follow_page(hosts: &Hosts, page: &str, heading: &str) -> Result<()> {
     let mut token = String::new();
     for line in section.split("```\n").nth(1).context("it has no commands")?.replace("\\\n", "").lines() {
         let (command, comment) = line.split_once("# on ").with_context(|| format!("{line:?} names no host"))?;
-        for name in comment.trim_end_matches(": prints TOKEN").split(" and ") {
-            let printed = hosts.host(name)?.run(&format!("cd /mnt; {}", command.replace("TOKEN", &token)))?;
+        // All at once, as automation does it (k3s-io/k3s#4335).
+        let command = format!("cd /mnt; {}", command.replace("TOKEN", &token));
+        let results: Vec<_> = std::thread::scope(|scope| {
+            let names = comment.trim_end_matches(": prints TOKEN").split(" and ");
+            let running: Vec<_> = names.map(|name| scope.spawn(|| hosts.host(name)?.run(&command))).collect();
+            running.into_iter().map(|it| it.join().expect("it does not panic")).collect()
+        });
+        for printed in results {
+            let printed = printed?;
             if comment.ends_with("TOKEN") {
                 printed.lines().last().context("no token is printed")?.clone_into(&mut token);
             }

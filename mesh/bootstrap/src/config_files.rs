@@ -143,7 +143,7 @@ pub(crate) fn store_peers(url: &str, members: &[String], layout: &Layout) -> Str
     format!(
         "# With an empty data directory this member must not begin a cluster of its own.\n\
          initial-cluster-state: existing\n{members}\
-         listen-peer-urls: {url}\ninitial-advertise-peer-urls: {url}\nmax-learners: 2\n\
+         listen-peer-urls: {url}\ninitial-advertise-peer-urls: {url}\nmax-learners: 4\n\
          peer-transport-security:\n  cert-file: {}\n  key-file: {}\n  client-cert-file: {}\n  client-key-file: {}\n  \
          trusted-ca-file: {}\n",
         path(&cert),

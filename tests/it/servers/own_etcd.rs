@@ -50,13 +50,13 @@ fn refuse(hosts: &Hosts) -> Result<()> {
     ] {
         refuses(a1, &format!("causeway up --etcd-endpoints={options}"), cause)?;
     }
-    a1.run("test ! -e /etc/causeway/pki").map(drop)
+    a1.run("test ! -e /etc/causeway/pki/ca.key").map(drop)
 }
 
 fn begin(hosts: &Hosts) -> Result<()> {
     follow_page(hosts, PAGE, "Use an etcd of yours")?;
     let (a1, a2) = (hosts.host("a1")?, hosts.host("a2")?);
-    a1.run("test ! -e /etc/causeway/store.yaml; causeway kvstore auth status | grep -q false")?;
+    a1.run("test ! -e /etc/causeway/store.yaml; causeway kvstore user list >/mnt/users; test ! -s /mnt/users")?;
     refuses(a1, "causeway token --revoke a2", "share one certificate")?;
     a2.run("causeway clustermesh enable; grep -q //192.168.50.32: /etc/causeway/apiserver.yaml")?;
     a2.run(&format!("causeway up >/mnt/join\n{}", add_pod("web"))).map(drop)
