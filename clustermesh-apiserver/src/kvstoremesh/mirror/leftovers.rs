@@ -54,7 +54,9 @@ impl Leftovers {
 async fn look(shared: Arc<Shared>, written: Vec<(Resource, String, usize)>) -> Result<Found, Error> {
     let mut found = Found::new();
     for (resource, prefix, count) in written {
-        if shared.store.range(Range::prefix(prefix.clone()).limit(1)).await?.count > count {
+        let first = shared.store.range(Range::prefix(prefix.clone()).limit(1)).await?;
+        // A store that does not count says 0.
+        if first.count > count || first.count < first.kvs.len() {
             let _permit = shared.list_permits.acquire().await;
             let listed = kvstore::list(&*shared.store, prefix.clone(), 0).await?;
             found.push((
