@@ -60,7 +60,7 @@ fn stores(demo: &mut Demo) -> Result<()> {
         if !store.process.is_alive() {
             store.restart(ledger)?;
         }
-        store.process.resume()?;
+        store.resume()?;
     }
     Ok(())
 }

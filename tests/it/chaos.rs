@@ -92,6 +92,8 @@ fn chaos(dir: &Path, words: &[&str]) -> Result<String> {
 fn demo(dir: &Path, words: &[&str]) -> Result<String> {
     let mut command = Command::new(Binaries::beside_us()?.causeway.with_file_name("testbed"));
     command.arg("demo").arg("--dir").arg(dir).args(words);
+    let plan = crate::plan(dir, 1);
+    command.args([format!("--store={}", plan.store), format!("--store-members={}", plan.store_members)]);
     run(command)
 }
 

@@ -344,7 +344,7 @@ fn troubleshoot(demo: &Demo) -> Result<()> {
 /// Kills etcd. The log must report this once, the status must say since when, and no log line may repeat.
 fn outage(demo: &mut Demo) -> Result<()> {
     let node = demo.node_of("client-a")?.clone();
-    demo.mesh.store("east")?.0.process.kill()?;
+    demo.mesh.store("east")?.0.kill()?;
     wait_until("the status says that etcd is gone", SETTLE * 2, || {
         let text = refused(demo, &node, "status")?;
         all(&text, &["KVStore:       Failure", "last answer ", "has-quorum", "Causeway:      Warning   kvstore"])

@@ -117,7 +117,9 @@ fn store() -> StoreKind {
 /// Returns a plan for a mesh with this many clusters. Tests can change it before they start the mesh.
 fn plan(folder: &Path, clusters: u32) -> Plan {
     let run_id = format!("{:04x}", std::process::id() as u16);
-    Plan { store: store(), ..Plan::new(&run_id, folder, clusters) }
+    let store_members =
+        std::env::var("CAUSEWAY_TEST_STORE_MEMBERS").map_or(1, |count| count.parse().expect("it was checked"));
+    Plan { store: store(), store_members, ..Plan::new(&run_id, folder, clusters) }
 }
 
 /// Starts a mesh without the demo's pods.

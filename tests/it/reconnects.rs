@@ -54,7 +54,7 @@ fn scenario(folder: &Path) -> Result<()> {
         looks += 1;
         whole()
     };
-    mesh.store("west")?.0.process.kill()?;
+    mesh.store("west")?.0.kill()?;
     let cut = Instant::now();
     while cut.elapsed() < AWAY {
         watch(&mut times)?;
@@ -110,7 +110,7 @@ fn mesh(folder: &Path, others: &MockClusters) -> Result<(Mesh, NodePlan)> {
         false => word.clone(),
     };
     let words = store.process.command_line().iter().map(listens).collect();
-    store.process.kill()?;
+    store.kill()?;
     store.process.restart_as(ledger, words)?;
     testbed::run(&west.store_netns, &["ip", "route", "add", "local", ADDRESSES, "dev", "lo"])?;
     testbed::run(&node.netns, &["ip", "route", "add", ADDRESSES, "via", &west.store_ip.to_string()])?;

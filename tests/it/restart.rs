@@ -94,7 +94,7 @@ fn delete_that_was_not_answered(demo: &mut Demo) -> Result<()> {
 fn start_without_store(demo: &mut Demo) -> Result<()> {
     let node = demo.mesh.node("east-1")?.clone();
     let cluster = demo.mesh.cluster("east")?.clone();
-    demo.mesh.store("east")?.0.process.kill()?;
+    demo.mesh.store("east")?.0.kill()?;
     demo.mesh.agents.get_mut("east-1").context("the node has an agent")?.kill()?;
     let flow = Flow::start("client-a", demo.pod("client-a")?, demo.pod("echo-b")?, false, 9304, 100)?;
     demo.mesh.start_agent(&cluster, &node)?;

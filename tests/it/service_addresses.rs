@@ -69,7 +69,7 @@ fn scenario(mesh: &mut Mesh) -> Result<()> {
     })?;
     keeps(mesh, &given).context("after the operator's restart")?;
 
-    mesh.store("east")?.0.process.kill()?;
+    mesh.store("east")?.0.kill()?;
     mesh.agents.get_mut(&nodes[1].name).context("the node has an agent")?.kill()?;
     mesh.restart(|parts| parts.agents.get_mut(&nodes[1].name))?;
     answers(mesh, &given).context("while the agent waits for its store")?;

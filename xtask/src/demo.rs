@@ -22,6 +22,9 @@ pub(crate) struct Args {
     /// Kind of the stores: embedded (the default), or etcd
     #[arg(long)]
     store: Option<String>,
+    /// Number of members of each store; 1 by default
+    #[arg(long, conflicts_with = "kubernetes")]
+    store_members: Option<u8>,
     /// How many clusters, 2 to 4; from three on they meet through API servers and mirrors, with TLS
     #[arg(long)]
     clusters: Option<u32>,
@@ -64,6 +67,7 @@ fn on_plain_nodes(args: &Args) -> Result<Command> {
     let mut demo = Command::new(repo::target().join("debug/causeway"));
     demo.current_dir(repo::root()).arg("demo").arg("--dir").arg(repo::target().join("demo"));
     demo.args(args.store.iter().map(|store| format!("--store={store}")));
+    demo.args(args.store_members.map(|count| format!("--store-members={count}")));
     demo.args(args.clusters.map(|clusters| format!("--clusters={clusters}")));
     Ok(demo)
 }

@@ -36,6 +36,9 @@ pub(crate) struct Args {
     /// Kind of the stores of meshes: embedded, or etcd
     #[arg(long, default_value = "embedded", value_parser = ["embedded", "etcd"])]
     store: String,
+    /// Number of members of each of those stores
+    #[arg(long, default_value_t = 1, value_parser = clap::value_parser!(u8).range(1..=5))]
+    store_members: u8,
     /// In place of the other tests: the Helm chart on real Kubernetes nodes, with its chaos scenarios
     #[arg(long, conflicts_with_all = ["quick", "filter"])]
     kubernetes: bool,
@@ -77,6 +80,7 @@ pub(crate) fn run(args: &Args) -> Result<()> {
     let mut times = Times::start();
     let (peers, binaries) = prepare(args, quick, &mut times)?;
     let mut variables = vec![("CAUSEWAY_TEST_STORE", args.store.clone().into())];
+    variables.push(("CAUSEWAY_TEST_STORE_MEMBERS", args.store_members.to_string().into()));
     variables.extend(quick.then(|| ("CAUSEWAY_TEST_QUICK", "1".into())));
     variables.extend(args.long.then(|| ("CAUSEWAY_TEST_LONG", "1".into())));
     if args.long && !quick {

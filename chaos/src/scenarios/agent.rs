@@ -82,7 +82,7 @@ pub(crate) fn stopped(run: &mut Run) -> Result<()> {
 pub(crate) fn without_store(run: &mut Run) -> Result<()> {
     let store = run.demo.mesh.cluster("east")?.store_ip;
     run.inject("etcd of east is killed, then the agent of east-1");
-    run.demo.mesh.store("east")?.0.process.kill()?;
+    run.demo.mesh.store("east")?.0.kill()?;
     run.evidence(run.wait_until_refused("east-1", store)?);
     run.agent("east-1")?.kill()?;
     let started = TimeLimit::new(COLD);

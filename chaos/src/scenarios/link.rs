@@ -43,7 +43,7 @@ pub(crate) fn half_open(run: &mut Run) -> Result<()> {
     silence(run, &east, true)?;
     let (store, ledger) = run.demo.mesh.store("east")?;
     let before = store.process.pid();
-    store.process.kill()?;
+    store.kill()?;
     store.restart(ledger)?;
     let now = store.process.pid();
     ensure!(now != before, "it still has pid {before}");

@@ -68,7 +68,7 @@ fn cut_ports(run: &mut Run, ports: &[String], time: Duration) -> Result<()> {
 pub(crate) fn store_killed(run: &mut Run) -> Result<()> {
     let ip = run.demo.mesh.cluster("west")?.store_ip;
     run.inject("etcd of west is killed");
-    run.demo.mesh.store("west")?.0.process.kill()?;
+    run.demo.mesh.store("west")?.0.kill()?;
     run.evidence(run.wait_until_refused("east-1", ip)?);
     relabel(&run.demo, "web-x", "retired")?;
     std::thread::sleep(AWAY);
@@ -86,7 +86,7 @@ pub(crate) fn store_wiped(run: &mut Run) -> Result<()> {
     let before = header(run)?;
     run.inject("etcd of west is killed and its data removed");
     let (store, ledger) = run.demo.mesh.store("west")?;
-    store.process.kill()?;
+    store.kill()?;
     store.wipe()?;
     store.restart(ledger)?;
     let after = header(run)?;

@@ -22,7 +22,7 @@ const AWAKE: Duration = Duration::from_millis(50);
 pub(crate) fn killed(run: &mut Run) -> Result<()> {
     let ip = run.demo.mesh.cluster("east")?.store_ip;
     run.inject("the store of east is killed");
-    run.demo.mesh.store("east")?.0.process.kill()?;
+    run.demo.mesh.store("east")?.0.kill()?;
     run.evidence(run.wait_until_refused("east-1", ip)?);
     std::thread::sleep(AWAY);
     run.wait_for_store_failure("east-1", Duration::ZERO)?;
@@ -35,13 +35,13 @@ pub(crate) fn killed(run: &mut Run) -> Result<()> {
 /// Its connections stay open, and nothing is answered.
 pub(crate) fn paused(run: &mut Run) -> Result<()> {
     run.inject("the store of east is paused");
-    run.demo.mesh.store("east")?.0.process.pause()?;
+    run.demo.mesh.store("east")?.0.pause()?;
     let since = Instant::now();
     run.evidence("its process is in state T");
     run.wait_for_store_failure("east-1", STILL.1)?;
     let full = run.time(STILL.0, STILL.1);
     std::thread::sleep(full.saturating_sub(since.elapsed()));
-    run.demo.mesh.store("east")?.0.process.resume()?;
+    run.demo.mesh.store("east")?.0.resume()?;
     run.repaired("the store is resumed");
     Ok(())
 }
@@ -54,7 +54,7 @@ pub(crate) fn slow(run: &mut Run) -> Result<()> {
     let netns = run.demo.mesh.cluster("east")?.store_netns.clone();
     let mut readers: Vec<JoinHandle<Result<Duration>>> = Vec::new();
     while since.elapsed() < full {
-        run.demo.mesh.store("east")?.0.process.pause()?;
+        run.demo.mesh.store("east")?.0.pause()?;
         // On a busy machine a read takes several turns.
         if readers.last().is_none_or(JoinHandle::is_finished) {
             let (endpoint, netns, asked) = (endpoint.clone(), netns.clone(), Instant::now());
@@ -64,7 +64,7 @@ pub(crate) fn slow(run: &mut Run) -> Result<()> {
             }));
         }
         std::thread::sleep(LATE);
-        run.demo.mesh.store("east")?.0.process.resume()?;
+        run.demo.mesh.store("east")?.0.resume()?;
         std::thread::sleep(AWAKE);
     }
     let join = |reader: JoinHandle<_>| reader.join().map_err(|_| anyhow!("a reader died"))?;

@@ -34,7 +34,7 @@ pub(crate) fn restored(run: &mut Run) -> Result<()> {
     let east = run.demo.mesh.cluster(CLUSTER)?.clone();
     run.demo.mesh.network.set_store_blackhole(&east, true)?;
     let (store, ledger) = run.demo.mesh.store(CLUSTER)?;
-    store.process.kill()?;
+    store.kill()?;
     store.restore(&binaries, &file)?;
     store.restart(ledger)?;
     forgotten(run, before)?;
@@ -51,7 +51,7 @@ pub(crate) fn wiped(run: &mut Run) -> Result<()> {
     let before = header(run)?;
     run.inject(format!("the store of {CLUSTER} is killed and its data removed"));
     let (store, ledger) = run.demo.mesh.store(CLUSTER)?;
-    store.process.kill()?;
+    store.kill()?;
     store.wipe()?;
     store.restart(ledger)?;
     forgotten(run, before)?;
@@ -70,7 +70,7 @@ pub(crate) fn refilled(run: &mut Run) -> Result<()> {
     run.demo.mesh.network.set_blackhole(&east.store_port(), true)?;
     run.demo.mesh.network.set_store_blackhole(&east, true)?;
     let (store, ledger) = run.demo.mesh.store(CLUSTER)?;
-    store.process.kill()?;
+    store.kill()?;
     store.wipe()?;
     store.restart(ledger)?;
     for _ in 0..ATTEMPTS {
@@ -99,7 +99,7 @@ pub(crate) fn compacted(run: &mut Run) -> Result<()> {
         std::thread::sleep(PAUSED / 5);
     }
     let (store, ledger) = run.demo.mesh.store(CLUSTER)?;
-    store.process.kill()?;
+    store.kill()?;
     store.restart(ledger)?;
     std::thread::sleep(PAUSED);
     let now = header(run)?;

@@ -175,7 +175,7 @@ impl Fixture {
     fn wiped(&mut self) -> Result<String> {
         let before = self.stock.counts("status", "count")?;
         let (store, ledger) = self.mesh.store("east")?;
-        store.process.kill()?;
+        store.kill()?;
         store.wipe()?;
         store.restart(ledger)?;
         self.kept(before, "after-wipe")

@@ -207,7 +207,7 @@ impl Fixture {
 
     fn store_restarts(&mut self) -> Result<String> {
         let (store, ledger) = self.mesh.store("east")?;
-        store.process.kill()?;
+        store.kill()?;
         store.restart(ledger)?;
         self.kept(&KINDS)?;
         self.follows("after-restart")
@@ -260,7 +260,7 @@ impl Fixture {
     /// agent waits until there is a cluster configuration, so that key must be written last.
     fn wiped(&mut self) -> Result<String> {
         let (store, ledger) = self.mesh.store("east")?;
-        store.process.kill()?;
+        store.kill()?;
         store.wipe()?;
         store.restart(ledger)?;
         // Any change of the file makes Cilium's agent reconnect. The file must never be empty, not even for a moment:

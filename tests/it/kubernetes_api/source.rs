@@ -116,7 +116,7 @@ pub(super) fn a_restored_api_server_deletes_nothing_and_is_followed(mesh: &mut M
     answers(mesh, false)?;
     without_api_server(mesh, |mesh| {
         mesh.stores.get_mut("east").context("a store")?.process.kill()?;
-        mesh.stores["east"].restore(&mesh.binaries, &backup)?;
+        mesh.store("east")?.0.restore(&testbed::Binaries::beside_us()?, &backup)?;
         mesh.restart(|parts| parts.stores.get_mut("east").map(|store| &mut store.process))
     })?;
     ensure!(api(mesh).get(&format!("{POLICIES}/web")).is_err(), "the backup has no policy");

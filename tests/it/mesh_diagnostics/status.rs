@@ -51,7 +51,7 @@ pub(super) fn a_stopped_agent_keeps_its_view(mesh: &mut Mesh) -> Result<()> {
     )?;
     ensure!(written(mesh)?.is_none(), "the view outlives its node");
 
-    mesh.store("east")?.0.process.kill()?;
+    mesh.store("east")?.0.kill()?;
     expect(
         mesh,
         "clustermesh status",

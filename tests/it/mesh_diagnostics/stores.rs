@@ -49,9 +49,9 @@ fn content(mesh: &mut Mesh) -> Result<()> {
     let file = mesh.cluster("east")?.mesh.join("north");
     fs::write(&file, format!("endpoints:\n- {}\n", mesh.stores["north"].endpoint))?;
     finds(mesh, "configuration", "north", "has not written its configuration")?;
-    mesh.store("north")?.0.process.pause()?;
+    mesh.store("north")?.0.pause()?;
     finds(mesh, "store", "north", "no answer")?;
-    mesh.store("north")?.0.process.resume()?;
+    mesh.store("north")?.0.resume()?;
 
     let put = |key: &str, value: serde_json::Value| mesh.stores["north"].etcdctl(&["put", key, &value.to_string()]);
     let config = |id: u32, canaries: bool| {

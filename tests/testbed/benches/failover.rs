@@ -75,7 +75,7 @@ fn set(mesh: &mut Mesh, loss: Loss, gone: bool) -> Result<()> {
         Loss::Silent => mesh.network.set_store_blackhole(mesh.cluster("west")?, gone),
         Loss::Killed => {
             let (store, ledger) = mesh.store("west")?;
-            if gone { store.process.kill() } else { store.restart(ledger) }
+            if gone { store.kill() } else { store.restart(ledger) }
         }
     }
 }

@@ -30,6 +30,9 @@ pub struct Options {
     /// Kind of the stores: embedded, or etcd
     #[arg(long, default_value = "embedded")]
     pub store: StoreKind,
+    /// Number of members of each store
+    #[arg(long, default_value_t = 1, value_parser = clap::value_parser!(u8).range(1..=5))]
+    pub store_members: u8,
     /// Number of clusters; three or more are connected through API servers and kvstoremesh, with TLS
     #[arg(long, default_value_t = 2, value_parser = clap::value_parser!(u32).range(2..=4))]
     pub clusters: u32,
@@ -129,7 +132,13 @@ pub fn run(options: &Options) -> Result<bool> {
     }
     let plan = Plan::new(&run_id, &dir, options.clusters);
     let hubble = options.only.is_empty() || options.only.contains(&proofs::HUBBLE);
-    let plan = Plan { store: options.store, api_servers: options.clusters > 2, hubble, ..plan };
+    let plan = Plan {
+        store: options.store,
+        store_members: options.store_members,
+        api_servers: options.clusters > 2,
+        hubble,
+        ..plan
+    };
     let mut demo = Demo::start(plan, Binaries::beside_us()?, &ledger, &mut print)?;
     assert!(!options.panic, "asked to fail by --panic");
     let mut held = proofs::run(&mut demo, &options.only, &mut print);

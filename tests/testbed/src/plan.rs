@@ -17,6 +17,9 @@ pub struct Plan {
     pub dir: PathBuf,
     /// What the clusters' state lies in.
     pub store: StoreKind,
+    /// How many members each store has.
+    #[serde(default)]
+    pub store_members: u8,
     /// Whether clusters read each other's stores, or API servers and mirrors of them.
     pub api_servers: bool,
     /// The namespace of the bridge.
@@ -115,6 +118,7 @@ impl Plan {
         Self {
             run_id: run_id.to_owned(),
             store,
+            store_members: 1,
             api_servers: false,
             kubernetes: false,
             hubble: false,

@@ -1,5 +1,7 @@
 //! A cluster's store in a namespace of its own: ours, or Debian's etcd.
 
+mod members;
+
 use std::net::{SocketAddr, TcpStream};
 use std::path::{Path, PathBuf};
 use std::time::Duration;
@@ -33,8 +35,13 @@ pub struct Store {
     pub endpoint: String,
     /// Its data.
     pub data_dir: PathBuf,
-    /// The process.
+    /// The member that clients reach.
     pub process: Process,
+    /// Further members, of which one leads. They are added when the first has started with new data.
+    #[serde(default)]
+    others: Vec<Process>,
+    #[serde(default)]
+    members: u8,
     kind: StoreKind,
     netns: String,
 }
@@ -55,27 +62,63 @@ impl Store {
         private_dir(&data_dir)?;
         let netns = cluster.store_netns.clone();
         let process = Process::start(ledger, "store", &netns, &home.join("store.log"), &words)?;
-        let mut store = Self { endpoint, data_dir, process, kind, netns };
+        let mut store =
+            Self { endpoint, data_dir, process, others: Vec::new(), members: plan.store_members, kind, netns };
         store.wait()?;
+        store.add_members(ledger)?;
         Ok(store)
     }
 
-    /// Starts it again on the same data after a [`Process::kill`].
+    /// Starts it again on the same data after a [`kill`](Self::kill).
     ///
     /// # Errors
     ///
     /// When it does not answer within a minute.
     pub fn restart(&mut self, ledger: &mut Ledger) -> Result<()> {
         self.process.restart(ledger)?;
-        self.wait()
+        self.others.iter_mut().try_for_each(|member| member.restart(ledger))?;
+        self.wait()?;
+        self.add_members(ledger)
     }
 
-    /// Removes its data after a [`Process::kill`]: the next start is an empty store with the same cluster id.
+    /// Kills all members.
+    ///
+    /// # Errors
+    ///
+    /// When one stays.
+    pub fn kill(&mut self) -> Result<()> {
+        self.all().try_for_each(Process::kill)
+    }
+
+    /// Stops all members until [`resume`](Self::resume).
+    ///
+    /// # Errors
+    ///
+    /// When one cannot be stopped.
+    pub fn pause(&mut self) -> Result<()> {
+        self.all().try_for_each(Process::pause)
+    }
+
+    /// Lets them go on.
+    ///
+    /// # Errors
+    ///
+    /// When a signal cannot be sent.
+    pub fn resume(&mut self) -> Result<()> {
+        self.all().try_for_each(Process::resume)
+    }
+
+    fn all(&mut self) -> impl Iterator<Item = &mut Process> {
+        std::iter::once(&mut self.process).chain(&mut self.others)
+    }
+
+    /// Removes its data after a [`kill`](Self::kill): the next start is an empty store with the same cluster id.
     ///
     /// # Errors
     ///
     /// When the data cannot be removed.
-    pub fn wipe(&self) -> Result<()> {
+    pub fn wipe(&mut self) -> Result<()> {
+        self.others.clear();
         let parts: &[&str] = match self.kind {
             StoreKind::Embedded => &["wal", "checkpoints"],
             StoreKind::Etcd => &["member"],
@@ -100,7 +143,8 @@ impl Store {
         let data_dir = home.join(&name);
         private_dir(&data_dir)?;
         let beside = self.endpoint.replace(":2379", ":2479");
-        let at = |endpoint: &str| words(kind, binaries, &name, endpoint, &data_dir, &format!("{}-{name}", self.netns));
+        let token = format!("{}-{name}", self.netns);
+        let at = |endpoint: &str| words(kind, binaries, &name, endpoint, &data_dir, &token);
         let log = home.join(format!("{name}.log"));
         let mut copy = Process::start(ledger, "store", &self.netns, &log, &at(&beside))?;
         wait(&mut copy, &self.netns, &beside)?;
@@ -109,11 +153,13 @@ impl Store {
         let words = ["kvstore", "migrate", "--from", &self.endpoint, "--to", &beside, "--once", "--freeze"];
         let said = process::run(&self.netns, &[&[causeway.as_str()], &words[..]].concat())?;
         ensure!(said.contains("cut over at revision"), "{said}");
-        self.process.kill()?;
+        self.kill()?;
+        self.others.clear();
         copy.stop()?;
         copy.restart_as(ledger, at(&self.endpoint))?;
         (self.process, self.kind, self.data_dir) = (copy, kind, data_dir);
-        self.wait()
+        self.wait()?;
+        self.add_members(ledger)
     }
 
     /// Writes what it holds to a file.
@@ -129,13 +175,13 @@ impl Store {
         }
     }
 
-    /// Puts what such a file holds in the place of its data after a [`Process::kill`]: under the same cluster id, at the
+    /// Puts what such a file holds in the place of its data after a [`kill`](Self::kill): under the same cluster id, at the
     /// revision that it had then.
     ///
     /// # Errors
     ///
     /// When the file cannot be restored.
-    pub fn restore(&self, binaries: &Binaries, file: &Path) -> Result<()> {
+    pub fn restore(&mut self, binaries: &Binaries, file: &Path) -> Result<()> {
         let flag = |name: &str| {
             let start = format!("--{name}=");
             let word = self.process.command_line().iter().find(|word| word.starts_with(&start));
@@ -143,11 +189,11 @@ impl Store {
         };
         let file = file.display().to_string();
         let (token, peer) = (flag("initial-cluster-token")?, flag("initial-advertise-peer-urls")?);
+        let (name, members) = (flag("name")?, flag("initial-cluster")?);
         self.wipe()?;
         let beside = self.data_dir.with_extension("restored");
         let dir = format!("--data-dir={}", beside.display());
         let mut words = vec!["snapshot", "restore", &file, &dir, &token, &peer];
-        let (name, members) = (flag("name")?, flag("initial-cluster")?);
         match self.kind {
             StoreKind::Etcd => {
                 words.extend([name.as_str(), members.as_str()]);
@@ -229,7 +275,7 @@ fn words(
         StoreKind::Embedded => vec![binaries.causeway.display().to_string(), "kvstore".to_owned(), "serve".to_owned()],
         StoreKind::Etcd => vec!["etcd".to_owned()],
     };
-    // Two servers of one namespace, and one member has no peers.
+    // The copy of a migration runs beside the store.
     let listen = if endpoint.ends_with(":2479") { "http://127.0.0.1:2480" } else { peer };
     for (flag, value) in [
         ("name", name),

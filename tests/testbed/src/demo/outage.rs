@@ -64,7 +64,7 @@ pub fn prove(demo: &mut Demo) -> Result<String> {
     std::thread::sleep(Duration::from_millis(500));
     let before = dumps(demo)?;
     let endpoint: SocketAddr = format!("{}:2379", demo.mesh.cluster("east")?.store_ip).parse()?;
-    demo.mesh.store("east")?.0.process.kill()?;
+    demo.mesh.store("east")?.0.kill()?;
     let killed = Instant::now();
     let refused = refused(demo, endpoint)?;
 
