@@ -185,3 +185,20 @@ fn a_kubernetes_api_server_loses_nothing_through_ten_leaders() {
     assert!(ended.status.success(), "{}", String::from_utf8_lossy(&ended.stderr));
     println!("{}", String::from_utf8_lossy(&ended.stdout));
 }
+
+/// The tests of Kubernetes' package that talks to etcd, unchanged. Each starts a store of its own.
+#[test]
+#[ignore = "needs --long: Kubernetes' storage tests take minutes to build"]
+fn kubernetes_own_storage_tests_pass() {
+    let _shared = crate::share_machine();
+    let store = format!("{} kvstore serve", Binaries::beside_us().unwrap().causeway.display());
+    let output = Command::new(slow_binary("kubernetes-storage.test"))
+        .arg("-test.v")
+        .env("STORE_COMMAND", store)
+        .output()
+        .unwrap();
+    let printed = String::from_utf8_lossy(&output.stdout);
+    let count = |word| printed.lines().filter(|line| line.starts_with(word)).count();
+    println!("{} passed, {} skipped", count("--- PASS"), count("--- SKIP"));
+    assert!(output.status.success() && count("--- PASS") >= 70, "{printed}{}", String::from_utf8_lossy(&output.stderr));
+}

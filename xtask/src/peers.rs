@@ -37,7 +37,12 @@ const PEERS: [Peer; 9] = [
 ];
 
 /// Peers that take too long to build for every test run.
-const SLOW: [Peer; 8] = [
+const SLOW: [Peer; 9] = [
+    Peer {
+        name: "kubernetes-storage.test",
+        module: "kubernetes-storage",
+        package: "k8s.io/apiserver/pkg/storage/etcd3",
+    },
     Peer { name: "kube-apiserver", module: "kube-apiserver", package: "./server" },
     Peer { name: "kube-client", module: "kube-apiserver", package: "./client" },
     Peer {
@@ -73,7 +78,10 @@ const KUBERNETES: [Peer; 4] = [
 ];
 
 /// Peers that only a benchmark needs.
-const BENCHMARKS: [Peer; 1] = [Peer { name: "hubble-parser", module: "cilium-apiserver", package: "./parser" }];
+const BENCHMARKS: [Peer; 2] = [
+    Peer { name: "etcd-3.7", module: "robustness", package: "go.etcd.io/etcd/server/v3" },
+    Peer { name: "hubble-parser", module: "cilium-apiserver", package: "./parser" },
+];
 
 /// Kubernetes' own network tests, and what runs in their clusters.
 const E2E: [Peer; 8] = [
@@ -175,7 +183,7 @@ fn module(peer: &Peer) -> PathBuf {
 fn stale(peers: impl Iterator<Item = &'static Peer>) -> Result<Vec<(&'static Peer, u64)>> {
     let mut stale = Vec::new();
     for peer in peers {
-        let sources = fingerprint(&module(peer), peer.package.starts_with('.'))?;
+        let sources = fingerprint(&module(peer), peer.package.starts_with('.') || peer.name.ends_with(".test"))?;
         let built = fs::read_to_string(stamp(peer.name)).unwrap_or_default();
         if built != sources.to_string() || !binary(peer.name).exists() {
             stale.push((peer, sources));
