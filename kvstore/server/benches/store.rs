@@ -1,4 +1,4 @@
-//! The store beside etcd 3.6, in one run: server CPU an operation, rates, latencies, memory, restarts.
+//! The store beside etcd 3.6, and with three members beside 3.7, in one run: server CPU an operation, rates, latencies, memory, restarts.
 //!
 //! Sides alternate; a figure is the median of the ratios of neighbouring pairs, and every pair is printed. Both sync
 //! every acknowledged write to the same disk. Clients are neutral: h2load where one request is repeated, one client of
@@ -6,6 +6,8 @@
 
 #[path = "store/client.rs"]
 mod client;
+#[path = "store/cluster.rs"]
+mod cluster;
 #[path = "store/echo.rs"]
 mod echo;
 #[path = "store/h2load.rs"]
@@ -14,6 +16,8 @@ mod h2load;
 mod leases;
 #[path = "store/lists.rs"]
 mod lists;
+#[path = "store/members.rs"]
+mod members;
 #[path = "store/memory.rs"]
 mod memory;
 #[path = "store/report.rs"]
@@ -38,7 +42,7 @@ use anyhow::Result;
 /// A row of the table: its name, and what takes it.
 type Row = (&'static str, fn() -> Result<()>);
 
-const ROWS: [Row; 11] = [
+const ROWS: [Row; 12] = [
     ("puts", unary::puts),
     ("single", unary::single),
     ("ranges", unary::ranges),
@@ -50,6 +54,7 @@ const ROWS: [Row; 11] = [
     ("soak", soak::run),
     ("secured", secured::run),
     ("silent", silent::run),
+    ("members", members::run),
 ];
 
 fn main() -> Result<()> {

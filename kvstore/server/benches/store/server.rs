@@ -122,21 +122,12 @@ impl Server {
 
     /// CPU that it has used.
     pub(crate) fn cpu(&self) -> Result<Duration> {
-        let stat = std::fs::read_to_string(format!("/proc/{}/stat", self.child.id()))?;
-        let (_, after) = stat.rsplit_once(')').context("the name ends with a bracket")?;
-        let field = |n: usize| after.split_whitespace().nth(n).and_then(|word| word.parse::<u32>().ok());
-        let (user, system) = field(11).zip(field(12)).context("fields 14 and 15 are times")?;
-        Ok(TICK * (user + system))
+        cpu(&self.child)
     }
 
     /// Anonymous and file-backed resident memory, in megabytes.
     pub(crate) fn memory(&self) -> Result<(f64, f64)> {
-        let status = std::fs::read_to_string(format!("/proc/{}/status", self.child.id()))?;
-        let field = |name: &str| -> Result<f64> {
-            let line = status.lines().find_map(|line| line.strip_prefix(name)).context("a size")?;
-            Ok(line.trim().trim_end_matches(" kB").trim().parse::<f64>()? * 1024.0 / 1e6)
-        };
-        Ok((field("RssAnon:")?, field("RssFile:")?))
+        memory(&self.child)
     }
 
     fn wait(&mut self) -> Result<()> {
@@ -170,7 +161,24 @@ impl Drop for Server {
     }
 }
 
-fn binary(variable: &str) -> Result<PathBuf> {
+pub(crate) fn cpu(child: &Child) -> Result<Duration> {
+    let stat = std::fs::read_to_string(format!("/proc/{}/stat", child.id()))?;
+    let (_, after) = stat.rsplit_once(')').context("the name ends with a bracket")?;
+    let field = |n: usize| after.split_whitespace().nth(n).and_then(|word| word.parse::<u32>().ok());
+    let (user, system) = field(11).zip(field(12)).context("fields 14 and 15 are times")?;
+    Ok(TICK * (user + system))
+}
+
+pub(crate) fn memory(child: &Child) -> Result<(f64, f64)> {
+    let status = std::fs::read_to_string(format!("/proc/{}/status", child.id()))?;
+    let field = |name: &str| -> Result<f64> {
+        let line = status.lines().find_map(|line| line.strip_prefix(name)).context("a size")?;
+        Ok(line.trim().trim_end_matches(" kB").trim().parse::<f64>()? * 1024.0 / 1e6)
+    };
+    Ok((field("RssAnon:")?, field("RssFile:")?))
+}
+
+pub(crate) fn binary(variable: &str) -> Result<PathBuf> {
     std::env::var_os(variable)
         .map(PathBuf::from)
         .with_context(|| format!("{variable} names no binary: run cargo xtask bench store"))
