@@ -85,10 +85,13 @@ mod tests {
             let line = page.lines().find_map(|line| line.strip_prefix(name)).unwrap();
             line.trim().parse::<f64>().unwrap()
         };
-        let before = value("process_open_fds ");
-        let files: Vec<_> = (0..50).map(|_| std::fs::File::open("/dev/null").unwrap()).collect();
-        assert!(value("process_open_fds ") >= before + 40.0, "other tests open and close files, too");
-        assert!(value("process_max_fds ") >= before + 50.0);
-        drop(files);
+        let counts_new_files = |_| {
+            let before = value("process_open_fds ");
+            let _files: Vec<_> = (0..50).map(|_| std::fs::File::open("/dev/null").unwrap()).collect();
+            assert!(value("process_max_fds ") >= before + 50.0);
+            value("process_open_fds ") == before + 50.0
+        };
+        // Other tests open and close files, too, so it takes a moment in which they do not.
+        assert!((0..1000).any(counts_new_files));
     }
 }
