@@ -108,7 +108,7 @@ fn a_server_leaves_and_returns(hosts: &Hosts) -> Result<()> {
 
 fn the_last_one_goes_on(hosts: &Hosts) -> Result<()> {
     hosts.host("a1")?.lose()?;
-    says(hosts.host("a2")?, "causeway doctor; true", |found| {
+    says(hosts.host("a2")?, "causeway doctor || true", |found| {
         found.contains("a1 does not answer") && found.contains("member remove")
     })?;
     hosts.host("a3")?.lose()?;
