@@ -118,7 +118,7 @@ fn each_mistake_with_a_lost_member_says_what_to_do() {
     machines.wipe(3);
     machines.start(3, "");
     machines.ends_with(3, "was removed");
-    // 13848: a removed member must not serve what it had.
+    // A removed member must not serve what it had.
     machines.start(3, EXISTING);
     machines.ends_with(3, "retired");
     // 8486, 21178: a new member has the name and the URL of a removed one.

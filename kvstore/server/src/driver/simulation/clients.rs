@@ -97,7 +97,7 @@ impl World {
         self.after(pause, Event::Client);
         if self.clients.is_set_up() && self.clients.tasks[1].0.is_empty() && !self.clients.is_finishing {
             let next = self.clients.user + 1;
-            if !self.is_stormy && self.history.last() > 1 {
+            if !self.is_stormy {
                 self.clients.is_finishing = true;
                 self.clients.tasks[1].0.push_back(Task::Finish);
             } else if self.random.random_ratio(1, 20) {

@@ -2,7 +2,10 @@
 
 use rand::Rng;
 
-use super::world::{Event, Verdict, World};
+use super::{
+    machine::Machine,
+    world::{Event, Verdict, World},
+};
 use crate::disk::fake::FaultyFiles;
 
 impl World {
@@ -93,8 +96,13 @@ impl World {
     }
 
     /// A founder would start over under its old ID. A member that has never heard of it could not tell.
+    ///
+    /// raft counts a promoted member only where the promotion is known to be committed. Until all know it, the others
+    /// may still need both of two voters, and a lost disk is a lost quorum.
     fn can_wipe(&self, at: usize) -> bool {
         let (victim, mut members) = (&self.machines[at], self.machines.iter().filter(|machine| !machine.is_gone));
-        victim.is_founder() && members.all(|machine| machine.knows(victim.id) && machine.disk_hangs_until < self.now)
+        let has_three_voters = |machine: &Machine| machine.voters().is_some_and(|voters| voters.len() >= 3);
+        victim.is_founder()
+            && members.all(|it| it.knows(victim.id) && has_three_voters(it) && it.disk_hangs_until < self.now)
     }
 }

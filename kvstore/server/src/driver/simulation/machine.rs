@@ -76,6 +76,11 @@ impl Machine {
         members.and_then(|members| members.get(id)).is_some_and(|member| member.started_with.is_some())
     }
 
+    /// The voters as it knows them; `None` while it is down.
+    pub(super) fn voters(&self) -> Option<Vec<u64>> {
+        Some(self.process.as_ref()?.store.core.state().members.voters().collect())
+    }
+
     /// The applied index and the last revision shown; `None` while it is down.
     pub(super) fn position(&self) -> Option<(u64, i64)> {
         Some((self.process.as_ref()?.store.core.state().applied, self.shown))
