@@ -122,15 +122,19 @@ impl std::fmt::Debug for Credentials {
     }
 }
 
-/// Reads below each prefix, which etcd refuses to a user that lacks it.
+/// Reads and writes below each prefix, which etcd refuses to a user that lacks it. Deleting a key that nobody has changes nothing.
 async fn reach(endpoints: &[String], [trusted_ca_file, cert_file, key_file]: [Option<PathBuf>; 3]) -> Result<()> {
     let config =
         EtcdConfig { endpoints: endpoints.to_vec(), trusted_ca_file, cert_file, key_file, ..EtcdConfig::default() };
     let unusable = || format!("this host cannot use the etcd at {}", endpoints.join(", "));
     let etcd = Etcd::connect(&config, false).with_context(unusable)?;
-    for prefix in ["cilium/", "causeway/", "causeway-objects/"] {
-        let read = tokio::time::timeout(TIMEOUT, etcd.range(Range::prefix(prefix).limit(1))).await;
-        read.context("it does not answer").and_then(|read| Ok(read?)).with_context(unusable)?;
+    for prefix in ["cilium/", "causeway/", "causeway-objects/", "causeway-servers/"] {
+        let calls = async {
+            etcd.range(Range::prefix(prefix).limit(1)).await?;
+            etcd.delete(format!("{prefix}.may-write").into()).await
+        };
+        let done = tokio::time::timeout(TIMEOUT, calls).await.context("it does not answer");
+        done.and_then(|done| done.with_context(|| format!("read and write below {prefix}"))).with_context(unusable)?;
     }
     Ok(())
 }
