@@ -109,6 +109,7 @@ fn wrong_values_are_refused_by_name() {
             ("ipam.mode=eni", "cluster-pool"),
             ("store.address=192.0.2.1", "set store.nodeName and store.address"),
             ("store.members=2", "members"),
+            ("store.members=5,store.nodeName=a", "which mean one member"),
             ("store.uninstall=true", "needs cni.uninstall=true"),
             ("securityContext.capabilities.ciliumAgent={NET_ADMIN}", "lacks NET_RAW"),
             ("cluster.id=96", "10.96.0.0/16, overlaps 10.96.0.0/12"),

@@ -3,6 +3,10 @@ Where the members of our own store run. The placer lists them in the ConfigMap a
 each, and the pods add their addresses, which clients watch. None of this needs `lookup`.
 */}}
 {{- include "causeway.complete" . }}
+{{- /* 3 is the default, so it cannot be told from a value that was not given. */}}
+{{- if and (eq (int .Values.store.members) 5) (or .Values.store.nodeName .Values.store.address .Values.etcd.enabled) }}
+  {{- fail "store.members=5 cannot stand beside store.nodeName or store.address, which mean one member, nor beside etcd.enabled" }}
+{{- end }}
 {{- if include "causeway.storeAnnounces" . }}
 {{- $record := lookup "v1" "ConfigMap" .Release.Namespace "causeway-store-address" }}
 apiVersion: v1
