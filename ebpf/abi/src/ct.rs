@@ -48,7 +48,7 @@ impl CtFlags {
     pub const LOOPBACK: u16 = 1 << 3;
     /// A TCP packet without SYN was seen: established timeouts apply.
     pub const SEEN_NON_SYN: u16 = 1 << 4;
-    /// The first packet went to the DNS proxy.
+    /// The first packet went to the DNS proxy, or to Envoy.
     pub const PROXY: u16 = 1 << 6;
     /// The first packet came from the tunnel.
     pub const FROM_TUNNEL: u16 = 1 << 10;

@@ -10,13 +10,44 @@ impl Mark {
     const MAGIC_MASK: u32 = 0x0f00;
     const IDENTITY: u32 = 0x0f00;
 
-    /// Of the DNS proxy's sockets and their packets: Cilium's "from the egress proxy", without an identity.
+    /// Of the DNS proxy's sockets, and of those with which Envoy passes on what a pod sends: Cilium's "from the egress proxy".
     pub const PROXY: Self = Self(0x0b00);
+    /// Of the sockets with which Envoy passes on what it has admitted to a pod: Cilium's "from the ingress proxy".
+    pub const ADMITTED: Self = Self(0x0a00);
+    /// Netfilter tracks no packet with this value under [`Self::UNTRACKED_MASK`].
+    pub const UNTRACKED: Self = Self::ADMITTED;
+    pub const UNTRACKED_MASK: u32 = Self::MAGIC_MASK;
+    /// The bits that the marks of all listeners have in common, under [`Self::LISTENER_MASK`].
+    pub const LISTENER: Self = Self(0x0a01);
+    pub const LISTENER_MASK: u32 = 0x0eff;
 
+    /// Of a listener of Envoy and its connections. The answers of one for ingress are tracked, because kube-proxy may have
+    /// translated the connection.
+    #[inline(always)]
+    #[must_use]
+    pub const fn listener(is_egress: bool, port: u16) -> Self {
+        Self((port as u32) << 16 | Self::LISTENER.0 | if is_egress { 0 } else { 0x0100 })
+    }
+
+    /// The port of its listener; 0 for the other sockets of the proxies.
+    #[inline(always)]
+    #[must_use]
+    pub const fn port(self) -> u16 {
+        (self.0 >> 16) as u16
+    }
+
+    /// Whether both are of the same kind of socket.
+    #[inline(always)]
+    #[must_use]
+    pub const fn is(self, other: Self) -> bool {
+        (self.0 ^ other.0) & 0x0fff == 0
+    }
+
+    /// Whether it is of any socket of the DNS proxy or of Envoy.
     #[inline(always)]
     #[must_use]
     pub const fn is_of_proxy(self) -> bool {
-        self.0 & Self::MAGIC_MASK == Self::PROXY.0
+        self.0 & 0x0e00 == Self::ADMITTED.0
     }
 
     /// A mark with an identity. There is none for an identity that is local to this node, because 24 bits cannot hold it:
@@ -51,5 +82,15 @@ mod tests {
         assert_eq!(Mark::identity(1 << 24 | 1).to_identity(), None, "not the host's");
         assert_eq!(Mark::PROXY.to_identity(), None);
         assert_eq!(Mark(0x0c00).to_identity(), None);
+    }
+
+    #[test]
+    fn the_sockets_of_the_proxies_are_told_apart() {
+        let all = [Mark::PROXY, Mark::ADMITTED, Mark::listener(true, 10_001), Mark::listener(false, 10_000)];
+        for one in all {
+            assert!(one.is_of_proxy() && all.iter().filter(|other| one.is(**other)).count() == 1, "{one:x?}");
+        }
+        assert_eq!(all.map(Mark::port), [0, 0, 10_001, 10_000]);
+        assert!(!Mark::identity(0x00ff_ffff).is_of_proxy() && !Mark(0x4000).is_of_proxy());
     }
 }

@@ -12,6 +12,9 @@ pub const POLICY_FULL_PREFIX: u32 = 64;
 /// by default, so the proxy's flow and the pod's own do not have the same tuple in netfilter's connection tracking.
 pub const PROXY_LOWEST_PORT: u16 = 61_000;
 
+/// The ports of Envoy's listeners for policy. Those for ingress are even, those for egress odd.
+pub const LISTENER_PORTS: core::ops::Range<u16> = 10_000..20_000;
+
 /// The properties of a packet that policy compares.
 #[repr(C)]
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash, PartialOrd, Ord)]
@@ -40,7 +43,7 @@ layout!(PolicyLpmKey, 12, 4);
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub struct PolicyEntry {
     pub precedence: u32,
-    /// [`Self::DNS_PROXY`], or 0 for none.
+    /// The port of a listener of Envoy in network order, [`Self::DNS_PROXY`], or 0 for none.
     pub proxy_port: u16,
     /// Bit 0: deny. Bits 3..8: length of the L4 prefix, 0..=24.
     pub flags: u8,

@@ -11,6 +11,7 @@ use crate::{
     globals::{CT_ANY, CT_CLOSE, CT_REPORT, CT_SERVICE_ANY, CT_SERVICE_TCP, CT_SYN, CT_TCP},
     maps::{CONFIG, CT_SCRATCH},
     packet::{FIN, Icmp, Packet, RST, SYN, TCP},
+    proxy,
     skb::Skb,
 };
 use aya_ebpf::bindings::BPF_ANY;
@@ -103,8 +104,10 @@ fn find<F: FamilyMaps>(skb: Skb, packet: &mut Packet<F>, ingress: bool, verdict:
                 // Otherwise, replies of the new flow would match the entry of the old one.
                 F::ct().remove(packet.reverse_key(reverse));
             } else {
-                let report = touch(skb, entry, packet, true, false, now);
                 note_reply(packet, entry);
+                // Envoy's own connection may have the same tuple, and its end is not that of the pod's.
+                let is_other = packet.proto == TCP && packet.reply_flags & CtFlags::PROXY != 0 && !proxy::is_sender(skb);
+                let report = !is_other && touch(skb, entry, packet, true, false, now);
                 return Flow { state: FlowState::REPLY, report, decided: false };
             }
         }

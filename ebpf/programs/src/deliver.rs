@@ -6,14 +6,14 @@ use crate::{
     event::{self, TraceContext},
     fault::{Fault, fault},
     lb, metrics,
-    packet::Packet,
+    packet::{Packet, TCP},
     parse::Parse,
     policy, proxy,
     rewrite::{self, Rewrite},
     skb::Skb,
 };
 use aya_ebpf::helpers::generated::bpf_redirect_peer;
-use ebpf_abi::{CtFlags, CtScope, Direction, FORWARDED, SourceFile, TracePoint};
+use ebpf_abi::{CtFlags, CtScope, Direction, FORWARDED, FlowState, SourceFile, TracePoint};
 
 const FILE: SourceFile = SourceFile::Deliver;
 
@@ -34,26 +34,50 @@ pub fn admit<F: Parse + Rewrite>(
     if endpoint.is_locked_down() {
         return Err(fault!(ENDPOINT_NOT_READY));
     }
+    let is_from_stack = origin == CtFlags::FROM_STACK;
+    if is_from_stack && proxy::has_admitted(skb) {
+        trace.state = FlowState::ESTABLISHED;
+        if packet.is_syn() {
+            // With the entry of an earlier flow, the pod's answers would go straight to the client.
+            F::ct().remove(packet.key(CtScope::IN));
+            trace.state = FlowState::NEW;
+        }
+        metrics::count(FORWARDED, Direction::INGRESS, packet.len);
+        return Ok(proxy::is_reported(packet));
+    }
     let verdict = Verdict::new(trace.dst_identity, source);
     let flow = ct::lookup(skb, packet, true, &verdict, now);
     trace.state = flow.state;
-    if proxy::may_await(packet)
-        && (flow.is_forward() || packet.reply_flags & CtFlags::PROXY != 0)
+    // Netfilter must see each packet once. It would give the second sight of a translated flow another port.
+    let is_tracked = !is_from_stack;
+    if (flow.is_new() || packet.reply_flags & CtFlags::PROXY != 0 || (flow.is_forward() && packet.proto != TCP))
+        && proxy::may_await(packet)
         && proxy::awaits(skb, packet)
     {
         rewrite::flush(skb, packet)?;
-        event::handed_on(skb, trace, TracePoint::TO_PROXY, true);
-        return Err(Fault::TO_PROXY);
+        trace.state = if packet.proto == TCP { FlowState::REPLY } else { flow.state };
+        event::handed_on(skb, trace, TracePoint::TO_PROXY, proxy::is_reported(packet));
+        return Err(Fault::to_proxy(0, is_tracked));
     }
-    // A late answer, to the proxy or from it, must not open a flow. The pod's queries would pass as its replies.
+    // A late answer, to a proxy or from it, must not open a flow. The pod's queries would pass as its replies.
     if flow.is_new()
+        && !packet.is_syn()
         && (proxy::may_await(packet) || proxy::is_sender(skb))
-        && policy::redirects(trace.dst_identity, source, packet.proto, packet.sport)
+        && policy::redirects(trace.dst_identity, source, true, packet.proto, packet.sport)
+        && !policy::redirects(trace.dst_identity, source, false, packet.proto, packet.dport)
     {
         return Err(fault!(SOCKET_LOOKUP_FAILED));
     }
     if flow.is_forward() {
         policy::enforce(skb, trace, packet, &flow, CtScope::IN, &verdict)?;
+        if packet.redirect != 0 {
+            rewrite::flush(skb, packet)?;
+            if packet.continues() {
+                trace.state = FlowState::ESTABLISHED;
+            }
+            event::handed_on(skb, trace, TracePoint::TO_PROXY, proxy::is_reported(packet));
+            return Err(Fault::to_proxy(packet.redirect, is_tracked));
+        }
         if flow.is_new() {
             ct::create(
                 skb,

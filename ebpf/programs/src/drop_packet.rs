@@ -20,8 +20,11 @@ pub fn drop_packet(skb: Skb, trace: &TraceContext, fault: Fault) -> i32 {
         Fault::ANSWER => THEN_ANSWER,
         Fault::RELEASE => THEN_RELEASE,
         Fault::WAIT | Fault::REPORTED => ACT_SHOT,
-        // SAFETY: plain numbers.
-        Fault::TO_PROXY => unsafe { bpf_redirect(NET_IFINDEX.load(), BPF_F_INGRESS.into()) as i32 },
+        fault if fault.is_to_proxy() => {
+            skb.set_note(Fault::into_result(Err(fault)));
+            // SAFETY: plain numbers.
+            unsafe { bpf_redirect(NET_IFINDEX.load(), BPF_F_INGRESS.into()) as i32 }
+        }
         fault => {
             metrics::count(fault.code(), trace.direction, skb.len());
             event::dropped(skb, trace, fault);

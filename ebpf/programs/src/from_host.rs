@@ -80,7 +80,10 @@ fn needs_router<F: FamilyMaps>(skb: Skb, packet: &mut Packet<F>) -> bool {
             && !is_as_sent(skb, packet);
     }
     // With the traffic policy Local, kube-proxy gives pods any backend and does not masquerade them.
-    packet.has_ports() && !forwards(ipcache::resolve::<F>(&packet.saddr()).identity) && !ct::is_reply_of_pod(packet)
+    packet.has_ports()
+        && !proxy::is_sender(skb)
+        && !forwards(ipcache::resolve::<F>(&packet.saddr()).identity)
+        && !ct::is_reply_of_pod(packet)
 }
 
 /// Whether the packet still goes where its socket sent it. Its source is then the one that the process has chosen.

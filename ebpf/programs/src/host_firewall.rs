@@ -7,7 +7,7 @@ use crate::{
     event::TraceContext,
     family::Family,
     fault::Fault,
-    globals::HOST_FIREWALL,
+    globals::{HOST_FIREWALL, HOST_IFINDEX},
     host_services, ipcache,
     packet::{Icmp, Packet},
     parse::Parse,
@@ -49,7 +49,10 @@ fn to_host<F: Parse>(skb: Skb, packet: &mut Packet<F>, source: u32) -> bool {
 #[inline(always)]
 fn of_host<F: Parse>(skb: Skb, packet: &mut Packet<F>) -> bool {
     // The proxy speaks for pods, whose policies apply. A server on the node answers it without a conntrack entry.
-    if HOST_FIREWALL.load() == 0 || proxy::is_sender(skb) || (proxy::may_await(packet) && proxy::awaits(skb, packet)) {
+    if HOST_FIREWALL.load() == 0
+        || proxy::is_sender(skb)
+        || (skb.ifindex() == HOST_IFINDEX.load() && proxy::may_await(packet) && proxy::awaits(skb, packet))
+    {
         return true;
     }
     // Guests on a macvlan send with other sources.

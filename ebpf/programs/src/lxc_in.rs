@@ -15,13 +15,13 @@ use crate::{
     host_firewall, ipcache, lb, metrics,
     packet::{Icmp, Packet},
     parse::Parse,
-    policy,
+    policy, proxy,
     rewrite::{self, Rewrite},
     skb::{ACT_OK, Skb, reread},
     source_port, to_node,
 };
 use aya_ebpf::helpers::generated::bpf_redirect_peer;
-use ebpf_abi::{CtFlags, CtScope, Direction, FORWARDED, FlowState, SourceFile, TracePoint, reserved};
+use ebpf_abi::{CtFlags, CtScope, Direction, FORWARDED, FlowState, PolicyEntry, SourceFile, TracePoint, reserved};
 
 const FILE: SourceFile = SourceFile::LxcIn;
 const ETHERTYPE_ARP: u16 = 0x0806;
@@ -100,6 +100,15 @@ fn walk<F: Parse + Rewrite>(skb: Skb, trace: &mut TraceContext) -> Result<i32, F
     let verdict = Verdict::new(trace.src_identity, identity);
     let mut flow = ct::lookup(skb, packet, false, &verdict, now);
     if flow.is_new() {
+        if packet.continues()
+            && let Err(fault) = proxy::take_answer(skb, packet, trace.src_identity, identity)
+        {
+            if fault.is_to_proxy() {
+                trace.state = FlowState::REPLY;
+                event::handed_on(skb, trace, TracePoint::TO_PROXY, proxy::is_reported(packet));
+            }
+            return Err(fault);
+        }
         lb::check_unclaimed(packet)?;
         flow.state = skb.forget(source_port::assign(skb, packet, CtScope::OUT)?.into()) as u8;
         flow.report = skb.forget(flow.is_new().into()) & 1 != 0;
@@ -121,12 +130,8 @@ fn walk<F: Parse + Rewrite>(skb: Skb, trace: &mut TraceContext) -> Result<i32, F
         if flow.is_new() {
             // A cached verdict means "pass", so a redirect has none. No endpoint has the set 0.
             let verdict = Verdict { set: skb.forget(if packet.redirect == 0 { verdict.set } else { 0 }), ..verdict };
-            ct::create(
-                skb,
-                packet,
-                now,
-                Seed { verdict, flags: packet.redirect, ..seed(packet, CtScope::OUT, trace) },
-            )?;
+            let flags = skb.forget(if packet.redirect == 0 { 0 } else { CtFlags::PROXY.into() }) as u16;
+            ct::create(skb, packet, now, Seed { verdict, flags, ..seed(packet, CtScope::OUT, trace) })?;
         }
     }
     if packet.redirect != 0 && F::on_link(&packet.daddr()) {
@@ -135,11 +140,13 @@ fn walk<F: Parse + Rewrite>(skb: Skb, trace: &mut TraceContext) -> Result<i32, F
     }
     metrics::count(FORWARDED, Direction::EGRESS, packet.len);
     if packet.redirect != 0 {
+        // Netfilter must not translate a packet for Envoy, which would then get it under another tuple than its socket has.
+        let to_proxy = Fault::to_proxy(packet.redirect, packet.redirect == PolicyEntry::DNS_PROXY).forget(skb);
         rewrite::flush(skb, packet)?;
         // The proxy reaches a server on the node through the loopback device, which has no program.
         host_firewall::ingress(skb, packet, trace.src_identity)?;
         event::handed_on(skb, trace, TracePoint::TO_PROXY, flow.report);
-        return Err(Fault::TO_PROXY);
+        return Err(to_proxy);
     }
     let may_skip_stack = packet.reply_flags & CtFlags::FROM_STACK == 0;
     if may_skip_stack && let Some(endpoint) = reread(local) {

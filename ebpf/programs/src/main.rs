@@ -3,7 +3,7 @@
 //! ```text
 //!   pod ──> lxc_in ──┬─ local pod: its ingress policy, redirect_peer
 //!                    ├─ other node: VXLAN, identity as VNI ──> overlay_in ──> pod
-//!                    ├─ DNS rule: causeway_net ──> to_proxy ──> the agent's proxy
+//!                    ├─ rule for layer 7: causeway_net ──> to_proxy ──> the DNS proxy, or Envoy
 //!                    └─ node, world: host stack (mark carries the identity)
 //!   host stack ──> causeway_host ──> from_host ──┬─ local pod ──> lxc_out ──> pod
 //!                                                └─ other node: VXLAN

@@ -38,11 +38,12 @@ fn walk<F: Parse + Rewrite>(skb: Skb, trace: &mut TraceContext) -> Result<i32, F
         return Ok(ACT_NEXT);
     }
     if let Some(gateway) = egress::leaves_here(packet)
+        && !proxy::answers(skb)
         && opens_to_world(packet)
     {
         return as_gateway(skb, packet, &gateway);
     }
-    if EGRESS_GATEWAY.load() != 0 && proxy::is_sender(skb) && is_diverted(skb, packet)? {
+    if EGRESS_GATEWAY.load() != 0 && proxy::is_sender(skb) && !proxy::answers(skb) && is_diverted(skb, packet)? {
         return into_tunnel(skb);
     }
     if !nat::knows(skb, packet, CtScope::OUT) {
@@ -79,7 +80,7 @@ fn needs_entry<F: Parse>(skb: Skb, packet: &mut Packet<F>, trace: &mut TraceCont
             packet.target.saddr = F::router();
             return Ok(true);
         }
-    } else if !host_services::is_translated(skb, packet) && !is_masqueraded(packet, trace) {
+    } else if !host_services::is_translated(skb, packet) && (proxy::answers(skb) || !is_masqueraded(packet, trace)) {
         return Ok(false);
     }
     if source_address::choose(skb, packet) { Ok(true) } else { Err(fault!(NAT_NO_MAPPING)) }
@@ -133,7 +134,7 @@ fn into_tunnel(skb: Skb) -> Result<i32, Fault> {
     if skb.frame() { Ok(encap::redirect()) } else { Err(fault!(WRITE_ERROR)) }
 }
 
-/// A query that the DNS proxy forwards takes the pod's egress gateway, as the pod's own packets do in `lxc_in`.
+/// What a proxy passes on takes the pod's egress gateway, as the pod's own packets do in `lxc_in`.
 #[inline(always)]
 fn is_diverted<F: Parse>(skb: Skb, packet: &mut Packet<F>) -> Result<bool, Fault> {
     let Some(identity) = Row::of_address::<F>(packet.saddr()).map(Row::identity) else { return Ok(false) };
@@ -150,7 +151,7 @@ fn is_masqueraded<F: Parse>(packet: &mut Packet<F>, trace: &mut TraceContext) ->
     }
     let destination = ipcache::resolve::<F>(&packet.daddr());
     let is_node = NATIVE_ROUTING.load() == 0 && is_remote_node(destination.identity);
-    // `to_node` has sent exempt flows through the tunnel. Those of the DNS proxy would have no way back.
+    // `to_node` has sent exempt flows through the tunnel. Those of a proxy would have no way back.
     if destination.tunnel != 0 {
         return is_node;
     }

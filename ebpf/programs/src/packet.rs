@@ -64,7 +64,7 @@ pub struct Packet<F: Family> {
     pub rev_nat: u16,
     /// The client's own source port, if its flow was given another; otherwise 0.
     pub client_port: u16,
-    /// `CtFlags::PROXY` if policy sends the packet to the DNS proxy; otherwise 0.
+    /// The `proxy_port` of the policy row that has decided on the packet.
     pub redirect: u16,
     /// Scratch space for keys and entries.
     pub key: CtKey<F::Addr>,
@@ -150,6 +150,12 @@ impl<F: Family> Packet<F> {
     #[inline(always)]
     pub fn is_syn(&self) -> bool {
         self.proto == TCP && self.tcp_flags & (SYN | ACK) == SYN
+    }
+
+    /// A TCP segment that opens no connection.
+    #[inline(always)]
+    pub fn continues(&self) -> bool {
+        self.proto == TCP && self.tcp_flags & (SYN | ACK) != SYN
     }
 
     /// The packet's tuple in its own direction.

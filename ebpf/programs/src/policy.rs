@@ -12,9 +12,7 @@ use crate::{
 };
 use aya_ebpf::helpers::generated::bpf_map_lookup_elem;
 use core::ffi::c_void;
-use ebpf_abi::{
-    CtFlags, CtScope, MatchKind, POLICY_FULL_PREFIX, PolicyEntry, PolicyKey, PolicyLpmKey, SourceFile, aggregate,
-};
+use ebpf_abi::{CtScope, MatchKind, POLICY_FULL_PREFIX, PolicyEntry, PolicyKey, PolicyLpmKey, SourceFile, aggregate};
 
 const FILE: SourceFile = SourceFile::Policy;
 
@@ -49,7 +47,9 @@ pub fn enforce<F: Parse>(
     let verdict = decide(decided.set, decided.remote, scope == CtScope::OUT, packet.proto, port);
     packet.redirect = verdict.redirect;
     let audited = verdict.fault.is_some() && AUDIT.load() != 0;
-    if flow.is_new() || verdict.fault.is_some() {
+    // A connection to Envoy has no entry at its server's pod, so each of its packets is a new flow.
+    let is_first = flow.is_new() && (scope == CtScope::OUT || verdict.redirect == 0 || packet.is_syn());
+    if is_first || verdict.fault.is_some() {
         let matched = matched(skb.forget(u32::from(verdict.row)) as u8);
         event::verdict(skb, trace, verdict.fault, matched, audited, packet.proto, port);
     }
@@ -64,10 +64,10 @@ pub fn enforce<F: Parse>(
     }
 }
 
-/// Whether the set's endpoints reach this port of `remote` only through the DNS proxy.
+/// Whether the set's endpoints reach this port of `remote` only through a proxy; or without `egress`, are reached so at theirs.
 #[inline(always)]
-pub fn redirects(set: u32, remote: u32, proto: u8, port: u16) -> bool {
-    policy_rank(set, remote, 1, u32::from(proto), u32::from(port)) & IS_PROXY != 0
+pub fn redirects(set: u32, remote: u32, egress: bool, proto: u8, port: u16) -> bool {
+    policy_rank(set, remote, u32::from(egress), u32::from(proto), u32::from(port)) as u16 != 0
 }
 
 #[inline(always)]
@@ -102,22 +102,23 @@ fn decide(set: u32, remote: u32, egress: bool, proto: u8, dport: u16) -> Verdict
         0 => Verdict { fault: Some(fault!(POLICY_DENIED)), row: NO_ROW, redirect: 0 },
         rank => Verdict {
             fault: if rank & IS_DENY != 0 { Some(fault!(POLICY_DENY)) } else { None },
-            row: (rank as u8 >> 3) | if rank & IS_EXACT != 0 { 0 } else { ANY },
-            redirect: u16::from(rank & IS_PROXY != 0) * CtFlags::PROXY,
+            row: ((rank >> PREFIX_SHIFT) as u8 & 0x1f) | if rank & IS_EXACT != 0 { 0 } else { ANY },
+            redirect: rank as u16,
         },
     }
 }
 
-/// A rank is a row's precedence, then this bit, then the five bits of its L4 prefix, then the three bits below.
-const IS_PROXY: u64 = 1 << 8;
-const IS_EXACT: u64 = 4;
-const IS_DENY: u64 = 2;
-const IS_ROW: u64 = 1;
+/// A rank is a row's precedence, then the five bits of its L4 prefix, then the four bits below, then its `proxy_port`.
+const PREFIX_SHIFT: u32 = 20;
+const IS_EXACT: u64 = 8 << 16;
+const IS_AGGREGATE: u64 = 4 << 16;
+const IS_DENY: u64 = 2 << 16;
+const IS_ROW: u64 = 1 << 16;
 /// No row has this rank.
 const NO_SET: u64 = IS_DENY;
 
 /// The highest rank of three lookups: the identity itself, its aggregate, and any. So the higher precedence wins;
-/// between equals the longer L4 prefix, then the identity itself. 0: no row matches.
+/// between equals the longer L4 prefix, then the first of these lookups. 0: no row matches.
 ///
 /// It is a global function, which the verifier checks once for all callers.
 #[unsafe(no_mangle)]
@@ -134,22 +135,22 @@ extern "C" fn policy_rank(set: u32, remote: u32, egress: u32, proto: u32, dport:
     let mut best = rank(rows, &key, IS_EXACT);
     key.key.identity = aggregate(remote, FIRST_IDENTITY.load(), LAST_IDENTITY.load());
     if key.key.identity != 0 {
-        best = best.max(rank(rows, &key, 0));
+        best = best.max(rank(rows, &key, IS_AGGREGATE));
         key.key.identity = 0;
     }
     best.max(rank(rows, &key, 0))
 }
 
 #[inline(always)]
-fn rank(rows: *mut c_void, key: &PolicyLpmKey, exact: u64) -> u64 {
+fn rank(rows: *mut c_void, key: &PolicyLpmKey, lookup: u64) -> u64 {
     // SAFETY: `rows` came from the outer map, the key has the inner map's key size, and the row is read at once.
     let row =
         unsafe { bpf_map_lookup_elem(rows, core::ptr::from_ref(key) as *mut c_void).cast::<PolicyEntry>().as_ref() };
     let Some(row) = row else { return 0 };
-    u64::from(row.precedence) << 9
-        | u64::from(row.proxy_port != 0) * IS_PROXY
-        | u64::from(row.l4_prefix()) << 3
-        | exact
+    u64::from(row.precedence) << (PREFIX_SHIFT + 5)
+        | u64::from(row.l4_prefix()) << PREFIX_SHIFT
+        | lookup
         | u64::from(row.is_deny()) * IS_DENY
         | IS_ROW
+        | u64::from(row.proxy_port)
 }

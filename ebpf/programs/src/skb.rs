@@ -74,9 +74,14 @@ impl Skb {
     #[inline(always)]
     pub fn mark_identity(self, identity: u32) {
         if MARKS_IDENTITY.load() != 0 {
-            // SAFETY: as for the reads; mark is writable.
-            unsafe { write_volatile(&raw mut (*self.0).mark, Mark::identity(identity).0) }
+            self.set_mark(Mark::identity(identity));
         }
+    }
+
+    #[inline(always)]
+    pub fn set_mark(self, mark: Mark) {
+        // SAFETY: as for the reads; mark is writable.
+        unsafe { write_volatile(&raw mut (*self.0).mark, mark.0) }
     }
 
     #[inline(always)]

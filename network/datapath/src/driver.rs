@@ -59,8 +59,8 @@ pub async fn run(inputs: Inputs, status: watch::Sender<Status>) {
     loop {
         let mut retry_at = None;
         if let Err(error) = proxy_rule.ensure(datapath.config()) {
-            // Only DNS depends on it, so this must not delay the maps. The next round tries again.
-            tracing::error!(%error, source = cause(&error), "cannot add the routing rule for the DNS proxy: queries under DNS rules are lost");
+            // Only the proxies depend on it, so this must not delay the maps. The next round tries again.
+            tracing::error!(%error, source = cause(&error), "cannot add the routing rule for the proxies: packets under rules for layer 7 are lost");
         }
         match reconciler.round_without_flows() {
             Ok(now) if now.pruned && !attached => match datapath.attach_programs() {

@@ -49,8 +49,10 @@ pub struct PolicyDump {
     /// Bits of protocol and port that count: 0, 8 or up to 24.
     pub l4_prefix: u8,
     pub deny: bool,
-    /// Its packets go to the DNS proxy.
+    /// Its packets go to the DNS proxy, or to Envoy.
     pub is_redirect: bool,
+    /// The port of Envoy's listener.
+    pub listener: Option<u16>,
     pub precedence: u32,
 }
 
@@ -198,6 +200,8 @@ pub fn policy(kernel: &mut impl Kernel, only: Option<u32>) -> Result<Vec<PolicyD
                     l4_prefix: entry.l4_prefix(),
                     deny: entry.is_deny(),
                     is_redirect: entry.proxy_port != 0,
+                    listener: Some(u16::from_be(entry.proxy_port))
+                        .filter(|port| ebpf_abi::LISTENER_PORTS.contains(port)),
                     precedence: entry.precedence,
                 })
             })

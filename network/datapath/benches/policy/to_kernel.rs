@@ -154,6 +154,7 @@ fn on_agent(shape: Shape, body: impl FnOnce(&mut Agent) + Send) {
             progress: intent.progress.clone(),
             selectors: table().0,
             mesh_sync: Duration::ZERO,
+            proxy: None,
             host: None,
         };
         let policy = Box::pin(policy::run(inputs, policy::Options::new("east", aggregates())));

@@ -30,7 +30,7 @@ fn key(key: &PolicyKey) -> Vec<u8> {
 
 fn value(row: &PolicyMapRow) -> Vec<u8> {
     let flags = PolicyEntry::flags(row.verdict == PolicyVerdict::Deny, row.key.port.length());
-    let proxy_port = if row.verdict == PolicyVerdict::Dns { PolicyEntry::DNS_PROXY } else { 0 };
+    let proxy_port = if row.verdict == PolicyVerdict::Dns { PolicyEntry::DNS_PROXY } else { row.proxy_port.to_be() };
     PolicyEntry { precedence: row.verdict.precedence(), proxy_port, flags, auth: 0, cookie: 0 }.as_bytes().to_vec()
 }
 
