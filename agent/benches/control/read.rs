@@ -207,6 +207,7 @@ fn merge(tasks: &Tasks, tables: &Tables, cluster: ClusterName) -> Result<()> {
         selectors: table().0,
         host: None,
         mesh_sync: Duration::from_secs(60),
+        proxy: None,
     };
     let options = policy::Options::new(cluster.as_str(), model::Aggregates::default());
     tasks.spawn("policy", policy::run(inputs, options));

@@ -85,7 +85,8 @@ impl Recording {
     }
 
     fn key(&mut self, flow: &pb::Flow) -> Option<Key> {
-        let (protocol, port) = flow.policy_port()?;
+        // A flow has too few headers to be judged again. Its connection has a flow of its own.
+        let (protocol, port) = flow.policy_port().filter(|_| flow.http().is_none())?;
         let port = PortProto::new(port, Protocol::from_number(protocol)?);
         match port.proto {
             Protocol::Tcp | Protocol::Udp | Protocol::Sctp if port.port > 0 => {}

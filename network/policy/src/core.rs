@@ -48,6 +48,8 @@ struct Set {
     fixed: BTreeMap<NumericIdentity, Shared<Grants>>,
     peers: BTreeMap<SelectorId, Shared<Grants>>,
     rows: SetRows,
+    /// Whether it needs Envoy. Then the rows of a peer also depend on the terms in `fixed`.
+    has_http: bool,
     /// The number of identities at which its selectors needed too many comparisons. It then uses none.
     too_wide_at: Option<usize>,
 }
@@ -151,11 +153,14 @@ impl Core {
             self.resolve_again(id);
         }
         for (id, remotes) in std::mem::take(&mut self.dirty_pairs) {
-            let Some(Set { fixed, peers, rows, too_wide_at, .. }) = self.sets.get_mut(&id) else { continue };
+            let Some(Set { fixed, peers, rows, has_http, too_wide_at, .. }) = self.sets.get_mut(&id) else { continue };
             let profile = |remote| {
                 let selected = self.cache.selected_by(remote).iter().filter_map(|selector| peers.get(selector));
                 let grants = fixed.get(&remote).into_iter().chain(selected).cloned().collect();
-                (remote, Profile::new(grants, || named_ports(self.cache.labels(remote), self.named_ports.get(&remote))))
+                let wider = self.options.aggregates.lookups(remote).filter(|wider| *has_http && *wider != remote);
+                let inherited = wider.filter_map(|wider| fixed.get(&wider)).cloned().collect();
+                let named_ports = || named_ports(self.cache.labels(remote), self.named_ports.get(&remote));
+                (remote, Profile::new(grants, inherited, named_ports))
             };
             let bounds = (self.options.limits_of(id), too_wide_at.map(|_| Excess::Selectors));
             rows.update(id, remotes.into_iter().map(profile), bounds, &mut ops);
@@ -195,11 +200,14 @@ impl Core {
         let peers: BTreeMap<_, _> = resolved.peers.into_iter().map(acquire).collect();
         let selected = differing(&set.peers, &peers).flat_map(|selector| self.cache.members(selector));
         self.dirty_pairs.entry(identity).or_default().extend(differing(&set.fixed, &fixed).chain(selected));
+        if resolved.has_http != set.has_http || (set.has_http && set.fixed != fixed) {
+            self.dirty_pairs.entry(identity).or_default().extend(set.rows.peers());
+        }
         // The last first, because that is the cheap end of an identity's list of selectors.
         for unused in set.peers.keys().rev().filter(|selector| !peers.contains_key(selector)) {
             self.cache.release(*unused, identity);
         }
-        (set.fixed, set.peers) = (fixed, peers);
+        (set.fixed, set.peers, set.has_http) = (fixed, peers, resolved.has_http);
     }
 }
 

@@ -1,6 +1,7 @@
 //! The task that runs [`Core`] on the tables.
 
 mod named_ports;
+mod proxy;
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
@@ -10,6 +11,7 @@ use statedb::{Change, Changes, Initializer, Reader, Row, Snapshot, Writer};
 use tables::{Endpoint, Identity, IpClaim, IpcacheRow, PolicyMapRow, PolicyProgress, PolicyRule};
 
 use self::named_ports::{NamedPorts, Pod};
+pub use self::proxy::Proxy;
 use crate::{Core, Host, Options, RowOp, SelectorRow};
 
 /// The tables that policy reads and writes, and a time limit.
@@ -35,6 +37,8 @@ pub struct Inputs {
     pub mesh_sync: Duration,
     /// The node, if policies protect it too.
     pub host: Option<Host>,
+    /// Envoy, if the node has one.
+    pub proxy: Option<Proxy>,
 }
 
 /// Minimum interval between updates of the selectors shown to people. A selector is stored with all identities that it
@@ -51,8 +55,8 @@ pub fn run(tables: Inputs, options: Options) -> impl Future<Output = ()> + Send 
     resolve(tables, options, announced)
 }
 
-async fn resolve(tables: Inputs, options: Options, announced: Initializer<PolicyMapRow>) {
-    let mut announced = Some(announced);
+async fn resolve(mut tables: Inputs, options: Options, announced: Initializer<PolicyMapRow>) {
+    let (mut announced, mut proxy) = (Some(announced), tables.proxy.take());
     tables.rules.wait_for(Snapshot::is_initialised).await;
     tables.endpoints.wait_for(Snapshot::is_initialised).await;
     // Without a host firewall, a table that never changes.
@@ -126,7 +130,11 @@ async fn resolve(tables: Inputs, options: Options, announced: Initializer<Policy
                 core.handle_unused(id);
             }
         }
-        let ops = core.resolve();
+        let mut ops = core.resolve();
+        let unused = match &mut proxy {
+            Some(proxy) => proxy.prepare(&mut ops).await,
+            None => Vec::new(),
+        };
         progress.policy_map = tables.map.write(|txn| {
             for op in ops {
                 match op {
@@ -137,6 +145,7 @@ async fn resolve(tables: Inputs, options: Options, announced: Initializer<Policy
             txn.revision()
         });
         tables.progress.upsert(progress);
+        proxy.iter().for_each(|proxy| proxy.release(&unused));
         let own_known = !known.pending().any(|source| source == tables::KVSTORE);
         let waited = runtime::now() >= mesh_sync;
         if own_known
@@ -144,6 +153,7 @@ async fn resolve(tables: Inputs, options: Options, announced: Initializer<Policy
             && let Some(announced) = announced.take()
         {
             announced.done();
+            proxy.iter_mut().for_each(Proxy::complete);
         }
         unpublished |= rules_changed || identities_changed || !changed.is_empty();
         if unpublished && runtime::now() >= publish_at {

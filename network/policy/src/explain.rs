@@ -29,6 +29,11 @@ pub fn explain<'a>(
     let rules: Vec<&Rule> = rules.into_iter().map(|rule| &**rule).collect();
     let rules: Vec<&Rule> = rules.into_iter().filter(|rule| rule.subject.matches(&question.subject.labels)).collect();
     let mut explanation = verdict(question, &rules, options);
+    if matches!(explanation.reason, Reason::Rule | Reason::Request) {
+        let found: Vec<_> = rules.iter().flat_map(|rule| matches(question, rule, options)).collect();
+        let request = question.request.as_ref().filter(|_| explanation.allowed);
+        explanation.proxy_rules = found.iter().flat_map(|found| found.proxy_rules(request)).collect();
+    }
     let without = |gone: &[RuleResource]| {
         let rest: Vec<&Rule> = rules.iter().copied().filter(|rule| !gone.contains(&rule.resource)).collect();
         verdict(question, &rest, options)
@@ -51,6 +56,7 @@ fn verdict(question: &Question, rules: &[&Rule], options: &Options) -> Explanati
         decided_by: Vec::new(),
         also: Vec::new(),
         enforced_by: enforced_by.clone(),
+        proxy_rules: Vec::new(),
         near: Vec::new(),
         advice: Vec::new(),
     };

@@ -10,6 +10,8 @@
 //!
 //! An entity takes one row for each of its [aggregates](model::Aggregates), however many identities these have.
 //!
+//! Rows with HTTP or TLS rules name a listener of Envoy, which [`Listeners`] chooses.
+//!
 //! Rows are counted before they are made. A set beyond its [`Limits`] gets two rows that deny everything, and the datapath
 //! locks its endpoints down.
 //!
@@ -22,6 +24,7 @@ mod driver;
 pub mod explain;
 mod grants;
 mod host;
+mod listeners;
 mod options;
 mod peer;
 mod resolved_rules;
@@ -31,8 +34,9 @@ mod selector_row;
 mod set_rows;
 
 pub use self::core::{Core, RowOp};
-pub use driver::{Inputs, run};
+pub use driver::{Inputs, Proxy, run};
 pub use host::{Host, host_labels};
+pub use listeners::{ListenerChanges, Listeners};
 pub use options::{EnablePolicy, HttpRules, Limits, Options};
 pub use peer::PeerKey;
 pub use selector_cache::SelectorCache;

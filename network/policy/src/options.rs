@@ -20,9 +20,9 @@ pub enum EnablePolicy {
 /// What a port allows whose rules need Envoy.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum HttpRules {
-    /// Nothing, because there is no Envoy. This is what agents do.
+    /// Nothing, because the node has no Envoy.
     Closed,
-    /// What Envoy would allow.
+    /// What Envoy allows.
     Proxied,
 }
 
@@ -72,7 +72,7 @@ impl Default for Limits {
 // === impl Options ===
 
 impl Options {
-    /// The defaults of an agent.
+    /// The defaults of an agent without Envoy.
     pub fn new(cluster: &str, aggregates: Aggregates) -> Self {
         let (enable, http) = (EnablePolicy::Default, HttpRules::Closed);
         Self { enable, cluster: cluster.into(), aggregates, http, allow_localhost: true, limits: Limits::default() }

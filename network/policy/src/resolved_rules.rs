@@ -5,8 +5,8 @@ use std::hash::{Hash, Hasher};
 use std::sync::Arc;
 
 use model::{
-    Action, Direction, Entity, Labels, NamePattern, NamedPort, NumericIdentity, Peer, PortPrefix, PortRule, Requests,
-    Rule, RuleEntry,
+    Action, Direction, Entity, Labels, NamePattern, NamedPort, NumericIdentity, Peer, PortPrefix, PortRule, ProxyRules,
+    Requests, Rule, RuleEntry,
 };
 use tables::PolicyVerdict;
 
@@ -26,6 +26,8 @@ pub(crate) struct ResolvedRules {
     /// For any peer (identity 0), and for aggregates.
     pub(crate) fixed: BTreeMap<NumericIdentity, Vec<Shared<Grant>>>,
     pub(crate) peers: BTreeMap<PeerKey, Vec<Shared<Grant>>>,
+    /// Whether any term needs Envoy.
+    pub(crate) has_http: bool,
 }
 
 /// The verdict of one rule on some ports.
@@ -36,6 +38,8 @@ pub(crate) struct Term {
     pub(crate) verdict: PolicyVerdict,
     /// The names that DNS rules allow.
     pub(crate) names: Arc<[NamePattern]>,
+    /// With the verdict `Http`, what may be sent.
+    pub(crate) proxy: Option<Arc<ProxyRules>>,
     /// The policy object; empty if there is none.
     pub(crate) origin: Arc<str>,
 }
@@ -91,6 +95,7 @@ impl ResolvedRules {
     /// The ports of the terms are all known, or all of the peer.
     fn add(&mut self, peers: Option<&[Peer]>, terms: Vec<Term>, pool: &mut Pool) {
         let Some(ports) = terms.first().map(|term| term.ports.clone()) else { return };
+        self.has_http |= terms.iter().any(|term| term.verdict == PolicyVerdict::Http);
         let grant = pool.grant(terms);
         for peer in peers.unwrap_or(&[Peer::Entity(Entity::All)]) {
             let key = match (peer, &ports) {
@@ -114,7 +119,7 @@ impl ResolvedRules {
 
 impl Hash for Term {
     fn hash<H: Hasher>(&self, state: &mut H) {
-        (self.direction, self.verdict.precedence(), &self.names, &self.origin).hash(state);
+        (self.direction, self.verdict.precedence(), &self.names, &self.proxy, &self.origin).hash(state);
         match &self.ports {
             TermPorts::Known(ports) => ports.hash(state),
             TermPorts::OfPeer(port, _) => port.to_string().hash(state),
@@ -129,12 +134,13 @@ impl Term {
             TermPorts::Known(ports) => ports.len().max(1),
             TermPorts::OfPeer(..) => 1,
         };
-        blocks * (1 + self.names.len())
+        blocks * (1 + self.names.len() + self.proxy.as_ref().map_or(0, |rules| rules.http.len()))
     }
 
     fn everything(direction: Direction, action: Action, origin: Arc<str>) -> Self {
         let verdict = if action == Action::Deny { PolicyVerdict::Deny } else { PolicyVerdict::Allow };
-        Self { direction, ports: TermPorts::Known([PortPrefix::ALL].into()), verdict, names: Arc::default(), origin }
+        let ports = TermPorts::Known([PortPrefix::ALL].into());
+        Self { direction, ports, verdict, names: Arc::default(), proxy: None, origin }
     }
 
     /// This term for one port of its entry; `None` if the port needs a proxy that is not there.
@@ -148,7 +154,8 @@ impl Term {
     ) -> Option<Self> {
         let (verdict, names) = match &port.requests {
             Some(Requests::Http(_)) if options.http == HttpRules::Closed => return None,
-            None | Some(Requests::Http(_)) => (self.verdict, Arc::default()),
+            Some(Requests::Http(_)) => (PolicyVerdict::Http, Arc::default()),
+            None => (self.verdict, Arc::default()),
             Some(Requests::Dns(names)) if is_closed => (PolicyVerdict::Dns, Arc::clone(names)),
             // Without default deny the proxy only learns addresses.
             Some(Requests::Dns(_)) => (PolicyVerdict::Dns, [NamePattern::any()].into()),
@@ -157,6 +164,7 @@ impl Term {
             Direction::Egress if port.is_named() => TermPorts::OfPeer(Arc::new(port.clone()), entry.action),
             _ => TermPorts::Known(port.prefixes(subject.named_ports, entry.action).into()),
         };
-        Some(Self { direction: self.direction, ports, verdict, names, origin: Arc::clone(&self.origin) })
+        let proxy = if let Some(Requests::Http(rules)) = &port.requests { Some(Arc::clone(rules)) } else { None };
+        Some(Self { direction: self.direction, ports, verdict, names, proxy, origin: Arc::clone(&self.origin) })
     }
 }

@@ -20,6 +20,8 @@ const SPARE_STEPS: usize = 1 << 15;
 #[derive(PartialEq, Eq, Hash)]
 pub(crate) struct Profile {
     grants: Vec<Shared<Grants>>,
+    /// Those of its aggregate and of identity 0, in a set that needs Envoy.
+    inherited: Vec<Shared<Grants>>,
     named_ports: Vec<NamedPort>,
 }
 
@@ -49,15 +51,19 @@ type Rows = Arc<[PolicyMapRow]>;
 
 impl Profile {
     /// `None` for a peer without grants. `named_ports` is called only if a term needs them.
-    pub(crate) fn new(grants: Vec<Shared<Grants>>, named_ports: impl FnOnce() -> Vec<NamedPort>) -> Option<Self> {
+    pub(crate) fn new(
+        grants: Vec<Shared<Grants>>,
+        inherited: Vec<Shared<Grants>>,
+        named_ports: impl FnOnce() -> Vec<NamedPort>,
+    ) -> Option<Self> {
         let named_ports = if grants.iter().any(|grants| grants.names_ports) { named_ports() } else { Vec::new() };
         let mut grants = distinct(grants);
         grants.shrink_to_fit();
-        (!grants.is_empty()).then_some(Self { grants, named_ports })
+        (!grants.is_empty()).then_some(Self { grants, inherited, named_ports })
     }
 
     fn steps(&self) -> usize {
-        self.grants.iter().map(|grants| grants.steps).sum()
+        self.grants.iter().chain(&self.inherited).map(|grants| grants.steps).sum()
     }
 }
 
@@ -95,6 +101,11 @@ impl SetRows {
             (Some(before), Some(now)) if before != now => ops.extend(closed(set, now).map(RowOp::Upsert)),
             (Some(_), Some(_)) => {}
         }
+    }
+
+    /// The peers that have grants.
+    pub(crate) fn peers(&self) -> impl Iterator<Item = NumericIdentity> {
+        self.by_peer.keys().copied()
     }
 
     /// Adds the changes that delete all rows.
@@ -160,7 +171,9 @@ impl SetRows {
                 };
                 spare = left;
             }
-            let rows = rows_for(profile.grants.iter().flat_map(|grants| grants.terms()), &profile.named_ports);
+            let [own, inherited] =
+                [&profile.grants, &profile.inherited].map(|all| all.iter().flat_map(|grants| grants.terms()));
+            let rows = rows_for(own, inherited, &profile.named_ports);
             self.count += rows.len() * in_use.peers;
             in_use.rows = Some(rows.into());
         }

@@ -4,31 +4,47 @@ use std::{fmt, str::FromStr};
 
 use regex::{Regex, RegexBuilder};
 
+use crate::{HttpRequest, SecretName};
+
 /// The most memory that a compiled expression may take.
 const MAX_COMPILED: usize = 64 << 20;
 
 /// All parts must match; a missing part matches everything.
-#[derive(Debug, Clone, Default, PartialEq, Eq)]
+#[derive(Debug, Clone, Default, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub struct HttpRule {
     pub method: Option<HttpPattern>,
     /// Compared with the path and its query.
     pub path: Option<HttpPattern>,
     pub host: Option<HttpPattern>,
-    /// Headers that must be present, and their values where these are given.
-    pub headers: Vec<(String, Option<String>)>,
+    pub headers: Vec<HeaderMatch>,
 }
 
-#[derive(Debug, Clone, Default, PartialEq, Eq)]
-pub struct HttpRequest {
-    pub method: String,
-    pub path: String,
-    pub host: String,
-    pub headers: Vec<(String, String)>,
+/// A header that a request must have.
+#[derive(Debug, Clone, Default, PartialEq, Eq, PartialOrd, Ord, Hash)]
+pub struct HeaderMatch {
+    pub name: String,
+    /// Without it and without a Secret, any value matches.
+    pub value: Option<String>,
+    /// It has the value. `value` counts only while it is missing.
+    pub secret: Option<SecretName>,
+    pub mismatch: Mismatch,
 }
 
-/// A regular expression in the syntax of RE2 that must match a whole text. It is kept as text, because agents never
-/// evaluate it.
-#[derive(Debug, Clone, PartialEq, Eq)]
+/// What becomes of a request that lacks a header, or has another value.
+#[derive(Debug, Clone, Copy, Default, PartialEq, Eq, PartialOrd, Ord, Hash)]
+pub enum Mismatch {
+    /// The rule does not match.
+    #[default]
+    Fail,
+    Log,
+    /// It gets the value, beside its own.
+    Add,
+    Delete,
+    Replace,
+}
+
+/// A regular expression in the syntax of RE2 that must match a whole text. It is kept as text, because Envoy evaluates it.
+#[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub struct HttpPattern(String);
 
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
@@ -38,28 +54,39 @@ pub struct InvalidHttpPattern(String, String);
 // === impl HttpRule ===
 
 impl HttpRule {
+    /// The value in a Secret is not known here, so any matches unless the rule has one of its own.
     pub fn matches(&self, request: &HttpRequest) -> bool {
-        let parts = [(&self.method, &request.method), (&self.path, &request.path), (&self.host, &request.host)];
-        let has = |(name, wanted): &(String, Option<String>)| {
-            let mut sent = request.headers.iter().filter(|(other, _)| other.eq_ignore_ascii_case(name));
-            sent.any(|(_, value)| wanted.as_ref().is_none_or(|wanted| wanted == value))
+        let path = request.normal_path();
+        let parts = [(&self.method, &request.method), (&self.path, &path), (&self.host, &request.host)];
+        let has = |wanted: &HeaderMatch| {
+            let is_equal = |sent: String| wanted.value.as_ref().is_none_or(|value| *value == sent);
+            wanted.mismatch != Mismatch::Fail || request.header(&wanted.name).is_some_and(is_equal)
         };
         parts.iter().all(|(pattern, text)| pattern.as_ref().is_none_or(|pattern| pattern.matches(text)))
             && self.headers.iter().all(has)
     }
 }
 
-impl fmt::Display for HttpRequest {
+/// As in a policy: `method GET, path /public/.*, header X-Token`. Values of headers are left out, since they may be secret.
+impl fmt::Display for HttpRule {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        write!(f, "{} {}", self.method, self.path)
+        let parts = [("method", &self.method), ("path", &self.path), ("host", &self.host)];
+        let parts = parts.iter().filter_map(|(name, pattern)| Some(format!("{name} {}", pattern.as_ref()?.0)));
+        let parts: Vec<_> = parts.chain(self.headers.iter().map(|header| format!("header {}", header.name))).collect();
+        if parts.is_empty() { f.write_str("any request") } else { f.write_str(&parts.join(", ")) }
     }
 }
 
 // === impl HttpPattern ===
 
 impl HttpPattern {
+    pub fn as_str(&self) -> &str {
+        &self.0
+    }
+
     fn matches(&self, text: &str) -> bool {
-        compile(&format!("^(?:{})$", self.0), MAX_COMPILED).is_ok_and(|expression| expression.is_match(text))
+        compile(&format!("^(?:{})$", translate(&self.0)), MAX_COMPILED)
+            .is_ok_and(|expression| expression.is_match(text))
     }
 }
 
@@ -67,14 +94,13 @@ impl FromStr for HttpPattern {
     type Err = InvalidHttpPattern;
 
     fn from_str(text: &str) -> Result<Self, InvalidHttpPattern> {
-        let translated = translate(text);
         // Only the syntax is checked: ten letters such as `\pL{1000}` compile to megabytes, and agents read every policy.
-        match compile(&translated, 0) {
+        match compile(&translate(text), 0) {
             Err(regex::Error::Syntax(error)) => {
                 let reason = error.lines().last().unwrap_or_default().trim_start_matches("error: ");
                 Err(InvalidHttpPattern(text.to_owned(), reason.to_owned()))
             }
-            _ => Ok(Self(translated)),
+            _ => Ok(Self(text.to_owned())),
         }
     }
 }

@@ -49,6 +49,16 @@ impl NamePattern {
             Some(first) => has_subdomains && is_label(first) && labels.all(is_label),
         }
     }
+
+    /// A regular expression that matches the same names, without a final dot.
+    pub fn expression(&self) -> String {
+        let labels = |text: &str| text.replace('.', "[.]").replace('*', "[-a-z0-9_]*");
+        match self.0.strip_prefix("**.") {
+            _ if &*self.0 == "*" => ".*".to_owned(),
+            Some(rest) => format!("(?i)([-a-z0-9_]+[.])+{}", labels(rest)),
+            None => format!("(?i){}", labels(&self.0)),
+        }
+    }
 }
 
 impl FromStr for NamePattern {

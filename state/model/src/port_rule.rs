@@ -2,7 +2,7 @@
 
 use std::{fmt, sync::Arc};
 
-use crate::{Action, HttpRule, NamePattern, NamedPort, PortPrefix, PortProto, Protocol};
+use crate::{Action, NamePattern, NamedPort, PortPrefix, PortProto, Protocol, ProxyRules};
 
 /// One port of `toPorts`, or one type of `icmps`.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -26,8 +26,8 @@ pub enum Ports {
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub enum Requests {
     Dns(Arc<[NamePattern]>),
-    /// Whatever needs Envoy. Without HTTP rules, as for TLS alone, every request passes.
-    Http(Arc<[HttpRule]>),
+    /// Whatever needs Envoy.
+    Http(Arc<ProxyRules>),
 }
 
 // === impl PortRule ===

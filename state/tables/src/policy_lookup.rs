@@ -29,7 +29,9 @@ impl<'a> PolicyLookup<'a> {
         remote: NumericIdentity,
         packet: PortProto,
     ) -> Option<&'a PolicyMapRow> {
-        let rank = |row: &&PolicyMapRow| (row.verdict, row.key.port.length(), row.key.remote == remote);
+        let rank = |row: &&PolicyMapRow| {
+            (row.verdict, row.key.port.length(), row.key.remote == remote, row.key.remote != NumericIdentity::UNKNOWN)
+        };
         self.matching(set, direction, remote, packet).max_by_key(rank)
     }
 
@@ -41,7 +43,7 @@ impl<'a> PolicyLookup<'a> {
             _ => row.key.port.is_exact(),
         };
         match self.row(set, Direction::Egress, server, port).map(|row| row.verdict) {
-            None | Some(PolicyVerdict::Deny) => false,
+            None | Some(PolicyVerdict::Deny | PolicyVerdict::Http) => false,
             Some(PolicyVerdict::Allow) => true,
             Some(PolicyVerdict::Dns) => self.matching(set, Direction::Egress, server, port).any(allows),
         }

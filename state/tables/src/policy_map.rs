@@ -8,6 +8,8 @@ use std::sync::Arc;
 use model::{Direction, NamePattern, NumericIdentity, PortPrefix};
 use statedb::{Index, Row};
 
+use crate::ProxyPolicy;
+
 /// The key of a policy row.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub struct PolicyKey {
@@ -30,6 +32,10 @@ pub struct PolicyMapRow {
     pub verdict: PolicyVerdict,
     /// For [`PolicyVerdict::Dns`], the names that may be asked for.
     pub names: Arc<[NamePattern]>,
+    /// For [`PolicyVerdict::Http`], what may be sent.
+    pub proxy: Option<Arc<ProxyPolicy>>,
+    /// The port of the listener that judges that. It is 0 in the rows of an engine without an Envoy to ask.
+    pub proxy_port: u16,
     /// The policy objects that caused this row, for explanations. Empty for rows that no policy requested.
     pub derived_from: Arc<[Arc<str>]>,
     /// Set if the policy is too large. Its set then has only two rows, which deny everything, and its endpoints are locked
@@ -76,6 +82,8 @@ impl Excess {
 pub enum PolicyVerdict {
     /// It passes.
     Allow,
+    /// It goes to Envoy.
+    Http,
     /// It goes to the DNS proxy.
     Dns,
     /// It is dropped.
@@ -87,16 +95,23 @@ impl PolicyVerdict {
     pub fn precedence(self) -> u32 {
         match self {
             Self::Allow => 1,
+            Self::Http => 0x40,
             Self::Dns => 0x80,
             Self::Deny => 0xff,
         }
+    }
+
+    /// Whether its packets go to a proxy.
+    pub fn is_redirect(self) -> bool {
+        matches!(self, Self::Http | Self::Dns)
     }
 }
 
 impl PolicyMapRow {
     /// A row that no policy requested.
     pub fn new(key: PolicyKey, verdict: PolicyVerdict) -> Self {
-        Self { key, verdict, names: Arc::default(), derived_from: Arc::default(), excess: None }
+        let (names, proxy, proxy_port, derived_from, excess) = Default::default();
+        Self { key, verdict, names, proxy, proxy_port, derived_from, excess }
     }
 }
 

@@ -82,7 +82,7 @@ impl<'a> Engine<'a> {
             let Some(subject) = self.local.get(&own) else { return Verdict::Elsewhere };
             match lookup.row(subject.identity, direction, identities[&peer], port(flow)).map(|row| row.verdict) {
                 None => Verdict::Closed,
-                Some(PolicyVerdict::Allow) => Verdict::Allowed,
+                Some(PolicyVerdict::Allow | PolicyVerdict::Http) => Verdict::Allowed,
                 Some(PolicyVerdict::Dns) => Verdict::Dns,
                 Some(PolicyVerdict::Deny) => Verdict::Denied,
             }

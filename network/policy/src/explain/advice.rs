@@ -18,7 +18,7 @@ pub(super) fn near(question: &Question, rule: &Rule, options: &Options) -> Vec<N
         let mut ports = entry.ports.iter().filter(|port| port_bits(port, entry.action, question).is_some());
         let why = match (peer, entry.ports.is_empty() || ports.clone().next().is_some()) {
             (true, true) if ports.any(|port| is_closed(port, options)) => {
-                "allows this peer on this port only through Envoy, which is not supported yet".to_owned()
+                "allows this peer on this port only through Envoy, which this node does not have".to_owned()
             }
             (true, false) => {
                 let ports = entry.ports.iter().map(ToString::to_string).collect::<Vec<_>>().join(", ");

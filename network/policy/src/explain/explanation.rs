@@ -15,6 +15,8 @@ pub struct Explanation {
     pub also: Vec<RuleResource>,
     /// The rules that enable default deny.
     pub enforced_by: Vec<RuleResource>,
+    /// The rules that Envoy applies, each with its policy. For a request that is allowed, those that it matches.
+    pub proxy_rules: Vec<String>,
     /// Rules that nearly allow the packet, if it is denied.
     pub near: Vec<NearMiss>,
     /// Sentences that say what would change the verdict.

@@ -1,7 +1,8 @@
 //! Finds the entries of a rule that match a packet, and ranks them as the kernel ranks their rows.
 
 use model::{
-    Action, Direction, Entity, NumericIdentity, Peer, PortPrefix, PortRule, Requests, Rule, RuleEntry, RuleResource,
+    Action, Direction, Entity, NumericIdentity, Peer, PortPrefix, PortRule, ProxyRules, Requests, Rule, RuleEntry,
+    RuleResource,
 };
 
 use super::question::{Party, Question, Request};
@@ -34,11 +35,25 @@ impl Match<'_> {
             (None, Request::Http(_)) => true,
             (None, Request::Dns(_)) => self.l4_bits == PortPrefix::EXACT_LENGTH,
             (Some(Requests::Dns(names)), Request::Dns(name)) => names.iter().any(|pattern| pattern.matches(name)),
-            (Some(Requests::Http(rules)), Request::Http(request)) => {
-                rules.is_empty() || rules.iter().any(|rule| rule.matches(request))
-            }
+            (Some(Requests::Http(rules)), Request::Http(request)) => rules.allows(request),
             (Some(_), _) => false,
         }
+    }
+
+    /// Its rules for HTTP and TLS in words; with a request, those that allow it.
+    pub(super) fn proxy_rules(&self, request: Option<&Request>) -> Vec<String> {
+        let Some(Requests::Http(rules)) = self.requests else { return Vec::new() };
+        let ProxyRules { http, server_names, terminating, .. } = &**rules;
+        let with = |http| ProxyRules {
+            http,
+            server_names: server_names.clone(),
+            terminating: terminating.clone(),
+            originating: None,
+        };
+        let each = http.iter().map(|rule| with(vec![rule.clone()])).chain(http.is_empty().then(|| with(Vec::new())));
+        let allows =
+            |one: &ProxyRules| request.is_none_or(|it| matches!(it, Request::Http(request) if one.allows(request)));
+        each.filter(allows).map(|one| format!("{one}, by {}", self.rule)).collect()
     }
 }
 

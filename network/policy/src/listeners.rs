@@ -1,0 +1,211 @@
+//! Gives the rows that need Envoy the port of a listener.
+//!
+//! Peers of one set that may send the same to the same ports share a listener. An open connection cannot move to another one, so a
+//! row keeps its port as long as it can: when the rules of all rows of a listener change alike, the listener changes, and
+//! listeners that become equal are not merged. Only rows that come to differ from the others of their listener get another.
+
+use std::collections::{BTreeMap, BTreeSet, HashMap};
+use std::ops::Range;
+use std::sync::Arc;
+
+use model::{Direction, NumericIdentity, PortPrefix};
+use tables::{PolicyKey, PolicyListener, PolicyMapRow, PolicyVerdict, ProxyPolicy};
+
+use crate::RowOp;
+
+/// What the rows of one listener have in common.
+type Content = (NumericIdentity, Direction, PortPrefix, Arc<ProxyPolicy>);
+
+/// The listeners of a node, and the rows that use them.
+pub struct Listeners {
+    /// Even ports are for ingress and odd ones for egress, so the options of a port's socket never change.
+    range: Range<u16>,
+    /// Ports are taken in turn, so that a listener has long ended when its port is used again.
+    next: u16,
+    by_port: BTreeMap<u16, InUse>,
+    /// The listener that new rows join.
+    by_content: HashMap<Content, u16>,
+    ports: BTreeMap<PolicyKey, u16>,
+    /// The ports in the kernel's rows, which an earlier agent has written.
+    restored: BTreeMap<PolicyKey, u16>,
+    reserved: BTreeSet<u16>,
+    /// Rows that deny their packets, because no port was free.
+    without_port: BTreeSet<PolicyKey>,
+}
+
+struct InUse {
+    content: Content,
+    rows: usize,
+}
+
+/// What follows from some changes of rows.
+#[derive(Debug, Default, PartialEq)]
+pub struct ListenerChanges {
+    /// Listeners that are new or have other rules.
+    pub upserts: Vec<PolicyListener>,
+    /// The ports of those that no row needs any more.
+    pub deletes: Vec<u16>,
+}
+
+impl Listeners {
+    /// Starts without listeners. Rows get their `restored` ports again.
+    pub fn new(range: Range<u16>, restored: BTreeMap<PolicyKey, u16>) -> Self {
+        let reserved: BTreeSet<u16> = restored.values().copied().collect();
+        let next = reserved.last().map_or(range.start, |last| last.saturating_add(1));
+        let (by_port, by_content, ports, without_port) = Default::default();
+        Self { range, next, by_port, by_content, ports, restored, reserved, without_port }
+    }
+
+    /// All rows are known, so those of the earlier agent that have not come again never will.
+    pub fn forget_restored(&mut self) {
+        (self.restored, self.reserved) = Default::default();
+    }
+
+    /// The number of rows for which no port was free.
+    pub fn without_port(&self) -> usize {
+        self.without_port.len()
+    }
+
+    /// Fills in the ports of these rows. `is_free` says whether no other program listens at a port.
+    pub fn assign(&mut self, ops: &mut [RowOp], is_free: impl Fn(u16) -> bool) -> ListenerChanges {
+        // All rows leave their listeners first. One that is left empty can take other rules.
+        let (mut left, mut waiting) = (BTreeMap::new(), BTreeMap::new());
+        for op in ops {
+            let (key, row) = match op {
+                RowOp::Upsert(row) => (row.key, row.proxy.clone().map(|policy| (policy, row))),
+                RowOp::Delete(key) => (*key, None),
+            };
+            if let Some(port) = self.ports.remove(&key) {
+                self.by_port.entry(port).and_modify(|listener| listener.rows -= 1);
+                left.insert(key, port);
+            }
+            self.without_port.remove(&key);
+            waiting.remove(&key);
+            waiting.extend(row.map(|(policy, row)| (key, ((key.set, key.direction, key.port, policy), row))));
+        }
+        let mut waiting: Vec<_> = waiting.into_values().collect();
+        let before = |this: &Self, key: &PolicyKey| left.get(key).or(this.restored.get(key)).copied();
+        // Those whose rules are the same keep the listener.
+        waiting.sort_by_cached_key(|(content, row)| {
+            before(self, &row.key).and_then(|port| self.by_port.get(&port)).is_none_or(|it| it.content != *content)
+        });
+        let (mut changes, mut homeless) = (ListenerChanges::default(), Vec::new());
+        for (content, row) in waiting {
+            let may_take = |port: &u16| self.by_port.get(port).is_none_or(|it| it.rows == 0 || it.content == content);
+            match before(self, &row.key).filter(may_take) {
+                Some(port) => self.join(port, content, row, &mut changes),
+                None => homeless.push((content, row)),
+            }
+        }
+        let mut is_full = [false; 2];
+        for (content, row) in homeless {
+            let is_full = &mut is_full[usize::from(row.key.direction == Direction::Egress)];
+            let known = self.by_content.get(&content).copied();
+            match known.or_else(|| if *is_full { None } else { self.free_port(&row.key, &is_free) }) {
+                Some(port) => self.join(port, content, row, &mut changes),
+                None => {
+                    (*is_full, row.verdict, row.proxy) = (true, PolicyVerdict::Deny, None);
+                    self.without_port.insert(row.key);
+                }
+            }
+        }
+        for port in left.into_values() {
+            if self.by_port.get(&port).is_some_and(|listener| listener.rows == 0) {
+                self.remove(port);
+                changes.deletes.push(port);
+            }
+        }
+        changes
+    }
+
+    fn join(&mut self, port: u16, content: Content, row: &mut PolicyMapRow, changes: &mut ListenerChanges) {
+        if self.by_port.get(&port).is_none_or(|listener| listener.content != content) {
+            self.remove(port);
+            let (set, direction, ports, policy) = content.clone();
+            changes.upserts.push(PolicyListener { port, set, direction, ports, policy });
+            self.by_content.insert(content.clone(), port);
+        }
+        self.by_port.entry(port).or_insert(InUse { content, rows: 0 }).rows += 1;
+        self.ports.insert(row.key, port);
+        self.restored.remove(&row.key);
+        row.proxy_port = port;
+    }
+
+    fn remove(&mut self, port: u16) {
+        if let Some(InUse { content, .. }) = self.by_port.remove(&port)
+            && self.by_content.get(&content) == Some(&port)
+        {
+            self.by_content.remove(&content);
+        }
+    }
+
+    /// A listener refuses connections to its own port, so that should not be one of the servers' ports.
+    fn free_port(&mut self, key: &PolicyKey, is_free: impl Fn(u16) -> bool) -> Option<u16> {
+        let ports = (self.next..self.range.end).chain(self.range.start..self.next.min(self.range.end));
+        let parity = u16::from(key.direction == Direction::Egress);
+        let unused = ports
+            .filter(|port| port % 2 == parity && !self.by_port.contains_key(port) && !self.reserved.contains(port));
+        let apart = unused.clone().filter(|port| !(key.port.first()..=key.port.last()).contains(port));
+        let port = apart.chain(unused).find(|port| is_free(*port))?;
+        self.next = port + 1;
+        Some(port)
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use model::{HttpRule, PortProto, Protocol, ProxyRules};
+
+    use super::*;
+
+    fn key(peer: u32) -> PolicyKey {
+        let (set, remote) = (NumericIdentity::new(1000), NumericIdentity::new(peer));
+        PolicyKey { set, direction: Direction::Ingress, remote, port: PortProto::new(10_000, Protocol::Tcp).into() }
+    }
+
+    /// Gives peers a rule for a path, or none for an empty one. Returns their ports, and the ports of the changed and the
+    /// deleted listeners.
+    fn change(listeners: &mut Listeners, peers: &[(u32, &str)]) -> [Vec<u16>; 3] {
+        let op = |&(peer, path): &(u32, &str)| {
+            let http = vec![HttpRule { path: path.parse().ok(), ..HttpRule::default() }];
+            let rules = vec![Arc::new(ProxyRules { http, ..ProxyRules::default() })];
+            let proxy = Some(Arc::new(ProxyPolicy { is_open: false, rules }));
+            let row = PolicyMapRow { proxy, ..PolicyMapRow::new(key(peer), PolicyVerdict::Http) };
+            if path.is_empty() { RowOp::Delete(row.key) } else { RowOp::Upsert(row) }
+        };
+        let mut ops: Vec<_> = peers.iter().map(op).collect();
+        let changes = listeners.assign(&mut ops, |port| port != 10_004);
+        let ports = ops.iter().filter_map(|op| if let RowOp::Upsert(row) = op { Some(row.proxy_port) } else { None });
+        [ports.collect(), changes.upserts.iter().map(|listener| listener.port).collect(), changes.deletes]
+    }
+
+    #[test]
+    fn a_row_keeps_its_listener_unless_it_comes_to_differ_from_the_others() {
+        let mut all = Listeners::new(10_000..20_000, BTreeMap::new());
+        assert_eq!(change(&mut all, &[(1, "/a"), (2, "/a")]), [vec![10_002; 2], vec![10_002], vec![]]);
+        assert_eq!(change(&mut all, &[(3, "/a")]), [vec![10_002], vec![], vec![]]);
+        assert_eq!(change(&mut all, &[(1, "/b"), (2, "/b"), (3, "/b")]), [vec![10_002; 3], vec![10_002], vec![]]);
+        assert_eq!(
+            change(&mut all, &[(1, "/c"), (2, "/b"), (3, "/b")]),
+            [vec![10_006, 10_002, 10_002], vec![10_006], vec![]]
+        );
+        assert_eq!(change(&mut all, &[(1, "/b")]), [vec![10_006], vec![10_006], vec![]], "equal ones are not merged");
+        assert_eq!(change(&mut all, &[(1, ""), (2, "")]), [vec![], vec![], vec![10_006]]);
+    }
+
+    #[test]
+    fn rows_get_the_ports_that_the_kernel_has() {
+        let mut all = Listeners::new(10_000..10_010, [(key(1), 10_008), (key(2), 10_008), (key(3), 10_002)].into());
+        assert_eq!(change(&mut all, &[(1, "/a"), (4, "/d")])[0], [10_008, 10_006]);
+        assert_eq!(change(&mut all, &[(2, "/a"), (3, "/c")]), [vec![10_008, 10_002], vec![10_002], vec![]]);
+    }
+
+    #[test]
+    fn a_row_without_a_free_port_denies() {
+        let mut all = Listeners::new(10_002..10_006, BTreeMap::new());
+        assert_eq!(change(&mut all, &[(1, "/a"), (2, "/b")])[0], [10_002, 0]);
+        assert_eq!(all.without_port(), 1);
+        change(&mut all, &[(2, "")]);
+        assert_eq!(all.without_port(), 0);
+    }
+}

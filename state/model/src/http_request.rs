@@ -1,0 +1,90 @@
+//! An HTTP request that policy is asked about, and the form in which Envoy judges it.
+
+use std::fmt;
+
+#[derive(Debug, Clone, Default, PartialEq, Eq)]
+pub struct HttpRequest {
+    pub method: String,
+    /// With its query.
+    pub path: String,
+    /// Over TLS it is the server name, too.
+    pub host: String,
+    pub headers: Vec<(String, String)>,
+}
+
+impl HttpRequest {
+    /// The path without dot segments and repeated slashes, so that no other spelling gets past a rule. Escaped slashes count as
+    /// slashes: Envoy redirects the client there. The query stays as it is.
+    pub fn normal_path(&self) -> String {
+        let (path, query) = self.path.split_at(self.path.find('?').unwrap_or(self.path.len()));
+        let path = with_usual_escapes(path);
+        let (mut segments, mut is_folder) = (Vec::new(), false);
+        for segment in path.split('/').skip(1) {
+            // Some servers ignore what follows a semicolon.
+            let dots = segment.split(';').next().filter(|dots| matches!(*dots, "." | "..")).unwrap_or(segment);
+            is_folder = matches!(dots, "" | "." | "..");
+            match dots {
+                "." => {}
+                ".." => drop(segments.pop()),
+                _ => segments.push(segment),
+            }
+        }
+        let segments = segments.into_iter().filter(|segment| !segment.is_empty());
+        let path: String = segments.map(|segment| format!("/{segment}")).collect();
+        format!("{path}{}{query}", if is_folder || path.is_empty() { "/" } else { "" })
+    }
+
+    /// The values of all headers with this name, as one list.
+    pub fn header(&self, name: &str) -> Option<String> {
+        if name.eq_ignore_ascii_case("host") {
+            return Some(self.host.clone());
+        }
+        let values = self.headers.iter().filter(|(other, _)| other.eq_ignore_ascii_case(name));
+        values.map(|(_, value)| value.clone()).reduce(|list, value| format!("{list},{value}"))
+    }
+}
+
+/// Escapes neither slashes nor letters, digits and `-._~`, and escapes what a URL must not have.
+fn with_usual_escapes(mut path: &str) -> String {
+    let mut usual = String::new();
+    while let Some(first) = path.chars().next() {
+        let digits =
+            path.get(1..3).filter(|digits| first == '%' && digits.bytes().all(|byte| byte.is_ascii_hexdigit()));
+        let escaped = digits.and_then(|digits| u8::from_str_radix(digits, 16).ok()).map(char::from);
+        let plain = escaped.filter(|it| it.is_ascii_alphanumeric() || "-._~/\\".contains(*it));
+        match plain.unwrap_or(first) {
+            '\\' => usual.push('/'),
+            other if "\"<>^`{|}".contains(other) => usual.push_str(&format!("%{:02X}", other as u8)),
+            other => usual.push(other),
+        }
+        path = &path[if plain.is_some() { 3 } else { first.len_utf8() }..];
+    }
+    usual
+}
+
+impl fmt::Display for HttpRequest {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        write!(f, "{} {}", self.method, self.path)
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn other_spellings_of_a_path_become_one() {
+        for (sent, judged) in [
+            ("/", "/"),
+            ("/public/../admin", "/admin"),
+            ("/public/%2e%2E/admin/.", "/admin/"),
+            ("//a///b/?x=/../", "/a/b/?x=/../"),
+            ("/public%2F..%5cadmin", "/admin"),
+            ("/a//../b", "/a/b"),
+            ("/../..", "/"),
+            ("/a/..;x=1/%61%20{id}%", "/a%20%7Bid%7D%"),
+        ] {
+            assert_eq!(HttpRequest { path: sent.to_owned(), ..HttpRequest::default() }.normal_path(), judged, "{sent}");
+        }
+    }
+}
