@@ -3,12 +3,15 @@
 /// Which policies are in force.
 #[derive(Debug, Clone, Copy, clap::Args)]
 pub struct PolicyOptions {
-    /// What becomes of a policy with parts that cannot be enforced, such as HTTP rules
+    /// What becomes of a policy with parts that cannot be enforced, such as authentication
     #[arg(long, default_value = "closed")]
     pub policy_on_unsupported: OnUnsupported,
     /// Enforce Kubernetes NetworkPolicies; turn it off if another program does
     #[arg(long, default_value_t = true, num_args = 0..=1, default_missing_value = "true", action = clap::ArgAction::Set)]
     pub enable_k8s_networkpolicy: bool,
+    /// Let Envoy enforce rules for HTTP and TLS; without it their ports allow nothing
+    #[arg(long, default_value_t = true, num_args = 0..=1, default_missing_value = "true", action = clap::ArgAction::Set)]
+    pub enable_l7_proxy: bool,
 }
 
 /// `--policy-on-unsupported`.
@@ -22,6 +25,6 @@ pub enum OnUnsupported {
 
 impl Default for PolicyOptions {
     fn default() -> Self {
-        Self { policy_on_unsupported: OnUnsupported::Closed, enable_k8s_networkpolicy: true }
+        Self { policy_on_unsupported: OnUnsupported::Closed, enable_k8s_networkpolicy: true, enable_l7_proxy: true }
     }
 }

@@ -14,6 +14,7 @@ use crate::{Document, OnUnsupported, Refused, Remark};
 
 pub(super) mod cidr;
 mod element;
+mod http;
 mod icmp;
 mod peers;
 pub(super) mod ports;

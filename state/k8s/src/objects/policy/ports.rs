@@ -3,7 +3,8 @@
 use model::{Action, PortRule, Ports, Protocol, Requests};
 use serde_json::Value;
 
-use super::{Context, requests};
+use super::Context;
+use super::requests::{self, Sent};
 use crate::strict::PathValue;
 use crate::{Refused, Remark};
 
@@ -22,18 +23,24 @@ pub(super) fn list(at: &PathValue<'_>, context: &mut Context<'_>) -> Result<Vec<
         return ports.refuse(format!("{} ports, more than {MAX_PORTS}: split the element", items.len()));
     }
     let ports: Vec<Option<PortRule>> = items.iter().map(|at| port(at, context)).collect::<Result<_, _>>()?;
-    let requests = match context.action {
+    let sent = match context.action {
         Action::Allow => requests::take(&mut fields, &items.iter().zip(&ports).collect::<Vec<_>>(), context)?,
-        Action::Deny => None,
+        Action::Deny => Sent::Anything,
     };
     fields.finish()?;
     if items.is_empty() {
         let rule = "it has no ports, so it matches nothing; \"0\" means every port".to_owned();
         context.remarks.push(Remark { path: at.path.clone(), rule, degrades: true });
     }
-    let is_enforced = !(context.is_for_nodes && matches!(requests, Some(Requests::Dns(_))));
-    let ports = ports.into_iter().flatten().filter(|_| is_enforced);
-    Ok(ports.map(|port| PortRule { requests: requests.clone(), ..port }).collect())
+    let with_requests = |port: PortRule| match &sent {
+        Sent::Anything => Some(port),
+        Sent::Only(http @ Requests::Http(_)) => {
+            Some(PortRule { proto: Protocol::Tcp, requests: Some(http.clone()), ..port })
+        }
+        Sent::Only(dns) => Some(PortRule { requests: Some(dns.clone()), ..port }),
+        Sent::Nothing => None,
+    };
+    Ok(ports.into_iter().flatten().filter_map(with_requests).collect())
 }
 
 /// `None`: a protocol that cannot be enforced.

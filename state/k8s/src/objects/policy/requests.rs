@@ -1,50 +1,86 @@
 //! Parses what an element of `toPorts` says about layer 7: DNS rules, HTTP rules, TLS and listeners.
 
-use model::{Direction, HttpRule, NamePattern, PortRule, Ports, Protocol, Requests};
+use std::sync::Arc;
 
-use super::Context;
+use model::{Direction, NamePattern, PortRule, Ports, Protocol, ProxyRules, Requests, TlsSecret};
+
+use super::{Context, http};
 use crate::Refused;
 use crate::strict::{Fields, PathValue};
 
 /// A port with its place; `None` if its protocol has no ports.
 type Port<'a> = (&'a PathValue<'a>, &'a Option<PortRule>);
 
-const NOTHING: &str = "it allows nothing on its ports";
+pub(super) const NOTHING: &str = "it allows nothing on its ports";
+const NO_ENVOY: &str = "rules for HTTP and TLS need Envoy, which this node does not have";
 
-pub(super) fn take(
-    fields: &mut Fields<'_>,
-    ports: &[Port<'_>],
-    context: &mut Context<'_>,
-) -> Result<Option<Requests>, Refused> {
-    let requests = fields.take("rules").map(|at| rules(&at, ports, context)).transpose()?.flatten();
-    let [terminating, originating, listener] =
-        ["terminatingTLS", "originatingTLS", "listener"].map(|name| fields.take(name));
+/// What may be sent to the ports of an element.
+pub(super) enum Sent {
+    Anything,
+    Only(Requests),
+    /// A part cannot be enforced.
+    Nothing,
+}
+
+pub(super) fn take(fields: &mut Fields<'_>, ports: &[Port<'_>], context: &mut Context<'_>) -> Result<Sent, Refused> {
     let missed_before = context.missing.len();
-    if let Some(names) = fields.take("serverNames") {
-        let patterns = names.items()?.iter().map(PathValue::parse).collect::<Result<Vec<NamePattern>, _>>()?;
-        if !patterns.is_empty() && requests.is_some() && terminating.is_none() {
-            return names.refuse("serverNames can stand beside rules only with terminatingTLS");
-        }
-        if !patterns.is_empty() {
-            context.miss(&names, "TLS server names need Envoy, which is not supported yet", NOTHING);
-        }
+    let [given, names, terminating, originating, listener] =
+        ["rules", "serverNames", "terminatingTLS", "originatingTLS", "listener"].map(|name| fields.take(name));
+    let requests = given.as_ref().map(|at| rules(at, ports, context)).transpose()?.flatten();
+    let server_names = names.iter().map(PathValue::items).collect::<Result<Vec<_>, _>>()?.concat();
+    let server_names = server_names.iter().map(PathValue::parse).collect::<Result<Vec<NamePattern>, _>>()?;
+    let names = names.filter(|_| !server_names.is_empty());
+    if let Some(names) = names.as_ref().filter(|_| requests.is_some() && terminating.is_none()) {
+        return names.refuse("serverNames can stand beside rules only with terminatingTLS");
     }
-    for tls in terminating.iter().chain(&originating) {
-        if tls.fields()?.take("secret").is_none() {
-            return tls.refuse("secret is required");
-        }
-        context.miss(tls, "TLS interception needs Envoy, which is not supported yet", NOTHING);
-    }
+    let secret = |at: &Option<PathValue<'_>>| at.as_ref().map(|at| tls_secret(at, context)).transpose();
+    let mut proxied = ProxyRules {
+        http: Vec::new(),
+        server_names,
+        terminating: secret(&terminating)?,
+        originating: secret(&originating)?,
+    };
     if let Some(listener) = &listener {
         if context.direction == Direction::Ingress || requests.is_some() {
             return listener.refuse("a listener is allowed only in egress, and not beside rules");
         }
-        context.miss(listener, "listeners need Envoy, which is not supported yet", NOTHING);
+        context.miss(listener, "listeners of a CiliumEnvoyConfig are not supported", NOTHING);
     }
-    Ok(match requests {
-        Some(Requests::Dns(_)) | None if context.missing.len() > missed_before => Some(Requests::Http([].into())),
-        other => other,
-    })
+    let tls = names.or(terminating).or(originating);
+    if let Some(tls) = &tls {
+        let has_tcp =
+            |(_, port): &Port<'_>| port.as_ref().is_some_and(|it| matches!(it.proto, Protocol::Tcp | Protocol::Any));
+        if context.is_for_nodes || matches!(requests, Some(Requests::Dns(_))) || !ports.iter().all(has_tcp) {
+            context.miss(tls, "rules for TLS are supported only for TCP of pods, and not beside DNS rules", NOTHING);
+        }
+    }
+    if context.missing.len() > missed_before {
+        return Ok(Sent::Nothing);
+    }
+    let first = match (requests, tls) {
+        (Some(Requests::Http(rules)), _) => {
+            proxied.http.clone_from(&rules.http);
+            given.map(|at| PathValue { path: format!("{}.http", at.path), ..at })
+        }
+        (Some(dns), _) => return Ok(Sent::Only(dns)),
+        (None, None) => return Ok(Sent::Anything),
+        (None, tls) => tls,
+    };
+    if let Some(first) = first.filter(|_| !context.options.policy.enable_l7_proxy) {
+        context.miss(&first, NO_ENVOY, NOTHING);
+    }
+    Ok(Sent::Only(Requests::Http(Arc::new(proxied))))
+}
+
+fn tls_secret(at: &PathValue<'_>, context: &Context<'_>) -> Result<TlsSecret, Refused> {
+    let mut fields = at.fields()?;
+    let Some(secret) = fields.take("secret") else { return at.refuse("secret is required") };
+    let mut key = |name| fields.take(name).map(|at| at.text().map(str::to_owned)).transpose();
+    let (certificate, private_key, trusted_ca) = (key("certificate")?, key("privateKey")?, key("trustedCA")?);
+    let [certificate, private_key, trusted_ca] =
+        [certificate, private_key, trusted_ca].map(|key| key.filter(|key| !key.is_empty()));
+    fields.finish()?;
+    Ok(TlsSecret { secret: http::secret_name(&secret, context)?, certificate, private_key, trusted_ca })
 }
 
 fn rules(at: &PathValue<'_>, ports: &[Port<'_>], context: &mut Context<'_>) -> Result<Option<Requests>, Refused> {
@@ -63,8 +99,8 @@ fn rules(at: &PathValue<'_>, ports: &[Port<'_>], context: &mut Context<'_>) -> R
             if context.is_for_nodes {
                 return list.refuse("a policy for nodes cannot have HTTP rules");
             }
-            context.miss(&list, "HTTP rules need Envoy, which is not supported yet", NOTHING);
-            (list.clone(), Requests::Http(list.items()?.iter().map(http_rule).collect::<Result<_, _>>()?))
+            let http = list.items()?.iter().map(|at| http::rule(at, context)).collect::<Result<_, _>>()?;
+            (list.clone(), Requests::Http(Arc::new(ProxyRules { http, ..ProxyRules::default() })))
         }
         (None, Some(list)) if !list.items()?.is_empty() => {
             if is_ingress || ports.is_empty() {
@@ -103,32 +139,5 @@ pub(super) fn name_pattern(at: &PathValue<'_>) -> Result<NamePattern, Refused> {
         (Some(name), None) if name.text()?.contains('*') => name.refuse("a name with * belongs into matchPattern"),
         (Some(one), None) | (None, Some(one)) => one.parse(),
         _ => at.refuse("exactly one of matchName and matchPattern is required"),
-    }
-}
-
-fn http_rule(at: &PathValue<'_>) -> Result<HttpRule, Refused> {
-    let mut fields = at.fields()?;
-    let mut pattern = |name| fields.take(name).filter(|at| at.value != "").map(|at| at.parse()).transpose();
-    let (method, path, host) = (pattern("method")?, pattern("path")?, pattern("host")?);
-    let mut headers = fields.list("headers", |at| {
-        let text = at.text()?;
-        let (name, value) = text.split_once(' ').map_or((text, None), |(name, value)| (name, Some(value.to_owned())));
-        Ok((name.trim_end_matches(':').to_owned(), value))
-    })?;
-    headers.extend(fields.list("headerMatches", header_match)?.into_iter().flatten());
-    fields.finish().map(|()| HttpRule { method, path, host, headers })
-}
-
-/// `None` if a request without the header is changed or logged, and not denied.
-fn header_match(at: &PathValue<'_>) -> Result<Option<(String, Option<String>)>, Refused> {
-    let mut fields = at.fields()?;
-    let [name, value, mismatch, _] = ["name", "value", "mismatch", "secret"].map(|name| fields.take(name));
-    fields.finish()?;
-    let Some(name) = name.filter(|name| name.value != "") else { return at.refuse("name is required") };
-    let value = value.map(|value| value.text()).transpose()?.filter(|value| !value.is_empty());
-    match mismatch.as_ref().map(PathValue::text).transpose()? {
-        None | Some("") => Ok(Some((name.text()?.to_owned(), value.map(str::to_owned)))),
-        Some("LOG" | "ADD" | "DELETE" | "REPLACE") => Ok(None),
-        Some(other) => at.refuse(format!("mismatch {other:?} is none of LOG, ADD, DELETE, REPLACE")),
     }
 }

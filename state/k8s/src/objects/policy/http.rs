@@ -1,0 +1,73 @@
+//! Parses the elements of `rules.http`.
+
+use model::{HeaderMatch, HttpRule, Mismatch, SecretName};
+
+use super::Context;
+use super::requests::NOTHING;
+use crate::Refused;
+use crate::strict::PathValue;
+
+/// Envoy needs a route for each combination of such headers.
+const MAX_ACTIONS: usize = 6;
+/// The longest name of a Secret.
+const MAX_NAME: usize = 253;
+
+pub(super) fn rule(at: &PathValue<'_>, context: &mut Context<'_>) -> Result<HttpRule, Refused> {
+    let mut fields = at.fields()?;
+    let mut pattern = |name| fields.take(name).filter(|at| at.value != "").map(|at| at.parse()).transpose();
+    let (method, path, host) = (pattern("method")?, pattern("path")?, pattern("host")?);
+    let mut headers = fields.list("headers", |at| {
+        let text = at.text()?;
+        let (name, value) = text.split_once(' ').map_or((text, None), |(name, value)| (name, Some(value.to_owned())));
+        Ok(HeaderMatch { name: name.trim_end_matches(':').to_owned(), value, ..HeaderMatch::default() })
+    })?;
+    headers.extend(fields.list("headerMatches", |at| header_match(at, context))?);
+    if headers.iter().filter(|header| header.mismatch != Mismatch::Fail).count() > MAX_ACTIONS {
+        context.miss(at, "more than 6 headerMatches with an action are not supported in one rule", NOTHING);
+    }
+    fields.finish().map(|()| HttpRule { method, path, host, headers })
+}
+
+fn header_match(at: &PathValue<'_>, context: &mut Context<'_>) -> Result<HeaderMatch, Refused> {
+    let mut fields = at.fields()?;
+    let [name, value, mismatch, given] = ["name", "value", "mismatch", "secret"].map(|name| fields.take(name));
+    fields.finish()?;
+    let Some(name) = name.filter(|name| name.value != "") else { return at.refuse("name is required") };
+    let value = value.map(|value| value.text()).transpose()?.filter(|value| !value.is_empty()).map(str::to_owned);
+    let mismatch = match mismatch.as_ref().map(PathValue::text).transpose()? {
+        None | Some("") => Mismatch::Fail,
+        Some("LOG") => Mismatch::Log,
+        Some("ADD") => Mismatch::Add,
+        Some("DELETE") => Mismatch::Delete,
+        Some("REPLACE") => Mismatch::Replace,
+        Some(other) => return at.refuse(format!("mismatch {other:?} is none of LOG, ADD, DELETE, REPLACE")),
+    };
+    let secret = given.as_ref().map(|at| secret_name(at, context)).transpose()?;
+    // Its author could have the value sent to a pod of theirs.
+    let is_foreign = |secret: &SecretName| !context.namespace.is_empty() && *secret.namespace != *context.namespace;
+    if let Some(given) = given.filter(|_| secret.as_ref().is_some_and(is_foreign)) {
+        context.miss(&given, "only a clusterwide policy may take a header from a Secret of another namespace", NOTHING);
+    }
+    Ok(HeaderMatch { name: name.text()?.to_owned(), value, secret, mismatch })
+}
+
+/// The default namespace is that of the policy.
+pub(super) fn secret_name(at: &PathValue<'_>, context: &Context<'_>) -> Result<SecretName, Refused> {
+    let mut fields = at.fields()?;
+    let (namespace, name) = (fields.take("namespace"), fields.take("name"));
+    fields.finish()?;
+    let Some(name) = name else { return at.refuse("name is required") };
+    let own = if context.namespace.is_empty() { "default" } else { context.namespace };
+    let namespace = namespace.map(|at| at.text()).transpose()?.filter(|text| !text.is_empty()).unwrap_or(own);
+    let secret = SecretName { namespace: namespace.into(), name: name.text()?.into() };
+    // Both become parts of a URL.
+    let is_name = |text: &str| {
+        let is_plain = text.bytes().all(|byte| matches!(byte, b'a'..=b'z' | b'0'..=b'9' | b'-' | b'.'));
+        is_plain && text.len() <= MAX_NAME && text.starts_with(|first: char| first.is_ascii_alphanumeric())
+    };
+    if is_name(&secret.namespace) && is_name(&secret.name) {
+        Ok(secret)
+    } else {
+        at.refuse(format!("no Secret can be named {:?}: names have a-z, 0-9, - and .", secret.to_string()))
+    }
+}
