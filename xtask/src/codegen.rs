@@ -1,7 +1,8 @@
 //! `cargo xtask codegen`: updates generated text that is committed: the crate map in
-//! ARCHITECTURE.md, from the manifests, and the files that follow from the values of the Helm chart.
+//! ARCHITECTURE.md, from the manifests, the files that follow from the values of the Helm chart, and the description of Envoy's messages.
 
 mod chart;
+mod envoy;
 
 use std::fmt::Write;
 use std::fs;
@@ -23,6 +24,7 @@ pub(crate) fn write() -> Result<()> {
     let file = repo::root().join("ARCHITECTURE.md");
     let text = fs::read_to_string(&file).with_context(|| format!("read {}", file.display()))?;
     let metadata = metadata::read()?;
+    envoy::write(repo::root(), &metadata)?;
     fs::write(&file, splice(&text, &crate_map(&metadata))?).with_context(|| format!("write {}", file.display()))
 }
 

@@ -13,7 +13,7 @@ type Uses<'a> = (&'a str, &'a [&'a str]);
 
 /// Every crate, lowest first.
 #[rustfmt::skip]
-const EDGES: [Uses<'_>; 47] = [
+const EDGES: [Uses<'_>; 48] = [
     ("model", &[]),
     ("ebpf-abi", &[]),
     ("runtime", &[]),
@@ -33,6 +33,7 @@ const EDGES: [Uses<'_>; 47] = [
     ("reflector", &["kvstore", "model", "statedb", "tables", "wire"]),
     ("endpoint", &["atomic-file", "model", "statedb", "tables"]),
     ("dns", &["model", "statedb", "tables"]),
+    ("envoy", &["atomic-file", "model", "statedb", "tables"]),
     ("health", &["model", "netlink", "statedb", "tables"]),
     ("ipcache", &["model", "statedb", "tables"]),
     ("policy", &["model", "statedb", "tables"]),
@@ -48,7 +49,7 @@ const EDGES: [Uses<'_>; 47] = [
     ("hubble-recorder", &["datapath", "hubble-flows", "model", "policy", "statedb", "tables"]),
     ("hubble-web", &["hubble-flows"]),
     ("hubble-relay", &["api", "hubble-flows", "hubble-web"]),
-    ("agent", &["api", "atomic-file", "clustermesh", "datapath", "dns", "endpoint", "health", "hubble-recorder",
+    ("agent", &["api", "atomic-file", "clustermesh", "datapath", "dns", "endpoint", "envoy", "health", "hubble-recorder",
         "identity-allocator", "ipam", "ipcache", "k8s", "kvstore", "loadbalancer", "model", "netlink", "policy",
         "reflector", "statedb", "tables", "traffic", "wire"]),
     ("operator", &["clustermesh", "health", "ipam", "k8s", "kvstore", "loadbalancer", "model", "reflector", "statedb",
@@ -67,7 +68,7 @@ const EDGES: [Uses<'_>; 47] = [
     ("kvstore-commands", &["bootstrap", "certificates", "cli-support", "kvstore", "kvstore-server"]),
     ("hubble-commands", &["api", "cli-support", "hubble-flows", "hubble-relay", "model"]),
     ("causeway", &["agent", "api", "bootstrap", "certificates", "chaos", "cli-support", "clustermesh-apiserver",
-        "clustermesh-commands", "connectivity", "datapath", "diagnostics", "health", "hubble-commands", "k8s", "kvstore",
+        "clustermesh-commands", "connectivity", "datapath", "diagnostics", "envoy", "health", "hubble-commands", "k8s", "kvstore",
         "kvstore-commands", "kvstore-server", "model", "netlink", "operator", "policy-check", "testbed", "wire"]),
     ("tests", &[]),
 ];

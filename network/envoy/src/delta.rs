@@ -1,0 +1,213 @@
+//! Incremental xDS with one Envoy, without I/O: what it is to have, what it has, and what it has refused.
+//!
+//! Each resource is sent in a response of its own, so a refusal names it and harms no other. Envoy would go on with the version
+//! before a refused one, which may allow more. So a refused resource counts as deleted, and deleted routes deny everything.
+
+use std::collections::{BTreeMap, BTreeSet};
+
+use crate::pb::{self, DeltaRequest, DeltaResponse};
+use crate::resource::{Key, Kind, Resource};
+use crate::translate::closed_routes;
+
+#[derive(Default)]
+pub(crate) struct Delta {
+    wanted: BTreeMap<Key, Resource>,
+    /// Whether what is not wanted may be taken from Envoy.
+    is_complete: bool,
+    session: Session,
+}
+
+/// What is known of the Envoy at the other end of one stream.
+#[derive(Default)]
+struct Session {
+    /// The kinds that it has asked for, and whether it has had an answer. It does not start without one.
+    asked: BTreeMap<Kind, bool>,
+    subscribed: BTreeSet<Key>,
+    /// The versions that it has, or that are on their way.
+    has: BTreeMap<Key, String>,
+    /// Keys whose version may differ from the wanted one.
+    unsent: BTreeSet<Key>,
+    /// By nonce.
+    unanswered: BTreeMap<String, (Key, String)>,
+    responses: u64,
+    /// Why it has refused the wanted version.
+    refused: BTreeMap<Key, String>,
+}
+
+impl Delta {
+    pub(crate) fn upsert(&mut self, resource: Resource) {
+        let key = resource.key.clone();
+        if self.wanted.get(&key).is_none_or(|known| known.version != resource.version) {
+            self.delete(&key);
+            self.wanted.insert(key, resource);
+        }
+    }
+
+    pub(crate) fn delete(&mut self, key: &Key) {
+        self.wanted.remove(key);
+        self.session.refused.remove(key);
+        self.session.unsent.insert(key.clone());
+    }
+
+    /// All resources are known.
+    pub(crate) fn complete(&mut self) {
+        if !std::mem::replace(&mut self.is_complete, true) {
+            self.session.unsent.extend(self.session.has.keys().chain(&self.session.subscribed).cloned());
+        }
+    }
+
+    /// The stream has ended, or another has begun.
+    pub(crate) fn reset(&mut self) {
+        self.session = Session { unsent: self.wanted.keys().cloned().collect(), ..Session::default() };
+    }
+
+    pub(crate) fn handle(&mut self, request: DeltaRequest) {
+        let (Some(kind), session) = (Kind::of_url(&request.type_url), &mut self.session) else { return };
+        session.asked.entry(kind).or_default();
+        if let Some((key, version)) = session.unanswered.remove(&request.nonce)
+            && let Some(refusal) = request.refusal
+            && self.wanted.get(&key).is_some_and(|wanted| wanted.version == version)
+        {
+            session.refused.insert(key.clone(), refusal.message);
+            session.unsent.insert(key);
+        }
+        for key in request.unsubscribe.into_iter().map(|name| Key(kind, name)) {
+            session.subscribed.remove(&key);
+            session.has.remove(&key);
+        }
+        for key in request.subscribe.into_iter().filter(|_| !kind.is_pushed()).map(|name| Key(kind, name)) {
+            session.has.remove(&key);
+            session.subscribed.insert(key.clone());
+            session.unsent.insert(key);
+        }
+        for (name, version) in request.initial_versions {
+            session.has.insert(Key(kind, name.clone()), version);
+            session.unsent.insert(Key(kind, name));
+        }
+    }
+
+    /// What to send now.
+    pub(crate) fn responses(&mut self) -> Vec<DeltaResponse> {
+        let mut responses = Vec::new();
+        for key in std::mem::take(&mut self.session.unsent) {
+            let session = &self.session;
+            let wanted = self.wanted.get(&key).filter(|_| !session.refused.contains_key(&key));
+            let is_asked =
+                if key.0.is_pushed() { session.asked.contains_key(&key.0) } else { session.subscribed.contains(&key) };
+            let may_go = self.is_complete || session.refused.contains_key(&key);
+            let resource = match wanted {
+                _ if !is_asked => {
+                    self.session.unsent.extend(wanted.map(|_| key.clone()));
+                    continue;
+                }
+                Some(resource) => Some(resource.clone()),
+                None if !may_go || key.0 == Kind::Secret => continue,
+                None => (key.0 == Kind::Routes).then(|| closed_routes(&key.1)),
+            };
+            if session.has.get(&key) != resource.as_ref().map(|resource| &resource.version) {
+                responses.push(self.session.send(key, resource));
+            }
+        }
+        for (kind, is_answered) in &mut self.session.asked {
+            if !std::mem::replace(is_answered, true) && kind.is_pushed() {
+                responses.push(DeltaResponse {
+                    type_url: kind.url(),
+                    nonce: "first".to_owned(),
+                    ..DeltaResponse::default()
+                });
+            }
+        }
+        responses
+    }
+
+    /// Whether Envoy has accepted or refused all that it will ask for. Call it after [`Self::responses`].
+    pub(crate) fn is_settled(&self) -> bool {
+        let session = &self.session;
+        // The names of routes begin with that of their listener.
+        let is_orphan = |key: &Key| session.refused.keys().any(|of| of.0 == Kind::Listener && key.1.starts_with(&of.1));
+        session.unanswered.is_empty() && session.unsent.iter().all(|key| key.0 == Kind::Secret || is_orphan(key))
+    }
+
+    pub(crate) fn refusals(&self) -> &BTreeMap<Key, String> {
+        &self.session.refused
+    }
+}
+
+impl Session {
+    /// `None` removes the resource.
+    fn send(&mut self, key: Key, resource: Option<Resource>) -> DeltaResponse {
+        self.responses += 1;
+        let (type_url, nonce) = (key.0.url(), self.responses.to_string());
+        let mut response =
+            DeltaResponse { type_url: type_url.clone(), nonce: nonce.clone(), ..DeltaResponse::default() };
+        match resource {
+            Some(Resource { version, body, .. }) => {
+                self.has.insert(key.clone(), version.clone());
+                self.unanswered.insert(nonce, (key.clone(), version.clone()));
+                response.resources.push(pb::Resource {
+                    version,
+                    body: Some(pb::Typed { type_url, value: body }),
+                    name: key.1,
+                });
+            }
+            None => {
+                self.has.remove(&key);
+                response.removed.push(key.1);
+            }
+        }
+        response
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use serde_json::json;
+
+    use super::*;
+
+    fn ask(kind: Kind) -> DeltaRequest {
+        DeltaRequest { type_url: kind.url(), ..DeltaRequest::default() }
+    }
+
+    /// The names that are sent, and with a minus those that are removed.
+    fn sent(responses: &[DeltaResponse]) -> Vec<String> {
+        let names = responses.iter().flat_map(|response| {
+            let removed = response.removed.iter().map(|name| format!("-{name}"));
+            response.resources.iter().map(|resource| resource.name.clone()).chain(removed)
+        });
+        names.collect()
+    }
+
+    #[test]
+    fn an_envoy_keeps_what_it_has_until_all_is_known() {
+        let (mut delta, kept) = (Delta::default(), Resource::new(Kind::Listener, "kept", json!({})));
+        let initial_versions = [("kept".to_owned(), kept.version.clone()), ("old".to_owned(), "1".to_owned())].into();
+        delta.handle(DeltaRequest { initial_versions, ..ask(Kind::Listener) });
+        let first = delta.responses();
+        assert!(first.len() == 1 && sent(&first).is_empty(), "it starts only after an answer");
+        delta.upsert(kept);
+        assert!(delta.responses().is_empty() && delta.is_settled());
+        delta.complete();
+        assert_eq!(sent(&delta.responses()), ["-old"]);
+    }
+
+    #[test]
+    fn refused_routes_are_replaced_by_closed_ones() {
+        let mut delta = Delta::default();
+        delta.upsert(Resource::new(Kind::Routes, "a", json!({})));
+        assert!(delta.responses().is_empty() && !delta.is_settled(), "Envoy has not asked yet");
+        delta.handle(DeltaRequest { subscribe: vec!["a".to_owned()], ..ask(Kind::Routes) });
+        let nonce = delta.responses().remove(0).nonce;
+        delta.handle(DeltaRequest {
+            nonce,
+            refusal: Some(pb::Refusal { message: "no".to_owned() }),
+            ..ask(Kind::Routes)
+        });
+        let closed = delta.responses().remove(0);
+        assert_eq!((&closed.resources[0].version, delta.refusals().len()), (&closed_routes("a").version, 1));
+        delta.handle(DeltaRequest { nonce: closed.nonce, ..ask(Kind::Routes) });
+        assert!(delta.responses().is_empty() && delta.is_settled());
+        delta.upsert(Resource::new(Kind::Routes, "a", json!({"validate_clusters": false})));
+        assert!(delta.refusals().is_empty() && sent(&delta.responses()) == ["a"]);
+    }
+}

@@ -1,0 +1,98 @@
+//! Turns Secrets into what Envoy needs to end TLS and to begin it.
+
+use base64::Engine;
+use base64::prelude::BASE64_STANDARD;
+use model::{SecretName, TlsSecret};
+use serde_json::{Value, json};
+
+use super::{Translation, clusters, filter};
+use crate::bootstrap::from_agent;
+use crate::resource::{Kind, Resource, digest};
+
+const CA: &str = "ca.crt";
+
+impl Translation<'_> {
+    /// The socket of a chain that ends TLS. Clients need a certificate only if the rule names a key for their authority: many
+    /// Secrets have a `ca.crt` that is not meant for this.
+    pub(super) fn terminating(&mut self, tls: &TlsSecret, offers_http2: bool) -> Option<Value> {
+        let mut common = json!({"tls_certificate_sds_secret_configs": [self.certificate(tls)?]});
+        if tls.trusted_ca.is_some() {
+            common["validation_context_sds_secret_config"] = self.authority(tls)?;
+        }
+        if offers_http2 {
+            common["alpn_protocols"] = json!(["h2", "http/1.1"]);
+        }
+        let context = json!({"common_tls_context": common, "require_client_certificate": tls.trusted_ca.is_some()});
+        Some(filter("extensions.transport_sockets.tls.v3.DownstreamTlsContext", context))
+    }
+
+    /// The name of the cluster for a rule. Likewise, Envoy shows a certificate only if the rule names its key.
+    pub(super) fn cluster(&mut self, originating: Option<&TlsSecret>) -> Option<String> {
+        let Some(tls) = originating else { return Some(clusters::PLAIN.to_owned()) };
+        let versions = json!({"tls_maximum_protocol_version": "TLSv1_3"});
+        let mut common = json!({"validation_context_sds_secret_config": self.authority(tls)?, "tls_params": versions});
+        if tls.certificate.is_some() || tls.private_key.is_some() {
+            common["tls_certificate_sds_secret_configs"] = json!([self.certificate(tls)?]);
+        }
+        let name = format!("{}/to/{}", self.name, digest(&common.to_string()));
+        // A session of one server must not stand in for the certificate of another.
+        let context = json!({"common_tls_context": common, "max_session_keys": 0});
+        self.add(clusters::with_tls(&name, filter("extensions.transport_sockets.tls.v3.UpstreamTlsContext", context)));
+        Some(name)
+    }
+
+    /// The one value of a Secret.
+    pub(super) fn header_value(&mut self, name: &SecretName) -> Option<String> {
+        let value = self.value(name, None)?;
+        let text = String::from_utf8(value).ok().filter(|text| !text.is_empty() && !text.contains(['\r', '\n', '\0']));
+        self.problems.extend(
+            text.is_none().then(|| format!("the Secret {name} has no value for a header: it must be one line of text")),
+        );
+        text
+    }
+
+    fn certificate(&mut self, tls: &TlsSecret) -> Option<Value> {
+        let keys = [tls.certificate.as_deref().unwrap_or("tls.crt"), tls.private_key.as_deref().unwrap_or("tls.key")];
+        let [chain, key] = keys.map(|key| self.inline(&tls.secret, key));
+        let fields = json!({"tls_certificate": {"certificate_chain": chain?, "private_key": key?}});
+        Some(self.secret(&tls.secret, &keys.join("+"), fields))
+    }
+
+    fn authority(&mut self, tls: &TlsSecret) -> Option<Value> {
+        let key = tls.trusted_ca.as_deref().unwrap_or(CA);
+        let fields = json!({"validation_context": {"trusted_ca": self.inline(&tls.secret, key)?}});
+        Some(self.secret(&tls.secret, key, fields))
+    }
+
+    /// It is a resource of its own, so that a renewal closes no connection.
+    fn secret(&mut self, secret: &SecretName, keys: &str, fields: Value) -> Value {
+        let name = format!("{}/{secret}/{keys}", self.name);
+        self.add(Resource::new(Kind::Secret, &name, fields));
+        json!({"name": name, "sds_config": from_agent()})
+    }
+
+    fn inline(&mut self, name: &SecretName, key: &str) -> Option<Value> {
+        Some(json!({"inline_bytes": BASE64_STANDARD.encode(self.value(name, Some(key))?)}))
+    }
+
+    fn value(&mut self, name: &SecretName, key: Option<&str>) -> Option<Vec<u8>> {
+        let found = match (&self.secrets.get(name)?.data, key) {
+            (Err(why), _) => Err(format!("cannot read the Secret {name}: {why}")),
+            (Ok(data), Some(key)) => {
+                data.get(key).cloned().ok_or_else(|| format!("the Secret {name} has no key {key}"))
+            }
+            (Ok(data), None) => {
+                let only = data.values().next().filter(|_| data.len() == 1);
+                only.cloned()
+                    .ok_or_else(|| format!("the Secret {name} must have exactly one key, for a header's value"))
+            }
+        };
+        found.map_err(|problem| self.problems.push(problem)).ok()
+    }
+
+    fn add(&mut self, resource: Resource) {
+        if self.resources.iter().all(|known| known.key != resource.key) {
+            self.resources.push(resource);
+        }
+    }
+}
