@@ -1,7 +1,7 @@
 //! Hubble in the agent: events become flows, which are served, remembered, exported and counted.
 //!
 //! ```text
-//!   packets, DNS ──recorder──> Record ──> ring ──────> observer: hubble.sock, and port 4244 for relays
+//!   events ────────recorder──> Record ──> ring ──────> observer: hubble.sock, and port 4244 for relays
 //!   tables ──names, policies──┘    │                      ^
 //!                                  ├─queue─> history ─────┘  drops on disk
 //!                                  ├─queue─> exporters       files
@@ -21,6 +21,7 @@ mod options;
 mod queue;
 mod record;
 mod recorder;
+mod redaction;
 mod ring;
 mod server;
 
@@ -28,7 +29,7 @@ use std::net::IpAddr;
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
 
-use model::{DnsEvent, EndpointId, Node};
+use model::{DnsEvent, EndpointId, HttpEvent, Node};
 use runtime::Tasks;
 use statedb::{Reader, Writer};
 use tables::{
@@ -75,6 +76,7 @@ pub struct Tables {
 pub struct Sources {
     pub packets: datapath::events::Listener,
     pub queries: broadcast::Receiver<Arc<DnsEvent>>,
+    pub requests: broadcast::Receiver<Arc<HttpEvent>>,
     /// The names that pods have resolved before this agent started.
     pub resolved: Vec<(EndpointId, IpAddr, Arc<str>)>,
 }
@@ -96,7 +98,7 @@ pub fn start(tasks: &Tasks, config: Config, tables: Tables, sources: Sources) {
         queues.push(Queue::start(tasks, "metrics", size, &counters, metrics));
     }
     let (recorder, recorded) = recorder::Recorder::new(&config, &tables, &sources.resolved, queues, counters.clone());
-    tasks.spawn("hubble-recorder", recorder.run(sources.packets, sources.queries));
+    tasks.spawn("hubble-recorder", recorder.run(sources.packets, sources.queries, sources.requests));
     let (following, agent_events) = agent_events::follow(&tables);
     tasks.spawn("hubble-agent-events", following);
     server::start(tasks, server::Inputs { config, tables, recorded, agent_events, history, counters }, registry);

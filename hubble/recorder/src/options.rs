@@ -89,7 +89,7 @@ pub struct Options {
     /// YAML file with further exporters; changes apply at once
     #[arg(long, value_name = "FILE")]
     pub hubble_flowlogs_config_path: Option<PathBuf>,
-    /// Metrics to make of flows, separated by blanks: dns, drop, flow, flows-to-world, icmp, policy, port-distribution, tcp; each
+    /// Metrics to make of flows, separated by blanks: dns, drop, flow, flows-to-world, http, httpV2, icmp, policy, port-distribution, tcp; each
     /// with options, as in drop:sourceContext=namespace
     #[arg(long, value_name = "METRICS")]
     pub hubble_metrics: Option<String>,
@@ -114,6 +114,9 @@ pub struct Options {
     /// Authorities of which a reader of those metrics needs a certificate
     #[arg(long, value_name = "FILE,...", value_delimiter = ',')]
     pub hubble_metrics_server_tls_client_ca_files: Vec<PathBuf>,
+    /// What flows hide
+    #[command(flatten)]
+    pub redaction: crate::redaction::Redaction,
 }
 
 impl Options {

@@ -1,6 +1,7 @@
 //! An event with the names that were true when it happened, and the flow that it becomes for a reader.
 
 mod dns;
+mod http;
 mod packet;
 mod texts;
 
@@ -9,7 +10,9 @@ use std::sync::Arc;
 
 use hubble_flows::pb::{self, Flow, LostEventSource, TrafficDirection};
 use hubble_flows::{Endpoint, kind, time};
-use model::{DatapathEvent, Direction, DnsEvent, DnsStep, EventKind, EventTuple, ServiceName, Verdict};
+use model::{
+    DatapathEvent, Direction, DnsEvent, DnsStep, EventKind, EventTuple, HttpEvent, HttpVerdict, ServiceName, Verdict,
+};
 
 pub(crate) use self::texts::{icmp_name, rcode_name};
 
@@ -43,6 +46,8 @@ pub(crate) enum Event {
     /// A new connection leaves with this source address.
     Masqueraded(EventTuple, IpAddr),
     Dns(Arc<DnsEvent>),
+    Request(Arc<HttpEvent>),
+    Response(Arc<HttpEvent>),
 }
 
 #[derive(Clone)]
@@ -78,7 +83,7 @@ impl Event {
             Self::Packet(DatapathEvent { kind: EventKind::PolicyVerdict { .. }, .. }) => kind::POLICY_VERDICT,
             Self::Packet(_) | Self::Masqueraded(..) => kind::TRACE,
             Self::BeforeBalancing(_) | Self::AfterBalancing(..) => kind::TRACE_SOCK,
-            Self::Dns(_) => kind::L7,
+            Self::Dns(_) | Self::Request(_) | Self::Response(_) => kind::L7,
         }
     }
 
@@ -92,6 +97,7 @@ impl Event {
                 )
             }
             Self::Dns(dns) => matches!(dns.step, DnsStep::Denied | DnsStep::Audited),
+            Self::Request(request) => matches!(request.verdict, HttpVerdict::Denied | HttpVerdict::Audited),
             _ => false,
         }
     }
@@ -103,6 +109,7 @@ impl Event {
                 Some(tuple.src)
             }
             Self::Dns(dns) => Some(dns.client.ip()),
+            Self::Request(request) | Self::Response(request) => Some(request.client.ip()),
         }
     }
 }
@@ -140,6 +147,8 @@ impl Record {
             Event::AfterBalancing(tuple, source) => packet::fill_balancing(&mut flow, tuple, true, *source),
             Event::Masqueraded(tuple, source) => packet::fill_masquerading(&mut flow, tuple, *source),
             Event::Dns(event) => dns::fill(&mut flow, event),
+            Event::Request(event) => http::fill(&mut flow, event, false),
+            Event::Response(event) => http::fill(&mut flow, event, true),
         };
         flow.event_type = Some(pb::CiliumEventType { r#type: self.event.kind(), sub_type });
         flow.reply = flow.is_reply == Some(true);

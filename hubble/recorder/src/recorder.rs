@@ -12,8 +12,8 @@ use datapath::events::{Listener, SLOWEST_POLL};
 use hubble_flows::pb::LostEventSource;
 use hubble_flows::time;
 use model::{
-    DatapathEvent, DnsEvent, DnsStep, EndpointId, EventKind, EventTuple, MatchType, NumericIdentity, TracePoint,
-    Verdict,
+    DatapathEvent, DnsEvent, DnsStep, EndpointId, EventKind, EventTuple, HttpEvent, MatchType, NumericIdentity,
+    TracePoint, Verdict,
 };
 use parking_lot::Mutex;
 use tokio::sync::broadcast::{self, error::RecvError, error::TryRecvError};
@@ -26,6 +26,7 @@ use self::summary::Summary;
 use crate::metrics::OwnCounters;
 use crate::queue::Queue;
 use crate::record::{Event, Loss, Record};
+use crate::redaction::Redaction;
 use crate::ring::Ring;
 use crate::{Config, Tables};
 
@@ -53,6 +54,9 @@ pub(crate) struct Recorder {
     ends: Ends,
     policies: Policies,
     names_policies: bool,
+    redaction: Redaction,
+    /// The time of the latest record.
+    newest: SystemTime,
     /// Empty for all.
     kinds: Vec<i32>,
     latest: Latest,
@@ -87,6 +91,8 @@ impl Recorder {
                 ends,
                 policies,
                 names_policies,
+                redaction: options.redaction.clone(),
+                newest: SystemTime::UNIX_EPOCH,
                 kinds,
                 latest,
                 new: Vec::new(),
@@ -100,7 +106,12 @@ impl Recorder {
     }
 
     /// Records until the future is dropped.
-    pub(crate) async fn run(mut self, mut packets: Listener, mut queries: broadcast::Receiver<Arc<DnsEvent>>) {
+    pub(crate) async fn run(
+        mut self,
+        mut packets: Listener,
+        mut queries: broadcast::Receiver<Arc<DnsEvent>>,
+        mut requests: broadcast::Receiver<Arc<HttpEvent>>,
+    ) {
         // Packets are read with a delay, and DNS events at once. So those wait, to be recorded in the order of their times.
         let (mut waiting, mut deadline) = (Vec::new(), None);
         loop {
@@ -123,6 +134,7 @@ impl Recorder {
                     Err(RecvError::Lagged(count)) => self.lose(LostEventSource::ObserverEventsQueue, count),
                     Err(RecvError::Closed) => {}
                 },
+                event = requests.recv(), if !requests.is_closed() => self.record_requests(event, &mut requests),
                 () = runtime::sleep_until(deadline) => self.record(&[], &std::mem::take(&mut waiting)),
                 () = self.ends.pods_changed() => self.ends.note_departures(),
             }
@@ -145,6 +157,33 @@ impl Recorder {
             self.add_packet(packet);
         }
         queries.for_each(|query| self.add_dns(query));
+        self.publish();
+    }
+
+    /// Records one request and those that wait behind it.
+    fn record_requests(
+        &mut self,
+        first: Result<Arc<HttpEvent>, RecvError>,
+        more: &mut broadcast::Receiver<Arc<HttpEvent>>,
+    ) {
+        self.ends.refresh();
+        self.policies.refresh();
+        let more = std::iter::from_fn(|| match more.try_recv() {
+            Ok(event) => Some(Ok(event)),
+            Err(TryRecvError::Lagged(count)) => Some(Err(RecvError::Lagged(count))),
+            Err(_) => None,
+        });
+        for event in [first].into_iter().chain(more.take(MAX_WAITING)) {
+            match event {
+                Ok(event) => self.add_http(event),
+                Err(RecvError::Lagged(count)) => self.lose(LostEventSource::ObserverEventsQueue, count),
+                Err(RecvError::Closed) => {}
+            }
+        }
+        self.publish();
+    }
+
+    fn publish(&mut self) {
         self.queues.iter().for_each(|queue| queue.push(&self.new));
         self.summary.lock().add(runtime::now(), self.new.len() as u64, self.ends.take_namespaces());
         self.new.clear();
@@ -183,6 +222,18 @@ impl Recorder {
         self.add(event.time, Event::Dns(Arc::clone(event)), Some(Event::tuple_of(event)));
     }
 
+    /// Envoy reports a request after its end. Readers expect records in the order of their times, so it is not dated back.
+    fn add_http(&mut self, mut event: Arc<HttpEvent>) {
+        if self.redaction.hubble_redact_enabled {
+            self.redaction.apply(Arc::make_mut(&mut event));
+        }
+        let [asked, answered] = [event.time, event.time + event.latency].map(|time| time.max(self.newest));
+        self.add(asked, Event::Request(Arc::clone(&event)), Some(Event::tuple_of_http(&event, false)));
+        if event.status.is_some() {
+            self.add(answered, Event::Response(Arc::clone(&event)), Some(Event::tuple_of_http(&event, true)));
+        }
+    }
+
     fn add(&mut self, at: SystemTime, event: Event, tuple: Option<EventTuple>) {
         if !self.kinds.is_empty() && !self.kinds.contains(&event.kind()) {
             return;
@@ -209,6 +260,7 @@ impl Recorder {
         let decision = decision.filter(|_| self.names_policies);
         let (node, number, time) = (self.ends.node(), self.latest.records.end(), time::of_system(at));
         let record = Arc::new(Record { node, number, time, event, source, destination, interface, decision });
+        self.newest = at;
         self.latest.records.push(Arc::clone(&record));
         self.new.push(record);
     }

@@ -44,6 +44,8 @@ pub(super) struct Context {
     /// For each end and each number of a `TrafficDirection`: the facts of which the first that a flow has is taken. The list for
     /// the unknown direction stands in for empty ones.
     ends: [[Vec<Fact>; 3]; 2],
+    /// Whether the destination of a flow counts as the source.
+    pub(super) is_reversed: bool,
 }
 
 #[derive(Clone, Copy, PartialEq)]
@@ -95,14 +97,14 @@ impl Context {
     /// Appends the values in the order of [`Self::names`], and calls `ended` after each.
     pub(super) fn write(&self, flow: &Flow, to: &mut String, mut ended: impl FnMut(&mut String)) {
         for (_, (end, fact)) in &self.labels {
-            fact.write(flow, *end, to);
+            fact.write(flow, self.of_flow(*end), to);
             ended(to);
         }
         for end in self.used_ends() {
             let start = to.len();
             for fact in self.facts(flow, end) {
                 if to.len() == start {
-                    fact.write(flow, end, to);
+                    fact.write(flow, self.of_flow(end), to);
                 }
             }
             ended(to);
@@ -116,14 +118,18 @@ impl Context {
             // Of alternatives, only the first that has a value counts.
             let has_value = |fact: &&Fact| {
                 let mut value = String::new();
-                fact.write(flow, *end, &mut value);
+                fact.write(flow, self.of_flow(*end), &mut value);
                 !value.is_empty()
             };
             let mut facts = of_labels.chain(self.facts(flow, *end).iter().find(has_value));
             facts.any(|fact| matches!(fact, Fact::Pod | Fact::PodName | Fact::Ip))
         };
-        let pods = (0..2).filter(is_named).map(|end| end_of(flow, end));
+        let pods = (0..2).filter(is_named).map(|end| end_of(flow, self.of_flow(end)));
         pods.map(|(end, ip, _)| (ip, &*end.pod_name)).filter(|(_, name)| !name.is_empty()).collect()
+    }
+
+    fn of_flow(&self, end: usize) -> usize {
+        end ^ usize::from(self.is_reversed)
     }
 
     fn used_ends(&self) -> impl Iterator<Item = usize> {

@@ -1,7 +1,7 @@
 //! What each metric counts. Names, labels and values are those that Cilium's dashboards ask for.
 
 use hubble_flows::pb::layer4::Protocol;
-use hubble_flows::pb::{DropReason, Flow, Verdict};
+use hubble_flows::pb::{DropReason, Flow, TrafficDirection, Verdict};
 use hubble_flows::{Filters, kind};
 use model::{MatchType, NumericIdentity, TracePoint};
 
@@ -16,14 +16,17 @@ pub(super) type Family = (&'static str, &'static str);
 /// The name of a metric, its switches, and how it counts.
 type Kind = (&'static str, &'static [&'static str], fn(&Metric, &Flow, &mut Add<'_>));
 
+/// The one histogram. It observes the latency of its flows.
+pub(super) const DURATION: &str = "hubble_http_request_duration_seconds";
+
 const KINDS: [Kind; 10] = [
     ("dns", &["query", "ignoreAAAA"], dns),
     ("drop", &[], drops),
     ("flow", &[], flows),
     ("flows-to-world", &["any-drop", "port", "syn-only"], flows_to_world),
-    // No flow has HTTP before there is a proxy for it. Most lists of metrics name these, so they must not be refused.
-    ("http", &["exemplars"], |_, _, _| {}),
-    ("httpV2", &["exemplars"], |_, _, _| {}),
+    // There are no exemplars. Most lists of metrics ask for them, so they must not be refused.
+    ("http", &["exemplars"], http),
+    ("httpV2", &["exemplars"], http),
     ("icmp", &[], icmp),
     ("policy", &[], policy),
     ("port-distribution", &[], ports),
@@ -53,6 +56,7 @@ impl Metric {
                 }
             }
         }
+        context.is_reversed = kind.0 == "httpV2";
         let filters = Filters::new(&spec.include_filters, &spec.exclude_filters).map_err(|error| error.to_string())?;
         Ok(Self { kind, switches, context, filters })
     }
@@ -133,6 +137,22 @@ fn flows_to_world(metric: &Metric, flow: &Flow, add: &mut Add<'_>) {
     }
 }
 
+/// `httpV2` counts a request when it is answered, with the client as its source.
+fn http(metric: &Metric, flow: &Flow, add: &mut Add<'_>) {
+    let Some(http) = flow.http() else { return };
+    let reporter = if flow.traffic_direction() == TrafficDirection::Egress { "client" } else { "server" };
+    let status = http.code.to_string();
+    let labels = [("method", &*http.method), ("reporter", reporter), ("protocol", &http.protocol), ("status", &status)];
+    let requests = ("hubble_http_requests_total", "HTTP requests.");
+    match (flow.is_reply == Some(true), metric.context.is_reversed) {
+        (false, true) => return,
+        (false, false) => return add(requests, &labels[..3]),
+        (true, true) => add(requests, &labels),
+        (true, false) => add(("hubble_http_responses_total", "HTTP responses."), &labels),
+    }
+    add((DURATION, "Time from the beginning of an HTTP request to the end of its response."), &labels[..2]);
+}
+
 fn icmp(_: &Metric, flow: &Flow, add: &mut Add<'_>) {
     let (family, name) = match flow.transport() {
         Some(Protocol::IcmPv4(icmp)) => ("IPv4", icmp_name(false, *icmp)),
@@ -181,5 +201,6 @@ fn is_forwarded(flow: &Flow) -> bool {
 }
 
 fn protocol(flow: &Flow) -> &'static str {
-    if flow.dns().is_some() { "DNS" } else { flow.transport_name().unwrap_or("Unknown L4") }
+    let of_layer_7 = flow.dns().map(|_| "DNS").or(flow.http().map(|_| "HTTP"));
+    of_layer_7.or(flow.transport_name()).unwrap_or("Unknown L4")
 }

@@ -7,9 +7,10 @@ use hashbrown::HashMap;
 use hubble_flows::pb::Flow;
 use parking_lot::{Mutex, MutexGuard};
 use prometheus::core::{Collector, Desc};
-use prometheus::proto::MetricFamily;
+use prometheus::proto::{MetricFamily, MetricType};
+use prometheus::{Histogram, HistogramOpts};
 
-use super::metric::{Family, Metric};
+use super::metric::{DURATION, Family, Metric};
 
 /// Sweeps that must find a pod gone before its series are removed.
 const GONE: u32 = 3;
@@ -41,6 +42,7 @@ struct OfFamily {
 struct Series {
     values: Vec<String>,
     count: u64,
+    latency: Option<Histogram>,
     pods: Vec<(IpAddr, String)>,
     /// Sweeps since it was last counted, and sweeps in a row that found a pod gone.
     idle: u32,
@@ -94,7 +96,16 @@ impl Collector for AllSeries {
     fn collect(&self) -> Vec<MetricFamily> {
         let family = |(name, family): (&&str, &OfFamily)| {
             let samples = family.series.values().map(|series| (series.values.clone(), series.count as f64)).collect();
-            runtime::metrics::counter(name, family.help, &family.labels, samples)
+            let mut collected = runtime::metrics::counter(name, family.help, &family.labels, samples);
+            if *name == DURATION {
+                collected.set_field_type(MetricType::HISTOGRAM);
+                for (sample, latency) in
+                    collected.mut_metric().iter_mut().zip(family.series.values().flat_map(|it| &it.latency))
+                {
+                    sample.set_histogram(prometheus::core::Metric::metric(latency).get_histogram().clone());
+                }
+            }
+            collected
         };
         self.lock().by_name.iter().map(family).collect()
     }
@@ -129,6 +140,7 @@ impl Families {
         });
         if let Some(series) = family.series.get_mut(key.as_str()) {
             (series.count, series.idle) = (series.count + 1, 0);
+            series.observe(flow);
             // A pod of a StatefulSet comes back under its name, with another address.
             if series.gone > 0 {
                 series.pods = pods(metric, flow);
@@ -140,10 +152,21 @@ impl Families {
         }
         let starts = [0].into_iter().chain(ends.iter().map(|end| end + 1));
         let values = starts.zip(ends.iter()).map(|(start, end)| key[start..*end].to_owned()).collect();
-        family
-            .series
-            .insert(key.as_str().into(), Series { values, count: 1, pods: pods(metric, flow), idle: 0, gone: 0 });
+        let latency = (name == DURATION).then(|| Histogram::with_opts(HistogramOpts::new(name, help)).ok()).flatten();
+        let series = Series { values, count: 1, latency, pods: pods(metric, flow), idle: 0, gone: 0 };
+        series.observe(flow);
+        family.series.insert(key.as_str().into(), series);
         true
+    }
+}
+
+// === impl Series ===
+
+impl Series {
+    fn observe(&self, flow: &Flow) {
+        if let Some((latency, l7)) = self.latency.as_ref().zip(flow.l7.as_ref()) {
+            latency.observe(l7.latency_ns as f64 / 1e9);
+        }
     }
 }
 

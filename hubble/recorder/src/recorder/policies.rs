@@ -87,6 +87,7 @@ impl Policies {
             Event::Dns(dns) if !matches!(dns.step, DnsStep::Answered(_)) => {
                 (Direction::Egress, Outcome::Allowed, Event::tuple_of(dns))
             }
+            Event::Request(request) => (request.direction, Outcome::Allowed, Event::tuple_of_http(request, false)),
             _ => return None,
         };
         let (subject, remote) =
@@ -115,7 +116,7 @@ impl Policies {
                 .extend(self.rules.iter().map(|row| (row.rule.resource.to_string(), row.rule.resource.clone())));
         }
         let policies = self.named(row.derived_from.iter().filter_map(|text| self.by_text.get(&**text)));
-        Some(Arc::new(Decision { policies, redirects: row.verdict == PolicyVerdict::Dns }))
+        Some(Arc::new(Decision { policies, redirects: row.verdict.is_redirect() }))
     }
 
     fn closing(&mut self, subject: NumericIdentity, direction: Direction) -> Arc<Decision> {

@@ -14,7 +14,7 @@ const MAX_NEAR: usize = 5;
 pub(super) fn explain(flow: &Flow, tables: &Tables, options: &policy::Options) -> Vec<String> {
     let sentence = match flow.drop_reason_desc() {
         _ if !flow.is_denied() => return Vec::new(),
-        _ if flow.verdict() == Verdict::Audit || flow.dns().is_some() => return of_policy(flow, tables, options),
+        _ if flow.verdict() == Verdict::Audit || flow.l7.is_some() => return of_policy(flow, tables, options),
         DropReason::PolicyDenied | DropReason::PolicyDeny => return of_policy(flow, tables, options),
         DropReason::ServiceBackendNotFound => "the Service needs a ready backend: see `causeway service list`",
         DropReason::InvalidSourceIp => {
@@ -48,6 +48,18 @@ fn of_policy(flow: &Flow, tables: &Tables, options: &policy::Options) -> Vec<Str
     let (protocol, port) = flow.policy_port().unwrap_or_default();
     let port = PortProto::new(port, Protocol::from_number(protocol).unwrap_or(Protocol::Any));
     let request = flow.dns().map(|dns| Request::Dns(dns.query.clone()));
+    let request = request.or_else(|| {
+        let http = flow.http()?;
+        let target = http.url.split_once("://")?.1;
+        let (host, path) = target.split_at(target.find('/').unwrap_or(target.len()));
+        let headers = http.headers.iter().map(|header| (header.key.clone(), header.value.clone())).collect();
+        Some(Request::Http(model::HttpRequest {
+            method: http.method.clone(),
+            path: path.to_owned(),
+            host: host.to_owned(),
+            headers,
+        }))
+    });
     let (question, rules) =
         (Question { subject, direction, remote: party(remote), port, request }, tables.rules.snapshot());
     let explanation = explain::explain(&question, rules.iter().map(|row| &row.rule), options);
@@ -55,5 +67,6 @@ fn of_policy(flow: &Flow, tables: &Tables, options: &policy::Options) -> Vec<Str
         return vec!["the policies that are in force now allow it".to_owned()];
     }
     let near = explanation.near.iter().take(MAX_NEAR).map(|near| format!("{} {}", near.rule, near.why));
-    near.chain(explanation.advice.iter().cloned()).collect()
+    let rules = explanation.proxy_rules.iter().take(MAX_NEAR).map(|rule| format!("allowed is only {rule}"));
+    near.chain(rules).chain(explanation.advice.iter().cloned()).collect()
 }
