@@ -147,6 +147,9 @@ pub struct Args {
     /// The DNS proxy
     #[command(flatten)]
     pub dns: crate::dns_proxy::DnsOptions,
+    /// Envoy
+    #[command(flatten)]
+    pub envoy: envoy::Options,
     /// The name server for pods
     #[command(flatten)]
     pub service_dns: crate::service_dns::ServiceDnsOptions,

@@ -1,5 +1,6 @@
 //! Creates and connects every part of the agent.
 
+mod envoy;
 mod hubble;
 mod kernel;
 mod local_api;
@@ -90,7 +91,8 @@ pub(crate) async fn assemble(process: &Process, given: &Args) -> Result<Agent> {
         write_to_kubernetes(base, connection, &kernel.config, lacks_host_ports);
     }
     let names = dns_proxy::start_cache(process, args, tables);
-    controllers::start(tasks, args, own, tables, objects);
+    let (proxy, requests) = envoy::start(base, &objects)?;
+    controllers::start(tasks, args, own, tables, objects, proxy);
 
     // What follows the tables.
     let egress = traffic.egress_revision();
@@ -98,7 +100,7 @@ pub(crate) async fn assemble(process: &Process, given: &Args) -> Result<Agent> {
     kernel.journal.listen(Arc::new(propagation::Arrivals(store.propagation.clone())));
     let (status, events) = kernel.drive(base, datapath, egress)?;
     let queries = dns_proxy::start(process, args, tables, dns_listeners, names.clone(), status.clone());
-    hubble::start(base, &events, &queries, &names, &store);
+    hubble::start(base, &events, &queries, &requests, &names, &store);
     tasks.spawn("arrivals", propagation::identities(tables.readers(), status.clone(), store.propagation.clone()));
     readiness::start(
         tasks,

@@ -15,12 +15,19 @@ use crate::{Args, snapshots};
 const STORE_TIMEOUT: Duration = Duration::from_secs(10);
 
 /// Starts the controllers. They read tables and write tables.
-pub(crate) fn start(tasks: &Tasks, args: &Args, own: &Node, tables: &Tables, source: k8s::Source) {
+pub(crate) fn start(
+    tasks: &Tasks,
+    args: &Args,
+    own: &Node,
+    tables: &Tables,
+    source: k8s::Source,
+    proxy: Option<policy::Proxy>,
+) {
     let families = Families { ipv4: own.ipv4_alloc_cidr.is_some(), ipv6: own.ipv6_alloc_cidr.is_some() };
     let addresses = local_addresses::follow(tasks, args, own, tables);
     read_objects(tasks, args, families, tables, source);
     balance_services(tasks, args, own, tables, &addresses);
-    resolve_policy(tasks, args, own, families, tables, addresses);
+    resolve_policy(tasks, args, own, families, tables, addresses, proxy);
 }
 
 fn read_objects(tasks: &Tasks, args: &Args, families: Families, tables: &Tables, source: k8s::Source) {
@@ -111,6 +118,7 @@ fn resolve_policy(
     families: Families,
     tables: &Tables,
     addresses: LocalAddresses,
+    proxy: Option<policy::Proxy>,
 ) {
     let further = addresses.all;
     let ranges = identity_allocator::LocalInputs {
@@ -137,6 +145,7 @@ fn resolve_policy(
         progress: tables.progress.write.clone(),
         selectors: tables.selectors.write.clone(),
         host: args.enable_host_firewall.then(|| host(own, tables)),
+        proxy,
         mesh_sync: args.clustermesh_sync_timeout,
     };
     tasks.spawn("policy", policy::run(inputs, policy_options(args)));
@@ -182,6 +191,7 @@ pub(crate) fn host(own: &Node, tables: &Tables) -> policy::Host {
 pub(crate) fn policy_options(args: &Args) -> policy::Options {
     policy::Options {
         enable: args.enable_policy,
+        http: if args.policy.enable_l7_proxy { policy::HttpRules::Proxied } else { policy::HttpRules::Closed },
         allow_localhost: args.allow_localhost != "policy",
         limits: policy::Limits { rows: args.bpf_policy_map_max, ..policy::Limits::default() },
         ..policy::Options::new(args.own.name.as_str(), model::Aggregates::new(args.own.layout, args.own.id))

@@ -5,8 +5,8 @@ use statedb::{Database, Reader, Table};
 use tables::{
     Alarm, AppliedObject, BackendSet, CidrIdentity, Departed, Device, DeviceAddress, Endpoint, Export, FqdnAddress,
     Frontend, HostRoute, Identity, IdentityGrant, IdentityRequest, IpClaim, IpcacheRow, Namespace, NodeHealth,
-    NodeObject, NodeRow, Pod, PolicyMapRow, PolicyProgress, PolicyRule, Realized, RefusedPolicy, Rejected,
-    RemoteCluster, RemoteService, RemoteSlice, ServiceAddresses, ServiceExposure, ServiceRow, SourceRule,
+    NodeObject, NodeRow, Pod, PolicyListener, PolicyMapRow, PolicyProgress, PolicyRule, Realized, RefusedPolicy,
+    Rejected, RemoteCluster, RemoteService, RemoteSlice, ServiceAddresses, ServiceExposure, ServiceRow, SourceRule,
     TrafficObject,
 };
 
@@ -69,6 +69,7 @@ tables! {
     grants: IdentityGrant,
     fqdn_addresses: FqdnAddress,
     cidr_identities: CidrIdentity,
+    policy_listeners: PolicyListener,
     policy_map: PolicyMapRow,
     progress: PolicyProgress,
     selectors: SelectorRow,

@@ -1,4 +1,6 @@
 //! Serves `/policy/explain?src=&dst=&port=`: verdicts with their reasons, and the verdict of the kernel's map.
+//!
+//! With `path`, and optionally `method`, `host` and `headers` (lines of `NAME: VALUE`), it is about that HTTP request.
 
 mod entity;
 mod party;
@@ -11,8 +13,8 @@ use api::{PolicyTrace, TraceDirection, TraceParty, TraceVerdict};
 use axum::Json;
 use axum::extract::{Query, State};
 use axum::http::StatusCode;
-use model::{Direction, Entity, NumericIdentity, PortProto, Protocol, RuleResource};
-use policy::explain::{Explanation, Party, Question, Reason, explain};
+use model::{Direction, Entity, HttpRequest, NumericIdentity, PortProto, Protocol, RuleResource};
+use policy::explain::{Explanation, Party, Question, Reason, Request, explain};
 use tables::RefusedPolicy;
 
 use self::entity::find_each;
@@ -45,12 +47,18 @@ pub(super) async fn trace(
             );
         }
     }
+    let request = get("path").ok().map(|path| {
+        let headers = get("headers").unwrap_or_default().lines().map(|line| line.split_once(':').unwrap_or((line, "")));
+        let headers = headers.map(|(name, value)| (name.to_owned(), value.trim().to_owned())).collect();
+        let (method, host) = (get("method").unwrap_or("GET").to_owned(), get("host").or_else(|_| get("dst")));
+        Request::Http(HttpRequest { method, path: path.to_owned(), host: host.unwrap_or_default().to_owned(), headers })
+    });
     let mut kernel = datapath::kernel::Pinned::new(&shared.bpf_root);
     let mut traces = Vec::new();
     for (source, (destination, port, note)) in &pairs {
         let port = *port;
-        let egress = direction(&shared, &mut kernel, source, Direction::Egress, destination, port);
-        let ingress = direction(&shared, &mut kernel, destination, Direction::Ingress, source, port);
+        let egress = direction(&shared, &mut kernel, source, Direction::Egress, destination, (port, request.clone()));
+        let ingress = direction(&shared, &mut kernel, destination, Direction::Ingress, source, (port, request.clone()));
         let verdict = match (egress.verdict, ingress.verdict) {
             (TraceVerdict::Denied, _) | (_, TraceVerdict::Denied) => TraceVerdict::Denied,
             (TraceVerdict::Elsewhere, _) | (_, TraceVerdict::Elsewhere) => TraceVerdict::Elsewhere,
@@ -145,7 +153,7 @@ fn direction(
     subject: &Found,
     direction: Direction,
     remote: &Found,
-    port: PortProto,
+    (port, request): (PortProto, Option<Request>),
 ) -> TraceDirection {
     let plain = |verdict, reason: String| TraceDirection {
         verdict,
@@ -153,6 +161,7 @@ fn direction(
         decided_by: Vec::new(),
         also_allowed_by: Vec::new(),
         enforced_by: Vec::new(),
+        proxy_rules: Vec::new(),
         refused: Vec::new(),
         missing: Vec::new(),
         near: Vec::new(),
@@ -193,9 +202,10 @@ fn direction(
         direction,
         remote: remote.party.clone(),
         port,
-        request: None,
+        request,
     };
     let explained = explain(&question, rules.iter().map(|row| &row.rule), &shared.policy);
+    let is_left_to_envoy = explained.reason == Reason::Request;
     let refused = shared.tables.refused_policies.snapshot();
     let refused = refused.iter().map(|row| &**row).filter(|row| is_meant_for(row, &subject.party.labels, direction));
     let mut answer = in_words(&question, explained, &refused.collect::<Vec<_>>());
@@ -210,7 +220,7 @@ fn direction(
             shared.policy.aggregates,
             port,
         );
-        answer.kernel = found.ok().flatten().map(verdict);
+        answer.kernel = found.ok().flatten().map(verdict).filter(|_| !is_left_to_envoy);
         if shared.health.datapath.borrow().overflowed.iter().any(|overflow| overflow.set == identity.get()) {
             answer.verdict = TraceVerdict::Denied;
             answer.reason = "its policy does not fit the kernel's map, so all its traffic is denied".to_owned();
@@ -257,6 +267,7 @@ fn in_words(question: &Question, explained: Explanation, refused: &[&RefusedPoli
         decided_by: texts(explained.decided_by),
         also_allowed_by: texts(explained.also),
         enforced_by: texts(explained.enforced_by),
+        proxy_rules: explained.proxy_rules,
         refused: refused.iter().map(|policy| refused::line(policy)).collect(),
         missing: Vec::new(),
         near: explained.near.iter().map(|near| format!("{} {}", near.rule, near.why)).collect(),

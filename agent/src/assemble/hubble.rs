@@ -3,7 +3,7 @@
 use std::sync::Arc;
 
 use datapath::events::Events;
-use model::DnsEvent;
+use model::{DnsEvent, HttpEvent};
 use tokio::sync::broadcast;
 
 use super::Base;
@@ -14,6 +14,7 @@ pub(super) fn start(
     base: Base<'_>,
     packets: &Events,
     queries: &broadcast::Sender<Arc<DnsEvent>>,
+    requests: &broadcast::Sender<Arc<HttpEvent>>,
     names: &dns::Names,
     store: &Store,
 ) {
@@ -33,6 +34,7 @@ pub(super) fn start(
     let sources = hubble_recorder::Sources {
         packets: packets.subscribe(),
         queries: queries.subscribe(),
+        requests: requests.subscribe(),
         resolved: names.lookups().into_iter().map(|it| (it.endpoint, it.address, it.name)).collect(),
     };
     let tables = hubble_recorder::Tables {

@@ -30,7 +30,8 @@ pub(super) struct Startup {
 impl Startup {
     pub(super) async fn check(tasks: &Tasks, given: &Args, netlink: &mut Netlink) -> Result<Self> {
         let layout = preflight::layout(given)?;
-        let args = defaults::complete(given, netlink)?;
+        let mut args = defaults::complete(given, netlink)?;
+        args.policy.enable_l7_proxy &= args.envoy.provider().is_some();
         let held = preflight::check(&args, netlink)?;
         // One of these files may have the address of the store.
         args.k8s_files.start(tasks, &args.api_server).await?;

@@ -10,6 +10,7 @@ pub(crate) mod configuration;
 pub(crate) mod demo;
 pub(crate) mod encrypt;
 pub(crate) mod endpoint;
+pub(crate) mod envoy;
 pub(crate) mod fqdn;
 pub(crate) mod health;
 pub(crate) mod host;

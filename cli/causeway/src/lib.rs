@@ -105,6 +105,8 @@ enum Command {
     Metrics(commands::metrics::Args),
     /// Show the options of the running agent
     Config(commands::config::Args),
+    /// Show the state and the configuration of this node's Envoy
+    Envoy(commands::envoy::Args),
     /// Show whether traffic between nodes is encrypted
     Encrypt(commands::encrypt::Args),
     /// Print the versions of this program and of the running agent
@@ -256,12 +258,13 @@ async fn run(command: Command) -> anyhow::Result<ExitCode> {
         Command::Bugtool(args) => diagnostics::bugtool::run(args).await,
         Command::Metrics(args) => commands::metrics::run(args).await,
         Command::Config(args) => commands::config::run(args).await,
+        Command::Envoy(args) => commands::envoy::run(args).await,
         Command::Encrypt(args) => commands::encrypt::run(args),
         Command::Version(args) => commands::version::run(args).await,
         Command::Configuration(args) => commands::configuration::run(&args, &Args::command()),
         Command::Completion(args) => commands::completion::run(&args, Args::command()),
         Command::Man(args) => commands::man::run(&args, Args::command()),
-        Command::PostUninstallCleanup(args) => commands::cleanup::run(&args),
+        Command::PostUninstallCleanup(args) => commands::cleanup::run(&args).await,
         Command::Chart(command) => commands::chart::run(command).await,
     }
 }

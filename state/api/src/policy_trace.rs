@@ -67,6 +67,9 @@ pub struct TraceDirection {
     /// Rules that select the endpoint, so that other traffic is denied.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub enforced_by: Vec<String>,
+    /// The rules for HTTP and TLS that Envoy applies; for a request that is allowed, those that it matches.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub proxy_rules: Vec<String>,
     /// Refused policies that would apply, with the reason.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub refused: Vec<String>,

@@ -21,7 +21,7 @@ pub(crate) struct Args {
     force: bool,
 }
 
-pub(crate) fn run(args: &Args) -> Result<ExitCode> {
+pub(crate) async fn run(args: &Args) -> Result<ExitCode> {
     if std::os::unix::net::UnixStream::connect(&args.socket_path).is_ok() {
         bail!(
             "an agent is running at {}: stop it first, because it would create everything again",
@@ -31,6 +31,7 @@ pub(crate) fn run(args: &Args) -> Result<ExitCode> {
     if !args.force {
         bail!("this stops the traffic of all pods on this node: repeat with --force to confirm");
     }
+    envoy::admin::stop(&envoy::Folder::beside(&args.socket_path)).await;
     let cleaned = datapath::cleanup(&args.bpf_root)
         .with_context(|| format!("clean up after pins at {}", args.bpf_root.display()))?;
     print(&format!(

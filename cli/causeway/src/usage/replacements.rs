@@ -1,6 +1,5 @@
 //! Commands of Cilium's tools that do not exist here, each with its replacement or the reason why there is none.
 
-const NO_PROXY: &str = "there is no proxy for HTTP";
 const NO_ENCRYPTION: &str = "nothing is encrypted between nodes, so there are no keys";
 const NO_FILTER: &str = "there is no filter before the node's own stack";
 const NO_NODE_NUMBERS: &str = "nodes have no numbers: `causeway node list` shows them by address";
@@ -52,7 +51,7 @@ pub(super) const INSTEAD: &[(&str, &str)] = &[
     ),
     ("endpoint labels", "labels are those of the Pod object, or come with CNI: `causeway endpoint get` shows them"),
     ("endpoint regenerate", "programs are the same for all endpoints, and never built on the node"),
-    ("envoy", NO_PROXY),
+    ("envoy admin", "`causeway envoy` has status, config and metrics"),
     ("features", "`causeway config` shows the agent's options, `causeway metrics list` what it counts"),
     ("fqdn names", "`causeway statedb show fqdn-addresses` shows the patterns that each address matches"),
     ("loadinfo", "`uptime` shows the load of the machine, `causeway status --verbose` what the agent does"),

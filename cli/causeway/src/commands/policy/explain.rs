@@ -23,6 +23,18 @@ pub(super) struct Explain {
     /// Destination port and protocol: 80, 53/UDP, 8/ICMP
     #[arg(value_name = "PORT[/PROTO]")]
     port: String,
+    /// Ask about an HTTP request with this path and query
+    #[arg(long, value_name = "PATH")]
+    http_path: Option<String>,
+    /// Its method [default: GET]
+    #[arg(long, value_name = "METHOD", requires = "http_path")]
+    http_method: Option<String>,
+    /// Its host, which over TLS is the server name too [default: the destination]
+    #[arg(long, value_name = "HOST", requires = "http_path")]
+    http_host: Option<String>,
+    /// A header of it; may be given several times
+    #[arg(long, value_name = "NAME:VALUE", requires = "http_path")]
+    http_header: Vec<String>,
 }
 
 /// Explains a connection that is given with the flags of cilium-dbg
@@ -59,7 +71,16 @@ pub(super) struct Trace {
 
 impl Explain {
     pub(super) async fn run(&self, view: &View) -> Result<ExitCode> {
-        run(view, &self.source, &self.destination, std::slice::from_ref(&self.port)).await
+        let headers = Some(self.http_header.join("\n"));
+        let parts = [
+            ("path", &self.http_path),
+            ("method", &self.http_method),
+            ("host", &self.http_host),
+            ("headers", &headers),
+        ];
+        let request: String =
+            parts.iter().filter_map(|(name, value)| Some(format!("&{name}={}", encode(value.as_ref()?)))).collect();
+        run(view, &self.source, &self.destination, std::slice::from_ref(&self.port), &request).await
     }
 }
 
@@ -68,7 +89,7 @@ impl Trace {
         let source = party("--src", self.src_identity, self.src_endpoint, self.src_k8s_pod.as_deref(), &self.src)?;
         let destination = party("--dst", self.dst_identity, self.dst_endpoint, self.dst_k8s_pod.as_deref(), &self.dst)?;
         let every = ["0/ANY".to_owned()];
-        run(view, &source, &destination, if self.dport.is_empty() { &every } else { &self.dport }).await
+        run(view, &source, &destination, if self.dport.is_empty() { &every } else { &self.dport }, "").await
     }
 }
 
@@ -89,11 +110,12 @@ fn party(
     })
 }
 
-async fn run(view: &View, source: &str, destination: &str, ports: &[String]) -> Result<ExitCode> {
+/// `request` has further parameters of the query.
+async fn run(view: &View, source: &str, destination: &str, ports: &[String], request: &str) -> Result<ExitCode> {
     let mut traces: Vec<PolicyTrace> = Vec::new();
     for port in ports {
         let (source, destination, port) = (encode(source), encode(destination), encode(port));
-        let path = format!("{}?src={source}&dst={destination}&port={port}", paths::POLICY_EXPLAIN);
+        let path = format!("{}?src={source}&dst={destination}&port={port}{request}", paths::POLICY_EXPLAIN);
         traces.extend(view.socket.get::<Vec<PolicyTrace>>(&path).await?);
     }
     match view.output.output {
@@ -145,6 +167,7 @@ fn direction(name: &str, direction: &TraceDirection) -> String {
         ("decided by", &direction.decided_by),
         ("also by", &direction.also_allowed_by),
         ("enforced by", &direction.enforced_by),
+        ("Envoy allows", &direction.proxy_rules),
         ("refused", &direction.refused),
         ("missing", &direction.missing),
         ("nearly", &direction.near),
@@ -181,6 +204,7 @@ mod tests {
             decided_by: Vec::new(),
             also_allowed_by: Vec::new(),
             enforced_by: Vec::new(),
+            proxy_rules: Vec::new(),
             refused: (1..=200).map(|n| format!("NetworkPolicy shop/{n}: not supported")).collect(),
             missing: Vec::new(),
             near: Vec::new(),

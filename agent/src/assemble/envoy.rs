@@ -1,0 +1,76 @@
+//! Connects the node's Envoy to policy, to Secrets and to Hubble.
+
+use std::net::{Ipv4Addr, Ipv6Addr, TcpListener};
+use std::sync::Arc;
+
+use anyhow::{Context, Result};
+use envoy::{Folder, Provider};
+use model::{Families, HttpEvent};
+use tokio::sync::{broadcast, watch};
+
+use super::Base;
+use crate::api_server;
+
+/// Requests that Hubble may lag behind. Envoy reports a tenth of a second at once.
+const BACKLOG: usize = 8192;
+
+/// Returns what policy needs, if the node has an Envoy; and the requests that it reports.
+pub(super) fn start(
+    base: Base<'_>,
+    objects: &k8s::Source,
+) -> Result<(Option<policy::Proxy>, broadcast::Sender<Arc<HttpEvent>>)> {
+    let Base { process, args, own, tables, .. } = base;
+    let (tasks, folder) = (&process.tasks, Folder::beside(&args.socket_path));
+    let provider = args.envoy.provider().filter(|_| args.policy.enable_l7_proxy);
+    let events = broadcast::Sender::new(if provider.is_some() { BACKLOG } else { 1 });
+    let Some(provider) = provider else {
+        if !args.envoy.external_envoy_proxy {
+            tasks.spawn_finite("envoy-stop", async move { _ = envoy::admin::stop(&folder).await });
+        }
+        return Ok((None, events));
+    };
+    let socket = folder.xds();
+    let listener = api_server::bind(&socket).with_context(|| format!("listen for Envoy at {}", socket.display()))?;
+    let (serving, streams) = envoy::serve(listener, events.clone());
+    tasks.spawn("envoy-server", serving);
+    let ((wanted_secrets, wanted), (secrets_writer, secrets)) = (watch::channel([].into()), statedb::table());
+    tasks.spawn("secrets", k8s::follow_secrets(objects.clone(), wanted, secrets_writer));
+    let settings = envoy::Settings {
+        families: Families { ipv4: own.ipv4_alloc_cidr.is_some(), ipv6: own.ipv6_alloc_cidr.is_some() },
+        marks: datapath::proxy::marks,
+        normalizes_paths: args.envoy.http_normalize_path,
+        audit: args.policy_audit_mode,
+        logs: args.hubble.enable_hubble,
+        metrics_port: args.envoy.proxy_prometheus_port,
+    };
+    let (listeners, alarms, (answered, heard)) = (&tables.policy_listeners, &tables.alarms.write, watch::channel(0));
+    let restored = datapath::proxy::listener_ports(&args.bpf_root).context("read the ports of Envoy's listeners")?;
+    let proxy = policy::Proxy {
+        ports: policy::Listeners::new(datapath::proxy::LISTENER_PORTS, restored),
+        is_free,
+        announced: Some(listeners.write.announce("policy")),
+        listeners: listeners.write.clone(),
+        answered: heard,
+        alarms: alarms.clone(),
+    };
+    let inputs = envoy::Inputs {
+        listeners: listeners.read.clone(),
+        secrets,
+        wanted_secrets,
+        answered,
+        alarms: alarms.clone(),
+        settings,
+    };
+    tasks.spawn("envoy", envoy::run(inputs, streams));
+    if let Provider::Agent(program) = provider {
+        tasks.spawn("envoy-process", envoy::supervise(program, folder, listeners.read.clone()));
+    }
+    Ok((Some(proxy), events))
+}
+
+fn is_free(port: u16) -> bool {
+    let is_taken =
+        |bound: std::io::Result<TcpListener>| bound.is_err_and(|error| error.kind() == std::io::ErrorKind::AddrInUse);
+    !is_taken(TcpListener::bind((Ipv4Addr::UNSPECIFIED, port)))
+        && !is_taken(TcpListener::bind((Ipv6Addr::UNSPECIFIED, port)))
+}
