@@ -9,6 +9,7 @@ mod egress_gateway;
 mod fragments;
 mod from_cilium;
 mod host_firewall;
+mod http;
 mod kube_proxy;
 mod long_connections;
 mod model;
@@ -28,6 +29,7 @@ use self::cluster::Cluster;
 
 /// The second argument says whether to use IPv6.
 type Check = (&'static str, fn(&Cluster, bool) -> Result<()>);
+type Step = (&'static str, fn(&Cluster) -> Result<()>);
 
 #[test]
 fn beside_kube_proxy_pods_get_what_services_promise() {
@@ -69,6 +71,7 @@ fn beside_the_real_kube_proxy_both_directions_of_every_flow_take_one_way() {
             ("nodes to cluster IPs", kube_proxy::nodes_reach_cluster_ips),
             ("the traffic policy Local", kube_proxy::traffic_policy_local),
             ("host ports", outside::host_ports),
+            ("HTTP rules behind Services", http::ways::through_services),
         ],
     );
 }
@@ -76,7 +79,7 @@ fn beside_the_real_kube_proxy_both_directions_of_every_flow_take_one_way() {
 #[test]
 fn policies_follow_services_groups_nodes_and_the_api_server() {
     let Some(_machine) = crate::lock_machine("traffic") else { return };
-    let cluster = Cluster::start(&[]).expect("the cluster comes up");
+    let cluster = Cluster::start(&["--envoy-program=/nonexistent"]).expect("the cluster comes up");
     check(
         &cluster,
         &[
@@ -113,6 +116,8 @@ fn a_node_needs_neither_kube_proxy_nor_iptables() {
             ("the node's own processes", node::sockets),
             ("sockets that are bound", node::bound_sockets_keep_their_address),
             ("further addresses and the health port", outside::further_addresses),
+            ("HTTP rules behind Services", http::ways::through_services),
+            ("HTTP rules to the outside", http::ways::to_the_outside),
         ],
     );
     node::new_device(&cluster).unwrap_or_else(|error| panic!("a new device: {error:#}"));
@@ -145,6 +150,35 @@ fn names_open_their_addresses_and_outlive_the_agent() {
     }
 }
 
+#[test]
+fn envoy_applies_http_rules_and_changes_nothing_else() {
+    let Some(_machine) = crate::lock_machine("HTTP") else { return };
+    let cluster = Cluster::start(&http::FLAGS).expect("the cluster comes up");
+    run(
+        &cluster,
+        &[
+            ("the union of rules", http::rules::add_up),
+            ("random rules", http::random::get_the_same_verdicts),
+            ("headers", http::rules::headers_are_changed),
+            ("open connections", http::rules::hold_for_open_connections),
+            ("a refused rule", http::rules::a_refused_one_closes_only_its_listener),
+            ("protocols", http::protocols::pass),
+            ("gRPC", http::protocols::grpc_streams),
+            ("TLS", http::tls::is_named_ended_and_begun),
+            ("own ports", http::ways::nobody_reaches_a_listener),
+            ("Hubble and metrics", http::seen::in_flows_and_metrics),
+        ],
+    );
+    check(&cluster, &[("between pods", http::ways::between_pods), ("reused ports", http::ways::ports_are_used_again)]);
+}
+
+#[test]
+fn no_forbidden_request_is_answered_while_envoy_agents_and_rules_come_and_go() {
+    let Some(_machine) = crate::lock_machine("HTTP") else { return };
+    let mut cluster = Cluster::start(&[]).expect("the cluster comes up");
+    http::outages::survive(&mut cluster).unwrap_or_else(|error| panic!("{error:#}"));
+}
+
 /// The cgroup is missing on purpose.
 const EDGE: [&str; 6] = [
     "--kube-proxy-replacement",
@@ -173,13 +207,14 @@ fn nodes_are_load_balancers_gateways_and_their_own_firewalls() {
     ];
     let mut cluster = Cluster::start(&[EDGE, more].concat()).expect("the cluster comes up");
     balancing::prepare_for_xdp(&cluster).expect("ethtool works");
-    let checks: [Check; 6] = [
+    let checks: [Check; 7] = [
         ("pods to other nodes", strict_network::pods_reach_nodes_through_the_tunnel),
         ("node ports through the tunnel", strict_network::pods_reach_node_ports),
         ("Maglev", balancing::maglev),
         ("egress gateway", egress_gateway::selected_pods_get_its_address),
         ("host firewall", host_firewall::only_allowed_peers_pass),
         ("DNS proxy", dns::passes_gateways_and_firewalls),
+        ("HTTP rules", http::ways::between_pods),
     ];
     check(&cluster, &[&AT_THE_EDGE[..], &checks].concat());
     announcements::an_address_from_a_pool_moves_when_its_node_dies(&mut cluster).expect("announcements");
@@ -191,7 +226,10 @@ fn native_routing_needs_no_tunnel() {
     let cluster = Cluster::start(&[&EDGE[..], &["--routing-mode=native", "--auto-direct-node-routes"]].concat())
         .expect("the cluster comes up");
     balancing::prepare_for_xdp(&cluster).expect("ethtool works");
-    check(&cluster, &[("pods", underlay::native), ("DNS proxy", dns::is_transparent)]);
+    check(
+        &cluster,
+        &[("pods", underlay::native), ("DNS proxy", dns::is_transparent), ("HTTP rules", http::ways::between_pods)],
+    );
     check(&cluster, &AT_THE_EDGE);
     check(&cluster, &[("XDP with jumbo frames", balancing::xdp_with_jumbo_frames)]);
 }
@@ -268,5 +306,12 @@ fn check(cluster: &Cluster, checks: &[Check]) {
     };
     let failures: Vec<String> =
         checks.iter().flat_map(run).filter_map(Result::err).map(|error| format!("{error:#}")).collect();
+    assert!(failures.is_empty(), "{}", failures.join("\n"));
+}
+
+/// Runs checks for which the family does not matter.
+fn run(cluster: &Cluster, steps: &[Step]) {
+    let results = steps.iter().map(|(name, step)| step(cluster).context(*name));
+    let failures: Vec<String> = results.filter_map(Result::err).map(|error| format!("{error:#}")).collect();
     assert!(failures.is_empty(), "{}", failures.join("\n"));
 }

@@ -10,6 +10,7 @@ use anyhow::{Context, Result, bail};
 
 use crate::{ebpf, repo};
 
+pub(crate) mod envoy;
 mod kernels;
 mod node;
 mod packages;
@@ -29,6 +30,9 @@ pub(crate) fn run(purpose: Purpose) -> Result<()> {
     if !missing.is_empty() {
         install(&missing)?;
         done.push(format!("installed {}", missing.join(" ")));
+    }
+    if matches!(purpose, Purpose::Demo | Purpose::Test) && envoy::ensure()? {
+        done.push("installed Envoy".to_owned());
     }
     if ebpf::is_stale()? {
         build_ebpf()?;

@@ -140,8 +140,8 @@ pub(super) fn http_rules_close_their_port(cluster: &Cluster) -> Result<()> {
     spec["ingress"].as_array_mut().context("a list")?.push(json!({"fromEndpoints": [{"matchLabels": {"app": "far"}}]}));
     cluster.apply("cilium.io/v2", CILIUM, &spec)?;
     expect(false, &[(far, near)], &[(client, near)])?;
-    let missing = "spec.ingress[0].toPorts[0].rules.http: HTTP rules need Envoy";
-    cluster.shows("status", &format!("{missing}, which is not supported yet, so it allows nothing on its ports; on this node it concerns demo/near"))?;
+    let missing = "spec.ingress[0].toPorts[0].rules.http: rules for HTTP and TLS need Envoy";
+    cluster.shows("status", &format!("{missing}, which this node does not have, so it allows nothing on its ports; on this node it concerns demo/near"))?;
     cluster.shows("policy get", missing)?;
     cluster.shows("policy get", "demo/near")?;
     cluster.explains(client, near.at(false, PORT), missing)?;

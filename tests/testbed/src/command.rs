@@ -131,7 +131,7 @@ pub fn run(options: &Options) -> Result<bool> {
         );
     }
     let plan = Plan::new(&run_id, &dir, options.clusters);
-    let hubble = options.only.is_empty() || options.only.contains(&proofs::HUBBLE);
+    let hubble = options.only.is_empty() || proofs::HUBBLE.iter().any(|number| options.only.contains(number));
     let plan = Plan {
         store: options.store,
         store_members: options.store_members,

@@ -20,6 +20,7 @@ pub mod dns;
 pub mod dump;
 pub mod explain;
 pub mod global_service;
+pub mod http;
 pub mod hubble;
 pub mod latency;
 pub mod outage;

@@ -166,6 +166,9 @@ pub fn take_down(ledger: &Ledger) -> Result<Leftovers> {
         }
     }
     for namespace in &ledger.namespaces {
+        for pid in crate::envoy::processes(namespace) {
+            kill(Pid::from_raw(pid), Signal::SIGKILL).ok();
+        }
         found.namespaces += usize::from(Namespace::delete_if_exists(namespace)?);
     }
     for pins in &ledger.pins {

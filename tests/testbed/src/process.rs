@@ -43,7 +43,12 @@ impl Process {
         let file = File::options().create(true).append(true).open(log);
         let file = file.with_context(|| format!("open {}", log.display()))?;
         let mut command = inside(netns);
-        command.args(words).stdin(Stdio::null()).stdout(file.try_clone()?).stderr(file);
+        command
+            .args(words)
+            .env("PATH", crate::envoy::search_path())
+            .stdin(Stdio::null())
+            .stdout(file.try_clone()?)
+            .stderr(file);
         // A child inherits what its parent's thread blocks, and one that blocks SIGTERM cannot be asked to end.
         let child = std::thread::spawn(move || {
             SigSet::from(Signal::SIGTERM).thread_unblock().map_err(std::io::Error::from)?;

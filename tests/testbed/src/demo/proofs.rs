@@ -4,7 +4,7 @@ use std::time::Instant;
 
 use anyhow::Result;
 
-use super::{Demo, cluster_policy, dns, explain, global_service, hubble, latency, outage, policy, service, talk};
+use super::{Demo, cluster_policy, dns, explain, global_service, http, hubble, latency, outage, policy, service, talk};
 
 /// One promise and how it is proven.
 pub struct Proof {
@@ -17,7 +17,7 @@ pub struct Proof {
 }
 
 /// Every proof, in the order of the demo.
-pub const PROOFS: [Proof; 10] = [
+pub const PROOFS: [Proof; 11] = [
     Proof { promise: "pods talk across nodes, and the tunnel carries their identity", store: true, prove: talk::prove },
     Proof { promise: "policy by labels, also on running flows", store: false, prove: policy::prove },
     Proof { promise: "a ClusterIP service spreads connections", store: false, prove: service::prove },
@@ -28,10 +28,11 @@ pub const PROOFS: [Proof; 10] = [
     Proof { promise: "it explains itself", store: false, prove: explain::prove },
     Proof { promise: "policy by DNS names", store: false, prove: dns::prove },
     Proof { promise: "Hubble shows the flows of both clusters", store: false, prove: hubble::prove },
+    Proof { promise: "HTTP rules hold across clusters", store: false, prove: http::prove },
 ];
 
-/// The number of the proof that needs Hubble.
-pub const HUBBLE: usize = 10;
+/// The numbers of the proofs that need Hubble.
+pub const HUBBLE: [usize; 2] = [10, 11];
 
 /// Runs the proofs of these numbers, every one when there is none, and prints a line for each; true when all held.
 pub fn run(demo: &mut Demo, only: &[usize], print: &mut impl FnMut(&str)) -> bool {

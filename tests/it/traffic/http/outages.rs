@@ -1,0 +1,109 @@
+//! Envoy killed, the agent killed, and many changes of rules, under requests.
+
+use std::io::ErrorKind;
+use std::net::SocketAddr;
+use std::sync::atomic::{AtomicBool, Ordering};
+use std::time::Duration;
+
+use anyhow::{Context, Result, anyhow, ensure};
+use nix::sys::signal::{Signal, kill};
+use nix::unistd::Pid;
+use serde_json::{Value, json};
+use testbed::demo::SETTLE;
+use testbed::http::{Client, PORT};
+use testbed::wait_until;
+
+use super::{Cluster, Policy, allow, expect, serve, spec, until};
+use crate::traffic::peer::ANSWER;
+
+fn rules(change: u32) -> [Value; 2] {
+    let http = allow(&json!([{"path": "/public"}, {"path": format!("/change/{change}")}]));
+    [spec("app=near", "ingress", std::slice::from_ref(&http)), spec("app=far", "egress", &[http])]
+}
+
+pub(crate) fn survive(cluster: &mut Cluster) -> Result<()> {
+    let (server, to) = (serve(&cluster.near, "near")?, cluster.near.at(false, PORT));
+    let (far, node) = (cluster.far.netns.clone(), cluster.nodes[0].netns.clone());
+    // It must outlast the borrow.
+    std::mem::forget(Policy::new(cluster, &rules(0))?);
+    until(&cluster.client, to, "GET /admin", 403)?;
+    until(&cluster.far, to, "GET /change/0", 200)?;
+    let changes = if std::env::var_os("CAUSEWAY_TEST_LONG").is_some() { 1_000 } else { 30 };
+    loses_nothing(&far, to, || {
+        let (policy, mut connection) = (std::mem::ManuallyDrop::new(Policy(cluster)), Client::connect(&far, to)?);
+        for change in 1..=changes {
+            policy.change(&rules(change))?;
+            wait_until("the change holds", SETTLE, || expect(&mut connection, &format!("GET /change/{change}"), 200))?;
+            expect(&mut connection, &format!("GET /change/{}", change - 1), 403)?;
+        }
+        Ok(())
+    })
+    .context("changes of rules")?;
+
+    let envoy = testbed::envoy::processes(&node);
+    loses_nothing(&far, to, || {
+        for name in ["east-1", "east-2"] {
+            cluster.mesh.agents.get_mut(name).context("the node has an agent")?.kill()?;
+            cluster.mesh.restart(|parts| parts.agents.get_mut(name))?;
+        }
+        cluster.shows("envoy status", "Agent:        connected")?;
+        // cilium/cilium#35525: the rules are still there when the new agent has compared everything.
+        std::mem::forget(Policy::new(cluster, &rules(changes + 1))?);
+        until(&cluster.far, to, &format!("GET /change/{}", changes + 1), 200).map(drop)
+    })
+    .context("agents are killed")?;
+    ensure!(envoy.len() == 1 && testbed::envoy::processes(&node) == envoy, "the new agent has not taken Envoy over");
+
+    let before = server.requests();
+    kill(Pid::from_raw(envoy[0]), Signal::SIGKILL)?;
+    wait_until("Envoy is started again", SETTLE, || {
+        ensure!(testbed::envoy::processes(&node).iter().any(|pid| *pid != envoy[0]));
+        expect(&mut Client::connect(&cluster.client.netns, to)?, "GET /admin", 403)
+    })?;
+    ensure!(server.requests() == before, "a request has passed Envoy by");
+
+    // Nobody starts it now.
+    let mut words = cluster.mesh.agents["east-1"].command_line().to_vec();
+    words.push("--external-envoy-proxy".to_owned());
+    cluster.mesh.agents.get_mut("east-1").context("the node has an agent")?.stop()?;
+    testbed::envoy::processes(&node).into_iter().try_for_each(|pid| kill(Pid::from_raw(pid), Signal::SIGKILL))?;
+    cluster.mesh.restart_agent_as("east-1", words)?;
+    cluster.shows("status", "Envoy is not connected")?;
+    for (from, ipv6) in
+        [&cluster.client, &cluster.nodes[0], &cluster.nodes[1]].into_iter().flat_map(|it| [(it, false), (it, true)])
+    {
+        let failure = from.failure(cluster.near.at(ipv6, PORT), ANSWER)?;
+        ensure!(
+            failure == Some(ErrorKind::ConnectionRefused),
+            "without Envoy, from {}, IPv6 {ipv6}: {failure:?}",
+            from.netns
+        );
+    }
+    ensure!(server.requests() == before, "a request has passed without Envoy");
+    Ok(())
+}
+
+/// Asks on one open connection and on new ones while `disturb` runs.
+fn loses_nothing(netns: &str, to: SocketAddr, disturb: impl FnOnce() -> Result<()>) -> Result<()> {
+    let is_over = AtomicBool::new(false);
+    let ask = || {
+        let (mut open, mut count) = (Client::connect(netns, to)?, 0);
+        while !is_over.load(Ordering::Relaxed) {
+            for connection in [&mut open, &mut Client::connect(netns, to)?] {
+                expect(connection, "GET /public", 200)?;
+                expect(connection, "GET /admin", 403)?;
+            }
+            count += 4;
+            std::thread::sleep(Duration::from_millis(5));
+        }
+        anyhow::Ok(count)
+    };
+    let count = std::thread::scope(|scope| {
+        let asking = scope.spawn(ask);
+        let disturbed = disturb();
+        is_over.store(true, Ordering::Relaxed);
+        disturbed.and(asking.join().map_err(|_| anyhow!("the client has died"))?)
+    })?;
+    println!("0 of {count} requests got a wrong answer or none");
+    Ok(())
+}

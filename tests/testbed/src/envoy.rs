@@ -1,0 +1,33 @@
+//! The Envoy that agents find, and the processes of it that they start.
+
+use std::ffi::OsString;
+use std::os::unix::fs::MetadataExt;
+use std::path::{Path, PathBuf};
+
+use crate::process::find_program;
+
+/// The one that `cargo xtask setup` has installed, or else one in the search path.
+pub fn program() -> Option<PathBuf> {
+    let own = std::env::current_exe().ok()?;
+    let installed = own.ancestors().skip(2).take(2).map(|target| target.join("envoy/envoy/_bin/envoy"));
+    installed.into_iter().find(|file| file.is_file()).or_else(|| find_program("envoy"))
+}
+
+/// The search path, with its folder.
+pub(crate) fn search_path() -> OsString {
+    let inherited = std::env::var_os("PATH").unwrap_or_default();
+    let folder = program().and_then(|program| Some(program.parent()?.to_owned()));
+    std::env::join_paths(folder.into_iter().chain(std::env::split_paths(&inherited))).unwrap_or(inherited)
+}
+
+/// The Envoys that run in a network namespace of ours. They outlive their agents.
+pub fn processes(netns: &str) -> Vec<i32> {
+    let inode = |path: &Path| path.metadata().ok().map(|it| (it.dev(), it.ino()));
+    let Some(ours) = inode(&Path::new(netlink::NETNS_DIR).join(netns)) else { return Vec::new() };
+    let is_envoy = |folder: &PathBuf| {
+        inode(&folder.join("ns/net")) == Some(ours)
+            && std::fs::read(folder.join("comm")).is_ok_and(|name| name == b"envoy\n")
+    };
+    let folders = std::fs::read_dir("/proc").into_iter().flatten().flatten().map(|entry| entry.path()).filter(is_envoy);
+    folders.filter_map(|folder| folder.file_name()?.to_str()?.parse().ok()).collect()
+}
