@@ -3,6 +3,8 @@
 //! Peers of one set that may send the same to the same ports share a listener. An open connection cannot move to another one, so a
 //! row keeps its port as long as it can: when the rules of all rows of a listener change alike, the listener changes, and
 //! listeners that become equal are not merged. Only rows that come to differ from the others of their listener get another.
+//!
+//! Envoy has a change before the kernel has. So a listener gets other rules only if they are meant for all that reach it until then.
 
 use std::collections::{BTreeMap, BTreeSet, HashMap};
 use std::ops::Range;
@@ -70,7 +72,11 @@ impl Listeners {
     pub fn assign(&mut self, ops: &mut [RowOp], is_free: impl Fn(u16) -> bool) -> ListenerChanges {
         // All rows leave their listeners first. One that is left empty can take other rules.
         let (mut left, mut waiting) = (BTreeMap::new(), BTreeMap::new());
+        let mut with_new_denials = BTreeSet::new();
         for op in ops {
+            if let RowOp::Upsert(PolicyMapRow { key, verdict: PolicyVerdict::Deny, .. }) = op {
+                with_new_denials.insert((key.set, key.direction));
+            }
             let (key, row) = match op {
                 RowOp::Upsert(row) => (row.key, row.proxy.clone().map(|policy| (policy, row))),
                 RowOp::Delete(key) => (*key, None),
@@ -83,15 +89,23 @@ impl Listeners {
             waiting.remove(&key);
             waiting.extend(row.map(|(policy, row)| (key, ((key.set, key.direction, key.port, policy), row))));
         }
-        let mut waiting: Vec<_> = waiting.into_values().collect();
         let before = |this: &Self, key: &PolicyKey| left.get(key).or(this.restored.get(key)).copied();
-        // Those whose rules are the same keep the listener.
-        waiting.sort_by_cached_key(|(content, row)| {
-            before(self, &row.key).and_then(|port| self.by_port.get(&port)).is_none_or(|it| it.content != *content)
-        });
+        let (mut wanted, mut divided) = (BTreeMap::new(), BTreeSet::new());
+        for key in left.keys().chain(waiting.keys()) {
+            let (Some(port), content) = (before(self, key), waiting.get(key).map(|(content, _)| content)) else {
+                continue;
+            };
+            let may_lose_peers = left.contains_key(key) && with_new_denials.contains(&(key.set, key.direction));
+            if *wanted.entry(port).or_insert(content) != content || may_lose_peers {
+                divided.insert(port);
+            }
+        }
         let (mut changes, mut homeless) = (ListenerChanges::default(), Vec::new());
-        for (content, row) in waiting {
-            let may_take = |port: &u16| self.by_port.get(port).is_none_or(|it| it.rows == 0 || it.content == content);
+        for (content, row) in waiting.into_values() {
+            let may_take = |port: &u16| match self.by_port.get(port) {
+                Some(listener) if listener.content == content => true,
+                listener => !divided.contains(port) && listener.is_none_or(|it| it.rows == 0),
+            };
             match before(self, &row.key).filter(may_take) {
                 Some(port) => self.join(port, content, row, &mut changes),
                 None => homeless.push((content, row)),
@@ -191,6 +205,18 @@ mod tests {
         );
         assert_eq!(change(&mut all, &[(1, "/b")]), [vec![10_006], vec![10_006], vec![]], "equal ones are not merged");
         assert_eq!(change(&mut all, &[(1, ""), (2, "")]), [vec![], vec![], vec![10_006]]);
+    }
+
+    #[test]
+    fn a_peer_that_leaves_a_listener_never_meets_the_new_rules_of_another() {
+        for second in ["/b", ""] {
+            let mut all = Listeners::new(10_006..20_000, BTreeMap::new());
+            change(&mut all, &[(1, "/a"), (2, "/a")]);
+            let [ports, changed, deleted] = change(&mut all, &[(1, "/admin"), (2, second)]);
+            assert_eq!((ports[0], changed[0], deleted), (10_008, 10_008, vec![10_006]));
+        }
+        let mut all = Listeners::new(10_006..20_000, [(key(1), 10_006), (key(2), 10_006)].into());
+        assert_eq!(change(&mut all, &[(1, "/admin"), (2, "/a")])[1], [10_008, 10_010]);
     }
 
     #[test]

@@ -87,20 +87,19 @@ pub(crate) fn hold_for_open_connections(cluster: &Cluster) -> Result<()> {
         expect(&mut of_client, request, status)?;
     }
     // The two peers come to differ, so one of them gets another listener.
-    policy.change(&[spec("app=far", "ingress", &[from("near", path("/b")), from("near", path("/c")), path("/d")])])?;
-    until(client, to, "GET /b", 403)?;
+    policy.change(&[spec("app=far", "ingress", &[path("/b"), path("/c"), from("near", path("/d"))])])?;
     until(near, to, "GET /d", 200)?;
-    expect(&mut of_client, "GET /b", 403)?;
+    expect(&mut of_client, "GET /d", 403)?;
     ensure!(of_near.ask("GET /b").is_err(), "a connection stays with the rules of others");
     // cilium/cilium#33880: the server closes its side of a connection that the client keeps.
-    expect(&mut of_client, "GET /d", 200)?;
+    expect(&mut of_client, "GET /c", 200)?;
     far.run(&format!("ss --kill --tcp state established sport = :{PORT}"))?;
     wait_until("the server's connections are gone", SETTLE, || {
         let left = cluster.nodes[1].run(&format!("ss --no-header --tcp state established dport = :{PORT}"))?;
         ensure!(left.is_empty(), "{left}");
         Ok(())
     })?;
-    expect(&mut of_client, "GET /d", 200).map(drop)
+    expect(&mut of_client, "GET /c", 200).map(drop)
 }
 
 pub(crate) fn a_refused_one_closes_only_its_listener(cluster: &Cluster) -> Result<()> {
