@@ -106,7 +106,8 @@ fn find<F: FamilyMaps>(skb: Skb, packet: &mut Packet<F>, ingress: bool, verdict:
             } else {
                 note_reply(packet, entry);
                 // Envoy's own connection may have the same tuple, and its end is not that of the pod's.
-                let is_other = packet.proto == TCP && packet.reply_flags & CtFlags::PROXY != 0 && !proxy::is_sender(skb);
+                let is_other =
+                    packet.proto == TCP && packet.reply_flags & CtFlags::PROXY != 0 && !proxy::is_sender(skb);
                 let report = !is_other && touch(skb, entry, packet, true, false, now);
                 return Flow { state: FlowState::REPLY, report, decided: false };
             }

@@ -42,7 +42,8 @@ impl Fault {
     /// What [`Self::to_proxy`] was given, from the note of a packet.
     #[inline(always)]
     pub fn proxy_of(note: u32) -> Option<(u16, bool)> {
-        (note & 0xffff & !Self::UNTRACKED == Self::TO_PROXY).then_some(((note >> 16) as u16, note & Self::UNTRACKED == 0))
+        (note & 0xffff & !Self::UNTRACKED == Self::TO_PROXY)
+            .then_some(((note >> 16) as u16, note & Self::UNTRACKED == 0))
     }
 
     /// A result as the number that a global function returns.

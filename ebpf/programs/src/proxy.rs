@@ -125,7 +125,8 @@ impl Socket {
     #[inline(always)]
     pub fn in_time_wait<F: Family>(skb: Skb, packet: &mut Packet<F>) -> Option<Self> {
         // SAFETY: we hold a reference, and every socket has this field.
-        Self::find(skb, packet, TCP).filter(|socket| unsafe { read_volatile(&raw const (*socket.0).state) } == TIME_WAIT)
+        Self::find(skb, packet, TCP)
+            .filter(|socket| unsafe { read_volatile(&raw const (*socket.0).state) } == TIME_WAIT)
     }
 
     /// Makes the stack deliver the packet to this socket, whatever its destination. Only at an ingress hook.

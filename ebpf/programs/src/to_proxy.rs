@@ -58,7 +58,11 @@ fn walk<F: Parse + Rewrite>(skb: Skb, trace: &mut TraceContext) -> Result<i32, F
     if packet.is_syn()
         && let Some(remains) = Socket::in_time_wait(skb, packet)
     {
-        return if challenge(skb, packet) && remains.assign(skb) { Ok(ACT_OK) } else { Err(fault!(SOCKET_ASSIGN_FAILED)) };
+        return if challenge(skb, packet) && remains.assign(skb) {
+            Ok(ACT_OK)
+        } else {
+            Err(fault!(SOCKET_ASSIGN_FAILED))
+        };
     }
     let port = match is_dns {
         true => CONFIG.get(ConfigCell::DnsProxyPort as u32).map_or(0, |cell| *cell as u16).to_be(),

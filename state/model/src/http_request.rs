@@ -29,6 +29,11 @@ impl HttpRequest {
                 _ => segments.push(segment),
             }
         }
+        // Envoy leaves two slashes of a path that has nothing else.
+        let ends_in_dots = is_folder && !path.ends_with('/');
+        if segments.len() + usize::from(ends_in_dots) > 1 && segments.iter().all(|segment| segment.is_empty()) {
+            return format!("//{query}");
+        }
         let segments = segments.into_iter().filter(|segment| !segment.is_empty());
         let path: String = segments.map(|segment| format!("/{segment}")).collect();
         format!("{path}{}{query}", if is_folder || path.is_empty() { "/" } else { "" })

@@ -136,7 +136,8 @@ fn normal(target: &str) -> String {
     while let Some(at) = path.find("/../") {
         path.replace_range(path[..at].rfind('/').unwrap_or(0)..at + 3, "");
     }
-    while path.contains("//") {
+    // Envoy does not go further with a path of slashes alone.
+    while path.contains("//") && path != "//" {
         path = path.replace("//", "/");
     }
     path + query
