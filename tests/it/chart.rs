@@ -87,7 +87,7 @@ fn the_notes_name_what_is_lost_and_nothing_else() {
                       hubble.dropEventEmitter.enabled=true,socketLB.hostNamespaceOnly=true,gatewayAPI.enabled=false,pprof.port=1,\
                       pprof.enabled=false,endpointRoutes.enabled=true,bgpControlPlane.enabled=true";
         let rendered = render(&["--set", values]).unwrap();
-        assert_eq!(losses(&rendered), ["bgpControlPlane.enabled", "hubble.dropEventEmitter.enabled", "l7Proxy"]);
+        assert_eq!(losses(&rendered), ["bgpControlPlane.enabled", "hubble.dropEventEmitter.enabled"]);
         for text in [
             "Tuning without effect: endpointRoutes\n",
             "have no effect: operator.replica\n",
@@ -164,7 +164,7 @@ fn the_whole_values_file_of_cilium_is_accepted() {
             rendered.contains("identity-allocation-mode: \"crd\"") && rendered.contains("ipv4-cidr: \"10.0.0.0/8\"")
         );
         assert!(!rendered.contains("cilium/cilium"), "pods would run Cilium's image");
-        assert_eq!(losses(&rendered), ["image", "l7Proxy"]);
+        assert_eq!(losses(&rendered), ["image"]);
     });
 }
 

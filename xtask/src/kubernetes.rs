@@ -50,6 +50,10 @@ fn install_nodes(more: &[&str]) -> Result<()> {
     install_packages(&[&CONTROL_PLANE[..], &NODES].concat())?;
     let built = peers::build_these(&[&["containerd", "containerd-shim-runc-v2", "ctr", "etcd-3.6.16"], more].concat())?;
     ensure!(built == peers::Peers::Built, "containerd is built from its Go module: install Go, and repeat");
+    // It stands in for the image of Envoy's makers.
+    let (name, programs) = ("localhost/envoy:1", &[("envoy", &*setup::envoy::program())]);
+    Image { name, programs, entrypoint: &["envoy"], is_compressed: false }
+        .write(&directory().join("images/envoy.tar"))?;
     let programs = &[("busybox", Path::new("/bin/busybox"))];
     Image { name: "localhost/busybox:1", programs, entrypoint: &["busybox", "sleep", "9999999"], is_compressed: false }
         .write(&directory().join("images/busybox.tar"))

@@ -1,5 +1,6 @@
-# Every value that has an effect. The names are those of Cilium's chart, except for `store`, `waive`, `prometheus.rules` and
-# `hubble.allowClusters`. Other values are accepted, and the notes that `helm install` prints say what is lost.
+# Every value that has an effect. The names are those of Cilium's chart, except for `store`, `waive`, `prometheus.rules`,
+# `envoy.secrets` and `hubble.allowClusters`. Other values are accepted, and the notes that `helm install` prints say what
+# is lost.
 
 # A value that promises protection which Causeway cannot give fails the rendering, unless it is named here: [encryption.enabled].
 waive: []
@@ -268,6 +269,26 @@ dashboards:
   labelValue: "1"
   annotations: {}
 
+# An Envoy on each node, for rules for HTTP and TLS: docs/http.md. Without it their ports allow nothing.
+l7Proxy: true
+envoy:
+  # The image of Envoy's makers.
+  image:
+    repository: envoyproxy/envoy
+    tag: distroless-v1.40.2
+    override: ""
+    pullPolicy: IfNotPresent
+  # The Secrets that policies may name, which every agent may then read: NAMESPACE/NAME, or NAMESPACE for all of it.
+  secrets: []
+  prometheus:
+    enabled: true
+    port: "9964"
+  extraArgs: []
+  resources: {}
+  podLabels: {}
+  podAnnotations: {}
+  updateStrategy: {}
+
 hubble:
   # Agents record flows: docs/hubble.md.
   enabled: true
@@ -283,6 +304,14 @@ hubble:
   lostEventSendInterval: ~
   networkPolicyCorrelation:
     enabled: true
+  # Hide the values of headers in flows, except as these lists say; and the queries of URLs.
+  redact:
+    enabled: false
+    http:
+      urlQuery: false
+      headers:
+        allow: []
+        deny: []
   # Of the Services hubble-peer and hubble-metrics, and of the ServiceMonitor.
   annotations: {}
   # The Service hubble-peer, for relays of yours. The chart's relay asks the agent of its node, and needs no DNS.

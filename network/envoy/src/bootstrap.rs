@@ -49,3 +49,15 @@ pub(crate) fn protocol_options(options: Value) -> Value {
     let name = "extensions.upstreams.http.v3.HttpProtocolOptions";
     json!({format!("envoy.{name}"): typed(name, options)})
 }
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn the_chart_starts_envoy_as_the_agent_does() {
+        let file = include_str!("../../../deploy/helm/causeway/files/envoy-bootstrap.json");
+        let ours = bootstrap(&Folder("/var/run/causeway/envoy".into()));
+        assert_eq!(serde_json::from_str::<Value>(file).unwrap(), ours, "run `causeway envoy bootstrap`");
+    }
+}

@@ -56,7 +56,13 @@ fn schema(path: &str, value: &Value) -> Value {
         (".hubble.tls.auto.method", _) => json!({"enum": ["", "helm", "cronJob", "certmanager"]}),
         // Cilium's chart has no default for these, and its users write them as texts, numbers or lists.
         (_, Value::Null) if path.starts_with(".hubble.") => json!({}),
-        (".hubble.relay.listenPort" | ".hubble.metrics.port" | ".hubble.relay.prometheus.port", _) => {
+        (
+            ".hubble.relay.listenPort"
+            | ".hubble.metrics.port"
+            | ".hubble.relay.prometheus.port"
+            | ".envoy.prometheus.port",
+            _,
+        ) => {
             json!({"type": ["string", "integer"]})
         }
         (".identityAllocationMode", _) => {

@@ -34,8 +34,6 @@ hubble.dropEventEmitter.enabled:
   loses: "drops do not become Events of Kubernetes; `causeway hubble observe` shows them"
   option: hubble-drop-events
 hubble.ui.standalone.enabled: {loses: "the page asks the agents of this release, not another relay"}
-l7Proxy: &proxy {loses: "there is no Envoy, so ports with HTTP rules are closed; DNS rules work", option: enable-envoy-config}
-envoy.enabled: *proxy
 envoyConfig.enabled: {loses: CiliumEnvoyConfigs have no effect, option: enable-envoy-config}
 loadBalancer.l7.backend: {loses: "Services are balanced by connection, not by request", usual: [disabled], option: loadbalancer-l7}
 gatewayAPI.enabled: {loses: Gateways and their routes serve no traffic, option: enable-gateway-api}

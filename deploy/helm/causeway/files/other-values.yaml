@@ -6,7 +6,8 @@ tuning: >-
   bpf.events bpf.hostLegacyRouting bpf.lbMapMax bpf.monitorFlags bpf.neighMax bpf.nodeMapMax bpf.policyStatsMapMax bpf.preallocateMaps
   bpf.tproxy bpfClockProbe ciliumEndpointSlice clustermesh.apiserver.etcdQPS clustermesh.apiserver.kvstoremesh.etcdQPS
   clustermesh.apiserver.podDisruptionBudget clustermesh.apiserver.updateStrategy conntrackGCInterval conntrackGCMaxInterval debug.verbose
-  enableIPv4BIGTCP enableIPv6BIGTCP enableTunnelBIGTCP endpointRoutes hubble.relay.pprof hubble.skipUnknownCGroupIDs
+  enableIPv4BIGTCP enableIPv6BIGTCP enableTunnelBIGTCP endpointRoutes envoy.affinity envoy.nodeSelector envoy.priorityClassName
+  envoy.tolerations hubble.relay.pprof hubble.skipUnknownCGroupIDs
   installNoConntrackIptablesRules k8sClientExponentialBackoff k8sClientRateLimit livenessProbe minReadySeconds nat nodeinit
   operator.podDisruptionBudget operator.pprof operator.prometheus.metricsService operator.topologySpreadConstraints
   operator.unmanagedPodWatcher operator.updateStrategy pmtuDiscovery pprof prometheus.metricsService
@@ -14,7 +15,7 @@ tuning: >-
   startupProbe terminationGracePeriodSeconds
 
 # The notes leave these out: Causeway does the same anyway, has no such part, or they are details of a missing feature.
-# No flow has HTTP, so hubble.redact has nothing to remove, and there are none of the exemplars that need OpenMetrics.
+# There are none of the exemplars that need OpenMetrics. Envoy always has a DaemonSet, and refuses a URL with a user in it.
 idle: >-
   alibabacloud authentication azure bandwidthManager.enabled bgp bgpControlPlane bpf.masquerade certgen clustermesh.apiserver.etcd
   clustermesh.apiserver.image clustermesh.apiserver.kvstoremesh.securityContext clustermesh.apiserver.metrics.etcd
@@ -25,8 +26,10 @@ idle: >-
   containerRuntime daemon.runPath datapathPlugins.stateDir debug.metricsSamplingInterval dnsProxy.enableDnsCompression
   dnsProxy.preAllocateIdentities dnsProxy.socketLingerTimeout egressGateway.reconciliationTriggerInterval enableCriticalPriorityClass
   enableInternalTrafficPolicy enableK8sEndpointSlice enableNoServiceEndpointsRoutable enableXTSocketFallback encryption
-  endpointLockdownOnMapOverflow eni envoy envoyConfig externalIPs gatewayAPI global healthCheckICMPFailureThreshold hostServices
-  hubble.dropEventEmitter hubble.hostUsers hubble.metrics.enableOpenMetrics hubble.peerService.clusterDomain hubble.redact
+  endpointLockdownOnMapOverflow eni envoy.enabled envoy.image.digest envoy.image.useDigest envoy.prometheus.serviceMonitor
+  envoy.rollOutPods envoy.securityContext envoyConfig externalIPs gatewayAPI global healthCheckICMPFailureThreshold hostServices
+  hubble.dropEventEmitter hubble.hostUsers hubble.metrics.enableOpenMetrics hubble.peerService.clusterDomain
+  hubble.redact.http.userInfo hubble.redact.kafka
   hubble.relay.gops hubble.relay.image hubble.relay.rollOutPods hubble.relay.tls.server.relayName hubble.ui.backend.image
   hubble.ui.frontend.image hubble.ui.rollOutPods hubble.ui.standalone hubble.ui.tls hubble.ui.tmpVolume identityManagementMode
   ingressController ipam.ciliumNodeUpdateRate k8s.requireIPv4PodCIDR k8s.requireIPv6PodCIDR l2announcements.leaseRenewDeadline

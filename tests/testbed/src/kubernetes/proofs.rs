@@ -4,6 +4,7 @@ mod chaining;
 mod cilium;
 mod clustermesh;
 mod diagnostics;
+mod http;
 mod hubble;
 mod outside;
 
@@ -20,7 +21,7 @@ use crate::{Pod, wait_until};
 /// A name, and a function that returns what it saw.
 pub(super) type Step = (&'static str, fn(&mut Stage) -> Result<String>);
 
-pub(super) const PROOFS: [Step; 19] = [
+pub(super) const PROOFS: [Step; 20] = [
     ("nodes", nodes),
     ("clustermesh", clustermesh::meet),
     ("pods", pods),
@@ -28,6 +29,7 @@ pub(super) const PROOFS: [Step; 19] = [
     ("without-kube-proxy", outside::without_kube_proxy),
     ("policy", policy),
     ("hubble", hubble::shows_both_clusters),
+    ("http", http::rules_hold_across_clusters),
     ("doctor", diagnostics::doctor),
     ("connectivity", diagnostics::connectivity),
     ("stock-cilium", cilium::joins),

@@ -19,6 +19,9 @@ use serde_json::{Value, json};
 use super::cluster::Cluster;
 use crate::{Authority, Ledger, Process, authority_file};
 
+/// `cargo xtask` makes it.
+pub(super) const ENVOY_IMAGE: &str = "localhost/envoy:1";
+
 pub(super) fn east(east: &Cluster) -> Value {
     let mut values = common(east);
     values["k8sServiceHost"] = "auto".into();
@@ -53,6 +56,7 @@ fn common(own: &Cluster) -> Value {
     json!({
         "cluster": {"name": own.plan.name, "id": own.plan.id},
         "ipv6": {"enabled": true},
+        "envoy": {"image": {"override": ENVOY_IMAGE}, "secrets": ["default/token"]},
         // No kube-proxy would lead other clusters to another node.
         "clustermesh": {"apiserver": {"nodeSelector": {"kubernetes.io/hostname": own.nodes[0].plan.name}}},
     })

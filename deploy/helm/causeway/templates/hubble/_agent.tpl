@@ -58,6 +58,15 @@
       ) }}
     {{- end }}
   {{- end }}
+  {{- with and $hubble.redact.enabled $hubble.redact.http }}
+    {{- if and .headers.allow .headers.deny }}{{ fail "hubble.redact.http.headers: give allow or deny, not both" }}{{ end }}
+    {{- $more = append $more (dict
+      "hubble-redact-enabled" true
+      "hubble-redact-http-urlquery" .urlQuery
+      "hubble-redact-http-headers-allow" (join "," .headers.allow)
+      "hubble-redact-http-headers-deny" (join "," .headers.deny)
+    ) }}
+  {{- end }}
   {{- if $hubble.export.static.enabled }}
     {{- $static := mergeOverwrite (deepCopy $hubble.export.static) (include "causeway.hubbleOfAllExporters" . | fromJson) }}
     {{- $more = append $more (dict

@@ -79,6 +79,8 @@ impl Cluster {
         let mut words =
             vec![if variant.is_templated { "template" } else { "install" }, "causeway", CHART, "-n", "kube-system"];
         words.extend(variant.values.iter().flat_map(|values| ["--set", values]));
+        let envoy = format!("--set=envoy.image.override={}", crate::kubernetes::values::ENVOY_IMAGE);
+        words.push(&envoy);
         let identity = format!("--set=cluster.name={},cluster.id={}", self.name, self.id);
         words.extend(variant.is_mesh().then_some(identity.as_str()));
         words.extend(variant.is_templated.then_some("--include-crds"));
