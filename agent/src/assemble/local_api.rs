@@ -117,6 +117,7 @@ fn cni_config(args: &Args, config: &datapath::Config, dns: Option<api::Dns>) -> 
         route_mtu: config.route_mtu(),
         datapath_mode: "veth".to_owned(),
         dns,
+        envoy: args.policy.enable_l7_proxy && args.envoy.provider().is_some(),
     }
 }
 

@@ -3,6 +3,7 @@
 mod allow;
 mod deny;
 mod egress_gateway;
+mod http;
 mod policy;
 mod unsupported;
 
@@ -47,6 +48,7 @@ pub(super) enum Need {
     RemoteCluster,
     HostFirewall,
     EgressGateway,
+    Envoy,
 }
 
 type Spec = fn(&Policy<'_>) -> Value;
@@ -78,6 +80,7 @@ pub(super) fn all() -> Vec<Test> {
     catalog.open("north-south-loadbalancing", &[OutsideToNodePort]);
     allow::add(&mut catalog);
     deny::add(&mut catalog);
+    http::add(&mut catalog);
     egress_gateway::add(&mut catalog);
     let spec: Spec = |p| {
         let (from, to) = (json!({"fromEntities": ["all"]}), json!({"toEntities": ["all"]}));
@@ -153,7 +156,7 @@ impl Variants<'_> {
         if let Some(Test { kind: Kind::Traffic(traffic), .. }) = self.catalog.0.last_mut() {
             traffic.needs = Some(need);
             let form = match need {
-                Need::RemoteCluster => Form::Namespaced,
+                Need::RemoteCluster | Need::Envoy => Form::Namespaced,
                 // Only a clusterwide policy can select nodes.
                 Need::HostFirewall => Form::Clusterwide,
                 Need::EgressGateway => Form::EgressGateway,

@@ -1,5 +1,5 @@
 //! The server in each test pod. On two TCP ports it reads a block and answers with a block that begins with its name,
-//! and on UDP port 53 it answers the tests' DNS queries.
+//! or it answers a request of HTTP. On UDP port 53 it answers the tests' DNS queries.
 
 use std::io;
 use std::net::{IpAddr, Ipv4Addr, Ipv6Addr, SocketAddr, TcpListener as StdListener, UdpSocket as StdSocket};
@@ -10,7 +10,7 @@ use futures_util::{StreamExt, stream};
 use tokio::io::{AsyncReadExt, AsyncWriteExt};
 use tokio::net::{TcpListener, TcpStream, UdpSocket};
 
-use super::dns;
+use super::{dns, http};
 
 /// Policies name the first port. The second shows that they mean no other.
 pub(super) const PORT: u16 = 8080;
@@ -66,6 +66,12 @@ pub(super) fn bind<T>(bind: impl Fn(SocketAddr) -> io::Result<T>, port: u16) -> 
 pub(super) async fn answer(listener: &TcpListener, name: &str) {
     let block = &block(name);
     let echo = |mut stream: TcpStream| async move {
+        // A client's block is all zeros.
+        let mut first = [0];
+        stream.peek(&mut first).await?;
+        if first != [0] {
+            return http::answer(stream, name).await;
+        }
         stream.read_exact(&mut vec![0; BLOCK]).await?;
         stream.write_all(block).await
     };

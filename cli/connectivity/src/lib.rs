@@ -15,6 +15,7 @@ mod external_echo;
 mod external_server;
 mod filter;
 mod host;
+mod http;
 mod junit;
 mod kubernetes;
 mod objects;

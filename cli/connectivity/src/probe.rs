@@ -10,7 +10,7 @@ use tokio::io::{AsyncReadExt, AsyncWriteExt};
 use tokio::net::{TcpStream, UdpSocket};
 use tokio::time::timeout;
 
-use super::{dns, echo, external_echo};
+use super::{dns, echo, external_echo, http};
 
 /// Pings per probe, of which one must be answered.
 const PINGS: u16 = 3;
@@ -33,6 +33,8 @@ pub(super) enum Probe {
     Greet(SocketAddr),
     /// Exchanges a block with the echo server of this name.
     Echo(SocketAddr, String),
+    /// Sends a request such as `GET /` to the echo server of this name, which is the last text.
+    Http(SocketAddr, String, String),
     /// Asks a server for a name, and then connects to this port of its address, if one is given.
     Resolve(IpAddr, String, Option<u16>),
     /// Asks an external echo server which source it sees. The second address is that of the egress gateway.
@@ -46,7 +48,7 @@ pub(super) enum Outcome {
     Passed,
     /// It passed, and arrived with this source address.
     Seen(IpAddr),
-    /// The first packet got no answer, or the DNS proxy refused the name. Only this can be the work of a policy.
+    /// The first packet got no answer, the DNS proxy refused the name, or Envoy the request. Only this can be the work of a policy.
     Denied,
     Failed(String),
 }
@@ -77,6 +79,16 @@ impl Batch {
             },
             Probe::Echo(to, name) => match self.first(TcpStream::connect(to)).await? {
                 Some(stream) => self.echo(stream, name).await.map(|()| Outcome::Passed)?,
+                None => Outcome::Denied,
+            },
+            Probe::Http(to, request, name) => match self.first(TcpStream::connect(to)).await? {
+                Some(stream) => match timeout(self.request_timeout, http::ask(stream, request)).await?? {
+                    (200, Some(server)) if server == *name => Outcome::Passed,
+                    (403, None) => Outcome::Denied,
+                    (status, server) => {
+                        Outcome::Failed(format!("{} answers with {status}", server.as_deref().unwrap_or("a proxy")))
+                    }
+                },
                 None => Outcome::Denied,
             },
             Probe::Resolve(server, name, port) => {
@@ -141,6 +153,7 @@ impl std::fmt::Display for Probe {
         match self {
             Self::Ping(ip) => write!(f, "ping {ip}"),
             Self::Connect(to) | Self::Greet(to) | Self::Echo(to, _) | Self::Source(to, _) => write!(f, "TCP {to}"),
+            Self::Http(to, request, _) => write!(f, "{request} at {to}"),
             Self::CallBack(server, port, _) => write!(f, "TCP from {} to node port {port}", server.ip()),
             Self::Resolve(server, name, None) => write!(f, "DNS {name} at {server}"),
             Self::Resolve(server, name, Some(port)) => write!(f, "TCP {name}:{port}, DNS at {server}"),

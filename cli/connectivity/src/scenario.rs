@@ -34,7 +34,13 @@ pub(super) enum Scenario {
     PodToOutside,
     /// From an external echo server to the node that asks for it.
     OutsideToNodePort,
+    /// Each of [`REQUESTS`].
+    HttpToPod,
+    HttpToService,
+    HttpToNodePort,
 }
+
+const REQUESTS: [&str; 4] = ["GET /public", "GET /private", "POST /public", "GET /public/../private"];
 
 /// One probe between two parties.
 #[derive(Debug, Clone)]
@@ -51,12 +57,12 @@ pub(super) struct Action<'a> {
 impl Scenario {
     pub(super) fn name(self) -> &'static str {
         match self {
-            Self::PodToPod => "pod-to-pod",
+            Self::PodToPod | Self::HttpToPod => "pod-to-pod",
             Self::ClientToClient => "client-to-client",
             Self::AcrossNamespaces => "across-namespaces",
-            Self::PodToService => "pod-to-service",
+            Self::PodToService | Self::HttpToService => "pod-to-service",
             Self::PodToItself => "pod-to-itself-via-service",
-            Self::PodToNodePort => "pod-to-nodeport",
+            Self::PodToNodePort | Self::HttpToNodePort => "pod-to-nodeport",
             Self::PodToLoadBalancer => "pod-to-local-load-balancer",
             Self::HostToService => "host-to-service",
             Self::PodToHost | Self::PodToHostPort | Self::PodToOwnHost => "pod-to-host",
@@ -101,6 +107,7 @@ impl Scenario {
         let is_client = from.role.is_client();
         match self {
             Self::PodToPod | Self::PodToService | Self::PodToNodePort => is_client && to.role.is_echo(),
+            Self::HttpToPod | Self::HttpToService | Self::HttpToNodePort => Self::PodToPod.connects(from, to),
             Self::ClientToClient => is_client && to.role.is_client() && from != to,
             Self::AcrossNamespaces => {
                 is_client && to.role == Role::Foreign || from.role == Role::Foreign && to.role.is_echo()
@@ -131,7 +138,17 @@ impl Scenario {
             |probes: &dyn Fn(IpAddr) -> Vec<(u16, Probe)>| usable(&to.ips).into_iter().flat_map(probes).collect();
         let services = topology.services.iter().filter(|service| service.backend == to.role);
         let external = topology.external_port;
+        let requests = |like: Self| {
+            let at = like.probes(topology, from, to).into_iter().filter_map(|probe| match probe {
+                (PORT, Probe::Echo(address, _)) => Some(address),
+                _ => None,
+            });
+            at.flat_map(|at| REQUESTS.map(|request| (PORT, Probe::Http(at, request.into(), to.name.clone())))).collect()
+        };
         match self {
+            Self::HttpToPod => requests(Self::PodToPod),
+            Self::HttpToService => requests(Self::PodToService),
+            Self::HttpToNodePort => requests(Self::PodToNodePort),
             Self::PodToPod => each(&|ip| vec![echo(ip, PORT, PORT), echo(ip, OTHER_PORT, OTHER_PORT)]),
             Self::ClientToClient => each(&|ip| vec![(0, Probe::Ping(ip)), echo(ip, PORT, PORT)]),
             Self::AcrossNamespaces | Self::HostToPod | Self::FromCidrToPod => each(&|ip| vec![echo(ip, PORT, PORT)]),

@@ -21,6 +21,7 @@ pub(super) struct Topology {
     pub(super) gateway_hostname: Option<String>,
     pub(super) has_network_policies: bool,
     pub(super) has_host_firewall: bool,
+    pub(super) has_envoy: bool,
     /// What is not tested with these parties, and how to change that.
     pub(super) remarks: Vec<String>,
 }

@@ -23,6 +23,9 @@ pub struct Config {
     /// The name server for pods, if the agent is one.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub dns: Option<Dns>,
+    /// Whether the node has an Envoy for rules for HTTP and TLS.
+    #[serde(default)]
+    pub envoy: bool,
 }
 
 /// How pods look up names.

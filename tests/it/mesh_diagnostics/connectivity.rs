@@ -45,12 +45,12 @@ pub(super) fn briefly(mesh: &mut Mesh) -> Result<()> {
     expect(mesh, "connectivity test --test-namespace=demo", false, &["pod demo/client is not one of the test's"])?;
     let mut served = serve(mesh, "west-1")?;
     let junit = mesh.plan.dir.join("junit.xml");
-    let some = "^(no-policies|client-egress-knp|to-fqdns|clustermesh-policy-cnp|client-egress-l7|health)$";
+    let some =
+        "^(no-policies|client-egress-knp|to-fqdns|clustermesh-policy-cnp|client-egress-l7|bgp-control-plane|health)$";
     let test = format!("{TEST} --multi-cluster=west --junit-file={}", junit.display());
-    let parts =
-        ["echo-other-node on west/west-1", "client-egress-l7: there is no proxy", "All 5 tests", "1 tests skipped"];
+    let parts = ["echo-other-node on west/west-1", "bgp-control-plane: no routes", "All 6 tests", "1 tests skipped"];
     println!("{}", expect(mesh, &format!("{test} --test={some}"), true, &parts)?);
-    has(&fs::read_to_string(&junit)?, &[r#"tests="6" failures="0" errors="0" skipped="1""#])?;
+    has(&fs::read_to_string(&junit)?, &[r#"tests="7" failures="0" errors="0" skipped="1""#])?;
 
     // The policy of this test denies everything, and that must not hide the fault.
     block(mesh, "west-1", "input", "udp dport 8472")?;

@@ -138,12 +138,12 @@ pub(super) fn echo(p: &Policy<'_>) -> Value {
 }
 
 /// One ingress rule for the pods of a kind.
-fn into(p: &Policy<'_>, pods: &str, rule: Value) -> Value {
+pub(super) fn into(p: &Policy<'_>, pods: &str, rule: Value) -> Value {
     json!({"endpointSelector": kind(p, pods), "ingress": [rule]})
 }
 
 /// One egress rule for the clients.
-fn out(p: &Policy<'_>, rule: Value) -> Value {
+pub(super) fn out(p: &Policy<'_>, rule: Value) -> Value {
     egress_of(kind(p, "client"), rule)
 }
 

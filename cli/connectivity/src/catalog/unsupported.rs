@@ -2,20 +2,14 @@
 
 pub(super) const TESTS: [(&str, &[&str]); 10] = [
     (
-        "there is no proxy for HTTP and TLS",
+        "this command makes no Secrets, and speaks only plain HTTP between its own pods",
         &[
-            "echo-ingress-l7",
-            "echo-ingress-l7-named-port",
-            "client-egress-l7",
-            "client-egress-l7-method",
-            "client-egress-l7-named-port",
             "client-egress-l7-set-header",
             "client-egress-l7-connect",
             "client-egress-l7-tls-headers",
             "client-egress-l7-tls-deny-without-headers",
             "client-egress-tls-sni",
             "north-south-loadbalancing-with-l7-policy",
-            "east-west-loadbalancing-with-l7-policy",
             "egress-gateway-with-l7-policy",
             "host-firewall-l7-ingress",
         ],

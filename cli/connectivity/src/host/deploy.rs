@@ -37,6 +37,7 @@ impl Host {
         let mut topology = Topology {
             has_network_policies: self.option("enable-k8s-networkpolicy") != "false",
             has_host_firewall: self.option("enable-host-firewall") == "true",
+            has_envoy: config.envoy,
             ..Topology::default()
         };
 

@@ -57,11 +57,13 @@ impl Clusters {
             topology.parties.push(Party { is_remote: *is_remote, ..Party::pod(*role, "", &agent.node, ips) });
         }
         let mut settings = Vec::new();
+        let mut has_envoy = true;
         for party in [false, true]
             .iter()
             .filter_map(|is_remote| topology.parties.iter().find(|party| party.is_remote == *is_remote))
         {
             settings.push(self.ask::<BTreeMap<String, String>>(party, paths::OPTIONS).await?);
+            has_envoy &= self.ask::<api::Config>(party, paths::CONFIG).await?.envoy;
         }
         let setting = |cluster: usize, name: &str| settings[cluster].get(name).map_or("", String::as_str);
         for party in &mut topology.parties {
@@ -69,6 +71,7 @@ impl Clusters {
         }
         topology.has_network_policies =
             (0..settings.len()).all(|cluster| setting(cluster, "enable-k8s-networkpolicy") != "false");
+        topology.has_envoy = has_envoy;
         topology.has_host_firewall = setting(0, "enable-host-firewall") == "true";
         if let Some(agent) = second.filter(|_| setting(0, "enable-egress-gateway") == "true") {
             // In some clouds it differs from the node's name.

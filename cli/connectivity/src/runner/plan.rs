@@ -31,6 +31,7 @@ impl<'a> Plan<'a> {
             Some(Need::EgressGateway) if topology.gateway_hostname.is_none() => {
                 return Err("it needs two nodes of Kubernetes, and agents with --enable-egress-gateway");
             }
+            Some(Need::Envoy) if !topology.has_envoy => return Err("it needs nodes with Envoy"),
             _ => {}
         }
         if matches!(traffic.policy, Some((Form::Kubernetes, _))) && !topology.has_network_policies {
