@@ -33,6 +33,10 @@ pub struct Args {
 /// The agent's configuration files on an installed host, in the order in which its service reads them.
 const INSTALLED: [&str; 2] = ["/etc/causeway/cluster.yaml", "/etc/causeway/agent.yaml"];
 
+const NO_ENVOY: &str = "note: there is no `envoy`, so ports with rules for HTTP or TLS would allow nothing
+    if you need such rules, put a release of the Envoy project into $PATH, or name it with --envoy-program
+";
+
 /// Without `--config` the installed files are used, if they exist.
 pub fn add_installed_files(command: &clap::Command, arguments: &mut Vec<OsString>) {
     let given = |word: &OsString| word.to_str().is_some_and(|word| word == "--config" || word.starts_with("--config="));
@@ -46,7 +50,13 @@ pub fn add_installed_files(command: &clap::Command, arguments: &mut Vec<OsString
 pub async fn run(args: Args) -> Result<ExitCode> {
     let findings = checks::run(&collect::collect(&args.agent).await);
     match args.output.output {
-        Form::Table => print(&text(&findings))?,
+        Form::Table => {
+            // No finding: most hosts need none.
+            if args.agent.policy.enable_l7_proxy && args.agent.envoy.provider().is_none() {
+                print(NO_ENVOY)?;
+            }
+            print(&text(&findings))?;
+        }
         _ => args.output.value(&findings)?,
     }
     let prevented = findings.iter().any(|finding| finding.level == Level::Error);
