@@ -1,4 +1,4 @@
-//! The kernel's part of the DNS proxy, with real sockets. The test itself plays the proxy, so it also runs on older kernels.
+//! The kernel's part of the DNS proxy and of Envoy, with real sockets. The tests play the proxies, so they also run on older kernels.
 
 use crate::cluster::{ClusterNode, introduce, node, policy_key, timeout};
 use crate::fixture::{Cleanup, FAMILIES, at, ip_of, may_run};
@@ -84,6 +84,61 @@ fn queries_reach_only_the_proxy_and_answers_to_it_no_pod() {
     assert!(!has_rule(), "the routing rule is left behind");
 }
 
+#[test]
+fn a_connection_passes_a_listener_on_each_node_and_keeps_its_addresses() {
+    if !may_run("proxy") {
+        return;
+    }
+    let name = format!("dpp-{}-listeners", std::process::id());
+    let _cleanup = Cleanup { name: name.clone(), root: std::env::temp_dir().join(format!("{name}-bpf")) };
+    let underlay = Namespace::create(&name).unwrap();
+    let mut nodes = [node(7, CLIENT, &underlay, true), node(8, SERVER, &underlay, true)];
+    introduce(&mut nodes);
+    let sides = [(CLIENT, Direction::Egress, SERVER, 10_001), (SERVER, Direction::Ingress, CLIENT, 10_000)];
+    for (node, (set, direction, peer, proxy_port)) in nodes.iter_mut().zip(sides) {
+        let key = policy_key(set, direction, peer, PortProto::new(80, Protocol::Tcp));
+        node.intent.policy.upsert(PolicyMapRow { proxy_port, ..PolicyMapRow::new(key, PolicyVerdict::Http) });
+        node.intent.policy_is_current();
+        node.round();
+        node.namespace.enter(|| netlink::write_sysctl("net/ipv4/ip_early_demux", "0")).unwrap().unwrap();
+        let mut netlink = node.namespace.enter(Netlink::open).unwrap().unwrap();
+        netlink.set_up(1).unwrap();
+        for all in ["0.0.0.0/0", "::/0"] {
+            netlink.ensure_local_delivery(NET_DEVICE, all.parse().unwrap()).unwrap();
+        }
+    }
+    let [own, far] = &nodes;
+    for family in FAMILIES {
+        let (pod, server_at) = (ip_of(&own.endpoint, family), at(ip_of(&far.endpoint, family), 80));
+        let server = far.pod.enter(|| TcpListener::bind(server_at)).unwrap().unwrap();
+        let connect = || own.pod.enter(|| TcpStream::connect_timeout(&server_at, timeout())).unwrap();
+        assert_eq!(connect().unwrap_err().kind(), std::io::ErrorKind::ConnectionRefused, "without a listener");
+        let listeners = [0, 1].map(|side| {
+            let (_, direction, _, port) = sides[side];
+            let [own_mark, mark] = proxy::marks(direction, port);
+            let any = at(["0.0.0.0", "::"][family].parse().unwrap(), port);
+            let listener = with_mark(&nodes[side], Type::STREAM, any, own_mark);
+            listener.listen(1).unwrap();
+            (&nodes[side], TcpListener::from(listener), mark)
+        });
+        let exchange = |mut client: TcpStream, listener: &TcpListener| {
+            let (mut accepted, peer) = listener.accept().unwrap();
+            assert_eq!((peer.ip(), accepted.local_addr().unwrap()), (pod, server_at));
+            [&client, &accepted].iter().for_each(|end| end.set_read_timeout(Some(timeout())).unwrap());
+            client.write_all(b"q").and_then(|()| accepted.read_exact(&mut [0])).unwrap();
+            accepted.write_all(b"a").and_then(|()| client.read_exact(&mut [0])).unwrap();
+        };
+        let mut client = connect().unwrap();
+        for (node, listener, mark) in &listeners {
+            exchange(client, listener);
+            let upstream = with_mark(node, Type::STREAM, at(pod, 0), *mark);
+            upstream.connect_timeout(&server_at.into(), timeout()).unwrap();
+            client = upstream.into();
+        }
+        exchange(client, &server);
+    }
+}
+
 fn check_tcp(own: &ClusterNode, listen_at: SocketAddr, server_at: SocketAddr, pod: IpAddr) {
     let listener = of_proxy(own, Type::STREAM, listen_at);
     listener.listen(1).unwrap();
@@ -110,9 +165,13 @@ fn plain(namespace: &Namespace, address: SocketAddr) -> UdpSocket {
 }
 
 fn of_proxy(node: &ClusterNode, kind: Type, address: SocketAddr) -> Socket {
+    with_mark(node, kind, address, proxy::MARK)
+}
+
+fn with_mark(node: &ClusterNode, kind: Type, address: SocketAddr, mark: u32) -> Socket {
     let socket = node.namespace.enter(|| Socket::new(Domain::for_address(address), kind, None)).unwrap().unwrap();
     if address.is_ipv4() { socket.set_ip_transparent_v4(true) } else { socket.set_ip_transparent_v6(true) }.unwrap();
-    socket.set_mark(proxy::MARK).unwrap();
+    socket.set_mark(mark).unwrap();
     socket.set_read_timeout(Some(timeout())).unwrap();
     socket.bind(&address.into()).unwrap();
     socket
