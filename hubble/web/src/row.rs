@@ -119,6 +119,9 @@ pub(crate) fn port(flow: &Flow) -> String {
 
 pub(crate) fn reason(flow: &Flow) -> String {
     match DropReason::try_from(flow.drop_reason_desc) {
+        Ok(DropReason::Unknown) if flow.l7.is_some() && flow.verdict() == Verdict::Dropped => {
+            "no rule allows the request".to_owned()
+        }
         Ok(DropReason::Unknown) => String::new(),
         Ok(DropReason::PolicyDenied) => "no rule allows it".to_owned(),
         Ok(DropReason::PolicyDeny) => "a rule denies it".to_owned(),

@@ -24,7 +24,7 @@ export function Toolbar({ filters, clusters }: { filters: Filters; clusters: Clu
         name="protocol"
         label="Protocol"
         none="any"
-        choices={["tcp", "udp", "icmp", "sctp", "dns"]}
+        choices={["tcp", "udp", "icmp", "sctp", "dns", "http"]}
       />
       <One filters={filters} name="verdict" label="Verdict" none="any" choices={["forwarded", "dropped", "audit"]} />
       <One filters={filters} name="since" label="Since" none="recent" choices={["1m", "1h", "6h", "24h"]} />
