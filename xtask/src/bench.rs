@@ -26,7 +26,7 @@ use record::Figure;
 #[derive(clap::Args)]
 pub(crate) struct Args {
     /// Only the benchmarks whose name contains this: packet, instructions, manifests, list, memory, control, propagation, cni, restart, store,
-    /// growth, mesh, clusters, failover, kubernetes, traffic, dns, policy, hubble
+    /// growth, mesh, clusters, failover, kubernetes, traffic, dns, http, policy, hubble
     name: Option<String>,
 }
 
@@ -37,7 +37,7 @@ struct Bench {
     run: fn() -> Result<Vec<Figure>>,
 }
 
-const BENCHES: [Bench; 19] = [
+const BENCHES: [Bench; 20] = [
     Bench { name: "packet", root: true, run: packet::run },
     Bench { name: "instructions", root: false, run: packet::instructions },
     Bench { name: "traffic", root: true, run: traffic },
@@ -49,6 +49,7 @@ const BENCHES: [Bench; 19] = [
     Bench { name: "propagation", root: true, run: || binary::run("propagation") },
     Bench { name: "cni", root: true, run: || binary::run("cni") },
     Bench { name: "dns", root: true, run: || binary::run("dns") },
+    Bench { name: "http", root: true, run: || binary::run("http") },
     Bench { name: "hubble", root: true, run: hubble::run },
     Bench { name: "restart", root: true, run: || binary::run("restart") },
     Bench { name: "store", root: false, run: store::run },

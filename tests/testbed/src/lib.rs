@@ -49,5 +49,5 @@ pub use mock_clusters::{Ipcache, MockClusters};
 pub use network::{Network, namespace};
 pub use plan::{ClusterPlan, NodePlan, Plan};
 pub use pod::{Pod, PodSpec};
-pub use process::{Process, run, wait_until};
+pub use process::{Process, cpu_ticks, run, wait_until};
 pub use store::{Store, StoreKind};

@@ -96,10 +96,7 @@ impl Process {
     ///
     /// When it has ended.
     pub fn cpu_ticks(&self) -> Result<u64> {
-        let stat = std::fs::read_to_string(format!("/proc/{}/stat", self.pid)).context("read a process's times")?;
-        let fields = stat.rsplit_once(") ").context("a stat line names its command")?.1.split(' ');
-        // Fields 14 and 15 of the line: in user space, and in the kernel.
-        Ok(fields.skip(11).take(2).filter_map(|field| field.parse::<u64>().ok()).sum())
+        cpu_ticks(self.pid)
     }
 
     /// Its command line.
@@ -213,6 +210,18 @@ fn threads(pid: i32) -> usize {
 fn state(pid: i32) -> Option<char> {
     let stat = std::fs::read_to_string(format!("/proc/{pid}/stat")).ok()?;
     stat.rsplit_once(") ")?.1.chars().next()
+}
+
+/// CPU time that a process has used, in the kernel's ticks.
+///
+/// # Errors
+///
+/// When it has ended.
+pub fn cpu_ticks(pid: i32) -> Result<u64> {
+    let stat = std::fs::read_to_string(format!("/proc/{pid}/stat")).context("read a process's times")?;
+    let fields = stat.rsplit_once(") ").context("a stat line names its command")?.1.split(' ');
+    // Fields 14 and 15 of the line: in user space, and in the kernel.
+    Ok(fields.skip(11).take(2).filter_map(|field| field.parse::<u64>().ok()).sum())
 }
 
 /// A command that will run inside a namespace. Not `ip netns exec`: that one hides bpffs.
