@@ -15,9 +15,9 @@ pub struct Redaction {
     #[arg(long, default_value_t = false, num_args = 0..=1, default_missing_value = "true", action = clap::ArgAction::Set)]
     pub hubble_redact_http_urlquery: bool,
     /// With that, show the values of these headers
-    #[arg(long, value_name = "NAME,...", value_delimiter = ',', conflicts_with = "hubble_redact_http_headers_deny")]
+    #[arg(long, value_name = "NAME,...", value_delimiter = ',')]
     pub hubble_redact_http_headers_allow: Vec<String>,
-    /// With that, hide the values of these headers only
+    /// With that, hide the values of these headers; if none are allowed by name, only these
     #[arg(long, value_name = "NAME,...", value_delimiter = ',')]
     pub hubble_redact_http_headers_deny: Vec<String>,
 }
@@ -32,7 +32,7 @@ impl Redaction {
             let names =
                 |list: &[String]| list.iter().flat_map(|it| it.split(' ')).any(|it| it.eq_ignore_ascii_case(name));
             let (allowed, denied) = (&self.hubble_redact_http_headers_allow, &self.hubble_redact_http_headers_deny);
-            if if denied.is_empty() { !names(allowed) } else { names(denied) } {
+            if names(denied) || !(names(allowed) || (allowed.is_empty() && !denied.is_empty())) {
                 REDACTED.clone_into(value);
             }
         }

@@ -59,7 +59,6 @@
     {{- end }}
   {{- end }}
   {{- with and $hubble.redact.enabled $hubble.redact.http }}
-    {{- if and .headers.allow .headers.deny }}{{ fail "hubble.redact.http.headers: give allow or deny, not both" }}{{ end }}
     {{- $more = append $more (dict
       "hubble-redact-enabled" true
       "hubble-redact-http-urlquery" .urlQuery
