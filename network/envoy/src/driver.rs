@@ -167,7 +167,7 @@ impl Driver {
         let mut alarms = Vec::from_iter(is_down.then(|| Alarm::new("envoy/down", DOWN)));
         for Served { row, problems, .. } in self.by_port.values().filter(|served| !served.problems.is_empty()) {
             let message = format!("{} allow less than they say: {}", subject(row), problems.join("; "));
-            alarms.push(Alarm::new(format!("envoy/secrets/{}", row.port), runtime::printable(&message)));
+            alarms.push(Alarm::new(format!("envoy/rules/{}", row.port), runtime::printable(&message)));
         }
         for (key, why) in self.delta.refusals() {
             let owner = self.by_port.values().find(|served| served.keys.contains(key));

@@ -3,6 +3,7 @@
 use std::{fmt, str::FromStr};
 
 use regex::{Regex, RegexBuilder};
+use regex_syntax::hir::{Class, Hir, HirKind};
 
 use crate::{HttpRequest, SecretName};
 
@@ -84,6 +85,11 @@ impl HttpPattern {
         &self.0
     }
 
+    /// About how many instructions it compiles to. Nothing is compiled for that.
+    pub fn size(&self) -> usize {
+        regex_syntax::parse(&translate(&self.0)).map_or(self.0.len(), |expression| size(&expression))
+    }
+
     fn matches(&self, text: &str) -> bool {
         compile(&format!("^(?:{})$", translate(&self.0)), MAX_COMPILED)
             .is_ok_and(|expression| expression.is_match(text))
@@ -102,6 +108,18 @@ impl FromStr for HttpPattern {
             }
             _ => Ok(Self(text.to_owned())),
         }
+    }
+}
+
+fn size(expression: &Hir) -> usize {
+    match expression.kind() {
+        HirKind::Empty | HirKind::Look(_) => 1,
+        HirKind::Literal(literal) => literal.0.len(),
+        HirKind::Class(Class::Unicode(class)) => 2 * class.ranges().len(),
+        HirKind::Class(Class::Bytes(class)) => class.ranges().len(),
+        HirKind::Capture(group) => size(&group.sub),
+        HirKind::Repetition(times) => size(&times.sub).saturating_mul(times.max.unwrap_or(times.min).max(1) as usize),
+        HirKind::Concat(parts) | HirKind::Alternation(parts) => parts.iter().map(size).fold(1, usize::saturating_add),
     }
 }
 

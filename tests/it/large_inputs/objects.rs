@@ -84,7 +84,7 @@ pub(super) fn cases(size: usize) -> Vec<Case> {
             None,
         ),
         ("selectors", vec![policy("selectors", [json!({"toEndpoints": selectors})])], None),
-        ("expressions", vec![policy("http", [http])], Some("HTTP rules need Envoy")),
+        ("expressions", vec![policy("http", [http])], Some("too large for Envoy")),
         ("a Service with many ports", vec![service(size, 0), slice(0, 2, size)], None),
         ("ports times addresses", vec![service(size, size)], not_served),
         (

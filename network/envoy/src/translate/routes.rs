@@ -7,6 +7,12 @@ use super::{Translation, chains};
 use crate::access_log::{ALLOWED, AUDITED, DENIED};
 use crate::resource::{Kind, Resource};
 
+/// Limit of the routes of one listener, in instructions of their expressions; and what a route counts without those. All pods of
+/// the node wait while Envoy compiles them.
+const MAX_SIZE: usize = 250_000;
+const ROUTE_SIZE: usize = 50;
+const TOO_LARGE: &str = "they are too large for Envoy, so none applies: use fewer, or smaller expressions";
+
 /// A header of a rule, with the value that it asks for.
 type Header<'a> = (&'a HeaderMatch, Option<String>);
 
@@ -28,8 +34,14 @@ impl Translation<'_> {
         // Only one route changes a request. It should not be hidden by one that merely allows it.
         let mut each: Vec<_> = each.collect();
         each.sort_by_key(|(rule, _)| rule.headers.iter().all(|header| header.mismatch == Mismatch::Fail));
-        let mut routes = Vec::new();
+        let (mut routes, mut total) = (Vec::new(), 0_usize);
         for (rule, (rules, cluster)) in each {
+            total = total.saturating_add(size(rule));
+            if total > MAX_SIZE {
+                self.problems.push(TOO_LARGE.to_owned());
+                routes.clear();
+                break;
+            }
             for mut route in self.routes_of(rule, cluster).unwrap_or_default() {
                 if !rules.server_names.is_empty() {
                     route["match"]["filter_state"] = json!([chains::server_name_is(&rules.server_names)]);
@@ -82,6 +94,12 @@ impl Translation<'_> {
         };
         Some(combinations.into_iter().map(route).collect())
     }
+}
+
+fn size(rule: &HttpRule) -> usize {
+    let expressions = [&rule.method, &rule.path, &rule.host].into_iter().flatten().map(model::HttpPattern::size);
+    let actions = rule.headers.iter().filter(|header| header.mismatch != Mismatch::Fail).count();
+    expressions.fold(ROUTE_SIZE, usize::saturating_add).saturating_mul(1 << actions)
 }
 
 fn condition((header, value): &Header<'_>) -> Value {

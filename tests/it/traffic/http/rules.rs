@@ -114,6 +114,9 @@ pub(crate) fn a_refused_one_closes_only_its_listener(cluster: &Cluster) -> Resul
     cluster.shows("status", "Envoy refuses the routes")?;
     wait_until("the rule from before is gone", SETTLE, || expect(&mut connection, "GET /a", 403))?;
     until(client, near.at(false, PORT + 1), "GET /a", 200)?;
+    policy.change(&with(r"/a|\pL{1000}"))?;
+    cluster.shows("status", "too large for Envoy")?;
+    expect(&mut connection, "GET /a", 403)?;
     policy.change(&with("/b"))?;
     wait_until("the alarm ends", SETTLE, || {
         expect(&mut connection, "GET /b", 200).and_then(|_| cluster.causeway("status"))
