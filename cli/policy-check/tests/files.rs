@@ -28,6 +28,8 @@ fn each_flow_gets_its_verdict_and_the_rule_that_decides() {
     let policy = format!("shop/web (shop.yaml:{})", line_of("kind: CiliumNetworkPolicy") - 1);
     assert_eq!(report.flows[0].reason, format!("egress: no policy; ingress: allowed by {policy}"));
     assert_eq!(report.flows[1].reason, format!("ingress: default deny of {policy}"));
+    assert!(report.notes.is_empty(), "{:?}", report.notes);
+    let report = changed(r#"headers: ["X-A: 1"]"#, "headerMatches: [{name: a, secret: {namespace: other, name: a}}]");
     assert!(report.notes.len() == 1 && report.notes[0].contains("in agents, spec.ingress[0].toPorts[1].rules.http"));
 }
 
@@ -77,6 +79,8 @@ fn each_object_has_a_state() {
         objects.map(|object| (object.name, object.state, object.missing.len())).collect::<Vec<_>>()
     };
     let mut options = k8s::ParseOptions::new("east");
+    assert_eq!(states(options.clone())[1].1, State::InForce);
+    options.policy.enable_l7_proxy = false;
     let expected = [
         ("web", State::Ignored, 0),
         ("web", State::Partial, 1),

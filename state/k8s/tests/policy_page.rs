@@ -54,10 +54,6 @@ fn every_field_that_is_called_not_enforced_is_missing() {
     let table = PAGE.split_once("### What is not enforced").unwrap().1.split_once("Other rules").unwrap().0;
     let port = |more: &str| format!("toPorts: [{{ports: [{{port: '443', protocol: TCP}}], {more}}}]");
     for (name, element) in [
-        ("rules.http", port("rules: {http: [{}]}")),
-        ("terminatingTLS", port("terminatingTLS: {secret: {name: a}}")),
-        ("originatingTLS", port("originatingTLS: {secret: {name: a}}")),
-        ("serverNames", port("serverNames: [example.com]")),
         ("listener", port("listener: {name: a, envoyConfig: {name: a}}")),
         ("authentication", "authentication: {mode: required}".to_owned()),
         ("toGroups", "toGroups: [{aws: {}}]".to_owned()),

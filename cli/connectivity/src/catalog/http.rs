@@ -21,7 +21,8 @@ pub(super) fn add(c: &mut Catalog) {
     let spec = |p: &Policy<'_>| egress(p, PORT_NAME, &public());
     c.test("client-egress-l7-named-port", &[HttpToPod], allows, spec).needs(Need::Envoy);
     let spec = |p: &Policy<'_>| into(p, "echo", json!({"toPorts": ports(PORT, &public())}));
-    c.test("east-west-loadbalancing-with-l7-policy", &[HttpToService, HttpToNodePort], allows, spec).needs(Need::Envoy);
+    let ways = [HttpToService, HttpToNodePort, HttpToPod];
+    c.test("east-west-loadbalancing-with-l7-policy", &ways, allows, spec).needs(Need::Envoy);
     let spec = |p: &Policy<'_>| egress(p, PORT, &json!({"method": "POST"}));
     c.test("client-egress-l7-method", &[HttpToPod], |a| request(a).starts_with("POST"), spec).needs(Need::Envoy);
 }

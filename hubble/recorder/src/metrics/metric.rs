@@ -17,7 +17,8 @@ pub(super) type Family = (&'static str, &'static str);
 type Kind = (&'static str, &'static [&'static str], fn(&Metric, &Flow, &mut Add<'_>));
 
 /// The one histogram. It observes the latency of its flows.
-pub(super) const DURATION: &str = "hubble_http_request_duration_seconds";
+pub(super) const DURATION: Family =
+    ("hubble_http_request_duration_seconds", "Time from the beginning of an HTTP request to the end of its response.");
 
 const KINDS: [Kind; 10] = [
     ("dns", &["query", "ignoreAAAA"], dns),
@@ -150,7 +151,7 @@ fn http(metric: &Metric, flow: &Flow, add: &mut Add<'_>) {
         (true, true) => add(requests, &labels),
         (true, false) => add(("hubble_http_responses_total", "HTTP responses."), &labels),
     }
-    add((DURATION, "Time from the beginning of an HTTP request to the end of its response."), &labels[..2]);
+    add(DURATION, &labels[..2]);
 }
 
 fn icmp(_: &Metric, flow: &Flow, add: &mut Add<'_>) {

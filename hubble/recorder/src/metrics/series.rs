@@ -97,7 +97,7 @@ impl Collector for AllSeries {
         let family = |(name, family): (&&str, &OfFamily)| {
             let samples = family.series.values().map(|series| (series.values.clone(), series.count as f64)).collect();
             let mut collected = runtime::metrics::counter(name, family.help, &family.labels, samples);
-            if *name == DURATION {
+            if *name == DURATION.0 {
                 collected.set_field_type(MetricType::HISTOGRAM);
                 for (sample, latency) in
                     collected.mut_metric().iter_mut().zip(family.series.values().flat_map(|it| &it.latency))
@@ -152,7 +152,7 @@ impl Families {
         }
         let starts = [0].into_iter().chain(ends.iter().map(|end| end + 1));
         let values = starts.zip(ends.iter()).map(|(start, end)| key[start..*end].to_owned()).collect();
-        let latency = (name == DURATION).then(|| Histogram::with_opts(HistogramOpts::new(name, help)).ok()).flatten();
+        let latency = (name == DURATION.0).then(|| Histogram::with_opts(HistogramOpts::new(name, help)).ok()).flatten();
         let series = Series { values, count: 1, latency, pods: pods(metric, flow), idle: 0, gone: 0 };
         series.observe(flow);
         family.series.insert(key.as_str().into(), series);
