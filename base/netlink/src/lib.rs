@@ -15,6 +15,7 @@ mod error;
 mod filter;
 mod link;
 mod local_delivery;
+mod local_route;
 mod mac;
 mod mark_rules;
 mod namespace;

@@ -43,7 +43,7 @@ pub struct TableRoute {
     pub metric: u32,
     /// The host itself has the destination.
     pub is_local: bool,
-    protocol: RouteProtocol,
+    pub(crate) protocol: RouteProtocol,
 }
 
 impl TableRoute {

@@ -92,6 +92,7 @@ pub enum SourceFile {
     HostServices = 19,
     ToProxy = 20,
     OutsideLb = 21,
+    EnvoyConfig = 22,
 }
 
 impl SourceFile {
@@ -120,6 +121,7 @@ impl SourceFile {
             19 => "host_services.rs",
             20 => "to_proxy.rs",
             21 => "outside_lb.rs",
+            22 => "envoy_config.rs",
             _ => "?",
         }
     }

@@ -7,6 +7,7 @@ pub mod reserved {
     pub const WORLD: u32 = 2;
     pub const REMOTE_NODE: u32 = 6;
     pub const KUBE_APISERVER: u32 = 7;
+    pub const INGRESS: u32 = 8;
     pub const WORLD_IPV4: u32 = 9;
     pub const WORLD_IPV6: u32 = 10;
     pub const AGGREGATE_CLUSTER: u32 = 11;

@@ -65,7 +65,8 @@ pub use metrics::{Counter, Direction, METRIC_CELLS, metric_index};
 pub use nat::{NatEntry, SocketKey};
 pub use plain::Plain;
 pub use policy::{
-    LISTENER_PORTS, POLICY_FULL_PREFIX, POLICY_STATIC_PREFIX, PROXY_LOWEST_PORT, PolicyEntry, PolicyKey, PolicyLpmKey,
+    CONFIG_PORTS, LISTENER_PORTS, POLICY_FULL_PREFIX, POLICY_STATIC_PREFIX, PROXY_LOWEST_PORT, PolicyEntry, PolicyKey,
+    PolicyLpmKey,
 };
 pub use reason::{EVENT_LOST, FORWARDED, Reason};
 pub use uplink::{Announced, AtDevice, Listed, Uplink};

@@ -12,6 +12,10 @@ impl Mark {
 
     /// Of the DNS proxy's sockets, and of those with which Envoy passes on what a pod sends: Cilium's "from the egress proxy".
     pub const PROXY: Self = Self(0x0b00);
+    /// Of the sockets with which the listeners of CiliumEnvoyConfigs reach backends. Their source's policy is yet to be applied.
+    pub const UPSTREAM: Self = Self(1 << 16 | Self::PROXY.0);
+    /// The same for a listener that a rule names. Its connections are not given to a listener again.
+    pub const UPSTREAM_OF_RULE: Self = Self(2 << 16 | Self::PROXY.0);
     /// Of the sockets with which Envoy passes on what it has admitted to a pod: Cilium's "from the ingress proxy".
     pub const ADMITTED: Self = Self(0x0a00);
     /// Netfilter tracks no packet with this value under [`Self::UNTRACKED_MASK`].
@@ -29,7 +33,7 @@ impl Mark {
         Self((port as u32) << 16 | Self::LISTENER.0 | if is_egress { 0 } else { 0x0100 })
     }
 
-    /// The port of its listener; 0 for the other sockets of the proxies.
+    /// The port of its listener; below any such port for the other sockets of the proxies.
     #[inline(always)]
     #[must_use]
     pub const fn port(self) -> u16 {
@@ -41,6 +45,13 @@ impl Mark {
     #[must_use]
     pub const fn is(self, other: Self) -> bool {
         (self.0 ^ other.0) & 0x0fff == 0
+    }
+
+    /// Whether it is [`Self::UPSTREAM`] or [`Self::UPSTREAM_OF_RULE`].
+    #[inline(always)]
+    #[must_use]
+    pub const fn is_upstream(self) -> bool {
+        self.is(Self::PROXY) && self.port() != 0
     }
 
     /// Whether it is of any socket of the DNS proxy or of Envoy.
@@ -90,6 +101,8 @@ mod tests {
         for one in all {
             assert!(one.is_of_proxy() && all.iter().filter(|other| one.is(**other)).count() == 1, "{one:x?}");
         }
+        assert!(Mark::UPSTREAM.is_upstream() && Mark::UPSTREAM_OF_RULE.is_upstream());
+        assert!(!all.into_iter().any(Mark::is_upstream));
         assert_eq!(all.map(Mark::port), [0, 0, 10_001, 10_000]);
         assert!(!Mark::identity(0x00ff_ffff).is_of_proxy() && !Mark(0x4000).is_of_proxy());
     }

@@ -15,6 +15,9 @@ pub const PROXY_LOWEST_PORT: u16 = 61_000;
 /// The ports of Envoy's listeners for policy. Those for ingress are even, those for egress odd.
 pub const LISTENER_PORTS: core::ops::Range<u16> = 10_000..20_000;
 
+/// The ports of the listeners of CiliumEnvoyConfigs, at the node's ingress address. Each has an even one and the next.
+pub const CONFIG_PORTS: core::ops::Range<u16> = 20_000..30_000;
+
 /// The properties of a packet that policy compares.
 #[repr(C)]
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash, PartialOrd, Ord)]

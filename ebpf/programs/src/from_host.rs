@@ -4,6 +4,7 @@
 use crate::{
     ct, deliver, encap,
     endpoint::Row,
+    envoy_config,
     event::{self, TraceContext},
     family::Family,
     family_maps::FamilyMaps,
@@ -33,6 +34,7 @@ fn walk<F: Parse + Rewrite>(skb: Skb, trace: &mut TraceContext) -> Result<i32, F
     if host_services::is_alias::<F>(packet.daddr()) {
         return host_services::reply(skb, packet);
     }
+    envoy_config::leave(skb, packet)?;
     host_firewall::egress(skb, packet)?;
     let source = identity::<F>(skb, packet);
     trace.src_identity = source;

@@ -82,5 +82,6 @@ globals! {
     DIRECT_RETURN: u8 = 0;
     EGRESS_GATEWAY: u8 = 0;
     HOST_FIREWALL: u8 = 0;
+    ENVOY_CONFIG: u8 = 0;
     ANNOUNCES: u8 = 0;
 }

@@ -7,7 +7,7 @@
 //! The alias is an address with a route to `causeway_host`. It makes every reply pass a program, wherever the backend is.
 
 use crate::{
-    clock,
+    clock, envoy_config,
     family::Family,
     family_maps::FamilyMaps,
     fault::{Fault, fault},
@@ -60,6 +60,7 @@ pub fn begin<F: FamilyMaps + Rewrite>(skb: Skb, packet: &mut Packet<F>, service:
     }
     let id = select::backend::<F>(&mut packet.service, service, &packet.flow.saddr, select::random());
     lb::to_backend(packet, id).ok_or(fault!(NO_BACKEND).refused(&REJECT))?;
+    packet.target.dport = envoy_config::port_for_node::<F>(&packet.target.daddr, packet.target.dport);
     packet.target.saddr = F::host_alias();
     nat::begin(skb, packet, id)?;
     nat::apply(skb, packet)?;

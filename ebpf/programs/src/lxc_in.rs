@@ -7,6 +7,7 @@ use crate::{
     drop_packet::drop_packet,
     egress, encap,
     endpoint::Row,
+    envoy_config,
     event::{self, TraceContext},
     family::Family,
     fault::{Fault, fault},
@@ -78,6 +79,7 @@ fn walk<F: Parse + Rewrite>(skb: Skb, trace: &mut TraceContext) -> Result<i32, F
         if let Some(action) = hairpin_reply(skb, trace, packet, me, now)? {
             return Ok(action);
         }
+        envoy_config::take_own_answer(skb, packet)?;
     }
     if lb::translate(skb, packet, now)? {
         return hairpin(skb, trace, packet, me, now);
@@ -144,7 +146,7 @@ fn walk<F: Parse + Rewrite>(skb: Skb, trace: &mut TraceContext) -> Result<i32, F
         let to_proxy = Fault::to_proxy(packet.redirect, packet.redirect == PolicyEntry::DNS_PROXY).forget(skb);
         rewrite::flush(skb, packet)?;
         // The proxy reaches a server on the node through the loopback device, which has no program.
-        host_firewall::ingress(skb, packet, trace.src_identity)?;
+        enter_host(skb, packet, trace.src_identity)?;
         event::handed_on(skb, trace, TracePoint::TO_PROXY, flow.report);
         return Err(to_proxy);
     }
@@ -165,11 +167,17 @@ fn walk<F: Parse + Rewrite>(skb: Skb, trace: &mut TraceContext) -> Result<i32, F
         event::handed_on(skb, trace, TracePoint::TO_OVERLAY, flow.report);
         return Ok(encap::redirect());
     }
-    host_firewall::ingress(skb, packet, trace.src_identity)?;
+    enter_host(skb, packet, trace.src_identity)?;
     let point = if identity == reserved::HOST { TracePoint::TO_HOST } else { TracePoint::TO_STACK };
     event::handed_on(skb, trace, point, flow.report);
     skb.mark_identity(trace.src_identity);
     Ok(ACT_OK)
+}
+
+#[inline(always)]
+fn enter_host<F: Family>(skb: Skb, packet: &mut Packet<F>, source: u32) -> Result<(), Fault> {
+    envoy_config::enter(skb, packet, source, packet.rev_nat != 0)?;
+    host_firewall::ingress(skb, packet, source)
 }
 
 #[inline(always)]

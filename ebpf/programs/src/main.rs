@@ -27,6 +27,7 @@ mod dsr;
 mod egress;
 mod encap;
 mod endpoint;
+mod envoy_config;
 mod event;
 mod family;
 mod family_maps;

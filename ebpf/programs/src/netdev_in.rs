@@ -4,7 +4,7 @@
 use crate::{
     announce, bridge,
     drop_packet::drop_packet,
-    dsr,
+    dsr, envoy_config,
     event::TraceContext,
     family::Family,
     fault::{Fault, fault},
@@ -64,6 +64,7 @@ fn walk<F: Parse + Rewrite>(skb: Skb, trace: &mut TraceContext) -> Result<i32, F
             return Ok(ACT_REDIRECT);
         }
     }
+    envoy_config::enter(skb, packet, host_firewall::BY_ADDRESS, may_translate)?;
     host_firewall::ingress(skb, packet, host_firewall::BY_ADDRESS)?;
     Ok(if may_translate { bridge::pass(skb, packet) } else { ACT_NEXT })
 }

@@ -4,6 +4,7 @@
 use crate::{
     ct, egress, encap,
     endpoint::Row,
+    envoy_config,
     event::TraceContext,
     family::Family,
     fault::{Fault, fault},
@@ -23,7 +24,7 @@ use crate::{
     subprogram::subprogram,
 };
 use aya_ebpf::helpers::generated::{bpf_redirect, bpf_redirect_neigh};
-use ebpf_abi::{CtScope, Direction, EgressEntry, SourceFile, is_remote_node, is_world};
+use ebpf_abi::{CtScope, Direction, EgressEntry, SourceFile, is_remote_node, is_world, reserved};
 
 const FILE: SourceFile = SourceFile::NetdevOut;
 
@@ -33,6 +34,7 @@ hook!(netdev_out, Egress, Direction::EGRESS, next, answer by bpf_redirect);
 fn walk<F: Parse + Rewrite>(skb: Skb, trace: &mut TraceContext) -> Result<i32, Fault> {
     let Some(packet) = parse::at_uplink::<F>(skb, ATTACHED)? else { return Ok(ACT_NEXT) };
     trace.dst_identity = F::world();
+    envoy_config::leave(skb, packet)?;
     host_firewall::egress(skb, packet)?;
     if !nat::applies(packet) {
         return Ok(ACT_NEXT);
@@ -141,11 +143,17 @@ fn is_diverted<F: Parse>(skb: Skb, packet: &mut Packet<F>) -> Result<bool, Fault
     if opens_to_world(packet) { egress::divert(skb, packet, identity, F::world()) } else { Ok(false) }
 }
 
-/// Whether a pod of this node opened the flow: to an address outside that is not exempt, or beside the tunnel to another node.
+/// Whether a pod of this node or its Envoy opened the flow: to an address outside that is not exempt, or beside the tunnel to another node.
 #[inline(never)]
 fn is_masqueraded<F: Parse>(packet: &mut Packet<F>, trace: &mut TraceContext) -> bool {
-    let Some(pod) = Row::of_address::<F>(packet.saddr()).filter(|_| F::masquerades()) else { return false };
-    (trace.src_identity, trace.endpoint) = (pod.identity(), pod.id());
+    if !F::masquerades() {
+        return false;
+    }
+    match Row::of_address::<F>(packet.saddr()) {
+        Some(pod) => (trace.src_identity, trace.endpoint) = (pod.identity(), pod.id()),
+        None if envoy_config::is_own_address::<F>(&packet.saddr()) => trace.src_identity = reserved::INGRESS,
+        None => return false,
+    }
     if ct::is_reply_of_pod(packet) {
         return false;
     }

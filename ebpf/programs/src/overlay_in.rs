@@ -5,6 +5,7 @@ use crate::{
     drop_packet::drop_packet,
     dsr, egress, encap,
     endpoint::Row,
+    envoy_config,
     event::{self, TraceContext},
     family::Family,
     fault::{Fault, fault},
@@ -46,16 +47,19 @@ fn walk<F: Parse + Rewrite>(skb: Skb, trace: &mut TraceContext) -> Result<i32, F
         return deliver::local(skb, trace, packet, endpoint, identity, CtFlags::FROM_TUNNEL, clock::now());
     }
     // Not a pod: the address belongs to the node, lies behind it as an egress gateway, or is nobody's.
-    trace.dst_identity = ipcache::resolve::<F>(&packet.daddr()).identity;
-    let is_own = trace.dst_identity == reserved::HOST || F::equal(packet.daddr(), F::router());
+    let entry = ipcache::resolve::<F>(&packet.daddr());
+    trace.dst_identity = entry.identity;
+    let is_own =
+        entry.identity == reserved::HOST || envoy_config::is_own(&entry) || F::equal(packet.daddr(), F::router());
     if !is_own && !(is_world(trace.dst_identity) && egress::leaves_here(packet).is_some()) {
         return Err(fault!(NO_LOCAL_CONTAINER));
     }
     // A backend's reply to a client that has the router's address, or a pod's packet to a node port.
+    packet.set_service(ServiceScope::OUTSIDE);
     if !nat::translate(skb, packet, CtScope::IN)? && SERVES_OUTSIDE.load() != 0 && is_own {
-        packet.set_service(ServiceScope::OUTSIDE);
         outside_lb::begin(skb, packet, Arrival::Tunnel)?;
     }
+    envoy_config::enter(skb, packet, identity, true)?;
     host_firewall::ingress(skb, packet, identity)?;
     metrics::count(FORWARDED, Direction::INGRESS, packet.len);
     event::handed_on(skb, trace, TracePoint::TO_HOST, true);

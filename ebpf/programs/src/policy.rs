@@ -2,17 +2,20 @@
 
 use crate::{
     ct::{self, Flow, Verdict as Decided},
+    envoy_config,
     event::{self, TraceContext},
     fault::{Fault, fault},
     globals::{AUDIT, FIRST_IDENTITY, LAST_IDENTITY},
     maps::POLICY,
-    packet::Packet,
+    packet::{Packet, TCP},
     parse::Parse,
     skb::Skb,
 };
 use aya_ebpf::helpers::generated::bpf_map_lookup_elem;
 use core::ffi::c_void;
-use ebpf_abi::{CtScope, MatchKind, POLICY_FULL_PREFIX, PolicyEntry, PolicyKey, PolicyLpmKey, SourceFile, aggregate};
+use ebpf_abi::{
+    CtScope, Direction, MatchKind, POLICY_FULL_PREFIX, PolicyEntry, PolicyKey, PolicyLpmKey, SourceFile, aggregate,
+};
 
 const FILE: SourceFile = SourceFile::Policy;
 
@@ -43,7 +46,12 @@ pub fn enforce<F: Parse>(
     if flow.decided {
         return Ok(());
     }
-    let port = packet.policy_port();
+    let is_listener = scope == CtScope::OUT && envoy_config::is_listener(packet, decided.remote);
+    if is_listener && envoy_config::keeps_source(packet.dport) {
+        return Ok(());
+    }
+    // Nobody could name a listener's own port in a rule.
+    let port = if is_listener { packet.service.port } else { packet.policy_port() };
     let verdict = decide(decided.set, decided.remote, scope == CtScope::OUT, packet.proto, port);
     packet.redirect = verdict.redirect;
     let audited = verdict.fault.is_some() && AUDIT.load() != 0;
@@ -62,6 +70,21 @@ pub fn enforce<F: Parse>(
         }
         _ => Ok(()),
     }
+}
+
+/// Checks a TCP segment that has no conntrack entry, between the identities of `trace`. Returns the port of the row's listener.
+#[inline(always)]
+pub fn judge(skb: Skb, trace: &TraceContext, is_first: bool, port: u16) -> Result<u16, Fault> {
+    let verdict = match trace.direction {
+        Direction::EGRESS => decide(trace.src_identity, trace.dst_identity, true, TCP, port),
+        _ => decide(trace.dst_identity, trace.src_identity, false, TCP, port),
+    };
+    let audited = verdict.fault.is_some() && AUDIT.load() != 0;
+    if is_first {
+        let matched = matched(skb.forget(u32::from(verdict.row)) as u8);
+        event::verdict(skb, trace, verdict.fault, matched, audited, TCP, port);
+    }
+    verdict.fault.filter(|_| !audited).map_or(Ok(verdict.redirect), Err)
 }
 
 /// Whether the set's endpoints reach this port of `remote` only through a proxy; or without `egress`, are reached so at theirs.

@@ -15,6 +15,7 @@
 use crate::{
     family::Family,
     fault::{Fault, fault},
+    globals::ENVOY_CONFIG,
     packet::{FIN, Icmp, Packet, RST, SYN, TCP, UDP},
     policy,
     skb::Skb,
@@ -25,7 +26,7 @@ use aya_ebpf::{
     helpers::generated::{bpf_sk_assign, bpf_sk_fullsock, bpf_sk_lookup_udp, bpf_sk_release, bpf_skc_lookup_tcp},
 };
 use core::ptr::read_volatile;
-use ebpf_abi::{Mark, PROXY_LOWEST_PORT, SourceFile};
+use ebpf_abi::{CtFlags, Mark, PROXY_LOWEST_PORT, SourceFile};
 
 const FILE: SourceFile = SourceFile::ToProxy;
 
@@ -78,8 +79,11 @@ pub fn awaits<F: Family>(skb: Skb, packet: &mut Packet<F>) -> bool {
 fn has_socket<F: Family>(skb: Skb, packet: &mut Packet<F>) -> bool {
     // The pod may have chosen the same port as the proxy, whose answers to it then look like the server's.
     let (sender, is_error) = (Mark(skb.mark()), packet.icmp == Icmp::Error);
+    // A listener's client is the pod itself if the pod has such a flow, and otherwise the listener of a CiliumEnvoyConfig.
+    let answers_pod =
+        sender.is(Mark::listener(true, 0)) && (ENVOY_CONFIG.load() == 0 || packet.reply_flags & CtFlags::PROXY != 0);
     !sender.is(Mark::PROXY)
-        && !sender.is(Mark::listener(true, 0))
+        && !answers_pod
         && Socket::connected(skb, packet, |mark| is_error || mark.is(Mark::PROXY)).is_some()
 }
 

@@ -4,7 +4,7 @@
 //! a proxy within a pod sees the service's address. Unlike the other hooks these can be preempted: they use no scratch space.
 
 use crate::{
-    event,
+    envoy_config, event,
     family::{Family, V4, V6},
     family_maps::FamilyMaps,
     globals::{NETNS_COOKIE, REPLACES_KUBE_PROXY},
@@ -82,10 +82,11 @@ fn balance<S: Family, F: FamilyMaps>(call: Call, addr: F::Addr) -> i32 {
         call.set_peer::<S>(F::widen(F::router()), 0);
         return if proto == TCP { ALLOW } else { DENY };
     };
-    let socket = SocketKey { cookie, addr: F::widen(backend.addr), port: backend.port, pad: [0; 3] };
+    let port = envoy_config::port_for_node::<F>(&backend.addr, backend.port);
+    let socket = SocketKey { cookie, addr: F::widen(backend.addr), port, pad: [0; 3] };
     // Only the first of a socket's datagrams is reported.
     if event::is_monitored() && SOCKETS.get_ptr(&socket).is_none() {
-        report::<F>(&key, backend.addr, backend.port);
+        report::<F>(&key, backend.addr, port);
     }
     if SOCKETS.insert(&socket, &ReverseNat { addr: F::widen(key.addr), port: key.port, pad: 0 }, 0).is_err() {
         return DENY;

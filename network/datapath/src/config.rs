@@ -69,6 +69,8 @@ pub struct Config {
     pub acceleration: Acceleration,
     pub egress_gateway: bool,
     pub host_firewall: bool,
+    /// Envoy has listeners at the node's ingress addresses.
+    pub envoy_config: bool,
     /// `--enable-l2-announcements`.
     pub announces: bool,
 }
@@ -181,13 +183,14 @@ impl Config {
             acceleration: Acceleration::Disabled,
             egress_gateway: false,
             host_firewall: false,
+            envoy_config: false,
             announces: false,
         }
     }
 
     /// Whether the node's own devices need programs.
     pub(crate) fn uses_uplinks(&self) -> bool {
-        self.translates() || self.host_firewall
+        self.translates() || self.host_firewall || self.envoy_config
     }
 
     pub(crate) fn translates(&self) -> bool {

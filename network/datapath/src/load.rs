@@ -143,7 +143,7 @@ fn object(config: &Config, devices: Devices, link_header: u32) -> Result<Ebpf, E
 }
 
 /// The globals that turn a part of the programs on.
-fn switches(config: &Config) -> [(&'static str, bool); 16] {
+fn switches(config: &Config) -> [(&'static str, bool); 17] {
     [
         ("DUAL_STACK", config.dual_stack()),
         ("AUDIT", config.audit),
@@ -161,6 +161,7 @@ fn switches(config: &Config) -> [(&'static str, bool); 16] {
         ("DIRECT_RETURN", config.direct_return),
         ("EGRESS_GATEWAY", config.egress_gateway),
         ("HOST_FIREWALL", config.host_firewall),
+        ("ENVOY_CONFIG", config.envoy_config),
     ]
 }
 

@@ -14,11 +14,13 @@ use statedb::{Changes, Reader};
 use std::{collections::BTreeMap, ops::RangeInclusive, path::Path};
 use tables::{PolicyKey, PolicyMapRow, PolicyVerdict};
 
-pub use ebpf_abi::LISTENER_PORTS;
+pub use ebpf_abi::{CONFIG_PORTS, LISTENER_PORTS};
 
 /// The mark by which the programs know the DNS proxy's sockets and packets.
 pub const MARK: u32 = Mark::PROXY.0;
-/// The ports from which it may ask servers.
+/// The marks of the connections to backends: of the listeners of CiliumEnvoyConfigs, and of those that a rule names.
+pub const UPSTREAM_MARKS: [u32; 2] = [Mark::UPSTREAM.0, Mark::UPSTREAM_OF_RULE.0];
+/// The ports from which the DNS proxy may ask servers.
 pub const SOURCE_PORTS: RangeInclusive<u16> = PROXY_LOWEST_PORT..=u16::MAX;
 /// Our table of nftables.
 pub(crate) const TABLE: &str = "causeway_proxy";
@@ -69,6 +71,10 @@ impl RoutingRule {
 
     /// Adds the rule if it is needed and may be missing.
     pub(crate) fn ensure(&mut self, config: &Config) -> Result<(), Error> {
+        // Listeners of CiliumEnvoyConfigs take the addresses of pods, too.
+        if config.envoy_config && self.rows.take().is_some() {
+            self.is_needed = true;
+        }
         for change in self.rows.as_mut().map(Changes::drain).unwrap_or_default() {
             self.is_needed |= change.row().verdict.is_redirect();
             if change.row().verdict == PolicyVerdict::Http {

@@ -25,6 +25,8 @@ pub(crate) struct Routes {
     compare: bool,
     /// Routes that no node needs are deleted.
     prune: bool,
+    /// This node's ingress addresses, if its Envoy uses them.
+    ingress: Vec<IpAddr>,
 }
 
 /// One thing to do.
@@ -45,6 +47,7 @@ impl Routes {
             due: BTreeSet::new(),
             compare: true,
             prune: false,
+            ingress: Vec::new(),
         };
         for destination in routes.destinations(config.pod_cidrs.iter().copied()) {
             routes.ask(destination);
@@ -62,6 +65,10 @@ impl Routes {
         let row = change.row();
         if self.config.native_routing && row.node.source != model::Source::Local {
             return;
+        }
+        if self.config.envoy_config && row.node.source == model::Source::Local {
+            self.compare |= !row.node.ingress_ips().eq(self.ingress.iter().copied());
+            self.ingress = row.node.ingress_ips().collect();
         }
         let (now, before) = match change {
             Change::Upsert(_) => (Some(row), self.nodes.insert(row.key(), row.clone())),
@@ -94,6 +101,9 @@ impl Routes {
 
     fn carry_out(&mut self) -> netlink::Result<usize> {
         let mut nl = Netlink::open()?;
+        if self.compare {
+            nl.set_local_routes(self.host, &self.ingress)?;
+        }
         let steps = match self.compare {
             true => self.difference(&nl.routes(Some(self.host))?),
             false => self.take_due(),

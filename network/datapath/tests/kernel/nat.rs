@@ -24,7 +24,7 @@ fn node_ip(family: usize) -> IpAddr {
 pub(crate) fn with_everything(config: &mut Config) {
     (config.replaces_kube_proxy, config.masquerade.ipv4, config.masquerade.ipv6) = (true, true, true);
     (config.direct_return, config.egress_gateway, config.host_firewall) = (true, true, true);
-    config.announces = true;
+    (config.announces, config.envoy_config) = (true, true);
     config.acceleration = datapath::Acceleration::BestEffort;
     config.flows = datapath::FlowSizes::all(100_000);
 }
