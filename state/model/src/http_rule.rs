@@ -1,5 +1,7 @@
 //! A rule for HTTP requests, and the requests that it matches.
 
+mod portable;
+
 use std::{fmt, str::FromStr};
 
 use regex::{Regex, RegexBuilder};
@@ -88,6 +90,11 @@ impl HttpPattern {
     /// About how many instructions it compiles to. Nothing is compiled for that.
     pub fn size(&self) -> usize {
         regex_syntax::parse(&translate(&self.0)).map_or(self.0.len(), |expression| size(&expression))
+    }
+
+    /// Whether Envoy is certain to accept it, if it is not too large.
+    pub fn is_portable(&self) -> bool {
+        portable::is_portable(&self.0)
     }
 
     fn matches(&self, text: &str) -> bool {

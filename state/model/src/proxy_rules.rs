@@ -2,7 +2,7 @@
 
 use std::{fmt, sync::Arc};
 
-use crate::{HttpRequest, HttpRule, NamePattern};
+use crate::{HttpRequest, HttpRule, ListenerRef, NamePattern};
 
 #[derive(Debug, Clone, Default, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub struct ProxyRules {
@@ -14,6 +14,8 @@ pub struct ProxyRules {
     pub terminating: Option<TlsSecret>,
     /// With it, Envoy is a TLS client of the server.
     pub originating: Option<TlsSecret>,
+    /// With it, the listener of a CiliumEnvoyConfig gets the connections, whatever other rules say.
+    pub listener: Option<ListenerRef>,
 }
 
 #[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord, Hash)]
@@ -29,6 +31,39 @@ pub struct TlsSecret {
     pub certificate: Option<String>,
     pub private_key: Option<String>,
     pub trusted_ca: Option<String>,
+}
+
+impl SecretName {
+    /// So that the name of a copy is a name, too.
+    const MAX_NAME: usize = 189;
+
+    /// Both become parts of a URL.
+    ///
+    /// # Errors
+    /// A sentence, if one is no name.
+    pub fn try_new(namespace: &str, name: &str) -> Result<Self, String> {
+        let is_name = |text: &str, max: usize| {
+            let is_plain = text.bytes().all(|byte| matches!(byte, b'a'..=b'z' | b'0'..=b'9' | b'-' | b'.'));
+            is_plain && text.len() <= max && text.starts_with(|first: char| first.is_ascii_alphanumeric())
+        };
+        if is_name(namespace, 63) && is_name(name, Self::MAX_NAME) {
+            return Ok(Self { namespace: namespace.into(), name: name.into() });
+        }
+        let whole = format!("{namespace}/{name}");
+        Err(format!(
+            "no Secret can be named {whole:?}: names have a-z, 0-9, - and ., and up to {} letters",
+            Self::MAX_NAME
+        ))
+    }
+
+    /// The name of its copy in the namespace that agents may read. No namespace has a dot, so no two Secrets get the same.
+    #[must_use]
+    pub fn copy_in(&self, namespace: &str) -> Self {
+        if *self.namespace == *namespace {
+            return self.clone();
+        }
+        Self { namespace: namespace.into(), name: format!("{}.{}", self.namespace, self.name).into() }
+    }
 }
 
 impl ProxyRules {
@@ -57,7 +92,9 @@ impl fmt::Display for ProxyRules {
             .is_for_tls()
             .then(|| format!("TLS for {}", if names.is_empty() { "*".to_owned() } else { names.join(" ") }));
         let http = self.http.iter().map(ToString::to_string).reduce(|list, rule| format!("{list} | {rule}"));
-        let parts: Vec<_> = tls.into_iter().chain(http).collect();
+        let listener =
+            self.listener.as_ref().map(|it| format!("what the listener {} of {} passes on", it.name, it.config));
+        let parts: Vec<_> = tls.into_iter().chain(http).chain(listener).collect();
         f.write_str(&if parts.is_empty() { "anything".to_owned() } else { parts.join(": ") })
     }
 }

@@ -2,7 +2,7 @@
 
 use std::{collections::BTreeMap, net::IpAddr};
 
-use crate::{Exposure, Families, IpFamily, Labels, PortProto, Protocol, ServiceName};
+use crate::{Exposure, Families, IpFamily, Labels, PortProto, Protocol, RequestBalancing, ServiceName};
 
 /// Label of a derived Service of the Multi-Cluster Services API, with the name of its ServiceImport or ServiceExport.
 pub const IMPORTED_SERVICE: &str = "multicluster.kubernetes.io/service-name";
@@ -47,6 +47,7 @@ pub struct ServiceTraits {
     pub internal_traffic_policy: String,
     pub traffic_distribution: String,
     pub exposure: Exposure,
+    pub requests: RequestBalancing,
 }
 
 #[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord)]

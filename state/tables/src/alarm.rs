@@ -2,9 +2,10 @@
 //!
 //! Written by the component that notices the problem, and read by the API. A row is deleted when its cause is gone.
 
+use std::collections::BTreeSet;
 use std::sync::Arc;
 
-use statedb::Row;
+use statedb::{Row, Writer};
 
 /// One problem.
 #[derive(Debug, Clone, PartialEq)]
@@ -53,4 +54,12 @@ impl Row for Alarm {
     fn cells(&self) -> Vec<String> {
         vec![self.name.to_string(), self.message.to_string()]
     }
+}
+
+/// Raises these alarms, and ends the others of `raised`, which has the names from the last call.
+pub fn replace_alarms(table: &Writer<Alarm>, raised: &mut BTreeSet<Arc<str>>, alarms: Vec<Alarm>) {
+    let names: BTreeSet<_> = alarms.iter().map(Row::key).collect();
+    raised.difference(&names).for_each(|name| drop(table.delete(name)));
+    alarms.into_iter().for_each(|alarm| _ = table.upsert(alarm));
+    *raised = names;
 }

@@ -1,4 +1,4 @@
-//! Writes the description of the messages of Envoy that `network/envoy/api/files.txt` names.
+//! Writes the description of the messages of Envoy that `state/xds/api/files.txt` names.
 //!
 //! It is committed, because a build script cannot find the files of another crate. `tidy` does not compare it: its bytes depend on
 //! the version of protoc.
@@ -18,7 +18,7 @@ pub(super) fn write(root: &Path, metadata: &Value) -> Result<()> {
     let manifest =
         packages.find(|package| package["name"] == "envoy-types").and_then(|it| it["manifest_path"].as_str());
     let protos = Path::new(manifest.context("cargo knows no crate envoy-types")?).with_file_name("proto");
-    let api = root.join("network/envoy/api");
+    let api = root.join("state/xds/api");
     let files = std::fs::read_to_string(api.join("files.txt")).context("read the list of Envoy's files")?;
     let mut protoc = Command::new("protoc");
     for folder in ROOTS {

@@ -1,0 +1,88 @@
+//! A CiliumEnvoyConfig: resources for Envoy, and the Services that lead to its listeners.
+
+use std::{collections::BTreeSet, fmt, sync::Arc};
+
+use crate::{SecretName, Selector, ServiceName};
+
+#[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord, Hash)]
+pub struct EnvoyConfigName {
+    /// Empty for a clusterwide one.
+    pub namespace: Arc<str>,
+    pub name: Arc<str>,
+}
+
+#[derive(Debug, Clone, PartialEq)]
+pub struct EnvoyConfig {
+    pub name: EnvoyConfigName,
+    pub uid: String,
+    /// The nodes that use it.
+    pub nodes: Selector,
+    /// Whether backends see the address of a client that is a pod of the node. Otherwise they see the node's ingress address.
+    pub keeps_source: bool,
+    pub services: Vec<ServiceRedirect>,
+    /// The ports of Services whose backends a cluster gets if it names no port. Of other Services it gets all.
+    pub backend_ports: Vec<ServiceRef>,
+    /// A JSON array, which has been checked.
+    pub resources: Arc<str>,
+    /// The names of the listeners among them.
+    pub listeners: Vec<String>,
+    /// What they refer to.
+    pub backends: BTreeSet<ServiceName>,
+    pub secrets: BTreeSet<SecretName>,
+}
+
+/// Ports of a Service whose connections go to a listener.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub struct ServiceRedirect {
+    pub service: ServiceName,
+    /// Empty for all of TCP.
+    pub ports: Vec<u16>,
+    pub listener: String,
+}
+
+/// A port of a Service.
+#[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord)]
+pub struct ServiceRef {
+    pub service: ServiceName,
+    /// Its number or its name.
+    pub port: String,
+}
+
+/// The listener that a rule of a policy names.
+#[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord, Hash)]
+pub struct ListenerRef {
+    /// Of several for one peer and port, the least counts. That is the first by priority.
+    pub priority: u8,
+    pub config: EnvoyConfigName,
+    pub name: String,
+}
+
+/// What the annotations of a Service say about balancing by request.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Default)]
+pub struct RequestBalancing {
+    pub is_enabled: Option<bool>,
+    /// One of [`Self::ALGORITHMS`].
+    pub algorithm: Option<&'static str>,
+}
+
+impl RequestBalancing {
+    pub const ALGORITHMS: [&'static str; 3] = ["round_robin", "least_request", "random"];
+}
+
+impl EnvoyConfigName {
+    pub const KIND: &'static str = "CiliumEnvoyConfig";
+    pub const CLUSTERWIDE_KIND: &'static str = "CiliumClusterwideEnvoyConfig";
+
+    pub fn kind(&self) -> &'static str {
+        if self.namespace.is_empty() { Self::CLUSTERWIDE_KIND } else { Self::KIND }
+    }
+}
+
+impl fmt::Display for EnvoyConfigName {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        match &*self.namespace {
+            "" => write!(f, "{} {}", self.kind(), self.name),
+            namespace => write!(f, "{} {namespace}/{}", self.kind(), self.name),
+        }
+    }
+}

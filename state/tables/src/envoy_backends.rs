@@ -1,0 +1,32 @@
+//! Table `envoy-backends`: the backends that Envoy gets, for each Service that a CiliumEnvoyConfig names.
+//!
+//! Written by `loadbalancer`; read by `envoy`.
+
+use std::net::SocketAddr;
+
+use model::{ServiceName, ServicePort};
+use statedb::Row;
+
+/// The backends of one Service.
+#[derive(Debug, Clone, PartialEq)]
+pub struct EnvoyBackends {
+    /// The Service.
+    pub service: ServiceName,
+    /// Each port of TCP, with the backends for new requests. Empty if there is no such Service.
+    pub ports: Vec<(ServicePort, Vec<SocketAddr>)>,
+}
+
+impl Row for EnvoyBackends {
+    type Key = ServiceName;
+    const TABLE: &'static str = "envoy-backends";
+    const COLUMNS: &'static [&'static str] = &["SERVICE", "BACKENDS"];
+
+    fn key(&self) -> ServiceName {
+        self.service.clone()
+    }
+
+    fn cells(&self) -> Vec<String> {
+        let show = |(port, backends): &(ServicePort, Vec<SocketAddr>)| format!("{}: {backends:?}", port.port);
+        vec![self.service.to_string(), self.ports.iter().map(show).collect::<Vec<_>>().join(", ")]
+    }
+}

@@ -1,0 +1,14 @@
+//! Envoy's resources, written as the JSON of its manual. `api/files.txt` says which of its messages are known.
+//!
+//! [`check`] reads the resources of a CiliumEnvoyConfig, [`walk`] visits each message of one, and [`encode`] makes the bytes
+//! for Envoy. Nothing here does I/O.
+
+mod check;
+mod kind;
+mod rights;
+mod walk;
+
+pub use check::{Checked, backends_of, check, secret_of};
+pub use kind::{Kind, encode, typed};
+pub use rights::READS_ENVIRONMENT;
+pub use walk::{Fields, Invalid, cluster_field, walk};
