@@ -73,6 +73,7 @@ pub(super) fn start(
         pods: statedb::table().0,
         ip_pools: statedb::table().0,
         traffic_objects: statedb::table().0,
+        routing_objects: statedb::table().0,
         rules: statedb::table().0,
         refused_policies: statedb::table().0,
         verdicts: None,

@@ -50,6 +50,7 @@ impl Bench {
             namespaces: table().0,
             ip_pools: table().0,
             traffic_objects: table().0,
+            routing_objects: table().0,
             services: table().0,
             backends: table().0,
             rules: table().0,
@@ -64,6 +65,7 @@ impl Bench {
             families: Families { ipv4: true, ipv6: true },
             derive_services: true,
             serves_outside: false,
+            gateway: None,
             policy: k8s::PolicyOptions::default(),
         };
         let follower = Follower::new(folder.clone(), None, options, tables);

@@ -47,6 +47,7 @@ pub(crate) async fn follow(
     let watches = futures_util::future::join_all(watches.collect::<Vec<_>>());
     let mut verdicts = tables.verdicts.clone().map(Verdicts::new);
     let mut sink = ObjectSink::new(server.copies.as_deref(), options, tables);
+    sink.current.generate_nothing();
     let mut complete = Some(complete);
     let write = async {
         let (mut batch, mut events, mut unwritten) = (Vec::new(), Vec::new(), ObjectEvents::default());

@@ -7,11 +7,12 @@ use std::sync::Arc;
 
 use statedb::{Row, Writer};
 use tables::{
-    Alarm, BackendSet, IpPool, MeshObject, Namespace, NodeObject, Pod, PolicyRule, RefusedPolicy, ServiceRow,
-    TrafficObject,
+    Alarm, BackendSet, IpPool, MeshObject, Namespace, NodeObject, Pod, PolicyRule, RefusedPolicy, RoutingObject,
+    ServiceRow, TrafficObject,
 };
 
 use crate::derived::Derived;
+use crate::generated::Generated;
 use crate::source::{Change, ObjectEvent};
 use crate::write::Write;
 use crate::{Object, ObjectKey, Objects, ParseOptions, Policies, references};
@@ -29,6 +30,8 @@ pub struct Tables {
     pub ip_pools: Writer<IpPool>,
     /// Pools for load balancers, and policies for announcements and egress gateways.
     pub traffic_objects: Writer<TrafficObject>,
+    /// CiliumEnvoyConfigs, Ingresses and their class.
+    pub routing_objects: Writer<RoutingObject>,
     /// Services.
     pub services: Writer<ServiceRow>,
     /// Backends by EndpointSlice.
@@ -52,6 +55,8 @@ pub(crate) struct Current {
     policies: Policies,
     /// Derived Services of the Multi-Cluster Services API, if enabled.
     derived: Option<Derived>,
+    /// The objects for Ingresses, unless an operator writes them.
+    generated: Option<Generated>,
 }
 
 /// The rows of some objects.
@@ -61,6 +66,7 @@ struct Rows {
     nodes: Vec<NodeObject>,
     ip_pools: Vec<IpPool>,
     traffic_objects: Vec<TrafficObject>,
+    routing_objects: Vec<RoutingObject>,
     rules: Vec<PolicyRule>,
     pods: Vec<Pod>,
     services: Vec<ServiceRow>,
@@ -73,7 +79,18 @@ struct Rows {
 impl Current {
     pub(crate) fn new(options: ParseOptions) -> Self {
         let derived = options.derive_services.then(Derived::default);
-        Self { options, objects: Objects::new(), policies: Policies::default(), derived }
+        Self {
+            options,
+            objects: Objects::new(),
+            policies: Policies::default(),
+            derived,
+            generated: Some(Generated::default()),
+        }
+    }
+
+    /// The objects come from an API server, to which the operator writes those for Ingresses.
+    pub(crate) fn generate_nothing(&mut self) {
+        self.generated = None;
     }
 
     /// Brings the tables up to date.
@@ -110,6 +127,16 @@ impl Current {
                 }
             }
         }
+        if let Some((generated, options)) = self.generated.as_mut().zip(self.options.gateway.as_ref())
+            && touched.iter().any(|(key, _)| Generated::depends_on(key, options))
+        {
+            for (key, before) in generated.update(&self.objects, &self.options, &tables.alarms) {
+                if seen.insert(key.clone()) {
+                    let before = self.objects.get(&key).cloned().or(before);
+                    touched.push((key, before));
+                }
+            }
+        }
         for (key, before) in self.policies.update(unresolved, &self.objects, &self.options) {
             if seen.insert(key.clone()) {
                 let before = before.or_else(|| self.objects.get(&key).cloned());
@@ -126,7 +153,8 @@ impl Current {
 
     /// The object in force. A written one has precedence over a derived one, because it has an address.
     fn get(&self, key: &ObjectKey) -> Option<&Arc<Object>> {
-        self.policies.get(key).or_else(|| self.objects.get(key)).or_else(|| self.derived.as_ref()?.get(key))
+        let made = || self.derived.as_ref().and_then(|it| it.get(key)).or_else(|| self.generated.as_ref()?.get(key));
+        self.policies.get(key).or_else(|| self.objects.get(key)).or_else(made)
     }
 }
 
@@ -146,6 +174,7 @@ fn write(changes: &[Change], tables: &Tables) {
     replace(&tables.services, &before.services, now.services);
     replace(&tables.mesh_objects, &before.mesh_objects, now.mesh_objects);
     replace(&tables.backends, &before.backends, now.backends);
+    replace(&tables.routing_objects, &before.routing_objects, now.routing_objects);
 }
 
 /// Replaces rows in one transaction.
@@ -173,6 +202,7 @@ impl Rows {
             Object::Node(node) => self.nodes.push(node.clone()),
             Object::IpPool(pool) => self.ip_pools.push(pool.clone()),
             Object::Traffic(object) => self.traffic_objects.push(object.clone()),
+            Object::Routing(object) => self.routing_objects.push(object.clone()),
             Object::Pod(pod) => self.pods.push(pod.clone()),
             Object::Service(service) => self.services.push(ServiceRow { service: Arc::clone(service) }),
             // Its derived Service is among them.

@@ -41,6 +41,7 @@ pub fn run(
     let nodes = tables.nodes.announce(name);
     let ip_pools = tables.ip_pools.announce(name);
     let traffic_objects = tables.traffic_objects.announce(name);
+    let routing_objects = tables.routing_objects.announce(name);
     let pods = tables.pods.announce(name);
     let namespaces = tables.namespaces.announce(name);
     let services = tables.services.announce(name);
@@ -52,6 +53,7 @@ pub fn run(
         nodes.done();
         ip_pools.done();
         traffic_objects.done();
+        routing_objects.done();
         pods.done();
         namespaces.done();
         services.done();

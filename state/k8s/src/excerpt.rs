@@ -51,6 +51,13 @@ pub(crate) fn harmless(kind: &str, object: &Value) -> Value {
     shown.insert("metadata".to_owned(), Value::Object(metadata));
     match kind {
         "Namespace" => {}
+        // Envoy's resources may have keys and passwords.
+        _ if kind.ends_with("EnvoyConfig") => {
+            shown.insert(
+                "spec".to_owned(),
+                Value::Object(pick(&object["spec"], &["services", "backendServices", "nodeSelector"])),
+            );
+        }
         "Node" => {
             shown.insert("spec".to_owned(), Value::Object(pick(&object["spec"], &["podCIDR", "podCIDRs"])));
             shown.insert("status".to_owned(), Value::Object(pick(&object["status"], &["addresses"])));

@@ -1,5 +1,7 @@
 //! Which kinds of objects are used, refused or ignored.
 
+use model::{EnvoyConfigName, Ingress};
+
 use crate::spelling::most_similar;
 
 /// How objects of a kind are handled.
@@ -16,7 +18,7 @@ pub(crate) enum KindSupport {
 }
 
 /// The kinds that are used, with API groups and versions.
-const SUPPORTED: [(&str, &[&str], &str); 19] = [
+const SUPPORTED: [(&str, &[&str], &str); 23] = [
     ("", &["v1"], "Namespace"),
     ("", &["v1"], "Node"),
     ("", &["v1"], "Pod"),
@@ -36,6 +38,10 @@ const SUPPORTED: [(&str, &[&str], &str); 19] = [
     ("cilium.io", &["v2"], CLUSTERWIDE),
     ("cilium.io", &["v2alpha1", "v2"], CIDR_GROUP),
     ("networking.k8s.io", &["v1"], NETWORK_POLICY),
+    ("networking.k8s.io", &["v1"], Ingress::KIND),
+    ("networking.k8s.io", &["v1"], INGRESS_CLASS),
+    ("cilium.io", &["v2"], EnvoyConfigName::KIND),
+    ("cilium.io", &["v2"], EnvoyConfigName::CLUSTERWIDE_KIND),
 ];
 
 pub(crate) const NETWORK_POLICY: &str = model::PolicyKind::Kubernetes.name();
@@ -45,9 +51,12 @@ pub(crate) const BALANCER_POOL: &str = "CiliumLoadBalancerIPPool";
 pub(crate) const ANNOUNCEMENT_POLICY: &str = "CiliumL2AnnouncementPolicy";
 pub(crate) const REDIRECT_POLICY: &str = "CiliumLocalRedirectPolicy";
 pub(crate) const EGRESS_POLICY: &str = "CiliumEgressGatewayPolicy";
+pub(crate) const INGRESS_CLASS: &str = "IngressClass";
 
 /// Kinds without a namespace.
-const CLUSTER_WIDE: [&str; 11] = [
+const CLUSTER_WIDE: [&str; 13] = [
+    INGRESS_CLASS,
+    EnvoyConfigName::CLUSTERWIDE_KIND,
     "Namespace",
     "Node",
     "CiliumNode",
@@ -62,7 +71,10 @@ const CLUSTER_WIDE: [&str; 11] = [
 ];
 
 /// The short names that kubectl knows.
-const SHORT: [(&str, &str); 9] = [
+const SHORT: [(&str, &str); 12] = [
+    ("ing", Ingress::KIND),
+    ("cec", EnvoyConfigName::KIND),
+    ("ccec", EnvoyConfigName::CLUSTERWIDE_KIND),
     ("ns", "Namespace"),
     ("no", "Node"),
     ("po", "Pod"),
@@ -80,10 +92,10 @@ const SHORT: [(&str, &str); 9] = [
 /// With all kinds, if it is none of them.
 pub fn kind_named(text: &str) -> Result<&'static str, String> {
     let word = text.split('.').next().unwrap_or_default().to_lowercase();
-    let singular =
-        word.strip_suffix("ies").map_or_else(|| word.trim_end_matches('s').to_owned(), |stem| format!("{stem}y"));
+    let plural = word.strip_suffix("ies").map(|stem| format!("{stem}y"));
+    let singulars = [Some(&*word), word.strip_suffix('s'), word.strip_suffix("es"), plural.as_deref()];
     let kinds = SUPPORTED.map(|(.., kind)| kind);
-    let found = kinds.into_iter().find(|kind| kind.eq_ignore_ascii_case(&singular));
+    let found = kinds.into_iter().find(|kind| singulars.contains(&Some(&kind.to_lowercase())));
     let found = SHORT.iter().find(|(short, _)| *short == word).map(|(_, kind)| *kind).or(found);
     found.ok_or_else(|| format!("{text:?} is no kind that Causeway reads; there are {}", kinds.join(", ")))
 }
@@ -149,7 +161,7 @@ mod tests {
         for (version, kind) in [
             ("apps/v1", "Deployment"),
             ("v1", "Secret"),
-            ("networking.k8s.io/v1", "Ingress"),
+            ("networking.k8s.io/v1", "IPAddress"),
             ("serving.knative.dev/v1", "Service"),
             ("crd.projectcalico.org/v1", "NetworkPolicy"),
             ("gateway.networking.k8s.io/v1", "HTTPRoute"),

@@ -3,13 +3,13 @@
 use std::fmt;
 use std::sync::Arc;
 
-use model::{Families, Rule, Selector, Service, ServiceName};
+use model::{EnvoyConfigName, Families, Ingress, Rule, Selector, Service, ServiceName};
 use serde_json::Value;
-use tables::{BackendSet, IpPool, MeshObject, Namespace, NodeObject, Pod, TrafficObject, TrafficSpec};
+use tables::{BackendSet, IpPool, MeshObject, Namespace, NodeObject, Pod, RoutingObject, TrafficObject, TrafficSpec};
 
 use crate::kinds::{
-    ANNOUNCEMENT_POLICY, BALANCER_POOL, CIDR_GROUP, EGRESS_POLICY, KindSupport, NETWORK_POLICY, is_namespaced,
-    support_of,
+    ANNOUNCEMENT_POLICY, BALANCER_POOL, CIDR_GROUP, EGRESS_POLICY, INGRESS_CLASS, KindSupport, NETWORK_POLICY,
+    is_namespaced, support_of,
 };
 use crate::{Document, PolicyOptions, Refused, Remark, spelling};
 
@@ -18,7 +18,9 @@ mod balancer_pool;
 mod cidr_group;
 mod egress_policy;
 mod endpoint_slice;
+mod envoy_config;
 mod exported;
+mod ingress;
 mod ip_pool;
 mod metadata;
 mod namespace;
@@ -26,10 +28,12 @@ mod network_policy;
 mod node;
 mod pod;
 mod policy;
+mod routing;
 mod service;
 mod service_import;
 
 pub use cidr_group::CidrGroup;
+pub use ingress::class_of as ingress_class;
 pub(crate) use policy::cidr::peer as cidr_peer;
 pub(crate) use policy::selector::limit_to_cluster;
 
@@ -44,6 +48,8 @@ pub enum Object {
     IpPool(IpPool),
     /// A pool for load balancers, or a policy for announcements or egress gateways.
     Traffic(TrafficObject),
+    /// A CiliumEnvoyConfig, an Ingress or its class.
+    Routing(RoutingObject),
     /// A Pod.
     Pod(Pod),
     /// A Service.
@@ -110,6 +116,8 @@ pub struct ParseOptions {
     pub serves_outside: bool,
     /// Which policies are in force.
     pub policy: PolicyOptions,
+    /// What is done with Ingresses and CiliumEnvoyConfigs; `None` for a command that does not know.
+    pub gateway: Option<gateway::Options>,
 }
 
 /// Parses a document. Returns its key, if it is valid, and the result.
@@ -135,6 +143,11 @@ pub fn parse(document: &Document, options: &ParseOptions) -> (Option<ObjectKey>,
     }
     let (kind, refused) = match support_of(version, kind) {
         KindSupport::Used(NETWORK_POLICY) if !options.policy.enable_k8s_networkpolicy => {
+            return (None, Verdict::NotOurs);
+        }
+        KindSupport::Used(kind) | KindSupport::Refused(kind, _)
+            if routing::is_foreign(kind, &document.value, options) =>
+        {
             return (None, Verdict::NotOurs);
         }
         KindSupport::Used(kind) => (kind, None),
@@ -174,6 +187,9 @@ fn object(key: &ObjectKey, document: &Document, options: &ParseOptions) -> Resul
         BALANCER_POOL => traffic(TrafficSpec::Pool(balancer_pool::parse(value)?)),
         ANNOUNCEMENT_POLICY => traffic(TrafficSpec::Announcement(announcement_policy::parse(value)?)),
         EGRESS_POLICY => traffic(TrafficSpec::Egress(egress_policy::parse(value)?)),
+        Ingress::KIND | INGRESS_CLASS | EnvoyConfigName::KIND | EnvoyConfigName::CLUSTERWIDE_KIND => {
+            routing::parse(key, value, options)
+        }
         "Namespace" => plain(Object::Namespace(namespace::parse(value, name)?)),
         "Node" => plain(Object::Node(node::parse(value, &name)?)),
         "CiliumNode" => plain(Object::Node(node::parse_cilium(value, &name)?)),
@@ -181,7 +197,7 @@ fn object(key: &ObjectKey, document: &Document, options: &ParseOptions) -> Resul
         "Pod" => {
             pod::parse(value, namespace, name).map(|(pod, remarks)| Verdict::Taken(Box::new(Object::Pod(pod)), remarks))
         }
-        "Service" => service::parse(value, service_name()?, options.serves_outside, document.place().is_some()),
+        "Service" => service::parse(value, service_name()?, options, document.place().is_some()),
         "EndpointSlice" => endpoint_slice::parse(document, &options.cluster, &namespace, name),
         "CiliumIdentity" => plain(Object::Mesh(exported::identity(value, name)?)),
         "CiliumEndpoint" => plain(Object::Mesh(exported::endpoint(value, namespace, name)?)),
@@ -209,6 +225,7 @@ impl ParseOptions {
             derive_services: false,
             serves_outside: true,
             policy: PolicyOptions::default(),
+            gateway: None,
         }
     }
 

@@ -17,20 +17,22 @@ use crate::api_server::{Connection, WatchedKind};
 use crate::last_valid::name_of;
 use crate::{Source, read_path};
 
-const ABSENT: &str = "there is none";
+/// Why there is no data, if the Secret does not exist.
+pub const NO_SUCH_SECRET: &str = "there is none";
 
 type Wanted = watch::Receiver<BTreeSet<SecretName>>;
 
 /// Keeps a row for each wanted Secret, from when it is known whether it exists. Runs until the future is dropped.
 pub async fn follow_secrets(source: Source, wanted: Wanted, table: Writer<Secret>) {
     match source {
-        Source::ApiServer(server) => from_api_server(server.connection, wanted, table).await,
+        Source::ApiServer(server) => follow_secrets_at(server.connection, wanted, table).await,
         Source::Manifests(manifests) => from_directory(manifests.directory, wanted, table).await,
     }
     std::future::pending().await
 }
 
-async fn from_api_server(connection: Connection, mut wanted: Wanted, table: Writer<Secret>) {
+/// The same for an API server. It ends with the sender of `wanted`.
+pub async fn follow_secrets_at(connection: Connection, mut wanted: Wanted, table: Writer<Secret>) {
     let (mut tasks, mut by_name) = (JoinSet::new(), BTreeMap::<SecretName, tokio::task::AbortHandle>::new());
     loop {
         let names = wanted.borrow_and_update().clone();
@@ -55,8 +57,8 @@ async fn follow_one(connection: Connection, name: SecretName, table: Writer<Secr
         while let Some(update) = updates.recv().await {
             let data = match update {
                 Update::Changed { object, .. } => known.insert(data(&object)).clone(),
-                Update::Deleted { .. } => known.insert(Err(ABSENT.to_owned())).clone(),
-                Update::Listed(_) => known.get_or_insert(Err(ABSENT.to_owned())).clone(),
+                Update::Deleted { .. } => known.insert(Err(NO_SUCH_SECRET.to_owned())).clone(),
+                Update::Listed(_) => known.get_or_insert(Err(NO_SUCH_SECRET.to_owned())).clone(),
                 // What was read stays in force while the API server does not answer.
                 Update::Trouble { message: Some(message), .. } if known.is_none() => Err(message),
                 Update::Trouble { .. } => continue,
@@ -90,7 +92,9 @@ async fn from_directory(directory: Option<PathBuf>, mut wanted: Wanted, table: W
                     Some(object) => drop(txn.upsert(Secret { name, data: data(object) })),
                     // It may be in the file that cannot be read.
                     None if !is_whole && known.get(&name).is_some() => {}
-                    None => drop(txn.upsert(Secret { name, data: Err(format!("{ABSENT} in --k8s-manifests")) })),
+                    None => {
+                        txn.upsert(Secret { name, data: Err(format!("{NO_SUCH_SECRET} in --k8s-manifests")) });
+                    }
                 }
             }
         });

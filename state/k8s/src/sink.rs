@@ -16,7 +16,7 @@ pub(crate) struct ObjectSink {
     pub(crate) report: Report,
     /// The last valid versions, which survive a restart.
     pub(crate) copies: Option<Copies>,
-    current: Current,
+    pub(crate) current: Current,
     tables: Tables,
 }
 

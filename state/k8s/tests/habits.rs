@@ -47,6 +47,7 @@ fn read(name: &str, content: &[u8]) -> Read {
     let (nodes, namespaces, ip_pools) = (hidden(), hidden(), hidden());
     let tables = Tables {
         traffic_objects: table().0,
+        routing_objects: table().0,
         nodes,
         pods,
         namespaces,
@@ -65,6 +66,7 @@ fn read(name: &str, content: &[u8]) -> Read {
         families: Families { ipv4: true, ipv6: true },
         derive_services: false,
         serves_outside: false,
+        gateway: None,
         policy: k8s::PolicyOptions::default(),
     };
     let folder = tempfile::tempdir().unwrap();

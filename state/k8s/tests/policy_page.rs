@@ -19,6 +19,7 @@ fn refusals(text: &str) -> Vec<String> {
         families: model::Families { ipv4: true, ipv6: true },
         derive_services: false,
         serves_outside: false,
+        gateway: None,
         policy: k8s::PolicyOptions::default(),
     };
     let file = "policy.yaml".into();
@@ -52,9 +53,7 @@ fn every_example_does_what_the_page_says() {
 #[test]
 fn every_field_that_is_called_not_enforced_is_missing() {
     let table = PAGE.split_once("### What is not enforced").unwrap().1.split_once("Other rules").unwrap().0;
-    let port = |more: &str| format!("toPorts: [{{ports: [{{port: '443', protocol: TCP}}], {more}}}]");
     for (name, element) in [
-        ("listener", port("listener: {name: a, envoyConfig: {name: a}}")),
         ("authentication", "authentication: {mode: required}".to_owned()),
         ("toGroups", "toGroups: [{aws: {}}]".to_owned()),
     ] {

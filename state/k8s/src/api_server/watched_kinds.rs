@@ -1,11 +1,11 @@
 //! Which kinds a process reads from the API server, and where it finds them.
 
-use model::NodeName;
+use model::{EnvoyConfigName, Ingress, NodeName};
 
 use crate::identity_mode::IdentityMode;
 use crate::kinds::{
-    ANNOUNCEMENT_POLICY, BALANCER_POOL, CIDR_GROUP, CLUSTERWIDE, EGRESS_POLICY, NETWORK_POLICY, REDIRECT_POLICY,
-    is_namespaced,
+    ANNOUNCEMENT_POLICY, BALANCER_POOL, CIDR_GROUP, CLUSTERWIDE, EGRESS_POLICY, INGRESS_CLASS, NETWORK_POLICY,
+    REDIRECT_POLICY, is_namespaced,
 };
 use crate::write::cilium_objects::{NODE_LABEL, node_label};
 
@@ -58,6 +58,45 @@ impl WatchedKind {
         if identities.writes_objects() {
             kinds.push(Self::custom("CiliumIdentity", &["cilium.io/v2"], "ciliumidentities"));
         }
+        kinds
+    }
+
+    /// What both read beside that if CiliumEnvoyConfigs are in use.
+    pub fn of_envoy(options: &gateway::Options) -> impl Iterator<Item = Self> {
+        let kinds = [
+            Self::custom(EnvoyConfigName::KIND, &["cilium.io/v2"], "ciliumenvoyconfigs"),
+            Self::custom(EnvoyConfigName::CLUSTERWIDE_KIND, &["cilium.io/v2"], "ciliumclusterwideenvoyconfigs"),
+        ];
+        options.uses_configs().then_some(kinds).into_iter().flatten()
+    }
+
+    /// What an operator reads beside that if it serves Ingresses.
+    pub fn of_ingress(options: &gateway::Options) -> impl Iterator<Item = Self> {
+        let kinds = [
+            Self::built_in(Ingress::KIND, &["networking.k8s.io/v1"], "ingresses"),
+            Self::built_in(INGRESS_CLASS, &["networking.k8s.io/v1"], "ingressclasses"),
+        ];
+        options.enable_ingress_controller.then_some(kinds).into_iter().flatten()
+    }
+
+    /// What an operator writes for Envoy.
+    pub fn written_for_envoy(options: &gateway::Options) -> Vec<Self> {
+        let labels = Some(format!("{}={}", gateway::MANAGED_BY.0, gateway::MANAGED_BY.1));
+        let ours = |kind: Self| Self { labels: labels.clone(), ..kind };
+        let mut kinds: Vec<_> = Self::of_envoy(options).map(ours).collect();
+        if options.enable_ingress_controller {
+            kinds.extend(Self::of_ingress(options).take(1));
+            kinds.push(Self {
+                labels: Some(gateway::SERVICE_LABEL.to_owned()),
+                ..Self::built_in("Service", &["v1"], "services")
+            });
+            kinds.push(ours(Self::built_in("EndpointSlice", &["discovery.k8s.io/v1"], "endpointslices")));
+        }
+        let secrets = |namespace: &str| Self {
+            namespace: Some(namespace.to_owned()),
+            ..Self::built_in("Secret", &["v1"], "secrets")
+        };
+        kinds.extend(options.secret_copies().map(secrets).map(ours));
         kinds
     }
 
@@ -147,9 +186,11 @@ impl WatchedKind {
         format!("/{root}/{version}/{namespace}{}", self.plural)
     }
 
-    /// Whether objects of a kind protect pods. Their last valid version must survive a restart.
+    /// Whether objects of a kind protect pods, or say who reaches them. Their last valid version must survive a restart.
     pub(crate) fn is_policy(kind: &str) -> bool {
-        kind.ends_with("NetworkPolicy") || kind == EGRESS_POLICY || kind == CIDR_GROUP
+        kind.ends_with("NetworkPolicy")
+            || kind.ends_with("EnvoyConfig")
+            || [EGRESS_POLICY, CIDR_GROUP, Ingress::KIND].contains(&kind)
     }
 }
 

@@ -12,6 +12,7 @@ fn tables() -> (Tables, Reader<Pod>, Reader<PolicyRule>) {
         nodes: table().0,
         ip_pools: table().0,
         traffic_objects: table().0,
+        routing_objects: table().0,
         pods,
         namespaces: table().0,
         services: table().0,

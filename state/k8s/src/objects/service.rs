@@ -7,16 +7,19 @@ use std::sync::Arc;
 use k8s_openapi::api::core::v1;
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::ObjectMeta;
 use k8s_openapi::apimachinery::pkg::util::intstr::IntOrString;
-use model::{Exposure, Prefers, Service, ServiceName, ServicePort, ServiceTraits, Sharing, TargetPort};
+use model::{
+    Exposure, Prefers, RequestBalancing, Service, ServiceName, ServicePort, ServiceTraits, Sharing, TargetPort,
+};
 use serde::Deserialize;
 use serde_json::Value;
 
-use super::{Object, Verdict, metadata};
+use super::{Object, ParseOptions, Verdict, metadata};
 use crate::spelling::unknown;
 use crate::{Refused, Remark, label};
 
 mod balancer;
 mod exposure;
+mod requests;
 
 /// Label of Services and EndpointSlices that another proxy handles. Like Cilium, the agent ignores them.
 const OTHER_PROXY: &str = "service.kubernetes.io/service-proxy-name";
@@ -41,9 +44,10 @@ struct ServiceStatus {
 pub(super) fn parse(
     value: &Value,
     name: ServiceName,
-    serves_outside: bool,
+    options: &ParseOptions,
     is_in_file: bool,
 ) -> Result<Verdict, Refused> {
+    let serves_outside = options.serves_outside;
     let object: UsedFields = metadata::typed(value)?;
     let labels = object.metadata.labels.unwrap_or_default();
     if is_of_another_proxy(&labels) {
@@ -71,7 +75,8 @@ pub(super) fn parse(
             degrades: true,
         });
     }
-    let traits = traits(&spec, exposure);
+    let balances_requests = options.gateway.as_ref().is_none_or(gateway::Options::balances_requests);
+    let traits = traits(&spec, exposure, requests::parse(&annotations, balances_requests, &mut remarks));
     let prefers = Prefers::new(&traits.traffic_distribution, &annotations);
     let mut written = spec.cluster_ips.unwrap_or_default();
     if written.is_empty() {
@@ -169,13 +174,14 @@ fn unknown_words(spec: &v1::ServiceSpec) -> impl Iterator<Item = Remark> {
     })
 }
 
-fn traits(spec: &v1::ServiceSpec, exposure: Exposure) -> ServiceTraits {
+fn traits(spec: &v1::ServiceSpec, exposure: Exposure, requests: RequestBalancing) -> ServiceTraits {
     let timeout = || {
         let config = spec.session_affinity_config.as_ref()?.client_ip.as_ref()?;
         config.timeout_seconds.and_then(|secs| u32::try_from(secs).ok())
     };
     ServiceTraits {
         exposure,
+        requests,
         is_external_name: spec.type_.as_deref() == Some("ExternalName"),
         client_ip_affinity: (spec.session_affinity.as_deref() == Some("ClientIP")).then(timeout),
         ip_families: spec.ip_families.clone().unwrap_or_default(),

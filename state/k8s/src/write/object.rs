@@ -81,9 +81,14 @@ pub fn set_field(object: &mut Value, field: &str, value: Value) {
     }
 }
 
-/// All kinds that are written this way have a regular plural.
-fn path(object: &Value) -> String {
+/// Where the API server has an object. The plural of no kind that is written this way ends with `ies`.
+pub fn path(object: &Value) -> String {
     let ObjectRef { api_version, kind, namespace, name, .. } = object.into();
     let root = if api_version.contains('/') { "apis" } else { "api" };
-    format!("/{root}/{api_version}/namespaces/{namespace}/{}s/{name}", kind.to_lowercase())
+    let namespace = if namespace.is_empty() { String::new() } else { format!("namespaces/{namespace}/") };
+    format!(
+        "/{root}/{api_version}/{namespace}{}{}/{name}",
+        kind.to_lowercase(),
+        if kind.ends_with('s') { "es" } else { "s" }
+    )
 }

@@ -1,9 +1,10 @@
-//! Tells the authors of objects what became of them: policies get the condition `Valid`, and every finding an Event.
+//! Tells the authors of objects what became of them: policies and CiliumEnvoyConfigs get the condition `Valid`, and every finding an Event.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::time::SystemTime;
 
+use model::EnvoyConfigName;
 use serde_json::{Value, json};
 use statedb::{Row, Writer};
 
@@ -59,8 +60,10 @@ fn policy_status(object: &Value, findings: &[Finding], now: SystemTime) -> Optio
     let path = match kind {
         "CiliumNetworkPolicy" => format!("/apis/cilium.io/v2/namespaces/{namespace}/ciliumnetworkpolicies/{name}"),
         CLUSTERWIDE => format!("/apis/cilium.io/v2/ciliumclusterwidenetworkpolicies/{name}"),
+        EnvoyConfigName::KIND | EnvoyConfigName::CLUSTERWIDE_KIND => super::object::path(object),
         _ => return None,
     };
+    let accepted = if kind.ends_with("Policy") { "agents enforce this policy" } else { "agents give this to Envoy" };
     let of_kind = |kind| findings.iter().filter(move |finding| finding.kind == kind);
     let missing: Vec<&str> = of_kind(FindingKind::Unsupported).map(Finding::why).take(MAX_EVENTS).collect();
     let valid = match of_kind(FindingKind::Refused).next() {
@@ -69,7 +72,7 @@ fn policy_status(object: &Value, findings: &[Finding], now: SystemTime) -> Optio
             json!({"type": "Valid", "status": "True", "reason": "PartlyEnforced", "message": missing.join("; ")})
         }
         None => {
-            json!({"type": "Valid", "status": "True", "reason": "Accepted", "message": "agents enforce this policy"})
+            json!({"type": "Valid", "status": "True", "reason": "Accepted", "message": accepted})
         }
     };
     condition::set(&path, object, valid, now)

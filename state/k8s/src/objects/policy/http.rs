@@ -9,8 +9,6 @@ use crate::strict::PathValue;
 
 /// Envoy needs a route for each combination of such headers.
 const MAX_ACTIONS: usize = 6;
-/// The longest name of a Secret.
-const MAX_NAME: usize = 253;
 
 pub(super) fn rule(at: &PathValue<'_>, context: &mut Context<'_>) -> Result<HttpRule, Refused> {
     let mut fields = at.fields()?;
@@ -59,15 +57,5 @@ pub(super) fn secret_name(at: &PathValue<'_>, context: &Context<'_>) -> Result<S
     let Some(name) = name else { return at.refuse("name is required") };
     let own = if context.namespace.is_empty() { "default" } else { context.namespace };
     let namespace = namespace.map(|at| at.text()).transpose()?.filter(|text| !text.is_empty()).unwrap_or(own);
-    let secret = SecretName { namespace: namespace.into(), name: name.text()?.into() };
-    // Both become parts of a URL.
-    let is_name = |text: &str| {
-        let is_plain = text.bytes().all(|byte| matches!(byte, b'a'..=b'z' | b'0'..=b'9' | b'-' | b'.'));
-        is_plain && text.len() <= MAX_NAME && text.starts_with(|first: char| first.is_ascii_alphanumeric())
-    };
-    if is_name(&secret.namespace) && is_name(&secret.name) {
-        Ok(secret)
-    } else {
-        at.refuse(format!("no Secret can be named {:?}: names have a-z, 0-9, - and .", secret.to_string()))
-    }
+    SecretName::try_new(namespace, name.text()?).or_else(|rule| at.refuse(rule))
 }

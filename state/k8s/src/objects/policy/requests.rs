@@ -2,7 +2,9 @@
 
 use std::sync::Arc;
 
-use model::{Direction, NamePattern, PortRule, Ports, Protocol, ProxyRules, Requests, TlsSecret};
+use model::{
+    Direction, EnvoyConfigName, ListenerRef, NamePattern, PortRule, Ports, Protocol, ProxyRules, Requests, TlsSecret,
+};
 
 use super::{Context, http};
 use crate::Refused;
@@ -39,19 +41,28 @@ pub(super) fn take(fields: &mut Fields<'_>, ports: &[Port<'_>], context: &mut Co
         server_names,
         terminating: secret(&terminating)?,
         originating: secret(&originating)?,
+        listener: listener.as_ref().map(|at| listener_ref(at, context)).transpose()?,
     };
     if let Some(listener) = &listener {
         if context.direction == Direction::Ingress || requests.is_some() {
             return listener.refuse("a listener is allowed only in egress, and not beside rules");
         }
-        context.miss(listener, "listeners of a CiliumEnvoyConfig are not supported", NOTHING);
+        if let Some(tls) = names.as_ref().or(terminating.as_ref()).or(originating.as_ref()) {
+            context.miss(tls, "rules for TLS are not supported beside a listener", NOTHING);
+        } else if context.options.gateway.as_ref().is_some_and(|options| !options.uses_configs()) {
+            context.miss(listener, "a listener needs --enable-envoy-config, and Envoy", NOTHING);
+        }
     }
-    let tls = names.or(terminating).or(originating);
+    let tls = names.or(terminating).or(originating).or(listener);
     if let Some(tls) = &tls {
         let has_tcp =
             |(_, port): &Port<'_>| port.as_ref().is_some_and(|it| matches!(it.proto, Protocol::Tcp | Protocol::Any));
         if context.is_for_nodes || matches!(requests, Some(Requests::Dns(_))) || !ports.iter().all(has_tcp) {
-            context.miss(tls, "rules for TLS are supported only for TCP of pods, and not beside DNS rules", NOTHING);
+            context.miss(
+                tls,
+                "rules for TLS and listeners are supported only for TCP of pods, and not beside DNS rules",
+                NOTHING,
+            );
         }
     }
     if context.missing.len() > missed_before {
@@ -70,6 +81,32 @@ pub(super) fn take(fields: &mut Fields<'_>, ports: &[Port<'_>], context: &mut Co
         context.miss(&first, NO_ENVOY, NOTHING);
     }
     Ok(Sent::Only(Requests::Http(Arc::new(proxied))))
+}
+
+fn listener_ref(at: &PathValue<'_>, context: &Context<'_>) -> Result<ListenerRef, Refused> {
+    let mut fields = at.fields()?;
+    let [config, name, priority] = ["envoyConfig", "name", "priority"].map(|name| fields.take(name));
+    fields.finish()?;
+    let (Some(config), Some(name)) = (config, name) else { return at.refuse("envoyConfig and name are required") };
+    let priority = match priority.as_ref().map(|at| (at, at.value.as_u64())) {
+        None | Some((_, Some(0))) => u8::MAX,
+        Some((_, Some(number @ 1..=100))) => number as u8,
+        Some((at, _)) => return at.refuse("expected a number from 1 to 100"),
+    };
+    let mut fields = config.fields()?;
+    let [kind, object] = ["kind", "name"].map(|name| fields.take(name).map(|at| at.text()).transpose());
+    fields.finish()?;
+    let namespace = match kind? {
+        None => context.namespace,
+        Some(EnvoyConfigName::CLUSTERWIDE_KIND) => "",
+        Some(EnvoyConfigName::KIND) if !context.namespace.is_empty() => context.namespace,
+        Some(_) => {
+            return config.refuse("kind must be CiliumClusterwideEnvoyConfig or, in a namespace, CiliumEnvoyConfig");
+        }
+    };
+    let Some(object) = object? else { return config.refuse("name is required") };
+    let config = EnvoyConfigName { namespace: namespace.into(), name: object.into() };
+    Ok(ListenerRef { priority, config, name: name.text()?.to_owned() })
 }
 
 fn tls_secret(at: &PathValue<'_>, context: &Context<'_>) -> Result<TlsSecret, Refused> {

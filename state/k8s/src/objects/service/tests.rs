@@ -4,7 +4,9 @@ use super::*;
 
 fn check(spec: Value) -> Result<(Arc<Service>, String), String> {
     let value = json!({"metadata": {"name": "web", "namespace": "shop"}, "spec": spec});
-    match parse(&value, "shop/web".parse().unwrap(), false, true).map_err(|refused| refused.to_string())? {
+    match parse(&value, "shop/web".parse().unwrap(), &ParseOptions::test(), true)
+        .map_err(|refused| refused.to_string())?
+    {
         Verdict::Taken(object, remarks) => match *object {
             Object::Service(service) => Ok((service, remarks.iter().map(|it| format!("{it}\n")).collect())),
             other => panic!("{other:?}"),
@@ -76,7 +78,9 @@ fn ways_in_from_outside_are_read_and_a_mistake_closes_them() {
             "status": {"loadBalancer": {"ingress": [{"ip": "203.0.113.1"}, {"ip": "203.0.113.2", "ipMode": "Proxy"}]}},
         });
         change(&mut value);
-        let Ok(Verdict::Taken(object, remarks)) = parse(&value, "shop/web".parse().unwrap(), true, true) else {
+        let Ok(Verdict::Taken(object, remarks)) =
+            parse(&value, "shop/web".parse().unwrap(), &ParseOptions::new("east"), true)
+        else {
             panic!("refused")
         };
         let Object::Service(service) = *object else { panic!("no Service") };
@@ -111,7 +115,7 @@ fn ways_in_from_outside_are_read_and_a_mistake_closes_them() {
 fn a_service_of_another_proxy_is_none_of_ours() {
     let labels = json!({"service.kubernetes.io/service-proxy-name": "other"});
     let value = json!({"metadata": {"name": "web", "labels": labels}, "spec": {}});
-    assert_eq!(parse(&value, "shop/web".parse().unwrap(), false, true), Ok(Verdict::NotOurs));
+    assert_eq!(parse(&value, "shop/web".parse().unwrap(), &ParseOptions::test(), true), Ok(Verdict::NotOurs));
 }
 
 #[test]

@@ -1,0 +1,217 @@
+//! Puts Ingresses into listeners: one for each dedicated Ingress, and one for all shared ones.
+
+use std::collections::BTreeMap;
+use std::sync::Arc;
+
+use model::{EnvoyConfigName, Ingress, PathMatch, SecretName, ServiceName};
+use serde_json::{Value, json};
+
+use crate::listener::{Listener, Route, Tls};
+use crate::options::words;
+use crate::{Options, Plan, Problem, Served, objects, resources};
+
+const NAME: &str = "cilium-ingress";
+/// Cilium's default for an Ingress of its own on the host's network.
+const HOST_PORT: u16 = 8080;
+/// Limit of the resources of the shared Ingresses, in bytes. An object of Kubernetes may have 1.5 MiB.
+const MAX_SHARED: usize = 1_300_000;
+const NO_ROOM: &str = "it is not served, because older Ingresses fill the shared object: make it dedicated";
+
+/// Where two Ingresses want the same, the older one gets it.
+pub(crate) fn add(plan: &mut Plan, mut ingresses: Vec<&Ingress>, options: &Options, own_namespace: &str) {
+    ingresses.sort_by_key(|it| (&it.created, &it.namespace, &it.name));
+    let is_on_host = options.ingress_hostnetwork_enabled;
+    let empty = |host_port| Listener {
+        host_port: is_on_host.then_some(host_port),
+        expects_proxy_protocol: options.enable_ingress_proxy_protocol,
+        trusted_hops: options.ingress_default_xff_num_trusted_hops,
+        ..Listener::default()
+    };
+    let is_shared =
+        |ingress: &Ingress| ingress.settings.is_shared.unwrap_or(options.ingress_default_lb_mode == "shared");
+    let mut shared =
+        ingresses.iter().any(|it| is_shared(it)).then(|| empty(options.ingress_hostnetwork_shared_listener_port));
+    let shared_service = ServiceName::try_new(own_namespace, &options.ingress_shared_lb_service_name).ok();
+    let mut host_ports: BTreeMap<u16, String> =
+        shared.iter().filter_map(|it| Some((it.host_port?, "the shared Ingresses".to_owned()))).collect();
+    let (has_tls, mut room) = (ingresses.iter().any(|it| is_shared(it) && !it.tls.is_empty()), MAX_SHARED);
+    for ingress in ingresses {
+        let (namespace, name) = (Arc::clone(&ingress.namespace), Arc::clone(&ingress.name));
+        let problem = |message| Problem {
+            namespace: Arc::clone(&namespace),
+            name: Arc::clone(&name),
+            uid: ingress.uid.clone(),
+            message,
+        };
+        let service = if let Some(shared) = shared.as_mut().filter(|_| is_shared(ingress)) {
+            let Some(left) = room.checked_sub(size(ingress, has_tls, options)) else {
+                plan.problems.push(problem(NO_ROOM.to_owned()));
+                continue;
+            };
+            room = left;
+            plan.problems.extend(fill(shared, ingress, options).into_iter().map(problem));
+            shared_service.clone()
+        } else {
+            let mut own = empty(ingress.settings.host_port.unwrap_or(HOST_PORT));
+            if let Some((port, holder)) = own.host_port.and_then(|port| host_ports.get_key_value(&port)) {
+                let advice = "choose another in the annotation ingress.cilium.io/host-listener-port";
+                plan.problems
+                    .push(problem(format!("it is not served, because the port {port} is for {holder}: {advice}")));
+                continue;
+            }
+            host_ports.extend(own.host_port.map(|port| (port, format!("the Ingress {namespace}/{name}"))));
+            plan.problems.extend(fill(&mut own, ingress, options).into_iter().map(problem));
+            add_dedicated(plan, ingress, &own, options)
+        };
+        plan.served.push(Served { namespace, name, service: service.filter(|_| !is_on_host) });
+    }
+    if let Some((shared, service)) = shared.zip(shared_service) {
+        let name = EnvoyConfigName { namespace: "".into(), name: NAME.into() };
+        plan.objects.push(config(&name, &shared, &service, options));
+        plan.objects.push(objects::placeholder(&service));
+        plan.shared_service =
+            Some(objects::service(&service, if is_on_host { "ClusterIP" } else { "LoadBalancer" }, [None; 2]));
+    }
+}
+
+/// About how many bytes an Ingress adds to a listener. One that ends TLS has all routes once more.
+fn size(ingress: &Ingress, has_tls: bool, options: &Options) -> usize {
+    let mut alone = Listener::default();
+    if has_tls {
+        alone.tls.insert(Some(String::new()), Tls::Terminated(SecretName { namespace: "".into(), name: "".into() }));
+    }
+    let bytes = |listener: &Listener| resources::of(listener).0.iter().map(|it| it.to_string().len()).sum::<usize>();
+    let before = bytes(&alone);
+    fill(&mut alone, ingress, options);
+    bytes(&alone) - before
+}
+
+/// Returns what is left out.
+fn fill(listener: &mut Listener, ingress: &Ingress, options: &Options) -> Vec<String> {
+    let (mut problems, mut wanted) = (Vec::new(), Vec::new());
+    let hosts = || ingress.paths.iter().map(|path| path.host.clone());
+    if ingress.settings.is_passthrough {
+        wanted.extend(ingress.paths.iter().map(|path| (path.host.clone(), Tls::Passed(path.backend.clone()))));
+    }
+    for tls in ingress.tls.iter().filter(|_| !ingress.settings.is_passthrough) {
+        let Some(secret) = tls.secret.clone().or_else(|| options.default_secret()) else {
+            problems.push(
+                "an element of spec.tls has no effect: it has no secretName, and there is no default Secret".to_owned(),
+            );
+            continue;
+        };
+        let mut names: Vec<_> = tls.hosts.iter().cloned().map(Some).collect();
+        if names.is_empty() {
+            names.extend(hosts().chain(ingress.default_backend.iter().map(|_| None)));
+        }
+        wanted.extend(names.into_iter().map(|name| (name, Tls::Terminated(secret.clone()))));
+    }
+    for (host, tls) in &wanted {
+        let first = listener.tls.entry(host.clone()).or_insert_with(|| tls.clone());
+        // Several namespaces often have a copy of one certificate.
+        if first != tls && (matches!(first, Tls::Passed(_)) || matches!(tls, Tls::Passed(_))) {
+            problems.push(format!(
+                "TLS for {} is taken by an earlier rule or Ingress",
+                host.as_deref().unwrap_or("all hosts")
+            ));
+        }
+    }
+    if ingress.settings.is_passthrough {
+        return problems;
+    }
+    let has_certificate = |host: &Option<String>| {
+        let wildcard = host.as_ref().and_then(|host| Some(format!("*.{}", host.split_once('.')?.1)));
+        wanted.iter().any(|(name, _)| name == host || name.is_none() || *name == wildcard)
+    };
+    let mut fallbacks: Vec<_> = hosts().chain([None]).collect();
+    fallbacks.sort();
+    fallbacks.dedup();
+    let fallbacks =
+        ingress.default_backend.iter().flat_map(|backend| fallbacks.iter().map(move |host| (host, None, backend)));
+    let paths = ingress.paths.iter().map(|path| (&path.host, Some(path.path.clone()), &path.backend));
+    for (host, path, backend) in paths.chain(fallbacks) {
+        let routes = listener.routes.entry(host.clone()).or_default();
+        match routes.iter().find(|route| route.path == path) {
+            Some(first) if first.backend == *backend => {}
+            Some(first) => problems.push(format!(
+                "{} goes to {}, by an earlier rule or Ingress",
+                words_for(host, &path),
+                first.backend.service
+            )),
+            None => routes.push(Route {
+                path,
+                backend: backend.clone(),
+                timeout: ingress.settings.timeout.unwrap_or(options.ingress_default_request_timeout),
+                needs_tls: ingress.settings.forces_https.unwrap_or(options.enforce_ingress_https)
+                    && has_certificate(host),
+            }),
+        }
+    }
+    problems
+}
+
+fn words_for(host: &Option<String>, path: &Option<PathMatch>) -> String {
+    let path = match path {
+        Some(PathMatch::Prefix(path)) if path.is_empty() => "the path /".to_owned(),
+        Some(PathMatch::Exact(path) | PathMatch::Prefix(path)) => format!("the path {path}"),
+        Some(PathMatch::Expression(pattern)) => format!("the path {}", pattern.as_str()),
+        None => "what no rule matches".to_owned(),
+    };
+    format!("{path} of {}", host.as_deref().unwrap_or("all hosts"))
+}
+
+/// Returns the name of its Service.
+fn add_dedicated(plan: &mut Plan, ingress: &Ingress, listener: &Listener, options: &Options) -> Option<ServiceName> {
+    let Ingress { namespace, settings, .. } = ingress;
+    let service_name =
+        ServiceName::try_new(namespace, &objects::name(&format!("{NAME}-{}", ingress.name), 63, false)).ok()?;
+    let mut service = match (listener.host_port, settings.is_node_port) {
+        (Some(_), _) => objects::service(&service_name, "ClusterIP", [None; 2]),
+        (None, true) => objects::service(&service_name, "NodePort", settings.node_ports),
+        (None, false) => objects::service(&service_name, "LoadBalancer", settings.node_ports),
+    };
+    if let Some(class) = settings.balancer_class.as_ref().filter(|_| service["spec"]["type"] == "LoadBalancer") {
+        service["spec"]["loadBalancerClass"] = class.as_str().into();
+    }
+    if settings.is_local && listener.host_port.is_none() {
+        service["spec"]["externalTrafficPolicy"] = "Local".into();
+    }
+    let is_copied = |key: &str| words(&options.ingress_lb_annotation_prefixes).any(|prefix| key.starts_with(prefix));
+    for (field, all) in [("labels", &ingress.labels), ("annotations", &ingress.annotations)] {
+        for (key, value) in all.iter().filter(|(key, _)| is_copied(key)) {
+            let own = &mut service["metadata"][field][key];
+            *own = own.as_str().unwrap_or(value).into();
+        }
+    }
+    // Only a clusterwide object may take a port of the nodes, or use the default Secret.
+    let is_foreign = |tls: &Tls| matches!(tls, Tls::Terminated(secret) if secret.namespace != *namespace);
+    let name = match listener.host_port.is_some() || listener.tls.values().any(is_foreign) {
+        true => EnvoyConfigName {
+            namespace: "".into(),
+            name: objects::name(&format!("{NAME}.{namespace}.{}", ingress.name), 253, true).into(),
+        },
+        false => EnvoyConfigName {
+            namespace: Arc::clone(namespace),
+            name: objects::name(&format!("{NAME}-{namespace}-{}", ingress.name), 253, true).into(),
+        },
+    };
+    for mut object in [config(&name, listener, &service_name, options), objects::placeholder(&service_name), service] {
+        if !ingress.uid.is_empty() && !object["metadata"]["namespace"].is_null() {
+            object["metadata"]["ownerReferences"] = json!([{
+                "apiVersion": "networking.k8s.io/v1", "kind": Ingress::KIND, "name": *ingress.name, "uid": ingress.uid, "controller": true,
+            }]);
+        }
+        plan.objects.push(object);
+    }
+    Some(service_name)
+}
+
+fn config(name: &EnvoyConfigName, listener: &Listener, service: &ServiceName, options: &Options) -> Value {
+    let ports = if listener.tls.is_empty() { &[80][..] } else { &[80, 443] };
+    let services = vec![json!({"name": service.name(), "namespace": service.namespace(), "ports": ports})];
+    let mut config = objects::config(name, false, services, resources::of(listener));
+    for (key, value) in options.ingress_hostnetwork_nodelabelselector.iter().filter(|_| listener.host_port.is_some()) {
+        config["spec"]["nodeSelector"]["matchLabels"][key] = value.as_str().into();
+    }
+    config
+}

@@ -1,0 +1,44 @@
+//! Makes the objects that bring requests into the cluster: CiliumEnvoyConfigs, and the Services that lead to them.
+//!
+//! ```text
+//!   Ingresses ──ingress──> a Listener for each address ──resources──┐
+//!                     └──> its Service                              ├──> Plan
+//!   Services with service.cilium.io/lb-l7 ──balancing───────────────┘
+//! ```
+//! It does no I/O. With an API server the operator writes the plan's objects; without one, each process makes them for itself.
+
+mod balancing;
+mod ingress;
+mod listener;
+mod objects;
+mod options;
+mod resources;
+
+use model::Service;
+use tables::{RoutingObject, RoutingSpec};
+
+pub use objects::{MANAGED_BY, Plan, Problem, SERVICE_LABEL, Served};
+pub use options::Options;
+
+/// The objects for these. `own_namespace` is that of the shared Service.
+pub fn plan<'a>(
+    objects: impl Iterator<Item = &'a RoutingObject>,
+    services: impl Iterator<Item = &'a Service>,
+    options: &Options,
+    own_namespace: &str,
+) -> Plan {
+    let (mut plan, mut ingresses, mut is_default) = (Plan::default(), Vec::new(), false);
+    for object in objects.filter(|_| options.enable_ingress_controller) {
+        match &object.spec {
+            RoutingSpec::Ingress(ingress) => ingresses.push(&**ingress),
+            RoutingSpec::Class { is_default: said } => is_default = *said,
+            RoutingSpec::Config(_) => {}
+        }
+    }
+    ingresses.retain(|ingress| ingress.has_class || is_default);
+    ingress::add(&mut plan, ingresses, options, own_namespace);
+    if options.balances_requests() {
+        plan.objects.extend(services.filter_map(|service| balancing::config(service, options)));
+    }
+    plan
+}

@@ -1,0 +1,113 @@
+//! The objects of a plan, as Kubernetes has them.
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::sync::Arc;
+
+use model::{EnvoyConfigName, Ingress, SERVICE_NAME, ServiceName, ServiceRef};
+use serde_json::{Value, json};
+use sha2::{Digest, Sha256};
+use tables::Alarm;
+
+/// The label of all objects of a plan, and its value.
+pub const MANAGED_BY: (&str, &str) = ("app.kubernetes.io/managed-by", "causeway-operator");
+/// The label of the Services of Ingresses.
+pub const SERVICE_LABEL: &str = "cilium.io/ingress";
+
+/// What is to be there.
+#[derive(Debug, Default)]
+pub struct Plan {
+    pub objects: Vec<Value>,
+    /// The Service of the shared Ingresses, if there are any. The chart has one of its own.
+    pub shared_service: Option<Value>,
+    pub served: Vec<Served>,
+    pub problems: Vec<Problem>,
+}
+
+/// An Ingress, and where clients reach it.
+#[derive(Debug, Clone, PartialEq)]
+pub struct Served {
+    pub namespace: Arc<str>,
+    pub name: Arc<str>,
+    /// `None` on the host's network.
+    pub service: Option<ServiceName>,
+}
+
+/// A part of an Ingress that is not served.
+#[derive(Debug, Clone, PartialEq)]
+pub struct Problem {
+    pub namespace: Arc<str>,
+    pub name: Arc<str>,
+    pub uid: String,
+    pub message: String,
+}
+
+impl Plan {
+    /// One for each Ingress with a problem.
+    pub fn alarms(&self) -> Vec<Alarm> {
+        let by_ingress =
+            self.problems.chunk_by(|one, other| (&one.namespace, &one.name) == (&other.namespace, &other.name));
+        let alarm = |Problem { namespace, name, message, .. }: &Problem| {
+            Alarm::notice(
+                format!("ingress/{namespace}/{name}"),
+                runtime::printable(&format!("Ingress {namespace}/{name}: {message}")),
+            )
+        };
+        by_ingress.filter_map(<[Problem]>::first).map(alarm).collect()
+    }
+}
+
+/// A name of at most `max` letters. One that had to be changed ends with a hash, so that it stays unique.
+pub(crate) fn name(whole: &str, max: usize, may_have_dots: bool) -> String {
+    if whole.len() <= max && (may_have_dots || !whole.contains('.')) {
+        return whole.to_owned();
+    }
+    let hash: String = Sha256::digest(whole)[..5].iter().map(|byte| format!("{byte:02x}")).collect();
+    format!("{}-{hash}", whole[..whole.len().min(max - 11)].replace('.', "-"))
+}
+
+/// `namespace` is empty for a kind without one.
+pub(crate) fn object(api_version: &str, kind: &str, namespace: &str, name: &str) -> Value {
+    let mut metadata = json!({"name": name, "labels": {MANAGED_BY.0: MANAGED_BY.1}});
+    if !namespace.is_empty() {
+        metadata["namespace"] = namespace.into();
+    }
+    json!({"apiVersion": api_version, "kind": kind, "metadata": metadata})
+}
+
+pub(crate) fn config(
+    name: &EnvoyConfigName,
+    keeps_source: bool,
+    services: Vec<Value>,
+    (resources, backends): (Vec<Value>, BTreeSet<ServiceRef>),
+) -> Value {
+    let mut ports: BTreeMap<&ServiceName, Vec<&str>> = BTreeMap::new();
+    backends.iter().for_each(|backend| ports.entry(&backend.service).or_default().push(&backend.port));
+    let backend = |(service, ports): (&ServiceName, _)| json!({"name": service.name(), "namespace": service.namespace(), "number": ports});
+    let backends: Vec<Value> = ports.into_iter().map(backend).collect();
+    let mut config = object("cilium.io/v2", name.kind(), &name.namespace, &name.name);
+    config["metadata"]["annotations"] = json!({"cec.cilium.io/use-original-source-address": keeps_source.to_string()});
+    config["spec"] = json!({"services": services, "backendServices": backends, "resources": resources});
+    config
+}
+
+pub(crate) fn service(name: &ServiceName, kind: &str, node_ports: [Option<u16>; 2]) -> Value {
+    let mut ports =
+        [("http", 80), ("https", 443)].map(|(name, port)| json!({"name": name, "port": port, "protocol": "TCP"}));
+    for (port, node_port) in ports.iter_mut().zip(node_ports).filter_map(|(port, given)| Some((port, given?))) {
+        port["nodePort"] = node_port.into();
+    }
+    let mut service = object("v1", "Service", name.namespace(), name.name());
+    service["metadata"]["labels"][SERVICE_LABEL] = "true".into();
+    service["spec"] = json!({"type": kind, "ports": ports, "ipFamilyPolicy": "PreferDualStack"});
+    service
+}
+
+pub(crate) fn placeholder(service: &ServiceName) -> Value {
+    let (ip, port) = Ingress::PLACEHOLDER;
+    let mut slice = object("discovery.k8s.io/v1", "EndpointSlice", service.namespace(), service.name());
+    slice["metadata"]["labels"][SERVICE_NAME] = service.name().into();
+    slice["addressType"] = "IPv4".into();
+    slice["endpoints"] = json!([{"addresses": [std::net::Ipv4Addr::from(ip)], "conditions": {"ready": true}}]);
+    slice["ports"] = json!([{"port": port}]);
+    slice
+}

@@ -1,0 +1,73 @@
+//! The Services and CiliumEnvoyConfigs of Ingresses, where there is no API server to which an operator could write them.
+//!
+//! They are not in the store either: any host may write there, and a clusterwide configuration can read the files of all others.
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::sync::Arc;
+
+use model::Ingress;
+use serde_json::Value;
+use statedb::Writer;
+use tables::Alarm;
+
+use crate::kinds::INGRESS_CLASS;
+use crate::{Document, Object, ObjectKey, Objects, ParseOptions, Verdict, applied_name, parse};
+
+/// That of the shared Service.
+const NAMESPACE: &str = "kube-system";
+
+#[derive(Default)]
+pub(crate) struct Generated {
+    objects: Objects,
+    /// What each was parsed from, by its name.
+    sources: BTreeMap<String, (Value, ObjectKey)>,
+    alarms: BTreeSet<Arc<str>>,
+}
+
+impl Generated {
+    pub(crate) fn depends_on(key: &ObjectKey, options: &gateway::Options) -> bool {
+        [Ingress::KIND, INGRESS_CLASS].contains(&key.kind) || (key.kind == "Service" && options.balances_requests())
+    }
+
+    pub(crate) fn get(&self, key: &ObjectKey) -> Option<&Arc<Object>> {
+        self.objects.get(key)
+    }
+
+    /// Makes all anew. Returns the earlier version of each object that has changed.
+    pub(crate) fn update(
+        &mut self,
+        given: &Objects,
+        options: &ParseOptions,
+        table: &Writer<Alarm>,
+    ) -> Vec<(ObjectKey, Option<Arc<Object>>)> {
+        let Some(gateway) = &options.gateway else { return Vec::new() };
+        let routing = given.values().filter_map(|it| if let Object::Routing(row) = &**it { Some(row) } else { None });
+        let services =
+            given.values().filter_map(|it| if let Object::Service(service) = &**it { Some(&**service) } else { None });
+        let plan = gateway::plan(routing, services, gateway, NAMESPACE);
+        let mut alarms: Vec<Alarm> = plan.alarms();
+        let (mut before, mut changed) = (std::mem::take(&mut self.sources), Vec::new());
+        for value in plan.objects.into_iter().chain(plan.shared_service) {
+            let name = applied_name(&value);
+            if before.get(&name).is_some_and(|(known, _)| *known == value) {
+                self.sources.extend(before.remove_entry(&name));
+                continue;
+            }
+            match parse(&Document::of_api(value.clone()), options) {
+                (Some(key), Verdict::Taken(object, _)) => {
+                    changed.push((key.clone(), self.objects.insert(key.clone(), Arc::new(*object))));
+                    self.sources.insert(name.clone(), (value, key));
+                    before.remove(&name);
+                }
+                (_, Verdict::Refused(why)) => {
+                    alarms.push(Alarm::notice(format!("ingress/{name}"), format!("{name} cannot be made: {why}")));
+                    self.sources.extend(before.remove_entry(&name));
+                }
+                _ => {}
+            }
+        }
+        changed.extend(before.into_values().map(|(_, key)| (key.clone(), self.objects.remove(&key))));
+        tables::replace_alarms(table, &mut self.alarms, alarms);
+        changed
+    }
+}

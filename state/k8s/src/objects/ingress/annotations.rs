@@ -1,0 +1,57 @@
+//! Parses Cilium's annotations of an Ingress.
+
+use std::collections::BTreeMap;
+use std::time::Duration;
+
+use model::IngressSettings;
+
+use crate::{Refused, Remark};
+
+/// The second is the older one.
+const PREFIXES: [&str; 2] = ["ingress.cilium.io/", "io.cilium.ingress/"];
+/// Envoy refuses routes with a time that it cannot count.
+const MAX_TIMEOUT: Duration = Duration::from_hours(365 * 24);
+const NGINX: &str = "nginx.ingress.kubernetes.io/";
+
+pub(super) fn parse(all: &BTreeMap<String, String>, remarks: &mut Vec<Remark>) -> Result<IngressSettings, Refused> {
+    let mut settings = IngressSettings::default();
+    let path = |key: &str| format!("metadata.annotations[{key:?}]");
+    let mut remark =
+        |key: &str, rule: &str| remarks.push(Remark { path: path(key), rule: rule.to_owned(), degrades: false });
+    if let Some(key) = all.keys().find(|key| key.starts_with(NGINX)) {
+        remark(key, "the annotations of ingress-nginx have no effect, also those that restrict access");
+    }
+    let ours = PREFIXES
+        .iter()
+        .rev()
+        .flat_map(|prefix| all.iter().filter_map(move |(key, value)| Some((key, key.strip_prefix(prefix)?, value))));
+    for (key, name, value) in ours {
+        let refused = |expected: &str| Refused::at(path(key), format!("{value:?} is not {expected}"));
+        let either = |no: &str, yes: &str| match value {
+            _ if value == no || value == yes => Ok(value == yes),
+            _ => Err(refused(&format!("{no} or {yes}"))),
+        };
+        let switch = || either("disabled", "enabled").or_else(|refused| value.to_lowercase().parse().or(Err(refused)));
+        let port = || value.parse().ok().filter(|port| *port != 0).ok_or_else(|| refused("a port"));
+        match name {
+            "loadbalancer-mode" => settings.is_shared = Some(either("dedicated", "shared")?),
+            "loadbalancer-class" => settings.balancer_class = Some(value.clone()),
+            "service-type" => settings.is_node_port = either("LoadBalancer", "NodePort")?,
+            "service-external-traffic-policy" => settings.is_local = either("Cluster", "Local")?,
+            "insecure-node-port" => settings.node_ports[0] = Some(port()?),
+            "secure-node-port" => settings.node_ports[1] = Some(port()?),
+            "host-listener-port" => settings.host_port = Some(port()?),
+            "tls-passthrough" => settings.is_passthrough = switch()?,
+            "force-https" => settings.forces_https = Some(switch()?),
+            "request-timeout" => {
+                settings.timeout = Some(
+                    runtime::duration(value)
+                        .filter(|time| *time <= MAX_TIMEOUT)
+                        .ok_or_else(|| refused("a time such as 30s, of up to a year"))?,
+                )
+            }
+            _ => remark(key, "it has no effect: docs/ingress.md lists the annotations that have"),
+        }
+    }
+    Ok(settings)
+}
