@@ -150,6 +150,9 @@ pub struct Args {
     /// Envoy
     #[command(flatten)]
     pub envoy: envoy::Options,
+    /// Ingress and CiliumEnvoyConfig
+    #[command(flatten)]
+    pub gateway: gateway::Options,
     /// The name server for pods
     #[command(flatten)]
     pub service_dns: crate::service_dns::ServiceDnsOptions,

@@ -23,8 +23,8 @@ use self::startup::Startup;
 use crate::database::{Readers, Tables};
 use crate::underlay_change::Underlay;
 use crate::{
-    Args, alarms, controllers, disk_space, dns_proxy, kubernetes, node_events, node_health, preflight, propagation,
-    readiness, refused_policies, snapshots, store,
+    Args, alarms, controllers, disk_space, dns_proxy, kubernetes, local_addresses, node_events, node_health, preflight,
+    propagation, readiness, refused_policies, snapshots, store,
 };
 
 /// What every step of the assembly works with.
@@ -91,8 +91,10 @@ pub(crate) async fn assemble(process: &Process, given: &Args) -> Result<Agent> {
         write_to_kubernetes(base, connection, &kernel.config, lacks_host_ports);
     }
     let names = dns_proxy::start_cache(process, args, tables);
-    let (proxy, requests) = envoy::start(base, &objects)?;
-    controllers::start(tasks, args, own, tables, objects, proxy);
+    let addresses = local_addresses::follow(tasks, args, own, tables);
+    let (proxy, requests, envoy) = envoy::prepare(base, &objects, &addresses)?;
+    controllers::start(tasks, args, own, tables, objects, addresses, proxy);
+    envoy.into_iter().for_each(|driver| tasks.spawn("envoy", driver));
 
     // What follows the tables.
     let egress = traffic.egress_revision();

@@ -8,7 +8,7 @@ use runtime::Tasks;
 use tables::Endpoint;
 
 use crate::database::Tables;
-use crate::local_addresses::{self, LocalAddresses};
+use crate::local_addresses::LocalAddresses;
 use crate::{Args, snapshots};
 
 /// Longest wait for a store that does not answer, before Services get their backends without it.
@@ -21,10 +21,10 @@ pub(crate) fn start(
     own: &Node,
     tables: &Tables,
     source: k8s::Source,
+    addresses: LocalAddresses,
     proxy: Option<policy::Proxy>,
 ) {
     let families = Families { ipv4: own.ipv4_alloc_cidr.is_some(), ipv6: own.ipv6_alloc_cidr.is_some() };
-    let addresses = local_addresses::follow(tasks, args, own, tables);
     read_objects(tasks, args, families, tables, source);
     balance_services(tasks, args, own, tables, &addresses);
     resolve_policy(tasks, args, own, families, tables, addresses, proxy);
@@ -38,12 +38,14 @@ fn read_objects(tasks: &Tasks, args: &Args, families: Families, tables: &Tables,
         derive_services: true,
         serves_outside: args.traffic.kube_proxy_replacement || args.api_server.is_enabled(),
         policy: args.policy,
+        gateway: Some(args.gateway.clone()),
     };
     let objects = k8s::Tables {
         nodes: tables.node_objects.write.clone(),
         // Only the operator uses IP pools.
         ip_pools: statedb::table().0,
         traffic_objects: tables.traffic_objects.write.clone(),
+        routing_objects: tables.routing_objects.write.clone(),
         pods: tables.pods.write.clone(),
         namespaces: tables.namespaces.write.clone(),
         services: tables.services.write.clone(),
@@ -81,7 +83,30 @@ fn balance_services(tasks: &Tasks, args: &Args, own: &Node, tables: &Tables, add
         present,
     };
     tasks.spawn("present-backends", loadbalancer::run_present(backends));
+    let own_node = || loadbalancer::OwnNode {
+        follows_topology: args.enable_service_topology,
+        floating_ips: addresses.floating.clone(),
+        port_ranges: args.traffic.nodeport_addresses.clone(),
+        serves_outside: args.traffic.kube_proxy_replacement,
+        serves_host_ports: args.traffic.serves_host_ports(),
+        balancing: args.traffic.balancing.get(),
+        nodes: tables.nodes.read.clone(),
+        key: (own.cluster.clone(), own.name.clone()),
+    };
+    if args.gateway.uses_configs() {
+        let for_envoy = loadbalancer::EnvoyInputs {
+            configs: tables.routing_objects.read.clone(),
+            services: tables.services.read.clone(),
+            backends: left.clone(),
+            remote: tables.global_services.read.clone(),
+            remote_slices: tables.remote_slices.read.clone(),
+            own_node: own_node(),
+            chosen: tables.envoy_backends.write.clone(),
+        };
+        tasks.spawn("envoy-backends", loadbalancer::run_envoy_backends(for_envoy));
+    }
     let frontends = loadbalancer::FrontendInputs {
+        listeners: tables.service_listeners.read.clone(),
         services: tables.services.read.clone(),
         addresses: tables.service_addresses.read.clone(),
         exposures: tables.service_exposures.read.clone(),
@@ -96,16 +121,7 @@ fn balance_services(tasks: &Tasks, args: &Args, own: &Node, tables: &Tables, add
             maglev: datapath::MAGLEV_ENTRIES,
         },
         precedence: args.lib_dir.join("service-precedence.snap"),
-        own_node: Some(loadbalancer::OwnNode {
-            follows_topology: args.enable_service_topology,
-            floating_ips: addresses.floating.clone(),
-            port_ranges: args.traffic.nodeport_addresses.clone(),
-            serves_outside: args.traffic.kube_proxy_replacement,
-            serves_host_ports: args.traffic.serves_host_ports(),
-            balancing: args.traffic.balancing.get(),
-            nodes: tables.nodes.read.clone(),
-            key: (own.cluster.clone(), own.name.clone()),
-        }),
+        own_node: Some(own_node()),
     };
     tasks.spawn("frontends", loadbalancer::run_frontends(frontends));
 }
@@ -145,6 +161,7 @@ fn resolve_policy(
         progress: tables.progress.write.clone(),
         selectors: tables.selectors.write.clone(),
         host: args.enable_host_firewall.then(|| host(own, tables)),
+        has_ingress: args.gateway.uses_configs(),
         proxy,
         mesh_sync: args.clustermesh_sync_timeout,
     };

@@ -3,11 +3,11 @@
 use policy::SelectorRow;
 use statedb::{Database, Reader, Table};
 use tables::{
-    Alarm, AppliedObject, BackendSet, CidrIdentity, Departed, Device, DeviceAddress, Endpoint, Export, FqdnAddress,
-    Frontend, HostRoute, Identity, IdentityGrant, IdentityRequest, IpClaim, IpcacheRow, Namespace, NodeHealth,
-    NodeObject, NodeRow, Pod, PolicyListener, PolicyMapRow, PolicyProgress, PolicyRule, Realized, RefusedPolicy,
-    Rejected, RemoteCluster, RemoteService, RemoteSlice, ServiceAddresses, ServiceExposure, ServiceRow, SourceRule,
-    TrafficObject,
+    Alarm, AppliedObject, BackendSet, CidrIdentity, Departed, Device, DeviceAddress, Endpoint, EnvoyBackends, Export,
+    FqdnAddress, Frontend, HostRoute, Identity, IdentityGrant, IdentityRequest, IpClaim, IpcacheRow, Namespace,
+    NodeHealth, NodeObject, NodeRow, Pod, PolicyListener, PolicyMapRow, PolicyProgress, PolicyRule, Realized,
+    RefusedPolicy, Rejected, RemoteCluster, RemoteService, RemoteSlice, RoutingObject, ServiceAddresses,
+    ServiceExposure, ServiceListeners, ServiceRow, SourceRule, TrafficObject,
 };
 
 macro_rules! tables {
@@ -60,6 +60,7 @@ tables! {
     service_addresses: ServiceAddresses,
     service_exposures: ServiceExposure,
     traffic_objects: TrafficObject,
+    routing_objects: RoutingObject,
     backends: BackendSet,
     departed: Departed,
     rules: PolicyRule,
@@ -74,6 +75,8 @@ tables! {
     progress: PolicyProgress,
     selectors: SelectorRow,
     ipcache: IpcacheRow,
+    envoy_backends: EnvoyBackends,
+    service_listeners: ServiceListeners,
     frontends: Frontend,
     realized: Realized,
     exports: Export,

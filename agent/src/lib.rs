@@ -45,6 +45,7 @@ mod restore;
 mod service_dns;
 pub mod simulated_nodes;
 mod snapshots;
+mod spare_addresses;
 mod stale_addresses;
 mod status;
 mod store;

@@ -3,7 +3,6 @@
 //!
 //! Crate `health` decides when a node is probed, and what an answer means.
 
-mod address;
 mod departed;
 mod endpoint;
 mod listen;
@@ -19,8 +18,6 @@ use runtime::Tasks;
 use crate::Args;
 use crate::database::Tables;
 use crate::examination::Prober;
-
-pub(crate) use address::add_to;
 
 /// The network namespace of the health endpoint, while there is one.
 pub(crate) type EndpointNamespace = Arc<parking_lot::Mutex<std::sync::Weak<netlink::Namespace>>>;

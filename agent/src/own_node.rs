@@ -21,7 +21,7 @@ use tables::{Alarm, Export, NodeObject, NodeRow};
 use tokio::sync::watch;
 
 use crate::args::pod_range;
-use crate::{exports, node_health};
+use crate::{exports, spare_addresses};
 
 /// Longest wait for the node's objects before the node is published without them: their directory may be unreadable.
 const TIMEOUT: Duration = Duration::from_secs(15);
@@ -36,48 +36,56 @@ pub(crate) struct Inputs {
     pub(crate) nodes: Writer<NodeRow>,
     /// Whether the node gets a health address even if its objects name none.
     pub(crate) health_endpoint: bool,
+    /// Likewise an ingress address.
+    pub(crate) ingress: bool,
     pub(crate) ipam: Arc<Mutex<ipam::Ipam>>,
     pub(crate) alarms: Writer<Alarm>,
 }
 
-/// Keeps the node's row up to date. Runs until the future is dropped.
-pub(crate) async fn run(inputs: Inputs) {
-    let mut changes = inputs.objects.changes();
-    let mut handed_out = inputs.ranges.clone();
-    loop {
-        let pooled = handed_out.borrow_and_update().clone();
-        let (_, rows) = changes.drain_with_snapshot();
-        let ours = rows.iter().filter(|row| row.name == inputs.base.name);
-        let (mut node, mut problems) = with_objects(&inputs.base, &pooled, ours.map(|row| &**row));
+/// Writes the node's row at once, and keeps it up to date until the future is dropped.
+pub(crate) fn run(mut inputs: Inputs) -> impl Future<Output = ()> + Send + 'static {
+    let mut changes = inputs.objects.watch();
+    // Nobody sees the row without its ingress address, which Envoy may be using.
+    inputs.update();
+    async move {
+        loop {
+            tokio::select! {
+                () = changes.changed() => {}
+                Ok(()) = inputs.ranges.changed() => {}
+            }
+            inputs.update();
+        }
+    }
+}
+
+impl Inputs {
+    fn update(&mut self) {
+        let (pooled, rows) = (self.ranges.borrow_and_update().clone(), self.objects.snapshot());
+        let ours = rows.iter().filter(|row| row.name == self.base.name);
+        let (mut node, mut problems) = with_objects(&self.base, &pooled, ours.map(|row| &**row));
         {
-            let mut ipam = inputs.ipam.lock();
+            let mut ipam = self.ipam.lock();
             for (pool, cidrs) in by_pool(&node, &pooled) {
                 ipam.set_ranges(&pool, &cidrs);
             }
-            if inputs.health_endpoint {
-                node_health::add_to(&mut node, &ipam);
+            if self.health_endpoint {
+                spare_addresses::add_health(&mut node, &ipam);
+            }
+            if self.ingress {
+                spare_addresses::add_ingress(&mut node, &ipam);
             }
             for ip in ipam.reserve(node.health_ips().chain(node.ingress_ips()).collect::<Vec<_>>()) {
                 problems.push(format!("the health or ingress address {ip} belongs to a pod, so it is not published"));
                 drop_address(&mut node, ip);
             }
         }
-        if inputs
-            .nodes
-            .reader()
-            .snapshot()
-            .get(&NodeRow { node: Arc::new(node.clone()) }.key())
-            .is_none_or(|row| *row.node != node)
-        {
-            inputs.nodes.upsert(NodeRow { node: Arc::new(node) });
+        let row = NodeRow { node: Arc::new(node) };
+        if self.nodes.reader().snapshot().get(&row.key()).is_none_or(|known| known.node != row.node) {
+            self.nodes.upsert(row);
         }
         match problems.is_empty() {
-            true => drop(inputs.alarms.delete(&ALARM.into())),
-            false => drop(inputs.alarms.upsert(Alarm::new(ALARM, problems.join("; ")))),
-        }
-        tokio::select! {
-            () = changes.wait() => {}
-            Ok(()) = handed_out.changed() => {}
+            true => drop(self.alarms.delete(&ALARM.into())),
+            false => drop(self.alarms.upsert(Alarm::new(ALARM, problems.join("; ")))),
         }
     }
 }
@@ -273,7 +281,16 @@ mod tests {
         let publish = publish(base(), objects.clone(), rows, exports);
         let (hand_out, ranges) = watch::channel(Vec::new());
         let ipam_too = Arc::clone(&ipam);
-        let inputs = Inputs { base: base(), objects, ranges, nodes, health_endpoint: false, ipam: ipam_too, alarms };
+        let inputs = Inputs {
+            base: base(),
+            objects,
+            ranges,
+            nodes,
+            health_endpoint: false,
+            ingress: false,
+            ipam: ipam_too,
+            alarms,
+        };
         let pod = ipam.lock().allocate("pod", &PoolNames::default()).unwrap().ips[0];
         let story = async {
             let says = |part: &'static str| {

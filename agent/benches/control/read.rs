@@ -206,6 +206,7 @@ fn merge(tasks: &Tasks, tables: &Tables, cluster: ClusterName) -> Result<()> {
         progress: tables.progress.0.clone(),
         selectors: table().0,
         host: None,
+        has_ingress: false,
         mesh_sync: Duration::from_secs(60),
         proxy: None,
     };

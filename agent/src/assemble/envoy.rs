@@ -1,4 +1,4 @@
-//! Connects the node's Envoy to policy, to Secrets and to Hubble.
+//! Connects the node's Envoy to policy, to CiliumEnvoyConfigs, to Secrets and to Hubble.
 
 use std::net::{Ipv4Addr, Ipv6Addr, TcpListener};
 use std::sync::Arc;
@@ -9,16 +9,20 @@ use model::{Families, HttpEvent};
 use tokio::sync::{broadcast, watch};
 
 use super::Base;
-use crate::api_server;
+use crate::local_addresses::LocalAddresses;
+use crate::{api_server, controllers};
 
 /// Requests that Hubble may lag behind. Envoy reports a tenth of a second at once.
 const BACKLOG: usize = 8192;
 
-/// Returns what policy needs, if the node has an Envoy; and the requests that it reports.
-pub(super) fn start(
+/// What policy needs, the requests that Envoy reports, and its task. That must start after the sources of its tables.
+type Prepared<Task> = (Option<policy::Proxy>, broadcast::Sender<Arc<HttpEvent>>, Option<Task>);
+
+pub(super) fn prepare(
     base: Base<'_>,
     objects: &k8s::Source,
-) -> Result<(Option<policy::Proxy>, broadcast::Sender<Arc<HttpEvent>>)> {
+    addresses: &LocalAddresses,
+) -> Result<Prepared<impl Future<Output = ()> + Send + use<>>> {
     let Base { process, args, own, tables, .. } = base;
     let (tasks, folder) = (&process.tasks, Folder::beside(&args.socket_path));
     let provider = args.envoy.provider().filter(|_| args.policy.enable_l7_proxy);
@@ -27,7 +31,7 @@ pub(super) fn start(
         if !args.envoy.external_envoy_proxy {
             tasks.spawn_finite("envoy-stop", async move { _ = envoy::admin::stop(&folder).await });
         }
-        return Ok((None, events));
+        return Ok((None, events, None));
     };
     let socket = folder.xds();
     let listener = api_server::bind(&socket).with_context(|| format!("listen for Envoy at {}", socket.display()))?;
@@ -38,6 +42,8 @@ pub(super) fn start(
     let settings = envoy::Settings {
         families: Families { ipv4: own.ipv4_alloc_cidr.is_some(), ipv6: own.ipv6_alloc_cidr.is_some() },
         marks: datapath::proxy::marks,
+        upstream_marks: datapath::proxy::UPSTREAM_MARKS,
+        secret_copies: objects.connection().and(args.gateway.secret_copies()).map(str::to_owned),
         normalizes_paths: args.envoy.http_normalize_path,
         audit: args.policy_audit_mode,
         logs: args.hubble.enable_hubble,
@@ -53,19 +59,33 @@ pub(super) fn start(
         answered: heard,
         alarms: alarms.clone(),
     };
+    let configs = args.gateway.uses_configs().then(|| envoy::ConfigInputs {
+        objects: tables.routing_objects.read.clone(),
+        backends: tables.envoy_backends.read.clone(),
+        nodes: tables.nodes.read.clone(),
+        own: (own.cluster.clone(), own.name.clone()),
+        labels: |node| policy::host_labels(&node.name, &node.labels),
+        addresses: addresses.all.clone(),
+        policy: tables.policy_map.read.clone(),
+        aggregates: controllers::policy_options(args).aggregates,
+        ports: envoy::Ports::open(datapath::proxy::CONFIG_PORTS, is_free, args.state_dir.join("envoy-ports.snap")),
+        redirects: tables.service_listeners.write.clone(),
+    });
+    let (is_needed, need) = watch::channel(false);
     let inputs = envoy::Inputs {
         listeners: listeners.read.clone(),
+        configs,
+        is_needed,
         secrets,
         wanted_secrets,
         answered,
         alarms: alarms.clone(),
         settings,
     };
-    tasks.spawn("envoy", envoy::run(inputs, streams));
     if let Provider::Agent(program) = provider {
-        tasks.spawn("envoy-process", envoy::supervise(program, folder, listeners.read.clone()));
+        tasks.spawn("envoy-process", envoy::supervise(program, folder, need));
     }
-    Ok((Some(proxy), events))
+    Ok((Some(proxy), events, Some(envoy::run(inputs, streams))))
 }
 
 fn is_free(port: u16) -> bool {

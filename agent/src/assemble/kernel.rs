@@ -102,6 +102,7 @@ fn datapath_config(args: &Args, own: &model::Node, netlink: &mut Netlink) -> Res
         .apply(&mut config, nix::sys::sysinfo::sysinfo().context("ask for the size of the memory")?.ram_total());
     config.ipv6_underlay = args.has_ipv6_underlay();
     config.host_firewall = args.enable_host_firewall;
+    config.envoy_config = args.gateway.uses_configs();
     config.aggregates = controllers::policy_options(args).aggregates;
     config.audit = args.policy_audit_mode;
     config.policy_max = args.bpf_policy_map_max;

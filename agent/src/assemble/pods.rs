@@ -48,6 +48,7 @@ impl Pods {
             objects: tables.node_objects.read.clone(),
             nodes: tables.nodes.write.clone(),
             health_endpoint: args.node_health.has_endpoint(),
+            ingress: args.gateway.uses_configs(),
             ipam: Arc::clone(&ipam),
             alarms: tables.alarms.write.clone(),
         };

@@ -32,6 +32,9 @@ impl Startup {
         let layout = preflight::layout(given)?;
         let mut args = defaults::complete(given, netlink)?;
         args.policy.enable_l7_proxy &= args.envoy.provider().is_some();
+        if !args.policy.enable_l7_proxy {
+            args.gateway.turn_off();
+        }
         let held = preflight::check(&args, netlink)?;
         // One of these files may have the address of the store.
         args.k8s_files.start(tasks, &args.api_server).await?;
@@ -42,7 +45,8 @@ impl Startup {
         range_check::check(&args, netlink)?;
         let manifests =
             k8s::Manifests { directory: args.k8s_manifests.clone(), copies: Some(args.lib_dir.join("manifests")) };
-        let objects = k8s::Source::open(&args.api_server, manifests, k8s::WatchedKind::of_agent(&own.name)).await?;
+        let kinds = k8s::WatchedKind::of_agent(&own.name).into_iter().chain(k8s::WatchedKind::of_envoy(&args.gateway));
+        let objects = k8s::Source::open(&args.api_server, manifests, kinds.collect()).await?;
         let cni_file = cni_configuration::File::of(&args)?;
         Ok(Self { args, own, layout, ranges, are_ranges_saved, objects, cni_file, held })
     }

@@ -48,6 +48,7 @@ pub(crate) struct Lacks {
 pub(super) async fn run(tables: Readers, lacks: Lacks, alarms: Writer<Alarm>, events: Writer<Write>) {
     // The keys of the alarms and Events that the last check found.
     let mut before: BTreeSet<(Arc<str>, Arc<str>)> = BTreeSet::new();
+    let mut config_events = BTreeSet::new();
     loop {
         let host_services = lacks.host_services && !has_kube_proxy().await;
         let found = check(&tables, Lacks { host_services, ..lacks });
@@ -57,6 +58,15 @@ pub(super) async fn run(tables: Readers, lacks: Lacks, alarms: Writer<Alarm>, ev
             events.delete(event);
         }
         let written = events.reader().snapshot();
+        let of_configs = of_configs(&tables);
+        let paths = of_configs.iter().map(Row::key).collect();
+        std::mem::replace(&mut config_events, paths)
+            .difference(&config_events)
+            .for_each(|path| drop(events.delete(path)));
+        of_configs
+            .into_iter()
+            .filter(|event| written.get(&event.path).is_none())
+            .for_each(|event| _ = events.upsert(event));
         for (alarm, event) in found {
             if before.contains(&(alarm.key(), event.key())) && written.get(&event.path).is_none() {
                 alarms.upsert(alarm);
@@ -66,6 +76,23 @@ pub(super) async fn run(tables: Readers, lacks: Lacks, alarms: Writer<Alarm>, ev
         before = now;
         runtime::sleep(INTERVAL).await;
     }
+}
+
+/// The alarms about CiliumEnvoyConfigs, as Events. Those of all nodes with the same text are one.
+fn of_configs(tables: &Readers) -> Vec<Write> {
+    let (objects, alarms) = (tables.routing_objects.snapshot(), tables.alarms.snapshot());
+    let event = |config: &Arc<model::EnvoyConfig>| {
+        let (alarm, own) = (alarms.get(&envoy::alarm_of(&config.name).into())?, &config.name);
+        let about = ObjectRef {
+            api_version: "cilium.io/v2",
+            kind: own.kind(),
+            namespace: &own.namespace,
+            name: &own.name,
+            uid: &config.uid,
+        };
+        Some(warning(about, "NotServed", &alarm.message, runtime::wall()))
+    };
+    objects.iter().filter_map(|row| row.config()).filter_map(event).collect()
 }
 
 /// Its health port tells, whether it runs in a pod or not.

@@ -11,7 +11,6 @@ pub(super) enum Wish {
 use Wish::{On, OtherThan};
 
 const NO_ENCRYPTION: &str = "nothing is encrypted between nodes";
-const NO_PROXY: &str = "there is no proxy for HTTP";
 const NO_KUBERNETES: &str =
     "this process does not read the Kubernetes API: set k8s-manifests to a directory of its objects";
 const OWN_ROUTERS: &str = "a node's router has the first address of the node's range";
@@ -47,10 +46,7 @@ pub(super) const LACKING: &[(&str, Wish, &str)] = &[
     ("enable-local-redirect-policy", On, "there are no local redirect policies"),
     ("enable-bgp-control-plane", On, "no routes are announced by BGP"),
     ("enable-l2-pod-announcements", On, "only addresses of Services are announced to the local network"),
-    ("enable-gateway-api", On, NO_PROXY),
-    ("enable-ingress-controller", On, NO_PROXY),
-    ("enable-envoy-config", On, NO_PROXY),
-    ("loadbalancer-l7", On, NO_PROXY),
+    ("enable-gateway-api", On, "objects of Gateway API have no effect"),
     // Policy and identities
     ("identity-management-mode", OtherThan(&["agent", ""]), "agents allocate identities, not the operator"),
     ("enable-k8s-cluster-network-policy", On, "ClusterNetworkPolicy objects are not enforced"),

@@ -1,7 +1,8 @@
 //! Incremental xDS with one Envoy, without I/O: what it is to have, what it has, and what it has refused.
 //!
 //! Each resource is sent in a response of its own, so a refusal names it and harms no other. Envoy would go on with the version
-//! before a refused one, which may allow more. So a refused resource counts as deleted, and deleted routes deny everything.
+//! before a refused one, which may allow more. So a refused resource of a policy counts as deleted, and deleted routes deny
+//! everything. One of a CiliumEnvoyConfig stays as Envoy has it.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -88,9 +89,25 @@ impl Delta {
 
     /// What to send now.
     pub(crate) fn responses(&mut self) -> Vec<DeltaResponse> {
-        let mut responses = Vec::new();
+        let (mut responses, mut last) = (Vec::new(), Vec::new());
+        // No route leads to a cluster before it has its backends, and no cluster goes before the routes to it.
+        let is_awaited = |key: &Key| {
+            key.0 == Kind::Endpoints
+                && self.wanted.contains_key(key)
+                && !self.session.subscribed.contains(key)
+                && !self.session.is_orphan(key)
+        };
+        let has_cold_cluster = self.session.unsent.iter().any(is_awaited);
         for key in std::mem::take(&mut self.session.unsent) {
             let session = &self.session;
+            let goes = matches!(key.0, Kind::Cluster | Kind::Endpoints) && !self.wanted.contains_key(&key);
+            if key.is_of_config() && session.refused.contains_key(&key) {
+                continue;
+            }
+            if key.is_of_config() && has_cold_cluster && (goes || matches!(key.0, Kind::Listener | Kind::Routes)) {
+                self.session.unsent.insert(key);
+                continue;
+            }
             let wanted = self.wanted.get(&key).filter(|_| !session.refused.contains_key(&key));
             let is_asked =
                 if key.0.is_pushed() { session.asked.contains_key(&key.0) } else { session.subscribed.contains(&key) };
@@ -105,9 +122,10 @@ impl Delta {
                 None => (key.0 == Kind::Routes).then(|| closed_routes(&key.1)),
             };
             if session.has.get(&key) != resource.as_ref().map(|resource| &resource.version) {
-                responses.push(self.session.send(key, resource));
+                if goes { &mut last } else { &mut responses }.push(self.session.send(key, resource));
             }
         }
+        responses.append(&mut last);
         for (kind, is_answered) in &mut self.session.asked {
             if !std::mem::replace(is_answered, true) && kind.is_pushed() {
                 responses.push(DeltaResponse {
@@ -123,9 +141,8 @@ impl Delta {
     /// Whether Envoy has accepted or refused all that it will ask for. Call it after [`Self::responses`].
     pub(crate) fn is_settled(&self) -> bool {
         let session = &self.session;
-        // The names of routes begin with that of their listener.
-        let is_orphan = |key: &Key| session.refused.keys().any(|of| of.0 == Kind::Listener && key.1.starts_with(&of.1));
-        session.unanswered.is_empty() && session.unsent.iter().all(|key| key.0 == Kind::Secret || is_orphan(key))
+        session.unanswered.is_empty()
+            && session.unsent.iter().all(|key| key.0 == Kind::Secret || session.is_orphan(key))
     }
 
     pub(crate) fn refusals(&self) -> &BTreeMap<Key, String> {
@@ -134,6 +151,14 @@ impl Delta {
 }
 
 impl Session {
+    /// The names of routes begin with that of their listener, and those of endpoints with that of their cluster.
+    fn is_orphan(&self, key: &Key) -> bool {
+        let parent = if key.0 == Kind::Endpoints { Kind::Cluster } else { Kind::Listener };
+        self.refused
+            .keys()
+            .any(|of| of.0 == parent && key.1.strip_prefix(&of.1).is_some_and(|rest| rest.starts_with('/')))
+    }
+
     /// `None` removes the resource.
     fn send(&mut self, key: Key, resource: Option<Resource>) -> DeltaResponse {
         self.responses += 1;
@@ -189,6 +214,26 @@ mod tests {
         assert!(delta.responses().is_empty() && delta.is_settled());
         delta.complete();
         assert_eq!(sent(&delta.responses()), ["-old"]);
+    }
+
+    #[test]
+    fn a_route_changes_between_the_coming_of_its_cluster_and_the_going_of_the_old_one() {
+        let mut delta = Delta::default();
+        let subscribe = |kind, name: &str| DeltaRequest { subscribe: vec![name.to_owned()], ..ask(kind) };
+        delta.complete();
+        delta.handle(ask(Kind::Cluster));
+        delta.handle(subscribe(Kind::Routes, "config/routes"));
+        delta.upsert(Resource::new(Kind::Cluster, "config/old", json!({})));
+        delta.responses();
+        delta.delete(&Key(Kind::Cluster, "config/old".to_owned()));
+        for (kind, name) in
+            [(Kind::Routes, "config/routes"), (Kind::Cluster, "config/new"), (Kind::Endpoints, "config/new/1")]
+        {
+            delta.upsert(Resource::new(kind, name, json!({})));
+        }
+        assert_eq!(sent(&delta.responses()), ["config/new"]);
+        delta.handle(subscribe(Kind::Endpoints, "config/new/1"));
+        assert_eq!(sent(&delta.responses()), ["config/new/1", "config/routes", "-config/old"]);
     }
 
     #[test]

@@ -1,99 +1,103 @@
-//! The task that keeps Envoy's resources equal to the tables, and says what is wrong with them.
+//! The task that keeps Envoy's resources equal to the tables.
 
-use std::collections::{BTreeMap, BTreeSet, VecDeque};
-use std::sync::Arc;
-use std::time::{Duration, Instant};
+mod configs;
+
+use std::collections::{BTreeSet, VecDeque};
+use std::time::Duration;
 
 use model::SecretName;
-use statedb::{Change, Reader, Snapshot, Writer};
+use statedb::{Reader, Writer};
 use tables::{Alarm, PolicyListener, Secret};
 use tokio::sync::watch;
 
+pub use self::configs::ConfigInputs;
+use self::configs::Follower;
 use crate::Streams;
-use crate::delta::Delta;
+use crate::configs::Configs;
+use crate::core::Core;
 use crate::pb::DeltaResponse;
-use crate::resource::Key;
 use crate::server::XdsStream;
 use crate::translate::{self, Settings};
 
 /// How long Envoy may take to start or to connect again, before policy goes on without it and an alarm is raised.
 const GRACE: Duration = Duration::from_secs(3);
-/// A listener outlives its rows by this much, because the kernel loses them a moment after the table.
-const LINGER: Duration = Duration::from_secs(2);
-const DOWN: &str = "Envoy is not connected to this agent. If it does not run, ports with rules for HTTP or TLS refuse connections; \
-                    if it does, it applies the rules that it had: see `causeway envoy status`, and its log";
+const DOWN: &str = "Envoy is not connected to this agent. If it does not run, Ingresses and ports with rules for HTTP or TLS refuse \
+                    connections; if it does, it applies what it had: see `causeway envoy status`, and its log";
 
 pub struct Inputs {
     pub listeners: Reader<PolicyListener>,
+    /// `None` if CiliumEnvoyConfigs are not used.
+    pub configs: Option<ConfigInputs>,
     pub secrets: Reader<Secret>,
-    /// The Secrets that the listeners need.
+    /// The Secrets that the resources need.
     pub wanted_secrets: watch::Sender<BTreeSet<SecretName>>,
     /// The revision of `listeners` that Envoy has accepted or refused, or is not there to answer.
     pub answered: watch::Sender<u64>,
+    /// Whether there is anything for Envoy to do.
+    pub is_needed: watch::Sender<bool>,
     pub alarms: Writer<Alarm>,
     pub settings: Settings,
 }
 
-#[derive(Default)]
-struct Driver {
-    delta: Delta,
-    by_port: BTreeMap<u16, Served>,
-    /// Ports whose resources are not made yet, or that wait for a Secret.
-    stale: BTreeSet<u16>,
-    /// Ports without a row, and when their resources go.
-    lingering: BTreeMap<u16, Instant>,
-    alarms: BTreeSet<Arc<str>>,
-}
-
-struct Served {
-    row: Arc<PolicyListener>,
-    keys: Vec<Key>,
-    problems: Vec<String>,
-}
-
 /// Runs until the future is dropped.
-pub async fn run(inputs: Inputs, Streams(mut streams): Streams) {
-    let Inputs { listeners, secrets, wanted_secrets, answered, alarms, settings } = inputs;
-    let (mut driver, mut changes, mut secret_changes) = (Driver::default(), listeners.changes(), secrets.changes());
+pub fn run(mut inputs: Inputs, streams: Streams) -> impl Future<Output = ()> + Send + 'static {
+    // It announces its table before the first await, so that no Service goes back to its backends meanwhile.
+    let follower = inputs.configs.take().map(Follower::new);
+    drive(inputs, follower, streams)
+}
+
+async fn drive(inputs: Inputs, mut follower: Option<Follower>, Streams(mut streams): Streams) {
+    let Inputs { listeners, secrets, wanted_secrets, answered, is_needed, alarms, settings, .. } = inputs;
+    let (mut core, mut changes, mut secret_changes) =
+        (Core::new(settings.clone()), listeners.changes(), secrets.changes());
     let (mut stream, mut outgoing) = (None::<XdsStream>, VecDeque::<DeltaResponse>::new());
-    let (mut missed_since, mut has_common) = (None, false);
+    let (mut missed_since, mut has_common, mut raised) = (None, false, BTreeSet::new());
+    if follower.is_none() {
+        core.handle_configs(Configs::default());
+    }
     loop {
         let (now, (changed, rows)) = (runtime::now(), changes.drain_with_snapshot());
         let (changed_secrets, known) = secret_changes.drain_with_snapshot();
-        let has_changed = driver.note(&changed, &changed_secrets, now);
-        if has_changed {
-            let names = driver.by_port.values().flat_map(|served| secrets_of(&served.row)).cloned().collect();
+        if core.handle_listeners(&changed, now) | follower.as_mut().is_some_and(|it| it.read_configs(&mut core)) {
+            let names = core.wanted_secrets();
             wanted_secrets.send_if_modified(|wanted| std::mem::replace(wanted, names) != *wanted);
         }
-        if (stream.is_some() || !rows.is_empty()) && !std::mem::replace(&mut has_common, true) {
-            translate::common(&settings).into_iter().for_each(|resource| driver.delta.upsert(resource));
+        core.handle_secrets(&changed_secrets.iter().map(|change| &change.row().name).collect());
+        let has_work = !rows.is_empty() || core.configs().is_some_and(|configs| !configs.by_name.is_empty());
+        is_needed.send_if_modified(|known| std::mem::replace(known, has_work) != has_work);
+        if (stream.is_some() || has_work) && !std::mem::replace(&mut has_common, true) {
+            translate::common(&settings).into_iter().for_each(|resource| core.delta.upsert(resource));
         }
-        driver.translate(&known, &settings);
-        if rows.is_initialised() && driver.stale.is_empty() {
-            driver.delta.complete();
+        core.translate(&known, follower.as_ref().map(Follower::ports));
+        follower.iter_mut().for_each(|follower| follower.assign_backends(&mut core, settings.audit));
+        if rows.is_initialised() && core.is_done(false) {
+            core.delta.complete();
         }
         // What Envoy has not read yet is not repeated, so the queue is no longer than all resources.
         if stream.is_some() && outgoing.is_empty() {
-            outgoing.extend(driver.delta.responses());
+            outgoing.extend(core.delta.responses());
         }
-        missed_since = (stream.is_none() && !rows.is_empty()).then(|| missed_since.unwrap_or(now));
+        missed_since = (stream.is_none() && has_work).then(|| missed_since.unwrap_or(now));
         let is_down = missed_since.is_some_and(|since| now >= since + GRACE);
-        if is_down || (outgoing.is_empty() && driver.stale.is_empty() && driver.delta.is_settled()) {
+        let is_settled = outgoing.is_empty() && core.delta.is_settled();
+        if is_down || (is_settled && core.is_done(true)) {
             answered.send_replace(rows.revision());
         }
-        if outgoing.is_empty() {
-            driver.report(&alarms, is_down);
+        if let Some(follower) = &mut follower {
+            follower.redirect(&core, is_down || !has_work || (is_settled && core.is_done(false)), now);
         }
-        let wake = driver
-            .lingering
-            .values()
-            .copied()
-            .chain(missed_since.filter(|_| !is_down).map(|since| since + GRACE))
-            .min();
+        if outgoing.is_empty() {
+            let mut all = core.alarms(follower.as_ref().map_or(&[], Follower::problems));
+            all.extend(is_down.then(|| Alarm::new("envoy/down", DOWN)));
+            tables::replace_alarms(&alarms, &mut raised, all);
+        }
+        let grace = missed_since.filter(|_| !is_down).map(|since| since + GRACE);
+        let wake = [core.deadline(), grace, follower.as_ref().and_then(Follower::deadline)].into_iter().flatten().min();
         let (requests, responses) = stream.as_mut().map(|it| (&mut it.requests, it.responses.clone())).unzip();
         let next = tokio::select! {
             () = changes.wait() => continue,
             () = secret_changes.wait() => continue,
+            Some(()) = async { Some(follower.as_mut()?.changed().await) } => continue,
             () = runtime::sleep_until(wake) => continue,
             Some(permit) = async { responses?.reserve_owned().await.ok() }, if !outgoing.is_empty() => {
                 permit.send(outgoing.pop_front().unwrap_or_default());
@@ -101,7 +105,7 @@ pub async fn run(inputs: Inputs, Streams(mut streams): Streams) {
             }
             Some(request) = async { Some(requests?.message().await) } => match request {
                 Ok(Some(request)) => {
-                    driver.delta.handle(request);
+                    core.delta.handle(request);
                     continue;
                 }
                 _ => None,
@@ -111,73 +115,6 @@ pub async fn run(inputs: Inputs, Streams(mut streams): Streams) {
         tracing::info!(connected = next.is_some(), "Envoy's stream of xDS has begun or ended");
         stream = next;
         outgoing.clear();
-        driver.delta.reset();
-    }
-}
-
-fn secrets_of(listener: &PolicyListener) -> impl Iterator<Item = &SecretName> {
-    listener.policy.rules.iter().flat_map(|rules| rules.secrets())
-}
-
-impl Driver {
-    /// Returns whether the listeners have changed.
-    fn note(&mut self, listeners: &[Change<PolicyListener>], secrets: &[Change<Secret>], now: Instant) -> bool {
-        for change in listeners {
-            let (row, port) = (Arc::new(PolicyListener::clone(change.row())), change.row().port);
-            if let Change::Delete(_) = change {
-                self.lingering.insert(port, now + LINGER);
-                continue;
-            }
-            let keys = self.by_port.remove(&port).map(|served| served.keys).unwrap_or_default();
-            self.by_port.insert(port, Served { row, keys, problems: Vec::new() });
-            self.lingering.remove(&port);
-            self.stale.insert(port);
-        }
-        for name in secrets.iter().map(|change| &change.row().name) {
-            let users = self.by_port.iter().filter(|(_, served)| secrets_of(&served.row).any(|used| used == name));
-            self.stale.extend(users.map(|(port, _)| *port));
-        }
-        let gone: Vec<_> = self.lingering.extract_if(.., |_, until| *until <= now).collect();
-        for (port, _) in &gone {
-            self.stale.remove(port);
-            self.by_port.remove(port).iter().flat_map(|served| &served.keys).for_each(|key| self.delta.delete(key));
-        }
-        !listeners.is_empty() || !gone.is_empty()
-    }
-
-    /// A listener whose Secret has not been looked for yet stays as Envoy has it.
-    fn translate(&mut self, secrets: &Snapshot<Secret>, settings: &Settings) {
-        self.stale.retain(|port| {
-            let Some(served) = self.by_port.get_mut(port) else { return false };
-            if secrets_of(&served.row).any(|name| secrets.get(name).is_none()) {
-                return true;
-            }
-            let made = translate::listener(&served.row, secrets, settings);
-            let keys: Vec<Key> = made.resources.iter().map(|resource| resource.key.clone()).collect();
-            served.keys.iter().filter(|key| !keys.contains(key)).for_each(|key| self.delta.delete(key));
-            made.resources.into_iter().for_each(|resource| self.delta.upsert(resource));
-            (served.keys, served.problems) = (keys, made.problems);
-            false
-        });
-    }
-
-    fn report(&mut self, table: &Writer<Alarm>, is_down: bool) {
-        let subject =
-            |row: &PolicyListener| format!("the {} rules of identity {} for {}", row.direction, row.set, row.ports);
-        let mut alarms = Vec::from_iter(is_down.then(|| Alarm::new("envoy/down", DOWN)));
-        for Served { row, problems, .. } in self.by_port.values().filter(|served| !served.problems.is_empty()) {
-            let message = format!("{} allow less than they say: {}", subject(row), problems.join("; "));
-            alarms.push(Alarm::new(format!("envoy/rules/{}", row.port), runtime::printable(&message)));
-        }
-        for (key, why) in self.delta.refusals() {
-            let owner = self.by_port.values().find(|served| served.keys.contains(key));
-            let loss = owner.map(|served| format!(", so {} allow nothing", subject(&served.row))).unwrap_or_default();
-            let message = runtime::printable(&format!("Envoy refuses the {key}{loss}: {}", why.trim()));
-            alarms.push(Alarm::new(format!("envoy/refused/{}", key.1), message));
-        }
-        let names: BTreeSet<_> = alarms.iter().map(|alarm| Arc::clone(&alarm.name)).collect();
-        self.alarms.difference(&names).for_each(|name| drop(table.delete(name)));
-        alarms.into_iter().for_each(|alarm| _ = table.upsert(alarm));
-        self.alarms = names;
+        core.delta.reset();
     }
 }

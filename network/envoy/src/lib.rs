@@ -1,8 +1,10 @@
-//! Runs one unmodified Envoy for the node, and gives it a listener for each set of rules.
+//! Runs one unmodified Envoy for the node, and gives it a listener for each set of rules, and the resources of CiliumEnvoyConfigs.
 //!
 //! ```text
 //!   policy-listeners ─┬─ translate ──JSON──> resource ──> delta ──xds.sock──> Envoy ──access log──> events
-//!   secrets ──────────┘                                     └── refusals ──> alarms
+//!   secrets ──────────┤                                     └── refusals ──> alarms
+//!   envoy-backends ───┤
+//!   routing-objects ──┴─ configs ──> service-listeners
 //! ```
 //! The kernel has chosen the listener by the identities of both ends, so Envoy needs to know none. A listener's rules are its
 //! routes: they change for the next request of every open connection, and the last route answers 403.
@@ -11,7 +13,10 @@
 
 mod access_log;
 pub mod admin;
+mod assignment;
 mod bootstrap;
+mod configs;
+mod core;
 mod delta;
 mod driver;
 mod options;
@@ -20,8 +25,10 @@ mod resource;
 mod server;
 mod translate;
 
+pub use self::core::alarm_of;
 pub use bootstrap::bootstrap;
-pub use driver::{Inputs, run};
+pub use configs::Ports;
+pub use driver::{ConfigInputs, Inputs, run};
 pub use options::{Folder, Options, Provider};
 pub use process::supervise;
 pub use server::{Streams, serve};

@@ -7,8 +7,7 @@ use std::process::ExitStatus;
 use std::time::Duration;
 
 use runtime::Backoff;
-use statedb::Reader;
-use tables::PolicyListener;
+use tokio::sync::watch;
 
 use crate::Folder;
 use crate::bootstrap::{ARGUMENTS, bootstrap};
@@ -20,10 +19,12 @@ const HEALTHY: Duration = Duration::from_secs(10);
 const POLL: Duration = Duration::from_millis(250);
 
 /// Starts Envoy with the first listener, and again when it ends. Runs until the future is dropped.
-pub async fn supervise(program: PathBuf, folder: Folder, listeners: Reader<PolicyListener>) {
+pub async fn supervise(program: PathBuf, folder: Folder, mut is_needed: watch::Receiver<bool>) {
     let mut failures = 0;
     loop {
-        listeners.wait_for(|listeners| !listeners.is_empty()).await;
+        if is_needed.wait_for(|is_needed| *is_needed).await.is_err() {
+            return std::future::pending().await;
+        }
         let began = runtime::now();
         match run_once(&program, &folder).await {
             Ok(None) => {

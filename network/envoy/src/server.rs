@@ -4,7 +4,7 @@ use std::pin::Pin;
 use std::sync::Arc;
 
 use futures_util::{Stream, stream};
-use model::{Direction, HttpEvent};
+use model::HttpEvent;
 use tokio::net::UnixListener;
 use tokio::sync::{broadcast, mpsc};
 use tonic::{Request, Response, Status, Streaming};
@@ -66,13 +66,13 @@ impl AccessLogService for AccessLog {
         &self,
         batches: Request<Streaming<log::Batch>>,
     ) -> Result<Response<log::Empty>, Status> {
-        let (mut batches, mut direction) = (batches.into_inner(), Direction::Ingress);
+        let (mut batches, mut name) = (batches.into_inner(), String::new());
         while let Some(batch) = batches.message().await? {
-            if batch.identifier.is_some_and(|identifier| identifier.log_name == Direction::Egress.as_str()) {
-                direction = Direction::Egress;
+            if let Some(identifier) = batch.identifier {
+                name = identifier.log_name;
             }
             for event in
-                batch.http.into_iter().flat_map(|http| http.entries).filter_map(|it| access_log::event(direction, it))
+                batch.http.into_iter().flat_map(|http| http.entries).filter_map(|it| access_log::event(&name, it))
             {
                 // Nobody may be listening.
                 self.0.send(Arc::new(event)).ok();

@@ -1,19 +1,22 @@
-//! Turns a row of `policy-listeners` into Envoy's resources. It does no I/O.
+//! Turns a row of `policy-listeners`, or a CiliumEnvoyConfig, into Envoy's resources. It does no I/O.
 
 mod chains;
 mod clusters;
+mod config;
 mod routes;
 mod tls;
 
 use std::net::{IpAddr, Ipv4Addr, Ipv6Addr};
 
-use model::{Direction, Families};
+use model::{Direction, Families, ListenerRef, SecretName};
 use serde_json::{Value, json};
 use statedb::Snapshot;
 use tables::{PolicyListener, Secret};
 
 pub(crate) use self::routes::closed as closed_routes;
+use crate::assignment::Assignment;
 use crate::bootstrap::ADMIN;
+use crate::configs::Configs;
 use crate::resource::{Kind, Resource, typed};
 
 const SOL_SOCKET: i64 = 1;
@@ -26,6 +29,10 @@ pub struct Settings {
     pub families: Families,
     /// The marks by which the datapath knows a listener, and its connections to servers.
     pub marks: fn(Direction, u16) -> [u32; 2],
+    /// The marks of the connections of CiliumEnvoyConfigs, and of those that a rule names.
+    pub upstream_marks: [u32; 2],
+    /// The namespace with copies of the Secrets of CiliumEnvoyConfigs.
+    pub secret_copies: Option<String>,
     pub normalizes_paths: bool,
     /// Whether denied requests pass all the same.
     pub audit: bool,
@@ -35,15 +42,16 @@ pub struct Settings {
     pub metrics_port: u16,
 }
 
-/// The resources of one listener.
+/// The resources of one listener for policy, or of one CiliumEnvoyConfig.
 pub(crate) struct Translation<'a> {
-    row: &'a PolicyListener,
     secrets: &'a Snapshot<Secret>,
     settings: &'a Settings,
     /// The names of its other resources begin with it.
     name: String,
     pub(crate) resources: Vec<Resource>,
-    /// Why rules were left out.
+    /// The clusters that get backends.
+    pub(crate) assignments: Vec<Assignment>,
+    /// Why something was left out.
     pub(crate) problems: Vec<String>,
 }
 
@@ -66,43 +74,75 @@ pub(crate) fn common(settings: &Settings) -> Vec<Resource> {
     resources
 }
 
-pub(crate) fn listener<'a>(
-    row: &'a PolicyListener,
-    secrets: &'a Snapshot<Secret>,
-    settings: &'a Settings,
-) -> Translation<'a> {
-    let name = format!("policy/{}", row.port);
-    let mut made =
-        Translation { row, secrets, settings, name: name.clone(), resources: Vec::new(), problems: Vec::new() };
-    let chains = made.chains();
-    let [own_mark, mark] = (settings.marks)(row.direction, row.port);
-    let mut filters = vec![filter("extensions.filters.listener.original_src.v3.OriginalSrc", json!({"mark": mark}))];
-    filters.extend(
-        chains.inspects_tls.then(|| filter("extensions.filters.listener.tls_inspector.v3.TlsInspector", json!({}))),
-    );
-    let mut listener = json!({
-        // The statistics of all listeners of a direction add up, so they do not grow with the rules.
-        "stat_prefix": row.direction.as_str(),
-        "transparent": true,
-        "socket_options": [{"level": SOL_SOCKET, "name": SO_MARK, "int_value": own_mark, "state": "STATE_PREBIND"}],
-        "tcp_keepalive": clusters::keepalive(),
-        // Before Linux 6.6 the datapath cannot hand a packet to a socket that shares its port.
-        "enable_reuse_port": false,
-        "connection_balance_config": {"exact_balance": {}},
-        "per_connection_buffer_limit_bytes": clusters::BUFFER_BYTES,
-        "listener_filters": filters,
+/// The listener of a CiliumEnvoyConfig that gets the connections of a row.
+pub(crate) fn named_listener(row: &PolicyListener) -> Option<&ListenerRef> {
+    row.policy.rules.iter().filter_map(|rules| rules.listener.as_ref()).min()
+}
+
+impl Settings {
+    /// The Secret that is read for one that a CiliumEnvoyConfig names.
+    pub(crate) fn source_of(&self, secret: &SecretName) -> SecretName {
+        self.secret_copies.as_ref().map_or_else(|| secret.clone(), |namespace| secret.copy_in(namespace))
+    }
+}
+
+impl<'a> Translation<'a> {
+    pub(crate) fn new(secrets: &'a Snapshot<Secret>, settings: &'a Settings) -> Self {
+        let (name, resources, assignments, problems) = Default::default();
+        Self { secrets, settings, name, resources, assignments, problems }
+    }
+
+    pub(crate) fn add_listener(&mut self, row: &PolicyListener, configs: &Configs) {
+        self.name = format!("policy/{}", row.port);
+        let [own_mark, mark] = (self.settings.marks)(row.direction, row.port);
+        let source = filter("extensions.filters.listener.original_src.v3.OriginalSrc", json!({"mark": mark}));
+        let mut listener = json!({
+            // The statistics of all listeners of a direction add up, so they do not grow with the rules.
+            "stat_prefix": row.direction.as_str(),
+            "transparent": true,
+            "socket_options": [{"level": SOL_SOCKET, "name": SO_MARK, "int_value": own_mark, "state": "STATE_PREBIND"}],
+            "tcp_keepalive": clusters::keepalive(),
+            // Before Linux 6.6 the datapath cannot hand a packet to a socket that shares its port.
+            "enable_reuse_port": false,
+            "connection_balance_config": {"exact_balance": {}},
+            "per_connection_buffer_limit_bytes": clusters::BUFFER_BYTES,
+        });
+        // Only on an unspecified address does Envoy take a connection's own address for its destination. Otherwise it asks
+        // netfilter, which names the address from before kube-proxy's translation.
+        bind(&mut listener, self.settings.families, row.port);
+        if named_listener(row).is_some_and(|named| self.add_named(named, configs, &listener)) {
+            return;
+        }
+        let chains = self.chains(row);
+        let inspector =
+            chains.inspects_tls.then(|| filter("extensions.filters.listener.tls_inspector.v3.TlsInspector", json!({})));
+        listener["listener_filters"] = [source].into_iter().chain(inspector).collect();
         // In some protocols the server speaks first.
-        "listener_filters_timeout": "2s",
-        "continue_on_listener_filters_timeout": true,
-        "filter_chains": chains.all,
-        "filter_chain_matcher": chains.matcher,
-    });
-    // Only on an unspecified address does Envoy take a connection's own address for its destination. Otherwise it asks
-    // netfilter, which names the address from before kube-proxy's translation.
-    bind(&mut listener, settings.families, row.port);
-    made.resources.push(Resource::new(Kind::Listener, &name, listener));
-    made.problems.dedup();
-    made
+        (listener["listener_filters_timeout"], listener["continue_on_listener_filters_timeout"]) =
+            ("2s".into(), true.into());
+        (listener["filter_chains"], listener["filter_chain_matcher"]) = (chains.all.into(), chains.matcher);
+        self.resources.push(Resource::new(Kind::Listener, &self.name, listener));
+    }
+
+    /// Adds a copy of the listener that a rule names, with the fields of `socket`. Returns whether there is such a listener.
+    fn add_named(&mut self, named: &ListenerRef, configs: &Configs, socket: &Value) -> bool {
+        let Some(config) = configs.by_name.get(&named.config).filter(|it| it.listeners.contains(&named.name)) else {
+            self.problems.push(format!("this node has no {} with a listener {}", named.config, named.name));
+            return false;
+        };
+        let mark = self.settings.upstream_marks[1];
+        self.add_instance(
+            &config::Instance { config, ips: &configs.ips, mark, keeps_source: true },
+            |name, listener| {
+                let Some(fields) = listener.as_object_mut().filter(|_| name == named.name) else { return false };
+                fields.extend(config::fields_of(socket.clone()));
+                let source = filter("extensions.filters.listener.original_src.v3.OriginalSrc", json!({"mark": mark}));
+                config::list(fields, "listener_filters").insert(0, source);
+                true
+            },
+        );
+        true
+    }
 }
 
 fn bind(listener: &mut Value, families: Families, port: u16) {

@@ -8,11 +8,12 @@ use model::{L3n4Addr, ServiceName};
 use statedb::{Change, Initializer, Reader, Row, Snapshot, Txn, Watch, Writer};
 use tables::{
     Alarm, BackendSet, Endpoint, Frontend, FrontendKind, RemoteService, RemoteSlice, ServiceAddresses, ServiceExposure,
-    ServiceRow,
+    ServiceListeners, ServiceRow,
 };
 use tokio::sync::watch;
 
 use crate::address_conflicts::AddressConflicts;
+use crate::listeners::redirect;
 use crate::room::Room;
 use crate::{Location, MapSizes, OwnNode, frontends, host_ports, missing_address, precedence};
 
@@ -32,6 +33,8 @@ pub struct FrontendInputs {
     pub remote: Reader<RemoteService>,
     /// EndpointSlices of remote clusters that export backends in this form.
     pub remote_slices: Reader<RemoteSlice>,
+    /// Services that lead to Envoy.
+    pub listeners: Reader<ServiceListeners>,
     /// The resulting frontends.
     pub frontends: Writer<Frontend>,
     /// Receives an alarm for each service that lacks its address, or room.
@@ -61,6 +64,8 @@ async fn balance(tables: FrontendInputs, announced: Initializer<Frontend>) {
     tables.services.wait_for(Snapshot::is_initialised).await;
     tables.backends.wait_for(Snapshot::is_initialised).await;
     tables.endpoints.wait_for(Snapshot::is_initialised).await;
+    tables.listeners.wait_for(Snapshot::is_initialised).await;
+    let mut listeners = tables.listeners.changes();
     let (mut exposures, mut endpoints) = (tables.exposures.changes(), tables.endpoints.changes());
     let mut of_pods = BTreeMap::new();
     let mut services = tables.services.changes();
@@ -83,6 +88,8 @@ async fn balance(tables: FrontendInputs, announced: Initializer<Frontend>) {
         let (changed, all_addresses) = addresses.drain_with_snapshot();
         look_at.extend(changed.iter().map(|change| change.row().key()));
         let (changed, all_exposures) = exposures.drain_with_snapshot();
+        look_at.extend(changed.iter().map(|change| change.row().key()));
+        let (changed, all_listeners) = listeners.drain_with_snapshot();
         look_at.extend(changed.iter().map(|change| change.row().key()));
         let (changed, all_backends) = backends.drain_with_snapshot();
         look_at.extend(changed.iter().map(|change| change.row().service.clone()));
@@ -125,7 +132,11 @@ async fn balance(tables: FrontendInputs, announced: Initializer<Frontend>) {
                 if let Some(exposure) = all_exposures.get(name) {
                     service.to_mut().traits.exposure.complete(&exposure.assigned);
                 }
-                frontends(&service, given, local, shared, sliced, &here)
+                let mut made = frontends(&service, given, local, shared, sliced, &here)?;
+                if let Some(listeners) = all_listeners.get(name) {
+                    made.iter_mut().for_each(|frontend| redirect(frontend, &service, listeners));
+                }
+                Some(made)
             })?;
             made.extend(of_pods.get(name).into_iter().flatten().cloned());
             Some(made)
@@ -173,6 +184,7 @@ async fn balance(tables: FrontendInputs, announced: Initializer<Frontend>) {
             () = addresses.wait() => {}
             () = backends.wait() => {}
             () = exposures.wait() => {}
+            () = listeners.wait() => {}
             () = endpoints.wait() => {}
             () = remote.wait() => {}
             () = slices.wait() => {}

@@ -36,9 +36,7 @@ pub fn frontends<'a>(
     here: &Location,
 ) -> Option<Vec<Frontend>> {
     let local: Vec<&Backend> = local.flat_map(|set| &set.backends).collect();
-    let shared = remote.filter(|row| service.sharing.global && row.service.shared);
-    let sliced = slices.filter(|_| service.sharing.global).flat_map(|row| row.slice.to_backends());
-    let remote: Vec<Backend> = shared.flat_map(|row| row.service.to_backends()).chain(sliced).collect();
+    let remote = remote_backends(service, remote, slices);
     let (backends, exposure) = (PortBackends::new(local.into_iter().chain(&remote)), &service.traits.exposure);
     let ips = if service.wants_address() { given } else { &service.cluster_ips };
     let (mut ports, mut held) = (Vec::new(), 0);
@@ -56,13 +54,7 @@ pub fn frontends<'a>(
     let mut frontends = Vec::new();
     for (port, every, addresses) in ports {
         let select = |only_local: bool| {
-            let mut all: Vec<Backend> = every.iter().copied().cloned().collect();
-            match only_local {
-                true => all.retain(|backend| here.hosts(backend)),
-                false => nearest(service.prefers, here, &mut all),
-            }
-            let (remote, local) = all.into_iter().partition(|backend| backend.source == Source::ClusterMesh);
-            let (chosen, terminating) = split(choose(service.sharing.affinity, local, remote));
+            let (chosen, terminating) = choose_among(service, &every, only_local, here);
             if port.proto == Protocol::Udp {
                 (chosen, terminating)
             } else {
@@ -94,6 +86,32 @@ pub fn frontends<'a>(
         }
     }
     Some(frontends)
+}
+
+pub(crate) fn remote_backends<'a>(
+    service: &Service,
+    remote: impl Iterator<Item = &'a RemoteService>,
+    slices: impl Iterator<Item = &'a RemoteSlice>,
+) -> Vec<Backend> {
+    let shared = remote.filter(|row| service.sharing.global && row.service.shared);
+    let sliced = slices.filter(|_| service.sharing.global).flat_map(|row| row.slice.to_backends());
+    shared.flat_map(|row| row.service.to_backends()).chain(sliced).collect()
+}
+
+/// The backends of a port that get new connections, and the terminating ones beside them.
+pub(crate) fn choose_among(
+    service: &Service,
+    every: &[&Backend],
+    only_local: bool,
+    here: &Location,
+) -> (Vec<Backend>, Vec<Backend>) {
+    let mut all: Vec<Backend> = every.iter().copied().cloned().collect();
+    match only_local {
+        true => all.retain(|backend| here.hosts(backend)),
+        false => nearest(service.prefers, here, &mut all),
+    }
+    let (remote, local) = all.into_iter().partition(|backend| backend.source == Source::ClusterMesh);
+    split(choose(service.sharing.affinity, local, remote))
 }
 
 /// Where a port is served in the family of a cluster IP. An address that is named twice has the more restricted kind.

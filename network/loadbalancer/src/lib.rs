@@ -4,6 +4,7 @@
 //!   ips + identities ──selector────> backends ─┐
 //!   EndpointSlices (k8s) ──────────> backends ─┼─ frontends(service) ──> frontends
 //!   global-services (remote clusters) ─────────┤      affinity, readiness, family
+//!   service-listeners (Envoy) ─────────────────┤
 //!   service-addresses (our operator) ──────────┘
 //!                                    (`present` removes local backends whose node is gone)
 //! ```
@@ -17,9 +18,11 @@ mod address_conflicts;
 mod balance;
 mod departed_nodes;
 mod driver;
+mod envoy_backends;
 mod frontends;
 mod global;
 mod host_ports;
+mod listeners;
 mod location;
 mod missing_address;
 mod nearest;
@@ -31,6 +34,7 @@ mod selector_backends;
 pub use balance::{FrontendInputs, run_frontends};
 pub use departed_nodes::{PresentInputs, run_present};
 pub use driver::{BackendInputs, run_selector_backends};
+pub use envoy_backends::{EnvoyInputs, run_envoy_backends};
 pub use frontends::frontends;
 pub use global::{add_topology, global_service};
 pub use location::{Location, OwnNode};

@@ -2,7 +2,7 @@
 
 use std::collections::BTreeMap;
 
-use model::{Backend, Protocol, ServicePort};
+use model::{Backend, Ingress, Protocol, ServicePort};
 
 pub(crate) struct PortBackends<'a> {
     all: Vec<&'a Backend>,
@@ -21,6 +21,9 @@ enum Name<'a> {
 
 impl<'a> PortBackends<'a> {
     pub(crate) fn new(all: impl Iterator<Item = &'a Backend>) -> Self {
+        // Its address is somebody's on the internet.
+        let (ip, port) = Ingress::PLACEHOLDER;
+        let all = all.filter(|backend| (backend.addr.ip, backend.addr.port) != (ip.into(), port));
         let (all, mut by_port) = (all.collect::<Vec<_>>(), BTreeMap::<_, Vec<_>>::new());
         for (at, backend) in all.iter().enumerate() {
             let names = backend.port_names.iter().map(|name| Name::Is(name));

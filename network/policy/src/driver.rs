@@ -6,7 +6,7 @@ mod proxy;
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
-use model::{NumericIdentity, PortRule, Rule};
+use model::{NumericIdentity, PortRule, ReservedIdentity, Rule};
 use statedb::{Change, Changes, Initializer, Reader, Row, Snapshot, Writer};
 use tables::{Endpoint, Identity, IpClaim, IpcacheRow, PolicyMapRow, PolicyProgress, PolicyRule};
 
@@ -37,6 +37,8 @@ pub struct Inputs {
     pub mesh_sync: Duration,
     /// The node, if policies protect it too.
     pub host: Option<Host>,
+    /// Whether policies protect the node's ingress address.
+    pub has_ingress: bool,
     /// Envoy, if the node has one.
     pub proxy: Option<Proxy>,
 }
@@ -66,6 +68,9 @@ async fn resolve(mut tables: Inputs, options: Options, announced: Initializer<Po
     let (mut nodes, mut host_labels) = (nodes.watch(), None);
     let mesh_sync = runtime::now() + tables.mesh_sync;
     let mut core = Core::new(options);
+    if tables.has_ingress {
+        core.handle_local(NumericIdentity::INGRESS, Some(ReservedIdentity::Ingress.labels()));
+    }
     let mut rules = tables.rules.changes();
     let mut identities = tables.identities.changes();
     let mut endpoints = tables.endpoints.changes();

@@ -93,6 +93,7 @@ impl Manifests {
             namespaces: table().0,
             ip_pools: table().0,
             traffic_objects: table().0,
+            routing_objects: table().0,
             services: table().0,
             backends: table().0,
             rules: writer,
@@ -156,6 +157,7 @@ fn on_agent(shape: Shape, body: impl FnOnce(&mut Agent) + Send) {
             mesh_sync: Duration::ZERO,
             proxy: None,
             host: None,
+            has_ingress: false,
         };
         let policy = Box::pin(policy::run(inputs, policy::Options::new("east", aggregates())));
         let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build().unwrap();

@@ -3,10 +3,9 @@
 //! The first that fits counts: a rule that ends TLS for its name, one that only names it, then the rules without TLS. A chain is
 //! named after its content, and Envoy closes the connections of one that is gone.
 
-use std::sync::Arc;
-
 use model::{NamePattern, ProxyRules};
 use serde_json::{Value, json};
+use tables::PolicyListener;
 
 use super::{MANAGER, Translation, clusters, filter, router};
 use crate::access_log;
@@ -25,10 +24,10 @@ pub(super) struct Chains {
 }
 
 impl Translation<'_> {
-    pub(super) fn chains(&mut self) -> Chains {
-        let (policy, is_open) = (Arc::clone(&self.row.policy), self.is_open());
+    pub(super) fn chains(&mut self, row: &PolicyListener) -> Chains {
+        let (policy, is_open) = (&row.policy, self.is_open(row));
         let (mut secure, plain): (Vec<&ProxyRules>, Vec<_>) =
-            policy.rules.iter().map(|it| &**it).partition(|it| it.is_for_tls());
+            policy.rules.iter().map(|it| &**it).filter(|it| it.listener.is_none()).partition(|it| it.is_for_tls());
         // Where all passes, names matter only for connections that would otherwise be read as HTTP.
         secure.retain(|rules| !is_open || rules.terminating.is_some() || !plain.is_empty());
         secure.sort_by_key(|rules| (rules.terminating.is_none(), rules.server_names.is_empty()));
@@ -40,9 +39,9 @@ impl Translation<'_> {
             name
         };
         // Whoever connects to the listener's own port would make Envoy connect to itself.
-        let mut choices = vec![choice("DestinationPortInput", json!({"exact": self.row.port.to_string()}), CLOSED)];
+        let mut choices = vec![choice("DestinationPortInput", json!({"exact": row.port.to_string()}), CLOSED)];
         for rules in &secure {
-            let chain = self.secure_chain(rules, &secure);
+            let chain = self.secure_chain(row, rules, &secure);
             let mut name = |of: &str| chain.clone().map_or(CLOSED.to_owned(), |chain| add(chain, of));
             if rules.server_names.is_empty() {
                 choices.push(choice("TransportProtocolInput", json!({"exact": "tls"}), &name("")));
@@ -52,18 +51,18 @@ impl Translation<'_> {
                 choices.push(choice("ServerNameInput", expression, &name(pattern.as_str())));
             }
         }
-        let others = self.plain_chain(&plain).map_or(CLOSED.to_owned(), |chain| add(chain, ""));
+        let others = self.plain_chain(row, &plain).map_or(CLOSED.to_owned(), |chain| add(chain, ""));
         let matcher = json!({"matcher_list": {"matchers": choices}, "on_no_match": action(&others)});
         Chains { all, matcher, inspects_tls: !secure.is_empty() }
     }
 
     /// Whether no connection is closed, and no request denied.
-    pub(super) fn is_open(&self) -> bool {
-        self.row.policy.is_open || self.settings.audit
+    fn is_open(&self, row: &PolicyListener) -> bool {
+        row.policy.is_open || self.settings.audit
     }
 
     /// `None` if a Secret is missing. All rules for TLS count in it, each for its names.
-    fn secure_chain(&mut self, rules: &ProxyRules, all: &[&ProxyRules]) -> Option<Value> {
+    fn secure_chain(&mut self, row: &PolicyListener, rules: &ProxyRules, all: &[&ProxyRules]) -> Option<Value> {
         let cluster = self.cluster(rules.originating.as_ref())?;
         let mut state = vec![destination(), state(SERVER_NAME, Some("envoy.string"), "%REQUESTED_SERVER_NAME%")];
         if rules.originating.is_some() && rules.http.is_empty() {
@@ -77,49 +76,50 @@ impl Translation<'_> {
             None => None,
         };
         let last = match rules.http.is_empty() {
-            true => self.tcp_proxy(&cluster),
+            true => Self::tcp_proxy(row, &cluster),
             false => {
                 let name = format!("{}/tls/{}", self.name, digest(&cluster));
                 self.add_routes(
+                    row,
                     &name,
                     &all.iter().map(|rules| (*rules, cluster.clone())).collect::<Vec<_>>(),
                     &cluster,
                 );
-                self.http_manager(&name)
+                self.http_manager(row, &name)
             }
         };
         Some(json!({"transport_socket": socket, "filters": [set_state(&state), last]}))
     }
 
-    fn plain_chain(&mut self, all: &[&ProxyRules]) -> Option<Value> {
+    fn plain_chain(&mut self, row: &PolicyListener, all: &[&ProxyRules]) -> Option<Value> {
         let usable: Vec<_> =
             all.iter().filter_map(|rules| Some((*rules, self.cluster(rules.originating.as_ref())?))).collect();
         // What was to get TLS never leaves without it.
-        let open = (self.is_open() && all.is_empty()).then(|| clusters::PLAIN.to_owned());
+        let open = (self.is_open(row) && all.is_empty()).then(|| clusters::PLAIN.to_owned());
         let cluster = usable.first().map(|(_, cluster)| cluster.clone()).or(open)?;
         let last = if usable.iter().all(|(rules, _)| rules.http.is_empty()) {
-            self.tcp_proxy(&cluster)
+            Self::tcp_proxy(row, &cluster)
         } else {
             let name = format!("{}/http", self.name);
-            self.add_routes(&name, &usable, &cluster);
-            self.http_manager(&name)
+            self.add_routes(row, &name, &usable, &cluster);
+            self.http_manager(row, &name)
         };
-        Some(json!({"filters": [set_state(&[destination()]), last]}))
+        Some(json!({"filters": [set_destination(), last]}))
     }
 
-    fn tcp_proxy(&self, cluster: &str) -> Value {
-        let config = json!({"stat_prefix": self.row.direction.as_str(), "cluster": cluster, "idle_timeout": "0s"});
+    fn tcp_proxy(row: &PolicyListener, cluster: &str) -> Value {
+        let config = json!({"stat_prefix": row.direction.as_str(), "cluster": cluster, "idle_timeout": "0s"});
         filter("extensions.filters.network.tcp_proxy.v3.TcpProxy", config)
     }
 
     /// It changes as little as Envoy lets it, and ends nothing that client and server keep open.
-    fn http_manager(&self, routes: &str) -> Value {
+    fn http_manager(&self, row: &PolicyListener, routes: &str) -> Value {
         let normalizes = self.settings.normalizes_paths;
         let config = json!({
-            "stat_prefix": self.row.direction.as_str(),
+            "stat_prefix": row.direction.as_str(),
             "rds": {"route_config_name": routes, "config_source": from_agent()},
             "http_filters": [router()],
-            "access_log": Vec::from_iter(self.settings.logs.then(|| access_log::config(self.row.direction))),
+            "access_log": Vec::from_iter(self.settings.logs.then(|| access_log::config(row.direction))),
             "normalize_path": normalizes,
             "merge_slashes": normalizes,
             "path_with_escaped_slashes_action": if normalizes { "UNESCAPE_AND_REDIRECT" } else { "KEEP_UNCHANGED" },
@@ -148,6 +148,11 @@ fn choice(input: &str, value: Value, chain: &str) -> Value {
 
 fn action(chain: &str) -> Value {
     json!({"action": {"name": chain, "typed_config": {"@type": "type.googleapis.com/google.protobuf.StringValue", "value": chain}}})
+}
+
+/// Makes clusters of the type ORIGINAL_DST connect to the address that the client has asked for.
+pub(super) fn set_destination() -> Value {
+    set_state(&[destination()])
 }
 
 fn destination() -> Value {

@@ -27,17 +27,22 @@ pub(super) fn keepalive() -> Value {
     json!({"keepalive_time": 60, "keepalive_interval": 15, "keepalive_probes": 8})
 }
 
+/// Envoy's own limits are 1,024 connections and requests for a cluster.
+pub(super) fn no_limits() -> Value {
+    let most = u32::MAX;
+    json!({"thresholds": [{"max_connections": most, "max_pending_requests": most, "max_requests": most}]})
+}
+
 fn cluster(mut http: Value) -> Value {
     // Client and server decide how long a connection lives, and how many there are.
     http["common_http_protocol_options"] = json!({"idle_timeout": "0s"});
-    let most = u32::MAX;
     json!({
         "type": "ORIGINAL_DST",
         "lb_policy": "CLUSTER_PROVIDED",
         "connect_timeout": "5s",
         // Some servers authenticate a connection, not a request.
         "connection_pool_per_downstream_connection": true,
-        "circuit_breakers": {"thresholds": [{"max_connections": most, "max_pending_requests": most, "max_requests": most}]},
+        "circuit_breakers": no_limits(),
         "per_connection_buffer_limit_bytes": BUFFER_BYTES,
         "upstream_connection_options": {"tcp_keepalive": keepalive()},
         "typed_extension_protocol_options": protocol_options(http),

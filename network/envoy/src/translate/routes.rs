@@ -2,6 +2,7 @@
 
 use model::{HeaderMatch, HttpRule, Mismatch, ProxyRules};
 use serde_json::{Value, json};
+use tables::PolicyListener;
 
 use super::{Translation, chains};
 use crate::access_log::{ALLOWED, AUDITED, DENIED};
@@ -23,7 +24,7 @@ pub(crate) fn closed(name: &str) -> Resource {
 
 impl Translation<'_> {
     /// Each rule has its cluster. What passes without a rule goes to `others`.
-    pub(super) fn add_routes(&mut self, name: &str, all: &[(&ProxyRules, String)], others: &str) {
+    pub(super) fn add_routes(&mut self, row: &PolicyListener, name: &str, all: &[(&ProxyRules, String)], others: &str) {
         if self.resources.iter().any(|known| known.key.1 == name) {
             return;
         }
@@ -50,7 +51,7 @@ impl Translation<'_> {
                 routes.extend(with_connect(route).into_iter().take(if rule.path.is_some() { 1 } else { 2 }));
             }
         }
-        routes.extend(with_connect(match (self.row.policy.is_open, self.settings.audit) {
+        routes.extend(with_connect(match (row.policy.is_open, self.settings.audit) {
             (true, _) => forward(ALLOWED, Vec::new(), others),
             (false, true) => forward(AUDITED, Vec::new(), others),
             (false, false) => denial(),

@@ -41,6 +41,13 @@ impl Translation<'_> {
         Some(name)
     }
 
+    /// The name of the resource for a Secret that a CiliumEnvoyConfig names.
+    pub(super) fn tls_secret(&mut self, name: &SecretName, is_certificate: bool) -> Option<Value> {
+        let tls =
+            TlsSecret { secret: self.settings.source_of(name), certificate: None, private_key: None, trusted_ca: None };
+        Some(if is_certificate { self.certificate(&tls) } else { self.authority(&tls) }?["name"].take())
+    }
+
     /// The one value of a Secret.
     pub(super) fn header_value(&mut self, name: &SecretName) -> Option<String> {
         let value = self.value(name, None)?;

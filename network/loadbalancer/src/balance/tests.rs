@@ -33,6 +33,7 @@ async fn a_second_service_with_the_same_address_waits_until_the_first_one_lets_g
     let (frontends, seen) = table::<Frontend>();
     let (alarms, told) = table::<Alarm>();
     let inputs = || FrontendInputs {
+        listeners: table().1,
         services: service_rows.clone(),
         addresses: table().1,
         backends: table().1,
@@ -82,6 +83,7 @@ async fn a_service_that_names_no_address_has_the_one_that_it_was_given() {
     let (alarms, told) = table::<Alarm>();
     let store = addresses.announce("kvstore");
     let inputs = FrontendInputs {
+        listeners: table().1,
         services: service_rows,
         addresses: given,
         backends: table().1,
@@ -129,6 +131,7 @@ async fn of_services_that_come_together_the_first_has_the_address() {
     services.upsert(service("shop/web", Some("10.96.0.9")));
     services.upsert(service("shop/counter", Some("10.96.0.9")));
     let inputs = FrontendInputs {
+        listeners: table().1,
         services: rows,
         addresses: table().1,
         backends: table().1,
@@ -156,6 +159,7 @@ async fn a_silent_remote_cluster_does_not_hold_up_what_is_known_here() {
     let _silent = remote.announce("clustermesh/west");
     let (frontends, seen) = table::<Frontend>();
     let inputs = FrontendInputs {
+        listeners: table().1,
         services: table().1,
         addresses: table().1,
         backends: table().1,
@@ -187,6 +191,7 @@ async fn the_namespace_that_needs_most_makes_room() {
         ServiceRow { service: Arc::new(service) }
     };
     let inputs = FrontendInputs {
+        listeners: table().1,
         services: rows,
         addresses: table().1,
         backends: table().1,

@@ -43,12 +43,13 @@ impl Match<'_> {
     /// Its rules for HTTP and TLS in words; with a request, those that allow it.
     pub(super) fn proxy_rules(&self, request: Option<&Request>) -> Vec<String> {
         let Some(Requests::Http(rules)) = self.requests else { return Vec::new() };
-        let ProxyRules { http, server_names, terminating, .. } = &**rules;
+        let ProxyRules { http, server_names, terminating, listener, .. } = &**rules;
         let with = |http| ProxyRules {
             http,
             server_names: server_names.clone(),
             terminating: terminating.clone(),
             originating: None,
+            listener: listener.clone(),
         };
         let each = http.iter().map(|rule| with(vec![rule.clone()])).chain(http.is_empty().then(|| with(Vec::new())));
         let allows =

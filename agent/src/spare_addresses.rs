@@ -1,4 +1,4 @@
-//! Chooses the address of this node's health endpoint: the last of the node's range, which no pod gets.
+//! Chooses the addresses of this node's health endpoint and of its Envoy: the last of the node's range, which no pod gets.
 
 use std::net::{IpAddr, Ipv4Addr, Ipv6Addr};
 
@@ -7,11 +7,11 @@ use model::{IpFamily, Node, Prefix};
 /// Number of addresses to try. Pods that an earlier version started may have the last ones, which it did not reserve.
 const TRIES: u128 = 64;
 
-/// A range with fewer host bits than this is too small for a health address.
+/// A range with fewer host bits than this is too small for such an address.
 const SPARE_BITS: u32 = 4;
 
 /// Adds a health address in each family in which the node has a pod range, unless its objects name one.
-pub(crate) fn add_to(node: &mut Node, ipam: &ipam::Ipam) {
+pub(crate) fn add_health(node: &mut Node, ipam: &ipam::Ipam) {
     if node.ipv4_health_ip.is_none()
         && let Some(IpAddr::V4(ip)) = choose(node, ipam, IpFamily::Ipv4)
     {
@@ -24,11 +24,21 @@ pub(crate) fn add_to(node: &mut Node, ipam: &ipam::Ipam) {
     }
 }
 
+/// The same for the ingress addresses.
+pub(crate) fn add_ingress(node: &mut Node, ipam: &ipam::Ipam) {
+    if let (None, Some(IpAddr::V4(ip))) = (node.ipv4_ingress_ip, choose(node, ipam, IpFamily::Ipv4)) {
+        node.ipv4_ingress_ip = Some(ip);
+    }
+    if let (None, Some(IpAddr::V6(ip))) = (node.ipv6_ingress_ip, choose(node, ipam, IpFamily::Ipv6)) {
+        node.ipv6_ingress_ip = Some(ip);
+    }
+}
+
 fn choose(node: &Node, ipam: &ipam::Ipam, family: IpFamily) -> Option<IpAddr> {
     let range = node.pod_cidrs().find(|range| range.family() == family)?;
     let in_use = |ip: &IpAddr| {
         let pods = ipam.ranges().any(|(_, pool)| pool.owners().contains_key(ip));
-        pods || node.ingress_ips().any(|ingress| ingress == *ip)
+        pods || node.health_ips().chain(node.ingress_ips()).any(|taken| taken == *ip)
     };
     last(range).find(|ip| !in_use(ip))
 }
@@ -58,7 +68,7 @@ mod tests {
     }
 
     fn chosen(mut node: Node, ipam: &Ipam) -> String {
-        add_to(&mut node, ipam);
+        add_health(&mut node, ipam);
         node.health_ips().map(|ip| ip.to_string()).collect::<Vec<_>>().join(" ")
     }
 

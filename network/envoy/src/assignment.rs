@@ -1,0 +1,42 @@
+//! The backends of one cluster of a CiliumEnvoyConfig.
+
+use std::net::{IpAddr, SocketAddr};
+
+use model::{ServiceName, ServicePort};
+use serde_json::json;
+use tables::EnvoyBackends;
+
+use crate::resource::{Kind, Resource};
+
+#[derive(Debug, Clone)]
+pub(crate) struct Assignment {
+    /// Of its resource.
+    pub(crate) name: String,
+    pub(crate) service: ServiceName,
+    /// Numbers or names of the Service's ports; empty for all.
+    pub(crate) ports: Vec<String>,
+    /// The cluster's sources. It gets the backends of the first family that has any, since a pod has addresses in both.
+    pub(crate) ips: Vec<IpAddr>,
+    pub(crate) keeps_source: bool,
+}
+
+impl Assignment {
+    /// Without any backend Envoy answers 503 at once.
+    pub(crate) fn resource(&self, row: &EnvoyBackends, mut is_usable: impl FnMut(SocketAddr) -> bool) -> Resource {
+        let is_meant = |port: &ServicePort| {
+            self.ports.is_empty() || self.ports.iter().any(|it| *it == port.name || it.parse() == Ok(port.port))
+        };
+        let all = row.ports.iter().filter(|(port, _)| is_meant(port)).flat_map(|(_, backends)| backends);
+        let mut all: Vec<_> = all.copied().filter(|backend| is_usable(*backend)).collect();
+        let family = self.ips.iter().map(IpAddr::is_ipv4).find(|is_ipv4| all.iter().any(|it| it.is_ipv4() == *is_ipv4));
+        all.retain(|backend| Some(backend.is_ipv4()) == family);
+        let endpoint = |at: &SocketAddr| json!({"endpoint": {"address": {"socket_address": {"address": at.ip(), "port_value": at.port()}}}});
+        // Algorithms that weigh localities leave out those without a weight.
+        let locality = json!({"lb_endpoints": Vec::from_iter(all.iter().map(endpoint)), "load_balancing_weight": 1});
+        Resource::new(
+            Kind::Endpoints,
+            &self.name,
+            json!({"endpoints": Vec::from_iter((!all.is_empty()).then_some(locality))}),
+        )
+    }
+}
