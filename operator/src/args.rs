@@ -104,6 +104,9 @@ pub struct Args {
     /// Which policies agents enforce
     #[command(flatten)]
     pub policy: k8s::PolicyOptions,
+    /// Ingress and CiliumEnvoyConfig
+    #[command(flatten)]
+    pub gateway: gateway::Options,
     /// What to write there
     #[command(flatten)]
     pub kubernetes: KubernetesOptions,

@@ -43,6 +43,8 @@ pub struct Config {
     pub applied_copy: Option<PathBuf>,
     /// Which policies agents enforce.
     pub policy: k8s::PolicyOptions,
+    /// What is done with Ingresses.
+    pub gateway: gateway::Options,
     /// What to write back, if they come from an API server.
     pub kubernetes: Option<KubernetesOptions>,
     /// The name of this operator in logs.
@@ -86,7 +88,8 @@ impl Config {
             directory: args.k8s_manifests.clone(),
             copies: args.lib_dir.as_ref().map(|directory| directory.join("operator-manifests")),
         };
-        let kinds = k8s::WatchedKind::of_operator(args.kubernetes.identity_allocation_mode);
+        let mut kinds = k8s::WatchedKind::of_operator(args.kubernetes.identity_allocation_mode);
+        kinds.extend(k8s::WatchedKind::of_envoy(&args.gateway).chain(k8s::WatchedKind::of_ingress(&args.gateway)));
         Ok(Self {
             own: args.own.clone(),
             certificates: CertificateFiles::of_store(store).with_remotes(args.clustermesh_config.clone()),
@@ -110,6 +113,7 @@ impl Config {
             objects: k8s::Source::open(&args.api_server, manifests, kinds).await?,
             applied_copy: args.lib_dir.as_ref().map(|directory| directory.join("operator-applied.json")),
             policy: args.policy,
+            gateway: args.gateway.clone(),
             kubernetes: args.api_server.is_enabled().then(|| args.kubernetes.clone()),
             identity: format!("{}-{}", host.trim(), std::process::id()),
         })

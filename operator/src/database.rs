@@ -4,7 +4,7 @@ use reflector::RemoteExport;
 use statedb::{Database, Table};
 use tables::{
     Alarm, AppliedObject, BackendSet, Departed, Export, Identity, IpClaim, IpPool, MeshObject, Namespace, NodeObject,
-    NodeRow, Pod, PolicyRule, Rejected, RemoteService, RemoteSlice, ServiceRow, TrafficObject,
+    NodeRow, Pod, PolicyRule, Rejected, RemoteService, RemoteSlice, RoutingObject, ServiceRow, TrafficObject,
 };
 
 /// The tables, in the order in which data flows through them. The first five hold the state of the cluster's store, the
@@ -19,6 +19,7 @@ pub(crate) struct Tables {
     pub(crate) node_objects: Table<NodeObject>,
     pub(crate) ip_pools: Table<IpPool>,
     pub(crate) traffic_objects: Table<TrafficObject>,
+    pub(crate) routing_objects: Table<RoutingObject>,
     pub(crate) pods: Table<Pod>,
     pub(crate) namespaces: Table<Namespace>,
     pub(crate) services: Table<ServiceRow>,
@@ -51,6 +52,7 @@ impl Tables {
             node_objects: database.make(),
             ip_pools: database.make(),
             traffic_objects: database.make(),
+            routing_objects: database.make(),
             pods: database.make(),
             namespaces: database.make(),
             services: database.make(),

@@ -4,6 +4,7 @@
 
 mod deleted_nodes;
 mod identities;
+mod ingress;
 mod multi_cluster;
 
 use std::sync::Arc;
@@ -65,7 +66,7 @@ pub(crate) fn start(
         global_by_default: config.global_by_default,
     };
     let (verdicts, alarms) = (tables.verdicts.read.clone(), tables.alarms.write.clone());
-    let tables = tables.clone();
+    let (tables, gateway) = (tables.clone(), config.gateway.clone());
     let stop = tasks.stopping().cancelled_owned();
     tasks.spawn_draining("kubernetes-leader", async move {
         let lead = || async {
@@ -73,7 +74,10 @@ pub(crate) fn start(
             let (node_writer, node_writes) = statedb::table();
             let (balancer_writer, balancer_writes) = statedb::table();
             let (mesh_writer, mesh_writes) = statedb::table();
+            let (ingress_writer, ingress_writes) = statedb::table();
             tokio::select! {
+                () = ingress::run(&connection, &gateway, &options.k8s_namespace, &tables, ingress_writer), if gateway.uses_configs() => {}
+                () = write::reconcile("ingresses", connection.clone(), ingress_writes, alarms.clone()) => {}
                 () = multi_cluster::run(connection.clone(), &mesh, &tables, mesh_writer), if mesh.imports || mesh.global_slices => {}
                 () = write::reconcile("mesh-services", connection.clone(), mesh_writes, alarms.clone()) => {}
                 () = deleted_nodes::run(connection.clone(), &*identities.store, &identities.cluster) => {}

@@ -23,6 +23,7 @@ pub(crate) fn follow(
         nodes: tables.node_objects.write.clone(),
         ip_pools: tables.ip_pools.write.clone(),
         traffic_objects: tables.traffic_objects.write.clone(),
+        routing_objects: tables.routing_objects.write.clone(),
         pods: tables.pods.write.clone(),
         namespaces: tables.namespaces.write.clone(),
         services: tables.services.write.clone(),
@@ -37,6 +38,7 @@ pub(crate) fn follow(
     let parse = k8s::ParseOptions {
         derive_services: config.service_exports,
         policy: config.policy,
+        gateway: Some(config.gateway.clone()),
         ..k8s::ParseOptions::new(config.own.name.as_str())
     };
     let applied =

@@ -75,6 +75,7 @@ impl Bench {
         let process = Process::default();
         let config = Config {
             policy: Default::default(),
+            gateway: Default::default(),
             own: clustermesh::Own {
                 name: "east".parse().unwrap(),
                 id: ClusterId::try_new(id).unwrap(),

@@ -1,0 +1,84 @@
+//! The writes that make the API server's objects equal to the wanted ones.
+
+use std::collections::{BTreeMap, BTreeSet};
+
+use base64::Engine;
+use base64::prelude::BASE64_STANDARD;
+use gateway::MANAGED_BY;
+use k8s::Observed;
+use k8s::write::{Action, Write, object};
+use model::{Ingress, SecretName};
+use serde_json::{Map, Value, json};
+use statedb::Snapshot;
+use tables::{RoutingObject, Secret};
+
+/// Shows that a field has been removed from the wanted object.
+const CHECKSUM: &str = "causeway/checksum";
+/// Nothing else of a Secret is copied.
+const KEYS: [&str; 3] = ["tls.crt", "tls.key", "ca.crt"];
+
+/// By path. `None` stands for a copy that stays as it is, because its original cannot be read now.
+pub(super) fn secret_copies<'a>(
+    names: &'a BTreeSet<SecretName>,
+    known: &'a Snapshot<Secret>,
+    namespace: &'a str,
+) -> impl Iterator<Item = (String, Option<Value>)> {
+    names.iter().filter_map(move |name| {
+        let metadata = json!({"namespace": namespace, "name": *name.copy_in(namespace).name, "labels": {MANAGED_BY.0: MANAGED_BY.1}});
+        let mut copy = json!({"apiVersion": "v1", "kind": "Secret", "metadata": metadata});
+        let path = object::path(&copy);
+        match known.get(name).map(|row| &row.data) {
+            Some(Ok(data)) => {
+                let value = |key: &str| Some((key.to_owned(), BASE64_STANDARD.encode(data.get(key)?).into()));
+                object::set_field(&mut copy, "data", KEYS.into_iter().filter_map(value).collect::<Map<_, _>>().into());
+                Some((path, Some(copy)))
+            }
+            Some(Err(why)) if why == k8s::NO_SUCH_SECRET => None,
+            _ => Some((path, None)),
+        }
+    })
+}
+
+/// `given` has the Ingresses that are valid.
+pub(super) fn writes(
+    wanted: BTreeMap<String, Option<Value>>,
+    there: &Snapshot<Observed>,
+    given: &Snapshot<RoutingObject>,
+) -> Vec<Write> {
+    // A mistake in an Ingress must not cost it its load balancer, also after a restart of the operator.
+    let has_refused_owner = |object: &Value| {
+        let (namespace, owner) =
+            (object["metadata"]["namespace"].as_str()?, object["metadata"]["ownerReferences"][0]["name"].as_str()?);
+        let ingress = there.get(&(Ingress::KIND, format!("{namespace}/{owner}").into()))?;
+        Some(
+            k8s::ingress_class(&ingress.object) == Some(Ingress::CLASS)
+                && given.get(&(Ingress::KIND, namespace.into(), owner.into())).is_none(),
+        )
+    };
+    let is_left_over = |row: &Observed| {
+        row.kind != Ingress::KIND
+            && row.object["metadata"]["labels"][MANAGED_BY.0] == MANAGED_BY.1
+            && !wanted.contains_key(&row.subject)
+            && has_refused_owner(&row.object) != Some(true)
+    };
+    let mut writes: Vec<Write> =
+        there.iter().filter(|row| is_left_over(row)).map(|row| object::delete(&row.object)).collect();
+    for (path, mut body) in wanted.into_iter().filter_map(|(path, body)| Some((path, body?))) {
+        body["metadata"]["annotations"][CHECKSUM] = k8s::short_hash(&body.to_string()).into();
+        if !there.by("subject", path.as_str()).any(|row| contains(&row.object, &body)) {
+            writes.push(Write { path: path.into(), action: Action::Apply, body });
+        }
+    }
+    writes
+}
+
+/// The API server and other controllers add fields.
+fn contains(whole: &Value, part: &Value) -> bool {
+    match (whole, part) {
+        (Value::Object(_), Value::Object(fields)) => fields.iter().all(|(field, inner)| contains(&whole[field], inner)),
+        (Value::Array(all), Value::Array(items)) => {
+            all.len() == items.len() && all.iter().zip(items).all(|(one, item)| contains(one, item))
+        }
+        _ => whole == part,
+    }
+}
