@@ -201,6 +201,11 @@ loadBalancer:
   algorithm: random
   mode: snat
   acceleration: disabled
+  # With the backend envoy, Services with the annotation service.cilium.io/lb-l7=enabled, or one of the ports, are balanced by request.
+  l7:
+    backend: disabled
+    ports: []
+    algorithm: round_robin
 maglev:
   tableSize: 16381
   hashSeed: ""
@@ -288,6 +293,43 @@ envoy:
   podLabels: {}
   podAnnotations: {}
   updateStrategy: {}
+# CiliumEnvoyConfigs. An Ingress controller and loadBalancer.l7 imply it.
+envoyConfig:
+  enabled: false
+# Ingresses of the class cilium. Clients outside need kubeProxyReplacement, or hostNetwork.
+ingressController:
+  enabled: false
+  # Whether Ingresses without a class are served, too.
+  default: false
+  # dedicated or shared.
+  loadbalancerMode: dedicated
+  enforceHttps: true
+  enableProxyProtocol: false
+  ingressLBAnnotationPrefixes: [lbipam.cilium.io, nodeipam.cilium.io, service.beta.kubernetes.io, service.kubernetes.io, cloud.google.com]
+  defaultSecretNamespace: ""
+  defaultSecretName: ""
+  # With sync, the operator may read all Secrets, and copies those that Envoy needs to this namespace. Otherwise list them in envoy.secrets.
+  secretsNamespace:
+    create: true
+    name: causeway-secrets
+    sync: true
+  # That of the shared Ingresses.
+  service:
+    name: cilium-ingress
+    type: LoadBalancer
+    labels: {}
+    annotations: {}
+    insecureNodePort: 0
+    secureNodePort: 0
+    loadBalancerClass: ""
+    loadBalancerIP: ""
+    allocateLoadBalancerNodePorts: true
+    externalTrafficPolicy: Cluster
+  hostNetwork:
+    enabled: false
+    sharedListenerPort: 8080
+    nodes:
+      matchLabels: {}
 
 hubble:
   # Agents record flows: docs/hubble.md.

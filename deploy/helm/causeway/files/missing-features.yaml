@@ -34,10 +34,7 @@ hubble.dropEventEmitter.enabled:
   loses: "drops do not become Events of Kubernetes; `causeway hubble observe` shows them"
   option: hubble-drop-events
 hubble.ui.standalone.enabled: {loses: "the page asks the agents of this release, not another relay"}
-envoyConfig.enabled: {loses: CiliumEnvoyConfigs have no effect, option: enable-envoy-config}
-loadBalancer.l7.backend: {loses: "Services are balanced by connection, not by request", usual: [disabled], option: loadbalancer-l7}
 gatewayAPI.enabled: {loses: Gateways and their routes serve no traffic, option: enable-gateway-api}
-ingressController.enabled: {loses: Ingresses of the class cilium serve no traffic, option: enable-ingress-controller}
 bgpControlPlane.enabled: &bgp
   loses: "there is no BGP, so routers learn neither pod ranges nor addresses of load balancers; see l2announcements"
   option: enable-bgp-control-plane

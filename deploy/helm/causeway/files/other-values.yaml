@@ -27,13 +27,13 @@ idle: >-
   dnsProxy.preAllocateIdentities dnsProxy.socketLingerTimeout egressGateway.reconciliationTriggerInterval enableCriticalPriorityClass
   enableInternalTrafficPolicy enableK8sEndpointSlice enableNoServiceEndpointsRoutable enableXTSocketFallback encryption
   endpointLockdownOnMapOverflow eni envoy.enabled envoy.image.digest envoy.image.useDigest envoy.prometheus.serviceMonitor
-  envoy.rollOutPods envoy.securityContext envoyConfig externalIPs gatewayAPI global healthCheckICMPFailureThreshold hostServices
+  envoy.rollOutPods envoy.securityContext envoyConfig.retryInterval externalIPs gatewayAPI global healthCheckICMPFailureThreshold hostServices
   hubble.dropEventEmitter hubble.hostUsers hubble.metrics.enableOpenMetrics hubble.peerService.clusterDomain
   hubble.redact.http.userInfo hubble.redact.kafka
   hubble.relay.gops hubble.relay.image hubble.relay.rollOutPods hubble.relay.tls.server.relayName hubble.ui.backend.image
   hubble.ui.frontend.image hubble.ui.rollOutPods hubble.ui.standalone hubble.ui.tls hubble.ui.tmpVolume identityManagementMode
-  ingressController ipam.ciliumNodeUpdateRate k8s.requireIPv4PodCIDR k8s.requireIPv6PodCIDR l2announcements.leaseRenewDeadline
-  l2podAnnouncements loadBalancer.l7 localRedirectPolicies monitor name nodePort.autoProtectPortRange nodePort.bindProtection
+  envoyConfig.secretsNamespace ipam.ciliumNodeUpdateRate k8s.requireIPv4PodCIDR k8s.requireIPv6PodCIDR l2announcements.leaseRenewDeadline
+  l2podAnnouncements localRedirectPolicies monitor name nodePort.autoProtectPortRange nodePort.bindProtection
   nodePort.enableHealthCheck nodePort.enabled operator.dashboards operator.endpointGCInterval operator.hostNetwork operator.hostUsers
   operator.identityHeartbeatTimeout operator.image operator.podSecurityContext operator.prometheus.serviceMonitor operator.prometheus.tls
   operator.rollOutPods operator.securityContext podSecurityContext preflight prometheus.controllerGroupMetrics

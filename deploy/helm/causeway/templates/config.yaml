@@ -97,6 +97,7 @@
 }}
 {{- range $name, $value := include "causeway.poolOptions" . | fromJson }}{{ $_ := set $options $name $value }}{{ end }}
 {{- range $name, $value := include "causeway.hubbleOptions" . | fromJson }}{{ $_ := set $options $name $value }}{{ end }}
+{{- range $name, $value := include "causeway.ingressOptions" . | fromJson }}{{ $_ := set $options $name $value }}{{ end }}
 {{- /* Agents raise an alarm for each of these. */}}
 {{- range include "causeway.missingFeatures" . | fromJson }}
   {{- if .option }}{{ $_ := set $options (tpl .option $) .value }}{{ end }}

@@ -7,6 +7,9 @@
 - {apiGroups: [cilium.io], resources: [ciliumnetworkpolicies, ciliumclusterwidenetworkpolicies, ciliumlocalredirectpolicies], verbs: [list, watch]}
 - {apiGroups: [multicluster.x-k8s.io], resources: [serviceimports], verbs: [list, watch]}
 - {apiGroups: [""], resources: [events], verbs: [create]}
+{{- if include "causeway.usesEnvoyConfigs" . }}
+- {apiGroups: [cilium.io], resources: [ciliumenvoyconfigs, ciliumclusterwideenvoyconfigs], verbs: [list, watch]}
+{{- end }}
 {{- end }}
 {{ include "causeway.serviceAccount" (dict "root" . "name" "causeway") }}
 ---
@@ -47,6 +50,22 @@ rules:
   {{- end }}
   {{- if or .Values.clustermesh.mcsapi.enabled .Values.clustermesh.enableEndpointSliceSynchronization }}
   - {apiGroups: [discovery.k8s.io], resources: [endpointslices], verbs: [create, update, delete]}
+  {{- end }}
+  {{- if include "causeway.usesEnvoyConfigs" . }}
+  - {apiGroups: [cilium.io], resources: [ciliumenvoyconfigs/status, ciliumclusterwideenvoyconfigs/status], verbs: [patch]}
+  {{- end }}
+  {{- if or .Values.ingressController.enabled (eq .Values.loadBalancer.l7.backend "envoy") }}
+  - {apiGroups: [cilium.io], resources: [ciliumenvoyconfigs], verbs: [create, patch, delete]}
+  {{- end }}
+  {{- with and .Values.ingressController.enabled .Values.ingressController }}
+  - {apiGroups: [networking.k8s.io], resources: [ingresses, ingressclasses], verbs: [list, watch]}
+  - {apiGroups: [networking.k8s.io], resources: [ingresses/status], verbs: [patch]}
+  - {apiGroups: [cilium.io], resources: [ciliumclusterwideenvoyconfigs], verbs: [create, patch, delete]}
+  - {apiGroups: [""], resources: [services], verbs: [create, patch, delete]}
+  - {apiGroups: [discovery.k8s.io], resources: [endpointslices], verbs: [create, patch, delete]}
+  {{- if .secretsNamespace.sync }}
+  - {apiGroups: [""], resources: [secrets], verbs: [list, watch]}
+  {{- end }}
   {{- end }}
   {{- if .Values.operator.removeNodeTaints }}
   - {apiGroups: [""], resources: [nodes], verbs: [patch]}

@@ -1,0 +1,48 @@
+{{/* Not empty if agents give CiliumEnvoyConfigs to Envoy. */}}
+{{- define "causeway.usesEnvoyConfigs" }}
+{{- if or .Values.envoyConfig.enabled .Values.ingressController.enabled (eq .Values.loadBalancer.l7.backend "envoy") }}true{{ end }}
+{{- end }}
+
+{{/* Why Envoy does not get the connections that the values ask for; empty if it does. */}}
+{{- define "causeway.ingressLoss" }}
+{{- $ingress := .Values.ingressController }}
+{{- if and (include "causeway.usesEnvoyConfigs" .) (not .Values.l7Proxy) -}}
+ingressController, envoyConfig and loadBalancer.l7 have no effect without Envoy: set l7Proxy=true.
+{{- else if and $ingress.enabled (not $ingress.hostNetwork.enabled) (not (include "causeway.replacesKubeProxy" .)) -}}
+Only pods reach Ingresses: set kubeProxyReplacement=true, or ingressController.hostNetwork.enabled=true.
+{{- end }}
+{{- end }}
+
+{{/* The options for Ingress and CiliumEnvoyConfig, as a JSON object. */}}
+{{- define "causeway.ingressOptions" }}
+{{- $options := dict }}
+{{- if include "causeway.usesEnvoyConfigs" . }}
+  {{- $_ := set $options "enable-envoy-config" true }}
+{{- end }}
+{{- with .Values.loadBalancer.l7 }}
+  {{- if eq .backend "envoy" }}
+    {{- $options = merge $options (dict "loadbalancer-l7" "envoy" "loadbalancer-l7-ports" (join "," .ports) "loadbalancer-l7-algorithm" .algorithm) }}
+  {{- end }}
+{{- end }}
+{{- with and .Values.ingressController.enabled .Values.ingressController }}
+  {{- $labels := list }}
+  {{- range $key, $value := .hostNetwork.nodes.matchLabels }}{{ $labels = append $labels (print $key "=" $value) }}{{ end }}
+  {{- $all := dict
+    "enable-ingress-controller" true
+    "ingress-default-lb-mode" .loadbalancerMode
+    "ingress-shared-lb-service-name" .service.name
+    "ingress-lb-annotation-prefixes" (join "," .ingressLBAnnotationPrefixes | default ",")
+    "enforce-ingress-https" .enforceHttps
+    "enable-ingress-proxy-protocol" .enableProxyProtocol
+    "ingress-default-secret-namespace" .defaultSecretNamespace
+    "ingress-default-secret-name" .defaultSecretName
+    "enable-ingress-secrets-sync" .secretsNamespace.sync
+    "ingress-secrets-namespace" .secretsNamespace.name
+    "ingress-hostnetwork-enabled" .hostNetwork.enabled
+    "ingress-hostnetwork-shared-listener-port" (int .hostNetwork.sharedListenerPort)
+    "ingress-hostnetwork-nodelabelselector" (join "," $labels)
+  }}
+  {{- range $name, $value := $all }}{{ $_ := set $options $name $value }}{{ end }}
+{{- end }}
+{{- toJson $options }}
+{{- end }}
