@@ -19,8 +19,8 @@ const LARGEST: u64 = 1024;
 pub(super) enum Request {
     /// Answered with the address that the connection comes from.
     Source,
-    /// Answered with the outcome of an echo probe to this port of that address.
-    CallBack { port: u16, name: String, connect_timeout: Duration, request_timeout: Duration },
+    /// Answered with the outcome of an echo probe, or of a request of HTTP, to this port of that address.
+    CallBack { port: u16, http: Option<String>, name: String, connect_timeout: Duration, request_timeout: Duration },
 }
 
 /// Asks the server from which address it sees this connection.
@@ -32,11 +32,18 @@ pub(super) async fn source(stream: TcpStream, limit: Duration) -> io::Result<IpA
 pub(super) async fn call_back<Outcome: DeserializeOwned>(
     stream: TcpStream,
     port: u16,
+    http: Option<&str>,
     name: &str,
     connect_timeout: Duration,
     request_timeout: Duration,
 ) -> io::Result<Outcome> {
-    let request = Request::CallBack { port, name: name.to_owned(), connect_timeout, request_timeout };
+    let request = Request::CallBack {
+        port,
+        http: http.map(str::to_owned),
+        name: name.to_owned(),
+        connect_timeout,
+        request_timeout,
+    };
     ask(stream, &request, 2 * connect_timeout + request_timeout).await
 }
 

@@ -8,6 +8,7 @@ use tokio::net::{TcpListener, TcpStream};
 use super::echo;
 use super::external_echo::{Request, receive, send};
 use super::probe::{Batch, Probe};
+use super::scenario::REQUESTS;
 
 pub(super) fn bind(port: u16) -> Result<TcpListener> {
     let listener = echo::bind(std::net::TcpListener::bind, port)?;
@@ -21,8 +22,12 @@ pub(super) async fn serve(listener: &TcpListener) {
         let peer = stream.peer_addr()?.ip().to_canonical();
         match receive(&mut stream).await? {
             Request::Source => send(&mut stream, &peer).await,
-            Request::CallBack { port, name, connect_timeout, request_timeout } => {
-                let probes = vec![Probe::Echo(SocketAddr::new(peer, port), name)];
+            Request::CallBack { port, http, name, connect_timeout, request_timeout } => {
+                let to = SocketAddr::new(peer, port);
+                let probes = vec![match http.filter(|request| REQUESTS.contains(&request.as_str())) {
+                    Some(request) => Probe::Http(to, request, name),
+                    None => Probe::Echo(to, name),
+                }];
                 let batch = Batch { probes, connect_timeout, request_timeout, external: Vec::new() };
                 send(&mut stream, &batch.run().await[0]).await
             }

@@ -155,7 +155,8 @@ fn collection(object: &Value) -> String {
     let group = group.map_or_else(|| "/api/v1".to_owned(), |group| format!("/apis/{group}"));
     let namespace = object["metadata"]["namespace"].as_str().map(|name| format!("/namespaces/{name}"));
     let kind = object["kind"].as_str().unwrap_or("Namespace").to_lowercase().replace("policy", "policie");
-    format!("{group}{}/{kind}s", namespace.unwrap_or_default())
+    let plural = if kind.ends_with('s') { "es" } else { "s" };
+    format!("{group}{}/{kind}{plural}", namespace.unwrap_or_default())
 }
 
 fn path(object: &Value) -> String {

@@ -73,3 +73,18 @@ pub(super) fn service(name: &str, backend: Role, test: &str, is_global: bool) ->
     });
     service
 }
+
+/// An Ingress with a Service of its own, [`ingress_service`], that leads to the Service of the same name.
+pub(super) fn ingress(name: &str, test: &str) -> Value {
+    let mut ingress = object("networking.k8s.io/v1", "Ingress", name, test);
+    ingress["metadata"]["namespace"] = test.into();
+    ingress["metadata"]["annotations"] =
+        json!({"ingress.cilium.io/loadbalancer-mode": "dedicated", "ingress.cilium.io/service-type": "NodePort"});
+    let backend = json!({"service": {"name": name, "port": {"number": SERVICE_PORT}}});
+    ingress["spec"] = json!({"ingressClassName": "cilium", "defaultBackend": backend});
+    ingress
+}
+
+pub(super) fn ingress_service(name: &str) -> String {
+    format!("cilium-ingress-{name}")
+}

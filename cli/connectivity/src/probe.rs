@@ -41,6 +41,8 @@ pub(super) enum Probe {
     Source(SocketAddr, IpAddr),
     /// Lets an external echo server exchange a block with the echo server of this name, at this port of the sender.
     CallBack(SocketAddr, u16, String),
+    /// The same with a request of HTTP.
+    HttpBack(SocketAddr, u16, String, String),
 }
 
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
@@ -101,13 +103,18 @@ impl Batch {
                 Some(stream) => Outcome::Seen(external_echo::source(stream, self.request_timeout).await?),
                 None => Outcome::Denied,
             },
-            Probe::CallBack(server, port, name) => match self.first(TcpStream::connect(server)).await? {
-                Some(stream) => {
-                    external_echo::call_back(stream, *port, name, self.connect_timeout, self.request_timeout).await?
-                }
-                None => Outcome::Failed(format!("the node does not reach {server}")),
-            },
+            Probe::CallBack(server, port, name) => self.call_back(*server, *port, None, name).await?,
+            Probe::HttpBack(server, port, request, name) => self.call_back(*server, *port, Some(request), name).await?,
         })
+    }
+
+    async fn call_back(&self, server: SocketAddr, port: u16, http: Option<&str>, name: &str) -> io::Result<Outcome> {
+        match self.first(TcpStream::connect(server)).await? {
+            Some(stream) => {
+                external_echo::call_back(stream, port, http, name, self.connect_timeout, self.request_timeout).await
+            }
+            None => Ok(Outcome::Failed(format!("the node does not reach {server}"))),
+        }
     }
 
     /// Waits for the answer to a first packet; `None` if there is none.
@@ -155,6 +162,7 @@ impl std::fmt::Display for Probe {
             Self::Connect(to) | Self::Greet(to) | Self::Echo(to, _) | Self::Source(to, _) => write!(f, "TCP {to}"),
             Self::Http(to, request, _) => write!(f, "{request} at {to}"),
             Self::CallBack(server, port, _) => write!(f, "TCP from {} to node port {port}", server.ip()),
+            Self::HttpBack(server, port, request, _) => write!(f, "{request} from {} to node port {port}", server.ip()),
             Self::Resolve(server, name, None) => write!(f, "DNS {name} at {server}"),
             Self::Resolve(server, name, Some(port)) => write!(f, "TCP {name}:{port}, DNS at {server}"),
         }

@@ -38,9 +38,13 @@ pub(super) enum Scenario {
     HttpToPod,
     HttpToService,
     HttpToNodePort,
+    /// The same as [`Self::OutsideToNodePort`].
+    HttpFromOutside,
+    PodToIngress,
+    OutsideToIngress,
 }
 
-const REQUESTS: [&str; 4] = ["GET /public", "GET /private", "POST /public", "GET /public/../private"];
+pub(super) const REQUESTS: [&str; 4] = ["GET /public", "GET /private", "POST /public", "GET /public/../private"];
 
 /// One probe between two parties.
 #[derive(Debug, Clone)]
@@ -72,7 +76,9 @@ impl Scenario {
             Self::PodToDns => "pod-to-dns",
             Self::PodToWorld => "pod-to-world",
             Self::PodToOutside => "pod-to-outside",
-            Self::OutsideToNodePort => "outside-to-nodeport",
+            Self::OutsideToNodePort | Self::HttpFromOutside => "outside-to-nodeport",
+            Self::PodToIngress => "pod-to-ingress-service",
+            Self::OutsideToIngress => "outside-to-ingress-service",
         }
     }
 
@@ -85,7 +91,11 @@ impl Scenario {
             }
             Self::PodToNodePort => "it needs kube-proxy, or agents with --kube-proxy-replacement",
             Self::PodToOutside => "it needs --external-echo, at addresses of a family that nodes and pods have",
-            Self::OutsideToNodePort => {
+            Self::PodToIngress => "it needs --enable-ingress-controller, without --ingress-hostnetwork-enabled",
+            Self::OutsideToIngress => {
+                "it needs --external-echo, and an Ingress controller with --kube-proxy-replacement"
+            }
+            Self::OutsideToNodePort | Self::HttpFromOutside => {
                 "it needs --external-echo, and kube-proxy or agents with --kube-proxy-replacement"
             }
             _ => "its pods have no address of --ip-families",
@@ -106,7 +116,9 @@ impl Scenario {
     fn connects(self, from: &Party, to: &Party) -> bool {
         let is_client = from.role.is_client();
         match self {
-            Self::PodToPod | Self::PodToService | Self::PodToNodePort => is_client && to.role.is_echo(),
+            Self::PodToPod | Self::PodToService | Self::PodToNodePort | Self::PodToIngress => {
+                is_client && to.role.is_echo()
+            }
             Self::HttpToPod | Self::HttpToService | Self::HttpToNodePort => Self::PodToPod.connects(from, to),
             Self::ClientToClient => is_client && to.role.is_client() && from != to,
             Self::AcrossNamespaces => {
@@ -121,7 +133,7 @@ impl Scenario {
             Self::HostToService => Self::HostToPod.connects(from, to) && !to.is_remote,
             Self::PodToOwnHost => Self::PodToHost.connects(from, to) && !to.is_remote && from.node == to.node,
             Self::PodToOutside => matches!(from.role, Role::Client | Role::Client2) && to.role.is_external(),
-            Self::HostToPod | Self::OutsideToNodePort => {
+            Self::HostToPod | Self::OutsideToNodePort | Self::HttpFromOutside | Self::OutsideToIngress => {
                 from.role == Role::Node && !from.is_remote && to.role.is_echo()
             }
             Self::PodToCidr | Self::PodToWorld => is_client && to.role.is_external(),
@@ -136,7 +148,10 @@ impl Scenario {
         let echo = |ip, port, target| (target, Probe::Echo(SocketAddr::new(ip, port), to.name.clone()));
         let each =
             |probes: &dyn Fn(IpAddr) -> Vec<(u16, Probe)>| usable(&to.ips).into_iter().flat_map(probes).collect();
-        let services = topology.services.iter().filter(|service| service.backend == to.role);
+        let is_to_ingress = matches!(self, Self::PodToIngress | Self::OutsideToIngress);
+        let services = if is_to_ingress { &topology.ingresses } else { &topology.services }
+            .iter()
+            .filter(|service| service.backend == to.role);
         let external = topology.external_port;
         let requests = |like: Self| {
             let at = like.probes(topology, from, to).into_iter().filter_map(|probe| match probe {
@@ -180,12 +195,22 @@ impl Scenario {
                 let gateway = topology.egress_ip().filter(|_| topology.has_external_echo);
                 each(&|ip| gateway.iter().map(|via| (external, Probe::Source((ip, external).into(), *via))).collect())
             }
-            Self::OutsideToNodePort => {
+            Self::PodToIngress => {
+                let ask = |ip| (PORT, Probe::Http((ip, SERVICE_PORT).into(), REQUESTS[0].into(), to.name.clone()));
+                services.flat_map(|service| usable(&service.ips)).map(ask).collect()
+            }
+            Self::OutsideToNodePort | Self::HttpFromOutside | Self::OutsideToIngress => {
                 let server = topology.find(Role::External).filter(|_| topology.has_external_echo);
                 let Some(&server) = usable(server.map_or(&[], |server| &server.ips)).first() else { return Vec::new() };
                 let served = services.filter(|service| service.ips.iter().any(|ip| ip.is_ipv4() == server.is_ipv4()));
-                let call_back = |port| (PORT, Probe::CallBack((server, external).into(), port, to.name.clone()));
-                served.filter_map(|service| service.node_port).map(call_back).collect()
+                let (server, ports) = ((server, external).into(), served.filter_map(|service| service.node_port));
+                if self == Self::OutsideToNodePort {
+                    return ports.map(|port| (PORT, Probe::CallBack(server, port, to.name.clone()))).collect();
+                }
+                let ask = |port| {
+                    REQUESTS.map(|request| (PORT, Probe::HttpBack(server, port, request.into(), to.name.clone())))
+                };
+                ports.flat_map(ask).collect()
             }
             Self::PodToDns => each(&|ip| {
                 [dns::EXTERNAL, dns::FORBIDDEN].map(|name| (53, Probe::Resolve(ip, name.into(), None))).into()

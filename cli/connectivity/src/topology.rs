@@ -7,6 +7,8 @@ use std::net::IpAddr;
 pub(super) struct Topology {
     pub(super) parties: Vec<Party>,
     pub(super) services: Vec<Service>,
+    /// Those of the Ingress that leads to `echo-same-node`, and of the one to `echo-other-node`.
+    pub(super) ingresses: Vec<Service>,
     /// Addresses of a load balancer with the traffic policy `Local`, whose backend is `echo-other-node`.
     pub(super) load_balancer_ips: Vec<IpAddr>,
     /// Whether kube-proxy or the agents serve the nodes' own processes, and node ports.
@@ -71,6 +73,11 @@ pub(super) struct Service {
 /// The port at which agents with these options answer health checks.
 pub(super) fn health_port<'a>(option: impl Fn(&str) -> &'a str) -> Option<u16> {
     option("cluster-health-port").parse().ok().filter(|_| option("enable-health-checking") != "false")
+}
+
+/// Whether agents with these options serve Ingresses at their Services.
+pub(super) fn serves_ingress<'a>(option: impl Fn(&str) -> &'a str) -> bool {
+    option("enable-ingress-controller") == "true" && option("ingress-hostnetwork-enabled") != "true"
 }
 
 // === impl Topology ===

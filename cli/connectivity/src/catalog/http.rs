@@ -1,4 +1,4 @@
-//! Tests of HTTP rules.
+//! Tests of HTTP rules and of Ingress.
 
 use serde_json::{Value, json};
 
@@ -6,7 +6,9 @@ use super::super::echo::PORT;
 use super::super::objects::PORT_NAME;
 use super::super::probe::Probe;
 use super::super::scenario::Action;
-use super::super::scenario::Scenario::{HttpToNodePort, HttpToPod, HttpToService};
+use super::super::scenario::Scenario::{
+    HttpFromOutside, HttpToNodePort, HttpToPod, HttpToService, OutsideToIngress, PodToIngress, PodToPod,
+};
 use super::super::topology::Role;
 use super::allow::{client2, echo, into, out};
 use super::policy::{Policy, tcp};
@@ -25,10 +27,24 @@ pub(super) fn add(c: &mut Catalog) {
     c.test("east-west-loadbalancing-with-l7-policy", &ways, allows, spec).needs(Need::Envoy);
     let spec = |p: &Policy<'_>| egress(p, PORT, &json!({"method": "POST"}));
     c.test("client-egress-l7-method", &[HttpToPod], |a| request(a).starts_with("POST"), spec).needs(Need::Envoy);
+    let spec = |p: &Policy<'_>| into(p, "echo", json!({"toPorts": ports(PORT, &public())}));
+    c.test("north-south-loadbalancing-with-l7-policy", &[HttpFromOutside], allows, spec).needs(Need::Envoy);
+    c.open("pod-to-ingress-service", &[PodToIngress]);
+    let spec = |p: &Policy<'_>| into(p, "echo", json!({"fromEntities": ["ingress"]}));
+    c.test(
+        "pod-to-ingress-service-allow-ingress-identity",
+        &[PodToIngress, PodToPod],
+        |a| a.scenario == PodToIngress,
+        spec,
+    );
+    c.open("outside-to-ingress-service", &[OutsideToIngress]);
 }
 
 fn request<'a>(action: &'a Action<'_>) -> &'a str {
-    if let Probe::Http(_, request, _) = &action.probe { request } else { "" }
+    match &action.probe {
+        Probe::Http(_, request, _) | Probe::HttpBack(_, _, request, _) => request,
+        _ => "",
+    }
 }
 
 fn public() -> Value {

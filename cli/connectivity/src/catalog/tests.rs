@@ -1,6 +1,6 @@
 use std::collections::BTreeSet;
 
-use super::super::topology::{Party, Role, Topology};
+use super::super::topology::{Party, Role, Service, Topology};
 use super::*;
 
 fn topology() -> Topology {
@@ -21,6 +21,12 @@ fn topology() -> Topology {
     };
     Topology {
         parties: roles.into_iter().enumerate().map(party).collect(),
+        services: vec![Service {
+            name: "echo",
+            backend: Role::Echo,
+            ips: vec![[198, 19, 0, 1].into()],
+            node_port: Some(30_001),
+        }],
         external_port: 443,
         has_external_echo: true,
         ..Topology::default()

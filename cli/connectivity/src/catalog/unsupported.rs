@@ -1,6 +1,6 @@
 //! Cilium's tests that are never run here, by reason.
 
-pub(super) const TESTS: [(&str, &[&str]); 10] = [
+pub(super) const TESTS: [(&str, &[&str]); 9] = [
     (
         "this command makes no Secrets, and speaks only plain HTTP between its own pods",
         &[
@@ -9,12 +9,10 @@ pub(super) const TESTS: [(&str, &[&str]); 10] = [
             "client-egress-l7-tls-headers",
             "client-egress-l7-tls-deny-without-headers",
             "client-egress-tls-sni",
-            "north-south-loadbalancing-with-l7-policy",
             "egress-gateway-with-l7-policy",
             "host-firewall-l7-ingress",
         ],
     ),
-    ("there is no Ingress controller", &["pod-to-ingress-service", "outside-to-ingress-service"]),
     (
         "nothing is encrypted between nodes",
         &["pod-to-pod-encryption", "node-to-node-encryption", "ipsec-key-derivation", "no-ipsec-xfrm-errors"],

@@ -10,7 +10,7 @@ use serde_json::{Value, json};
 use super::super::objects;
 use super::super::options::Options;
 use super::super::site::Site;
-use super::super::topology::{Party, Role, Service, Topology, health_port};
+use super::super::topology::{Party, Role, Service, Topology, health_port, serves_ingress};
 use super::{Host, outside, served};
 
 /// The name of the Service through which `serve` offers its pod to other clusters.
@@ -70,9 +70,17 @@ impl Host {
             None if options.single_node => {}
             None => topology.remarks.push(format!("no pod of another node takes part: {SERVE} on another host first")),
         }
-        self.check_free(&topology.services).await?;
+        if config.envoy && serves_ingress(|name| self.option(name)) {
+            let ips = service_ips(5).into_iter().filter(has_family).collect();
+            topology.ingresses.push(Service { name: Role::Echo.name(), backend: Role::Echo, ips, node_port: None });
+        }
+        self.check_free(&topology.services).await.and(self.check_free(&topology.ingresses).await)?;
         let pods = self.roles().iter().map(|role| objects::pod(*role, &self.namespace, &external));
-        self.write("pods", pods.chain(topology.services.iter().map(|service| self.service(service))).collect())?;
+        let services = topology.services.iter().map(|service| self.service(service));
+        self.write(
+            "pods",
+            pods.chain(services).chain(topology.ingresses.iter().flat_map(|it| self.ingress(it))).collect(),
+        )?;
         for role in self.roles() {
             topology.parties.push(self.start(*role, &external).await?);
         }
@@ -116,6 +124,14 @@ impl Host {
             (object["spec"]["type"], object["spec"]["ports"][0]["nodePort"]) = ("NodePort".into(), port.into());
         }
         object
+    }
+
+    /// With its Service, which would otherwise need an operator for its address.
+    fn ingress(&self, service: &Service) -> [Value; 2] {
+        let mut own = self.service(service);
+        (own["metadata"]["name"], own["spec"]["selector"]) =
+            (objects::ingress_service(service.name).into(), Value::Null);
+        [objects::ingress(service.name, &self.namespace), own]
     }
 
     /// The test must not take the address or the node port of a real Service.

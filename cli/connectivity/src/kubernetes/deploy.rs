@@ -13,7 +13,7 @@ use super::super::objects::{self, namespace_of, object};
 use super::super::options::Options;
 use super::super::probe::{Batch, Outcome, Probe};
 use super::super::site::Site;
-use super::super::topology::{Party, Role, Service, Topology, health_port};
+use super::super::topology::{Party, Role, Service, Topology, health_port, serves_ingress};
 use super::{Clusters, create, path};
 
 impl Clusters {
@@ -85,6 +85,11 @@ impl Clusters {
         for (role, is_remote, _) in places.iter().filter(|(role, ..)| role.is_echo()) {
             let has_node_port = !is_remote && topology.has_service_proxy;
             topology.services.push(self.create_service(*role, *is_remote, has_node_port).await?);
+            if has_envoy && serves_ingress(|name| setting(0, name)) {
+                let mut ingress = self.create_ingress(*role, options).await?;
+                ingress.node_port.take_if(|_| setting(0, "kube-proxy-replacement") != "true");
+                topology.ingresses.push(ingress);
+            }
             if *role == Role::OtherEcho && !is_remote {
                 topology.load_balancer_ips = self.create_load_balancer().await?;
             }
@@ -152,11 +157,25 @@ impl Clusters {
         if let Some(remote) = self.clusters.get(1).filter(|_| is_global) {
             create(remote, &service).await?;
         }
-        let spec = create(&self.clusters[0], &service).await?["spec"].take();
-        let ips = spec["clusterIPs"].as_array().into_iter().flatten().filter_map(ip).collect();
-        let node_port = spec["ports"][0]["nodePort"].as_u64().and_then(|port| port.try_into().ok());
-        Ok(Service { name: backend.name(), backend, ips, node_port })
+        Ok(service_of(backend, &create(&self.clusters[0], &service).await?))
     }
+
+    async fn create_ingress(&self, backend: Role, options: &Options) -> Result<Service> {
+        create(&self.clusters[0], &objects::ingress(backend.name(), &self.namespace)).await?;
+        let service = objects::service(&objects::ingress_service(backend.name()), backend, &self.namespace, false);
+        let get =
+            async || self.clusters[0].get(&path(&service)).await?.context("the operator has not made its Service");
+        retry::until(options.ready_timeout, get, |_| None)
+            .await
+            .with_context(|| format!("make the Ingress {}", backend.name()))?;
+        Ok(service_of(backend, &get().await?))
+    }
+}
+
+fn service_of(backend: Role, object: &Value) -> Service {
+    let ips = object["spec"]["clusterIPs"].as_array().into_iter().flatten().filter_map(ip).collect();
+    let node_port = object["spec"]["ports"][0]["nodePort"].as_u64().and_then(|port| port.try_into().ok());
+    Service { name: backend.name(), backend, ips, node_port }
 }
 
 /// The ready agents of the nodes that may get pods, by node. There is at least one.
