@@ -4,6 +4,7 @@
 mod clustermesh;
 mod coredns;
 mod identities;
+mod ingress;
 mod laptop;
 mod multi_cluster;
 mod objects;
@@ -30,6 +31,10 @@ fn run_on(clusters: u32, kubernetes: bool, steps: &[Step]) {
     let flags = ["--ipam=kubernetes", "--annotate-k8s-node", &cni].into_iter().filter(|_| kubernetes);
     let plan =
         Plan { kubernetes, agent_flags: flags.map(str::to_owned).collect(), ..crate::plan(folder.path(), clusters) };
+    run_with(plan, steps);
+}
+
+fn run_with(plan: Plan, steps: &[Step]) {
     let mut mesh = crate::mesh(plan).expect("the mesh comes up");
     for (name, step) in steps {
         let began = std::time::Instant::now();
@@ -96,6 +101,29 @@ fn two_clusters_share_services_and_are_managed_by_commands() {
             ("status", laptop::status_and_bugtool_show_a_cluster),
             ("proxy", laptop::a_proxy_is_used_where_kubectl_would_use_it),
             ("install", laptop::install_finds_values_and_upgrade_keeps_them),
+        ],
+    );
+}
+
+#[test]
+fn the_operator_serves_ingresses_with_the_rights_of_the_chart() {
+    let Some(_machine) = crate::lock_machine("kubernetes_api") else { return };
+    let folder = tempfile::tempdir().expect("a temporary folder");
+    let flags = ["--enable-ingress-controller", "--loadbalancer-l7=envoy"].map(str::to_owned).to_vec();
+    let helm_values = "ingressController.enabled=true,loadBalancer.l7.backend=envoy,kubeProxyReplacement=true,k8sServiceHost=localhost,k8sServicePort=6443".to_owned();
+    run_with(
+        Plan {
+            kubernetes: true,
+            agent_flags: flags.clone(),
+            operator_flags: flags,
+            helm_values,
+            ..crate::plan(folder.path(), 2)
+        },
+        &[
+            ("BookInfo", ingress::bookinfo_is_served_by_two_clusters),
+            ("Secrets", ingress::secrets_are_copied_while_they_are_needed),
+            ("mistakes", ingress::authors_learn_of_their_mistakes),
+            ("host network", ingress::nodes_listen_themselves),
         ],
     );
 }

@@ -10,6 +10,7 @@ mod fragments;
 mod from_cilium;
 mod host_firewall;
 mod http;
+mod ingress;
 mod kube_proxy;
 mod long_connections;
 mod model;
@@ -179,6 +180,38 @@ fn no_forbidden_request_is_answered_while_envoy_agents_and_rules_come_and_go() {
     http::outages::survive(&mut cluster).unwrap_or_else(|error| panic!("{error:#}"));
 }
 
+#[test]
+fn envoy_serves_ingresses_and_configurations() {
+    let Some(_machine) = crate::lock_machine("Ingress") else { return };
+    let cgroup = testbed::Cgroup::enter().expect("a cgroup for this test");
+    let root = format!("--cgroup-root={}", cgroup.path().display());
+    let flags =
+        ["--kube-proxy-replacement", "--enable-ipv4-masquerade", "--enable-ipv6-masquerade", "--enable-hubble", &root];
+    let mut cluster = Cluster::start(&[&flags[..], &ingress::FLAGS].concat()).expect("the cluster comes up");
+    let _servers = ingress::prepare(&cluster).expect("the backends come up");
+    check(
+        &cluster,
+        &[
+            ("ways", ingress::ways::from_everywhere),
+            ("policy", ingress::ways::policy_sees_two_hops),
+            ("the ingress address", ingress::ways::nothing_else_is_reached_at_the_ingress_address),
+            ("balancing by request", ingress::balancing::keeps_the_source_and_its_policy),
+        ],
+    );
+    run(
+        &cluster,
+        &[
+            ("hosts and paths", ingress::routes::hosts_and_paths),
+            ("shared", ingress::routes::shared_ones_add_up_and_a_mistake_stays_with_its_own),
+            ("TLS", ingress::tls::is_ended_or_passed_on),
+            ("gRPC", ingress::balancing::spreads_the_calls_of_one_grpc_connection),
+            ("configurations", ingress::configs::take_their_services_and_harm_no_other),
+            ("a rule's listener", ingress::configs::get_the_connections_of_a_rule),
+        ],
+    );
+    ingress::ways::outlive_agents_and_changes(&mut cluster).unwrap_or_else(|error| panic!("outages: {error:#}"));
+}
+
 /// The cgroup is missing on purpose.
 const EDGE: [&str; 6] = [
     "--kube-proxy-replacement",
@@ -223,14 +256,23 @@ fn nodes_are_load_balancers_gateways_and_their_own_firewalls() {
 #[test]
 fn native_routing_needs_no_tunnel() {
     let Some(_machine) = crate::lock_machine("traffic") else { return };
-    let cluster = Cluster::start(&[&EDGE[..], &["--routing-mode=native", "--auto-direct-node-routes"]].concat())
-        .expect("the cluster comes up");
+    let cluster =
+        Cluster::start(&[&EDGE[..], &["--routing-mode=native", "--auto-direct-node-routes"], &ingress::FLAGS].concat())
+            .expect("the cluster comes up");
     balancing::prepare_for_xdp(&cluster).expect("ethtool works");
     check(
         &cluster,
         &[("pods", underlay::native), ("DNS proxy", dns::is_transparent), ("HTTP rules", http::ways::between_pods)],
     );
     check(&cluster, &AT_THE_EDGE);
+    let _servers = ingress::prepare(&cluster).expect("the backends come up");
+    check(
+        &cluster,
+        &[
+            ("Ingress", ingress::ways::from_everywhere),
+            ("by request", ingress::balancing::keeps_the_source_and_its_policy),
+        ],
+    );
     check(&cluster, &[("XDP with jumbo frames", balancing::xdp_with_jumbo_frames)]);
 }
 

@@ -31,15 +31,15 @@ pub(super) const FLAGS: [&str; 7] = [
 const FILE: &str = "http.yaml";
 
 /// The policy of a test. It goes when this is dropped.
-struct Policy<'a>(&'a Cluster);
+pub(super) struct Policy<'a>(&'a Cluster);
 
 impl<'a> Policy<'a> {
-    fn new(cluster: &'a Cluster, specs: &[Value]) -> Result<Self> {
+    pub(super) fn new(cluster: &'a Cluster, specs: &[Value]) -> Result<Self> {
         let policy = Self(cluster);
         policy.change(specs).map(|()| policy)
     }
 
-    fn change(&self, specs: &[Value]) -> Result<()> {
+    pub(super) fn change(&self, specs: &[Value]) -> Result<()> {
         let metadata = json!({"namespace": "demo", "name": "http"});
         let object =
             json!({"apiVersion": "cilium.io/v2", "kind": "CiliumNetworkPolicy", "metadata": metadata, "specs": specs});
@@ -77,17 +77,17 @@ impl Drop for Policy<'_> {
 }
 
 /// A rule for the pods with a label such as `app=far`.
-fn spec(label: &str, direction: &str, elements: &[Value]) -> Value {
+pub(super) fn spec(label: &str, direction: &str, elements: &[Value]) -> Value {
     let selector = label.split_once('=').map(|(key, value)| json!({key: value}));
     json!({"endpointSelector": {"matchLabels": selector}, direction: elements})
 }
 
 /// An element that lets any peer send these requests.
-fn allow(http: &Value) -> Value {
+pub(super) fn allow(http: &Value) -> Value {
     allow_at(PORT, &json!({"rules": {"http": http}}))
 }
 
-fn allow_at(port: u16, more: &Value) -> Value {
+pub(super) fn allow_at(port: u16, more: &Value) -> Value {
     let mut element = more.clone();
     element["ports"] = json!([{"port": port.to_string(), "protocol": "TCP"}]);
     json!({"toPorts": [element]})
@@ -98,19 +98,19 @@ fn from(app: &str, mut element: Value) -> Value {
     element
 }
 
-fn serve(peer: &Peer, name: &str) -> Result<Server> {
+pub(super) fn serve(peer: &Peer, name: &str) -> Result<Server> {
     Server::start(&peer.netns, name, PORT)
 }
 
 /// Waits until a new connection gets this status, and returns it.
-fn until(from: &Peer, to: SocketAddr, request: &str, status: u16) -> Result<Client> {
+pub(super) fn until(from: &Peer, to: SocketAddr, request: &str, status: u16) -> Result<Client> {
     wait_until(&format!("{request:?} from {} to {to} gets {status}", from.netns), SETTLE, || {
         let mut client = Client::new(from.enter(|| std::net::TcpStream::connect_timeout(&to, SETTLE / 5))?)?;
         expect(&mut client, request, status).map(|_| client)
     })
 }
 
-fn expect(client: &mut Client, request: &str, status: u16) -> Result<Answer> {
+pub(super) fn expect(client: &mut Client, request: &str, status: u16) -> Result<Answer> {
     let answer = client.ask(request)?;
     ensure!(answer.status == status, "{request:?} should get {status}: {answer:?}");
     Ok(answer)

@@ -113,7 +113,7 @@ impl Mesh {
             progress(&format!("{}: {} store at {}", cluster.name, mesh.plan.store, store.endpoint));
             if mesh.plan.kubernetes {
                 let server = KubeApiServer::start(&cluster, &store, &mut mesh.ledger)?;
-                server.install_without_kubelets(&cluster)?;
+                server.install_without_kubelets(&cluster, &mesh.plan.helm_values)?;
                 mesh.kubernetes.insert(cluster.name.clone(), server);
                 progress(&format!("{}: a Kubernetes API server on it", cluster.name));
             }

@@ -36,6 +36,9 @@ pub struct Plan {
     pub agent_flags: Vec<String>,
     /// What every operator is told besides.
     pub operator_flags: Vec<String>,
+    /// For the release that gives them their rights, if there are API servers of Kubernetes: `KEY=VALUE,...`.
+    #[serde(default)]
+    pub helm_values: String,
 }
 
 /// One cluster.
@@ -127,6 +130,7 @@ impl Plan {
             dir,
             agent_flags: Vec::new(),
             operator_flags: Vec::new(),
+            helm_values: String::new(),
         }
     }
 

@@ -29,7 +29,7 @@ pub(crate) fn survive(cluster: &mut Cluster) -> Result<()> {
     until(&cluster.client, to, "GET /admin", 403)?;
     until(&cluster.far, to, "GET /change/0", 200)?;
     let changes = if std::env::var_os("CAUSEWAY_TEST_LONG").is_some() { 1_000 } else { 30 };
-    loses_nothing(&far, to, || {
+    loses_nothing(&far, to, 403, || {
         let (policy, mut connection) = (std::mem::ManuallyDrop::new(Policy(cluster)), Client::connect(&far, to)?);
         for change in 1..=changes {
             policy.change(&rules(change))?;
@@ -41,7 +41,7 @@ pub(crate) fn survive(cluster: &mut Cluster) -> Result<()> {
     .context("changes of rules")?;
 
     let envoy = testbed::envoy::processes(&node);
-    loses_nothing(&far, to, || {
+    loses_nothing(&far, to, 403, || {
         for name in ["east-1", "east-2"] {
             cluster.mesh.agents.get_mut(name).context("the node has an agent")?.kill()?;
             cluster.mesh.restart(|parts| parts.agents.get_mut(name))?;
@@ -84,14 +84,19 @@ pub(crate) fn survive(cluster: &mut Cluster) -> Result<()> {
 }
 
 /// Asks on one open connection and on new ones while `disturb` runs.
-fn loses_nothing(netns: &str, to: SocketAddr, disturb: impl FnOnce() -> Result<()>) -> Result<()> {
+pub(crate) fn loses_nothing(
+    netns: &str,
+    to: SocketAddr,
+    denial: u16,
+    disturb: impl FnOnce() -> Result<()>,
+) -> Result<()> {
     let is_over = AtomicBool::new(false);
     let ask = || {
         let (mut open, mut count) = (Client::connect(netns, to)?, 0);
         while !is_over.load(Ordering::Relaxed) {
             for connection in [&mut open, &mut Client::connect(netns, to)?] {
                 expect(connection, "GET /public", 200)?;
-                expect(connection, "GET /admin", 403)?;
+                expect(connection, "GET /admin", denial)?;
             }
             count += 4;
             std::thread::sleep(Duration::from_millis(5));

@@ -15,7 +15,7 @@ use tokio_rustls::rustls::{ServerConfig, ServerConnection, StreamOwned};
 
 use super::{Cluster, Peer, Policy, allow_at, spec};
 
-const PORT: u16 = 8444;
+pub(crate) const PORT: u16 = 8444;
 const NAMES: [&str; 3] = ["api.example.com", "www.example.com", "a.b.example.com"];
 
 pub(crate) fn is_named_ended_and_begun(cluster: &Cluster) -> Result<()> {
@@ -82,7 +82,7 @@ pub(crate) fn is_named_ended_and_begun(cluster: &Cluster) -> Result<()> {
     ["trusted.yaml", "inspecting.yaml"].iter().try_for_each(|file| mesh.manifests("east")?.remove(file))
 }
 
-fn serve(peer: &Peer, certificate: &Path, key: &Path) -> Result<()> {
+pub(crate) fn serve(peer: &Peer, certificate: &Path, key: &Path) -> Result<()> {
     let (chain, key) = (vec![CertificateDer::from_pem_file(certificate)?], PrivateKeyDer::from_pem_file(key)?);
     let config = Arc::new(ServerConfig::builder().with_no_client_auth().with_single_cert(chain, key)?);
     let listener = peer.enter(|| TcpListener::bind((Ipv6Addr::UNSPECIFIED, PORT)))?;

@@ -72,7 +72,7 @@ impl KubeApiServer {
 
     /// Installs the chart in a cluster without kubelets. Agents and operator run as plain processes there, with the
     /// [kubeconfig](Self::kubeconfig) of their service accounts.
-    pub(crate) fn install_without_kubelets(&self, cluster: &ClusterPlan) -> Result<()> {
+    pub(crate) fn install_without_kubelets(&self, cluster: &ClusterPlan, values: &str) -> Result<()> {
         for node in &cluster.nodes {
             let object = json!({
                 "apiVersion": "v1", "kind": "Node", "metadata": {"name": node.name},
@@ -82,7 +82,7 @@ impl KubeApiServer {
             self.request("POST", "/api/v1/nodes", Some(&object.to_string()))?;
         }
         let every_right = "--set=ipam.mode=kubernetes,identityAllocationMode=crd,annotateK8sNode=true";
-        self.helm(&["install", "causeway", CHART, every_right])?;
+        self.helm(&["install", "causeway", CHART, every_right, &format!("--set={values}")])?;
         ["causeway", "causeway-operator"].iter().try_for_each(|account| self.log_in(account))
     }
 

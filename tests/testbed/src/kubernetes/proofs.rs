@@ -21,7 +21,7 @@ use crate::{Pod, wait_until};
 /// A name, and a function that returns what it saw.
 pub(super) type Step = (&'static str, fn(&mut Stage) -> Result<String>);
 
-pub(super) const PROOFS: [Step; 20] = [
+pub(super) const PROOFS: [Step; 21] = [
     ("nodes", nodes),
     ("clustermesh", clustermesh::meet),
     ("pods", pods),
@@ -30,6 +30,7 @@ pub(super) const PROOFS: [Step; 20] = [
     ("policy", policy),
     ("hubble", hubble::shows_both_clusters),
     ("http", http::rules_hold_across_clusters),
+    ("ingress", http::an_ingress_leads_to_both_clusters),
     ("doctor", diagnostics::doctor),
     ("connectivity", diagnostics::connectivity),
     ("stock-cilium", cilium::joins),

@@ -43,6 +43,7 @@ pub(super) fn west(west: &Cluster, ledger: &mut Ledger) -> Result<Value> {
     values["k8sServiceHost"] = json!(west.plan.store_ip);
     values["kubeProxyReplacement"] = true.into();
     values["egressGateway"]["enabled"] = true.into();
+    values["ingressController"] = json!({"enabled": true, "service": {"type": "NodePort", "insecureNodePort": 30080}});
     values["etcd"] = json!({"enabled": true, "ssl": true, "endpoints": [start_etcd(west, ledger)?]});
     values["clustermesh"]["apiserver"]["tls"] = json!({"authMode": "cluster"});
     values["hubble"] = json!({

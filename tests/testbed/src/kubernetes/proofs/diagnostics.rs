@@ -41,9 +41,9 @@ fn connectivity_with(stage: &Stage, external: &str) -> Result<String> {
     let selection = if stage.is_long { "." } else { SOME };
     let passed = causeway(stage, &format!("{test} --context=east --multi-cluster=west {external} --test={selection}"))?;
     ensure!(passed.contains("echo-other-node on west/"), "{passed}");
-    let of_west = "--test=^(no-policies-extra|north-south-loadbalancing|egress-gateway|egress-gateway-excluded-cidrs)$";
+    let of_west = "--test=^(no-policies-extra|north-south-loadbalancing.*|egress-gateway|egress-gateway-excluded-cidrs|.*-to-ingress-.*)$";
     let of_west = causeway(stage, &format!("{test} --context=west {external} {of_west}"))?;
-    ensure!(of_west.contains("All 4 tests"), "{of_west}");
+    ensure!(of_west.contains("All 8 tests"), "{of_west}");
 
     blocked(&stage.east.nodes[1].plan.netns, "udp dport 8472", || {
         let failed = format!(

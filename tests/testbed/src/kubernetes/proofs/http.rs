@@ -1,4 +1,4 @@
-//! HTTP rules, by the chart's Envoy.
+//! HTTP rules and Ingress, by the chart's Envoy.
 
 use anyhow::{Result, ensure};
 use serde_json::json;
@@ -42,4 +42,35 @@ pub(super) fn rules_hold_across_clusters(stage: &mut Stage) -> Result<String> {
     gets("sesame", 403)?;
     workload::remove(west, "api")?;
     Ok(format!("{observed}; a header is compared with a Secret"))
+}
+
+/// West has the controller. A client outside asks its shared Service.
+pub(super) fn an_ingress_leads_to_both_clusters(stage: &mut Stage) -> Result<String> {
+    let (west, mut servers) = (&stage.west, Vec::new());
+    let mut service = workload::service("details", true);
+    service["spec"] = json!({"selector": {"app": "details"}, "ports": [{"port": 9080, "targetPort": PORT}]});
+    for cluster in stage.clusters() {
+        cluster.apply(workload::pod_on(cluster, 0, "details")).and_then(|()| cluster.apply(&service))?;
+        servers.push(Server::start(&cluster.pods("details", 1)?[0].netns, &cluster.plan.name, PORT)?);
+    }
+    let rule = "--class=cilium --rule=/details*=details:9080 --annotation=ingress.cilium.io/loadbalancer-mode=shared";
+    west.kubectl(&format!("create ingress books {rule}"))?;
+    west.shows("get ccec cilium-ingress", "True")?;
+    for node in &west.nodes {
+        wait_until("pods of both clusters answer", SETTLE * 3, || {
+            let mut client = Client::connect(&west.plan.store_netns, (node.plan.ipv4, 30080).into())?;
+            let answers = [client.ask("GET /details/1")?, client.ask("GET /details/1")?, client.ask("GET /detailsX")?];
+            let names = answers.each_ref().map(|answer| answer.ends().map(|(name, _)| name));
+            ensure!(
+                names.contains(&Some("east")) && names.contains(&Some("west")) && answers[2].status == 404,
+                "{answers:?}"
+            );
+            Ok(())
+        })?;
+    }
+    west.kubectl("delete ingress books")?;
+    for cluster in stage.clusters() {
+        cluster.kubectl("delete service details").and_then(|_| workload::remove(cluster, "details"))?;
+    }
+    Ok("a client outside reaches pods of both clusters through the Ingress, at each node".to_owned())
 }

@@ -1,0 +1,82 @@
+//! TLS that an Ingress ends or passes on.
+
+use std::path::Path;
+
+use anyhow::{Context, Result, ensure};
+use serde_json::{Value, json};
+use testbed::demo::SETTLE;
+use testbed::http::header;
+use testbed::{Authority, authority_file, wait_until};
+
+use super::{Cluster, Objects, addresses, gets, ingress};
+use crate::traffic::http;
+
+fn secret(name: &str, chain: &str, key: &str) -> Value {
+    let data = json!({"tls.crt": chain, "tls.key": key});
+    json!({"apiVersion": "v1", "kind": "Secret", "metadata": {"namespace": "demo", "name": name}, "stringData": data})
+}
+
+/// cilium/cilium#31242 is passthrough beside others, and #35043 one host with two Secrets.
+pub(crate) fn is_ended_or_passed_on(cluster: &Cluster) -> Result<()> {
+    let folder = tempfile::tempdir()?;
+    let [ours, theirs] = ["ours", "theirs"].map(|name| folder.path().join(name));
+    let (certificate, key) = Authority::new(&theirs, vec!["passed.example".to_owned()])?.issue("server")?;
+    http::tls::serve(&cluster.far, &certificate, &key)?;
+    let issue = |name: &str| {
+        let (chain, key) =
+            Authority::new(&ours, ["shop.example", "late.example"].map(str::to_owned).into())?.issue("proxy")?;
+        anyhow::Ok(secret(name, &std::fs::read_to_string(chain)?, &std::fs::read_to_string(key)?))
+    };
+    let shared = |name: &str, rule: &str, secret: Option<&str>, more: (&str, &str)| {
+        let mut object = ingress(name, &[rule], &[("loadbalancer-mode", "shared"), more]);
+        object["spec"]["tls"] =
+            secret.map(|name| json!([{"hosts": [rule.split(' ').next()], "secretName": name}])).into();
+        object
+    };
+    let (on, passed) = (("force-https", "enabled"), ("tls-passthrough", "enabled"));
+    let _ingresses = Objects::new(
+        cluster,
+        "tls",
+        &[
+            shared("a", "shop.example Prefix / near", Some("shop"), on),
+            shared("b", "shop.example Prefix /open far", Some("late"), ("force-https", "disabled")),
+            // As cert-manager writes it.
+            shared("c", "shop.example ImplementationSpecific /.well-known/acme-challenge/1 far", None, on),
+            shared("d", "late.example Prefix / far", Some("late"), on),
+            shared("e", "broken.example Prefix / far", Some("broken"), on),
+            shared("f", "passed.example Prefix / far:tls", None, passed),
+        ],
+    )?;
+    let secrets = Objects::new(cluster, "secrets", &[issue("shop")?, secret("broken", "no certificate", "no key")])?;
+    let to = addresses(cluster, "kube-system/cilium-ingress", false, 3)?.balancer.context("it has one")?;
+    let says = |authority: &Path, host: &str, wanted: &str| {
+        let (ca, ip) = (authority_file(authority), to.ip());
+        let curl = format!(
+            "curl -sS -m 3 --noproxy '*' -w 'version %{{http_version}}' --cacert {} --resolve {host}:443:{ip}",
+            ca.display()
+        );
+        wait_until(&format!("{host} says {wanted:?}"), SETTLE * 2, || {
+            let said = cluster.outside.run(&format!("{curl} https://{host}/ 2>&1 || true"))?;
+            ensure!(wanted.split('|').all(|part| said.contains(part)), "{said}");
+            Ok(())
+        })
+    };
+    // The client speaks HTTP/2, and the backend only HTTP/1.1.
+    says(&ours, "shop.example", "near |x-forwarded-proto: https|version 2")?;
+    says(&theirs, "passed.example", "far |version 1.1")?;
+    ["late.example", "broken.example", "unknown.example"]
+        .iter()
+        .try_for_each(|host| says(&ours, host, "curl: (35)"))?;
+    cluster.shows("statedb show alarms", "Envoy refuses the secret")?;
+    let redirect = gets(&cluster.outside, to, "GET /a?b\nhost: shop.example", "301")?;
+    ensure!(header(&redirect.head, "location") == Some("https://shop.example/a?b"), "{redirect:?}");
+    for path in ["/open", "/.well-known/acme-challenge/1"] {
+        gets(&cluster.outside, to, &format!("GET {path}\nhost: shop.example"), "far")?;
+    }
+    // cilium/cilium#26988: a Secret that comes after its Ingress. The other one is renewed.
+    let mut renewed = [issue("shop")?, Value::Null];
+    renewed[1] = renewed[0].clone();
+    renewed[1]["metadata"]["name"] = "late".into();
+    secrets.change(&renewed)?;
+    says(&ours, "late.example", "far ").and_then(|()| says(&ours, "shop.example", "near "))
+}
