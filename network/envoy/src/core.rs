@@ -11,6 +11,7 @@ use tables::{Alarm, EnvoyBackends, PolicyListener, Secret};
 use crate::assignment::Assignment;
 use crate::configs::{Configs, Ports};
 use crate::delta::Delta;
+use crate::pb::DeltaResponse;
 use crate::resource::{Key, Kind};
 use crate::translate::{Settings, Translation, named_listener};
 
@@ -136,8 +137,9 @@ impl Core {
                 .for_each(|key| self.delta.delete(key));
             resources.into_iter().for_each(|resource| self.delta.upsert(resource));
             problems.dedup();
+            self.unassigned.remove(&owner);
+            self.unassigned.extend((!assignments.is_empty()).then(|| owner.clone()));
             if !keys.is_empty() || !problems.is_empty() {
-                self.unassigned.insert(owner.clone());
                 self.served.insert(owner, Served { keys, assignments, problems });
             }
         }
@@ -165,10 +167,16 @@ impl Core {
 
     /// Whether all resources are made; with `only_of_policy`, those of the listeners for policy.
     pub(crate) fn is_done(&self, only_of_policy: bool) -> bool {
-        let is_policy = |owner: &Owner| matches!(owner, Owner::Policy(_));
-        let has_backends = |owner: &&Owner| self.served.get(owner).is_some_and(|it| !it.assignments.is_empty());
-        let mut due = self.stale.iter().chain(self.unassigned.iter().filter(has_backends));
-        if only_of_policy { !due.any(is_policy) } else { self.configs.is_some() && due.next().is_none() }
+        let mut due = self.stale.iter().chain(&self.unassigned);
+        match only_of_policy {
+            true => !due.any(|owner| matches!(owner, Owner::Policy(_))),
+            false => self.configs.is_some() && due.next().is_none(),
+        }
+    }
+
+    pub(crate) fn responses(&mut self) -> Vec<DeltaResponse> {
+        self.delta.lacks_endpoints = !self.unassigned.is_empty();
+        self.delta.responses()
     }
 
     pub(crate) fn deadline(&self) -> Option<Instant> {

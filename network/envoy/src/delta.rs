@@ -15,6 +15,8 @@ pub(crate) struct Delta {
     wanted: BTreeMap<Key, Resource>,
     /// Whether what is not wanted may be taken from Envoy.
     is_complete: bool,
+    /// Whether a cluster's endpoints are not known yet.
+    pub(crate) lacks_endpoints: bool,
     session: Session,
 }
 
@@ -97,7 +99,7 @@ impl Delta {
                 && !self.session.subscribed.contains(key)
                 && !self.session.is_orphan(key)
         };
-        let has_cold_cluster = self.session.unsent.iter().any(is_awaited);
+        let has_cold_cluster = self.lacks_endpoints || self.session.unsent.iter().any(is_awaited);
         for key in std::mem::take(&mut self.session.unsent) {
             let session = &self.session;
             let goes = matches!(key.0, Kind::Cluster | Kind::Endpoints) && !self.wanted.contains_key(&key);

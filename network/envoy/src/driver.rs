@@ -75,7 +75,7 @@ async fn drive(inputs: Inputs, mut follower: Option<Follower>, Streams(mut strea
         }
         // What Envoy has not read yet is not repeated, so the queue is no longer than all resources.
         if stream.is_some() && outgoing.is_empty() {
-            outgoing.extend(core.delta.responses());
+            outgoing.extend(core.responses());
         }
         missed_since = (stream.is_none() && has_work).then(|| missed_since.unwrap_or(now));
         let is_down = missed_since.is_some_and(|since| now >= since + GRACE);

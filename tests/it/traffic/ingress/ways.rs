@@ -139,7 +139,7 @@ pub(crate) fn outlive_agents_and_changes(cluster: &mut Cluster) -> Result<()> {
     let to = addresses(cluster, "kube-system/cilium-ingress", false, 3)?.balancer.context("it has one")?;
     gets(&cluster.outside, to, "GET /public", "near")?;
     let outside = cluster.outside.netns.clone();
-    crate::traffic::http::outages::loses_nothing(&outside, to, 404, || {
+    testbed::http::loses_nothing(&outside, to, 404, || {
         // cilium/cilium#30070.
         for (backend, more) in [("far", 20), ("near:http", 3), ("far", 0)] {
             std::mem::forget(Objects::new(cluster, "lasting", &objects(backend, more))?);
@@ -150,4 +150,5 @@ pub(crate) fn outlive_agents_and_changes(cluster: &mut Cluster) -> Result<()> {
         std::mem::forget(Objects::new(cluster, "lasting", &objects("near", 0))?);
         gets(&cluster.outside, to, "GET /public", "near").map(drop)
     })
+    .map(drop)
 }
