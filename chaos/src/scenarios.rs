@@ -5,6 +5,7 @@ mod agent;
 mod api_server;
 mod broken_datapath;
 mod clock;
+mod envoy;
 mod lease;
 mod limits;
 mod link;
@@ -53,6 +54,14 @@ pub const SCENARIOS: &[Scenario] = &[
         machine::restarted,
         Healthy,
     ),
+    Scenario::new(
+        "envoy-killed",
+        "HTTP rules change, then the agent and Envoy are killed, under requests",
+        20,
+        envoy::killed,
+        Healthy,
+    )
+    .only_long(),
     Scenario::new("operator-killed", "the operator is killed and started", 10, operator::killed, SameState),
     Scenario::new(
         "operator-doubled",

@@ -6,6 +6,9 @@ use std::path::{Path, PathBuf};
 
 use crate::process::find_program;
 
+use nix::sys::signal::{self, Signal};
+use nix::unistd::Pid;
+
 /// The one that `cargo xtask setup` has installed, or else one in the search path.
 pub fn program() -> Option<PathBuf> {
     let own = std::env::current_exe().ok()?;
@@ -30,4 +33,14 @@ pub fn processes(netns: &str) -> Vec<i32> {
     };
     let folders = std::fs::read_dir("/proc").into_iter().flatten().flatten().map(|entry| entry.path()).filter(is_envoy);
     folders.filter_map(|folder| folder.file_name()?.to_str()?.parse().ok()).collect()
+}
+
+/// Kills those processes, and returns them.
+///
+/// # Errors
+/// When one has ended meanwhile.
+pub fn kill(netns: &str) -> anyhow::Result<Vec<i32>> {
+    let all = processes(netns);
+    all.iter().try_for_each(|pid| signal::kill(Pid::from_raw(*pid), Signal::SIGKILL))?;
+    Ok(all)
 }

@@ -6,10 +6,10 @@
 use std::io::{self, BufRead, BufReader, Read, Write};
 use std::net::{IpAddr, Ipv6Addr, SocketAddr, TcpStream};
 use std::sync::Arc;
-use std::sync::atomic::{AtomicU64, Ordering};
+use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 use std::time::Duration;
 
-use anyhow::{Context, Result};
+use anyhow::{Context, Result, anyhow, ensure};
 use netlink::Namespace;
 use socket2::{Domain, Socket, Type};
 
@@ -137,6 +137,32 @@ impl Answer {
         let (name, address) = self.body.lines().next()?.split_once(' ')?;
         Some((name, address.parse().ok()?))
     }
+}
+
+/// Asks for `/public` and `/admin` while `disturb` runs, on one open connection and on new ones. Returns the number of requests.
+///
+/// # Errors
+/// When one gets no answer, or another than 200 and `denial`.
+pub fn loses_nothing(netns: &str, to: SocketAddr, denial: u16, disturb: impl FnOnce() -> Result<()>) -> Result<u64> {
+    let is_over = AtomicBool::new(false);
+    let ask = || {
+        let (mut open, mut count) = (Client::connect(netns, to)?, 0);
+        while !is_over.load(Ordering::Relaxed) {
+            for connection in [&mut open, &mut Client::connect(netns, to)?] {
+                let answers = [connection.ask("GET /public")?, connection.ask("GET /admin")?];
+                ensure!([answers[0].status, answers[1].status] == [200, denial], "{answers:?}");
+            }
+            count += 4;
+            std::thread::sleep(Duration::from_millis(5));
+        }
+        Ok(count)
+    };
+    std::thread::scope(|scope| {
+        let asking = scope.spawn(ask);
+        let disturbed = disturb();
+        is_over.store(true, Ordering::Relaxed);
+        disturbed.and(asking.join().map_err(|_| anyhow!("the client has died"))?)
+    })
 }
 
 /// The first value of a header.

@@ -1,16 +1,11 @@
 //! Envoy killed, the agent killed, and many changes of rules, under requests.
 
 use std::io::ErrorKind;
-use std::net::SocketAddr;
-use std::sync::atomic::{AtomicBool, Ordering};
-use std::time::Duration;
 
-use anyhow::{Context, Result, anyhow, ensure};
-use nix::sys::signal::{Signal, kill};
-use nix::unistd::Pid;
+use anyhow::{Context, Result, ensure};
 use serde_json::{Value, json};
 use testbed::demo::SETTLE;
-use testbed::http::{Client, PORT};
+use testbed::http::{Client, PORT, loses_nothing};
 use testbed::wait_until;
 
 use super::{Cluster, Policy, allow, expect, serve, spec, until};
@@ -55,7 +50,7 @@ pub(crate) fn survive(cluster: &mut Cluster) -> Result<()> {
     ensure!(envoy.len() == 1 && testbed::envoy::processes(&node) == envoy, "the new agent has not taken Envoy over");
 
     let before = server.requests();
-    kill(Pid::from_raw(envoy[0]), Signal::SIGKILL)?;
+    testbed::envoy::kill(&node)?;
     wait_until("Envoy is started again", SETTLE, || {
         ensure!(testbed::envoy::processes(&node).iter().any(|pid| *pid != envoy[0]));
         expect(&mut Client::connect(&cluster.client.netns, to)?, "GET /admin", 403)
@@ -66,7 +61,7 @@ pub(crate) fn survive(cluster: &mut Cluster) -> Result<()> {
     let mut words = cluster.mesh.agents["east-1"].command_line().to_vec();
     words.push("--external-envoy-proxy".to_owned());
     cluster.mesh.agents.get_mut("east-1").context("the node has an agent")?.stop()?;
-    testbed::envoy::processes(&node).into_iter().try_for_each(|pid| kill(Pid::from_raw(pid), Signal::SIGKILL))?;
+    testbed::envoy::kill(&node)?;
     cluster.mesh.restart_agent_as("east-1", words)?;
     cluster.shows("status", "Envoy is not connected")?;
     for (from, ipv6) in
@@ -80,35 +75,5 @@ pub(crate) fn survive(cluster: &mut Cluster) -> Result<()> {
         );
     }
     ensure!(server.requests() == before, "a request has passed without Envoy");
-    Ok(())
-}
-
-/// Asks on one open connection and on new ones while `disturb` runs.
-pub(crate) fn loses_nothing(
-    netns: &str,
-    to: SocketAddr,
-    denial: u16,
-    disturb: impl FnOnce() -> Result<()>,
-) -> Result<()> {
-    let is_over = AtomicBool::new(false);
-    let ask = || {
-        let (mut open, mut count) = (Client::connect(netns, to)?, 0);
-        while !is_over.load(Ordering::Relaxed) {
-            for connection in [&mut open, &mut Client::connect(netns, to)?] {
-                expect(connection, "GET /public", 200)?;
-                expect(connection, "GET /admin", denial)?;
-            }
-            count += 4;
-            std::thread::sleep(Duration::from_millis(5));
-        }
-        anyhow::Ok(count)
-    };
-    let count = std::thread::scope(|scope| {
-        let asking = scope.spawn(ask);
-        let disturbed = disturb();
-        is_over.store(true, Ordering::Relaxed);
-        disturbed.and(asking.join().map_err(|_| anyhow!("the client has died"))?)
-    })?;
-    println!("0 of {count} requests got a wrong answer or none");
     Ok(())
 }
