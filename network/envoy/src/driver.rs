@@ -5,6 +5,7 @@ mod configs;
 use std::collections::{BTreeSet, VecDeque};
 use std::time::Duration;
 
+use futures_util::future::OptionFuture;
 use model::SecretName;
 use statedb::{Reader, Writer};
 use tables::{Alarm, PolicyListener, Secret};
@@ -97,7 +98,7 @@ async fn drive(inputs: Inputs, mut follower: Option<Follower>, Streams(mut strea
         let next = tokio::select! {
             () = changes.wait() => continue,
             () = secret_changes.wait() => continue,
-            Some(()) = async { Some(follower.as_mut()?.changed().await) } => continue,
+            Some(()) = OptionFuture::from(follower.as_mut().map(Follower::changed)) => continue,
             () = runtime::sleep_until(wake) => continue,
             Some(permit) = async { responses?.reserve_owned().await.ok() }, if !outgoing.is_empty() => {
                 permit.send(outgoing.pop_front().unwrap_or_default());
