@@ -32,8 +32,9 @@ const FILE: SourceFile = SourceFile::ToProxy;
 
 /// `BPF_F_CURRENT_NETNS`.
 const THIS_NAMESPACE: u64 = u64::MAX;
-/// `BPF_TCP_TIME_WAIT`.
+/// `BPF_TCP_TIME_WAIT` and `BPF_TCP_LISTEN`.
 const TIME_WAIT: u32 = 6;
+const LISTEN: u32 = 10;
 
 /// A socket of a proxy. The reference is released when it is dropped.
 pub struct Socket(*mut bpf_sock);
@@ -128,9 +129,16 @@ impl Socket {
     /// The remains of a closed connection with the packet's tuple.
     #[inline(always)]
     pub fn in_time_wait<F: Family>(skb: Skb, packet: &mut Packet<F>) -> Option<Self> {
-        // SAFETY: we hold a reference, and every socket has this field.
-        Self::find(skb, packet, TCP)
-            .filter(|socket| unsafe { read_volatile(&raw const (*socket.0).state) } == TIME_WAIT)
+        Self::find(skb, packet, TCP).filter(|socket| socket.state() == TIME_WAIT)
+    }
+
+    /// A connection with the packet's tuple that Envoy has accepted at any listener of the same direction as `listener`.
+    #[inline(always)]
+    pub fn accepted<F: Family>(skb: Skb, packet: &mut Packet<F>, listener: u16) -> Option<Self> {
+        let wanted = Mark::listener(listener % 2 == 1, 0);
+        // The state comes first: later the verifier knows two kinds of pointers, and lets one instruction read only one.
+        let socket = Self::find(skb, packet, TCP).filter(|socket| socket.state() != LISTEN)?;
+        socket.if_wanted(packet, |mark| mark.is(wanted))
     }
 
     /// Makes the stack deliver the packet to this socket, whatever its destination. Only at an ingress hook.
@@ -138,6 +146,12 @@ impl Socket {
     pub fn assign(self, skb: Skb) -> bool {
         // SAFETY: the context, and a socket that we hold a reference to.
         unsafe { bpf_sk_assign(skb.0.cast(), self.0.cast(), 0) == 0 }
+    }
+
+    #[inline(always)]
+    fn state(&self) -> u32 {
+        // SAFETY: we hold a reference, and every socket has this field.
+        unsafe { read_volatile(&raw const (*self.0).state) }
     }
 
     #[inline(always)]
@@ -158,10 +172,14 @@ impl Socket {
 
     #[inline(always)]
     fn of_target<F: Family>(skb: Skb, packet: &mut Packet<F>, is_wanted: impl Fn(Mark) -> bool) -> Option<Self> {
-        let socket = Self::find(skb, packet, packet.target.proto)?;
+        Self::find(skb, packet, packet.target.proto)?.if_wanted(packet, is_wanted)
+    }
+
+    #[inline(always)]
+    fn if_wanted<F: Family>(self, packet: &Packet<F>, is_wanted: impl Fn(Mark) -> bool) -> Option<Self> {
         // SAFETY: we hold a reference, and the verifier checks the access to the field.
         let is_ours = unsafe {
-            let full = bpf_sk_fullsock(socket.0);
+            let full = bpf_sk_fullsock(self.0);
             // A socket in the handshake or in TIME_WAIT shows no mark. It must not get a SYN: the stack would hand that
             // to whoever listens at the packet's own port.
             if full.is_null() {
@@ -171,7 +189,7 @@ impl Socket {
                 mark.is_of_proxy() && is_wanted(mark)
             }
         };
-        if is_ours { Some(socket) } else { None }
+        if is_ours { Some(self) } else { None }
     }
 }
 

@@ -55,6 +55,14 @@ fn walk<F: Parse + Rewrite>(skb: Skb, trace: &mut TraceContext) -> Result<i32, F
     if packet.icmp == Icmp::Error || port == 0 {
         return Err(fault!(SOCKET_LOOKUP_FAILED));
     }
+    // The earlier listener may still have a socket with this tuple, beside which the kernel makes no other. That socket answers
+    // a SYN with an ACK. The client's reset then ends it, and the SYN comes again at once.
+    if packet.is_syn()
+        && !is_dns
+        && let Some(stale) = Socket::accepted(skb, packet, listener)
+    {
+        return if stale.assign(skb) { Ok(ACT_OK) } else { Err(fault!(SOCKET_ASSIGN_FAILED)) };
+    }
     if packet.is_syn()
         && let Some(remains) = Socket::in_time_wait(skb, packet)
     {

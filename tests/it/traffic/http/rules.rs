@@ -90,7 +90,11 @@ pub(crate) fn hold_for_open_connections(cluster: &Cluster) -> Result<()> {
     policy.change(&[spec("app=far", "ingress", &[path("/b"), path("/c"), from("near", path("/d"))])])?;
     until(near, to, "GET /d", 200)?;
     expect(&mut of_client, "GET /d", 403)?;
+    let port = of_near.0.get_ref().local_addr()?.port();
     ensure!(of_near.ask("GET /b").is_err(), "a connection stays with the rules of others");
+    // The earlier listener has not seen that reset, and still has a socket with these ports.
+    drop(of_near);
+    expect(&mut super::ways::connect_from(near, port, to)?, "GET /d", 200)?;
     // cilium/cilium#33880: the server closes its side of a connection that the client keeps.
     expect(&mut of_client, "GET /c", 200)?;
     far.run(&format!("ss --kill --tcp state established sport = :{PORT}"))?;

@@ -91,24 +91,25 @@ pub(crate) fn to_the_outside(cluster: &Cluster, ipv6: bool) -> Result<()> {
     works(&mut until(client, outside.at(ipv6, PORT), "GET /admin", 403)?, "/public", Some(&nodes[0]), ipv6)
 }
 
+pub(super) fn connect_from(client: &Peer, port: u16, to: SocketAddr) -> Result<Client> {
+    let socket = client.enter(|| Socket::new(Domain::for_address(to), Type::STREAM, None))?;
+    socket.set_reuse_address(true)?;
+    socket.bind(&client.at(to.is_ipv6(), port).into())?;
+    socket.connect_timeout(&to.into(), ANSWER).with_context(|| format!("from port {port} to {to}"))?;
+    Client::new(socket.into())
+}
+
 /// Envoy connects with the client's address, so it may take the client's very port; and it may have closed first.
 pub(crate) fn ports_are_used_again(cluster: &Cluster, ipv6: bool) -> Result<()> {
     let Cluster { client, near, far, nodes, .. } = cluster;
     let _servers = [serve(near, "near")?, serve(far, "far")?];
-    let connect_from = |port: u16, to: SocketAddr| {
-        let socket = client.enter(|| Socket::new(Domain::for_address(to), Type::STREAM, None))?;
-        socket.set_reuse_address(true)?;
-        socket.bind(&client.at(ipv6, port).into())?;
-        socket.connect_timeout(&to.into(), ANSWER).with_context(|| format!("from port {port} to {to}"))?;
-        Client::new(socket.into())
-    };
     for (at, (label, direction)) in [("app=client", "egress"), ("tier=web", "ingress")].into_iter().enumerate() {
         let _policy = Policy::new(cluster, &[spec(label, direction, &[paths("/public.*")])])?;
         for (index, server) in [near, far].into_iter().enumerate() {
             let (to, port) = (server.at(ipv6, PORT), 25_000 + 10 * (2 * at + index) as u16);
             until(client, to, "GET /admin", 403)?;
             for _ in 0..3 {
-                let mut connection = connect_from(port, to).context("after Envoy has closed")?;
+                let mut connection = connect_from(client, port, to).context("after Envoy has closed")?;
                 expect(&mut connection, "GET /public\nconnection: close", 200)?;
                 ensure!(connection.0.read(&mut [0])? == 0, "Envoy does not close");
             }
@@ -118,7 +119,7 @@ pub(crate) fn ports_are_used_again(cluster: &Cluster, ipv6: bool) -> Result<()> 
                 })
             };
             set_range(&format!("{0} {0}", port + 1))?;
-            let same = connect_from(port + 1, to)
+            let same = connect_from(client, port + 1, to)
                 .and_then(|mut connection| works(&mut connection, "/public", Some(client), ipv6));
             set_range("32768 60999")
                 .and(same)
