@@ -281,6 +281,9 @@ envoy:
   image:
     repository: envoyproxy/envoy
     tag: distroless-v1.40.2
+    # With useDigest: sha256:..., which pins the image.
+    digest: ""
+    useDigest: false
     override: ""
     pullPolicy: IfNotPresent
   # The Secrets that policies may name, which every agent may then read: NAMESPACE/NAME, or NAMESPACE for all of it.

@@ -21,7 +21,7 @@ fn namespace_labels_and_digest_can_be_chosen() {
     with_helm(|| {
         let objects = Objects::of(
             "namespaceOverride=network,commonLabels.team=net,image.repository=registry.example/causeway,\
-             image.useDigest=true,image.digest=sha256:0123,envoy.image.override=registry.example/envoy@sha256:0123",
+             image.useDigest=true,image.digest=sha256:0123,envoy.image.useDigest=true,envoy.image.digest=sha256:0123",
         );
         let elsewhere: Vec<_> = objects.0.iter().filter(|object| object.to_string().contains("kube-system")).collect();
         assert!(elsewhere.is_empty(), "{elsewhere:?}");

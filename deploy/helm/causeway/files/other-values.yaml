@@ -26,7 +26,7 @@ idle: >-
   containerRuntime daemon.runPath datapathPlugins.stateDir debug.metricsSamplingInterval dnsProxy.enableDnsCompression
   dnsProxy.preAllocateIdentities dnsProxy.socketLingerTimeout egressGateway.reconciliationTriggerInterval enableCriticalPriorityClass
   enableInternalTrafficPolicy enableK8sEndpointSlice enableNoServiceEndpointsRoutable enableXTSocketFallback encryption
-  endpointLockdownOnMapOverflow eni envoy.enabled envoy.image.digest envoy.image.useDigest envoy.prometheus.serviceMonitor
+  endpointLockdownOnMapOverflow eni envoy.enabled envoy.prometheus.serviceMonitor
   envoy.rollOutPods envoy.securityContext envoyConfig.retryInterval externalIPs gatewayAPI global healthCheckICMPFailureThreshold hostServices
   hubble.dropEventEmitter hubble.hostUsers hubble.metrics.enableOpenMetrics hubble.peerService.clusterDomain
   hubble.redact.http.userInfo hubble.redact.kafka

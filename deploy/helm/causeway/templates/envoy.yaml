@@ -3,7 +3,11 @@
 {{- if .Values.l7Proxy }}
 {{- $envoy := .Values.envoy }}
 {{- $bootstrap := .Files.Get "files/envoy-bootstrap.json" }}
-{{- $image := $envoy.image.override | default (print $envoy.image.repository ":" $envoy.image.tag) }}
+{{- $digest := "" }}
+{{- if and $envoy.image.useDigest (not $envoy.image.override) (not (contains "cilium-envoy" $envoy.image.repository)) }}
+  {{- $digest = required "envoy.image.useDigest needs envoy.image.digest" $envoy.image.digest | print "@" }}
+{{- end }}
+{{- $image := $envoy.image.override | default (print $envoy.image.repository ":" $envoy.image.tag $digest) }}
 {{- /* Cilium's build has other programs and filters. */}}
 {{- if contains "cilium-envoy" $image }}
   {{- $default := (.Files.Get "files/defaults.json" | fromJson).envoy.image }}
