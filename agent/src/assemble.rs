@@ -90,10 +90,11 @@ pub(crate) async fn assemble(process: &Process, given: &Args) -> Result<Agent> {
         let lacks_host_ports = cni_file.as_ref().is_some_and(|file| !file.has_host_ports());
         write_to_kubernetes(base, connection, &kernel.config, lacks_host_ports);
     }
-    let names = dns_proxy::start_cache(process, args, tables);
+    let (names, dns_cache) = dns_proxy::restore_cache(process, args, tables);
     let addresses = local_addresses::follow(tasks, args, own, tables);
     let (proxy, requests, envoy) = envoy::prepare(base, &objects, &addresses)?;
     controllers::start(tasks, args, own, tables, objects, addresses, proxy);
+    tasks.spawn("dns-cache", dns_cache);
     envoy.into_iter().for_each(|driver| tasks.spawn("envoy", driver));
 
     // What follows the tables.

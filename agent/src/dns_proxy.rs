@@ -49,8 +49,13 @@ pub struct DnsOptions {
     pub tofqdns_proxy_port: u16,
 }
 
-/// Restores the cache and starts its task. Call it before the controllers start, so that they wait for its names.
-pub(crate) fn start_cache(process: &Process, args: &Args, tables: &Tables) -> dns::Names {
+/// Restores the cache, and returns it with its task. Call it before the controllers start, so that they wait for its names.
+/// Start the task after them: until then the table of rules has no source, and so counts as complete.
+pub(crate) fn restore_cache(
+    process: &Process,
+    args: &Args,
+    tables: &Tables,
+) -> (dns::Names, impl Future<Output = ()> + Send + use<>) {
     let options = dns::CacheOptions {
         min_ttl_secs: args.dns.tofqdns_min_ttl,
         max_per_name: args.dns.tofqdns_endpoint_max_ip_per_hostname as usize,
@@ -64,8 +69,7 @@ pub(crate) fn start_cache(process: &Process, args: &Args, tables: &Tables) -> dn
         let log = |error: &anyhow::Error| tracing::warn!(%error, "cannot list the open flows, so no DNS name expires");
         destinations(&bpf_root, &endpoints).inspect_err(log).ok()
     };
-    process.tasks.spawn("dns-cache", dns::run_cache(names.clone(), Arc::new(flows), &process.registry));
-    names
+    (names.clone(), dns::run_cache(names, Arc::new(flows), &process.registry))
 }
 
 /// Opens the proxy's sockets, and tells the kernel of them. From now on queries wait there.
