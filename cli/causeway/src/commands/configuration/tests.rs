@@ -39,6 +39,14 @@ fn a_file_with_every_option_set_is_accepted() {
 }
 
 #[test]
+fn a_file_as_it_is_printed_sets_nothing() {
+    for process in Process::ALL {
+        let file = yaml::file(process, &Causeway::command());
+        assert_eq!(file.lines().find(|line| !line.is_empty() && !line.starts_with('#')), None, "{process:?}");
+    }
+}
+
+#[test]
 fn every_option_has_a_heading_a_meaning_and_a_value() {
     let command = Causeway::command();
     for process in Process::ALL {

@@ -38,7 +38,9 @@ fn scalar(value: &str) -> String {
     if value.parse::<i64>().is_ok() || value.parse::<bool>().is_ok() {
         return value.to_owned();
     }
-    serde_saphyr::to_string(&value).map_or_else(|_| format!("{value:?}"), |text| text.trim_end().to_owned())
+    // A long text is folded, and only its first line would be a comment.
+    let text = serde_saphyr::to_string(&value).map(|text| text.trim_end().to_owned());
+    text.ok().filter(|text| !text.contains('\n')).unwrap_or_else(|| format!("{value:?}"))
 }
 
 fn comment(text: &str) -> String {
