@@ -82,14 +82,16 @@ pub(crate) fn spreads_the_calls_of_one_grpc_connection(cluster: &Cluster) -> Res
     };
     let stores = [start(near)?, start(far)?];
     let etcdctl = |at| format!("ETCDCTL_API=3 NO_PROXY='*' etcdctl --command-timeout=2s --endpoints=http://{at}");
-    // One process, so one connection: it takes a lease, and then puts a key with it.
-    let result = wait_until("the second call reaches the other store", SETTLE * 2, || {
-        [near, far]
-            .iter()
-            .try_for_each(|pod| client.run(&format!("{} get a", etcdctl(pod.at(false, STORE)))).map(drop))?;
-        let said = client.run(&format!("timeout 3 env {} lock a true 2>&1 || true", etcdctl(to)))?;
-        ensure!(said.contains("lease not found") || said.contains("session is expired"), "{said}");
-        Ok(())
+    let [at_near, at_far] = [near, far].map(|pod| etcdctl(pod.at(false, STORE)));
+    // A mirror has one connection to its destination, and puts each key with a call of its own.
+    let result = wait_until("both stores get calls of one connection", SETTLE * 2, || {
+        client
+            .run(&format!(
+                "set -e; for key in 1 2 3 4; do {at_near} put from/$key x; done
+                 timeout 3 env {at_near} make-mirror --prefix=from/ --dest-prefix=to/$$/ http://{to} || true
+                 {at_near} get --prefix to/$$/ | grep to/; {at_far} get --prefix to/$$/ | grep to/"
+            ))
+            .map(drop)
     });
     stores.iter().try_for_each(|pid| near.run(&format!("kill -9 {pid}")).map(drop)).and(result)
 }
