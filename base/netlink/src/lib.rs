@@ -13,6 +13,7 @@ mod blackhole;
 mod changes;
 mod error;
 mod filter;
+mod learned_route;
 mod link;
 mod local_delivery;
 mod local_route;

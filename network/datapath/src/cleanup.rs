@@ -61,6 +61,7 @@ pub fn cleanup(bpf_root: &Path) -> Result<Cleaned, Error> {
     };
     let mut nl = Netlink::open().map_err(removing(HOST_DEVICE))?;
     nl.delete_node_routes().map_err(Error::Routes)?;
+    nl.delete_learned_routes().map_err(Error::Routes)?;
     nl.delete_local_delivery(NET_DEVICE).map_err(Error::Routes)?;
     netlink::MarkRules { table: crate::proxy::TABLE }.delete().map_err(Error::Routes)?;
     for device in [VXLAN_DEVICE, HOST_DEVICE].into_iter().chain(pods) {
