@@ -62,7 +62,7 @@ pub use pins::{HOST_DEVICE, NET_DEVICE, VXLAN_DEVICE, is_for_pods};
 pub use reconcile::{GcStatus, Overflow, Reconciler, Status, Tables};
 pub use return_path::accept_other_return_path;
 pub use socket_lb::SocketLb;
-pub use sys::{TestRun, test_run, test_run_summed, watch_network};
+pub use sys::{TestRun, set_tcp_md5, test_run, test_run_summed, watch_network};
 pub use uplinks::{Sources, Uplink, Uplinks};
 
 /// The entries of all Maglev tables of a node together.

@@ -11,6 +11,7 @@ mod namespace;
 mod one_by_one;
 mod program;
 mod readable;
+mod tcp_md5;
 
 pub(crate) use batch::{delete_batch, dump, update_batch};
 pub(crate) use bpffs::{ensure_bpffs, fault as bpffs_fault};
@@ -26,6 +27,7 @@ pub use program::{TestRun, test_run, test_run_summed};
 pub(crate) use program::{jiffies, load_classifier};
 pub(crate) use readable::readable;
 pub use readable::watch_network;
+pub use tcp_md5::set_tcp_md5;
 
 pub(crate) use call::{object_get, object_pin};
 
