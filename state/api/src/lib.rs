@@ -6,6 +6,7 @@
 
 mod address;
 mod alarms;
+mod bgp;
 mod cluster_health;
 mod cluster_mesh;
 mod config;
@@ -31,6 +32,7 @@ mod statedb;
 
 pub use address::{AddressPair, FamilyAddress};
 pub use alarms::{AlarmGroup, AlarmSummary};
+pub use bgp::{BgpFamily, BgpGracefulRestart, BgpPeer, BgpRoute};
 pub use cluster_health::{ClusterHealth, Connectivity, HealthSummary, HostHealth, NodeHealth, PathHealth, SelfName};
 pub use cluster_mesh::{ClusterMesh, RemoteCluster, RemoteConfig, RemoteSynced};
 pub use config::{Addressing, Config, Dns};

@@ -48,6 +48,10 @@ pub const POLICY_EXPLAIN: &str = "/v1/policy/explain";
 /// `GET ?matchpattern=&cidr=&source=`: a list of [`crate::DnsLookup`]; with `/{id}` those of one endpoint.
 /// `DELETE ?matchpattern=`: the number of addresses that were removed.
 pub const FQDN_CACHE: &str = "/v1/fqdn/cache";
+/// `GET`: a list of [`crate::BgpPeer`].
+pub const BGP_PEERS: &str = "/v1/bgp/peers";
+/// `GET ?table=advertised|available|received`: a list of [`crate::BgpRoute`].
+pub const BGP_ROUTES: &str = "/v1/bgp/routes";
 /// `GET`: a list of [`crate::Table`]. With `/{table}`: its rows; `?format=text` as aligned text.
 pub const STATEDB: &str = "/v1/statedb";
 /// `GET ?pattern=`: a list of [`crate::Metric`].
