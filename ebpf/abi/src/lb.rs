@@ -31,8 +31,10 @@ pub struct ServiceScope;
 impl ServiceScope {
     /// The node's pods and processes.
     pub const CLUSTER: u8 = 0;
-    /// Whoever sends to one of the node's devices. A ClusterIP has no such rows.
+    /// Whoever sends to one of the node's devices.
     pub const OUTSIDE: u8 = 1;
+    /// The pods that a local redirect skips.
+    pub const SKIPPED: u8 = 2;
 }
 
 /// Bits of slot 0.
@@ -55,8 +57,10 @@ impl ServiceFlags {
     pub const EXCLUDES_NODE: u16 = 1 << 6;
     /// A loopback address: pods are not served.
     pub const NODE_ONLY: u16 = 1 << 7;
-    /// A pod's host port, which the node's processes get beside kube-proxy too.
-    pub const HOST_PORT: u16 = 1 << 8;
+    /// A pod's host port or a local redirect, which the node's processes get beside kube-proxy too.
+    pub const BESIDE_KUBE_PROXY: u16 = 1 << 8;
+    /// Clients in the map `source_ranges` are served by the rows of [`ServiceScope::SKIPPED`].
+    pub const SKIPS_CLIENTS: u16 = 1 << 9;
 }
 
 /// Slot 0: `count`, `rev_nat`, `flags` and [`Self::affinity_secs`]. Other slots: `backend_id`.

@@ -144,12 +144,16 @@ fn choose_or_fail<F: FamilyMaps>(skb: Skb, packet: &mut Packet<F>) -> u32 {
 /// Selects a backend, leaves it in [`Packet::target`], and stores the choice.
 #[inline(always)]
 fn choose<F: FamilyMaps>(skb: Skb, packet: &mut Packet<F>) -> Result<(), Fault> {
-    let Some(service) = frontend(packet) else { return Err(fault!(NO_BACKEND)) };
-    if service.flags & ServiceFlags::NODE_ONLY != 0
-        || (service.flags & ServiceFlags::SOURCE_RANGES != 0
-            && !ranges::contain::<F>(&SOURCE_RANGES, packet.rev_nat, packet.saddr()))
-    {
+    let Some(mut service) = frontend(packet) else { return Err(fault!(NO_BACKEND)) };
+    let flags = service.flags;
+    let is_listed = flags & (ServiceFlags::SOURCE_RANGES | ServiceFlags::SKIPS_CLIENTS) != 0
+        && ranges::contain::<F>(&SOURCE_RANGES, packet.rev_nat, packet.saddr());
+    if flags & ServiceFlags::NODE_ONLY != 0 || (flags & ServiceFlags::SOURCE_RANGES != 0 && !is_listed) {
         return Err(fault!(SOURCE_RANGE));
+    }
+    if is_listed && flags & ServiceFlags::SKIPS_CLIENTS != 0 {
+        packet.service.scope = ServiceScope::SKIPPED;
+        service = frontend(packet).ok_or(fault!(NO_BACKEND))?;
     }
     if service.count == 0 {
         return Err(fault!(NO_BACKEND).refused(&REJECT));

@@ -59,7 +59,7 @@ fn balance<S: Family, F: FamilyMaps>(call: Call, addr: F::Addr) -> i32 {
     let mut key = ServiceKey { addr, port: call.port(), slot: 0, proto, scope: ServiceScope::CLUSTER, pad: 0 };
     // SAFETY: the value is copied at once.
     let Some(service) = unsafe { F::services().get(&key) }.copied() else { return ALLOW };
-    if REPLACES_KUBE_PROXY.load() == 0 && service.flags & ServiceFlags::HOST_PORT == 0 {
+    if REPLACES_KUBE_PROXY.load() == 0 && service.flags & ServiceFlags::BESIDE_KUBE_PROXY == 0 {
         return ALLOW;
     }
     if service.flags & ServiceFlags::EXCLUDES_NODE != 0 {

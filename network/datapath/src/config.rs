@@ -48,6 +48,8 @@ pub struct Config {
     pub replaces_kube_proxy: bool,
     /// `--enable-host-port`: so are the host ports of pods, beside kube-proxy.
     pub serves_host_ports: bool,
+    /// Whether the node's own processes follow local redirects, also beside kube-proxy.
+    pub redirects_locally: bool,
     /// `--service-no-backend-response=reject`.
     pub rejects_without_backend: bool,
     /// `--policy-deny-response=icmp`.
@@ -170,6 +172,7 @@ impl Config {
             policy_max: ebpf_abi::maps::POLICY_MAX as u32,
             replaces_kube_proxy: false,
             serves_host_ports: false,
+            redirects_locally: false,
             rejects_denied: false,
             checks_source: true,
             marks_identity: true,
@@ -200,6 +203,10 @@ impl Config {
     /// Whether any frontend is served to others than the node's pods.
     pub(crate) fn serves_outside(&self) -> bool {
         self.replaces_kube_proxy || self.serves_host_ports
+    }
+
+    pub(crate) fn balances_sockets(&self) -> bool {
+        self.serves_outside() || self.redirects_locally
     }
 
     pub(crate) fn uses_tunnel(&self) -> bool {

@@ -202,7 +202,11 @@ fn either(addr: Addr6) -> IpAddr {
 }
 
 fn scope(scope: u8) -> &'static str {
-    if scope == ServiceScope::OUTSIDE { " outside" } else { "" }
+    match scope {
+        ServiceScope::OUTSIDE => " outside",
+        ServiceScope::SKIPPED => " skipped",
+        _ => "",
+    }
 }
 
 fn range(key: &[u8]) -> Option<String> {

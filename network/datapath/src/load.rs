@@ -69,7 +69,7 @@ pub(crate) fn load(config: &Config, devices: Devices) -> Result<(Programs, Vec<C
             .then(|| program("xdp_in_pieces").or_else(|_| program("xdp_in")))
             .transpose()?,
         sockets: config
-            .serves_outside()
+            .balances_sockets()
             .then(|| socket_lb::PROGRAMS.iter().map(|(name, _)| program(name)).collect())
             .transpose()?,
     };
@@ -224,7 +224,7 @@ fn max_entries(config: &Config, spec: &MapSpec) -> u32 {
         // The kernel allocates all rows of these at once.
         "nat4" | "nat_any4" if config.router_ipv4.is_none() => return 1,
         "nat6" | "nat_any6" if config.router_ipv6.is_none() => return 1,
-        "sockets" if !config.serves_outside() => return 1,
+        "sockets" if !config.balances_sockets() => return 1,
         "ct4" | "ct6" => config.flows.tcp,
         "ct_any4" | "ct_any6" => config.flows.any,
         "nat4" | "nat6" => nat,

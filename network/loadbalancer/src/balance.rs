@@ -3,17 +3,20 @@
 use std::borrow::Cow;
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use std::path::PathBuf;
+use std::time::Duration;
 
-use model::{L3n4Addr, ServiceName};
-use statedb::{Change, Initializer, Reader, Row, Snapshot, Txn, Watch, Writer};
+use model::ServiceName;
+use statedb::{Change, Initializer, Reader, Row, Snapshot, Watch, Writer};
 use tables::{
-    Alarm, BackendSet, Endpoint, Frontend, FrontendKind, RemoteService, RemoteSlice, ServiceAddresses, ServiceExposure,
+    Alarm, BackendSet, Endpoint, Frontend, RemoteService, RemoteSlice, ServiceAddresses, ServiceExposure,
     ServiceListeners, ServiceRow,
 };
 use tokio::sync::watch;
 
-use crate::address_conflicts::AddressConflicts;
+use crate::addresses_in_use::AddressesInUse;
+use crate::lingering::Lingering;
 use crate::listeners::redirect;
+use crate::local_redirects::{RedirectInputs, Redirects};
 use crate::room::Room;
 use crate::{Location, MapSizes, OwnNode, frontends, host_ports, missing_address, precedence};
 
@@ -35,6 +38,10 @@ pub struct FrontendInputs {
     pub remote_slices: Reader<RemoteSlice>,
     /// Services that lead to Envoy.
     pub listeners: Reader<ServiceListeners>,
+    /// With local redirect policies.
+    pub redirects: Option<RedirectInputs>,
+    /// How long clients outside are still served at an address that goes.
+    pub linger: Duration,
     /// The resulting frontends.
     pub frontends: Writer<Frontend>,
     /// Receives an alarm for each service that lacks its address, or room.
@@ -65,6 +72,13 @@ async fn balance(tables: FrontendInputs, announced: Initializer<Frontend>) {
     tables.backends.wait_for(Snapshot::is_initialised).await;
     tables.endpoints.wait_for(Snapshot::is_initialised).await;
     tables.listeners.wait_for(Snapshot::is_initialised).await;
+    if let Some(inputs) = &tables.redirects {
+        inputs.objects.wait_for(Snapshot::is_initialised).await;
+        inputs.pods.wait_for(Snapshot::is_initialised).await;
+    }
+    let mut of_redirects = tables.redirects.as_ref().map(|inputs| [inputs.objects.watch(), inputs.pods.watch()]);
+    let (mut redirects, mut redirect_alarms) = (Redirects::default(), BTreeSet::new());
+    let mut lingering = Lingering::new(tables.linger);
     let mut listeners = tables.listeners.changes();
     let (mut exposures, mut endpoints) = (tables.exposures.changes(), tables.endpoints.changes());
     let mut of_pods = BTreeMap::new();
@@ -80,7 +94,8 @@ async fn balance(tables: FrontendInputs, announced: Initializer<Frontend>) {
     let mut room = Room::new(tables.sizes);
     let mut first = precedence::load(&tables.precedence);
     loop {
-        let mut look_at = BTreeSet::new();
+        let time = runtime::now();
+        let mut look_at = lingering.due(time);
         let (changed, all_services) = services.drain_with_snapshot();
         // Process services in the order in which they appeared, because the first one gets a contested address.
         let in_order: Vec<ServiceName> = changed.iter().map(|change| change.row().key()).collect();
@@ -112,6 +127,11 @@ async fn balance(tables: FrontendInputs, announced: Initializer<Frontend>) {
             let before = std::mem::replace(&mut of_pods, host_ports::frontends(&pods, &now));
             look_at.extend(before.into_keys().chain(of_pods.keys().cloned()));
         }
+        let current = tables.redirects.as_ref().map(|inputs| Redirects::read(inputs, &pods, &now)).unwrap_or_default();
+        if current != redirects {
+            look_at.extend(redirects.names().chain(current.names()));
+            redirects = current;
+        }
         if here != now {
             here = now;
             look_at.extend(all_services.iter().map(|row| row.key()));
@@ -138,8 +158,19 @@ async fn balance(tables: FrontendInputs, announced: Initializer<Frontend>) {
                 }
                 Some(made)
             })?;
+            redirects.apply(name, all_services.get(name).map(|row| &*row.service), &mut made);
             made.extend(of_pods.get(name).into_iter().flatten().cloned());
             Some(made)
+        };
+        let served = tables.frontends.reader().snapshot();
+        let mut make = |name: &ServiceName| {
+            let mut made = make(name);
+            let key = name.to_string();
+            match &mut made {
+                Some(made) => lingering.extend(time, name, served.by("service", key.as_str()).map(|row| &**row), made),
+                None => lingering.forget(name),
+            }
+            made
         };
         tables.frontends.write(|txn| {
             // While room is short, frontends are only measured at first, and made again for the Services that get room.
@@ -158,6 +189,8 @@ async fn balance(tables: FrontendInputs, announced: Initializer<Frontend>) {
                 undecided.extend(addresses_in_use.replace(txn, &name, made.unwrap_or_default(), &here));
             }
         });
+        let alarms = redirects.alarms(&all_services, &tables.frontends.reader().snapshot());
+        tables::replace_alarms(&tables.alarms, &mut redirect_alarms, alarms);
         let conflicts = &mut addresses_in_use.conflicts;
         if conflicts.take_changed() {
             conflicts.update_alarms(&tables.alarms);
@@ -189,7 +222,17 @@ async fn balance(tables: FrontendInputs, announced: Initializer<Frontend>) {
             () = remote.wait() => {}
             () = slices.wait() => {}
             () = changed_location(&mut own_node) => {}
+            () = changed_either(&mut of_redirects) => {}
+            () = runtime::sleep_until(lingering.poll_timeout()) => {}
         }
+    }
+}
+
+async fn changed_either(watches: &mut Option<[Watch; 2]>) {
+    let Some([one, other]) = watches else { return std::future::pending().await };
+    tokio::select! {
+        () = one.changed() => {}
+        () = other.changed() => {}
     }
 }
 
@@ -198,62 +241,6 @@ async fn changed_location<T>(own_node: &mut Option<(Watch, watch::Receiver<T>)>)
     tokio::select! {
         () = nodes.changed() => {}
         Ok(()) = floating_ips.changed() => {}
-    }
-}
-
-/// The addresses that each service has or waits for.
-#[derive(Default)]
-struct AddressesInUse {
-    by_service: BTreeMap<ServiceName, BTreeSet<L3n4Addr>>,
-    conflicts: AddressConflicts,
-    /// Pods whose host port has made way for a Service at a floating address, such as that of its load balancer.
-    made_way: BTreeMap<L3n4Addr, BTreeSet<ServiceName>>,
-}
-
-impl AddressesInUse {
-    /// Replaces the frontends of a service. Returns the services that were waiting for an address that is free now.
-    fn replace(
-        &mut self,
-        txn: &mut Txn<Frontend>,
-        name: &ServiceName,
-        made: Vec<Frontend>,
-        here: &Location,
-    ) -> Vec<ServiceName> {
-        let mut freed = Vec::new();
-        let now: BTreeSet<L3n4Addr> = made.iter().map(|frontend| frontend.addr).collect();
-        let before = if now.is_empty() {
-            self.by_service.remove(name)
-        } else {
-            self.by_service.insert(name.clone(), now.clone())
-        };
-        for addr in before.unwrap_or_default().difference(&now) {
-            // If the row belongs to another service, this one was only waiting for the address.
-            if txn.get(addr).is_some_and(|row| row.service == *name) {
-                txn.delete(addr);
-                freed.extend(self.conflicts.free(addr));
-                freed.extend(self.made_way.remove(addr).into_iter().flatten());
-            } else {
-                self.made_way.get_mut(addr).map(|pods| pods.remove(name));
-                self.conflicts.withdraw(addr, name);
-            }
-        }
-        for frontend in made {
-            let makes_way = |it: &Frontend| {
-                it.kind == FrontendKind::HostPort && !it.addr.ip.is_loopback() && !here.ips.contains(&it.addr.ip)
-            };
-            match txn.get(&frontend.addr).filter(|row| row.service != *name) {
-                Some(taken) if makes_way(&frontend) && !makes_way(taken) => {
-                    self.made_way.entry(frontend.addr).or_default().insert(name.clone());
-                }
-                Some(taken) if makes_way(taken) && !makes_way(&frontend) => {
-                    self.made_way.entry(frontend.addr).or_default().insert(taken.service.clone());
-                    txn.upsert(frontend);
-                }
-                Some(taken) => self.conflicts.wait(frontend.addr, name, &taken.service),
-                None => drop(txn.upsert(frontend)),
-            }
-        }
-        freed
     }
 }
 

@@ -64,9 +64,11 @@ pub fn frontends<'a>(
         };
         for (addr, kind) in addresses {
             let is_cluster_ip = kind == FrontendKind::ClusterIp;
-            let (backends, mut draining) = select(is_cluster_ip && service.traits.internal_traffic_policy == "Local");
-            let outside = (!is_cluster_ip && here.serves_outside && !addr.ip.is_loopback()).then(|| {
-                let (backends, leaving) = select(exposure.is_local);
+            let is_internally_local = is_cluster_ip && service.traits.internal_traffic_policy == "Local";
+            let (backends, mut draining) = select(is_internally_local);
+            let is_exposed = here.serves_outside && (!is_cluster_ip || here.serves_cluster_ips);
+            let outside = (is_exposed && !addr.ip.is_loopback()).then(|| {
+                let (backends, leaving) = select(if is_cluster_ip { is_internally_local } else { exposure.is_local });
                 if port.proto == Protocol::Udp {
                     draining.extend(leaving);
                     draining.sort_by_key(|backend| backend.addr);
@@ -78,11 +80,22 @@ pub fn frontends<'a>(
                     returns_directly: here.balancing.returns_directly(exposure, port.proto)
                         && backends.iter().all(|backend| backend.source != Source::ClusterMesh),
                     backends,
+                    is_leaving: false,
                 }
             });
             let (service, affinity_secs) = (service.name.clone(), service.affinity_secs());
             let source_ranges = source_ranges(exposure, addr.ip, kind, here);
-            frontends.push(Frontend { addr, service, backends, draining, kind, affinity_secs, source_ranges, outside });
+            frontends.push(Frontend {
+                addr,
+                service,
+                backends,
+                draining,
+                kind,
+                affinity_secs,
+                source_ranges,
+                outside,
+                redirect: None,
+            });
         }
     }
     Some(frontends)

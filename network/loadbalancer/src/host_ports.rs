@@ -33,6 +33,7 @@ pub(crate) fn frontends(endpoints: &Snapshot<Endpoint>, here: &Location) -> BTre
                 affinity_secs: None,
                 source_ranges: SourceRanges::default(),
                 outside,
+                redirect: None,
             };
             all.entry(frontend.service.clone()).or_default().push(frontend);
         }

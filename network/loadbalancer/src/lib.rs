@@ -15,6 +15,7 @@
 //! writes global services to etcd, using [`global_service`].
 
 mod address_conflicts;
+mod addresses_in_use;
 mod balance;
 mod departed_nodes;
 mod driver;
@@ -22,7 +23,9 @@ mod envoy_backends;
 mod frontends;
 mod global;
 mod host_ports;
+mod lingering;
 mod listeners;
+mod local_redirects;
 mod location;
 mod missing_address;
 mod nearest;
@@ -37,6 +40,7 @@ pub use driver::{BackendInputs, run_selector_backends};
 pub use envoy_backends::{EnvoyInputs, run_envoy_backends};
 pub use frontends::frontends;
 pub use global::{add_topology, global_service};
+pub use local_redirects::RedirectInputs;
 pub use location::{Location, OwnNode};
 pub use room::MapSizes;
 pub use selector_backends::SelectorBackends;

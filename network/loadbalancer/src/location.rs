@@ -24,6 +24,8 @@ pub struct OwnNode {
     pub port_ranges: Vec<Prefix>,
     /// Whether node ports are served, and external IPs and addresses of load balancers to others than its pods.
     pub serves_outside: bool,
+    /// Whether cluster IPs are served to them too.
+    pub serves_cluster_ips: bool,
     /// Whether the host ports of its pods are served.
     pub serves_host_ports: bool,
     /// How they are served.
@@ -52,6 +54,8 @@ pub struct Location {
     /// As in [`OwnNode`].
     pub serves_outside: bool,
     /// As in [`OwnNode`].
+    pub serves_cluster_ips: bool,
+    /// As in [`OwnNode`].
     pub balancing: Balancing,
 }
 
@@ -59,11 +63,12 @@ pub struct Location {
 
 impl OwnNode {
     pub(crate) fn location(&self) -> Location {
-        let Self { follows_topology, serves_outside, serves_host_ports, .. } = *self;
+        let Self { follows_topology, serves_outside, serves_cluster_ips, serves_host_ports, .. } = *self;
         let mut here = Location {
             node: self.key.1.to_string(),
             follows_topology,
             serves_outside,
+            serves_cluster_ips,
             serves_host_ports,
             floating_ips: self.floating_ips.borrow().clone(),
             port_ranges: self.port_ranges.clone(),

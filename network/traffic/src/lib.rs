@@ -45,6 +45,7 @@ pub struct Config {
     pub has_ipv6_underlay: bool,
     pub has_host_firewall: bool,
     pub has_kubernetes: bool,
+    pub has_bgp: bool,
     pub bpf_root: PathBuf,
     pub state_dir: PathBuf,
 }

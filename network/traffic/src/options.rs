@@ -24,6 +24,15 @@ pub struct TrafficOptions {
     /// Serve the host ports of pods beside kube-proxy; --kube-proxy-replacement includes it
     #[arg(long, default_value_t = false, num_args = 0..=1, default_missing_value = "true", action = Set)]
     pub enable_host_port: bool,
+    /// With --kube-proxy-replacement: serve cluster IPs to clients outside the cluster too
+    #[arg(long, default_value_t = false, num_args = 0..=1, default_missing_value = "true", action = Set)]
+    pub bpf_lb_external_clusterip: bool,
+    /// Apply CiliumLocalRedirectPolicies, which send connections to pods on the client's own node
+    #[arg(long, default_value_t = false, num_args = 0..=1, default_missing_value = "true", action = Set)]
+    pub enable_local_redirect_policy: bool,
+    /// Let such policies redirect only addresses in these ranges [default: any]
+    #[arg(long, value_name = "CIDR,...", value_delimiter = ',')]
+    pub lrp_address_matcher_cidrs: Vec<Prefix>,
     /// Serve node ports and host ports only at the node's addresses in these ranges, and at loopback [default: at all]
     #[arg(long, value_name = "CIDR,...", value_delimiter = ',')]
     pub nodeport_addresses: Vec<Prefix>,
@@ -100,6 +109,7 @@ impl TrafficOptions {
     pub fn apply(&self, config: &mut datapath::Config) {
         config.replaces_kube_proxy = self.kube_proxy_replacement;
         config.serves_host_ports = self.enable_host_port;
+        config.redirects_locally = self.enable_local_redirect_policy;
         config.rejects_denied = self.policy_deny_response == DenyResponse::Icmp;
         config.checks_source = self.enable_source_ip_verification;
         config.rejects_without_backend = self.service_no_backend_response == NoBackendResponse::Reject;

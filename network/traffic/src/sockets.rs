@@ -5,7 +5,7 @@ use std::path::PathBuf;
 use anyhow::{Context, Result};
 use datapath::SocketLb;
 use statedb::Reader;
-use tables::{Frontend, FrontendKind};
+use tables::Frontend;
 
 use super::alarm::Notice;
 use super::options::TrafficOptions;
@@ -13,7 +13,7 @@ use super::options::TrafficOptions;
 pub(super) struct Sockets {
     kernel: SocketLb,
     cgroup: PathBuf,
-    /// Beside kube-proxy the programs serve only host ports, so no process passes them until a pod has one.
+    /// Beside kube-proxy the programs serve only host ports and local redirects, so no process passes them until there is one.
     waits_for_host_port: bool,
     is_attached: bool,
     frontends: Reader<Frontend>,
@@ -58,6 +58,6 @@ impl Sockets {
     fn has_new_host_port(&mut self) -> bool {
         let frontends = self.frontends.snapshot();
         std::mem::replace(&mut self.seen[1], frontends.revision()) != frontends.revision()
-            && frontends.iter().any(|frontend| frontend.kind == FrontendKind::HostPort)
+            && frontends.iter().any(|frontend| frontend.is_unknown_to_kube_proxy())
     }
 }

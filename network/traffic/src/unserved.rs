@@ -37,6 +37,8 @@ fn check(tables: &Tables, config: &Config) -> BTreeMap<Arc<str>, Alarm> {
         let option = match object.spec {
             TrafficSpec::Announcement(_) if !options.announcements.enable_l2_announcements => "enable-l2-announcements",
             TrafficSpec::Egress(_) if !options.routing.enable_egress_gateway => "enable-egress-gateway",
+            TrafficSpec::Redirect(_) if !options.enable_local_redirect_policy => "enable-local-redirect-policy",
+            TrafficSpec::Bgp(_) if !config.has_bgp => "enable-bgp-control-plane",
             _ => continue,
         };
         add(object.kind, &object.name, &format!("it {}", needs(option)));

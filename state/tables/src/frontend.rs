@@ -28,6 +28,17 @@ pub struct Frontend {
     /// How clients that are not on this node are served; `None` for a cluster IP, a loopback address, and what kube-proxy
     /// serves to them.
     pub outside: Option<Outside>,
+    /// If a local redirect policy has chosen the backends.
+    pub redirect: Option<Box<Redirect>>,
+}
+
+/// The exception from a local redirect.
+#[derive(Debug, Clone, PartialEq, Default)]
+pub struct Redirect {
+    /// Pods whose own connections are not redirected.
+    pub skipped: Vec<IpAddr>,
+    /// Where those go.
+    pub original: Vec<Backend>,
 }
 
 /// A load balancer's `loadBalancerSourceRanges`. They hold for every client.
@@ -60,6 +71,8 @@ pub enum FrontendKind {
     LoadBalancer,
     /// A port of this node that leads to one of its pods.
     HostPort,
+    /// The address of a local redirect policy.
+    LocalRedirect,
 }
 
 /// A frontend for packets that arrive at the node's own devices.
@@ -71,12 +84,24 @@ pub struct Outside {
     pub maglev: Option<Maglev>,
     /// Whether backends on other nodes answer the client directly.
     pub returns_directly: bool,
+    /// It is only served a little longer, until routers have learnt that it is gone.
+    pub is_leaving: bool,
 }
 
 impl Frontend {
     /// The backends to show: those that get new connections, and those that would if they were ready.
     pub fn listed_backends(&self) -> impl Iterator<Item = &Backend> {
         self.backends.iter().chain(self.draining.iter().filter(|backend| backend.state != model::BackendState::Active))
+    }
+
+    /// Cilium's name for its kind.
+    pub fn type_name(&self) -> &'static str {
+        if self.redirect.is_some() { FrontendKind::LocalRedirect } else { self.kind }.as_str()
+    }
+
+    /// Whether the node's own processes get it beside kube-proxy too, which knows nothing of it.
+    pub fn is_unknown_to_kube_proxy(&self) -> bool {
+        self.kind == FrontendKind::HostPort || self.redirect.is_some()
     }
 
     /// Whether this node has nothing for clients outside, but another one has.
@@ -94,6 +119,7 @@ impl FrontendKind {
             Self::ExternalIp => "ExternalIPs",
             Self::LoadBalancer => "LoadBalancer",
             Self::HostPort => "HostPort",
+            Self::LocalRedirect => "LocalRedirect",
         }
     }
 }

@@ -1,10 +1,10 @@
 //! Table `ip-pools`: CiliumPodIPPool objects, from which nodes get the CIDRs for their pods.
 //!
-//! Written by `k8s`; read by the operator.
+//! Written by `k8s`; read by the operator, and by `bgp` for their labels.
 
 use std::sync::Arc;
 
-use model::Prefix;
+use model::{Labels, Prefix};
 use statedb::Row;
 
 /// A pool of pod addresses.
@@ -12,6 +12,8 @@ use statedb::Row;
 pub struct IpPool {
     /// Its name.
     pub name: Arc<str>,
+    /// What selectors see: its labels and its name.
+    pub labels: Labels,
     /// Its IPv4 ranges.
     pub ipv4: Option<PoolRanges>,
     /// Its IPv6 ranges.
@@ -25,6 +27,11 @@ pub struct PoolRanges {
     pub cidrs: Vec<Prefix>,
     /// The prefix length of a block.
     pub mask_size: u8,
+}
+
+impl IpPool {
+    /// The label by which selectors see a pool's name.
+    pub const NAME_LABEL: &str = "io.cilium.podippool.name";
 }
 
 impl Row for IpPool {

@@ -64,7 +64,7 @@ pub use endpoint::{Endpoint, EndpointState, InvalidMac, MacAddr};
 pub use envoy_backends::EnvoyBackends;
 pub use export::Export;
 pub use fqdn_address::FqdnAddress;
-pub use frontend::{Frontend, FrontendKind, Outside, SourceRanges};
+pub use frontend::{Frontend, FrontendKind, Outside, Redirect, SourceRanges};
 pub use global_service::RemoteService;
 pub use identity::Identity;
 pub use identity_request::{Grant, IdentityGrant, IdentityRequest};

@@ -1,8 +1,9 @@
 //! Table `pods`: Pod objects, for the labels of local endpoints.
 //!
-//! Written by `k8s`; read by `endpoint`.
+//! Written by `k8s`; read by `endpoint`, and by `loadbalancer` for local redirects.
 
 use std::collections::BTreeMap;
+use std::net::IpAddr;
 use std::sync::Arc;
 
 use model::NamedPort;
@@ -27,11 +28,11 @@ pub struct Pod {
     pub named_ports: Vec<NamedPort>,
     /// The pools from which it gets its addresses.
     pub pools: PoolChoice,
-    /// What is only reported.
+    /// What does not concern its endpoint.
     pub details: PodDetails,
 }
 
-/// The fields of a Pod that its CiliumEndpoint, its flows and warnings about it need.
+/// The fields of a Pod that its CiliumEndpoint, its flows, local redirects and warnings about it need.
 #[derive(Debug, Clone, Default, PartialEq)]
 pub struct PodDetails {
     /// The UID of the object. That of a static pod differs from the container runtime's.
@@ -40,6 +41,10 @@ pub struct PodDetails {
     pub is_on_pod_network: bool,
     /// Whether it has, or once had, an address of its own.
     pub was_connected: bool,
+    /// Whether its status says that it is not ready, or it is being deleted.
+    pub is_unready: bool,
+    /// Its addresses, if it runs on the host's network.
+    pub host_ips: Vec<IpAddr>,
     /// Whether a container has a `hostPort`.
     pub has_host_port: bool,
     /// Kind and name of what has made it, such as a Deployment.

@@ -4,15 +4,15 @@
 
 use std::sync::Arc;
 
-use model::{AnnouncementPolicy, BalancerPool, EgressPolicy};
+use model::{AnnouncementPolicy, BalancerPool, EgressPolicy, RedirectPolicy, bgp};
 use statedb::Row;
 
-/// An object without a namespace.
+/// One of these objects.
 #[derive(Debug, Clone, PartialEq)]
 pub struct TrafficObject {
     /// Its kind.
     pub kind: &'static str,
-    /// Its name.
+    /// Its name; `NAMESPACE/NAME` if it has a namespace.
     pub name: Arc<str>,
     /// What it says.
     pub spec: TrafficSpec,
@@ -27,6 +27,17 @@ pub enum TrafficSpec {
     Announcement(AnnouncementPolicy),
     /// A CiliumEgressGatewayPolicy.
     Egress(EgressPolicy),
+    /// A CiliumLocalRedirectPolicy.
+    Redirect(RedirectPolicy),
+    /// One of the kinds for BGP.
+    Bgp(bgp::Spec),
+}
+
+impl TrafficObject {
+    /// Its name and content, if it is about BGP.
+    pub fn bgp(&self) -> Option<(&str, &bgp::Spec)> {
+        if let TrafficSpec::Bgp(spec) = &self.spec { Some((&self.name, spec)) } else { None }
+    }
 }
 
 impl Row for TrafficObject {

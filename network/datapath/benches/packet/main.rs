@@ -112,6 +112,7 @@ fn frontend(addr: L3n4Addr, backend: SocketAddr) -> Frontend {
         affinity_secs: None,
         source_ranges: tables::SourceRanges::default(),
         outside: None,
+        redirect: None,
         service: "default/web".parse().unwrap(),
         backends: vec![Backend {
             addr: L3n4Addr::new(backend.ip(), backend.port(), Protocol::Tcp),

@@ -69,8 +69,9 @@ impl Services {
             uses.insert(backend.addr, State::TERMINATING);
         }
         let outside = frontend.outside.as_ref().map_or(&[][..], |outside| &outside.backends);
-        let mut slots = [Vec::new(), Vec::new()];
-        for (slots, backends) in slots.iter_mut().zip([&frontend.backends[..], outside]) {
+        let original = frontend.redirect.as_ref().map_or(&[][..], |redirect| &redirect.original);
+        let mut slots = [Vec::new(), Vec::new(), Vec::new()];
+        for (slots, backends) in slots.iter_mut().zip([&frontend.backends[..], outside, original]) {
             for backend in backends {
                 uses.insert(backend.addr, state(backend.state));
                 slots.push(

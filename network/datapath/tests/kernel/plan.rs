@@ -367,6 +367,7 @@ fn a_full_map_of_services_stops_no_pod_and_recovers() {
         affinity_secs: None,
         source_ranges: tables::SourceRanges::default(),
         outside: None,
+        redirect: None,
     };
     intent.frontends.upsert(frontend(80));
     reconciler.round().unwrap();

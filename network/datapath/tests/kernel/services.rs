@@ -32,6 +32,7 @@ pub(crate) fn frontend(addr: SocketAddr, backends: &[SocketAddr], draining: &[So
         affinity_secs: None,
         source_ranges: tables::SourceRanges::default(),
         outside: None,
+        redirect: None,
         service: "default/web".parse().unwrap(),
         backends: backends.iter().map(|addr| backend(addr, BackendState::Active)).collect(),
         draining: draining.iter().map(|addr| backend(addr, BackendState::Terminating)).collect(),

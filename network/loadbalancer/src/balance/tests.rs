@@ -34,6 +34,8 @@ async fn a_second_service_with_the_same_address_waits_until_the_first_one_lets_g
     let (alarms, told) = table::<Alarm>();
     let inputs = || FrontendInputs {
         listeners: table().1,
+        redirects: None,
+        linger: std::time::Duration::ZERO,
         services: service_rows.clone(),
         addresses: table().1,
         backends: table().1,
@@ -84,6 +86,8 @@ async fn a_service_that_names_no_address_has_the_one_that_it_was_given() {
     let store = addresses.announce("kvstore");
     let inputs = FrontendInputs {
         listeners: table().1,
+        redirects: None,
+        linger: std::time::Duration::ZERO,
         services: service_rows,
         addresses: given,
         backends: table().1,
@@ -132,6 +136,8 @@ async fn of_services_that_come_together_the_first_has_the_address() {
     services.upsert(service("shop/counter", Some("10.96.0.9")));
     let inputs = FrontendInputs {
         listeners: table().1,
+        redirects: None,
+        linger: std::time::Duration::ZERO,
         services: rows,
         addresses: table().1,
         backends: table().1,
@@ -160,6 +166,8 @@ async fn a_silent_remote_cluster_does_not_hold_up_what_is_known_here() {
     let (frontends, seen) = table::<Frontend>();
     let inputs = FrontendInputs {
         listeners: table().1,
+        redirects: None,
+        linger: std::time::Duration::ZERO,
         services: table().1,
         addresses: table().1,
         backends: table().1,
@@ -192,6 +200,8 @@ async fn the_namespace_that_needs_most_makes_room() {
     };
     let inputs = FrontendInputs {
         listeners: table().1,
+        redirects: None,
+        linger: std::time::Duration::ZERO,
         services: rows,
         addresses: table().1,
         backends: table().1,

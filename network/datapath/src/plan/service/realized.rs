@@ -6,17 +6,17 @@ use crate::{
     plan::{Op, Rows},
 };
 use ebpf_abi::{AffinityMatch, Plain, ServiceEntry, ServiceFlags, ServiceScope};
-use model::L3n4Addr;
+use model::{L3n4Addr, Prefix};
 use std::collections::{BTreeMap, BTreeSet};
 use tables::{Frontend, FrontendKind, Outside, SourceRanges};
 
-const SCOPES: [u8; 2] = [ServiceScope::CLUSTER, ServiceScope::OUTSIDE];
+const SCOPES: [u8; 3] = [ServiceScope::CLUSTER, ServiceScope::OUTSIDE, ServiceScope::SKIPPED];
 
 /// What the kernel holds of a frontend. The default is nothing.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub(super) struct Realized {
     /// In the order of [`SCOPES`].
-    scopes: [Scope; 2],
+    scopes: [Scope; 3],
     /// Keys in the maps `affinity_match` and `source_ranges`.
     members: BTreeSet<(MapId, Vec<u8>)>,
     /// Rows of the map `maglev`.
@@ -44,17 +44,19 @@ pub(super) struct Steps {
 }
 
 impl Realized {
-    /// `slots` has the backends' numbers for clients in the cluster, and for those outside.
-    pub(super) fn new(frontend: &Frontend, number: u16, slots: [Vec<u32>; 2], uses: BTreeMap<L3n4Addr, u8>) -> Self {
+    /// `slots` has the backends' numbers for each of [`SCOPES`].
+    pub(super) fn new(frontend: &Frontend, number: u16, slots: [Vec<u32>; 3], uses: BTreeMap<L3n4Addr, u8>) -> Self {
         let flag = |is_set: bool, flag: u16| if is_set { flag } else { 0 };
         let SourceRanges { ranges, excludes_node } = &frontend.source_ranges;
         let restricted = flag(!ranges.is_empty(), ServiceFlags::SOURCE_RANGES);
         let external = flag(frontend.kind == FrontendKind::ExternalIp, ServiceFlags::EXTERNAL_IP);
+        let skipped = frontend.redirect.as_ref().map_or(&[][..], |redirect| &redirect.skipped);
         let inside = restricted
+            | flag(!skipped.is_empty(), ServiceFlags::SKIPS_CLIENTS)
             | flag(*excludes_node, ServiceFlags::EXCLUDES_NODE)
             | flag(frontend.addr.ip.is_loopback(), ServiceFlags::NODE_ONLY)
             | external
-            | flag(frontend.kind == FrontendKind::HostPort, ServiceFlags::HOST_PORT);
+            | flag(frontend.is_unknown_to_kube_proxy(), ServiceFlags::BESIDE_KUBE_PROXY);
         let outside = frontend.outside.as_ref().map(|outside| {
             restricted
                 | external
@@ -62,13 +64,17 @@ impl Realized {
                 | flag(outside.maglev.is_some(), ServiceFlags::MAGLEV)
                 | flag(outside.returns_directly, ServiceFlags::DIRECT_RETURN)
         });
-        let members = ranges.iter().map(|range| (MapId::SourceRanges, addr::range_key(number, *range))).collect();
+        // Only load balancers have source ranges, and they are never redirected.
+        let listed = ranges.iter().copied().chain(skipped.iter().copied().map(Prefix::host));
+        let members = listed.map(|range| (MapId::SourceRanges, addr::range_key(number, range))).collect();
         let mut realized = Self { members, uses, ..Self::default() };
         if let Some(Outside { maglev: Some(parameters), backends, .. }) = &frontend.outside {
             let numbered = backends.iter().zip(&slots[1]).map(|(backend, id)| (backend.addr, *id));
             realized.table.extend(maglev::rows(parameters, number, numbered));
         }
-        for ((scope, slots), flags) in SCOPES.into_iter().zip(slots).zip([Some(inside), outside]) {
+        for ((scope, slots), flags) in
+            SCOPES.into_iter().zip(slots).zip([Some(inside), outside, (!skipped.is_empty()).then_some(0)])
+        {
             if frontend.affinity_secs.is_some() {
                 let key =
                     |id: &u32| AffinityMatch { backend_id: *id, rev_nat: number, scope, pad: 0 }.as_bytes().to_vec();
@@ -93,7 +99,9 @@ impl Realized {
         steps.after.extend(table.deletes);
         for ((scope, new), old) in SCOPES.into_iter().zip(&self.scopes).zip(&old.scopes) {
             if new.head != old.head {
-                steps.heads.push(rows::slot(addr, scope, 0, new.head));
+                // The head for pods refers to that for the skipped ones.
+                let is_first = scope == ServiceScope::SKIPPED && new.head.is_some();
+                steps.heads.insert(if is_first { 0 } else { steps.heads.len() }, rows::slot(addr, scope, 0, new.head));
             }
             let group = if new.slots.len() < old.slots.len() { &mut steps.after } else { &mut steps.before };
             for at in (0..new.slots.len().max(old.slots.len())).filter(|at| new.slots.get(*at) != old.slots.get(*at)) {
