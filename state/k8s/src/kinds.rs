@@ -1,6 +1,6 @@
 //! Which kinds of objects are used, refused or ignored.
 
-use model::{EnvoyConfigName, Ingress};
+use model::{EnvoyConfigName, Ingress, RedirectPolicy, bgp};
 
 use crate::spelling::most_similar;
 
@@ -18,7 +18,7 @@ pub(crate) enum KindSupport {
 }
 
 /// The kinds that are used, with API groups and versions.
-const SUPPORTED: [(&str, &[&str], &str); 23] = [
+const SUPPORTED: [(&str, &[&str], &str); 29] = [
     ("", &["v1"], "Namespace"),
     ("", &["v1"], "Node"),
     ("", &["v1"], "Pod"),
@@ -31,6 +31,12 @@ const SUPPORTED: [(&str, &[&str], &str); 23] = [
     ("cilium.io", &["v2alpha1", "v2"], BALANCER_POOL),
     ("cilium.io", &["v2alpha1"], ANNOUNCEMENT_POLICY),
     ("cilium.io", &["v2"], EGRESS_POLICY),
+    ("cilium.io", &["v2"], REDIRECT_POLICY),
+    ("cilium.io", &["v2alpha1", "v2"], bgp::CLUSTER_CONFIG),
+    ("cilium.io", &["v2alpha1", "v2"], bgp::PEER_CONFIG),
+    ("cilium.io", &["v2alpha1", "v2"], bgp::ADVERTISEMENT),
+    ("cilium.io", &["v2alpha1", "v2"], bgp::NODE_CONFIG),
+    ("cilium.io", &["v2alpha1", "v2"], bgp::NODE_OVERRIDE),
     ("cilium.io", &["v2"], "CiliumEndpoint"),
     ("cilium.io", &["v2", "v2alpha1"], "CiliumEndpointSlice"),
     ("multicluster.x-k8s.io", &["v1alpha1", "v1beta1"], "ServiceExport"),
@@ -49,12 +55,19 @@ pub(crate) const CLUSTERWIDE: &str = model::PolicyKind::Clusterwide.name();
 pub(crate) const CIDR_GROUP: &str = "CiliumCIDRGroup";
 pub(crate) const BALANCER_POOL: &str = "CiliumLoadBalancerIPPool";
 pub(crate) const ANNOUNCEMENT_POLICY: &str = "CiliumL2AnnouncementPolicy";
-pub(crate) const REDIRECT_POLICY: &str = "CiliumLocalRedirectPolicy";
+pub(crate) const REDIRECT_POLICY: &str = RedirectPolicy::KIND;
+pub(crate) const PEERING_POLICY: &str = "CiliumBGPPeeringPolicy";
 pub(crate) const EGRESS_POLICY: &str = "CiliumEgressGatewayPolicy";
 pub(crate) const INGRESS_CLASS: &str = "IngressClass";
 
 /// Kinds without a namespace.
-const CLUSTER_WIDE: [&str; 13] = [
+const CLUSTER_WIDE: [&str; 19] = [
+    bgp::CLUSTER_CONFIG,
+    bgp::PEER_CONFIG,
+    bgp::ADVERTISEMENT,
+    bgp::NODE_CONFIG,
+    bgp::NODE_OVERRIDE,
+    PEERING_POLICY,
     INGRESS_CLASS,
     EnvoyConfigName::CLUSTERWIDE_KIND,
     "Namespace",
@@ -71,7 +84,13 @@ const CLUSTER_WIDE: [&str; 13] = [
 ];
 
 /// The short names that kubectl knows.
-const SHORT: [(&str, &str); 12] = [
+const SHORT: [(&str, &str); 18] = [
+    ("cbgpcluster", bgp::CLUSTER_CONFIG),
+    ("cbgppeer", bgp::PEER_CONFIG),
+    ("cbgpadvert", bgp::ADVERTISEMENT),
+    ("cbgpnode", bgp::NODE_CONFIG),
+    ("cbgpnodeoverride", bgp::NODE_OVERRIDE),
+    ("clrp", REDIRECT_POLICY),
     ("ing", Ingress::KIND),
     ("cec", EnvoyConfigName::KIND),
     ("ccec", EnvoyConfigName::CLUSTERWIDE_KIND),
@@ -114,6 +133,13 @@ pub(crate) fn support_of(api_version: &str, kind: &str) -> KindSupport {
         (None, "", "Endpoints") => {
             KindSupport::WithoutEffect("Endpoints is not read: write an EndpointSlice".to_owned())
         }
+        (None, "cilium.io", PEERING_POLICY) => KindSupport::Refused(
+            PEERING_POLICY,
+            "Cilium has removed this kind: write nodeSelector, localASN and the neighbors into a CiliumBGPClusterConfig, their \
+             timers into a CiliumBGPPeerConfig, and exportPodCIDR and serviceSelector into a CiliumBGPAdvertisement; docs/bgp.md \
+             has an example"
+                .to_owned(),
+        ),
         _ => misspelt(group, kind).unwrap_or_else(|| match group {
             "cilium.io" | "policy.networking.k8s.io" => {
                 KindSupport::WithoutEffect(format!("{kind} is not supported yet, and has no effect"))
@@ -170,7 +196,9 @@ mod tests {
         }
         check("networking.k8s.io/v1", "NetworkPolicy", "ours");
         check("cilium.io/v2", "CiliumClusterwideNetworkPolicy", "ours");
-        check("cilium.io/v2alpha1", "CiliumBGPPeerConfig", "has no effect");
+        check("cilium.io/v2alpha1", "CiliumBGPPeerConfig", "ours");
+        check("cilium.io/v2alpha1", "CiliumBGPPeeringPolicy", "into a CiliumBGPClusterConfig");
+        check("cilium.io/v2alpha1", "CiliumGatewayClassConfig", "has no effect");
         check("v1", "service", "write apiVersion: v1 and kind: Service");
         check("v1", "Service.", "write apiVersion: v1 and kind: Service");
         check("cilium.io/v2", "CiliumNetworkPolcy", "and kind: CiliumNetworkPolicy");

@@ -9,12 +9,13 @@ use tables::{BackendSet, IpPool, MeshObject, Namespace, NodeObject, Pod, Routing
 
 use crate::kinds::{
     ANNOUNCEMENT_POLICY, BALANCER_POOL, CIDR_GROUP, EGRESS_POLICY, INGRESS_CLASS, KindSupport, NETWORK_POLICY,
-    is_namespaced, support_of,
+    REDIRECT_POLICY, is_namespaced, support_of,
 };
 use crate::{Document, PolicyOptions, Refused, Remark, spelling};
 
 mod announcement_policy;
 mod balancer_pool;
+mod bgp;
 mod cidr_group;
 mod egress_policy;
 mod endpoint_slice;
@@ -28,6 +29,7 @@ mod network_policy;
 mod node;
 mod pod;
 mod policy;
+mod redirect_policy;
 mod routing;
 mod service;
 mod service_import;
@@ -46,7 +48,7 @@ pub enum Object {
     Node(NodeObject),
     /// A CiliumPodIPPool.
     IpPool(IpPool),
-    /// A pool for load balancers, or a policy for announcements or egress gateways.
+    /// A pool for load balancers, a policy for announcements, egress gateways or redirects, or an object for BGP.
     Traffic(TrafficObject),
     /// A CiliumEnvoyConfig, an Ingress or its class.
     Routing(RoutingObject),
@@ -187,6 +189,15 @@ fn object(key: &ObjectKey, document: &Document, options: &ParseOptions) -> Resul
         BALANCER_POOL => traffic(TrafficSpec::Pool(balancer_pool::parse(value)?)),
         ANNOUNCEMENT_POLICY => traffic(TrafficSpec::Announcement(announcement_policy::parse(value)?)),
         EGRESS_POLICY => traffic(TrafficSpec::Egress(egress_policy::parse(value)?)),
+        REDIRECT_POLICY => {
+            let spec = TrafficSpec::Redirect(redirect_policy::parse(value, service_name()?)?);
+            plain(Object::Traffic(TrafficObject { kind: key.kind, name: format!("{namespace}/{name}").into(), spec }))
+        }
+        kind if kind.starts_with("CiliumBGP") => {
+            let (spec, remarks) = bgp::parse(kind, value)?;
+            let object = TrafficObject { kind, name, spec: TrafficSpec::Bgp(spec) };
+            Ok(Verdict::Taken(Box::new(Object::Traffic(object)), remarks))
+        }
         Ingress::KIND | INGRESS_CLASS | EnvoyConfigName::KIND | EnvoyConfigName::CLUSTERWIDE_KIND => {
             routing::parse(key, value, options)
         }

@@ -1,5 +1,8 @@
 //! Strict access to JSON values: an unknown field is an error with its path.
 
+use std::fmt::Display;
+use std::ops::RangeInclusive;
+
 use serde_json::{Map, Value};
 
 use crate::Refused;
@@ -49,6 +52,13 @@ impl<'a> PathValue<'a> {
         }
     }
 
+    /// Reads an object, whose fields `read` must all take.
+    pub fn object<T>(&self, read: impl FnOnce(&mut Fields<'a>) -> Result<T, Refused>) -> Result<T, Refused> {
+        let mut fields = self.fields()?;
+        let value = read(&mut fields)?;
+        fields.finish().map(|()| value)
+    }
+
     pub fn items(&self) -> Result<Vec<PathValue<'a>>, Refused> {
         match self.value {
             Value::Array(items) => {
@@ -64,6 +74,15 @@ impl<'a> PathValue<'a> {
             Some(text) => Ok(text),
             None => self.refuse(format!("expected a string, found {}", kind(self.value))),
         }
+    }
+
+    pub fn number<T: TryFrom<u64> + PartialOrd + Display>(&self, range: &RangeInclusive<T>) -> Result<T, Refused> {
+        let number = self.value.as_u64().and_then(|number| T::try_from(number).ok()).filter(|it| range.contains(it));
+        let quotes = if self.value.is_string() { ", without quotes" } else { "" };
+        number.map_or_else(
+            || self.refuse(format!("expected a number from {} to {}{quotes}", range.start(), range.end())),
+            Ok,
+        )
     }
 
     /// Also accepts the booleans of YAML 1.1, as `kubectl` does.
@@ -95,6 +114,37 @@ impl<'a> Fields<'a> {
         let value = self.object.get(name).filter(|value| !value.is_null())?;
         let path = if self.path.is_empty() { name.to_owned() } else { format!("{}.{name}", self.path) };
         Some(PathValue { path, value })
+    }
+
+    pub fn require(&mut self, name: &'static str) -> Result<PathValue<'a>, Refused> {
+        self.take(name).ok_or_else(|| {
+            let is_like = |key: &&String| most_similar(key, &[name]).is_some();
+            let found = self.object.keys().find(is_like).filter(|key| *key != name);
+            let hint = found.map(|key| format!("; is it meant by {key}?")).unwrap_or_default();
+            Refused::at(&self.path, format!("{name} is required{hint}"))
+        })
+    }
+
+    pub fn number<T: TryFrom<u64> + PartialOrd + Display>(
+        &mut self,
+        name: &'static str,
+        range: RangeInclusive<T>,
+    ) -> Result<Option<T>, Refused> {
+        self.take(name).map(|at| at.number(&range)).transpose()
+    }
+
+    /// Takes an object, whose fields `read` must all take.
+    pub fn object<T>(
+        &mut self,
+        name: &'static str,
+        read: impl FnOnce(&mut Fields<'a>) -> Result<T, Refused>,
+    ) -> Result<Option<T>, Refused> {
+        self.take(name).map(|at| at.object(read)).transpose()
+    }
+
+    /// Refuses the object as a whole.
+    pub fn refuse<T>(&self, rule: impl Into<String>) -> Result<T, Refused> {
+        Err(Refused::at(&self.path, rule))
     }
 
     /// Takes a list, which is empty if it is missing.

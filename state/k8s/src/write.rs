@@ -6,6 +6,7 @@
 //! Pods and the datapath never wait for these writes, so an API server that refuses them or hangs harms no traffic.
 
 mod balancer_status;
+pub mod bgp;
 pub mod cilium_objects;
 mod condition;
 mod event;

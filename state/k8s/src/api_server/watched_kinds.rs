@@ -1,11 +1,11 @@
 //! Which kinds a process reads from the API server, and where it finds them.
 
-use model::{EnvoyConfigName, Ingress, NodeName};
+use model::{EnvoyConfigName, Ingress, NodeName, bgp};
 
 use crate::identity_mode::IdentityMode;
 use crate::kinds::{
     ANNOUNCEMENT_POLICY, BALANCER_POOL, CIDR_GROUP, CLUSTERWIDE, EGRESS_POLICY, INGRESS_CLASS, NETWORK_POLICY,
-    REDIRECT_POLICY, is_namespaced,
+    PEERING_POLICY, REDIRECT_POLICY, is_namespaced,
 };
 use crate::write::cilium_objects::{NODE_LABEL, node_label};
 
@@ -77,6 +77,41 @@ impl WatchedKind {
             Self::built_in(INGRESS_CLASS, &["networking.k8s.io/v1"], "ingressclasses"),
         ];
         options.enable_ingress_controller.then_some(kinds).into_iter().flatten()
+    }
+
+    /// What an agent reads beside that with BGP.
+    pub fn of_bgp_agent(node: &NodeName) -> [Self; 4] {
+        [
+            Self { fields: Some(format!("metadata.name={node}")), ..Self::bgp(bgp::NODE_CONFIG) },
+            Self::bgp(bgp::PEER_CONFIG),
+            Self::bgp(bgp::ADVERTISEMENT),
+            Self::custom("CiliumPodIPPool", &["cilium.io/v2", "cilium.io/v2alpha1"], "ciliumpodippools"),
+        ]
+    }
+
+    /// What an operator reads beside that with BGP.
+    pub fn of_bgp_operator() -> Vec<Self> {
+        let kinds = [bgp::CLUSTER_CONFIG, bgp::PEER_CONFIG, bgp::ADVERTISEMENT, bgp::NODE_OVERRIDE].map(Self::bgp);
+        // Only to say what replaces it.
+        let removed = Self::custom(PEERING_POLICY, &["cilium.io/v2alpha1"], "ciliumbgppeeringpolicies");
+        kinds.into_iter().chain([removed]).collect()
+    }
+
+    /// What an operator writes for BGP, whole or in its status, and the Nodes.
+    pub fn written_for_bgp() -> Vec<Self> {
+        let kinds = [bgp::CLUSTER_CONFIG, bgp::PEER_CONFIG, bgp::NODE_CONFIG].map(Self::bgp);
+        kinds.into_iter().chain([Self::nodes()]).collect()
+    }
+
+    fn bgp(kind: &'static str) -> Self {
+        let plural = match kind {
+            bgp::CLUSTER_CONFIG => "ciliumbgpclusterconfigs",
+            bgp::PEER_CONFIG => "ciliumbgppeerconfigs",
+            bgp::ADVERTISEMENT => "ciliumbgpadvertisements",
+            bgp::NODE_CONFIG => "ciliumbgpnodeconfigs",
+            _ => "ciliumbgpnodeconfigoverrides",
+        };
+        Self::custom(kind, &["cilium.io/v2"], plural)
     }
 
     /// What an operator writes for Envoy.
@@ -157,7 +192,6 @@ impl WatchedKind {
             Self::built_in(NETWORK_POLICY, &["networking.k8s.io/v1"], "networkpolicies"),
             Self::custom("CiliumNetworkPolicy", &["cilium.io/v2"], "ciliumnetworkpolicies"),
             Self::custom(CLUSTERWIDE, &["cilium.io/v2"], "ciliumclusterwidenetworkpolicies"),
-            // Only to say that it has no effect.
             Self::custom(REDIRECT_POLICY, &["cilium.io/v2"], "ciliumlocalredirectpolicies"),
         ]
     }
@@ -190,7 +224,8 @@ impl WatchedKind {
     pub(crate) fn is_policy(kind: &str) -> bool {
         kind.ends_with("NetworkPolicy")
             || kind.ends_with("EnvoyConfig")
-            || [EGRESS_POLICY, CIDR_GROUP, Ingress::KIND].contains(&kind)
+            || kind.starts_with("CiliumBGP")
+            || [REDIRECT_POLICY, EGRESS_POLICY, CIDR_GROUP, Ingress::KIND].contains(&kind)
     }
 }
 
@@ -203,7 +238,7 @@ mod tests {
     fn every_kind_that_is_read_is_known_with_all_its_versions() {
         let node: NodeName = "n1".parse().unwrap();
         let kinds = WatchedKind::of_agent(&node).into_iter().chain(WatchedKind::of_operator(IdentityMode::Crd));
-        for kind in kinds.filter(|kind| kind.kind != REDIRECT_POLICY) {
+        for kind in kinds.chain(WatchedKind::of_bgp_agent(&node)).chain(WatchedKind::of_bgp_operator()) {
             for version in kind.versions {
                 let known = support_of(version, kind.kind);
                 let is_known =

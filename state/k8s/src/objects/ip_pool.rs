@@ -2,10 +2,11 @@
 
 use std::sync::Arc;
 
-use model::Prefix;
+use model::{Labels, Prefix};
 use serde_json::Value;
 use tables::{IpPool, PoolRanges};
 
+use super::metadata::{self, OnlyMetadata};
 use crate::Refused;
 use crate::strict::PathValue;
 
@@ -15,7 +16,9 @@ pub(super) fn parse(value: &Value, name: Arc<str>) -> Result<IpPool, Refused> {
     let (ipv4, ipv6) = (fields.take("ipv4"), fields.take("ipv6"));
     fields.finish()?;
     let ipv4 = ipv4.map(|at| ranges(&at)).transpose()?;
-    Ok(IpPool { name, ipv4, ipv6: ipv6.map(|at| ranges(&at)).transpose()? })
+    let mut labels = metadata::labels(metadata::typed::<OnlyMetadata>(value)?.metadata.labels)?;
+    labels.insert(IpPool::NAME_LABEL.to_owned(), name.to_string());
+    Ok(IpPool { name, labels: Labels::of_object(&labels), ipv4, ipv6: ipv6.map(|at| ranges(&at)).transpose()? })
 }
 
 fn ranges(at: &PathValue<'_>) -> Result<PoolRanges, Refused> {

@@ -1,5 +1,6 @@
 //! Parses Pods.
 
+use std::net::IpAddr;
 use std::sync::Arc;
 
 use k8s_openapi::api::core::v1::{self, Container, ContainerPort, PodSpec};
@@ -53,6 +54,8 @@ pub(super) fn parse(value: &Value, namespace: Arc<str>, name: Arc<str>) -> Resul
         object_uid: meta.uid.as_deref().unwrap_or_default().into(),
         is_on_pod_network: is_running && value["status"]["podIP"].is_string() && value["spec"]["hostNetwork"] != true,
         was_connected: (value["status"]["podIP"].is_string() || has_ended) && value["spec"]["hostNetwork"] != true,
+        is_unready: meta.deletion_timestamp.is_some() || is_unready(&value["status"]),
+        host_ips: host_ips(value),
         has_host_port: ports.any(|port| port.host_port.is_some_and(|port| port > 0)),
         workload: workload(value),
     };
@@ -79,6 +82,17 @@ pub(super) fn parse(value: &Value, namespace: Arc<str>, name: Arc<str>) -> Resul
     let account = spec.service_account_name.filter(|account| !account.is_empty());
     let service_account = account.as_deref().unwrap_or("default").into();
     Ok((Pod { namespace, name, uid, labels, service_account, named_ports, pools, details }, remarks))
+}
+
+/// A Pod in a file usually has no status, and counts as ready.
+fn is_unready(status: &Value) -> bool {
+    let ready = status["conditions"].as_array().into_iter().flatten().find(|condition| condition["type"] == "Ready");
+    ready.map_or(status["phase"].is_string(), |ready| ready["status"] != "True")
+}
+
+fn host_ips(pod: &Value) -> Vec<IpAddr> {
+    let listed = pod["status"]["podIPs"].as_array().filter(|_| pod["spec"]["hostNetwork"] == true);
+    listed.into_iter().flatten().filter_map(|entry| entry["ip"].as_str()?.parse().ok()).collect()
 }
 
 /// The pod's controller. The ReplicaSets of a Deployment and the Jobs of a CronJob are known by their names, so that nobody has to

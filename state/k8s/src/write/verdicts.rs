@@ -1,10 +1,10 @@
-//! Tells the authors of objects what became of them: policies and CiliumEnvoyConfigs get the condition `Valid`, and every finding an Event.
+//! Tells the authors of objects what became of them: policies, CiliumEnvoyConfigs and objects for BGP get the condition `Valid`, and every finding an Event.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::time::SystemTime;
 
-use model::EnvoyConfigName;
+use model::{EnvoyConfigName, bgp};
 use serde_json::{Value, json};
 use statedb::{Row, Writer};
 
@@ -61,9 +61,14 @@ fn policy_status(object: &Value, findings: &[Finding], now: SystemTime) -> Optio
         "CiliumNetworkPolicy" => format!("/apis/cilium.io/v2/namespaces/{namespace}/ciliumnetworkpolicies/{name}"),
         CLUSTERWIDE => format!("/apis/cilium.io/v2/ciliumclusterwidenetworkpolicies/{name}"),
         EnvoyConfigName::KIND | EnvoyConfigName::CLUSTERWIDE_KIND => super::object::path(object),
+        bgp::CLUSTER_CONFIG | bgp::PEER_CONFIG | bgp::ADVERTISEMENT => super::object::path(object),
         _ => return None,
     };
-    let accepted = if kind.ends_with("Policy") { "agents enforce this policy" } else { "agents give this to Envoy" };
+    let accepted = match kind {
+        _ if kind.ends_with("Policy") => "agents enforce this policy",
+        _ if kind.ends_with("EnvoyConfig") => "agents give this to Envoy",
+        _ => "agents can use this",
+    };
     let of_kind = |kind| findings.iter().filter(move |finding| finding.kind == kind);
     let missing: Vec<&str> = of_kind(FindingKind::Unsupported).map(Finding::why).take(MAX_EVENTS).collect();
     let valid = match of_kind(FindingKind::Refused).next() {

@@ -17,7 +17,7 @@ const SHARES_WITH: [&str; 2] =
 pub(super) const ALGORITHM: &str = "service.cilium.io/lb-algorithm";
 pub(super) const MODE: &str = "service.cilium.io/forwarding-mode";
 /// Pools serve these classes, and Services without one.
-const CLASSES: [&str; 2] = [AnnouncementPolicy::CLASS, "io.cilium/bgp-control-plane"];
+const CLASSES: [&str; 2] = [AnnouncementPolicy::CLASS, model::bgp::CLASS];
 
 /// `None` if the Service needs no load balancer, or one of another class.
 pub(super) fn request(
