@@ -13,7 +13,7 @@ type Uses<'a> = (&'a str, &'a [&'a str]);
 
 /// Every crate, lowest first.
 #[rustfmt::skip]
-const EDGES: [Uses<'_>; 50] = [
+const EDGES: [Uses<'_>; 51] = [
     ("model", &[]),
     ("ebpf-abi", &[]),
     ("runtime", &[]),
@@ -48,10 +48,11 @@ const EDGES: [Uses<'_>; 50] = [
     ("clustermesh", &["api", "atomic-file", "certificates", "kvstore", "model", "reflector", "statedb", "tables",
         "wire"]),
     ("traffic", &["datapath", "health", "kvstore", "model", "netlink", "policy", "statedb", "tables", "wire"]),
+    ("bgp", &["api", "atomic-file", "datapath", "model", "netlink", "statedb", "tables"]),
     ("hubble-recorder", &["datapath", "hubble-flows", "model", "policy", "statedb", "tables"]),
     ("hubble-web", &["hubble-flows"]),
     ("hubble-relay", &["api", "hubble-flows", "hubble-web"]),
-    ("agent", &["api", "atomic-file", "clustermesh", "datapath", "dns", "endpoint", "envoy", "gateway", "health",
+    ("agent", &["api", "atomic-file", "bgp", "clustermesh", "datapath", "dns", "endpoint", "envoy", "gateway", "health",
         "hubble-recorder", "identity-allocator", "ipam", "ipcache", "k8s", "kvstore", "loadbalancer", "model", "netlink", "policy",
         "reflector", "statedb", "tables", "traffic", "wire"]),
     ("operator", &["clustermesh", "gateway", "health", "ipam", "k8s", "kvstore", "loadbalancer", "model", "reflector",
