@@ -14,6 +14,7 @@ use statedb::Database;
 
 use crate::database::Readers;
 
+mod bgp;
 mod cluster;
 pub(crate) mod delete_queue;
 pub(crate) mod deletes;
@@ -52,6 +53,7 @@ pub(crate) struct Shared {
     pub(crate) of_pools: bool,
     pub(crate) endpoints: ::endpoint::Manager,
     pub(crate) names: dns::Names,
+    pub(crate) bgp: Option<::bgp::State>,
     pub(crate) tables: Readers,
     pub(crate) health: Arc<crate::status::Health>,
     pub(crate) prober: crate::examination::Prober,
@@ -111,6 +113,8 @@ pub(crate) async fn serve(listener: tokio::net::UnixListener, shared: Arc<Shared
         .route(paths::POLICY_EXPLAIN, get(explain::trace))
         .route(paths::FQDN_CACHE, get(fqdn::list).delete(fqdn::clean))
         .route(&by(paths::FQDN_CACHE, "id"), get(fqdn::list))
+        .route(paths::BGP_PEERS, get(bgp::peers))
+        .route(paths::BGP_ROUTES, get(bgp::routes))
         .route(paths::METRICS, get(metrics::list))
         .route(paths::SELECTORS, get(lists::selectors))
         .with_state(shared);

@@ -68,6 +68,9 @@ pub struct Args {
     /// Services and masquerading
     #[command(flatten)]
     pub traffic: traffic::TrafficOptions,
+    /// BGP
+    #[command(flatten)]
+    pub bgp: bgp::Options,
     /// Directory of Kubernetes objects in YAML or JSON; changes apply at once
     #[arg(long)]
     pub k8s_manifests: Option<PathBuf>,

@@ -1,5 +1,6 @@
 //! Creates and connects every part of the agent.
 
+mod bgp;
 mod envoy;
 mod hubble;
 mod kernel;
@@ -71,6 +72,9 @@ pub(crate) async fn assemble(process: &Process, given: &Args) -> Result<Agent> {
     let saved = snapshots::folder(args);
     startup::fill_tables(base, &held, &saved)?;
 
+    // A table without a source counts as complete, and some tasks start before the objects are read.
+    let early = (tables.pods.write.announce("start"), tables.node_objects.write.announce("start"));
+
     // The kernel, and the state that an earlier run left in it.
     let underlay = Underlay::read(args, &mut netlink)?;
     let (kernel, datapath) = Kernel::start(base, &mut netlink)?;
@@ -83,6 +87,7 @@ pub(crate) async fn assemble(process: &Process, given: &Args) -> Result<Agent> {
     tasks.spawn("node-events", node_events::count(tables.nodes.read.clone(), registry.clone()));
     let store = store::start(process, args, layout, own, tables).await?;
     let client = || Arc::clone(&store.client) as Arc<dyn kvstore::Backend>;
+    let handed_out = hand_out.subscribe();
     let (permit, other_ranges) = pods.follow_ranges(base, &store, hand_out, are_ranges_saved);
     let prober = node_health::start(tasks, args, own, tables, client(), &kernel.config, registry);
     snapshots::save(tasks, &saved, &tables.readers());
@@ -93,7 +98,9 @@ pub(crate) async fn assemble(process: &Process, given: &Args) -> Result<Agent> {
     let (names, dns_cache) = dns_proxy::restore_cache(process, args, tables);
     let addresses = local_addresses::follow(tasks, args, own, tables);
     let (proxy, requests, envoy) = envoy::prepare(base, &objects, &addresses)?;
-    controllers::start(tasks, args, own, tables, objects, addresses, proxy);
+    controllers::start(tasks, args, own, tables, objects.clone(), addresses, proxy);
+    early.0.done();
+    early.1.done();
     tasks.spawn("dns-cache", dns_cache);
     envoy.into_iter().for_each(|driver| tasks.spawn("envoy", driver));
 
@@ -113,10 +120,12 @@ pub(crate) async fn assemble(process: &Process, given: &Args) -> Result<Agent> {
         store.standing.clone(),
         status.clone(),
     );
+    let bgp = bgp::start(base, objects, handed_out, status.clone());
     raise_alarms(base, status.clone());
 
     // What others can ask.
-    let parts = local_api::Parts { layout, kernel, status, events, pods, permit, store, names: names.clone(), prober };
+    let parts =
+        local_api::Parts { layout, kernel, status, events, pods, permit, store, names: names.clone(), prober, bgp };
     local_api::serve(base, parts, netlink)?;
     if let Some(file) = cni_file {
         tasks.spawn("cni-configuration", file.keep(ready.clone(), tables.alarms.write.clone()));

@@ -42,8 +42,7 @@ fn read_objects(tasks: &Tasks, args: &Args, families: Families, tables: &Tables,
     };
     let objects = k8s::Tables {
         nodes: tables.node_objects.write.clone(),
-        // Only the operator uses IP pools.
-        ip_pools: statedb::table().0,
+        ip_pools: tables.ip_pools.write.clone(),
         traffic_objects: tables.traffic_objects.write.clone(),
         routing_objects: tables.routing_objects.write.clone(),
         pods: tables.pods.write.clone(),
@@ -88,6 +87,7 @@ fn balance_services(tasks: &Tasks, args: &Args, own: &Node, tables: &Tables, add
         floating_ips: addresses.floating.clone(),
         port_ranges: args.traffic.nodeport_addresses.clone(),
         serves_outside: args.traffic.kube_proxy_replacement,
+        serves_cluster_ips: args.traffic.bpf_lb_external_clusterip,
         serves_host_ports: args.traffic.serves_host_ports(),
         balancing: args.traffic.balancing.get(),
         nodes: tables.nodes.read.clone(),
@@ -107,6 +107,12 @@ fn balance_services(tasks: &Tasks, args: &Args, own: &Node, tables: &Tables, add
     }
     let frontends = loadbalancer::FrontendInputs {
         listeners: tables.service_listeners.read.clone(),
+        redirects: args.traffic.enable_local_redirect_policy.then(|| loadbalancer::RedirectInputs {
+            objects: tables.traffic_objects.read.clone(),
+            pods: tables.pods.read.clone(),
+            allowed: args.traffic.lrp_address_matcher_cidrs.clone(),
+        }),
+        linger: args.bgp.linger(),
         services: tables.services.read.clone(),
         addresses: tables.service_addresses.read.clone(),
         exposures: tables.service_exposures.read.clone(),

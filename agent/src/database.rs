@@ -4,7 +4,7 @@ use policy::SelectorRow;
 use statedb::{Database, Reader, Table};
 use tables::{
     Alarm, AppliedObject, BackendSet, CidrIdentity, Departed, Device, DeviceAddress, Endpoint, EnvoyBackends, Export,
-    FqdnAddress, Frontend, HostRoute, Identity, IdentityGrant, IdentityRequest, IpClaim, IpcacheRow, Namespace,
+    FqdnAddress, Frontend, HostRoute, Identity, IdentityGrant, IdentityRequest, IpClaim, IpPool, IpcacheRow, Namespace,
     NodeHealth, NodeObject, NodeRow, Pod, PolicyListener, PolicyMapRow, PolicyProgress, PolicyRule, Realized,
     RefusedPolicy, Rejected, RemoteCluster, RemoteService, RemoteSlice, RoutingObject, ServiceAddresses,
     ServiceExposure, ServiceListeners, ServiceRow, SourceRule, TrafficObject,
@@ -54,6 +54,7 @@ tables! {
     alarms: Alarm,
     applied_objects: AppliedObject,
     node_objects: NodeObject,
+    ip_pools: IpPool,
     pods: Pod,
     namespaces: Namespace,
     services: ServiceRow,

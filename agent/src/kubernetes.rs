@@ -1,5 +1,6 @@
 //! What an agent writes to a Kubernetes API server: the objects of its node and its pods, and warnings about them.
 
+mod bgp_status;
 mod warnings;
 
 use std::collections::BTreeSet;
@@ -13,6 +14,7 @@ use serde_json::{Value, json};
 use statedb::{Change, Database, Reader, Row, Snapshot, Writer};
 use tables::{Alarm, Endpoint, EndpointState, NodeObjectKind};
 
+pub(crate) use self::bgp_status::BgpStatus;
 pub(crate) use self::warnings::Lacks;
 use crate::database::Readers;
 

@@ -17,6 +17,7 @@ use crate::status::Health;
 pub(crate) struct StatusMetrics {
     pub(crate) health: Arc<Health>,
     pub(crate) journal: datapath::Journal,
+    pub(crate) bgp: Option<bgp::State>,
 }
 
 impl Collector for StatusMetrics {
@@ -35,6 +36,7 @@ impl Collector for StatusMetrics {
             self.nodes(),
             self.mesh(),
             self.store(),
+            self.bgp.as_ref().map(bgp::State::metrics).unwrap_or_default(),
         ];
         parts.into_iter().flatten().collect()
     }

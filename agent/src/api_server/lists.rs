@@ -88,7 +88,7 @@ pub(super) async fn services(State(shared): State<Arc<Shared>>) -> Json<Vec<api:
         id: numbers.get(&row.addr).copied(),
         namespace: row.service.namespace().to_owned(),
         name: row.service.name().to_owned(),
-        service_type: row.kind.as_str().to_owned(),
+        service_type: row.type_name().to_owned(),
         frontend_address: api::FrontendAddress {
             ip: row.addr.ip.to_string(),
             port: row.addr.port,

@@ -68,6 +68,7 @@ pub(super) fn attach_traffic(base: Base<'_>, devices: Option<String>, datapath: 
         has_ipv6_underlay: args.has_ipv6_underlay(),
         has_host_firewall: args.enable_host_firewall,
         has_kubernetes: args.api_server.is_enabled(),
+        has_bgp: args.bgp.enable_bgp_control_plane,
         bpf_root: args.bpf_root.clone(),
         state_dir: args.state_dir.clone(),
     };

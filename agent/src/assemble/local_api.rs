@@ -30,11 +30,12 @@ pub(super) struct Parts {
     pub(super) store: Store,
     pub(super) names: dns::Names,
     pub(super) prober: examination::Prober,
+    pub(super) bgp: Option<bgp::State>,
 }
 
 pub(super) fn serve(base: Base<'_>, parts: Parts, netlink: Netlink) -> Result<()> {
     let Base { process: Process { tasks, readiness, registry }, args, own, database, tables } = base;
-    let Parts { layout, kernel, status, events, pods, permit, store, names, prober } = parts;
+    let Parts { layout, kernel, status, events, pods, permit, store, names, prober, bgp } = parts;
     let history = serve_monitor(base, events)?;
     let health = Arc::new(status::Health {
         node: format!("{}/{}", own.cluster, own.name),
@@ -50,7 +51,11 @@ pub(super) fn serve(base: Base<'_>, parts: Parts, netlink: Netlink) -> Result<()
         ipam: Arc::clone(&pods.ipam),
         maps: status::MapUses::new(&args.bpf_root),
     });
-    registry.register(Box::new(StatusMetrics { health: Arc::clone(&health), journal: kernel.journal.clone() }))?;
+    registry.register(Box::new(StatusMetrics {
+        health: Arc::clone(&health),
+        journal: kernel.journal.clone(),
+        bgp: bgp.clone(),
+    }))?;
     let shared = Arc::new(Shared {
         config: cni_config(args, &kernel.config, service_dns::start(tasks, args, tables)?),
         options: args.by_name()?,
@@ -70,6 +75,7 @@ pub(super) fn serve(base: Base<'_>, parts: Parts, netlink: Netlink) -> Result<()
         tables: tables.readers(),
         health,
         prober,
+        bgp,
     });
     tasks.spawn("api", api_server::serve(bind(&args.socket_path)?, Arc::clone(&shared)));
     let requests = examination::Inputs {

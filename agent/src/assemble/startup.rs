@@ -46,6 +46,8 @@ impl Startup {
         let manifests =
             k8s::Manifests { directory: args.k8s_manifests.clone(), copies: Some(args.lib_dir.join("manifests")) };
         let kinds = k8s::WatchedKind::of_agent(&own.name).into_iter().chain(k8s::WatchedKind::of_envoy(&args.gateway));
+        let of_bgp = args.bgp.enable_bgp_control_plane.then(|| k8s::WatchedKind::of_bgp_agent(&own.name));
+        let kinds = kinds.chain(of_bgp.into_iter().flatten());
         let objects = k8s::Source::open(&args.api_server, manifests, kinds.collect()).await?;
         let cni_file = cni_configuration::File::of(&args)?;
         Ok(Self { args, own, layout, ranges, are_ranges_saved, objects, cni_file, held })

@@ -41,10 +41,7 @@ pub(super) const LACKING: &[(&str, Wish, &str)] = &[
     // Services
     ("enable-node-port", On, "the option kube-proxy-replacement serves node ports"),
     ("bpf-lb-dsr-dispatch", OtherThan(&["opt", ""]), "DSR names the frontend in an IP option, also within the tunnel"),
-    ("bpf-lb-external-clusterip", On, "cluster IPs are not served to the outside"),
     ("bpf-lb-source-range-all-types", On, "source ranges apply to the addresses of load balancers alone"),
-    ("enable-local-redirect-policy", On, "there are no local redirect policies"),
-    ("enable-bgp-control-plane", On, "no routes are announced by BGP"),
     ("enable-l2-pod-announcements", On, "only addresses of Services are announced to the local network"),
     ("enable-gateway-api", On, "objects of Gateway API have no effect"),
     // Policy and identities

@@ -52,8 +52,5 @@ pub(super) fn reach(frontend: &Frontend, client: Client) -> Result<(&[Backend], 
         return fail("has no backends for this node: connections to it fail");
     }
     let affinity = frontend.affinity_secs.map(|secs| format!(" and kept for {secs} s")).unwrap_or_default();
-    Ok((
-        backends,
-        format!("{}: one of {} chosen {selection}{affinity}{replies}", frontend.kind.as_str(), backends.len()),
-    ))
+    Ok((backends, format!("{}: one of {} chosen {selection}{affinity}{replies}", frontend.type_name(), backends.len())))
 }
