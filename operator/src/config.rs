@@ -90,6 +90,14 @@ impl Config {
         };
         let mut kinds = k8s::WatchedKind::of_operator(args.kubernetes.identity_allocation_mode);
         kinds.extend(k8s::WatchedKind::of_envoy(&args.gateway).chain(k8s::WatchedKind::of_ingress(&args.gateway)));
+        kinds.extend(
+            args.kubernetes.bgp.enable_bgp_control_plane.then(k8s::WatchedKind::of_bgp_operator).unwrap_or_default(),
+        );
+        anyhow::ensure!(
+            args.api_server.is_enabled() || args.kubernetes.bgp.router_ids().is_none(),
+            "--bgp-router-id-allocation-mode=ip-pool needs a Kubernetes API server: on plain hosts, set routerID in a \
+             CiliumBGPNodeConfigOverride"
+        );
         Ok(Self {
             own: args.own.clone(),
             certificates: CertificateFiles::of_store(store).with_remotes(args.clustermesh_config.clone()),

@@ -2,6 +2,7 @@
 //!
 //! This election is separate from the one in the store: heartbeat and pod ranges must go on while the API server is down.
 
+mod bgp;
 mod deleted_nodes;
 mod identities;
 mod ingress;
@@ -14,6 +15,7 @@ use k8s::{Connection, IdentityMode, Lease};
 use reflector::ClusterStore;
 use runtime::Tasks;
 
+pub use self::bgp::BgpOptions;
 use crate::database::Tables;
 use crate::{Config, exposure};
 
@@ -34,6 +36,9 @@ pub struct KubernetesOptions {
     /// What to write to Nodes
     #[command(flatten)]
     pub nodes: NodeStatusOptions,
+    /// What to write for BGP
+    #[command(flatten)]
+    pub bgp: BgpOptions,
 }
 
 /// Starts the task that takes part in the election.
@@ -75,7 +80,10 @@ pub(crate) fn start(
             let (balancer_writer, balancer_writes) = statedb::table();
             let (mesh_writer, mesh_writes) = statedb::table();
             let (ingress_writer, ingress_writes) = statedb::table();
+            let (bgp_writer, bgp_writes) = statedb::table();
             tokio::select! {
+                () = bgp::run(&connection, &options.bgp, &tables.traffic_objects.read, &alarms, bgp_writer), if options.bgp.enable_bgp_control_plane => {}
+                () = write::reconcile("bgp", connection.clone(), bgp_writes, alarms.clone()) => {}
                 () = ingress::run(&connection, &gateway, &options.k8s_namespace, &tables, ingress_writer), if gateway.uses_configs() => {}
                 () = write::reconcile("ingresses", connection.clone(), ingress_writes, alarms.clone()) => {}
                 () = multi_cluster::run(connection.clone(), &mesh, &tables, mesh_writer), if mesh.imports || mesh.global_slices => {}

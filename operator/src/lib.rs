@@ -45,7 +45,7 @@ pub use args::{Args, default_pool};
 pub use cluster_config::{Enforcer, REFILL_WINDOW};
 pub use config::{Config, Remotes};
 pub use identity_gc::Pace;
-pub use kubernetes::KubernetesOptions;
+pub use kubernetes::{BgpOptions, KubernetesOptions};
 pub use node_keys::NodeKeys;
 pub use process::{run, start};
 pub use service_addresses::ServiceRanges;

@@ -16,7 +16,8 @@ pub(crate) async fn run(tables: &Tables, is_default: bool, writes: Writer<Write>
     let mut pending: BTreeMap<ServiceName, (Assigned, Write)> = BTreeMap::new();
     loop {
         // A cluster without pools, and a Service whose status somebody else wrote, have another controller.
-        let has_pools = !tables.traffic_objects.read.snapshot().is_empty();
+        let has_pools =
+            tables.traffic_objects.read.snapshot().iter().any(|row| matches!(row.spec, tables::TrafficSpec::Pool(_)));
         let is_ours = |service: &Service| {
             let exposure = &service.traits.exposure;
             let request = exposure.balancer.as_ref().filter(|_| is_default || exposure.class.is_some());
