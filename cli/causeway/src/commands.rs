@@ -1,5 +1,6 @@
 //! The commands, one file each.
 
+pub(crate) mod bgp;
 pub(crate) mod bpf;
 pub(crate) mod chaos;
 pub(crate) mod chart;

@@ -73,6 +73,8 @@ enum Command {
     Node(commands::node::Args),
     /// List services and their backends
     Service(commands::service::Args),
+    /// Show BGP sessions and routes, of this node or of a Kubernetes cluster
+    Bgp(commands::bgp::Args),
     /// Show network policies, and explain why a connection is allowed or denied
     Policy(commands::policy::Args),
     /// Show the DNS names that pods have resolved
@@ -241,6 +243,7 @@ async fn run(command: Command) -> anyhow::Result<ExitCode> {
         Command::Node(args) => commands::node::run(args).await,
         Command::Service(args) => commands::service::run(args).await,
         Command::Policy(args) => commands::policy::run(args).await,
+        Command::Bgp(args) => commands::bgp::run(args).await,
         Command::Fqdn(args) => commands::fqdn::run(args).await,
         Command::Bpf(args) => commands::bpf::run(args).await,
         Command::Map(args) => commands::map::run(args).await,

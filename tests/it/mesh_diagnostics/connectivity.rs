@@ -48,7 +48,8 @@ pub(super) fn briefly(mesh: &mut Mesh) -> Result<()> {
     let some =
         "^(no-policies|client-egress-knp|to-fqdns|clustermesh-policy-cnp|client-egress-l7|bgp-control-plane|health)$";
     let test = format!("{TEST} --multi-cluster=west --junit-file={}", junit.display());
-    let parts = ["echo-other-node on west/west-1", "bgp-control-plane: no routes", "All 6 tests", "1 tests skipped"];
+    let parts =
+        ["echo-other-node on west/west-1", "bgp-control-plane: it needs a router", "All 6 tests", "1 tests skipped"];
     println!("{}", expect(mesh, &format!("{test} --test={some}"), true, &parts)?);
     has(&fs::read_to_string(&junit)?, &[r#"tests="7" failures="0" errors="0" skipped="1""#])?;
 

@@ -11,7 +11,7 @@ const MANY_HOSTS: &str = "`causeway` is about the host that it runs on; --socket
 
 /// Commands with a hint. A row also applies to subcommands; the longest match wins.
 pub(super) const INSTEAD: &[(&str, &str)] = &[
-    ("bgp", "no routes are announced by BGP"),
+    ("bgp route-policies", "`causeway bgp routes` shows what the advertisements make of each route"),
     ("bpf auth", "there is no mutual authentication"),
     ("bpf bandwidth", "the bandwidth of pods is not limited"),
     ("bpf config", "`causeway config` shows the options that the agent runs with"),
@@ -55,7 +55,7 @@ pub(super) const INSTEAD: &[(&str, &str)] = &[
     ("features", "`causeway config` shows the agent's options, `causeway metrics list` what it counts"),
     ("fqdn names", "`causeway statedb show fqdn-addresses` shows the patterns that each address matches"),
     ("loadinfo", "`uptime` shows the load of the machine, `causeway status --verbose` what the agent does"),
-    ("lrp", "there are no local redirect policies"),
+    ("lrp", "`causeway service list` shows redirected addresses with the type LocalRedirect"),
     ("multicast", "there is no multicast between nodes"),
     ("nodeid", NO_NODE_NUMBERS),
     ("policy delete", FILES),

@@ -18,7 +18,7 @@ pub(super) const TESTS: [(&str, &[&str]); 9] = [
         &["pod-to-pod-encryption", "node-to-node-encryption", "ipsec-key-derivation", "no-ipsec-xfrm-errors"],
     ),
     ("there is no mutual authentication", &["echo-ingress-auth-always-fail", "echo-ingress-mutual-auth-spiffe"]),
-    ("no routes are announced by BGP", &["bgp-control-plane"]),
+    ("it needs a router of its own; `causeway bgp peers` shows the sessions", &["bgp-control-plane"]),
     (
         "CIDR rules never match nodes, and DNS names no rules for nodes",
         &["pod-to-node-cidrpolicy", "host-firewall-egress-to-fqdns"],

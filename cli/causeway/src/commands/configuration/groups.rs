@@ -43,6 +43,8 @@ const GROUPS: &[(&str, &[&str])] = &[
         "Masquerading",
         &["*-masquerade", "*-native-routing-cidr", "enable-ip-masq-agent", "ip-masq-*", "enable-egress-gateway"],
     ),
+    ("BGP", &["enable-bgp-*", "bgp-*", "enable-no-service-endpoints-routable"]),
+    ("Local redirects", &["enable-local-redirect-policy", "lrp-*"]),
     ("Tracked flows", &["bpf-ct-*", "bpf-nat-*", "bpf-map-*"]),
     ("Addresses of pods", &["ipam*", "ipv4-*", "ipv6-*", "cluster-pool-*", "nodes-gc-interval"]),
     (
@@ -134,6 +136,7 @@ pub(super) const OTHER: &str = "Other options";
 
 /// Example values, for options without a default.
 const EXAMPLES: &[(&str, &str)] = &[
+    ("bgp-router-id-allocation-ip-pool", "10.255.0.0/24"),
     ("cert-file", "/etc/causeway/pki/apiserver.crt"),
     ("client-crl-file", "/etc/causeway/pki/revoked.crl"),
     ("cluster-pool-ipv4-cidr", "10.1.0.0/16"),
@@ -148,6 +151,7 @@ const EXAMPLES: &[(&str, &str)] = &[
     ("loadbalancer-l7-ports", "8080"),
     ("ipam", "cluster-pool"),
     ("kube-proxy-replacement-healthz-bind-address", "0.0.0.0:10256"),
+    ("lrp-address-matcher-cidrs", "169.254.20.0/24"),
     ("nodeport-addresses", "192.0.2.0/24"),
     ("node-ips", "192.0.2.1"),
     ("ipv4-native-routing-cidr", "10.0.0.0/8"),
