@@ -85,13 +85,15 @@ fn the_notes_name_what_is_lost_and_nothing_else() {
         let values = "l7Proxy=true,kubeProxyReplacement=true,routingMode=tunnel,hubble.relay.enabled=true,operator.replica=1,\
                       operator.replicas=1,nodeSelector.disk=ssd,extraConfig.log-level=warn,encryption.enabled=false,\
                       hubble.dropEventEmitter.enabled=true,socketLB.hostNamespaceOnly=true,gatewayAPI.enabled=false,pprof.port=1,\
-                      pprof.enabled=false,endpointRoutes.enabled=true,bgpControlPlane.enabled=true";
+                      pprof.enabled=false,endpointRoutes.enabled=true,bgpControlPlane.enabled=true,localRedirectPolicy=true,\
+                      vtep.enabled=true";
         let rendered = render(&["--set", values]).unwrap();
-        assert_eq!(losses(&rendered), ["bgpControlPlane.enabled", "hubble.dropEventEmitter.enabled"]);
+        assert_eq!(losses(&rendered), ["hubble.dropEventEmitter.enabled", "vtep.enabled"]);
         for text in [
             "Tuning without effect: endpointRoutes\n",
             "have no effect: operator.replica\n",
-            "bgpControlPlane.enabled: there is no BGP, so routers learn neither",
+            "vtep.enabled: no tunnel leads to other endpoints",
+            "enable-local-redirect-policy: \"true\"",
             "enable-bgp-control-plane: \"true\"",
             "hubble-drop-events: \"true\"",
         ] {

@@ -142,6 +142,29 @@ l2announcements:
   enabled: false
   leaseDuration: 15s
   leaseRetryPeriod: 2s
+bgpControlPlane:
+  enabled: false
+  # Where the Secrets with the passwords of sessions are. Agents and operator may read all Secrets there.
+  secretsNamespace:
+    create: false
+    name: kube-system
+  statusReport:
+    enabled: true
+  routerIDAllocation:
+    # default, or ip-pool.
+    mode: default
+    ipPool: ""
+  # Addresses of load balancers get the origin INCOMPLETE, as with MetalLB.
+  legacyOriginAttribute:
+    enabled: false
+# false: BGP withdraws a Service that has no ready backend.
+enableNoServiceEndpointsRoutable: true
+localRedirectPolicies:
+  enabled: false
+  # Only addresses in these ranges may be redirected. Empty: any.
+  addressMatcherCIDRs: []
+# The earlier name of localRedirectPolicies.enabled.
+localRedirectPolicy: false
 
 # tunnel or native.
 routingMode: tunnel
@@ -215,6 +238,8 @@ bpf:
   autoMount:
     enabled: true
   enableTCX: true
+  # With kubeProxyReplacement: clients outside the cluster reach cluster IPs.
+  lbExternalClusterIP: false
   # Annotations of a Service override loadBalancer.algorithm and loadBalancer.mode.
   lbAlgorithmAnnotation: false
   lbModeAnnotation: false

@@ -11,12 +11,11 @@ use super::objects::{WITHIN, api, apply, causeway, shows};
 
 const RBAC: &str = "/apis/rbac.authorization.k8s.io/v1";
 
-/// Kinds that others install: an older Multi-Cluster Services API, and one that Cilium leaves behind.
+/// Kinds that others install: an older Multi-Cluster Services API.
 pub(super) fn install_optional_kinds(mesh: &mut Mesh) -> Result<()> {
     for (group, version, kind, plural) in [
         ("multicluster.x-k8s.io", "v1alpha1", "ServiceExport", "serviceexports"),
         ("multicluster.x-k8s.io", "v1alpha1", "ServiceImport", "serviceimports"),
-        ("cilium.io", "v2", "CiliumLocalRedirectPolicy", "ciliumlocalredirectpolicies"),
     ] {
         let version = json!({"name": version, "served": true, "storage": true, "schema": {"openAPIV3Schema": {"type": "object"}}});
         let definition = json!({
@@ -30,10 +29,16 @@ pub(super) fn install_optional_kinds(mesh: &mut Mesh) -> Result<()> {
 }
 
 pub(super) fn a_policy_without_effect_raises_an_alarm(mesh: &mut Mesh) -> Result<()> {
-    let policy =
-        json!({"apiVersion": "cilium.io/v2", "kind": "CiliumLocalRedirectPolicy", "metadata": {"name": "dns"}});
+    let spec = json!({
+        "redirectFrontend": {"serviceMatcher": {"namespace": "shop", "serviceName": "dns"}},
+        "redirectBackend": {"localEndpointSelector": {}, "toPorts": [{"port": "53", "protocol": "UDP"}]},
+    });
+    let policy = json!({"apiVersion": "cilium.io/v2", "kind": "CiliumLocalRedirectPolicy", "metadata": {"name": "dns"}, "spec": spec});
     apply(mesh, "/apis/cilium.io/v2/namespaces/shop/ciliumlocalredirectpolicies", policy)?;
-    shows("CiliumLocalRedirectPolicy is not supported", || causeway(mesh, 0, "statedb show alarms")).map(drop)
+    shows("shop/dns: it has no effect without the agent's option enable-local-redirect-policy", || {
+        causeway(mesh, 0, "statedb show alarms")
+    })
+    .map(drop)
 }
 
 /// The release has a mesh by now. Restarts an agent and the operator with the option that the chart gives them for it.

@@ -71,6 +71,7 @@ fn schema(path: &str, value: &Value) -> Value {
         (".ipam.mode", _) => json!({"enum": ["cluster-pool", "multi-pool", "kubernetes"]}),
         (".policyOnUnsupported", _) => json!({"enum": ["closed", "open"]}),
         (".policyEnforcementMode", _) => json!({"enum": ["default", "always", "never"]}),
+        (".bgpControlPlane.routerIDAllocation.mode", _) => json!({"enum": ["default", "ip-pool"]}),
         (".serviceNoBackendResponse", _) => json!({"enum": ["reject", "drop"]}),
         // `--set-string` is common for these.
         (".kubeProxyReplacement" | ".cgroup.autoMount.enabled" | ".enableIdentityMark", _) => {

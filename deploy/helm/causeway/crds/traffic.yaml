@@ -1,4 +1,4 @@
-# Addresses of load balancers, their announcement, and egress gateways.
+# Addresses of load balancers, their announcement, egress gateways, and local redirects.
 apiVersion: apiextensions.k8s.io/v1
 kind: CustomResourceDefinition
 metadata: {name: ciliumloadbalancerippools.cilium.io, labels: {io.cilium.k8s.crd.schema.version: 0.0.0}}
@@ -94,3 +94,29 @@ spec:
                   required: [nodeSelector]
                   properties: {nodeSelector: *selector, interface: {type: string}, egressIP: {type: string}}
                 egressGateways: {type: array, items: *gateway}
+---
+apiVersion: apiextensions.k8s.io/v1
+kind: CustomResourceDefinition
+metadata: {name: ciliumlocalredirectpolicies.cilium.io, labels: {io.cilium.k8s.crd.schema.version: 0.0.0}}
+spec:
+  group: cilium.io
+  scope: Namespaced
+  names: {kind: CiliumLocalRedirectPolicy, plural: ciliumlocalredirectpolicies, shortNames: [clrp], categories: [cilium, ciliumpolicy]}
+  versions:
+    - name: v2
+      served: true
+      storage: true
+      schema:
+        openAPIV3Schema:
+          type: object
+          required: [spec]
+          properties:
+            status: &any {type: object, x-kubernetes-preserve-unknown-fields: true}
+            spec:
+              type: object
+              required: [redirectFrontend, redirectBackend]
+              properties:
+                redirectFrontend: *any
+                redirectBackend: *any
+                skipRedirectFromBackend: {type: boolean}
+                description: {type: string}

@@ -35,18 +35,10 @@ hubble.dropEventEmitter.enabled:
   option: hubble-drop-events
 hubble.ui.standalone.enabled: {loses: "the page asks the agents of this release, not another relay"}
 gatewayAPI.enabled: {loses: Gateways and their routes serve no traffic, option: enable-gateway-api}
-bgpControlPlane.enabled: &bgp
-  loses: "there is no BGP, so routers learn neither pod ranges nor addresses of load balancers; see l2announcements"
-  option: enable-bgp-control-plane
-bgp.enabled: *bgp
-localRedirectPolicies.enabled: &redirects
-  loses: "CiliumLocalRedirectPolicies redirect nothing, so pods bypass node-local caches"
-  option: enable-local-redirect-policy
-localRedirectPolicy: *redirects
+bgp.enabled: {loses: "the ConfigMap of MetalLB is not read, so routers learn nothing; set bgpControlPlane.enabled, see docs/bgp.md"}
 tunnelProtocol: {loses: "the tunnel is VXLAN, so firewalls must let UDP 8472 through", usual: [vxlan], option: tunnel-protocol}
 loadBalancer.dsrDispatch: {loses: "DSR uses an IP option, which some networks drop", usual: [opt], option: bpf-lb-dsr-dispatch}
 bpf.datapathMode: {loses: "pods get veth pairs, which cost more for each packet", usual: [veth, auto], option: datapath-mode}
-bpf.lbExternalClusterIP: {loses: clients outside the cluster reach no cluster IP, option: bpf-lb-external-clusterip}
 l2podAnnouncements.enabled: {loses: addresses of pods are not announced to the local network, option: enable-l2-pod-announcements}
 nat46x64Gateway.enabled: {loses: nothing translates between IPv4 and IPv6, option: enable-nat46x64-gateway}
 vtep.enabled: {loses: no tunnel leads to other endpoints than nodes, option: enable-vtep}

@@ -17,7 +17,7 @@ tuning: >-
 # The notes leave these out: Causeway does the same anyway, has no such part, or they are details of a missing feature.
 # There are none of the exemplars that need OpenMetrics. Envoy always has a DaemonSet, and refuses a URL with a user in it.
 idle: >-
-  alibabacloud authentication azure bandwidthManager.enabled bgp bgpControlPlane bpf.masquerade certgen clustermesh.apiserver.etcd
+  alibabacloud authentication azure bandwidthManager.enabled bgp bpf.masquerade certgen clustermesh.apiserver.etcd
   clustermesh.apiserver.image clustermesh.apiserver.kvstoremesh.securityContext clustermesh.apiserver.metrics.etcd
   clustermesh.apiserver.metrics.kvstoremesh.enabled clustermesh.apiserver.metrics.serviceMonitor clustermesh.apiserver.podSecurityContext
   clustermesh.apiserver.securityContext clustermesh.apiserver.service.enableSessionAffinity
@@ -25,7 +25,7 @@ idle: >-
   cni.confFileMountPath cni.hostConfDirMountPath cni.iptablesRemoveAWSRules cni.logFile cni.resources configDriftDetection
   containerRuntime daemon.runPath datapathPlugins.stateDir debug.metricsSamplingInterval dnsProxy.enableDnsCompression
   dnsProxy.preAllocateIdentities dnsProxy.socketLingerTimeout egressGateway.reconciliationTriggerInterval enableCriticalPriorityClass
-  enableInternalTrafficPolicy enableK8sEndpointSlice enableNoServiceEndpointsRoutable enableXTSocketFallback encryption
+  enableInternalTrafficPolicy enableK8sEndpointSlice enableXTSocketFallback encryption
   endpointLockdownOnMapOverflow eni envoy.enabled envoy.prometheus.serviceMonitor
   envoy.rollOutPods envoy.securityContext envoyConfig.retryInterval externalIPs gatewayAPI global healthCheckICMPFailureThreshold hostServices
   hubble.dropEventEmitter hubble.hostUsers hubble.metrics.enableOpenMetrics hubble.peerService.clusterDomain
@@ -33,7 +33,7 @@ idle: >-
   hubble.relay.gops hubble.relay.image hubble.relay.rollOutPods hubble.relay.tls.server.relayName hubble.ui.backend.image
   hubble.ui.frontend.image hubble.ui.rollOutPods hubble.ui.standalone hubble.ui.tls hubble.ui.tmpVolume identityManagementMode
   envoyConfig.secretsNamespace ipam.ciliumNodeUpdateRate k8s.requireIPv4PodCIDR k8s.requireIPv6PodCIDR l2announcements.leaseRenewDeadline
-  l2podAnnouncements localRedirectPolicies monitor name nodePort.autoProtectPortRange nodePort.bindProtection
+  l2podAnnouncements monitor name nodePort.autoProtectPortRange nodePort.bindProtection
   nodePort.enableHealthCheck nodePort.enabled operator.dashboards operator.endpointGCInterval operator.hostNetwork operator.hostUsers
   operator.identityHeartbeatTimeout operator.image operator.podSecurityContext operator.prometheus.serviceMonitor operator.prometheus.tls
   operator.rollOutPods operator.securityContext podSecurityContext preflight prometheus.controllerGroupMetrics

@@ -66,6 +66,9 @@
   "enable-l2-announcements" .Values.l2announcements.enabled
   "l2-announcements-lease-duration" .Values.l2announcements.leaseDuration
   "l2-announcements-retry-period" .Values.l2announcements.leaseRetryPeriod
+  "bpf-lb-external-clusterip" (.Values.bpf.lbExternalClusterIP | default "")
+  "enable-local-redirect-policy" (or .Values.localRedirectPolicies.enabled .Values.localRedirectPolicy | default "")
+  "lrp-address-matcher-cidrs" (join "," .Values.localRedirectPolicies.addressMatcherCIDRs)
   "routing-mode" .Values.routingMode
   "auto-direct-node-routes" .Values.autoDirectNodeRoutes
   "direct-routing-skip-unreachable" .Values.directRoutingSkipUnreachable
@@ -98,6 +101,17 @@
 {{- range $name, $value := include "causeway.poolOptions" . | fromJson }}{{ $_ := set $options $name $value }}{{ end }}
 {{- range $name, $value := include "causeway.hubbleOptions" . | fromJson }}{{ $_ := set $options $name $value }}{{ end }}
 {{- range $name, $value := include "causeway.ingressOptions" . | fromJson }}{{ $_ := set $options $name $value }}{{ end }}
+{{- with and .Values.bgpControlPlane.enabled .Values.bgpControlPlane }}
+  {{- $_ := merge $options (dict
+    "enable-bgp-control-plane" "true"
+    "bgp-secrets-namespace" .secretsNamespace.name
+    "enable-bgp-control-plane-status-report" (toString .statusReport.enabled)
+    "bgp-router-id-allocation-mode" .routerIDAllocation.mode
+    "bgp-router-id-allocation-ip-pool" .routerIDAllocation.ipPool
+    "enable-bgp-legacy-origin-attribute" (toString .legacyOriginAttribute.enabled)
+    "enable-no-service-endpoints-routable" (toString $.Values.enableNoServiceEndpointsRoutable)
+  ) }}
+{{- end }}
 {{- /* Agents raise an alarm for each of these. */}}
 {{- range include "causeway.missingFeatures" . | fromJson }}
   {{- if .option }}{{ $_ := set $options (tpl .option $) .value }}{{ end }}

@@ -25,6 +25,12 @@ rules:
   {{- if eq .Values.ipam.mode "kubernetes" }}
   - {apiGroups: [""], resources: [nodes], verbs: [get]}
   {{- end }}
+  {{- with and .Values.bgpControlPlane.enabled .Values.bgpControlPlane }}
+  - {apiGroups: [cilium.io], resources: [ciliumbgpnodeconfigs, ciliumbgppeerconfigs, ciliumbgpadvertisements, ciliumpodippools], verbs: [list, watch]}
+  {{- if .statusReport.enabled }}
+  - {apiGroups: [cilium.io], resources: [ciliumbgpnodeconfigs/status], verbs: [patch]}
+  {{- end }}
+  {{- end }}
   {{- if .Values.annotateK8sNode }}
   - {apiGroups: [""], resources: [nodes/status], verbs: [patch]}
   {{- end }}
@@ -65,6 +71,16 @@ rules:
   - {apiGroups: [discovery.k8s.io], resources: [endpointslices], verbs: [create, patch, delete]}
   {{- if .secretsNamespace.sync }}
   - {apiGroups: [""], resources: [secrets], verbs: [list, watch]}
+  {{- end }}
+  {{- end }}
+  {{- with and .Values.bgpControlPlane.enabled .Values.bgpControlPlane }}
+  - apiGroups: [cilium.io]
+    resources: [ciliumbgpclusterconfigs, ciliumbgppeerconfigs, ciliumbgpadvertisements, ciliumbgpnodeconfigoverrides, ciliumbgppeeringpolicies]
+    verbs: [list, watch]
+  - {apiGroups: [cilium.io], resources: [ciliumbgpnodeconfigs], verbs: [list, watch, create, update, delete]}
+  - {apiGroups: [cilium.io], resources: [ciliumbgpclusterconfigs/status, ciliumbgppeerconfigs/status, ciliumbgpadvertisements/status], verbs: [patch]}
+  {{- if .statusReport.enabled }}
+  - {apiGroups: [cilium.io], resources: [ciliumbgpclusterconfigs/status, ciliumbgppeerconfigs/status], verbs: [update]}
   {{- end }}
   {{- end }}
   {{- if .Values.operator.removeNodeTaints }}
