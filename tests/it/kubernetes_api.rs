@@ -1,6 +1,7 @@
 //! Agents and operators with a real Kubernetes API server, and the rights that the Helm chart gives them. There is no kubelet
 //! and no controller: the tests create every object. `cargo xtask test --kubernetes` has real nodes.
 
+mod bgp;
 mod clustermesh;
 mod coredns;
 mod identities;
@@ -125,5 +126,28 @@ fn the_operator_serves_ingresses_with_the_rights_of_the_chart() {
             ("mistakes", ingress::authors_learn_of_their_mistakes),
             ("host network", ingress::nodes_listen_themselves),
         ],
+    );
+}
+
+#[test]
+fn bgp_objects_get_their_status_with_the_rights_of_the_chart() {
+    let Some(_machine) = crate::lock_machine("kubernetes_api") else { return };
+    let folder = tempfile::tempdir().expect("a temporary folder");
+    let flags = |more: &[&str]| {
+        more.iter().chain(&["--enable-bgp-control-plane", "--ipam=multi-pool"]).map(ToString::to_string).collect()
+    };
+    run_with(
+        Plan {
+            kubernetes: true,
+            agent_flags: flags(&[]),
+            operator_flags: flags(&[
+                "--bgp-router-id-allocation-mode=ip-pool",
+                "--bgp-router-id-allocation-ip-pool=10.255.0.0/24",
+                "--cluster-pool-ipv4-cidr=10.1.0.0/16",
+            ]),
+            helm_values: "bgpControlPlane.enabled=true".to_owned(),
+            ..crate::plan(folder.path(), 1)
+        },
+        &[("sessions", bgp::nodes_peer_and_report), ("mistakes", bgp::mistakes_are_told_and_end_no_session)],
     );
 }

@@ -2,6 +2,7 @@
 
 mod announcements;
 mod balancing;
+mod bgp;
 mod cluster;
 mod devices;
 mod dns;
@@ -12,6 +13,7 @@ mod host_firewall;
 mod http;
 mod ingress;
 mod kube_proxy;
+mod local_redirects;
 mod long_connections;
 mod model;
 mod node;

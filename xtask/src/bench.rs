@@ -26,7 +26,7 @@ use record::Figure;
 #[derive(clap::Args)]
 pub(crate) struct Args {
     /// Only the benchmarks whose name contains this: packet, instructions, manifests, list, memory, control, propagation, cni, restart, store,
-    /// growth, mesh, clusters, failover, kubernetes, traffic, dns, http, policy, hubble
+    /// growth, mesh, clusters, failover, kubernetes, traffic, dns, http, policy, hubble, bgp
     name: Option<String>,
 }
 
@@ -37,7 +37,7 @@ struct Bench {
     run: fn() -> Result<Vec<Figure>>,
 }
 
-const BENCHES: [Bench; 20] = [
+const BENCHES: [Bench; 21] = [
     Bench { name: "packet", root: true, run: packet::run },
     Bench { name: "instructions", root: false, run: packet::instructions },
     Bench { name: "traffic", root: true, run: traffic },
@@ -51,6 +51,7 @@ const BENCHES: [Bench; 20] = [
     Bench { name: "dns", root: true, run: || binary::run("dns") },
     Bench { name: "http", root: true, run: || binary::run("http") },
     Bench { name: "hubble", root: true, run: hubble::run },
+    Bench { name: "bgp", root: true, run: || binary::run("bgp") },
     Bench { name: "restart", root: true, run: || binary::run("restart") },
     Bench { name: "store", root: false, run: store::run },
     Bench { name: "growth", root: false, run: growth::run },

@@ -17,7 +17,8 @@ use crate::{peers, repo, setup};
 /// A package, and a file that it has.
 type Package = (&'static str, &'static str);
 
-const CONTROL_PLANE: [Package; 3] = [
+const CONTROL_PLANE: [Package; 4] = [
+    ("coredns=1.8.4", "bin/coredns"),
     ("kubernetes-server=1.34.3", "bin/kube-apiserver"),
     ("kubernetes-node=1.34.3", "bin/kube-proxy"),
     ("kubernetes-helm=4.2.0", "bin/helm"),
@@ -30,12 +31,12 @@ const NODES: [Package; 4] = [
 ];
 const HELM_MODULE: &str = "helm.sh/helm/v3/cmd/helm@v3.22.0";
 
-/// Installs the API server, kube-proxy and Helm, if they are missing.
+/// Installs the API server, kube-proxy, CoreDNS and Helm, if they are missing.
 pub(crate) fn install() -> Result<()> {
     if has_micromamba() {
         return install_packages(&CONTROL_PLANE);
     }
-    peers::build_these(&["kube-apiserver", "kube-proxy"])?;
+    peers::build_these(&["kube-apiserver", "kube-proxy", "coredns"])?;
     if !peers::binary("helm").exists() {
         repo::run(Command::new("go").args(["install", HELM_MODULE]).env("GOBIN", peers::binary("")))?;
     }

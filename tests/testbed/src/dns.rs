@@ -46,7 +46,9 @@ pub fn read_answer(bytes: &[u8]) -> Result<(u8, Vec<IpAddr>)> {
         let (mut rest, mut addresses) = (&bytes[question(bytes).map_or(HEADER, |(_, end)| end)..], Vec::new());
         for _ in 0..u16::from_be_bytes([header[6], header[7]]) {
             let data;
-            (data, rest) = rest.get(12..)?.split_at_checked(rest[11].into())?;
+            // The name is a pointer, or is written out.
+            let name = if *rest.first()? >= 0xc0 { 2 } else { rest.iter().position(|byte| *byte == 0)? + 1 };
+            (data, rest) = rest.get(name + 10..)?.split_at_checked(rest[name + 9].into())?;
             let ipv4 = <[u8; 4]>::try_from(data).map(IpAddr::from);
             addresses.push(ipv4.or(<[u8; 16]>::try_from(data).map(IpAddr::from)).ok()?);
         }

@@ -32,6 +32,7 @@ mod network;
 mod plan;
 mod pod;
 mod process;
+pub mod router;
 pub mod server;
 mod store;
 pub mod stream;

@@ -29,12 +29,15 @@ pub(crate) enum Purpose {
 }
 
 /// Every package, with the reason it is needed.
-const PACKAGES: [(Purpose, &str, &str); 39] = [
+const PACKAGES: [(Purpose, &str, &str); 42] = [
     (Purpose::Demo, "etcd-client", "etcdctl, the witness in the demo's proofs"),
     (Purpose::Demo, "libprotobuf-dev", "the well-known types that etcd's API imports"),
     (Purpose::Demo, "make", "builds the allocator of `causeway`"),
     (Purpose::Demo, "protobuf-compiler", "protoc, for the build of crate etcd-client"),
     (Purpose::Demo, "util-linux", "nsenter, to enter a node of the demo"),
+    (Purpose::Test, "bird2", "a router that judges our BGP"),
+    (Purpose::Test, "frr", "the second one"),
+    (Purpose::Test, "gobgpd", "the third one, and the peer of the benchmark"),
     (Purpose::Test, "busybox-static", "the image of containers"),
     (Purpose::Test, "containerd", "with ctr, a runtime of docs/containers.md"),
     (Purpose::Test, "containernetworking-plugins", "what podman needs for CNI"),
@@ -73,7 +76,10 @@ const PACKAGES: [(Purpose, &str, &str); 39] = [
 
 /// Packages that are needed only for a program, with the units that they enable. These would start at the next boot, and
 /// etcd would take the port of our store.
-const SERVICES: [(&str, &str); 4] = [
+const SERVICES: [(&str, &str); 7] = [
+    ("bird2", "bird"),
+    ("frr", "frr"),
+    ("gobgpd", "gobgpd"),
     ("containerd", "containerd"),
     ("etcd-server", "etcd"),
     ("podman", "podman podman.socket podman-restart podman-auto-update podman-auto-update.timer"),
