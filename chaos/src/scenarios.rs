@@ -3,6 +3,7 @@
 
 mod agent;
 mod api_server;
+mod bgp;
 mod broken_datapath;
 mod clock;
 mod envoy;
@@ -59,6 +60,22 @@ pub const SCENARIOS: &[Scenario] = &[
         "HTTP rules change, then the agent and Envoy are killed, under requests",
         20,
         envoy::killed,
+        Healthy,
+    )
+    .only_long(),
+    Scenario::new(
+        "bgp-router-restart",
+        "a node's router is killed and restarts gracefully, under its client's traffic",
+        20,
+        bgp::router_restart,
+        Healthy,
+    )
+    .only_long(),
+    Scenario::new(
+        "bgp-link-cut",
+        "one of a node's two links to its router goes silent; BFD moves the traffic within a second",
+        20,
+        bgp::link_cut,
         Healthy,
     )
     .only_long(),
