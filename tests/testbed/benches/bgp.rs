@@ -4,7 +4,7 @@
 //! Our time begins when the file of an EndpointSlice is written, so it includes reading that, and the load balancer.
 //! GoBGP's begins with a call of its API, which is where Cilium's controllers would hand it the result of all that.
 
-use std::net::{IpAddr, Ipv4Addr, UdpSocket};
+use std::net::{Ipv4Addr, UdpSocket};
 use std::time::{Duration, Instant};
 
 use anyhow::{Context, Result, ensure};
@@ -26,7 +26,9 @@ fn main() -> Result<()> {
     std::fs::create_dir_all(&dir)?;
     let cgroup = testbed::Cgroup::enter()?;
     let root = format!("--cgroup-root={}", cgroup.path().display());
-    let agent_flags = ["--enable-bgp-control-plane", "--kube-proxy-replacement", &root].map(str::to_owned).into();
+    let agent_flags = ["--enable-bgp-control-plane", "--kube-proxy-replacement", "--bpf-lb-external-clusterip", &root]
+        .map(str::to_owned)
+        .into();
     let plan = Plan { agent_flags, ..Plan::of_one_cluster(&format!("{:04x}", rand::random::<u16>()), &dir, 1) };
     let mut mesh = Mesh::start(plan, Binaries::beside_us()?, &dir.join("ledger.json"), |line| eprintln!("{line}"))?;
     let (mut router, other, node) = (Router::new(&mut mesh, 1)?, mesh.sandbox("gobgp")?, mesh.node(NODE)?.clone());
@@ -53,7 +55,7 @@ fn main() -> Result<()> {
     }
     manifests.write("changing.json", &slice(0, true).to_string())?;
     wait_until("the node serves all Services", WITHIN, || {
-        ensure!(mesh.causeway(&node, &["bpf", "lb", "list"])?.matches("slot 1").count() >= 2 * SERVICES as usize);
+        ensure!(mesh.causeway(&node, &["bpf", "lb", "list"])?.matches("slot 1").count() >= SERVICES as usize);
         Ok(())
     })?;
     // The allocator gives back what the first reading took.
@@ -128,13 +130,10 @@ fn address(side: usize, number: u32) -> Ipv4Addr {
     (FIRST[side] + number + 1).into()
 }
 
+/// Its cluster IP is advertised. So many load balancers would not fit the kernel's map of Services.
 fn service(number: u32) -> Value {
-    let spec = json!({
-        "type": "LoadBalancer", "externalTrafficPolicy": "Local", "allocateLoadBalancerNodePorts": false,
-        "clusterIP": Ipv4Addr::from(0x0a60_0001 + number), "ports": [{"port": 80}],
-    });
-    let status = json!({"loadBalancer": {"ingress": [{"ip": IpAddr::from(address(0, number))}]}});
-    json!({"apiVersion": "v1", "kind": "Service", "metadata": {"namespace": "demo", "name": format!("s{number}")}, "spec": spec, "status": status})
+    let spec = json!({"internalTrafficPolicy": "Local", "clusterIP": address(0, number), "ports": [{"port": 80}]});
+    json!({"apiVersion": "v1", "kind": "Service", "metadata": {"namespace": "demo", "name": format!("s{number}")}, "spec": spec})
 }
 
 fn slice(number: u32, is_ready: bool) -> Value {
@@ -153,7 +152,7 @@ fn objects() -> Value {
         ("PeerConfig", json!({"families": [{"afi": "ipv4", "safi": "unicast", "advertisements": {}}]})),
         (
             "Advertisement",
-            json!({"advertisements": [{"advertisementType": "Service", "service": {"addresses": ["LoadBalancerIP"]}, "selector": {}}]}),
+            json!({"advertisements": [{"advertisementType": "Service", "service": {"addresses": ["ClusterIP"]}, "selector": {}}]}),
         ),
     ];
     let object = |(kind, spec)| json!({"apiVersion": "cilium.io/v2", "kind": format!("CiliumBGP{kind}"), "metadata": {"name": "bench"}, "spec": spec});
