@@ -1,5 +1,6 @@
 //! What must hold on real nodes, from the installation to its removal. Each proof builds on those before it.
 
+mod bgp;
 mod chaining;
 mod cilium;
 mod clustermesh;
@@ -21,12 +22,13 @@ use crate::{Pod, wait_until};
 /// A name, and a function that returns what it saw.
 pub(super) type Step = (&'static str, fn(&mut Stage) -> Result<String>);
 
-pub(super) const PROOFS: [Step; 21] = [
+pub(super) const PROOFS: [Step; 22] = [
     ("nodes", nodes),
     ("clustermesh", clustermesh::meet),
     ("pods", pods),
     ("services", services),
     ("without-kube-proxy", outside::without_kube_proxy),
+    ("bgp", bgp::a_router_learns_a_load_balancer),
     ("policy", policy),
     ("hubble", hubble::shows_both_clusters),
     ("http", http::rules_hold_across_clusters),

@@ -8,7 +8,7 @@
 //! | identities | also objects | in the store only |
 //! | the other cluster | mirrored | read by each agent |
 //! | kube-proxy | missing | replaced |
-//! | egress gateways | off | on |
+//! | egress gateways, BGP | off | on |
 //! | Hubble | with relay, page and metrics | with relay, exporter, and certificates by the CronJob |
 
 use std::fs;
@@ -43,6 +43,7 @@ pub(super) fn west(west: &Cluster, ledger: &mut Ledger) -> Result<Value> {
     values["k8sServiceHost"] = json!(west.plan.store_ip);
     values["kubeProxyReplacement"] = true.into();
     values["egressGateway"]["enabled"] = true.into();
+    values["bgpControlPlane"]["enabled"] = true.into();
     values["ingressController"] = json!({"enabled": true, "service": {"type": "NodePort", "insecureNodePort": 30080}});
     values["etcd"] = json!({"enabled": true, "ssl": true, "endpoints": [start_etcd(west, ledger)?]});
     values["clustermesh"]["apiserver"]["tls"] = json!({"authMode": "cluster"});
