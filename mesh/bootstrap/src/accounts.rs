@@ -156,14 +156,18 @@ impl Accounts {
     /// there.
     pub(crate) async fn sync(&self) -> Result<()> {
         let late = || format!("the store at {} does not answer", self.root.endpoints.join(", "));
-        let twice = async {
-            match self.try_sync().await {
-                // `causeway token --revoke` and the join server may both have made the same change.
-                Err(_) => self.try_sync().await,
-                done => done,
+        let repeated = async {
+            // `causeway token --revoke` and the join server may both have made the same change. And after a member's death,
+            // requests fail until the client has noticed it.
+            for pause in [Duration::ZERO, RETRY_DELAY / 4, RETRY_DELAY] {
+                if self.try_sync().await.is_ok() {
+                    return Ok(());
+                }
+                tokio::time::sleep(pause).await;
             }
+            self.try_sync().await
         };
-        tokio::time::timeout(SYNC_TIMEOUT, twice).await.with_context(late)?
+        tokio::time::timeout(SYNC_TIMEOUT, repeated).await.with_context(late)?
     }
 
     async fn try_sync(&self) -> Result<()> {
