@@ -36,7 +36,7 @@ pub struct TrafficOptions {
     /// Serve node ports and host ports only at the node's addresses in these ranges, and at loopback [default: at all]
     #[arg(long, value_name = "CIDR,...", value_delimiter = ',')]
     pub nodeport_addresses: Vec<Prefix>,
-    /// With --kube-proxy-replacement or --enable-host-port: the cgroup (v2) whose sockets are given backends; other processes are served per packet
+    /// With --kube-proxy-replacement, host ports or local redirects: the cgroup (v2) whose sockets are given backends; other processes are served per packet
     #[arg(long, default_value = "/sys/fs/cgroup", value_name = "DIRECTORY")]
     pub cgroup_root: PathBuf,
     /// With --kube-proxy-replacement: answer load balancers on the healthCheckNodePort of Services
