@@ -98,6 +98,22 @@ impl Pair {
     }
 }
 
+/// Checks a chain and its key for another program, which may know more kinds of keys, and serves one that has expired.
+///
+/// # Errors
+/// If either cannot be read, or they are known not to belong together. The paths are only for messages.
+pub fn check_pair((cert, cert_text): (&Path, &str), (key, key_text): (&Path, &str)) -> Result<(), CertificateError> {
+    let (chain, key_der) = (certificates(cert, cert_text)?, private_key(key, key_text)?);
+    parse(cert, &chain[0])?;
+    let signer = rustls::crypto::ring::default_provider().key_provider.load_private_key(key_der);
+    match signer.map(|signer| rustls::sign::CertifiedKey::new(chain, signer).keys_match()) {
+        Ok(Err(rustls::Error::InconsistentKeys(rustls::InconsistentKeys::KeyMismatch))) => {
+            Err(CertificateError::Mismatch { cert: cert.to_owned(), key: key.to_owned() })
+        }
+        _ => Ok(()),
+    }
+}
+
 // === impl Authorities ===
 
 impl Authorities {
