@@ -2,7 +2,7 @@
 
 use std::{collections::BTreeSet, fmt, sync::Arc};
 
-use crate::{SecretName, Selector, ServiceName};
+use crate::{SecretName, Selector, ServiceName, UdpRoute};
 
 #[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub struct EnvoyConfigName {
@@ -29,6 +29,15 @@ pub struct EnvoyConfig {
     /// What they refer to.
     pub backends: BTreeSet<ServiceName>,
     pub secrets: BTreeSet<SecretName>,
+    /// Only a clusterwide one has it.
+    pub udp: Option<UdpRoute>,
+}
+
+/// The namespaces in which agents read copies of the Secrets of configurations. Without one they read the Secret itself.
+#[derive(Debug, Clone, Default)]
+pub struct SecretCopies {
+    pub of_gateways: Option<String>,
+    pub of_others: Option<String>,
 }
 
 /// Ports of a Service whose connections go to a listener.
@@ -69,7 +78,18 @@ impl RequestBalancing {
     pub const ALGORITHMS: [&'static str; 3] = ["round_robin", "least_request", "random"];
 }
 
+impl SecretCopies {
+    /// The Secret that agents read for one that a configuration names.
+    pub fn source_of(&self, config: &EnvoyConfigName, secret: &SecretName) -> SecretName {
+        let is_of_gateway = config.namespace.is_empty() && config.name.starts_with(EnvoyConfigName::OF_GATEWAY);
+        let namespace = if is_of_gateway { &self.of_gateways } else { &self.of_others };
+        namespace.as_ref().map_or_else(|| secret.clone(), |namespace| secret.copy_in(namespace))
+    }
+}
+
 impl EnvoyConfigName {
+    /// How the names of those begin that are made for Gateways.
+    pub const OF_GATEWAY: &'static str = "cilium-gateway.";
     pub const KIND: &'static str = "CiliumEnvoyConfig";
     pub const CLUSTERWIDE_KIND: &'static str = "CiliumClusterwideEnvoyConfig";
 

@@ -57,6 +57,7 @@ mod rule;
 mod selector;
 mod service;
 mod source;
+mod udp_route;
 
 pub use aggregate::Aggregates;
 pub use announcement_policy::{AnnouncementPolicy, DevicePattern};
@@ -70,7 +71,9 @@ pub use drop_reason::DropReason;
 pub use egress_policy::{EgressPolicy, EgressSource, Gateway};
 pub use endpoint_slice::{EndpointSlice, SERVICE_NAME, SliceEndpoint, SlicePort};
 pub use entity::Entity;
-pub use envoy_config::{EnvoyConfig, EnvoyConfigName, ListenerRef, RequestBalancing, ServiceRedirect, ServiceRef};
+pub use envoy_config::{
+    EnvoyConfig, EnvoyConfigName, ListenerRef, RequestBalancing, SecretCopies, ServiceRedirect, ServiceRef,
+};
 pub use event::{DatapathEvent, EventKind, EventTuple, MatchType, TracePoint, TraceReason, Verdict};
 pub use exposure::{Assigned, Exposure};
 pub use fixed_identity::{FixedIdentities, InvalidFixedIdentity};
@@ -107,6 +110,7 @@ pub use rule::{Action, DefaultDeny, Direction, Missing, PolicyKind, Rule, RuleEn
 pub use selector::{InvalidSelector, Operator, Requirement, Selector, SelectorKey};
 pub use service::{Affinity, IMPORTED_SERVICE, Prefers, Service, ServicePort, ServiceTraits, Sharing, TargetPort};
 pub use source::Source;
+pub use udp_route::UdpRoute;
 
 /// Well-known keys of identity labels.
 pub mod keys {

@@ -12,8 +12,9 @@ use statedb::Row;
 pub struct EnvoyBackends {
     /// The Service.
     pub service: ServiceName,
-    /// Each port of TCP, with the backends for new requests. Empty if there is no such Service.
-    pub ports: Vec<(ServicePort, Vec<SocketAddr>)>,
+    /// Each port of TCP, with the backends for new requests, and then those that its affinity passes over: they get retries. Empty
+    /// if there is no such Service.
+    pub ports: Vec<(ServicePort, [Vec<SocketAddr>; 2])>,
 }
 
 impl Row for EnvoyBackends {
@@ -26,7 +27,7 @@ impl Row for EnvoyBackends {
     }
 
     fn cells(&self) -> Vec<String> {
-        let show = |(port, backends): &(ServicePort, Vec<SocketAddr>)| format!("{}: {backends:?}", port.port);
+        let show = |(port, [backends, _]): &(ServicePort, [Vec<SocketAddr>; 2])| format!("{}: {backends:?}", port.port);
         vec![self.service.to_string(), self.ports.iter().map(show).collect::<Vec<_>>().join(", ")]
     }
 }

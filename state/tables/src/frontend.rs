@@ -15,7 +15,8 @@ pub struct Frontend {
     pub addr: L3n4Addr,
     /// The service.
     pub service: ServiceName,
-    /// The backends for new connections, sorted by address. If there are none, connections are refused.
+    /// The backends for new connections, sorted by address. If there are none, connections are refused. One that has a
+    /// weight is repeated.
     pub backends: Vec<Backend>,
     /// Backends that keep their existing connections but get no new ones.
     pub draining: Vec<Backend>,
@@ -91,7 +92,8 @@ pub struct Outside {
 impl Frontend {
     /// The backends to show: those that get new connections, and those that would if they were ready.
     pub fn listed_backends(&self) -> impl Iterator<Item = &Backend> {
-        self.backends.iter().chain(self.draining.iter().filter(|backend| backend.state != model::BackendState::Active))
+        let once = self.backends.chunk_by(|one, other| one.addr == other.addr).map(|same| &same[0]);
+        once.chain(self.draining.iter().filter(|backend| backend.state != model::BackendState::Active))
     }
 
     /// Cilium's name for its kind.

@@ -5,7 +5,7 @@
 use std::collections::BTreeMap;
 use std::net::IpAddr;
 
-use model::{EnvoyConfigName, ServiceName};
+use model::{EnvoyConfigName, ServiceName, UdpRoute};
 use statedb::Row;
 
 /// The listeners of one Service.
@@ -17,6 +17,8 @@ pub struct ServiceListeners {
     pub ips: Vec<IpAddr>,
     /// By the Service's port of TCP; `None` for all others.
     pub by_port: BTreeMap<Option<u16>, ServiceListener>,
+    /// Its ports of UDP that lead to other Services, without Envoy.
+    pub udp: Vec<UdpRoute>,
 }
 
 /// A listener of a CiliumEnvoyConfig.
@@ -50,6 +52,14 @@ impl Row for ServiceListeners {
         let show = |(port, to): (&Option<u16>, &ServiceListener)| {
             format!("{} to {} of {}", port.map_or("all".to_owned(), |port| port.to_string()), to.for_others, to.config)
         };
-        vec![self.service.to_string(), self.by_port.iter().map(show).collect::<Vec<_>>().join(", ")]
+        vec![
+            self.service.to_string(),
+            self.by_port
+                .iter()
+                .map(show)
+                .chain(self.udp.iter().map(ToString::to_string))
+                .collect::<Vec<_>>()
+                .join(", "),
+        ]
     }
 }
