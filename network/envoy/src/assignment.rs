@@ -26,17 +26,17 @@ impl Assignment {
         let is_meant = |port: &ServicePort| {
             self.ports.is_empty() || self.ports.iter().any(|it| *it == port.name || it.parse() == Ok(port.port))
         };
-        let all = row.ports.iter().filter(|(port, _)| is_meant(port)).flat_map(|(_, backends)| backends);
-        let mut all: Vec<_> = all.copied().filter(|backend| is_usable(*backend)).collect();
-        let family = self.ips.iter().map(IpAddr::is_ipv4).find(|is_ipv4| all.iter().any(|it| it.is_ipv4() == *is_ipv4));
-        all.retain(|backend| Some(backend.is_ipv4()) == family);
+        let mut all = [0, 1].map(|priority| {
+            let all = row.ports.iter().filter(|(port, _)| is_meant(port)).flat_map(|(_, backends)| &backends[priority]);
+            all.copied().filter(|backend| is_usable(*backend)).collect::<Vec<_>>()
+        });
+        let family =
+            self.ips.iter().map(IpAddr::is_ipv4).find(|is_ipv4| all[0].iter().any(|it| it.is_ipv4() == *is_ipv4));
+        all.iter_mut().for_each(|all| all.retain(|backend| Some(backend.is_ipv4()) == family));
         let endpoint = |at: &SocketAddr| json!({"endpoint": {"address": {"socket_address": {"address": at.ip(), "port_value": at.port()}}}});
         // Algorithms that weigh localities leave out those without a weight.
-        let locality = json!({"lb_endpoints": Vec::from_iter(all.iter().map(endpoint)), "load_balancing_weight": 1});
-        Resource::new(
-            Kind::Endpoints,
-            &self.name,
-            json!({"endpoints": Vec::from_iter((!all.is_empty()).then_some(locality))}),
-        )
+        let locality = |(priority, all): (usize, &Vec<SocketAddr>)| json!({"lb_endpoints": Vec::from_iter(all.iter().map(endpoint)), "load_balancing_weight": 1, "priority": priority});
+        let localities = all.iter().enumerate().filter(|(_, all)| !all.is_empty()).map(locality);
+        Resource::new(Kind::Endpoints, &self.name, json!({"endpoints": Vec::from_iter(localities)}))
     }
 }

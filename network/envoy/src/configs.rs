@@ -90,7 +90,16 @@ impl Configs {
     /// Also returns what objects do not get. Of two that want one port, a clusterwide one gets it, and otherwise the first by name.
     pub(crate) fn redirects(&self, ports: &Ports) -> (Vec<ServiceListeners>, Vec<(EnvoyConfigName, String)>) {
         let (mut rows, mut problems) = (BTreeMap::<&ServiceName, ServiceListeners>::new(), Vec::new());
+        let empty = |service: &ServiceName| ServiceListeners {
+            service: service.clone(),
+            ips: self.ips.clone(),
+            by_port: BTreeMap::new(),
+            udp: Vec::new(),
+        };
         for config in self.by_name.values() {
+            config.udp.iter().for_each(|route| {
+                rows.entry(&route.service).or_insert_with(|| empty(&route.service)).udp.push(route.clone())
+            });
             let mut problem = |text: String| problems.push((config.name.clone(), text));
             if self.ips.is_empty() {
                 problem("this node has no ingress address, since its pod range has no room for one".to_owned());
@@ -102,9 +111,7 @@ impl Configs {
                     continue;
                 };
                 let service = &redirect.service;
-                let empty =
-                    || ServiceListeners { service: service.clone(), ips: self.ips.clone(), by_port: BTreeMap::new() };
-                let row = rows.entry(service).or_insert_with(empty);
+                let row = rows.entry(service).or_insert_with(|| empty(service));
                 for port in redirect.ports.iter().copied().map(Some).chain(redirect.ports.is_empty().then_some(None)) {
                     let of_all = row.by_port.get(&None).filter(|it| it.config != config.name);
                     if let Some(holder) = row.by_port.get(&port).or(of_all) {
@@ -149,6 +156,7 @@ mod tests {
                 listeners,
                 backends,
                 secrets,
+                udp: None,
             };
             (config.name.clone(), Arc::new(config))
         };

@@ -234,8 +234,9 @@ impl Core {
         };
         let of_rules = row.into_iter().flat_map(|row| &row.policy.rules).flat_map(|rules| rules.secrets()).cloned();
         let config = config.and_then(|name| self.configs.as_ref()?.by_name.get(name));
+        let copies = &self.settings.secret_copies;
         of_rules
-            .chain(config.into_iter().flat_map(|it| &it.secrets).map(|name| self.settings.source_of(name)))
+            .chain(config.into_iter().flat_map(|it| it.secrets.iter().map(|name| copies.source_of(&it.name, name))))
             .collect()
     }
 }

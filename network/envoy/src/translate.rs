@@ -8,7 +8,7 @@ mod tls;
 
 use std::net::{IpAddr, Ipv4Addr, Ipv6Addr};
 
-use model::{Direction, Families, ListenerRef, SecretName};
+use model::{Direction, Families, ListenerRef, SecretCopies};
 use serde_json::{Value, json};
 use statedb::Snapshot;
 use tables::{PolicyListener, Secret};
@@ -31,8 +31,7 @@ pub struct Settings {
     pub marks: fn(Direction, u16) -> [u32; 2],
     /// The marks of the connections of CiliumEnvoyConfigs, and of those that a rule names.
     pub upstream_marks: [u32; 2],
-    /// The namespace with copies of the Secrets of CiliumEnvoyConfigs.
-    pub secret_copies: Option<String>,
+    pub secret_copies: SecretCopies,
     pub normalizes_paths: bool,
     /// Whether denied requests pass all the same.
     pub audit: bool,
@@ -77,13 +76,6 @@ pub(crate) fn common(settings: &Settings) -> Vec<Resource> {
 /// The listener of a CiliumEnvoyConfig that gets the connections of a row.
 pub(crate) fn named_listener(row: &PolicyListener) -> Option<&ListenerRef> {
     row.policy.rules.iter().filter_map(|rules| rules.listener.as_ref()).min()
-}
-
-impl Settings {
-    /// The Secret that is read for one that a CiliumEnvoyConfig names.
-    pub(crate) fn source_of(&self, secret: &SecretName) -> SecretName {
-        self.secret_copies.as_ref().map_or_else(|| secret.clone(), |namespace| secret.copy_in(namespace))
-    }
 }
 
 impl<'a> Translation<'a> {

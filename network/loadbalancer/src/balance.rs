@@ -18,6 +18,7 @@ use crate::lingering::Lingering;
 use crate::listeners::redirect;
 use crate::local_redirects::{RedirectInputs, Redirects};
 use crate::room::Room;
+use crate::udp_routes::Targets;
 use crate::{Location, MapSizes, OwnNode, frontends, host_ports, missing_address, precedence};
 
 /// The tables that [`run_frontends`] reads and writes, and its settings.
@@ -81,7 +82,7 @@ async fn balance(tables: FrontendInputs, announced: Initializer<Frontend>) {
     let mut lingering = Lingering::new(tables.linger);
     let mut listeners = tables.listeners.changes();
     let (mut exposures, mut endpoints) = (tables.exposures.changes(), tables.endpoints.changes());
-    let mut of_pods = BTreeMap::new();
+    let (mut of_pods, mut udp_routes) = (BTreeMap::new(), Vec::<model::UdpRoute>::new());
     let mut services = tables.services.changes();
     let mut addresses = tables.addresses.changes();
     let mut backends = tables.backends.changes();
@@ -106,6 +107,9 @@ async fn balance(tables: FrontendInputs, announced: Initializer<Frontend>) {
         look_at.extend(changed.iter().map(|change| change.row().key()));
         let (changed, all_listeners) = listeners.drain_with_snapshot();
         look_at.extend(changed.iter().map(|change| change.row().key()));
+        if !changed.is_empty() {
+            udp_routes = all_listeners.iter().flat_map(|row| row.udp.clone()).collect();
+        }
         let (changed, all_backends) = backends.drain_with_snapshot();
         look_at.extend(changed.iter().map(|change| change.row().service.clone()));
         let (changed, all_remote) = remote.drain_with_snapshot();
@@ -136,6 +140,16 @@ async fn balance(tables: FrontendInputs, announced: Initializer<Frontend>) {
             here = now;
             look_at.extend(all_services.iter().map(|row| row.key()));
         }
+        let followers =
+            udp_routes.iter().filter(|route| route.backends.iter().any(|(name, ..)| look_at.contains(name)));
+        look_at.extend(followers.map(|route| route.service.clone()).collect::<Vec<_>>());
+        let targets = Targets {
+            services: &all_services,
+            backends: &all_backends,
+            remote: &all_remote,
+            slices: &all_slices,
+            here: &here,
+        };
         // Services that held a contested address before the restart come first, so that they keep it.
         let mut queue: VecDeque<ServiceName> = std::mem::take(&mut first).into();
         queue.extend(in_order);
@@ -155,6 +169,7 @@ async fn balance(tables: FrontendInputs, announced: Initializer<Frontend>) {
                 let mut made = frontends(&service, given, local, shared, sliced, &here)?;
                 if let Some(listeners) = all_listeners.get(name) {
                     made.iter_mut().for_each(|frontend| redirect(frontend, &service, listeners));
+                    made.iter_mut().for_each(|frontend| targets.forward(frontend, &service, listeners));
                 }
                 Some(made)
             })?;

@@ -3,7 +3,7 @@
 use std::collections::BTreeSet;
 use std::net::{IpAddr, SocketAddr};
 
-use model::{Protocol, Service, ServiceName, ServicePort};
+use model::{Affinity, Backend, Protocol, Service, ServiceName, ServicePort, Source};
 use statedb::{Initializer, Reader, Snapshot, Writer};
 use tables::{BackendSet, EnvoyBackends, RemoteService, RemoteSlice, RoutingObject, ServiceRow};
 
@@ -97,17 +97,28 @@ async fn follow(tables: EnvoyInputs, announced: Initializer<EnvoyBackends>) {
     }
 }
 
-fn addresses<'a>(service: &Service, port: &'a ServicePort, all: &PortBackends<'a>, here: &Location) -> Vec<SocketAddr> {
+fn addresses<'a>(
+    service: &Service,
+    port: &'a ServicePort,
+    all: &PortBackends<'a>,
+    here: &Location,
+) -> [Vec<SocketAddr>; 2] {
     let only_local = service.traits.internal_traffic_policy == "Local";
-    let chosen =
-        [true, false].into_iter().flat_map(|is_ipv4| choose_among(service, &all.of(is_ipv4, port), only_local, here).0);
+    let (mut chosen, mut others) = (Vec::new(), Vec::new());
+    for every in [true, false].map(|is_ipv4| all.of(is_ipv4, port)) {
+        let preferred = choose_among(service, &every, only_local, here).0;
+        let is_remote = |backend: &Backend| backend.source == Source::ClusterMesh;
+        if let Some(first) = preferred.first().filter(|_| service.sharing.affinity != Affinity::None) {
+            let other_side: Vec<_> = every.into_iter().filter(|it| is_remote(it) != is_remote(first)).collect();
+            others.extend(choose_among(service, &other_side, only_local, here).0);
+        }
+        chosen.extend(preferred);
+    }
     // An API server refuses these in an EndpointSlice, and a file may have them. They would be the node's own.
     let is_routed = |ip: IpAddr| match ip.to_canonical() {
         IpAddr::V4(ip) => !(ip.is_loopback() || ip.is_unspecified() || ip.is_link_local()),
         IpAddr::V6(ip) => !(ip.is_loopback() || ip.is_unspecified() || ip.is_unicast_link_local()),
     };
-    chosen
-        .filter(|backend| is_routed(backend.addr.ip))
-        .map(|backend| SocketAddr::new(backend.addr.ip, backend.addr.port))
-        .collect()
+    let address = |backend: &Backend| SocketAddr::new(backend.addr.ip, backend.addr.port);
+    [chosen, others].map(|all| all.iter().filter(|backend| is_routed(backend.addr.ip)).map(address).collect())
 }

@@ -33,6 +33,7 @@ mod port_backends;
 mod precedence;
 mod room;
 mod selector_backends;
+mod udp_routes;
 
 pub use balance::{FrontendInputs, run_frontends};
 pub use departed_nodes::{PresentInputs, run_present};

@@ -5,13 +5,7 @@ use tables::{Frontend, FrontendKind, Outside, ServiceListeners};
 
 /// The backends keep the connections that they have.
 pub(crate) fn redirect(frontend: &mut Frontend, service: &Service, listeners: &ServiceListeners) {
-    let mut node_ports = service.traits.exposure.node_ports.iter();
-    let port = match frontend.kind {
-        FrontendKind::NodePort => node_ports
-            .find(|(port, at)| port.proto == frontend.addr.proto && **at == frontend.addr.port)
-            .map(|(port, _)| *port),
-        _ => Some(PortProto::new(frontend.addr.port, frontend.addr.proto)),
-    };
+    let port = port_of(frontend, service);
     let Some(listener) = port.filter(|port| port.proto == Protocol::Tcp).and_then(|port| listeners.at(port.port))
     else {
         return;
@@ -32,5 +26,16 @@ pub(crate) fn redirect(frontend: &mut Frontend, service: &Service, listeners: &S
     frontend.backends = at(listener.for_pods);
     if let Some(outside) = &mut frontend.outside {
         *outside = Outside { backends: at(listener.for_others), ..Outside::default() };
+    }
+}
+
+/// The port of the Service that a frontend stands for.
+pub(crate) fn port_of(frontend: &Frontend, service: &Service) -> Option<PortProto> {
+    let mut node_ports = service.traits.exposure.node_ports.iter();
+    match frontend.kind {
+        FrontendKind::NodePort => node_ports
+            .find(|(port, at)| port.proto == frontend.addr.proto && **at == frontend.addr.port)
+            .map(|(port, _)| *port),
+        _ => Some(PortProto::new(frontend.addr.port, frontend.addr.proto)),
     }
 }

@@ -135,7 +135,7 @@ impl Translation<'_> {
                     true => Some(format!("{}/{name}", self.name).into()),
                     false => xds::secret_of(name, &instance.config.name.namespace)
                         .ok()
-                        .and_then(|name| self.tls_secret(&name, is_certificate)),
+                        .and_then(|name| self.tls_secret(&instance.config.name, &name, is_certificate)),
                 };
                 are_there &= found.is_some();
                 // The other chains of a listener must not wait for ever for a Secret that Envoy refuses.

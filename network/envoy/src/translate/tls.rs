@@ -2,7 +2,7 @@
 
 use base64::Engine;
 use base64::prelude::BASE64_STANDARD;
-use model::{SecretName, TlsSecret};
+use model::{EnvoyConfigName, SecretName, TlsSecret};
 use serde_json::{Value, json};
 
 use super::{Translation, clusters, filter};
@@ -42,9 +42,14 @@ impl Translation<'_> {
     }
 
     /// The name of the resource for a Secret that a CiliumEnvoyConfig names.
-    pub(super) fn tls_secret(&mut self, name: &SecretName, is_certificate: bool) -> Option<Value> {
-        let tls =
-            TlsSecret { secret: self.settings.source_of(name), certificate: None, private_key: None, trusted_ca: None };
+    pub(super) fn tls_secret(
+        &mut self,
+        config: &EnvoyConfigName,
+        name: &SecretName,
+        is_certificate: bool,
+    ) -> Option<Value> {
+        let secret = self.settings.secret_copies.source_of(config, name);
+        let tls = TlsSecret { secret, certificate: None, private_key: None, trusted_ca: None };
         Some(if is_certificate { self.certificate(&tls) } else { self.authority(&tls) }?["name"].take())
     }
 
