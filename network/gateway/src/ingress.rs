@@ -1,12 +1,15 @@
 //! Puts Ingresses into listeners: one for each dedicated Ingress, and one for all shared ones.
 
+mod hosts;
+
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
 use model::{EnvoyConfigName, Ingress, PathMatch, SecretName, ServiceName};
-use serde_json::{Value, json};
+use serde_json::Value;
 
-use crate::listener::{Listener, Route, Tls};
+use self::hosts::{Hosts, Path, Tls};
+use crate::listener::Settings;
 use crate::options::words;
 use crate::{Options, Plan, Problem, Served, objects, resources};
 
@@ -21,11 +24,15 @@ const NO_ROOM: &str = "it is not served, because older Ingresses fill the shared
 pub(crate) fn add(plan: &mut Plan, mut ingresses: Vec<&Ingress>, options: &Options, own_namespace: &str) {
     ingresses.sort_by_key(|it| (&it.created, &it.namespace, &it.name));
     let is_on_host = options.ingress_hostnetwork_enabled;
-    let empty = |host_port| Listener {
+    let empty = |host_port| Hosts {
         host_port: is_on_host.then_some(host_port),
-        expects_proxy_protocol: options.enable_ingress_proxy_protocol,
-        trusted_hops: options.ingress_default_xff_num_trusted_hops,
-        ..Listener::default()
+        settings: Settings {
+            expects_proxy_protocol: options.enable_ingress_proxy_protocol,
+            trusted_hops: options.ingress_default_xff_num_trusted_hops,
+            translates_grpc_web: true,
+            ..Settings::default()
+        },
+        ..Hosts::default()
     };
     let is_shared =
         |ingress: &Ingress| ingress.settings.is_shared.unwrap_or(options.ingress_default_lb_mode == "shared");
@@ -76,18 +83,18 @@ pub(crate) fn add(plan: &mut Plan, mut ingresses: Vec<&Ingress>, options: &Optio
 
 /// About how many bytes an Ingress adds to a listener. One that ends TLS has all routes once more.
 fn size(ingress: &Ingress, has_tls: bool, options: &Options) -> usize {
-    let mut alone = Listener::default();
+    let mut alone = Hosts::default();
     if has_tls {
         alone.tls.insert(Some(String::new()), Tls::Terminated(SecretName { namespace: "".into(), name: "".into() }));
     }
-    let bytes = |listener: &Listener| resources::of(listener).0.iter().map(|it| it.to_string().len()).sum::<usize>();
+    let bytes = |hosts: &Hosts| resources::of(&hosts.listener()).0.iter().map(|it| it.to_string().len()).sum::<usize>();
     let before = bytes(&alone);
     fill(&mut alone, ingress, options);
     bytes(&alone) - before
 }
 
 /// Returns what is left out.
-fn fill(listener: &mut Listener, ingress: &Ingress, options: &Options) -> Vec<String> {
+fn fill(listener: &mut Hosts, ingress: &Ingress, options: &Options) -> Vec<String> {
     let (mut problems, mut wanted) = (Vec::new(), Vec::new());
     let hosts = || ingress.paths.iter().map(|path| path.host.clone());
     if ingress.settings.is_passthrough {
@@ -130,7 +137,7 @@ fn fill(listener: &mut Listener, ingress: &Ingress, options: &Options) -> Vec<St
         ingress.default_backend.iter().flat_map(|backend| fallbacks.iter().map(move |host| (host, None, backend)));
     let paths = ingress.paths.iter().map(|path| (&path.host, Some(path.path.clone()), &path.backend));
     for (host, path, backend) in paths.chain(fallbacks) {
-        let routes = listener.routes.entry(host.clone()).or_default();
+        let routes = listener.paths.entry(host.clone()).or_default();
         match routes.iter().find(|route| route.path == path) {
             Some(first) if first.backend == *backend => {}
             Some(first) => problems.push(format!(
@@ -138,7 +145,7 @@ fn fill(listener: &mut Listener, ingress: &Ingress, options: &Options) -> Vec<St
                 words_for(host, &path),
                 first.backend.service
             )),
-            None => routes.push(Route {
+            None => routes.push(Path {
                 path,
                 backend: backend.clone(),
                 timeout: ingress.settings.timeout.unwrap_or(options.ingress_default_request_timeout),
@@ -161,7 +168,7 @@ fn words_for(host: &Option<String>, path: &Option<PathMatch>) -> String {
 }
 
 /// Returns the name of its Service.
-fn add_dedicated(plan: &mut Plan, ingress: &Ingress, listener: &Listener, options: &Options) -> Option<ServiceName> {
+fn add_dedicated(plan: &mut Plan, ingress: &Ingress, listener: &Hosts, options: &Options) -> Option<ServiceName> {
     let Ingress { namespace, settings, .. } = ingress;
     let service_name =
         ServiceName::try_new(namespace, &objects::name(&format!("{NAME}-{}", ingress.name), 63, false)).ok()?;
@@ -196,22 +203,13 @@ fn add_dedicated(plan: &mut Plan, ingress: &Ingress, listener: &Listener, option
         },
     };
     for mut object in [config(&name, listener, &service_name, options), objects::placeholder(&service_name), service] {
-        if !ingress.uid.is_empty() && !object["metadata"]["namespace"].is_null() {
-            object["metadata"]["ownerReferences"] = json!([{
-                "apiVersion": "networking.k8s.io/v1", "kind": Ingress::KIND, "name": *ingress.name, "uid": ingress.uid, "controller": true,
-            }]);
-        }
+        objects::set_owner(&mut object, ("networking.k8s.io/v1", Ingress::KIND), &ingress.name, &ingress.uid);
         plan.objects.push(object);
     }
     Some(service_name)
 }
 
-fn config(name: &EnvoyConfigName, listener: &Listener, service: &ServiceName, options: &Options) -> Value {
+fn config(name: &EnvoyConfigName, listener: &Hosts, service: &ServiceName, options: &Options) -> Value {
     let ports = if listener.tls.is_empty() { &[80][..] } else { &[80, 443] };
-    let services = vec![json!({"name": service.name(), "namespace": service.namespace(), "ports": ports})];
-    let mut config = objects::config(name, false, services, resources::of(listener));
-    for (key, value) in options.ingress_hostnetwork_nodelabelselector.iter().filter(|_| listener.host_port.is_some()) {
-        config["spec"]["nodeSelector"]["matchLabels"][key] = value.as_str().into();
-    }
-    config
+    objects::for_listener(name, &listener.listener(), (service, ports), &options.ingress_hostnetwork_nodelabelselector)
 }

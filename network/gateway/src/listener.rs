@@ -1,55 +1,131 @@
 //! What is served at one address, whichever kind of object has asked for it.
 
+mod route;
+
 use std::collections::BTreeMap;
-use std::time::Duration;
+use std::rc::Rc;
 
-use model::{PathMatch, SecretName, ServiceRef};
+use model::{SecretName, ServiceRef};
+use serde_json::Value;
 
-/// HTTP and TLS are told apart by their first bytes.
+pub(crate) use self::route::{
+    Action, Changes, Comparison, Condition, Cors, Handling, Headers, Match, NewPath, Redirect, Retry, Route,
+};
+
 #[derive(Debug, Default)]
 pub(crate) struct Listener {
-    /// By host; `None` for all others. Of equal routes the first counts.
-    pub(crate) routes: BTreeMap<Option<String>, Vec<Route>>,
-    /// By server name; `None` for all others.
-    pub(crate) tls: BTreeMap<Option<String>, Tls>,
+    /// No two accept the same.
+    pub(crate) chains: Vec<Chain>,
+    pub(crate) tables: Vec<RouteTable>,
     /// Its port on the host's network.
     pub(crate) host_port: Option<u16>,
+    pub(crate) settings: Settings,
+}
+
+#[derive(Debug, Clone, Default)]
+pub(crate) struct Settings {
     pub(crate) expects_proxy_protocol: bool,
     pub(crate) trusted_hops: u32,
+    /// Whether only X-Forwarded-For says who the client is.
+    pub(crate) ignores_peer: bool,
+    /// Between pods, requests pass as they are.
+    pub(crate) is_transparent: bool,
+    pub(crate) translates_grpc_web: bool,
+    pub(crate) has_cors: bool,
+    pub(crate) server_header: Option<String>,
+    /// Envoy's formats of access logs.
+    pub(crate) request_logs: Vec<Value>,
+    pub(crate) connection_logs: Vec<Value>,
+}
+
+/// What happens to some connections.
+#[derive(Debug)]
+pub(crate) struct Chain {
+    pub(crate) accepts: Accepts,
+    pub(crate) tls: Option<Termination>,
+    pub(crate) serves: Serves,
+    /// As in [`Route`], if a route has asked for it.
+    pub(crate) owner: Option<usize>,
+}
+
+#[derive(Debug)]
+pub(crate) enum Accepts {
+    All,
+    Plain,
+    /// By server name; `None` for all others.
+    Tls(Option<String>),
+}
+
+#[derive(Debug)]
+pub(crate) enum Serves {
+    /// By the table of this name.
+    Requests(String),
+    Connections(Vec<Weighted>),
+    Nothing,
 }
 
 #[derive(Debug, Clone)]
-pub(crate) struct Route {
-    /// `None` for what no other route matches.
-    pub(crate) path: Option<PathMatch>,
+pub(crate) struct Termination {
+    pub(crate) certificates: Vec<SecretName>,
+    pub(crate) offers_http2: bool,
+    /// Who issues the certificates of clients, and whether those without one are refused.
+    pub(crate) clients: Option<(Rc<Authorities>, bool)>,
+}
+
+#[derive(Debug)]
+pub(crate) struct Authorities {
+    pub(crate) name: String,
+    pub(crate) pem: String,
+}
+
+#[derive(Debug, Default)]
+pub(crate) struct RouteTable {
+    pub(crate) name: String,
+    /// By host; `None` for all others. Hosts share groups of routes. The first route that matches counts.
+    pub(crate) hosts: BTreeMap<Option<String>, Vec<Group>>,
+    /// Hosts for which the client must open another connection.
+    pub(crate) misdirected: Vec<Option<String>>,
+}
+
+pub(crate) type Group = Rc<[Rc<Route>]>;
+
+#[derive(Debug, Clone)]
+pub(crate) struct Weighted {
+    /// `None` for a share that fails.
+    pub(crate) cluster: Option<Cluster>,
+    pub(crate) weight: u32,
+    pub(crate) changes: Changes,
+}
+
+#[derive(Debug, Clone)]
+pub(crate) struct Cluster {
     pub(crate) backend: ServiceRef,
-    /// Zero for none.
-    pub(crate) timeout: Duration,
-    /// Whether a request without TLS is redirected.
-    pub(crate) needs_tls: bool,
+    pub(crate) protocol: Protocol,
+    pub(crate) tls: Option<Origination>,
 }
 
-#[derive(Debug, Clone, PartialEq)]
-pub(crate) enum Tls {
-    Terminated(SecretName),
-    Passed(ServiceRef),
+/// What a cluster speaks to its backends.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(crate) enum Protocol {
+    OfClient,
+    /// Browsers choose HTTP/2 wherever TLS offers it, and few backends know it.
+    Http1,
+    Http2,
 }
 
-impl Route {
-    /// Exact paths come first, then expressions, then prefixes; and of each the longer ones.
-    pub(crate) fn precedence(&self) -> (u8, std::cmp::Reverse<usize>) {
-        let (kind, text) = match &self.path {
-            Some(PathMatch::Exact(path)) => (0, path.as_str()),
-            Some(PathMatch::Expression(pattern)) => (1, pattern.as_str()),
-            Some(PathMatch::Prefix(path)) => (2, path.as_str()),
-            None => (3, ""),
-        };
-        (kind, std::cmp::Reverse(text.len()))
-    }
+#[derive(Debug, Clone)]
+pub(crate) struct Origination {
+    pub(crate) server_name: String,
+    /// The certificate needs one of them: `DNS` or `URI`, and the name.
+    pub(crate) names: Vec<(&'static str, String)>,
+    /// `None` for those of Envoy's system.
+    pub(crate) authorities: Option<Rc<Authorities>>,
+    pub(crate) certificate: Option<SecretName>,
 }
 
-impl Listener {
-    pub(crate) fn terminates_tls(&self) -> bool {
-        self.tls.values().any(|tls| matches!(tls, Tls::Terminated(_)))
+impl Weighted {
+    pub(crate) fn only(backend: &ServiceRef, protocol: Protocol) -> Vec<Self> {
+        let cluster = Some(Cluster { backend: backend.clone(), protocol, tls: None });
+        vec![Self { cluster, weight: 1, changes: Changes::default() }]
     }
 }

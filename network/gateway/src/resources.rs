@@ -1,73 +1,46 @@
 //! Turns a [`Listener`] into Envoy's resources. Their names are Cilium's.
 
-use std::collections::{BTreeMap, BTreeSet};
-use std::time::Duration;
+mod clusters;
+mod routes;
+mod size;
+mod tls;
 
-use model::{PathMatch, ServiceRef};
+use std::collections::BTreeSet;
+
+use model::ServiceRef;
 use serde_json::{Value, json};
 use xds::{Kind, typed};
 
-use crate::listener::{Listener, Route, Tls};
+use self::clusters::Used;
+pub(crate) use self::clusters::cluster;
+pub(crate) use self::routes::forward;
+pub(crate) use self::size::{Size, size};
+use crate::listener::{Accepts, Chain, Listener, Serves, Settings, Weighted};
 
 pub(crate) const LISTENER: &str = "listener";
-const INSECURE: &str = "listener-insecure";
-const SECURE: &str = "listener-secure";
-
-/// What a cluster speaks to its backends.
-#[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
-pub(crate) enum Protocol {
-    OfClient,
-    /// Browsers choose HTTP/2 wherever TLS offers it, and few backends know it.
-    Http1,
-}
 
 /// The resources, and the backends that they use.
 pub(crate) fn of(listener: &Listener) -> (Vec<Value>, BTreeSet<ServiceRef>) {
-    let mut clusters = BTreeSet::new();
-    let mut chains = vec![json!({
-        "filter_chain_match": {"transport_protocol": "raw_buffer"}, "filters": [manager(listener, INSECURE)],
-    })];
-    for (host, tls) in &listener.tls {
-        let mut chain =
-            json!({"filter_chain_match": {"transport_protocol": "tls", "server_names": Vec::from_iter(host)}});
-        match tls {
-            Tls::Terminated(secret) => {
-                let certificates = json!([{"name": secret.to_string()}]);
-                let common =
-                    json!({"tls_certificate_sds_secret_configs": certificates, "alpn_protocols": ["h2", "http/1.1"]});
-                let context = typed(
-                    "extensions.transport_sockets.tls.v3.DownstreamTlsContext",
-                    json!({"common_tls_context": common}),
-                );
-                chain["transport_socket"] = json!({"name": "envoy.transport_sockets.tls", "typed_config": context});
-                chain["filters"] = json!([manager(listener, SECURE)]);
-            }
-            Tls::Passed(backend) => {
-                clusters.insert((backend, Protocol::OfClient));
-                let proxy = json!({"stat_prefix": "passthrough", "cluster": cluster_name(backend, Protocol::OfClient)});
-                chain["filters"] = json!([filter("network.tcp_proxy", "TcpProxy", proxy)]);
-            }
-        }
-        chains.push(chain);
-    }
-    let proxy_protocol =
-        listener.expects_proxy_protocol.then(|| filter("listener.proxy_protocol", "ProxyProtocol", json!({})));
-    let filters: Vec<_> =
-        proxy_protocol.into_iter().chain([filter("listener.tls_inspector", "TlsInspector", json!({}))]).collect();
+    let (settings, mut used) = (&listener.settings, Used::default());
+    let chains: Vec<_> = listener.chains.iter().map(|it| chain(it, settings, &mut used)).collect();
+    // It waits for the client's first bytes, and in some protocols the server speaks first.
+    let inspects = listener.chains.iter().any(|chain| !matches!(chain.accepts, Accepts::All));
+    let filters = [
+        settings.expects_proxy_protocol.then(|| filter("listener.proxy_protocol", "ProxyProtocol", json!({}))),
+        inspects.then(|| filter("listener.tls_inspector", "TlsInspector", json!({}))),
+    ];
     let keepalive = [(1, 9, 1), (6, 4, 10), (6, 5, 5), (6, 6, 10)].map(
         |(level, name, value)| json!({"level": level, "name": name, "int_value": value, "state": "STATE_LISTENING"}),
     );
-    let mut first = json!({
-        "@type": Kind::Listener.url(), "name": LISTENER, "listener_filters": filters, "filter_chains": chains,
-        "socket_options": keepalive,
-    });
+    let mut first = json!({"@type": Kind::Listener.url(), "name": LISTENER, "socket_options": keepalive});
+    (first["listener_filters"], first["filter_chains"]) = (filters.into_iter().flatten().collect(), chains.into());
     if let Some(port) = listener.host_port {
         first["address"] = json!({"socket_address": {"address": "0.0.0.0", "port_value": port}});
     }
-    let mut resources = vec![first, routes(listener, INSECURE, &mut clusters)];
-    resources.extend(listener.terminates_tls().then(|| routes(listener, SECURE, &mut clusters)));
-    resources.extend(clusters.iter().map(|(backend, protocol)| cluster(backend, *protocol, "round_robin")));
-    (resources, clusters.into_iter().map(|(backend, _)| backend.clone()).collect())
+    let mut resources = vec![first];
+    resources.extend(listener.tables.iter().map(|table| routes::table(table, &mut used)));
+    resources.extend(used.resources.into_values());
+    (resources, used.backends)
 }
 
 /// `package` is below `envoy.extensions.filters.`.
@@ -76,107 +49,81 @@ pub(crate) fn filter(package: &str, message: &str, config: Value) -> Value {
     json!({"name": format!("envoy.filters.{package}"), "typed_config": config})
 }
 
-pub(crate) fn cluster_name(backend: &ServiceRef, protocol: Protocol) -> String {
-    let suffix = if protocol == Protocol::Http1 { ":http1" } else { "" };
-    format!("{}:{}:{}{suffix}", backend.service.namespace(), backend.service.name(), backend.port)
-}
-
-pub(crate) fn cluster(backend: &ServiceRef, protocol: Protocol, algorithm: &str) -> Value {
-    let mut options = match protocol {
-        Protocol::OfClient => json!({"use_downstream_protocol_config": {"http2_protocol_options": {}}}),
-        Protocol::Http1 => json!({"explicit_http_config": {"http_protocol_options": {}}}),
-    };
-    options["common_http_protocol_options"] = json!({"idle_timeout": "60s"});
-    let extension = "extensions.upstreams.http.v3.HttpProtocolOptions";
-    json!({
-        "@type": Kind::Cluster.url(), "name": cluster_name(backend, protocol), "type": "EDS",
-        "eds_cluster_config": {"service_name": format!("{}:{}", backend.service, backend.port)},
-        "connect_timeout": "5s", "lb_policy": algorithm.to_uppercase(),
-        "outlier_detection": {"split_external_local_origin_errors": true},
-        "typed_extension_protocol_options": {format!("envoy.{extension}"): typed(extension, options)},
-    })
-}
-
-pub(crate) fn forward(backend: &ServiceRef, protocol: Protocol, timeout: Duration) -> Value {
-    let cluster = cluster_name(backend, protocol);
-    match timeout.is_zero() {
-        // It also turns off Envoy's default of 15 s for an answer.
-        true => json!({"cluster": cluster, "max_stream_duration": {"max_stream_duration": "0s"}}),
-        false => {
-            json!({"cluster": cluster, "timeout": format!("{}.{:09}s", timeout.as_secs(), timeout.subsec_nanos())})
-        }
-    }
-}
-
-fn manager(listener: &Listener, routes: &str) -> Value {
-    let filters = [
-        filter("http.grpc_web", "GrpcWeb", json!({})),
-        filter("http.grpc_stats", "FilterConfig", json!({"emit_filter_state": true, "enable_upstream_stats": true})),
-        filter("http.router", "Router", json!({})),
-    ];
+/// A manager of HTTP that changes as little as it can. `filters` come before the router.
+pub(crate) fn transparent_manager(statistics: &str, table: &str, mut filters: Vec<Value>) -> Value {
+    filters.push(filter("http.router", "Router", json!({"suppress_envoy_headers": true})));
     let config = json!({
-        "stat_prefix": routes, "rds": {"route_config_name": routes}, "use_remote_address": true,
-        "xff_num_trusted_hops": listener.trusted_hops, "upgrade_configs": [{"upgrade_type": "websocket"}], "http_filters": filters,
-        // Otherwise /public/../admin would reach a backend of which only /public is published.
-        "normalize_path": true,
+        "stat_prefix": statistics, "rds": {"route_config_name": table}, "http_filters": filters,
+        "upgrade_configs": [{"upgrade_type": "websocket"}], "stream_idle_timeout": "0s", "use_remote_address": true,
+        "skip_xff_append": true, "generate_request_id": false, "server_header_transformation": "PASS_THROUGH",
+        "http_protocol_options": {"accept_http_10": true, "default_host_for_http_10": "unknown"},
     });
     filter("network.http_connection_manager", "HttpConnectionManager", config)
 }
 
-fn routes<'a>(listener: &'a Listener, name: &str, clusters: &mut BTreeSet<(&'a ServiceRef, Protocol)>) -> Value {
-    let mut by_host = BTreeMap::new();
-    for (host, routes) in &listener.routes {
-        let mut sorted: Vec<&Route> = routes.iter().collect();
-        sorted.sort_by_key(|route| route.precedence());
-        by_host.insert(
-            host.as_deref(),
-            sorted.into_iter().flat_map(|it| route(it, name == SECURE, clusters)).collect::<Vec<_>>(),
-        );
-    }
-    let virtual_host = |(host, own): (&Option<&str>, &Vec<Value>)| {
-        let routes: Vec<Value> = match host.and_then(|host| host.strip_prefix("*.")) {
-            None => own.clone(),
-            // For Envoy the star is any number of labels. Hosts with more than one get the routes of all others.
-            Some(domain) => {
-                let regex = format!("(?i)[^.]+[.]{}(:[0-9]+)?", domain.replace('.', "[.]"));
-                let with_host = |is_other: bool| {
-                    let header = json!([{"name": ":authority", "string_match": {"safe_regex": {"regex": regex}}, "invert_match": is_other}]);
-                    move |route: &Value| {
-                        let mut route = route.clone();
-                        route["match"]["headers"] = header.clone();
-                        route
-                    }
-                };
-                own.iter()
-                    .map(with_host(false))
-                    .chain(by_host.get(&None).into_iter().flatten().map(with_host(true)))
-                    .collect()
-            }
-        };
-        json!({"name": host.unwrap_or("*"), "domains": [host.unwrap_or("*")], "routes": routes})
+fn chain(chain: &Chain, settings: &Settings, used: &mut Used) -> Value {
+    let mut made = match &chain.accepts {
+        Accepts::All => json!({}),
+        Accepts::Plain => json!({"filter_chain_match": {"transport_protocol": "raw_buffer"}}),
+        Accepts::Tls(host) => {
+            json!({"filter_chain_match": {"transport_protocol": "tls", "server_names": Vec::from_iter(host)}})
+        }
     };
-    let hosts: Vec<_> = by_host.iter().map(virtual_host).collect();
-    json!({"@type": Kind::Routes.url(), "name": name, "virtual_hosts": hosts, "ignore_port_in_host_matching": true})
+    if let Some(termination) = &chain.tls {
+        made["transport_socket"] = tls::terminating(termination, used);
+    }
+    let is_passed = matches!(chain.accepts, Accepts::Tls(_)) && chain.tls.is_none();
+    made["filters"] = match &chain.serves {
+        Serves::Requests(table) => json!([manager(settings, table, chain.tls.is_some())]),
+        Serves::Connections(backends) => json!([proxy(backends, is_passed, settings, used)]),
+        Serves::Nothing => json!([]),
+    };
+    made
 }
 
-fn route<'a>(route: &'a Route, is_secure: bool, clusters: &mut BTreeSet<(&'a ServiceRef, Protocol)>) -> Vec<Value> {
-    let condition = match &route.path {
-        Some(PathMatch::Exact(path)) => json!({"path": path}),
-        Some(PathMatch::Expression(pattern)) => json!({"safe_regex": {"regex": pattern.as_str()}}),
-        Some(PathMatch::Prefix(path)) if !path.is_empty() => json!({"path_separated_prefix": path}),
-        _ => json!({"prefix": "/"}),
+fn proxy(backends: &[Weighted], is_passed: bool, settings: &Settings, used: &mut Used) -> Value {
+    let mut config = json!({"stat_prefix": if is_passed { "passthrough" } else { "tcp" }});
+    if let [only] = backends {
+        config["cluster"] = used.cluster(only.cluster.as_ref()).into();
+    } else {
+        let share = |it: &Weighted| json!({"name": used.cluster(it.cluster.as_ref()), "weight": it.weight});
+        config["weighted_clusters"]["clusters"] = backends.iter().map(share).collect();
+    }
+    add_logs(&mut config, &settings.connection_logs);
+    filter("network.tcp_proxy", "TcpProxy", config)
+}
+
+fn manager(settings: &Settings, table: &str, is_secure: bool) -> Value {
+    let mut filters = Vec::from_iter(settings.has_cors.then(|| filter("http.cors", "Cors", json!({}))));
+    if settings.is_transparent {
+        return transparent_manager("mesh", table, filters);
+    }
+    filters.extend(settings.translates_grpc_web.then(|| filter("http.grpc_web", "GrpcWeb", json!({}))));
+    filters.extend([
+        filter("http.grpc_stats", "FilterConfig", json!({"emit_filter_state": true, "enable_upstream_stats": true})),
+        filter("http.router", "Router", json!({})),
+    ]);
+    let mut config = json!({
+        "stat_prefix": if is_secure { "listener-secure" } else { "listener-insecure" },
+        "rds": {"route_config_name": table}, "use_remote_address": !settings.ignores_peer,
+        "xff_num_trusted_hops": settings.trusted_hops, "upgrade_configs": [{"upgrade_type": "websocket"}], "http_filters": filters,
+        // Otherwise /public/../admin would reach a backend of which only /public is published.
+        "normalize_path": true,
+    });
+    if let Some(transformation) = &settings.server_header {
+        config["server_header_transformation"] = transformation.as_str().into();
+    }
+    add_logs(&mut config, &settings.request_logs);
+    filter("network.http_connection_manager", "HttpConnectionManager", config)
+}
+
+fn add_logs(config: &mut Value, formats: &[Value]) {
+    let log = |format: &Value| {
+        let fields = if format.is_null() { json!({}) } else { json!({"log_format": format}) };
+        let config = typed("extensions.access_loggers.stream.v3.StdoutAccessLog", fields);
+        json!({"name": "envoy.access_loggers.stdout", "typed_config": config})
     };
-    let mut to = |condition: &Value, protocol| {
-        clusters.insert((&route.backend, protocol));
-        json!({"match": condition, "route": forward(&route.backend, protocol, route.timeout)})
-    };
-    match (is_secure, route.needs_tls) {
-        (false, true) => vec![json!({"match": condition, "redirect": {"https_redirect": true}})],
-        (false, false) => vec![to(&condition, Protocol::OfClient)],
-        (true, _) => {
-            let mut grpc = condition.clone();
-            grpc["grpc"] = json!({});
-            vec![to(&grpc, Protocol::OfClient), to(&condition, Protocol::Http1)]
-        }
+    if !formats.is_empty() {
+        config["access_log"] = formats.iter().map(log).collect();
     }
 }

@@ -1,0 +1,75 @@
+//! How large the resources of a listener would be, and because of whom. It takes no longer than the listener is large, also where
+//! its resources would repeat routes for thousands of hosts.
+
+use std::collections::{BTreeMap, HashMap};
+use std::rc::Rc;
+
+use serde_json::Value;
+
+use super::clusters::Used;
+use super::{chain, routes};
+use crate::listener::{Group, Listener, Route};
+
+/// The bytes of a virtual host beside its routes, and of `spec.backendServices` for a cluster, both without names.
+const OVERHEAD: usize = 50;
+/// An instruction of an expression counts as so many bytes, because all requests of a node wait while Envoy compiles it.
+const INSTRUCTION: usize = 5;
+
+#[derive(Debug, Default)]
+pub(crate) struct Size {
+    pub(crate) total: usize,
+    /// Routes that one object has and another repeats for its host count for both.
+    pub(crate) by_owner: BTreeMap<usize, usize>,
+}
+
+pub(crate) fn size(listener: &Listener) -> Size {
+    let (mut size, mut used) = (Size::default(), Used::default());
+    for one in &listener.chains {
+        let own = bytes(&chain(one, &listener.settings, &mut used));
+        size.add(one.owner, own + new_resources(&mut used));
+    }
+    let mut of_route: HashMap<*const Route, usize> = HashMap::new();
+    let mut groups: HashMap<*const Rc<Route>, (&Group, usize, usize)> = HashMap::new();
+    for table in &listener.tables {
+        size.total += table.misdirected.iter().flatten().map(|host| host.len() + 3).sum::<usize>() + 5 * OVERHEAD;
+        for (host, all) in &table.hosts {
+            let owner = all.first().and_then(|group| group.first()).map(|route| route.owner);
+            size.add(owner, OVERHEAD + 2 * host.as_ref().map_or(0, String::len));
+            for (index, group) in all.iter().enumerate() {
+                let (_, uses, of_group) = groups.entry(group.as_ptr()).or_insert_with(|| {
+                    let measure = |route: &Rc<Route>| {
+                        *of_route.entry(Rc::as_ptr(route)).or_insert_with(|| {
+                            let own: usize = routes::route(route, &mut used).iter().map(bytes).sum();
+                            size.add(Some(route.owner), new_resources(&mut used));
+                            own + INSTRUCTION * route.matches.instructions()
+                        })
+                    };
+                    (group, 0, group.iter().map(measure).sum())
+                });
+                *uses += 1;
+                if let Some(owner) = owner.filter(|_| index > 0) {
+                    *size.by_owner.entry(owner).or_default() += *of_group;
+                }
+            }
+        }
+    }
+    for (group, uses, _) in groups.into_values() {
+        group.iter().for_each(|route| size.add(Some(route.owner), uses * of_route[&Rc::as_ptr(route)]));
+    }
+    size
+}
+
+impl Size {
+    fn add(&mut self, owner: Option<usize>, bytes: usize) {
+        self.total += bytes;
+        owner.into_iter().for_each(|owner| *self.by_owner.entry(owner).or_default() += bytes);
+    }
+}
+
+fn new_resources(used: &mut Used) -> usize {
+    used.added.drain(..).map(|key| bytes(&used.resources[&key]) + OVERHEAD + key.1.len()).sum()
+}
+
+fn bytes(value: &Value) -> usize {
+    value.to_string().len() + 1
+}
