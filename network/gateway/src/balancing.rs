@@ -3,34 +3,36 @@
 use std::collections::BTreeSet;
 use std::time::Duration;
 
-use model::{EnvoyConfigName, Protocol as Transport, Service, ServiceRef};
+use model::{EnvoyConfigName, Protocol as Transport, Service, ServiceName, ServiceRef};
 use serde_json::{Value, json};
 use xds::Kind;
 
-use crate::resources::{Protocol, cluster, filter, forward};
+use crate::listener::{Cluster, Protocol};
+use crate::resources::{cluster, forward, transparent_manager};
 use crate::{Options, objects};
 
-/// `None` if no port of the Service is balanced so.
-pub(crate) fn config(service: &Service, options: &Options) -> Option<Value> {
+/// `None` if no port of the Service is balanced so. Those in `routed` have a listener already.
+pub(crate) fn config(service: &Service, routed: &BTreeSet<(ServiceName, u16)>, options: &Options) -> Option<Value> {
     let (wishes, name) = (service.traits.requests, &service.name);
-    let is_meant = |port: u16| wishes.is_enabled.unwrap_or(options.loadbalancer_l7_ports.contains(&port));
+    let is_meant = |port: u16| {
+        wishes.is_enabled.unwrap_or(options.loadbalancer_l7_ports.contains(&port))
+            && !routed.contains(&(name.clone(), port))
+    };
     let (mut services, mut resources, mut backends) = (Vec::new(), Vec::new(), BTreeSet::new());
     for port in service.ports.iter().filter(|port| port.proto == Transport::Tcp && is_meant(port.port)) {
         let (backend, listener) =
             (ServiceRef { service: name.clone(), port: port.port.to_string() }, format!("port-{}", port.port));
-        let route = json!({"match": {"prefix": "/"}, "route": forward(&backend, Protocol::OfClient, Duration::ZERO)});
-        let manager = json!({
-            "stat_prefix": name.to_string(), "rds": {"route_config_name": listener},
-            "http_filters": [filter("http.router", "Router", json!({"suppress_envoy_headers": true}))],
-            "upgrade_configs": [{"upgrade_type": "websocket"}], "stream_idle_timeout": "0s", "use_remote_address": true,
-            "skip_xff_append": true, "generate_request_id": false, "server_header_transformation": "PASS_THROUGH",
-            "http_protocol_options": {"accept_http_10": true, "default_host_for_http_10": "unknown"},
-        });
-        let chain = json!({"filters": [filter("network.http_connection_manager", "HttpConnectionManager", manager)]});
+        let cluster = cluster(
+            &Cluster { backend: backend.clone(), protocol: Protocol::OfClient, tls: None },
+            wishes.algorithm.unwrap_or(&options.loadbalancer_l7_algorithm),
+        );
+        let mut route = json!({"match": {"prefix": "/"}, "route": forward(Duration::ZERO)});
+        route["route"]["cluster"] = cluster["name"].clone();
+        let chain = json!({"filters": [transparent_manager(&name.to_string(), &listener, Vec::new())]});
         resources.extend([
             json!({"@type": Kind::Listener.url(), "name": listener, "filter_chains": [chain]}),
             json!({"@type": Kind::Routes.url(), "name": listener, "virtual_hosts": [{"name": "*", "domains": ["*"], "routes": [route]}]}),
-            cluster(&backend, Protocol::OfClient, wishes.algorithm.unwrap_or(&options.loadbalancer_l7_algorithm)),
+            cluster,
         ]);
         services.push(
             json!({"name": name.name(), "namespace": name.namespace(), "ports": [port.port], "listener": listener}),

@@ -2,11 +2,13 @@
 //!
 //! ```text
 //!   Ingresses ──ingress──> a Listener for each address ──resources──┐
-//!                     └──> its Service                              ├──> Plan
+//!   Gateways, routes ──api──> a Listener for each port ──resources──┤
+//!   both ──> their Services ────────────────────────────────────────┼──> Plan
 //!   Services with service.cilium.io/lb-l7 ──balancing───────────────┘
 //! ```
 //! It does no I/O. With an API server the operator writes the plan's objects; without one, each process makes them for itself.
 
+pub mod api;
 mod balancing;
 mod ingress;
 mod listener;
@@ -24,6 +26,7 @@ pub use options::Options;
 pub fn plan<'a>(
     objects: impl Iterator<Item = &'a RoutingObject>,
     services: impl Iterator<Item = &'a Service>,
+    (of_gateways, lookup): (Vec<&api::Object>, &dyn api::Lookup),
     options: &Options,
     own_namespace: &str,
 ) -> Plan {
@@ -37,8 +40,9 @@ pub fn plan<'a>(
     }
     ingresses.retain(|ingress| ingress.has_class || is_default);
     ingress::add(&mut plan, ingresses, options, own_namespace);
+    api::add(&mut plan, of_gateways, lookup, &options.api);
     if options.balances_requests() {
-        plan.objects.extend(services.filter_map(|service| balancing::config(service, options)));
+        plan.objects.extend(services.filter_map(|service| balancing::config(service, &plan.routed, options)));
     }
     plan
 }

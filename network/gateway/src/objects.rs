@@ -8,6 +8,9 @@ use serde_json::{Value, json};
 use sha2::{Digest, Sha256};
 use tables::Alarm;
 
+use crate::listener::Listener;
+use crate::{api, resources};
+
 /// The label of all objects of a plan, and its value.
 pub const MANAGED_BY: (&str, &str) = ("app.kubernetes.io/managed-by", "causeway-operator");
 /// The label of the Services of Ingresses.
@@ -21,6 +24,12 @@ pub struct Plan {
     pub shared_service: Option<Value>,
     pub served: Vec<Served>,
     pub problems: Vec<Problem>,
+    /// Of the objects of Gateway API.
+    pub statuses: Vec<api::Status>,
+    /// The Gateways whose objects stay as they are.
+    pub(crate) kept: BTreeSet<String>,
+    /// The ports of Services that routes have as their parent.
+    pub(crate) routed: BTreeSet<(ServiceName, u16)>,
 }
 
 /// An Ingress, and where clients reach it.
@@ -42,6 +51,11 @@ pub struct Problem {
 }
 
 impl Plan {
+    /// Whether an object of an earlier plan is to stay, though this one lacks it.
+    pub fn keeps(&self, object: &Value) -> bool {
+        object["metadata"]["annotations"][api::OWNER].as_str().is_some_and(|owner| self.kept.contains(owner))
+    }
+
     /// One for each Ingress with a problem.
     pub fn alarms(&self) -> Vec<Alarm> {
         let by_ingress =
@@ -86,8 +100,32 @@ pub(crate) fn config(
     let backends: Vec<Value> = ports.into_iter().map(backend).collect();
     let mut config = object("cilium.io/v2", name.kind(), &name.namespace, &name.name);
     config["metadata"]["annotations"] = json!({"cec.cilium.io/use-original-source-address": keeps_source.to_string()});
-    config["spec"] = json!({"services": services, "backendServices": backends, "resources": resources});
+    config["spec"] = json!({"services": services, "backendServices": backends});
+    config["spec"]["resources"] = resources.into();
     config
+}
+
+/// `nodes` are the labels of those that listen on the host's network.
+pub(crate) fn for_listener(
+    name: &EnvoyConfigName,
+    listener: &Listener,
+    (service, ports): (&ServiceName, &[u16]),
+    nodes: &[(String, String)],
+) -> Value {
+    let services = vec![json!({"name": service.name(), "namespace": service.namespace(), "ports": ports})];
+    let mut config = config(name, listener.settings.is_transparent, services, resources::of(listener));
+    for (key, value) in nodes.iter().filter(|_| listener.host_port.is_some()) {
+        config["spec"]["nodeSelector"]["matchLabels"][key] = value.as_str().into();
+    }
+    config
+}
+
+/// Only an object of a namespace can have an owner that has one.
+pub(crate) fn set_owner(object: &mut Value, (api_version, kind): (&str, &str), name: &str, uid: &str) {
+    if !uid.is_empty() && !object["metadata"]["namespace"].is_null() {
+        object["metadata"]["ownerReferences"] =
+            json!([{"apiVersion": api_version, "kind": kind, "name": name, "uid": uid, "controller": true}]);
+    }
 }
 
 pub(crate) fn service(name: &ServiceName, kind: &str, node_ports: [Option<u16>; 2]) -> Value {

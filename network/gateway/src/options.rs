@@ -3,13 +3,13 @@
 use std::time::Duration;
 
 use clap::FromArgMatches;
-use model::{RequestBalancing, SecretName};
+use model::{RequestBalancing, SecretCopies, SecretName};
 
 /// Ingress and CiliumEnvoyConfig.
 #[derive(Debug, Clone, clap::Args)]
 #[group(id = "gateway")]
 pub struct Options {
-    /// Give CiliumEnvoyConfigs to Envoy; the next two options imply it
+    /// Give CiliumEnvoyConfigs to Envoy; Ingress, Gateway API and --loadbalancer-l7 imply it
     #[arg(long, default_value_t = false, num_args = 0..=1, default_missing_value = "true", action = clap::ArgAction::Set)]
     pub enable_envoy_config: bool,
     /// Serve Ingresses of the class cilium
@@ -69,17 +69,23 @@ pub struct Options {
     /// The labels of the nodes that listen there [default: all nodes]
     #[arg(long, default_value = "", value_name = "KEY=VALUE,...", value_parser = labels, hide_default_value = true)]
     pub ingress_hostnetwork_nodelabelselector: Box<[(String, String)]>,
+    #[command(flatten)]
+    pub api: crate::api::Options,
 }
 
 impl Options {
     /// Whether agents give CiliumEnvoyConfigs to Envoy.
     pub fn uses_configs(&self) -> bool {
-        self.enable_envoy_config || self.enable_ingress_controller || self.balances_requests()
+        self.enable_envoy_config
+            || self.enable_ingress_controller
+            || self.api.enable_gateway_api
+            || self.balances_requests()
     }
 
     /// For a node without Envoy.
     pub fn turn_off(&mut self) {
         (self.enable_envoy_config, self.enable_ingress_controller) = (false, false);
+        self.api.enable_gateway_api = false;
         self.loadbalancer_l7.clear();
     }
 
@@ -87,9 +93,14 @@ impl Options {
         self.loadbalancer_l7 == "envoy"
     }
 
-    /// With an API server, the namespace that has copies of the Secrets.
-    pub fn secret_copies(&self) -> Option<&str> {
-        (self.enable_ingress_controller && self.enable_ingress_secrets_sync).then_some(&self.ingress_secrets_namespace)
+    /// For an API server.
+    pub fn secret_copies(&self) -> SecretCopies {
+        let is_on = self.enable_ingress_controller && self.enable_ingress_secrets_sync;
+        let of_gateways = self.api.enable_gateway_api && self.api.enable_gateway_api_secrets_sync;
+        SecretCopies {
+            of_gateways: of_gateways.then(|| self.api.gateway_api_secrets_namespace.clone()),
+            of_others: is_on.then(|| self.ingress_secrets_namespace.clone()),
+        }
     }
 
     pub(crate) fn default_secret(&self) -> Option<SecretName> {
@@ -114,12 +125,12 @@ fn ports(list: &str) -> Result<Box<[u16]>, String> {
     words(list).map(|word| word.parse().map_err(|_| format!("{word:?} is no port"))).collect()
 }
 
-fn labels(list: &str) -> Result<Box<[(String, String)]>, String> {
+pub(crate) fn labels(list: &str) -> Result<Box<[(String, String)]>, String> {
     let label = |word: &str| word.split_once('=').map(|(key, value)| (key.to_owned(), value.to_owned()));
     words(list).map(|word| label(word).ok_or_else(|| format!("{word:?} is not KEY=VALUE"))).collect()
 }
 
-fn name(text: &str) -> Result<String, String> {
+pub(crate) fn name(text: &str) -> Result<String, String> {
     SecretName::try_new(text, text)
         .map(|_| text.to_owned())
         .map_err(|_| "a name has up to 63 of a-z, 0-9, - and .".to_owned())

@@ -29,7 +29,7 @@ const EDGES: [Uses<'_>; 51] = [
     ("wire", &["model"]),
     ("tables", &["model", "statedb"]),
     ("xds", &["model"]),
-    ("gateway", &["model", "tables", "xds"]),
+    ("gateway", &["certificates", "model", "tables", "xds"]),
     ("causeway-cni", &["api", "atomic-file", "model", "netlink"]),
     ("identity-allocator", &["kvstore", "model", "statedb", "tables", "wire"]),
     ("reflector", &["kvstore", "model", "statedb", "tables", "wire"]),

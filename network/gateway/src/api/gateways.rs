@@ -1,0 +1,247 @@
+//! The Gateways that are ours, with their ListenerSets, and the status of both.
+
+use std::collections::BTreeMap;
+use std::net::IpAddr;
+
+use model::{Protocol, SecretName};
+use serde_json::{Value, json};
+
+use super::class::Classes;
+use super::listeners::{self, Entry};
+use super::references::References;
+use super::spec::{self, ClientValidationMode, FromNamespaces, Parameters};
+use super::status::Fault;
+use super::{GROUP, Meta, Object, Options, Spec, Status, kind};
+
+/// Limit of the listeners of a Gateway with its sets. Those of a port are one object for Envoy.
+const MAX_LISTENERS: usize = 256;
+/// The most that a status may have.
+const MAX_ADDRESSES: usize = 16;
+
+pub(super) struct Gateway<'a> {
+    pub(super) meta: &'a Meta,
+    pub(super) spec: &'a spec::Gateway,
+    /// With an error, what was made for it earlier stays as it is.
+    pub(super) parameters: Result<&'a Parameters, Fault>,
+    /// The addresses that it asks for.
+    pub(super) ips: Vec<IpAddr>,
+    pub(super) client_certificate: Option<Result<SecretName, Fault>>,
+    /// Its own, then those of its sets from the oldest.
+    pub(super) listeners: Vec<Entry<'a>>,
+    /// Each with why it is not attached.
+    pub(super) sets: Vec<(&'a Meta, Option<Fault>)>,
+}
+
+pub(super) fn collect<'a>(
+    objects: &[&'a Object],
+    classes: &'a Classes<'_>,
+    references: &References<'_>,
+    options: &Options,
+) -> Vec<Gateway<'a>> {
+    let mut sets: BTreeMap<_, Vec<_>> = BTreeMap::new();
+    for Object { meta, spec } in objects {
+        if let Spec::ListenerSet(spec::ListenerSet { parent_ref: parent, listeners }) = spec
+            && parent.kind_or(GROUP, kind::GATEWAY) == (GROUP, kind::GATEWAY)
+        {
+            sets.entry((parent.namespace_or(&meta.namespace), &*parent.name)).or_default().push((meta, listeners));
+        }
+    }
+    let (mut gateways, mut host_ports) = (Vec::new(), BTreeMap::new());
+    for Object { meta, spec } in objects {
+        let Spec::Gateway(spec) = spec else { continue };
+        let Some(class) = classes.get(&*spec.gateway_class_name) else { continue };
+        let mut gateway = Gateway::new(meta, spec, class, references, options);
+        if let Err(fault) = gateway.add_listeners(meta, &spec.listeners, references) {
+            gateway.parameters = Err(fault);
+        }
+        for (set, listeners) in sets.remove(&(&*meta.namespace, &*meta.name)).into_iter().flatten() {
+            let added = gateway.admit(set, references).and_then(|()| gateway.add_listeners(set, listeners, references));
+            gateway.sets.push((set, added.err()));
+        }
+        if options.gateway_api_hostnetwork_enabled {
+            gateway.take_host_ports(&mut host_ports);
+        }
+        gateways.push(gateway);
+    }
+    gateways
+}
+
+impl<'a> Gateway<'a> {
+    fn new(
+        meta: &'a Meta,
+        spec: &'a spec::Gateway,
+        class: &'a Result<Parameters, Fault>,
+        references: &References<'_>,
+        options: &Options,
+    ) -> Self {
+        let invalid = |why: &str| Fault::new("InvalidParameters", why);
+        let mut parameters = match &spec.infrastructure.parameters_ref {
+            Some(_) => {
+                Err(invalid("spec.infrastructure.parametersRef is not supported: give the GatewayClass the parameters"))
+            }
+            None => class.as_ref().map_err(|fault| fault.clone().at("its class")),
+        };
+        let (has_balancer, mut ips) =
+            (parameters.as_ref().is_ok_and(|it| super::service::kind(it, options) == "LoadBalancer"), Vec::new());
+        for (index, address) in spec.addresses.iter().enumerate() {
+            let why = match (address.r#type.as_deref().unwrap_or("IPAddress"), address.value.parse()) {
+                ("IPAddress", _) if address.value.is_empty() => continue,
+                ("IPAddress", Ok(ip)) if has_balancer => {
+                    ips.push(ip);
+                    continue;
+                }
+                ("IPAddress", Ok(_)) => "without a load balancer, a Gateway has the addresses of the nodes: remove it",
+                _ => "only an address of the type IPAddress is supported",
+            };
+            parameters =
+                parameters.and(Err(Fault::new("UnsupportedAddress", format!("spec.addresses[{index}]: {why}"))));
+        }
+        let client_certificate = spec.tls.backend.client_certificate_ref.as_ref().map(|to| {
+            references.certificate(meta, to, "InvalidClientCertificateRef").map_err(|it| it.at("spec.tls.backend"))
+        });
+        Self { meta, spec, parameters, ips, client_certificate, listeners: Vec::new(), sets: Vec::new() }
+    }
+
+    fn admit(&self, set: &Meta, references: &References<'_>) -> Result<(), Fault> {
+        let admits = |it: &spec::AllowedListeners| {
+            references.admits(&it.namespaces, FromNamespaces::None, &self.meta.namespace, &set.namespace)
+        };
+        if !self.spec.allowed_listeners.as_ref().is_some_and(admits) {
+            return Err(Fault::new(
+                "NotAllowed",
+                format!("spec.allowedListeners of the {} does not admit it", self.meta),
+            ));
+        }
+        let parent = self.parameters.as_ref().map(drop);
+        parent.map_err(|_| Fault::new("ParentNotAccepted", format!("the {} is not accepted", self.meta)))
+    }
+
+    fn add_listeners(
+        &mut self,
+        owner: &'a Meta,
+        all: &'a [spec::Listener],
+        references: &References<'_>,
+    ) -> Result<(), Fault> {
+        if self.listeners.len() + all.len() > MAX_LISTENERS {
+            let why = format!("a Gateway may have {MAX_LISTENERS} listeners with those of its sets: use another one");
+            return Err(Fault::new("Invalid", why));
+        }
+        let new = all.iter().map(|it| Entry::new(owner, it, (self.meta, self.spec), references)).collect();
+        listeners::merge(&mut self.listeners, new);
+        Ok(())
+    }
+
+    fn take_host_ports(&mut self, holders: &mut BTreeMap<u16, &'a Meta>) {
+        for entry in self.listeners.iter_mut().filter(|entry| entry.mode.is_ok()) {
+            let (port, protocol) = entry.port();
+            if protocol == Protocol::Udp {
+                entry.mode =
+                    Err(Fault::new("UnsupportedProtocol", "UDP needs a load balancer, and not the host's network"));
+            } else if let holder = *holders.entry(port).or_insert(self.meta)
+                && !std::ptr::eq(holder, self.meta)
+            {
+                entry.mode =
+                    Err(Fault::new("PortUnavailable", format!("the {holder} has the port {port} of the nodes")));
+            }
+        }
+    }
+
+    pub(super) fn listeners_of(&self, owner: &Meta) -> impl Iterator<Item = &Entry<'a>> {
+        self.listeners.iter().filter(move |entry| std::ptr::eq(entry.owner, owner))
+    }
+
+    pub(super) fn add_statuses(&self, statuses: &mut Vec<Status>, references: &References<'_>, options: &Options) {
+        let (addresses, pending) = self.addresses(references, options);
+        let mut attached = 0;
+        for (set, refusal) in &self.sets {
+            let first = self
+                .listeners_of(set)
+                .find_map(Entry::fault)
+                .filter(|_| self.listeners_of(set).all(|it| it.fault().is_some()));
+            let refusal = refusal.clone().or_else(|| Some(Fault::new("ListenersNotValid", &first?.message)));
+            let waiting = pending.as_ref().map(|it| Fault::new("Pending", &it.message));
+            let conditions = [
+                set.unless("Accepted", refusal.as_ref()),
+                set.unless("Programmed", refusal.as_ref().or(waiting.as_ref())),
+            ];
+            attached += usize::from(refusal.is_none());
+            statuses.push(
+                set.status(
+                    json!({"conditions": conditions, "listeners": self.listener_statuses(set, pending.as_ref())}),
+                ),
+            );
+        }
+        let address = |value: &String| json!({"type": if value.parse::<IpAddr>().is_ok() { "IPAddress" } else { "Hostname" }, "value": value});
+        let mut status = json!({
+            "conditions": self.conditions(pending.as_ref()), "listeners": self.listener_statuses(self.meta, pending.as_ref()),
+            "addresses": Vec::from_iter(addresses.iter().take(MAX_ADDRESSES).map(address)),
+        });
+        // Older definitions lack the field.
+        if self.spec.allowed_listeners.is_some() || !self.sets.is_empty() {
+            status["attachedListenerSets"] = attached.into();
+        }
+        statuses.push(self.meta.status(status));
+    }
+
+    fn listener_statuses(&self, owner: &Meta, pending: Option<&Fault>) -> Value {
+        self.listeners_of(owner).map(|entry| entry.status(pending)).collect()
+    }
+
+    /// Also returns why it is not programmed.
+    fn addresses(&self, references: &References<'_>, options: &Options) -> (Vec<String>, Option<Fault>) {
+        let is_of_nodes = self
+            .parameters
+            .as_ref()
+            .map_or(options.gateway_api_hostnetwork_enabled, |it| super::service::kind(it, options) != "LoadBalancer");
+        let known = references.lookup.addresses(self.service_name().as_ref().filter(|_| !is_of_nodes));
+        let lacking =
+            known.as_ref().and_then(|all| self.ips.iter().find(|ip| !all.iter().any(|it| it.parse() == Ok(**ip))));
+        let fault = match (&self.parameters, lacking) {
+            (Err(fault), _) => Some(Fault::new("Invalid", &fault.message)),
+            _ if self.listeners.iter().all(|it| it.fault().is_some()) => {
+                Some(Fault::new("Invalid", "no listener is valid"))
+            }
+            (_, Some(ip)) => {
+                Some(Fault::new("AddressNotUsable", format!("its Service has not got {ip}: is it free in a pool?")))
+            }
+            _ if known.as_ref().is_some_and(Vec::is_empty) => Some(Fault::new(
+                "AddressNotAssigned",
+                "its Service has no address yet: is there a CiliumLoadBalancerIPPool?",
+            )),
+            _ => None,
+        };
+        (known.unwrap_or_default(), fault)
+    }
+
+    fn conditions(&self, pending: Option<&Fault>) -> Vec<Value> {
+        let meta = self.meta;
+        let refused = self
+            .listeners_of(meta)
+            .find_map(|it| Some(it.refusal()?.clone().at(&format!("the listener {}", it.spec.name))));
+        let accepted = match (&self.parameters, refused) {
+            (Err(fault), _) => meta.condition(
+                "Accepted",
+                false,
+                fault.reason,
+                &format!("{}; what it has served stays as it is", fault.message),
+            ),
+            (_, Some(fault)) => meta.condition(
+                "Accepted",
+                self.listeners.iter().any(|it| it.refusal().is_none()),
+                "ListenersNotValid",
+                &fault.message,
+            ),
+            _ => meta.unless("Accepted", None),
+        };
+        let mut conditions = vec![accepted, meta.unless("Programmed", pending)];
+        conditions.extend(self.client_certificate.as_ref().map(|it| meta.unless("ResolvedRefs", it.as_ref().err())));
+        let frontend = &self.spec.tls.frontend;
+        let mut validations =
+            frontend.per_port.iter().map(|it| &it.tls).chain([&frontend.default]).flat_map(|it| &it.validation);
+        if validations.any(|it| it.mode == Some(ClientValidationMode::AllowInsecureFallback)) {
+            let message = "clients without a valid certificate are served, too";
+            conditions.push(meta.condition("InsecureFrontendValidationMode", true, "ConfigurationChanged", message));
+        }
+        conditions
+    }
+}
