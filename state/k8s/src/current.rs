@@ -130,7 +130,7 @@ impl Current {
         if let Some((generated, options)) = self.generated.as_mut().zip(self.options.gateway.as_ref())
             && touched.iter().any(|(key, _)| Generated::depends_on(key, options))
         {
-            for (key, before) in generated.update(&self.objects, &self.options, &tables.alarms) {
+            for (key, before) in generated.update(&self.objects, self.derived.as_ref(), &self.options, &tables.alarms) {
                 if seen.insert(key.clone()) {
                     let before = self.objects.get(&key).cloned().or(before);
                     touched.push((key, before));
@@ -207,6 +207,8 @@ impl Rows {
             Object::Service(service) => self.services.push(ServiceRow { service: Arc::clone(service) }),
             // Its derived Service is among them.
             Object::Import(_) => {}
+            // What it asks for is among the generated objects.
+            Object::Gateway(_) => {}
             // Its ranges are in the rules that refer to it.
             Object::CidrGroup(_) => {}
             Object::Slice(set, whole) => {

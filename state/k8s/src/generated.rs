@@ -1,6 +1,8 @@
-//! The Services and CiliumEnvoyConfigs of Ingresses, where there is no API server to which an operator could write them.
+//! The Services and CiliumEnvoyConfigs of Ingresses and Gateways, where there is no API server to which an operator could write them.
 //!
 //! They are not in the store either: any host may write there, and a clusterwide configuration can read the files of all others.
+
+mod lookup;
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
@@ -10,7 +12,10 @@ use serde_json::Value;
 use statedb::Writer;
 use tables::Alarm;
 
+pub(crate) use self::lookup::InDirectory;
+use crate::derived::Derived;
 use crate::kinds::INGRESS_CLASS;
+use crate::objects::is_gateway_kind;
 use crate::{Document, Object, ObjectKey, Objects, ParseOptions, Verdict, applied_name, parse};
 
 /// That of the shared Service.
@@ -26,7 +31,10 @@ pub(crate) struct Generated {
 
 impl Generated {
     pub(crate) fn depends_on(key: &ObjectKey, options: &gateway::Options) -> bool {
-        [Ingress::KIND, INGRESS_CLASS].contains(&key.kind) || (key.kind == "Service" && options.balances_requests())
+        let is_referred_to = ["Service", "ServiceImport", "Namespace"].contains(&key.kind);
+        (options.api.enable_gateway_api && (is_gateway_kind(key.kind) || is_referred_to))
+            || [Ingress::KIND, INGRESS_CLASS].contains(&key.kind)
+            || (key.kind == "Service" && options.balances_requests())
     }
 
     pub(crate) fn get(&self, key: &ObjectKey) -> Option<&Arc<Object>> {
@@ -37,16 +45,16 @@ impl Generated {
     pub(crate) fn update(
         &mut self,
         given: &Objects,
+        derived: Option<&Derived>,
         options: &ParseOptions,
         table: &Writer<Alarm>,
     ) -> Vec<(ObjectKey, Option<Arc<Object>>)> {
         let Some(gateway) = &options.gateway else { return Vec::new() };
-        let routing = given.values().filter_map(|it| if let Object::Routing(row) = &**it { Some(row) } else { None });
-        let services =
-            given.values().filter_map(|it| if let Object::Service(service) = &**it { Some(&**service) } else { None });
-        let plan = gateway::plan(routing, services, gateway, NAMESPACE);
+        let plan = plan(given, derived, gateway);
         let mut alarms: Vec<Alarm> = plan.alarms();
+        alarms.extend(plan.statuses.iter().filter_map(lookup::alarm));
         let (mut before, mut changed) = (std::mem::take(&mut self.sources), Vec::new());
+        self.sources.extend(before.extract_if(.., |_, (value, _)| plan.keeps(value)));
         for value in plan.objects.into_iter().chain(plan.shared_service) {
             let name = applied_name(&value);
             if before.get(&name).is_some_and(|(known, _)| *known == value) {
@@ -71,3 +79,17 @@ impl Generated {
         changed
     }
 }
+
+fn plan(given: &Objects, derived: Option<&Derived>, gateway: &gateway::Options) -> gateway::Plan {
+    let routing = given.values().filter_map(|it| if let Object::Routing(row) = &**it { Some(row) } else { None });
+    let services =
+        given.values().filter_map(|it| if let Object::Service(service) = &**it { Some(&**service) } else { None });
+    let lookup = InDirectory { given, derived };
+    let class = lookup.default_class();
+    let of_gateways =
+        given.values().filter_map(|it| if let Object::Gateway(object) = &**it { Some(&**object) } else { None });
+    gateway::plan(routing, services, (of_gateways.chain(&class).collect(), &lookup), gateway, NAMESPACE)
+}
+
+#[cfg(test)]
+mod tests;

@@ -1,5 +1,6 @@
 //! Which kinds of objects are used, refused or ignored.
 
+use gateway::api::{GROUP, kind};
 use model::{EnvoyConfigName, Ingress, RedirectPolicy, bgp};
 
 use crate::spelling::most_similar;
@@ -18,7 +19,7 @@ pub(crate) enum KindSupport {
 }
 
 /// The kinds that are used, with API groups and versions.
-const SUPPORTED: [(&str, &[&str], &str); 29] = [
+const SUPPORTED: [(&str, &[&str], &str); 40] = [
     ("", &["v1"], "Namespace"),
     ("", &["v1"], "Node"),
     ("", &["v1"], "Pod"),
@@ -48,6 +49,17 @@ const SUPPORTED: [(&str, &[&str], &str); 29] = [
     ("networking.k8s.io", &["v1"], INGRESS_CLASS),
     ("cilium.io", &["v2"], EnvoyConfigName::KIND),
     ("cilium.io", &["v2"], EnvoyConfigName::CLUSTERWIDE_KIND),
+    (GROUP, &["v1beta1", "v1"], kind::CLASS),
+    (GROUP, &["v1beta1", "v1"], kind::GATEWAY),
+    (GROUP, &["v1"], kind::LISTENER_SET),
+    (GROUP, &["v1beta1", "v1"], kind::HTTP),
+    (GROUP, &["v1alpha2", "v1"], kind::GRPC),
+    (GROUP, &["v1alpha2", "v1alpha3", "v1"], kind::TLS),
+    (GROUP, &["v1alpha2", "v1"], kind::TCP),
+    (GROUP, &["v1alpha2", "v1"], kind::UDP),
+    (GROUP, &["v1alpha2", "v1beta1", "v1"], kind::GRANT),
+    (GROUP, &["v1alpha3", "v1"], kind::BACKEND_TLS),
+    ("cilium.io", &["v2alpha1"], kind::PARAMETERS),
 ];
 
 pub(crate) const NETWORK_POLICY: &str = model::PolicyKind::Kubernetes.name();
@@ -61,7 +73,8 @@ pub(crate) const EGRESS_POLICY: &str = "CiliumEgressGatewayPolicy";
 pub(crate) const INGRESS_CLASS: &str = "IngressClass";
 
 /// Kinds without a namespace.
-const CLUSTER_WIDE: [&str; 19] = [
+const CLUSTER_WIDE: [&str; 20] = [
+    kind::CLASS,
     bgp::CLUSTER_CONFIG,
     bgp::PEER_CONFIG,
     bgp::ADVERTISEMENT,
@@ -84,7 +97,12 @@ const CLUSTER_WIDE: [&str; 19] = [
 ];
 
 /// The short names that kubectl knows.
-const SHORT: [(&str, &str); 18] = [
+const SHORT: [(&str, &str); 23] = [
+    ("gc", kind::CLASS),
+    ("gtw", kind::GATEWAY),
+    ("lset", kind::LISTENER_SET),
+    ("refgrant", kind::GRANT),
+    ("btlspolicy", kind::BACKEND_TLS),
     ("cbgpcluster", bgp::CLUSTER_CONFIG),
     ("cbgppeer", bgp::PEER_CONFIG),
     ("cbgpadvert", bgp::ADVERTISEMENT),
@@ -115,6 +133,7 @@ pub fn kind_named(text: &str) -> Result<&'static str, String> {
     let singulars = [Some(&*word), word.strip_suffix('s'), word.strip_suffix("es"), plural.as_deref()];
     let kinds = SUPPORTED.map(|(.., kind)| kind);
     let found = kinds.into_iter().find(|kind| singulars.contains(&Some(&kind.to_lowercase())));
+    let found = found.or(["configmap", "configmaps", "cm"].contains(&&*word).then_some(kind::CONFIG_MAP));
     let found = SHORT.iter().find(|(short, _)| *short == word).map(|(_, kind)| *kind).or(found);
     found.ok_or_else(|| format!("{text:?} is no kind that Causeway reads; there are {}", kinds.join(", ")))
 }
@@ -190,7 +209,7 @@ mod tests {
             ("networking.k8s.io/v1", "IPAddress"),
             ("serving.knative.dev/v1", "Service"),
             ("crd.projectcalico.org/v1", "NetworkPolicy"),
-            ("gateway.networking.k8s.io/v1", "HTTPRoute"),
+            ("networking.istio.io/v1", "Gateway"),
         ] {
             check(version, kind, "none");
         }
@@ -198,7 +217,7 @@ mod tests {
         check("cilium.io/v2", "CiliumClusterwideNetworkPolicy", "ours");
         check("cilium.io/v2alpha1", "CiliumBGPPeerConfig", "ours");
         check("cilium.io/v2alpha1", "CiliumBGPPeeringPolicy", "into a CiliumBGPClusterConfig");
-        check("cilium.io/v2alpha1", "CiliumGatewayClassConfig", "has no effect");
+        check("cilium.io/v2alpha1", "CiliumNodeConfig", "has no effect");
         check("v1", "service", "write apiVersion: v1 and kind: Service");
         check("v1", "Service.", "write apiVersion: v1 and kind: Service");
         check("cilium.io/v2", "CiliumNetworkPolcy", "and kind: CiliumNetworkPolicy");

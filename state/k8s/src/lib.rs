@@ -69,11 +69,13 @@ pub use kubeconfig::{client_config, read_kubeconfig};
 pub use lease::Lease;
 pub use manifests::{Follower, Manifests};
 pub use object_files::{ObjectFiles, ObjectFilesError};
-pub use objects::{CidrGroup, Object, ObjectKey, ParseOptions, PolicyTarget, Verdict, ingress_class, parse};
+pub use objects::{
+    CidrGroup, Object, ObjectKey, ParseOptions, PolicyTarget, Verdict, gateway_object, ingress_class, parse,
+};
 pub use observed::{Observed, Select, observe};
 pub use paths::read_path;
 pub use policies::Policies;
 pub use policy_options::{OnUnsupported, PolicyOptions};
 pub use references::{Objects, dangling_references};
 pub use refused::{Refused, Remark};
-pub use secrets::{NO_SUCH_SECRET, follow_secrets, follow_secrets_at};
+pub use secrets::{NO_SUCH_SECRET, follow_config_maps, follow_secrets, follow_secrets_at};

@@ -21,6 +21,7 @@ mod egress_policy;
 mod endpoint_slice;
 mod envoy_config;
 mod exported;
+mod gateway_api;
 mod ingress;
 mod ip_pool;
 mod metadata;
@@ -35,6 +36,8 @@ mod service;
 mod service_import;
 
 pub use cidr_group::CidrGroup;
+pub use gateway_api::gateway_object;
+pub(crate) use gateway_api::is_kind as is_gateway_kind;
 pub use ingress::class_of as ingress_class;
 pub(crate) use policy::cidr::peer as cidr_peer;
 pub(crate) use policy::selector::limit_to_cluster;
@@ -52,6 +55,8 @@ pub enum Object {
     Traffic(TrafficObject),
     /// A CiliumEnvoyConfig, an Ingress or its class.
     Routing(RoutingObject),
+    /// An object of Gateway API, or one that only it refers to.
+    Gateway(Box<gateway::api::Object>),
     /// A Pod.
     Pod(Pod),
     /// A Service.
@@ -148,13 +153,17 @@ pub fn parse(document: &Document, options: &ParseOptions) -> (Option<ObjectKey>,
             return (None, Verdict::NotOurs);
         }
         KindSupport::Used(kind) | KindSupport::Refused(kind, _)
-            if routing::is_foreign(kind, &document.value, options) =>
+            if routing::is_foreign(kind, &document.value, options)
+                || gateway_api::is_foreign(kind, &document.value, options) =>
         {
             return (None, Verdict::NotOurs);
         }
         KindSupport::Used(kind) => (kind, None),
         KindSupport::Refused(kind, why) => (kind, Some(Refused::at("", why))),
         KindSupport::WithoutEffect(why) => return (None, Verdict::WithoutEffect(Refused::at("", why))),
+        KindSupport::Ignored if gateway_api::has_authorities(&document.value, options) => {
+            (gateway::api::kind::CONFIG_MAP, None)
+        }
         KindSupport::Ignored => return (None, Verdict::NotOurs),
     };
     let (namespace, name) = match metadata::names(&document.value, is_namespaced(kind)) {
@@ -201,6 +210,7 @@ fn object(key: &ObjectKey, document: &Document, options: &ParseOptions) -> Resul
         Ingress::KIND | INGRESS_CLASS | EnvoyConfigName::KIND | EnvoyConfigName::CLUSTERWIDE_KIND => {
             routing::parse(key, value, options)
         }
+        kind if gateway_api::is_kind(kind) => gateway_api::parse(key, document, options),
         "Namespace" => plain(Object::Namespace(namespace::parse(value, name)?)),
         "Node" => plain(Object::Node(node::parse(value, &name)?)),
         "CiliumNode" => plain(Object::Node(node::parse_cilium(value, &name)?)),

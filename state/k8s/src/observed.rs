@@ -1,6 +1,5 @@
 //! Table `observed-objects`: objects as the API server has them, for a process that keeps them as they should be.
 
-use std::collections::BTreeMap;
 use std::sync::Arc;
 
 use serde_json::Value;
@@ -33,7 +32,8 @@ pub fn observe(
     select: Select,
     table: Writer<Observed>,
 ) -> impl Future<Output = ()> + Send + 'static {
-    let mut unlisted: BTreeMap<_, _> = kinds.iter().map(|kind| (kind.kind, table.announce(kind.kind))).collect();
+    // A kind may come twice, with different selectors.
+    let mut unlisted: Vec<_> = kinds.iter().map(|kind| (kind.kind, table.announce(kind.kind))).collect();
     async move {
         let (sender, mut updates) = mpsc::channel(watch::WAITING);
         let watches = kinds.into_iter().map(|kind| watch::follow(connection.clone(), kind, sender.clone()));
@@ -46,7 +46,9 @@ pub fn observe(
                         None => drop(table.delete(&(kind, name))),
                     },
                     Update::Deleted { kind, name } => drop(table.delete(&(kind, name))),
-                    Update::Listed(kind) => unlisted.remove(kind).into_iter().for_each(|source| source.done()),
+                    Update::Listed(kind) => {
+                        unlisted.extract_if(.., |(its, _)| *its == kind).take(1).for_each(|(_, source)| source.done())
+                    }
                     Update::Trouble { message, .. } => message.iter().for_each(|message| tracing::warn!("{message}")),
                 }
             }

@@ -32,7 +32,16 @@ pub async fn follow_secrets(source: Source, wanted: Wanted, table: Writer<Secret
 }
 
 /// The same for an API server. It ends with the sender of `wanted`.
-pub async fn follow_secrets_at(connection: Connection, mut wanted: Wanted, table: Writer<Secret>) {
+pub async fn follow_secrets_at(connection: Connection, wanted: Wanted, table: Writer<Secret>) {
+    follow_named(connection, true, wanted, table).await;
+}
+
+/// The same for ConfigMaps.
+pub async fn follow_config_maps(connection: Connection, wanted: Wanted, table: Writer<Secret>) {
+    follow_named(connection, false, wanted, table).await;
+}
+
+async fn follow_named(connection: Connection, are_secrets: bool, mut wanted: Wanted, table: Writer<Secret>) {
     let (mut tasks, mut by_name) = (JoinSet::new(), BTreeMap::<SecretName, tokio::task::AbortHandle>::new());
     loop {
         let names = wanted.borrow_and_update().clone();
@@ -41,7 +50,7 @@ pub async fn follow_secrets_at(connection: Connection, mut wanted: Wanted, table
         for name in names {
             by_name
                 .entry(name.clone())
-                .or_insert_with(|| tasks.spawn(follow_one(connection.clone(), name, table.clone())));
+                .or_insert_with(|| tasks.spawn(follow_one(connection.clone(), are_secrets, name, table.clone())));
         }
         while tasks.try_join_next().is_some() {}
         if wanted.changed().await.is_err() {
@@ -50,7 +59,7 @@ pub async fn follow_secrets_at(connection: Connection, mut wanted: Wanted, table
     }
 }
 
-async fn follow_one(connection: Connection, name: SecretName, table: Writer<Secret>) {
+async fn follow_one(connection: Connection, is_secret: bool, name: SecretName, table: Writer<Secret>) {
     let (sender, mut updates) = mpsc::channel(1);
     let write = async {
         let mut known = None;
@@ -66,7 +75,7 @@ async fn follow_one(connection: Connection, name: SecretName, table: Writer<Secr
             table.upsert(Secret { name: name.clone(), data });
         }
     };
-    tokio::join!(api::follow(connection, WatchedKind::one_of(true, &name.namespace, &name.name), sender), write);
+    tokio::join!(api::follow(connection, WatchedKind::one_of(is_secret, &name.namespace, &name.name), sender), write);
 }
 
 async fn from_directory(directory: Option<PathBuf>, mut wanted: Wanted, table: Writer<Secret>) {
@@ -108,7 +117,7 @@ async fn from_directory(directory: Option<PathBuf>, mut wanted: Wanted, table: W
 /// No error has a value in it.
 fn data(object: &Value) -> Result<BTreeMap<String, Vec<u8>>, String> {
     let mut data = BTreeMap::new();
-    for (field, is_encoded) in [("data", true), ("stringData", false)] {
+    for (field, is_encoded) in [("data", object["kind"] != "ConfigMap"), ("stringData", false)] {
         for (key, value) in object[field].as_object().into_iter().flatten() {
             let text = value.as_str().ok_or_else(|| format!("{field}.{key} is no string"))?;
             let bytes = match is_encoded {

@@ -53,6 +53,11 @@ pub enum ConnectionError {
 // === impl Connection ===
 
 impl Connection {
+    /// Ends the pauses of all watches, also of those that wait for a CustomResourceDefinition.
+    pub fn wake_watches(&self) {
+        self.recovered.notify_waiters();
+    }
+
     /// Reads the credentials. Of several servers, it begins with the one that is the first to accept a connection.
     ///
     /// # Errors

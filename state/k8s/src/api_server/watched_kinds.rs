@@ -79,6 +79,11 @@ impl WatchedKind {
         options.enable_ingress_controller.then_some(kinds).into_iter().flatten()
     }
 
+    /// What an operator reads, and writes the status of, with Gateway API.
+    pub fn of_gateway_api() -> Vec<Self> {
+        gateway::api::KINDS.iter().map(|(kind, plural, versions)| Self::custom(kind, versions, plural)).collect()
+    }
+
     /// What an agent reads beside that with BGP.
     pub fn of_bgp_agent(node: &NodeName) -> [Self; 4] {
         [
@@ -119,19 +124,24 @@ impl WatchedKind {
         let labels = Some(format!("{}={}", gateway::MANAGED_BY.0, gateway::MANAGED_BY.1));
         let ours = |kind: Self| Self { labels: labels.clone(), ..kind };
         let mut kinds: Vec<_> = Self::of_envoy(options).map(ours).collect();
-        if options.enable_ingress_controller {
-            kinds.extend(Self::of_ingress(options).take(1));
-            kinds.push(Self {
-                labels: Some(gateway::SERVICE_LABEL.to_owned()),
-                ..Self::built_in("Service", &["v1"], "services")
-            });
+        kinds.extend(Self::of_ingress(options).take(1));
+        let labels = [
+            (options.enable_ingress_controller, gateway::SERVICE_LABEL),
+            (options.api.enable_gateway_api, gateway::api::SERVICE_LABEL),
+        ];
+        for (_, label) in labels.iter().filter(|(is_on, _)| *is_on) {
+            kinds.push(Self { labels: Some((*label).to_owned()), ..Self::built_in("Service", &["v1"], "services") });
+        }
+        if labels.iter().any(|(is_on, _)| *is_on) {
             kinds.push(ours(Self::built_in("EndpointSlice", &["discovery.k8s.io/v1"], "endpointslices")));
         }
         let secrets = |namespace: &str| Self {
             namespace: Some(namespace.to_owned()),
             ..Self::built_in("Secret", &["v1"], "secrets")
         };
-        kinds.extend(options.secret_copies().map(secrets).map(ours));
+        let copies = options.secret_copies();
+        kinds.extend(copies.of_gateways.iter().chain(&copies.of_others).map(|it| ours(secrets(it))));
+        kinds.dedup();
         kinds
     }
 
@@ -238,7 +248,11 @@ mod tests {
     fn every_kind_that_is_read_is_known_with_all_its_versions() {
         let node: NodeName = "n1".parse().unwrap();
         let kinds = WatchedKind::of_agent(&node).into_iter().chain(WatchedKind::of_operator(IdentityMode::Crd));
-        for kind in kinds.chain(WatchedKind::of_bgp_agent(&node)).chain(WatchedKind::of_bgp_operator()) {
+        for kind in kinds
+            .chain(WatchedKind::of_bgp_agent(&node))
+            .chain(WatchedKind::of_bgp_operator())
+            .chain(WatchedKind::of_gateway_api())
+        {
             for version in kind.versions {
                 let known = support_of(version, kind.kind);
                 let is_known =

@@ -2,7 +2,7 @@
 
 use std::sync::Arc;
 
-use model::{EnvoyConfig, EnvoyConfigName, ServiceName, ServiceRedirect, ServiceRef};
+use model::{EnvoyConfig, EnvoyConfigName, ServiceName, ServiceRedirect, ServiceRef, UdpRoute};
 use serde_json::Value;
 
 use super::ObjectKey;
@@ -33,6 +33,7 @@ pub(super) fn parse(value: &Value, key: &ObjectKey) -> Result<EnvoyConfig, Refus
         listeners: checked.listeners,
         backends: checked.backends,
         secrets: checked.secrets,
+        udp: udp_route(&value["metadata"], key)?,
     };
     for at in services? {
         config.services.push(redirect(&at, &config)?);
@@ -48,6 +49,14 @@ pub(super) fn parse(value: &Value, key: &ObjectKey) -> Result<EnvoyConfig, Refus
         config.backend_ports.extend(ports.into_iter().map(|port| ServiceRef { service: service.clone(), port }));
     }
     Ok(config)
+}
+
+fn udp_route(metadata: &Value, key: &ObjectKey) -> Result<Option<UdpRoute>, Refused> {
+    let parse = |text: &str| {
+        if key.namespace.is_empty() { text.parse() } else { Err("only a CiliumClusterwideEnvoyConfig may have it") }
+    };
+    let route = metadata["annotations"][UdpRoute::ANNOTATION].as_str().map(parse).transpose();
+    route.map_err(|rule| Refused::at(format!("metadata.annotations[{:?}]", UdpRoute::ANNOTATION), rule))
 }
 
 /// It was a label before Cilium 1.16.

@@ -55,21 +55,24 @@ pub fn with_conditions(object: &Value, conditions: &[Condition], now: SystemTime
     for Condition { kind, holds, reason, message } in conditions {
         let mut new = json!({
             "type": kind, "status": if *holds { "True" } else { "False" }, "reason": reason, "message": message,
-            "lastTransitionTime": timestamp::seconds(now), "observedGeneration": object["metadata"]["generation"],
+            "observedGeneration": object["metadata"]["generation"],
         });
+        set_time(&mut new, &object["status"]["conditions"], now);
         match all.iter_mut().find(|old| old["type"] == *kind) {
-            Some(old) => {
-                if old["status"] == new["status"] {
-                    new["lastTransitionTime"] = old["lastTransitionTime"].take();
-                }
-                *old = new;
-            }
+            Some(old) => *old = new,
             None => all.push(new),
         }
     }
     let mut status = object["status"].clone();
     status["conditions"] = all.into();
     status
+}
+
+/// Gives a condition the time of the one of its type among `earlier`, if its status is the same.
+pub fn set_time(condition: &mut Value, earlier: &Value, now: SystemTime) {
+    let is_same = |old: &&Value| old["type"] == condition["type"] && old["status"] == condition["status"];
+    let time = earlier.as_array().into_iter().flatten().find(is_same).map(|old| old["lastTransitionTime"].clone());
+    condition["lastTransitionTime"] = time.unwrap_or_else(|| timestamp::seconds(now).into());
 }
 
 /// Sets a field, or removes it if the value is empty, as the API server does.
@@ -81,14 +84,14 @@ pub fn set_field(object: &mut Value, field: &str, value: Value) {
     }
 }
 
-/// Where the API server has an object. The plural of no kind that is written this way ends with `ies`.
+/// Where the API server has an object.
 pub fn path(object: &Value) -> String {
     let ObjectRef { api_version, kind, namespace, name, .. } = object.into();
     let root = if api_version.contains('/') { "apis" } else { "api" };
     let namespace = if namespace.is_empty() { String::new() } else { format!("namespaces/{namespace}/") };
-    format!(
-        "/{root}/{api_version}/{namespace}{}{}/{name}",
-        kind.to_lowercase(),
-        if kind.ends_with('s') { "es" } else { "s" }
-    )
+    let plural = match kind.strip_suffix("Policy") {
+        Some(stem) => format!("{stem}Policies"),
+        None => format!("{kind}{}", if kind.ends_with('s') { "es" } else { "s" }),
+    };
+    format!("/{root}/{api_version}/{namespace}{}/{name}", plural.to_lowercase())
 }

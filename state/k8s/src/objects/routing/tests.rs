@@ -38,7 +38,14 @@ fn plan(objects: &[Value], options: &ParseOptions) -> gateway::Plan {
         _ => None,
     };
     let rows: Vec<_> = objects.iter().filter_map(row).collect();
-    let plan = gateway::plan(rows.iter(), [].into_iter(), options.gateway.as_ref().unwrap(), "kube-system");
+    let lookup = crate::generated::InDirectory { given: &crate::Objects::new(), derived: None };
+    let plan = gateway::plan(
+        rows.iter(),
+        [].into_iter(),
+        (Vec::new(), &lookup),
+        options.gateway.as_ref().unwrap(),
+        "kube-system",
+    );
     for made in plan.objects.iter().chain(&plan.shared_service) {
         let found = verdict(made, options);
         assert!(matches!(found, Verdict::Taken(..)), "{found:?} for {made} of {objects:?}");
