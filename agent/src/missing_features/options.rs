@@ -43,7 +43,6 @@ pub(super) const LACKING: &[(&str, Wish, &str)] = &[
     ("bpf-lb-dsr-dispatch", OtherThan(&["opt", ""]), "DSR names the frontend in an IP option, also within the tunnel"),
     ("bpf-lb-source-range-all-types", On, "source ranges apply to the addresses of load balancers alone"),
     ("enable-l2-pod-announcements", On, "only addresses of Services are announced to the local network"),
-    ("enable-gateway-api", On, "objects of Gateway API have no effect"),
     // Policy and identities
     ("identity-management-mode", OtherThan(&["agent", ""]), "agents allocate identities, not the operator"),
     ("enable-k8s-cluster-network-policy", On, "ClusterNetworkPolicy objects are not enforced"),

@@ -1,12 +1,15 @@
-//! Keeps the Kubernetes objects of Ingresses and of Services that are balanced by request.
+//! Keeps the Kubernetes objects of Ingresses, of Gateway API, and of Services that are balanced by request.
 //!
 //! ```text
-//!   Ingresses, Services ──gateway::plan──> CiliumEnvoyConfigs, Services, EndpointSlices
+//!   Ingresses, Gateways, routes, Services ──gateway::plan──> CiliumEnvoyConfigs, Services, EndpointSlices, status
 //!   the Secrets that CiliumEnvoyConfigs name ──> copies in the one namespace that agents may read
 //!   the addresses of those Services, or of the nodes ──> the status of the Ingresses
 //! ```
 //! Each round compares what is wanted with what the API server has, so any write may fail or come late.
 
+mod definitions;
+mod gateway_status;
+mod gateways;
 mod objects;
 mod status;
 
@@ -16,103 +19,151 @@ use std::time::Duration;
 
 use k8s::write::{ObjectRef, Write, object, warning};
 use k8s::{Connection, Observed, WatchedKind};
-use model::{Ingress, SecretName};
+use model::Ingress;
 use serde_json::Value;
 use statedb::{Reader, Snapshot, Writer};
 use tables::Secret;
 use tokio::sync::watch;
 
+use self::gateways::{Gateways, Known, Names};
 use crate::database::Tables;
 
 /// Shortest time between two rounds, each of which looks at all objects.
 const INTERVAL: Duration = Duration::from_millis(100);
+/// Longest wait for Secrets and ConfigMaps that are newly named, so that one tenant cannot hold up the others.
+const READING: Duration = Duration::from_secs(1);
 
 struct Inputs<'a> {
     options: &'a gateway::Options,
     /// That of the shared Service.
     namespace: &'a str,
     tables: &'a Tables,
+    /// What is written for Envoy, and the Ingresses.
     observed: Reader<Observed>,
+    of_gateways: Reader<Observed>,
     secrets: Reader<Secret>,
-    wanted_secrets: watch::Sender<BTreeSet<SecretName>>,
+    config_maps: Reader<Secret>,
+    /// The names of the last two.
+    wanted: [watch::Sender<Names>; 2],
 }
 
-/// Keeps the writes that are due in a table. Runs until the future is dropped.
+/// Keeps the writes that are due in two tables: a thousand statuses must not delay the object that serves a route. Runs until the
+/// future is dropped.
 pub(super) async fn run(
     connection: &Connection,
     options: &gateway::Options,
     namespace: &str,
     tables: &Tables,
-    writes: Writer<Write>,
+    writes: [Writer<Write>; 2],
 ) {
-    let ((writer, observed), (secret_writer, secrets)) = (statedb::table(), statedb::table());
-    let (wanted_secrets, wanted) = watch::channel(BTreeSet::new());
-    let path_of = |_, object: &mut Value| {
-        object["metadata"].as_object_mut()?.remove("managedFields");
-        Some(object::path(object))
-    };
+    let [(writer, observed), (gateway_writer, of_gateways)] = [statedb::table(), statedb::table()];
+    let [(secret_writer, secrets), (map_writer, config_maps)] = [statedb::table(), statedb::table()];
+    let [(want_secrets, wanted_secrets), (want_maps, wanted_maps)] = [0, 1].map(|_| watch::channel(Names::new()));
+    let path_of = |_, object: &mut Value| Some(object::path(object));
     let observe = k8s::observe(connection.clone(), WatchedKind::written_for_envoy(options), path_of, writer);
+    let has_gateways = options.api.enable_gateway_api;
+    let kinds = if has_gateways { WatchedKind::of_gateway_api() } else { Vec::new() };
+    let observe_gateways = k8s::observe(connection.clone(), kinds, |_, _| Some(String::new()), gateway_writer);
+    let wanted = [want_secrets, want_maps];
     tokio::select! {
         () = observe => {}
-        () = k8s::follow_secrets_at(connection.clone(), wanted, secret_writer) => {}
-        () = follow(Inputs { options, namespace, tables, observed, secrets, wanted_secrets }, writes) => {}
+        () = observe_gateways, if has_gateways => {}
+        () = definitions::follow(connection, &tables.alarms.write), if has_gateways => {}
+        () = k8s::follow_secrets_at(connection.clone(), wanted_secrets, secret_writer) => {}
+        () = k8s::follow_config_maps(connection.clone(), wanted_maps, map_writer) => {}
+        () = follow(Inputs { options, namespace, tables, observed, of_gateways, secrets, config_maps, wanted }, writes) => {}
     }
 }
 
-async fn follow(inputs: Inputs<'_>, writes: Writer<Write>) {
+async fn follow(inputs: Inputs<'_>, [writes, status_writes]: [Writer<Write>; 2]) {
     let Inputs { options, namespace, tables, .. } = inputs;
     tables.routing_objects.read.wait_for(Snapshot::is_initialised).await;
     tables.services.read.wait_for(Snapshot::is_initialised).await;
+    tables.namespaces.read.wait_for(Snapshot::is_initialised).await;
     inputs.observed.wait_for(Snapshot::is_initialised).await;
-    let (mut observed, mut secrets) = (inputs.observed.changes(), inputs.secrets.watch());
+    inputs.of_gateways.wait_for(Snapshot::is_initialised).await;
+    let (mut observed, mut gateways) = (inputs.observed.changes(), Gateways::new(&inputs.of_gateways, &inputs.secrets));
     let (mut routing, mut services, mut nodes) =
         (tables.routing_objects.read.watch(), tables.services.read.watch(), tables.nodes.read.watch());
-    let (mut statuses, mut raised) = (status::Statuses::default(), BTreeSet::new());
+    let (mut namespaces, mut config_maps) = (tables.namespaces.read.watch(), inputs.config_maps.watch());
+    let (mut statuses, mut raised, copies) = (status::Statuses::default(), BTreeSet::new(), options.secret_copies());
+    let (has_gateways, mut last_round) = (options.api.enable_gateway_api, None);
     loop {
         let (changed, there) = observed.drain_with_snapshot();
-        let (given, all_services) = (tables.routing_objects.read.snapshot(), tables.services.read.snapshot());
-        let mut plan = gateway::plan(
-            given.iter().map(|row| &**row),
-            all_services.iter().map(|row| &*row.service),
-            options,
-            namespace,
-        );
-        tables::replace_alarms(&tables.alarms.write, &mut raised, plan.alarms());
-        let mut wanted: BTreeMap<String, Option<Value>> =
-            plan.objects.drain(..).map(|it| (object::path(&it), Some(it))).collect();
-        if let Some(copies) = options.secret_copies() {
-            let named = given.iter().filter_map(|row| row.config()).flat_map(|config| &config.secrets);
-            let names: BTreeSet<_> = named.filter(|name| *name.namespace != *copies).cloned().collect();
-            wanted.extend(objects::secret_copies(&names, &inputs.secrets.snapshot(), copies));
-            inputs.wanted_secrets.send_if_modified(|known| std::mem::replace(known, names) != *known);
-        }
-        let mut due = objects::writes(wanted, &there, &given);
-        due.extend(statuses.writes(&plan.served, &there, &tables.nodes.read.snapshot(), options));
-        let known = writes.reader().snapshot();
-        due.extend(plan.problems.iter().map(|problem| {
-            let (api_version, kind) = ("networking.k8s.io/v1", Ingress::KIND);
-            let about =
-                ObjectRef { api_version, kind, namespace: &problem.namespace, name: &problem.name, uid: &problem.uid };
-            let event = warning(about, "NotServed", &problem.message, runtime::wall());
-            known.get(&event.path).map_or(event, |earlier| Write::clone(earlier))
-        }));
         // An equal write is sent again if its object has changed since.
         for path in changed.iter().map(|change| &change.row().subject) {
             writes.delete(&path.as_str().into());
             writes.delete(&format!("{path}/status").into());
         }
-        let paths: BTreeSet<Arc<str>> = due.iter().map(|write| Arc::clone(&write.path)).collect();
-        writes.write(|txn| {
-            txn.retain(|write| paths.contains(&write.path));
-            due.into_iter().for_each(|write| _ = txn.upsert(write));
-        });
+        let (given, all_services) = (tables.routing_objects.read.snapshot(), tables.services.read.snapshot());
+        let (of_gateways, all_nodes) = (gateways.update(), tables.nodes.read.snapshot());
+        let labels = &options.api.gateway_api_hostnetwork_nodelabelselector;
+        let known = Known {
+            gateways: &gateways,
+            services: &all_services,
+            namespaces: tables.namespaces.read.snapshot(),
+            config_maps: inputs.config_maps.snapshot(),
+            written: &there,
+            node_addresses: status::of_nodes(&all_nodes, labels).map(|ip| ip.to_string()).collect(),
+            may_read_secrets: copies.of_gateways.is_some(),
+            asked: Default::default(),
+        };
+        let (routes, balanced) = (given.iter().map(|row| &**row), all_services.iter().map(|row| &*row.service));
+        let mut plan = gateway::plan(routes, balanced, (gateways.objects(), &known), options, namespace);
+        let (is_complete, mut asked) = (known.is_complete(), known.asked.into_inner());
+        let copied = objects::copied_secrets(&given, &asked[0], &copies);
+        asked[0].extend(copied.iter().map(|(original, _)| original.clone()));
+        for (sender, names) in inputs.wanted.iter().zip(asked) {
+            sender.send_if_modified(|known| std::mem::replace(known, names) != *known);
+        }
+        // After a start it waits for all of them: a listener must not lose what the last operator has given it.
+        if !is_complete && last_round.is_none_or(|last| runtime::now() < last + READING) {
+            runtime::sleep(INTERVAL / 5).await;
+            continue;
+        }
+        tables::replace_alarms(
+            &tables.alarms.write,
+            &mut raised,
+            plan.alarms().into_iter().chain(gateways.alarms()).collect(),
+        );
+        let mut wanted: BTreeMap<String, Option<Value>> =
+            plan.objects.drain(..).map(|it| (object::path(&it), Some(it))).collect();
+        wanted.extend(there.iter().filter(|row| plan.keeps(&row.object)).map(|row| (row.subject.clone(), None)));
+        wanted.extend(objects::secret_copies(&copied, &inputs.secrets.snapshot()));
+        let mut due = objects::writes(wanted, &there, &given);
+        due.extend(statuses.writes(&plan.served, &there, &all_nodes, options));
+        due.extend(events(&plan.problems, &writes.reader().snapshot()));
+        replace(&writes, due);
+        replace(&status_writes, gateway_status::writes(plan.statuses, &of_gateways, runtime::wall()).collect());
         runtime::sleep(INTERVAL).await;
         tokio::select! {
             () = observed.wait() => {}
             () = routing.changed() => {}
-            () = secrets.changed() => {}
-            () = services.changed(), if options.balances_requests() => {}
-            () = nodes.changed(), if options.ingress_hostnetwork_enabled => {}
+            () = gateways.changed() => {}
+            () = config_maps.changed() => {}
+            () = namespaces.changed(), if has_gateways => {}
+            () = services.changed(), if has_gateways || options.balances_requests() => {}
+            () = nodes.changed(), if has_gateways || options.ingress_hostnetwork_enabled => {}
         }
+        last_round = Some(runtime::now());
     }
+}
+
+fn events(problems: &[gateway::Problem], known: &Snapshot<Write>) -> Vec<Write> {
+    let event = |problem: &gateway::Problem| {
+        let (api_version, kind) = ("networking.k8s.io/v1", Ingress::KIND);
+        let about =
+            ObjectRef { api_version, kind, namespace: &problem.namespace, name: &problem.name, uid: &problem.uid };
+        let event = warning(about, "NotServed", &problem.message, runtime::wall());
+        known.get(&event.path).map_or(event, |earlier| Write::clone(earlier))
+    };
+    problems.iter().map(event).collect()
+}
+
+fn replace(writes: &Writer<Write>, due: Vec<Write>) {
+    let paths: BTreeSet<Arc<str>> = due.iter().map(|write| Arc::clone(&write.path)).collect();
+    writes.write(|txn| {
+        txn.retain(|write| paths.contains(&write.path));
+        due.into_iter().for_each(|write| _ = txn.upsert(write));
+    });
 }

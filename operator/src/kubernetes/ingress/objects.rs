@@ -7,7 +7,7 @@ use base64::prelude::BASE64_STANDARD;
 use gateway::MANAGED_BY;
 use k8s::Observed;
 use k8s::write::{Action, Write, object};
-use model::{Ingress, SecretName};
+use model::{Ingress, SecretCopies, SecretName};
 use serde_json::{Map, Value, json};
 use statedb::Snapshot;
 use tables::{RoutingObject, Secret};
@@ -17,14 +17,26 @@ const CHECKSUM: &str = "causeway/checksum";
 /// Nothing else of a Secret is copied.
 const KEYS: [&str; 3] = ["tls.crt", "tls.key", "ca.crt"];
 
+/// Each original with its copy. Those `of_gateways` are copied before a configuration names them.
+pub(super) fn copied_secrets(
+    given: &Snapshot<RoutingObject>,
+    of_gateways: &BTreeSet<SecretName>,
+    copies: &SecretCopies,
+) -> BTreeSet<(SecretName, SecretName)> {
+    let configs = given.iter().filter_map(|row| row.config());
+    let named = configs.flat_map(|it| it.secrets.iter().map(|name| (name.clone(), copies.source_of(&it.name, name))));
+    let early =
+        copies.of_gateways.iter().flat_map(|to| of_gateways.iter().map(|name| (name.clone(), name.copy_in(to))));
+    named.chain(early).filter(|(original, copy)| original != copy).collect()
+}
+
 /// By path. `None` stands for a copy that stays as it is, because its original cannot be read now.
 pub(super) fn secret_copies<'a>(
-    names: &'a BTreeSet<SecretName>,
+    names: &'a BTreeSet<(SecretName, SecretName)>,
     known: &'a Snapshot<Secret>,
-    namespace: &'a str,
 ) -> impl Iterator<Item = (String, Option<Value>)> {
-    names.iter().filter_map(move |name| {
-        let metadata = json!({"namespace": namespace, "name": *name.copy_in(namespace).name, "labels": {MANAGED_BY.0: MANAGED_BY.1}});
+    names.iter().filter_map(move |(name, to)| {
+        let metadata = json!({"namespace": *to.namespace, "name": *to.name, "labels": {MANAGED_BY.0: MANAGED_BY.1}});
         let mut copy = json!({"apiVersion": "v1", "kind": "Secret", "metadata": metadata});
         let path = object::path(&copy);
         match known.get(name).map(|row| &row.data) {
@@ -47,8 +59,8 @@ pub(super) fn writes(
 ) -> Vec<Write> {
     // A mistake in an Ingress must not cost it its load balancer, also after a restart of the operator.
     let has_refused_owner = |object: &Value| {
-        let (namespace, owner) =
-            (object["metadata"]["namespace"].as_str()?, object["metadata"]["ownerReferences"][0]["name"].as_str()?);
+        let owner = Some(&object["metadata"]["ownerReferences"][0]).filter(|owner| owner["kind"] == Ingress::KIND)?;
+        let (namespace, owner) = (object["metadata"]["namespace"].as_str()?, owner["name"].as_str()?);
         let ingress = there.get(&(Ingress::KIND, format!("{namespace}/{owner}").into()))?;
         Some(
             k8s::ingress_class(&ingress.object) == Some(Ingress::CLASS)

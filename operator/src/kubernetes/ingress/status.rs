@@ -1,6 +1,7 @@
 //! The addresses in the status of Ingresses.
 
 use std::collections::BTreeMap;
+use std::net::IpAddr;
 use std::sync::Arc;
 
 use gateway::Served;
@@ -33,7 +34,8 @@ impl Statuses {
         // One that is no longer ours loses them, unless another controller has already written its own.
         self.0.retain(|name, given| row(name).is_some_and(|row| !given.is_empty() && shown(&row.object) == *given));
         wanted.extend(self.0.keys().map(|name| (Arc::clone(name), Vec::new())));
-        let of_nodes = if options.ingress_hostnetwork_enabled { of_nodes(nodes, options) } else { Vec::new() };
+        let of_nodes: Vec<_> =
+            of_nodes(nodes, &options.ingress_hostnetwork_nodelabelselector).map(|ip| json!({"ip": ip})).collect();
         for Served { namespace, name, service } in served {
             let addresses = service.as_ref().map_or_else(
                 || of_nodes.clone(),
@@ -68,12 +70,10 @@ fn address(mut of_service: Value) -> Value {
     of_service
 }
 
-fn of_nodes(nodes: &Snapshot<NodeRow>, options: &gateway::Options) -> Vec<Value> {
-    let labels = &options.ingress_hostnetwork_nodelabelselector;
+pub(super) fn of_nodes(nodes: &Snapshot<NodeRow>, labels: &[(String, String)]) -> impl Iterator<Item = IpAddr> {
     let chosen = nodes.iter().filter(|row| labels.iter().all(|(key, value)| row.node.labels.get(key) == Some(value)));
-    let ips = chosen.take(MAX_NODES).flat_map(|row| {
+    chosen.take(MAX_NODES).flat_map(|row| {
         let has_external = row.node.ips(AddressKind::ExternalIp).next().is_some();
         row.node.ips(if has_external { AddressKind::ExternalIp } else { AddressKind::InternalIp })
-    });
-    ips.map(|ip| json!({"ip": ip})).collect()
+    })
 }
