@@ -321,7 +321,7 @@ envoy:
   podLabels: {}
   podAnnotations: {}
   updateStrategy: {}
-# CiliumEnvoyConfigs. An Ingress controller and loadBalancer.l7 imply it.
+# CiliumEnvoyConfigs. ingressController, gatewayAPI and loadBalancer.l7 imply it.
 envoyConfig:
   enabled: false
 # Ingresses of the class cilium. Clients outside need kubeProxyReplacement, or hostNetwork.
@@ -356,6 +356,29 @@ ingressController:
   hostNetwork:
     enabled: false
     sharedListenerPort: 8080
+    nodes:
+      matchLabels: {}
+# Gateway API: docs/gateway-api.md. Its CustomResourceDefinitions are not in this chart. Clients outside need kubeProxyReplacement, or hostNetwork.
+gatewayAPI:
+  enabled: false
+  gatewayClass:
+    # true, false, or auto: if the cluster has that kind.
+    create: auto
+  enableProxyProtocol: false
+  enableAppProtocol: false
+  enableAlpn: false
+  useRemoteAddress: true
+  xffNumTrustedHops: 0
+  externalTrafficPolicy: Cluster
+  # For the Services of all Gateways. Cilium's chart has no such value.
+  serviceLabels: {}
+  # As for ingressController.
+  secretsNamespace:
+    create: true
+    name: causeway-secrets
+    sync: true
+  hostNetwork:
+    enabled: false
     nodes:
       matchLabels: {}
 

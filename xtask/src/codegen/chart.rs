@@ -77,6 +77,7 @@ fn schema(path: &str, value: &Value) -> Value {
         (".kubeProxyReplacement" | ".cgroup.autoMount.enabled" | ".enableIdentityMark", _) => {
             json!({"type": ["boolean", "string"]})
         }
+        (".gatewayAPI.gatewayClass.create", _) => json!({"enum": ["auto", true, false, "true", "false"]}),
         (".cni.exclusive", _) => json!({"type": ["boolean", "null"]}),
         (".k8sServicePort" | ".bpf.ctTcpMax" | ".bpf.ctAnyMax" | ".bpf.natMax", _) => {
             json!({"type": ["string", "integer"]})

@@ -1,4 +1,4 @@
-# Resources for Envoy. The operator checks them, and writes the result to the status.
+# Resources for Envoy, and the parameters of GatewayClasses. The operator checks them, and writes the result to the status.
 apiVersion: v1
 kind: List
 items:
@@ -39,3 +39,26 @@ items:
       scope: Cluster
       names: {kind: CiliumClusterwideEnvoyConfig, plural: ciliumclusterwideenvoyconfigs, shortNames: [ccec], categories: [cilium]}
       versions: *versions
+  - apiVersion: apiextensions.k8s.io/v1
+    kind: CustomResourceDefinition
+    metadata: {name: ciliumgatewayclassconfigs.cilium.io, labels: {io.cilium.k8s.crd.schema.version: 0.0.0}}
+    spec:
+      group: cilium.io
+      scope: Namespaced
+      names: {kind: CiliumGatewayClassConfig, plural: ciliumgatewayclassconfigs, shortNames: [cgcc], categories: [cilium]}
+      versions:
+        - name: v2alpha1
+          served: true
+          storage: true
+          subresources: {status: {}}
+          additionalPrinterColumns:
+            - {name: Accepted, type: string, jsonPath: ".status.conditions[?(@.type=='Accepted')].status"}
+            - {name: Age, type: date, jsonPath: .metadata.creationTimestamp}
+          schema:
+            openAPIV3Schema:
+              type: object
+              properties:
+                spec:
+                  type: object
+                  properties: {description: {type: string}, service: *any, httpOptions: *any, telemetry: *any, envoy: *any}
+                status: *any

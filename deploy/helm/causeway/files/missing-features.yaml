@@ -34,7 +34,6 @@ hubble.dropEventEmitter.enabled:
   loses: "drops do not become Events of Kubernetes; `causeway hubble observe` shows them"
   option: hubble-drop-events
 hubble.ui.standalone.enabled: {loses: "the page asks the agents of this release, not another relay"}
-gatewayAPI.enabled: {loses: Gateways and their routes serve no traffic, option: enable-gateway-api}
 bgp.enabled: {loses: "the ConfigMap of MetalLB is not read, so routers learn nothing; set bgpControlPlane.enabled, see docs/bgp.md"}
 tunnelProtocol: {loses: "the tunnel is VXLAN, so firewalls must let UDP 8472 through", usual: [vxlan], option: tunnel-protocol}
 loadBalancer.dsrDispatch: {loses: "DSR uses an IP option, which some networks drop", usual: [opt], option: bpf-lb-dsr-dispatch}

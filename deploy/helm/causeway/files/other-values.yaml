@@ -27,7 +27,7 @@ idle: >-
   dnsProxy.preAllocateIdentities dnsProxy.socketLingerTimeout egressGateway.reconciliationTriggerInterval enableCriticalPriorityClass
   enableInternalTrafficPolicy enableK8sEndpointSlice enableXTSocketFallback encryption
   endpointLockdownOnMapOverflow eni envoy.enabled envoy.prometheus.serviceMonitor
-  envoy.rollOutPods envoy.securityContext envoyConfig.retryInterval externalIPs gatewayAPI global healthCheckICMPFailureThreshold hostServices
+  envoy.rollOutPods envoy.securityContext envoyConfig.retryInterval externalIPs global healthCheckICMPFailureThreshold hostServices
   hubble.dropEventEmitter hubble.hostUsers hubble.metrics.enableOpenMetrics hubble.peerService.clusterDomain
   hubble.redact.http.userInfo hubble.redact.kafka
   hubble.relay.gops hubble.relay.image hubble.relay.rollOutPods hubble.relay.tls.server.relayName hubble.ui.backend.image

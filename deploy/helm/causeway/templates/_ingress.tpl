@@ -1,19 +1,21 @@
 {{/* Not empty if agents give CiliumEnvoyConfigs to Envoy. */}}
 {{- define "causeway.usesEnvoyConfigs" }}
-{{- if or .Values.envoyConfig.enabled .Values.ingressController.enabled (eq .Values.loadBalancer.l7.backend "envoy") }}true{{ end }}
+{{- if or .Values.envoyConfig.enabled .Values.ingressController.enabled .Values.gatewayAPI.enabled (eq .Values.loadBalancer.l7.backend "envoy") }}true{{ end }}
 {{- end }}
 
 {{/* Why Envoy does not get the connections that the values ask for; empty if it does. */}}
 {{- define "causeway.ingressLoss" }}
 {{- $ingress := .Values.ingressController }}
 {{- if and (include "causeway.usesEnvoyConfigs" .) (not .Values.l7Proxy) -}}
-ingressController, envoyConfig and loadBalancer.l7 have no effect without Envoy: set l7Proxy=true.
+ingressController, gatewayAPI, envoyConfig and loadBalancer.l7 have no effect without Envoy: set l7Proxy=true.
 {{- else if and $ingress.enabled (not $ingress.hostNetwork.enabled) (not (include "causeway.replacesKubeProxy" .)) -}}
 Only pods reach Ingresses: set kubeProxyReplacement=true, or ingressController.hostNetwork.enabled=true.
+{{- else if and .Values.gatewayAPI.enabled (not .Values.gatewayAPI.hostNetwork.enabled) (not (include "causeway.replacesKubeProxy" .)) -}}
+Only pods reach Gateways: set kubeProxyReplacement=true, or gatewayAPI.hostNetwork.enabled=true.
 {{- end }}
 {{- end }}
 
-{{/* The options for Ingress and CiliumEnvoyConfig, as a JSON object. */}}
+{{/* The options for Ingress, Gateway API and CiliumEnvoyConfig, as a JSON object. */}}
 {{- define "causeway.ingressOptions" }}
 {{- $options := dict }}
 {{- if include "causeway.usesEnvoyConfigs" . }}
@@ -25,8 +27,6 @@ Only pods reach Ingresses: set kubeProxyReplacement=true, or ingressController.h
   {{- end }}
 {{- end }}
 {{- with and .Values.ingressController.enabled .Values.ingressController }}
-  {{- $labels := list }}
-  {{- range $key, $value := .hostNetwork.nodes.matchLabels }}{{ $labels = append $labels (print $key "=" $value) }}{{ end }}
   {{- $all := dict
     "enable-ingress-controller" true
     "ingress-default-lb-mode" .loadbalancerMode
@@ -40,9 +40,42 @@ Only pods reach Ingresses: set kubeProxyReplacement=true, or ingressController.h
     "ingress-secrets-namespace" .secretsNamespace.name
     "ingress-hostnetwork-enabled" .hostNetwork.enabled
     "ingress-hostnetwork-shared-listener-port" (int .hostNetwork.sharedListenerPort)
-    "ingress-hostnetwork-nodelabelselector" (join "," $labels)
+    "ingress-hostnetwork-nodelabelselector" (include "causeway.labelOption" .hostNetwork.nodes.matchLabels)
+  }}
+  {{- range $name, $value := $all }}{{ $_ := set $options $name $value }}{{ end }}
+{{- end }}
+{{- with and .Values.gatewayAPI.enabled .Values.gatewayAPI }}
+  {{- $all := dict
+    "enable-gateway-api" true
+    "enable-gateway-api-alpn" .enableAlpn
+    "enable-gateway-api-app-protocol" .enableAppProtocol
+    "enable-gateway-api-proxy-protocol" .enableProxyProtocol
+    "enable-gateway-api-secrets-sync" .secretsNamespace.sync
+    "gateway-api-secrets-namespace" .secretsNamespace.name
+    "gateway-api-use-remote-address" .useRemoteAddress
+    "gateway-api-xff-num-trusted-hops" (int .xffNumTrustedHops)
+    "gateway-api-service-externaltrafficpolicy" .externalTrafficPolicy
+    "gateway-api-service-labels" (include "causeway.labelOption" .serviceLabels)
+    "gateway-api-hostnetwork-enabled" .hostNetwork.enabled
+    "gateway-api-hostnetwork-nodelabelselector" (include "causeway.labelOption" .hostNetwork.nodes.matchLabels)
   }}
   {{- range $name, $value := $all }}{{ $_ := set $options $name $value }}{{ end }}
 {{- end }}
 {{- toJson $options }}
+{{- end }}
+
+{{/* A map of labels as KEY=VALUE,... */}}
+{{- define "causeway.labelOption" }}
+{{- $labels := list }}
+{{- range $key, $value := . }}{{ $labels = append $labels (print $key "=" $value) }}{{ end }}
+{{- join "," $labels }}
+{{- end }}
+
+{{/* The namespaces for copies of Secrets, each with whether the chart creates it, as a JSON object. */}}
+{{- define "causeway.secretCopies" }}
+{{- $all := dict }}
+{{- range list .Values.ingressController .Values.gatewayAPI }}
+  {{- with and .enabled .secretsNamespace.sync .secretsNamespace }}{{ $_ := set $all .name (or .create (get $all .name)) }}{{ end }}
+{{- end }}
+{{- toJson $all }}
 {{- end }}

@@ -1,8 +1,6 @@
 {{- include "causeway.complete" . }}
 {{- with and .Values.bgpControlPlane.enabled .Values.bgpControlPlane.secretsNamespace }}
-{{- $ingress := $.Values.ingressController }}
-{{- $isOfIngress := and $ingress.enabled $ingress.secretsNamespace.sync $ingress.secretsNamespace.create (eq $ingress.secretsNamespace.name .name) }}
-{{- if and .create (not $isOfIngress) }}
+{{- if and .create (not (get (include "causeway.secretCopies" $ | fromJson) .name)) }}
 apiVersion: v1
 kind: Namespace
 metadata: {name: {{ quote .name }}, labels: {app.kubernetes.io/part-of: causeway}}

@@ -32,26 +32,4 @@ spec:
   {{- if $value }}{{ dict $field $value | toYaml | nindent 2 }}{{ end }}
   {{- end }}
   {{- end }}
-{{- with and .secretsNamespace.sync .secretsNamespace }}
-{{- if .create }}
----
-apiVersion: v1
-kind: Namespace
-metadata: {name: {{ quote .name }}, labels: {app.kubernetes.io/part-of: causeway}}
-{{- end }}
-{{- $namespace := .name }}
-{{- range $account, $verbs := dict "causeway" (list "list" "watch") "causeway-operator" (list "create" "patch" "delete") }}
----
-apiVersion: rbac.authorization.k8s.io/v1
-kind: Role
-metadata: {name: {{ $account }}-ingress-secrets, namespace: {{ quote $namespace }}, labels: {app.kubernetes.io/part-of: causeway}}
-rules: [{apiGroups: [""], resources: [secrets], verbs: {{ toJson $verbs }}}]
----
-apiVersion: rbac.authorization.k8s.io/v1
-kind: RoleBinding
-metadata: {name: {{ $account }}-ingress-secrets, namespace: {{ quote $namespace }}, labels: {app.kubernetes.io/part-of: causeway}}
-roleRef: {apiGroup: rbac.authorization.k8s.io, kind: Role, name: {{ $account }}-ingress-secrets}
-subjects: [{kind: ServiceAccount, name: {{ $account }}, namespace: {{ $.Release.Namespace }}}]
-{{- end }}
-{{- end }}
 {{- end }}

@@ -63,15 +63,25 @@ rules:
   {{- if or .Values.ingressController.enabled (eq .Values.loadBalancer.l7.backend "envoy") }}
   - {apiGroups: [cilium.io], resources: [ciliumenvoyconfigs], verbs: [create, patch, delete]}
   {{- end }}
-  {{- with and .Values.ingressController.enabled .Values.ingressController }}
+  {{- if .Values.ingressController.enabled }}
   - {apiGroups: [networking.k8s.io], resources: [ingresses, ingressclasses], verbs: [list, watch]}
   - {apiGroups: [networking.k8s.io], resources: [ingresses/status], verbs: [patch]}
+  {{- end }}
+  {{- if .Values.gatewayAPI.enabled }}
+  {{- $kinds := list "gatewayclasses" "gateways" "listenersets" "httproutes" "grpcroutes" "tlsroutes" "tcproutes" "udproutes" "backendtlspolicies" }}
+  - {apiGroups: [gateway.networking.k8s.io], resources: [{{ join ", " $kinds }}, referencegrants], verbs: [list, watch]}
+  - {apiGroups: [gateway.networking.k8s.io], resources: [{{ join "/status, " $kinds }}/status], verbs: [update]}
+  - {apiGroups: [cilium.io], resources: [ciliumgatewayclassconfigs], verbs: [list, watch]}
+  - {apiGroups: [cilium.io], resources: [ciliumgatewayclassconfigs/status], verbs: [update]}
+  - {apiGroups: [""], resources: [configmaps], verbs: [list, watch]}
+  {{- end }}
+  {{- if or .Values.ingressController.enabled .Values.gatewayAPI.enabled }}
   - {apiGroups: [cilium.io], resources: [ciliumclusterwideenvoyconfigs], verbs: [create, patch, delete]}
   - {apiGroups: [""], resources: [services], verbs: [create, patch, delete]}
   - {apiGroups: [discovery.k8s.io], resources: [endpointslices], verbs: [create, patch, delete]}
-  {{- if .secretsNamespace.sync }}
-  - {apiGroups: [""], resources: [secrets], verbs: [list, watch]}
   {{- end }}
+  {{- if include "causeway.secretCopies" . | fromJson }}
+  - {apiGroups: [""], resources: [secrets], verbs: [list, watch]}
   {{- end }}
   {{- with and .Values.bgpControlPlane.enabled .Values.bgpControlPlane }}
   - apiGroups: [cilium.io]
