@@ -9,34 +9,39 @@ use std::process::Command;
 use anyhow::{Context, Result, ensure};
 
 mod e2e;
+mod gateway;
 
 pub(crate) use self::e2e::command as e2e;
+pub(crate) use self::gateway::command as gateway;
 use crate::image::{self, Image};
 use crate::{peers, repo, setup};
 
 /// A package, and a file that it has.
 type Package = (&'static str, &'static str);
 
-const CONTROL_PLANE: [Package; 4] = [
+const CONTROL_PLANE: [Package; 5] = [
     ("coredns=1.8.4", "bin/coredns"),
     ("kubernetes-server=1.34.3", "bin/kube-apiserver"),
     ("kubernetes-node=1.34.3", "bin/kube-proxy"),
+    ("kubernetes-client=1.34.3", "bin/kubectl"),
     ("kubernetes-helm=4.2.0", "bin/helm"),
 ];
-const NODES: [Package; 4] = [
-    ("kubernetes-server=1.34.3", "bin/kubelet"),
-    ("kubernetes-client=1.34.3", "bin/kubectl"),
-    ("runc=1.4.1", "bin/runc"),
-    ("cni-plugins=1.3.0", "lib/cni/portmap"),
-];
+const NODES: [Package; 3] =
+    [("kubernetes-server=1.34.3", "bin/kubelet"), ("runc=1.4.1", "bin/runc"), ("cni-plugins=1.3.0", "lib/cni/portmap")];
 const HELM_MODULE: &str = "helm.sh/helm/v3/cmd/helm@v3.22.0";
 
-/// Installs the API server, kube-proxy, CoreDNS and Helm, if they are missing.
+/// Installs the API server, kube-proxy, kubectl, CoreDNS, Helm and the definitions of Gateway API, if they are missing.
 pub(crate) fn install() -> Result<()> {
+    install_programs()?;
+    // The build of the peers has said what is left out without Go.
+    peers::check_go().map_or(Ok(()), |()| gateway::install_definitions())
+}
+
+fn install_programs() -> Result<()> {
     if has_micromamba() {
         return install_packages(&CONTROL_PLANE);
     }
-    peers::build_these(&["kube-apiserver", "kube-proxy", "coredns"])?;
+    peers::build_these(&["kube-apiserver", "kube-proxy", "kubectl", "coredns"])?;
     if !peers::binary("helm").exists() {
         repo::run(Command::new("go").args(["install", HELM_MODULE]).env("GOBIN", peers::binary("")))?;
     }
@@ -45,7 +50,7 @@ pub(crate) fn install() -> Result<()> {
 
 /// Installs what real nodes run, and builds these further peers.
 fn install_nodes(more: &[&str]) -> Result<()> {
-    ensure!(has_micromamba(), "kubelet, kubectl and runc come from conda-forge: install micromamba, and repeat");
+    ensure!(has_micromamba(), "kubelet and runc come from conda-forge: install micromamba, and repeat");
     setup::run(setup::Purpose::Test)?;
     setup::run(setup::Purpose::Kubernetes)?;
     install_packages(&[&CONTROL_PLANE[..], &NODES].concat())?;
@@ -64,15 +69,17 @@ fn install_nodes(more: &[&str]) -> Result<()> {
 pub(crate) fn stage() -> Result<Command> {
     install_nodes(&["clustermesh-apiserver", "hubble", "hubble-relay"])?;
     repo::build_binaries()?;
-    let built = |name: &str| repo::target().join("debug").join(name);
-    let write = |file: &str, name, programs: &[(&str, &Path)], entrypoint| {
-        Image { name, programs, entrypoint, is_compressed: false }.write(&directory().join("images").join(file))
-    };
-    for (binary, name) in [("causeway", image::NAME), ("causeway-next", "localhost/causeway:next")] {
-        let programs = [("causeway", &*built(binary)), ("causeway-cni", &*built("causeway-cni"))];
-        write(&format!("{binary}.tar"), name, &programs, &["causeway"])?;
-    }
+    write_image("causeway", image::NAME)?;
+    write_image("causeway-next", "localhost/causeway:next")?;
     Ok(stage_command())
+}
+
+/// The image of a debug build.
+fn write_image(binary: &str, name: &str) -> Result<()> {
+    let built = |name: &str| repo::target().join("debug").join(name);
+    let programs = &[("causeway", &*built(binary)), ("causeway-cni", &*built("causeway-cni"))];
+    Image { name, programs, entrypoint: &["causeway"], is_compressed: false }
+        .write(&directory().join(format!("images/{binary}.tar")))
 }
 
 /// The command that runs real nodes.

@@ -84,7 +84,8 @@ const BENCHMARKS: [Peer; 2] = [
 ];
 
 /// Kubernetes' own network tests, and what runs in their clusters.
-const E2E: [Peer; 8] = [
+const E2E: [Peer; 9] = [
+    Peer { name: "kubectl", module: "kubernetes-e2e", package: "k8s.io/kubernetes/cmd/kubectl" },
     Peer { name: "mcs-conformance.test", module: "mcs-conformance", package: "." },
     Peer { name: "agnhost", module: "kubernetes-e2e", package: "./agnhost" },
     Peer { name: "coredns", module: "kubernetes-e2e", package: "./coredns" },
@@ -96,6 +97,16 @@ const E2E: [Peer; 8] = [
         name: "regression-issue-74839",
         module: "kubernetes-e2e",
         package: "k8s.io/kubernetes/test/images/regression-issue-74839",
+    },
+];
+
+/// The conformance suite of Gateway API, and its backend.
+const GATEWAY: [Peer; 2] = [
+    Peer { name: "gateway-conformance.test", module: "gateway-conformance", package: "." },
+    Peer {
+        name: "echo-basic",
+        module: "gateway-conformance",
+        package: "sigs.k8s.io/gateway-api/conformance/echo-basic",
     },
 ];
 
@@ -126,6 +137,7 @@ pub(crate) fn build_these(names: &[&str]) -> Result<Peers> {
             .chain(&SLOW)
             .chain(&KUBERNETES)
             .chain(&E2E)
+            .chain(&GATEWAY)
             .chain(&BENCHMARKS)
             .filter(|peer| names.contains(&peer.name)),
     )
@@ -210,12 +222,12 @@ fn build_one(peer: &Peer, sources: u64) -> Result<()> {
     fs::create_dir_all(binary.parent().context("the build directory has a parent")?)?;
     let mut go = Command::new("go");
     go.args(if peer.name.ends_with(".test") { &["test", "-c", "-vet=off"][..] } else { &["build"] });
-    if peer.module == "kubernetes-e2e" {
+    if ["gateway-conformance", "kubernetes-e2e"].contains(&peer.module) {
         // Debug information would cost minutes.
         go.args(["-gcflags=all=-dwarf=false", "-ldflags=-w"]);
     }
     go.args(["-buildvcs=false", "-mod=readonly", "-o"]).arg(&binary).arg(peer.package);
-    if ["containerd", "kubernetes-e2e"].contains(&peer.module) {
+    if ["containerd", "gateway-conformance", "kubernetes-e2e"].contains(&peer.module) {
         // Leaves out containerd's snapshotters that need C headers, and lets programs run in any image.
         go.env("CGO_ENABLED", "0");
     }
@@ -223,7 +235,7 @@ fn build_one(peer: &Peer, sources: u64) -> Result<()> {
     fs::write(stamp(peer.name), sources.to_string()).with_context(|| format!("note what {} is built of", peer.name))
 }
 
-fn check_go() -> Result<()> {
+pub(crate) fn check_go() -> Result<()> {
     let printed = repo::output(Command::new("go").args(["env", "GOVERSION"])).context("look for Go")?;
     let Some(found) = version(printed.trim()) else { bail!("go env GOVERSION prints {:?}", printed.trim()) };
     if found < GO {

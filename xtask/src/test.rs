@@ -31,7 +31,7 @@ pub(crate) struct Args {
     #[arg(long, exclusive = true)]
     all: bool,
     /// Integration tests that run at one time [default: one more than the machine has cores]
-    #[arg(long, short, conflicts_with_all = ["kubernetes", "e2e"])]
+    #[arg(long, short, conflicts_with_all = ["kubernetes", "e2e", "gateway"])]
     jobs: Option<NonZero<usize>>,
     /// Kind of the stores of meshes: embedded, or etcd
     #[arg(long, default_value = "embedded", value_parser = ["embedded", "etcd"])]
@@ -43,16 +43,19 @@ pub(crate) struct Args {
     #[arg(long, conflicts_with_all = ["quick", "filter"])]
     kubernetes: bool,
     /// In place of the other tests: clusters made by kubeadm, and Kubernetes' own network tests; a second run resumes the first
-    #[arg(long, conflicts_with_all = ["quick", "kubernetes"])]
+    #[arg(long, group = "cluster", conflicts_with_all = ["quick", "kubernetes"])]
     e2e: bool,
+    /// In place of the other tests: the conformance suite of Gateway API on real nodes; the filter is the whole name of a test
+    #[arg(long, group = "cluster", conflicts_with_all = ["quick", "kubernetes", "long"])]
+    gateway: bool,
     /// With --e2e: only these kinds of clusters, such as kube-proxy or replacement
     #[arg(long, value_name = "NAME,...", requires = "e2e")]
     variant: Option<String>,
-    /// With --e2e: leave the last cluster running
-    #[arg(long, requires = "e2e")]
+    /// With --e2e or --gateway: leave the last cluster running
+    #[arg(long, requires = "cluster")]
     keep: bool,
-    /// With --e2e: remove the cluster that an earlier run left
-    #[arg(long, requires = "e2e", conflicts_with = "keep")]
+    /// With --e2e or --gateway: remove the cluster that an earlier run left
+    #[arg(long, requires = "cluster", conflicts_with = "keep")]
     down: bool,
     /// Only tests whose name contains this
     filter: Option<String>,
@@ -64,6 +67,10 @@ pub(crate) fn run(args: &Args) -> Result<()> {
     }
     if args.kubernetes {
         return repo::run(kubernetes::stage()?.arg("--chaos").args(args.long.then_some("--long")));
+    }
+    if args.gateway {
+        let filter = args.filter.iter().map(|name| format!("--filter={name}"));
+        return repo::run(kubernetes::gateway(args.down)?.args(args.keep.then_some("--keep")).args(filter));
     }
     if args.e2e {
         let mut e2e = kubernetes::e2e(args.down)?;

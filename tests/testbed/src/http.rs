@@ -1,7 +1,7 @@
 //! A server and a client of HTTP/1.1 that show every byte. The server answers with its name, its client's address and the head
 //! of the request.
 //!
-//! It sends `N` bytes for a path that ends in `/bytes/N`, and echoes what follows an upgrade or a CONNECT.
+//! It sends `N` bytes for a path that ends in `/bytes/N`, is late for one that ends in `/milliseconds/N`, and echoes what follows an upgrade or a CONNECT.
 
 use std::io::{self, BufRead, BufReader, Read, Write};
 use std::net::{IpAddr, Ipv6Addr, SocketAddr, TcpStream};
@@ -88,7 +88,10 @@ pub fn serve(stream: impl Read + Write, name: &str, client: IpAddr, requests: &A
             }
             return Ok(());
         }
-        let length = head.split(' ').nth(1).and_then(|path| path.rsplit_once("/bytes/")?.1.parse().ok());
+        let number =
+            |part: &str| head.split(' ').nth(1).and_then(|path| path.rsplit_once(part)?.1.parse::<usize>().ok());
+        number("/milliseconds/").into_iter().for_each(|time| std::thread::sleep(Duration::from_millis(time as u64)));
+        let length = number("/bytes/");
         let body =
             length.map_or_else(|| format!("{name} {}\n{head}", client.to_canonical()), |length| "x".repeat(length));
         stream

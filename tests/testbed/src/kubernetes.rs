@@ -6,12 +6,13 @@
 //!   proofs and scenarios use kubectl and helm; Traffic runs between the pods meanwhile, and judges them
 //! ```
 //! [`KubeApiServer`] also works alone, for tests that need no kubelet. [`kubeadm`] makes a cluster as users do, for
-//! Kubernetes' own tests.
+//! Kubernetes' own tests, and [`gateway`] one for those of Gateway API.
 
 mod administrator;
 mod api_server;
 mod cluster;
 pub mod command;
+pub mod gateway;
 pub mod kubeadm;
 mod node;
 mod proofs;

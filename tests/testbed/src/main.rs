@@ -21,6 +21,8 @@ enum Command {
     Kubernetes(kubernetes::command::Options),
     /// Clusters made by kubeadm, and Kubernetes' own network tests on them
     Kubeadm(kubernetes::kubeadm::Options),
+    /// A cluster with real nodes, and the conformance suite of Gateway API on it
+    Gateway(kubernetes::gateway::Options),
     #[command(flatten)]
     Server(Server),
 }
@@ -33,6 +35,7 @@ fn main() -> ExitCode {
             command::run(&options)
         }
         Command::Kubernetes(options) => kubernetes::command::run(&options).map(|()| true),
+        Command::Gateway(options) => kubernetes::gateway::run(&options).map(|()| true),
         Command::Kubeadm(options) => kubernetes::kubeadm::run(&options).map(|()| true),
         Command::Server(server) => server.run().map(|()| true),
     };

@@ -10,10 +10,11 @@ use anyhow::{Result, ensure};
 use crate::repo;
 
 /// The name of each suite, and its arguments of `cargo xtask`. The first includes interop and the older kernels.
-const SUITES: [(&str, &[&str]); 4] = [
+const SUITES: [(&str, &[&str]); 5] = [
     ("long", &["test", "--long"]),
     ("mutants", &["mutants"]),
     ("kubernetes", &["test", "--kubernetes", "--long"]),
+    ("gateway", &["test", "--gateway"]),
     ("e2e", &["test", "--e2e", "--long"]),
 ];
 

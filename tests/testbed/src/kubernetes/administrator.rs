@@ -45,6 +45,13 @@ impl Administrator {
         self.run(&Binaries::beside_us()?.causeway.display().to_string(), arguments)
     }
 
+    /// Runs lines of a shell that may call kubectl.
+    pub fn shell(&self, script: &str) -> Result<String> {
+        let script = format!("kubectl() {{ '{}' \"$@\"; }}\n{script}", program("kubectl")?);
+        let (kubeconfig, home) = (format!("KUBECONFIG={}", self.kubeconfig), format!("HOME={}", self.home));
+        process::run(&self.netns, &["env", "-i", &kubeconfig, &home, "/bin/sh", "-ec", &script])
+    }
+
     /// Runs any program so.
     pub(super) fn run(&self, path: &str, arguments: &str) -> Result<String> {
         let (kubeconfig, home) = (format!("KUBECONFIG={}", self.kubeconfig), format!("HOME={}", self.home));

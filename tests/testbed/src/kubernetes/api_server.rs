@@ -108,6 +108,22 @@ impl KubeApiServer {
         Ok(fs::write(self.kubeconfig(user), kubeconfig.to_string())?)
     }
 
+    /// Installs the CustomResourceDefinitions of Gateway API.
+    pub fn install_gateway_api(&self) -> Result<()> {
+        let folder = super::tools::target()?.join("kubernetes/gateway-api");
+        for file in fs::read_dir(folder).context("`cargo xtask test` gets the definitions of Gateway API, with Go")? {
+            let (path, body) =
+                ("/apis/apiextensions.k8s.io/v1/customresourcedefinitions", format!("@{}", file?.path().display()));
+            self.request("POST", path, Some(&body))?;
+        }
+        process::wait_until("the API server has the kinds of Gateway API", START, || {
+            let kinds = self.get("/apis/gateway.networking.k8s.io/v1")?["resources"].take();
+            let count = kinds.as_array().into_iter().flatten().filter(|it| it["singularName"] != "").count();
+            ensure!(count == 10, "{kinds}");
+            Ok(())
+        })
+    }
+
     /// Waits until it is ready.
     pub fn wait(&mut self) -> Result<()> {
         process::wait_until("the Kubernetes API server is ready", START, || {
