@@ -4,9 +4,11 @@
 mod bgp;
 mod clustermesh;
 mod coredns;
+mod gateways;
 mod identities;
 mod ingress;
 mod laptop;
+mod many_routes;
 mod multi_cluster;
 mod objects;
 mod pools;
@@ -127,6 +129,40 @@ fn the_operator_serves_ingresses_with_the_rights_of_the_chart() {
             ("host network", ingress::nodes_listen_themselves),
         ],
     );
+}
+
+fn run_gateways(clusters: u32, steps: &[Step]) {
+    let Some(_machine) = crate::lock_machine("kubernetes_api") else { return };
+    let folder = tempfile::tempdir().expect("a temporary folder");
+    let flags = ["--enable-gateway-api", "--gateway-api-secrets-namespace=gateway-secrets"].map(str::to_owned).to_vec();
+    let agent_flags = [&flags[..], &["--clustermesh-failover-after=10s".to_owned()]].concat();
+    let helm_values = "gatewayAPI.enabled=true,gatewayAPI.secretsNamespace.name=gateway-secrets".to_owned();
+    let plan = Plan {
+        kubernetes: true,
+        agent_flags,
+        operator_flags: flags,
+        helm_values,
+        ..crate::plan(folder.path(), clusters)
+    };
+    run_with(plan, &[&[("definitions", gateways::definitions_are_missed_and_picked_up as _)], steps].concat());
+}
+
+#[test]
+fn the_operator_serves_gateways_with_the_rights_of_the_chart() {
+    run_gateways(
+        2,
+        &[
+            ("canary", gateways::a_canary_moves_to_another_cluster_which_dies),
+            ("status", gateways::status_follows_the_objects_and_spares_other_controllers),
+            ("host network", gateways::nodes_listen_themselves),
+        ],
+    );
+}
+
+#[test]
+#[ignore = "needs --long: it writes a thousand routes"]
+fn many_routes_on_many_gateways() {
+    run_gateways(1, &[("many routes", many_routes::change_without_a_failed_request)]);
 }
 
 #[test]

@@ -214,6 +214,33 @@ fn envoy_serves_ingresses_and_configurations() {
     ingress::ways::outlive_agents_and_changes(&mut cluster).unwrap_or_else(|error| panic!("outages: {error:#}"));
 }
 
+#[test]
+fn envoy_serves_gateways_and_routes_between_pods() {
+    use self::ingress::gateways;
+    let Some(_machine) = crate::lock_machine("Gateway API") else { return };
+    let cgroup = testbed::Cgroup::enter().expect("a cgroup for this test");
+    let root = format!("--cgroup-root={}", cgroup.path().display());
+    let cluster =
+        Cluster::start(&["--kube-proxy-replacement", "--enable-gateway-api", &root]).expect("the cluster comes up");
+    let _servers = ingress::prepare(&cluster).expect("the backends come up");
+    run(
+        &cluster,
+        &[
+            ("the manual", gateways::the_example_of_the_manual_works),
+            ("routes", gateways::requests_go_where_the_specification_says),
+            ("TLS", gateways::listeners_for_tls_do_not_disturb_each_other),
+            ("mistakes", gateways::mistakes_and_changes_cost_no_other_route_a_request),
+        ],
+    );
+    check(
+        &cluster,
+        &[
+            ("TCP and UDP", gateways::streams_and_datagrams_follow_their_backends),
+            ("between pods", gateways::a_service_as_parent_keeps_the_source_and_its_policy),
+        ],
+    );
+}
+
 /// The cgroup is missing on purpose.
 const EDGE: [&str; 6] = [
     "--kube-proxy-replacement",

@@ -11,8 +11,8 @@ use super::objects::{WITHIN, api};
 
 const INGRESSES: &str = "/apis/networking.k8s.io/v1/namespaces/default/ingresses";
 const CONFIGS: &str = "/apis/cilium.io/v2/namespaces/default/ciliumenvoyconfigs";
-const SERVICES: &str = "/api/v1/namespaces/default/services";
-const SLICES: &str = "/apis/discovery.k8s.io/v1/namespaces/default/endpointslices";
+pub(super) const SERVICES: &str = "/api/v1/namespaces/default/services";
+pub(super) const SLICES: &str = "/apis/discovery.k8s.io/v1/namespaces/default/endpointslices";
 const CONFIG: &str = "cilium-ingress-default-basic-ingress";
 const BALANCER: [u8; 4] = [203, 0, 113, 7];
 
@@ -31,7 +31,7 @@ fn service(name: &str, annotations: &Value) -> Value {
 }
 
 /// Starts a pod, and gives it a global Service if it serves.
-fn start(mesh: &mut Mesh, cluster: &str, app: &str, serves: bool) -> Result<Option<Server>> {
+pub(super) fn start(mesh: &mut Mesh, cluster: &str, app: &str, serves: bool) -> Result<Option<Server>> {
     let name = format!("{app}-{cluster}");
     let spec = json!({"nodeName": format!("{cluster}-1"), "containers": [{"name": "main", "image": "none"}]});
     let object =
@@ -55,7 +55,7 @@ fn start(mesh: &mut Mesh, cluster: &str, app: &str, serves: bool) -> Result<Opti
 }
 
 /// Waits until exactly these servers answer the requests of one connection.
-fn answered_by(netns: &str, to: SocketAddr, path: &str, wanted: &[&str]) -> Result<()> {
+pub(super) fn answered_by(netns: &str, to: SocketAddr, path: &str, wanted: &[&str]) -> Result<()> {
     wait_until(&format!("{wanted:?} answer {path} at {to}"), WITHIN, || {
         let mut client = Client::connect(netns, to)?;
         let answers = (0..6).map(|_| client.ask(&format!("GET {path}"))).collect::<Result<Vec<_>>>()?;
@@ -67,7 +67,7 @@ fn answered_by(netns: &str, to: SocketAddr, path: &str, wanted: &[&str]) -> Resu
     })
 }
 
-fn has(mesh: &Mesh, path: &str, pointer: &str, part: &str) -> Result<Value> {
+pub(super) fn has(mesh: &Mesh, path: &str, pointer: &str, part: &str) -> Result<Value> {
     wait_until(&format!("{path} has {part} in {pointer}"), WITHIN, || {
         let object = api(mesh).get(path)?;
         ensure!(object.pointer(pointer).is_some_and(|found| found.to_string().contains(part)), "{object}");
@@ -75,7 +75,7 @@ fn has(mesh: &Mesh, path: &str, pointer: &str, part: &str) -> Result<Value> {
     })
 }
 
-fn goes(mesh: &Mesh, path: &str) -> Result<()> {
+pub(super) fn goes(mesh: &Mesh, path: &str) -> Result<()> {
     wait_until(&format!("{path} is gone"), WITHIN, || {
         let found = api(mesh).get(path);
         ensure!(found.as_ref().is_err_and(|error| error.to_string().contains("404")), "{found:?}");

@@ -75,7 +75,8 @@ impl Cluster {
         let agent_flags = flags.iter().chain(&["--enable-ip-masq-agent", &file]).map(ToString::to_string).collect();
         let usual = crate::plan(folder.path(), 1);
         let clusters = Plan::of_one_cluster(&usual.run_id, folder.path(), nodes).clusters;
-        let is_for_both = |flag: &&&str| flag.contains("ingress") || flag.contains("loadbalancer-l7");
+        let is_for_both =
+            |flag: &&&str| ["ingress", "gateway-api", "loadbalancer-l7"].iter().any(|part| flag.contains(part));
         let operator_flags = flags.iter().filter(is_for_both).map(ToString::to_string).collect();
         let mut mesh = crate::mesh(Plan { agent_flags, operator_flags, kubernetes, clusters, ..usual })?;
         let plan = mesh.cluster("east")?.clone();

@@ -1,7 +1,8 @@
-//! Ingresses, CiliumEnvoyConfigs and balancing by request, from a directory and with a real Envoy.
+//! Ingresses, Gateways, CiliumEnvoyConfigs and balancing by request, from a directory and with a real Envoy.
 
 pub(super) mod balancing;
 pub(super) mod configs;
+pub(super) mod gateways;
 pub(super) mod routes;
 pub(super) mod tls;
 pub(super) mod ways;

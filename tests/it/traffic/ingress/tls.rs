@@ -11,7 +11,7 @@ use testbed::{Authority, authority_file, wait_until};
 use super::{Cluster, Objects, addresses, gets, ingress};
 use crate::traffic::http;
 
-fn secret(name: &str, chain: &str, key: &str) -> Value {
+pub(super) fn secret(name: &str, chain: &str, key: &str) -> Value {
     let data = json!({"tls.crt": chain, "tls.key": key});
     json!({"apiVersion": "v1", "kind": "Secret", "metadata": {"namespace": "demo", "name": name}, "stringData": data})
 }
