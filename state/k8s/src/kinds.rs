@@ -169,7 +169,7 @@ pub(crate) fn support_of(api_version: &str, kind: &str) -> KindSupport {
 }
 
 /// Kinds of these groups whose names are similar to a supported one, but different.
-const SIMILAR_KINDS: [&str; 2] = ["Endpoints", "PodTemplate"];
+const SIMILAR_KINDS: [&str; 4] = ["BackendLBPolicy", "CiliumNodeConfig", "Endpoints", "PodTemplate"];
 
 /// Detects a misspelt kind, or one with another version or API group.
 fn misspelt(group: &str, kind: &str) -> Option<KindSupport> {
