@@ -5,8 +5,8 @@
 mod bgp;
 mod deleted_nodes;
 mod identities;
-mod ingress;
 mod multi_cluster;
+mod routing;
 
 use std::sync::Arc;
 
@@ -85,7 +85,7 @@ pub(crate) fn start(
             tokio::select! {
                 () = bgp::run(&connection, &options.bgp, &tables.traffic_objects.read, &alarms, bgp_writer), if options.bgp.enable_bgp_control_plane => {}
                 () = write::reconcile("bgp", connection.clone(), bgp_writes, alarms.clone()) => {}
-                () = ingress::run(&connection, &gateway, &options.k8s_namespace, &tables, [ingress_writer, route_writer]), if gateway.uses_configs() => {}
+                () = routing::run(&connection, &gateway, &options.k8s_namespace, &tables, [ingress_writer, route_writer]), if gateway.uses_configs() => {}
                 () = write::reconcile("ingresses", connection.clone(), ingress_writes, alarms.clone()) => {}
                 () = write::reconcile("gateway-api", connection.clone(), route_writes, alarms.clone()) => {}
                 () = multi_cluster::run(connection.clone(), &mesh, &tables, mesh_writer), if mesh.imports || mesh.global_slices => {}

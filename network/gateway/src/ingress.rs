@@ -74,8 +74,8 @@ pub(crate) fn add(plan: &mut Plan, mut ingresses: Vec<&Ingress>, options: &Optio
     }
     if let Some((shared, service)) = shared.zip(shared_service) {
         let name = EnvoyConfigName { namespace: "".into(), name: NAME.into() };
-        plan.objects.push(config(&name, &shared, &service, options));
-        plan.objects.push(objects::placeholder(&service));
+        plan.objects.push(config(&name, &shared, &service, options).into());
+        plan.objects.push(objects::placeholder(&service).into());
         plan.shared_service =
             Some(objects::service(&service, if is_on_host { "ClusterIP" } else { "LoadBalancer" }, [None; 2]));
     }
@@ -204,7 +204,7 @@ fn add_dedicated(plan: &mut Plan, ingress: &Ingress, listener: &Hosts, options: 
     };
     for mut object in [config(&name, listener, &service_name, options), objects::placeholder(&service_name), service] {
         objects::set_owner(&mut object, ("networking.k8s.io/v1", Ingress::KIND), &ingress.name, &ingress.uid);
-        plan.objects.push(object);
+        plan.objects.push(object.into());
     }
     Some(service_name)
 }

@@ -22,8 +22,9 @@ use tables::{RoutingObject, RoutingSpec};
 pub use objects::{MANAGED_BY, Plan, Problem, SERVICE_LABEL, Served};
 pub use options::Options;
 
-/// The objects for these. `own_namespace` is that of the shared Service.
+/// The objects for these. `own_namespace` is that of the shared Service. `earlier` is the last plan with these options, or the default.
 pub fn plan<'a>(
+    earlier: Plan,
     objects: impl Iterator<Item = &'a RoutingObject>,
     services: impl Iterator<Item = &'a Service>,
     (of_gateways, lookup): (Vec<&api::Object>, &dyn api::Lookup),
@@ -31,6 +32,7 @@ pub fn plan<'a>(
     own_namespace: &str,
 ) -> Plan {
     let (mut plan, mut ingresses, mut is_default) = (Plan::default(), Vec::new(), false);
+    (plan.cache.hasher, plan.cache.earlier) = (earlier.cache.hasher, earlier.cache.made);
     for object in objects.filter(|_| options.enable_ingress_controller) {
         match &object.spec {
             RoutingSpec::Ingress(ingress) => ingresses.push(&**ingress),
@@ -42,7 +44,9 @@ pub fn plan<'a>(
     ingress::add(&mut plan, ingresses, options, own_namespace);
     api::add(&mut plan, of_gateways, lookup, &options.api);
     if options.balances_requests() {
-        plan.objects.extend(services.filter_map(|service| balancing::config(service, &plan.routed, options)));
+        plan.objects
+            .extend(services.filter_map(|service| balancing::config(service, &plan.routed, options)).map(Into::into));
     }
+    plan.cache.earlier.clear();
     plan
 }

@@ -2,7 +2,8 @@
 
 mod route;
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, HashMap};
+use std::hash::{Hash, Hasher};
 use std::rc::Rc;
 
 use model::{SecretName, ServiceRef};
@@ -12,7 +13,7 @@ pub(crate) use self::route::{
     Action, Changes, Comparison, Condition, Cors, Handling, Headers, Match, NewPath, Redirect, Retry, Route,
 };
 
-#[derive(Debug, Default)]
+#[derive(Debug, Default, Hash)]
 pub(crate) struct Listener {
     /// No two accept the same.
     pub(crate) chains: Vec<Chain>,
@@ -22,7 +23,7 @@ pub(crate) struct Listener {
     pub(crate) settings: Settings,
 }
 
-#[derive(Debug, Clone, Default)]
+#[derive(Debug, Clone, Default, Hash)]
 pub(crate) struct Settings {
     pub(crate) expects_proxy_protocol: bool,
     pub(crate) trusted_hops: u32,
@@ -48,7 +49,7 @@ pub(crate) struct Chain {
     pub(crate) owner: Option<usize>,
 }
 
-#[derive(Debug)]
+#[derive(Debug, Hash)]
 pub(crate) enum Accepts {
     All,
     Plain,
@@ -56,7 +57,7 @@ pub(crate) enum Accepts {
     Tls(Option<String>),
 }
 
-#[derive(Debug)]
+#[derive(Debug, Hash)]
 pub(crate) enum Serves {
     /// By the table of this name.
     Requests(String),
@@ -64,7 +65,7 @@ pub(crate) enum Serves {
     Nothing,
 }
 
-#[derive(Debug, Clone)]
+#[derive(Debug, Clone, Hash)]
 pub(crate) struct Termination {
     pub(crate) certificates: Vec<SecretName>,
     pub(crate) offers_http2: bool,
@@ -72,7 +73,7 @@ pub(crate) struct Termination {
     pub(crate) clients: Option<(Rc<Authorities>, bool)>,
 }
 
-#[derive(Debug)]
+#[derive(Debug, Hash)]
 pub(crate) struct Authorities {
     pub(crate) name: String,
     pub(crate) pem: String,
@@ -89,7 +90,7 @@ pub(crate) struct RouteTable {
 
 pub(crate) type Group = Rc<[Rc<Route>]>;
 
-#[derive(Debug, Clone)]
+#[derive(Debug, Clone, Hash)]
 pub(crate) struct Weighted {
     /// `None` for a share that fails.
     pub(crate) cluster: Option<Cluster>,
@@ -97,7 +98,7 @@ pub(crate) struct Weighted {
     pub(crate) changes: Changes,
 }
 
-#[derive(Debug, Clone)]
+#[derive(Debug, Clone, Hash)]
 pub(crate) struct Cluster {
     pub(crate) backend: ServiceRef,
     pub(crate) protocol: Protocol,
@@ -105,7 +106,7 @@ pub(crate) struct Cluster {
 }
 
 /// What a cluster speaks to its backends.
-#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Hash)]
 pub(crate) enum Protocol {
     OfClient,
     /// Browsers choose HTTP/2 wherever TLS offers it, and few backends know it.
@@ -113,7 +114,7 @@ pub(crate) enum Protocol {
     Http2,
 }
 
-#[derive(Debug, Clone)]
+#[derive(Debug, Clone, Hash)]
 pub(crate) struct Origination {
     pub(crate) server_name: String,
     /// The certificate needs one of them: `DNS` or `URI`, and the name.
@@ -127,5 +128,30 @@ impl Weighted {
     pub(crate) fn only(backend: &ServiceRef, protocol: Protocol) -> Vec<Self> {
         let cluster = Some(Cluster { backend: backend.clone(), protocol, tls: None });
         vec![Self { cluster, weight: 1, changes: Changes::default() }]
+    }
+}
+
+// Equal hashes mean equal resources, so owners do not count.
+
+impl Hash for Chain {
+    fn hash<H: Hasher>(&self, state: &mut H) {
+        let Self { accepts, tls, serves, owner: _ } = self;
+        (accepts, tls, serves).hash(state);
+    }
+}
+
+impl Hash for RouteTable {
+    /// A group is read once, however many hosts share it.
+    fn hash<H: Hasher>(&self, state: &mut H) {
+        let (Self { name, hosts, misdirected }, mut numbers) = (self, HashMap::new());
+        (name, misdirected, hosts.len()).hash(state);
+        for (host, groups) in hosts {
+            (host, groups.len()).hash(state);
+            for group in groups {
+                let next = numbers.len();
+                let number = *numbers.entry(group.as_ptr()).or_insert(next);
+                (number, (number == next).then_some(group)).hash(state);
+            }
+        }
     }
 }

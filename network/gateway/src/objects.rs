@@ -1,6 +1,7 @@
 //! The objects of a plan, as Kubernetes has them.
 
 use std::collections::{BTreeMap, BTreeSet};
+use std::hash::RandomState;
 use std::sync::Arc;
 
 use model::{EnvoyConfigName, Ingress, SERVICE_NAME, ServiceName, ServiceRef};
@@ -19,7 +20,7 @@ pub const SERVICE_LABEL: &str = "cilium.io/ingress";
 /// What is to be there.
 #[derive(Debug, Default)]
 pub struct Plan {
-    pub objects: Vec<Value>,
+    pub objects: Vec<Arc<Value>>,
     /// The Service of the shared Ingresses, if there are any. The chart has one of its own.
     pub shared_service: Option<Value>,
     pub served: Vec<Served>,
@@ -30,6 +31,15 @@ pub struct Plan {
     pub(crate) kept: BTreeSet<String>,
     /// The ports of Services that routes have as their parent.
     pub(crate) routed: BTreeSet<(ServiceName, u16)>,
+    pub(crate) cache: Cache,
+}
+
+/// The objects for ports, each with the hash of its listener. Most of the time of a plan would go into making them again.
+#[derive(Debug, Default)]
+pub(crate) struct Cache {
+    pub(crate) hasher: RandomState,
+    pub(crate) earlier: BTreeMap<EnvoyConfigName, (u64, Arc<Value>)>,
+    pub(crate) made: BTreeMap<EnvoyConfigName, (u64, Arc<Value>)>,
 }
 
 /// An Ingress, and where clients reach it.

@@ -10,8 +10,9 @@
 mod definitions;
 mod gateway_status;
 mod gateways;
+mod ingress_status;
 mod objects;
-mod status;
+mod planner;
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
@@ -25,13 +26,12 @@ use statedb::{Reader, Snapshot, Writer};
 use tables::Secret;
 use tokio::sync::watch;
 
-use self::gateways::{Gateways, Known, Names};
+use self::gateways::Names;
+use self::planner::Planner;
 use crate::database::Tables;
 
 /// Shortest time between two rounds, each of which looks at all objects.
 const INTERVAL: Duration = Duration::from_millis(100);
-/// Longest wait for Secrets and ConfigMaps that are newly named, so that one tenant cannot hold up the others.
-const READING: Duration = Duration::from_secs(1);
 
 struct Inputs<'a> {
     options: &'a gateway::Options,
@@ -76,76 +76,65 @@ pub(super) async fn run(
 }
 
 async fn follow(inputs: Inputs<'_>, [writes, status_writes]: [Writer<Write>; 2]) {
-    let Inputs { options, namespace, tables, .. } = inputs;
+    let Inputs { options, tables, .. } = inputs;
     tables.routing_objects.read.wait_for(Snapshot::is_initialised).await;
     tables.services.read.wait_for(Snapshot::is_initialised).await;
     tables.namespaces.read.wait_for(Snapshot::is_initialised).await;
     inputs.observed.wait_for(Snapshot::is_initialised).await;
     inputs.of_gateways.wait_for(Snapshot::is_initialised).await;
-    let (mut observed, mut gateways) = (inputs.observed.changes(), Gateways::new(&inputs.of_gateways, &inputs.secrets));
-    let (mut routing, mut services, mut nodes) =
-        (tables.routing_objects.read.watch(), tables.services.read.watch(), tables.nodes.read.watch());
+    let (mut observed, mut planner) = (inputs.observed.changes(), Planner::new(&inputs));
+    let (mut services, mut nodes) = (tables.services.read.watch(), tables.nodes.read.watch());
     let (mut namespaces, mut config_maps) = (tables.namespaces.read.watch(), inputs.config_maps.watch());
-    let (mut statuses, mut raised, copies) = (status::Statuses::default(), BTreeSet::new(), options.secret_copies());
-    let (has_gateways, mut last_round) = (options.api.enable_gateway_api, None);
+    let (mut of_ingresses, mut of_gateways) =
+        (ingress_status::Statuses::default(), gateway_status::Statuses::default());
+    let (mut raised, mut settled) = (BTreeSet::new(), BTreeMap::new());
+    let (copies, has_gateways) = (options.secret_copies(), options.api.enable_gateway_api);
     loop {
         let (changed, there) = observed.drain_with_snapshot();
         // An equal write is sent again if its object has changed since.
         for path in changed.iter().map(|change| &change.row().subject) {
+            settled.remove(path);
             writes.delete(&path.as_str().into());
             writes.delete(&format!("{path}/status").into());
         }
-        let (given, all_services) = (tables.routing_objects.read.snapshot(), tables.services.read.snapshot());
-        let (of_gateways, all_nodes) = (gateways.update(), tables.nodes.read.snapshot());
-        let labels = &options.api.gateway_api_hostnetwork_nodelabelselector;
-        let known = Known {
-            gateways: &gateways,
-            services: &all_services,
-            namespaces: tables.namespaces.read.snapshot(),
-            config_maps: inputs.config_maps.snapshot(),
-            written: &there,
-            node_addresses: status::of_nodes(&all_nodes, labels).map(|ip| ip.to_string()).collect(),
-            may_read_secrets: copies.of_gateways.is_some(),
-            asked: Default::default(),
-        };
-        let (routes, balanced) = (given.iter().map(|row| &**row), all_services.iter().map(|row| &*row.service));
-        let mut plan = gateway::plan(routes, balanced, (gateways.objects(), &known), options, namespace);
-        let (is_complete, mut asked) = (known.is_complete(), known.asked.into_inner());
-        let copied = objects::copied_secrets(&given, &asked[0], &copies);
-        asked[0].extend(copied.iter().map(|(original, _)| original.clone()));
-        for (sender, names) in inputs.wanted.iter().zip(asked) {
+        let has_new_service = changed.iter().any(|change| change.row().kind == "Service");
+        let (given, gateway_objects) = planner.update(&inputs, &copies, (&there, has_new_service));
+        let [mut secrets, maps] = planner.named.clone();
+        let copied = objects::copied_secrets(&given, &secrets, &copies);
+        secrets.extend(copied.iter().map(|(original, _)| original.clone()));
+        for (sender, names) in inputs.wanted.iter().zip([secrets, maps]) {
             sender.send_if_modified(|known| std::mem::replace(known, names) != *known);
         }
-        // After a start it waits for all of them: a listener must not lose what the last operator has given it.
-        if !is_complete && last_round.is_none_or(|last| runtime::now() < last + READING) {
-            runtime::sleep(INTERVAL / 5).await;
+        if planner.waits() {
+            runtime::sleep(INTERVAL).await;
             continue;
         }
+        let plan = &planner.plan;
         tables::replace_alarms(
             &tables.alarms.write,
             &mut raised,
-            plan.alarms().into_iter().chain(gateways.alarms()).collect(),
+            plan.alarms().into_iter().chain(planner.gateways.alarms()).collect(),
         );
-        let mut wanted: BTreeMap<String, Option<Value>> =
-            plan.objects.drain(..).map(|it| (object::path(&it), Some(it))).collect();
+        let mut wanted: BTreeMap<_, _> =
+            plan.objects.iter().map(|it| (object::path(it), Some(Arc::clone(it)))).collect();
         wanted.extend(there.iter().filter(|row| plan.keeps(&row.object)).map(|row| (row.subject.clone(), None)));
         wanted.extend(objects::secret_copies(&copied, &inputs.secrets.snapshot()));
-        let mut due = objects::writes(wanted, &there, &given);
-        due.extend(statuses.writes(&plan.served, &there, &all_nodes, options));
+        let mut due = objects::writes(wanted, &mut settled, &there, &given);
+        objects::wait_for_copies(&mut due, &copied, &there);
+        due.extend(of_ingresses.writes(&plan.served, &there, &tables.nodes.read.snapshot(), options));
         due.extend(events(&plan.problems, &writes.reader().snapshot()));
         replace(&writes, due);
-        replace(&status_writes, gateway_status::writes(plan.statuses, &of_gateways, runtime::wall()).collect());
+        planner.statuses.take().into_iter().for_each(|all| of_gateways.replace(all));
+        of_gateways.write(&gateway_objects, runtime::wall(), &status_writes);
         runtime::sleep(INTERVAL).await;
         tokio::select! {
             () = observed.wait() => {}
-            () = routing.changed() => {}
-            () = gateways.changed() => {}
+            () = planner.changed() => {}
             () = config_maps.changed() => {}
             () = namespaces.changed(), if has_gateways => {}
             () = services.changed(), if has_gateways || options.balances_requests() => {}
             () = nodes.changed(), if has_gateways || options.ingress_hostnetwork_enabled => {}
         }
-        last_round = Some(runtime::now());
     }
 }
 

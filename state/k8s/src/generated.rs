@@ -25,7 +25,8 @@ const NAMESPACE: &str = "kube-system";
 pub(crate) struct Generated {
     objects: Objects,
     /// What each was parsed from, by its name.
-    sources: BTreeMap<String, (Value, ObjectKey)>,
+    sources: BTreeMap<String, (Arc<Value>, ObjectKey)>,
+    plan: gateway::Plan,
     alarms: BTreeSet<Arc<str>>,
 }
 
@@ -50,18 +51,19 @@ impl Generated {
         table: &Writer<Alarm>,
     ) -> Vec<(ObjectKey, Option<Arc<Object>>)> {
         let Some(gateway) = &options.gateway else { return Vec::new() };
-        let plan = plan(given, derived, gateway);
+        self.plan = plan(std::mem::take(&mut self.plan), given, derived, gateway);
+        let plan = &self.plan;
         let mut alarms: Vec<Alarm> = plan.alarms();
         alarms.extend(plan.statuses.iter().filter_map(lookup::alarm));
         let (mut before, mut changed) = (std::mem::take(&mut self.sources), Vec::new());
         self.sources.extend(before.extract_if(.., |_, (value, _)| plan.keeps(value)));
-        for value in plan.objects.into_iter().chain(plan.shared_service) {
+        for value in plan.objects.iter().cloned().chain(plan.shared_service.clone().map(Arc::new)) {
             let name = applied_name(&value);
             if before.get(&name).is_some_and(|(known, _)| *known == value) {
                 self.sources.extend(before.remove_entry(&name));
                 continue;
             }
-            match parse(&Document::of_api(value.clone()), options) {
+            match parse(&Document::of_api(Value::clone(&value)), options) {
                 (Some(key), Verdict::Taken(object, _)) => {
                     changed.push((key.clone(), self.objects.insert(key.clone(), Arc::new(*object))));
                     self.sources.insert(name.clone(), (value, key));
@@ -80,7 +82,12 @@ impl Generated {
     }
 }
 
-fn plan(given: &Objects, derived: Option<&Derived>, gateway: &gateway::Options) -> gateway::Plan {
+fn plan(
+    earlier: gateway::Plan,
+    given: &Objects,
+    derived: Option<&Derived>,
+    gateway: &gateway::Options,
+) -> gateway::Plan {
     let routing = given.values().filter_map(|it| if let Object::Routing(row) = &**it { Some(row) } else { None });
     let services =
         given.values().filter_map(|it| if let Object::Service(service) = &**it { Some(&**service) } else { None });
@@ -88,7 +95,7 @@ fn plan(given: &Objects, derived: Option<&Derived>, gateway: &gateway::Options) 
     let class = lookup.default_class();
     let of_gateways =
         given.values().filter_map(|it| if let Object::Gateway(object) = &**it { Some(&**object) } else { None });
-    gateway::plan(routing, services, (of_gateways.chain(&class).collect(), &lookup), gateway, NAMESPACE)
+    gateway::plan(earlier, routing, services, (of_gateways.chain(&class).collect(), &lookup), gateway, NAMESPACE)
 }
 
 #[cfg(test)]

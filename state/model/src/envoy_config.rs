@@ -50,7 +50,7 @@ pub struct ServiceRedirect {
 }
 
 /// A port of a Service.
-#[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord)]
+#[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub struct ServiceRef {
     pub service: ServiceName,
     /// Its number or its name.

@@ -29,7 +29,7 @@ pub struct IngressPath {
     pub backend: ServiceRef,
 }
 
-#[derive(Debug, Clone, PartialEq, Eq)]
+#[derive(Debug, Clone, PartialEq, Eq, Hash)]
 pub enum PathMatch {
     Exact(String),
     Expression(HttpPattern),

@@ -206,7 +206,7 @@ impl<'a> Gateway<'a> {
             }
             _ if known.as_ref().is_some_and(Vec::is_empty) => Some(Fault::new(
                 "AddressNotAssigned",
-                "its Service has no address yet: is there a CiliumLoadBalancerIPPool?",
+                "its Service has no address yet: is one free in a CiliumLoadBalancerIPPool? See the status of the Service",
             )),
             _ => None,
         };

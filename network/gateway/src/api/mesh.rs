@@ -6,7 +6,6 @@ use model::{EnvoyConfigName, ServiceName};
 
 use super::attach::{Attached, Place};
 use super::references::References;
-use super::room;
 use super::routes::Context;
 use crate::listener::{Accepts, Chain, Listener, Protocol, RouteTable, Serves, Settings};
 use crate::{Plan, objects};
@@ -15,7 +14,9 @@ const TABLE: &str = "http";
 
 pub(super) fn add(plan: &mut Plan, routes: &mut [Attached<'_>], references: &References<'_>) {
     let mut by_port: BTreeMap<(ServiceName, u16), BTreeSet<usize>> = BTreeMap::new();
-    for (position, route) in routes.iter().enumerate() {
+    // One that can match nothing is not accepted, and must not turn every request for its Service into a 404.
+    let can_match = |route: &Attached<'_>| route.spec.rules.iter().any(|rule| !rule.matches.is_empty());
+    for (position, route) in routes.iter().enumerate().filter(|(_, route)| can_match(route)) {
         for parent in &route.parents {
             if let (Place::Service(name), Ok(ports)) = (parent.place, &parent.ports)
                 && let Ok(service) = ServiceName::try_new(&route.meta.namespace, name)
@@ -35,7 +36,9 @@ pub(super) fn add(plan: &mut Plan, routes: &mut [Attached<'_>], references: &Ref
             begins_tls: false,
             client_certificate: None,
         };
-        let listener = room::fit(routes, (Place::Service(service.name()), port), |routes, left_out| {
+        let name = format!("cilium-mesh.{}.{}.{port}", service.namespace(), service.name());
+        let name = EnvoyConfigName { namespace: "".into(), name: name.into() };
+        let build = |routes: &[Attached<'_>], left_out: &BTreeSet<usize>| {
             // The address has chosen the Service, so host names do not count.
             let hosts = context.hosts(attached.difference(left_out).map(|at| (*at, vec![None])), routes);
             Listener {
@@ -49,10 +52,9 @@ pub(super) fn add(plan: &mut Plan, routes: &mut [Attached<'_>], references: &Ref
                 host_port: None,
                 settings: Settings { is_transparent: true, has_cors: true, ..Settings::default() },
             }
-        });
-        let name = format!("cilium-mesh.{}.{}.{port}", service.namespace(), service.name());
-        let name = EnvoyConfigName { namespace: "".into(), name: name.into() };
-        plan.objects.push(objects::for_listener(&name, &listener, (&service, &[port]), &[]));
+        };
+        let write = |listener: &Listener| objects::for_listener(&name, listener, (&service, &[port]), &[]);
+        plan.add_port(&name, routes, (Place::Service(service.name()), port), build, write);
         plan.routed.insert((service, port));
     }
 }

@@ -13,7 +13,7 @@ const MAX_LISTED: usize = 64;
 
 pub(super) struct Port<'a> {
     /// The accepted ones, by host name.
-    pub(super) entries: BTreeMap<Option<String>, &'a Entry<'a>>,
+    pub(super) entries: &'a BTreeMap<Option<String>, &'a Entry<'a>>,
     pub(super) context: Context<'a>,
     pub(super) options: &'a Options,
     pub(super) routes: &'a [Attached<'a>],
@@ -25,7 +25,7 @@ impl Port<'_> {
         let (mut listener, mut plain) =
             (Listener::default(), RouteTable { name: "http".to_owned(), ..RouteTable::default() });
         let chain = |accepts, tls, serves| Chain { accepts, tls, serves, owner: None };
-        for (host, entry) in &self.entries {
+        for (host, entry) in self.entries {
             match (&entry.mode, entry.tls.clone().transpose()) {
                 (Ok(Mode::Http), _) => plain.hosts.extend(self.table(entry, self.context).hosts),
                 (Ok(Mode::Https), Ok(Some(tls))) => {

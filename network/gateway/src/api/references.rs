@@ -51,7 +51,9 @@ impl<'a> References<'a> {
     pub(super) fn backend(&self, from: &Meta, to: &Reference) -> Result<Target<'a>, Fault> {
         let (group, kind) = to.kind_or("", "Service");
         if ![("", "Service"), ("multicluster.x-k8s.io", "ServiceImport")].contains(&(group, kind)) {
-            let why = format!("a {kind} of the group {group:?} cannot be a backend: name a Service or a ServiceImport");
+            let why = format!(
+                "the kind {kind} of the group {group:?} cannot be a backend: name a Service or a ServiceImport"
+            );
             return Err(Fault::new("InvalidKind", why));
         }
         let (namespace, name) = (self.permit(from, to, group, kind)?, &to.name);

@@ -1,30 +1,46 @@
-//! Leaves routes out until the listener of a port fits into one object.
+//! Leaves routes out until the listener of a port fits into one object, which is made only if the listener has changed.
 
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::{BTreeMap, BTreeSet, BinaryHeap};
+use std::hash::BuildHasher;
+use std::sync::Arc;
+
+use model::EnvoyConfigName;
+use serde_json::Value;
 
 use super::attach::{Attached, Place};
+use crate::Plan;
 use crate::listener::Listener;
 use crate::resources::{Size, size};
 
 /// An object of Kubernetes may have 1.5 MiB.
 const MAX_BYTES: usize = 1_300_000;
 
-/// `build` gets the positions of the routes to leave out. The namespace that takes the most loses its youngest ones, so that one
-/// tenant cannot push out another.
-pub(super) fn fit(
-    routes: &mut [Attached<'_>],
-    (place, port): (Place<'_>, u16),
-    build: impl Fn(&[Attached<'_>], &BTreeSet<usize>) -> Listener,
-) -> Listener {
-    let mut left_out = BTreeSet::new();
-    loop {
-        let listener = build(routes, &left_out);
-        let more = excess(&size(&listener), routes);
-        if more.is_empty() {
-            left_out.into_iter().for_each(|position| routes[position].leave_out(place, port));
-            return listener;
+impl Plan {
+    /// Adds the object that `write` makes of a listener. `build` gets the positions of the routes to leave out. The namespace that
+    /// takes the most loses its youngest ones, so that one tenant cannot push out another.
+    pub(super) fn add_port(
+        &mut self,
+        name: &EnvoyConfigName,
+        routes: &mut [Attached<'_>],
+        (place, port): (Place<'_>, u16),
+        build: impl Fn(&[Attached<'_>], &BTreeSet<usize>) -> Listener,
+        write: impl Fn(&Listener) -> Value,
+    ) {
+        let mut left_out = BTreeSet::new();
+        let mut listener = build(routes, &left_out);
+        let hash = self.cache.hasher.hash_one(&listener);
+        if let Some((_, object)) = self.cache.earlier.remove(name).filter(|(known, _)| *known == hash) {
+            self.cache.made.insert(name.clone(), (hash, Arc::clone(&object)));
+            return self.objects.push(object);
         }
-        left_out.extend(more);
+        while let more @ [_, ..] = &excess(&size(&listener), routes)[..] {
+            left_out.extend(more);
+            listener = build(routes, &left_out);
+        }
+        let object = Arc::new(write(&listener));
+        self.cache.made.extend(left_out.is_empty().then(|| (name.clone(), (hash, Arc::clone(&object)))));
+        left_out.into_iter().for_each(|position| routes[position].leave_out(place, port));
+        self.objects.push(object);
     }
 }
 
@@ -36,7 +52,7 @@ fn excess(Size { total, by_owner }: &Size, routes: &[Attached<'_>]) -> Vec<usize
         *sum += bytes;
         positions.push(*position);
     }
-    let mut largest: std::collections::BinaryHeap<_> = by_namespace.into_values().collect();
+    let mut largest: BinaryHeap<_> = by_namespace.into_values().collect();
     while let Some((sum, mut positions)) = largest.pop().filter(|_| excess > 0) {
         let Some(youngest) = positions.pop() else { continue };
         excess = excess.saturating_sub(by_owner[&youngest]);

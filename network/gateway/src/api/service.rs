@@ -12,7 +12,7 @@ use super::ports::Port;
 use super::references::References;
 use super::routes::Context;
 use super::spec::Parameters;
-use super::{Options, class, kind, room};
+use super::{Options, class, kind};
 use crate::listener::{Listener, Protocol};
 use crate::{Plan, objects};
 
@@ -57,7 +57,13 @@ impl Gateway<'_> {
         // It keeps its address while a mistake leaves it without a listener.
         let declared: BTreeSet<_> = self.listeners.iter().map(Entry::port).take(1).collect();
         let served = if ports.is_empty() { declared } else { ports.keys().copied().collect() };
-        let mut made = vec![self.service(&service, &served, parameters, options), objects::placeholder(&service)];
+        let owned = |mut object: Value| {
+            object["metadata"]["annotations"][OWNER] = owner.as_str().into();
+            objects::set_owner(&mut object, (&meta.api_version, kind::GATEWAY), &meta.name, &meta.uid);
+            object
+        };
+        let made = [self.service(&service, &served, parameters, options), objects::placeholder(&service)];
+        plan.objects.extend(made.into_iter().filter(|_| !served.is_empty()).map(|it| owned(it).into()));
         for ((port, transport), entries) in ports {
             let context = Context {
                 references,
@@ -78,26 +84,18 @@ impl Gateway<'_> {
             let name = EnvoyConfigName { namespace: "".into(), name: objects::name(&name, 253, true).into() };
             if transport == Transport::Udp {
                 let oldest = entries.values().find_map(|entry| entry.routes.keys().next());
-                made.extend(oldest.map(|at| udp(&name, (&service, port), &routes[*at], references)));
+                plan.objects
+                    .extend(oldest.map(|at| owned(udp(&name, (&service, port), &routes[*at], references)).into()));
                 continue;
             }
-            let listener =
-                room::fit(routes, (Place::Gateway(&meta.namespace, &meta.name), port), |routes, left_out| Listener {
-                    host_port: options.gateway_api_hostnetwork_enabled.then_some(port),
-                    settings: class::settings(parameters, options),
-                    ..Port { entries: entries.clone(), context, options, routes, left_out }.listener()
-                });
-            made.push(objects::for_listener(
-                &name,
-                &listener,
-                (&service, &[port]),
-                &options.gateway_api_hostnetwork_nodelabelselector,
-            ));
-        }
-        for mut object in made.into_iter().filter(|_| !served.is_empty()) {
-            object["metadata"]["annotations"][OWNER] = owner.as_str().into();
-            objects::set_owner(&mut object, (&meta.api_version, kind::GATEWAY), &meta.name, &meta.uid);
-            plan.objects.push(object);
+            let build = |routes: &[Attached<'_>], left_out: &BTreeSet<usize>| Listener {
+                host_port: options.gateway_api_hostnetwork_enabled.then_some(port),
+                settings: class::settings(parameters, options),
+                ..Port { entries: &entries, context, options, routes, left_out }.listener()
+            };
+            let nodes = &options.gateway_api_hostnetwork_nodelabelselector;
+            let write = |listener: &Listener| owned(objects::for_listener(&name, listener, (&service, &[port]), nodes));
+            plan.add_port(&name, routes, (Place::Gateway(&meta.namespace, &meta.name), port), build, write);
         }
     }
 

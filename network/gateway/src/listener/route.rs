@@ -1,5 +1,6 @@
 //! Which requests a route is for, and what it does with them. All text is literal, and known to be acceptable to Envoy.
 
+use std::hash::{Hash, Hasher};
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -16,7 +17,7 @@ pub(crate) struct Route {
     pub(crate) owner: usize,
 }
 
-#[derive(Debug, Clone, PartialEq)]
+#[derive(Debug, Clone, PartialEq, Hash)]
 pub(crate) struct Match {
     pub(crate) path: PathMatch,
     pub(crate) headers: Vec<Condition>,
@@ -24,21 +25,21 @@ pub(crate) struct Match {
     pub(crate) only_grpc: bool,
 }
 
-#[derive(Debug, Clone, PartialEq)]
+#[derive(Debug, Clone, PartialEq, Hash)]
 pub(crate) struct Condition {
     pub(crate) name: String,
     pub(crate) value: Comparison,
     pub(crate) is_inverted: bool,
 }
 
-#[derive(Debug, Clone, PartialEq)]
+#[derive(Debug, Clone, PartialEq, Hash)]
 pub(crate) enum Comparison {
     Exact(String),
     Prefix(&'static str),
     Expression(HttpPattern),
 }
 
-#[derive(Debug, Clone)]
+#[derive(Debug, Clone, Hash)]
 pub(crate) enum Action {
     Forward {
         /// At least one has a cluster.
@@ -53,7 +54,7 @@ pub(crate) enum Action {
     Respond(u16),
 }
 
-#[derive(Debug, Clone, PartialEq)]
+#[derive(Debug, Clone, PartialEq, Hash)]
 pub(crate) struct Redirect {
     pub(crate) scheme: Option<String>,
     pub(crate) host: Option<String>,
@@ -63,14 +64,14 @@ pub(crate) struct Redirect {
     pub(crate) status: &'static str,
 }
 
-#[derive(Debug, Clone, PartialEq)]
+#[derive(Debug, Clone, PartialEq, Hash)]
 pub(crate) enum NewPath {
     Whole(String),
     /// In place of the prefix that has matched; without a slash at the end.
     Prefix(String),
 }
 
-#[derive(Debug, Clone, Default, PartialEq)]
+#[derive(Debug, Clone, Default, PartialEq, Hash)]
 pub(crate) struct Handling {
     /// For all attempts, and for each. Zero for none.
     pub(crate) timeout: Duration,
@@ -81,7 +82,7 @@ pub(crate) struct Handling {
     pub(crate) cors: Option<Cors>,
 }
 
-#[derive(Debug, Clone, PartialEq)]
+#[derive(Debug, Clone, PartialEq, Hash)]
 pub(crate) struct Retry {
     pub(crate) count: u32,
     pub(crate) statuses: Vec<u16>,
@@ -90,21 +91,21 @@ pub(crate) struct Retry {
 }
 
 /// What may differ between the backends of a route.
-#[derive(Debug, Clone, Default, PartialEq)]
+#[derive(Debug, Clone, Default, PartialEq, Hash)]
 pub(crate) struct Changes {
     pub(crate) request: Headers,
     pub(crate) response: Headers,
     pub(crate) host: Option<String>,
 }
 
-#[derive(Debug, Clone, Default, PartialEq)]
+#[derive(Debug, Clone, Default, PartialEq, Hash)]
 pub(crate) struct Headers {
     pub(crate) set: Vec<(String, String)>,
     pub(crate) add: Vec<(String, String)>,
     pub(crate) remove: Vec<String>,
 }
 
-#[derive(Debug, Clone, PartialEq)]
+#[derive(Debug, Clone, PartialEq, Hash)]
 pub(crate) struct Cors {
     /// A star stands for any part of a host.
     pub(crate) origins: Vec<String>,
@@ -129,5 +130,12 @@ impl Match {
         let of_path = if let PathMatch::Expression(pattern) = &self.path { pattern.size() } else { 0 };
         let size = |it: &Condition| if let Comparison::Expression(pattern) = &it.value { pattern.size() } else { 0 };
         self.headers.iter().chain(&self.query).map(size).fold(of_path, usize::saturating_add)
+    }
+}
+
+impl Hash for Route {
+    fn hash<H: Hasher>(&self, state: &mut H) {
+        let Self { matches, action, handling, owner: _ } = self;
+        (matches, action, handling).hash(state);
     }
 }

@@ -1,22 +1,51 @@
 //! Merges our part of the status of Gateway API's objects with what is there.
 
+use std::collections::{BTreeMap, BTreeSet};
+use std::sync::Arc;
 use std::time::SystemTime;
 
 use gateway::api::{CONTROLLER, Status};
 use k8s::Observed;
 use k8s::write::{Write, object};
 use serde_json::Value;
-use statedb::Snapshot;
+use statedb::{Snapshot, Writer};
 
 /// Lists whose entries several controllers write: with the field that names an entry, and the most that it may have.
 const SHARED: [(&str, &str, usize); 2] = [("parents", "parentRef", 32), ("ancestors", "ancestorRef", 16)];
 
-pub(super) fn writes(all: Vec<Status>, there: &Snapshot<Observed>, now: SystemTime) -> impl Iterator<Item = Write> {
-    all.into_iter().filter_map(move |Status { kind, namespace, name, value }| {
-        let name = if namespace.is_empty() { name } else { format!("{namespace}/{name}").into() };
-        let observed = &there.get(&(kind, name))?.object;
-        object::update_status(observed, merge(value, &observed["status"], now)?)
-    })
+/// A status, the `resourceVersion` of the object with which it has been compared, and the path of the write that was due then.
+type Compared = (Value, Value, Option<Arc<str>>);
+
+#[derive(Default)]
+pub(super) struct Statuses(BTreeMap<(&'static str, Arc<str>), Compared>);
+
+impl Statuses {
+    pub(super) fn replace(&mut self, all: Vec<Status>) {
+        let mut before = std::mem::take(&mut self.0);
+        for Status { kind, namespace, name, value } in all {
+            let key = (kind, if namespace.is_empty() { name } else { format!("{namespace}/{name}").into() });
+            let same = before.remove(&key).filter(|(known, ..)| *known == value);
+            self.0.insert(key, same.unwrap_or((value, Value::Null, None)));
+        }
+    }
+
+    pub(super) fn write(&mut self, there: &Snapshot<Observed>, now: SystemTime, writes: &Writer<Write>) {
+        writes.write(|txn| {
+            let mut paths = BTreeSet::new();
+            for (key, (own, version, due)) in &mut self.0 {
+                let Some(observed) = there.get(key).map(|row| &row.object) else { continue };
+                if *version != observed["metadata"]["resourceVersion"] {
+                    *version = observed["metadata"]["resourceVersion"].clone();
+                    let write =
+                        merge(own.clone(), &observed["status"], now).and_then(|it| object::update_status(observed, it));
+                    *due = write.as_ref().map(|write| Arc::clone(&write.path));
+                    write.into_iter().for_each(|write| _ = txn.upsert(write));
+                }
+                paths.extend(due.clone());
+            }
+            txn.retain(|write| paths.contains(&write.path));
+        });
+    }
 }
 
 /// `None` if the object is, and was, only for other controllers.

@@ -42,19 +42,22 @@ impl Gateways {
         Self { observed: observed.changes(), secrets: secrets.changes(), objects, unreadable, certificates }
     }
 
-    /// Returns the objects as the API server has them.
-    pub(super) fn update(&mut self) -> Snapshot<Observed> {
-        let (changes, all) = self.observed.drain_with_snapshot();
+    /// Returns the objects as the API server has them, and whether more than a status has changed.
+    pub(super) fn update(&mut self) -> (Snapshot<Observed>, bool) {
+        let ((changes, all), secrets) = (self.observed.drain_with_snapshot(), self.secrets.drain_with_snapshot().0);
+        let mut has_changed = !secrets.is_empty();
         for change in changes {
             let (row, key) = (change.row(), change.row().key());
             self.unreadable.remove(&key);
-            match matches!(change, Change::Upsert(_)).then(|| k8s::gateway_object(row.kind, &row.object)) {
+            let parsed = matches!(change, Change::Upsert(_)).then(|| k8s::gateway_object(row.kind, &row.object));
+            has_changed |= parsed.as_ref().and_then(|it| it.as_ref().ok()) != self.objects.get(&key);
+            match parsed {
                 Some(Ok(object)) => drop(self.objects.insert(key, object)),
                 Some(Err(refused)) => drop(self.unreadable.insert(key, refused.to_string())),
                 None => drop(self.objects.remove(&key)),
             }
         }
-        for change in self.secrets.drain_with_snapshot().0 {
+        for change in secrets {
             let Secret { name, data } = &**change.row();
             let checked = match data {
                 Ok(data) => api::check_certificate(data),
@@ -67,7 +70,7 @@ impl Gateways {
                 Change::Delete(_) => drop(self.certificates.remove(name)),
             }
         }
-        all
+        (all, has_changed)
     }
 
     pub(super) fn objects(&self) -> Vec<&api::Object> {

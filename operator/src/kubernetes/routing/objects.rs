@@ -1,6 +1,7 @@
 //! The writes that make the API server's objects equal to the wanted ones.
 
 use std::collections::{BTreeMap, BTreeSet};
+use std::sync::Arc;
 
 use base64::Engine;
 use base64::prelude::BASE64_STANDARD;
@@ -34,7 +35,7 @@ pub(super) fn copied_secrets(
 pub(super) fn secret_copies<'a>(
     names: &'a BTreeSet<(SecretName, SecretName)>,
     known: &'a Snapshot<Secret>,
-) -> impl Iterator<Item = (String, Option<Value>)> {
+) -> impl Iterator<Item = (String, Option<Arc<Value>>)> {
     names.iter().filter_map(move |(name, to)| {
         let metadata = json!({"namespace": *to.namespace, "name": *to.name, "labels": {MANAGED_BY.0: MANAGED_BY.1}});
         let mut copy = json!({"apiVersion": "v1", "kind": "Secret", "metadata": metadata});
@@ -43,7 +44,7 @@ pub(super) fn secret_copies<'a>(
             Some(Ok(data)) => {
                 let value = |key: &str| Some((key.to_owned(), BASE64_STANDARD.encode(data.get(key)?).into()));
                 object::set_field(&mut copy, "data", KEYS.into_iter().filter_map(value).collect::<Map<_, _>>().into());
-                Some((path, Some(copy)))
+                Some((path, Some(copy.into())))
             }
             Some(Err(why)) if why == k8s::NO_SUCH_SECRET => None,
             _ => Some((path, None)),
@@ -51,9 +52,10 @@ pub(super) fn secret_copies<'a>(
     })
 }
 
-/// `given` has the Ingresses that are valid.
+/// `given` has the Ingresses that are valid. `settled` has, by path, what has been found as wanted and has not changed since.
 pub(super) fn writes(
-    wanted: BTreeMap<String, Option<Value>>,
+    wanted: BTreeMap<String, Option<Arc<Value>>>,
+    settled: &mut BTreeMap<String, Arc<Value>>,
     there: &Snapshot<Observed>,
     given: &Snapshot<RoutingObject>,
 ) -> Vec<Write> {
@@ -75,13 +77,39 @@ pub(super) fn writes(
     };
     let mut writes: Vec<Write> =
         there.iter().filter(|row| is_left_over(row)).map(|row| object::delete(&row.object)).collect();
-    for (path, mut body) in wanted.into_iter().filter_map(|(path, body)| Some((path, body?))) {
+    settled.retain(|path, body| wanted.get(path).and_then(Option::as_ref) == Some(body));
+    for (path, original) in wanted.into_iter().filter_map(|(path, body)| Some((path, body?))) {
+        if settled.contains_key(&path) {
+            continue;
+        }
+        let mut body = Value::clone(&original);
         body["metadata"]["annotations"][CHECKSUM] = k8s::short_hash(&body.to_string()).into();
-        if !there.by("subject", path.as_str()).any(|row| contains(&row.object, &body)) {
-            writes.push(Write { path: path.into(), action: Action::Apply, body });
+        let is_there = there.by("subject", path.as_str()).any(|row| contains(&row.object, &body));
+        match is_there {
+            true => drop(settled.insert(path, original)),
+            false => writes.push(Write { path: path.into(), action: Action::Apply, body }),
         }
     }
     writes
+}
+
+/// Holds back the objects of Gateways that name a certificate whose copy is still to be made. Agents would refuse TLS meanwhile.
+pub(super) fn wait_for_copies(
+    due: &mut Vec<Write>,
+    copied: &BTreeSet<(SecretName, SecretName)>,
+    there: &Snapshot<Observed>,
+) {
+    let is_due = |copy: &SecretName| {
+        let path = format!("/api/v1/namespaces/{}/secrets/{}", copy.namespace, copy.name);
+        there.get(&("Secret", copy.to_string().into())).is_none() && due.iter().any(|write| *write.path == path)
+    };
+    let names: Vec<_> =
+        copied.iter().filter(|(_, copy)| is_due(copy)).map(|(original, _)| format!("\"{original}\"")).collect();
+    due.retain(|write| {
+        let is_of_gateway = !names.is_empty() && write.body["metadata"]["annotations"][gateway::api::OWNER].is_string();
+        let text = if is_of_gateway { write.body["spec"]["resources"][0].to_string() } else { String::new() };
+        !names.iter().any(|name| text.contains(name))
+    });
 }
 
 /// The API server and other controllers add fields.

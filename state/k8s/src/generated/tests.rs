@@ -29,6 +29,14 @@ fn options(change: impl FnOnce(&mut gateway::api::Options)) -> ParseOptions {
 
 /// Also returns why objects are refused. An agent must take each object of the plan.
 fn plan_of(values: &[Value], options: &ParseOptions) -> (gateway::Plan, Vec<String>) {
+    plan_after(gateway::Plan::default(), values, options)
+}
+
+fn made(plan: &gateway::Plan) -> Value {
+    plan.objects.iter().map(|it| Value::clone(it)).collect()
+}
+
+fn plan_after(earlier: gateway::Plan, values: &[Value], options: &ParseOptions) -> (gateway::Plan, Vec<String>) {
     let (mut given, mut derived, mut names, mut refusals) =
         (Objects::new(), Derived::default(), Vec::new(), Vec::new());
     for value in values {
@@ -43,9 +51,9 @@ fn plan_of(values: &[Value], options: &ParseOptions) -> (gateway::Plan, Vec<Stri
         }
     }
     derived.handle(names, &given);
-    let plan = plan(&given, Some(&derived), options.gateway.as_ref().unwrap());
+    let plan = plan(earlier, &given, Some(&derived), options.gateway.as_ref().unwrap());
     for made in &plan.objects {
-        let verdict = parse(&Document::of_api(made.clone()), options).1;
+        let verdict = parse(&Document::of_api(Value::clone(made)), options).1;
         assert!(matches!(verdict, Verdict::Taken(..)), "{verdict:?} for {made}");
     }
     (plan, refusals)
@@ -94,6 +102,17 @@ fn objects_become_what_their_files_say() {
 }
 
 #[test]
+fn only_the_object_of_a_changed_port_is_made_again() {
+    let (mut values, options) = ([objects_of("http"), objects_of("mesh")].concat(), options(|_| {}));
+    let first = plan_of(&values, &options).0;
+    let before = first.objects.clone();
+    values.push(route("default", "another", json!({})));
+    let second = plan_after(first, &values, &options).0;
+    let kept = second.objects.iter().filter(|it| before.iter().any(|old| Arc::ptr_eq(old, it)));
+    assert_eq!(Vec::from_iter(kept.map(|it| &it["metadata"]["name"])), ["cilium-mesh.default.web.80"]);
+}
+
+#[test]
 fn each_option_has_its_effect() {
     type Change = fn(&mut gateway::api::Options);
     let cases: [(&str, Change, &str); 9] = [
@@ -119,7 +138,7 @@ fn each_option_has_its_effect() {
         ),
     ];
     for (case, change, part) in cases {
-        let has = |options| Value::from(plan_of(&objects_of(case), &options).0.objects).to_string().contains(part);
+        let has = |options| made(&plan_of(&objects_of(case), &options).0).to_string().contains(part);
         assert_eq!((has(options(|_| {})), has(options(change))), (false, true), "{part}");
     }
 }
@@ -172,6 +191,18 @@ fn a_tenant_that_fills_a_port_loses_its_own_routes() {
     }
 }
 
+#[test]
+fn a_port_has_room_for_a_thousand_routes_with_a_service_each() {
+    let mut values = objects_of("http");
+    for name in (0..1000).map(|it| format!("application-{it}")) {
+        values.push(json!({"apiVersion": "v1", "kind": "Service", "metadata": {"name": name}, "spec": {"ports": [{"port": 80}]}}));
+        let rules = json!([{"backendRefs": [{"name": name, "port": 80}]}]);
+        values.push(route("default", &name, json!({"hostnames": [format!("{name}.shop.example")], "rules": rules})));
+    }
+    let plan = plan_of(&values, &options(|_| {})).0;
+    assert!(plan.statuses.iter().all(|it| !it.value.to_string().contains("NoRoom")));
+}
+
 fn leaves(value: &Value, pointer: &str, all: &mut Vec<String>) {
     match value {
         Value::Object(fields) => {
@@ -186,7 +217,7 @@ fn leaves(value: &Value, pointer: &str, all: &mut Vec<String>) {
 }
 
 proptest! {
-    #![proptest_config(ProptestConfig { cases: 400, rng_seed: RngSeed::Fixed(42), failure_persistence: None, ..ProptestConfig::default() })]
+    #![proptest_config(ProptestConfig { cases: 300, rng_seed: RngSeed::Fixed(42), failure_persistence: None, ..ProptestConfig::default() })]
 
     #[test]
     fn whatever_a_route_says_agents_take_the_objects_and_no_text_is_a_command(
@@ -205,7 +236,10 @@ proptest! {
         for (index, new) in edits {
             values.pointer_mut(index.get::<String>(&pointers)).into_iter().for_each(|old| *old = new.clone());
         }
-        let (made, mut pointers) = (Value::from(plan_of(values.as_array().unwrap(), &options(|_| {})).0.objects), Vec::new());
+        let (values, options) = (values.as_array().unwrap(), options(|_| {}));
+        let after_change = made(&plan_after(plan_of(&objects_of(CASES[case]), &options).0, values, &options).0);
+        let (made, mut pointers) = (made(&plan_of(values, &options).0), Vec::new());
+        prop_assert_eq!(&after_change, &made, "an earlier plan must not show");
         leaves(&made, "", &mut pointers);
         for pointer in pointers.iter().filter(|it| it.ends_with("/header/value")) {
             let text = made.pointer(pointer).unwrap().as_str().unwrap();

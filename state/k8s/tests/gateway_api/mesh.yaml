@@ -10,3 +10,8 @@ spec:
     - matches: [{path: {value: /admin}}]
       filters: [{type: ExtensionRef, extensionRef: {group: example.com, kind: Login, name: admins}}]
       backendRefs: [{name: web, port: 80}]
+---
+apiVersion: gateway.networking.k8s.io/v1
+kind: GRPCRoute
+metadata: {name: useless}
+spec: {parentRefs: [{group: "", kind: Service, name: next}], rules: [{matches: [{method: {service: a/b}}]}]}

@@ -40,13 +40,14 @@ fn plan(objects: &[Value], options: &ParseOptions) -> gateway::Plan {
     let rows: Vec<_> = objects.iter().filter_map(row).collect();
     let lookup = crate::generated::InDirectory { given: &crate::Objects::new(), derived: None };
     let plan = gateway::plan(
+        Default::default(),
         rows.iter(),
         [].into_iter(),
         (Vec::new(), &lookup),
         options.gateway.as_ref().unwrap(),
         "kube-system",
     );
-    for made in plan.objects.iter().chain(&plan.shared_service) {
+    for made in plan.objects.iter().map(|it| &**it).chain(&plan.shared_service) {
         let found = verdict(made, options);
         assert!(matches!(found, Verdict::Taken(..)), "{found:?} for {made} of {objects:?}");
     }
