@@ -153,6 +153,7 @@ fn the_operator_serves_gateways_with_the_rights_of_the_chart() {
         2,
         &[
             ("canary", gateways::a_canary_moves_to_another_cluster_which_dies),
+            ("import", gateways::an_import_is_a_backend),
             ("status", gateways::status_follows_the_objects_and_spares_other_controllers),
             ("host network", gateways::nodes_listen_themselves),
         ],

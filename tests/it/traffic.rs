@@ -229,6 +229,7 @@ fn envoy_serves_gateways_and_routes_between_pods() {
             ("the manual", gateways::the_example_of_the_manual_works),
             ("routes", gateways::requests_go_where_the_specification_says),
             ("TLS", gateways::listeners_for_tls_do_not_disturb_each_other),
+            ("parameters", gateways::a_class_has_parameters),
             ("mistakes", gateways::mistakes_and_changes_cost_no_other_route_a_request),
         ],
     );

@@ -10,6 +10,7 @@ use testbed::kubernetes::{Administrator, CHART};
 use testbed::{Authority, Mesh, authority_file, wait_until};
 
 use super::ingress::{SERVICES, SLICES, answered_by, goes, has, start};
+use super::multi_cluster::restart_operator;
 use super::objects::{WITHIN, api};
 
 const GROUP: &str = "gateway.networking.k8s.io";
@@ -118,6 +119,28 @@ pub(super) fn a_canary_moves_to_another_cluster_which_dies(mesh: &mut Mesh) -> R
     Ok(())
 }
 
+pub(super) fn an_import_is_a_backend(mesh: &mut Mesh) -> Result<()> {
+    let exports = "/apis/multicluster.x-k8s.io/v1beta1/namespaces/default/serviceexports";
+    for cluster in ["east", "west"] {
+        let api = &mesh.kubernetes[cluster];
+        api.helm(&["upgrade", "causeway", CHART, "--reuse-values", "--set=clustermesh.mcsapi.enabled=true"])?;
+        wait_until("there are ServiceExports", WITHIN, || api.get(exports))?;
+        let remotes = format!("--clustermesh-config={}", mesh.cluster(cluster)?.mesh.display());
+        restart_operator(mesh, cluster, &["--clustermesh-enable-mcs-api".to_owned(), remotes])?;
+    }
+    let export = json!({"apiVersion": "multicluster.x-k8s.io/v1beta1", "kind": "ServiceExport", "metadata": {"name": "shop-west"}});
+    let backend = json!({"group": "multicluster.x-k8s.io", "kind": "ServiceImport", "name": "shop-west", "port": 80});
+    let rules = json!([{"matches": [{"path": {"value": "/imported"}}], "backendRefs": [backend]}]);
+    api(mesh).apply(
+        &path("httproutes"),
+        &object("HTTPRoute", "imported", json!({"parentRefs": [{"name": "shop"}], "rules": rules})),
+    )?;
+    let (client, to) = (&mesh.pod("client-east")?.netns, address(mesh, "shop")?);
+    answered_by(client, to, "/imported", &["Envoy"])?;
+    mesh.kubernetes["west"].apply(exports, &export)?;
+    answered_by(client, to, "/imported", &["shop-west"])
+}
+
 pub(super) fn status_follows_the_objects_and_spares_other_controllers(mesh: &mut Mesh) -> Result<()> {
     let listeners =
         json!([{"name": "https", "port": 443, "protocol": "HTTPS", "tls": {"certificateRefs": [{"name": "shop"}]}}]);
@@ -183,9 +206,7 @@ pub(super) fn status_follows_the_objects_and_spares_other_controllers(mesh: &mut
 }
 
 pub(super) fn nodes_listen_themselves(mesh: &mut Mesh) -> Result<()> {
-    let words = [mesh.operators["east"].command_line(), &["--gateway-api-hostnetwork-enabled".to_owned()]].concat();
-    mesh.operators.get_mut("east").context("no operator")?.stop()?;
-    mesh.restart_as(|parts| parts.operators.get_mut("east"), words)?;
+    restart_operator(mesh, "east", &["--gateway-api-hostnetwork-enabled".to_owned()])?;
     let rules = json!([{"backendRefs": [{"name": "shop", "port": 80}]}]);
     api(mesh).apply(
         &path("httproutes"),

@@ -83,7 +83,7 @@ pub(super) fn change_without_a_failed_request(mesh: &mut Mesh) -> Result<()> {
     times.sort();
     let (median, p99) = (times[SAMPLES / 2], times[SAMPLES * 99 / 100 - 1]);
     println!(
-        "a new route answers after {median:.0?}, p99 {p99:.0?}; none of {requests} requests has failed; {}",
+        "a new route answers after {median:.2?}, p99 {p99:.2?}; none of {requests} requests has failed; {}",
         memory()?
     );
     Ok(())

@@ -19,7 +19,7 @@ fn apis(mesh: &Mesh) -> [&KubeApiServer; 2] {
     ["east", "west"].map(|name| &mesh.kubernetes[name])
 }
 
-fn restart_operator(mesh: &mut Mesh, cluster: &str, flags: &[String]) -> Result<()> {
+pub(super) fn restart_operator(mesh: &mut Mesh, cluster: &str, flags: &[String]) -> Result<()> {
     let operator = mesh.operators.get_mut(cluster).context("no operator")?;
     let words = [operator.command_line(), flags].concat();
     operator.stop()?;

@@ -179,10 +179,47 @@ pub(crate) fn listeners_for_tls_do_not_disturb_each_other(cluster: &Cluster) -> 
             Ok(())
         })?;
     }
+    // Envoy begins TLS only with the authority of the backend.
+    let authority = std::fs::read_to_string(authority_file(&folder.path().join("passed.shop.example")))?;
+    let authority = json!({"apiVersion": "v1", "kind": "ConfigMap", "metadata": {"namespace": "demo", "name": "ca"}, "data": {"ca.crt": authority}});
+    let secure = route("HTTPRoute", "secure", ("plain", "secure.example"), json!([{"backendRefs": to("far", 443)}]));
+    let (file, named) =
+        (Objects::new(cluster, "backend", &[])?, json!([{"group": "", "kind": "ConfigMap", "name": "ca"}]));
+    for (field, value, wanted) in
+        [("caCertificateRefs", named, "far"), ("wellKnownCACertificates", "System".into(), "503")]
+    {
+        let targets = json!([{"group": "", "kind": "Service", "name": "far", "sectionName": "tls"}]);
+        let policy = json!({"targetRefs": targets, "validation": {"hostname": "passed.shop.example", field: value}});
+        file.change(&[authority.clone(), secure.clone(), object(VERSION, "BackendTLSPolicy", "far", policy)])?;
+        gets(&cluster.outside, at(false, 80), "GET /\nhost: secure.example", wanted)?;
+    }
     // 34982: routes still change beside a listener whose Secret is missing.
     let _later =
         Objects::new(cluster, "later", &[route("HTTPRoute", "later", ("", ""), json!([rule("/later", "near")]))])?;
     gets(&cluster.outside, at(false, 80), "GET /later", "near").map(drop)
+}
+
+pub(crate) fn a_class_has_parameters(cluster: &Cluster) -> Result<()> {
+    let (mut edge, at) = gateway(204, json!([{"name": "all", "port": 80, "protocol": "HTTP"}]));
+    edge["spec"]["gatewayClassName"] = "plain".into();
+    let named = json!({"group": "cilium.io", "kind": "CiliumGatewayClassConfig", "namespace": "demo", "name": "plain"});
+    let class = json!({"controllerName": "io.cilium/gateway-controller", "parametersRef": named});
+    let logs = json!([{"format": "JSON"}, {"format": "Text"}, {"format": "Text", "text": "%DURATION%"}]);
+    let parameters = |ranges: &[&str]| {
+        let spec = json!({"envoy": {"serverHeaderTransformation": "PASS_THROUGH"}, "telemetry": {"accessLogs": logs}, "service": {"loadBalancerSourceRanges": ranges}});
+        object("cilium.io/v2alpha1", "CiliumGatewayClassConfig", "plain", spec)
+    };
+    let all = [
+        edge,
+        object(VERSION, "GatewayClass", "plain", class),
+        route("HTTPRoute", "all", ("", ""), json!([rule("/", "far")])),
+    ];
+    let (_all, file) =
+        (Objects::new(cluster, "class", &all)?, Objects::new(cluster, "parameters", &[parameters(&[])])?);
+    let answer = gets(&cluster.outside, at(false, 80), "GET /", "far")?;
+    ensure!(header(&answer.head, "server").is_none(), "{answer:?}");
+    file.change(&[parameters(&["192.0.2.0/24"])])?;
+    wait_until("other clients are dropped", SETTLE, || cluster.outside.is_dropped(at(false, 80)))
 }
 
 /// 45925 is a mistake that takes the whole node with it.
