@@ -24,7 +24,7 @@ use model::Ingress;
 use serde_json::Value;
 use statedb::{Reader, Snapshot, Writer};
 use tables::Secret;
-use tokio::sync::watch;
+use tokio::sync::{mpsc, watch};
 
 use self::gateways::Names;
 use self::planner::Planner;
@@ -54,7 +54,7 @@ pub(super) async fn run(
     options: &gateway::Options,
     namespace: &str,
     tables: &Tables,
-    writes: [Writer<Write>; 2],
+    [writes, status_writes]: [Writer<Write>; 2],
 ) {
     let [(writer, observed), (gateway_writer, of_gateways)] = [statedb::table(), statedb::table()];
     let [(secret_writer, secrets), (map_writer, config_maps)] = [statedb::table(), statedb::table()];
@@ -64,18 +64,19 @@ pub(super) async fn run(
     let has_gateways = options.api.enable_gateway_api;
     let kinds = if has_gateways { WatchedKind::of_gateway_api() } else { Vec::new() };
     let observe_gateways = k8s::observe(connection.clone(), kinds, |_, _| Some(String::new()), gateway_writer);
-    let wanted = [want_secrets, want_maps];
+    let (wanted, (statuses, planned)) = ([want_secrets, want_maps], mpsc::channel(1));
     tokio::select! {
         () = observe => {}
         () = observe_gateways, if has_gateways => {}
         () = definitions::follow(connection, &tables.alarms.write), if has_gateways => {}
         () = k8s::follow_secrets_at(connection.clone(), wanted_secrets, secret_writer) => {}
         () = k8s::follow_config_maps(connection.clone(), wanted_maps, map_writer) => {}
-        () = follow(Inputs { options, namespace, tables, observed, of_gateways, secrets, config_maps, wanted }, writes) => {}
+        () = gateway_status::follow(of_gateways.clone(), planned, status_writes) => {}
+        () = follow(Inputs { options, namespace, tables, observed, of_gateways, secrets, config_maps, wanted }, writes, statuses) => {}
     }
 }
 
-async fn follow(inputs: Inputs<'_>, [writes, status_writes]: [Writer<Write>; 2]) {
+async fn follow(inputs: Inputs<'_>, writes: Writer<Write>, statuses: mpsc::Sender<Vec<gateway::api::Status>>) {
     let Inputs { options, tables, .. } = inputs;
     tables.routing_objects.read.wait_for(Snapshot::is_initialised).await;
     tables.services.read.wait_for(Snapshot::is_initialised).await;
@@ -85,8 +86,7 @@ async fn follow(inputs: Inputs<'_>, [writes, status_writes]: [Writer<Write>; 2])
     let (mut observed, mut planner) = (inputs.observed.changes(), Planner::new(&inputs));
     let (mut services, mut nodes) = (tables.services.read.watch(), tables.nodes.read.watch());
     let (mut namespaces, mut config_maps) = (tables.namespaces.read.watch(), inputs.config_maps.watch());
-    let (mut of_ingresses, mut of_gateways) =
-        (ingress_status::Statuses::default(), gateway_status::Statuses::default());
+    let mut of_ingresses = ingress_status::Statuses::default();
     let (mut raised, mut settled) = (BTreeSet::new(), BTreeMap::new());
     let (copies, has_gateways) = (options.secret_copies(), options.api.enable_gateway_api);
     loop {
@@ -98,7 +98,7 @@ async fn follow(inputs: Inputs<'_>, [writes, status_writes]: [Writer<Write>; 2])
             writes.delete(&format!("{path}/status").into());
         }
         let has_new_service = changed.iter().any(|change| change.row().kind == "Service");
-        let (given, gateway_objects) = planner.update(&inputs, &copies, (&there, has_new_service));
+        let given = planner.update(&inputs, &copies, (&there, has_new_service));
         let [mut secrets, maps] = planner.named.clone();
         let copied = objects::copied_secrets(&given, &secrets, &copies);
         secrets.extend(copied.iter().map(|(original, _)| original.clone()));
@@ -124,8 +124,9 @@ async fn follow(inputs: Inputs<'_>, [writes, status_writes]: [Writer<Write>; 2])
         due.extend(of_ingresses.writes(&plan.served, &there, &tables.nodes.read.snapshot(), options));
         due.extend(events(&plan.problems, &writes.reader().snapshot()));
         replace(&writes, due);
-        planner.statuses.take().into_iter().for_each(|all| of_gateways.replace(all));
-        of_gateways.write(&gateway_objects, runtime::wall(), &status_writes);
+        if let Some(all) = planner.statuses.take() {
+            statuses.send(all).await.ok();
+        }
         runtime::sleep(INTERVAL).await;
         tokio::select! {
             () = observed.wait() => {}

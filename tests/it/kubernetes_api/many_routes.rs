@@ -59,7 +59,8 @@ pub(super) fn change_without_a_failed_request(mesh: &mut Mesh) -> Result<()> {
     let all = (0..count * ROUTES).map(|it| route(it / ROUTES, &format!("r{it}"), &host(it % ROUTES), it % ROUTES));
     api(mesh).create_all(&path("httproutes"), all)?;
     wait_until("all routes have a status", Duration::from_secs(900), || {
-        std::thread::sleep(Duration::from_secs(2));
+        // A list takes the API server long enough to delay the operator.
+        std::thread::sleep(Duration::from_millis(40) * u32::try_from(count)?);
         let list = api(mesh).get(&path("httproutes"))?;
         ensure!(list["items"].as_array().into_iter().flatten().all(|it| !it["status"].is_null()));
         Ok(())

@@ -1,51 +1,49 @@
 //! Merges our part of the status of Gateway API's objects with what is there.
 
 use std::collections::{BTreeMap, BTreeSet};
-use std::sync::Arc;
 use std::time::SystemTime;
 
 use gateway::api::{CONTROLLER, Status};
 use k8s::Observed;
 use k8s::write::{Write, object};
 use serde_json::Value;
-use statedb::{Snapshot, Writer};
+use statedb::{Reader, Row, Writer};
+use tokio::sync::mpsc;
 
 /// Lists whose entries several controllers write: with the field that names an entry, and the most that it may have.
 const SHARED: [(&str, &str, usize); 2] = [("parents", "parentRef", 32), ("ancestors", "ancestorRef", 16)];
 
-/// A status, the `resourceVersion` of the object with which it has been compared, and the path of the write that was due then.
-type Compared = (Value, Value, Option<Arc<str>>);
-
-#[derive(Default)]
-pub(super) struct Statuses(BTreeMap<(&'static str, Arc<str>), Compared>);
-
-impl Statuses {
-    pub(super) fn replace(&mut self, all: Vec<Status>) {
-        let mut before = std::mem::take(&mut self.0);
-        for Status { kind, namespace, name, value } in all {
-            let key = (kind, if namespace.is_empty() { name } else { format!("{namespace}/{name}").into() });
-            let same = before.remove(&key).filter(|(known, ..)| *known == value);
-            self.0.insert(key, same.unwrap_or((value, Value::Null, None)));
-        }
-    }
-
-    pub(super) fn write(&mut self, there: &Snapshot<Observed>, now: SystemTime, writes: &Writer<Write>) {
-        writes.write(|txn| {
-            let mut paths = BTreeSet::new();
-            for (key, (own, version, due)) in &mut self.0 {
-                let Some(observed) = there.get(key).map(|row| &row.object) else { continue };
-                if *version != observed["metadata"]["resourceVersion"] {
-                    *version = observed["metadata"]["resourceVersion"].clone();
-                    let write =
-                        merge(own.clone(), &observed["status"], now).and_then(|it| object::update_status(observed, it));
-                    *due = write.as_ref().map(|write| Arc::clone(&write.path));
-                    write.into_iter().for_each(|write| _ = txn.upsert(write));
-                }
-                paths.extend(due.clone());
+/// Keeps the writes that are due, for the statuses of the last plan. It looks only at objects for which either side has changed.
+pub(super) async fn follow(observed: Reader<Observed>, mut plans: mpsc::Receiver<Vec<Status>>, writes: Writer<Write>) {
+    let (mut observed, mut wanted) = (observed.changes(), BTreeMap::new());
+    loop {
+        let mut touched = BTreeSet::new();
+        tokio::select! {
+            Some(all) = plans.recv() => {
+                let before = std::mem::replace(&mut wanted, all.into_iter().map(with_key).collect());
+                touched.extend(before.keys().chain(wanted.keys()).filter(|key| before.get(key) != wanted.get(key)).cloned());
             }
-            txn.retain(|write| paths.contains(&write.path));
+            () = observed.wait() => {}
+        }
+        let (changes, there) = observed.drain_with_snapshot();
+        touched.extend(changes.iter().map(|change| change.row().key()));
+        let path = |row: &Observed| format!("{}/status", object::path(&row.object)).into();
+        writes.write(|txn| {
+            changes.iter().for_each(|change| _ = txn.delete(&path(change.row())));
+            for row in touched.iter().filter_map(|key| there.get(key)) {
+                let status =
+                    wanted.get(&row.key()).and_then(|own| merge(own.clone(), &row.object["status"], runtime::wall()));
+                match status.and_then(|status| object::update_status(&row.object, status)) {
+                    Some(write) => drop(txn.upsert(write)),
+                    None => drop(txn.delete(&path(row))),
+                }
+            }
         });
     }
+}
+
+fn with_key(Status { kind, namespace, name, value }: Status) -> (<Observed as Row>::Key, Value) {
+    ((kind, if namespace.is_empty() { name } else { format!("{namespace}/{name}").into() }), value)
 }
 
 /// `None` if the object is, and was, only for other controllers.

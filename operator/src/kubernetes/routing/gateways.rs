@@ -20,6 +20,7 @@ pub(super) struct Gateways {
     unreadable: BTreeMap<(&'static str, Arc<str>), String>,
     /// Reading a key takes too long for every round.
     certificates: BTreeMap<SecretName, Result<(), String>>,
+    has_changed: bool,
 }
 
 /// What is known in one round.
@@ -39,18 +40,30 @@ pub(super) struct Known<'a> {
 impl Gateways {
     pub(super) fn new(observed: &Reader<Observed>, secrets: &Reader<Secret>) -> Self {
         let (objects, unreadable, certificates) = Default::default();
-        Self { observed: observed.changes(), secrets: secrets.changes(), objects, unreadable, certificates }
+        Self {
+            observed: observed.changes(),
+            secrets: secrets.changes(),
+            objects,
+            unreadable,
+            certificates,
+            has_changed: false,
+        }
     }
 
-    /// Returns the objects as the API server has them, and whether more than a status has changed.
-    pub(super) fn update(&mut self) -> (Snapshot<Observed>, bool) {
-        let ((changes, all), secrets) = (self.observed.drain_with_snapshot(), self.secrets.drain_with_snapshot().0);
-        let mut has_changed = !secrets.is_empty();
+    /// Returns whether more than a status has changed since the last call.
+    pub(super) fn update(&mut self) -> bool {
+        self.read();
+        std::mem::take(&mut self.has_changed)
+    }
+
+    fn read(&mut self) {
+        let (changes, secrets) = (self.observed.drain_with_snapshot().0, self.secrets.drain_with_snapshot().0);
+        self.has_changed |= !secrets.is_empty();
         for change in changes {
             let (row, key) = (change.row(), change.row().key());
             self.unreadable.remove(&key);
             let parsed = matches!(change, Change::Upsert(_)).then(|| k8s::gateway_object(row.kind, &row.object));
-            has_changed |= parsed.as_ref().and_then(|it| it.as_ref().ok()) != self.objects.get(&key);
+            self.has_changed |= parsed.as_ref().and_then(|it| it.as_ref().ok()) != self.objects.get(&key);
             match parsed {
                 Some(Ok(object)) => drop(self.objects.insert(key, object)),
                 Some(Err(refused)) => drop(self.unreadable.insert(key, refused.to_string())),
@@ -70,7 +83,6 @@ impl Gateways {
                 Change::Delete(_) => drop(self.certificates.remove(name)),
             }
         }
-        (all, has_changed)
     }
 
     pub(super) fn objects(&self) -> Vec<&api::Object> {
@@ -85,9 +97,11 @@ impl Gateways {
     }
 
     pub(super) async fn changed(&mut self) {
-        tokio::select! {
-            () = self.observed.wait() => {}
-            () = self.secrets.wait() => {}
+        while !self.has_changed {
+            tokio::select! {
+                () = self.observed.wait() => self.read(),
+                () = self.secrets.wait() => self.read(),
+            }
         }
     }
 }

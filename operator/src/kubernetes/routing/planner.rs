@@ -42,15 +42,14 @@ impl Planner {
         }
     }
 
-    /// Returns the valid Ingresses and configurations, and the objects of Gateway API. `written` has the Services of Gateways.
+    /// Returns the valid Ingresses and configurations. `written` has the Services of Gateways.
     pub(super) fn update(
         &mut self,
         Inputs { options, namespace, tables, config_maps, .. }: &Inputs<'_>,
         copies: &SecretCopies,
         (written, has_new_service): (&Snapshot<Observed>, bool),
-    ) -> (Snapshot<RoutingObject>, Snapshot<Observed>) {
-        let ((changed, given), (of_gateways, has_changed)) =
-            (self.routing.drain_with_snapshot(), self.gateways.update());
+    ) -> Snapshot<RoutingObject> {
+        let ((changed, given), has_changed) = (self.routing.drain_with_snapshot(), self.gateways.update());
         let (services, nodes) = (tables.services.read.snapshot(), tables.nodes.read.snapshot());
         let labels = &options.api.gateway_api_hostnetwork_nodelabelselector;
         let known = Known {
@@ -78,7 +77,7 @@ impl Planner {
             self.has_been_complete |= self.incomplete_since.is_none();
             (self.named, self.made_from) = (known.asked.into_inner(), now_from);
         }
-        (given, of_gateways)
+        given
     }
 
     /// Whether the plan is not to be written yet. After a start it waits for all that is named: a listener must not lose what the
