@@ -49,20 +49,31 @@ pub fn run(options: &Options) -> Result<()> {
         let stage: Stage = serde_json::from_slice(&fs::read(dir.join(&ledger.run_id).join("stage.json"))?)?;
         return run_steps(Stage { ledger, ..stage }, &steps, options, print);
     }
-    let is_in_use = Ledger::open(&ledger)?.is_some_and(|other| other.owner_runs());
-    ensure!(options.down || !is_in_use, "another demo uses {}: wait for it, or end it with --down", dir.display());
-    remove(&dir)?;
-    if options.down {
-        return Ok(());
-    }
-    signals::take_down_on_signal(&ledger)?;
-    let run_id = machine::free_run_id()?;
+    let Some(run_id) = begin(&dir, options.down)? else { return Ok(()) };
     let stage = Stage::start(Plan::new(&run_id, &dir, 2), Ledger::create(&run_id, &ledger)?, print);
     let result = stage.and_then(|stage| run_steps(stage, &steps, options, print));
-    match (options.keep, &result) {
+    finish(&dir, &run_id, options.keep, result)
+}
+
+/// Removes what an earlier run has left. Returns the id for a new one, unless that was all.
+pub(super) fn begin(dir: &Path, is_down: bool) -> Result<Option<String>> {
+    let ledger = dir.join("ledger.json");
+    let is_in_use = Ledger::open(&ledger)?.is_some_and(|other| other.owner_runs());
+    ensure!(is_down || !is_in_use, "another demo uses {}: wait for it, or end it with --down", dir.display());
+    remove(dir)?;
+    if is_down {
+        return Ok(None);
+    }
+    signals::take_down_on_signal(&ledger)?;
+    machine::free_run_id().map(Some)
+}
+
+/// A run that has failed keeps its logs.
+pub(super) fn finish(dir: &Path, run_id: &str, keeps: bool, result: Result<()>) -> Result<()> {
+    match (keeps, &result) {
         (true, _) => {}
-        (false, Ok(())) => remove(&dir)?,
-        (false, Err(_)) => end(&dir).map(drop)?,
+        (false, Ok(())) => remove(dir)?,
+        (false, Err(_)) => end(dir).map(drop)?,
     }
     result.with_context(|| format!("logs are in {}", dir.join(run_id).display()))
 }

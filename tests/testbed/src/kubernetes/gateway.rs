@@ -10,11 +10,11 @@ use anyhow::{Context, Result, ensure};
 use serde_json::{Value, json};
 
 use super::cluster::Cluster;
-use super::command::{end, remove};
+use super::command::{begin, finish};
 use super::tools::{program, target};
 use super::values::ENVOY_IMAGE;
 use crate::command::print::print_line;
-use crate::command::{folder, machine, signals};
+use crate::command::{folder, machine};
 use crate::{Ledger, Network, Plan, StoreKind, process};
 
 /// The first three parts of the addresses of Gateways.
@@ -46,14 +46,7 @@ pub fn run(options: &Options) -> Result<()> {
     let dir = folder::open(Some(&options.dir))?;
     let (ledger, started) = (dir.join("ledger.json"), Instant::now());
     let print = |line: &str| print_line(&format!("[{:4} s] {line}", started.elapsed().as_secs()));
-    let is_in_use = Ledger::open(&ledger)?.is_some_and(|other| other.owner_runs());
-    ensure!(options.down || !is_in_use, "another run uses {}: wait for it, or end it with --down", dir.display());
-    remove(&dir)?;
-    if options.down {
-        return Ok(());
-    }
-    signals::take_down_on_signal(&ledger)?;
-    let run_id = machine::free_run_id()?;
+    let Some(run_id) = begin(&dir, options.down)? else { return Ok(()) };
     let result = start(&Plan::new(&run_id, &dir, 1), &mut Ledger::create(&run_id, &ledger)?).and_then(|cluster| {
         let (netns, kubeconfig) = (&cluster.plan.store_netns, cluster.api.kubeconfig("admin"));
         print(&format!(
@@ -63,12 +56,7 @@ pub fn run(options: &Options) -> Result<()> {
         print(&format!("the suite runs, and writes to {}", dir.join("suite.log").display()));
         conformance(&cluster, &dir, options.filter.as_deref(), print)
     });
-    match (options.keep, &result) {
-        (true, _) => {}
-        (false, Ok(())) => remove(&dir)?,
-        (false, Err(_)) => end(&dir).map(drop)?,
-    }
-    result.with_context(|| format!("logs are in {}", dir.join(run_id).display()))
+    finish(&dir, &run_id, options.keep, result)
 }
 
 fn start(plan: &Plan, ledger: &mut Ledger) -> Result<Cluster> {
