@@ -2,7 +2,7 @@
 //!
 //! ```text
 //!   Ingresses, Gateways, routes, Services ──gateway::plan──> CiliumEnvoyConfigs, Services, EndpointSlices, status
-//!   the Secrets that CiliumEnvoyConfigs name ──> copies in the one namespace that agents may read
+//!   the Secrets that CiliumEnvoyConfigs name ──> copies in the namespaces that agents may read
 //!   the addresses of those Services, or of the nodes ──> the status of the Ingresses
 //! ```
 //! Each round compares what is wanted with what the API server has, so any write may fail or come late.

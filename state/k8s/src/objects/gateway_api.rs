@@ -82,7 +82,10 @@ fn object(kind: &'static str, value: &Value, is_strict: bool) -> Result<api::Obj
     };
     let is_unknown = |path: &&String| !WITHOUT_EFFECT.iter().any(|field| path.rsplit('.').next() == Some(field));
     if let Some(path) = unused.iter().find(is_unknown).filter(|_| is_strict) {
-        return Err(Refused::at(path, format!("a {kind} has no such field: check its spelling and its indentation")));
+        return Err(Refused::at(
+            path,
+            format!("the kind {kind} has no such field: check its spelling and its indentation"),
+        ));
     }
     unused.truncate(MAX_UNUSED);
     let text = |value: &Value| value.as_str().unwrap_or_default().to_owned();

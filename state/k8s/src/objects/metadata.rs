@@ -89,7 +89,8 @@ pub(super) fn typed<T: DeserializeOwned>(value: &Value) -> Result<T, Refused> {
 fn in_words(error: &str) -> String {
     let parts = error.strip_prefix("invalid type: ").and_then(|rest| rest.split_once(", expected "));
     let Some((found, expected)) = parts else { return error.to_owned() };
-    let is_number = ["i8", "i16", "i32", "i64", "u8", "u16", "u32", "u64", "f64"].contains(&expected);
+    let is_number = ["i8", "i16", "i32", "i64", "u8", "u16", "u32", "u64", "f64"]
+        .contains(&expected.trim_start_matches("a nonzero "));
     let unquoted = found.strip_prefix("string ");
     match unquoted {
         Some(text) if is_number && text.trim_matches('"').parse::<f64>().is_ok() => {
