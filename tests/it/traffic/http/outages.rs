@@ -22,6 +22,12 @@ pub(crate) fn survive(cluster: &mut Cluster) -> Result<()> {
     // It must outlast the borrow.
     std::mem::forget(Policy::new(cluster, &rules(0))?);
     until(&cluster.client, to, "GET /admin", 403)?;
+    // The server's node alone gives the same answers, and a connection that is older than the client's rules is reset by them.
+    wait_until("the client's node has its rules", SETTLE, || {
+        let rows = cluster.mesh.causeway(cluster.mesh.node("east-2")?, &["bpf", "policy", "list"])?;
+        ensure!(rows.contains("Redirect"), "{rows}");
+        Ok(())
+    })?;
     until(&cluster.far, to, "GET /change/0", 200)?;
     let changes = if std::env::var_os("CAUSEWAY_TEST_LONG").is_some() { 1_000 } else { 30 };
     loses_nothing(&far, to, 403, || {
