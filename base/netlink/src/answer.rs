@@ -1,8 +1,9 @@
 //! Decodes the kernel's answers: datagrams of messages.
 
 use crate::{Error, Result, unreadable};
-use netlink_packet_core::{NLM_F_DUMP, NLM_F_DUMP_INTR, NetlinkBuffer, NetlinkMessage, NetlinkPayload};
-use netlink_packet_route::RouteNetlinkMessage;
+use netlink_packet_core::{
+    NLM_F_DUMP, NLM_F_DUMP_INTR, NetlinkBuffer, NetlinkDeserializable, NetlinkMessage, NetlinkPayload,
+};
 use std::io;
 
 /// Bytes before each message.
@@ -23,7 +24,7 @@ pub(crate) struct Request<'a> {
 impl Request<'_> {
     /// Passes on the messages of a datagram; true after the last one. In a listing, messages that cannot be decoded are
     /// left out; a single object that was asked for must be decodable.
-    pub(crate) fn read(&mut self, datagram: &[u8], each: &mut impl FnMut(RouteNetlinkMessage)) -> Result<bool> {
+    pub(crate) fn read<M: NetlinkDeserializable>(&mut self, datagram: &[u8], each: &mut impl FnMut(M)) -> Result<bool> {
         let unreadable = |source| Error::Answer { operation: self.operation, object: self.object.to_owned(), source };
         let is_list = self.flags & NLM_F_DUMP == NLM_F_DUMP;
         let mut rest = datagram;
@@ -31,7 +32,7 @@ impl Request<'_> {
             let message = NetlinkBuffer::new_checked(rest).map_err(unreadable)?;
             let length = (message.length() as usize).next_multiple_of(4);
             let (sequence, flags, kind) = (message.sequence_number(), message.flags(), message.message_type());
-            let decoded = NetlinkMessage::<RouteNetlinkMessage>::deserialize(rest);
+            let decoded = NetlinkMessage::<M>::deserialize(rest);
             let payload = message.payload();
             rest = rest.get(length..).unwrap_or_default();
             if sequence != self.sequence {
@@ -89,7 +90,7 @@ mod tests {
     fn read(flags: u16, datagram: &[u8]) -> Result<(usize, bool)> {
         let mut request = Request { operation: "list links", object: "", sequence: 5, flags, consistent: true };
         let mut rows = 0;
-        let ended = request.read(datagram, &mut |_| rows += 1)?;
+        let ended = request.read(datagram, &mut |_: netlink_packet_route::RouteNetlinkMessage| rows += 1)?;
         Ok((rows, ended))
     }
 

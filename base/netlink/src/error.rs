@@ -42,8 +42,9 @@ impl Error {
     }
 
     /// The kernel was built without the feature or the address family.
-    pub(crate) fn is_unsupported(&self) -> bool {
-        matches!(self.errno(), Some(libc::EAFNOSUPPORT | libc::EOPNOTSUPP))
+    #[must_use]
+    pub fn is_unsupported(&self) -> bool {
+        matches!(self.errno(), Some(libc::EAFNOSUPPORT | libc::EOPNOTSUPP | libc::EPROTONOSUPPORT))
     }
 
     /// It is not there: link, address, route or neighbour.

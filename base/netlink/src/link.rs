@@ -128,6 +128,14 @@ impl Netlink {
         self.create("create bridge", name, message)
     }
 
+    /// # Errors
+    /// As above. It is [unsupported](Error::is_unsupported) if the kernel has no WireGuard.
+    pub fn create_wireguard(&mut self, name: &str) -> Result<()> {
+        let mut message = end(&PeerSpec { name, ..PeerSpec::default() });
+        message.attributes.push(LinkAttribute::LinkInfo(vec![LinkInfo::Kind(InfoKind::Wireguard)]));
+        self.create("create WireGuard device", name, message)
+    }
+
     /// An intermediate functional block: a device that only queues the packets of another one.
     ///
     /// # Errors

@@ -1,7 +1,10 @@
 //! Sends requests and reads their answers.
 
 use crate::{Error, Result, answer::Request};
-use netlink_packet_core::{NLM_F_ACK, NLM_F_DUMP, NLM_F_REQUEST, NetlinkHeader, NetlinkMessage, NetlinkPayload};
+use netlink_packet_core::{
+    NLM_F_ACK, NLM_F_DUMP, NLM_F_REQUEST, NetlinkDeserializable, NetlinkHeader, NetlinkMessage, NetlinkPayload,
+    NetlinkSerializable,
+};
 use netlink_packet_route::RouteNetlinkMessage;
 use netlink_sys::{Socket, SocketAddr, protocols::NETLINK_ROUTE};
 
@@ -18,12 +21,34 @@ impl Netlink {
     /// # Errors
     /// [`Error::Open`] when the kernel refuses a socket.
     pub fn open() -> Result<Self> {
-        let mut socket = Socket::new(NETLINK_ROUTE).map_err(Error::Open)?;
+        Self::open_protocol(NETLINK_ROUTE)
+    }
+
+    /// A socket of another protocol than that of routes, for [`Self::request`] alone.
+    ///
+    /// # Errors
+    /// As above.
+    pub fn open_protocol(protocol: isize) -> Result<Self> {
+        let mut socket = Socket::new(protocol).map_err(Error::Open)?;
         socket.bind_auto().map_err(Error::Open)?;
         socket.connect(&SocketAddr::new(0, 0)).map_err(Error::Open)?;
         // Lets the kernel apply the filters of a dump request instead of ignoring them.
         let _ = socket.set_netlink_get_strict_chk(true);
         Ok(Self { socket, sequence: 0 })
+    }
+
+    /// Sends a message of the socket's protocol, and returns the answers.
+    ///
+    /// # Errors
+    /// [`Error::Request`] when the kernel refuses.
+    pub fn request<M>(&mut self, operation: &'static str, object: &str, message: M, flags: u16) -> Result<Vec<M>>
+    where
+        M: NetlinkSerializable + NetlinkDeserializable,
+    {
+        let mut answers = Vec::new();
+        let flags = if flags & NLM_F_DUMP == NLM_F_DUMP { flags } else { flags | NLM_F_ACK };
+        self.exchange(operation, object, message, flags, |answer| answers.push(answer))?;
+        Ok(answers)
     }
 
     /// Sends a request that is answered by an acknowledgement only.
@@ -66,17 +91,17 @@ impl Netlink {
     }
 
     /// True when what was read is one consistent table.
-    fn exchange(
+    fn exchange<M: NetlinkSerializable + NetlinkDeserializable>(
         &mut self,
         operation: &'static str,
         object: &str,
-        message: RouteNetlinkMessage,
+        message: M,
         flags: u16,
-        mut each: impl FnMut(RouteNetlinkMessage),
+        mut each: impl FnMut(M),
     ) -> Result<bool> {
         self.sequence = self.sequence.wrapping_add(1);
         let mut expected = Request { operation, object, sequence: self.sequence, flags, consistent: true };
-        let mut request = NetlinkMessage::new(NetlinkHeader::default(), NetlinkPayload::from(message));
+        let mut request = NetlinkMessage::new(NetlinkHeader::default(), NetlinkPayload::InnerMessage(message));
         request.header.flags = NLM_F_REQUEST | flags;
         request.header.sequence_number = self.sequence;
         request.finalize();
