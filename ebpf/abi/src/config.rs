@@ -20,6 +20,10 @@ pub enum ConfigCell {
     AnnouncesUntil = 6,
     /// 1 if one of the devices in the map `uplinks` is a bridge.
     HasBridge = 7,
+    /// 1 while encryption is being turned on: nodes without a row in `encryption_peers` are reached in the clear.
+    BeginsEncryption = 8,
+    /// The interfaces of the two WireGuard devices, one in each half.
+    WireguardDevices = 9,
 }
 
 impl ConfigCell {

@@ -64,6 +64,8 @@ impl EventFlags {
     pub const EGRESS: u8 = 1 << 1;
     /// The verdict was to drop the packet, but audit mode let it pass.
     pub const AUDITED: u8 = 1 << 2;
+    /// The packet came encrypted, or will be encrypted before it leaves the node.
+    pub const ENCRYPTED: u8 = 1 << 3;
 }
 
 /// Source files of the programs, for drop events.
@@ -93,6 +95,7 @@ pub enum SourceFile {
     ToProxy = 20,
     OutsideLb = 21,
     EnvoyConfig = 22,
+    Encryption = 23,
 }
 
 impl SourceFile {
@@ -122,6 +125,7 @@ impl SourceFile {
             20 => "to_proxy.rs",
             21 => "outside_lb.rs",
             22 => "envoy_config.rs",
+            23 => "encryption.rs",
             _ => "?",
         }
     }

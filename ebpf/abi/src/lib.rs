@@ -12,8 +12,8 @@
 //!   nat*        CtKey          -> NatEntry        sockets       SocketKey  -> ReverseNat
 //!   fragments   FragmentKey    -> FragmentEntry   uplinks       ifindex    -> Uplink
 //!   maglev      MaglevKey      -> MaglevPart      tunnels       number     -> IPv6 address of a node
-//!   egress      LPM(EgressKey) -> EgressEntry
-//!   source_ranges, no_masquerade, source_rules: LPM(Listed)
+//!   egress      LPM(EgressKey) -> EgressEntry     encryption_peers  a node's address -> EncryptionPeer
+//!   source_ranges, no_masquerade, source_rules, encrypted_ranges: LPM(Listed)
 //!   sources     LPM(AtDevice)  -> Addr6                  announced  AtDevice -> Announced
 //!   metrics     reason*4+dir   -> Counter (per CPU)      events  ring of Event      config  u64 cells
 //! ```
@@ -28,6 +28,7 @@ mod affinity;
 mod config;
 mod ct;
 mod egress;
+mod encryption;
 mod endpoint;
 mod event;
 mod fragment;
@@ -48,6 +49,7 @@ pub use affinity::{AffinityEntry, AffinityKey, AffinityMatch};
 pub use config::{ConfigCell, MonitorLevel};
 pub use ct::{Ct4Key, Ct6Key, CtEntry, CtFlags, CtKey, CtScope, tick_shift, ticks};
 pub use egress::{EgressEntry, EgressKey};
+pub use encryption::{EncryptionPeer, Protected, WIREGUARD_PORTS};
 pub use endpoint::{Endpoint, EndpointFlags};
 pub use event::{
     CAPTURE_BYTES, Event, EventFlags, EventKind, FlowState, MatchKind, SourceFile, TracePoint, Translation,

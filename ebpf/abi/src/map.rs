@@ -40,9 +40,9 @@ pub mod maps {
     use super::{MapKind, MapSpec};
     use crate::{
         Addr4, Addr6, AffinityEntry, AffinityKey, AffinityMatch, Announced, AtDevice, Backend, ConfigCell, Counter,
-        Ct4Key, Ct6Key, CtEntry, EarlyFragment, EgressEntry, EgressKey, Endpoint, FragmentEntry, FragmentKey,
-        IpcacheEntry, Listed, LpmKey, METRIC_CELLS, MaglevKey, MaglevPart, NatEntry, PolicyEntry, PolicyLpmKey,
-        ReverseNat, Service4Key, Service6Key, ServiceEntry, SocketKey, Uplink,
+        Ct4Key, Ct6Key, CtEntry, EarlyFragment, EgressEntry, EgressKey, EncryptionPeer, Endpoint, FragmentEntry,
+        FragmentKey, IpcacheEntry, Listed, LpmKey, METRIC_CELLS, MaglevKey, MaglevPart, NatEntry, PolicyEntry,
+        PolicyLpmKey, ReverseNat, Service4Key, Service6Key, ServiceEntry, SocketKey, Uplink,
     };
     use core::mem::size_of;
 
@@ -68,6 +68,8 @@ pub mod maps {
     pub const MAGLEV_MAX: usize = 131_072;
     /// Nodes of all clusters that are reached over IPv6.
     pub const TUNNELS_MAX: usize = 65_536;
+    /// Internal addresses of the nodes of all clusters.
+    pub const PEERS_MAX: usize = 262_144;
     /// Pairs of a pod's address and a range of an egress gateway policy.
     pub const EGRESS_MAX: usize = 262_144;
     /// Bytes of the ring buffer.
@@ -130,6 +132,9 @@ pub mod maps {
         MAGLEV: "maglev", "maglev_v1", Hash, MaglevKey, MaglevPart, MAGLEV_MAX, HASH_RO;
         TUNNELS: "tunnels", "tunnels_v1", Hash, Addr4, Addr6, TUNNELS_MAX, HASH_RO;
         EGRESS: "egress", "egress_v1", LpmTrie, LpmKey<EgressKey>, EgressEntry, EGRESS_MAX, HASH_RO;
+        ENCRYPTION_PEERS: "encryption_peers", "encryption_peers_v1", Hash, Addr6, EncryptionPeer, PEERS_MAX, HASH_RO;
+        /// Pods send nothing there unless they know the node.
+        ENCRYPTED_RANGES: "encrypted_ranges", "encrypted_ranges_v1", LpmTrie, LpmKey<Listed>, u32, PEERS_MAX, HASH_RO;
         METRICS: "metrics", "metrics_v1", PerCpuArray, u32, Counter, METRIC_CELLS, 0;
         EVENTS: "events", "events_v1", RingBuf, [u8; 0], [u8; 0], EVENTS_BYTES, 0;
         CONFIG: "config", "config_v1", Array, u32, u64, ConfigCell::COUNT, FIXED_RO;

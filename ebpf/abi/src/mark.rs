@@ -18,6 +18,10 @@ impl Mark {
     pub const UPSTREAM_OF_RULE: Self = Self(2 << 16 | Self::PROXY.0);
     /// Of the sockets with which Envoy passes on what it has admitted to a pod: Cilium's "from the ingress proxy".
     pub const ADMITTED: Self = Self(0x0a00);
+    /// Of the packets that WireGuard sends to its peers.
+    pub const ENCRYPTED: Self = Self(0x0e00);
+    /// Of packets that WireGuard or IPsec has decrypted.
+    pub const DECRYPTED: Self = Self(0x0d00);
     /// Netfilter tracks no packet with this value under [`Self::UNTRACKED_MASK`].
     pub const UNTRACKED: Self = Self::ADMITTED;
     pub const UNTRACKED_MASK: u32 = Self::MAGIC_MASK;
@@ -31,6 +35,19 @@ impl Mark {
     #[must_use]
     pub const fn listener(is_egress: bool, port: u16) -> Self {
         Self((port as u32) << 16 | Self::LISTENER.0 | if is_egress { 0 } else { 0x0100 })
+    }
+
+    /// Of the ESP packets of the node with this number. Each node has keys of its own, but all use the same SPI.
+    #[inline(always)]
+    #[must_use]
+    pub const fn of_ipsec_peer(number: u16) -> Self {
+        Self((number as u32) << 16 | Self::DECRYPTED.0)
+    }
+
+    #[inline(always)]
+    #[must_use]
+    pub const fn is_decrypted(self) -> bool {
+        self.0 & Self::MAGIC_MASK == Self::DECRYPTED.0
     }
 
     /// The port of its listener; below any such port for the other sockets of the proxies.

@@ -113,6 +113,17 @@ pub fn vni(skb: Skb) -> u32 {
     }
 }
 
+/// The address of the node that has sent a packet.
+#[inline(always)]
+pub fn sender(skb: Skb) -> Option<Addr6> {
+    let mut key = Key { vni: 0, remote: [0; 4], tos_and_ttl: 0, label: 0 };
+    // SAFETY: the size is the key's.
+    let mut get = |flags: u32| unsafe {
+        bpf_skb_get_tunnel_key(skb.0, (&raw mut key).cast(), size_of::<Key>() as u32, flags.into()) == 0
+    };
+    if get(0) { Some(V4::widen(key.remote[0].to_be())) } else { get(BPF_F_TUNINFO_IPV6).then_some(key.remote) }
+}
+
 /// The identity as other nodes know it: a single world, and remote-node for a host.
 #[inline(always)]
 fn to_wire(identity: u32) -> u32 {

@@ -1,6 +1,7 @@
 //! Events for monitors. While none is connected, the programs read one array element and write nothing.
 
 use crate::{
+    encryption,
     family::{ETH, Family},
     fault::Fault,
     maps::{CONFIG, EVENTS},
@@ -17,8 +18,8 @@ use aya_ebpf::{
 };
 use core::ffi::c_void;
 use ebpf_abi::{
-    CAPTURE_BYTES, ConfigCell, CtKey, Direction, EVENT_LOST, Event, EventFlags, EventKind, FlowState, MonitorLevel,
-    Translation,
+    CAPTURE_BYTES, ConfigCell, CtKey, Direction, EVENT_LOST, Event, EventFlags, EventKind, FlowState, Mark,
+    MonitorLevel, Translation,
 };
 
 /// The values that all events of a packet have in common.
@@ -31,6 +32,8 @@ pub struct TraceContext {
     /// A [`FlowState`].
     pub state: u8,
     pub v6: bool,
+    /// The [`EventFlags`] that hold if the packet is forwarded.
+    pub flags: u8,
     /// 0: no monitor is connected. Otherwise the aggregation level plus one.
     monitor: u8,
 }
@@ -47,6 +50,7 @@ impl TraceContext {
             direction,
             state: FlowState::UNKNOWN,
             v6,
+            flags: 0,
             monitor,
         }
     }
@@ -235,6 +239,8 @@ fn emit(skb: *mut __sk_buff, trace: &TraceContext, detail: &Detail) -> i32 {
         (*event).verdict = detail.verdict;
         (*event).state = trace.state;
         (*event).flags = detail.flags
+            | if detail.kind == EventKind::DROP { 0 } else { trace.flags }
+            | if encryption::is_on() && Mark(skb.mark()).is_decrypted() { EventFlags::ENCRYPTED } else { 0 }
             | if trace.v6 { EventFlags::IPV6 } else { 0 }
             | if trace.direction == Direction::EGRESS { EventFlags::EGRESS } else { 0 };
         (*event).matched = detail.matched;

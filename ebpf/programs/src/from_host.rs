@@ -2,7 +2,7 @@
 //! veth, where `lxc_out` applies their policy, to those of other nodes through the overlay.
 
 use crate::{
-    ct, deliver, encap,
+    ct, deliver, encap, encryption,
     endpoint::Row,
     envoy_config,
     event::{self, TraceContext},
@@ -63,6 +63,7 @@ fn walk<F: Parse + Rewrite>(skb: Skb, trace: &mut TraceContext) -> Result<i32, F
         nat::apply(skb, packet)?;
     }
     metrics::count(FORWARDED, Direction::EGRESS, packet.len);
+    encryption::note_way(trace, entry.tunnel, entry.identity);
     event::handed_on(skb, trace, TracePoint::TO_OVERLAY, true);
     encap::send(skb, entry.tunnel, source)
 }

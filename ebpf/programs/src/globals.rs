@@ -84,4 +84,10 @@ globals! {
     HOST_FIREWALL: u8 = 0;
     ENVOY_CONFIG: u8 = 0;
     ANNOUNCES: u8 = 0;
+    /// 1: with either of the next two.
+    ENCRYPTS: u8 = 0;
+    WIREGUARD: u8 = 0;
+    IPSEC: u8 = 0;
+    /// TCP ports that nodes reach in the clear even with node encryption, in network order; 0 for none.
+    CLEAR_PORTS: [u16; 8] = [0; 8];
 }

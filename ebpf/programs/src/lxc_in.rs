@@ -5,7 +5,7 @@ use crate::{
     ct::{self, Seed, Verdict},
     deliver,
     drop_packet::drop_packet,
-    egress, encap,
+    egress, encap, encryption,
     endpoint::Row,
     envoy_config,
     event::{self, TraceContext},
@@ -99,6 +99,7 @@ fn walk<F: Parse + Rewrite>(skb: Skb, trace: &mut TraceContext) -> Result<i32, F
         }
     };
     trace.dst_identity = identity;
+    encryption::note_way(trace, tunnel, identity);
     let verdict = Verdict::new(trace.src_identity, identity);
     let mut flow = ct::lookup(skb, packet, false, &verdict, now);
     if flow.is_new() {

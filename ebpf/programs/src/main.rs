@@ -26,6 +26,7 @@ mod drop_packet;
 mod dsr;
 mod egress;
 mod encap;
+mod encryption;
 mod endpoint;
 mod envoy_config;
 mod event;

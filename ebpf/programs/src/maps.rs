@@ -15,9 +15,9 @@ use aya_ebpf::{
 };
 use ebpf_abi::{
     Addr4, Addr6, AffinityEntry, AffinityKey, AffinityMatch, Announced, AtDevice, Backend, ConfigCell, Counter,
-    CtEntry, CtKey, EarlyFragment, EgressEntry, EgressKey, Endpoint, Event, FragmentEntry, FragmentKey, IpcacheEntry,
-    Listed, METRIC_CELLS, MaglevKey, MaglevPart, NatEntry, PolicyEntry, PolicyKey, ReverseNat, Service4Key,
-    Service6Key, ServiceEntry, SocketKey, Uplink, maps::*,
+    CtEntry, CtKey, EarlyFragment, EgressEntry, EgressKey, EncryptionPeer, Endpoint, Event, FragmentEntry, FragmentKey,
+    IpcacheEntry, Listed, METRIC_CELLS, MaglevKey, MaglevPart, NatEntry, PolicyEntry, PolicyKey, ReverseNat,
+    Service4Key, Service6Key, ServiceEntry, SocketKey, Uplink, maps::*,
 };
 
 /// A hash map that only user space writes.
@@ -71,6 +71,8 @@ maps! {
     MAGLEV "maglev": ReadHash<MaglevKey, MaglevPart, MAGLEV_MAX>;
     TUNNELS "tunnels": ReadHash<Addr4, Addr6, TUNNELS_MAX>;
     EGRESS "egress": LpmTrie<EgressKey, EgressEntry, EGRESS_MAX, HASH_RO>;
+    ENCRYPTION_PEERS "encryption_peers": ReadHash<Addr6, EncryptionPeer, PEERS_MAX>;
+    ENCRYPTED_RANGES "encrypted_ranges": Ranges;
     NAT4 "nat4": Flows<Addr4, NatEntry<Addr4>>;
     NAT6 "nat6": Flows<Addr6, NatEntry<Addr6>>;
     NAT_ANY4 "nat_any4": Flows<Addr4, NatEntry<Addr4>>;

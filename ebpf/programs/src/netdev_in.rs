@@ -4,7 +4,7 @@
 use crate::{
     announce, bridge,
     drop_packet::drop_packet,
-    dsr, envoy_config,
+    dsr, encryption, envoy_config,
     event::TraceContext,
     family::Family,
     fault::{Fault, fault},
@@ -30,7 +30,8 @@ fn other(skb: Skb, ethertype: u16) -> i32 {
         return announce::answer_arp(skb.0);
     }
     // The stack removes any number of priority tags, and would find a packet behind them that the firewall has not seen.
-    if HOST_FIREWALL.load() != 0 && matches!(ethertype, 0x8100 | 0x88a8) && !skb.is_of_vlan() {
+    let is_guarded = HOST_FIREWALL.load() != 0 || encryption::is_on();
+    if is_guarded && matches!(ethertype, 0x8100 | 0x88a8) && !skb.is_of_vlan() {
         return drop_packet(skb, &TraceContext::new(Direction::INGRESS, false), fault!(UNSUPPORTED_L2));
     }
     ACT_NEXT
@@ -40,6 +41,11 @@ fn other(skb: Skb, ethertype: u16) -> i32 {
 fn walk<F: Parse + Rewrite>(skb: Skb, trace: &mut TraceContext) -> Result<i32, Fault> {
     if bridge::is_back(skb) {
         return Ok(ACT_NEXT);
+    }
+    if !skb.is_of_vlan()
+        && let Some(action) = encryption::arrive::<F>(skb)?
+    {
+        return Ok(action);
     }
     let Some(packet) = parse::at_uplink::<F>(skb, ATTACHED)? else { return Ok(ACT_NEXT) };
     trace.src_identity = F::world();

@@ -2,7 +2,7 @@
 //! replies would not find their way back get the device's.
 
 use crate::{
-    ct, egress, encap,
+    ct, egress, encap, encryption,
     endpoint::Row,
     envoy_config,
     event::TraceContext,
@@ -19,7 +19,7 @@ use crate::{
     proxy, ranges,
     rewrite::Rewrite,
     routing_loop,
-    skb::{ACT_NEXT, ACT_REDIRECT, Skb},
+    skb::{ACT_NEXT, ACT_REDIRECT, Skb, l3},
     source_address, source_port, source_rules,
     subprogram::subprogram,
 };
@@ -32,6 +32,36 @@ hook!(netdev_out, Egress, Direction::EGRESS, next, answer by bpf_redirect);
 
 #[inline(always)]
 fn walk<F: Parse + Rewrite>(skb: Skb, trace: &mut TraceContext) -> Result<i32, Fault> {
+    if let Some(action) = encryption::begin_leaving::<F>(skb)? {
+        return Ok(action);
+    }
+    if encryption::is_on() && NATIVE_ROUTING.load() == 0 && takes_tunnel::<F>(skb) {
+        return into_tunnel(skb);
+    }
+    match translate::<F>(skb, trace)? {
+        ACT_NEXT => encryption::leave::<F>(skb),
+        action => Ok(action),
+    }
+}
+
+/// What a proxy passes on to another node's address takes the tunnel, as the pod's own packets do, and so is encrypted.
+#[inline(never)]
+fn takes_tunnel<F: Parse>(skb: Skb) -> bool {
+    if !proxy::is_sender(skb) || proxy::answers(skb) {
+        return false;
+    }
+    let Some([source, destination]) = skb.load::<[F::Addr; 2]>(l3() + F::SADDR) else { return false };
+    let identity = match Row::of_address::<F>(source) {
+        Some(pod) => pod.identity(),
+        None if envoy_config::is_own_address::<F>(&source) => reserved::INGRESS,
+        None => return false,
+    };
+    let node = ipcache::resolve::<F>(&destination);
+    node.tunnel != 0 && encap::set_tunnel(skb, node.tunnel, identity)
+}
+
+#[inline(always)]
+fn translate<F: Parse + Rewrite>(skb: Skb, trace: &mut TraceContext) -> Result<i32, Fault> {
     let Some(packet) = parse::at_uplink::<F>(skb, ATTACHED)? else { return Ok(ACT_NEXT) };
     trace.dst_identity = F::world();
     envoy_config::leave(skb, packet)?;

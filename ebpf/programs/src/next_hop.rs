@@ -1,7 +1,10 @@
 //! Asks the kernel's routes, rules included, for a packet's device and next hop.
 
 use crate::{family::Family, skb::Skb};
-use aya_ebpf::helpers::generated::{bpf_fib_lookup, bpf_redirect_neigh};
+use aya_ebpf::{
+    bindings::BPF_FIB_LOOKUP_DIRECT,
+    helpers::generated::{bpf_fib_lookup, bpf_redirect_neigh},
+};
 use core::ffi::c_void;
 use ebpf_abi::Addr6;
 
@@ -46,8 +49,19 @@ impl NextHop {
     /// Finds nothing for a packet that is too large for the device.
     #[inline(always)]
     pub fn look_up(&mut self, context: *mut c_void) -> Found {
+        self.ask(context, 0)
+    }
+
+    /// The same without the routing rules.
+    #[inline(always)]
+    pub fn look_up_in_main_table(&mut self, context: *mut c_void) -> Found {
+        self.ask(context, BPF_FIB_LOOKUP_DIRECT)
+    }
+
+    #[inline(always)]
+    fn ask(&mut self, context: *mut c_void, flags: u32) -> Found {
         // SAFETY: the structure has the kernel's layout, and the size is its own.
-        match unsafe { bpf_fib_lookup(context, (&raw mut *self).cast(), size_of::<Self>() as i32, 0) } {
+        match unsafe { bpf_fib_lookup(context, (&raw mut *self).cast(), size_of::<Self>() as i32, flags) } {
             0 => Found::Neighbour,
             // BPF_FIB_LKUP_RET_NO_NEIGH
             7 => Found::Route,

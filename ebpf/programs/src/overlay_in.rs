@@ -3,7 +3,7 @@
 use crate::{
     clock, deliver,
     drop_packet::drop_packet,
-    dsr, egress, encap,
+    dsr, egress, encap, encryption,
     endpoint::Row,
     envoy_config,
     event::{self, TraceContext},
@@ -33,6 +33,7 @@ fn walk<F: Parse + Rewrite>(skb: Skb, trace: &mut TraceContext) -> Result<i32, F
     if USES_TUNNEL.load() == 0 {
         return Err(fault!(ENCAP_PROHIBITED));
     }
+    encryption::check_tunnel::<F>(skb)?;
     let packet = F::parse(skb, ATTACHED)?;
     let identity = encap::received(skb, packet)?;
     trace.src_identity = identity;

@@ -4,8 +4,8 @@
 //! track connections and the source checks of clouds all end such a flow. So it is masqueraded, or else takes the tunnel.
 
 use crate::{
-    family::Family, family_maps::FamilyMaps, globals::HOST_FIREWALL, ipcache, maps::NO_MASQUERADE, packet::Packet,
-    ranges, skb::Skb, subprogram::subprogram,
+    encryption, family::Family, family_maps::FamilyMaps, globals::HOST_FIREWALL, ipcache, maps::NO_MASQUERADE,
+    packet::Packet, ranges, skb::Skb, subprogram::subprogram,
 };
 use ebpf_abi::{CtEntry, CtFlags, CtScope, is_remote_node};
 
@@ -31,8 +31,9 @@ fn decide<F: FamilyMaps>(skb: Skb, packet: &mut Packet<F>, is_new: u32) -> bool 
 
 #[inline(always)]
 fn may_masquerade<F: FamilyMaps>(packet: &Packet<F>) -> bool {
-    // The other node's firewall must see the pod's identity.
+    // The other node's firewall must see the pod's identity, and only the tunnel is encrypted.
     HOST_FIREWALL.load() == 0
+        && !encryption::is_on()
         && (packet.has_ports() || packet.is_echo_request())
         && ipcache::resolve::<F>(&packet.daddr()).behind() == 0
         && !ranges::contain::<F>(&NO_MASQUERADE, 0, packet.daddr())

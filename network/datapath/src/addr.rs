@@ -54,6 +54,13 @@ pub(crate) fn range_key(rev_nat: u16, range: model::Prefix) -> Vec<u8> {
     LpmKey { prefix_len: Listed::BITS - host_bits(range), addr }.as_bytes().to_vec()
 }
 
+pub(crate) fn range_of(key: &[u8]) -> Option<model::Prefix> {
+    let LpmKey { prefix_len, addr: listed } = LpmKey::<Listed>::from_bytes(key)?;
+    let (ip, bits) =
+        if listed.v6 == 0 { (ip6(listed.addr).to_canonical(), 32) } else { (ip6(listed.addr).into(), 128) };
+    model::Prefix::try_new(ip, u8::try_from((prefix_len + bits).checked_sub(Listed::BITS)?).ok()?).ok()
+}
+
 pub(crate) fn at_device(ifindex: u32, ip: IpAddr) -> AtDevice {
     AtDevice { ifindex, v6: u32::from(ip.is_ipv6()), addr: widen(ip) }
 }

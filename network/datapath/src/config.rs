@@ -75,6 +75,27 @@ pub struct Config {
     pub envoy_config: bool,
     /// `--enable-l2-announcements`.
     pub announces: bool,
+    pub encryption: Option<Encryption>,
+    /// TCP ports that nodes reach in the clear even with node encryption; 0 for none.
+    pub clear_ports: [u16; 8],
+}
+
+/// How packets between nodes are encrypted.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Encryption {
+    Wireguard,
+    Ipsec,
+}
+
+impl Encryption {
+    /// The bytes that it adds to a packet at most, as Cilium counts them.
+    #[must_use]
+    pub fn overhead(self) -> u32 {
+        match self {
+            Self::Wireguard => 95,
+            Self::Ipsec => 77,
+        }
+    }
 }
 
 /// Whether the node's devices get the XDP program.
@@ -188,12 +209,14 @@ impl Config {
             host_firewall: false,
             envoy_config: false,
             announces: false,
+            encryption: None,
+            clear_ports: [0; 8],
         }
     }
 
     /// Whether the node's own devices need programs.
     pub(crate) fn uses_uplinks(&self) -> bool {
-        self.translates() || self.host_firewall || self.envoy_config
+        self.translates() || self.host_firewall || self.envoy_config || self.encryption.is_some()
     }
 
     pub(crate) fn translates(&self) -> bool {
@@ -209,14 +232,16 @@ impl Config {
         self.serves_outside() || self.redirects_locally
     }
 
-    pub(crate) fn uses_tunnel(&self) -> bool {
+    #[must_use]
+    pub fn uses_tunnel(&self) -> bool {
         !self.native_routing || self.egress_gateway
     }
 
     /// MTU of pods' routes.
     #[must_use]
     pub fn route_mtu(&self) -> u32 {
-        self.device_mtu.saturating_sub(if self.uses_tunnel() { OVERHEAD[usize::from(self.ipv6_underlay)] } else { 0 })
+        let tunnel = if self.uses_tunnel() { OVERHEAD[usize::from(self.ipv6_underlay)] } else { 0 };
+        self.device_mtu.saturating_sub(tunnel + self.encryption.map_or(0, Encryption::overhead))
     }
 
     /// Network and mask of the first IPv4 pod CIDR. Later ones are served too, a little slower.

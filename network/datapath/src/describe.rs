@@ -6,8 +6,8 @@ use crate::{
 };
 use ebpf_abi::{
     Addr4, Addr6, AffinityEntry, AffinityKey, AffinityMatch, AtDevice, Backend, BackendState, CtEntry, CtKey, CtScope,
-    EgressEntry, EgressKey, Endpoint, EndpointFlags, FragmentEntry, FragmentKey, IpcacheEntry, Listed, LpmKey,
-    MaglevKey, MaglevPart, NatEntry, Plain, PolicyEntry, PolicyLpmKey, ReverseNat, ServiceEntry, ServiceKey,
+    EgressEntry, EgressKey, EncryptionPeer, Endpoint, EndpointFlags, FragmentEntry, FragmentKey, IpcacheEntry, Listed,
+    LpmKey, MaglevKey, MaglevPart, NatEntry, Plain, PolicyEntry, PolicyLpmKey, ReverseNat, ServiceEntry, ServiceKey,
     ServiceScope, SocketKey, Uplink,
 };
 use model::{L3n4Addr, Prefix, Protocol};
@@ -43,7 +43,8 @@ pub(crate) fn row(map: MapId, key: &[u8], value: Option<&[u8]>) -> (String, Stri
         }
         MapId::AffinityMatch => AffinityMatch::from_bytes(key)
             .map(|key| format!("revnat={} backend={}{}", key.rev_nat, key.backend_id, scope(key.scope))),
-        MapId::SourceRanges | MapId::NoMasquerade | MapId::SourceRules => range(key),
+        MapId::SourceRanges | MapId::NoMasquerade | MapId::SourceRules | MapId::EncryptedRanges => range(key),
+        MapId::EncryptionPeers => Addr6::from_bytes(key).map(|addr| either(addr).to_string()),
         MapId::Sources => LpmKey::<AtDevice>::from_bytes(key).map(|LpmKey { prefix_len, addr: at }| {
             let bits = (prefix_len + if at.v6 == 0 { 32 } else { 128 }).saturating_sub(AtDevice::BITS);
             format!("{}/{bits} ifindex={}", either(at.addr), at.ifindex)
@@ -123,7 +124,16 @@ fn value_of(map: MapId, value: &[u8]) -> Option<String> {
         MapId::Nat4 | MapId::NatAny4 => ends(NatEntry::<Addr4>::from_bytes(value)?.to),
         MapId::Nat6 | MapId::NatAny6 => ends(NatEntry::<Addr6>::from_bytes(value)?.to),
         MapId::Affinity => format!("backend={}", AffinityEntry::from_bytes(value)?.backend_id),
-        MapId::AffinityMatch | MapId::SourceRanges | MapId::NoMasquerade | MapId::SourceRules => String::new(),
+        MapId::AffinityMatch
+        | MapId::SourceRanges
+        | MapId::NoMasquerade
+        | MapId::SourceRules
+        | MapId::EncryptedRanges => String::new(),
+        MapId::EncryptionPeers => {
+            let EncryptionPeer { sent, received, number } = EncryptionPeer::from_bytes(value)?;
+            let name = |limit: u8| ["nothing", "pods", "pods-and-nodes", "all"].get(usize::from(limit)).copied();
+            format!("sent={} received={} number={number}", name(sent)?, name(received)?)
+        }
         MapId::Sources => either(Addr6::from_bytes(value)?).to_string(),
         MapId::Announced => netlink::Mac(*value.first_chunk()?).to_string(),
         MapId::Fragments => match FragmentEntry::from_bytes(value)? {

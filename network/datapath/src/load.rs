@@ -2,7 +2,7 @@
 
 use crate::flows::cpu_time;
 use crate::{
-    Acceleration, Config, Error,
+    Acceleration, Config, Encryption, Error,
     addr::{addr4, addr6},
     config::{HOST_ALIAS4, HOST_ALIAS6},
     conntrack,
@@ -100,6 +100,7 @@ fn object(config: &Config, devices: Devices, link_header: u32) -> Result<Ebpf, E
     let (any, report) = (life(times.any_secs), life(times.report_secs));
     let (service_tcp, service_any) = (life(times.service_tcp_secs), life(times.service_any_secs));
     let (hz, netns) = (hz as u32, sys::netns_cookie().unwrap_or(0));
+    let clear_ports = config.clear_ports.map(u16::to_be);
     let mut loader = EbpfLoader::new();
     loader
         .override_global("LINK_HEADER", &link_header, true)
@@ -111,6 +112,7 @@ fn object(config: &Config, devices: Devices, link_header: u32) -> Result<Ebpf, E
         .override_global("HOST_ALIAS6", &alias6, true)
         .override_global("MAGLEV_SIZE", &config.maglev_size, true)
         .override_global("TUNNEL_PORT", &config.tunnel_port, true)
+        .override_global("CLEAR_PORTS", &clear_ports, true)
         .override_global("ROUTER4", &router4, true)
         .override_global("ROUTER6", &router6, true)
         .override_global("POD_NET4", &pod_net4, true)
@@ -143,7 +145,7 @@ fn object(config: &Config, devices: Devices, link_header: u32) -> Result<Ebpf, E
 }
 
 /// The globals that turn a part of the programs on.
-fn switches(config: &Config) -> [(&'static str, bool); 17] {
+fn switches(config: &Config) -> [(&'static str, bool); 20] {
     [
         ("DUAL_STACK", config.dual_stack()),
         ("AUDIT", config.audit),
@@ -162,6 +164,9 @@ fn switches(config: &Config) -> [(&'static str, bool); 17] {
         ("EGRESS_GATEWAY", config.egress_gateway),
         ("HOST_FIREWALL", config.host_firewall),
         ("ENVOY_CONFIG", config.envoy_config),
+        ("ENCRYPTS", config.encryption.is_some()),
+        ("WIREGUARD", config.encryption == Some(Encryption::Wireguard)),
+        ("IPSEC", config.encryption == Some(Encryption::Ipsec)),
     ]
 }
 

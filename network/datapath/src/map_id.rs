@@ -44,6 +44,8 @@ pub enum MapId {
     Maglev,
     Tunnels,
     Egress,
+    EncryptionPeers,
+    EncryptedRanges,
     Metrics,
     Config,
 }
@@ -58,7 +60,7 @@ impl MapId {
     pub const NAT: [Self; 4] = [Self::Nat4, Self::NatAny4, Self::Nat6, Self::NatAny6];
 
     /// The pinned maps whose rows come and go. Caches, which are full in normal use, are left out.
-    pub const BOUNDED: [Self; 32] = [
+    pub const BOUNDED: [Self; 34] = [
         Self::Ifaces,
         Self::Endpoints4,
         Self::Endpoints6,
@@ -91,6 +93,8 @@ impl MapId {
         Self::Maglev,
         Self::Tunnels,
         Self::Egress,
+        Self::EncryptionPeers,
+        Self::EncryptedRanges,
     ];
 
     /// The layout.
@@ -132,6 +136,8 @@ impl MapId {
             Self::Maglev => &maps::MAGLEV,
             Self::Tunnels => &maps::TUNNELS,
             Self::Egress => &maps::EGRESS,
+            Self::EncryptionPeers => &maps::ENCRYPTION_PEERS,
+            Self::EncryptedRanges => &maps::ENCRYPTED_RANGES,
             Self::Metrics => &maps::METRICS,
             Self::Config => &maps::CONFIG,
         }

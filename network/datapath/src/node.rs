@@ -4,6 +4,7 @@ use crate::{
     Config, Error, Uplinks,
     attach::{Attacher, Attachment, Place, uplink},
     devices::{self, Devices},
+    encryption,
     kernel::Pinned,
     load::{Cost, Programs, load, prepare, remove_unusable_pins, set_cell},
     old_conntrack::{self, OldConntrack},
@@ -61,9 +62,13 @@ impl Datapath {
         let devices = devices::ensure(&config)?;
         let root = config.bpf_root.clone();
         prepare(&root)?;
+        let predates_encryption = encryption::is_unknown_to(&root);
         let mut old_conntrack_maps = old_conntrack::find(&root)?;
         let replaced_maps = remove_unusable_pins(&config, &mut old_conntrack_maps)?;
         let (programs, costs) = load(&config, devices)?;
+        if predates_encryption || config.encryption.is_none() {
+            encryption::reset(&root)?;
+        }
         let attachment = Attachment::choose(config.enable_tcx, sys::has_tcx().map_err(Error::Tcx)?);
         let cost = |cost: &Cost| format!("{} ({} instructions)", cost.program, cost.verified_instructions);
         let loaded = costs.iter().map(cost).collect::<Vec<_>>().join(", ");

@@ -14,6 +14,8 @@ pub const VXLAN_DEVICE: &str = "causeway_vxlan";
 pub const HOST_DEVICE: &str = "causeway_host";
 /// Its other end.
 pub const NET_DEVICE: &str = "causeway_net";
+/// The device that encrypts, and the one that stands in for it while a key is replaced.
+pub const WIREGUARD_DEVICES: [&str; 2] = ["causeway_wg0", "causeway_wg1"];
 
 /// Whether a device is ours, or the host's end of a pod.
 #[must_use]

@@ -5,14 +5,14 @@
 //! calls `sysctl --system` does so for all. Packages bring a file that wins over it; this is for everybody else.
 
 use crate::{
-    pins::{HOST_DEVICE, NET_DEVICE, VXLAN_DEVICE},
+    pins::{HOST_DEVICE, NET_DEVICE, VXLAN_DEVICE, WIREGUARD_DEVICES},
     sys,
 };
 use netlink::{ChangedDevices, ParameterChanges, read_sysctl, write_sysctl_if_exists};
 use tokio::io::unix::AsyncFd;
 
 /// The kernel goes by the larger value of `all` and of the device itself.
-const OURS: [&str; 4] = ["all", HOST_DEVICE, NET_DEVICE, VXLAN_DEVICE];
+const OURS: [&str; 6] = ["all", HOST_DEVICE, NET_DEVICE, VXLAN_DEVICE, WIREGUARD_DEVICES[0], WIREGUARD_DEVICES[1]];
 
 /// Notices when somebody turns the filter on.
 pub(crate) struct ReturnPath(Option<AsyncFd<ParameterChanges>>);

@@ -25,6 +25,8 @@ pub struct DatapathEvent {
     pub macs: Option<[[u8; 6]; 2]>,
     /// The first bytes of the header after IP's, filled up with zeros; `None` for a later fragment.
     pub transport_header: Option<[u8; 14]>,
+    /// The packet came encrypted from another node, or goes there so.
+    pub is_encrypted: bool,
     pub kind: EventKind,
 }
 

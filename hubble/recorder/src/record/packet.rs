@@ -17,6 +17,9 @@ pub(super) fn fill(flow: &mut Flow, event: &DatapathEvent, is_redirected: bool) 
         Some(tuple) => fill_headers(flow, tuple, event.transport_header.as_ref()),
         None => "Ethernet".clone_into(&mut flow.summary),
     }
+    if let Some(ip) = &mut flow.ip {
+        ip.encrypted = event.is_encrypted;
+    }
     match event.kind {
         EventKind::Drop { reason, direction, file, line } => {
             flow.set_verdict(Verdict::Dropped);

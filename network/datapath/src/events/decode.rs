@@ -64,6 +64,7 @@ pub fn decode(event: &Event, boot: SystemTime) -> Option<DatapathEvent> {
         tuple,
         macs,
         transport_header,
+        is_encrypted: event.flags & EventFlags::ENCRYPTED != 0,
         kind,
     })
 }

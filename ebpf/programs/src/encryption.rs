@@ -1,0 +1,331 @@
+//! Drops what would pass in the clear between nodes that encrypt.
+//!
+//! The host's stack does the encryption: routes lead into a WireGuard device, or XFRM policies apply. These checks make sure
+//! that nothing leaks when a route is missing, and that nobody on the underlay can speak for a pod. They look at the packet
+//! as it is on the wire, so they come before the translations on the way in and after them on the way out.
+
+use crate::{
+    encap,
+    event::{self, TraceContext},
+    family::{ETH, Family, V4, V6},
+    family_maps::FamilyMaps,
+    fault::{Fault, fault},
+    globals::{CLEAR_PORTS, ENCRYPTS, IPSEC, TUNNEL_PORT, WIREGUARD},
+    ipcache,
+    maps::{CONFIG, ENCRYPTED_RANGES, ENCRYPTION_PEERS, TUNNELS},
+    next_hop::{Found, LOOPBACK_DEVICE, NextHop},
+    packet::{TCP, UDP},
+    ranges,
+    skb::{ACT_NEXT, ACT_REDIRECT, Skb, l3},
+};
+use aya_ebpf::bindings::__sk_buff;
+use ebpf_abi::{
+    Addr6, ConfigCell, EncryptionPeer, EventFlags, IpcacheEntry, Mark, Protected, SourceFile, WIREGUARD_PORTS,
+    is_numbered_tunnel, is_remote_node, is_world, reserved,
+};
+
+const FILE: SourceFile = SourceFile::Encryption;
+
+const ESP: u8 = 50;
+const FRAGMENT6: u8 = 44;
+
+/// The results of the global functions.
+const DROP: u32 = 0;
+const CONTINUE: u32 = 1;
+/// The packet is one of the tunnel or of the encryption itself, with which the rest of the program has nothing to do.
+const DONE: u32 = 2;
+const REDIRECTED: u32 = 3;
+
+/// Calls `$function::<F>(skb)` as a global function, which the verifier checks once.
+macro_rules! global {
+    ($v4:ident, $v6:ident, $function:ident($skb:ident)) => {{
+        global!(@define $v4, V4, $function);
+        global!(@define $v6, V6, $function);
+        if F::V6 { $v6($skb.0) } else { $v4($skb.0) }
+    }};
+    (@define $name:ident, $family:ident, $function:ident) => {
+        #[unsafe(no_mangle)]
+        #[inline(never)]
+        extern "C" fn $name(skb: *mut __sk_buff) -> u32 {
+            // Linux before 6.8 verifies a function even if nothing calls it.
+            if is_on() { Headers::<$family>::with(Skb(skb), $function) } else { CONTINUE }
+        }
+    };
+}
+
+/// What is read of a packet here. It does not depend on the parser, which refuses ESP and holds fragments back.
+struct Headers<F: Family> {
+    source: F::Addr,
+    destination: F::Addr,
+    proto: u8,
+    /// The first two words behind the IP header; zeros in a later fragment.
+    ports: [u16; 2],
+    is_later_fragment: bool,
+}
+
+#[inline(always)]
+pub fn is_on() -> bool {
+    ENCRYPTS.load() != 0
+}
+
+/// For a packet that arrives at one of the node's devices. `Some` is its action.
+#[inline(always)]
+pub fn arrive<F: Family>(skb: Skb) -> Result<Option<i32>, Fault> {
+    if is_on() { action(global!(encrypted_in4, encrypted_in6, check_arrival(skb))) } else { Ok(None) }
+}
+
+/// For a packet that is about to leave through one, with the addresses that its sender gave it.
+#[inline(always)]
+pub fn begin_leaving<F: Family>(skb: Skb) -> Result<Option<i32>, Fault> {
+    if is_on() { action(global!(encrypted_out4, encrypted_out6, check_sender(skb))) } else { Ok(None) }
+}
+
+/// For the same packet with its final addresses.
+#[inline(always)]
+pub fn leave<F: Family>(skb: Skb) -> Result<i32, Fault> {
+    if !is_on() {
+        return Ok(ACT_NEXT);
+    }
+    action(global!(encrypted_end4, encrypted_end6, check_departure(skb))).map(|action| action.unwrap_or(ACT_NEXT))
+}
+
+/// For a packet that comes out of the tunnel.
+#[inline(always)]
+pub fn check_tunnel<F: Family>(skb: Skb) -> Result<(), Fault> {
+    if !is_on() || Mark(skb.mark()).is_decrypted() {
+        return Ok(());
+    }
+    action(global!(clear_tunnel4, clear_tunnel6, check_clear_tunnel(skb))).map(drop)
+}
+
+/// Notes for events whether a packet to this identity on the node at `tunnel` will be encrypted.
+#[inline(always)]
+pub fn note_way(trace: &mut TraceContext, tunnel: u32, identity: u32) {
+    if is_on() {
+        trace.flags = encrypted_flag(tunnel, identity) as u8;
+    }
+}
+
+#[unsafe(no_mangle)]
+#[inline(never)]
+extern "C" fn encrypted_flag(tunnel: u32, identity: u32) -> u32 {
+    if !event::is_monitored() {
+        return 0;
+    }
+    let kind = if is_remote_node(identity) { Protected::PODS_AND_NODES } else { Protected::PODS };
+    let limit = peer_behind(&IpcacheEntry { tunnel, ..IpcacheEntry::default() }).sent;
+    if kind <= limit { EventFlags::ENCRYPTED.into() } else { 0 }
+}
+
+#[inline(always)]
+fn action(result: u32) -> Result<Option<i32>, Fault> {
+    match result {
+        CONTINUE => Ok(None),
+        DONE => Ok(Some(ACT_NEXT)),
+        REDIRECTED => Ok(Some(ACT_REDIRECT)),
+        _ => Err(fault!(UNENCRYPTED)),
+    }
+}
+
+#[inline(always)]
+fn check_arrival<F: FamilyMaps>(skb: Skb, headers: &Headers<F>) -> u32 {
+    // Read first: behind the branch, the compiler would share the field's address with the write, which the verifier refuses.
+    let is_decrypted = Mark(skb.mark()).is_decrypted();
+    if is_at_wireguard(skb) {
+        skb.set_mark(Mark::DECRYPTED);
+        return if headers.is_tunnel() { DONE } else { CONTINUE };
+    }
+    // IPsec sends a packet through its device once more when it has decrypted it.
+    if is_decrypted {
+        return CONTINUE;
+    }
+    if headers.is_encrypted()
+        && let Some(peer) = peer(&F::widen(headers.source))
+        && ipcache::is_of_host::<F>(&headers.destination)
+    {
+        if IPSEC.load() != 0 {
+            skb.set_mark(Mark::of_ipsec_peer(peer.number));
+        }
+        return DONE;
+    }
+    // The tunnel's packets are checked where they come out of it, because they can get there through any device.
+    let remote = ipcache::resolve::<F>(&headers.source);
+    if is_protected(headers, &headers.destination, &remote, peer_behind(&remote).received) { DROP } else { CONTINUE }
+}
+
+#[inline(always)]
+fn check_sender<F: FamilyMaps>(skb: Skb, headers: &Headers<F>) -> u32 {
+    if skb.ingress_ifindex() == 0 && headers.is_tunnel() {
+        let peer = peer(&F::widen(headers.destination));
+        return match is_at_wireguard(skb) {
+            // The device would drop it too, but not tell anybody.
+            true if peer.is_none() => DROP,
+            true => DONE,
+            false if peer.unwrap_or_else(stranger).sent == Protected::NOTHING => CONTINUE,
+            false => DROP,
+        };
+    }
+    if headers.is_encrypted() && peer(&F::widen(headers.destination)).is_some() && !is_own_pod::<F>(&headers.source) {
+        return DONE;
+    }
+    if !is_own_pod::<F>(&headers.source) || !ranges::contain::<F>(&ENCRYPTED_RANGES, 0, headers.destination) {
+        return CONTINUE;
+    }
+    // A pod whose node is not known would get the packet by the default route.
+    let remote = ipcache::resolve::<F>(&headers.destination);
+    if remote.tunnel == 0 && is_world(remote.identity) && stranger().sent != Protected::NOTHING {
+        DROP
+    } else {
+        CONTINUE
+    }
+}
+
+#[inline(always)]
+fn check_departure<F: FamilyMaps>(skb: Skb, headers: &Headers<F>) -> u32 {
+    if is_at_wireguard(skb) {
+        let is_own = is_own_pod::<F>(&headers.source) || !is_world(ipcache::resolve::<F>(&headers.source).identity);
+        return if is_own { CONTINUE } else { pass_by(skb, headers) };
+    }
+    let remote = ipcache::resolve::<F>(&headers.destination);
+    if is_protected(headers, &headers.source, &remote, peer_behind(&remote).sent) { DROP } else { CONTINUE }
+}
+
+/// The peer accepts only our own addresses. A client outside that keeps its address, as with DSR, came in the clear anyway.
+#[inline(always)]
+fn pass_by<F: Family>(skb: Skb, headers: &Headers<F>) -> u32 {
+    let mut hop = NextHop::between::<F>(&headers.source, &headers.destination, LOOPBACK_DEVICE);
+    hop.len = 1;
+    if hop.look_up_in_main_table(skb.0.cast()) != Found::Nothing && hop.redirect(skb) { REDIRECTED } else { DROP }
+}
+
+#[inline(always)]
+fn check_clear_tunnel<F: FamilyMaps>(skb: Skb, headers: &Headers<F>) -> u32 {
+    // A fragment that had to wait has lost its tunnel key, and was checked when it came.
+    let Some(sender) = encap::sender(skb) else { return CONTINUE };
+    if peer(&sender).unwrap_or_else(stranger).received != Protected::NOTHING {
+        return DROP;
+    }
+    // Anybody can send with the address of a node that does not encrypt.
+    let claimed = ipcache::resolve::<F>(&headers.source);
+    if peer_behind(&claimed).received == Protected::NOTHING { CONTINUE } else { DROP }
+}
+
+/// Whether a packet between an address of this node and one of another is within the `limit`.
+#[inline(always)]
+fn is_protected<F: FamilyMaps>(headers: &Headers<F>, local: &F::Addr, remote: &IpcacheEntry, limit: u8) -> bool {
+    if limit == Protected::NOTHING {
+        return false;
+    }
+    let kind = match (is_own_pod::<F>(local), remote.behind() != 0) {
+        (true, true) => Protected::PODS,
+        (true, false) => Protected::PODS_AND_NODES,
+        (false, _) if !ipcache::is_of_host::<F>(local) => return false,
+        (false, true) => Protected::PODS_AND_NODES,
+        (false, false) if limit < Protected::ALL || headers.stays_clear() => return false,
+        (false, false) => Protected::ALL,
+    };
+    kind <= limit
+}
+
+/// The node's router and ingress addresses count too.
+#[inline(never)]
+fn is_own_pod<F: FamilyMaps>(addr: &F::Addr) -> bool {
+    F::in_pod_cidr(addr) == Some(true)
+        || F::endpoints().get_ptr(addr).is_some()
+        // SAFETY: the value is read at once.
+        || unsafe { F::ipcache().get(addr) }.is_some_and(|row| row.identity == reserved::INGRESS && row.tunnel == 0)
+}
+
+#[inline(always)]
+fn peer(node: &Addr6) -> Option<EncryptionPeer> {
+    // SAFETY: the value is copied at once.
+    unsafe { ENCRYPTION_PEERS.get(node) }.copied()
+}
+
+/// The node that has an address. Nothing is protected for addresses outside of the mesh.
+#[inline(always)]
+fn peer_behind(entry: &IpcacheEntry) -> EncryptionPeer {
+    if entry.tunnel == 0 {
+        return EncryptionPeer::default();
+    }
+    let found = match is_numbered_tunnel(entry.tunnel) {
+        // SAFETY: the value is used at once.
+        true => unsafe { TUNNELS.get(entry.tunnel) }.and_then(peer),
+        false => peer(&V4::widen(entry.tunnel)),
+    };
+    found.unwrap_or_else(stranger)
+}
+
+/// A node without a row.
+#[inline(always)]
+fn stranger() -> EncryptionPeer {
+    let begins = CONFIG.get(ConfigCell::BeginsEncryption as u32) == Some(&1);
+    let limit = if begins { Protected::NOTHING } else { Protected::PODS_AND_NODES };
+    EncryptionPeer { sent: limit, received: limit, number: 0 }
+}
+
+#[inline(always)]
+fn is_at_wireguard(skb: Skb) -> bool {
+    let has_device = |both: &u64| *both as u32 == skb.ifindex() || (*both >> 32) as u32 == skb.ifindex();
+    WIREGUARD.load() != 0 && l3() != ETH && CONFIG.get(ConfigCell::WireguardDevices as u32).is_some_and(has_device)
+}
+
+// === impl Headers ===
+
+impl<F: Family> Headers<F> {
+    /// What has no whole IP header is left to the parser and the stack, which drop it.
+    #[inline(always)]
+    fn with(skb: Skb, check: impl FnOnce(Skb, &Self) -> u32) -> u32 {
+        Self::read(skb).map_or(CONTINUE, |headers| check(skb, &headers))
+    }
+
+    #[inline(always)]
+    fn read(skb: Skb) -> Option<Self> {
+        let [source, destination] = skb.load::<[F::Addr; 2]>(l3() + F::SADDR)?;
+        let [first, _, _, fragment, last] = skb.load::<[u16; 5]>(l3())?;
+        let (proto, l4, is_later_fragment) = match (F::V6, fragment.to_ne_bytes()[0]) {
+            (true, FRAGMENT6) => {
+                let [next, offset] = skb.load::<[u16; 2]>(l3() + 40)?;
+                (next.to_ne_bytes()[0], 48, u16::from_be(offset) & 0xfff8 != 0)
+            }
+            (true, next) => (next, 40, false),
+            (false, _) => {
+                let words = u32::from(first.to_ne_bytes()[0] & 0xf);
+                (last.to_ne_bytes()[1], words * 4, u16::from_be(fragment) & 0x1fff != 0)
+            }
+        };
+        let ports = if is_later_fragment { None } else { skb.load::<[u16; 2]>(l3() + l4) };
+        Some(Self { source, destination, proto, ports: ports.unwrap_or_default(), is_later_fragment })
+    }
+
+    #[inline(always)]
+    fn is_tunnel(&self) -> bool {
+        self.proto == UDP && self.ports[1] == TUNNEL_PORT.load().to_be()
+    }
+
+    #[inline(always)]
+    fn is_encrypted(&self) -> bool {
+        if IPSEC.load() != 0 {
+            return self.proto == ESP;
+        }
+        let port = u16::from_be(self.ports[1]);
+        self.proto == UDP
+            && self.ports[0] == self.ports[1]
+            && (port == WIREGUARD_PORTS[0] || port == WIREGUARD_PORTS[1])
+    }
+
+    /// Whether nodes need it to set up their encryption. A later fragment may be one of WireGuard, and is useless alone.
+    #[inline(always)]
+    fn stays_clear(&self) -> bool {
+        if self.is_later_fragment {
+            return true;
+        }
+        if self.proto == TCP {
+            let [a, b, c, d, e, f, g, h] = CLEAR_PORTS.load();
+            let has = |port: u16| port != 0 && (port == self.ports[0] || port == self.ports[1]);
+            return has(a) || has(b) || has(c) || has(d) || has(e) || has(f) || has(g) || has(h);
+        }
+        // Neighbour discovery.
+        F::V6 && self.proto == F::ICMP && matches!(self.ports[0].to_ne_bytes()[0], 133..=137)
+    }
+}

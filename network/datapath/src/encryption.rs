@@ -1,0 +1,112 @@
+//! The maps by which the programs drop what would pass in the clear.
+
+use crate::{
+    Error, MapId, addr,
+    kernel::{Kernel, KernelError, Pinned},
+    load::set_cell,
+    pins, plan,
+};
+use ebpf_abi::{Addr6, ConfigCell, Mark, Plain, maps};
+use model::Prefix;
+use std::{
+    collections::BTreeMap,
+    net::IpAddr,
+    path::{Path, PathBuf},
+};
+
+pub use ebpf_abi::{EncryptionPeer, Protected, WIREGUARD_PORTS};
+
+/// The mark of WireGuard's own packets, and its mask.
+pub const ENCRYPTED_MARK: (u32, u32) = (Mark::ENCRYPTED.0, 0x0f00);
+/// The mark of decrypted packets.
+pub const DECRYPTED_MARK: u32 = Mark::DECRYPTED.0;
+
+/// The pinned maps.
+pub struct Maps {
+    root: PathBuf,
+    kernel: Pinned,
+}
+
+/// The mark that the programs give the ESP packets of a peer.
+#[must_use]
+pub fn ipsec_mark(number: u16) -> u32 {
+    Mark::of_ipsec_peer(number).0
+}
+
+impl Maps {
+    #[must_use]
+    pub fn new(bpf_root: &Path) -> Self {
+        Self { root: bpf_root.to_owned(), kernel: Pinned::new(bpf_root) }
+    }
+
+    /// Whether the node has run without encryption, and has not yet been told about all its peers.
+    ///
+    /// # Errors
+    /// The kernel's refusal, as below.
+    pub fn is_beginning(&mut self) -> Result<bool, KernelError> {
+        let cell = self.kernel.lookup(MapId::Config, (ConfigCell::BeginsEncryption as u32).as_bytes())?;
+        Ok(cell.and_then(|cell| u64::from_bytes(&cell)) == Some(1))
+    }
+
+    /// From now on, nothing is exchanged in the clear with a node that has no row.
+    ///
+    /// # Errors
+    /// As above.
+    pub fn end_beginning(&mut self) -> Result<(), Error> {
+        set_cell(&self.root, ConfigCell::BeginsEncryption, 0)
+    }
+
+    /// # Errors
+    /// As above.
+    pub fn set_wireguard_devices(&mut self, [first, second]: [u32; 2]) -> Result<(), Error> {
+        set_cell(&self.root, ConfigCell::WireguardDevices, u64::from(second) << 32 | u64::from(first))
+    }
+
+    /// # Errors
+    /// As above.
+    pub fn peers(&mut self) -> Result<BTreeMap<IpAddr, EncryptionPeer>, KernelError> {
+        let read = |(key, value): (Vec<u8>, Vec<u8>)| {
+            Some((addr::ip6(Addr6::from_bytes(&key)?).to_canonical(), EncryptionPeer::from_bytes(&value)?))
+        };
+        Ok(self.kernel.dump(MapId::EncryptionPeers)?.into_iter().filter_map(read).collect())
+    }
+
+    /// # Errors
+    /// As above.
+    pub fn change_peers(&mut self, rows: &[(IpAddr, EncryptionPeer)], gone: &[IpAddr]) -> Result<(), KernelError> {
+        let key = |ip: &IpAddr| addr::widen(*ip).as_bytes().to_vec();
+        let rows: Vec<_> = rows.iter().map(|(ip, peer)| (key(ip), peer.as_bytes().to_vec())).collect();
+        self.kernel.delete(MapId::EncryptionPeers, &gone.iter().map(key).collect::<Vec<_>>())?;
+        self.kernel.update(MapId::EncryptionPeers, &rows)
+    }
+
+    /// The ranges in which pods reach only known nodes.
+    ///
+    /// # Errors
+    /// As above.
+    pub fn ranges(&mut self) -> Result<Vec<Prefix>, KernelError> {
+        Ok(self.kernel.dump(MapId::EncryptedRanges)?.iter().filter_map(|(key, _)| addr::range_of(key)).collect())
+    }
+
+    /// # Errors
+    /// As above.
+    pub fn change_ranges(&mut self, new: &[Prefix], gone: &[Prefix]) -> Result<(), KernelError> {
+        let rows: Vec<_> = new.iter().map(|range| (addr::range_key(0, *range), addr::MEMBER.to_vec())).collect();
+        self.kernel.update(MapId::EncryptedRanges, &rows)?;
+        self.kernel.delete(MapId::EncryptedRanges, &gone.iter().map(|it| addr::range_key(0, *it)).collect::<Vec<_>>())
+    }
+}
+
+/// Whether the pins are those of a version without encryption.
+pub(crate) fn is_unknown_to(root: &Path) -> bool {
+    pins::map(root, &maps::CONFIG).exists() && !pins::map(root, &maps::ENCRYPTION_PEERS).exists()
+}
+
+/// Notes that the node runs without encryption.
+pub(crate) fn reset(root: &Path) -> Result<(), Error> {
+    set_cell(root, ConfigCell::BeginsEncryption, 1)?;
+    for map in [MapId::EncryptionPeers, MapId::EncryptedRanges] {
+        plan::replace(&mut Pinned::new(root), map, &plan::Rows::new())?;
+    }
+    Ok(())
+}
