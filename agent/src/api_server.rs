@@ -18,6 +18,7 @@ mod bgp;
 mod cluster;
 pub(crate) mod delete_queue;
 pub(crate) mod deletes;
+mod encryption;
 mod endpoint;
 pub(crate) mod endpoint_gc;
 mod explain;
@@ -54,6 +55,7 @@ pub(crate) struct Shared {
     pub(crate) endpoints: ::endpoint::Manager,
     pub(crate) names: dns::Names,
     pub(crate) bgp: Option<::bgp::State>,
+    pub(crate) encryption: Option<::encryption::Encryption>,
     pub(crate) tables: Readers,
     pub(crate) health: Arc<crate::status::Health>,
     pub(crate) prober: crate::examination::Prober,
@@ -115,6 +117,8 @@ pub(crate) async fn serve(listener: tokio::net::UnixListener, shared: Arc<Shared
         .route(&by(paths::FQDN_CACHE, "id"), get(fqdn::list))
         .route(paths::BGP_PEERS, get(bgp::peers))
         .route(paths::BGP_ROUTES, get(bgp::routes))
+        .route(paths::ENCRYPTION, get(encryption::status))
+        .route(paths::ENCRYPTION_ROTATION, post(encryption::rotate))
         .route(paths::METRICS, get(metrics::list))
         .route(paths::SELECTORS, get(lists::selectors))
         .with_state(shared);

@@ -71,6 +71,9 @@ pub struct Args {
     /// BGP
     #[command(flatten)]
     pub bgp: bgp::Options,
+    /// Encryption
+    #[command(flatten)]
+    pub encryption: encryption::Options,
     /// Directory of Kubernetes objects in YAML or JSON; changes apply at once
     #[arg(long)]
     pub k8s_manifests: Option<PathBuf>,

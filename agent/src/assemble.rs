@@ -1,6 +1,7 @@
 //! Creates and connects every part of the agent.
 
 mod bgp;
+mod encryption;
 mod envoy;
 mod hubble;
 mod kernel;
@@ -80,12 +81,15 @@ pub(crate) async fn assemble(process: &Process, given: &Args) -> Result<Agent> {
     let (kernel, datapath) = Kernel::start(base, &mut netlink)?;
     held.take("--bpf-root", &args.bpf_root)?;
     let dns_listeners = dns_proxy::listen(args);
+    let encryption = encryption::prepare(base, &kernel.config)?;
     let traffic = kernel::attach_traffic(base, given.devices.clone(), &datapath)?;
-    let (pods, hand_out) = Pods::restore(base, &kernel.config, ranges, &mut netlink)?;
+    ::encryption::remove_other(kernel.config.encryption, &args.state_dir)?;
+    let keys = encryption.as_ref().map(::encryption::Encryption::published);
+    let (pods, hand_out) = Pods::restore(base, &kernel.config, ranges, keys.clone(), &mut netlink)?;
 
     // The sources of the tables.
     tasks.spawn("node-events", node_events::count(tables.nodes.read.clone(), registry.clone()));
-    let store = store::start(process, args, layout, own, tables).await?;
+    let store = store::start(process, args, layout, own, tables, keys).await?;
     let client = || Arc::clone(&store.client) as Arc<dyn kvstore::Backend>;
     let handed_out = hand_out.subscribe();
     let (permit, other_ranges) = pods.follow_ranges(base, &store, hand_out, are_ranges_saved);
@@ -105,6 +109,7 @@ pub(crate) async fn assemble(process: &Process, given: &Args) -> Result<Agent> {
     envoy.into_iter().for_each(|driver| tasks.spawn("envoy", driver));
 
     // What follows the tables.
+    encryption.iter().for_each(|it| it.follow(tasks, tables.nodes.read.clone(), tables.alarms.write.clone()));
     let egress = traffic.egress_revision();
     traffic.follow_tables(tasks, Arc::clone(&store.cluster.backend));
     kernel.journal.listen(Arc::new(propagation::Arrivals(store.propagation.clone())));
@@ -124,8 +129,19 @@ pub(crate) async fn assemble(process: &Process, given: &Args) -> Result<Agent> {
     raise_alarms(base, status.clone());
 
     // What others can ask.
-    let parts =
-        local_api::Parts { layout, kernel, status, events, pods, permit, store, names: names.clone(), prober, bgp };
+    let parts = local_api::Parts {
+        layout,
+        kernel,
+        status,
+        events,
+        pods,
+        permit,
+        store,
+        names: names.clone(),
+        prober,
+        bgp,
+        encryption,
+    };
     local_api::serve(base, parts, netlink)?;
     if let Some(file) = cni_file {
         tasks.spawn("cni-configuration", file.keep(ready.clone(), tables.alarms.write.clone()));

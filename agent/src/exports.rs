@@ -6,6 +6,8 @@ use model::{EndpointId, IpEntry, IpNames, Node, NodeName, NumericIdentity, Prefi
 use statedb::{Change, Reader, Writer};
 use tables::{Endpoint, EndpointState, Export};
 
+use crate::own_node;
+
 /// Returns the node's own key.
 pub(crate) fn node_export(node: &Node) -> Export {
     let key = wire::node::key(&node.cluster, &node.name);
@@ -13,7 +15,7 @@ pub(crate) fn node_export(node: &Node) -> Export {
 }
 
 /// Returns the keys of an endpoint. None until it has an identity that other nodes may know.
-pub(crate) fn endpoint_exports(row: &Endpoint, node: &NodeName, host_ip: std::net::IpAddr) -> Vec<Export> {
+pub(crate) fn endpoint_exports(row: &Endpoint, node: &NodeName, host_ip: std::net::IpAddr, key_id: u8) -> Vec<Export> {
     let Some(identity) = row.identity.filter(|identity| !identity.is_reserved() || identity.is_user_reserved()) else {
         return Vec::new();
     };
@@ -23,6 +25,7 @@ pub(crate) fn endpoint_exports(row: &Endpoint, node: &NodeName, host_ip: std::ne
     let export = |ip| {
         let mut entry = IpEntry::new(Prefix::host(ip), identity);
         entry.host_ip = Some(host_ip);
+        entry.key = key_id;
         let metadata = &wire::ip::endpoint_metadata(node, row.id);
         let (namespace, pod_name, service_account) = (&row.namespace, &row.pod_name, &row.service_account);
         entry.texts = IpNames { metadata, namespace, pod_name, service_account }.into();
@@ -38,14 +41,21 @@ pub(crate) async fn run(
     exports: Writer<Export>,
     node: NodeName,
     host_ip: std::net::IpAddr,
+    mut keys: own_node::Keys,
 ) {
     let mut changes = endpoints.changes();
     let mut held: std::collections::BTreeMap<EndpointId, Vec<Arc<str>>> = Default::default();
+    let mut is_stale = false;
     loop {
-        for change in changes.drain() {
+        let key_id = keys.as_mut().map_or(0, |keys| keys.borrow_and_update().key_id);
+        let (mut due, present) = changes.drain_with_snapshot();
+        if std::mem::take(&mut is_stale) {
+            due.extend(present.iter().cloned().map(Change::Upsert));
+        }
+        for change in due {
             let row = change.row();
             let now = match &change {
-                Change::Upsert(row) => endpoint_exports(row, &node, host_ip),
+                Change::Upsert(row) => endpoint_exports(row, &node, host_ip, key_id),
                 Change::Delete(_) => Vec::new(),
             };
             exports.write(|txn| {
@@ -63,7 +73,10 @@ pub(crate) async fn run(
                 }
             });
         }
-        changes.wait().await;
+        tokio::select! {
+            () = changes.wait() => {}
+            () = own_node::changed(&mut keys) => is_stale = true,
+        }
     }
 }
 

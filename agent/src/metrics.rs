@@ -18,6 +18,7 @@ pub(crate) struct StatusMetrics {
     pub(crate) health: Arc<Health>,
     pub(crate) journal: datapath::Journal,
     pub(crate) bgp: Option<bgp::State>,
+    pub(crate) encryption: Option<encryption::Encryption>,
 }
 
 impl Collector for StatusMetrics {
@@ -37,6 +38,7 @@ impl Collector for StatusMetrics {
             self.mesh(),
             self.store(),
             self.bgp.as_ref().map(bgp::State::metrics).unwrap_or_default(),
+            self.encryption.as_ref().map(encryption::Encryption::metrics).unwrap_or_default(),
         ];
         parts.into_iter().flatten().collect()
     }

@@ -62,25 +62,26 @@ mod tests {
     #[test]
     fn each_feature_that_is_asked_for_has_an_alarm() {
         let folder = tempfile::tempdir().unwrap();
-        for (name, value) in [("enable-wireguard", "true"), ("enable-ipsec", "false"), ("tunnel-protocol", "vxlan")] {
+        for (name, value) in [("enable-vtep", "true"), ("enable-ztunnel", "false"), ("agent-health-port", "9879")] {
             std::fs::write(folder.path().join(name), value).unwrap();
         }
         let mut args = Args::of_words(&[&format!("--config-dir={}", folder.path().display())]);
         args.ignored = vec!["bpf-lb-map-max".to_owned(), "pprof".to_owned()];
-        let message = "the configuration asks for enable-wireguard=true, but nothing is encrypted between nodes";
+        let message =
+            "the configuration asks for enable-vtep=true, but there are no tunnels to other endpoints than nodes";
         let ignored = "these options of Cilium have no effect, and can be removed: bpf-lb-map-max, pprof";
         let expected =
-            [Alarm::notice("missing-feature/enable-wireguard", message), Alarm::notice("ignored-options", ignored)];
+            [Alarm::notice("missing-feature/enable-vtep", message), Alarm::notice("ignored-options", ignored)];
         assert_eq!(alarms(&args).unwrap(), expected);
     }
 
     #[test]
     fn only_an_options_usual_value_passes_without_a_word() {
         let meaning = |text: &str| text.split_once('=').and_then(|(option, value)| meaning_in_cilium(option, value));
-        let usual = "enable-ipsec=false enable-wireguard=0 enable-wireguard=disabled tunnel-protocol=vxlan enable-ipv4=True \
+        let usual = "enable-ztunnel=false enable-vtep=0 enable-vtep=disabled agent-health-port=9879 enable-ipv4=True \
                      proxy-connect-timeout=2 hubble-drop-events-interval=2m pprof=False identity-change-grace-period=5000ms";
         usual.split_whitespace().for_each(|text| assert_eq!(meaning(text), Some(Foreign::Idle), "{text}"));
-        for text in ["enable-ipsec=true", "enable-wireguard=1", "tunnel-protocol=geneve", "enable-ipv4=false"] {
+        for text in ["enable-ztunnel=true", "enable-vtep=1", "agent-health-port=1", "enable-ipv4=false"] {
             assert!(matches!(meaning(text), Some(Foreign::Lacking(_))), "{text}");
         }
         for text in ["bpf-lb-map-max=131072", "pprof=true", "enable-ipv4-fragment-tracking=false"] {

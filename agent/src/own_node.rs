@@ -28,11 +28,25 @@ const TIMEOUT: Duration = Duration::from_secs(15);
 
 const ALARM: &str = "node/own";
 
+/// What the node tells others about its encryption; `None` without any.
+pub(crate) type Keys = Option<watch::Receiver<encryption::Published>>;
+
+/// Returns when they have changed.
+pub(crate) async fn changed(keys: &mut Keys) {
+    if let Some(keys) = keys
+        && keys.changed().await.is_ok()
+    {
+        return;
+    }
+    std::future::pending().await
+}
+
 pub(crate) struct Inputs {
     pub(crate) base: Node,
     pub(crate) objects: Reader<NodeObject>,
     /// All ranges that the operator handed out, including those in `base`. Empty if it hands out none.
     pub(crate) ranges: watch::Receiver<Vec<PodRange>>,
+    pub(crate) keys: Keys,
     pub(crate) nodes: Writer<NodeRow>,
     /// Whether the node gets a health address even if its objects name none.
     pub(crate) health_endpoint: bool,
@@ -52,6 +66,7 @@ pub(crate) fn run(mut inputs: Inputs) -> impl Future<Output = ()> + Send + 'stat
             tokio::select! {
                 () = changes.changed() => {}
                 Ok(()) = inputs.ranges.changed() => {}
+                () = changed(&mut inputs.keys) => {}
             }
             inputs.update();
         }
@@ -63,6 +78,9 @@ impl Inputs {
         let (pooled, rows) = (self.ranges.borrow_and_update().clone(), self.objects.snapshot());
         let ours = rows.iter().filter(|row| row.name == self.base.name);
         let (mut node, mut problems) = with_objects(&self.base, &pooled, ours.map(|row| &**row));
+        if let Some(keys) = &mut self.keys {
+            keys.borrow_and_update().apply(&mut node);
+        }
         {
             let mut ipam = self.ipam.lock();
             for (pool, cidrs) in by_pool(&node, &pooled) {
@@ -285,6 +303,7 @@ mod tests {
             base: base(),
             objects,
             ranges,
+            keys: None,
             nodes,
             health_endpoint: false,
             ingress: false,

@@ -39,7 +39,7 @@ pub async fn join(tasks: &Tasks, args: &Args) -> Result<Member> {
     let folder = args.state_dir.join("endpoints");
     let endpoints = controllers::endpoints(tasks, args, &tables, folder, Vec::new());
     let process = Process { tasks: tasks.clone(), ..Process::default() };
-    store::start(&process, args, layout, &own, &tables).await?;
+    store::start(&process, args, layout, &own, &tables, None).await?;
     tasks.spawn("kernel", realize(tables.endpoints.read.clone(), tables.realized.write.clone()));
     Ok(Member { tables, endpoints })
 }

@@ -40,6 +40,7 @@ pub(crate) async fn start(
     layout: ClusterIdLayout,
     own: &Node,
     tables: &Tables,
+    keys: own_node::Keys,
 ) -> Result<Store> {
     let Process { tasks, registry, .. } = process;
     let options = kvstore::Options::parse(&args.kvstore_opt)?;
@@ -69,7 +70,7 @@ pub(crate) async fn start(
     let exports = reconciler::Handle::new(reconciler::Options::default());
     tasks.spawn("foreign-writes", foreign_writes::run(exporter.foreign_writes(), tables.alarms.write.clone()));
     tasks.spawn("export", exporter.clone().run(exports.clone()));
-    let standing = publish_own(tasks, args, own, tables, &cluster)?;
+    let standing = publish_own(tasks, args, own, tables, &cluster, keys)?;
 
     // The imports tell the exporter when somebody else changes or deletes this agent's keys.
     cluster.import.exporter = Some(exporter);
@@ -113,6 +114,7 @@ fn publish_own(
     own: &Node,
     tables: &Tables,
     cluster: &ClusterStore,
+    keys: own_node::Keys,
 ) -> Result<watch::Receiver<Standing>> {
     let exports = tables.exports.write.clone();
     let (sender, standing) = watch::channel(Standing::Unknown);
@@ -128,7 +130,8 @@ fn publish_own(
         standing: sender,
     };
     tasks.spawn("registration", registration::run(registration));
-    let endpoints = exports::run(tables.endpoints.read.clone(), exports.clone(), own.name.clone(), args.node_ip()?);
+    let endpoints =
+        exports::run(tables.endpoints.read.clone(), exports.clone(), own.name.clone(), args.node_ip()?, keys);
     let node = own_node::publish(own.clone(), tables.node_objects.read.clone(), tables.nodes.read.clone(), exports);
     let leftovers = stale_addresses::run(stale_addresses::Inputs {
         store: Arc::clone(&cluster.backend),

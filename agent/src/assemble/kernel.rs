@@ -68,6 +68,8 @@ pub(super) fn attach_traffic(base: Base<'_>, devices: Option<String>, datapath: 
         has_ipv6_underlay: args.has_ipv6_underlay(),
         has_host_firewall: args.enable_host_firewall,
         has_kubernetes: args.api_server.is_enabled(),
+        has_asymmetric_routes: args.encryption.enable_wireguard
+            && (args.encryption.encrypt_node || datapath.config().native_routing),
         has_bgp: args.bgp.enable_bgp_control_plane,
         bpf_root: args.bpf_root.clone(),
         state_dir: args.state_dir.clone(),
@@ -101,6 +103,7 @@ fn datapath_config(args: &Args, own: &model::Node, netlink: &mut Netlink) -> Res
     args.traffic
         .flows
         .apply(&mut config, nix::sys::sysinfo::sysinfo().context("ask for the size of the memory")?.ram_total());
+    args.encryption.apply(&mut config)?;
     config.ipv6_underlay = args.has_ipv6_underlay();
     config.host_firewall = args.enable_host_firewall;
     config.envoy_config = args.gateway.uses_configs();

@@ -31,11 +31,12 @@ pub(super) struct Parts {
     pub(super) names: dns::Names,
     pub(super) prober: examination::Prober,
     pub(super) bgp: Option<bgp::State>,
+    pub(super) encryption: Option<encryption::Encryption>,
 }
 
 pub(super) fn serve(base: Base<'_>, parts: Parts, netlink: Netlink) -> Result<()> {
     let Base { process: Process { tasks, readiness, registry }, args, own, database, tables } = base;
-    let Parts { layout, kernel, status, events, pods, permit, store, names, prober, bgp } = parts;
+    let Parts { layout, kernel, status, events, pods, permit, store, names, prober, bgp, encryption } = parts;
     let history = serve_monitor(base, events)?;
     let health = Arc::new(status::Health {
         node: format!("{}/{}", own.cluster, own.name),
@@ -55,6 +56,7 @@ pub(super) fn serve(base: Base<'_>, parts: Parts, netlink: Netlink) -> Result<()
         health: Arc::clone(&health),
         journal: kernel.journal.clone(),
         bgp: bgp.clone(),
+        encryption: encryption.clone(),
     }))?;
     let shared = Arc::new(Shared {
         config: cni_config(args, &kernel.config, service_dns::start(tasks, args, tables)?),
@@ -76,6 +78,7 @@ pub(super) fn serve(base: Base<'_>, parts: Parts, netlink: Netlink) -> Result<()
         health,
         prober,
         bgp,
+        encryption,
     });
     tasks.spawn("api", api_server::serve(bind(&args.socket_path)?, Arc::clone(&shared)));
     let requests = examination::Inputs {

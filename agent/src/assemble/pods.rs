@@ -29,6 +29,7 @@ impl Pods {
         Base { process, args, own, tables, .. }: Base<'_>,
         config: &datapath::Config,
         handed_out: Vec<PodRange>,
+        keys: own_node::Keys,
         netlink: &mut Netlink,
     ) -> Result<(Self, HandOut)> {
         let ranges = args.ipv4_range.into_iter().chain(args.ipv6_range);
@@ -45,6 +46,7 @@ impl Pods {
         let own_node = own_node::Inputs {
             base: own.clone(),
             ranges,
+            keys,
             objects: tables.node_objects.read.clone(),
             nodes: tables.nodes.write.clone(),
             health_endpoint: args.node_health.has_endpoint(),

@@ -29,6 +29,7 @@ pub(super) struct Startup {
 
 impl Startup {
     pub(super) async fn check(tasks: &Tasks, given: &Args, netlink: &mut Netlink) -> Result<Self> {
+        given.encryption.kind()?;
         let layout = preflight::layout(given)?;
         let mut args = defaults::complete(given, netlink)?;
         args.policy.enable_l7_proxy &= args.envoy.provider().is_some();

@@ -10,7 +10,6 @@ pub(super) enum Wish {
 
 use Wish::{On, OtherThan};
 
-const NO_ENCRYPTION: &str = "nothing is encrypted between nodes";
 const NO_KUBERNETES: &str =
     "this process does not read the Kubernetes API: set k8s-manifests to a directory of its objects";
 const OWN_ROUTERS: &str = "a node's router has the first address of the node's range";
@@ -18,13 +17,7 @@ const OWN_ROUTERS: &str = "a node's router has the first address of the node's r
 /// Options, the values that enable the feature, and the message.
 pub(super) const LACKING: &[(&str, Wish, &str)] = &[
     // Encryption
-    ("enable-ipsec", On, NO_ENCRYPTION),
-    ("enable-wireguard", On, NO_ENCRYPTION),
-    ("enable-ztunnel", On, NO_ENCRYPTION),
-    ("encrypt-node", On, NO_ENCRYPTION),
-    ("enable-encryption-strict-mode", On, NO_ENCRYPTION),
-    ("enable-encryption-strict-mode-egress", On, NO_ENCRYPTION),
-    ("enable-encryption-strict-mode-ingress", On, NO_ENCRYPTION),
+    ("enable-ztunnel", On, "there is no ztunnel, so nothing is encrypted by it: use the option enable-wireguard"),
     // Datapath
     ("tunnel-protocol", OtherThan(&["vxlan"]), "the tunnel is VXLAN"),
     ("tunnel-source-port-range", OtherThan(&["0-0", ""]), "the kernel chooses the tunnel's source ports"),

@@ -46,6 +46,8 @@ pub struct Config {
     pub has_host_firewall: bool,
     pub has_kubernetes: bool,
     pub has_bgp: bool,
+    /// Whether routes into WireGuard hide the way back from the reverse path filters of the devices.
+    pub has_asymmetric_routes: bool,
     pub bpf_root: PathBuf,
     pub state_dir: PathBuf,
 }

@@ -27,6 +27,7 @@ pub(super) struct Uplinks {
     list: Option<String>,
     node_ips: Vec<IpAddr>,
     options: TrafficOptions,
+    has_asymmetric_routes: bool,
     /// Is told the devices that have our programs, the default route's first.
     in_use: watch::Sender<Vec<Uplink>>,
     /// Whether the kernel has what the tables say.
@@ -56,6 +57,7 @@ impl Uplinks {
             list: config.devices.clone(),
             node_ips: config.own.ips(model::AddressKind::InternalIp).collect(),
             options: config.options.clone(),
+            has_asymmetric_routes: config.has_asymmetric_routes,
             in_use,
             is_current: false,
             behind_rules: Vec::new(),
@@ -107,8 +109,10 @@ impl Uplinks {
         let behind_rules: BTreeSet<u32> =
             node.routes.iter().filter(|route| tables.contains(&route.table)).map(|route| route.device).collect();
         // The first device is on the way back in any case.
-        let behind_rules = served.iter().skip(1).filter(|device| behind_rules.contains(&device.index));
-        self.behind_rules = behind_rules.map(|device| device.name.clone()).collect();
+        let is_loose = |(at, device): &(usize, &Uplink)| {
+            self.has_asymmetric_routes || (*at > 0 && behind_rules.contains(&device.index))
+        };
+        self.behind_rules = served.iter().enumerate().filter(is_loose).map(|(_, device)| device.name.clone()).collect();
 
         let sources = self.kernel.set_sources(&sources::by_destination(&node, &served));
         let rules = self.kernel.set_source_rules(&rules.iter().map(|rule| rule.from).collect::<Vec<_>>());

@@ -11,6 +11,7 @@ mod cluster_health;
 mod cluster_mesh;
 mod config;
 mod data_path;
+mod encryption;
 mod endpoint;
 mod endpoint_log;
 mod event;
@@ -37,6 +38,9 @@ pub use cluster_health::{ClusterHealth, Connectivity, HealthSummary, HostHealth,
 pub use cluster_mesh::{ClusterMesh, RemoteCluster, RemoteConfig, RemoteSynced};
 pub use config::{Addressing, Config, Dns};
 pub use data_path::{DataPaths, Overlap, PeerPath};
+pub use encryption::{
+    EncryptionOfNode, EncryptionStatus, IpsecStatus, WireguardInterface, WireguardPeer, WireguardStatus,
+};
 pub use endpoint::{
     BY_HAND, Endpoint, EndpointChangeRequest, EndpointNetworking, EndpointPolicy, EndpointStatus, ExternalIdentifiers,
 };

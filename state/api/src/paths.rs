@@ -52,6 +52,10 @@ pub const FQDN_CACHE: &str = "/v1/fqdn/cache";
 pub const BGP_PEERS: &str = "/v1/bgp/peers";
 /// `GET ?table=advertised|available|received`: a list of [`crate::BgpRoute`].
 pub const BGP_ROUTES: &str = "/v1/bgp/routes";
+/// `GET`: an [`crate::EncryptionStatus`].
+pub const ENCRYPTION: &str = "/v1/encryption";
+/// `POST ?force=true|false`: begins to replace the node's WireGuard keys.
+pub const ENCRYPTION_ROTATION: &str = "/v1/encryption/rotation";
 /// `GET`: a list of [`crate::Table`]. With `/{table}`: its rows; `?format=text` as aligned text.
 pub const STATEDB: &str = "/v1/statedb";
 /// `GET ?pattern=`: a list of [`crate::Metric`].

@@ -13,7 +13,7 @@ type Uses<'a> = (&'a str, &'a [&'a str]);
 
 /// Every crate, lowest first.
 #[rustfmt::skip]
-const EDGES: [Uses<'_>; 51] = [
+const EDGES: [Uses<'_>; 52] = [
     ("model", &[]),
     ("ebpf-abi", &[]),
     ("runtime", &[]),
@@ -48,11 +48,12 @@ const EDGES: [Uses<'_>; 51] = [
     ("clustermesh", &["api", "atomic-file", "certificates", "kvstore", "model", "reflector", "statedb", "tables",
         "wire"]),
     ("traffic", &["datapath", "health", "kvstore", "model", "netlink", "policy", "statedb", "tables", "wire"]),
+    ("encryption", &["api", "atomic-file", "datapath", "model", "netlink", "statedb", "tables"]),
     ("bgp", &["api", "atomic-file", "datapath", "model", "netlink", "statedb", "tables"]),
     ("hubble-recorder", &["datapath", "hubble-flows", "model", "policy", "statedb", "tables"]),
     ("hubble-web", &["hubble-flows"]),
     ("hubble-relay", &["api", "hubble-flows", "hubble-web"]),
-    ("agent", &["api", "atomic-file", "bgp", "clustermesh", "datapath", "dns", "endpoint", "envoy", "gateway", "health",
+    ("agent", &["api", "atomic-file", "bgp", "clustermesh", "datapath", "dns", "encryption", "endpoint", "envoy", "gateway", "health",
         "hubble-recorder", "identity-allocator", "ipam", "ipcache", "k8s", "kvstore", "loadbalancer", "model", "netlink", "policy",
         "reflector", "statedb", "tables", "traffic", "wire"]),
     ("operator", &["clustermesh", "gateway", "health", "ipam", "k8s", "kvstore", "loadbalancer", "model", "reflector",
@@ -71,7 +72,7 @@ const EDGES: [Uses<'_>; 51] = [
     ("kvstore-commands", &["bootstrap", "certificates", "cli-support", "kvstore", "kvstore-server"]),
     ("hubble-commands", &["api", "cli-support", "hubble-flows", "hubble-relay", "model"]),
     ("causeway", &["agent", "api", "bootstrap", "certificates", "chaos", "cli-support", "clustermesh-apiserver",
-        "clustermesh-commands", "connectivity", "datapath", "diagnostics", "envoy", "health", "hubble-commands", "k8s", "kvstore",
+        "clustermesh-commands", "connectivity", "datapath", "diagnostics", "encryption", "envoy", "health", "hubble-commands", "k8s", "kvstore",
         "kvstore-commands", "kvstore-server", "model", "netlink", "operator", "policy-check", "testbed", "wire"]),
     ("tests", &[]),
 ];

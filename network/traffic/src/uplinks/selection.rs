@@ -3,7 +3,7 @@
 use std::net::IpAddr;
 
 use datapath::Uplink;
-use model::IpFamily;
+use model::{IpFamily, Prefix};
 use tables::{Device, DeviceAddress, DeviceKind, HostRoute};
 
 use super::sources;
@@ -43,7 +43,9 @@ pub(super) fn select(node: &Node<'_>, list: Option<&str>) -> Selection {
         let addresses = || node.addresses.iter().filter(|address| address.device == device.index);
         let verdict = device_list::verdict(list.unwrap_or_default(), &device.name);
         let is_of_pods = OTHER_POD_NETWORKS.iter().any(|start| device.name.starts_with(start));
-        let why = match verdict {
+        // Decrypted packets must meet the programs, whatever the list says.
+        let is_ours = datapath::WIREGUARD_DEVICES.contains(&device.name.as_str());
+        let why = match if is_ours { Verdict::Default } else { verdict } {
             Verdict::Excluded => continue,
             Verdict::Default | Verdict::NotNamed if is_of_pods => continue,
             Verdict::NotNamed => "--devices does not name it",
@@ -51,7 +53,9 @@ pub(super) fn select(node: &Node<'_>, list: Option<&str>) -> Selection {
             Verdict::Named | Verdict::Default => {
                 let is_main = defaults.iter().any(|route| route.device == device.index)
                     || addresses().any(|address| node.ips.contains(&address.ip));
-                let source = |family| sources::of_device(node, device.index, family);
+                let of_node = |family| node.ips.iter().copied().find(|ip| Prefix::host(*ip).family() == family);
+                let source =
+                    |family| if is_ours { of_node(family) } else { sources::of_device(node, device.index, family) };
                 let has_ethernet = device.kind != DeviceKind::Ip;
                 // A VPN's routes need no router's address.
                 let leads_to_router =
@@ -63,7 +67,7 @@ pub(super) fn select(node: &Node<'_>, list: Option<&str>) -> Selection {
                     is_bridge: device.kind == DeviceKind::Bridge,
                     ipv4: if let Some(IpAddr::V4(ip)) = source(IpFamily::Ipv4) { Some(ip) } else { None },
                     ipv6: if let Some(IpAddr::V6(ip)) = source(IpFamily::Ipv6) { Some(ip) } else { None },
-                    has_router: node.routes.iter().any(leads_to_router),
+                    has_router: !is_ours && node.routes.iter().any(leads_to_router),
                     is_accelerated: has_ethernet && (verdict == Verdict::Named || is_main),
                 });
                 continue;

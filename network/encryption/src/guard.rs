@@ -1,0 +1,121 @@
+//! Decides what the programs drop.
+//!
+//! A node that has been reached in the clear goes through three steps, so that no packet is lost: it stays so until it can
+//! decrypt; then packets to it are encrypted; and only when it has had time to do the same, clear ones are dropped. Every other
+//! node is protected from its first packet on.
+
+use std::collections::BTreeMap;
+use std::net::IpAddr;
+use std::time::{Duration, Instant};
+
+use datapath::encryption::{EncryptionPeer, Protected};
+use model::Prefix;
+
+use crate::peer::{Limits, Peer};
+
+/// How long the other node has to follow.
+const GRACE: Duration = Duration::from_secs(10);
+/// How long the ranges of a node that has gone stay closed. Its pods may still have clients.
+const RANGES_STAY: Duration = Duration::from_secs(3600);
+
+pub(crate) type Rows = BTreeMap<IpAddr, EncryptionPeer>;
+
+#[derive(Default)]
+pub(crate) struct Guard {
+    /// Since when more is encrypted for an address than is enforced.
+    raised: BTreeMap<IpAddr, Instant>,
+    /// When each range last had a node that is not reached in the clear.
+    ranges: BTreeMap<Prefix, Instant>,
+}
+
+/// What holds for an address now; `None` for a new one.
+pub(crate) fn in_force(rows: &Rows, is_beginning: bool, address: IpAddr) -> Option<Limits> {
+    let row = rows.get(&address).map(|row| Limits { sent: row.sent, received: row.received });
+    row.or(is_beginning.then_some(Limits::CLEAR))
+}
+
+/// Whether a node has been reached in the clear until now.
+pub(crate) fn was_clear(rows: &Rows, is_beginning: bool, peer: &Peer) -> bool {
+    let first = peer.addresses().next();
+    first.and_then(|ip| in_force(rows, is_beginning, ip)).is_some_and(|limits| limits.sent == Protected::NOTHING)
+}
+
+impl Guard {
+    /// The rows that are to follow `present`. A node that is blocked has none.
+    pub(crate) fn rows(&mut self, peers: &[Peer], present: &Rows, is_beginning: bool, now: Instant) -> Rows {
+        let mut wanted: BTreeMap<IpAddr, &Peer> = BTreeMap::new();
+        // The record of a node that was replaced may still have the same address. The stricter one counts.
+        for (address, peer) in peers.iter().flat_map(|peer| peer.addresses().map(move |address| (address, peer))) {
+            let held = wanted.entry(address).or_insert(peer);
+            if (peer.obstacle.is_none(), peer.limits) > (held.obstacle.is_none(), held.limits) {
+                *held = peer;
+            }
+        }
+        wanted.retain(|_, peer| peer.obstacle.is_none() || peer.limits != Limits::STRANGER);
+        let since = std::mem::take(&mut self.raised);
+        let row = |(address, peer): (IpAddr, &Peer)| {
+            let Limits { mut sent, mut received } = peer.limits;
+            let before = in_force(present, is_beginning, address).filter(|_| peer.obstacle.is_none());
+            if let Some(before) = before.filter(|before| before.sent < sent || before.received < received) {
+                let began = since.get(&address).copied().filter(|_| !peer.is_waiting).unwrap_or(now);
+                if now - began < GRACE {
+                    self.raised.extend((!peer.is_waiting).then_some((address, began)));
+                    (sent, received) = (sent.min(before.sent), received.min(before.received));
+                }
+            }
+            (address, EncryptionPeer { sent, received, number: 0 })
+        };
+        wanted.into_iter().map(row).collect()
+    }
+
+    /// Whether time alone will change a row.
+    pub(crate) fn is_raising(&self) -> bool {
+        !self.raised.is_empty()
+    }
+
+    /// The ranges of nodes in which pods reach only known nodes.
+    pub(crate) fn ranges(&mut self, peers: &[Peer], now: Instant) -> impl Iterator<Item = Prefix> + '_ {
+        for peer in peers {
+            for range in peer.node.pod_cidrs().filter(|range| range.bits() > 0) {
+                if peer.is_clear() {
+                    self.ranges.remove(&range)
+                } else {
+                    self.ranges.insert(range, now)
+                };
+            }
+        }
+        self.ranges.retain(|_, seen| now - *seen < RANGES_STAY);
+        self.ranges.keys().copied()
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use std::sync::Arc;
+
+    use super::*;
+    use crate::peer::tests::{config, node};
+
+    #[test]
+    fn only_a_node_that_was_reached_in_the_clear_gets_time() {
+        let (config, start) = (config(&["--enable-wireguard"]), runtime::now());
+        let peer = |cluster, obstacle, is_waiting| Peer {
+            is_waiting,
+            ..Peer::new(&config, &config.own, Arc::new(node(cluster, 2, Some("pods"))), obstacle)
+        };
+        let (mut guard, mut rows) = (Guard::default(), Rows::new());
+        let mut at = |secs, peers: &[Peer]| {
+            rows = guard.rows(peers, &rows, false, start + Duration::from_secs(secs));
+            rows.values().map(|row| (row.sent, row.received)).collect::<Vec<_>>()
+        };
+        assert_eq!(at(0, &[peer("east", None, false)]), [(2, 2)]);
+        assert_eq!(at(1, &[peer("east", Some("no key"), false)]), [(0, 0)]);
+        assert_eq!(at(2, &[peer("east", None, true)]), [(0, 0)]);
+        assert_eq!(at(99, &[peer("east", None, true)]), [(0, 0)], "no handshake yet");
+        assert_eq!(at(100, &[peer("east", None, false)]), [(0, 0)]);
+        assert_eq!(at(109, &[peer("east", None, false)]), [(0, 0)]);
+        assert_eq!(at(110, &[peer("east", None, false)]), [(2, 2)]);
+        assert_eq!(at(111, &[peer("east", Some("no key"), false), peer("east", None, false)]), [(2, 2)]);
+        assert_eq!(at(112, &[peer("west", Some("no key"), false)]), []);
+    }
+}

@@ -1,0 +1,326 @@
+//! IPsec as Cilium has it on the wire: ESP in tunnel mode between the nodes' addresses, with a key for each direction.
+
+mod key;
+mod keyring;
+mod xfrm;
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::net::IpAddr;
+use std::path::Path;
+use std::sync::Arc;
+use std::time::{Duration, Instant};
+
+use anyhow::{Context, Result};
+use api::IpsecStatus;
+use datapath::encryption::ipsec_mark;
+use ipnet::{IpNet, Ipv4Net, Ipv6Net};
+use model::{AddressKind, Node};
+use tables::Alarm;
+
+use self::key::Key;
+use self::keyring::Keyring;
+use self::xfrm::{Direction, Flows, State, StateId, Xfrm};
+use crate::guard::Rows;
+use crate::kernel_rows::KernelRows;
+use crate::peer::Peer;
+use crate::reconciler::Round;
+use crate::{Config, net};
+
+/// How long a node that was reached in the clear has to learn of us. IPsec has no handshake that would tell.
+const SETTLE: Duration = Duration::from_secs(10);
+const BOOT_ID_LEN: usize = 36;
+
+pub(crate) struct Ipsec {
+    keyring: Keyring,
+    /// Why the key file is not in use.
+    file_error: Option<String>,
+    /// A state is never made twice: its sequence numbers would begin anew, and the other node would take its packets for
+    /// replays. So states stay as long as their key, even if their node leaves the store.
+    states: BTreeMap<StateId, State>,
+    /// The boot of the other node for which the states to an address were last checked.
+    checked: BTreeMap<StateId, Arc<str>>,
+    policies: KernelRows<Flows, (StateId, u32)>,
+    numbers: BTreeMap<IpAddr, u16>,
+    /// The boots of other nodes, numbered in the order in which they appeared.
+    boots: BTreeMap<Arc<str>, u64>,
+    /// Since when a node that was reached in the clear has had a key.
+    seen: BTreeMap<IpAddr, Instant>,
+}
+
+pub(crate) fn remove() -> Result<()> {
+    let mut xfrm = match Xfrm::open() {
+        Err(error) if error.is_unsupported() => return Ok(()),
+        opened => opened?,
+    };
+    xfrm.policies()?.keys().try_for_each(|flows| xfrm.delete_policy(flows))?;
+    Ok(xfrm.states()?.iter().try_for_each(|(id, (state, _))| xfrm.delete_state(id, state))?)
+}
+
+/// Returns whether there were any.
+pub(crate) fn forget_keys(state_dir: &Path) -> Result<bool> {
+    Keyring::forget(state_dir)
+}
+
+/// The kernel's counters of dropped packets, by their names.
+pub(crate) fn errors() -> BTreeMap<String, u64> {
+    let text = std::fs::read_to_string("/proc/thread-self/net/xfrm_stat").unwrap_or_default();
+    let counter = |line: &str| {
+        line.split_once(char::is_whitespace)
+            .and_then(|(name, count)| Some((name.to_owned(), count.trim().parse().ok()?)))
+    };
+    text.lines().filter_map(counter).collect()
+}
+
+/// The labels `type` and `error` of Cilium's metric for a counter.
+pub(crate) fn labels_of_error(name: &str) -> [String; 2] {
+    let rest = name.trim_start_matches("Xfrm");
+    let (kind, rest) =
+        rest.strip_prefix("Out").map_or(("inbound", rest.trim_start_matches("In")), |rest| ("outbound", rest));
+    let error = match rest {
+        "Error" => "other",
+        "BufferError" => "no_buffer",
+        "HdrError" => "header",
+        "NoStates" => "no_state",
+        "StateProtoError" => "state_protocol",
+        "StateModeError" => "state_mode",
+        "StateSeqError" => "state_sequence",
+        "StateExpired" => "state_expired",
+        "StateMismatch" => "state_mismatched",
+        "StateInvalid" => "state_invalid",
+        "TmplMismatch" => "template_mismatched",
+        "NoPols" => "no_policy",
+        "PolBlock" => "policy_blocked",
+        "PolError" => "policy",
+        "PolDead" => "policy_dead",
+        "FwdHdrError" => "forward_header",
+        "AcquireError" => "acquire",
+        "BundleGenError" => "bundle_generation",
+        "BundleCheckError" => "bundle_check",
+        newer => newer,
+    };
+    [kind.to_owned(), error.to_owned()]
+}
+
+impl Ipsec {
+    pub(crate) fn open(config: &Config) -> Result<Self> {
+        let mut keyring = Keyring::restore(&config.state_dir);
+        let file_error = match keyring.follow(config, runtime::wall()) {
+            Err(error) if keyring.keys().next().is_none() => return Err(error),
+            followed => followed.err().map(|error| format!("{error:#}")),
+        };
+        let mut xfrm = Xfrm::open().context("this kernel has no IPsec: install its module xfrm_user")?;
+        let newest = keyring.newest();
+        xfrm.probe(newest).with_context(|| {
+            format!("this kernel cannot use ESP with {}: install its module esp4 and those of that cipher, or use WireGuard", newest.algorithm())
+        })?;
+        let (states, checked, policies, numbers, boots, seen) = Default::default();
+        Ok(Self { keyring, file_error, states, checked, policies, numbers, boots, seen })
+    }
+
+    pub(crate) fn read(&mut self, config: &Config, compares: bool) -> Result<()> {
+        if config.options.enable_ipsec_key_watcher {
+            self.file_error = self.keyring.follow(config, runtime::wall()).err().map(|error| format!("{error:#}"));
+        }
+        self.keyring.expire(runtime::wall())?;
+        if compares {
+            let mut xfrm = Xfrm::open()?;
+            self.states = xfrm.states()?.into_iter().map(|(id, (state, _))| (id, state)).collect();
+            self.checked.retain(|id, _| self.states.contains_key(id));
+            let inbound = self.states.iter().filter_map(|(id, state)| Some((id.source, (state.mark? >> 16) as u16)));
+            self.numbers = inbound.collect();
+            self.policies.read(xfrm.policies()?);
+        }
+        Ok(())
+    }
+
+    pub(crate) fn key_id(&self) -> u8 {
+        self.keyring.newest().id
+    }
+
+    pub(crate) fn obstacle(&self, config: &Config, node: &Node) -> Option<&'static str> {
+        match node.encryption_key {
+            _ if !node.wireguard_pub_key.is_empty() => Some("it uses WireGuard"),
+            0 => Some("it does not encrypt"),
+            16.. => Some("the id of its key is not from 1 to 15"),
+            _ if node.boot_id.len() < BOOT_ID_LEN => Some("it has no boot ID"),
+            _ => pairs(&config.own, node).next().is_none().then_some("it has no internal address of our family"),
+        }
+    }
+
+    /// Whether a node that was reached in the clear can decrypt by now. It cannot before it has seen our own record.
+    pub(crate) fn has_had_time(&mut self, peer: &Peer, is_beginning: bool, now: Instant) -> bool {
+        let Some(address) = peer.addresses().next().filter(|_| !is_beginning) else { return false };
+        now - *self.seen.entry(address).or_insert(now) >= SETTLE
+    }
+
+    pub(crate) fn trouble(&self, peer: &Peer) -> Option<&'static str> {
+        self.keyring.get(peer.node.encryption_key).is_none().then_some("this node does not have its key")
+    }
+
+    /// Gives each address the number under which its packets find their states.
+    pub(crate) fn number(&mut self, rows: &mut Rows) {
+        let with_state: BTreeSet<_> = self.states.keys().map(|id| id.source).collect();
+        self.numbers.retain(|address, _| rows.contains_key(address) || with_state.contains(address));
+        let taken: BTreeSet<u16> = self.numbers.values().copied().collect();
+        let mut free = (1..=u16::MAX).filter(|number| !taken.contains(number));
+        for (address, row) in rows {
+            if !self.numbers.contains_key(address) {
+                self.numbers.extend(free.next().map(|number| (*address, number)));
+            }
+            row.number = self.numbers.get(address).copied().unwrap_or_default();
+        }
+    }
+
+    pub(crate) fn write(&mut self, config: &Config, round: &Round<'_>) -> Result<()> {
+        let mut xfrm = Xfrm::open()?;
+        let usable = self.by_address(round.own, round.peers);
+        let with_key: BTreeSet<_> = usable.values().flat_map(|peer| peer.addresses()).collect();
+        self.seen.retain(|address, _| with_key.contains(address));
+        for peer in usable.values() {
+            self.ensure_states(&mut xfrm, round.own, &peer.node)?;
+        }
+        let steps = self.policies.steps(&self.wanted_policies(config, round.own, &usable), round.is_complete);
+        steps.put.iter().try_for_each(|(flows, (state, request))| xfrm.put_policy(flows, state, *request))?;
+        steps.delete.iter().try_for_each(|flows| xfrm.delete_policy(flows))?;
+        // A node that has turned encryption off has deleted its states, too.
+        let plain = round.peers.iter().filter(|peer| peer.node.encryption_key == 0).flat_map(Peer::addresses);
+        let plain: BTreeSet<_> = plain.filter(|address| !with_key.contains(address)).collect();
+        let is_over = |id: &StateId, _: &mut State| {
+            self.keyring.get(id.spi).is_none() || plain.contains(&id.source) || plain.contains(&id.destination)
+        };
+        for (id, state) in self.states.extract_if(.., is_over) {
+            self.checked.remove(&id);
+            xfrm.delete_state(&id, &state)?;
+        }
+        Ok(())
+    }
+
+    /// The nodes that can be peers. The record of one that was replaced may still have the same address: the boot that
+    /// appeared later counts, and after a restart the one that the kernel has keys for.
+    fn by_address<'a>(&mut self, own: &Node, peers: &'a [Peer]) -> BTreeMap<IpAddr, &'a Peer> {
+        let before = std::mem::take(&mut self.boots);
+        let next = before.values().max().map_or(0, |last| last + 1);
+        let mut usable: BTreeMap<IpAddr, &Peer> = BTreeMap::new();
+        for peer in peers.iter().filter(|peer| peer.obstacle.is_none()) {
+            let Some((source, destination)) = pairs(own, &peer.node).next() else { continue };
+            let is_in_kernel = || {
+                let id = StateId { source, destination, spi: self.key_id() };
+                let request = xfrm::request_id(&derive(self.keyring.newest(), &id, own, &peer.node));
+                self.states.get(&id).is_some_and(|state| state.request == request)
+            };
+            let boot = &peer.node.boot_id;
+            let age = before.get(boot).copied().unwrap_or_else(|| next + u64::from(is_in_kernel()));
+            self.boots.insert(Arc::clone(boot), age);
+            let held = usable.entry(destination).or_insert(peer);
+            if age > self.boots[&held.node.boot_id] {
+                *held = peer;
+            }
+        }
+        usable
+    }
+
+    fn ensure_states(&mut self, xfrm: &mut Xfrm, own: &Node, node: &Node) -> Result<()> {
+        for ((local, remote), key) in pairs(own, node).flat_map(|pair| self.keyring.keys().map(move |key| (pair, key)))
+        {
+            let number = *self
+                .numbers
+                .get(&remote)
+                .context("more than 65,535 addresses have had IPsec states: rotate the key")?;
+            let (outbound, inbound) = ((local, own), (remote, node));
+            for (from, to, mark) in [(inbound, outbound, Some(ipsec_mark(number))), (outbound, inbound, None)] {
+                let id = StateId { source: from.0, destination: to.0, spi: key.id };
+                if self.checked.get(&id) == Some(&node.boot_id) {
+                    continue;
+                }
+                let key = derive(key, &id, from.1, to.1);
+                let wanted = State { request: xfrm::request_id(&key), mark };
+                if self.states.get(&id) != Some(&wanted) {
+                    self.states.remove(&id).map_or(Ok(()), |old| xfrm.delete_state(&id, &old))?;
+                    xfrm.add_state(&id, &wanted, &key)?;
+                    self.states.insert(id, wanted);
+                }
+                self.checked.insert(id, Arc::clone(&node.boot_id));
+            }
+        }
+        Ok(())
+    }
+
+    fn wanted_policies(
+        &self,
+        config: &Config,
+        own: &Node,
+        peers: &BTreeMap<IpAddr, &Peer>,
+    ) -> BTreeMap<Flows, (StateId, u32)> {
+        let all = |ip: IpAddr| if ip.is_ipv4() { IpNet::from(Ipv4Net::default()) } else { Ipv6Net::default().into() };
+        let mut policies = BTreeMap::new();
+        // Without these, the kernel drops what it has decrypted.
+        for any in own.addresses.iter().map(|address| all(address.ip)) {
+            for direction in [Direction::In, Direction::Forward] {
+                let state = StateId { source: any.addr(), destination: any.addr(), spi: 0 };
+                policies.insert(Flows { direction, source: any, destination: any, port: None }, (state, 0));
+            }
+        }
+        for peer in peers.values().filter(|peer| peer.is_encrypted()) {
+            // A node with a key that we do not have yet still has ours.
+            let spi = self.keyring.get(peer.node.encryption_key).map_or(self.key_id(), |key| key.id);
+            let state = |(source, destination)| {
+                let id = StateId { source, destination, spi };
+                Some((id, self.states.get(&id)?.request))
+            };
+            let states: Vec<_> = pairs(own, &peer.node).filter_map(state).collect();
+            for state @ (id, _) in states.iter().filter(|_| config.datapath.uses_tunnel()) {
+                let (source, port) = (all(id.source), Some(config.datapath.tunnel_port));
+                policies.insert(
+                    Flows { direction: Direction::Out, source, destination: id.destination.into(), port },
+                    *state,
+                );
+            }
+            for theirs in peer.node.pod_cidrs().filter(|range| config.datapath.native_routing && range.bits() > 0) {
+                let of_family = states.iter().find(|(id, _)| id.source.is_ipv4() == theirs.is_ipv4());
+                for ours in own.pod_cidrs().filter(|ours| ours.family() == theirs.family()) {
+                    let flows =
+                        Flows { direction: Direction::Out, source: net(ours), destination: net(theirs), port: None };
+                    policies.extend(of_family.or(states.first()).map(|state| (flows, *state)));
+                }
+            }
+        }
+        policies
+    }
+
+    /// Keys, states and policies.
+    pub(crate) fn counts(&self) -> [usize; 3] {
+        [self.keyring.keys().count(), self.states.len(), self.policies.rows.len()]
+    }
+
+    pub(crate) fn notice(&self) -> Option<Alarm> {
+        let text = |error| format!("{error}; key {} stays in use", self.key_id());
+        self.file_error.as_ref().map(|error| Alarm::notice("encryption/key-file", text(error)))
+    }
+
+    pub(crate) fn status(&self) -> Result<IpsecStatus> {
+        let sent = Xfrm::open()?.states()?.into_values().map(|(_, sent)| sent).max().unwrap_or_default();
+        let mut xfrm_errors = errors();
+        xfrm_errors.retain(|_, count| *count > 0);
+        Ok(IpsecStatus {
+            key_id: self.key_id(),
+            keys_in_use: self.keyring.keys().count(),
+            max_seq_number: format!("{sent:#x}/{:#x}", u64::MAX),
+            error_count: xfrm_errors.values().sum(),
+            xfrm_errors,
+        })
+    }
+}
+
+fn derive(key: &Key, id: &StateId, from: &Node, to: &Node) -> Key {
+    key.derive(
+        id.source,
+        id.destination,
+        [from, to].map(|node| node.boot_id.as_bytes().get(..BOOT_ID_LEN).unwrap_or_default()),
+    )
+}
+
+/// Our address and theirs, for each family that both have.
+fn pairs<'a>(own: &'a Node, node: &'a Node) -> impl Iterator<Item = (IpAddr, IpAddr)> + 'a {
+    let first = |node: &Node, is_ipv4| node.ips(AddressKind::InternalIp).find(|ip| ip.is_ipv4() == is_ipv4);
+    [true, false].into_iter().filter_map(move |is_ipv4| first(own, is_ipv4).zip(first(node, is_ipv4)))
+}

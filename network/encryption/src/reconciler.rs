@@ -1,0 +1,237 @@
+//! One round: from the nodes to the maps, and to WireGuard or IPsec.
+
+use std::collections::BTreeMap;
+use std::net::IpAddr;
+use std::sync::Arc;
+use std::time::{Duration, Instant};
+
+use anyhow::Result;
+use api::{EncryptionOfNode, EncryptionStatus};
+use datapath::Encryption as Kind;
+use datapath::encryption::{EncryptionPeer, Maps};
+use model::{Node, Prefix};
+use statedb::Snapshot;
+use tables::{Alarm, NodeRow};
+
+use crate::guard::{self, Guard};
+use crate::ipsec::Ipsec;
+use crate::kernel_rows::KernelRows;
+use crate::peer::{Limits, Peer};
+use crate::wireguard::Wireguard;
+use crate::{Config, Published};
+
+/// How often the kernel is read, to undo what others have changed.
+const COMPARE: Duration = Duration::from_secs(60);
+/// How long unknown nodes are reached in the clear when encryption is turned on and a cluster cannot be read.
+const BEGINNING: Duration = Duration::from_secs(120);
+/// A node that has not answered after this time is named in an alarm.
+const SILENCE: Duration = Duration::from_secs(20);
+
+/// What a round works on.
+pub(crate) struct Round<'a> {
+    pub(crate) own: &'a Node,
+    pub(crate) peers: &'a [Peer],
+    /// The nodes of all clusters are known.
+    pub(crate) is_complete: bool,
+    /// Unknown nodes are still reached in the clear.
+    pub(crate) is_beginning: bool,
+    pub(crate) now: Instant,
+}
+
+enum Method {
+    Wireguard(Box<Wireguard>),
+    Ipsec(Box<Ipsec>),
+}
+
+pub(crate) struct Reconciler {
+    config: Config,
+    method: Method,
+    maps: Maps,
+    guard: Guard,
+    rows: KernelRows<IpAddr, EncryptionPeer>,
+    ranges: KernelRows<Prefix, ()>,
+    own: Arc<Node>,
+    peers: Vec<Peer>,
+    /// Since when the node is turning encryption on.
+    beginning: Option<Instant>,
+    /// When the kernel was last read; `None` if the copies may be wrong.
+    compared: Option<Instant>,
+}
+
+impl Reconciler {
+    pub(crate) fn open(config: Config, kind: Kind) -> Result<Self> {
+        let mut maps = Maps::new(&config.datapath.bpf_root);
+        let method = match kind {
+            Kind::Wireguard => Method::Wireguard(Box::new(Wireguard::open(&config, &mut maps)?)),
+            Kind::Ipsec => Method::Ipsec(Box::new(Ipsec::open(&config)?)),
+        };
+        Ok(Self {
+            beginning: maps.is_beginning()?.then(runtime::now),
+            own: Arc::new(config.own.clone()),
+            config,
+            method,
+            maps,
+            guard: Guard::default(),
+            rows: KernelRows::default(),
+            ranges: KernelRows::default(),
+            peers: Vec::new(),
+            compared: None,
+        })
+    }
+
+    pub(crate) fn round(&mut self, nodes: &Snapshot<NodeRow>, now: Instant) -> Result<()> {
+        let compared = self.compared.take().filter(|at| now - *at < COMPARE);
+        if compared.is_none() {
+            self.rows.read(self.maps.peers()?);
+            self.ranges.read(self.maps.ranges()?.into_iter().map(|range| (range, ())).collect());
+        }
+        match &mut self.method {
+            Method::Wireguard(it) => it.read(&self.config, &mut self.maps, compared.is_none(), now)?,
+            Method::Ipsec(it) => it.read(&self.config, compared.is_none())?,
+        }
+        let is_complete = nodes.is_initialised();
+        self.judge(nodes, now);
+        let mut rows = self.guard.rows(&self.peers, &self.rows.rows, self.beginning.is_some(), now);
+        let is_beginning = self.beginning.is_some_and(|since| !is_complete && now - since < BEGINNING);
+        let round = Round { own: &self.own, peers: &self.peers, is_complete, is_beginning, now };
+        if let Method::Ipsec(ipsec) = &mut self.method {
+            ipsec.number(&mut rows);
+        }
+        // First, because a way in the clear must be open before a route leads there.
+        let steps = self.rows.steps(&rows, is_complete);
+        self.maps.change_peers(&steps.put, &steps.delete)?;
+        let given = &self.config.options.encryption_strict_egress_cidr;
+        let fixed = if given.is_empty() { &self.config.pools } else { given };
+        let ranges: BTreeMap<_, _> =
+            self.guard.ranges(&self.peers, now).chain(fixed.iter().copied()).map(|range| (range, ())).collect();
+        let steps = self.ranges.steps(&ranges, is_complete);
+        self.maps.change_ranges(&Vec::from_iter(steps.put.into_iter().map(|(range, ())| range)), &steps.delete)?;
+        match &mut self.method {
+            Method::Wireguard(it) => it.write(&self.config, &round)?,
+            Method::Ipsec(it) => it.write(&self.config, &round)?,
+        }
+        if !is_beginning && self.beginning.is_some() {
+            self.maps.end_beginning()?;
+            self.beginning = None;
+        }
+        self.compared = compared.or(Some(now));
+        Ok(())
+    }
+
+    fn judge(&mut self, nodes: &Snapshot<NodeRow>, now: Instant) {
+        let is_own = |node: &Node| node.cluster == self.config.own.cluster && node.name == self.config.own.name;
+        let (own, others): (Vec<_>, Vec<_>) = nodes.iter().map(|row| Arc::clone(&row.node)).partition(|it| is_own(it));
+        if let Some(own) = own.into_iter().next() {
+            self.own = own;
+        }
+        let obstacles = match &mut self.method {
+            Method::Wireguard(it) => it.obstacles(&self.config, &others),
+            Method::Ipsec(it) => others.iter().map(|node| it.obstacle(&self.config, node)).collect(),
+        };
+        let peer = |(node, obstacle): (Arc<Node>, Option<&'static str>)| {
+            let mut peer = Peer::new(&self.config, &self.own, node, obstacle);
+            if obstacle.is_none() && guard::was_clear(&self.rows.rows, self.beginning.is_some(), &peer) {
+                peer.is_waiting = !match &mut self.method {
+                    Method::Wireguard(it) => it.has_answered(&peer.node),
+                    Method::Ipsec(it) => it.has_had_time(&peer, self.beginning.is_some(), now),
+                };
+            }
+            peer
+        };
+        self.peers = others.into_iter().zip(obstacles).map(peer).collect();
+    }
+
+    /// Whether something is under way that no change of a node will announce.
+    pub(crate) fn is_busy(&self, now: Instant) -> bool {
+        let expects_handshake = match &self.method {
+            Method::Wireguard(it) => it.is_busy(now),
+            Method::Ipsec(_) => false,
+        };
+        expects_handshake || self.guard.is_raising() || self.peers.iter().any(|peer| peer.is_waiting)
+    }
+
+    pub(crate) fn published(&self) -> Published {
+        match &self.method {
+            Method::Wireguard(it) => it.published(&self.config),
+            Method::Ipsec(it) => Published { key_id: it.key_id(), ..Published::default() },
+        }
+    }
+
+    pub(crate) fn wireguard(&mut self) -> Option<&mut Wireguard> {
+        if let Method::Wireguard(it) = &mut self.method { Some(it) } else { None }
+    }
+
+    pub(crate) fn ipsec(&self) -> Option<&Ipsec> {
+        if let Method::Ipsec(it) = &self.method { Some(it) } else { None }
+    }
+
+    /// One word for each node: `encrypted`, `starting`, `clear` or `blocked`.
+    pub(crate) fn states(&self) -> impl Iterator<Item = (&Peer, &'static str)> {
+        self.peers.iter().map(|peer| {
+            let in_force = peer.addresses().next().and_then(|ip| guard::in_force(&self.rows.rows, false, ip));
+            let state = match peer.obstacle {
+                Some(_) if peer.limits == Limits::CLEAR => "clear",
+                Some(_) => "blocked",
+                None if in_force == Some(peer.limits) => "encrypted",
+                None => "starting",
+            };
+            (peer, state)
+        })
+    }
+
+    pub(crate) fn status(&mut self) -> Result<EncryptionStatus> {
+        let mut status = match &mut self.method {
+            Method::Wireguard(it) => {
+                let wireguard = Some(it.status(&self.config, &self.own)?);
+                EncryptionStatus { mode: "Wireguard".to_owned(), wireguard, ..EncryptionStatus::default() }
+            }
+            Method::Ipsec(it) => {
+                EncryptionStatus { mode: "IPsec".to_owned(), ipsec: Some(it.status()?), ..EncryptionStatus::default() }
+            }
+        };
+        let node = |(peer, state): (&Peer, &str)| {
+            let (key, trouble) = match &self.method {
+                Method::Wireguard(it) => (
+                    peer.node.wireguard_pub_key.to_string(),
+                    (!it.has_answered(&peer.node)).then_some("no handshake yet"),
+                ),
+                Method::Ipsec(it) => (peer.node.encryption_key.to_string(), it.trouble(peer)),
+            };
+            let reason = peer.obstacle.or(trouble).unwrap_or_default().to_owned();
+            EncryptionOfNode { name: peer.name(), state: state.to_owned(), key: runtime::printable(&key), reason }
+        };
+        status.nodes = self.states().map(node).collect();
+        Ok(status)
+    }
+
+    /// What an operator should know. None of it is a reason to restart the agent.
+    pub(crate) fn notices(&self, now: Instant) -> Vec<Alarm> {
+        let notice = |name: &str, peers: Vec<&Peer>, text: &str| {
+            let first = peers.first()?;
+            let more = if peers.len() > 1 { format!(" and {} more", peers.len() - 1) } else { String::new() };
+            let why = first.obstacle.map(|why| format!(" ({why})")).unwrap_or_default();
+            Some(Alarm::notice(format!("encryption/{name}"), format!("node {}{why}{more}: {text}", first.name())))
+        };
+        let with = |wanted| self.states().filter(move |(_, state)| *state == wanted).map(|(peer, _)| peer);
+        let of_own_cluster = with("clear").filter(|peer| peer.node.cluster == self.own.cluster);
+        let blocked = "pods there are cut off; turn the same encryption on there, or name its cluster in --encryption-clear-clusters";
+        let mut notices = vec![
+            notice("clear", of_own_cluster.collect(), "packets are NOT encrypted; turn the same encryption on there"),
+            notice("blocked", with("blocked").collect(), blocked),
+        ];
+        let usable = self.peers.iter().filter(|peer| peer.obstacle.is_none());
+        notices.extend(match &self.method {
+            Method::Wireguard(it) => {
+                let silent =
+                    usable.filter(|peer| it.silent_since(&peer.node).is_some_and(|since| now - since > SILENCE));
+                let text = "no WireGuard handshake; if the node is up, let UDP 51871 through, or run `causeway doctor`";
+                [notice("no-handshake", silent.collect(), text), it.notice(&self.config)]
+            }
+            Method::Ipsec(it) => {
+                let text = "it has another IPsec key; give all nodes of all clusters the same --ipsec-key-file";
+                [notice("other-key", usable.filter(|peer| it.trouble(peer).is_some()).collect(), text), it.notice()]
+            }
+        });
+        notices.into_iter().flatten().collect()
+    }
+}

@@ -1,0 +1,147 @@
+//! Computes the peers of both devices, and through which one each node is reached.
+
+use std::collections::BTreeMap;
+use std::net::SocketAddr;
+use std::sync::Arc;
+
+use datapath::encryption::WIREGUARD_PORTS;
+use ipnet::IpNet;
+use model::{AddressKind, Node};
+
+use super::device::{PeerConfig, View};
+use super::key::PublicKey;
+use super::keys_of;
+use super::rotation::Phase;
+use crate::Config;
+use crate::peer::Peer;
+
+pub(super) const MAIN: usize = 0;
+pub(super) const SPARE: usize = 1;
+
+/// Makes a device start a handshake, and repeat it until it succeeds. Otherwise a node whose first try came before its peer
+/// knew it would wait five seconds, and nobody could tell a blocked port from an idle peer.
+const FIRST_KEEPALIVE: u16 = 5;
+
+#[derive(Default)]
+pub(super) struct Plan {
+    pub(super) peers: [BTreeMap<PublicKey, PeerConfig>; 2],
+    /// The device for each node.
+    pub(super) ways: Vec<usize>,
+}
+
+/// For each node, why it cannot be a peer. Public keys are no secret, so another cluster could name one of ours to redirect
+/// its packets.
+pub(super) fn obstacles(
+    config: &Config,
+    own: PublicKey,
+    main: &View<'_>,
+    nodes: &[Arc<Node>],
+) -> Vec<Option<&'static str>> {
+    let endpoint = |node: &Node| node.tunnel_ip_preferring(config.datapath.ipv6_underlay);
+    let keys: Vec<_> = nodes.iter().map(|node| PublicKey::parse(&node.wireguard_pub_key)).collect();
+    let rank = |key: &PublicKey, node: &Node| {
+        let is_in_use = main.peers.get(key).and_then(|peer| peer.endpoint).map(|it| it.ip()) == endpoint(node);
+        (node.cluster == config.own.cluster, is_in_use)
+    };
+    let mut owners = BTreeMap::new();
+    for (at, key) in keys.iter().enumerate().filter_map(|(at, key)| Some((at, (*key)?))) {
+        let owner = owners.entry(key).or_insert(at);
+        if *owner != at && rank(&key, &nodes[at]) > rank(&key, &nodes[*owner]) {
+            *owner = at;
+        }
+    }
+    let obstacle = |(at, node): (usize, &Arc<Node>)| match keys[at] {
+        None if node.wireguard_pub_key.is_empty() && node.encryption_key != 0 => Some("it uses IPsec"),
+        None if node.wireguard_pub_key.is_empty() => Some("it does not encrypt"),
+        None => Some("its WireGuard key is not 32 bytes in base64"),
+        Some(key) if key == own || owners[&key] != at => Some("another node has the same WireGuard key"),
+        Some(_) => endpoint(node).is_none().then_some("it has no internal address"),
+    };
+    nodes.iter().enumerate().map(obstacle).collect()
+}
+
+/// `phase` is that of our own rotation.
+pub(super) fn plan(config: &Config, phase: Option<Phase>, peers: &[Peer], views: &[View<'_>; 2]) -> Plan {
+    let mut plan = Plan::default();
+    let keepalive = config.options.wireguard_persistent_keepalive.as_secs() as u16;
+    let keys: Vec<_> = peers.iter().map(keys_of).collect();
+    // The record of a node that was replaced may still have the same addresses. The one that answered last is alive.
+    let mut order: Vec<usize> = (0..peers.len()).collect();
+    order.sort_by_cached_key(|at| {
+        let handshake = keys[*at][MAIN].and_then(|key| views[MAIN].handshakes.get(&key));
+        (peers[*at].node.cluster != config.own.cluster, std::cmp::Reverse(handshake))
+    });
+    let mut taken = [const { std::collections::BTreeSet::new() }; 2];
+    plan.ways = vec![MAIN; peers.len()];
+    for at in order {
+        let (peer, [Some(main), spare]) = (&peers[at], keys[at]) else { continue };
+        let theirs = Phase::of(&peer.node);
+        let spare = spare.filter(|key| (phase.is_some() || theirs.is_some()) && !plan.peers[SPARE].contains_key(key));
+        // A handshake with its new key would tell a node that rotates too that it may come back to the key that we are about to drop.
+        let is_held_back = phase == Some(Phase::Leaving) && spare.is_some() && !views[MAIN].peers.contains_key(&main);
+        for (device, key) in [(MAIN, Some(main).filter(|_| !is_held_back)), (SPARE, spare)] {
+            let Some(key) = key else { continue };
+            let address = peer.node.tunnel_ip_preferring(config.datapath.ipv6_underlay);
+            let wanted = PeerConfig {
+                endpoint: address.map(|ip| SocketAddr::new(ip, WIREGUARD_PORTS[device])),
+                allowed: allowed(config, &peer.node).filter(|range| taken[device].insert(*range)).collect(),
+                keepalive: if keepalive == 0 && !views[device].has_answered(&key) {
+                    FIRST_KEEPALIVE
+                } else {
+                    keepalive
+                },
+            };
+            plan.peers[device].insert(key, wanted);
+        }
+        let is_leaving = [phase, theirs].contains(&Some(Phase::Leaving));
+        let is_spare_up = spare.is_some_and(|key| views[SPARE].has_answered(&key));
+        if is_held_back || (is_spare_up && (is_leaving || !views[MAIN].has_answered(&main))) {
+            plan.ways[at] = SPARE;
+        }
+    }
+    plan
+}
+
+/// A remote cluster's nodes have only its own addresses: `clustermesh` refuses the others.
+fn allowed<'a>(config: &Config, node: &'a Node) -> impl Iterator<Item = IpNet> + 'a {
+    let is_native = config.datapath.native_routing;
+    let addresses = node.addresses.iter().filter(move |it| is_native || it.kind != AddressKind::CiliumInternalIp);
+    let pods = node.pod_cidrs().filter(move |range| is_native && range.bits() > 0);
+    addresses.map(|address| address.ip.into()).chain(pods.map(crate::net))
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::peer::tests::{config, node};
+
+    fn with_key(cluster: &str, number: u8, key: u8) -> Arc<Node> {
+        Arc::new(Node { wireguard_pub_key: PublicKey([key; 32]).to_string().into(), ..node(cluster, number, None) })
+    }
+
+    #[test]
+    fn a_key_belongs_to_our_own_cluster_or_to_who_had_it_first() {
+        let config = config(&["--enable-wireguard"]);
+        let endpoint = Some(([192, 0, 2, 5], 51_871).into());
+        let peers = [(PublicKey([5; 32]), PeerConfig { endpoint, ..PeerConfig::default() })].into();
+        let view = View { peers: &peers, handshakes: &BTreeMap::new() };
+        let nodes = [("a", 2, 3), ("east", 3, 3), ("a", 4, 5), ("west", 5, 5), ("west", 6, 1), ("west", 7, 0)];
+        let found =
+            obstacles(&config, PublicKey([1; 32]), &view, &nodes.map(|(at, number, key)| with_key(at, number, key)));
+        assert_eq!(found.iter().map(Option::is_none).collect::<Vec<_>>(), [false, true, false, true, false, false]);
+    }
+
+    /// Cilium's issue 46687: a node joins with the address of one whose record is still there.
+    #[test]
+    fn an_address_goes_to_the_key_that_answered_last() {
+        let config = config(&["--enable-wireguard"]);
+        let peers = [7, 8].map(|key| Peer::new(&config, &config.own, with_key("east", 2, key), None));
+        for alive in [7, 8] {
+            let handshakes = [7, 8].map(|key| (PublicKey([key; 32]), if key == alive { 200 } else { 100 })).into();
+            let view = View { peers: &BTreeMap::new(), handshakes: &handshakes };
+            let plan = plan(&config, None, &peers, &[view, view]);
+            let holders: Vec<_> = plan.peers[MAIN].iter().filter(|(_, peer)| !peer.allowed.is_empty()).collect();
+            assert_eq!((holders.len(), holders[0].0), (1, &PublicKey([alive; 32])));
+        }
+    }
+}

@@ -1,0 +1,136 @@
+//! Leads packets into the WireGuard devices, by routing rules and three tables.
+//!
+//! With routes, the host knows the smaller MTU and chooses a source that the peer accepts, whichever device it would have used.
+
+use std::collections::BTreeMap;
+use std::net::IpAddr;
+use std::ops::RangeInclusive;
+
+use anyhow::Result;
+use datapath::encryption::{ENCRYPTED_MARK, Protected};
+use ipnet::{IpNet, Ipv4Net, Ipv6Net};
+use model::{AddressKind, Node};
+use netlink::{Netlink, NextHop, Rule, RuleTarget};
+
+use crate::kernel_rows::KernelRows;
+use crate::reconciler::Round;
+use crate::{Config, net};
+
+/// The addresses of nodes, for the tunnel and for what pods send them. Its default route takes unknown nodes.
+const NODES: u32 = 2054;
+/// With native routing: the pods of other nodes.
+const PODS: u32 = 2055;
+/// With node encryption: the addresses of nodes, for all packets.
+const HOSTS: u32 = 2056;
+const TABLES: RangeInclusive<u32> = NODES..=HOSTS;
+const PRIORITIES: RangeInclusive<u32> = 90..=95;
+
+const TCP: u8 = 6;
+const UDP: u8 = 17;
+
+#[derive(Default)]
+pub(super) struct Routes {
+    routes: KernelRows<(u32, IpNet), NextHop>,
+    rules: Option<Vec<Rule>>,
+}
+
+pub(super) fn remove(netlink: &mut Netlink) -> Result<()> {
+    netlink.set_rules(&PRIORITIES, &[])?;
+    for (table, destination) in netlink.table_routes(&TABLES)?.into_keys() {
+        netlink.delete_table_route(table, destination)?;
+    }
+    Ok(())
+}
+
+impl Routes {
+    pub(super) fn read(&mut self, netlink: &mut Netlink) -> Result<()> {
+        self.routes.read(netlink.table_routes(&TABLES)?);
+        self.rules = None;
+        Ok(())
+    }
+
+    /// `devices` has the interface for each peer.
+    pub(super) fn write(&mut self, config: &Config, round: &Round<'_>, devices: &[u32], main: u32) -> Result<()> {
+        let mut netlink = Netlink::open()?;
+        let mut steps = self.routes.steps(&routes(config, round, devices, main), round.is_complete);
+        // The default routes come after the exceptions.
+        steps.put.sort_by_key(|((_, destination), _)| destination.prefix_len() == 0);
+        for ((table, destination), hop) in steps.put {
+            netlink.set_table_route(table, destination, hop)?;
+        }
+        for (table, destination) in steps.delete {
+            netlink.delete_table_route(table, destination)?;
+        }
+        let rules = rules(config, round.own);
+        if self.rules.as_ref() != Some(&rules) {
+            netlink.set_rules(&PRIORITIES, &rules)?;
+            self.rules = Some(rules);
+        }
+        Ok(())
+    }
+}
+
+/// The source that peers accept for IPv4, and for IPv6.
+fn sources(config: &Config, own: &Node) -> [Option<IpAddr>; 2] {
+    let routers = own.ips(AddressKind::CiliumInternalIp).filter(|_| config.datapath.native_routing);
+    let all: Vec<_> = own.ips(AddressKind::InternalIp).chain(routers).collect();
+    [false, true].map(|is_ipv6| all.iter().copied().find(|ip| ip.is_ipv6() == is_ipv6))
+}
+
+fn routes(config: &Config, round: &Round<'_>, devices: &[u32], main: u32) -> BTreeMap<(u32, IpNet), NextHop> {
+    let (sources, mut routes) = (sources(config, round.own), BTreeMap::new());
+    let mut add = |table, destination: IpNet, device: Option<u32>| {
+        let Some(source) = sources[usize::from(destination.addr().is_ipv6())] else { return };
+        match device {
+            Some(index) => _ = routes.insert((table, destination), NextHop::Device { index, source: Some(source) }),
+            // Of two records with one address, the one that encrypts counts.
+            None => _ = routes.entry((table, destination)).or_insert(NextHop::Throw),
+        }
+    };
+    for (peer, device) in round.peers.iter().zip(devices) {
+        if peer.is_clear() {
+            peer.addresses().for_each(|address| add(NODES, address.into(), None));
+        } else if peer.is_encrypted() {
+            for table in [NODES].into_iter().chain((peer.limits.sent == Protected::ALL).then_some(HOSTS)) {
+                peer.addresses().for_each(|address| add(table, address.into(), Some(*device)));
+            }
+            let pods = peer.node.pod_cidrs().filter(|range| config.datapath.native_routing && range.bits() > 0);
+            pods.for_each(|range| add(PODS, net(range), Some(*device)));
+        }
+    }
+    if !round.is_beginning {
+        [Ipv4Net::default().into(), Ipv6Net::default().into()].into_iter().for_each(|all| add(NODES, all, Some(main)));
+    }
+    routes
+}
+
+fn rules(config: &Config, own: &Node) -> Vec<Rule> {
+    let (datapath, mut rules) = (&config.datapath, Vec::new());
+    for is_ipv6 in sources(config, own).into_iter().flatten().map(|source| source.is_ipv6()) {
+        let rule =
+            |place: u32, target| Rule { priority: PRIORITIES.start() + place, is_ipv6, target, ..Rule::default() };
+        if datapath.uses_tunnel() {
+            let (protocol, destination_port) = (Some(UDP), Some(datapath.tunnel_port));
+            rules.push(Rule { is_local: true, protocol, destination_port, ..rule(0, RuleTarget::Table(NODES)) });
+        }
+        if datapath.native_routing {
+            rules.push(rule(1, RuleTarget::Table(PODS)));
+            let ranges = own.pod_cidrs().filter(|range| range.is_ipv4() != is_ipv6);
+            rules.extend(
+                ranges.map(|range| Rule { from: Some(net(range)), ..rule(2, RuleTarget::TableWithoutDefault(NODES)) }),
+            );
+        }
+        if config.options.encrypt_node {
+            rules.push(rule(5, RuleTarget::Nothing));
+            let skip = Rule { protocol: Some(TCP), ..rule(3, RuleTarget::Goto(*PRIORITIES.end())) };
+            for port in datapath.clear_ports.into_iter().filter(|port| *port != 0).map(Some) {
+                rules.extend([
+                    Rule { source_port: port, ..skip.clone() },
+                    Rule { destination_port: port, ..skip.clone() },
+                ]);
+            }
+            rules.push(Rule { without_mark: Some(ENCRYPTED_MARK), ..rule(4, RuleTarget::Table(HOSTS)) });
+        }
+    }
+    rules
+}
