@@ -109,7 +109,8 @@ enum Command {
     Config(commands::config::Args),
     /// Show the state and the configuration of this node's Envoy
     Envoy(commands::envoy::Args),
-    /// Show whether traffic between nodes is encrypted
+    /// Show how traffic between nodes is encrypted, and replace keys
+    #[command(alias = "encryption")]
     Encrypt(commands::encrypt::Args),
     /// Print the versions of this program and of the running agent
     Version(commands::version::Args),
@@ -262,7 +263,7 @@ async fn run(command: Command) -> anyhow::Result<ExitCode> {
         Command::Metrics(args) => commands::metrics::run(args).await,
         Command::Config(args) => commands::config::run(args).await,
         Command::Envoy(args) => commands::envoy::run(args).await,
-        Command::Encrypt(args) => commands::encrypt::run(args),
+        Command::Encrypt(args) => commands::encrypt::run(args).await,
         Command::Version(args) => commands::version::run(args).await,
         Command::Configuration(args) => commands::configuration::run(&args, &Args::command()),
         Command::Completion(args) => commands::completion::run(&args, Args::command()),

@@ -36,14 +36,18 @@ pub struct Features {
     /// Hosts that join are the name server of their pods
     #[arg(long, default_value_t = false, num_args = 0..=1, default_missing_value = "true", action = clap::ArgAction::Set)]
     pub enable_service_dns: bool,
+    /// Hosts that join encrypt the packets of pods by WireGuard
+    #[arg(long, default_value_t = false, num_args = 0..=1, default_missing_value = "true", action = clap::ArgAction::Set)]
+    pub enable_wireguard: bool,
 }
 
 impl Features {
-    pub(crate) const ALL: Self = Self {
+    pub(crate) const USUAL: Self = Self {
         enable_ipv4_masquerade: true,
         enable_ipv6_masquerade: true,
         enable_host_port: true,
         enable_service_dns: true,
+        enable_wireguard: false,
     };
 
     fn enabled(self) -> impl Iterator<Item = &'static str> {
@@ -52,6 +56,7 @@ impl Features {
             ("enable-ipv6-masquerade", self.enable_ipv6_masquerade),
             ("enable-host-port", self.enable_host_port),
             ("enable-service-dns", self.enable_service_dns),
+            ("enable-wireguard", self.enable_wireguard),
         ];
         options.into_iter().filter_map(|(key, is_on)| is_on.then_some(key))
     }

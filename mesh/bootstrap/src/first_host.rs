@@ -33,6 +33,8 @@ pub struct SetupOptions {
     pub address: Option<Ipv4Addr>,
     /// The cluster's range of pod addresses.
     pub pool: Option<Prefix>,
+    /// Whether the hosts of a new cluster encrypt.
+    pub enable_wireguard: bool,
     /// The name of this host.
     pub node: NodeName,
     /// The etcd to use, if any.
@@ -69,6 +71,14 @@ pub fn set_up(layout: &Layout, options: &SetupOptions, default_pool: fn(ClusterI
     let (own, address) = match membership(layout)? {
         Some(member) => {
             check_same_cluster(options, &member.own)?;
+            ensure!(
+                !options.enable_wireguard
+                    || options_of(layout, "agent")?.get("enable-wireguard").is_some_and(|it| it == "true"),
+                "cluster {} runs already: to encrypt, add `enable-wireguard: true` to {} on each host and restart its agent, \
+                 as docs/encryption.md says",
+                member.own.name,
+                layout.cluster().display()
+            );
             ensure!(
                 member.is_first,
                 "this host has joined cluster {}, which began on another host: nothing is changed; `causeway leave` takes \
@@ -146,7 +156,7 @@ pub fn set_up(layout: &Layout, options: &SetupOptions, default_pool: fn(ClusterI
             let overrides = Overrides {
                 address: Some(address).filter(|address| Some(*address) != default),
                 pool: options.pool.or_else(|| default_pool(own.id).filter(|_| !is_chosen)),
-                features: Features::ALL,
+                features: Features { enable_wireguard: options.enable_wireguard, ..Features::USUAL },
             };
             writer.put(layout.cluster(), &config_files::cluster(&own, overrides, layout))?;
             (own, address.to_string())
@@ -367,6 +377,7 @@ mod tests {
             id: id.map(|id| id.parse().unwrap()),
             address: None,
             pool: None,
+            enable_wireguard: false,
             node,
             etcd: EtcdOptions::default(),
         }

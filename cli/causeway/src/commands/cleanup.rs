@@ -34,6 +34,7 @@ pub(crate) async fn run(args: &Args) -> Result<ExitCode> {
     envoy::admin::stop(&envoy::Folder::beside(&args.socket_path)).await;
     let cleaned = datapath::cleanup(&args.bpf_root)
         .with_context(|| format!("clean up after pins at {}", args.bpf_root.display()))?;
+    encryption::remove_all()?;
     print(&format!(
         "removed {} links, {} filters, {} maps, devices: {}\n",
         cleaned.links,

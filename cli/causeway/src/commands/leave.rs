@@ -93,6 +93,7 @@ pub(crate) async fn run(args: &Args) -> Result<ExitCode> {
     }
     let pins = path("bpf-root", "/sys/fs/bpf/causeway");
     datapath::cleanup(&pins).with_context(|| format!("clean up after pins at {}", pins.display()))?;
+    encryption::remove_all()?;
     remove_state(&options)?;
     bootstrap::forget_cluster(&layout)?;
     let manifests = layout.config.join("manifests");

@@ -28,6 +28,9 @@ pub(crate) struct Args {
     /// Addresses of the cluster's pods; no network of any host may have them [default: 10.<cluster-id>.0.0/16]
     #[arg(long, value_name = "RANGE")]
     cluster_pool_ipv4_cidr: Option<Prefix>,
+    /// Encrypt the packets of pods between hosts, by WireGuard; hosts that join do the same
+    #[arg(long)]
+    enable_wireguard: bool,
     /// Make this server's member the only one of the store, after most servers are lost for good
     #[arg(long)]
     force_new_cluster: bool,
@@ -46,6 +49,7 @@ pub(crate) async fn run(args: Args) -> Result<ExitCode> {
         id: args.cluster_id,
         address: args.address,
         pool: args.cluster_pool_ipv4_cidr,
+        enable_wireguard: args.enable_wireguard,
         node: host::node_name(&layout)?,
     };
     if args.force_new_cluster {

@@ -1,6 +1,5 @@
 //! Commands of Cilium's tools that do not exist here, each with its replacement or the reason why there is none.
 
-const NO_ENCRYPTION: &str = "nothing is encrypted between nodes, so there are no keys";
 const NO_FILTER: &str = "there is no filter before the node's own stack";
 const NO_NODE_NUMBERS: &str = "nodes have no numbers: `causeway node list` shows them by address";
 const FILES: &str =
@@ -41,9 +40,8 @@ pub(super) const INSTEAD: &[(&str, &str)] = &[
     ("config", "options are read when the agent starts: change its configuration file or ConfigMap, and restart it"),
     ("context", MANY_HOSTS),
     ("debuginfo", BUGTOOL),
-    ("encrypt dump-xfrm", NO_ENCRYPTION),
-    ("encrypt flush", NO_ENCRYPTION),
-    ("encryption", NO_ENCRYPTION),
+    ("encrypt dump-xfrm", "`ip xfrm state` and `ip xfrm policy` show them, `causeway encrypt status` their errors"),
+    ("encrypt flush", "the agent removes the states that it no longer needs; to renew all of them, rotate the key"),
     ("endpoint config", "all endpoints of a node have the agent's options: `causeway config` shows them"),
     (
         "endpoint disconnect",

@@ -68,6 +68,7 @@ impl CleanNode {
             remove(&directory.join("causeway-cni"), fs::remove_file)?;
         }
         datapath::cleanup(&self.bpf_root).context("remove programs, maps and devices")?;
+        encryption::remove_all()?;
         self.state_dir.iter().try_for_each(|directory| remove(directory, fs::remove_dir_all))
     }
 
