@@ -37,7 +37,7 @@ pub use addr::Address;
 pub use changes::{NetworkChange, NetworkChanges};
 pub use error::{Error, Result};
 pub use filter::{Filter, FilterSide};
-pub use link::{Link, LinkKind, LinkLayer, PeerSpec, VethSpec, VxlanSpec};
+pub use link::{Link, LinkKind, LinkLayer, PeerSpec, TunnelSpec, VethSpec};
 pub use mac::Mac;
 pub use mark_rules::MarkRules;
 pub use namespace::{NETNS_DIR, Namespace};

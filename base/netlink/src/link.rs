@@ -7,7 +7,10 @@ use crate::{
 use netlink_packet_core::{NLM_F_CREATE, NLM_F_EXCL};
 use netlink_packet_route::{
     RouteNetlinkMessage,
-    link::{InfoData, InfoKind, InfoVeth, InfoVxlan, LinkAttribute, LinkFlags, LinkInfo, LinkLayerType, LinkMessage},
+    link::{
+        InfoData, InfoGeneve, InfoKind, InfoNetkit, InfoVeth, InfoVxlan, LinkAttribute, LinkFlags, LinkInfo,
+        LinkLayerType, LinkMessage, NetkitMode,
+    },
 };
 use std::os::fd::AsRawFd;
 
@@ -21,6 +24,11 @@ pub enum LinkKind {
         external: bool,
         port: u16,
     },
+    /// Only such a device without peers of its own has this kind.
+    Geneve {
+        port: u16,
+    },
+    Netkit,
     Other(String),
     /// Hardware, loopback.
     Plain,
@@ -72,9 +80,9 @@ pub struct VethSpec<'a> {
     pub peer: PeerSpec<'a>,
 }
 
-/// A VXLAN device without peers of its own: eBPF names the destination of each packet.
+/// A VXLAN or Geneve device without peers of its own: eBPF names the destination of each packet.
 #[derive(Clone, Debug)]
-pub struct VxlanSpec<'a> {
+pub struct TunnelSpec<'a> {
     pub name: &'a str,
     pub port: u16,
     pub mtu: Option<u32>,
@@ -84,6 +92,18 @@ pub struct VxlanSpec<'a> {
 // === impl Link ===
 
 impl Link {
+    /// Whether it is an end of a pair of the kinds that connect pods.
+    #[must_use]
+    pub fn is_pair(&self) -> bool {
+        matches!(self.kind, LinkKind::Veth | LinkKind::Netkit)
+    }
+
+    /// The UDP port of a tunnel.
+    #[must_use]
+    pub fn tunnel_port(&self) -> Option<u16> {
+        if let LinkKind::Vxlan { port, .. } | LinkKind::Geneve { port } = self.kind { Some(port) } else { None }
+    }
+
     /// Whether it only holds addresses, as `lo` and dummy devices do.
     #[must_use]
     pub fn carries_nothing(&self) -> bool {
@@ -105,9 +125,33 @@ impl Netlink {
         self.create("create veth", spec.host.name, message)
     }
 
+    /// A pair as [`Self::create_veth`] makes it, with Ethernet addresses. The host's end is the primary one.
+    ///
+    /// # Errors
+    /// As above. It is [unsupported](Error::is_unsupported) before Linux 6.7.
+    pub fn create_netkit(&mut self, spec: &VethSpec<'_>) -> Result<()> {
+        let mut message = end(&spec.host);
+        message.attributes.push(LinkAttribute::LinkInfo(vec![
+            LinkInfo::Kind(InfoKind::Netkit),
+            LinkInfo::Data(InfoData::Netkit(vec![InfoNetkit::Mode(NetkitMode::L2), InfoNetkit::Peer(end(&spec.peer))])),
+        ]));
+        self.create("create netkit", spec.host.name, message)
+    }
+
+    /// # Errors
+    /// As above; a link of that name, whatever its kind, is left as it is.
+    pub fn ensure_geneve(&mut self, spec: &TunnelSpec<'_>) -> Result<()> {
+        let mut message = end(&PeerSpec { name: spec.name, mac: spec.mac, mtu: spec.mtu, namespace: None });
+        message.attributes.push(LinkAttribute::LinkInfo(vec![
+            LinkInfo::Kind(InfoKind::Geneve),
+            LinkInfo::Data(InfoData::Geneve(vec![InfoGeneve::CollectMetadata, InfoGeneve::Port(spec.port)])),
+        ]));
+        or_exists(self.create("create geneve", spec.name, message))
+    }
+
     /// # Errors
     /// As above.
-    pub fn create_vxlan(&mut self, spec: &VxlanSpec<'_>) -> Result<()> {
+    pub fn create_vxlan(&mut self, spec: &TunnelSpec<'_>) -> Result<()> {
         let mut message = end(&PeerSpec { name: spec.name, mac: spec.mac, mtu: spec.mtu, namespace: None });
         message.attributes.push(LinkAttribute::LinkInfo(vec![
             LinkInfo::Kind(InfoKind::Vxlan),
@@ -154,7 +198,7 @@ impl Netlink {
 
     /// # Errors
     /// As above.
-    pub fn ensure_vxlan(&mut self, spec: &VxlanSpec<'_>) -> Result<()> {
+    pub fn ensure_vxlan(&mut self, spec: &TunnelSpec<'_>) -> Result<()> {
         or_exists(self.create_vxlan(spec))
     }
 
@@ -342,7 +386,7 @@ pub(crate) fn as_link(message: RouteNetlinkMessage) -> Option<Link> {
             _ => {}
         }
     }
-    if link.kind == LinkKind::Veth {
+    if link.is_pair() {
         link.peer = lower;
     }
     Some(link)
@@ -355,6 +399,12 @@ fn kind(infos: Vec<LinkInfo>) -> LinkKind {
             LinkInfo::Kind(InfoKind::Veth) => kind = LinkKind::Veth,
             LinkInfo::Kind(InfoKind::Bridge) => kind = LinkKind::Bridge,
             LinkInfo::Kind(InfoKind::Vxlan) => kind = LinkKind::Vxlan { external: false, port: 0 },
+            LinkInfo::Kind(InfoKind::Netkit) => kind = LinkKind::Netkit,
+            LinkInfo::Data(InfoData::Geneve(data)) if data.contains(&InfoGeneve::CollectMetadata) => {
+                let port =
+                    data.iter().find_map(|item| if let InfoGeneve::Port(port) = item { Some(*port) } else { None });
+                kind = LinkKind::Geneve { port: port.unwrap_or_default() };
+            }
             LinkInfo::Kind(other) => kind = LinkKind::Other(other.to_string()),
             LinkInfo::Data(InfoData::Vxlan(data)) => {
                 let external = data.contains(&InfoVxlan::CollectMetadata(true));

@@ -1,4 +1,4 @@
-//! Limits the rate of a link's traffic, with the kernel's token bucket filter (`tbf`).
+//! Limits the rate of a link's traffic, with the kernel's token bucket filter (`tbf`) or by departure times (`fq`).
 
 use netlink_packet_core::{DefaultNla, NLM_F_CREATE, NLM_F_REPLACE};
 use netlink_packet_route::RouteNetlinkMessage;
@@ -16,6 +16,8 @@ const TCA_TBF_PARMS: u16 = 1;
 const TCA_TBF_RATE64: u16 = 4;
 const TCA_TBF_BURST: u16 = 6;
 const TC_LINKLAYER_ETHERNET: u8 = 1;
+
+const MQ: TcHandle = TcHandle { major: 0xca5e, minor: 0 };
 
 /// A rate limit.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -47,6 +49,48 @@ impl Netlink {
         message.attributes = vec![TcAttribute::Kind("tbf".to_owned()), TcAttribute::Options(options.into())];
         let message = RouteNetlinkMessage::NewQueueDiscipline(message);
         self.execute("add queueing discipline tbf to link", &link.to_string(), message, NLM_F_CREATE | NLM_F_REPLACE)
+    }
+
+    /// Makes a link keep each packet until its departure time. One with several transmit queues keeps them apart.
+    ///
+    /// # Errors
+    /// When there is no such link, or the kernel has no `sch_fq`.
+    pub fn ensure_fq(&mut self, link: u32) -> Result<()> {
+        let root = self.queues(link)?.into_iter().find(|(parent, ..)| *parent == TcHandle::ROOT);
+        // The children of the kernel's own `mq` cannot be addressed, because it has no handle.
+        let handle = match root {
+            Some((_, _, kind)) if kind == "fq" => return Ok(()),
+            Some((_, handle, kind)) if kind == "mq" && handle.major != 0 => handle,
+            Some((_, _, kind)) if kind == "mq" => self.set_queue(link, TcHandle::ROOT, MQ, "mq").map(|()| MQ)?,
+            _ => return self.set_queue(link, TcHandle::ROOT, TcHandle::UNSPEC, "fq"),
+        };
+        let mut children =
+            self.queues(link)?.into_iter().filter(|(parent, _, kind)| parent.major == handle.major && kind != "fq");
+        children.try_for_each(|(parent, ..)| self.set_queue(link, parent, TcHandle::UNSPEC, "fq"))
+    }
+
+    /// Parent, handle and kind of each queueing discipline of a link.
+    fn queues(&mut self, link: u32) -> Result<Vec<(TcHandle, TcHandle, String)>> {
+        let read = |row| {
+            let RouteNetlinkMessage::NewQueueDiscipline(TcMessage { header, attributes, .. }) = row else {
+                return None;
+            };
+            let kind = attributes
+                .into_iter()
+                .find_map(|it| if let TcAttribute::Kind(kind) = it { Some(kind) } else { None })?;
+            (header.index == link.cast_signed()).then_some((header.parent, header.handle, kind))
+        };
+        let rows =
+            self.dump("list queueing disciplines", RouteNetlinkMessage::GetQueueDiscipline(TcMessage::default()))?;
+        Ok(rows.into_iter().filter_map(read).collect())
+    }
+
+    fn set_queue(&mut self, link: u32, parent: TcHandle, handle: TcHandle, kind: &str) -> Result<()> {
+        let mut message = TcMessage::with_index(link.cast_signed());
+        (message.header.parent, message.header.handle) = (parent, handle);
+        message.attributes.push(TcAttribute::Kind(kind.to_owned()));
+        let (name, message) = (format!("{kind} to link {link}"), RouteNetlinkMessage::NewQueueDiscipline(message));
+        self.execute("add queueing discipline", &name, message, NLM_F_CREATE | NLM_F_REPLACE)
     }
 
     /// Passes everything that a link receives through the queue of an `ifb` device. Only what is sent can be queued.

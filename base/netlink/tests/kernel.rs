@@ -5,8 +5,8 @@
 
 use ipnet::IpNet;
 use netlink::{
-    ChangedDevices, LinkKind, Mac, NETNS_DIR, Namespace, Netlink, ParameterChanges, PeerSpec, Route, VethSpec,
-    VxlanSpec, read_sysctl, write_sysctl, write_sysctl_if_exists,
+    ChangedDevices, LinkKind, Mac, NETNS_DIR, Namespace, Netlink, ParameterChanges, PeerSpec, Route, TunnelSpec,
+    VethSpec, read_sysctl, write_sysctl, write_sysctl_if_exists,
 };
 use nix::mount::{MntFlags, MsFlags, mount, umount2};
 use nix::sched::{CloneFlags, unshare};
@@ -95,7 +95,7 @@ fn vxlan_bridge_and_renames() {
     pair.a
         .enter(|| {
             let mut nl = Netlink::open().unwrap();
-            nl.ensure_vxlan(&VxlanSpec { name: "vx", port: 8472, mtu: None, mac: None }).unwrap();
+            nl.ensure_vxlan(&TunnelSpec { name: "vx", port: 8472, mtu: None, mac: None }).unwrap();
             assert_eq!(nl.link("vx").unwrap().kind, LinkKind::Vxlan { external: true, port: 8472 });
             nl.ensure_bridge("br").unwrap();
             nl.ensure_bridge("br").unwrap();
