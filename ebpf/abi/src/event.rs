@@ -96,6 +96,7 @@ pub enum SourceFile {
     OutsideLb = 21,
     EnvoyConfig = 22,
     Encryption = 23,
+    Bandwidth = 24,
 }
 
 impl SourceFile {
@@ -126,6 +127,7 @@ impl SourceFile {
             21 => "outside_lb.rs",
             22 => "envoy_config.rs",
             23 => "encryption.rs",
+            24 => "bandwidth.rs",
             _ => "?",
         }
     }

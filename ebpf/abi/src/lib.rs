@@ -15,6 +15,7 @@
 //!   egress      LPM(EgressKey) -> EgressEntry     encryption_peers  a node's address -> EncryptionPeer
 //!   source_ranges, no_masquerade, source_rules, encrypted_ranges: LPM(Listed)
 //!   sources     LPM(AtDevice)  -> Addr6                  announced  AtDevice -> Announced
+//!   bandwidth   endpoint ID    -> Bandwidth
 //!   metrics     reason*4+dir   -> Counter (per CPU)      events  ring of Event      config  u64 cells
 //! ```
 //! `*` is `4` or `6`; `ct*` and `nat*` hold TCP, and `ct_any*` and `nat_any*` the rest. Every type is `repr(C)`, has explicit padding that is zeroed
@@ -25,6 +26,7 @@
 #![no_std]
 
 mod affinity;
+mod bandwidth;
 mod config;
 mod ct;
 mod egress;
@@ -46,6 +48,7 @@ mod reason;
 mod uplink;
 
 pub use affinity::{AffinityEntry, AffinityKey, AffinityMatch};
+pub use bandwidth::{Bandwidth, Limit};
 pub use config::{ConfigCell, MonitorLevel};
 pub use ct::{Ct4Key, Ct6Key, CtEntry, CtFlags, CtKey, CtScope, tick_shift, ticks};
 pub use egress::{EgressEntry, EgressKey};

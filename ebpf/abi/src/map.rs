@@ -27,7 +27,7 @@ pub struct MapSpec {
     pub flags: u32,
 }
 
-const NO_PREALLOC: u32 = 1;
+pub const NO_PREALLOC: u32 = 1;
 const RDONLY_PROG: u32 = 1 << 7;
 /// Flags of a hash map that only user space writes.
 pub const HASH_RO: usize = (NO_PREALLOC | RDONLY_PROG) as usize;
@@ -36,13 +36,13 @@ pub const FIXED_RO: usize = RDONLY_PROG as usize;
 
 /// Every map of the object.
 pub mod maps {
-    pub use super::{FIXED_RO, HASH_RO};
+    pub use super::{FIXED_RO, HASH_RO, NO_PREALLOC};
     use super::{MapKind, MapSpec};
     use crate::{
-        Addr4, Addr6, AffinityEntry, AffinityKey, AffinityMatch, Announced, AtDevice, Backend, ConfigCell, Counter,
-        Ct4Key, Ct6Key, CtEntry, EarlyFragment, EgressEntry, EgressKey, EncryptionPeer, Endpoint, FragmentEntry,
-        FragmentKey, IpcacheEntry, Listed, LpmKey, METRIC_CELLS, MaglevKey, MaglevPart, NatEntry, PolicyEntry,
-        PolicyLpmKey, ReverseNat, Service4Key, Service6Key, ServiceEntry, SocketKey, Uplink,
+        Addr4, Addr6, AffinityEntry, AffinityKey, AffinityMatch, Announced, AtDevice, Backend, Bandwidth, ConfigCell,
+        Counter, Ct4Key, Ct6Key, CtEntry, EarlyFragment, EgressEntry, EgressKey, EncryptionPeer, Endpoint,
+        FragmentEntry, FragmentKey, IpcacheEntry, Listed, LpmKey, METRIC_CELLS, MaglevKey, MaglevPart, NatEntry,
+        PolicyEntry, PolicyLpmKey, ReverseNat, Service4Key, Service6Key, ServiceEntry, SocketKey, Uplink,
     };
     use core::mem::size_of;
 
@@ -135,6 +135,7 @@ pub mod maps {
         ENCRYPTION_PEERS: "encryption_peers", "encryption_peers_v1", Hash, Addr6, EncryptionPeer, PEERS_MAX, HASH_RO;
         /// Pods send nothing there unless they know the node.
         ENCRYPTED_RANGES: "encrypted_ranges", "encrypted_ranges_v1", LpmTrie, LpmKey<Listed>, u32, PEERS_MAX, HASH_RO;
+        BANDWIDTH: "bandwidth", "bandwidth_v1", Hash, u32, Bandwidth, LB_MAX, NO_PREALLOC;
         METRICS: "metrics", "metrics_v1", PerCpuArray, u32, Counter, METRIC_CELLS, 0;
         EVENTS: "events", "events_v1", RingBuf, [u8; 0], [u8; 0], EVENTS_BYTES, 0;
         CONFIG: "config", "config_v1", Array, u32, u64, ConfigCell::COUNT, FIXED_RO;

@@ -48,6 +48,7 @@ reasons! {
     FRAGMENT = 157, "IP_FRAGMENTATION_NOT_SUPPORTED", "IP fragmentation not supported";
     NO_BACKEND = 158, "SERVICE_BACKEND_NOT_FOUND", "Service backend not found";
     NO_TUNNEL = 160, "NO_TUNNEL_OR_ENCAPSULATION_ENDPOINT", "No tunnel/encapsulation endpoint (datapath BUG!)";
+    BANDWIDTH = 162, "REACHED_EDT_RATE_LIMITING_DROP_HORIZON", "Reached EDT rate-limiting drop horizon";
     NO_POLICY_CONFIG = 165, "NO_CONFIGURATION_AVAILABLE_TO_PERFORM_POLICY_DECISION", "No configuration available to perform policy decision";
     UNSUPPORTED_L2 = 166, "UNSUPPORTED_L2_PROTOCOL", "Unsupported L2 protocol";
     NAT_NO_MAPPING = 167, "NO_MAPPING_FOR_NAT_MASQUERADE", "No mapping for NAT masquerade";

@@ -1,6 +1,7 @@
 //! Delivery to a local pod: its conntrack entry, its ingress policy, and the redirect to its interface.
 
 use crate::{
+    bandwidth,
     ct::{self, Seed, Verdict},
     endpoint::Row,
     event::{self, TraceContext},
@@ -122,6 +123,7 @@ pub fn enter<F: Parse + Rewrite>(
     }
     packet.dirty = true;
     rewrite::flush(skb, packet)?;
+    bandwidth::admit(skb, endpoint.id())?;
     let ifindex = address_to(skb, packet, endpoint)?;
     event::handed_on(skb, trace, TracePoint::TO_LXC, report);
     // SAFETY: the arguments are numbers; this is an ingress hook.

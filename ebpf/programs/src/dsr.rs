@@ -4,6 +4,7 @@
 
 mod backend_node;
 mod first_node;
+mod geneve_option;
 mod option;
 
 pub use backend_node::arrive;

@@ -1,4 +1,4 @@
-//! Sends packets to other nodes: VXLAN with the sender's identity as VNI.
+//! Sends packets to other nodes: VXLAN or Geneve, with the sender's identity as VNI.
 
 use crate::{
     family::{Family, V4},

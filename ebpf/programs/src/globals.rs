@@ -10,7 +10,7 @@ macro_rules! globals {
 globals! {
     /// Bytes before the IP header. The programs for devices without an Ethernet header are loaded with 0.
     LINK_HEADER: u32 = crate::family::ETH;
-    /// Interface of causeway_vxlan.
+    /// Interface of the tunnel.
     VXLAN_IFINDEX: u32 = 0;
     /// UDP port of the overlay; pods may not send to it.
     TUNNEL_PORT: u16 = 8472;
@@ -84,6 +84,11 @@ globals! {
     HOST_FIREWALL: u8 = 0;
     ENVOY_CONFIG: u8 = 0;
     ANNOUNCES: u8 = 0;
+    BANDWIDTH: u8 = 0;
+    /// 1: the tunnel is Geneve, not VXLAN.
+    GENEVE: u8 = 0;
+    /// 1: DSR takes the tunnel, and names the frontend in an option of Geneve.
+    GENEVE_OPTION: u8 = 0;
     /// 1: with either of the next two.
     ENCRYPTS: u8 = 0;
     WIREGUARD: u8 = 0;

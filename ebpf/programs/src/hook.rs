@@ -18,6 +18,8 @@ pub fn next(_skb: Skb, _ethertype: u16) -> i32 {
 /// on all others by their EtherType. A hook that answers packets names the helper that sends them back.
 macro_rules! hook {
     ($name:ident, $attached:ident, $direction:expr, $other:expr $(, answer by $redirect:ident)?) => {
+        // Not every hook parses packets.
+        const _: crate::skb::Attached = ATTACHED;
         const ATTACHED: crate::skb::Attached = crate::skb::Attached::$attached;
 
         #[aya_ebpf::macros::classifier]

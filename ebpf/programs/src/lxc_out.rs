@@ -2,7 +2,7 @@
 //! pass here: they enter through `redirect_peer`.
 
 use crate::{
-    clock, deliver,
+    bandwidth, clock, deliver,
     endpoint::Row,
     event::{self, TraceContext},
     family::Family,
@@ -36,6 +36,7 @@ fn walk<F: Parse + Rewrite>(skb: Skb, trace: &mut TraceContext) -> Result<i32, F
         return Err(fault!(NO_LOCAL_CONTAINER));
     }
     let report = deliver::admit(skb, trace, packet, me, source, CtFlags::FROM_STACK, clock::now())?;
+    bandwidth::admit(skb, me.id())?;
     if !me.is_at(skb) {
         return Err(fault!(ENDPOINT_NOT_READY));
     }

@@ -17,6 +17,7 @@
 
 mod announce;
 mod answer;
+mod bandwidth;
 mod bridge;
 mod checksum;
 mod clock;
@@ -52,6 +53,7 @@ mod netdev_out;
 mod next_hop;
 mod outside_lb;
 mod overlay_in;
+mod overlay_out;
 mod packet;
 mod parse;
 mod policy;

@@ -14,10 +14,10 @@ use aya_ebpf::{
     macros::btf_map,
 };
 use ebpf_abi::{
-    Addr4, Addr6, AffinityEntry, AffinityKey, AffinityMatch, Announced, AtDevice, Backend, ConfigCell, Counter,
-    CtEntry, CtKey, EarlyFragment, EgressEntry, EgressKey, EncryptionPeer, Endpoint, Event, FragmentEntry, FragmentKey,
-    IpcacheEntry, Listed, METRIC_CELLS, MaglevKey, MaglevPart, NatEntry, PolicyEntry, PolicyKey, ReverseNat,
-    Service4Key, Service6Key, ServiceEntry, SocketKey, Uplink, maps::*,
+    Addr4, Addr6, AffinityEntry, AffinityKey, AffinityMatch, Announced, AtDevice, Backend, Bandwidth, ConfigCell,
+    Counter, CtEntry, CtKey, EarlyFragment, EgressEntry, EgressKey, EncryptionPeer, Endpoint, Event, FragmentEntry,
+    FragmentKey, IpcacheEntry, Listed, METRIC_CELLS, MaglevKey, MaglevPart, NatEntry, PolicyEntry, PolicyKey,
+    ReverseNat, Service4Key, Service6Key, ServiceEntry, SocketKey, Uplink, maps::*,
 };
 
 /// A hash map that only user space writes.
@@ -73,6 +73,7 @@ maps! {
     EGRESS "egress": LpmTrie<EgressKey, EgressEntry, EGRESS_MAX, HASH_RO>;
     ENCRYPTION_PEERS "encryption_peers": ReadHash<Addr6, EncryptionPeer, PEERS_MAX>;
     ENCRYPTED_RANGES "encrypted_ranges": Ranges;
+    LIMITS "bandwidth": HashMap<u32, Bandwidth, LB_MAX, { NO_PREALLOC as usize }>;
     NAT4 "nat4": Flows<Addr4, NatEntry<Addr4>>;
     NAT6 "nat6": Flows<Addr6, NatEntry<Addr6>>;
     NAT_ANY4 "nat_any4": Flows<Addr4, NatEntry<Addr4>>;

@@ -2,7 +2,7 @@
 //! replies would not find their way back get the device's.
 
 use crate::{
-    ct, egress, encap, encryption,
+    bandwidth, ct, egress, encap, encryption,
     endpoint::Row,
     envoy_config,
     event::TraceContext,
@@ -38,6 +38,7 @@ fn walk<F: Parse + Rewrite>(skb: Skb, trace: &mut TraceContext) -> Result<i32, F
     if encryption::is_on() && NATIVE_ROUTING.load() == 0 && takes_tunnel::<F>(skb) {
         return into_tunnel(skb);
     }
+    bandwidth::delay::<F>(skb)?;
     match translate::<F>(skb, trace)? {
         ACT_NEXT => encryption::leave::<F>(skb),
         action => Ok(action),

@@ -1,4 +1,4 @@
-//! Handles packets from other nodes (ingress of causeway_vxlan). The VNI is the sender's identity.
+//! Handles packets from other nodes (ingress of the tunnel's device). The VNI is the sender's identity.
 
 use crate::{
     clock, deliver,

@@ -10,7 +10,7 @@ use crate::{
     checksum, clock, encap,
     family::{ETH, Family, V4, V6},
     family_maps::FamilyMaps,
-    globals::{CT_ANY, CT_TCP},
+    globals::{CT_ANY, CT_TCP, GENEVE_OPTION},
     ipcache,
     maps::UPLINKS,
     metrics, nat,
@@ -82,6 +82,7 @@ fn forward<F: FamilyMaps>(frame: Frame, start: u32) -> Option<u32> {
     let mut macs = [0; 6];
     let mut outer = [0, encap::node_of(&ipcache::resolve::<F>(&flow.daddr))];
     if outer[1] == 0 {
+        (!is_direct || GENEVE_OPTION.load() == 0).then_some(())?;
         frame.route::<F>(&flow.saddr, &flow.daddr, len, &mut macs).then_some(())?;
     } else if start == 0 && !is_numbered_tunnel(outer[1]) && is_world(ipcache::resolve::<F>(&F::saddr(header)).identity)
     {

@@ -14,7 +14,7 @@ mod place;
 pub(crate) mod uplink;
 
 use crate::{
-    pins::{self, HOST_DEVICE, NET_DEVICE, VXLAN_DEVICE},
+    pins::{self, SHARED_DEVICES},
     sys::Hook,
 };
 use std::{
@@ -87,6 +87,12 @@ impl Attacher {
         }
     }
 
+    /// Takes our program off one side of an interface.
+    pub(crate) fn remove(&self, place: &Place) -> io::Result<()> {
+        pins::remove_link(&pins::link(&self.root, &place.interface, place.hook))?;
+        filter::remove(place.ifindex, place.hook)
+    }
+
     /// Takes our programs off an interface; one that is gone has none.
     pub(crate) fn take(&self, interface: &str) -> io::Result<()> {
         for hook in Hook::ALL {
@@ -99,7 +105,7 @@ impl Attacher {
     pub(crate) fn pods(&self) -> io::Result<Vec<Place>> {
         let mut places: BTreeSet<Place> = link::places(&self.root)?.into_iter().collect();
         places.extend(filter::places()?);
-        let of_node = |place: &Place| [VXLAN_DEVICE, HOST_DEVICE, NET_DEVICE].contains(&place.interface.as_str());
+        let of_node = |place: &Place| SHARED_DEVICES.contains(&place.interface.as_str());
         Ok(places.into_iter().filter(|place| !of_node(place)).collect())
     }
 }

@@ -3,7 +3,7 @@
 use crate::{
     Error,
     attach::{self, Attacher, Attachment},
-    pins::{self, HOST_DEVICE, NET_DEVICE, VXLAN_DEVICE},
+    pins::{self, GENEVE_DEVICE, HOST_DEVICE, NET_DEVICE, VXLAN_DEVICE},
     socket_lb,
 };
 use netlink::Netlink;
@@ -64,7 +64,7 @@ pub fn cleanup(bpf_root: &Path) -> Result<Cleaned, Error> {
     nl.delete_learned_routes().map_err(Error::Routes)?;
     nl.delete_local_delivery(NET_DEVICE).map_err(Error::Routes)?;
     netlink::MarkRules { table: crate::proxy::TABLE }.delete().map_err(Error::Routes)?;
-    for device in [VXLAN_DEVICE, HOST_DEVICE].into_iter().chain(pods) {
+    for device in [VXLAN_DEVICE, GENEVE_DEVICE, HOST_DEVICE].into_iter().chain(pods) {
         if nl.delete_link_if_exists(device).map_err(removing(device))? {
             cleaned.devices.push(device.to_owned());
         }

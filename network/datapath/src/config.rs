@@ -1,6 +1,6 @@
 //! What the agent decides before the programs are loaded.
 
-use crate::addr;
+use crate::{addr, pins};
 use ipnet::IpNet;
 use model::{Aggregates, Families, Prefix};
 use std::{
@@ -8,7 +8,7 @@ use std::{
     path::PathBuf,
 };
 
-/// Bytes that VXLAN adds to a packet, over IPv4 and over IPv6.
+/// Bytes that the tunnel adds to a packet, over IPv4 and over IPv6.
 const OVERHEAD: [u32; 2] = [50, 70];
 /// The sources with which the node reaches backends if its sockets are not balanced.
 pub(crate) const HOST_ALIAS4: Ipv4Addr = Ipv4Addr::new(169, 254, 42, 2);
@@ -75,6 +75,14 @@ pub struct Config {
     pub envoy_config: bool,
     /// `--enable-l2-announcements`.
     pub announces: bool,
+    /// The tunnel is Geneve, not VXLAN.
+    pub geneve: bool,
+    /// DSR takes the tunnel, and names the frontend in an option of Geneve.
+    pub geneve_option: bool,
+    /// Pods are connected by netkit pairs.
+    pub netkit: bool,
+    /// The programs give packets their departure times, and the node's devices have queues that keep them.
+    pub bandwidth_manager: bool,
     pub encryption: Option<Encryption>,
     /// TCP ports that nodes reach in the clear even with node encryption; 0 for none.
     pub clear_ports: [u16; 8],
@@ -209,6 +217,10 @@ impl Config {
             host_firewall: false,
             envoy_config: false,
             announces: false,
+            geneve: false,
+            geneve_option: false,
+            netkit: false,
+            bandwidth_manager: false,
             encryption: None,
             clear_ports: [0; 8],
         }
@@ -216,7 +228,11 @@ impl Config {
 
     /// Whether the node's own devices need programs.
     pub(crate) fn uses_uplinks(&self) -> bool {
-        self.translates() || self.host_firewall || self.envoy_config || self.encryption.is_some()
+        self.translates()
+            || self.host_firewall
+            || self.envoy_config
+            || self.encryption.is_some()
+            || self.bandwidth_manager
     }
 
     pub(crate) fn translates(&self) -> bool {
@@ -234,7 +250,18 @@ impl Config {
 
     #[must_use]
     pub fn uses_tunnel(&self) -> bool {
-        !self.native_routing || self.egress_gateway
+        !self.native_routing || self.egress_gateway || self.geneve_option
+    }
+
+    #[must_use]
+    pub fn tunnel_device(&self) -> &'static str {
+        if self.geneve { pins::GENEVE_DEVICE } else { pins::VXLAN_DEVICE }
+    }
+
+    /// The UDP port that firewalls between nodes must let through for the packets of pods.
+    #[must_use]
+    pub fn underlay_port(&self) -> u16 {
+        if self.encryption == Some(Encryption::Wireguard) { ebpf_abi::WIREGUARD_PORTS[0] } else { self.tunnel_port }
     }
 
     /// MTU of pods' routes.

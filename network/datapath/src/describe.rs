@@ -34,7 +34,7 @@ pub(crate) fn row(map: MapId, key: &[u8], value: Option<&[u8]>) -> (String, Stri
         MapId::Ct4 | MapId::CtAny4 | MapId::Nat4 | MapId::NatAny4 => flow::<Addr4>(key),
         MapId::Ct6 | MapId::CtAny6 | MapId::Nat6 | MapId::NatAny6 => flow::<Addr6>(key),
         MapId::PolicySet(set) => policy(set, key),
-        MapId::Backends4 | MapId::Backends6 | MapId::Ifaces | MapId::Policy | MapId::Uplinks => {
+        MapId::Backends4 | MapId::Backends6 | MapId::Ifaces | MapId::Policy | MapId::Uplinks | MapId::Bandwidth => {
             u32::from_bytes(key).map(|number| number.to_string())
         }
         MapId::ReverseNat4 | MapId::ReverseNat6 => u16::from_bytes(key).map(|number| number.to_string()),
@@ -149,6 +149,10 @@ fn value_of(map: MapId, value: &[u8]) -> Option<String> {
             let entry = CtEntry::from_bytes(value)?;
             let (packets, bytes, source) = (entry.packets, entry.bytes, entry.src_identity);
             format!("packets={packets} bytes={bytes} source-identity={source} revnat={}", entry.rev_nat)
+        }
+        MapId::Bandwidth => {
+            let ebpf_abi::Bandwidth { egress, ingress } = Plain::from_bytes(value)?;
+            format!("egress={} ingress={} bytes/s", egress.bytes_per_second, ingress.bytes_per_second)
         }
         MapId::Maglev => format!("{:?}", MaglevPart::from_bytes(value)?.0),
         MapId::Tunnels => address::<Addr6>(value)?,

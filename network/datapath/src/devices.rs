@@ -5,15 +5,16 @@ use crate::{
     addr::net,
     config::{HOST_ALIAS4, HOST_ALIAS6},
     parameters,
-    pins::{HOST_DEVICE, NET_DEVICE, VXLAN_DEVICE},
+    pins::{GENEVE_DEVICE, HOST_DEVICE, NET_DEVICE, VXLAN_DEVICE},
 };
 use ipnet::IpNet;
-use netlink::{Mac, Netlink, PeerSpec, Route, VethSpec, VxlanSpec};
+use netlink::{LinkKind, Mac, Netlink, PeerSpec, Route, TunnelSpec, VethSpec};
 use std::net::IpAddr;
 
 /// Indexes of the interfaces.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Devices {
+    /// The tunnel, of either protocol.
     pub vxlan: u32,
     pub host: u32,
     pub net: u32,
@@ -30,8 +31,8 @@ pub fn ensure(config: &Config) -> Result<Devices, Error> {
     let host = ensure_pair(&mut nl, config).map_err(|source| failed(HOST_DEVICE, source))?;
     parameters::of_device(HOST_DEVICE).map_err(Error::Sysctl)?;
     parameters::of_device(NET_DEVICE).map_err(Error::Sysctl)?;
-    let vxlan = ensure_vxlan(&mut nl, config).map_err(|source| failed(VXLAN_DEVICE, source))?;
-    parameters::of_device(VXLAN_DEVICE).map_err(Error::Sysctl)?;
+    let vxlan = ensure_tunnel(&mut nl, config).map_err(|source| failed(config.tunnel_device(), source))?;
+    parameters::of_device(config.tunnel_device()).map_err(Error::Sysctl)?;
     for cidr in &config.pod_cidrs {
         let route = pod_route(config, host, net(*cidr));
         nl.ensure_route(&route).map_err(Error::Routes)?;
@@ -65,6 +66,32 @@ pub fn pod_route(config: &Config, host: u32, cidr: IpNet) -> Route {
     route
 }
 
+/// Whether the kernel can make a pair by `make`, and do `then` to it. The pair is removed again.
+fn can(
+    make: fn(&mut Netlink, &VethSpec<'_>) -> netlink::Result<()>,
+    then: fn(&mut Netlink, u32) -> netlink::Result<()>,
+) -> netlink::Result<()> {
+    // The names are like those of pods, which everything else leaves alone.
+    let end = |name| PeerSpec { name, mac: Some(Mac::random()), mtu: None, namespace: None };
+    let (spec, mut nl) = (VethSpec { host: end("lxc_probe0"), peer: end("lxc_probe1") }, Netlink::open()?);
+    nl.delete_link_if_exists(spec.host.name)?;
+    make(&mut nl, &spec)?;
+    let done = nl.link(spec.host.name).and_then(|link| then(&mut nl, link.index));
+    nl.delete_link(spec.host.name).and(done)
+}
+
+/// # Errors
+/// If the kernel has no netkit with Ethernet addresses.
+pub fn probe_netkit() -> netlink::Result<()> {
+    can(Netlink::create_netkit, |_, _| Ok(()))
+}
+
+/// # Errors
+/// If the kernel has no queueing discipline `fq`.
+pub fn probe_fq() -> netlink::Result<()> {
+    can(Netlink::create_veth, Netlink::ensure_fq)
+}
+
 fn failed(device: &str, source: netlink::Error) -> Error {
     Error::Device { device: device.to_owned(), source }
 }
@@ -96,15 +123,17 @@ fn ensure_pair(nl: &mut Netlink, config: &Config) -> netlink::Result<u32> {
     Ok(host)
 }
 
-fn ensure_vxlan(nl: &mut Netlink, config: &Config) -> netlink::Result<u32> {
-    let (port, mtu) = (config.tunnel_port, Some(config.device_mtu));
-    let spec = VxlanSpec { name: VXLAN_DEVICE, port, mtu, mac: Some(Mac::random()) };
-    let wanted = netlink::LinkKind::Vxlan { external: true, port: config.tunnel_port };
-    if nl.find_link(VXLAN_DEVICE)?.is_some_and(|link| link.kind != wanted) {
-        nl.delete_link_if_exists(VXLAN_DEVICE)?;
+fn ensure_tunnel(nl: &mut Netlink, config: &Config) -> netlink::Result<u32> {
+    let (name, port) = (config.tunnel_device(), config.tunnel_port);
+    let spec = TunnelSpec { name, port, mtu: Some(config.device_mtu), mac: Some(Mac::random()) };
+    let wanted = if config.geneve { LinkKind::Geneve { port } } else { LinkKind::Vxlan { external: true, port } };
+    for device in [VXLAN_DEVICE, GENEVE_DEVICE] {
+        if nl.find_link(device)?.is_some_and(|link| link.kind != wanted) {
+            nl.delete_link_if_exists(device)?;
+        }
     }
-    nl.ensure_vxlan(&spec)?;
-    let link = nl.link(VXLAN_DEVICE)?;
+    if config.geneve { nl.ensure_geneve(&spec) } else { nl.ensure_vxlan(&spec) }?;
+    let link = nl.link(name)?;
     if link.mtu != config.device_mtu {
         nl.set_mtu(link.index, config.device_mtu)?;
     }

@@ -12,6 +12,7 @@
 mod addr;
 pub mod announcer;
 mod attach;
+pub mod bandwidth;
 mod cleanup;
 mod config;
 pub mod conntrack;
@@ -59,7 +60,7 @@ pub use load::Cost;
 pub use map_id::MapId;
 pub use metrics::PacketMetrics;
 pub use node::{Datapath, Program};
-pub use pins::{HOST_DEVICE, NET_DEVICE, VXLAN_DEVICE, WIREGUARD_DEVICES, is_for_pods};
+pub use pins::{GENEVE_DEVICE, HOST_DEVICE, NET_DEVICE, SHARED_DEVICES, VXLAN_DEVICE, WIREGUARD_DEVICES, is_for_pods};
 pub use reconcile::{GcStatus, Overflow, Reconciler, Status, Tables};
 pub use return_path::accept_other_return_path;
 pub use socket_lb::SocketLb;

@@ -39,6 +39,7 @@ pub(crate) struct Programs {
     pub(crate) from_host: Arc<OwnedFd>,
     pub(crate) to_proxy: Arc<OwnedFd>,
     /// These are loaded only if the configuration needs them.
+    pub(crate) overlay_out: Option<Arc<OwnedFd>>,
     pub(crate) uplink: Option<[Arc<OwnedFd>; 2]>,
     pub(crate) xdp: Option<Arc<OwnedFd>>,
     pub(crate) sockets: Option<Vec<Arc<OwnedFd>>>,
@@ -63,6 +64,7 @@ pub(crate) fn load(config: &Config, devices: Devices) -> Result<(Programs, Vec<C
         overlay_in: program("overlay_in")?,
         from_host: program("from_host")?,
         to_proxy: program("to_proxy")?,
+        overlay_out: config.bandwidth_manager.then(|| program("overlay_out")).transpose()?,
         uplink: if config.uses_uplinks() { Some([program("netdev_in")?, program("netdev_out")?]) } else { None },
         // Kernels before 5.18 refuse the first.
         xdp: (config.acceleration != Acceleration::Disabled)
@@ -145,7 +147,7 @@ fn object(config: &Config, devices: Devices, link_header: u32) -> Result<Ebpf, E
 }
 
 /// The globals that turn a part of the programs on.
-fn switches(config: &Config) -> [(&'static str, bool); 20] {
+fn switches(config: &Config) -> [(&'static str, bool); 23] {
     [
         ("DUAL_STACK", config.dual_stack()),
         ("AUDIT", config.audit),
@@ -164,6 +166,9 @@ fn switches(config: &Config) -> [(&'static str, bool); 20] {
         ("EGRESS_GATEWAY", config.egress_gateway),
         ("HOST_FIREWALL", config.host_firewall),
         ("ENVOY_CONFIG", config.envoy_config),
+        ("BANDWIDTH", config.bandwidth_manager),
+        ("GENEVE", config.geneve),
+        ("GENEVE_OPTION", config.geneve_option),
         ("ENCRYPTS", config.encryption.is_some()),
         ("WIREGUARD", config.encryption == Some(Encryption::Wireguard)),
         ("IPSEC", config.encryption == Some(Encryption::Ipsec)),

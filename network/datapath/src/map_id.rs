@@ -46,6 +46,7 @@ pub enum MapId {
     Egress,
     EncryptionPeers,
     EncryptedRanges,
+    Bandwidth,
     Metrics,
     Config,
 }
@@ -138,6 +139,7 @@ impl MapId {
             Self::Egress => &maps::EGRESS,
             Self::EncryptionPeers => &maps::ENCRYPTION_PEERS,
             Self::EncryptedRanges => &maps::ENCRYPTED_RANGES,
+            Self::Bandwidth => &maps::BANDWIDTH,
             Self::Metrics => &maps::METRICS,
             Self::Config => &maps::CONFIG,
         }

@@ -193,12 +193,19 @@ impl Datapath {
         for (interface, ifindex, hook, program) in [
             // First, because the others send packets there.
             (pins::NET_DEVICE, self.devices.net, Hook::Ingress, &self.programs.to_proxy),
-            (pins::VXLAN_DEVICE, self.devices.vxlan, Hook::Ingress, &self.programs.overlay_in),
+            (self.config.tunnel_device(), self.devices.vxlan, Hook::Ingress, &self.programs.overlay_in),
             (pins::HOST_DEVICE, self.devices.host, Hook::Egress, &self.programs.from_host),
         ] {
             self.put(Place { interface: interface.to_owned(), ifindex, hook }, program)?;
         }
-        Ok(())
+        let (interface, ifindex) = (self.config.tunnel_device().to_owned(), self.devices.vxlan);
+        let place = Place { interface, ifindex, hook: Hook::Egress };
+        match &self.programs.overlay_out {
+            Some(program) => self.put(place, program),
+            None => {
+                self.attacher().remove(&place).map_err(|source| Error::Attach { interface: place.interface, source })
+            }
+        }
     }
 
     fn replace_pods(&self) -> Result<(), Error> {

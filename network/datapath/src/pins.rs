@@ -8,8 +8,9 @@ use std::{
     path::{Path, PathBuf},
 };
 
-/// The overlay device.
+/// The tunnel's device. A node has one of these two.
 pub const VXLAN_DEVICE: &str = "causeway_vxlan";
+pub const GENEVE_DEVICE: &str = "causeway_geneve";
 /// The host's end of the pair through which the host's stack reaches pods.
 pub const HOST_DEVICE: &str = "causeway_host";
 /// Its other end.
@@ -17,10 +18,13 @@ pub const NET_DEVICE: &str = "causeway_net";
 /// The device that encrypts, and the one that stands in for it while a key is replaced.
 pub const WIREGUARD_DEVICES: [&str; 2] = ["causeway_wg0", "causeway_wg1"];
 
+/// The devices that the packets of all pods pass.
+pub const SHARED_DEVICES: [&str; 4] = [HOST_DEVICE, NET_DEVICE, VXLAN_DEVICE, GENEVE_DEVICE];
+
 /// Whether a device is ours, or the host's end of a pod.
 #[must_use]
 pub fn is_for_pods(device: &str) -> bool {
-    [HOST_DEVICE, NET_DEVICE, VXLAN_DEVICE].contains(&device) || device.starts_with("lxc")
+    SHARED_DEVICES.contains(&device) || device.starts_with("lxc")
 }
 
 pub(crate) fn maps(root: &Path) -> PathBuf {

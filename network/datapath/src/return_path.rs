@@ -5,14 +5,16 @@
 //! calls `sysctl --system` does so for all. Packages bring a file that wins over it; this is for everybody else.
 
 use crate::{
-    pins::{HOST_DEVICE, NET_DEVICE, VXLAN_DEVICE, WIREGUARD_DEVICES},
+    pins::{SHARED_DEVICES, WIREGUARD_DEVICES},
     sys,
 };
 use netlink::{ChangedDevices, ParameterChanges, read_sysctl, write_sysctl_if_exists};
 use tokio::io::unix::AsyncFd;
 
 /// The kernel goes by the larger value of `all` and of the device itself.
-const OURS: [&str; 6] = ["all", HOST_DEVICE, NET_DEVICE, VXLAN_DEVICE, WIREGUARD_DEVICES[0], WIREGUARD_DEVICES[1]];
+fn ours<'a>() -> impl Iterator<Item = &'a str> {
+    ["all"].into_iter().chain(SHARED_DEVICES).chain(WIREGUARD_DEVICES)
+}
 
 /// Notices when somebody turns the filter on.
 pub(crate) struct ReturnPath(Option<AsyncFd<ParameterChanges>>);
@@ -45,7 +47,7 @@ impl ReturnPath {
 
 /// Turns the filter off on our devices and on those of `pods`.
 pub(crate) fn open_all<'a>(pods: impl Iterator<Item = &'a str>) {
-    open_each(OURS.into_iter().chain(pods));
+    open_each(ours().chain(pods));
 }
 
 fn open_each<'a>(devices: impl Iterator<Item = &'a str>) {
@@ -62,7 +64,7 @@ fn open_each<'a>(devices: impl Iterator<Item = &'a str>) {
 /// pod.
 pub(crate) fn open_changed<'a>(changed: &ChangedDevices, pods: impl Iterator<Item = &'a str>) {
     let is_changed = |device: &&str| changed.is_incomplete || changed.names.contains(*device);
-    open_each(OURS.into_iter().chain(pods).filter(is_changed));
+    open_each(ours().chain(pods).filter(is_changed));
 }
 
 /// Turns the filter off on one device; true when it was on. A device that is gone has none.

@@ -124,6 +124,15 @@ impl Uplinks {
     }
 
     fn put(&mut self, device: &Uplink) -> Result<(), Error> {
+        self.put_programs(device)?;
+        if !self.config.bandwidth_manager {
+            return Ok(());
+        }
+        let queued = netlink::Netlink::open().and_then(|mut netlink| netlink.ensure_fq(device.index));
+        queued.map_err(|source| Error::Device { device: device.name.clone(), source })
+    }
+
+    fn put_programs(&mut self, device: &Uplink) -> Result<(), Error> {
         let programs = match &self.without_ethernet {
             _ if device.has_ethernet => &self.programs,
             Some(programs) => programs,

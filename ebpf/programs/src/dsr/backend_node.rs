@@ -4,13 +4,13 @@
 //! then gets another source port, which an entry with scope PORT remembers. Segments without the option are told apart by
 //! their sequence numbers.
 
-use super::option;
+use super::{geneve_option, option};
 use crate::{
     clock, ct,
     family::Family,
     family_maps::FamilyMaps,
     fault::{Fault, fault},
-    globals::{CT_TCP, DIRECT_RETURN},
+    globals::{CT_TCP, DIRECT_RETURN, GENEVE_OPTION},
     ipcache, nat,
     packet::{Icmp, Packet, TCP},
     rewrite::Rewrite,
@@ -85,7 +85,8 @@ fn recognise<F: FamilyMaps>(skb: Skb, packet: &mut Packet<F>) -> u32 {
     }
     packet.begin_rewrite();
     if packet.has_ports()
-        && let Some(frontend) = option::read(skb, packet)
+        && let Some(frontend) =
+            if GENEVE_OPTION.load() == 0 { option::read(skb, packet) } else { geneve_option::read::<F>(skb) }
     {
         (packet.service.addr, packet.service.port) = frontend;
         // A pod must not choose the address with which another one answers.

@@ -1,12 +1,12 @@
 //! The node that the client reaches. It sees only the client's packets.
 
-use super::option;
+use super::{geneve_option, option};
 use crate::{
     clock, encap,
     family::Family,
     family_maps::FamilyMaps,
     fault::{Fault, fault},
-    globals::DIRECT_RETURN,
+    globals::{DIRECT_RETURN, GENEVE_OPTION},
     ipcache, lb, nat,
     next_hop::{Found, NextHop},
     packet::{Icmp, Packet, TCP, UDP},
@@ -74,18 +74,43 @@ pub fn forward<F: Family>(skb: Skb, packet: &mut Packet<F>) -> Result<bool, Faul
     if packet.nat_flags & CtFlags::DIRECT_RETURN == 0 {
         return Ok(false);
     }
-    match subprogram!(forward_directly4, forward_directly6, choose_way(skb, packet)) {
+    let way = match GENEVE_OPTION.load() {
+        0 => subprogram!(forward_directly4, forward_directly6, choose_way(skb, packet)),
+        _ => subprogram!(forward_by_geneve4, forward_by_geneve6, by_geneve(skb, packet)),
+    };
+    match way {
         way if way == Way::Drop as u32 => Err(fault!(INVALID_PACKET)),
         way => Ok(way == Way::Redirect as u32),
     }
 }
 
 #[inline(always)]
+fn needs_option<F: Family>(packet: &Packet<F>) -> bool {
+    packet.is_syn() || packet.proto == UDP || (packet.proto == TCP && packet.nat_flags & CtFlags::MOVED != 0)
+}
+
+/// All packets take the tunnel at once, with native routing too: the stack would lose the option.
+#[inline(always)]
+fn by_geneve<F: FamilyMaps + Rewrite>(skb: Skb, packet: &mut Packet<F>) -> Way {
+    let node = ipcache::resolve::<F>(&packet.daddr()).behind();
+    if node == 0 || !F::decrement(skb, &mut packet.header) {
+        return Way::Stack;
+    }
+    packet.dirty = true;
+    let is_sent = rewrite::flush(skb, packet).is_ok()
+        && skb.frame()
+        && encap::send(skb, node, F::world()).is_ok()
+        && (!needs_option(packet) || geneve_option::add(skb, packet));
+    if is_sent { Way::Redirect } else { Way::Drop }
+}
+
+#[inline(always)]
 fn choose_way<F: FamilyMaps + Rewrite>(skb: Skb, packet: &mut Packet<F>) -> Way {
     let is_first = packet.is_syn() || packet.proto == UDP;
-    let needs_option = is_first || (packet.proto == TCP && packet.nat_flags & CtFlags::MOVED != 0);
     // An option of the client's own would be believed.
-    if option::read(skb, packet).is_some() || (needs_option && option::fits(packet) && !option::add(skb, packet)) {
+    if option::read(skb, packet).is_some()
+        || (needs_option(packet) && option::fits(packet) && !option::add(skb, packet))
+    {
         return Way::Drop;
     }
     // To a firewall that sees no reply, all later packets of a connection are invalid, and so are errors about it.

@@ -2,7 +2,7 @@
 
 use crate::{
     family::{ETH, Family, Header4, V4},
-    globals::{TUNNEL_PORT, USES_TUNNEL},
+    globals::{GENEVE, TUNNEL_PORT, USES_TUNNEL},
     next_hop::{Found, NextHop},
     packet::UDP,
     skb::opaque,
@@ -12,9 +12,14 @@ use aya_ebpf::{bindings::xdp_md, helpers::generated::bpf_xdp_adjust_head};
 use core::ptr::read_volatile;
 use ebpf_abi::Addr4;
 
-/// What VXLAN over IPv4 puts before a frame.
+/// What the tunnel over IPv4 puts before a frame.
 pub const TUNNEL_HEADERS: u32 = ETH + size_of::<Tunnel>() as u32;
-const HAS_VNI: u32 = 0x0800_0000u32.to_be();
+
+/// The word before the VNI: VXLAN's flag for it, or Geneve without options and with an Ethernet frame.
+#[inline(always)]
+fn first_word() -> u32 {
+    if GENEVE.load() == 0 { 0x0800_0000u32.to_be() } else { 0x6558u32.to_be() }
+}
 
 #[repr(C)]
 struct Tunnel {
@@ -55,7 +60,7 @@ impl Frame {
         let is_ours = |tunnel: &mut Tunnel| {
             V4::plain_protocol(&tunnel.ip) == Some(UDP)
                 && tunnel.udp[1] == TUNNEL_PORT.load().to_be()
-                && tunnel.vxlan[0] == HAS_VNI
+                && tunnel.vxlan[0] == first_word()
         };
         USES_TUNNEL.load() != 0 && self.ethertype(0) == Some(V4::ETHERTYPE) && self.at(ETH).is_some_and(is_ours)
     }
@@ -78,7 +83,7 @@ impl Frame {
         bytes == 0 || unsafe { bpf_xdp_adjust_head(self.0, bytes as i32) } == 0
     }
 
-    /// Puts the frame of `len` bytes into VXLAN between two nodes. `hash` spreads flows over the network's paths.
+    /// Puts the frame of `len` bytes into the tunnel between two nodes. `hash` spreads flows over the network's paths.
     #[inline(never)]
     pub fn add_tunnel(self, [from, to]: &[Addr4; 2], len: u32, hash: u16, vni: u32) -> bool {
         // SAFETY: the helper checks the length.
@@ -89,7 +94,7 @@ impl Frame {
         let ip = V4::header(*from, *to, UDP, payload);
         let Some(tunnel) = self.at::<Tunnel>(ETH) else { return false };
         let udp = [(hash | source_port::LOWEST).to_be(), TUNNEL_PORT.load().to_be(), payload.to_be(), 0];
-        *tunnel = Tunnel { ip, udp, vxlan: [HAS_VNI, (vni << 8).to_be()] };
+        *tunnel = Tunnel { ip, udp, vxlan: [first_word(), (vni << 8).to_be()] };
         self.at(ETH - 2).map(|ethertype| *ethertype = V4::ETHERTYPE.to_be()).is_some()
     }
 

@@ -1,11 +1,8 @@
 //! clsact filters. The interface holds them, so they need no pin and go with it.
 
 use super::place::Place;
-use crate::{
-    pins::{HOST_DEVICE, VXLAN_DEVICE},
-    sys::Hook,
-};
-use netlink::{Filter, FilterSide, LinkKind, Netlink};
+use crate::{pins::SHARED_DEVICES, sys::Hook};
+use netlink::{Filter, FilterSide, Netlink};
 use std::{
     io,
     os::fd::{AsFd, OwnedFd},
@@ -86,7 +83,7 @@ fn remove_both(nl: &mut Netlink, ifindex: u32) -> netlink::Result<usize> {
 /// The interfaces that may have our filters.
 fn candidates(nl: &mut Netlink) -> netlink::Result<Vec<netlink::Link>> {
     let mut links = nl.links()?;
-    links.retain(|link| link.kind == LinkKind::Veth || [VXLAN_DEVICE, HOST_DEVICE].contains(&link.name.as_str()));
+    links.retain(|link| link.is_pair() || SHARED_DEVICES.contains(&link.name.as_str()));
     Ok(links)
 }
 

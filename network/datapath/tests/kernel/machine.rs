@@ -26,7 +26,8 @@ pub(crate) fn run(tree: &Path, processor: &str, arguments: &str) -> String {
     let archive = std::env::temp_dir().join(format!("causeway-{}.cpio", std::process::id()));
     fs::write(&archive, initramfs::build(tree, arguments)).unwrap();
     let output = Command::new("timeout")
-        .args([TIMEOUT, "qemu-system-x86_64", "-cpu", "max"])
+        // QEMU 7.2 corrupts the flags in cmpxchg16b, which Linux 6.12 uses for every allocation.
+        .args([TIMEOUT, "qemu-system-x86_64", "-cpu", "max,-cx16"])
         .args(processor.split(' '))
         .args(["-m", MEMORY, "-nographic", "-no-reboot", "-append", COMMAND_LINE])
         .arg("-kernel")

@@ -19,7 +19,7 @@ fn the_datapath_works_on_older_kernels() {
     let arguments = format!("{TESTS} {}", std::env::var("CAUSEWAY_TEST_GUEST_FILTER").unwrap_or_default());
     for tree in trees {
         // The newest also has many CPUs.
-        let cpus = if tree.ends_with("trixie") { 8 } else { 2 };
+        let cpus = if tree.ends_with("bookworm-backports") { 8 } else { 2 };
         let console = machine::run(&tree, &format!("-accel tcg,thread=multi -smp {cpus}"), &arguments);
         let said = |what: &str| console.lines().find(|line| line.contains(what)).map(str::trim).map(str::to_owned);
         let result = said("test result: ").unwrap_or_default();

@@ -25,6 +25,10 @@ pub struct BalancingOptions {
     /// hybrid (dsr for TCP)
     #[arg(long, default_value = "snat")]
     pub bpf_lb_mode: ForwardingMode,
+    /// How DSR names the frontend, the same on every node: opt (an IP option), or geneve (an option of the tunnel, which it
+    /// then takes with native routing too)
+    #[arg(long, default_value = "opt", value_parser = dispatch)]
+    pub bpf_lb_dsr_dispatch: String,
     /// Let the annotation service.cilium.io/forwarding-mode of a Service override --bpf-lb-mode
     #[arg(long, default_value_t = false, num_args = 0..=1, default_missing_value = "true", action = Set)]
     pub bpf_lb_mode_annotation: bool,
@@ -62,6 +66,7 @@ impl BalancingOptions {
         config.maglev_size = self.bpf_lb_maglev_table_size;
         if config.replaces_kube_proxy {
             config.direct_return = self.bpf_lb_mode != ForwardingMode::Snat || self.bpf_lb_mode_annotation;
+            config.geneve_option = config.direct_return && self.bpf_lb_dsr_dispatch == "geneve";
             config.acceleration = self.bpf_lb_acceleration;
         }
     }
@@ -72,6 +77,11 @@ fn table_size(text: &str) -> Result<u32, String> {
         .ok()
         .filter(|size| Maglev::SIZES.contains(size))
         .ok_or_else(|| format!("it is one of {:?}", Maglev::SIZES))
+}
+
+fn dispatch(text: &str) -> Result<String, &'static str> {
+    // Agents have started with ipip, and have raised an alarm.
+    ["opt", "geneve", "ipip", ""].contains(&text).then(|| text.to_owned()).ok_or("it is opt or geneve")
 }
 
 fn acceleration(text: &str) -> Result<Acceleration, &'static str> {

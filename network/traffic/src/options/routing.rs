@@ -5,7 +5,7 @@ use clap::ArgAction::Set;
 /// How packets reach other nodes.
 #[derive(Debug, Clone, clap::Args)]
 pub struct RoutingOptions {
-    /// How packets reach the pods of other nodes, the same in the whole mesh: tunnel (VXLAN), or native (the network's routes)
+    /// How packets reach the pods of other nodes, the same in the whole mesh: tunnel, or native (the network's routes)
     #[arg(long, default_value = "tunnel", value_enum)]
     pub routing_mode: RoutingMode,
     /// With --routing-mode=native: add a route to the pods of each node, which must be on the same link
