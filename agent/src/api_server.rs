@@ -118,6 +118,7 @@ pub(crate) async fn serve(listener: tokio::net::UnixListener, shared: Arc<Shared
         .route(paths::BGP_PEERS, get(bgp::peers))
         .route(paths::BGP_ROUTES, get(bgp::routes))
         .route(paths::ENCRYPTION, get(encryption::status))
+        .route(paths::ENCRYPTION_CAPTURE, get(encryption::capture))
         .route(paths::ENCRYPTION_ROTATION, post(encryption::rotate))
         .route(paths::METRICS, get(metrics::list))
         .route(paths::SELECTORS, get(lists::selectors))

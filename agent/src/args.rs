@@ -71,6 +71,9 @@ pub struct Args {
     /// BGP
     #[command(flatten)]
     pub bgp: bgp::Options,
+    /// Bandwidth
+    #[command(flatten)]
+    pub bandwidth: crate::optional_features::BandwidthOptions,
     /// Encryption
     #[command(flatten)]
     pub encryption: encryption::Options,
@@ -123,9 +126,15 @@ pub struct Args {
     /// IP version of the tunnel's outer packets, the same in the whole mesh: ipv4, ipv6, or auto (IPv4 unless the node has only IPv6)
     #[arg(long, default_value = "ipv4", value_parser = underlay)]
     pub underlay_protocol: String,
-    /// UDP port of the VXLAN tunnel, the same on every node
-    #[arg(long, default_value_t = 8472, value_parser = tunnel_port)]
-    pub tunnel_port: u16,
+    /// Protocol of the tunnel, the same in the whole mesh
+    #[arg(long, default_value = "vxlan", value_parser = ["vxlan", "geneve"])]
+    pub tunnel_protocol: String,
+    /// UDP port of the tunnel, the same on every node; 0 is 8472 for VXLAN and 6081 for Geneve
+    #[arg(long, default_value_t = 0, value_parser = tunnel_port)]
+    pub(crate) tunnel_port: u16,
+    /// How new pods are connected. netkit and netkit-l2 are the same, and veth where the kernel has no netkit; auto is veth
+    #[arg(long, default_value = "veth", value_parser = ["veth", "netkit", "netkit-l2", "auto"])]
+    pub datapath_mode: String,
     /// Attach eBPF programs by tcx links if the kernel has them (Linux 6.6); false: always as clsact filters
     #[arg(long, default_value_t = true, num_args = 0..=1, default_missing_value = "true", action = clap::ArgAction::Set)]
     pub enable_tcx: bool,
@@ -263,6 +272,7 @@ impl Args {
         let found = [
             ("node-name", text(&self.node()?)),
             ("ipam", self.ipam.map(|mode| mode.to_string())),
+            ("tunnel-port", text(&self.tunnel_port())),
             ("devices", self.devices.clone()),
             ("ipv4-node", self.ipv4_node.as_ref().and_then(|ip| text(ip))),
             ("ipv6-node", self.ipv6_node.as_ref().and_then(|ip| text(ip))),
@@ -272,6 +282,15 @@ impl Args {
         all.extend(found.into_iter().filter_map(|(name, value)| Some((name.to_owned(), value?))));
         all.values_mut().for_each(|value| *value = runtime::without_passwords(value));
         Ok(all)
+    }
+
+    /// The tunnel's UDP port.
+    pub fn tunnel_port(&self) -> u16 {
+        match (self.tunnel_port, self.tunnel_protocol.as_str()) {
+            (0, "geneve") => 6081,
+            (0, _) => 8472,
+            (port, _) => port,
+        }
     }
 
     pub(crate) fn has_ipv6_underlay(&self) -> bool {

@@ -31,6 +31,7 @@ mod monitor;
 mod node;
 mod node_events;
 mod node_health;
+mod optional_features;
 mod own_node;
 mod partial_policies;
 mod pod_mtu;

@@ -68,7 +68,7 @@ pub(crate) fn start(
 ) -> Prober {
     let options = &args.node_health;
     let key = (own.cluster.clone(), own.name.clone());
-    let (port, tunnel_port) = (options.cluster_health_port, args.tunnel_port);
+    let (port, tunnel_port) = (options.cluster_health_port, datapath.underlay_port());
     let prober = Prober {
         own: key.clone(),
         options: health::PathOptions { port, tunnel_port, mtu: datapath.route_mtu() },
@@ -88,7 +88,7 @@ pub(crate) fn start(
         port: options.cluster_health_port,
         pings: options.health_check_icmp_failure_threshold,
         frequency: options.connectivity_probe_frequency_ratio,
-        tunnel_port: args.tunnel_port,
+        tunnel_port: datapath.underlay_port(),
     };
     tasks.spawn("node-health", health::run(inputs, probes, registry.clone()));
     let departed = departed::Inputs {

@@ -42,7 +42,7 @@ pub(crate) fn check(args: &Args, netlink: &mut Netlink) -> Result<Held> {
     directory::not_running(&args.socket_path)?;
     directory::not_held("--bpf-root", &args.bpf_root)?;
     features(args)?;
-    port::check(args.tunnel_port, netlink)?;
+    port::check(args.tunnel_port(), netlink)?;
     for address in std::iter::once(args.agent_health_addr).chain(args.prometheus_serve_addr) {
         port::check_listen(address)?;
     }

@@ -47,7 +47,7 @@ fn check_against_node(args: &Args, netlink: &mut Netlink) -> Result<()> {
     for (index, net) in netlink.addresses(None)? {
         let name = links.iter().find(|link| link.index == index).map_or("", |link| link.name.as_str());
         // Skip the agent's own devices of an earlier run, and the interfaces of pods.
-        let ours = [datapath::HOST_DEVICE, datapath::NET_DEVICE, datapath::VXLAN_DEVICE].contains(&name);
+        let ours = datapath::SHARED_DEVICES.contains(&name);
         let Ok(network) = Prefix::try_new(net.addr(), net.prefix_len()) else { continue };
         let link_local = matches!(net.addr(), IpAddr::V6(ip) if ip.is_unicast_link_local());
         if ours || link_local || name.starts_with("lxc") {

@@ -41,6 +41,7 @@ pub(super) async fn create(
     super::delete_queue::forget(&shared.delete_queue, &request.interface_name);
     let mac = |text: &str| text.parse::<MacAddr>().map_err(|error| Failure::new(StatusCode::BAD_REQUEST, error));
     let host_ports: Result<_, InvalidHostPort> = request.host_ports.iter().map(|port| port.parse()).collect();
+    let (egress, ingress) = (request.egress_rate, request.ingress_rate);
     let request = CreateRequest {
         host_ports: host_ports.map_err(|error| Failure::new(StatusCode::BAD_REQUEST, error))?,
         container_id: request.container_id.into(),
@@ -67,6 +68,9 @@ pub(super) async fn create(
         };
         Failure::new(status, error)
     })?;
+    // Without the manager too: it may be turned on while the pod runs, and must not find the limits of an earlier one.
+    datapath::bandwidth::set(&shared.bpf_root, id, egress, ingress)
+        .map_err(|error| Failure::new(StatusCode::SERVICE_UNAVAILABLE, runtime::chain(&error)))?;
     let row = shared.tables.endpoints.snapshot().get(&id).cloned();
     let row = row.ok_or_else(|| Failure::not_found(format!("endpoint {id} was deleted at once")))?;
     Ok((StatusCode::CREATED, Json(show(&shared, &row))))

@@ -13,13 +13,9 @@ pub(super) fn underlay(text: &str) -> Result<String, String> {
     }
 }
 
-/// Reads a port. 0 means the default port of VXLAN, as for Cilium.
+/// Reads a port. 0 means the default port of the protocol, as for Cilium.
 pub(super) fn tunnel_port(text: &str) -> Result<u16, String> {
-    match text.parse() {
-        Ok(0) => Ok(8472),
-        Ok(port) => Ok(port),
-        Err(_) => Err(format!("{text:?} is not a port from 1 to 65535")),
-    }
+    text.parse().map_err(|_| format!("{text:?} is not a port from 1 to 65535"))
 }
 
 /// Accepts Cilium's names and numbers of the levels.
@@ -74,7 +70,8 @@ mod tests {
         ] {
             assert_eq!(parse(&format!("--monitor-aggregation={level}")).monitor_aggregation, ours, "{level}");
         }
-        assert_eq!(parse("--tunnel-port=0").tunnel_port, 8472);
+        assert_eq!(parse("--tunnel-port=0").tunnel_port(), 8472);
+        assert_eq!(parse("--tunnel-protocol=geneve").tunnel_port(), 6081);
         assert_eq!(parse("--underlay-protocol=auto").underlay_protocol, "auto");
         assert_eq!(parse("--enable-policy=Always").enable_policy, policy::EnablePolicy::Always);
         assert_eq!(parse("--prometheus-serve-addr=:9962").prometheus_serve_addr.unwrap().port(), 9962);

@@ -9,21 +9,25 @@ use tokio::sync::watch;
 use traffic::Traffic;
 
 use super::Base;
-use crate::{Args, controllers, node};
+use crate::{Args, controllers, node, optional_features};
 
 /// What other parts need to know of the datapath.
 pub(super) struct Kernel {
     pub(super) config: datapath::Config,
+    /// For new pods.
+    pub(super) congestion_control: Option<String>,
     pub(super) attachment: String,
     pub(super) journal: datapath::Journal,
 }
 
 impl Kernel {
-    pub(super) fn start(Base { args, own, .. }: Base<'_>, netlink: &mut Netlink) -> Result<(Self, Datapath)> {
-        let config = datapath_config(args, own, netlink)?;
+    pub(super) fn start(Base { args, own, tables, .. }: Base<'_>, netlink: &mut Netlink) -> Result<(Self, Datapath)> {
+        let mut config = datapath_config(args, own, netlink)?;
+        let optional_features::Found { congestion_control, notices } = optional_features::apply(args, &mut config);
+        notices.into_iter().for_each(|notice| _ = tables.alarms.write.upsert(notice));
         let datapath = Datapath::start(config.clone()).context("start the datapath")?;
         let (attachment, journal) = (datapath.attachment().to_string(), datapath::Journal::default());
-        Ok((Self { config, attachment, journal }, datapath))
+        Ok((Self { config, congestion_control, attachment, journal }, datapath))
     }
 
     /// Starts the task that writes the tables to the kernel, and those that read packet events and counters from it.
@@ -97,7 +101,7 @@ fn datapath_config(args: &Args, own: &model::Node, netlink: &mut Netlink) -> Res
     config.router_ipv6 = own.cilium_internal_ipv6();
     config.pod_cidrs = own.pod_cidrs().collect();
     config.device_mtu = node::underlay(args, netlink)?.mtu;
-    config.tunnel_port = args.tunnel_port;
+    config.tunnel_port = args.tunnel_port();
     config.enable_tcx = args.enable_tcx;
     args.traffic.apply(&mut config);
     args.traffic

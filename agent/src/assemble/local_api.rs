@@ -59,7 +59,7 @@ pub(super) fn serve(base: Base<'_>, parts: Parts, netlink: Netlink) -> Result<()
         encryption: encryption.clone(),
     }))?;
     let shared = Arc::new(Shared {
-        config: cni_config(args, &kernel.config, service_dns::start(tasks, args, tables)?),
+        config: cni_config(args, &kernel.config, kernel.congestion_control, service_dns::start(tasks, args, tables)?),
         options: args.by_name()?,
         policy: controllers::policy_options(args),
         host: args.enable_host_firewall.then(|| controllers::host(own, tables)),
@@ -112,7 +112,12 @@ fn bind(path: &Path) -> Result<tokio::net::UnixListener> {
     api_server::bind(path).with_context(|| format!("listen on {}", path.display()))
 }
 
-fn cni_config(args: &Args, config: &datapath::Config, dns: Option<api::Dns>) -> api::Config {
+fn cni_config(
+    args: &Args,
+    config: &datapath::Config,
+    congestion_control: Option<String>,
+    dns: Option<api::Dns>,
+) -> api::Config {
     let family = |range: Option<model::Prefix>| {
         range.map(|range| api::FamilyAddress {
             enabled: true,
@@ -124,7 +129,9 @@ fn cni_config(args: &Args, config: &datapath::Config, dns: Option<api::Dns>) -> 
         addressing: api::Addressing { ipv4: family(args.ipv4_range), ipv6: family(args.ipv6_range) },
         device_mtu: config.device_mtu,
         route_mtu: config.route_mtu(),
-        datapath_mode: "veth".to_owned(),
+        datapath_mode: if config.netkit { "netkit-l2" } else { "veth" }.to_owned(),
+        bandwidth_manager: config.bandwidth_manager,
+        congestion_control,
         dns,
         envoy: args.policy.enable_l7_proxy && args.envoy.provider().is_some(),
     }

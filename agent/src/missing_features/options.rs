@@ -19,13 +19,10 @@ pub(super) const LACKING: &[(&str, Wish, &str)] = &[
     // Encryption
     ("enable-ztunnel", On, "there is no ztunnel, so nothing is encrypted by it: use the option enable-wireguard"),
     // Datapath
-    ("tunnel-protocol", OtherThan(&["vxlan"]), "the tunnel is VXLAN"),
     ("tunnel-source-port-range", OtherThan(&["0-0", ""]), "the kernel chooses the tunnel's source ports"),
-    ("datapath-mode", OtherThan(&["veth", "auto"]), "pods are connected by veth pairs"),
     ("enable-ipv4", OtherThan(&["true", "t", "1"]), "pods have IPv4 wherever an IPv4 range is given: give none"),
     ("egress-masquerade-interfaces", On, "the option devices says where packets are masqueraded"),
     ("enable-remote-node-masquerade", On, "packets to nodes are never masqueraded"),
-    ("enable-bandwidth-manager", On, "the CNI plugin limits the bandwidth of pods, by their annotations"),
     ("enable-nat46x64-gateway", On, "there is no gateway between IPv4 and IPv6"),
     ("enable-vtep", On, "there are no tunnels to other endpoints than nodes"),
     ("enable-xdp-prefilter", On, "there is no filter before the node's own stack"),
@@ -33,7 +30,6 @@ pub(super) const LACKING: &[(&str, Wish, &str)] = &[
     ("cni-chaining-mode", On, "the option read-cni-conf adds further plugins, such as portmap"),
     // Services
     ("enable-node-port", On, "the option kube-proxy-replacement serves node ports"),
-    ("bpf-lb-dsr-dispatch", OtherThan(&["opt", ""]), "DSR names the frontend in an IP option, also within the tunnel"),
     ("bpf-lb-source-range-all-types", On, "source ranges apply to the addresses of load balancers alone"),
     ("enable-l2-pod-announcements", On, "only addresses of Services are announced to the local network"),
     // Policy and identities

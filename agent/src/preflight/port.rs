@@ -4,7 +4,7 @@ use std::fs;
 use std::net::{SocketAddr, TcpListener, UdpSocket};
 
 use anyhow::{Context, Result, bail};
-use netlink::{LinkKind, Netlink};
+use netlink::Netlink;
 
 /// A process with a socket.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -32,9 +32,9 @@ pub(super) fn check_listen(address: SocketAddr) -> Result<()> {
 /// Fails if another process or device uses the tunnel's UDP port. The error names it.
 pub(super) fn check(port: u16, netlink: &mut Netlink) -> Result<()> {
     let links = netlink.links()?;
-    let tunnel = |link: &&netlink::Link| matches!(link.kind, LinkKind::Vxlan { port: of, .. } if of == port);
+    let tunnel = |link: &&netlink::Link| link.tunnel_port() == Some(port);
     // The agent's own device of an earlier run uses the port; this agent takes it over.
-    if links.iter().filter(tunnel).any(|link| link.name == datapath::VXLAN_DEVICE) {
+    if links.iter().filter(tunnel).any(|link| datapath::SHARED_DEVICES.contains(&link.name.as_str())) {
         return Ok(());
     }
     if let Some(other) = links.iter().find(tunnel) {

@@ -64,7 +64,7 @@ pub fn refusals(args: &Args) -> Vec<Refusal> {
         refusal(Subject::Directories, directory::check("--lib-dir", &args.lib_dir, owner)),
         refusal(Subject::Directories, directory::check_socket(&args.socket_path)),
         refusal(Subject::Directories, directory::not_held("--bpf-root", &args.bpf_root)),
-        of_port(Subject::TunnelPort, "udp", args.tunnel_port, port::check(args.tunnel_port, &mut netlink)),
+        of_port(Subject::TunnelPort, "udp", args.tunnel_port(), port::check(args.tunnel_port(), &mut netlink)),
     ];
     if !crate::pod_ranges::are_handed_out(&args) {
         let usable = crate::node::own(&args).and_then(|_| range_check::check(&args, &mut netlink));

@@ -24,11 +24,11 @@ pub(crate) fn run(call: &Call) -> Result<String, Error> {
     let ifname = &*call.attachment.ifname;
     let connect = || {
         let addresses = addresses(&given.address, &given.host_addressing)?;
-        let pair = interface::create(&call.attachment, &call.conf.name, netns, config.device_mtu)?;
+        let is_netkit = config.datapath_mode == "netkit-l2";
+        let pair = interface::create(&call.attachment, &call.conf.name, netns, config.device_mtu, is_netkit)?;
         interface::configure(netns, ifname, &pair, &addresses, config.route_mtu)?;
-        if let Some(bandwidth) = call.conf.runtime_config.as_ref().and_then(|config| config.bandwidth.as_ref()) {
-            bandwidth.apply(netns, ifname)?;
-        }
+        let bandwidth = call.conf.runtime_config.as_ref().and_then(|config| config.bandwidth).unwrap_or_default();
+        bandwidth.apply(netns, ifname, &config)?;
         let port_mappings = call.conf.runtime_config.iter().flat_map(|config| config.port_mappings.iter().flatten());
         let request = EndpointChangeRequest {
             container_id: call.attachment.container_id.clone(),
@@ -45,6 +45,8 @@ pub(crate) fn run(call: &Call) -> Result<String, Error> {
             host_ports: port_mappings.map(ToString::to_string).collect(),
             labels: call.pod.labels.clone(),
             named_ports: call.pod.named_ports.clone(),
+            ingress_rate: bandwidth.ingress_rate,
+            egress_rate: bandwidth.egress_rate,
         };
         agent.create(&call.attachment.id(), &request)?;
         interface::open(&pair)?;

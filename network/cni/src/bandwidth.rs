@@ -2,7 +2,7 @@
 //! `kubernetes.io/ingress-bandwidth` and `kubernetes.io/egress-bandwidth`.
 //!
 //! The queues are in the pod's network namespace. The plugin `bandwidth` has its queues at the host's end of the pair,
-//! which the datapath bypasses.
+//! which the datapath bypasses. With the bandwidth manager, the node delays what a pod sends.
 
 use std::path::Path;
 
@@ -18,22 +18,29 @@ const MIN_BURST: u64 = 128 << 10;
 /// The limits in bits per second; 0: none. containerd writes the names with capitals.
 ///
 /// Bursts are not read. Kubernetes has no annotation for them, and runtimes pass 512 MiB, which lifts most limits for minutes.
-#[derive(Debug, Default, Deserialize)]
+#[derive(Debug, Default, Clone, Copy, Deserialize)]
 #[serde(default, rename_all = "camelCase")]
 pub(crate) struct Bandwidth {
     #[serde(alias = "IngressRate")]
-    ingress_rate: u64,
+    pub(crate) ingress_rate: u64,
     #[serde(alias = "EgressRate")]
-    egress_rate: u64,
+    pub(crate) egress_rate: u64,
 }
 
 impl Bandwidth {
     /// Limits the pod's interface. The queues go with the sandbox.
-    pub(crate) fn apply(&self, netns: &Path, ifname: &str) -> Result<(), Error> {
+    pub(crate) fn apply(&self, netns: &Path, ifname: &str, config: &api::Config) -> Result<(), Error> {
+        if (self.ingress_rate, self.egress_rate, &config.congestion_control) == (0, 0, &None) {
+            return Ok(());
+        }
         let failed = |source| Error::Network { what: format!("limit the bandwidth of {ifname}"), source };
         in_namespace(&Namespace::open_path(netns).map_err(failed)?, |netlink| {
+            if let Some(name) = &config.congestion_control {
+                // The host may forbid it to other namespaces, and a pod works with any.
+                netlink::write_sysctl("net/ipv4/tcp_congestion_control", name).ok();
+            }
             let link = netlink.link(ifname)?.index;
-            if let Some(bucket) = bucket(self.egress_rate) {
+            if let Some(bucket) = bucket(self.egress_rate).filter(|_| !config.bandwidth_manager) {
                 netlink.limit_rate(link, bucket)?;
             }
             if let Some(bucket) = bucket(self.ingress_rate) {

@@ -1,4 +1,4 @@
-//! Creates, configures and removes a pod's veth pair.
+//! Creates, configures and removes a pod's pair of devices.
 
 use std::net::IpAddr;
 use std::path::Path;
@@ -36,7 +36,13 @@ pub(crate) fn host_ifname(attachment: &Attachment) -> String {
 }
 
 /// Creates the pair, with the pod's end in `netns` and both ends down. Replaces the pair of an unfinished earlier call.
-pub(crate) fn create(attachment: &Attachment, network: &str, netns: &Path, mtu: u32) -> Result<Pair, Error> {
+pub(crate) fn create(
+    attachment: &Attachment,
+    network: &str,
+    netns: &Path,
+    mtu: u32,
+    is_netkit: bool,
+) -> Result<Pair, Error> {
     let (host_ifname, ifname) = (host_ifname(attachment), &*attachment.ifname);
     let failed = |what: String| move |source| Error::Network { what, source };
     let namespace = Namespace::open_path(netns).map_err(failed(format!("open the sandbox {}", netns.display())))?;
@@ -47,7 +53,8 @@ pub(crate) fn create(attachment: &Attachment, network: &str, netns: &Path, mtu: 
     let (host_mac, mac) = (Mac::random(), Mac::random());
     let host = PeerSpec { name: &host_ifname, mac: Some(host_mac), mtu: Some(mtu), namespace: None };
     let peer = PeerSpec { name: ifname, mac: Some(mac), mtu: Some(mtu), namespace: Some(&namespace) };
-    netlink.create_veth(&VethSpec { host, peer }).map_err(failed(what()))?;
+    let create = if is_netkit { Netlink::create_netkit } else { Netlink::create_veth };
+    create(&mut netlink, &VethSpec { host, peer }).map_err(failed(what()))?;
     let host_index = netlink.link(&host_ifname).map_err(failed(what()))?.index;
     if let Some(label) = network::label(network, attachment) {
         netlink.set_alias(host_index, &label).map_err(failed(what()))?;

@@ -4,7 +4,7 @@
 use std::collections::BTreeSet;
 use std::net::IpAddr;
 
-use netlink::{LinkKind, Netlink};
+use netlink::Netlink;
 
 use crate::attachment::Attachment;
 use crate::error::Error;
@@ -14,8 +14,6 @@ const LABEL: &str = "CNI network ";
 /// Longest network name in an alias, in bytes. The kernel allows 254 for the whole alias. GC cannot tell apart networks
 /// whose names differ only after this length.
 const MAX_NAME: usize = 200;
-/// The devices that the packets of all pods pass. The agent creates them.
-const SHARED: [&str; 2] = ["causeway_host", "causeway_vxlan"];
 
 /// The host's end of a pod's veth pair.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -54,7 +52,10 @@ pub(crate) fn has_any(ips: &[IpAddr]) -> Result<bool, Error> {
 pub(crate) fn fault() -> Option<String> {
     let links = links().ok().filter(|links| links.iter().any(is_pod))?;
     let works = |device: &&str| links.iter().any(|link| link.name == **device && link.up);
-    let broken = SHARED.iter().find(|device| !works(device))?;
+    // The packets of all pods pass these. The agent creates them.
+    let tunnel =
+        if links.iter().any(|link| link.name == "causeway_geneve") { "causeway_geneve" } else { "causeway_vxlan" };
+    let broken = ["causeway_host", tunnel].into_iter().find(|device| !works(device))?;
     Some(format!(
         "device {broken} is missing or down: pods reach neither the node nor other nodes until the agent restarts"
     ))
@@ -68,7 +69,7 @@ fn links() -> Result<Vec<netlink::Link>, Error> {
 /// Recognizes the names that [`crate::interface::host_ifname`] makes.
 fn is_pod(link: &netlink::Link) -> bool {
     let digits = link.name.strip_prefix("lxc").unwrap_or_default();
-    link.kind == LinkKind::Veth && digits.len() == 12 && digits.bytes().all(|digit| digit.is_ascii_hexdigit())
+    link.is_pair() && digits.len() == 12 && digits.bytes().all(|digit| digit.is_ascii_hexdigit())
 }
 
 /// Returns the interfaces of a network's pods.

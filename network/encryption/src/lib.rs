@@ -9,6 +9,7 @@
 //! The kernel's stack encrypts; the eBPF programs only drop what would pass in the clear. Everything stays in the kernel
 //! when the agent ends. Each round computes all that is wanted, and writes what differs.
 
+mod capture;
 mod driver;
 mod guard;
 mod ipsec;
@@ -85,6 +86,12 @@ impl Encryption {
 
     pub fn status(&self) -> Result<api::EncryptionStatus> {
         self.reconciler.lock().status()
+    }
+
+    /// Blocks for this time.
+    pub fn capture(&self, time: std::time::Duration) -> Result<api::UnderlayCapture> {
+        let mesh = self.reconciler.lock().mesh();
+        mesh.capture(time)
     }
 
     pub fn metrics(&self) -> Vec<prometheus::proto::MetricFamily> {

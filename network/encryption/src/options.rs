@@ -29,7 +29,7 @@ pub struct Options {
     #[arg(long, default_value = "node-role.kubernetes.io/control-plane", value_name = "SELECTOR", value_parser = NodeSelector::parse)]
     pub node_encryption_opt_out_labels: NodeSelector,
     /// At most 8 TCP ports that --encrypt-node leaves alone, because a node needs them to learn the keys
-    #[arg(long, default_value = "2379,2380,6443", value_name = "PORT,...", value_delimiter = ',')]
+    #[arg(long, default_value = "2379,2380,2381,6443,12379,12380", value_name = "PORT,...", value_delimiter = ',')]
     pub node_encryption_clear_ports: Vec<u16>,
     /// Encrypt the packets of pods between nodes by IPsec
     #[arg(long, default_value_t = false, num_args = 0..=1, default_missing_value = "true", action = Set)]

@@ -157,6 +157,10 @@ impl Reconciler {
         }
     }
 
+    pub(crate) fn mesh(&self) -> crate::capture::Mesh {
+        crate::capture::Mesh::new(&self.config.datapath, &self.own, &self.peers)
+    }
+
     pub(crate) fn wireguard(&mut self) -> Option<&mut Wireguard> {
         if let Method::Wireguard(it) = &mut self.method { Some(it) } else { None }
     }

@@ -17,7 +17,7 @@ pub struct Config {
     /// The MTU of pod routes, which is smaller because of the tunnel.
     #[serde(rename = "routeMTU")]
     pub route_mtu: u32,
-    /// How pods are connected: always `veth`.
+    /// How pods are connected: `veth` or `netkit-l2`.
     #[serde(rename = "datapathMode")]
     pub datapath_mode: String,
     /// The name server for pods, if the agent is one.
@@ -26,6 +26,12 @@ pub struct Config {
     /// Whether the node has an Envoy for rules for HTTP and TLS.
     #[serde(default)]
     pub envoy: bool,
+    /// Whether the node limits what pods send.
+    #[serde(default, rename = "bandwidthManager")]
+    pub bandwidth_manager: bool,
+    /// TCP's congestion control for new pods, if the agent chooses it.
+    #[serde(default, rename = "congestionControl", skip_serializing_if = "Option::is_none")]
+    pub congestion_control: Option<String>,
 }
 
 /// How pods look up names.

@@ -100,3 +100,15 @@ pub struct IpsecStatus {
     /// The kernel's counters of dropped packets that are not zero.
     pub xfrm_errors: BTreeMap<String, u64>,
 }
+
+/// The packets that a node has sent to other nodes and their pods for a while, as its devices saw them.
+#[derive(Debug, Clone, Copy, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "kebab-case", default)]
+pub struct UnderlayCapture {
+    /// Those of WireGuard and ESP.
+    pub encrypted: u64,
+    /// Those of the tunnel, and from a pod to a pod.
+    pub clear_between_pods: u64,
+    /// All others, but for those that node encryption leaves alone.
+    pub clear_of_nodes: u64,
+}

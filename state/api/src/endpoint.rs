@@ -45,6 +45,16 @@ pub struct EndpointChangeRequest {
     /// Ports of the node that lead to the pod, as `[address:]port:port/protocol`.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub host_ports: Vec<String>,
+    /// What the pod may receive, in bits a second; 0 for no limit.
+    #[serde(default, skip_serializing_if = "is_zero")]
+    pub ingress_rate: u64,
+    /// Likewise what it may send.
+    #[serde(default, skip_serializing_if = "is_zero")]
+    pub egress_rate: u64,
+}
+
+fn is_zero(rate: &u64) -> bool {
+    *rate == 0
 }
 
 /// An endpoint.

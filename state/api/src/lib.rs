@@ -39,7 +39,8 @@ pub use cluster_mesh::{ClusterMesh, RemoteCluster, RemoteConfig, RemoteSynced};
 pub use config::{Addressing, Config, Dns};
 pub use data_path::{DataPaths, Overlap, PeerPath};
 pub use encryption::{
-    EncryptionOfNode, EncryptionStatus, IpsecStatus, WireguardInterface, WireguardPeer, WireguardStatus,
+    EncryptionOfNode, EncryptionStatus, IpsecStatus, UnderlayCapture, WireguardInterface, WireguardPeer,
+    WireguardStatus,
 };
 pub use endpoint::{
     BY_HAND, Endpoint, EndpointChangeRequest, EndpointNetworking, EndpointPolicy, EndpointStatus, ExternalIdentifiers,

@@ -54,6 +54,8 @@ pub const BGP_PEERS: &str = "/v1/bgp/peers";
 pub const BGP_ROUTES: &str = "/v1/bgp/routes";
 /// `GET`: an [`crate::EncryptionStatus`].
 pub const ENCRYPTION: &str = "/v1/encryption";
+/// `GET`: an [`crate::UnderlayCapture`] of the next three seconds.
+pub const ENCRYPTION_CAPTURE: &str = "/v1/encryption/capture";
 /// `POST ?force=true|false`: begins to replace the node's WireGuard keys.
 pub const ENCRYPTION_ROTATION: &str = "/v1/encryption/rotation";
 /// `GET`: a list of [`crate::Table`]. With `/{table}`: its rows; `?format=text` as aligned text.

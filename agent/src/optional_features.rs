@@ -1,0 +1,75 @@
+//! Features that not every kernel has. Where one is missing, the agent does without it, and says so.
+
+use clap::ArgAction::Set;
+use datapath::{Acceleration, Config, Encryption, devices};
+use tables::Alarm;
+
+use crate::Args;
+
+const CONGESTION_CONTROL: &str = "net/ipv4/tcp_congestion_control";
+
+/// How the bandwidth of pods is shared
+#[derive(Debug, Clone, clap::Args)]
+pub struct BandwidthOptions {
+    /// Limit the bandwidth of pods outside of them, by departure times; the node's devices get the queueing discipline fq
+    #[arg(long, default_value_t = false, num_args = 0..=1, default_missing_value = "true", action = Set)]
+    pub enable_bandwidth_manager: bool,
+    /// With it: TCP of the node and of new pods uses the congestion control BBR
+    #[arg(long, default_value_t = false, num_args = 0..=1, default_missing_value = "true", action = Set)]
+    pub enable_bbr: bool,
+    /// Only that of the node does, and pods use CUBIC
+    #[arg(long, default_value_t = false, num_args = 0..=1, default_missing_value = "true", action = Set)]
+    pub enable_bbr_hostns_only: bool,
+}
+
+/// What the agent has found.
+#[derive(Default)]
+pub(crate) struct Found {
+    /// For new pods.
+    pub(crate) congestion_control: Option<String>,
+    pub(crate) notices: Vec<Alarm>,
+}
+
+/// Turns on what the options ask for and the kernel has. Call it when all else is in `config`.
+pub(crate) fn apply(args: &Args, config: &mut Config) -> Found {
+    let mut found = Found::default();
+    let mut lacks =
+        |option: &str, text: String| found.notices.push(Alarm::notice(format!("missing-feature/{option}"), text));
+    let mut has = |option: &str, instead: &str, probe: netlink::Result<()>| {
+        probe.map_err(|error| lacks(option, format!("--{option}: {instead} ({})", runtime::chain(&error)))).is_ok()
+    };
+    let BandwidthOptions { enable_bandwidth_manager, enable_bbr, enable_bbr_hostns_only } = args.bandwidth;
+    config.netkit = args.datapath_mode.starts_with("netkit")
+        && has("datapath-mode", "this kernel has no netkit, so pods get veth pairs", devices::probe_netkit());
+    let buckets = "token buckets inside the pods limit their bandwidth";
+    config.bandwidth_manager = enable_bandwidth_manager
+        && has("enable-bandwidth-manager", &format!("this kernel has no fq, so {buckets}"), devices::probe_fq());
+    let uses_bbr = enable_bandwidth_manager
+        && enable_bbr
+        && has("enable-bbr", "TCP keeps its congestion control", netlink::write_sysctl(CONGESTION_CONTROL, "bbr"));
+    if enable_bbr && !enable_bandwidth_manager {
+        lacks("enable-bbr", "--enable-bbr has no effect without --enable-bandwidth-manager".to_owned());
+    }
+    if config.bandwidth_manager && config.native_routing && config.encryption == Some(Encryption::Ipsec) {
+        config.bandwidth_manager = false;
+        lacks(
+            "enable-bandwidth-manager",
+            format!("with native routing, IPsec hides the sender of a packet, so {buckets}"),
+        );
+    }
+    if config.encryption.is_some()
+        && std::mem::replace(&mut config.acceleration, Acceleration::Disabled) != Acceleration::Disabled
+    {
+        lacks("bpf-lb-acceleration", "--bpf-lb-acceleration has no effect, because XDP cannot encrypt".to_owned());
+    }
+    if args.traffic.balancing.bpf_lb_dsr_dispatch == "ipip" {
+        lacks("bpf-lb-dsr-dispatch", "there is no DSR by ipip, so it names the frontend in an IP option".to_owned());
+    }
+    config.geneve = args.tunnel_protocol == "geneve";
+    if config.geneve_option && !config.geneve {
+        config.geneve_option = false;
+        lacks("bpf-lb-dsr-dispatch", "DSR uses an IP option, because --tunnel-protocol is not geneve".to_owned());
+    }
+    found.congestion_control = uses_bbr.then(|| if enable_bbr_hostns_only { "cubic" } else { "bbr" }.to_owned());
+    found
+}
