@@ -26,6 +26,10 @@ pub(super) enum Kind {
     Metrics(Traffic),
     /// The agents' counters of dropped packets.
     Drops,
+    /// Traffic, and a capture on each node meanwhile. With `true`, what nodes themselves send must be encrypted too.
+    Encryption(Traffic, bool),
+    /// The kernel's counters of packets that IPsec has dropped.
+    IpsecErrors,
     /// Never run, for this reason.
     Unsupported(&'static str),
 }
@@ -89,6 +93,11 @@ pub(super) fn all() -> Vec<Test> {
     let traffic =
         Traffic { scenarios: vec![PodToPod], policy: Some((Form::Namespaced, spec)), allows: |_| true, needs: None };
     catalog.add("allow-all-with-metrics-check", Kind::Metrics(traffic));
+    let open =
+        |scenarios: &[Scenario]| Traffic { scenarios: scenarios.to_vec(), policy: None, allows: |_| true, needs: None };
+    catalog.add("pod-to-pod-encryption", Kind::Encryption(open(&[PodToPod, PodToService]), false));
+    catalog.add("node-to-node-encryption", Kind::Encryption(open(&[PodToHost, HostToPod]), true));
+    catalog.add("no-ipsec-xfrm-errors", Kind::IpsecErrors);
     catalog.add("health", Kind::Health);
     catalog.add("no-unexpected-packet-drops", Kind::Drops);
     for (reason, names) in unsupported::TESTS {

@@ -25,6 +25,7 @@ const EXPECTED: [&str; 8] = [
 /// Metrics, each with the label that its packets are summed by.
 pub(super) const DROPPED: (&str, &str) = ("cilium_drop_count_total", "reason");
 pub(super) const FORWARDED: (&str, &str) = ("cilium_forward_count_total", "direction");
+pub(super) const XFRM_ERRORS: (&str, &str) = ("cilium_ipsec_xfrm_error", "error");
 
 /// For each node, its packets by the value of a label.
 pub(super) type Counts = BTreeMap<String, BTreeMap<String, u64>>;
@@ -44,6 +45,25 @@ pub(super) async fn health(site: &impl Site, topology: &Topology) -> Result<Vec<
     };
     let of_nodes = topology.agents().zip(&answers);
     Ok(of_nodes.flat_map(|(node, paths)| paths.peers.iter().map(|peer| check(&node.name, peer))).collect())
+}
+
+/// Lets each node with test pods capture what it sends to other nodes.
+pub(super) async fn encrypted(site: &impl Site, topology: &Topology, with_nodes: bool) -> Result<Vec<Check>> {
+    let captures = topology.agents().map(|node| site.ask::<api::UnderlayCapture>(node, paths::ENCRYPTION_CAPTURE));
+    let captures = try_join_all(captures).await?;
+    let check = |(node, capture): (&super::topology::Party, api::UnderlayCapture)| {
+        let failure =
+            match (capture.clear_between_pods + if with_nodes { capture.clear_of_nodes } else { 0 }, capture.encrypted)
+            {
+                (0, 0) => Some("no packet left for another node, so nothing is proven".to_owned()),
+                (0, _) => None,
+                (clear, _) => Some(format!(
+                    "{clear} packets left in the clear; `causeway encrypt status` there says to which nodes"
+                )),
+            };
+        Check { what: format!("capture on {}", node.name), failure }
+    };
+    Ok(topology.agents().zip(captures).map(check).collect())
 }
 
 pub(super) async fn count(site: &impl Site, topology: &Topology, (name, label): (&str, &str)) -> Result<Counts> {

@@ -41,7 +41,10 @@ pub(super) async fn run(site: &mut impl Site, options: &Options, tests: &[Test],
     runner
         .wait_for_paths(plans.iter().flatten().flat_map(|plan| &plan.actions).map(|(action, _)| action).collect())
         .await?;
-    let drops = checks::count(runner.site, topology, checks::DROPPED).await?;
+    let mut drops = [checks::count(runner.site, topology, checks::DROPPED).await?, checks::Counts::new()];
+    if topology.encryption.ipsec.is_some() {
+        drops[1] = checks::count(runner.site, topology, checks::XFRM_ERRORS).await?;
+    }
     for (test, plan) in tests.iter().zip(plans) {
         let began = Instant::now();
         let verdict = match plan {
@@ -65,6 +68,8 @@ async fn deploy(site: &mut impl Site, options: &Options) -> Result<Topology> {
     let mut topology = site.deploy(options).await.context("deploy the test's pods")?;
     let client = topology.find(Role::Client).context("there is no client")?;
     let nodes: Vec<api::Node> = site.ask(client, paths::NODES).await?;
+    // Agents of releases without encryption do not know the path.
+    topology.encryption = site.ask(client, paths::ENCRYPTION).await.unwrap_or_default();
     topology.add_nodes(&nodes);
     topology.has_external_echo = options.external_echo;
     for party in &mut topology.parties {
@@ -93,12 +98,34 @@ async fn pause() -> Result<()> {
 }
 
 impl<S: Site> Runner<'_, S> {
-    async fn test(&mut self, test: &Test, plan: Plan<'_>, drops: &checks::Counts) -> Result<Vec<Check>> {
+    async fn test(
+        &mut self,
+        test: &Test,
+        plan: Plan<'_>,
+        [drops, xfrm_errors]: &[checks::Counts; 2],
+    ) -> Result<Vec<Check>> {
         if let Some(failure) = self.enforce(plan.objects.clone()).await? {
             return Ok(vec![Check { what: "policy".to_owned(), failure: Some(failure) }]);
         }
         if matches!(test.kind, Kind::Drops) {
             return Ok(checks::unexpected(drops, &checks::count(self.site, self.topology, checks::DROPPED).await?));
+        }
+        if matches!(test.kind, Kind::IpsecErrors) {
+            return Ok(checks::unexpected(
+                xfrm_errors,
+                &checks::count(self.site, self.topology, checks::XFRM_ERRORS).await?,
+            ));
+        }
+        if let Kind::Encryption(_, with_nodes) = test.kind {
+            // The probes go on for as long as the captures do, however late those begin.
+            let mut captures = std::pin::pin!(checks::encrypted(self.site, self.topology, with_nodes));
+            let mut probed = self.repeat(test, &plan).await?;
+            loop {
+                tokio::select! {
+                    captured = &mut captures => return Ok(probed.into_iter().chain(captured?).collect()),
+                    again = async { tokio::time::sleep(POLL).await; self.repeat(test, &plan).await } => probed = again?,
+                }
+            }
         }
         if !matches!(test.kind, Kind::Metrics(_)) {
             return self.repeat(test, &plan).await;

@@ -10,6 +10,7 @@
 mod agent_options;
 mod data_path;
 mod diagnosis;
+mod encryption;
 mod fixes;
 mod host;
 mod kubernetes;

@@ -13,10 +13,7 @@ pub(super) const TESTS: [(&str, &[&str]); 9] = [
             "host-firewall-l7-ingress",
         ],
     ),
-    (
-        "nothing is encrypted between nodes",
-        &["pod-to-pod-encryption", "node-to-node-encryption", "ipsec-key-derivation", "no-ipsec-xfrm-errors"],
-    ),
+    ("agents show no IPsec keys; `ip xfrm state` on a node does", &["ipsec-key-derivation"]),
     ("there is no mutual authentication", &["echo-ingress-auth-always-fail", "echo-ingress-mutual-auth-spiffe"]),
     ("it needs a router of its own; `causeway bgp peers` shows the sessions", &["bgp-control-plane"]),
     (

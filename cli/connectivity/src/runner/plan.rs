@@ -18,7 +18,19 @@ impl<'a> Plan<'a> {
     pub(super) fn of(test: &Test, topology: &'a Topology, namespace: &str) -> Result<Self, &'static str> {
         let traffic = match &test.kind {
             Kind::Traffic(traffic) | Kind::Metrics(traffic) => traffic,
-            Kind::Health | Kind::Drops => return Ok(Self::default()),
+            Kind::Encryption(_, true)
+                if !topology.encryption.wireguard.as_ref().is_some_and(|it| it.node_encryption == "Enabled") =>
+            {
+                return Err("it needs agents with --encrypt-node");
+            }
+            Kind::Encryption(..) if topology.encryption.nodes.is_empty() => {
+                return Err("it needs two nodes with encryption");
+            }
+            Kind::Encryption(traffic, _) => traffic,
+            Kind::IpsecErrors if topology.encryption.ipsec.is_none() => {
+                return Err("it needs agents with --enable-ipsec");
+            }
+            Kind::IpsecErrors | Kind::Health | Kind::Drops => return Ok(Self::default()),
             Kind::Unsupported(reason) => return Err(reason),
         };
         match traffic.needs {

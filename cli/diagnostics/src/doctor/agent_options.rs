@@ -11,8 +11,11 @@ impl Options {
         self.0.get(name).map_or("", String::as_str)
     }
 
-    /// The tunnel's port; `None` with native routing.
+    /// The UDP port that pods' packets have on the underlay; `None` if they have none.
     pub(super) fn tunnel_port(&self) -> Option<u16> {
+        if self.get("enable-wireguard") == "true" {
+            return Some(datapath::encryption::WIREGUARD_PORTS[0]);
+        }
         self.get("tunnel-port").parse().ok().filter(|_| self.get("routing-mode") != "native")
     }
 }

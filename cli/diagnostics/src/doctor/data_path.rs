@@ -3,6 +3,7 @@
 use api::{DataPaths, Finding, Layer, PeerPath};
 
 use super::agent_options::Options;
+use super::encryption::Encryption;
 use super::fixes::Platform;
 use super::{error, warning};
 
@@ -14,11 +15,17 @@ pub(super) fn findings(
     paths: &DataPaths,
     options: &Options,
     config: &api::Config,
+    encryption: &Encryption,
     platform: &Platform,
 ) -> Vec<Finding> {
     let overlaps = paths.overlaps.iter();
     let overlaps = overlaps.map(|overlap| error(Layer::Ranges, &overlap.cluster, &overlap.message, platform.ranges()));
-    overlaps.chain(paths.peers.iter().filter_map(|peer| finding(peer, options, config, platform))).collect()
+    let of_peer = |peer: &PeerPath| {
+        let is_cut_off = peer.host && peer.overlay == Some(false) && !peer.is_agent_stopped;
+        let of_encryption = is_cut_off.then(|| encryption.finding(peer, platform)).flatten();
+        of_encryption.or_else(|| finding(peer, options, config, platform))
+    };
+    overlaps.chain(paths.peers.iter().filter_map(of_peer)).collect()
 }
 
 fn finding(peer: &PeerPath, options: &Options, config: &api::Config, platform: &Platform) -> Option<Finding> {

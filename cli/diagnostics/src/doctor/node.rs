@@ -47,6 +47,9 @@ pub(super) async fn examine(socket: &Socket) -> Examination {
 async fn with_agent(socket: &Socket, options: &Options, platform: &Platform) -> Result<Examination> {
     let own = options.get("cluster-name");
     let filtered = host::filtered_packets();
+    // Agents of releases without encryption do not know the path.
+    let encryption = async || ask::<api::EncryptionStatus>(socket, paths::ENCRYPTION).await.unwrap_or_default();
+    let before = encryption().await;
     let (store, remotes, data_paths, config) = tokio::join!(
         troubleshoot::of_options(options.get("kvstore-opt"), STEP),
         remotes(Path::new(options.get("clustermesh-config"))),
@@ -57,7 +60,8 @@ async fn with_agent(socket: &Socket, options: &Options, platform: &Platform) -> 
     let states = &health.cluster_mesh.clusters;
     let mut findings = stores::own(own, &store, health.kvstore_detail.heartbeat_age, platform);
     findings.extend(stores::remotes(own, &remotes, states, platform));
-    findings.extend(data_path::findings(&data_paths, options, &config?, platform));
+    let encryption = super::encryption::Encryption([before, encryption().await]);
+    findings.extend(data_path::findings(&data_paths, options, &config?, &encryption, platform));
     let is_losing = findings.iter().any(|finding| finding.layer >= Layer::Name && finding.layer != Layer::Ranges);
     findings.extend(host::findings(options, host::filtered_packets().saturating_sub(filtered), is_losing));
     let names = remotes.iter().map(|report| &report.name).chain(states.iter().map(|state| &state.name));

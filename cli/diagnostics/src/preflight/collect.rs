@@ -10,7 +10,7 @@ use std::process::{Command, Stdio};
 use std::time::{Duration, SystemTime};
 
 use agent::preflight::{self, Subject, holder};
-use netlink::{Link, LinkKind, Netlink, read_sysctl};
+use netlink::{Link, Netlink, read_sysctl};
 use nix::sys::resource::{Resource, getrlimit};
 use nix::unistd::{AccessFlags, access, geteuid};
 
@@ -38,15 +38,15 @@ pub(super) async fn collect(args: &agent::Args) -> Facts {
     let underlay = netlink.as_mut().and_then(|netlink| underlay(args, &links, netlink));
     let refusals = preflight::refusals(args);
     let running = refusals.iter().any(|refusal| refusal.subject == Subject::Running);
-    let packet = Packet { port: args.tunnel_port, device: underlay.as_ref().map(|(device, _)| device.as_str()) };
-    let is_tunnel = |link: &&Link| matches!(link.kind, LinkKind::Vxlan { port, .. } if port == args.tunnel_port);
+    let packet = Packet { port: args.tunnel_port(), device: underlay.as_ref().map(|(device, _)| device.as_str()) };
+    let is_tunnel = |link: &&Link| link.tunnel_port() == Some(args.tunnel_port());
     Facts {
         features: datapath::features(&args.bpf_root),
         bpffs_is_missing: fs::read_to_string("/proc/thread-self/mounts")
             .is_ok_and(|mounts| file_system(&mounts, &args.bpf_root) != Some("bpf")),
         kernel_options: kernel_options(),
         tunnel_device: links.iter().find(is_tunnel).map(|link| link.name.clone()),
-        tunnel_port: args.tunnel_port,
+        tunnel_port: args.tunnel_port(),
         taken: if running { Vec::new() } else { taken() },
         refusals,
         read_only_sysctls: access("/proc/sys/net/ipv4/ip_forward", AccessFlags::W_OK) == Err(nix::Error::EROFS),
