@@ -189,6 +189,9 @@ pub(crate) fn reason(judgement: &Judgement) -> String {
     let text = |(direction, side): (Direction, &Explanation)| match side.reason {
         Reason::Rule => format!("{direction}: allowed by {}", list(&side.decided_by)),
         Reason::DenyRule => format!("{direction}: denied by {}", list(&side.decided_by)),
+        Reason::Authentication => {
+            format!("{direction}: {} requires authentication, which cannot succeed", list(&side.decided_by))
+        }
         Reason::Request => format!("{direction}: no rule of {} matches the request", list(&side.decided_by)),
         Reason::DefaultDeny => format!("{direction}: default deny of {}", list(&side.enforced_by)),
         Reason::Always | Reason::Init => format!("{direction}: default deny"),

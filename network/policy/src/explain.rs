@@ -11,7 +11,7 @@ mod restricted;
 
 use std::sync::Arc;
 
-use model::{Action, Direction, NumericIdentity, Rule, RuleResource};
+use model::{Action, Authentication, Direction, NumericIdentity, Rule, RuleResource};
 
 use crate::{EnablePolicy, Options};
 use matching::{Match, matches};
@@ -39,6 +39,20 @@ pub fn explain<'a>(
         verdict(question, &rest, options)
     };
     explanation.advice = advice::advice(question, &explanation, without);
+    let found: Vec<_> = rules.iter().flat_map(|rule| matches(question, rule, options)).collect();
+    match matching::authentication(&found).filter(|_| explanation.reason == Reason::Rule) {
+        None | Some((Authentication::Disabled, _)) => {}
+        Some((Authentication::Required, rule)) if matching::can_be_proved(&question.remote, options) => {
+            explanation
+                .advice
+                .push(format!("{rule} requires authentication; `causeway bpf auth list` shows the proofs"));
+        }
+        Some((_, rule)) => {
+            (explanation.allowed, explanation.reason) = (false, Reason::Authentication);
+            explanation.decided_by = vec![rule.clone()];
+            explanation.advice = advice::advice(question, &explanation, without);
+        }
+    }
     explanation
 }
 

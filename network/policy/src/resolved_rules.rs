@@ -5,8 +5,8 @@ use std::hash::{Hash, Hasher};
 use std::sync::Arc;
 
 use model::{
-    Action, Direction, Entity, Labels, NamePattern, NamedPort, NumericIdentity, Peer, PortPrefix, PortRule, ProxyRules,
-    Requests, Rule, RuleEntry,
+    Action, Authentication, Direction, Entity, Labels, NamePattern, NamedPort, NumericIdentity, Peer, PortPrefix,
+    PortRule, ProxyRules, Requests, Rule, RuleEntry,
 };
 use tables::PolicyVerdict;
 
@@ -40,6 +40,7 @@ pub(crate) struct Term {
     pub(crate) names: Arc<[NamePattern]>,
     /// With the verdict `Http`, what may be sent.
     pub(crate) proxy: Option<Arc<ProxyRules>>,
+    pub(crate) authentication: Option<Authentication>,
     /// The policy object; empty if there is none.
     pub(crate) origin: Arc<str>,
 }
@@ -77,7 +78,10 @@ pub(crate) fn resolve_rules<'a>(
         for rule in rules.iter().filter(|rule| !rule.entries(direction).is_empty()) {
             let origin: Arc<str> = rule.resource.to_string().into();
             for entry in rule.entries(direction) {
-                let whole = Term::everything(direction, entry.action, Arc::clone(&origin));
+                let whole = Term {
+                    authentication: entry.authentication,
+                    ..Term::everything(direction, entry.action, Arc::clone(&origin))
+                };
                 let terms = entry.ports.iter().filter_map(|port| whole.on(port, entry, subject, is_closed, options));
                 let terms = terms.chain(entry.ports.is_empty().then(|| whole.clone()));
                 let (known, named) = terms.partition(|term| matches!(term.ports, TermPorts::Known(_)));
@@ -140,7 +144,7 @@ impl Term {
     fn everything(direction: Direction, action: Action, origin: Arc<str>) -> Self {
         let verdict = if action == Action::Deny { PolicyVerdict::Deny } else { PolicyVerdict::Allow };
         let ports = TermPorts::Known([PortPrefix::ALL].into());
-        Self { direction, ports, verdict, names: Arc::default(), proxy: None, origin }
+        Self { direction, ports, verdict, names: Arc::default(), proxy: None, authentication: None, origin }
     }
 
     /// This term for one port of its entry; `None` if the port needs a proxy that is not there.
@@ -165,6 +169,6 @@ impl Term {
             _ => TermPorts::Known(port.prefixes(subject.named_ports, entry.action).into()),
         };
         let proxy = if let Some(Requests::Http(rules)) = &port.requests { Some(Arc::clone(rules)) } else { None };
-        Some(Self { direction: self.direction, ports, verdict, names, proxy, origin: Arc::clone(&self.origin) })
+        Some(Self { ports, verdict, names, proxy, ..self.clone() })
     }
 }

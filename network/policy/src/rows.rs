@@ -57,7 +57,14 @@ pub(crate) fn rows_for<'a>(
                 PolicyVerdict::Http => matching.iter().flat_map(|(.., terms, _)| terms.all()).collect(),
                 _ => terms.own.clone(),
             };
-            rows.push(row(PolicyKey { set, direction, remote, port }, verdict, terms));
+            let said = |(_, port, terms, _): &(_, PortPrefix, &Terms<'_>, _)| {
+                Some((terms.own.iter().filter_map(|term| term.authentication).max()?, port.length()))
+            };
+            let authentication = matching.iter().rev().find_map(said).filter(|_| verdict != PolicyVerdict::Deny);
+            rows.push(PolicyMapRow {
+                authentication,
+                ..row(PolicyKey { set, direction, remote, port }, verdict, terms)
+            });
         }
     }
     rows
@@ -84,7 +91,7 @@ fn row(key: PolicyKey, verdict: PolicyVerdict, mut terms: Vec<&Term>) -> PolicyM
         Arc::new(ProxyPolicy { is_open, rules: sorted(terms.iter().filter_map(|term| term.proxy.as_ref())).to_vec() })
     });
     let derived_from = sorted(terms.iter().map(|term| &term.origin).filter(|origin| !origin.is_empty()));
-    PolicyMapRow { key, verdict, names, proxy, proxy_port: 0, derived_from, excess: None }
+    PolicyMapRow { names, proxy, derived_from, ..PolicyMapRow::new(key, verdict) }
 }
 
 fn sorted<'a, T: Ord + Clone + 'a>(items: impl Iterator<Item = &'a T>) -> Arc<[T]> {

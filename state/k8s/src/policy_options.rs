@@ -3,7 +3,7 @@
 /// Which policies are in force.
 #[derive(Debug, Clone, Copy, clap::Args)]
 pub struct PolicyOptions {
-    /// What becomes of a policy with parts that cannot be enforced, such as authentication
+    /// What becomes of a policy with parts that cannot be enforced, such as rules for Kafka
     #[arg(long, default_value = "closed")]
     pub policy_on_unsupported: OnUnsupported,
     /// Enforce Kubernetes NetworkPolicies; turn it off if another program does
@@ -12,6 +12,9 @@ pub struct PolicyOptions {
     /// Let Envoy enforce rules for HTTP and TLS; without it their ports allow nothing
     #[arg(long, default_value_t = true, num_args = 0..=1, default_missing_value = "true", action = clap::ArgAction::Set)]
     pub enable_l7_proxy: bool,
+    /// Let agents prove the identities of their pods to each other; without it, rules that require that allow nothing
+    #[arg(long, default_value_t = false, num_args = 0..=1, default_missing_value = "true", action = clap::ArgAction::Set)]
+    pub mesh_auth_mutual_enabled: bool,
 }
 
 /// `--policy-on-unsupported`.
@@ -25,6 +28,11 @@ pub enum OnUnsupported {
 
 impl Default for PolicyOptions {
     fn default() -> Self {
-        Self { policy_on_unsupported: OnUnsupported::Closed, enable_k8s_networkpolicy: true, enable_l7_proxy: true }
+        Self {
+            policy_on_unsupported: OnUnsupported::Closed,
+            enable_k8s_networkpolicy: true,
+            enable_l7_proxy: true,
+            mesh_auth_mutual_enabled: false,
+        }
     }
 }

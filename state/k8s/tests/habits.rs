@@ -273,5 +273,5 @@ fn the_policy_for_whose_ranges_no_room_is_left_closes_its_own_pods() {
     let rules = found.rules.snapshot();
     let closed: Vec<_> = rules.iter().map(|row| &row.rule).filter(|rule| !rule.missing.is_empty()).collect();
     assert_eq!(closed.iter().map(|rule| &*rule.resource.name).collect::<Vec<_>>(), ["large"]);
-    assert_eq!(closed[0].egress, [model::RuleEntry { action: model::Action::Deny, peers: None, ports: Vec::new() }]);
+    assert_eq!(closed[0].egress, [model::RuleEntry { action: model::Action::Deny, ..Default::default() }]);
 }

@@ -106,7 +106,7 @@ pub use protocol::{Protocol, UnknownProtocol};
 pub use proxy_rules::{ProxyRules, SecretName, TlsSecret};
 pub use redirect_policy::{RedirectFrontend, RedirectPolicy, RedirectPort};
 pub use reserved::ReservedIdentity;
-pub use rule::{Action, DefaultDeny, Direction, Missing, PolicyKind, Rule, RuleEntry, RuleResource};
+pub use rule::{Action, Authentication, DefaultDeny, Direction, Missing, PolicyKind, Rule, RuleEntry, RuleResource};
 pub use selector::{InvalidSelector, Operator, Requirement, Selector, SelectorKey};
 pub use service::{Affinity, IMPORTED_SERVICE, Prefers, Service, ServicePort, ServiceTraits, Sharing, TargetPort};
 pub use source::Source;

@@ -43,6 +43,17 @@ pub struct RuleEntry {
     pub peers: Option<Vec<Peer>>,
     /// Empty: every packet.
     pub ports: Vec<PortRule>,
+    /// `None`: as a less specific entry says, if one matches the same packet.
+    pub authentication: Option<Authentication>,
+}
+
+/// Whether the peer's node must have proved that it hosts the peer's identity. The strictest is last.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash)]
+pub enum Authentication {
+    Disabled,
+    Required,
+    /// For tests: no proof is good enough.
+    AlwaysFails,
 }
 
 /// What an entry does with the packets that it matches. Deny wins, whichever policy allows them.

@@ -5,7 +5,7 @@
 
 use std::sync::Arc;
 
-use model::{Direction, NamePattern, NumericIdentity, PortPrefix};
+use model::{Authentication, Direction, NamePattern, NumericIdentity, PortPrefix};
 use statedb::{Index, Row};
 
 use crate::ProxyPolicy;
@@ -36,6 +36,9 @@ pub struct PolicyMapRow {
     pub proxy: Option<Arc<ProxyPolicy>>,
     /// The port of the listener that judges that. It is 0 in the rows of an engine without an Envoy to ask.
     pub proxy_port: u16,
+    /// What the most specific rule for this peer says about authentication, and how many bits of protocol and port it names.
+    /// Of the rows that match a packet, the one with the most bits decides on that.
+    pub authentication: Option<(Authentication, u8)>,
     /// The policy objects that caused this row, for explanations. Empty for rows that no policy requested.
     pub derived_from: Arc<[Arc<str>]>,
     /// Set if the policy is too large. Its set then has only two rows, which deny everything, and its endpoints are locked
@@ -110,8 +113,8 @@ impl PolicyVerdict {
 impl PolicyMapRow {
     /// A row that no policy requested.
     pub fn new(key: PolicyKey, verdict: PolicyVerdict) -> Self {
-        let (names, proxy, proxy_port, derived_from, excess) = Default::default();
-        Self { key, verdict, names, proxy, proxy_port, derived_from, excess }
+        let (names, proxy, proxy_port, authentication, derived_from, excess) = Default::default();
+        Self { key, verdict, names, proxy, proxy_port, authentication, derived_from, excess }
     }
 }
 

@@ -32,7 +32,7 @@ fn peer(cidr: Prefix, except: Vec<Prefix>) -> Peer {
 fn entry(addresses: std::ops::Range<u32>, ports: std::ops::Range<u16>) -> RuleEntry {
     let port = |port| PortRule { proto: Protocol::Tcp, ports: Ports::Range(port, port), requests: None };
     let peers = Some(addresses.map(|number| peer(address(number), Vec::new())).collect());
-    RuleEntry { action: Action::Allow, peers, ports: ports.map(port).collect() }
+    RuleEntry { action: Action::Allow, authentication: None, peers, ports: ports.map(port).collect() }
 }
 
 impl Node {

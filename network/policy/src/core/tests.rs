@@ -82,6 +82,7 @@ fn rule(name: &str, subject: &str, direction: Direction, entries: Vec<(Option<Ve
         peers,
         ports: ports(text).into_iter().map(Into::into).collect(),
         action: Action::Allow,
+        authentication: None,
     };
     let entries: Vec<_> = entries.into_iter().map(entry).collect();
     let denies = !entries.is_empty();

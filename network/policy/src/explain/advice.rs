@@ -82,6 +82,7 @@ pub(super) fn advice(
             vec!["its Pod object with its labels is not there yet: when it is, its policy holds".to_owned()]
         }
         Reason::Rule => removal(explanation, without),
+        Reason::Authentication => vec!["only pods can be authenticated, and only with the mode required".to_owned()],
         Reason::Request => vec![format!("add a rule for this request to {}", list(&explanation.decided_by))],
         Reason::DenyRule => {
             let then =

@@ -40,6 +40,8 @@ pub enum Reason {
     DenyRule,
     /// The connection goes through a proxy, and no rule allows the request.
     Request,
+    /// A rule requires authentication, which cannot succeed.
+    Authentication,
     /// The endpoint has no labels yet. It is closed until they are known.
     Init,
     /// No rule allows the packet, and the agent runs with `--enable-policy=always`.

@@ -1,8 +1,8 @@
 //! Finds the entries of a rule that match a packet, and ranks them as the kernel ranks their rows.
 
 use model::{
-    Action, Direction, Entity, NumericIdentity, Peer, PortPrefix, PortRule, ProxyRules, Requests, Rule, RuleEntry,
-    RuleResource,
+    Action, Authentication, Direction, Entity, NumericIdentity, Peer, PortPrefix, PortRule, ProxyRules, Requests, Rule,
+    RuleEntry, RuleResource,
 };
 
 use super::question::{Party, Question, Request};
@@ -14,6 +14,7 @@ pub(super) struct Match<'a> {
     pub(super) rule: &'a RuleResource,
     pub(super) action: Action,
     pub(super) requests: Option<&'a Requests>,
+    authentication: Option<Authentication>,
     /// Number of bits of protocol and port that the entry specifies.
     l4_bits: u8,
     /// Whether the entry specifies the peer, instead of allowing any.
@@ -58,12 +59,31 @@ impl Match<'_> {
     }
 }
 
+/// What the most specific of these entries says about authentication, and its rule.
+pub(super) fn authentication<'a>(found: &[Match<'a>]) -> Option<(Authentication, &'a RuleResource)> {
+    let said = found.iter().filter_map(|it| Some((it.l4_bits, it.specific, it.authentication?, it.rule)));
+    said.max().map(|(.., mode, rule)| (mode, rule))
+}
+
+/// Whether any node can prove to host a party.
+pub(super) fn can_be_proved(party: &Party, options: &Options) -> bool {
+    let identity = number(party, options);
+    identity == NumericIdentity::HOST || identity.is_allocated()
+}
+
 /// Returns the entries of a rule that match the packet, once for each of their ports that does.
 pub(super) fn matches<'a>(question: &Question, rule: &'a Rule, options: &Options) -> Vec<Match<'a>> {
     let mut found = Vec::new();
     for entry in rule.entries(question.direction) {
         let Some(specific) = names_peer(entry, &question.remote, options) else { continue };
-        let on = |requests, l4_bits| Match { rule: &rule.resource, action: entry.action, requests, l4_bits, specific };
+        let on = |requests, l4_bits| Match {
+            rule: &rule.resource,
+            action: entry.action,
+            authentication: entry.authentication,
+            requests,
+            l4_bits,
+            specific,
+        };
         if entry.ports.is_empty() {
             found.push(on(None, 0));
         }

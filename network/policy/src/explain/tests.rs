@@ -25,6 +25,7 @@ fn from(peers: Option<Vec<Peer>>, ports: &[u16]) -> RuleEntry {
         peers,
         ports: ports.iter().map(|port| PortProto::new(*port, Protocol::Tcp).into()).collect(),
         action: Action::Allow,
+        authentication: None,
     }
 }
 

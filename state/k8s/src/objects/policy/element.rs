@@ -1,6 +1,6 @@
 //! Parses one element of `ingress`, `egress`, `ingressDeny` or `egressDeny`.
 
-use model::{Action, RuleEntry};
+use model::{Action, Authentication, RuleEntry};
 
 use super::{Context, icmp, peers, ports};
 use crate::Refused;
@@ -16,26 +16,28 @@ pub(super) fn parse(element: &PathValue<'_>, context: &mut Context<'_>) -> Resul
     if !to_ports.is_empty() && !icmps.is_empty() {
         return element.refuse("icmps and toPorts cannot be in one element: write an element for each");
     }
-    let is_authenticated = authentication.map_or(Ok(false), |at| is_authenticated(&at, context))?;
+    let mode = authentication.as_ref().map(mode).transpose()?;
+    let is_possible = mode <= Some(Authentication::Disabled) || context.options.policy.mesh_auth_mutual_enabled;
+    if let Some(at) = authentication.filter(|_| !is_possible) {
+        context.miss(&at, "authentication needs --mesh-auth-mutual-enabled", "this element allows nothing");
+    }
     let has_lists = !to_ports.is_empty() || !icmps.is_empty();
     let ports = [to_ports.concat(), icmps.concat()].concat();
     // An element with only ports matches any peer. An empty one matches none, and so do lists without a port.
     let matches_nothing = if has_lists { ports.is_empty() } else { peers.is_none() };
-    let peers = if matches_nothing || is_authenticated { Some(Vec::new()) } else { peers };
-    Ok(RuleEntry { action: context.action, peers, ports })
+    let peers = if matches_nothing || !is_possible { Some(Vec::new()) } else { peers };
+    Ok(RuleEntry { action: context.action, peers, ports, authentication: mode })
 }
 
-fn is_authenticated(at: &PathValue<'_>, context: &mut Context<'_>) -> Result<bool, Refused> {
+fn mode(at: &PathValue<'_>) -> Result<Authentication, Refused> {
     let mut fields = at.fields()?;
     let mode = fields.take("mode");
     fields.finish()?;
     let Some(mode) = mode else { return at.refuse("mode is required") };
     match mode.text()? {
-        "disabled" => Ok(false),
-        "required" | "test-always-fail" => {
-            context.miss(at, "mutual authentication is not supported", "this element allows nothing");
-            Ok(true)
-        }
+        "disabled" => Ok(Authentication::Disabled),
+        "required" => Ok(Authentication::Required),
+        "test-always-fail" => Ok(Authentication::AlwaysFails),
         other => mode.refuse(format!("mode {other:?} is none of disabled, required, test-always-fail")),
     }
 }
