@@ -15,6 +15,7 @@
 //!   egress      LPM(EgressKey) -> EgressEntry     encryption_peers  a node's address -> EncryptionPeer
 //!   source_ranges, no_masquerade, source_rules, encrypted_ranges: LPM(Listed)
 //!   sources     LPM(AtDevice)  -> Addr6                  announced  AtDevice -> Announced
+//!   auth        Proof          -> its end
 //!   bandwidth   endpoint ID    -> Bandwidth
 //!   metrics     reason*4+dir   -> Counter (per CPU)      events  ring of Event      config  u64 cells
 //! ```
@@ -71,7 +72,7 @@ pub use nat::{NatEntry, SocketKey};
 pub use plain::Plain;
 pub use policy::{
     CONFIG_PORTS, LISTENER_PORTS, POLICY_FULL_PREFIX, POLICY_STATIC_PREFIX, PROXY_LOWEST_PORT, PolicyEntry, PolicyKey,
-    PolicyLpmKey,
+    PolicyLpmKey, Proof,
 };
 pub use reason::{EVENT_LOST, FORWARDED, Reason};
 pub use uplink::{Announced, AtDevice, Listed, Uplink};

@@ -42,7 +42,7 @@ pub mod maps {
         Addr4, Addr6, AffinityEntry, AffinityKey, AffinityMatch, Announced, AtDevice, Backend, Bandwidth, ConfigCell,
         Counter, Ct4Key, Ct6Key, CtEntry, EarlyFragment, EgressEntry, EgressKey, EncryptionPeer, Endpoint,
         FragmentEntry, FragmentKey, IpcacheEntry, Listed, LpmKey, METRIC_CELLS, MaglevKey, MaglevPart, NatEntry,
-        PolicyEntry, PolicyLpmKey, ReverseNat, Service4Key, Service6Key, ServiceEntry, SocketKey, Uplink,
+        PolicyEntry, PolicyLpmKey, Proof, ReverseNat, Service4Key, Service6Key, ServiceEntry, SocketKey, Uplink,
     };
     use core::mem::size_of;
 
@@ -135,6 +135,7 @@ pub mod maps {
         ENCRYPTION_PEERS: "encryption_peers", "encryption_peers_v1", Hash, Addr6, EncryptionPeer, PEERS_MAX, HASH_RO;
         /// Pods send nothing there unless they know the node.
         ENCRYPTED_RANGES: "encrypted_ranges", "encrypted_ranges_v1", LpmTrie, LpmKey<Listed>, u32, PEERS_MAX, HASH_RO;
+        AUTH: "auth", "auth_v1", Hash, Proof, u64, PEERS_MAX, HASH_RO;
         BANDWIDTH: "bandwidth", "bandwidth_v1", Hash, u32, Bandwidth, LB_MAX, NO_PREALLOC;
         METRICS: "metrics", "metrics_v1", PerCpuArray, u32, Counter, METRIC_CELLS, 0;
         EVENTS: "events", "events_v1", RingBuf, [u8; 0], [u8; 0], EVENTS_BYTES, 0;

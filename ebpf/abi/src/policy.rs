@@ -1,7 +1,7 @@
 //! Policy rows: LPM over protocol and port, exact in identity and direction.
 #![expect(unsafe_code, reason = "Plain is an unsafe trait")]
 
-use crate::layout;
+use crate::{Addr6, layout};
 
 /// Bits of the key that are always exact: identity, direction byte.
 pub const POLICY_STATIC_PREFIX: u32 = 40;
@@ -50,6 +50,7 @@ pub struct PolicyEntry {
     pub proxy_port: u16,
     /// Bit 0: deny. Bits 3..8: length of the L4 prefix, 0..=24.
     pub flags: u8,
+    /// 0 if no rule speaks of authentication. Bits 0..2: its mode. Bits 2..7: length of the L4 prefix of that rule.
     pub auth: u8,
     pub cookie: u32,
 }
@@ -57,6 +58,9 @@ layout!(PolicyEntry, 12, 4);
 
 impl PolicyEntry {
     pub const DENY: u8 = 1;
+    pub const AUTH_DISABLED: u8 = 1;
+    pub const AUTH_REQUIRED: u8 = 2;
+    pub const AUTH_ALWAYS_FAILS: u8 = 3;
     /// Stands for the DNS proxy. Its real port is in the `config` map, so that no row changes when the agent restarts.
     pub const DNS_PROXY: u16 = 53u16.to_be();
 
@@ -79,3 +83,12 @@ impl PolicyEntry {
         self.flags >> 3
     }
 }
+
+/// Key of `auth`: the node has proved that it hosts the identity. The value says until when, in seconds since 1970.
+#[repr(C)]
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub struct Proof {
+    pub node: Addr6,
+    pub identity: u32,
+}
+layout!(Proof, 20, 4);

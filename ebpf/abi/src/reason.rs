@@ -60,6 +60,7 @@ reasons! {
     SOCKET_LOOKUP_FAILED = 178, "SOCKET_LOOKUP_FAILED", "Socket lookup failed";
     SOCKET_ASSIGN_FAILED = 179, "SOCKET_ASSIGN_FAILED", "Socket assign failed";
     POLICY_DENY = 181, "POLICY_DENY", "Policy denied by denylist";
+    AUTH_REQUIRED = 189, "AUTH_REQUIRED", "Authentication required";
     NO_EGRESS_GATEWAY = 194, "NO_EGRESS_GATEWAY", "No egress gateway found";
     UNENCRYPTED = 195, "UNENCRYPTED_TRAFFIC", "Traffic is unencrypted";
     TTL_EXCEEDED = 196, "TTL_EXCEEDED", "TTL exceeded";

@@ -60,6 +60,7 @@ struct Headers<F: Family> {
     proto: u8,
     /// The first two words behind the IP header; zeros in a later fragment.
     ports: [u16; 2],
+    is_fragment: bool,
     is_later_fragment: bool,
 }
 
@@ -276,7 +277,11 @@ impl<F: Family> Headers<F> {
     /// What has no whole IP header is left to the parser and the stack, which drop it.
     #[inline(always)]
     fn with(skb: Skb, check: impl FnOnce(Skb, &Self) -> u32) -> u32 {
-        Self::read(skb).map_or(CONTINUE, |headers| check(skb, &headers))
+        Self::read(skb).map_or(CONTINUE, |headers| match check(skb, &headers) {
+            // The later fragments have no ports, and pass only if the parser has seen the first.
+            DONE if headers.is_fragment && headers.proto == UDP => CONTINUE,
+            result => result,
+        })
     }
 
     #[inline(always)]
@@ -295,7 +300,8 @@ impl<F: Family> Headers<F> {
             }
         };
         let ports = if is_later_fragment { None } else { skb.load::<[u16; 2]>(l3() + l4) };
-        Some(Self { source, destination, proto, ports: ports.unwrap_or_default(), is_later_fragment })
+        let is_fragment = if F::V6 { l4 == 48 } else { u16::from_be(fragment) & 0x3fff != 0 };
+        Some(Self { source, destination, proto, ports: ports.unwrap_or_default(), is_fragment, is_later_fragment })
     }
 
     #[inline(always)]
@@ -317,7 +323,7 @@ impl<F: Family> Headers<F> {
     /// Whether nodes need it to set up their encryption. A later fragment may be one of WireGuard, and is useless alone.
     #[inline(always)]
     fn stays_clear(&self) -> bool {
-        if self.is_later_fragment {
+        if self.is_later_fragment || self.is_encrypted() {
             return true;
         }
         if self.proto == TCP {

@@ -107,7 +107,7 @@ fn judge_client<F: Parse>(skb: Skb, packet: &mut Packet<F>, source: u32, may_be_
         false if packet.continues() => Ok(0),
         false => Err(fault!(NO_LOCAL_CONTAINER)),
         true if keeps_source(packet.dport) => Ok(0),
-        true => policy::judge(skb, &trace, packet.is_syn(), packet.service.port),
+        true => policy::judge(skb, &trace, packet, packet.service.port),
     };
     match verdict {
         Ok(0) => Fault::into_result(Ok(())),
@@ -135,7 +135,7 @@ fn judge_upstream<F: Parse + Rewrite>(skb: Skb, packet: &mut Packet<F>) -> u32 {
     if trace.src_identity == reserved::HOST {
         return Fault::into_result(Ok(()));
     }
-    Fault::into_result(match policy::judge(skb, &trace, packet.is_syn(), packet.dport) {
+    Fault::into_result(match policy::judge(skb, &trace, packet, packet.dport) {
         Ok(0) => Ok(()),
         // It would go round in circles.
         Ok(_) if skb.mark() == Mark::UPSTREAM_OF_RULE.0 => Ok(()),

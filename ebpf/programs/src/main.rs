@@ -17,6 +17,7 @@
 
 mod announce;
 mod answer;
+mod authentication;
 mod bandwidth;
 mod bridge;
 mod checksum;

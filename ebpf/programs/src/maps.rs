@@ -16,7 +16,7 @@ use aya_ebpf::{
 use ebpf_abi::{
     Addr4, Addr6, AffinityEntry, AffinityKey, AffinityMatch, Announced, AtDevice, Backend, Bandwidth, ConfigCell,
     Counter, CtEntry, CtKey, EarlyFragment, EgressEntry, EgressKey, EncryptionPeer, Endpoint, Event, FragmentEntry,
-    FragmentKey, IpcacheEntry, Listed, METRIC_CELLS, MaglevKey, MaglevPart, NatEntry, PolicyEntry, PolicyKey,
+    FragmentKey, IpcacheEntry, Listed, METRIC_CELLS, MaglevKey, MaglevPart, NatEntry, PolicyEntry, PolicyKey, Proof,
     ReverseNat, Service4Key, Service6Key, ServiceEntry, SocketKey, Uplink, maps::*,
 };
 
@@ -72,6 +72,7 @@ maps! {
     TUNNELS "tunnels": ReadHash<Addr4, Addr6, TUNNELS_MAX>;
     EGRESS "egress": LpmTrie<EgressKey, EgressEntry, EGRESS_MAX, HASH_RO>;
     ENCRYPTION_PEERS "encryption_peers": ReadHash<Addr6, EncryptionPeer, PEERS_MAX>;
+    AUTH "auth": ReadHash<Proof, u64, PEERS_MAX>;
     ENCRYPTED_RANGES "encrypted_ranges": Ranges;
     LIMITS "bandwidth": HashMap<u32, Bandwidth, LB_MAX, { NO_PREALLOC as usize }>;
     NAT4 "nat4": Flows<Addr4, NatEntry<Addr4>>;

@@ -1,9 +1,11 @@
 //! The verdict on a packet of the opening side.
 
 use crate::{
+    authentication,
     ct::{self, Flow, Verdict as Decided},
     envoy_config,
     event::{self, TraceContext},
+    family::Family,
     fault::{Fault, fault},
     globals::{AUDIT, FIRST_IDENTITY, LAST_IDENTITY},
     maps::POLICY,
@@ -52,7 +54,8 @@ pub fn enforce<F: Parse>(
     }
     // Nobody could name a listener's own port in a rule.
     let port = if is_listener { packet.service.port } else { packet.policy_port() };
-    let verdict = decide(decided.set, decided.remote, scope == CtScope::OUT, packet.proto, port);
+    let peer = || if scope == CtScope::OUT { packet.daddr() } else { packet.saddr() };
+    let verdict = decide::<F>(decided.set, decided.remote, peer, scope == CtScope::OUT, packet.proto, port);
     packet.redirect = verdict.redirect;
     let audited = verdict.fault.is_some() && AUDIT.load() != 0;
     // A connection to Envoy has no entry at its server's pod, so each of its packets is a new flow.
@@ -74,13 +77,13 @@ pub fn enforce<F: Parse>(
 
 /// Checks a TCP segment that has no conntrack entry, between the identities of `trace`. Returns the port of the row's listener.
 #[inline(always)]
-pub fn judge(skb: Skb, trace: &TraceContext, is_first: bool, port: u16) -> Result<u16, Fault> {
+pub fn judge<F: Parse>(skb: Skb, trace: &TraceContext, packet: &Packet<F>, port: u16) -> Result<u16, Fault> {
     let verdict = match trace.direction {
-        Direction::EGRESS => decide(trace.src_identity, trace.dst_identity, true, TCP, port),
-        _ => decide(trace.dst_identity, trace.src_identity, false, TCP, port),
+        Direction::EGRESS => decide::<F>(trace.src_identity, trace.dst_identity, || packet.daddr(), true, TCP, port),
+        _ => decide::<F>(trace.dst_identity, trace.src_identity, || packet.saddr(), false, TCP, port),
     };
     let audited = verdict.fault.is_some() && AUDIT.load() != 0;
-    if is_first {
+    if packet.is_syn() {
         let matched = matched(skb.forget(u32::from(verdict.row)) as u8);
         event::verdict(skb, trace, verdict.fault, matched, audited, TCP, port);
     }
@@ -119,10 +122,22 @@ fn matched(row: u8) -> u8 {
 }
 
 #[inline(always)]
-fn decide(set: u32, remote: u32, egress: bool, proto: u8, dport: u16) -> Verdict {
+fn decide<F: Family>(
+    set: u32,
+    remote: u32,
+    peer: impl Fn() -> F::Addr,
+    egress: bool,
+    proto: u8,
+    dport: u16,
+) -> Verdict {
     match policy_rank(set, remote, u32::from(egress), u32::from(proto), u32::from(dport)) {
         NO_SET => Verdict { fault: Some(fault!(NO_POLICY_CONFIG)), row: NO_ROW, redirect: 0 },
         0 => Verdict { fault: Some(fault!(POLICY_DENIED)), row: NO_ROW, redirect: 0 },
+        rank if rank & NEEDS_PROOF != 0
+            && (rank & ALWAYS_FAILS != 0 || !authentication::is_proved::<F>(remote, peer())) =>
+        {
+            Verdict { fault: Some(fault!(AUTH_REQUIRED)), row: NO_ROW, redirect: 0 }
+        }
         rank => Verdict {
             fault: if rank & IS_DENY != 0 { Some(fault!(POLICY_DENY)) } else { None },
             row: ((rank >> PREFIX_SHIFT) as u8 & 0x1f) | if rank & IS_EXACT != 0 { 0 } else { ANY },
@@ -137,11 +152,17 @@ const IS_EXACT: u64 = 8 << 16;
 const IS_AGGREGATE: u64 = 4 << 16;
 const IS_DENY: u64 = 2 << 16;
 const IS_ROW: u64 = 1 << 16;
+/// Added to the highest rank, if that allows.
+const AUTH_SHIFT: u32 = 60;
+const NEEDS_PROOF: u64 = (PolicyEntry::AUTH_REQUIRED as u64) << AUTH_SHIFT;
+const ALWAYS_FAILS: u64 = ((PolicyEntry::AUTH_ALWAYS_FAILS ^ PolicyEntry::AUTH_REQUIRED) as u64) << AUTH_SHIFT;
 /// No row has this rank.
 const NO_SET: u64 = IS_DENY;
 
 /// The highest rank of three lookups: the identity itself, its aggregate, and any. So the higher precedence wins;
 /// between equals the longer L4 prefix, then the first of these lookups. 0: no row matches.
+///
+/// On authentication the most specific rule decides that speaks of it, in whichever of the three rows.
 ///
 /// It is a global function, which the verifier checks once for all callers.
 #[unsafe(no_mangle)]
@@ -155,21 +176,26 @@ extern "C" fn policy_rank(set: u32, remote: u32, egress: u32, proto: u32, dport:
         prefix_len: POLICY_FULL_PREFIX,
         key: PolicyKey { identity: remote, egress: egress as u8, proto: proto as u8, dport: dport as u16 },
     };
-    let mut best = rank(rows, &key, IS_EXACT);
+    let mut auth = 0;
+    let mut best = rank(rows, &key, IS_EXACT, &mut auth);
     key.key.identity = aggregate(remote, FIRST_IDENTITY.load(), LAST_IDENTITY.load());
     if key.key.identity != 0 {
-        best = best.max(rank(rows, &key, IS_AGGREGATE));
+        best = best.max(rank(rows, &key, IS_AGGREGATE, &mut auth));
         key.key.identity = 0;
     }
-    best.max(rank(rows, &key, 0))
+    best = best.max(rank(rows, &key, 0, &mut auth));
+    if best & IS_DENY == 0 { best | u64::from(auth & 3) << AUTH_SHIFT } else { best }
 }
 
 #[inline(always)]
-fn rank(rows: *mut c_void, key: &PolicyLpmKey, lookup: u64) -> u64 {
+fn rank(rows: *mut c_void, key: &PolicyLpmKey, lookup: u64, auth: &mut u8) -> u64 {
     // SAFETY: `rows` came from the outer map, the key has the inner map's key size, and the row is read at once.
     let row =
         unsafe { bpf_map_lookup_elem(rows, core::ptr::from_ref(key) as *mut c_void).cast::<PolicyEntry>().as_ref() };
     let Some(row) = row else { return 0 };
+    if *auth == 0 || row.auth >> 2 > *auth >> 2 {
+        *auth = row.auth;
+    }
     u64::from(row.precedence) << (PREFIX_SHIFT + 5)
         | u64::from(row.l4_prefix()) << PREFIX_SHIFT
         | lookup

@@ -45,7 +45,9 @@ fn walk<F: Parse + Rewrite>(skb: Skb, trace: &mut TraceContext) -> Result<i32, F
     // new one, which resets them.
     let (listener, takes_any) = (if is_dns { 0 } else { u16::from_be(port) }, port == 0 || packet.tcp_flags & RST != 0);
     if let Some(socket) = Socket::connected(skb, packet, |mark| takes_any || mark.port() == listener) {
-        let passes = packet.icmp == Icmp::Error || socket.assign(skb);
+        // Reassembly forgets an assigned socket, and the stack finds this one by itself. Linux 6.12 even crashes when it frees
+        // a fragment of IPv6 that had one.
+        let passes = packet.icmp == Icmp::Error || packet.fragment != Fragment::Whole || socket.assign(skb);
         return if passes { Ok(ACT_OK) } else { Err(fault!(SOCKET_ASSIGN_FAILED)) };
     }
     // Reassembly forgets the assigned socket, and a DNS server of the node would get the query.

@@ -44,6 +44,9 @@ pub(crate) fn row(map: MapId, key: &[u8], value: Option<&[u8]>) -> (String, Stri
         MapId::AffinityMatch => AffinityMatch::from_bytes(key)
             .map(|key| format!("revnat={} backend={}{}", key.rev_nat, key.backend_id, scope(key.scope))),
         MapId::SourceRanges | MapId::NoMasquerade | MapId::SourceRules | MapId::EncryptedRanges => range(key),
+        MapId::Auth => {
+            ebpf_abi::Proof::from_bytes(key).map(|it| format!("identity={} node={}", it.identity, either(it.node)))
+        }
         MapId::EncryptionPeers => Addr6::from_bytes(key).map(|addr| either(addr).to_string()),
         MapId::Sources => LpmKey::<AtDevice>::from_bytes(key).map(|LpmKey { prefix_len, addr: at }| {
             let bits = (prefix_len + if at.v6 == 0 { 32 } else { 128 }).saturating_sub(AtDevice::BITS);
@@ -150,6 +153,7 @@ fn value_of(map: MapId, value: &[u8]) -> Option<String> {
             let (packets, bytes, source) = (entry.packets, entry.bytes, entry.src_identity);
             format!("packets={packets} bytes={bytes} source-identity={source} revnat={}", entry.rev_nat)
         }
+        MapId::Auth => format!("expires={}", u64::from_bytes(value)?),
         MapId::Bandwidth => {
             let ebpf_abi::Bandwidth { egress, ingress } = Plain::from_bytes(value)?;
             format!("egress={} ingress={} bytes/s", egress.bytes_per_second, ingress.bytes_per_second)

@@ -38,6 +38,7 @@ mod old_conntrack;
 mod parameters;
 mod pins;
 pub mod plan;
+pub mod proofs;
 pub mod proxy;
 mod reconcile;
 #[cfg(test)]

@@ -46,6 +46,7 @@ pub enum MapId {
     Egress,
     EncryptionPeers,
     EncryptedRanges,
+    Auth,
     Bandwidth,
     Metrics,
     Config,
@@ -61,7 +62,7 @@ impl MapId {
     pub const NAT: [Self; 4] = [Self::Nat4, Self::NatAny4, Self::Nat6, Self::NatAny6];
 
     /// The pinned maps whose rows come and go. Caches, which are full in normal use, are left out.
-    pub const BOUNDED: [Self; 34] = [
+    pub const BOUNDED: [Self; 35] = [
         Self::Ifaces,
         Self::Endpoints4,
         Self::Endpoints6,
@@ -96,6 +97,7 @@ impl MapId {
         Self::Egress,
         Self::EncryptionPeers,
         Self::EncryptedRanges,
+        Self::Auth,
     ];
 
     /// The layout.
@@ -139,6 +141,7 @@ impl MapId {
             Self::Egress => &maps::EGRESS,
             Self::EncryptionPeers => &maps::ENCRYPTION_PEERS,
             Self::EncryptedRanges => &maps::ENCRYPTED_RANGES,
+            Self::Auth => &maps::AUTH,
             Self::Bandwidth => &maps::BANDWIDTH,
             Self::Metrics => &maps::METRICS,
             Self::Config => &maps::CONFIG,

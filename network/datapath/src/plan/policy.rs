@@ -5,7 +5,7 @@ use crate::{
     plan::{Op, Rows},
 };
 use ebpf_abi::{POLICY_STATIC_PREFIX, Plain, PolicyEntry, PolicyKey as AbiKey, PolicyLpmKey};
-use model::Direction;
+use model::{Authentication, Direction};
 use std::collections::{BTreeMap, BTreeSet};
 use tables::{PolicyKey, PolicyMapRow, PolicyVerdict};
 
@@ -31,7 +31,15 @@ fn key(key: &PolicyKey) -> Vec<u8> {
 fn value(row: &PolicyMapRow) -> Vec<u8> {
     let flags = PolicyEntry::flags(row.verdict == PolicyVerdict::Deny, row.key.port.length());
     let proxy_port = if row.verdict == PolicyVerdict::Dns { PolicyEntry::DNS_PROXY } else { row.proxy_port.to_be() };
-    PolicyEntry { precedence: row.verdict.precedence(), proxy_port, flags, auth: 0, cookie: 0 }.as_bytes().to_vec()
+    let auth = row.authentication.map_or(0, |(mode, l4_prefix)| {
+        l4_prefix << 2
+            | match mode {
+                Authentication::Disabled => PolicyEntry::AUTH_DISABLED,
+                Authentication::Required => PolicyEntry::AUTH_REQUIRED,
+                Authentication::AlwaysFails => PolicyEntry::AUTH_ALWAYS_FAILS,
+            }
+    });
+    PolicyEntry { precedence: row.verdict.precedence(), proxy_port, flags, auth, cookie: 0 }.as_bytes().to_vec()
 }
 
 /// The whole content of every set; `used` sets are there even when no row is in them, because an

@@ -3,7 +3,7 @@
 use crate::plan::{Op, endpoint, ipcache, policy, service, service::Services, tunnels::Tunnels};
 use statedb::{Change, Snapshot};
 use std::collections::{BTreeMap, BTreeSet};
-use tables::{Endpoint, Frontend, IpcacheRow, PolicyKey, PolicyMapRow};
+use tables::{Endpoint, Frontend, IpcacheRow, PolicyKey, PolicyMapRow, PolicyVerdict};
 
 /// What the tables say since the last round.
 ///
@@ -76,9 +76,11 @@ impl Planner {
                 }
             }
         }
-        // A row that allows must not be in force before the deny rows that restrict it.
+        // A row that allows must not be in force before the deny rows that restrict it, or the rows that make it need a proof.
         let mut upserts: Vec<_> = upserts.into_values().collect();
-        upserts.sort_by_key(|row| std::cmp::Reverse(row.verdict));
+        upserts.sort_by_key(|row| {
+            std::cmp::Reverse((row.verdict == PolicyVerdict::Deny, row.authentication, row.verdict))
+        });
         for row in &upserts {
             let set = row.key.set.get();
             if row.excess.is_some() {

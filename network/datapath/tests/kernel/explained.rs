@@ -113,7 +113,12 @@ impl Dice {
         let entry = |dice: &mut Self| {
             let peers = (!dice.one_in(6)).then(|| (0..dice.below(3)).map(|_| peer(dice)).collect());
             let ports = (0..dice.below(4)).map(|_| dice.pick(&PORTS).into()).collect();
-            RuleEntry { peers, ports, action: if dice.one_in(8) { Action::Deny } else { Action::Allow } }
+            RuleEntry {
+                peers,
+                ports,
+                authentication: None,
+                action: if dice.one_in(8) { Action::Deny } else { Action::Allow },
+            }
         };
         (0..count).map(|_| entry(self)).collect()
     }

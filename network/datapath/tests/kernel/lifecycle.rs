@@ -31,6 +31,18 @@ fn programs_stay_within_their_budget() {
 }
 
 #[test]
+fn programs_stay_within_their_budget_with_encryption_and_limits() {
+    on_node_with("budget", crate::nat::with_everything, |node| {
+        let (encryption, acceleration) = (Some(datapath::Encryption::Wireguard), datapath::Acceleration::Disabled);
+        let config =
+            datapath::Config { encryption, acceleration, bandwidth_manager: true, ..node.datapath.config().clone() };
+        let datapath = Datapath::start(config).unwrap();
+        println!("{:?}", datapath.costs());
+        assert!(datapath.costs().iter().all(|cost| cost.verified_instructions < BUDGET));
+    });
+}
+
+#[test]
 fn a_restart_keeps_flows_and_rows_and_replaces_programs_in_place() {
     on_node("restart", |node| {
         node.allow(SERVER, Direction::Ingress, CLIENT, tcp_port(8000));
