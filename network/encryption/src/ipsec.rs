@@ -14,7 +14,7 @@ use anyhow::{Context, Result};
 use api::IpsecStatus;
 use datapath::encryption::ipsec_mark;
 use ipnet::{IpNet, Ipv4Net, Ipv6Net};
-use model::{AddressKind, Node};
+use model::{AddressKind, Node, Source};
 use tables::Alarm;
 
 use self::key::Key;
@@ -137,6 +137,17 @@ impl Ipsec {
         self.keyring.newest().id
     }
 
+    /// A restored node for which the kernel has states encrypts, whatever the copy on disk says.
+    pub(crate) fn correct(&self, own: &Node, restored: &mut [&mut Arc<Node>]) {
+        for node in restored.iter_mut().filter(|node| node.encryption_key == 0) {
+            let has_state =
+                |(source, destination)| self.states.contains_key(&StateId { source, destination, spi: self.key_id() });
+            if pairs(own, node).any(has_state) {
+                Arc::make_mut(node).encryption_key = self.key_id();
+            }
+        }
+    }
+
     pub(crate) fn obstacle(&self, config: &Config, node: &Node) -> Option<&'static str> {
         match node.encryption_key {
             _ if !node.wireguard_pub_key.is_empty() => Some("it uses WireGuard"),
@@ -229,7 +240,9 @@ impl Ipsec {
             let (outbound, inbound) = ((local, own), (remote, node));
             for (from, to, mark) in [(inbound, outbound, Some(ipsec_mark(number))), (outbound, inbound, None)] {
                 let id = StateId { source: from.0, destination: to.0, spi: key.id };
-                if self.checked.get(&id) == Some(&node.boot_id) {
+                // The copy on disk may be of an earlier boot than the state.
+                let may_be_old = node.source == Source::Restored && self.states.contains_key(&id);
+                if may_be_old || self.checked.get(&id) == Some(&node.boot_id) {
                     continue;
                 }
                 let key = derive(key, &id, from.1, to.1);

@@ -9,7 +9,7 @@ use anyhow::Result;
 use api::{EncryptionOfNode, EncryptionStatus};
 use datapath::Encryption as Kind;
 use datapath::encryption::{EncryptionPeer, Maps};
-use model::{Node, Prefix};
+use model::{Node, Prefix, Source};
 use statedb::Snapshot;
 use tables::{Alarm, NodeRow};
 
@@ -120,9 +120,16 @@ impl Reconciler {
 
     fn judge(&mut self, nodes: &Snapshot<NodeRow>, now: Instant) {
         let is_own = |node: &Node| node.cluster == self.config.own.cluster && node.name == self.config.own.name;
-        let (own, others): (Vec<_>, Vec<_>) = nodes.iter().map(|row| Arc::clone(&row.node)).partition(|it| is_own(it));
+        let (own, mut others): (Vec<_>, Vec<_>) =
+            nodes.iter().map(|row| Arc::clone(&row.node)).partition(|it| is_own(it));
         if let Some(own) = own.into_iter().next() {
             self.own = own;
+        }
+        let mut restored: Vec<_> = others.iter_mut().filter(|node| node.source == Source::Restored).collect();
+        match &self.method {
+            _ if restored.is_empty() => {}
+            Method::Wireguard(it) => it.correct(&mut restored),
+            Method::Ipsec(it) => it.correct(&self.own, &mut restored),
         }
         let obstacles = match &mut self.method {
             Method::Wireguard(it) => it.obstacles(&self.config, &others),

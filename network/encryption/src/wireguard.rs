@@ -17,7 +17,7 @@ use anyhow::{Context, Result};
 use api::{WireguardInterface, WireguardPeer, WireguardStatus};
 use datapath::WIREGUARD_DEVICES;
 use datapath::encryption::{Maps, WIREGUARD_PORTS};
-use model::Node;
+use model::{AddressKind, Node};
 use netlink::Netlink;
 use tables::Alarm;
 
@@ -85,6 +85,19 @@ impl Wireguard {
             }
         }
         Ok(())
+    }
+
+    /// Gives restored nodes the keys that the device has for them. Those are at least as new as the copy on disk.
+    pub(crate) fn correct(&self, restored: &mut [&mut Arc<Node>]) {
+        let peers = self.devices[MAIN].view().peers;
+        let by_range: BTreeMap<_, _> =
+            peers.iter().flat_map(|(key, peer)| peer.allowed.iter().map(move |range| (range, key))).collect();
+        for node in restored {
+            let key = node.ips(AddressKind::InternalIp).find_map(|ip| by_range.get(&ipnet::IpNet::from(ip)));
+            if let Some(key) = key.filter(|key| PublicKey::parse(&node.wireguard_pub_key) != Some(***key)) {
+                Arc::make_mut(node).wireguard_pub_key = key.to_string().into();
+            }
+        }
     }
 
     /// For each node, why it cannot be a peer.
