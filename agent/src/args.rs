@@ -77,6 +77,8 @@ pub struct Args {
     /// Encryption
     #[command(flatten)]
     pub encryption: encryption::Options,
+    #[command(flatten)]
+    pub authentication: authentication::Options,
     /// Directory of Kubernetes objects in YAML or JSON; changes apply at once
     #[arg(long)]
     pub k8s_manifests: Option<PathBuf>,

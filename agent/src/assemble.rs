@@ -1,5 +1,6 @@
 //! Creates and connects every part of the agent.
 
+mod authentication;
 mod bgp;
 mod encryption;
 mod envoy;
@@ -110,6 +111,7 @@ pub(crate) async fn assemble(process: &Process, given: &Args) -> Result<Agent> {
 
     // What follows the tables.
     encryption.iter().for_each(|it| it.follow(tasks, tables.nodes.read.clone(), tables.alarms.write.clone()));
+    authentication::start(base);
     let egress = traffic.egress_revision();
     traffic.follow_tables(tasks, Arc::clone(&store.cluster.backend));
     kernel.journal.listen(Arc::new(propagation::Arrivals(store.propagation.clone())));

@@ -253,6 +253,7 @@ fn in_words(question: &Question, explained: Explanation, refused: &[&RefusedPoli
         Reason::LocalHost => "the host reaches its own pods (--allow-localhost)".to_owned(),
         Reason::Rule => format!("a rule allows {peer} on {port}"),
         Reason::DenyRule => format!("a deny rule matches {peer} on {port}"),
+        Reason::Authentication => format!("a rule requires authentication on {port}, which cannot succeed for {peer}"),
         Reason::Request => format!("no rule allows this request on {port}"),
         Reason::Init => {
             "its labels are not known yet (identity 5, init): everything is denied until they are".to_owned()

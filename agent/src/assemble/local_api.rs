@@ -131,6 +131,7 @@ fn cni_config(
         route_mtu: config.route_mtu(),
         datapath_mode: if config.netkit { "netkit-l2" } else { "veth" }.to_owned(),
         bandwidth_manager: config.bandwidth_manager,
+        mutual_authentication: args.policy.mesh_auth_mutual_enabled,
         congestion_control,
         dns,
         envoy: args.policy.enable_l7_proxy && args.envoy.provider().is_some(),

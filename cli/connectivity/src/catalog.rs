@@ -53,6 +53,7 @@ pub(super) enum Need {
     HostFirewall,
     EgressGateway,
     Envoy,
+    Authentication,
 }
 
 type Spec = fn(&Policy<'_>) -> Value;
@@ -165,7 +166,7 @@ impl Variants<'_> {
         if let Some(Test { kind: Kind::Traffic(traffic), .. }) = self.catalog.0.last_mut() {
             traffic.needs = Some(need);
             let form = match need {
-                Need::RemoteCluster | Need::Envoy => Form::Namespaced,
+                Need::RemoteCluster | Need::Envoy | Need::Authentication => Form::Namespaced,
                 // Only a clusterwide policy can select nodes.
                 Need::HostFirewall => Form::Clusterwide,
                 Need::EgressGateway => Form::EgressGateway,

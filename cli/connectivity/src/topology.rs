@@ -24,6 +24,7 @@ pub(super) struct Topology {
     pub(super) has_network_policies: bool,
     pub(super) has_host_firewall: bool,
     pub(super) has_envoy: bool,
+    pub(super) has_authentication: bool,
     /// That of the client's node.
     pub(super) encryption: api::EncryptionStatus,
     /// What is not tested with these parties, and how to change that.

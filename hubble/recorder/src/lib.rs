@@ -38,6 +38,8 @@ use tables::{
 };
 use tokio::sync::broadcast;
 
+pub use hubble_flows::server_name;
+
 pub use self::bench::BareRecorder;
 pub use self::options::Options;
 use self::queue::Queue;

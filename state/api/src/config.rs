@@ -29,6 +29,9 @@ pub struct Config {
     /// Whether the node limits what pods send.
     #[serde(default, rename = "bandwidthManager")]
     pub bandwidth_manager: bool,
+    /// Rules with `authentication` are enforced.
+    #[serde(default)]
+    pub mutual_authentication: bool,
     /// TCP's congestion control for new pods, if the agent chooses it.
     #[serde(default, rename = "congestionControl", skip_serializing_if = "Option::is_none")]
     pub congestion_control: Option<String>,

@@ -13,7 +13,7 @@ type Uses<'a> = (&'a str, &'a [&'a str]);
 
 /// Every crate, lowest first.
 #[rustfmt::skip]
-const EDGES: [Uses<'_>; 52] = [
+const EDGES: [Uses<'_>; 53] = [
     ("model", &[]),
     ("ebpf-abi", &[]),
     ("runtime", &[]),
@@ -48,12 +48,13 @@ const EDGES: [Uses<'_>; 52] = [
     ("clustermesh", &["api", "atomic-file", "certificates", "kvstore", "model", "reflector", "statedb", "tables",
         "wire"]),
     ("traffic", &["datapath", "health", "kvstore", "model", "netlink", "policy", "statedb", "tables", "wire"]),
+    ("authentication", &["certificates", "clustermesh", "datapath", "model", "statedb", "tables"]),
     ("encryption", &["api", "atomic-file", "datapath", "model", "netlink", "statedb", "tables"]),
     ("bgp", &["api", "atomic-file", "datapath", "model", "netlink", "statedb", "tables"]),
     ("hubble-recorder", &["datapath", "hubble-flows", "model", "policy", "statedb", "tables"]),
     ("hubble-web", &["hubble-flows"]),
     ("hubble-relay", &["api", "hubble-flows", "hubble-web"]),
-    ("agent", &["api", "atomic-file", "bgp", "clustermesh", "datapath", "dns", "encryption", "endpoint", "envoy", "gateway", "health",
+    ("agent", &["api", "atomic-file", "authentication", "bgp", "clustermesh", "datapath", "dns", "encryption", "endpoint", "envoy", "gateway", "health",
         "hubble-recorder", "identity-allocator", "ipam", "ipcache", "k8s", "kvstore", "loadbalancer", "model", "netlink", "policy",
         "reflector", "statedb", "tables", "traffic", "wire"]),
     ("operator", &["clustermesh", "gateway", "health", "ipam", "k8s", "kvstore", "loadbalancer", "model", "reflector",

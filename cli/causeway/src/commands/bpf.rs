@@ -74,6 +74,12 @@ enum Command {
     /// The egress gateway of each pod and destination
     #[command(subcommand)]
     Egress(List),
+    /// Identities that other nodes have proved to host
+    #[command(subcommand)]
+    Auth(List),
+    /// Limits of endpoints, with the bandwidth manager
+    #[command(subcommand)]
+    Bandwidth(List),
 }
 
 #[derive(clap::Subcommand)]
@@ -116,6 +122,12 @@ pub(crate) async fn run(args: Args) -> Result<ExitCode> {
         Command::Egress(List::List) => {
             entries::show(output, &mut kernel, &[MapId::Egress], &["SOURCE IP AND DESTINATION CIDR", "WAY OUT"])
                 .with_context(from)?
+        }
+        Command::Auth(List::List) => {
+            entries::show(output, &mut kernel, &[MapId::Auth], &["IDENTITY AND NODE", "END"]).with_context(from)?
+        }
+        Command::Bandwidth(List::List) => {
+            entries::show(output, &mut kernel, &[MapId::Bandwidth], &["ENDPOINT", "LIMITS"]).with_context(from)?
         }
         Command::Ct(command) => {
             let endpoint = command.endpoint(&args.socket).await?;

@@ -11,8 +11,7 @@ const MANY_HOSTS: &str = "`causeway` is about the host that it runs on; --socket
 /// Commands with a hint. A row also applies to subcommands; the longest match wins.
 pub(super) const INSTEAD: &[(&str, &str)] = &[
     ("bgp route-policies", "`causeway bgp routes` shows what the advertisements make of each route"),
-    ("bpf auth", "there is no mutual authentication"),
-    ("bpf bandwidth", "the bandwidth of pods is not limited"),
+    ("bpf auth flush", THE_AGENT_S_MAP),
     ("bpf config", "`causeway config` shows the options that the agent runs with"),
     ("bpf endpoint delete", THE_AGENT_S_MAP),
     ("bpf fs", "`findmnt /sys/fs/bpf` shows whether the file system is mounted"),

@@ -13,9 +13,20 @@ use super::{Catalog, Need};
 
 pub(super) fn add(catalog: &mut Catalog) {
     ingress(catalog);
+    authenticated(catalog);
     egress(catalog);
     entities(catalog);
     outside(catalog);
+}
+
+fn authenticated(c: &mut Catalog) {
+    fn spec(p: &Policy<'_>, mode: &str) -> Value {
+        into(p, "echo", json!({"fromEndpoints": [client2(p)], "authentication": {"mode": mode}}))
+    }
+    c.test("echo-ingress-auth-always-fail", &[PodToPod], |_| false, |p| spec(p, "test-always-fail"))
+        .needs(Need::Authentication);
+    c.test("echo-ingress-mutual-auth-spiffe", &[PodToPod], |a| a.from.role == Role::Client2, |p| spec(p, "required"))
+        .needs(Need::Authentication);
 }
 
 fn ingress(c: &mut Catalog) {

@@ -1,6 +1,6 @@
 //! Cilium's tests that are never run here, by reason.
 
-pub(super) const TESTS: [(&str, &[&str]); 9] = [
+pub(super) const TESTS: [(&str, &[&str]); 8] = [
     (
         "this command makes no Secrets, and speaks only plain HTTP between its own pods",
         &[
@@ -14,7 +14,6 @@ pub(super) const TESTS: [(&str, &[&str]); 9] = [
         ],
     ),
     ("agents show no IPsec keys; `ip xfrm state` on a node does", &["ipsec-key-derivation"]),
-    ("there is no mutual authentication", &["echo-ingress-auth-always-fail", "echo-ingress-mutual-auth-spiffe"]),
     ("it needs a router of its own; `causeway bgp peers` shows the sessions", &["bgp-control-plane"]),
     (
         "CIDR rules never match nodes, and DNS names no rules for nodes",

@@ -38,6 +38,7 @@ impl Host {
             has_network_policies: self.option("enable-k8s-networkpolicy") != "false",
             has_host_firewall: self.option("enable-host-firewall") == "true",
             has_envoy: config.envoy,
+            has_authentication: config.mutual_authentication,
             ..Topology::default()
         };
 

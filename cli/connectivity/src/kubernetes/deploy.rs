@@ -72,6 +72,8 @@ impl Clusters {
         topology.has_network_policies =
             (0..settings.len()).all(|cluster| setting(cluster, "enable-k8s-networkpolicy") != "false");
         topology.has_envoy = has_envoy;
+        topology.has_authentication =
+            (0..settings.len()).all(|cluster| setting(cluster, "mesh-auth-mutual-enabled") == "true");
         topology.has_host_firewall = setting(0, "enable-host-firewall") == "true";
         if let Some(agent) = second.filter(|_| setting(0, "enable-egress-gateway") == "true") {
             // In some clouds it differs from the node's name.

@@ -43,6 +43,9 @@ impl<'a> Plan<'a> {
             Some(Need::EgressGateway) if topology.gateway_hostname.is_none() => {
                 return Err("it needs two nodes of Kubernetes, and agents with --enable-egress-gateway");
             }
+            Some(Need::Authentication) if !topology.has_authentication => {
+                return Err("it needs agents with --mesh-auth-mutual-enabled");
+            }
             Some(Need::Envoy) if !topology.has_envoy => return Err("it needs nodes with Envoy"),
             _ => {}
         }
