@@ -2,7 +2,7 @@
 # `envoy.secrets` and `hubble.allowClusters`. Other values are accepted, and the notes that `helm install` prints say what
 # is lost.
 
-# A value that promises protection which Causeway cannot give fails the rendering, unless it is named here: [encryption.enabled].
+# A value that promises protection which Causeway cannot give fails the rendering, unless it is named here: [bpf.lbSourceRangeAllTypes].
 waive: []
 
 # One image has all processes: `cargo xtask image`.
@@ -178,6 +178,45 @@ egressGateway:
   enabled: false
 hostFirewall:
   enabled: false
+# For rules with `authentication.mode: required`. Agents use their certificates for Hubble; no SPIRE is installed or asked.
+authentication:
+  mutual:
+    port: 4250
+    connectTimeout: 5s
+    spire:
+      enabled: false
+
+# Limits of bandwidth that a pod cannot remove. The nodes' devices get the queueing discipline fq.
+bandwidthManager:
+  enabled: false
+  bbr: false
+  bbrHostNamespaceOnly: false
+
+# Between nodes and clusters: docs/encryption.md.
+encryption:
+  enabled: false
+  # wireguard, or ipsec, which needs the Secret below.
+  type: ipsec
+  # With WireGuard: also what nodes themselves send each other.
+  nodeEncryption: false
+  # Other clusters that may be reached in the clear as long as they do not encrypt. Cilium's chart does not have this.
+  clearClusters: []
+  # Nodes of this cluster that do not encrypt are cut off.
+  strictMode:
+    egress:
+      enabled: false
+      # Where pods are. Empty: the cluster's pool.
+      cidr: ""
+    ingress:
+      enabled: false
+  wireguard:
+    persistentKeepalive: 0s
+  ipsec:
+    secretName: cilium-ipsec-keys
+    keyFile: keys
+    mountPath: /etc/ipsec
+    keyWatcher: true
+    keyRotationDuration: 5m
 
 # Pods reach the outside with an address of their node, except in these two ranges and in those of ipMasqAgent.
 enableIPv4Masquerade: true
@@ -212,7 +251,9 @@ labels: ""
 devices: ""
 # false leaves all bits of packet marks to others, such as Tailscale.
 enableIdentityMark: true
-# 0: 8472.
+# vxlan or geneve.
+tunnelProtocol: vxlan
+# 0: 8472 for VXLAN, 6081 for Geneve.
 tunnelPort: 0
 healthChecking: true
 endpointHealthChecking:
@@ -223,6 +264,8 @@ loadBalancer:
   # For clients outside: random or maglev; snat, dsr or hybrid; XDP disabled, native or best-effort.
   algorithm: random
   mode: snat
+  # How DSR names the frontend: opt (an IP option), or geneve.
+  dsrDispatch: opt
   acceleration: disabled
   # With the backend envoy, Services with the annotation service.cilium.io/lb-l7=enabled, or one of the ports, are balanced by request.
   l7:
@@ -238,6 +281,8 @@ bpf:
   autoMount:
     enabled: true
   enableTCX: true
+  # veth, or netkit where the kernel has it.
+  datapathMode: veth
   # With kubeProxyReplacement: clients outside the cluster reach cluster IPs.
   lbExternalClusterIP: false
   # Annotations of a Service override loadBalancer.algorithm and loadBalancer.mode.

@@ -17,12 +17,12 @@ fn protection_that_would_be_missing_fails_the_rendering_unless_it_is_waived() {
             "enableNonDefaultDenyPolicies=false",
             "encryption.enabled=true",
             "etcd.ssl=true",
-            "extraConfig.enable-ipsec=true",
+            "extraConfig.enable-ztunnel=true",
             "k8sClusterNetworkPolicy.enabled=true",
             "operator.prometheus.tls.enabled=true",
         ];
         let values = format!(
-            "{MESH},{},encryption.type=wireguard,etcd.enabled=true,etcd.endpoints={{http://192.0.2.1:2379}}",
+            "{MESH},{},encryption.type=ztunnel,hubble.tls.enabled=false,etcd.enabled=true,etcd.endpoints={{http://192.0.2.1:2379}}",
             asked.join(",")
         );
         let names = asked.map(|value| value.split_once('=').unwrap().0);
@@ -35,7 +35,30 @@ fn protection_that_would_be_missing_fails_the_rendering_unless_it_is_waived() {
         assert_eq!(error.matches("has no effect").count(), 1, "{error}");
 
         let waived = Objects::of(&format!("{values},{waiver}"));
-        assert_eq!(waived.option("enable-wireguard"), "true", "agents raise no alarm");
+        assert_eq!(waived.option("enable-ztunnel"), "true", "agents raise no alarm");
+    });
+}
+
+#[test]
+fn encryption_reaches_the_agents() {
+    with_helm(|| {
+        let wireguard = Objects::of(
+            "encryption.enabled=true,encryption.type=wireguard,encryption.nodeEncryption=true,encryption.clearClusters={a,b},\
+             encryption.strictMode.enabled=true,encryption.strictMode.cidr=10.0.0.0/8,k8sServiceHost=192.0.2.1,k8sServicePort=443",
+        );
+        for (option, value) in [
+            ("enable-wireguard", "true"),
+            ("encryption-clear-clusters", "a,b"),
+            ("enable-encryption-strict-mode-egress", "true"),
+            ("encryption-strict-egress-cidr", "10.0.0.0/8"),
+            ("node-encryption-clear-ports", "2379,2380,6443,12379,12380,443"),
+        ] {
+            assert_eq!(wireguard.option(option), value);
+        }
+        assert_eq!(Objects::of("encryption.enabled=true").option("ipsec-key-file"), "/etc/ipsec/keys");
+        let error =
+            Objects::try_of(&["--set", "encryption.enabled=true,encryption.nodeEncryption=true"]).err().unwrap();
+        assert!(error.to_string().contains("needs encryption.type=wireguard"), "{error}");
     });
 }
 
@@ -54,5 +77,14 @@ fn the_service_of_the_mesh_has_its_address_and_its_source_ranges() {
             "selector": {"k8s-app": "clustermesh-apiserver"}, "ports": [{"port": 2379, "targetPort": 32379}],
         });
         assert_eq!(objects.get("Service", "clustermesh-apiserver")["spec"], expected);
+    });
+}
+
+#[test]
+fn authentication_reaches_the_agents() {
+    with_helm(|| {
+        let objects = Objects::of("authentication.mutual.spire.enabled=true,authentication.mutual.port=4251");
+        assert_eq!(objects.option("mesh-auth-mutual-enabled"), "true");
+        assert_eq!(objects.option("mesh-auth-mutual-listener-port"), "4251");
     });
 }

@@ -69,6 +69,8 @@ fn schema(path: &str, value: &Value) -> Value {
             json!({"enum": ["kvstore", "doublewrite-readkvstore", "doublewrite-readcrd", "crd"]})
         }
         (".ipam.mode", _) => json!({"enum": ["cluster-pool", "multi-pool", "kubernetes"]}),
+        (".encryption.type", _) => json!({"enum": ["wireguard", "ipsec", "ztunnel"]}),
+        (".tunnelProtocol", _) => json!({"enum": ["", "vxlan", "geneve"]}),
         (".policyOnUnsupported", _) => json!({"enum": ["closed", "open"]}),
         (".policyEnforcementMode", _) => json!({"enum": ["default", "always", "never"]}),
         (".bgpControlPlane.routerIDAllocation.mode", _) => json!({"enum": ["default", "ip-pool"]}),

@@ -5,16 +5,7 @@
 #   option    Cilium's key in the ConfigMap, by which agents raise an alarm; a template
 #   protects  the rendering fails, unless the value's name is in `waive`
 
-encryption.enabled:
-  loses: traffic between nodes is NOT encrypted
-  option: 'enable-{{ .Values.encryption.type | default "ipsec" }}'
-  protects: true
-extraConfig.enable-ipsec: &encrypted {loses: traffic between nodes is NOT encrypted, protects: true}
-extraConfig.enable-wireguard: *encrypted
-extraConfig.enable-ztunnel: *encrypted
-extraConfig.encrypt-node: *encrypted
-authentication.mutual.spire.enabled: &authenticated {loses: pods are NOT authenticated to each other, protects: true}
-extraConfig.mesh-auth-mutual-enabled: *authenticated
+extraConfig.enable-ztunnel: {loses: "there is no ztunnel, so traffic between nodes is NOT encrypted", protects: true}
 extraConfig.bpf-lb-source-range-all-types: &ranges
   loses: source ranges of a Service do NOT guard its node ports and cluster IPs
   protects: true
@@ -35,9 +26,7 @@ hubble.dropEventEmitter.enabled:
   option: hubble-drop-events
 hubble.ui.standalone.enabled: {loses: "the page asks the agents of this release, not another relay"}
 bgp.enabled: {loses: "the ConfigMap of MetalLB is not read, so routers learn nothing; set bgpControlPlane.enabled, see docs/bgp.md"}
-tunnelProtocol: {loses: "the tunnel is VXLAN, so firewalls must let UDP 8472 through", usual: [vxlan], option: tunnel-protocol}
-loadBalancer.dsrDispatch: {loses: "DSR uses an IP option, which some networks drop", usual: [opt], option: bpf-lb-dsr-dispatch}
-bpf.datapathMode: {loses: "pods get veth pairs, which cost more for each packet", usual: [veth, auto], option: datapath-mode}
+loadBalancer.dsrDispatch: {loses: "DSR uses an IP option, which some networks drop", usual: [opt, geneve]}
 l2podAnnouncements.enabled: {loses: addresses of pods are not announced to the local network, option: enable-l2-pod-announcements}
 nat46x64Gateway.enabled: {loses: nothing translates between IPv4 and IPv6, option: enable-nat46x64-gateway}
 vtep.enabled: {loses: no tunnel leads to other endpoints than nodes, option: enable-vtep}

@@ -2,7 +2,7 @@
 
 # Helm's notes name these in one line: sizes, rates and ways to save work, and details of Kubernetes objects.
 tuning: >-
-  annotations apiRateLimit bandwidthManager.bbr bandwidthManager.bbrHostNamespaceOnly bpf.authMapMax bpf.ctAccounting bpf.distributedLRU
+  annotations apiRateLimit bpf.authMapMax bpf.ctAccounting bpf.distributedLRU
   bpf.events bpf.hostLegacyRouting bpf.lbMapMax bpf.monitorFlags bpf.neighMax bpf.nodeMapMax bpf.policyStatsMapMax bpf.preallocateMaps
   bpf.tproxy bpfClockProbe ciliumEndpointSlice clustermesh.apiserver.etcdQPS clustermesh.apiserver.kvstoremesh.etcdQPS
   clustermesh.apiserver.podDisruptionBudget clustermesh.apiserver.updateStrategy conntrackGCInterval conntrackGCMaxInterval debug.verbose
@@ -17,7 +17,11 @@ tuning: >-
 # The notes leave these out: Causeway does the same anyway, has no such part, or they are details of a missing feature.
 # There are none of the exemplars that need OpenMetrics. Envoy always has a DaemonSet, and refuses a URL with a user in it.
 idle: >-
-  alibabacloud authentication azure bandwidthManager.enabled bgp bpf.masquerade certgen clustermesh.apiserver.etcd
+  authentication.enabled authentication.gcInterval authentication.queueSize authentication.rotatedIdentitiesQueueSize
+  authentication.mutual.spire.adminSocketPath authentication.mutual.spire.agentSocketPath authentication.mutual.spire.annotations
+  authentication.mutual.spire.connectionTimeout authentication.mutual.spire.install authentication.mutual.spire.serverAddress
+  authentication.mutual.spire.trustDomain
+  alibabacloud azure bgp bpf.masquerade certgen clustermesh.apiserver.etcd
   clustermesh.apiserver.image clustermesh.apiserver.kvstoremesh.securityContext clustermesh.apiserver.metrics.etcd
   clustermesh.apiserver.metrics.kvstoremesh.enabled clustermesh.apiserver.metrics.serviceMonitor clustermesh.apiserver.podSecurityContext
   clustermesh.apiserver.securityContext clustermesh.apiserver.service.enableSessionAffinity
@@ -25,7 +29,9 @@ idle: >-
   cni.confFileMountPath cni.hostConfDirMountPath cni.iptablesRemoveAWSRules cni.logFile cni.resources configDriftDetection
   containerRuntime daemon.runPath datapathPlugins.stateDir debug.metricsSamplingInterval dnsProxy.enableDnsCompression
   dnsProxy.preAllocateIdentities dnsProxy.socketLingerTimeout egressGateway.reconciliationTriggerInterval enableCriticalPriorityClass
-  enableInternalTrafficPolicy enableK8sEndpointSlice enableXTSocketFallback encryption
+  enableInternalTrafficPolicy enableK8sEndpointSlice enableXTSocketFallback encryption.ipsec.interface
+  encryption.strictMode.allowRemoteNodeIdentities encryption.strictMode.cidr encryption.strictMode.enabled
+  encryption.strictMode.egress.allowRemoteNodeIdentities encryption.wireguard.userspaceFallback encryption.ztunnel
   endpointLockdownOnMapOverflow eni envoy.enabled envoy.prometheus.serviceMonitor
   envoy.rollOutPods envoy.securityContext envoyConfig.retryInterval externalIPs global healthCheckICMPFailureThreshold hostServices
   hubble.dropEventEmitter hubble.hostUsers hubble.metrics.enableOpenMetrics hubble.peerService.clusterDomain

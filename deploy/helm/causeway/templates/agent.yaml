@@ -6,6 +6,7 @@
 {{- $debian := and $cni.install (eq $cni.binPath "/opt/cni/bin") }}
 {{- $hubble := include "causeway.hubble" . | fromJson }}
 {{- $ofHubble := include "causeway.hubbleAgentVolumes" . | fromJson }}
+{{- $ipsec := and .Values.encryption.enabled (eq .Values.encryption.type "ipsec") .Values.encryption.ipsec }}
 apiVersion: apps/v1
 kind: DaemonSet
 metadata: {{- include "causeway.metadata" (list . "causeway") | nindent 2 }}
@@ -86,6 +87,9 @@ spec:
             - {name: netns, mountPath: /var/run/netns, mountPropagation: HostToContainer}
             - {name: cgroup, mountPath: /host/cgroup}
             - {name: ip-masq-agent, mountPath: /etc/causeway/ip-masq-agent, readOnly: true}
+            {{- with $ipsec }}
+            - {name: ipsec, mountPath: {{ quote .mountPath }}, readOnly: true}
+            {{- end }}
             {{- include "causeway.storeMount" . | nindent 12 }}
             {{- include "causeway.meshMounts" (list . "reader") | nindent 12 }}
             {{- include "causeway.items" $ofHubble.mounts | nindent 12 }}
@@ -104,6 +108,9 @@ spec:
         - {name: netns, hostPath: {path: /var/run/netns, type: DirectoryOrCreate}}
         - {name: cgroup, hostPath: {path: {{ quote $cgroup }}{{ if $mountsCgroup }}, type: DirectoryOrCreate{{ end }}}}
         - {name: ip-masq-agent, configMap: {name: ip-masq-agent, optional: true}}
+        {{- with $ipsec }}
+        - {name: ipsec, secret: {secretName: {{ quote .secretName }}, defaultMode: 0400}}
+        {{- end }}
         {{- include "causeway.storeVolume" . | nindent 8 }}
         {{- include "causeway.meshVolumes" (list . "reader") | nindent 8 }}
         {{- include "causeway.items" $ofHubble.volumes | nindent 8 }}

@@ -41,6 +41,12 @@
   "tofqdns-proxy-response-max-delay" .Values.dnsProxy.proxyResponseMaxDelay
   "labels" .Values.labels
   "devices" (join "," .Values.devices)
+  "tunnel-protocol" (.Values.tunnelProtocol | replace "vxlan" "")
+  "datapath-mode" (.Values.bpf.datapathMode | replace "veth" "")
+  "bpf-lb-dsr-dispatch" (.Values.loadBalancer.dsrDispatch | replace "opt" "")
+  "enable-bandwidth-manager" (.Values.bandwidthManager.enabled | default "")
+  "enable-bbr" (and .Values.bandwidthManager.enabled .Values.bandwidthManager.bbr | default "")
+  "enable-bbr-hostns-only" (.Values.bandwidthManager.bbrHostNamespaceOnly | default "")
   "tunnel-port" (.Values.tunnelPort | default "")
   "enable-health-checking" .Values.healthChecking
   "enable-endpoint-health-checking" .Values.endpointHealthChecking.enabled
@@ -111,6 +117,37 @@
     "enable-bgp-legacy-origin-attribute" (toString .legacyOriginAttribute.enabled)
     "enable-no-service-endpoints-routable" (toString $.Values.enableNoServiceEndpointsRoutable)
   ) }}
+{{- end }}
+{{- with and .Values.authentication.mutual.spire.enabled .Values.authentication.mutual }}
+  {{- $_ := merge $options (dict
+    "mesh-auth-mutual-enabled" "true"
+    "mesh-auth-mutual-listener-port" .port
+    "mesh-auth-mutual-connect-timeout" .connectTimeout
+  ) }}
+{{- end }}
+{{- with and .Values.encryption.enabled .Values.encryption }}
+  {{- $_ := set $options (print "enable-" .type) "true" }}
+  {{- if and .nodeEncryption (ne .type "wireguard") }}{{ fail "encryption.nodeEncryption needs encryption.type=wireguard" }}{{ end }}
+  {{- /* Before Cilium 1.19, the values for egress stood directly below strictMode. */}}
+  {{- $_ = merge $options (dict
+    "encrypt-node" (.nodeEncryption | default "")
+    "encryption-clear-clusters" (join "," .clearClusters)
+    "enable-encryption-strict-mode-egress" (or .strictMode.egress.enabled .strictMode.enabled | default "")
+    "encryption-strict-egress-cidr" (or .strictMode.egress.cidr .strictMode.cidr | default "")
+    "enable-encryption-strict-mode-ingress" (.strictMode.ingress.enabled | default "")
+  ) }}
+  {{- if .nodeEncryption }}
+    {{- $_ = set $options "node-encryption-clear-ports" (list 2379 2380 6443 (int $.Values.store.port) (int $.Values.store.peerPort) (int $.Values.k8sServicePort) | compact | uniq | join ",") }}
+  {{- end }}
+  {{- if eq .type "wireguard" }}
+    {{- $_ = set $options "wireguard-persistent-keepalive" .wireguard.persistentKeepalive }}
+  {{- else if eq .type "ipsec" }}
+    {{- $_ = merge $options (dict
+      "ipsec-key-file" (print .ipsec.mountPath "/" .ipsec.keyFile)
+      "enable-ipsec-key-watcher" (toString .ipsec.keyWatcher)
+      "ipsec-key-rotation-duration" .ipsec.keyRotationDuration
+    ) }}
+  {{- end }}
 {{- end }}
 {{- /* Agents raise an alarm for each of these. */}}
 {{- range include "causeway.missingFeatures" . | fromJson }}

@@ -4,6 +4,9 @@
 {{- range $path, $feature := include "causeway.missingFeatures" . | fromJson }}
   {{- if $feature.protects }}{{ $_ := set $broken $path (print "Causeway lacks this, so " $feature.loses) }}{{ end }}
 {{- end }}
+{{- if and .Values.encryption.enabled (eq .Values.encryption.type "ztunnel") }}
+  {{- $_ := set $broken "encryption.enabled" "Causeway has no ztunnel, so traffic between nodes is NOT encrypted; set encryption.type=wireguard" }}
+{{- end }}
 {{- with .Values.clustermesh.apiserver.service }}
   {{- if and $.Values.clustermesh.useAPIServer .loadBalancerSourceRanges (ne .type "LoadBalancer") }}
     {{- $why := printf "it needs the type LoadBalancer, so this Service of type %s is open to ALL addresses" .type }}
@@ -14,6 +17,9 @@
   {{- if hasPrefix "http://" . }}{{ $_ := set $broken "etcd.ssl" (printf "it needs https, so %s is reached WITHOUT TLS" .) }}{{ end }}
 {{- end }}
 {{- with .Values.hubble }}
+  {{- if and $.Values.authentication.mutual.spire.enabled (not (and .enabled .tls.enabled)) }}
+    {{- $_ := set $broken "authentication.mutual.spire.enabled" "it needs hubble.enabled and hubble.tls.enabled for the nodes' certificates, so NO pod of another node is authenticated" }}
+  {{- end }}
   {{- if and .enabled .relay.enabled .relay.tls.server.mtls (not .relay.tls.server.enabled) }}
     {{- $_ := set $broken "hubble.relay.tls.server.mtls" "it needs hubble.relay.tls.server.enabled, so EVERY pod may read the relay" }}
   {{- end }}
