@@ -1,5 +1,6 @@
 //! `cargo xtask test`: installs and builds what is missing, runs every test, and prints the totals last.
 
+mod guest;
 mod jobs;
 mod pool;
 mod sandbox;
@@ -48,6 +49,9 @@ pub(crate) struct Args {
     /// In place of the other tests: the conformance suite of Gateway API on real nodes; the filter is the whole name of a test
     #[arg(long, group = "cluster", conflicts_with_all = ["quick", "kubernetes", "long"])]
     gateway: bool,
+    /// In place of the other tests: encryption, Geneve, netkit and the bandwidth manager on Linux 5.10 and 6.12, in an emulator
+    #[arg(long, conflicts_with_all = ["quick", "kubernetes", "cluster", "long"])]
+    guest: bool,
     /// With --e2e: only these kinds of clusters, such as kube-proxy or replacement
     #[arg(long, value_name = "NAME,...", requires = "e2e")]
     variant: Option<String>,
@@ -64,6 +68,9 @@ pub(crate) struct Args {
 pub(crate) fn run(args: &Args) -> Result<()> {
     if args.all {
         return suites::run();
+    }
+    if args.guest {
+        return guest::run(args.filter.as_deref());
     }
     if args.kubernetes {
         return repo::run(kubernetes::stage()?.arg("--chaos").args(args.long.then_some("--long")));

@@ -12,8 +12,8 @@ use anyhow::{Context, Result, ensure};
 use super::packages::{self, Purpose, install};
 use crate::repo;
 
-/// Debian 11 has Linux 5.10, Debian 12 has 6.1; neither has tcx. Debian 13 has 6.12.
-const SUITES: [&str; 3] = ["bullseye", "bookworm", "trixie"];
+/// Debian 11 has Linux 5.10, Debian 12 has 6.1; neither has tcx. The backports of Debian 12 have 6.12.
+const SUITES: [&str; 3] = ["bullseye", "bookworm", "bookworm-backports"];
 const MIRROR: &str = "http://deb.debian.org/debian";
 const KEYS: &str = "/usr/share/keyrings/debian-archive-keyring.gpg";
 /// The kernel for virtual machines. It has a third of the size of the normal one.

@@ -29,12 +29,14 @@ pub(crate) enum Purpose {
 }
 
 /// Every package, with the reason it is needed.
-const PACKAGES: [(Purpose, &str, &str); 42] = [
+const PACKAGES: [(Purpose, &str, &str); 44] = [
     (Purpose::Demo, "etcd-client", "etcdctl, the witness in the demo's proofs"),
     (Purpose::Demo, "libprotobuf-dev", "the well-known types that etcd's API imports"),
     (Purpose::Demo, "make", "builds the allocator of `causeway`"),
     (Purpose::Demo, "protobuf-compiler", "protoc, for the build of crate etcd-client"),
     (Purpose::Demo, "util-linux", "nsenter, to enter a node of the demo"),
+    (Purpose::Demo, "wireguard-go", "encrypts where the kernel has no WireGuard"),
+    (Purpose::Test, "wireguard-tools", "wg, which sets up a peer by hand"),
     (Purpose::Test, "bird2", "a router that judges our BGP"),
     (Purpose::Test, "frr", "the second one"),
     (Purpose::Test, "gobgpd", "the third one, and the peer of the benchmark"),

@@ -36,7 +36,7 @@ const CARGO_TEST: [&str; 4] = ["test", "--quiet", "--workspace", "--locked"];
 pub(super) struct Binary {
     /// The folder of its crate, and the name of its target.
     name: String,
-    path: PathBuf,
+    pub(super) path: PathBuf,
     /// Cargo runs it there.
     folder: PathBuf,
 }
@@ -82,6 +82,12 @@ pub(super) fn build() -> Result<Vec<Binary>> {
     Ok(binaries)
 }
 
+impl Binary {
+    pub(super) fn is_of_integration_tests(&self) -> bool {
+        self.folder == repo::root().join("tests")
+    }
+}
+
 // === impl Choice ===
 
 impl Choice<'_> {
@@ -92,7 +98,8 @@ impl Choice<'_> {
             let listed = repo::output(Command::new(&binary.path).args(["--list", "--format=terse"]).args(self.filter));
             let listed = listed.with_context(|| format!("list the tests of {}", binary.name))?;
             let mut tests: Vec<&str> = listed.lines().filter_map(|line| line.strip_suffix(": test")).collect();
-            if binary.folder == repo::root().join("tests") {
+            if binary.is_of_integration_tests() {
+                tests.retain(|test| !test.contains(super::guest::ONLY_THERE));
                 tests.sort_by_key(|test| LONGEST.iter().position(|it| test.starts_with(it)).unwrap_or(usize::MAX));
                 jobs.extend(tests.into_iter().map(|test| {
                     let lane = if ALONE.iter().any(|it| test.starts_with(it)) { Lane::Alone } else { Lane::Waiting };

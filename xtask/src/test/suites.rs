@@ -10,8 +10,9 @@ use anyhow::{Result, ensure};
 use crate::repo;
 
 /// The name of each suite, and its arguments of `cargo xtask`. The first includes interop and the older kernels.
-const SUITES: [(&str, &[&str]); 5] = [
+const SUITES: [(&str, &[&str]); 6] = [
     ("long", &["test", "--long"]),
+    ("guest", &["test", "--guest"]),
     ("mutants", &["mutants"]),
     ("kubernetes", &["test", "--kubernetes", "--long"]),
     ("gateway", &["test", "--gateway"]),
