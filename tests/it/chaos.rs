@@ -32,6 +32,12 @@ fn nothing_is_lost_with_what_clusters_show() {
     });
 }
 
+#[test]
+#[ignore = "needs --long: the whole demo once more"]
+fn with_wireguard_the_demo_holds_and_the_underlay_shows_nothing() {
+    on_a_demo("encrypted demo", |dir| demo(dir, &["--enable-wireguard"]).map(drop));
+}
+
 fn on_a_demo(test: &str, run: impl FnOnce(&Path) -> Result<()>) {
     let Some(_machine) = crate::lock_machine(test) else { return };
     let folder = tempfile::tempdir().expect("a folder for the demo");

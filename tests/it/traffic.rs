@@ -1,17 +1,20 @@
 //! Tests Services of every kind and the ways out of a cluster, with real sockets and in both families.
 
 mod announcements;
+mod authentication;
 mod balancing;
 mod bgp;
 mod cluster;
 mod devices;
 mod dns;
 mod egress_gateway;
+mod encryption;
 mod fragments;
 mod from_cilium;
 mod host_firewall;
 mod http;
 mod ingress;
+mod kernel_features;
 mod kube_proxy;
 mod local_redirects;
 mod long_connections;
@@ -374,6 +377,7 @@ fn many_random_networks_carry_what_the_model_says() {
 
 fn check(cluster: &Cluster, checks: &[Check]) {
     let run = |(name, check): &Check| {
+        println!("checking: {name}");
         [4, 6].map(|family| check(cluster, family == 6).with_context(|| format!("{name}, IPv{family}")))
     };
     let failures: Vec<String> =

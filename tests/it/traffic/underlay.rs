@@ -59,7 +59,7 @@ pub(super) fn address_changes(cluster: &Cluster, ipv6: bool) -> Result<()> {
 }
 
 /// Packets of exactly this size pass both ways, and nobody cuts them or their tunnel packets into fragments.
-fn carries(cluster: &Cluster, ipv6: bool, mtu: usize) -> Result<()> {
+pub(super) fn carries(cluster: &Cluster, ipv6: bool, mtu: usize) -> Result<()> {
     let Cluster { client, far, nodes, .. } = cluster;
     let count = "grep FragCreates /proc/net/snmp6; awk '/^Ip: [0-9]/ {print $20}' /proc/net/snmp";
     let fragments =

@@ -62,7 +62,9 @@ impl Capture {
                 continue;
             }
             let length = recv(self.0.as_raw_fd(), &mut buffer, MsgFlags::MSG_DONTWAIT).context("read a packet")?;
-            if let Some(found) = parse(&buffer[..length]).filter(|packet| wanted(packet)) {
+            // A WireGuard device has no Ethernet header. No MAC address begins as an IPv4 header does, but one of a group.
+            let header = if buffer[0] == 0x45 { &[0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 8, 0][..] } else { &[] };
+            if let Some(found) = parse(&[header, &buffer[..length]].concat()).filter(|packet| wanted(packet)) {
                 return Ok(found);
             }
         }

@@ -36,6 +36,9 @@ pub struct Options {
     /// Number of clusters; three or more are connected through API servers and kvstoremesh, with TLS
     #[arg(long, default_value_t = 2, value_parser = clap::value_parser!(u32).range(2..=4))]
     pub clusters: u32,
+    /// Encrypt by WireGuard, and prove that the underlay shows nothing of the pods
+    #[arg(long)]
+    pub enable_wireguard: bool,
     /// Also run the failures that take long to recover from
     #[arg(long)]
     pub long: bool,
@@ -137,14 +140,27 @@ pub fn run(options: &Options) -> Result<bool> {
         store_members: options.store_members,
         api_servers: options.clusters > 2,
         hubble,
+        agent_flags: options.enable_wireguard.then(|| "--enable-wireguard".to_owned()).into_iter().collect(),
         ..plan
     };
     let mut demo = Demo::start(plan, Binaries::beside_us()?, &ledger, &mut print)?;
     assert!(!options.panic, "asked to fail by --panic");
+    let wiretap = options.enable_wireguard.then(|| crate::Wiretap::start(&demo.mesh.plan)).transpose()?;
     let mut held = proofs::run(&mut demo, &options.only, &mut print);
     let total = if options.only.is_empty() { proofs::PROOFS.len() } else { options.only.len() };
     if options.only.is_empty() {
         held &= demo::chaos::run(&mut demo, &dir, options.long, &mut print)?;
+    }
+    if let Some(heard) = wiretap.map(crate::Wiretap::stop).transpose()? {
+        match heard.check_encrypted() {
+            Ok(()) => {
+                print(&format!("underlay: {} encrypted packets, and none of a pod in the clear", heard.encrypted))
+            }
+            Err(error) => {
+                held = false;
+                print(&format!("FAILED: {error:#}"));
+            }
+        }
     }
     print(&if held { format!("all {total} proofs hold") } else { "a proof FAILED".to_owned() });
     if options.keep {

@@ -36,6 +36,7 @@ pub mod router;
 pub mod server;
 mod store;
 pub mod stream;
+mod wiretap;
 
 pub use authority::{Authority, authority_file, client_file};
 pub use binaries::{Binaries, HOW_TO_GET_NEXT};
@@ -52,3 +53,4 @@ pub use plan::{ClusterPlan, NodePlan, Plan};
 pub use pod::{Pod, PodSpec};
 pub use process::{Process, cpu_ticks, run, wait_until};
 pub use store::{Store, StoreKind};
+pub use wiretap::Wiretap;

@@ -1,0 +1,145 @@
+//! The ways between two nodes that encrypt, and the ways past the encryption.
+
+use std::net::{SocketAddr, UdpSocket};
+use std::time::Duration;
+
+use anyhow::{Result, ensure};
+use serde_json::json;
+use testbed::demo::SETTLE;
+use testbed::{Wiretap, wait_until};
+
+use super::super::cluster::Cluster;
+use super::super::peer::PORT;
+use super::super::{Check, check, packets, underlay};
+use super::{dropped, host};
+
+/// `mtu` is what is left for pods.
+pub(super) fn all_encrypted(cluster: &Cluster, mtu: usize, checks: &[Check]) {
+    full_packets_stay_whole(cluster, mtu).expect("packets of full size pass");
+    let wiretap = Wiretap::start(&cluster.mesh.plan).expect("a capture");
+    check(cluster, &[&[("pods", between_pods as _)], checks].concat());
+    wiretap.stop().and_then(|heard| heard.check_encrypted()).expect("nothing is in the clear");
+}
+
+pub(super) fn between_pods_encrypted(cluster: &Cluster, mtu: usize) {
+    full_packets_stay_whole(cluster, mtu).expect("packets of full size pass");
+    let wiretap = Wiretap::start(&cluster.mesh.plan).expect("a capture");
+    check(cluster, &[("pods", between_pods)]);
+    let mut heard = wiretap.stop().expect("the capture ends");
+    heard.clear.retain(|line| {
+        !cluster.nodes.iter().any(|node| [false, true].iter().any(|v6| line.contains(&format!("{} ", node.ip(*v6)))))
+    });
+    heard.check_encrypted().expect("nothing between pods is in the clear");
+}
+
+fn between_pods(cluster: &Cluster, ipv6: bool) -> Result<()> {
+    cluster.client.exchange(cluster.far.at(ipv6, PORT))?;
+    cluster.client.exchange(cluster.service(ipv6, "app=far", &json!({}))?.cluster_ip).map(drop)
+}
+
+/// Cilium's issues 42837 and 46100: the encryption's own packets were too large.
+fn full_packets_stay_whole(cluster: &Cluster, mtu: usize) -> Result<()> {
+    let wiretap = Wiretap::start(&cluster.mesh.plan)?;
+    [false, true].into_iter().try_for_each(|ipv6| underlay::carries(cluster, ipv6, mtu))?;
+    let heard = wiretap.stop()?;
+    ensure!(heard.encrypted > 0 && heard.fragments == 0, "{heard:?}");
+    Ok(())
+}
+
+/// Cilium's issues 37919 and 47176: a node's own connections did not know the smaller MTU.
+pub(super) fn between_nodes(cluster: &Cluster, ipv6: bool) -> Result<()> {
+    let Cluster { client, far, nodes: [node, other], .. } = cluster;
+    let wiretap = Wiretap::start(&cluster.mesh.plan)?;
+    for (from, to) in [(node, other), (node, far), (client, other)] {
+        let connection = from.connect(to.at(ipv6, PORT))?;
+        connection.echo()?;
+        ensure!(connection.seen_as == from.ip(ipv6), "{} is seen as {}", from.netns, connection.seen_as);
+    }
+    ensure!(wiretap.stop()?.fragments == 0, "encrypted packets are cut into fragments");
+    node.exchange(other.at(ipv6, PORT))?;
+    let route = |port| node.run(&format!("ip route get {} ipproto tcp dport {port}", other.ip(ipv6)));
+    ensure!(route(2379)?.contains("dev eth0") && route(22)?.contains("dev causeway_wg0"), "{}", route(2379)?);
+    node.is_refused(other.at(ipv6, 2379))
+}
+
+pub(crate) fn node_ports(cluster: &Cluster, ipv6: bool) -> Result<()> {
+    let Cluster { outside, client, nodes: [node, other], .. } = cluster;
+    let port = cluster.service(ipv6, "app=far", &json!({"type": "NodePort"}))?.node_port;
+    for from in [outside, client] {
+        [node, other].iter().try_for_each(|to| from.exchange(to.at(ipv6, port)).map(drop))?;
+    }
+    Ok(())
+}
+
+/// A node that has learnt a smaller MTU for another one cuts the encryption's own packets, too.
+pub(super) fn encrypted_fragments_pass(cluster: &Cluster, ipv6: bool) -> Result<()> {
+    let Cluster { client, far, nodes: [node, other], .. } = cluster;
+    node.run(&format!("ip route replace {} dev eth0 mtu lock 1300", other.ip(ipv6)))?;
+    client.exchange(far.at(ipv6, PORT))?;
+    node.run(&format!("ip route del {} dev eth0", other.ip(ipv6))).map(drop)
+}
+
+/// What Envoy passes on to a node's address would be masqueraded, and so in the clear.
+pub(super) fn a_proxy_reaches_a_node(cluster: &Cluster, ipv6: bool) -> Result<()> {
+    let Cluster { client, nodes: [_, other], .. } = cluster;
+    let _server = testbed::http::Server::start(&other.netns, "node", 8090)?;
+    let ports = json!([{"ports": [{"port": "8090", "protocol": "TCP"}], "rules": {"http": [{"path": "/open"}]}}]);
+    let spec = json!({"endpointSelector": {"matchLabels": {"app": "client"}}, "egress": [{"toEntities": ["remote-node"], "toPorts": ports}]});
+    let manifests = cluster.mesh.manifests("east")?;
+    manifests.policy("demo", "proxy", &spec)?;
+    let asks = |path: &str| {
+        client.run(&format!(
+            "curl -s -m 5 --noproxy '*' -o /dev/null -w '%{{http_code}}' http://{}{path}",
+            other.at(ipv6, 8090)
+        ))
+    };
+    let answered = wait_until("the rule holds", SETTLE * 3, || {
+        let codes = [asks("/open")?, asks("/closed")?];
+        ensure!(codes == ["200", "403"], "{codes:?}");
+        Ok(())
+    });
+    manifests.remove_policy("demo", "proxy")?;
+    wait_until("the rule is gone", SETTLE, || client.connect(cluster.far.at(ipv6, PORT)))?;
+    answered
+}
+
+/// The host outside speaks for the other node's pod: through the tunnel, and straight to the first node.
+pub(super) fn forged_packets_are_dropped(cluster: &Cluster, ipv6: bool) -> Result<()> {
+    let Cluster { near, far, outside, nodes: [node, other], .. } = cluster;
+    let (from, to) = (far.at(ipv6, 40_000), near.at(ipv6, 8085));
+    let receiver = near.enter(|| UdpSocket::bind(to))?;
+    receiver.set_read_timeout(Some(Duration::from_millis(500)))?;
+    let packet = |from, to, payload: &[u8]| packets::ip(from, to, 1, &packets::udp(from, to, payload), 1400).remove(0);
+    let tunnelled = packets::vxlan(1000, &packet(from, to, b"forged"));
+    let tunnel = |source: &super::super::peer::Peer| packet(source.at(ipv6, 4000), node.at(ipv6, 8472), &tunnelled);
+    outside.run(&format!("ip route replace {} via {}", host(to.ip()), node.ip(ipv6)))?;
+    let (socket, before) = (packets::raw_socket(outside, to)?, dropped(&cluster.mesh, "east-1")?);
+    packets::send(&socket, &packet(from, to, b"forged"), to)?;
+    [other, outside]
+        .into_iter()
+        .try_for_each(|source| packets::send(&socket, &tunnel(source), node.at(ipv6, 0)).map(drop))?;
+    // The same way, with the sender's own address.
+    packets::send(&socket, &packet(outside.at(ipv6, 40_000), to, b"honest"), to)?;
+    let mut buffer = [0; 6];
+    let got: Vec<_> = std::iter::from_fn(|| receiver.recv(&mut buffer).ok().map(|_| buffer)).collect();
+    outside.run(&format!("ip route del {}", host(to.ip())))?;
+    ensure!(got == [*b"honest"], "the pod gets {:?}", Vec::from_iter(got.iter().map(|it| String::from_utf8_lossy(it))));
+    ensure!(dropped(&cluster.mesh, "east-1")? > before, "no drop is counted");
+    Ok(())
+}
+
+/// The route that would lead to a pod of an unknown node ends at the host outside.
+pub(super) fn unknown_pods_get_nothing(cluster: &Cluster, ipv6: bool) -> Result<()> {
+    let Cluster { client, outside, nodes: [node, _], .. } = cluster;
+    let ips = if ipv6 { ["[fd10:9::5]:8086", "[fd00:90::5]:8086"] } else { ["10.9.0.5:8086", "10.90.0.5:8086"] };
+    for (to, arrives) in ips.into_iter().zip([false, true]) {
+        let to: SocketAddr = to.parse()?;
+        outside.run(&format!("ip address replace {} dev eth0 nodad", host(to.ip())))?;
+        node.run(&format!("ip route replace {} via {}", host(to.ip()), outside.ip(ipv6)))?;
+        let receiver = outside.enter(|| UdpSocket::bind(to))?;
+        receiver.set_read_timeout(Some(Duration::from_millis(if arrives { 5000 } else { 500 })))?;
+        client.udp(to)?.send(b"secret")?;
+        ensure!(receiver.recv(&mut [0; 6]).is_ok() == arrives, "a datagram to {to} should arrive: {arrives}");
+    }
+    Ok(())
+}

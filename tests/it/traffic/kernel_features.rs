@@ -1,0 +1,119 @@
+//! Geneve, netkit and the bandwidth manager, which not every kernel has.
+
+use std::io::{Read, Write};
+use std::net::TcpListener;
+use std::time::{Duration, Instant};
+
+use anyhow::{Context, Result, ensure};
+use serde_json::json;
+use testbed::PodSpec;
+
+use super::cluster::Cluster;
+use super::peer::{PORT, Peer};
+use super::{Check, EDGE, balancing, check, dns, encryption, underlay};
+
+/// Bits a second. An emulated machine can send several times as much.
+const LIMIT: f64 = 8e6;
+
+#[test]
+#[ignore = "needs --guest: a kernel with Geneve"]
+fn in_guest_the_tunnel_is_geneve_and_carries_dsr() {
+    let Some(_machine) = crate::lock_machine("Geneve") else { return };
+    let cgroup = testbed::Cgroup::enter().expect("a cgroup for this test");
+    let root = format!("--cgroup-root={}", cgroup.path().display());
+    let edge = [&[EDGE[0], &root], &EDGE[2..5]].concat();
+    for routing in ["tunnel", "native"] {
+        let mode = format!("--routing-mode={routing}");
+        let more = ["--tunnel-protocol=geneve", "--bpf-lb-dsr-dispatch=geneve", "--auto-direct-node-routes", &mode];
+        let cluster = Cluster::start(&[&edge[..], &more].concat()).expect("the cluster comes up");
+        // As some clouds do, the second node drops IP options, and it has no VXLAN.
+        let rules = "nft 'table inet wall { chain in { type filter hook prerouting priority -400; \
+                     ip hdrlength > 5 drop; exthdr dst exists drop; udp dport 8472 drop; udp dport 6081 counter; }; }'";
+        cluster.nodes[1].run(rules).expect("a firewall");
+        let checks: [Check; 3] = [
+            ("pods", |cluster, ipv6| underlay::carries(cluster, ipv6, 1450)),
+            ("node ports", encryption::ways::node_ports),
+            ("DSR", balancing::direct_return),
+        ];
+        check(&cluster, &checks);
+        let counted = cluster.nodes[1].run("nft list table inet wall").expect("its counter");
+        assert!(!counted.contains("packets 0 "), "{routing}: {counted}");
+    }
+}
+
+#[test]
+#[ignore = "needs --guest: a kernel with fq"]
+fn in_guest_pods_cannot_remove_their_limits() {
+    let Some(_machine) = crate::lock_machine("bandwidth") else { return };
+    // Only the machine's first namespace can allow BBR to the others.
+    assert!(std::env::var_os("CAUSEWAY_TEST_EMULATED").is_some(), "it changes the machine, so it runs only in a guest");
+    std::fs::write("/proc/sys/net/ipv4/tcp_congestion_control", "bbr").expect("the kernel has BBR");
+    std::fs::write("/proc/sys/net/ipv4/tcp_congestion_control", "cubic").expect("the kernel has CUBIC");
+    for more in [&[][..], &["--routing-mode=native", "--auto-direct-node-routes"], &["--enable-wireguard"]] {
+        let mut cluster = Cluster::start(&[more, &["--enable-bandwidth-manager", "--enable-bbr"]].concat())
+            .expect("the cluster comes up");
+        limits_hold(&mut cluster).unwrap_or_else(|error| panic!("with {more:?}: {error:#}"));
+    }
+}
+
+#[test]
+#[ignore = "needs --guest: a kernel with netkit, and one without"]
+fn in_guest_pods_get_netkit_where_the_kernel_has_it() {
+    let Some(_machine) = crate::lock_machine("netkit") else { return };
+    let mut cluster = Cluster::start(&["--datapath-mode=netkit"]).expect("the cluster comes up");
+    let has_netkit = !is_release("5.") && !is_release("6.1.");
+    let link = cluster.client.run("ip -d link show eth0").expect("the pod has a device");
+    assert_eq!((link.contains("netkit"), link.contains("veth")), (has_netkit, !has_netkit), "{link}");
+    if !has_netkit {
+        cluster.shows("status --verbose", "this kernel has no netkit, so pods get veth pairs").expect("a notice");
+    }
+    cluster.restart_agent("east-1").and_then(|()| cluster.shows("status", "")).expect("the agent restarts");
+    let pods: fn(&Cluster, bool) -> Result<()> = |cluster, ipv6| {
+        cluster.client.connect(cluster.nodes[0].at(ipv6, PORT))?.echo()?;
+        [&cluster.near, &cluster.far].iter().try_for_each(|to| cluster.client.exchange(to.at(ipv6, PORT)).map(drop))
+    };
+    check(&cluster, &[("pods", pods), ("DNS proxy", dns::is_transparent)]);
+}
+
+fn is_release(start: &str) -> bool {
+    std::fs::read_to_string("/proc/sys/kernel/osrelease").is_ok_and(|release| release.starts_with(start))
+}
+
+fn limits_hold(cluster: &mut Cluster) -> Result<()> {
+    let mut spec = PodSpec::new("demo", "limited", "limited");
+    spec.runtime_config = json!({"bandwidth": {"ingressRate": LIMIT as u64, "egressRate": LIMIT as u64}});
+    let pod = cluster.mesh.add_pod("east", 0, spec)?;
+    let limited = Peer::start("limited", &pod.netns, [pod.ip(false), pod.ip(true)])?;
+    testbed::wait_until("the pod is reached", Duration::from_secs(60), || {
+        limited.connect(cluster.far.at(false, PORT))
+    })?;
+    ensure!(limited.run("cat /proc/sys/net/ipv4/tcp_congestion_control")?.trim() == "bbr", "the pod has no BBR");
+    let share = |from, to| anyhow::Ok(rate(from, to)? / LIMIT);
+    let (free, received) = (share(&cluster.client, &cluster.far)?, share(&cluster.far, &limited)?);
+    limited.run("tc qdisc del dev eth0 clsact; tc qdisc del dev eth0 root || true")?;
+    let (sent, unshaped) = (share(&limited, &cluster.far)?, share(&cluster.far, &limited)?);
+    println!(
+        "of the limit: {sent:.3} sent, {received:.3} received, {unshaped:.3} without its queue, {free:.3} without a limit"
+    );
+    ensure!(free > 1.5, "the machine is too slow to prove anything: {free}");
+    ensure!([sent, received].iter().all(|share| (0.95..=1.05).contains(share)), "{sent} sent, {received} received");
+    ensure!(unshaped < 1.15, "{unshaped} received without its queue");
+    Ok(())
+}
+
+/// The bits a second that a receiver gets, after the first seconds.
+fn rate(from: &Peer, to: &Peer) -> Result<f64> {
+    let listener = to.enter(|| TcpListener::bind(to.at(false, 0)))?;
+    let mut sender = from.enter(|| std::net::TcpStream::connect(listener.local_addr()?))?;
+    let (mut receiver, _) = listener.accept()?;
+    receiver.set_read_timeout(Some(Duration::from_secs(10)))?;
+    std::thread::spawn(move || while sender.write_all(&[0; 16 << 10]).is_ok() {});
+    let mut read_for = |seconds| {
+        let (began, mut bytes, mut buffer) = (Instant::now(), 0, vec![0; 1 << 16]);
+        while began.elapsed() < Duration::from_secs(seconds) {
+            bytes += receiver.read(&mut buffer).context("the stream stalls")?;
+        }
+        anyhow::Ok(bytes as f64 * 8.0 / began.elapsed().as_secs_f64())
+    };
+    read_for(3).and_then(|_| read_for(8))
+}
