@@ -20,6 +20,8 @@ const SECOND: u64 = 1_000_000_000;
 const HORIZON: u64 = 2 * SECOND;
 /// How far a pod may be ahead with what it receives.
 const BURST: u64 = SECOND / 2;
+/// How much unused time a pod may make up for, as when it has had to wait for a CPU.
+const CREDIT: u64 = SECOND / 20;
 
 /// For a packet that leaves the node, while it has its pod's address.
 #[inline(always)]
@@ -76,7 +78,7 @@ unsafe fn take(limit: *mut Limit, len: u32, most: u64) -> Option<u64> {
         let now = bpf_ktime_get_ns();
         let wait = busy_until.saturating_sub(now);
         (wait <= most).then(|| {
-            write_volatile(&raw mut (*limit).busy_until, now + wait + duration);
+            write_volatile(&raw mut (*limit).busy_until, busy_until.max(now.saturating_sub(CREDIT)) + duration);
             wait
         })
     }

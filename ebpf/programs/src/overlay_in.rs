@@ -23,7 +23,8 @@ const FILE: SourceFile = SourceFile::OverlayIn;
 
 hook!(overlay_in, Ingress, Direction::INGRESS, other);
 
-#[inline(always)]
+/// Inlined, its locals would count against the stack of the deepest walk, which has none to spare on Linux 5.10.
+#[inline(never)]
 fn other(skb: Skb, _ethertype: u16) -> i32 {
     drop_packet(skb, &TraceContext::new(Direction::INGRESS, false), fault!(UNSUPPORTED_L3))
 }

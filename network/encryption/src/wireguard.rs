@@ -171,9 +171,10 @@ impl Wireguard {
             let peer = |(key, peer): (PublicKey, device::PeerState)| WireguardPeer {
                 public_key: key.to_string(),
                 endpoint: peer.config.endpoint.map(|it| it.to_string()).unwrap_or_default(),
-                last_handshake_time: (peer.handshake > 0)
-                    .then(|| jiff::Timestamp::from_second(peer.handshake).unwrap_or_default().to_string())
-                    .unwrap_or_default(),
+                last_handshake_time: match peer.handshake {
+                    0 => String::new(),
+                    at => jiff::Timestamp::from_second(at).unwrap_or_default().to_string(),
+                },
                 transfer_rx: peer.received,
                 transfer_tx: peer.sent,
                 allowed_ips: peer.config.allowed.iter().map(ToString::to_string).collect(),

@@ -19,7 +19,7 @@ impl<'a> Plan<'a> {
         let traffic = match &test.kind {
             Kind::Traffic(traffic) | Kind::Metrics(traffic) => traffic,
             Kind::Encryption(_, true)
-                if !topology.encryption.wireguard.as_ref().is_some_and(|it| it.node_encryption == "Enabled") =>
+                if topology.encryption.wireguard.as_ref().is_none_or(|it| it.node_encryption != "Enabled") =>
             {
                 return Err("it needs agents with --encrypt-node");
             }
