@@ -37,10 +37,15 @@ struct Bench {
     run: fn() -> Result<Vec<Figure>>,
 }
 
-const BENCHES: [Bench; 21] = [
+const BENCHES: [Bench; 22] = [
     Bench { name: "packet", root: true, run: packet::run },
     Bench { name: "instructions", root: false, run: packet::instructions },
     Bench { name: "traffic", root: true, run: traffic },
+    Bench {
+        name: "encryption",
+        root: true,
+        run: || binary::run_with("traffic", &[("WIREGUARD_GO", "wireguard-go".into())]),
+    },
     Bench { name: "policy", root: true, run: policy::run },
     Bench { name: "memory", root: false, run: || binary::run("memory") },
     Bench { name: "manifests", root: false, run: || binary::run("objects") },

@@ -58,16 +58,20 @@ impl Path {
 
     /// Gbit/s, and CPU seconds for a GB.
     pub(crate) fn stream(&self) -> Result<[f64; 2]> {
+        self.stream_of(STREAM_BYTES)
+    }
+
+    pub(crate) fn stream_of(&self, bytes: usize) -> Result<[f64; 2]> {
         let (mut client, mut server) = self.client.enter(|| self.connect(self.direct[0]))??;
         let cpu = || clock_gettime(ClockId::CLOCK_PROCESS_CPUTIME_ID).map(Duration::from);
         let (mut buffer, began, cpu_before) = (vec![7; 1 << 17], Instant::now(), cpu()?);
-        let (block, mut blocks) = (buffer.clone(), 0..STREAM_BYTES / buffer.len());
+        let (block, mut blocks) = (buffer.clone(), 0..bytes / buffer.len());
         std::thread::scope(|scope| {
             let (client, mut sent) = (&mut client, blocks.clone());
             scope.spawn(move || sent.try_for_each(|_| client.write_all(&block)));
             blocks.try_for_each(|_| server.read_exact(&mut buffer))
         })?;
-        let gigabytes = STREAM_BYTES as f64 / 1e9;
+        let gigabytes = bytes as f64 / 1e9;
         Ok([gigabytes * 8.0 / began.elapsed().as_secs_f64(), (cpu()? - cpu_before).as_secs_f64() / gigabytes])
     }
 

@@ -3,15 +3,20 @@
 //! The sides take turns. A ratio is the median of the ratios within the rounds. docs/performance.md says what bounds them.
 
 mod load;
+mod many_peers;
 mod peers;
 mod pods;
 mod rounds;
 mod services;
+mod wireguard;
 
 use anyhow::Result;
 use testbed::{Binaries, Cgroup, Mesh, Plan, PodSpec};
 
 fn main() -> Result<()> {
+    if let Some(program) = std::env::var_os("WIREGUARD_GO") {
+        return wireguard::compare(program.as_ref());
+    }
     let (folder, cgroup) = (tempfile::tempdir()?, Cgroup::enter()?);
     let mut plan = Plan::new(&format!("{:04x}", rand::random::<u16>()), folder.path(), 1);
     let root = format!("--cgroup-root={}", cgroup.path().display());

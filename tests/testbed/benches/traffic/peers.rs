@@ -9,11 +9,11 @@ use crate::load::Path;
 
 pub(crate) const FIRST_PORT: u16 = 9000;
 
-fn sh(netns: &str, script: &str) -> Result<()> {
+pub(crate) fn sh(netns: &str, script: &str) -> Result<()> {
     testbed::run(netns, &["sh", "-ec", script]).map(drop)
 }
 
-fn node(mesh: &mut Mesh, number: u8) -> Result<String> {
+pub(crate) fn node(mesh: &mut Mesh, number: u8) -> Result<String> {
     let node = mesh.sandbox(&format!("peer{number}"))?;
     sh(&mesh.plan.underlay, &format!("ip link add peer{number} master br1 up type veth peer name eth0 netns {node}"))?;
     let forward = "echo 1 >/proc/sys/net/ipv4/ip_forward";
@@ -22,7 +22,7 @@ fn node(mesh: &mut Mesh, number: u8) -> Result<String> {
 }
 
 /// A namespace behind the device `name` of a node.
-fn pod(mesh: &mut Mesh, node: &str, name: &str, address: &str, gateway: &str) -> Result<String> {
+pub(crate) fn pod(mesh: &mut Mesh, node: &str, name: &str, address: &str, gateway: &str) -> Result<String> {
     let pod = mesh.sandbox(name)?;
     sh(node, &format!("ip link add {name} mtu 1450 up type veth peer name eth0 mtu 1450 netns {pod}"))?;
     sh(
