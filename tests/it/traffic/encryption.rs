@@ -40,6 +40,12 @@ impl Method {
         }
     }
 
+    /// Over veth, sender, capture and receiver share a packet's pages, and IPsec decrypts within them. A wire would copy.
+    fn prepare(&self, mesh: &Mesh) -> Result<()> {
+        let mut nodes = mesh.plan.clusters.iter().flat_map(|it| &it.nodes).filter(|_| *self != Self::Wireguard);
+        nodes.try_for_each(|node| testbed::run(&node.netns, &["ethtool", "-K", "eth0", "sg", "off"]).map(drop))
+    }
+
     /// A cluster whose nodes need neither kube-proxy nor iptables.
     fn at_the_edge(&self, cgroup: &Cgroup, more: &[&str]) -> Cluster {
         let root = format!("--cgroup-root={}", cgroup.path().display());
@@ -53,6 +59,7 @@ impl Method {
         let flags = self.flags();
         let cluster = Cluster::start(&[&Vec::from_iter(flags.iter().map(String::as_str)), more].concat());
         let cluster = cluster.expect("the cluster comes up");
+        self.prepare(&cluster.mesh).expect("the devices are ready");
         wait_for_states(&cluster.mesh, &["east-1", "east-2"], &["encrypted"]).expect("the nodes encrypt");
         cluster
     }

@@ -19,6 +19,7 @@ pub(super) fn run(method: &Method, folder: &Path) -> Result<()> {
     plan.clusters[1].nodes.truncate(1);
     let mut mesh = crate::mesh(plan)?;
     mesh.keep_files();
+    method.prepare(&mesh)?;
     let mut pod = |cluster, node, name| {
         let pod = mesh.add_pod(cluster, node, PodSpec::new("demo", name, name))?;
         Peer::start(name, &pod.netns, [pod.ip(false), pod.ip(true)])
@@ -49,6 +50,7 @@ fn without_loss(mesh: &mut Mesh, work: impl FnOnce(&mut Mesh) -> Result<()>) -> 
         |(from, to, ipv6)| Flow::start(&format!("{from} to {to}"), mesh.pod(from)?, mesh.pod(to)?, ipv6, 9000, RATE);
     let flows =
         [("a", "b", false), ("b", "w", true), ("w", "a", false)].into_iter().map(flow).collect::<Result<_>>()?;
+    println!("flows are running");
     let worked = work(mesh);
     let reports = Flow::stop_all(flows)?;
     worked?;

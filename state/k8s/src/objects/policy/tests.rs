@@ -133,7 +133,11 @@ fn what_cannot_be_enforced_allows_nothing_or_denies_to_everybody() {
         assert!(rule.default_deny.egress && rule.egress[0].peers.is_some());
     };
     let authenticated = "egress: [{toEntities: [all], authentication: {mode: required}}]";
-    check(authenticated, "spec.egress[0].authentication: authentication needs --mesh-auth-mutual-enabled, so this element", "");
+    check(
+        authenticated,
+        "spec.egress[0].authentication: authentication needs --mesh-auth-mutual-enabled, so this element",
+        "",
+    );
     check("egress: [{toGroups: [{aws: {}}]}]", "allows nothing", "entity none");
     check("egressDeny: [{toGroups: [{aws: {}}]}]", "denies its ports to everybody", "entity all");
     check("egress: [{toPorts: [{ports: [{port: '0', protocol: VRRP}]}]}]", "ports[0].protocol: protocols other", "");
