@@ -25,6 +25,8 @@ const HELPERS: &[(i32, &str, Version)] = &[
     (23, "redirect", (4, 4)),
     (26, "skb_load_bytes", (4, 5)),
     (28, "csum_diff", (4, 6)),
+    (29, "skb_get_tunnel_opt", (4, 6)),
+    (30, "skb_set_tunnel_opt", (4, 6)),
     (32, "skb_change_type", (4, 8)),
     (34, "get_hash_recalc", (4, 8)),
     (38, "skb_change_tail", (4, 9)),
