@@ -39,6 +39,8 @@ fn ports(run: &Run) -> Result<(String, String)> {
 
 fn cut_ports(run: &mut Run, ports: &[String], time: Duration) -> Result<()> {
     run.expect_loss(Affected::CrossCluster);
+    // A probe is judged by when it was sent, so the answers to earlier ones must be back before the cut.
+    std::thread::sleep(Duration::from_millis(100));
     run.inject(format!("all packets from {} are dropped", ports.join(" and ")));
     // The bridge's end of a pair sends into the pair: silence there drops what goes the other way.
     for port in ports {
