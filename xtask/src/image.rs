@@ -1,14 +1,17 @@
 //! `cargo xtask image`: the container image as an OCI archive, without a daemon and without a base image.
 //!
-//! It has one layer: `causeway` with the C libraries that it is linked with, `causeway-cni`, and their licences.
+//! It has one layer for each architecture: `causeway` with the C libraries that it is linked with, `causeway-cni`,
+//! `wireguard-go` for kernels without WireGuard, and their licences.
 
 use std::fs;
 use std::path::{Path, PathBuf};
 use std::process::Command;
+use std::sync::atomic::{AtomicUsize, Ordering};
 
 use anyhow::{Context, Result};
 use serde_json::{Value, json};
 
+use crate::arch::{self, Arch};
 use crate::package::{binaries, notices};
 use crate::{repo, setup};
 
@@ -28,9 +31,11 @@ pub(crate) struct Args {
     /// The archive [default: target/image/causeway.tar]
     #[arg(long)]
     output: Option<PathBuf>,
+    #[command(flatten)]
+    architectures: arch::Choice,
 }
 
-/// The contents of an image.
+/// An image for this machine.
 pub(crate) struct Image<'a> {
     pub(crate) name: &'a str,
     /// Programs for /usr/bin, by name.
@@ -39,13 +44,36 @@ pub(crate) struct Image<'a> {
     pub(crate) is_compressed: bool,
 }
 
+/// What is in an image for one architecture.
+struct Platform<'a> {
+    arch: Arch,
+    programs: &'a [(&'a str, &'a Path)],
+    /// Files for /usr/share/doc, by their names there.
+    licences: &'a [(&'a str, &'a Path)],
+}
+
+/// An archive that is being written.
+struct Layout {
+    work: PathBuf,
+    blobs: PathBuf,
+}
+
 pub(crate) fn run(args: &Args) -> Result<()> {
     setup::run(setup::Purpose::Demo)?;
-    // The binaries of the package: the plugin is copied to the node, which may have no C library.
-    let built = binaries::release()?;
-    let programs = &[("causeway", &*built.causeway), ("causeway-cni", &*built.cni)];
+    let layout = Layout::new()?;
+    let mut manifests = Vec::new();
+    for arch in args.architectures.list() {
+        // The binaries of the package: the plugin is copied to the node, which may have no C library.
+        let built = binaries::release(arch)?;
+        let debian = repo::target().join(format!("tools/wireguard-go-{arch}"));
+        setup::debian::unpack(&debian, &arch::DEBIAN, arch, |_| Ok(vec!["wireguard-go".to_owned()]))?;
+        let wireguard = debian.join("usr/bin/wireguard-go");
+        let programs = &[("causeway", &*built.causeway), ("causeway-cni", &*built.cni), ("wireguard-go", &wireguard)];
+        let licences = &[("wireguard-go/copyright", &*debian.join("usr/share/doc/wireguard-go/copyright"))];
+        manifests.push(layout.add_image(&Platform { arch, programs, licences }, &["causeway"], true)?);
+    }
     let archive = args.output.clone().unwrap_or_else(|| repo::target().join("image/causeway.tar"));
-    Image { name: &args.name, programs, entrypoint: &["causeway"], is_compressed: true }.write(&archive)?;
+    layout.finish(&args.name, manifests, &archive)?;
     println!("{}: {} ({:.1} MB)", args.name, archive.display(), fs::metadata(&archive)?.len() as f64 / 1e6);
     Ok(())
 }
@@ -54,56 +82,98 @@ pub(crate) fn run(args: &Args) -> Result<()> {
 
 impl Image<'_> {
     pub(crate) fn write(&self, archive: &Path) -> Result<()> {
-        let work = repo::target().join(format!("image/work-{}", std::process::id()));
-        let (root, layout) = (work.join("root"), work.join("layout"));
-        let blobs = layout.join("blobs/sha256");
-        for folder in [&blobs, &root.join("usr/bin"), &root.join("tmp"), archive.parent().unwrap_or(&work)] {
-            fs::create_dir_all(folder).with_context(|| format!("make {}", folder.display()))?;
+        let layout = Layout::new()?;
+        let platform = Platform { arch: Arch::HERE, programs: self.programs, licences: &[] };
+        let manifest = layout.add_image(&platform, self.entrypoint, self.is_compressed)?;
+        layout.finish(self.name, vec![manifest], archive)
+    }
+}
+
+// === impl Layout ===
+
+impl Layout {
+    fn new() -> Result<Self> {
+        static NUMBER: AtomicUsize = AtomicUsize::new(0);
+        let number = NUMBER.fetch_add(1, Ordering::Relaxed);
+        let work = repo::target().join(format!("image/work-{}-{number}", std::process::id()));
+        let blobs = work.join("layout/blobs/sha256");
+        fs::create_dir_all(&blobs).with_context(|| format!("make {}", blobs.display()))?;
+        Ok(Self { work, blobs })
+    }
+
+    /// Returns the descriptor of the image's manifest.
+    fn add_image(&self, platform: &Platform<'_>, entrypoint: &[&str], is_compressed: bool) -> Result<Value> {
+        let arch = platform.arch.to_string();
+        let root = self.work.join(&arch);
+        for folder in [root.join("usr/bin"), root.join("tmp")] {
+            fs::create_dir_all(&folder).with_context(|| format!("make {}", folder.display()))?;
         }
-        self.programs.iter().try_for_each(|(name, program)| install(&root, name, program))?;
+        platform.programs.iter().try_for_each(|(name, program)| install(&root, platform.arch, name, program))?;
+        platform.licences.iter().try_for_each(|(name, file)| copy(file, &root.join("usr/share/doc").join(name)))?;
         notices::write(&root)?;
-        let layer = work.join("layer");
+        let layer = self.work.join("layer");
         tar(&root, &layer)?;
         let config = json!({
-            "architecture": "amd64", "os": "linux",
-            "config": {"Env": ["PATH=/usr/bin"], "Entrypoint": self.entrypoint},
+            "architecture": arch, "os": "linux",
+            "config": {"Env": ["PATH=/usr/bin"], "Entrypoint": entrypoint},
             "rootfs": {"type": "layers", "diff_ids": [format!("sha256:{}", sha256(&layer)?)]},
         });
-        let layer = if self.is_compressed {
+        let layer = if is_compressed {
             repo::run(Command::new("gzip").args(["--no-name", "--best"]).arg(&layer))?;
-            add_blob(&blobs, &layer.with_extension("gz"), "layer.v1.tar+gzip")?
+            add_blob(&self.blobs, &layer.with_extension("gz"), "layer.v1.tar+gzip")?
         } else {
-            add_blob(&blobs, &layer, "layer.v1.tar")?
-        };
-        let add_json = |value: Value, kind| {
-            fs::write(work.join("blob"), value.to_string())?;
-            add_blob(&blobs, &work.join("blob"), kind)
+            add_blob(&self.blobs, &layer, "layer.v1.tar")?
         };
         let manifest = json!({
             "schemaVersion": 2, "mediaType": "application/vnd.oci.image.manifest.v1+json",
-            "config": add_json(config, "config.v1+json")?, "layers": [layer],
+            "config": self.add_json(&config, "config.v1+json")?, "layers": [layer],
         });
-        let mut manifest = add_json(manifest, "manifest.v1+json")?;
-        manifest["annotations"] =
-            json!({"io.containerd.image.name": self.name, "org.opencontainers.image.ref.name": self.name});
-        fs::write(layout.join("index.json"), json!({"schemaVersion": 2, "manifests": [manifest]}).to_string())?;
+        let mut descriptor = self.add_json(&manifest, "manifest.v1+json")?;
+        descriptor["platform"] = json!({"architecture": arch, "os": "linux"});
+        Ok(descriptor)
+    }
+
+    fn add_json(&self, value: &Value, kind: &str) -> Result<Value> {
+        fs::write(self.work.join("blob"), value.to_string())?;
+        add_blob(&self.blobs, &self.work.join("blob"), kind)
+    }
+
+    /// Gives the name to the only manifest, or to an index of all.
+    fn finish(self, name: &str, manifests: Vec<Value>, archive: &Path) -> Result<()> {
+        let index = |manifests: Vec<Value>| json!({"schemaVersion": 2, "mediaType": "application/vnd.oci.image.index.v1+json", "manifests": manifests});
+        let mut named = match <[Value; 1]>::try_from(manifests) {
+            Ok([only]) => only,
+            Err(all) => self.add_json(&index(all), "index.v1+json")?,
+        };
+        named["annotations"] = json!({"io.containerd.image.name": name, "org.opencontainers.image.ref.name": name});
+        let layout = self.work.join("layout");
+        fs::write(layout.join("index.json"), index(vec![named]).to_string())?;
         fs::write(layout.join("oci-layout"), json!({"imageLayoutVersion": "1.0.0"}).to_string())?;
+        fs::create_dir_all(archive.parent().unwrap_or(&self.work)).context("make the folder of the archive")?;
         tar(&layout, archive)?;
-        fs::remove_dir_all(&work).with_context(|| format!("remove {}", work.display()))
+        fs::remove_dir_all(&self.work).with_context(|| format!("remove {}", self.work.display()))
     }
 }
 
 /// Copies a program without its symbols, and the libraries that it needs.
-fn install(root: &Path, name: &str, program: &Path) -> Result<()> {
-    repo::run(Command::new("strip").arg("-o").arg(root.join("usr/bin").join(name)).arg(program))?;
-    // ldd fails for a static program, and lists nothing.
-    let listed = Command::new("ldd").arg(program).output().context("start ldd")?.stdout;
-    for library in String::from_utf8_lossy(&listed).split_whitespace().filter(|word| word.starts_with('/')) {
-        let copy = root.join(&library[1..]);
-        fs::create_dir_all(copy.parent().unwrap_or(root))?;
-        fs::copy(library, copy).with_context(|| format!("copy {library}"))?;
+fn install(root: &Path, arch: Arch, name: &str, program: &Path) -> Result<()> {
+    repo::run(Command::new(arch.tool("strip")).arg("-o").arg(root.join("usr/bin").join(name)).arg(program))?;
+    if !repo::output(Command::new("readelf").arg("--segments").arg(program))?.contains("INTERP") {
+        return Ok(());
     }
-    Ok(())
+    // With this variable the loader lists the libraries, and starts nothing. The emulator's own loader must not see it.
+    let (variable, value) = match arch {
+        Arch::HERE => ("LD_TRACE_LOADED_OBJECTS", "1"),
+        _ => ("QEMU_SET_ENV", "LD_TRACE_LOADED_OBJECTS=1"),
+    };
+    let listed = repo::output(arch.command(program).env(variable, value))?;
+    let mut libraries = listed.split_whitespace().filter_map(|word| word.strip_prefix('/'));
+    libraries.try_for_each(|library| copy(&arch.root().join(library), &root.join(library)))
+}
+
+fn copy(from: &Path, to: &Path) -> Result<()> {
+    fs::create_dir_all(to.parent().context("a file has a folder")?)?;
+    fs::copy(from, to).map(drop).with_context(|| format!("copy {}", from.display()))
 }
 
 fn tar(folder: &Path, archive: &Path) -> Result<()> {

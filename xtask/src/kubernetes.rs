@@ -77,7 +77,8 @@ pub(crate) fn stage() -> Result<Command> {
 /// The image of a debug build.
 fn write_image(binary: &str, name: &str) -> Result<()> {
     let built = |name: &str| repo::target().join("debug").join(name);
-    let programs = &[("causeway", &*built(binary)), ("causeway-cni", &*built("causeway-cni"))];
+    let wireguard = ("wireguard-go", Path::new("/usr/bin/wireguard-go"));
+    let programs = &[("causeway", &*built(binary)), ("causeway-cni", &*built("causeway-cni")), wireguard];
     Image { name, programs, entrypoint: &["causeway"], is_compressed: false }
         .write(&directory().join(format!("images/{binary}.tar")))
 }

@@ -8,6 +8,7 @@ use std::process::ExitCode;
 use clap::{Parser, Subcommand};
 use setup::Purpose;
 
+mod arch;
 mod bench;
 mod codegen;
 mod demo;

@@ -3,11 +3,11 @@
 //! Parts that are the same in every package are in `deploy/`: `root/` has the files as they are installed, `debian/`
 //! the files for dpkg. The rest is built, or printed by the binary itself.
 
-use std::path::PathBuf;
+use std::path::{Path, PathBuf};
 
 use anyhow::{Context, Result};
 
-use crate::repo;
+use crate::{arch, repo};
 
 mod archive;
 pub(crate) mod binaries;
@@ -20,8 +20,10 @@ mod tree;
 #[derive(clap::Args)]
 pub(crate) struct Args {
     /// Package the debug binaries, which must be built already. They need the C library of this machine: for tests
-    #[arg(long)]
+    #[arg(long, conflicts_with = "arch")]
     debug: bool,
+    #[command(flatten)]
+    architectures: arch::Choice,
     /// The package's version [default: that of the workspace]
     #[arg(long, default_value = env!("CARGO_PKG_VERSION"), hide_default_value = true, value_parser = version)]
     version: String,
@@ -33,13 +35,23 @@ pub(crate) struct Args {
 pub(crate) fn run(args: &Args) -> Result<()> {
     let output = args.output.clone().unwrap_or_else(|| repo::target().join("package"));
     std::fs::create_dir_all(&output).with_context(|| format!("make {}", output.display()))?;
-    let built = if args.debug { binaries::debug() } else { binaries::release()? };
-    let staged = output.join(format!("causeway-{}", args.version));
-    let needs = tree::lay_out(&built, &staged)?;
-    let compression = if args.debug { archive::Compression::None } else { archive::Compression::Small };
+    if args.debug {
+        return write(&binaries::debug(), &output, &args.version, archive::Compression::None);
+    }
+    args.architectures.list().try_for_each(|arch| release(arch, &output, &args.version))
+}
+
+/// Builds the package and the archive of one architecture.
+pub(crate) fn release(arch: arch::Arch, output: &Path, version: &str) -> Result<()> {
+    write(&binaries::release(arch)?, output, version, archive::Compression::Small)
+}
+
+fn write(built: &binaries::Binaries, output: &Path, version: &str, compression: archive::Compression) -> Result<()> {
+    let staged = output.join(format!("causeway-{version}"));
+    let needs = tree::lay_out(built, &staged)?;
     for file in [
-        archive::tar(&staged, &output, &args.version, compression)?,
-        archive::deb(&staged, &output, &args.version, needs, compression)?,
+        archive::tar(&staged, output, version, built.arch, compression)?,
+        archive::deb(&staged, output, version, built.arch, needs, compression)?,
     ] {
         let size = std::fs::metadata(&file).with_context(|| format!("look at {}", file.display()))?.len();
         println!("{} ({:.1} MB)", file.display(), size as f64 / 1e6);

@@ -10,14 +10,15 @@ use anyhow::{Context, Result, bail};
 
 use crate::{ebpf, repo};
 
+pub(crate) mod debian;
 pub(crate) mod envoy;
-mod kernels;
+pub(crate) mod kernels;
 mod node;
 mod packages;
 
 pub(crate) use kernels::fetch as fetch_kernels;
 pub(crate) use node::{NO_NODE, find as node};
-pub(crate) use packages::{Purpose, install};
+pub(crate) use packages::{Purpose, install, install_missing};
 
 /// The version of bpf-linker. Its LLVM must be the one that the eBPF compiler uses.
 const BPF_LINKER_VERSION: &str = "0.13.0";

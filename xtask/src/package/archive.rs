@@ -8,6 +8,7 @@ use anyhow::{Context, Result};
 
 use super::glibc::Needs;
 use super::tree::FOLDERS;
+use crate::arch::Arch;
 use crate::repo;
 
 /// How much time to spend on a smaller file.
@@ -21,8 +22,8 @@ pub(super) enum Compression {
 }
 
 /// Makes an archive that is unpacked in `/`.
-pub(super) fn tar(tree: &Path, output: &Path, version: &str, compression: Compression) -> Result<PathBuf> {
-    let archive = output.join(format!("causeway-{version}-linux-amd64.tar.gz"));
+pub(super) fn tar(tree: &Path, output: &Path, version: &str, arch: Arch, compression: Compression) -> Result<PathBuf> {
+    let archive = output.join(format!("causeway-{version}-linux-{arch}.tar.gz"));
     // Add only files and our own empty folders. With other folders, tar would change the mode of the host's /usr, and
     // replace a symbolic link to a folder by a folder.
     repo::run(
@@ -46,6 +47,7 @@ pub(super) fn deb(
     tree: &Path,
     output: &Path,
     version: &str,
+    arch: Arch,
     needs: Needs,
     compression: Compression,
 ) -> Result<PathBuf> {
@@ -60,6 +62,7 @@ pub(super) fn deb(
     let about = fs::read_to_string(from.join("control")).context("read deploy/debian/control")?;
     let about = about
         .replace("@VERSION@", version)
+        .replace("@ARCH@", &arch.to_string())
         .replace("@SIZE@", &size.div_ceil(1024).to_string())
         .replace("@DEPENDS@", &needs.packages());
     let options: String = files.iter().filter(|file| file.starts_with("etc/")).map(|it| format!("/{it}\n")).collect();
@@ -67,7 +70,7 @@ pub(super) fn deb(
     for (name, text) in [("control", about), ("conffiles", options), ("md5sums", sums)] {
         fs::write(control.join(name), text).with_context(|| format!("write {name} of the package"))?;
     }
-    let package = output.join(format!("causeway_{version}_amd64.deb"));
+    let package = output.join(format!("causeway_{version}_{arch}.deb"));
     let compression: &[&str] = match compression {
         Compression::None => &["-Znone"],
         Compression::Small => &["-Zxz"],

@@ -6,11 +6,11 @@ use std::process::Command;
 use anyhow::{Context, Result, ensure};
 
 use super::{glibc, plugin};
+use crate::arch::Arch;
 use crate::{repo, setup};
 
 /// The version in Ubuntu 20.04 and Debian 11, the oldest systems that a release runs on.
 const OLDEST_GLIBC: glibc::Version = glibc::Version(2, 31);
-const TARGET: &str = "x86_64-unknown-linux-gnu";
 
 /// Zig has a C compiler and the symbols of every glibc, so a build on a new system runs on an old one.
 const LINKER: [&str; 2] = ["cargo-zigbuild==0.24.1", "ziglang==0.17.1"];
@@ -20,6 +20,7 @@ const AUDITABLE: &str = "cargo-auditable@0.7.7";
 
 /// The paths of `causeway` and `causeway-cni`.
 pub(crate) struct Binaries {
+    pub(crate) arch: Arch,
     pub(crate) causeway: PathBuf,
     pub(crate) cni: PathBuf,
 }
@@ -27,7 +28,7 @@ pub(crate) struct Binaries {
 /// The existing debug build.
 pub(crate) fn debug() -> Binaries {
     let folder = repo::target().join("debug");
-    Binaries { causeway: folder.join("causeway"), cni: folder.join("causeway-cni") }
+    Binaries { arch: Arch::HERE, causeway: folder.join("causeway"), cni: folder.join("causeway-cni") }
 }
 
 /// Builds the release binaries.
@@ -35,7 +36,8 @@ pub(crate) fn debug() -> Binaries {
 /// # Errors
 ///
 /// When a build fails, `causeway` needs a newer glibc than [`OLDEST_GLIBC`], or the plugin needs any.
-pub(crate) fn release() -> Result<Binaries> {
+pub(crate) fn release(arch: Arch) -> Result<Binaries> {
+    let target = arch.target();
     let tools = linker()?;
     let install = ["install", "--locked", AUDITABLE, "--root"];
     repo::run(repo::cargo().args(install).arg(repo::target().join("tools")).env_remove("CARGO_TARGET_DIR"))?;
@@ -44,15 +46,18 @@ pub(crate) fn release() -> Result<Binaries> {
         std::env::join_paths([tools.join("bin"), repo::tools_bin()].into_iter().chain(std::env::split_paths(&path)))
             .context("add the linker to PATH")?;
     repo::run(
-        repo::cargo()
+        arch.cargo()?
             .args(["auditable", "zigbuild", "--profile=dist", "--locked", "--package", "causeway", "--bin", "causeway"])
-            .args(["--target", &format!("{TARGET}.{OLDEST_GLIBC}")])
+            .args(["--target", &format!("{target}.{OLDEST_GLIBC}")])
             .env("PATH", &path)
             .env("PYTHONPATH", &tools)
             .env("CARGO_ZIGBUILD_CACHE_DIR", tools.join("cache")),
     )?;
-    let built =
-        Binaries { causeway: repo::target().join(TARGET).join("dist/causeway"), cni: plugin::build(TARGET, &path)? };
+    let built = Binaries {
+        arch,
+        causeway: repo::target().join(target).join("dist/causeway"),
+        cni: plugin::build(arch, &path)?,
+    };
     let needed = glibc::Needs::of(&built.causeway)?.version;
     ensure!(
         needed <= OLDEST_GLIBC,
@@ -61,7 +66,7 @@ pub(crate) fn release() -> Result<Binaries> {
         built.causeway.display()
     );
     println!("{} ({:.1} MB)", built.causeway.display(), std::fs::metadata(&built.causeway)?.len() as f64 / 1e6);
-    plugin::check(&built.cni)?;
+    plugin::check(arch, &built.cni)?;
     Ok(built)
 }
 

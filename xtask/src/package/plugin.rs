@@ -7,6 +7,7 @@ use std::process::Command;
 
 use anyhow::{Context, Result, ensure};
 
+use crate::arch::Arch;
 use crate::repo;
 
 /// Flags of rustc. They link this machine's glibc, which runs on every kernel that Causeway supports.
@@ -14,10 +15,11 @@ const STATIC: [&str; 2] = ["-C", "target-feature=+crt-static"];
 
 /// Builds it, and returns its path. It has a folder of its own, because `causeway` has another linker: in one folder, each
 /// build would replace the libraries of the other.
-pub(super) fn build(target: &str, path: &OsStr) -> Result<PathBuf> {
+pub(super) fn build(arch: Arch, path: &OsStr) -> Result<PathBuf> {
+    let target = arch.target();
     let folder = repo::target().join("plugin");
     repo::run(
-        repo::cargo()
+        arch.cargo()?
             .args([
                 "auditable",
                 "rustc",
@@ -30,7 +32,7 @@ pub(super) fn build(target: &str, path: &OsStr) -> Result<PathBuf> {
             ])
             .arg("--target-dir")
             .arg(&folder)
-            .args(["--target", target, "--"])
+            .args(["--target", &target, "--", "-C", &format!("linker={}", arch.tool("gcc"))])
             .args(STATIC)
             .env("PATH", path),
     )?;
@@ -38,14 +40,21 @@ pub(super) fn build(target: &str, path: &OsStr) -> Result<PathBuf> {
 }
 
 /// Fails unless the plugin answers VERSION in a root directory that has no other file.
-pub(super) fn check(plugin: &Path) -> Result<()> {
+pub(super) fn check(arch: Arch, plugin: &Path) -> Result<()> {
     let root = repo::target().join(format!("empty-root-{}", std::process::id()));
     fs::create_dir_all(&root).with_context(|| format!("make {}", root.display()))?;
     fs::copy(plugin, root.join("plugin")).with_context(|| format!("copy {}", plugin.display()))?;
-    // A user namespace gives other users than root the right to change the root directory.
-    let script = r#"[ "$(id -u)" = 0 ] || as=--map-root-user
-                    echo '{"cniVersion": "1.0.0"}' | CNI_COMMAND=VERSION unshare $as --root "$0" /plugin"#;
-    let answer = Command::new("sh").args(["-c", script]).arg(&root).output().context("start sh")?;
+    let mut start = arch.command(&root.join("plugin"));
+    // This is the root directory of a program in the emulator.
+    start.env("QEMU_LD_PREFIX", &root);
+    if arch == Arch::HERE {
+        start = Command::new("unshare");
+        // A user namespace gives other users than root the right to change the root directory.
+        start.args((!repo::is_root()).then_some("--map-root-user")).arg("--root").arg(&root).arg("/plugin");
+    }
+    let mut ask = Command::new("sh");
+    repo::wrap(ask.args(["-c", r#"echo '{"cniVersion": "1.0.0"}' | CNI_COMMAND=VERSION "$@""#, "sh"]), &start);
+    let answer = ask.output().context("start sh")?;
     fs::remove_dir_all(&root).with_context(|| format!("remove {}", root.display()))?;
     ensure!(
         String::from_utf8_lossy(&answer.stdout).contains("supportedVersions"),
@@ -68,7 +77,7 @@ mod tests {
         fs::write(&source, r#"fn main() { println!("supportedVersions") }"#).unwrap();
         let built_with = |flags: &[&str]| {
             repo::run(Command::new("rustc").arg(&source).arg("-o").arg(&program).args(flags)).unwrap();
-            check(&program)
+            check(Arch::HERE, &program)
         };
         built_with(&STATIC).unwrap();
         assert!(built_with(&[]).unwrap_err().to_string().contains("without libraries"));

@@ -45,9 +45,9 @@ pub(super) fn lay_out(built: &Binaries, to: &Path) -> Result<Needs> {
         ensure!(binary.exists(), "{} is not there: cargo build --locked --workspace --bins", binary.display());
         let at = to.join(at);
         make_parent(&at)?;
-        repo::run(Command::new("strip").arg("-o").arg(&at).arg(binary))?;
+        repo::run(Command::new(built.arch.tool("strip")).arg("-o").arg(&at).arg(binary))?;
     }
-    generate(&to.join("usr/bin/causeway"), to)?;
+    generate(|| built.arch.command(&to.join("usr/bin/causeway")), to)?;
     // Set all modes, so that the package does not depend on the umask of whoever builds it.
     repo::run(Command::new("chmod").args(["--recursive", "u=rwX,go=rX"]).arg(to))?;
     for (folder, mode) in FOLDERS {
@@ -71,17 +71,17 @@ fn copy_static(to: &Path) -> Result<()> {
 }
 
 /// Adds what the binary prints about itself: manual pages, completions, options.
-fn generate(causeway: &Path, to: &Path) -> Result<()> {
+fn generate(causeway: impl Fn() -> Command, to: &Path) -> Result<()> {
     let man = to.join("usr/share/man/man1");
-    repo::run(Command::new(causeway).arg("man").arg(&man))?;
+    repo::run(causeway().arg("man").arg(&man))?;
     repo::run(Command::new("gzip").args(["-9", "--no-name", "--recursive"]).arg(&man))?;
     for (shell, at) in COMPLETIONS {
-        write(&to.join(at), &repo::output(Command::new(causeway).args(["completion", shell]))?)?;
+        write(&to.join(at), &repo::output(causeway().args(["completion", shell]))?)?;
     }
     for (file, process) in OPTIONS {
         let at = to.join(file);
         let set = fs::read_to_string(&at).with_context(|| format!("read {}", at.display()))?;
-        let all = repo::output(Command::new(causeway).args(["configuration", "yaml", process]))?;
+        let all = repo::output(causeway().args(["configuration", "yaml", process]))?;
         write(&at, &with_settings(&set, &all).with_context(|| format!("make {}", at.display()))?)?;
     }
     Ok(())

@@ -95,18 +95,28 @@ const FORBID: &str = "#!/bin/sh\nexit 101\n";
 
 /// The packages for this purpose that are not installed.
 pub(crate) fn missing(purpose: Purpose) -> Result<Vec<&'static str>> {
+    let wanted = |of: Purpose| of == purpose || (purpose, of) == (Purpose::Test, Purpose::Demo);
+    missing_of(PACKAGES.iter().filter(|(of, ..)| wanted(*of)).map(|(_, name, _)| *name).collect())
+}
+
+/// Installs those of these packages that are not there.
+pub(crate) fn install_missing(names: &[&str]) -> Result<()> {
+    let missing = missing_of(names.to_vec())?;
+    if missing.is_empty() { Ok(()) } else { install(&missing) }
+}
+
+fn missing_of(mut names: Vec<&str>) -> Result<Vec<&str>> {
     if !Path::new("/usr/bin/dpkg-query").exists() {
         bail!("this is not a Debian system: install etcd, protoc and an eBPF toolchain by hand, see CONTRIBUTING.md");
     }
     let listed = Command::new("dpkg-query")
         .args(["--show", "--showformat", "${Package} ${db:Status-Status}\n"])
-        .args(PACKAGES.map(|(_, name, _)| name))
+        .args(&names)
         .output()
         .context("ask dpkg-query for installed packages")?;
     let listed = String::from_utf8_lossy(&listed.stdout).into_owned();
-    let installed = |name: &str| listed.lines().any(|line| line == format!("{name} installed"));
-    let wanted = |of: Purpose| of == purpose || (purpose, of) == (Purpose::Test, Purpose::Demo);
-    Ok(PACKAGES.iter().filter(|(of, name, _)| wanted(*of) && !installed(name)).map(|(_, name, _)| *name).collect())
+    names.retain(|name| !listed.lines().any(|line| line == format!("{name} installed")));
+    Ok(names)
 }
 
 /// Installs packages as root. Other users get an error with the exact command.
