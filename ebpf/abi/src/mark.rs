@@ -20,6 +20,8 @@ impl Mark {
     pub const ADMITTED: Self = Self(0x0a00);
     /// Of the packets that WireGuard sends to its peers.
     pub const ENCRYPTED: Self = Self(0x0e00);
+    /// Of packets from pod to pod that IPsec must leave alone, because they get a frontend's address on their way out.
+    pub const PAST_IPSEC: Self = Self::ENCRYPTED;
     /// Of packets that WireGuard or IPsec has decrypted.
     pub const DECRYPTED: Self = Self(0x0d00);
     /// Netfilter tracks no packet with this value under [`Self::UNTRACKED_MASK`].

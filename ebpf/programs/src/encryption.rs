@@ -13,14 +13,15 @@ use crate::{
     globals::{CLEAR_PORTS, ENCRYPTS, IPSEC, TUNNEL_PORT, WIREGUARD},
     ipcache,
     maps::{CONFIG, ENCRYPTED_RANGES, ENCRYPTION_PEERS, TUNNELS},
+    nat,
     next_hop::{Found, LOOPBACK_DEVICE, NextHop},
-    packet::{TCP, UDP},
+    packet::{Packet, TCP, UDP},
     ranges,
     skb::{ACT_NEXT, ACT_REDIRECT, Skb, l3},
 };
 use aya_ebpf::bindings::__sk_buff;
 use ebpf_abi::{
-    Addr6, ConfigCell, EncryptionPeer, EventFlags, IpcacheEntry, Mark, Protected, SourceFile, WIREGUARD_PORTS,
+    Addr6, ConfigCell, CtScope, EncryptionPeer, EventFlags, IpcacheEntry, Mark, Protected, SourceFile, WIREGUARD_PORTS,
     is_numbered_tunnel, is_remote_node, is_world, reserved,
 };
 
@@ -97,6 +98,15 @@ pub fn check_tunnel<F: Family>(skb: Skb) -> Result<(), Fault> {
         return Ok(());
     }
     action(global!(clear_tunnel4, clear_tunnel6, check_clear_tunnel(skb))).map(drop)
+}
+
+/// For a packet of a pod that the stack routes to another node. The stack encrypts before `netdev_out` translates, so a pod
+/// that has asked this node's port would get the answer from the backend's own address.
+#[inline(always)]
+pub fn exempt_translated_reply<F: FamilyMaps>(skb: Skb, packet: &mut Packet<F>) {
+    if IPSEC.load() != 0 && nat::applies(packet) && nat::knows(skb, packet, CtScope::OUT) {
+        skb.set_mark(Mark::PAST_IPSEC);
+    }
 }
 
 /// Notes for events whether a packet to this identity on the node at `tunnel` will be encrypted.

@@ -172,6 +172,9 @@ fn walk<F: Parse + Rewrite>(skb: Skb, trace: &mut TraceContext) -> Result<i32, F
     let point = if identity == reserved::HOST { TracePoint::TO_HOST } else { TracePoint::TO_STACK };
     event::handed_on(skb, trace, point, flow.report);
     skb.mark_identity(trace.src_identity);
+    if tunnel != 0 {
+        encryption::exempt_translated_reply(skb, packet);
+    }
     Ok(ACT_OK)
 }
 

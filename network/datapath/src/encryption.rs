@@ -20,6 +20,8 @@ pub use ebpf_abi::{EncryptionPeer, Protected, WIREGUARD_PORTS};
 pub const ENCRYPTED_MARK: (u32, u32) = (Mark::ENCRYPTED.0, 0x0f00);
 /// The mark of decrypted packets.
 pub const DECRYPTED_MARK: u32 = Mark::DECRYPTED.0;
+/// The mark of packets that IPsec must not encrypt.
+pub const PAST_IPSEC_MARK: u32 = Mark::PAST_IPSEC.0;
 
 /// The pinned maps.
 pub struct Maps {

@@ -266,11 +266,13 @@ impl Ipsec {
     ) -> BTreeMap<Flows, (StateId, u32)> {
         let all = |ip: IpAddr| if ip.is_ipv4() { IpNet::from(Ipv4Net::default()) } else { Ipv6Net::default().into() };
         let mut policies = BTreeMap::new();
-        // Without these, the kernel drops what it has decrypted.
         for any in own.addresses.iter().map(|address| all(address.ip)) {
-            for direction in [Direction::In, Direction::Forward] {
-                let state = StateId { source: any.addr(), destination: any.addr(), spi: 0 };
-                policies.insert(Flows { direction, source: any, destination: any, port: None }, (state, 0));
+            // Without the first two, the kernel drops what it has decrypted.
+            let exempt = config.datapath.native_routing.then_some(Direction::Out);
+            for direction in [Direction::In, Direction::Forward].into_iter().chain(exempt) {
+                let is_exempt = direction == Direction::Out;
+                let flows = Flows { direction, source: any, destination: any, port: None, is_exempt };
+                policies.insert(flows, (StateId::none(any), 0));
             }
         }
         for peer in peers.values().filter(|peer| peer.is_encrypted()) {
@@ -284,7 +286,7 @@ impl Ipsec {
             for state @ (id, _) in states.iter().filter(|_| config.datapath.uses_tunnel()) {
                 let (source, port) = (all(id.source), Some(config.datapath.tunnel_port));
                 policies.insert(
-                    Flows { direction: Direction::Out, source, destination: id.destination.into(), port },
+                    Flows { direction: Direction::Out, source, destination: id.destination.into(), port, is_exempt: false },
                     *state,
                 );
             }
@@ -292,7 +294,7 @@ impl Ipsec {
                 let of_family = states.iter().find(|(id, _)| id.source.is_ipv4() == theirs.is_ipv4());
                 for ours in own.pod_cidrs().filter(|ours| ours.family() == theirs.family()) {
                     let flows =
-                        Flows { direction: Direction::Out, source: net(ours), destination: net(theirs), port: None };
+                        Flows { direction: Direction::Out, source: net(ours), destination: net(theirs), port: None, is_exempt: false };
                     policies.extend(of_family.or(states.first()).map(|state| (flows, *state)));
                 }
             }

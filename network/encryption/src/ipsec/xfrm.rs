@@ -3,7 +3,7 @@
 use std::collections::BTreeMap;
 use std::net::{IpAddr, Ipv4Addr};
 
-use datapath::encryption::DECRYPTED_MARK;
+use datapath::encryption::{DECRYPTED_MARK, PAST_IPSEC_MARK};
 use ipnet::IpNet;
 use netlink::{Netlink, Result};
 use netlink_packet_core::NLM_F_DUMP;
@@ -19,6 +19,7 @@ use super::key::{Algorithms, Key, Secret};
 const OURS: u32 = 0xca;
 /// The priority of our policies. Those that users write have lower numbers, and win.
 const PRIORITY: u32 = 0x00ca_5e00;
+const PRIORITY_OF_EXEMPT: u32 = PRIORITY - 1;
 const REPLAY_WINDOW: u32 = 1024;
 
 // From linux/xfrm.h and linux/socket.h.
@@ -59,6 +60,8 @@ pub(super) struct Flows {
     pub(super) destination: IpNet,
     /// Only UDP to this port.
     pub(super) port: Option<u16>,
+    /// Only packets that the datapath has marked. They are not encrypted, whatever other policies of ours say.
+    pub(super) is_exempt: bool,
 }
 
 pub(super) struct Xfrm(Netlink);
@@ -67,6 +70,13 @@ pub(super) struct Xfrm(Netlink);
 pub(super) fn request_id(key: &Key) -> u32 {
     let hash = digest(&SHA256, key.to_line().as_bytes());
     u32::from_be_bytes([OURS as u8, hash.as_ref()[0], hash.as_ref()[1], hash.as_ref()[2]])
+}
+
+impl StateId {
+    /// For a policy of these addresses that names no state.
+    pub(super) fn none(all: IpNet) -> Self {
+        Self { source: all.addr(), destination: all.addr(), spi: 0 }
+    }
 }
 
 impl Xfrm {
@@ -160,16 +170,20 @@ impl Xfrm {
             let XfrmMessage::AddPolicy(policy::ModifyMessage { user_policy_info: info, nlas }) = message else {
                 return None;
             };
-            let template = nlas
-                .into_iter()
-                .find_map(|it| if let XfrmAttrs::Template(all) = it { all.into_iter().next() } else { None })?;
             let Selector { saddr, daddr, prefixlen_s, prefixlen_d, dport, family, .. } = info.selector;
             let flows = Flows {
                 direction: *[Direction::In, Direction::Out, Direction::Forward].get(usize::from(info.direction))?,
                 source: IpNet::new(ip(family, &saddr), prefixlen_s).ok()?,
                 destination: IpNet::new(ip(family, &daddr), prefixlen_d).ok()?,
                 port: (dport != 0).then_some(dport),
+                is_exempt: info.priority == PRIORITY_OF_EXEMPT,
             };
+            if flows.is_exempt {
+                return Some((flows, (StateId::none(flows.source), 0)));
+            }
+            let template = nlas
+                .into_iter()
+                .find_map(|it| if let XfrmAttrs::Template(all) = it { all.into_iter().next() } else { None })?;
             let (source, destination) = (ip(template.family, &template.saddr), ip(template.family, &template.id.daddr));
             let state = StateId { source, destination, spi: template.id.spi.try_into().ok()? };
             (info.priority == PRIORITY).then_some((flows, (state, template.reqid)))
@@ -194,14 +208,19 @@ impl Xfrm {
             calgos: u32::MAX,
         };
         let (selector, direction) = (selector(flows), flows.direction as u8);
-        let user_policy_info = UserPolicyInfo { selector, priority: PRIORITY, direction, ..UserPolicyInfo::default() };
-        let message = policy::ModifyMessage { user_policy_info, nlas: vec![XfrmAttrs::Template(vec![template])] };
+        let (priority, attribute) = match flows.is_exempt {
+            true => (PRIORITY_OF_EXEMPT, mark_attribute(PAST_IPSEC_MARK)),
+            false => (PRIORITY, XfrmAttrs::Template(vec![template])),
+        };
+        let user_policy_info = UserPolicyInfo { selector, priority, direction, ..UserPolicyInfo::default() };
+        let message = policy::ModifyMessage { user_policy_info, nlas: vec![attribute] };
         self.send("add the IPsec policy for", &flows.destination.to_string(), XfrmMessage::UpdatePolicy(message))
     }
 
     pub(super) fn delete_policy(&mut self, flows: &Flows) -> Result<()> {
         let user_policy_id = UserPolicyId { selector: selector(flows), index: 0, direction: flows.direction as u8 };
-        let message = XfrmMessage::DeletePolicy(policy::DelGetMessage { user_policy_id, nlas: Vec::new() });
+        let nlas = flows.is_exempt.then(|| mark_attribute(PAST_IPSEC_MARK)).into_iter().collect();
+        let message = XfrmMessage::DeletePolicy(policy::DelGetMessage { user_policy_id, nlas });
         unless_gone(self.send("delete the IPsec policy for", &flows.destination.to_string(), message))
     }
 
