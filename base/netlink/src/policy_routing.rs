@@ -62,15 +62,7 @@ impl Netlink {
     /// # Errors
     /// [`crate::Error::Request`], as below, when the kernel refuses.
     pub fn set_rules(&mut self, priorities: &RangeInclusive<u32>, wanted: &[Rule]) -> Result<()> {
-        let mut present = Vec::new();
-        for family in [AddressFamily::Inet, AddressFamily::Inet6] {
-            let mut message = RuleMessage::default();
-            message.header.family = family;
-            match self.dump("list routing rules", RouteNetlinkMessage::GetRule(message)) {
-                Err(error) if error.is_unsupported() => {}
-                rows => present.extend(rows?.iter().filter_map(as_rule)),
-            }
-        }
+        let mut present: Vec<_> = self.rules()?.iter().filter_map(as_rule).collect();
         present.retain(|rule| priorities.contains(&rule.priority));
         for rule in wanted.iter().filter(|rule| !present.contains(rule)) {
             let (name, message) = (rule.priority.to_string(), RouteNetlinkMessage::NewRule(rule_message(rule)));

@@ -18,6 +18,11 @@ impl Netlink {
     /// # Errors
     /// [`crate::Error::Request`] when the kernel refuses.
     pub fn source_rules(&mut self) -> Result<Vec<SourceRule>> {
+        Ok(self.rules()?.iter().filter_map(as_rule).collect())
+    }
+
+    /// Those of both families.
+    pub(crate) fn rules(&mut self) -> Result<Vec<RouteNetlinkMessage>> {
         let mut found = Vec::new();
         for family in [AddressFamily::Inet, AddressFamily::Inet6] {
             let mut message = RuleMessage::default();
@@ -25,7 +30,7 @@ impl Netlink {
             match self.dump("list routing rules", RouteNetlinkMessage::GetRule(message)) {
                 // A kernel without this family, or without rules, has none.
                 Err(error) if error.is_unsupported() => {}
-                rows => found.extend(rows?.iter().filter_map(as_rule)),
+                rows => found.extend(rows?),
             }
         }
         Ok(found)
