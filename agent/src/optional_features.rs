@@ -47,8 +47,8 @@ pub(crate) fn apply(args: &Args, config: &mut Config) -> Found {
     let uses_bbr = enable_bandwidth_manager
         && enable_bbr
         && has("enable-bbr", "TCP keeps its congestion control", netlink::write_sysctl(CONGESTION_CONTROL, "bbr"));
-    if enable_bbr && !enable_bandwidth_manager {
-        lacks("enable-bbr", "--enable-bbr has no effect without --enable-bandwidth-manager".to_owned());
+    for (option, needed) in without_effect(args) {
+        lacks(option, format!("--{option} has no effect without --{needed}"));
     }
     if config.bandwidth_manager && config.native_routing && config.encryption == Some(Encryption::Ipsec) {
         config.bandwidth_manager = false;
@@ -72,4 +72,26 @@ pub(crate) fn apply(args: &Args, config: &mut Config) -> Found {
     }
     found.congestion_control = uses_bbr.then(|| if enable_bbr_hostns_only { "cubic" } else { "bbr" }.to_owned());
     found
+}
+
+/// Options that are given although their feature is off, each with the option that turns it on.
+fn without_effect(args: &Args) -> impl Iterator<Item = (&'static str, &'static str)> {
+    let (bandwidth, encryption, proofs) = (&args.bandwidth, &args.encryption, &args.authentication);
+    let manager = ("enable-bandwidth-manager", bandwidth.enable_bandwidth_manager);
+    let wireguard = ("enable-wireguard", encryption.enable_wireguard);
+    let either = ("enable-wireguard or --enable-ipsec", encryption.enable_wireguard || encryption.enable_ipsec);
+    let mutual = ("mesh-auth-mutual-enabled", args.policy.mesh_auth_mutual_enabled);
+    let options = [
+        ("enable-bbr", bandwidth.enable_bbr, manager),
+        ("enable-bbr-hostns-only", bandwidth.enable_bbr_hostns_only, ("enable-bbr", bandwidth.enable_bbr)),
+        ("wireguard-persistent-keepalive", !encryption.wireguard_persistent_keepalive.is_zero(), wireguard),
+        ("ipsec-key-file", encryption.ipsec_key_file.is_some(), ("enable-ipsec", encryption.enable_ipsec)),
+        ("encryption-clear-clusters", !encryption.encryption_clear_clusters.is_empty(), either),
+        ("encryption-strict-egress-cidr", !encryption.encryption_strict_egress_cidr.is_empty(), either),
+        ("mesh-auth-cert-file", proofs.mesh_auth_cert_file.is_some(), mutual),
+        ("mesh-auth-ca-file", proofs.mesh_auth_ca_file.is_some(), mutual),
+    ];
+    options
+        .into_iter()
+        .filter_map(|(option, is_given, (needed, is_on))| (is_given && !is_on).then_some((option, needed)))
 }

@@ -151,6 +151,7 @@ fn a_cluster_stops_encrypting(mesh: &mut Mesh, [a, b, w]: &[Peer; 3]) -> Result<
     a.is_dropped(w.at(false, PORT))?;
     w.is_dropped(a.at(false, PORT))?;
     shows(mesh, "east-1", "--encryption-clear-clusters")?;
+    shows(mesh, "west-1", "--encryption-clear-clusters has no effect without --enable-wireguard or")?;
     let left = testbed::run(
         &mesh.node("west-1")?.netns,
         &["sh", "-c", "ip -o link; ip rule; ip xfrm state; ip xfrm policy; true"],
