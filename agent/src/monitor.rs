@@ -101,7 +101,7 @@ fn describe(event: &DatapathEvent, identities: &Snapshot<Identity>, endpoints: &
             let (source, destination) = (SocketAddr::new(to.src, to.src_port), SocketAddr::new(to.dst, to.dst_port));
             ("trace", format!("translated to {source} -> {destination}"), 0, None)
         }
-        EventKind::PolicyVerdict { verdict, direction, match_type, audited } => {
+        EventKind::PolicyVerdict { verdict, direction, match_type, audited, .. } => {
             detail.push(format!("match {}", match_type.as_str()));
             if *audited {
                 detail.push("audited".to_owned());

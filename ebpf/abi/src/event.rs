@@ -54,6 +54,8 @@ impl MatchKind {
     pub const ALL: u8 = 4;
     pub const L3_PROTO: u8 = 5;
     pub const PROTO_ONLY: u8 = 6;
+    /// The bits from here on have the rule's mode of authentication, as [`crate::PolicyEntry::auth`] has it.
+    pub const AUTH_SHIFT: u8 = 5;
 }
 
 /// Bits of an event.

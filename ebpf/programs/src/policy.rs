@@ -23,12 +23,13 @@ const FILE: SourceFile = SourceFile::Policy;
 
 /// The entry is for an aggregate, or for any identity.
 const ANY: u8 = 0x80;
+const AUTH_BITS: u8 = 3 << MatchKind::AUTH_SHIFT;
 const NO_ROW: u8 = 0xff;
 
 struct Verdict {
     /// `None`: allowed.
     fault: Option<Fault>,
-    /// The chosen row's L4 prefix, with `ANY` for identity 0; or `NO_ROW`.
+    /// The chosen row's L4 prefix, with `ANY` for identity 0 and with `AUTH_BITS`; or `NO_ROW`.
     row: u8,
     /// For [`Packet::redirect`].
     redirect: u16,
@@ -110,15 +111,18 @@ fn rows_of(set: u32) -> *mut c_void {
 /// The [`MatchKind`] that an event names.
 #[inline(always)]
 fn matched(row: u8) -> u8 {
-    match row {
-        NO_ROW => MatchKind::NONE,
+    if row == NO_ROW {
+        return MatchKind::NONE;
+    }
+    let kind = match row & !AUTH_BITS {
         0 => MatchKind::L3_ONLY,
         8 => MatchKind::L3_PROTO,
         ANY => MatchKind::ALL,
         specific if specific & ANY == 0 => MatchKind::L3_L4,
         row if row == ANY | 8 => MatchKind::PROTO_ONLY,
         _ => MatchKind::L4_ONLY,
-    }
+    };
+    kind | row & AUTH_BITS
 }
 
 #[inline(always)]
@@ -136,14 +140,20 @@ fn decide<F: Family>(
         rank if rank & NEEDS_PROOF != 0
             && (rank & ALWAYS_FAILS != 0 || !authentication::is_proved::<F>(remote, peer())) =>
         {
-            Verdict { fault: Some(fault!(AUTH_REQUIRED)), row: NO_ROW, redirect: 0 }
+            Verdict { fault: Some(fault!(AUTH_REQUIRED)), row: row_of(rank), redirect: 0 }
         }
         rank => Verdict {
             fault: if rank & IS_DENY != 0 { Some(fault!(POLICY_DENY)) } else { None },
-            row: ((rank >> PREFIX_SHIFT) as u8 & 0x1f) | if rank & IS_EXACT != 0 { 0 } else { ANY },
+            row: row_of(rank),
             redirect: rank as u16,
         },
     }
+}
+
+#[inline(always)]
+fn row_of(rank: u64) -> u8 {
+    let auth = ((rank >> AUTH_SHIFT) as u8) << MatchKind::AUTH_SHIFT;
+    auth | ((rank >> PREFIX_SHIFT) as u8 & 0x1f) | if rank & IS_EXACT != 0 { 0 } else { ANY }
 }
 
 /// A rank is a row's precedence, then the five bits of its L4 prefix, then the four bits below, then its `proxy_port`.

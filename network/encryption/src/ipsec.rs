@@ -286,15 +286,26 @@ impl Ipsec {
             for state @ (id, _) in states.iter().filter(|_| config.datapath.uses_tunnel()) {
                 let (source, port) = (all(id.source), Some(config.datapath.tunnel_port));
                 policies.insert(
-                    Flows { direction: Direction::Out, source, destination: id.destination.into(), port, is_exempt: false },
+                    Flows {
+                        direction: Direction::Out,
+                        source,
+                        destination: id.destination.into(),
+                        port,
+                        is_exempt: false,
+                    },
                     *state,
                 );
             }
             for theirs in peer.node.pod_cidrs().filter(|range| config.datapath.native_routing && range.bits() > 0) {
                 let of_family = states.iter().find(|(id, _)| id.source.is_ipv4() == theirs.is_ipv4());
                 for ours in own.pod_cidrs().filter(|ours| ours.family() == theirs.family()) {
-                    let flows =
-                        Flows { direction: Direction::Out, source: net(ours), destination: net(theirs), port: None, is_exempt: false };
+                    let flows = Flows {
+                        direction: Direction::Out,
+                        source: net(ours),
+                        destination: net(theirs),
+                        port: None,
+                        is_exempt: false,
+                    };
                     policies.extend(of_family.or(states.first()).map(|state| (flows, *state)));
                 }
             }

@@ -49,6 +49,8 @@ pub enum EventKind {
         direction: Direction,
         verdict: Verdict,
         match_type: MatchType,
+        /// What the rule demands.
+        authentication: crate::Authentication,
         audited: bool,
     },
 }

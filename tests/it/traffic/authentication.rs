@@ -19,7 +19,6 @@ struct Scene {
 }
 
 #[test]
-#[ignore = "needs --long: a mesh of its own"]
 fn pods_pass_only_when_their_node_has_proved_their_identity() {
     let Some(_machine) = crate::lock_machine("authentication") else { return };
     let folder = tempfile::tempdir().expect("a folder");
@@ -32,6 +31,7 @@ fn run(folder: &Path) -> Result<()> {
     let authority = Authority::new(&pki, Vec::new())?;
     let mut agent_flags = flags(authority.issue_for("all", names.to_vec())?);
     agent_flags.push(format!("--mesh-auth-ca-file={}", authority_file(&pki).display()));
+    agent_flags.push("--enable-hubble".to_owned());
     let mut plan = Plan { agent_flags, ..crate::plan(folder, 2) };
     plan.clusters[1].nodes.truncate(1);
     let mut mesh = crate::mesh(plan)?;
@@ -43,6 +43,7 @@ fn run(folder: &Path) -> Result<()> {
 
     scene.require(&json!([rule("test-always-fail")]))?;
     scene.expect([false; 3]).context("test-always-fail")?;
+    scene.has_flow("DROPPED", "TEST_ALWAYS_FAIL")?;
     let exception =
         json!({"toPorts": [{"ports": [{"port": PORT.to_string()}]}], "authentication": {"mode": "disabled"}});
     scene.require(&json!([rule("test-always-fail"), exception]))?;
@@ -51,6 +52,7 @@ fn run(folder: &Path) -> Result<()> {
     scene.expect([false; 3]).context("a more specific rule inherits it")?;
     scene.require(&json!([rule("required")]))?;
     scene.expect([true; 3]).context("required")?;
+    scene.has_flow("FORWARDED", "SPIRE")?;
     a_new_pod_of_a_known_pair_loses_no_packet(&mut scene)?;
     proofs_outlive_agents(&mut scene)?;
 
@@ -71,9 +73,33 @@ fn run(folder: &Path) -> Result<()> {
     }
     scene.restart("west-1", Some(flags(authority.issue_for("west", names[1..].to_vec())?)))?;
     scene.expect([true; 3]).context("with the right certificate again")?;
+    a_cluster_has_an_authority_of_its_own(&mut scene, folder, &authority_file(&pki))?;
     let output = scene.causeway(&["connectivity", "test", "--test", "echo-ingress-.*auth"])?;
     ensure!(!output.contains("mesh-auth-mutual-enabled") && output.contains("mutual-auth-spiffe"), "{output}");
     Ok(())
+}
+
+/// Its node uses the certificate that it has for Hubble. Each side has the other's authority in the client file.
+fn a_cluster_has_an_authority_of_its_own(scene: &mut Scene, folder: &Path, of_east: &Path) -> Result<()> {
+    let pki = folder.join("of-west");
+    let (cert, key) =
+        Authority::new(&pki, Vec::new())?.issue_for("west", vec!["*.west.hubble-grpc.cilium.io".into()])?;
+    let files = [("cert-file", cert), ("key-file", key), ("client-ca-files", authority_file(&pki))];
+    let mut flags = Vec::from(files.map(|(name, file)| format!("--hubble-tls-{name}={}", file.display())));
+    flags.push("--mesh-auth-mutual-enabled".to_owned());
+    let trust = |scene: &Scene, node: &str, cluster: &str, authority: &Path| {
+        let words = scene.mesh.agents[node].command_line();
+        let folder = words.iter().find_map(|word| word.strip_prefix("--clustermesh-config="));
+        let file = Path::new(folder.context("the agent has client files")?).join(cluster);
+        let text = format!("{}\ntrusted-ca-file: {}\n", std::fs::read_to_string(&file)?, authority.display());
+        anyhow::Ok(std::fs::write(file, text)?)
+    };
+    trust(scene, "west-1", "east", of_east)?;
+    scene.restart_without("west-1", |word| word.starts_with("--mesh-auth"), flags)?;
+    scene.restart("east-1", None)?;
+    scene.expect([true, true, false]).context("an authority that east does not know")?;
+    trust(scene, "east-1", "west", &authority_file(&pki))?;
+    scene.expect([true; 3]).context("the authority of the client file")
 }
 
 /// Cilium drops the first packet of every pair.
@@ -133,12 +159,13 @@ impl Scene {
 
     /// Restarts an agent, with these flags in place of those for its certificate.
     fn restart(&mut self, node: &str, flags: Option<Vec<String>>) -> Result<()> {
+        let pair = |word: &str| word.starts_with("--mesh-auth") && !word.starts_with("--mesh-auth-ca");
+        self.restart_without(node, |word| flags.is_some() && pair(word), flags.clone().unwrap_or_default())
+    }
+
+    fn restart_without(&mut self, node: &str, is_old: impl Fn(&str) -> bool, flags: Vec<String>) -> Result<()> {
         let agent = self.mesh.agents.get_mut(node).context("an agent")?;
-        let mut words = agent.command_line().to_vec();
-        if let Some(flags) = flags {
-            words.retain(|word| !word.starts_with("--mesh-auth") || word.starts_with("--mesh-auth-ca"));
-            words.extend(flags);
-        }
+        let words = agent.command_line().iter().filter(|word| !is_old(word)).cloned().chain(flags).collect();
         agent.stop()?;
         self.mesh.restart_agent_as(node, words)?;
         self.mesh.wait_ready(&self.mesh.node(node)?.clone())
@@ -146,6 +173,16 @@ impl Scene {
 
     fn causeway(&self, words: &[&str]) -> Result<String> {
         self.mesh.causeway(self.mesh.node("east-1")?, words)
+    }
+
+    fn has_flow(&self, verdict: &str, kind: &str) -> Result<()> {
+        let socket = self.mesh.node("east-1")?.socket.with_file_name("hubble.sock");
+        let server = format!("--server=unix://{}", socket.display());
+        wait_until("a flow names the kind of proof", CONVERGE, || {
+            let text = self.causeway(&["hubble", "observe", &server, "-t", "policy-verdict", "--verdict", verdict])?;
+            ensure!(text.contains(&format!("Auth: {kind}")), "{text}");
+            Ok(())
+        })
     }
 
     fn dropped(&self) -> Result<f64> {

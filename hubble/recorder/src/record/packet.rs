@@ -28,7 +28,13 @@ pub(super) fn fill(flow: &mut Flow, event: &DatapathEvent, is_redirected: bool) 
             flow.file = Some(pb::FileInfo { name: datapath::events::source_file(file).to_owned(), line: line.into() });
             reason.0.into()
         }
-        EventKind::PolicyVerdict { direction, verdict, match_type, audited } => {
+        EventKind::PolicyVerdict { direction, verdict, match_type, authentication, audited } => {
+            flow.set_auth_type(match authentication {
+                model::Authentication::Disabled => pb::AuthType::Disabled,
+                // Hubble's API has no other name for a proof by certificates.
+                model::Authentication::Required => pb::AuthType::Spire,
+                model::Authentication::AlwaysFails => pb::AuthType::TestAlwaysFail,
+            });
             flow.set_traffic_direction(traffic_direction(direction));
             flow.policy_match_type = match_type as u32;
             flow.set_verdict(match verdict {

@@ -1,10 +1,10 @@
 //! One record of the ring as a `DatapathEvent`.
 
 use crate::addr::ip6;
-use ebpf_abi::{Ct6Key, Event, EventFlags, EventKind as Kind, Plain, Translation};
+use ebpf_abi::{Ct6Key, Event, EventFlags, EventKind as Kind, MatchKind, Plain, PolicyEntry, Translation};
 use model::{
-    DatapathEvent, Direction, DropReason, EndpointId, EventKind, EventTuple, MatchType, NumericIdentity, TracePoint,
-    TraceReason, Verdict,
+    Authentication, DatapathEvent, Direction, DropReason, EndpointId, EventKind, EventTuple, MatchType,
+    NumericIdentity, TracePoint, TraceReason, Verdict,
 };
 use std::net::IpAddr;
 use std::time::{Duration, SystemTime};
@@ -48,7 +48,12 @@ pub fn decode(event: &Event, boot: SystemTime) -> Option<DatapathEvent> {
         Kind::VERDICT => EventKind::PolicyVerdict {
             direction,
             verdict: Verdict::from_code(event.verdict),
-            match_type: MatchType::from_code(event.matched)?,
+            match_type: MatchType::from_code(event.matched & ((1 << MatchKind::AUTH_SHIFT) - 1))?,
+            authentication: match event.matched >> MatchKind::AUTH_SHIFT {
+                PolicyEntry::AUTH_REQUIRED => Authentication::Required,
+                PolicyEntry::AUTH_ALWAYS_FAILS => Authentication::AlwaysFails,
+                _ => Authentication::Disabled,
+            },
             audited: event.flags & EventFlags::AUDITED != 0,
         },
         _ => return None,
@@ -185,6 +190,7 @@ mod tests {
                 direction: Direction::Egress,
                 verdict: Verdict::Deny(DropReason::POLICY_DENIED),
                 match_type: MatchType::L3L4,
+                authentication: Authentication::Disabled,
                 audited: false
             }
         );

@@ -67,6 +67,7 @@ fn a_denial_is_reported_with_both_identities_and_its_line() {
                 direction: Direction::Egress,
                 verdict: Verdict::Allow,
                 match_type: MatchType::All,
+                authentication: model::Authentication::Disabled,
                 audited: false
             }
         );
@@ -76,6 +77,7 @@ fn a_denial_is_reported_with_both_identities_and_its_line() {
                 direction: Direction::Ingress,
                 verdict: Verdict::Deny(DropReason::POLICY_DENIED),
                 match_type: MatchType::None,
+                authentication: model::Authentication::Disabled,
                 audited: false
             }
         );
