@@ -7,6 +7,21 @@ use anyhow::{Context, Result, ensure};
 use serde_json::Value;
 use testbed::Binaries;
 
+/// Scenarios that run only with `--long`: those that `chaos run all` leaves out, and those that take a minute on a busy machine.
+const LONG: [&str; 11] = [
+    "bgp-link-cut",
+    "bgp-router-restart",
+    "clock-jumped",
+    "envoy-killed",
+    "lease-outlived",
+    "mesh-cut-one-way",
+    "operator-doubled",
+    "operator-gone",
+    "remote-store-wiped",
+    "remote-unreachable",
+    "store-refilled",
+];
+
 #[test]
 fn nothing_is_lost_when_something_dies() {
     on_a_demo("chaos", scenario);
@@ -14,6 +29,7 @@ fn nothing_is_lost_when_something_dies() {
 
 /// API servers and mirrors only have copies, so their failures must not affect packets and policies.
 #[test]
+#[ignore = "needs --long: it takes ten minutes beside other tests"]
 fn nothing_is_lost_with_what_clusters_show() {
     on_a_demo("chaos of API servers", |dir| {
         demo(dir, &["--keep", "--clusters", "3", "--only", "4"])?;
@@ -55,16 +71,17 @@ fn scenario(dir: &Path) -> Result<()> {
     let unknown = chaos(dir, &["run", "everything"]).err().map(|error| error.to_string()).unwrap_or_default();
     ensure!(unknown.contains("there is no scenario"), "{unknown}");
     let mut listed: Vec<Value> = serde_json::from_str(&chaos(dir, &["list", "-o", "json"])?)?;
-    listed.retain(|row| row["mesh"] == "any");
-    let mut words = vec!["run", "all", "-o", "json"];
-    words.extend(long.then_some("--long"));
+    listed.retain(|row| row["mesh"] == "any" && (long || !LONG.iter().any(|name| row["name"] == *name)));
+    let names = listed.iter().filter_map(|row| row["name"].as_str()).collect();
+    let words = [vec!["run", "-o", "json"], if long { vec!["all", "--long"] } else { names }].concat();
+    println!("ran {} scenarios{}", listed.len(), if long { "" } else { "; the others need --long" });
     let run = chaos(dir, &words);
     let report: Value = serde_json::from_str(&std::fs::read_to_string(dir.join("chaos/report.json"))?)?;
     println!("{}", chaos(dir, &["report"])?);
     let ran = report["scenarios"].as_array().context("a report has scenarios")?;
     let left_out = report["left_out"].as_array().context("a report says what it left out")?;
     ensure!(
-        ran.len() + left_out.len() == listed.len() && ran.len() >= 28,
+        ran.len() == listed.len() && ran.len() + if long { 0 } else { LONG.len() } >= 34,
         "{} of {} scenarios ran",
         ran.len(),
         listed.len()

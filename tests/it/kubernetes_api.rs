@@ -148,6 +148,7 @@ fn run_gateways(clusters: u32, steps: &[Step]) {
 }
 
 #[test]
+#[ignore = "needs --long: it takes five minutes beside other tests"]
 fn the_operator_serves_gateways_with_the_rights_of_the_chart() {
     run_gateways(
         2,
