@@ -211,6 +211,8 @@ encryption:
       enabled: false
   wireguard:
     persistentKeepalive: 0s
+    # For kernels without WireGuard: run wireguard-go in pods of its own, so that a restart of the agent interrupts nothing.
+    userspaceFallback: false
   ipsec:
     secretName: cilium-ipsec-keys
     keyFile: keys

@@ -16,7 +16,7 @@ pub struct Options {
     /// Encrypt the packets of pods between nodes by WireGuard, on UDP 51871 and, while a key is replaced, 51872
     #[arg(long, default_value_t = false, num_args = 0..=1, default_missing_value = "true", action = Set)]
     pub enable_wireguard: bool,
-    /// Where the kernel has no WireGuard: the program that stands in for it
+    /// Where the kernel has no WireGuard: the program that stands in for it, or `none` if a service of its own runs that
     #[arg(long, default_value = "wireguard-go", value_name = "PROGRAM")]
     pub wireguard_program: PathBuf,
     /// Send each peer an empty packet this often, which keeps the way through a firewall or NAT open; 0s for never

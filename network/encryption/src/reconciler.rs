@@ -236,7 +236,7 @@ impl Reconciler {
                 let silent =
                     usable.filter(|peer| it.silent_since(&peer.node).is_some_and(|since| now - since > SILENCE));
                 let text = "no WireGuard handshake; if the node is up, let UDP 51871 through, or run `causeway doctor`";
-                [notice("no-handshake", silent.collect(), text), it.notice(&self.config)]
+                [notice("no-handshake", silent.collect(), text), it.notice()]
             }
             Method::Ipsec(it) => {
                 let text = "it has another IPsec key; give all nodes of all clusters the same --ipsec-key-file";

@@ -61,8 +61,7 @@ impl Wireguard {
         let mut wireguard = Self { file, keys, devices, routes, rotation, silent };
         wireguard.read(config, maps, true, runtime::now())?;
         if wireguard.devices[MAIN].is_userspace() {
-            let program = config.options.wireguard_program.display().to_string();
-            tracing::warn!(program, "this kernel has no WireGuard, so a slower program encrypts");
+            tracing::warn!("this kernel has no WireGuard, so a slower program encrypts");
         }
         Ok(wireguard)
     }
@@ -158,12 +157,9 @@ impl Wireguard {
         }
     }
 
-    pub(crate) fn notice(&self, config: &Config) -> Option<Alarm> {
-        let program = config.options.wireguard_program.display();
-        let text = format!(
-            "this kernel has no WireGuard, so {program} encrypts, which is slower; install the module wireguard"
-        );
-        self.devices[MAIN].is_userspace().then(|| Alarm::notice("encryption/userspace", text))
+    pub(crate) fn notice(&self) -> Option<Alarm> {
+        let text = "this kernel has no WireGuard, so a program encrypts, which is slower; install the module wireguard";
+        self.devices[MAIN].is_userspace().then(|| Alarm::notice("encryption/userspace", text.to_owned()))
     }
 
     pub(crate) fn status(&self, config: &Config, own: &Node) -> Result<WireguardStatus> {

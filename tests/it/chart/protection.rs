@@ -55,6 +55,8 @@ fn encryption_reaches_the_agents() {
         ] {
             assert_eq!(wireguard.option(option), value);
         }
+        let fallback = "encryption.enabled=true,encryption.type=wireguard,encryption.wireguard.userspaceFallback=true";
+        assert_eq!(Objects::of(fallback).option("wireguard-program"), "none");
         assert_eq!(Objects::of("encryption.enabled=true").option("ipsec-key-file"), "/etc/ipsec/keys");
         let error =
             Objects::try_of(&["--set", "encryption.enabled=true,encryption.nodeEncryption=true"]).err().unwrap();

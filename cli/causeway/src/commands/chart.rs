@@ -6,6 +6,7 @@ mod missing_objects;
 mod mount;
 mod store;
 mod uninstall;
+mod wireguard;
 
 use std::path::PathBuf;
 use std::process::ExitCode;
@@ -47,6 +48,12 @@ pub(crate) enum Command {
         /// Addresses, each as IP:PORT
         addresses: Vec<std::net::SocketAddr>,
     },
+    /// Run wireguard-go for a device, unless the kernel has WireGuard
+    Wireguard {
+        /// Name of the device
+        #[arg(value_parser = datapath::WIREGUARD_DEVICES)]
+        device: String,
+    },
     /// Do nothing until a signal arrives
     Pause,
 }
@@ -84,6 +91,7 @@ pub(crate) async fn run(command: Command) -> Result<ExitCode> {
             uninstall::wait_for_nodes(&Connection::open(&api_server).await?, &namespace, &name).await?;
         }
         Command::Probe { addresses } => clustermesh_commands::probe::run(&addresses).await?,
+        Command::Wireguard { device } => wireguard::provide(&device).await?,
         Command::Pause => drop(runtime::terminated().await?),
     }
     Ok(ExitCode::SUCCESS)

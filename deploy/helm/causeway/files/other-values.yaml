@@ -31,7 +31,7 @@ idle: >-
   dnsProxy.preAllocateIdentities dnsProxy.socketLingerTimeout egressGateway.reconciliationTriggerInterval enableCriticalPriorityClass
   enableInternalTrafficPolicy enableK8sEndpointSlice enableXTSocketFallback encryption.ipsec.interface
   encryption.strictMode.allowRemoteNodeIdentities encryption.strictMode.cidr encryption.strictMode.enabled
-  encryption.strictMode.egress.allowRemoteNodeIdentities encryption.wireguard.userspaceFallback encryption.ztunnel
+  encryption.strictMode.egress.allowRemoteNodeIdentities encryption.ztunnel
   endpointLockdownOnMapOverflow eni envoy.enabled envoy.prometheus.serviceMonitor
   envoy.rollOutPods envoy.securityContext envoyConfig.retryInterval externalIPs global healthCheckICMPFailureThreshold hostServices
   hubble.dropEventEmitter hubble.hostUsers hubble.metrics.enableOpenMetrics hubble.peerService.clusterDomain

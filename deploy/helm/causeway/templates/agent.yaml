@@ -7,6 +7,7 @@
 {{- $hubble := include "causeway.hubble" . | fromJson }}
 {{- $ofHubble := include "causeway.hubbleAgentVolumes" . | fromJson }}
 {{- $ipsec := and .Values.encryption.enabled (eq .Values.encryption.type "ipsec") .Values.encryption.ipsec }}
+{{- $wireguard := and .Values.encryption.enabled (eq .Values.encryption.type "wireguard") }}
 apiVersion: apps/v1
 kind: DaemonSet
 metadata: {{- include "causeway.metadata" (list . "causeway") | nindent 2 }}
@@ -87,6 +88,10 @@ spec:
             - {name: netns, mountPath: /var/run/netns, mountPropagation: HostToContainer}
             - {name: cgroup, mountPath: /host/cgroup}
             - {name: ip-masq-agent, mountPath: /etc/causeway/ip-masq-agent, readOnly: true}
+            {{- if $wireguard }}
+            # For wireguard-go, on a kernel without WireGuard.
+            - {name: tun, mountPath: /dev/net}
+            {{- end }}
             {{- with $ipsec }}
             - {name: ipsec, mountPath: {{ quote .mountPath }}, readOnly: true}
             {{- end }}
@@ -108,6 +113,9 @@ spec:
         - {name: netns, hostPath: {path: /var/run/netns, type: DirectoryOrCreate}}
         - {name: cgroup, hostPath: {path: {{ quote $cgroup }}{{ if $mountsCgroup }}, type: DirectoryOrCreate{{ end }}}}
         - {name: ip-masq-agent, configMap: {name: ip-masq-agent, optional: true}}
+        {{- if $wireguard }}
+        - {name: tun, hostPath: {path: /dev/net, type: DirectoryOrCreate}}
+        {{- end }}
         {{- with $ipsec }}
         - {name: ipsec, secret: {secretName: {{ quote .secretName }}, defaultMode: 0400}}
         {{- end }}

@@ -141,6 +141,7 @@
   {{- end }}
   {{- if eq .type "wireguard" }}
     {{- $_ = set $options "wireguard-persistent-keepalive" .wireguard.persistentKeepalive }}
+    {{- $_ = set $options "wireguard-program" (ternary "none" "" .wireguard.userspaceFallback) }}
   {{- else if eq .type "ipsec" }}
     {{- $_ = merge $options (dict
       "ipsec-key-file" (print .ipsec.mountPath "/" .ipsec.keyFile)

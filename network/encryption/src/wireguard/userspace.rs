@@ -33,6 +33,10 @@ impl Program {
     }
 
     pub(super) fn start(program: &Path, folder: &Path, device: &str) -> Result<Self> {
+        ensure!(
+            program != Path::new("none"),
+            "this kernel has no WireGuard, and no program has made the device yet: see the pods of causeway-wireguard"
+        );
         let log = folder.join(format!("{device}.log"));
         let start = || {
             [folder, Path::new(SOCKETS)].into_iter().try_for_each(fs::create_dir_all)?;

@@ -1,0 +1,34 @@
+{{- include "causeway.complete" . }}
+{{- $encryption := .Values.encryption }}
+{{- if and $encryption.enabled (eq $encryption.type "wireguard") $encryption.wireguard.userspaceFallback }}
+apiVersion: apps/v1
+kind: DaemonSet
+metadata: {{- include "causeway.metadata" (list . "causeway-wireguard" (dict "k8s-app" "causeway-wireguard")) | nindent 2 }}
+spec:
+  selector: {matchLabels: {k8s-app: causeway-wireguard}}
+  # The node's pods are cut off while this pod is replaced.
+  updateStrategy: {type: OnDelete}
+  template:
+    metadata:
+      labels: {k8s-app: causeway-wireguard, app.kubernetes.io/part-of: causeway}
+    spec:
+      {{- include "causeway.scheduling" (list . .Values "system-node-critical") | nindent 6 }}
+      automountServiceAccountToken: false
+      containers:
+        {{- range list "wg0" "wg1" }}
+        - name: {{ . }}
+          {{- include "causeway.image" $ | nindent 10 }}
+          command: [causeway, chart, wireguard, causeway_{{ . }}]
+          securityContext:
+            capabilities: {drop: [ALL], add: [NET_ADMIN]}
+            allowPrivilegeEscalation: false
+            readOnlyRootFilesystem: true
+            seLinuxOptions: {{ toJson $.Values.securityContext.seLinuxOptions }}
+          volumeMounts:
+            - {name: tun, mountPath: /dev/net}
+            - {name: sockets, mountPath: /var/run/wireguard}
+        {{- end }}
+      volumes:
+        - {name: tun, hostPath: {path: /dev/net, type: DirectoryOrCreate}}
+        - {name: sockets, hostPath: {path: /var/run/causeway/state/wireguard, type: DirectoryOrCreate}}
+{{- end }}
