@@ -28,6 +28,9 @@ pub(crate) struct Args {
     /// How many clusters, 2 to 4; from three on they meet through API servers and mirrors, with TLS
     #[arg(long)]
     clusters: Option<u32>,
+    /// Encrypt by WireGuard, and prove that the underlay shows nothing of the pods
+    #[arg(long, conflicts_with = "only")]
+    enable_wireguard: bool,
     /// On real Kubernetes nodes, installed by the Helm chart; needs Go and micromamba
     #[arg(long, conflicts_with_all = ["store", "clusters"])]
     kubernetes: bool,
@@ -43,7 +46,12 @@ pub(crate) fn run(args: &Args) -> Result<()> {
         );
     }
     let mut demo = if args.kubernetes { on_kubernetes(args)? } else { on_plain_nodes(args)? };
-    for (set, flag) in [(args.keep, "--keep"), (args.down, "--down"), (args.long, "--long")] {
+    for (set, flag) in [
+        (args.keep, "--keep"),
+        (args.down, "--down"),
+        (args.long, "--long"),
+        (args.enable_wireguard, "--enable-wireguard"),
+    ] {
         if set {
             demo.arg(flag);
         }

@@ -78,9 +78,12 @@ impl Cluster {
     /// Waits until all Deployments and DaemonSets of a namespace are rolled out.
     pub(super) fn wait_for_rollout(&self, namespace: &str) -> Result<()> {
         let pods = || self.kubectl("get pods -A -o wide").unwrap_or_default();
-        self.kubectl(&format!("-n {namespace} rollout status deployments,daemonsets --timeout=5m"))
-            .with_context(pods)
-            .map(drop)
+        // kubectl refuses to wait for pods that are replaced only by hand.
+        self.kubectl(&format!(
+            "-n {namespace} rollout status deployments,daemonsets -l k8s-app!=causeway-wireguard --timeout=5m"
+        ))
+        .with_context(pods)
+        .map(drop)
     }
 
     /// Waits until the pods with a label `app` in the namespace default are so many, and returns them by node.

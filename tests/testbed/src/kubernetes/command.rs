@@ -12,7 +12,7 @@ use super::stage::Stage;
 use super::{node, tools};
 use crate::command::print::print_line;
 use crate::command::{folder, machine, signals};
-use crate::{Ledger, Plan, StoreKind, take_down};
+use crate::{Ledger, Plan, StoreKind, Wiretap, take_down};
 
 /// What the user chooses.
 #[derive(Debug, clap::Args)]
@@ -29,6 +29,9 @@ pub struct Options {
     /// Give outages their full length
     #[arg(long)]
     long: bool,
+    /// Encrypt by WireGuard, and prove that the underlay shows nothing of the pods
+    #[arg(long, conflicts_with = "only")]
+    enable_wireguard: bool,
     /// Run these proofs or scenarios against the clusters that --keep has left
     #[arg(long, value_delimiter = ',', conflicts_with = "down")]
     only: Vec<String>,
@@ -50,7 +53,8 @@ pub fn run(options: &Options) -> Result<()> {
         return run_steps(Stage { ledger, ..stage }, &steps, options, print);
     }
     let Some(run_id) = begin(&dir, options.down)? else { return Ok(()) };
-    let stage = Stage::start(Plan::new(&run_id, &dir, 2), Ledger::create(&run_id, &ledger)?, print);
+    let stage =
+        Stage::start(Plan::new(&run_id, &dir, 2), Ledger::create(&run_id, &ledger)?, options.enable_wireguard, print);
     let result = stage.and_then(|stage| run_steps(stage, &steps, options, print));
     finish(&dir, &run_id, options.keep, result)
 }
@@ -94,7 +98,14 @@ fn run_steps(mut stage: Stage, steps: &[Step], options: &Options, print: impl Fn
     let save = |stage: &Stage| anyhow::Ok(fs::write(stage.plan.dir.join("stage.json"), serde_json::to_vec(stage)?)?);
     save(&stage)?;
     for (name, step) in steps {
-        let seen = step(&mut stage);
+        // Pods lose their network with the release, and there are none before the nodes are ready.
+        let is_tapped = stage.encrypts && ![PROOFS[0].0, UNINSTALL.0].contains(name);
+        let wiretap = is_tapped.then(|| Wiretap::start(&stage.plan)).transpose()?;
+        let seen = step(&mut stage).and_then(|seen| match wiretap.map(Wiretap::stop).transpose()? {
+            None => Ok(seen),
+            Some(heard) if heard.clear.is_empty() => Ok(format!("{seen}; {} encrypted packets", heard.encrypted)),
+            Some(heard) => heard.check_encrypted().map(|()| seen),
+        });
         save(&stage)?;
         print(&format!("holds  {name}: {}", seen.with_context(|| format!("{name} FAILED"))?));
     }

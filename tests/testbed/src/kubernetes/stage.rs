@@ -16,6 +16,7 @@ pub(super) struct Stage {
     pub(super) west: Cluster,
     /// What each node had before the installation.
     pub(super) inventories: BTreeMap<String, String>,
+    pub(super) encrypts: bool,
     #[serde(skip)]
     pub(super) ledger: Ledger,
     /// Whether outages have their full length.
@@ -24,7 +25,7 @@ pub(super) struct Stage {
 }
 
 impl Stage {
-    pub(super) fn start(plan: Plan, mut ledger: Ledger, print: impl Fn(&str)) -> Result<Self> {
+    pub(super) fn start(plan: Plan, mut ledger: Ledger, encrypts: bool, print: impl Fn(&str)) -> Result<Self> {
         Network::create(&plan, &mut ledger)?;
         let mut east = Cluster::start(&plan, &plan.clusters[0], &mut ledger)?;
         let mut west = Cluster::start(&plan, &plan.clusters[1], &mut ledger)?;
@@ -45,10 +46,10 @@ impl Stage {
             }
         }
         print("four nodes with containerd and a kubelet: not ready, for they have no pod network");
-        east.install(&values::east(&east))?;
-        west.install(&values::west(&west, &mut ledger)?)?;
+        east.install(&values::with_encryption(values::east(&east), encrypts))?;
+        west.install(&values::with_encryption(values::west(&west, &mut ledger)?, encrypts))?;
         print("helm install: east with the chart's store, west with an etcd of its own");
-        Ok(Self { plan, east, west, inventories, ledger, is_long: false })
+        Ok(Self { plan, east, west, inventories, encrypts, ledger, is_long: false })
     }
 
     pub(super) fn clusters(&self) -> [&Cluster; 2] {

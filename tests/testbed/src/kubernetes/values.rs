@@ -54,6 +54,15 @@ pub(super) fn west(west: &Cluster, ledger: &mut Ledger) -> Result<Value> {
     Ok(values)
 }
 
+pub(super) fn with_encryption(mut values: Value, is_on: bool) -> Value {
+    if is_on {
+        values["encryption"] = json!({"enabled": true, "type": "wireguard", "wireguard": {"userspaceFallback": true}});
+        // The cluster of stock Cilium that joins later does not encrypt.
+        values["encryption"]["clearClusters"] = json!(["north"]);
+    }
+    values
+}
+
 fn common(own: &Cluster) -> Value {
     json!({
         "cluster": {"name": own.plan.name, "id": own.plan.id},
