@@ -44,16 +44,20 @@ fn in_guest_the_tunnel_is_geneve_and_carries_dsr() {
 #[test]
 #[ignore = "needs --guest: a kernel with fq"]
 fn in_guest_pods_cannot_remove_their_limits() {
-    let Some(_machine) = crate::lock_machine("bandwidth") else { return };
-    // Only the machine's first namespace can allow BBR to the others.
-    assert!(std::env::var_os("CAUSEWAY_TEST_EMULATED").is_some(), "it changes the machine, so it runs only in a guest");
-    std::fs::write("/proc/sys/net/ipv4/tcp_congestion_control", "bbr").expect("the kernel has BBR");
-    std::fs::write("/proc/sys/net/ipv4/tcp_congestion_control", "cubic").expect("the kernel has CUBIC");
-    for more in [&[][..], &["--routing-mode=native", "--auto-direct-node-routes"], &["--enable-wireguard"]] {
-        let mut cluster = Cluster::start(&[more, &["--enable-bandwidth-manager", "--enable-bbr"]].concat())
-            .expect("the cluster comes up");
-        limits_hold(&mut cluster).unwrap_or_else(|error| panic!("with {more:?}: {error:#}"));
-    }
+    limits_hold_with(&[]);
+}
+
+#[test]
+#[ignore = "needs --guest: a kernel with fq"]
+fn in_guest_limits_hold_with_native_routing() {
+    limits_hold_with(&["--routing-mode=native", "--auto-direct-node-routes"]);
+}
+
+/// Cilium's issue 22203.
+#[test]
+#[ignore = "needs --guest: a kernel with fq"]
+fn in_guest_limits_hold_with_wireguard() {
+    limits_hold_with(&["--enable-wireguard"]);
 }
 
 #[test]
@@ -77,6 +81,20 @@ fn in_guest_pods_get_netkit_where_the_kernel_has_it() {
 
 fn is_release(start: &str) -> bool {
     std::fs::read_to_string("/proc/sys/kernel/osrelease").is_ok_and(|release| release.starts_with(start))
+}
+
+fn limits_hold_with(flags: &[&str]) {
+    let Some(_machine) = crate::lock_machine("bandwidth") else { return };
+    // Only the machine's first namespace can allow BBR to the others.
+    assert!(std::env::var_os("CAUSEWAY_TEST_EMULATED").is_some(), "it changes the machine, so it runs only in a guest");
+    std::fs::write("/proc/sys/net/ipv4/tcp_congestion_control", "bbr").expect("the kernel has BBR");
+    std::fs::write("/proc/sys/net/ipv4/tcp_congestion_control", "cubic").expect("the kernel has CUBIC");
+    let flags = [flags, &["--enable-bandwidth-manager", "--enable-bbr"]].concat();
+    let mut cluster = Cluster::start(&flags).expect("the cluster comes up");
+    if let Err(error) = limits_hold(&mut cluster) {
+        let queues = cluster.nodes.each_ref().map(|node| node.run("tc -s qdisc; nstat -as").unwrap_or_default());
+        panic!("{error:#}\n{}", queues.join("\n"));
+    }
 }
 
 fn limits_hold(cluster: &mut Cluster) -> Result<()> {
