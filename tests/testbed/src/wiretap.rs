@@ -52,6 +52,10 @@ impl Wiretap {
         let thread = std::thread::spawn(move || {
             let (mut heard, mut buffer) = (Heard::default(), vec![0; 2048]);
             while let Some(is_over) = end.upgrade().map(|it| it.load(Ordering::Relaxed)) {
+                if is_over {
+                    // What has been captured is still read. On a slow machine, more would arrive for ever.
+                    _ = setsockopt(&socket, sockopt::RcvBufForce, &0);
+                }
                 let flags = if is_over { MsgFlags::MSG_DONTWAIT } else { MsgFlags::empty() };
                 match recv(socket.as_raw_fd(), &mut buffer, flags) {
                     Ok(length) => _ = heard.note(&nodes, &buffer[..length]),

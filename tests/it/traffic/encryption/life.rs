@@ -12,7 +12,6 @@ use super::super::peer::{PORT, Peer};
 use super::{CONVERGE, Method, dropped, keys, restart_with, wait_for_states};
 
 pub(super) const NODES: [&str; 3] = ["east-1", "east-2", "west-1"];
-const RATE: u32 = 50;
 
 pub(super) fn run(method: &Method, folder: &Path) -> Result<()> {
     let mut plan = Plan { agent_flags: vec!["--enable-hubble".to_owned()], ..crate::plan(folder, 2) };
@@ -46,8 +45,10 @@ fn connect_all(peers: &[Peer; 3]) -> Result<()> {
 }
 
 fn without_loss(mesh: &mut Mesh, work: impl FnOnce(&mut Mesh) -> Result<()>) -> Result<()> {
+    // An emulated machine is ten times slower, and would do little else at the full rate.
+    let rate = if std::env::var_os("CAUSEWAY_TEST_EMULATED").is_some() { 5 } else { 50 };
     let flow =
-        |(from, to, ipv6)| Flow::start(&format!("{from} to {to}"), mesh.pod(from)?, mesh.pod(to)?, ipv6, 9000, RATE);
+        |(from, to, ipv6)| Flow::start(&format!("{from} to {to}"), mesh.pod(from)?, mesh.pod(to)?, ipv6, 9000, rate);
     let flows =
         [("a", "b", false), ("b", "w", true), ("w", "a", false)].into_iter().map(flow).collect::<Result<_>>()?;
     println!("flows are running");
