@@ -34,7 +34,6 @@ pub(crate) struct Args {
 
 pub(crate) fn run(args: &Args) -> Result<()> {
     let output = args.output.clone().unwrap_or_else(|| repo::target().join("package"));
-    std::fs::create_dir_all(&output).with_context(|| format!("make {}", output.display()))?;
     if args.debug {
         return write(&binaries::debug(), &output, &args.version, archive::Compression::None);
     }
@@ -47,6 +46,7 @@ pub(crate) fn release(arch: arch::Arch, output: &Path, version: &str) -> Result<
 }
 
 fn write(built: &binaries::Binaries, output: &Path, version: &str, compression: archive::Compression) -> Result<()> {
+    std::fs::create_dir_all(output).with_context(|| format!("make {}", output.display()))?;
     let staged = output.join(format!("causeway-{version}"));
     let needs = tree::lay_out(built, &staged)?;
     for file in [

@@ -49,7 +49,8 @@ pub(crate) struct Args {
     /// In place of the other tests: the conformance suite of Gateway API on real nodes; the filter is the whole name of a test
     #[arg(long, group = "cluster", conflicts_with_all = ["quick", "kubernetes", "long"])]
     gateway: bool,
-    /// In place of the other tests: encryption, Geneve, netkit and the bandwidth manager on Linux 5.10 and 6.12, in an emulator
+    /// In place of the other tests: encryption, Geneve, netkit and the bandwidth manager on Linux 5.10 and 6.12, and the
+    /// demo on arm64 (filter: arm64), in an emulator
     #[arg(long, conflicts_with_all = ["quick", "kubernetes", "cluster", "long"])]
     guest: bool,
     /// With --e2e: only these kinds of clusters, such as kube-proxy or replacement

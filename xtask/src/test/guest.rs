@@ -1,11 +1,13 @@
-//! `cargo xtask test --guest`: the integration tests that need modules which this machine's kernel may lack, on Debian's kernels.
+//! `cargo xtask test --guest`: the integration tests that need modules which this machine's kernel may lack, on Debian's kernels,
+//! and the package for arm64.
 
 use std::process::Command;
 
 use anyhow::{Context, Result, ensure};
 
 use super::jobs;
-use crate::{repo, setup};
+use crate::arch::{self, Arch};
+use crate::{package, repo, setup};
 
 /// In the names of the tests that run nowhere else.
 pub(super) const ONLY_THERE: &str = "::in_guest_";
@@ -14,9 +16,39 @@ const ALSO_THERE: &str = "encryption::wireguard_";
 /// The oldest kernel and the newest.
 const SUITES: [&str; 2] = ["bookworm-backports", "bullseye"];
 
-/// Each test has a machine of its own, so that it finds nothing of the one before.
+/// All that the arm64 machine has beside our package: a shell, nsenter and etcdctl with their libraries.
+const ON_ARM64: [&str; 7] =
+    ["busybox-static", "etcd-client", "libc6", "libgcc-s1", "libpcre2-8-0", "libselinux1", "util-linux"];
+
 pub(super) fn run(filter: Option<&str>) -> Result<()> {
     setup::run(setup::Purpose::Test)?;
+    match filter {
+        Some("arm64") => demo_on_arm64(),
+        Some(_) => integration_tests(filter),
+        None => integration_tests(None).and(demo_on_arm64()),
+    }
+}
+
+fn demo_on_arm64() -> Result<()> {
+    setup::install_missing(&["busybox-static", "qemu-system-arm"])?;
+    let (root, packages) = (repo::target().join("arm64-guest"), repo::target().join("package"));
+    let version = env!("CARGO_PKG_VERSION");
+    package::release(Arch::Arm64, &packages, version)?;
+    setup::debian::unpack(&root, &arch::DEBIAN, Arch::Arm64, |_| Ok(ON_ARM64.map(str::to_owned).into()))?;
+    setup::kernels::unpack("bookworm", Arch::Arm64, &root.join("kernel"))?;
+    let package = packages.join(format!("causeway_{version}_arm64.deb"));
+    repo::run(Command::new("dpkg-deb").arg("--extract").arg(package).arg(&root))?;
+    let script =
+        "mkdir /more; /bin/busybox --install -s /more; PATH=/usr/bin:/bin:/more causeway demo --only 1,2,3,4,5";
+    repo::run(guest().arg(root.join("kernel")).arg(script).arg(&root))
+}
+
+fn guest() -> Command {
+    Command::new(repo::root().join("xtask/src/test/guest.sh"))
+}
+
+/// Each test has a machine of its own, so that it finds nothing of the one before.
+fn integration_tests(filter: Option<&str>) -> Result<()> {
     let kernels = setup::fetch_kernels()?;
     repo::build_binaries()?;
     let binary =
@@ -32,8 +64,7 @@ pub(super) fn run(filter: Option<&str>) -> Result<()> {
             repo::root().join("tests"),
             binary.path
         );
-        let mut guest = Command::new(repo::root().join("xtask/src/test/guest.sh"));
-        if repo::run(guest.arg(kernels.join(suite)).arg(script)).is_err() {
+        if repo::run(guest().arg(kernels.join(suite)).arg(script)).is_err() {
             failed.push(format!("{test} on {suite}"));
         }
     }

@@ -1,16 +1,23 @@
 #!/usr/bin/env bash
-# guest.sh KERNEL SCRIPT: boots the kernel that is unpacked in a folder, and runs a script there.
+# guest.sh KERNEL SCRIPT [ROOT]: boots the kernel that is unpacked in a folder, and runs a script there.
 #
 # The guest sees this machine's files, and what it writes stays in its memory. It has no network but its own.
+# With ROOT it is an arm64 machine, and sees the files of that folder instead.
 set -euo pipefail
-tree=$1 script=$2
+tree=$1 script=$2 root=${3:-/}
+if [ "$root" = / ]; then
+    # QEMU 7.2 corrupts the flags in cmpxchg16b, which Linux 6.12 uses for every allocation.
+    machine=(qemu-system-x86_64 -cpu 'Westmere,-cx16') console=ttyS0
+else
+    machine=(qemu-system-aarch64 -M virt -cpu cortex-a72) console=ttyAMA0
+fi
 work=$(mktemp -d)
 trap 'kill "${files:-}" 2>/dev/null || true; rm -rf "$work"' EXIT
 
 modules=$(find "$tree" -maxdepth 4 -type d -path '*/lib/modules/*' -print -quit)
 [ -e "$modules/modules.dep" ] || busybox depmod -b "${modules%/lib/modules/*}" "${modules##*/}"
 mkdir -p "$work"/root/{bin,proc,host,upper,new,modules,lib/modules}
-cp /bin/busybox "$work/root/bin/"
+cp "$root/bin/busybox" "$work/root/bin/"
 number=10
 for name in virtio virtio_ring virtio_pci_modern_dev virtio_pci_legacy_dev virtio_pci fuse virtiofs overlay; do
     file=$(find "$modules" -name "$name.ko*" -print -quit)
@@ -30,8 +37,8 @@ mount -t virtiofs -o ro host /host
 mount -t tmpfs upper /upper
 mkdir /upper/files /upper/work
 mount -t overlay -o lowerdir=/host,upperdir=/upper/files,workdir=/upper/work root /new
-mkdir -p /new/lib/modules
-mount --bind '/host${modules%/*}' /new/lib/modules
+mkdir -p /new/lib/modules /new/dev /new/sys /new/proc /new/run /new/tmp
+mount --bind '/host/$(realpath --relative-to="$root" "${modules%/*}")' /new/lib/modules
 cp /script /new/guest-script
 ln -s /bin/busybox /new/modprobe
 echo /modprobe >/proc/sys/kernel/modprobe
@@ -43,18 +50,17 @@ mount -t proc proc /new/proc
 mount -t tmpfs run /new/run
 ip link set lo up
 echo "kernel: \$(uname -r)"
-exec switch_root /new /bin/bash -c 'ln -s /proc/self/fd /dev/fd; PATH="$PATH" bash /guest-script; echo "guest ends with \$?"; busybox poweroff -f'
+exec switch_root /new /bin/busybox sh -c 'ln -s /proc/self/fd /dev/fd; export PATH="$PATH"; busybox sh /guest-script; echo "guest ends with \$?"; busybox poweroff -f'
 INIT
 chmod +x "$work/root/init"
 (cd "$work/root" && find . | busybox cpio -o -H newc 2>/dev/null) >"$work/initrd"
 
-/usr/lib/qemu/virtiofsd --socket-path="$work/files" -o source=/,cache=always,sandbox=chroot,log_level=err --rlimit-nofile=0 &
+/usr/lib/qemu/virtiofsd --socket-path="$work/files" -o source="$root",cache=always,sandbox=chroot,log_level=err --rlimit-nofile=0 &
 files=$!
 until [ -S "$work/files" ]; do kill -0 $files; sleep 0.1; done
-# QEMU 7.2 corrupts the flags in cmpxchg16b, which Linux 6.12 uses for every allocation.
-qemu-system-x86_64 -accel tcg,thread=multi -cpu Westmere,-cx16 -smp 2 -m 6G -nic none -nographic -no-reboot \
+"${machine[@]}" -accel tcg,thread=multi -smp 2 -m 6G -nic none -nographic -no-reboot \
     -object memory-backend-memfd,id=memory,size=6G,share=on -numa node,memdev=memory \
     -chardev socket,id=files,path="$work/files" -device vhost-user-fs-pci,chardev=files,tag=host \
-    -kernel "$tree"/boot/vmlinuz-* -initrd "$work/initrd" -append 'console=ttyS0 loglevel=3 panic=-1 mitigations=off' </dev/null |
+    -kernel "$tree"/boot/vmlinuz-* -initrd "$work/initrd" -append "console=$console loglevel=3 panic=-1 mitigations=off" </dev/null |
     tee "$work/console"
 grep -q 'guest ends with 0' "$work/console"
