@@ -1,5 +1,7 @@
 //! Features that not every kernel has. Where one is missing, the agent does without it, and says so.
 
+use std::path::Path;
+
 use clap::ArgAction::Set;
 use datapath::{Acceleration, Config, Encryption, devices};
 use tables::Alarm;
@@ -74,24 +76,61 @@ pub(crate) fn apply(args: &Args, config: &mut Config) -> Found {
     found
 }
 
-/// Options that are given although their feature is off, each with the option that turns it on.
+/// Options that differ from their defaults although their feature is off, each with the option that turns it on.
 fn without_effect(args: &Args) -> impl Iterator<Item = (&'static str, &'static str)> {
     let (bandwidth, encryption, proofs) = (&args.bandwidth, &args.encryption, &args.authentication);
     let manager = ("enable-bandwidth-manager", bandwidth.enable_bandwidth_manager);
     let wireguard = ("enable-wireguard", encryption.enable_wireguard);
     let either = ("enable-wireguard or --enable-ipsec", encryption.enable_wireguard || encryption.enable_ipsec);
     let mutual = ("mesh-auth-mutual-enabled", args.policy.mesh_auth_mutual_enabled);
+    let ipsec = ("enable-ipsec", encryption.enable_ipsec);
     let options = [
         ("enable-bbr", bandwidth.enable_bbr, manager),
         ("enable-bbr-hostns-only", bandwidth.enable_bbr_hostns_only, ("enable-bbr", bandwidth.enable_bbr)),
         ("wireguard-persistent-keepalive", !encryption.wireguard_persistent_keepalive.is_zero(), wireguard),
-        ("ipsec-key-file", encryption.ipsec_key_file.is_some(), ("enable-ipsec", encryption.enable_ipsec)),
+        ("wireguard-program", encryption.wireguard_program != Path::new("wireguard-go"), wireguard),
+        ("ipsec-key-file", encryption.ipsec_key_file.is_some(), ipsec),
+        ("enable-ipsec-key-watcher", !encryption.enable_ipsec_key_watcher, ipsec),
+        ("ipsec-key-rotation-duration", encryption.ipsec_key_rotation_duration.as_secs() != 300, ipsec),
         ("encryption-clear-clusters", !encryption.encryption_clear_clusters.is_empty(), either),
         ("encryption-strict-egress-cidr", !encryption.encryption_strict_egress_cidr.is_empty(), either),
+        ("mesh-auth-mutual-listener-port", proofs.mesh_auth_mutual_listener_port.get() != 4250, mutual),
+        ("mesh-auth-mutual-connect-timeout", proofs.mesh_auth_mutual_connect_timeout.as_millis() != 5000, mutual),
         ("mesh-auth-cert-file", proofs.mesh_auth_cert_file.is_some(), mutual),
         ("mesh-auth-ca-file", proofs.mesh_auth_ca_file.is_some(), mutual),
     ];
     options
         .into_iter()
         .filter_map(|(option, is_given, (needed, is_on))| (is_given && !is_on).then_some((option, needed)))
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    fn named(words: &[&str]) -> Vec<&'static str> {
+        without_effect(&Args::of_words(words)).map(|(option, _)| option).collect()
+    }
+
+    #[test]
+    fn an_option_is_named_only_while_its_feature_is_off() {
+        assert_eq!(named(&[]), [""; 0]);
+        for (option, value, feature) in [
+            ("enable-bbr", "true", "--enable-bandwidth-manager"),
+            ("wireguard-persistent-keepalive", "5s", "--enable-wireguard"),
+            ("wireguard-program", "none", "--enable-wireguard"),
+            ("ipsec-key-file", "keys", "--enable-ipsec"),
+            ("enable-ipsec-key-watcher", "false", "--enable-ipsec"),
+            ("ipsec-key-rotation-duration", "1m", "--enable-ipsec"),
+            ("encryption-clear-clusters", "west", "--enable-ipsec"),
+            ("encryption-strict-egress-cidr", "10.0.0.0/8", "--enable-wireguard"),
+            ("mesh-auth-mutual-listener-port", "4251", "--mesh-auth-mutual-enabled"),
+            ("mesh-auth-mutual-connect-timeout", "1s", "--mesh-auth-mutual-enabled"),
+            ("mesh-auth-ca-file", "ca.crt", "--mesh-auth-mutual-enabled"),
+        ] {
+            let word = format!("--{option}={value}");
+            assert_eq!(named(&[&word]), [option]);
+            assert_eq!(named(&[&word, feature]), [""; 0], "{option}");
+        }
+    }
 }

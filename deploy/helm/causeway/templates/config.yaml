@@ -139,9 +139,10 @@
   {{- if .nodeEncryption }}
     {{- $_ = set $options "node-encryption-clear-ports" (list 2379 2380 6443 (int $.Values.store.port) (int $.Values.store.peerPort) (int $.Values.k8sServicePort) | compact | uniq | join ",") }}
   {{- end }}
+  {{- /* With IPsec, too: the agents then say that it has no effect. */}}
+  {{- $_ = set $options "wireguard-program" (ternary "none" "" .wireguard.userspaceFallback) }}
   {{- if eq .type "wireguard" }}
     {{- $_ = set $options "wireguard-persistent-keepalive" .wireguard.persistentKeepalive }}
-    {{- $_ = set $options "wireguard-program" (ternary "none" "" .wireguard.userspaceFallback) }}
   {{- else if eq .type "ipsec" }}
     {{- $_ = merge $options (dict
       "ipsec-key-file" (print .ipsec.mountPath "/" .ipsec.keyFile)
