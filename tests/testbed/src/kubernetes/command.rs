@@ -103,8 +103,7 @@ fn run_steps(mut stage: Stage, steps: &[Step], options: &Options, print: impl Fn
         let wiretap = is_tapped.then(|| Wiretap::start(&stage.plan)).transpose()?;
         let seen = step(&mut stage).and_then(|seen| match wiretap.map(Wiretap::stop).transpose()? {
             None => Ok(seen),
-            Some(heard) if heard.clear.is_empty() => Ok(format!("{seen}; {} encrypted packets", heard.encrypted)),
-            Some(heard) => heard.check_encrypted().map(|()| seen),
+            Some(heard) => heard.check_encrypted().map(|()| format!("{seen}; {} encrypted packets", heard.encrypted)),
         });
         save(&stage)?;
         print(&format!("holds  {name}: {}", seen.with_context(|| format!("{name} FAILED"))?));
