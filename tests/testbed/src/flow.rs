@@ -77,12 +77,6 @@ impl Flow {
     pub fn stop(self) -> Result<FlowReport> {
         let sent = self.sender.stop()?;
         let received = self.receiver.map(Receiver::stop).transpose().context("end a flow")?;
-        Ok(FlowReport {
-            name: sent.name,
-            nominal: sent.nominal,
-            sent: sent.sent,
-            received: received.unwrap_or_default(),
-            answered: sent.answered,
-        })
+        Ok(FlowReport { received: received.unwrap_or_default(), ..sent })
     }
 }

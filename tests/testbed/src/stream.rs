@@ -18,11 +18,17 @@ const TIMEOUT: Duration = Duration::from_secs(120);
 /// A connection under test. [`Stream::stop`] ends it and reports.
 #[derive(Debug)]
 pub struct Stream {
-    stop: Arc<AtomicBool>,
     /// The server's end, once it is there.
     accepted: Arc<OnceLock<TcpStream>>,
-    client: std::thread::JoinHandle<StreamReport>,
+    client: Client,
     server: std::thread::JoinHandle<()>,
+}
+
+/// The end that sends numbers.
+#[derive(Debug)]
+pub struct Client {
+    stop: Arc<AtomicBool>,
+    thread: std::thread::JoinHandle<StreamReport>,
 }
 
 /// What the client saw.
@@ -60,12 +66,7 @@ impl Stream {
         });
         let connected = from.enter(|| TcpStream::connect_timeout(&target, Duration::from_secs(30)))?;
         let client = connected.with_context(|| format!("{name}: connect to {target}"))?;
-        client.set_nodelay(true)?;
-        client.set_read_timeout(Some(TIMEOUT))?;
-        let stop = Arc::new(AtomicBool::new(false));
-        let (stopped, name) = (Arc::clone(&stop), name.to_owned());
-        let client = std::thread::spawn(move || talk(name, client, &stopped));
-        Ok(Self { stop, accepted, client, server })
+        Ok(Self { accepted, client: Client::on(name, client)?, server })
     }
 
     /// Lets the server break it off.
@@ -84,10 +85,36 @@ impl Stream {
     ///
     /// When one of its threads died.
     pub fn stop(self) -> Result<StreamReport> {
-        self.stop.store(true, Ordering::Relaxed);
-        let report = self.client.join().map_err(|_| anyhow!("the client of a stream died"))?;
+        let report = self.client.stop()?;
         self.server.join().map_err(|_| anyhow!("the server of a stream died"))?;
         Ok(report)
+    }
+}
+
+// === impl Client ===
+
+impl Client {
+    /// Starts on a connection whose other end echoes.
+    ///
+    /// # Errors
+    ///
+    /// When the socket refuses its options.
+    pub fn on(name: &str, stream: TcpStream) -> Result<Self> {
+        stream.set_nodelay(true)?;
+        stream.set_read_timeout(Some(TIMEOUT))?;
+        let stop = Arc::new(AtomicBool::new(false));
+        let (stopped, name) = (Arc::clone(&stop), name.to_owned());
+        Ok(Self { stop, thread: std::thread::spawn(move || talk(name, stream, &stopped)) })
+    }
+
+    /// Ends it after the echo that it waits for.
+    ///
+    /// # Errors
+    ///
+    /// When its thread died.
+    pub fn stop(self) -> Result<StreamReport> {
+        self.stop.store(true, Ordering::Relaxed);
+        self.thread.join().map_err(|_| anyhow!("the client of a stream died"))
     }
 }
 

@@ -46,7 +46,15 @@ impl Receiver {
     pub fn start(pod: &Pod, ipv6: bool, port: u16) -> Result<Self> {
         let listen = any(ipv6, port);
         let socket = pod.enter(|| UdpSocket::bind(listen))?;
-        let socket = socket.with_context(|| format!("listen on {listen} in {}", pod.spec.name))?;
+        Self::on(socket.with_context(|| format!("listen on {listen} in {}", pod.spec.name))?)
+    }
+
+    /// Listens on a socket.
+    ///
+    /// # Errors
+    ///
+    /// When its buffer cannot be enlarged.
+    pub fn on(socket: UdpSocket) -> Result<Self> {
         let socket = with_room(socket)?;
         socket.set_read_timeout(Some(Duration::from_millis(50)))?;
         let stop = Arc::new(AtomicBool::new(false));
@@ -55,7 +63,11 @@ impl Receiver {
     }
 
     /// When each number arrived first.
-    pub(super) fn stop(self) -> Result<BTreeMap<u64, Instant>> {
+    ///
+    /// # Errors
+    ///
+    /// When its thread died.
+    pub fn stop(self) -> Result<BTreeMap<u64, Instant>> {
         self.stop.store(true, Ordering::Relaxed);
         self.thread.join().map_err(|_| anyhow::anyhow!("a receiver died"))
     }

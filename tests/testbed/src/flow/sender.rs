@@ -8,6 +8,7 @@ use std::time::{Duration, Instant};
 
 use anyhow::{Context, Result};
 
+use super::FlowReport;
 use super::receiver::{any, with_room};
 use crate::{Pod, TimeLimit};
 
@@ -31,15 +32,6 @@ pub struct Sender {
 /// When each number was sent, and when its answer came.
 type Numbers = (BTreeMap<u64, Instant>, BTreeMap<u64, Instant>);
 
-/// What was sent.
-#[derive(Debug)]
-pub(super) struct Sent {
-    pub(super) name: String,
-    pub(super) nominal: u64,
-    pub(super) sent: BTreeMap<u64, Instant>,
-    pub(super) answered: BTreeMap<u64, Instant>,
-}
-
 // === impl Sender ===
 
 impl Sender {
@@ -51,6 +43,15 @@ impl Sender {
     pub fn start(name: &str, from: &Pod, target: SocketAddr, rate: u32) -> Result<Self> {
         let local = any(target.is_ipv6(), 0);
         let socket = from.enter(|| UdpSocket::bind(local))?.with_context(|| format!("bind {local}"))?;
+        Self::on(name, socket, target, rate)
+    }
+
+    /// The same from a socket.
+    ///
+    /// # Errors
+    ///
+    /// When its buffer cannot be enlarged.
+    pub fn on(name: &str, socket: UdpSocket, target: SocketAddr, rate: u32) -> Result<Self> {
         let socket = with_room(socket)?;
         let until = Arc::new(AtomicU64::new(u64::MAX));
         let sent = Arc::new(AtomicU64::new(0));
@@ -66,12 +67,16 @@ impl Sender {
     }
 
     /// Lets it send what its rate asks for until now, which a busy machine has kept it from, and ends it.
-    pub(super) fn stop(self) -> Result<Sent> {
+    ///
+    /// # Errors
+    ///
+    /// When its thread died.
+    pub fn stop(self) -> Result<FlowReport> {
         let nominal = (self.started.elapsed().as_secs_f64() * f64::from(self.rate)) as u64;
         self.until.store(nominal, Ordering::Relaxed);
         let (sent, answered) =
             self.thread.join().map_err(|_| anyhow::anyhow!("the sender of flow {} died", self.name))?;
-        Ok(Sent { name: self.name, nominal, sent, answered })
+        Ok(FlowReport { name: self.name, nominal, sent, received: BTreeMap::new(), answered })
     }
 }
 
