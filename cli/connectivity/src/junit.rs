@@ -5,9 +5,9 @@ use std::io::Write;
 use std::path::Path;
 
 use anyhow::{Context, Result};
-use cli_support::output::visible_lines;
+use cli_support::junit::{self, Case, Outcome};
 
-use super::results::{Results, Verdict};
+use super::results::{Results, TestResult, Verdict};
 
 const SUITE: &str = "connectivity test";
 
@@ -26,54 +26,25 @@ pub(super) fn write(
 }
 
 fn xml(results: &Results, error: Option<&anyhow::Error>, properties: &[(String, String)]) -> String {
-    let case = |name: &str, seconds: f64, content: &str| {
-        format!("    <testcase name=\"{name}\" classname=\"{SUITE}\" time=\"{seconds:.3}\">{content}</testcase>\n")
-    };
-    let (mut cases, mut failures, mut skipped, mut seconds) = (Vec::new(), 0, 0, 0.0);
-    for result in &results.done {
+    let case = |result: &TestResult| {
         let failed = result.failures();
-        let content = match &result.verdict {
-            Verdict::Skipped(reason) => {
-                skipped += 1;
-                format!("<skipped message=\"{}\"/>", escape(reason))
-            }
-            Verdict::Ran(_) if failed.is_empty() => String::new(),
+        let outcome = match &result.verdict {
+            Verdict::Skipped(reason) => Outcome::Skipped(reason.clone()),
+            Verdict::Ran(_) if failed.is_empty() => Outcome::Passed,
             Verdict::Ran(_) => {
-                failures += 1;
-                format!("<failure message=\"{} actions failed\">{}</failure>", failed.len(), escape(&failed.join("\n")))
+                Outcome::Failed { message: format!("{} actions failed", failed.len()), details: failed.join("\n") }
             }
         };
-        seconds += result.took.as_secs_f64();
-        cases.push(case(&result.name, result.took.as_secs_f64(), &content));
-    }
-    cases.extend(
-        error.map(|error| case("run", 0.0, &format!("<error message=\"{}\"/>", escape(&format!("{error:#}"))))),
-    );
-    let property = |(name, value): &(String, String)| {
-        format!("      <property name=\"{}\" value=\"{}\"/>\n", escape(name), escape(value))
+        Case { name: result.name.clone(), seconds: result.took.as_secs_f64(), outcome }
     };
-    let (tests, errors) = (cases.len(), usize::from(error.is_some()));
-    let counts = format!(
-        "tests=\"{tests}\" failures=\"{failures}\" errors=\"{errors}\" skipped=\"{skipped}\" time=\"{seconds:.3}\""
-    );
-    format!(
-        "<?xml version=\"1.0\" encoding=\"UTF-8\"?>\n<testsuites {counts}>\n  \
-         <testsuite name=\"{SUITE}\" {counts}>\n    <properties>\n{}    </properties>\n{}  \
-         </testsuite>\n</testsuites>\n",
-        properties.iter().map(property).collect::<String>(),
-        cases.concat()
-    )
-}
-
-/// XML cannot hold control characters, U+FFFE or U+FFFF, not even as references.
-fn escape(text: &str) -> String {
-    let text = visible_lines(text).replace(['\u{fffe}', '\u{ffff}'], "\u{fffd}");
-    text.replace('&', "&amp;").replace('<', "&lt;").replace('>', "&gt;").replace('"', "&quot;")
+    let end =
+        error.map(|error| Case { name: "run".into(), seconds: 0.0, outcome: Outcome::Error(format!("{error:#}")) });
+    junit::xml(SUITE, &Vec::from_iter(results.done.iter().map(case).chain(end)), properties)
 }
 
 #[cfg(test)]
 mod tests {
-    use super::super::results::{Check, TestResult};
+    use super::super::results::Check;
     use super::*;
 
     #[test]

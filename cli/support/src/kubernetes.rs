@@ -15,7 +15,7 @@ use base64::prelude::{BASE64_STANDARD, Engine};
 use model::Prefix;
 use serde_json::Value;
 
-pub use self::pods::{AGENT, Pod};
+pub use self::pods::{AGENT, Attached, Pod, not_running};
 pub use self::release::Release;
 use crate::client::Socket;
 use crate::output::visible;

@@ -4,6 +4,7 @@ pub mod abridge;
 pub mod client;
 pub mod cni_plugin;
 pub mod endpoint_name;
+pub mod junit;
 pub mod kubernetes;
 pub mod output;
 pub mod retry;

@@ -5,7 +5,7 @@ use std::net::IpAddr;
 
 use anyhow::{Context, Result, ensure};
 use api::paths;
-use cli_support::kubernetes::{Cluster, Pod};
+use cli_support::kubernetes::{Cluster, Pod, not_running};
 use cli_support::retry;
 use serde_json::{Value, json};
 
@@ -200,15 +200,6 @@ async fn usable_agents(cluster: &Cluster, options: &Options) -> Result<Vec<Pod>>
          and has a ready agent in namespace {namespace}"
     );
     Ok(agents)
-}
-
-/// Why a pod does not run yet.
-fn not_running(pod: &Value) -> Option<String> {
-    let state = &pod["status"]["containerStatuses"][0]["state"];
-    let is_running = state.get("running").is_some() && pod["status"]["podIPs"].is_array();
-    let reason = state["waiting"]["message"].as_str().or(state["waiting"]["reason"].as_str());
-    (!is_running)
-        .then(|| format!("it does not run: {}", reason.or(pod["status"]["phase"].as_str()).unwrap_or_default()))
 }
 
 fn ip(value: &Value) -> Option<IpAddr> {

@@ -4,10 +4,10 @@ use std::time::Duration;
 
 use anyhow::{Context, Result, anyhow, bail};
 use k8s_openapi::api::core::v1;
-use kube::api::{Api, AttachParams};
+use kube::api::{Api, AttachParams, AttachedProcess};
 use serde::de::DeserializeOwned;
 use serde_json::Value;
-use tokio::io::{AsyncRead, AsyncReadExt, DuplexStream};
+use tokio::io::{AsyncRead, AsyncReadExt, AsyncWrite, DuplexStream};
 
 use super::Cluster;
 
@@ -38,6 +38,15 @@ pub struct Printed {
     binary: Option<Vec<u8>>,
 }
 
+/// A command that runs in a container until its input is closed.
+pub struct Attached {
+    pub stdin: Box<dyn AsyncWrite + Send + Unpin>,
+    pub stdout: Box<dyn AsyncRead + Send + Unpin>,
+    pub stderr: Box<dyn AsyncRead + Send + Unpin>,
+    /// Dropping it ends the connection.
+    pub process: AttachedProcess,
+}
+
 // === impl Cluster ===
 
 impl Cluster {
@@ -58,6 +67,18 @@ impl Cluster {
         let pods = Api::<v1::Pod>::namespaced(self.client.clone(), &pod.namespace);
         let failed = || format!("context {}: forward a port, which needs the right for pods/portforward", self.context);
         pods.portforward(&pod.name, &[port]).await.with_context(failed)?.take_stream(port).with_context(failed)
+    }
+
+    /// Starts a command in the only container of a pod.
+    pub async fn attach(&self, namespace: &str, pod: &str, command: &[&str]) -> Result<Attached> {
+        let pods = Api::<v1::Pod>::namespaced(self.client.clone(), namespace);
+        let parameters = AttachParams::default().stdin(true).max_stdout_buf_size(1 << 16);
+        let failed =
+            || format!("context {}: start a command in pod {pod}, which needs the right for pods/exec", self.context);
+        let mut process = pods.exec(pod, command.iter().copied(), &parameters).await.with_context(failed)?;
+        let ((stdin, stdout), stderr) =
+            process.stdin().zip(process.stdout()).zip(process.stderr()).with_context(failed)?;
+        Ok(Attached { stdin: Box::new(stdin), stdout: Box::new(stdout), stderr: Box::new(stderr), process })
     }
 
     /// Runs a command in a container. That it fails is not an error.
@@ -118,6 +139,15 @@ impl Printed {
             said => anyhow!("{}", said.trim_start_matches("error: ")),
         })
     }
+}
+
+/// Why a pod does not run yet.
+pub fn not_running(pod: &Value) -> Option<String> {
+    let state = &pod["status"]["containerStatuses"][0]["state"];
+    let is_running = state.get("running").is_some() && pod["status"]["podIPs"].is_array();
+    let reason = state["waiting"]["message"].as_str().or(state["waiting"]["reason"].as_str());
+    (!is_running)
+        .then(|| format!("it does not run: {}", reason.or(pod["status"]["phase"].as_str()).unwrap_or_default()))
 }
 
 async fn read(stream: Option<impl AsyncRead + Unpin>) -> Result<Vec<u8>> {
