@@ -145,9 +145,10 @@ pub async fn run(args: Args) -> Result<ExitCode> {
     let options = kvstore::Options { files, user: args.login.user()?, ..kvstore::Options::parse(&chosen)? };
     let at = format!("use the store at {chosen} (--kvstore-opt chooses another)");
     let done = match command {
-        Command::Get { .. } | Command::Set { .. } | Command::Delete { .. } | Command::Watch { .. } => {
-            execute(command, options.connect().await?).await
-        }
+        Command::Get { .. }
+        | Command::Set { .. }
+        | Command::Delete { recursive: false, .. }
+        | Command::Watch { .. } => execute(command, options.connect().await?).await,
         command => {
             let config = options.etcd_config()?;
             let client = kvstore::etcd_client(&config).await?;
@@ -173,9 +174,14 @@ pub fn default_store() -> String {
     }
 }
 
-/// Commands that are not about keys.
-async fn operate(command: Command, client: etcd_client::Client) -> Result<ExitCode> {
+/// Commands that need more of etcd's API than agents do.
+async fn operate(command: Command, mut client: etcd_client::Client) -> Result<ExitCode> {
     match command {
+        // At one revision, so that readers hold the deletes. One by one, they would take each for a pod that has ended.
+        Command::Delete { key, .. } => {
+            let done = client.delete(key, Some(etcd_client::DeleteOptions::new().with_prefix())).await;
+            print(&format!("{} keys deleted\n", done.context("delete the keys")?.deleted())).map(|()| ExitCode::SUCCESS)
+        }
         Command::Status => operate::endpoint(client, &operate::Endpoint::Status).await,
         Command::Compact { revision, physical } => operate::compact(client, revision, physical).await,
         Command::Defrag => operate::defrag(client).await,
@@ -210,15 +216,8 @@ async fn execute(command: Command, store: Arc<kvstore::Client>) -> Result<ExitCo
         Command::Set { key, value } => {
             store.put(key.into(), value.into(), None).await.context("write the key")?;
         }
-        Command::Delete { recursive, key } => {
-            let mut deleted = 0;
-            if recursive {
-                for kv in all(&*store, Range::prefix(key.clone())).await? {
-                    deleted += store.delete(kv.key).await.context("delete a key")?.1;
-                }
-            } else {
-                deleted = store.delete(key.clone().into()).await.context("delete the key")?.1;
-            }
+        Command::Delete { key, .. } => {
+            let (_, deleted) = store.delete(key.into()).await.context("delete the key")?;
             print(&format!("{deleted} keys deleted\n"))?;
         }
         Command::Watch { prefix } => {
