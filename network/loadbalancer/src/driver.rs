@@ -3,7 +3,7 @@
 use std::collections::BTreeSet;
 use std::time::Duration;
 
-use model::{ClusterName, ServiceName, Source};
+use model::{ClusterName, IpEntry, ServiceName, Source};
 use statedb::{Change, Initializer, Reader, Row, Writer};
 use tables::{BackendSet, BackendSource, Identity, IpClaim, ServiceRow};
 
@@ -70,7 +70,10 @@ async fn select(tables: BackendInputs, announced: Initializer<BackendSet>) {
         for prefix in touched {
             let claims = all_ips.range(|(key, _)| key.cmp(&prefix)).filter(|row| own(row));
             let best = claims.max_by_key(|row| row.origin.source);
-            let entry = best.and_then(|row| Some((row.entry.clone(), known.get(&row.entry.identity)?.labels.clone())));
+            // An identity that is deleted while an address has it was lost, and its users write it again.
+            let labels =
+                |entry: &IpEntry| known.get(&entry.identity).map(|it| it.labels.clone()).or_else(|| core.labels(entry));
+            let entry = best.and_then(|row| Some((row.entry.clone(), labels(&row.entry)?)));
             core.handle_address(prefix, entry);
         }
         tables.backends.write(|txn| {
@@ -104,11 +107,12 @@ async fn select(tables: BackendInputs, announced: Initializer<BackendSet>) {
 
 #[cfg(test)]
 mod tests {
-    use model::{IpEntry, NumericIdentity};
+    use model::{NumericIdentity, TargetPort};
     use statedb::table;
     use tables::Origin;
 
     use super::*;
+    use crate::selector_backends::tests::{address, service};
 
     /// Whether the backends are complete after one minute, while the store is still listing. There is one address, from
     /// the given source.
@@ -142,5 +146,33 @@ mod tests {
         assert!(!complete(Source::Kvstore, None).await, "an operator waits for the whole list");
         assert!(!complete(Source::Restored, None).await, "the copy may be older than the kernel's maps");
         assert!(complete(Source::Kvstore, Some(Duration::from_secs(10))).await, "an agent goes on in the end");
+    }
+
+    #[tokio::test(start_paused = true)]
+    async fn a_backend_outlasts_its_identitys_key_and_not_another_identity() {
+        let ((ips, ip_reader), (identities, identity_reader)) = (table(), table::<Identity>());
+        let ((services, service_reader), (backends, reader)) = (table(), table::<BackendSet>());
+        let cluster: ClusterName = "east".parse().unwrap();
+        let origin = Origin::new(Source::Kvstore, cluster.clone());
+        let (mut entry, labels) = address("shop", "cart").unwrap();
+        services.upsert(ServiceRow { service: service(TargetPort::Number(80)) });
+        identities.upsert(Identity { id: entry.identity, labels, origin: origin.clone(), create_revision: 1 });
+        ips.upsert(IpClaim { entry: entry.clone(), origin: origin.clone() });
+        let (services, store_timeout) = (service_reader, None);
+        let inputs =
+            BackendInputs { services, ips: ip_reader, identities: identity_reader, backends, cluster, store_timeout };
+        let count = async || {
+            tokio::time::sleep(Duration::from_secs(1)).await;
+            reader.snapshot().iter().map(|set| set.backends.len()).sum::<usize>()
+        };
+        let story = async {
+            assert_eq!(count().await, 1);
+            identities.delete(&entry.identity);
+            assert_eq!(count().await, 1);
+            entry.identity = NumericIdentity::new(1001);
+            ips.upsert(IpClaim { entry, origin });
+            assert_eq!(count().await, 0);
+        };
+        tokio::select! { () = run_selector_backends(inputs) => unreachable!("it never ends"), () = story => {} }
     }
 }

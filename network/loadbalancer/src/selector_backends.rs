@@ -57,6 +57,12 @@ impl SelectorBackends {
         self.addresses.retain(|_, held| !held.is_empty());
     }
 
+    /// The labels that an address had, if it still has the same identity.
+    pub fn labels(&self, entry: &IpEntry) -> Option<Labels> {
+        let (before, labels) = self.addresses.get(entry.texts.namespace()?)?.get(&entry.prefix)?;
+        (before.identity == entry.identity).then(|| labels.clone())
+    }
+
     /// Returns the sets of backends that changed since the last call; `None` for removed services.
     pub fn resolve(&mut self) -> Vec<(ServiceName, Option<BackendSet>)> {
         let dirty = std::mem::take(&mut self.dirty);
@@ -106,12 +112,12 @@ fn selects(service: &Service, labels: &Labels) -> bool {
 }
 
 #[cfg(test)]
-mod tests {
+pub(crate) mod tests {
     use model::{IpNames, NamedPort, NumericIdentity, Protocol, ServicePort, Sharing};
 
     use super::*;
 
-    fn service(target: TargetPort) -> Arc<Service> {
+    pub(crate) fn service(target: TargetPort) -> Arc<Service> {
         let port = ServicePort { name: "web".into(), port: 80, proto: Protocol::Tcp, target, app_protocol: None };
         Arc::new(Service {
             name: ServiceName::try_new("shop", "cart").unwrap(),
@@ -126,7 +132,7 @@ mod tests {
         })
     }
 
-    fn address(namespace: &str, app: &str) -> Option<(IpEntry, Labels)> {
+    pub(crate) fn address(namespace: &str, app: &str) -> Option<(IpEntry, Labels)> {
         let mut entry = IpEntry::new("10.0.0.1".parse().unwrap(), NumericIdentity::new(1000));
         entry.texts = IpNames { namespace, ..IpNames::default() }.into();
         entry.named_ports = vec![NamedPort { name: "http".into(), port: 8080, proto: Protocol::Tcp }].into();
