@@ -69,7 +69,7 @@ pub struct Check {
 
 impl Check {
     /// A check and its result, with the causes of a failure.
-    pub(crate) fn of(name: &str, result: anyhow::Result<String>) -> Self {
+    pub fn of(name: &str, result: anyhow::Result<String>) -> Self {
         Self::new(name, result.map_err(|error| format!("{error:#}")))
     }
 

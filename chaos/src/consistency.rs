@@ -3,7 +3,7 @@
 //! It shares no code with the product: etcdctl reads the stores, the pinned maps are read raw, and what belongs into them is
 //! worked out here once more, from Cilium's formats.
 
-mod kernel;
+pub(crate) mod kernel;
 mod stores;
 
 use std::collections::{BTreeMap, BTreeSet};

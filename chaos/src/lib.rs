@@ -1,4 +1,5 @@
-//! Faults against a running mesh, and checks of what must hold meanwhile.
+//! Faults against the demo, and checks of what must hold meanwhile. `cli/chaos` uses the same checks and reports for
+//! installed clusters.
 //!
 //! ```text
 //!   runner    for each scenario: start probes, run it, wait until the mesh has converged, stop probes, check, report
@@ -32,9 +33,11 @@ mod scenarios;
 mod timeline;
 
 pub use checks::{Affected, Check, ExpectedLoss, ProbeLog, Traffic};
+pub use consistency::kernel::ipcache;
 pub use figures::Figures;
 pub use paths::{Path, PathKind};
 pub use report::{Report, ScenarioReport};
 pub use runner::{Options, run};
 pub use scenario::Scenario;
 pub use scenarios::SCENARIOS;
+pub use timeline::{EntryKind, Span, SpanKind, Timeline};

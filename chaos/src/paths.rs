@@ -40,6 +40,8 @@ pub enum PathKind {
     Service,
     /// To the other cluster.
     CrossCluster,
+    /// Through Envoy, a connection for each request.
+    HttpRule,
 }
 
 /// Who talks to whom: allowed pairs, then forbidden ones.
@@ -84,7 +86,9 @@ impl Path {
             PathKind::CrossNode => "cross node",
             PathKind::Service => "service",
             PathKind::CrossCluster => "cross cluster",
+            PathKind::HttpRule => "HTTP rule",
         };
+        let through = if self.kind == PathKind::HttpRule && !self.allowed { "HTTP rule, other URL" } else { through };
         format!("{} to {} ({through}, IPv{})", self.from, self.to, if self.ipv6 { 6 } else { 4 })
     }
 

@@ -1,18 +1,19 @@
 //! The report of a run: as lines, as a table, as JSON, and as one HTML page.
 
 mod html;
+mod picture;
 mod table;
 
 use std::fs;
-use std::path::{Path, PathBuf};
+use std::path::Path;
 
 use anyhow::{Context, Result};
 use serde::{Serialize, Serializer};
 
 use crate::checks::{Check, ProbeLog, Traffic};
 use crate::figures::Figures;
-use crate::scenario::{Expected, Scenario};
-use crate::timeline::{Entry, Timeline};
+use crate::scenario::Scenario;
+use crate::timeline::{Entry, Span, Timeline};
 
 /// Losses closer together than this are one gap in the picture.
 const JOIN: f64 = 0.1;
@@ -20,8 +21,10 @@ const JOIN: f64 = 0.1;
 /// A run.
 #[derive(Debug, Clone, Serialize)]
 pub struct Report {
-    /// The demo that was broken.
+    /// The id of the demo, or of the run on installed clusters.
     pub run_id: String,
+    /// What was broken: the demo, or the names of the clusters.
+    pub target: String,
     /// When the run began, RFC 3339.
     pub started: String,
     /// Each scenario, in order.
@@ -55,6 +58,11 @@ pub struct ScenarioReport {
     pub timeline: Vec<Entry>,
     /// What each path saw.
     pub paths: Vec<PathReport>,
+    /// Faults and alarms.
+    pub spans: Vec<Span>,
+    /// The command that runs it again, if it has failed on installed clusters.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub repeat: Option<String>,
 }
 
 /// One path of one scenario.
@@ -78,14 +86,18 @@ pub struct PathReport {
     pub until: f64,
     /// When datagrams were lost on an allowed path, or delivered on a forbidden one.
     pub marks: Vec<(f64, f64)>,
+    /// Those that the fault does not excuse.
+    pub failures: Vec<(f64, f64)>,
 }
 
 // === impl Report ===
 
 impl Report {
-    pub(crate) fn new(run_id: &str) -> Self {
+    /// A run that begins now.
+    pub fn new(run_id: &str, target: &str) -> Self {
         Self {
             run_id: run_id.to_owned(),
+            target: target.to_owned(),
             started: jiff::Timestamp::now().to_string(),
             scenarios: Vec::new(),
             left_out: Vec::new(),
@@ -99,11 +111,12 @@ impl Report {
 
     /// As lines.
     pub fn text(&self) -> String {
-        let mut lines = vec![format!("chaos run of {} against demo {}", self.started, self.run_id)];
+        let mut lines = vec![format!("chaos run of {} against {}", self.started, self.target)];
         for scenario in &self.scenarios {
             lines.push(String::new());
             lines.push(scenario.line());
             lines.push(format!("    {}", scenario.what));
+            lines.extend(scenario.repeat.iter().map(|command| format!("    to repeat it: {command}")));
             for check in &scenario.checks {
                 let verdict = if check.passed { "holds " } else { "FAILED" };
                 lines.push(format!("    {verdict}  {}: {}", check.name, check.detail));
@@ -133,14 +146,13 @@ impl Report {
         Ok(serde_json::to_string_pretty(self).context("write JSON")? + "\n")
     }
 
-    /// Writes all forms below the demo's directory; where.
+    /// Writes all forms into a folder.
     ///
     /// # Errors
     ///
     /// When they cannot be written.
-    pub fn save(&self, demo_dir: &Path) -> Result<PathBuf> {
-        let folder = demo_dir.join("chaos");
-        fs::create_dir_all(&folder).with_context(|| format!("make {}", folder.display()))?;
+    pub fn save(&self, folder: &Path) -> Result<()> {
+        fs::create_dir_all(folder).with_context(|| format!("make {}", folder.display()))?;
         for (name, text) in [
             ("report.txt", self.text()),
             ("report.table", self.table()),
@@ -150,15 +162,17 @@ impl Report {
             let file = folder.join(name);
             fs::write(&file, text).with_context(|| format!("write {}", file.display()))?;
         }
-        Ok(folder)
+        Ok(())
     }
 }
 
 // === impl ScenarioReport ===
 
 impl ScenarioReport {
-    pub(crate) fn new(
-        scenario: &Scenario,
+    /// Sums up a scenario that has ended.
+    pub fn new(
+        name: &str,
+        what: &str,
         figures: &Figures,
         timeline: &Timeline,
         checks: Vec<Check>,
@@ -175,26 +189,25 @@ impl ScenarioReport {
                 true => report.gaps().map(|(_, time)| at(time)).collect(),
                 false => report.received.values().map(|time| at(*time)).collect(),
             };
+            let unexpected = report.gaps().filter(|(_, at)| !traffic.is_expected(path, *at));
+            let unexpected: Vec<f64> = unexpected.map(|(_, time)| at(time)).collect();
             PathReport {
                 name: path.name(),
                 allowed: path.allowed,
                 sent: report.sent.len(),
                 received: report.received.len(),
                 answered: report.answered.len(),
-                lost: report.gaps().filter(|(_, at)| !traffic.is_expected(path, *at)).count(),
+                lost: unexpected.len(),
                 from: report.sent.values().next().map_or(0.0, |time| at(*time)),
                 until: report.sent.values().next_back().map_or(0.0, |time| at(*time)),
                 marks: join(&times),
+                failures: join(if path.allowed { &unexpected } else { &times }),
             }
         });
         let passed = !checks.is_empty() && checks.iter().all(|check| check.passed);
-        let what = match scenario.expected {
-            Expected::ChecksFail => format!("{} (passes when every check fails)", scenario.what),
-            Expected::SameState | Expected::Healthy => scenario.what.to_owned(),
-        };
         Self {
-            name: scenario.name.to_owned(),
-            what,
+            name: name.to_owned(),
+            what: what.to_owned(),
             passed,
             figures: figures.clone(),
             longest_gap_ms: gap.as_secs_f64() * 1e3,
@@ -203,6 +216,8 @@ impl ScenarioReport {
             checks,
             timeline: timeline.entries.clone(),
             paths: paths.collect(),
+            spans: timeline.spans(),
+            repeat: None,
         }
     }
 
@@ -248,8 +263,8 @@ fn join(times: &[f64]) -> Vec<(f64, f64)> {
 #[cfg(test)]
 mod tests {
     use super::*;
+    use crate::scenario::Expected;
 
-    const KILLED: Scenario = Scenario::new("agent-killed", "agents are killed", 80, |_| Ok(()), Expected::Healthy);
     const OUTLIVED: Scenario =
         Scenario::new("lease-outlived", "a lease ends", 60, |_| Ok(()), Expected::SameState).only_long();
 
@@ -264,8 +279,15 @@ mod tests {
         let failed = Check::new("allowed packets arrive", Err("a <b> lost 3".to_owned()));
         let timeline = Timeline::new();
         let traffic = Traffic::default();
-        let mut report = Report::new("0a1b");
-        let row = ScenarioReport::new(&KILLED, &Figures::default(), &timeline, vec![failed], &traffic);
+        let mut report = Report::new("0a1b", "demo 0a1b");
+        let row = ScenarioReport::new(
+            "agent-killed",
+            "agents are killed",
+            &Figures::default(),
+            &timeline,
+            vec![failed],
+            &traffic,
+        );
         report.scenarios.push(row);
         report.left_out.push(&OUTLIVED);
         assert!(!report.passed());
@@ -281,16 +303,16 @@ mod tests {
         let html = report.html();
         assert!(html.contains("a &lt;b&gt; lost 3") && !html.contains("<b> lost"));
         let folder = tempfile::tempdir().unwrap();
-        let saved = report.save(folder.path()).unwrap();
-        assert_eq!(fs::read_dir(saved).unwrap().count(), 4);
+        report.save(folder.path()).unwrap();
+        assert_eq!(fs::read_dir(folder.path()).unwrap().count(), 4);
     }
 
     #[test]
     fn a_shortened_count_is_named_in_line_text_and_table() {
         let (timeline, traffic) = (Timeline::new(), Traffic::default());
         let figures = Figures { shortened: Some("ran 20 of 100 kills".to_owned()), ..Figures::default() };
-        let mut report = Report::new("0a1b");
-        let row = ScenarioReport::new(&KILLED, &figures, &timeline, vec![], &traffic);
+        let mut report = Report::new("0a1b", "demo 0a1b");
+        let row = ScenarioReport::new("agent-killed", "agents are killed", &figures, &timeline, vec![], &traffic);
         assert!(row.line().contains("ran 20 of 100 kills; "), "{}", row.line());
         report.scenarios.push(row);
         assert!(report.text().contains("ran 20 of 100 kills"), "{}", report.text());
@@ -300,6 +322,9 @@ mod tests {
     #[test]
     fn a_scenario_without_checks_has_not_passed() {
         let (timeline, traffic) = (Timeline::new(), Traffic::default());
-        assert!(!ScenarioReport::new(&KILLED, &Figures::default(), &timeline, vec![], &traffic).passed);
+        assert!(
+            !ScenarioReport::new("agent-killed", "agents are killed", &Figures::default(), &timeline, vec![], &traffic)
+                .passed
+        );
     }
 }

@@ -47,7 +47,7 @@ pub fn run(options: &Options, mut progress: impl FnMut(&str)) -> Result<Report> 
     repair(&mut demo).context("repair what an earlier run left broken")?;
     let controls = positive_controls::set_up(&mut demo)?;
     progress(&format!("control: {controls}"));
-    let mut report = Report::new(&demo.mesh.plan.run_id);
+    let mut report = Report::new(&demo.mesh.plan.run_id, &format!("demo {}", demo.mesh.plan.run_id));
     for scenario in chosen {
         let mut run = Run::new(demo, options.long);
         let done = run_one(&mut run, scenario);
@@ -77,7 +77,8 @@ fn choose(names: &[String], long: bool, mesh: &Mesh) -> Result<(Vec<&'static Sce
         // Releases 0.1.0 and 0.2.0 have this name.
         let name = if name == "teeth" { "datapath-broken" } else { name };
         let found = SCENARIOS.iter().find(|scenario| scenario.name == name);
-        found.with_context(|| format!("there is no scenario {name:?}: `causeway chaos list` shows them"))
+        let elsewhere = "`random` and files need --context or --host";
+        found.with_context(|| format!("there is no scenario {name:?}: `causeway chaos list` shows them; {elsewhere}"))
     };
     Ok((names.iter().map(find).collect::<Result<_>>()?, Vec::new()))
 }
@@ -102,7 +103,15 @@ fn run_one(run: &mut Run, scenario: &Scenario) -> ScenarioReport {
     }
     checks.append(&mut run.checks);
     run.figures.seconds = started.elapsed().as_secs_f64();
-    ScenarioReport::new(scenario, &run.figures, &run.timeline, checks, &run.traffic)
+    let remark = if scenario.expected == Expected::ChecksFail { " (passes when every check fails)" } else { "" };
+    ScenarioReport::new(
+        scenario.name,
+        &format!("{}{remark}", scenario.what),
+        &run.figures,
+        &run.timeline,
+        checks,
+        &run.traffic,
+    )
 }
 
 fn run_and_check(run: &mut Run, scenario: &Scenario) -> Result<Vec<Check>> {

@@ -4,8 +4,8 @@ use std::ops::Range;
 
 use crate::Result;
 use crate::nftables::{
-    AT_LEAST, EQUAL, INPUT, LESS, META_L4PROTO, OUTPUT, PREROUTING, REGISTER, TRANSPORT_HEADER, Table, UNEQUAL, compare,
-    drop_packet, expression, masked, meta, number, payload,
+    AT_LEAST, EQUAL, INPUT, LESS, META_L4PROTO, OUTPUT, PREROUTING, REGISTER, TRANSPORT_HEADER, Table, UNEQUAL,
+    compare, drop_packet, expression, masked, meta, number, payload,
 };
 
 const META_MARK: u32 = 3;
@@ -22,8 +22,10 @@ impl MarkRules<'_> {
     /// # Errors
     /// [`crate::Error::Request`], also when the kernel lacks nftables or connection tracking.
     pub fn set_untracked(&self, mark: u32, mask: u32) -> Result<()> {
-        let (table, rule) = (Table(self.table), [[meta(META_MARK), masked(mark, mask), expression("notrack", &[])].concat()]);
-        let chains = [("prerouting", PREROUTING), ("output", OUTPUT)].map(|(name, hook)| table.chain(name, hook, &rule));
+        let (table, rule) =
+            (Table(self.table), [[meta(META_MARK), masked(mark, mask), expression("notrack", &[])].concat()]);
+        let chains =
+            [("prerouting", PREROUTING), ("output", OUTPUT)].map(|(name, hook)| table.chain(name, hook, &rule));
         table.commit("add", &chains.concat())
     }
 

@@ -15,7 +15,11 @@ pub(super) type Entry = (u32, Option<IpAddr>);
 type Value = [u8; size_of::<IpcacheEntry>()];
 
 /// The exact rows of both families.
-pub(super) fn ipcache(bpf_root: &Path) -> Result<BTreeMap<IpAddr, Entry>> {
+///
+/// # Errors
+///
+/// When the maps are not pinned below `bpf_root`, or have another layout.
+pub fn ipcache(bpf_root: &Path) -> Result<BTreeMap<IpAddr, (u32, Option<IpAddr>)>> {
     let mut rows = BTreeMap::new();
     for row in open::<[u8; 4]>(bpf_root, &maps::IPCACHE4)?.iter() {
         let (key, value) = row.context("read the ipcache")?;

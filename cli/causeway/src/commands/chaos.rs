@@ -82,7 +82,8 @@ pub(crate) fn run(args: Args) -> Result<ExitCode> {
                     _ => eprintln!("{line}"),
                 }
             })?;
-            let folder = report.save(&options.demo_dir)?;
+            let folder = options.demo_dir.join("chaos");
+            report.save(&folder)?;
             match output.output {
                 Form::Table => print(&format!("report: {}\n", folder.join("report.html").display()))?,
                 Form::Json => print(&report.json()?)?,
