@@ -2,7 +2,6 @@
 
 pub(crate) mod bgp;
 pub(crate) mod bpf;
-pub(crate) mod chaos;
 pub(crate) mod chart;
 pub(crate) mod cleanup;
 pub(crate) mod completion;

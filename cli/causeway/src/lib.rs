@@ -122,7 +122,7 @@ enum Command {
     Man(commands::man::Args),
     Demo(commands::demo::Args),
     /// Inject failures into a running demo, and check that traffic survives
-    Chaos(commands::chaos::Args),
+    Chaos(Box<chaos_commands::Args>),
     /// Remove the eBPF programs, devices and routes that stay after the agent has stopped
     PostUninstallCleanup(commands::cleanup::Args),
     /// Run a step of the Helm chart, in one of its containers
@@ -255,7 +255,7 @@ async fn run(command: Command) -> anyhow::Result<ExitCode> {
         Command::Clustermesh(args) => clustermesh_commands::run(args).await,
         Command::Certificates(args) => clustermesh_commands::certificates::run(args).await,
         Command::Demo(args) => commands::demo::run(&args),
-        Command::Chaos(args) => tokio::task::block_in_place(|| commands::chaos::run(args)),
+        Command::Chaos(args) => chaos_commands::run(*args).await,
         Command::Doctor(args) => diagnostics::doctor::run(args).await,
         Command::Connectivity(args) => connectivity::run(*args).await,
         Command::Troubleshoot(args) => diagnostics::troubleshoot::run(args).await,

@@ -13,7 +13,7 @@ type Uses<'a> = (&'a str, &'a [&'a str]);
 
 /// Every crate, lowest first.
 #[rustfmt::skip]
-const EDGES: [Uses<'_>; 53] = [
+const EDGES: [Uses<'_>; 54] = [
     ("model", &[]),
     ("ebpf-abi", &[]),
     ("runtime", &[]),
@@ -64,6 +64,7 @@ const EDGES: [Uses<'_>; 53] = [
     ("clustermesh-apiserver", &["api", "clustermesh", "k8s", "kvstore", "kvstore-server", "loadbalancer", "model",
         "peering", "reflector", "statedb", "tables", "wire"]),
     ("chaos", &["ebpf-abi", "netlink", "testbed"]),
+    ("chaos-commands", &["api", "atomic-file", "chaos", "cli-support", "netlink", "testbed"]),
     ("cli-support", &["api", "k8s", "model", "netlink"]),
     ("diagnostics", &["agent", "api", "certificates", "cli-support", "clustermesh", "datapath", "k8s", "kvstore",
         "model", "netlink", "wire"]),
@@ -72,7 +73,7 @@ const EDGES: [Uses<'_>; 53] = [
     ("connectivity", &["api", "atomic-file", "cli-support", "health", "model", "netlink"]),
     ("kvstore-commands", &["bootstrap", "certificates", "cli-support", "kvstore", "kvstore-server"]),
     ("hubble-commands", &["api", "cli-support", "hubble-flows", "hubble-relay", "model"]),
-    ("causeway", &["agent", "api", "bootstrap", "certificates", "chaos", "cli-support", "clustermesh-apiserver",
+    ("causeway", &["agent", "api", "bootstrap", "certificates", "chaos-commands", "cli-support", "clustermesh-apiserver",
         "clustermesh-commands", "connectivity", "datapath", "diagnostics", "encryption", "envoy", "health", "hubble-commands", "k8s", "kvstore",
         "kvstore-commands", "kvstore-server", "model", "netlink", "operator", "policy-check", "testbed", "wire"]),
     ("tests", &[]),
