@@ -1,5 +1,7 @@
 //! Runs every scenario of `causeway chaos` from the command line, as an operator would, on a demo that keeps running.
 
+mod on_hosts;
+
 use std::path::Path;
 use std::process::{Command, Stdio};
 

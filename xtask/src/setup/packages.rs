@@ -29,7 +29,7 @@ pub(crate) enum Purpose {
 }
 
 /// Every package, with the reason it is needed.
-const PACKAGES: [(Purpose, &str, &str); 44] = [
+const PACKAGES: [(Purpose, &str, &str); 46] = [
     (Purpose::Demo, "etcd-client", "etcdctl, the witness in the demo's proofs"),
     (Purpose::Demo, "libprotobuf-dev", "the well-known types that etcd's API imports"),
     (Purpose::Demo, "make", "builds the allocator of `causeway`"),
@@ -47,6 +47,8 @@ const PACKAGES: [(Purpose, &str, &str); 44] = [
     (Purpose::Test, "runc", "starts the containers of both"),
     (Purpose::Test, "curl", "what docs/install.md asks pods with"),
     (Purpose::Test, "dnsmasq-base", "the DNS server behind the proxy"),
+    (Purpose::Test, "dropbear-bin", "the ssh server of hosts, without a service on this machine"),
+    (Purpose::Test, "openssh-client", "ssh, by which `causeway chaos` reaches them"),
     (Purpose::Test, "etcd-server", "the other store of meshes"),
     (Purpose::Test, "iproute2", "ip, which makes what tests find on a host"),
     (Purpose::Test, "iptables", "what kube-proxy and the plugin portmap call"),
