@@ -37,6 +37,9 @@ pub(crate) struct Args {
     /// With --kubernetes: run these proofs or chaos scenarios against the clusters that --keep has left
     #[arg(long, value_name = "NAME,...", requires = "kubernetes")]
     only: Option<String>,
+    /// With --kubernetes and --keep: end after this proof
+    #[arg(long, value_name = "NAME", requires_all = ["kubernetes", "keep"], conflicts_with_all = ["only", "long"])]
+    until: Option<String>,
 }
 
 pub(crate) fn run(args: &Args) -> Result<()> {
@@ -88,5 +91,6 @@ fn on_kubernetes(args: &Args) -> Result<Command> {
         kubernetes::stage()?
     };
     demo.args(args.only.iter().map(|names| format!("--only={names}"))).args(args.long.then_some("--chaos"));
+    demo.args(args.until.iter().map(|name| format!("--until={name}")));
     Ok(demo)
 }

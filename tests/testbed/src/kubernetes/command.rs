@@ -7,7 +7,7 @@ use std::time::Instant;
 use anyhow::{Context, Result, ensure};
 
 use super::proofs::{PROOFS, Step, UNINSTALL};
-use super::scenarios::SCENARIOS;
+use super::scenarios::{RANDOM_FAULTS, SCENARIOS};
 use super::stage::Stage;
 use super::{node, tools};
 use crate::command::print::print_line;
@@ -35,6 +35,9 @@ pub struct Options {
     /// Run these proofs or scenarios against the clusters that --keep has left
     #[arg(long, value_delimiter = ',', conflicts_with = "down")]
     only: Vec<String>,
+    /// With --keep: end after this proof
+    #[arg(long, requires = "keep", conflicts_with_all = ["only", "chaos"], value_parser = PROOFS.map(|(name, _)| name))]
+    until: Option<String>,
     /// Directory for its files
     #[arg(long)]
     dir: PathBuf,
@@ -83,7 +86,10 @@ pub(super) fn finish(dir: &Path, run_id: &str, keeps: bool, result: Result<()>) 
 }
 
 fn steps(options: &Options) -> Result<Vec<Step>> {
-    let all = [&PROOFS[..], &SCENARIOS, &[UNINSTALL]].concat();
+    let all = [&PROOFS[..], &SCENARIOS, &[RANDOM_FAULTS, UNINSTALL]].concat();
+    if let Some(last) = PROOFS.iter().position(|(name, _)| Some(*name) == options.until.as_deref()) {
+        return Ok(PROOFS[..=last].to_vec());
+    }
     if options.only.is_empty() {
         let scenarios = SCENARIOS.into_iter().filter(|_| options.chaos);
         return Ok(PROOFS.into_iter().chain(scenarios).chain((!options.keep).then_some(UNINSTALL)).collect());

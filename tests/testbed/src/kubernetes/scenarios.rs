@@ -3,6 +3,7 @@
 mod control_plane;
 mod large_namespace;
 mod machines;
+mod random_faults;
 mod store_members;
 
 use super::proofs::Step;
@@ -17,3 +18,6 @@ pub(super) const SCENARIOS: [Step; 8] = [
     ("store-members-lost", store_members::each_is_lost),
     ("namespace-deleted", large_namespace::deleted),
 ];
+
+/// Runs only when it is named, because it leaves east with a further node.
+pub(super) const RANDOM_FAULTS: Step = ("random-faults", random_faults::hold);

@@ -13,9 +13,9 @@ use crate::kubernetes::stage::Stage;
 use crate::kubernetes::{traffic, workload};
 use crate::{Network, NodePlan, wait_until};
 
-const CONTROL_PLANE: &str = "node-role.kubernetes.io/control-plane";
+pub(super) const CONTROL_PLANE: &str = "node-role.kubernetes.io/control-plane";
 /// The label of `store.nodeSelector`.
-const CHOSEN: &str = "may-have-store";
+pub(super) const CHOSEN: &str = "may-have-store";
 /// From the loss of a machine until a pod with new labels runs.
 const NEW_POD: Duration = Duration::from_secs(10);
 
@@ -52,7 +52,7 @@ pub(super) fn each_is_lost(stage: &mut Stage) -> Result<String> {
     Ok(format!("three leaders lost and replaced, and pods with new labels ran after {times:.1?}; {counts}"))
 }
 
-fn add_machine(stage: &mut Stage, number: u8) -> Result<Node> {
+pub(super) fn add_machine(stage: &mut Stage, number: u8) -> Result<Node> {
     let first = &stage.east.nodes[0].plan;
     let plan = NodePlan {
         name: format!("east-{number}"),
