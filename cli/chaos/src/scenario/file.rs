@@ -4,7 +4,7 @@ use std::path::Path;
 use std::time::Duration;
 
 use anyhow::{Context, Result, bail, ensure};
-use serde::Deserialize;
+use serde::{Deserialize, Deserializer};
 
 use super::{Scenario, Step};
 use crate::fault::{Action, DEFAULT_TIME, Fault, MAX_TIME, Target};
@@ -18,6 +18,7 @@ const MAX_LENGTH: Duration = Duration::from_secs(20 * 60);
 #[derive(Deserialize)]
 #[serde(deny_unknown_fields)]
 struct File {
+    #[serde(default, deserialize_with = "given")]
     seed: Option<u64>,
     steps: Vec<Written>,
 }
@@ -29,14 +30,23 @@ struct Written {
     pause: Option<Target>,
     cut: Option<Target>,
     wipe: Option<Target>,
-    #[serde(rename = "for")]
+    #[serde(rename = "for", default, deserialize_with = "given")]
     time: Option<String>,
+    #[serde(default, deserialize_with = "given")]
     cluster: Option<String>,
+    #[serde(default, deserialize_with = "given")]
     node: Option<String>,
     wait: Option<String>,
     together: Option<Vec<Written>>,
     steps: Option<Vec<Written>>,
+    #[serde(default, deserialize_with = "given")]
     repeat: Option<usize>,
+}
+
+/// An empty value is not the default: a template that has lost its `node` must not break another one.
+fn given<'de, D: Deserializer<'de>, T: Deserialize<'de>>(deserializer: D) -> Result<Option<T>, D::Error> {
+    let value = Option::deserialize(deserializer)?;
+    value.map(Some).ok_or_else(|| serde::de::Error::custom("a value is empty: write one, or remove its key"))
 }
 
 pub(crate) fn read(path: &str) -> Result<Scenario> {

@@ -24,6 +24,7 @@ fn a_wrong_file_is_refused_with_the_place_and_the_rule() {
         ("steps: [{kill: kubelet}]", "store-member"),
         ("steps: [{kill: agent}, {kill: agent, wait: 1s}]", "steps, item 2: a step has exactly one of"),
         ("steps: [{together: [{cut: agent}]}]", "together, item 1: cut takes store-member"),
+        ("steps:\n- kill: agent\n  node:\n", "a value is empty"),
         ("steps: [{kill: link}]", "kill takes agent"),
         ("steps: [{wipe: agent}]", "wipe takes store"),
         ("steps: [{kill: agent, for: 5s}]", "takes no time"),
