@@ -152,14 +152,26 @@ pub async fn run(args: Args) -> Result<ExitCode> {
         command => {
             let config = options.etcd_config()?;
             let client = kvstore::etcd_client(&config).await?;
-            match command {
+            let done = match command {
                 Command::Auth(command) => auth::run(client, &command, &config).await,
                 Command::Check(command) => check::run(command, &config).await,
                 command => operate(command, client).await,
-            }
+            };
+            done.map_err(|error| with_handshake_fault(error, &config))
         }
     };
     done.context(at).map_err(|error| permission_error::explained(error, &chosen))
+}
+
+/// Says what is wrong with the certificates, if that is why there is no connection: the transport does not say.
+fn with_handshake_fault(error: anyhow::Error, config: &kvstore::EtcdConfig) -> anyhow::Error {
+    let is_about_request = error.chain().any(|cause| cause.is::<etcd_client::Error>());
+    let is_answer = format!("{error:#}").contains("etcdserver:");
+    let look = || tokio::task::block_in_place(|| kvstore::handshake_fault(config));
+    match (is_about_request && !is_answer).then(look).flatten() {
+        Some(fault) => error.context(fault),
+        None => error,
+    }
 }
 
 /// The default store: that of this host's cluster if its certificate is readable (as root), else one on this machine.

@@ -32,6 +32,7 @@ use parking_lot::Mutex;
 pub use auth_status::{AuthStatus, auth_status};
 pub use connect_error::ConnectError;
 pub use dial::dial;
+pub use handshake::fault as handshake_fault;
 pub use member_states::{MemberState, Progress, member_states};
 
 use self::{connector::Connector, services::Services};

@@ -28,8 +28,8 @@ use crate::{Address, EtcdConfig};
 
 const TIMEOUT: Duration = Duration::from_secs(1);
 
-/// What is wrong with the endpoints of this configuration; `None` when no fault shows.
-pub(super) fn fault(config: &EtcdConfig) -> Option<String> {
+/// What is wrong with the endpoints of this configuration; `None` when no fault shows. It blocks for up to seconds.
+pub fn fault(config: &EtcdConfig) -> Option<String> {
     config.endpoints.iter().find_map(|endpoint| look(endpoint, config))
 }
 
