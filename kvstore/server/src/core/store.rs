@@ -13,6 +13,7 @@ mod history;
 mod index;
 mod keys;
 mod load;
+mod page_counts;
 mod read;
 mod versions;
 mod write;
@@ -22,6 +23,7 @@ mod tests;
 
 use index::Index;
 use keys::Keys;
+use page_counts::PageCounts;
 use versions::Versions;
 
 pub(crate) use history::VersionPlace;
@@ -46,6 +48,7 @@ pub(crate) struct Store {
     swept: i64,
     /// Accounted size in bytes.
     size: u64,
+    page_counts: PageCounts,
 }
 
 // === impl Store ===
@@ -60,6 +63,7 @@ impl Store {
             compacted: NEVER,
             swept: NEVER,
             size: 0,
+            page_counts: PageCounts::default(),
         }
     }
 

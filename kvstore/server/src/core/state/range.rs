@@ -60,7 +60,7 @@ impl RangeJob {
         let collector = collects.then(|| RangeCollector::new(store, request.clone(), store.revision())).transpose()?;
         let span = Span::new(request.key.clone(), request.range_end.clone());
         let count = if request.count_only || (request.limit > 0 && span.one().is_none()) {
-            store.count(&span, revision)
+            store.count_rest(revision, request.key.clone(), request.range_end.clone())
         } else {
             0
         };
@@ -119,7 +119,12 @@ impl RangeJob {
                 self.next = next;
                 Step::Again(Box::new(self))
             }
-            Page::Next(_) => Step::Done(self.finish(true)),
+            Page::Next(next) => {
+                if self.request.limit > 0 {
+                    store.note_rest(self.revision, &next, &self.request.range_end, self.count - self.taken);
+                }
+                Step::Done(self.finish(true))
+            }
             Page::Done => Step::Done(self.finish(false)),
         }
     }
@@ -128,5 +133,40 @@ impl RangeJob {
         encode::number(&mut self.answer, 3, u64::from(more));
         encode::number(&mut self.answer, 4, self.count.max(self.taken) as u64);
         self.answer.freeze()
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use prost::Message;
+
+    use super::*;
+
+    #[test]
+    fn later_pages_take_their_count_from_the_page_before() {
+        let mut store = Store::new();
+        let put = |store: &mut Store, key: &str| {
+            store.put(key.as_bytes(), b"x", 0, 0);
+            store.commit();
+        };
+        ["a/1", "a/2", "a/3", "a/4", "a/5", "b/1"].iter().for_each(|key| put(&mut store, key));
+        let revision = store.revision();
+        let header = Header { cluster: 1, member: 1, revision, term: 1 };
+        let count = |store: &Store, key: &'static str, end: &'static str| {
+            let request =
+                pb::RangeRequest { key: key.into(), range_end: end.into(), limit: 2, revision, ..Default::default() };
+            let Ok(Step::Done(answer)) = RangeJob::begin(store, request, false, header) else {
+                panic!("one step")
+            };
+            pb::RangeResponse::decode(answer).unwrap().count
+        };
+        assert_eq!(count(&store, "a/", "a0"), 5);
+        ["a/21", "a/6"].iter().for_each(|key| put(&mut store, key));
+        assert_eq!(
+            [("a/2\0", "a0"), ("a/2\0", "c"), ("a/4\0", "a0")].map(|(key, end)| count(&store, key, end)),
+            [3, 4, 1]
+        );
+        store.note_rest(revision, b"a/3", b"a0", 77);
+        assert_eq!(count(&store, "a/2\0", "a0"), 77, "it is not counted again");
     }
 }
