@@ -253,6 +253,11 @@ impl Core {
         self.hub.take_outgoing()
     }
 
+    /// When [`advance`](Self::advance) has events for watches, even without another input.
+    pub(crate) fn next_publish(&self) -> Option<Instant> {
+        self.hub.next_publish()
+    }
+
     /// If set, the process must end.
     pub(crate) fn stopped(&self) -> Option<&Halt> {
         self.stopped.as_ref()

@@ -34,7 +34,7 @@ impl Core {
         self.send_raft_messages();
         self.trim_log(now);
         let header = self.header();
-        self.hub.publish(&self.state.store, header);
+        self.hub.publish(now, &self.state.store, header);
     }
 
     /// The next write to the log; `None` when there is nothing to write. The caller must report it by
@@ -107,7 +107,7 @@ impl Core {
             (Write::Auth(change), Ok(_), _) => {
                 let (who, revision) = (principal.name().to_owned(), self.state.auth.revision());
                 self.audits.push(Audit::Changed { who, what: change.kind(), target: change.target(), revision });
-                self.follow_permissions();
+                self.follow_permissions(now);
             }
             (Write::Member(change), Ok(_), _) => self.follow_change(now, change, is_ours),
             (Write::LeaseNotes { .. }, ..) => id.into_iter().for_each(|id| self.finish_renewal(now, id)),
@@ -130,10 +130,10 @@ impl Core {
         }
     }
 
-    fn follow_permissions(&mut self) {
+    fn follow_permissions(&mut self, now: Instant) {
         // What came before the change was still permitted.
         let header = self.header();
-        self.hub.publish(&self.state.store, header);
+        self.hub.publish(now, &self.state.store, header);
         self.recheck_watches();
         if !self.state.members.is_alone() {
             // Or this member could start without a quorum, and serve reads by the old permissions.

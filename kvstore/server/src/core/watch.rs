@@ -100,6 +100,8 @@ pub(crate) struct Hub {
     matcher: Matcher,
     lagging: VecDeque<(StreamId, i64)>,
     future: BTreeSet<(i64, StreamId, i64)>,
+    /// Groups whose events wait for the end of a pause.
+    paused: BTreeSet<(Instant, GroupId)>,
     /// All events up to this revision were published.
     published: i64,
     /// Maximum size of a fragment, unless a single event is larger.
@@ -126,6 +128,7 @@ impl Hub {
             matcher: Matcher::default(),
             lagging: VecDeque::new(),
             future: BTreeSet::new(),
+            paused: BTreeSet::new(),
             published: revision,
             fragment_bytes,
             notify_every,
@@ -230,7 +233,7 @@ impl Hub {
         };
         self.groups[group as usize].users += 1;
         if sync_state == SyncState::Synced {
-            self.groups[group as usize].join(stream, id);
+            self.groups[group as usize].join((stream, id));
         }
         if let Some(row) = self.streams.get_mut(&stream) {
             row.caller = caller;
@@ -263,9 +266,14 @@ impl Hub {
         self.answer_progress(stream, header);
     }
 
-    /// Sends the events that were applied since the last call to all synced watches.
-    pub(crate) fn publish(&mut self, store: &Store, header: Header) {
-        if store.revision() == self.published {
+    /// When [`publish`](Self::publish) has events to send, even if nothing more is applied.
+    pub(crate) fn next_publish(&self) -> Option<Instant> {
+        self.paused.first().map(|(until, _)| *until)
+    }
+
+    /// Sends the events that were applied since the last call to all synced watches; to a large group after its pause.
+    pub(crate) fn publish(&mut self, now: Instant, store: &Store, header: Header) {
+        if store.revision() == self.published && self.next_publish().is_none_or(|at| at > now) {
             return;
         }
         let mut touched = Vec::new();
@@ -280,8 +288,15 @@ impl Hub {
                 }
             }
         }
+        while self.next_publish().is_some_and(|at| at <= now) {
+            touched.extend(self.paused.pop_first().map(|(_, group)| group));
+        }
         for group in touched {
-            self.groups[group as usize].flush(header, self.fragment_bytes, &mut self.out);
+            let row = &mut self.groups[group as usize];
+            match row.paused_until.filter(|until| *until > now && row.has_pending()) {
+                Some(until) => drop(self.paused.insert((until, group))),
+                None => row.flush_and_pause(now, header, self.fragment_bytes, &mut self.out),
+            }
         }
         for sent in &self.out {
             if let Some(watch) = self.streams.get_mut(&sent.stream).and_then(|s| s.watches.get_mut(&sent.watch)) {
@@ -300,7 +315,7 @@ impl Hub {
         for (id, watch) in &mut row.watches {
             if watch.sync_state == SyncState::Synced {
                 watch.sync_state = SyncState::Lagging(next);
-                self.groups[watch.group as usize].leave(stream, *id);
+                self.groups[watch.group as usize].leave((stream, *id), self.fragment_bytes, &mut self.out);
             }
         }
     }
@@ -319,7 +334,8 @@ impl Hub {
         for (stream, row) in self.streams.iter_mut().filter(|(_, row)| row.notify_at <= now) {
             row.notify_at = now + self.notify_every;
             for (id, watch) in row.watches.iter_mut().filter(|(_, watch)| watch.notify) {
-                if watch.quiet && watch.sync_state == SyncState::Synced && watch.from <= self.published && !row.full {
+                let has_all = watch.sync_state == SyncState::Synced && !self.groups[watch.group as usize].has_pending();
+                if watch.quiet && has_all && watch.from <= self.published && !row.full {
                     due.push((*stream, *id));
                 }
                 watch.quiet = true;
@@ -336,6 +352,9 @@ impl Hub {
         let told = row.watches.values().all(|watch| !matches!(watch.sync_state, SyncState::Lagging(_)));
         if row.progress_asked && told {
             row.progress_asked = false;
+            for (id, watch) in row.watches.iter().filter(|(_, watch)| watch.sync_state == SyncState::Synced) {
+                self.groups[watch.group as usize].flush_for((stream, *id), self.fragment_bytes, &mut self.out);
+            }
             self.send(stream, NO_WATCH, pb::WatchResponse { header: Some(header.message()), ..Default::default() });
         }
     }
@@ -387,7 +406,9 @@ impl Hub {
     fn forget(&mut self, stream: StreamId, id: i64) -> bool {
         let Some(watch) = self.streams.get_mut(&stream).and_then(|row| row.watches.remove(&id)) else { return false };
         match watch.sync_state {
-            SyncState::Synced => self.groups[watch.group as usize].leave(stream, id),
+            SyncState::Synced => {
+                self.groups[watch.group as usize].leave((stream, id), self.fragment_bytes, &mut self.out)
+            }
             SyncState::Future(wanted) => {
                 self.future.remove(&(wanted, stream, id));
             }

@@ -55,6 +55,8 @@ pub(crate) struct LockedCore {
     pub(super) is_writing: bool,
     /// There is work for the timer's thread, because the driver cannot do it now.
     is_urgent: bool,
+    /// The [`Core::next_publish`] that the timer's thread was told of.
+    next_publish: Option<Instant>,
     /// There is work that the driver has not seen yet.
     has_work: bool,
     /// The driver waits for work.
@@ -89,6 +91,7 @@ impl SharedCore {
             has_panicked: false,
             is_writing: false,
             is_urgent: false,
+            next_publish: None,
             has_work: false,
             driver_sleeps: false,
         };
@@ -169,13 +172,20 @@ impl SharedCore {
         locked.send_to_peers();
         let (deliveries, messages) = locked.deliver();
         let audits = locked.core.take_audits();
+        let next_publish = locked.core.next_publish();
+        if std::mem::replace(&mut locked.next_publish, next_publish) != next_publish && next_publish.is_some() {
+            self.timer_wakeup.notify_one();
+        }
         MutexGuard::unlock_fair(locked);
         audits.iter().for_each(|audit| self.shared.audit(audit));
         deliveries.send();
         self.shared.metrics.sent(messages);
     }
 
-    pub(super) fn wait_as_timer(&self, locked: &mut MutexGuard<'_, LockedCore>, until: Instant) {
+    pub(super) fn wait_as_timer(&self, locked: &mut MutexGuard<'_, LockedCore>, next_tick: Instant) {
+        // The core's clock may be behind the machine's.
+        let left = locked.core.next_publish().map(|at| at.saturating_duration_since(locked.now()));
+        let until = left.map_or(next_tick, |left| next_tick.min(Instant::now() + left));
         if !locked.is_urgent && !locked.stopping {
             self.timer_wakeup.wait_until(locked, until);
         }

@@ -1,6 +1,8 @@
 //! What a watch may rely on: order, no gap, no repeat, a way to resume, and a clear end when history is gone.
 
-use super::{Machine, StreamRequest};
+use std::time::Duration;
+
+use super::{Caller, Machine, StreamId, StreamRequest, pb};
 
 fn machine() -> Machine {
     let mut machine = Machine::new();
@@ -103,4 +105,82 @@ fn a_long_history_is_told_in_parts_without_a_gap() {
         .map(|event| event.split('@').nth(1).unwrap().parse().unwrap())
         .collect();
     assert_eq!(revisions, (2..=5_001).collect::<Vec<i64>>());
+}
+
+/// A machine with one watch on stream 1 and a hundred on stream 2, which have just had an event.
+fn paused_group() -> Machine {
+    let mut machine = machine();
+    machine.stream(2, StreamRequest::Open);
+    machine.watch(1, "a/", 0);
+    (0..100).for_each(|_| machine.watch(2, "a/", 0));
+    machine.put("a/1", "x");
+    assert_eq!(machine.sent().iter().filter(|message| message.ends_with("+a/1@2")).count(), 101, "the first at once");
+    machine
+}
+
+fn sent_to_first(machine: &mut Machine) -> Vec<String> {
+    machine.outgoing.retain(|sent| sent.stream.0 == 1);
+    machine.sent()
+}
+
+#[test]
+fn many_equal_watches_get_the_events_of_a_pause_in_one_message() {
+    let mut machine = paused_group();
+    machine.watch(1, "b/", 0);
+    for key in ["a/2", "b/1", "a/3"] {
+        machine.put(key, "x");
+    }
+    assert_eq!(machine.sent(), ["1: created", "1: +b/1@4"], "other watches do not wait");
+    assert_eq!(machine.core.next_publish(), Some(machine.now + Duration::from_micros(25_250)));
+    machine.pass(Duration::from_millis(26));
+    assert_eq!(machine.sent().iter().filter(|message| message.ends_with(": +a/2@3 +a/3@5")).count(), 101);
+    assert_eq!(machine.core.next_publish(), None);
+}
+
+#[test]
+fn a_watch_that_begins_in_a_pause_gets_each_of_its_events_once() {
+    let mut machine = paused_group();
+    machine.put("a/2", "x");
+    machine.watch(1, "a/", 0);
+    machine.watch(1, "a/", 2);
+    machine.put("a/3", "x");
+    machine.pass(Duration::from_millis(26));
+    assert_eq!(
+        sent_to_first(&mut machine),
+        ["1: created", "2: created", "2: +a/1@2 +a/2@3", "0: +a/2@3 +a/3@4", "1: +a/3@4", "2: +a/3@4"]
+    );
+}
+
+#[test]
+fn neither_progress_nor_a_full_stream_skips_the_events_of_a_pause() {
+    let mut machine = paused_group();
+    machine.put("a/2", "x");
+    machine.stream(1, StreamRequest::Progress);
+    machine.put("a/3", "x");
+    machine.stream(1, StreamRequest::Full);
+    machine.put("a/4", "x");
+    machine.stream(1, StreamRequest::Ready);
+    machine.put("a/5", "x");
+    machine.pass(Duration::from_millis(26));
+    assert_eq!(sent_to_first(&mut machine), ["0: +a/2@3", "-1: ", "0: +a/3@4", "0: +a/4@5", "0: +a/5@6"]);
+}
+
+/// All agents resume their watches of quiet prefixes at once, each from the last event of that prefix.
+#[test]
+fn watches_that_resume_together_search_the_history_once() {
+    let mut machine = machine();
+    let first = machine.put("a/1", "x");
+    for _ in 0..5_000 {
+        machine.put("b/1", "x");
+    }
+    let last = machine.put("a/2", "x");
+    let (key, range_end) = ("a/".into(), "a0".into());
+    let create = pb::WatchCreateRequest { key, range_end, start_revision: first + 1, ..Default::default() };
+    for _ in 0..200 {
+        machine.core.handle_stream(machine.now, StreamId(1), StreamRequest::Create(create.clone(), Caller::Anonymous));
+    }
+    let turns = std::iter::from_fn(|| machine.core.run_background_work().then_some(())).count();
+    assert!(turns < 5, "{turns} turns");
+    machine.settle();
+    assert_eq!(machine.sent().iter().filter(|message| message.ends_with(&format!(": +a/2@{last}"))).count(), 200);
 }

@@ -61,7 +61,8 @@ impl Hub {
             self.answer_progress(stream, header);
             return 1;
         }
-        let spec = &self.groups[watch.group as usize].spec;
+        let group = &mut self.groups[watch.group as usize];
+        let (spec, next) = (&group.spec, group.skip_revisions(next));
         let (mut seen, mut told, mut pending) = (0, next - 1, Pending::default());
         let mut rest = false;
         for (kv, before) in store.changes(next) {
@@ -77,6 +78,9 @@ impl Hub {
         let fragment = spec.fragment.then_some(self.fragment_bytes);
         let upto = if rest { told } else { self.published.max(told) };
         watch.quiet &= pending.is_empty();
+        if pending.is_empty() {
+            group.note_without_events(next..told + 1);
+        }
         if rest || told > self.published {
             // Some events are applied but not published yet: the watch gets them with its group's next message, or here
             // the next time.
@@ -85,11 +89,11 @@ impl Hub {
             watch.sync_state = SyncState::Synced;
         }
         let (group, synced) = (watch.group, watch.sync_state == SyncState::Synced);
-        for body in pending.take(Header { revision: upto.max(told), ..header }, fragment) {
+        for body in pending.bodies(0, Header { revision: upto.max(told), ..header }, fragment) {
             self.out.push(super::Outgoing { stream, watch: id, body });
         }
         if synced {
-            self.groups[group as usize].join(stream, id);
+            self.groups[group as usize].join((stream, id));
             self.answer_progress(stream, header);
         } else {
             self.lagging.push_back((stream, id));

@@ -1,6 +1,13 @@
 //! A group of equal watches, and the events that will be sent to all of them.
+//!
+//! A message costs each watch a system call, however few events it has. So a large group pauses after a message, and the events
+//! of the pause share the next one. The pause grows with the group, which keeps its messages per second the same.
 
-use std::collections::BTreeSet;
+use std::{
+    collections::{BTreeMap, BTreeSet},
+    ops::Range,
+    time::{Duration, Instant},
+};
 
 use bytes::{Bytes, BytesMut};
 
@@ -14,13 +21,29 @@ use crate::core::{
 /// message.
 const FULL_BYTES: usize = 256 << 10;
 
+/// A smaller group does not pause.
+const LARGE: usize = 64;
+/// About ten times what a message takes, so that a group needs a tenth of a core.
+const PAUSE_PER_WATCH: Duration = Duration::from_micros(250);
+const LONGEST_PAUSE: Duration = Duration::from_millis(400);
+
+/// A stream, and the ID of a watch on it.
+type Member = (StreamId, i64);
+
 #[derive(Debug)]
 pub(super) struct Group {
     pub(super) spec: Spec,
     /// Number of watches in the group, including lagging ones.
     pub(super) users: usize,
-    pub(super) members: BTreeSet<(StreamId, i64)>,
+    pub(super) members: BTreeSet<Member>,
     pending: Pending,
+    /// That of the last pending event.
+    header: Option<Header>,
+    /// Members that need only some of the pending events, with the index of the first.
+    ahead: BTreeMap<Member, usize>,
+    pub(super) paused_until: Option<Instant>,
+    /// Revisions in which a lagging watch found no event. The others need not search them again.
+    without_events: Range<i64>,
 }
 
 /// Encoded events to be sent.
@@ -36,15 +59,27 @@ pub(super) struct Pending {
 
 impl Group {
     pub(super) fn new(spec: Spec) -> Self {
-        Self { spec, users: 0, members: BTreeSet::new(), pending: Pending::default() }
+        let (members, pending, header, ahead, paused_until) = Default::default();
+        Self { spec, users: 0, members, pending, header, ahead, paused_until, without_events: 0..0 }
     }
 
-    pub(super) fn join(&mut self, stream: StreamId, id: i64) {
-        self.members.insert((stream, id));
+    /// The watch gets the events that are added from now on.
+    pub(super) fn join(&mut self, member: Member) {
+        self.members.insert(member);
+        if self.has_pending() {
+            self.ahead.insert(member, self.pending.ends.len());
+        }
     }
 
-    pub(super) fn leave(&mut self, stream: StreamId, id: i64) {
-        self.members.remove(&(stream, id));
+    /// The watch still gets the events that were added until now.
+    pub(super) fn leave(&mut self, member: Member, fragment: usize, out: &mut Vec<Outgoing>) {
+        self.flush_for(member, fragment, out);
+        self.members.remove(&member);
+        self.ahead.remove(&member);
+    }
+
+    pub(super) fn has_pending(&self) -> bool {
+        !self.pending.is_empty()
     }
 
     /// Adds an event. Sends the events of earlier revisions first if the message is full. Returns true if the event is
@@ -66,15 +101,55 @@ impl Group {
         }
         let first = self.pending.is_empty();
         self.pending.add(kv, before.filter(|_| self.spec.before));
+        self.header = Some(Header { revision: kv.modified, ..header });
         first
     }
 
-    pub(super) fn flush(&mut self, header: Header, fragment: usize, out: &mut Vec<Outgoing>) {
+    /// Sends the pending events, if there are any, and begins a pause if the group is large.
+    pub(super) fn flush_and_pause(&mut self, now: Instant, header: Header, fragment: usize, out: &mut Vec<Outgoing>) {
+        if self.has_pending() {
+            self.flush(header, fragment, out);
+            let pause = || (PAUSE_PER_WATCH * self.members.len() as u32).min(LONGEST_PAUSE);
+            self.paused_until = (self.members.len() >= LARGE).then(|| now + pause());
+        }
+    }
+
+    /// Sends the pending events to one watch, ahead of the others.
+    pub(super) fn flush_for(&mut self, member @ (stream, watch): Member, fragment: usize, out: &mut Vec<Outgoing>) {
+        let Some(header) = self.header.filter(|_| self.has_pending()) else { return };
+        let first = self.ahead.insert(member, self.pending.ends.len()).unwrap_or_default();
+        let bodies = self.pending.bodies(first, header, self.spec.fragment.then_some(fragment));
+        out.extend(bodies.into_iter().map(|body| Outgoing { stream, watch, body }));
+    }
+
+    fn flush(&mut self, header: Header, fragment: usize, out: &mut Vec<Outgoing>) {
         let fragment = self.spec.fragment.then_some(fragment);
-        for body in self.pending.take(header, fragment) {
-            let to =
-                |(stream, watch): &(StreamId, i64)| Outgoing { stream: *stream, watch: *watch, body: body.clone() };
-            out.extend(self.members.iter().map(to));
+        let (pending, ahead) = (std::mem::take(&mut self.pending), std::mem::take(&mut self.ahead));
+        for body in pending.bodies(0, header, fragment) {
+            let to = |&(stream, watch): &Member| Outgoing { stream, watch, body: body.clone() };
+            out.extend(self.members.iter().filter(|member| !ahead.contains_key(member)).map(to));
+        }
+        for ((stream, watch), first) in ahead {
+            out.extend(pending.bodies(first, header, fragment).into_iter().map(|body| Outgoing {
+                stream,
+                watch,
+                body,
+            }));
+        }
+    }
+
+    /// The first revision from this one on that may have an event.
+    pub(super) fn skip_revisions(&self, from: i64) -> i64 {
+        if self.without_events.contains(&from) { self.without_events.end } else { from }
+    }
+
+    /// Remembers revisions without an event, unless later ones are known.
+    pub(super) fn note_without_events(&mut self, found: Range<i64>) {
+        let known = &self.without_events;
+        if found.start <= known.end && known.start <= found.end {
+            self.without_events = known.start.min(found.start)..known.end.max(found.end);
+        } else if found.end > known.end {
+            self.without_events = found;
         }
     }
 }
@@ -105,13 +180,16 @@ impl Pending {
         self.revision = kv.modified;
     }
 
-    /// The message bodies to send: one, or several fragments, all but the last marked as such.
-    pub(super) fn take(&mut self, header: Header, fragment: Option<usize>) -> Vec<Bytes> {
-        let events = self.events.split().freeze();
-        let ends = std::mem::take(&mut self.ends);
+    /// The message bodies with the events from this index on: one, or several fragments, all but the last marked as such.
+    pub(super) fn bodies(&self, first: usize, header: Header, fragment: Option<usize>) -> Vec<Bytes> {
+        let (before, ends) = self.ends.split_at(first);
+        if ends.is_empty() {
+            return Vec::new();
+        }
+        let mut start = before.last().copied().unwrap_or_default();
         let mut cuts = Vec::new();
         if let Some(limit) = fragment {
-            let mut start = 0;
+            let mut start = start;
             for pair in ends.windows(2) {
                 if pair[1] - start > limit {
                     cuts.push(pair[0]);
@@ -119,17 +197,13 @@ impl Pending {
                 }
             }
         }
-        if events.is_empty() {
-            return Vec::new();
-        }
-        cuts.push(events.len());
-        let mut start = 0;
-        let last = events.len();
+        let last = self.events.len();
+        cuts.push(last);
         let body = |end: usize| {
             let mut body = BytesMut::with_capacity(end - start + 64);
             header.put(&mut body);
             encode::number(&mut body, 7, u64::from(end != last));
-            body.extend_from_slice(&events[start..end]);
+            body.extend_from_slice(&self.events[start..end]);
             start = end;
             body.freeze()
         };
