@@ -235,7 +235,6 @@ impl<D: Decode> Core<D> {
         match event {
             Event::Created(kv) | Event::Modified(kv) => self.handle_put(&kv, &mut gone.rows),
             Event::Deleted { key, revision } => {
-                self.absence.handle_change();
                 let Some(name) = wire::key::name_after(&self.prefix, &key) else { return };
                 self.unquarantine(name);
                 let was_announced = self.announced.remove(name);
@@ -327,7 +326,6 @@ impl<D: Decode> Core<D> {
     }
 
     fn handle_put(&mut self, kv: &KeyValue, gone: &mut BTreeMap<<D::Row as Row>::Key, Option<RowRef<D::Row>>>) {
-        self.absence.handle_change();
         let Some((key, name)) = self.split(kv) else {
             let key = String::from_utf8_lossy(&kv.key).into_owned();
             let error = BrokenRule::NotUtf8.of(&key);

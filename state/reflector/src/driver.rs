@@ -147,7 +147,7 @@ impl<D: Decode> Running<D> {
             }
             let at = runtime::now();
             self.core.handle_deferred(at, &reader.snapshot());
-            let evidence = self.import.health.evidence(at, D::RESOURCE);
+            let evidence = self.import.health.evidence(at);
             self.core.handle_timeout(at, &evidence);
             if !is_nodes && self.core.unproven().is_some_and(|keys| keys > 0) {
                 self.import.health.ask_for_nodes(at);

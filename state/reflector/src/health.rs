@@ -51,8 +51,6 @@ pub struct Evidence {
     pub fresh_since: Option<Instant>,
     /// How long keys outlive their writer.
     pub lease_ttl: Duration,
-    /// Whether this is the prefix of the nodes themselves.
-    pub is_nodes: bool,
 }
 
 /// One line of a status.
@@ -159,8 +157,8 @@ impl StoreHealth {
         self.nodes_wanted.notified().await;
     }
 
-    /// The evidence for keys that this prefix lacks.
-    pub fn evidence(&self, now: Instant, resource: &str) -> Evidence {
+    /// The evidence for keys that a prefix lacks.
+    pub fn evidence(&self, now: Instant) -> Evidence {
         let state = self.state.lock();
         let stale = Duration::from_secs(wire::heartbeat::STALE_SECS);
         let fresh = state.last_heartbeat.is_some_and(|last| now.saturating_duration_since(last) < stale);
@@ -168,7 +166,6 @@ impl StoreHealth {
             nodes_back: state.nodes_back,
             fresh_since: state.fresh_since.filter(|_| fresh),
             lease_ttl: self.lease_ttl,
-            is_nodes: resource == "nodes",
         }
     }
 
@@ -202,7 +199,7 @@ mod tests {
         health.handle_events(now, "ip", &[Event::StoreUnknown]);
         assert!(health.nodes_back().is_some(), "the nodes' own list may have come first");
         health.handle_events(now, "nodes", &[Event::StoreUnknown, Event::Relisted { unproven: 51 }]);
-        assert!(health.nodes_back().is_none() && health.evidence(now, "nodes").nodes_back.is_none());
+        assert!(health.nodes_back().is_none() && health.evidence(now).nodes_back.is_none());
     }
 
     #[test]
@@ -210,12 +207,12 @@ mod tests {
         let start = Instant::now();
         let at = |secs| start + Duration::from_secs(secs);
         let health = StoreHealth::new(Duration::from_secs(900));
-        assert_eq!(health.evidence(at(0), "ip").fresh_since, None);
+        assert_eq!(health.evidence(at(0)).fresh_since, None);
         for secs in [0, 60, 120, 300, 360] {
             health.handle_heartbeat(at(secs));
         }
-        assert_eq!(health.evidence(at(400), "ip").fresh_since, Some(at(300)));
-        assert_eq!(health.evidence(at(500), "ip").fresh_since, None, "late again");
+        assert_eq!(health.evidence(at(400)).fresh_since, Some(at(300)));
+        assert_eq!(health.evidence(at(500)).fresh_since, None, "late again");
     }
 
     #[test]

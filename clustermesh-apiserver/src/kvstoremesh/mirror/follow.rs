@@ -71,8 +71,7 @@ impl Follow {
                         self.is_whole(now, health);
                     }
                 }
-                Event::Created(_) | Event::Modified(_) | Event::Deleted { .. } => self.doubt.handle_change(),
-                Event::ListDone => {}
+                Event::Created(_) | Event::Modified(_) | Event::Deleted { .. } | Event::ListDone => {}
             }
         }
     }
@@ -83,7 +82,7 @@ impl Follow {
         if self.resource != Resource::Nodes && unproven > 0 {
             health.ask_for_nodes(now);
         }
-        match self.doubt.decide(now, &health.evidence(now, self.name())) {
+        match self.doubt.decide(now, &health.evidence(now)) {
             None => {}
             Some(Decision::Relist) => self.order(Order::Relist),
             Some(Decision::Accept) => {

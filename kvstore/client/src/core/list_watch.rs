@@ -57,7 +57,8 @@ pub enum Event {
     /// deleted; the next `Relisted` counts them.
     StoreUnknown,
     /// A later list is complete. `unproven` keys are kept although the store lacks them, until
-    /// they appear, are deleted there, or their absence is accepted.
+    /// they appear, are deleted there, or their absence is accepted. It also comes without a list, once
+    /// the watch has reported the last of them.
     Relisted {
         unproven: usize,
     },
@@ -434,6 +435,7 @@ impl ListWatch {
         }
         let mut events = Vec::with_capacity(batch.events.len());
         let (mut revision, mut newest, mut exceeded) = (store.revision, None, None);
+        let lacked_keys = self.known.unproven() > 0;
         for event in batch.events {
             revision = revision.max(revision_of(&event));
             match event {
@@ -458,6 +460,9 @@ impl ListWatch {
         }
         self.backoff.reset();
         self.emit(events);
+        if lacked_keys && self.known.unproven() == 0 {
+            self.emit(vec![Event::Relisted { unproven: 0 }]);
+        }
         if let Some(violation) = exceeded {
             self.stop(now, violation, jitter);
         }

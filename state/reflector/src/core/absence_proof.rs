@@ -1,7 +1,8 @@
 //! Decides when keys that are missing from a restored or replaced store may be deleted.
 //!
 //! That is when every writer had time to write its keys again: either all known nodes are back and several lists of the prefix
-//! in a row were equal, or the operator's heartbeats came in time for as long as a lease lives.
+//! in a row lacked equally many keys, or the operator's heartbeats came in time for as long as a lease lives. Other changes do
+//! not count, because a large cluster is never without them.
 
 use std::time::{Duration, Instant};
 
@@ -30,8 +31,6 @@ struct Unknown {
     /// How many of our rows the store lacks; 0 before it was listed.
     unproven: usize,
     equal_lists: u32,
-    /// Something changed since the last list.
-    changed: bool,
     next_list: Option<Instant>,
 }
 
@@ -54,15 +53,8 @@ impl AbsenceProof {
 
     /// The store may have been restored or replaced.
     pub fn handle_unknown(&mut self, now: Instant) {
-        let unknown = Unknown { since: now, unproven: 0, equal_lists: 0, changed: false, next_list: None };
+        let unknown = Unknown { since: now, unproven: 0, equal_lists: 0, next_list: None };
         self.unknown = Some(unknown);
-    }
-
-    /// A key was written or deleted.
-    pub fn handle_change(&mut self) {
-        if let Some(unknown) = &mut self.unknown {
-            unknown.changed = true;
-        }
     }
 
     /// The prefix was listed. True when no key is missing, so that nothing is left to prove.
@@ -72,10 +64,8 @@ impl AbsenceProof {
             self.unknown = None;
             return true;
         }
-        let equal = !unknown.changed && unknown.unproven == unproven;
-        unknown.equal_lists = if equal { unknown.equal_lists + 1 } else { 1 };
+        unknown.equal_lists = if unknown.unproven == unproven { unknown.equal_lists + 1 } else { 1 };
         unknown.unproven = unproven;
-        unknown.changed = false;
         unknown.next_list = Some(now + RELIST);
         false
     }
@@ -96,8 +86,8 @@ impl AbsenceProof {
             self.unknown = None;
             return Some(Decision::Accept);
         }
-        if !nodes_back && !evidence.is_nodes {
-            // Lists from before the nodes were back prove nothing.
+        if !nodes_back {
+            // Lists from before the nodes were back prove nothing. The watch of the nodes shows when they are.
             unknown.equal_lists = 0;
             return None;
         }

@@ -42,7 +42,7 @@ impl Bench {
         };
         let (writer, reader) = statedb::table();
         let lease_ttl = Duration::from_secs(900);
-        let evidence = Evidence { nodes_back: None, fresh_since: None, lease_ttl, is_nodes: false };
+        let evidence = Evidence { nodes_back: None, fresh_since: None, lease_ttl };
         Self { core: Core::new(decode, PREFIX.to_owned()), writer, reader, start: Instant::now(), evidence }
     }
 
@@ -197,7 +197,7 @@ fn a_node_is_held_for_its_owner_to_come_back() {
     assert!(matches!(core.poll_effect(), Some(Effect::Alarm(_))));
     assert_eq!(core.poll_effect(), None);
     let lease_ttl = Duration::from_secs(900);
-    let evidence = Evidence { nodes_back: None, fresh_since: None, lease_ttl, is_nodes: true };
+    let evidence = Evidence { nodes_back: None, fresh_since: None, lease_ttl };
     core.handle_timeout(now + HOLD, &evidence);
     assert!(matches!(core.poll_effect(), Some(Effect::Delete(_))));
 }
@@ -302,7 +302,8 @@ fn an_unknown_store_is_believed_after_the_nodes_and_two_equal_lists() {
     assert_eq!(bench.tick(112.0), ["relist"]);
     bench.feed(112.0, vec![Event::Modified(put(1)), Event::Relisted { unproven: 2 }]);
     assert_eq!(bench.tick(122.0), ["relist"], "the last two differed");
-    let lines = bench.feed(122.0, vec![Event::Relisted { unproven: 2 }]);
+    // Pods of a large cluster start all the time, and each further list would be one for every agent.
+    let lines = bench.feed(122.0, vec![Event::Modified(put(0)), Event::Relisted { unproven: 2 }]);
     assert_eq!(lines, ["accept", "proven", "clear kvstore/east/ip/store-unknown"]);
     assert_eq!(bench.rows(), 5, "the follower tells the deletes");
 }

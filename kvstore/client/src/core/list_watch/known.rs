@@ -22,6 +22,8 @@ pub(super) struct Known {
     gone: usize,
     /// Bytes of all values, each rounded up to [`UNIT`].
     values: usize,
+    /// How many keys are [`UNPROVEN`].
+    unproven: usize,
     hasher: RandomState,
 }
 
@@ -54,7 +56,7 @@ pub(super) enum Was {
 impl Known {
     pub(super) fn new(prefix: Bytes) -> Self {
         let (places, records) = (HashTable::new(), Vec::new());
-        Self { prefix, places, records, gone: 0, values: 0, hasher: RandomState::new() }
+        Self { prefix, places, records, gone: 0, values: 0, unproven: 0, hasher: RandomState::new() }
     }
 
     /// How much the reader holds.
@@ -83,6 +85,7 @@ impl Known {
         if let Some(at) = self.places.find(hash, |at| key_at(records, *at) == key) {
             let there = entry_at(records, *at);
             set_entry(records, *at, entry);
+            self.unproven -= there.count_unproven();
             self.values -= value_at(records, *at);
             records[*at + 12..*at + HEAD].copy_from_slice(&units.to_le_bytes());
             return if there.0 & UNPROVEN == 0 && there.0 >> 2 == revision { Was::Same } else { Was::Other };
@@ -106,7 +109,9 @@ impl Known {
         let key = rest(&self.prefix, key);
         let found = self.places.find_entry(self.hasher.hash_one(key), |at| key_at(&self.records, *at) == key);
         let Ok(found) = found else { return false };
-        self.values -= value_at(&self.records, found.remove().0);
+        let at = found.remove().0;
+        self.values -= value_at(&self.records, at);
+        self.unproven -= entry_at(&self.records, at).count_unproven();
         self.gone += HEAD + key.len();
         if self.gone > self.records.len() / 2 {
             self.pack();
@@ -122,6 +127,7 @@ impl Known {
     /// Marks all keys as those of a store that is not proven to be the present one.
     pub(super) fn mark_unproven(&mut self) {
         self.change_all(|entry| entry | UNPROVEN);
+        self.unproven = self.places.len();
     }
 
     /// Keys of this store that the finished list did not have.
@@ -130,11 +136,12 @@ impl Known {
     }
 
     pub(super) fn take_unproven(&mut self) -> impl Iterator<Item = Bytes> {
+        self.unproven = 0;
         self.take(|entry| entry & UNPROVEN != 0)
     }
 
     pub(super) fn unproven(&self) -> usize {
-        self.places.iter().filter(|at| entry_at(&self.records, **at).0 & UNPROVEN != 0).count()
+        self.unproven
     }
 
     fn change_all(&mut self, change: impl Fn(i64) -> i64) {
@@ -163,6 +170,12 @@ impl Known {
         }
         (self.records, self.gone) = (packed, 0);
         self.values = self.places.iter().map(|at| value_at(&self.records, *at)).sum();
+    }
+}
+
+impl Entry {
+    fn count_unproven(self) -> usize {
+        usize::from(self.0 & UNPROVEN != 0)
     }
 }
 

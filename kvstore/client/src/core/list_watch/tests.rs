@@ -288,6 +288,26 @@ fn an_unknown_store_deletes_nothing() {
     check("compacted away", vec![found(11, &[]), Err(failed(Cause::Compacted(8)))]);
 }
 
+/// Otherwise every agent would have to list again and again to find that out.
+#[test]
+fn the_watch_reports_when_the_last_missing_key_is_back() {
+    let now = Instant::now();
+    let mut core = watching(now);
+    interrupted(&mut core, now, ended());
+    drain(&mut core);
+    core.handle_proof(now, found(1, &[]), 0.0);
+    drain(&mut core);
+    core.handle_page(now, SOON, found(1, &[]), 0.0);
+    assert_eq!(drain(&mut core), ["relisted(2)", "watch 2"]);
+    let mut put = |key, revision| {
+        core.handle_batch(now, batch(&[KeyEvent::Put(kv(key, "1", revision))]), 0.0);
+        drain(&mut core)
+    };
+    assert_eq!(put("p/a", 2), ["~p/a@2"]);
+    assert_eq!(put("p/b", 3), ["~p/b@3", "relisted(0)"]);
+    assert_eq!(put("p/b", 4), ["~p/b@4"]);
+}
+
 #[test]
 fn an_unavailable_store_is_asked_again_and_changes_nothing() {
     let now = Instant::now();
