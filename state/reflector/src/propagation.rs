@@ -19,6 +19,9 @@ const FORGET: Duration = Duration::from_secs(30);
 /// How many changes are measured at one time; of a larger burst only a part is.
 const MARKS: usize = 65_536;
 
+/// While that many are open, expired ones are looked for this often: a pass for each change would take all of a core.
+const SWEEP: Duration = Duration::from_secs(1);
+
 /// The entry of an eBPF map that results from a row.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Hash)]
 pub enum Mark {
@@ -36,6 +39,8 @@ struct Inner {
     open: Mutex<HashMap<Mark, Open>>,
     /// The number of open measurements. While it is 0, the datapath need not take the lock.
     count: AtomicUsize,
+    /// When expired marks were last looked for.
+    swept: Mutex<Option<Instant>>,
     seconds: HistogramVec,
 }
 
@@ -62,13 +67,14 @@ impl Propagation {
         let options = HistogramOpts::new("causeway_propagation_seconds", help).buckets(buckets);
         let seconds = HistogramVec::new(options, &["resource", "source_cluster"])
             .expect("the name and the labels are constants that parse");
-        Self(Arc::new(Inner { open: Mutex::default(), count: AtomicUsize::new(0), seconds }))
+        Self(Arc::new(Inner { open: Mutex::default(), count: AtomicUsize::new(0), swept: Mutex::default(), seconds }))
     }
 
     /// A change with this mark was received.
     pub fn received(&self, now: Instant, resource: &'static str, cluster: &ClusterName, mark: Mark) {
         let mut open = self.0.open.lock();
-        if open.len() >= MARKS {
+        if open.len() >= MARKS && self.0.swept.lock().is_none_or(|at| at + SWEEP <= now) {
+            *self.0.swept.lock() = Some(now);
             open.retain(|_, open| now.saturating_duration_since(open.since) < FORGET);
         }
         if open.len() < MARKS {
@@ -126,5 +132,19 @@ mod tests {
         propagation.received(at(0), "ip", &cluster, mark);
         propagation.realized(at(31_000), mark);
         assert_eq!(seen(), 1);
+    }
+
+    /// The operator has no kernel, so none of its marks ever arrives.
+    #[test]
+    fn a_burst_beyond_the_limit_costs_one_pass_a_second() {
+        let (start, propagation) = (Instant::now(), Propagation::unregistered());
+        let cluster: ClusterName = "west".parse().unwrap();
+        let receive = |millis: u64, number: usize| {
+            let mark = Mark::Prefix(Prefix::host(std::net::Ipv4Addr::from(number as u32).into()));
+            propagation.received(start + Duration::from_millis(millis), "ip", &cluster, mark);
+            propagation.0.count.load(Ordering::Relaxed)
+        };
+        assert_eq!((0..MARKS).map(|number| receive(0, number)).last(), Some(MARKS));
+        assert_eq!([29_900, 30_100, 30_900].map(|millis| receive(millis, MARKS)), [MARKS, MARKS, 1]);
     }
 }
