@@ -18,7 +18,7 @@ pub(crate) fn save<'a>(
         bytes.extend(wire::identity::encode(labels));
         bytes
     };
-    disk::save(path, TABLE, &held.map(record).collect::<Vec<_>>())
+    disk::save(path, TABLE, held.map(record))
 }
 
 /// Loads the numbers. Invalid records are skipped, because the allocator can request their numbers again.

@@ -17,7 +17,7 @@ pub(crate) fn save(path: &Path, lookups: &[Lookup]) -> Result<(), DiskError> {
         let state = STATES.iter().find(|(known, _)| known == state).map_or("", |(_, word)| word);
         format!("{} {name} {address} {at_secs} {ttl_secs} {state}", endpoint.0).into_bytes()
     };
-    disk::save(path, TABLE, &lookups.iter().map(record).collect::<Vec<_>>())
+    disk::save(path, TABLE, lookups.iter().map(record))
 }
 
 /// Without a file there are no lookups. Records that this version cannot read are left out.

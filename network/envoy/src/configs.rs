@@ -73,7 +73,7 @@ impl Ports {
         let records =
             || self.by_name.iter().map(|(name, port)| format!("{port} {name}").into_bytes()).collect::<Vec<_>>();
         if self.by_name != before
-            && let Err(error) = disk::save(&self.file, TABLE, &records())
+            && let Err(error) = disk::save(&self.file, TABLE, records())
         {
             tracing::warn!(%error, "Envoy's listeners may get other ports at the next start");
         }

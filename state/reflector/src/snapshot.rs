@@ -68,8 +68,7 @@ pub fn restore<R: Persist>(folder: &Path, writer: &Writer<R>) -> Result<usize, S
 /// When it cannot be written; the one before is then still there.
 pub fn save<R: Persist>(folder: &Path, reader: &Reader<R>) -> Result<(), DiskError> {
     let _writing = WRITING.lock();
-    let records: Vec<Vec<u8>> = reader.snapshot().iter().filter_map(record).collect();
-    disk::save(&path::<R>(folder), R::TABLE, &records)
+    disk::save(&path::<R>(folder), R::TABLE, reader.snapshot().iter().filter_map(record))
 }
 
 /// Writes snapshots of the table into `folder` until the future is dropped.

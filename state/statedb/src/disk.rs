@@ -8,6 +8,7 @@
 
 use std::fs::{self, File};
 use std::io::{self, BufWriter, Write};
+use std::os::unix::fs::FileExt;
 use std::path::{Path, PathBuf};
 
 const MAGIC: &[u8; 8] = b"CWSNAP1\n";
@@ -46,18 +47,12 @@ pub enum DiskError {
 /// # Errors
 ///
 /// [`DiskError::Write`]. The old snapshot is then unchanged, unless only the last sync failed.
-pub fn save(path: &Path, table: &str, records: &[Vec<u8>]) -> Result<(), DiskError> {
+pub fn save(path: &Path, table: &str, records: impl IntoIterator<Item: AsRef<[u8]>>) -> Result<(), DiskError> {
     let error = |source| DiskError::Write { path: path.to_path_buf(), source };
     if let Some(folder) = path.parent() {
         fs::create_dir_all(folder).map_err(error)?;
     }
-    let fill = |file: &mut File| {
-        let mut out = Summed { inner: BufWriter::new(file), sum: 0 };
-        write_all(&mut out, table, records)?;
-        out.inner.write_all(&out.sum.to_le_bytes())?;
-        out.inner.flush()
-    };
-    atomic_file::write_with(path, atomic_file::PUBLIC, fill).map_err(error)
+    atomic_file::write_with(path, atomic_file::PUBLIC, |file| write_all(file, table, records)).map_err(error)
 }
 
 /// Loads the records of a table's snapshot. Returns none if the file does not exist.
@@ -75,18 +70,25 @@ pub fn load(path: &Path, table: &str) -> Result<Vec<Vec<u8>>, DiskError> {
     parse(&bytes, table).map_err(|rule| DiskError::Damaged { path: path.to_path_buf(), rule })
 }
 
-fn write_all(out: &mut impl Write, table: &str, records: &[Vec<u8>]) -> io::Result<()> {
+/// Holds one record at a time, so their count is filled in afterwards.
+fn write_all(file: &File, table: &str, records: impl IntoIterator<Item: AsRef<[u8]>>) -> io::Result<()> {
     let length = |bytes: &[u8]| u32::try_from(bytes.len()).map_err(|_| io::Error::from(io::ErrorKind::FileTooLarge));
-    out.write_all(MAGIC)?;
-    out.write_all(&length(table.as_bytes())?.to_le_bytes())?;
-    out.write_all(table.as_bytes())?;
-    out.write_all(&(records.len() as u64).to_le_bytes())?;
+    let name_length = length(table.as_bytes())?.to_le_bytes();
+    let head = |count: u64| [MAGIC, &name_length[..], table.as_bytes(), &count.to_le_bytes()].concat();
+    let mut out = BufWriter::with_capacity(64 << 10, file);
+    out.write_all(&head(0))?;
+    let (mut count, mut size, mut sum) = (0, 0, 0);
     for record in records {
-        out.write_all(&length(record)?.to_le_bytes())?;
-        out.write_all(&crc32c::crc32c(record).to_le_bytes())?;
-        out.write_all(record)?;
+        let record = record.as_ref();
+        for part in [&length(record)?.to_le_bytes(), &crc32c::crc32c(record).to_le_bytes(), record] {
+            out.write_all(part)?;
+            (size, sum) = (size + part.len(), crc32c::crc32c_append(sum, part));
+        }
+        count += 1;
     }
-    Ok(())
+    out.write_all(&crc32c::crc32c_combine(crc32c::crc32c(&head(count)), sum, size).to_le_bytes())?;
+    out.flush()?;
+    file.write_all_at(&head(count), 0)
 }
 
 fn parse(bytes: &[u8], table: &str) -> Result<Vec<Vec<u8>>, &'static str> {
@@ -124,23 +126,6 @@ fn take<'a>(rest: &mut &'a [u8], length: u32) -> Result<&'a [u8], &'static str> 
 
 fn take_u32(rest: &mut &[u8]) -> Result<u32, &'static str> {
     Ok(u32::from_le_bytes(take(rest, 4)?.try_into().map_err(|_| "length of a field")?))
-}
-
-struct Summed<W> {
-    inner: W,
-    sum: u32,
-}
-
-impl<W: Write> Write for Summed<W> {
-    fn write(&mut self, bytes: &[u8]) -> io::Result<usize> {
-        let written = self.inner.write(bytes)?;
-        self.sum = crc32c::crc32c_append(self.sum, &bytes[..written]);
-        Ok(written)
-    }
-
-    fn flush(&mut self) -> io::Result<()> {
-        self.inner.flush()
-    }
 }
 
 #[cfg(test)]

@@ -22,7 +22,7 @@ pub(super) fn load(file: &Path) -> Announced {
 pub(super) fn save(file: &Path, announced: &Announced) {
     let records: Vec<String> = announced.iter().map(|(device, ip)| format!("{ip}%{device}")).collect();
     tracing::info!(addresses = records.join(" "), "the addresses that this node announces have changed");
-    if let Err(error) = disk::save(file, KIND, &records.into_iter().map(Vec::from).collect::<Vec<_>>()) {
+    if let Err(error) = disk::save(file, KIND, records) {
         tracing::warn!(%error, "cannot save the announced addresses for the next start");
     }
 }
