@@ -1,18 +1,17 @@
 //! A copy-on-write B-tree. Clones share all nodes; a change copies only the nodes on the path to the changed entry.
 //!
 //! We have our own implementation because it determines how much memory an agent in a large mesh needs. It stores up to
-//! [`MAX`] entries densely in each node, whereas hash tries and balanced binary trees need one allocation per entry.
+//! [`LEAF`] entries densely in each leaf, whereas hash tries and balanced binary trees need one allocation per entry.
 //! Nodes that no other clone shares are changed in place, so a bulk load copies each node at most once.
 
 use std::borrow::Borrow;
 use std::cmp::Ordering;
 use std::sync::Arc;
 
-/// Maximum entries per node. With pointers and small keys, a full node takes about one memory page, and copying a path
-/// takes less than three pages.
-const MAX: usize = 64;
-/// A node with fewer entries is merged with a neighbour if possible.
-const MIN: usize = MAX / 4;
+/// Maximum entries of a leaf. With pointers and small keys, a full one takes about one memory page.
+const LEAF: usize = 64;
+/// Maximum children of an inner node. Few, because each change counts a reference for every child of every node on its path.
+const INNER: usize = 16;
 /// Spare capacity that a full node gets when it grows. Doubling the capacity, as vectors do, would leave half of it
 /// unused.
 const ROOM: usize = 8;
@@ -162,26 +161,26 @@ fn place<K: Ord, V>(entries: &[(K, V)], key: &K) -> Result<usize, usize> {
 /// Nodes are cloned only to be changed, so the copy gets spare capacity.
 impl<K: Clone, V: Clone> Clone for Node<K, V> {
     fn clone(&self) -> Self {
-        fn roomy<T: Clone>(entries: &[T]) -> Vec<T> {
-            let mut copy = Vec::with_capacity(entries.len() + room(entries.len()));
+        fn roomy<T: Clone>(entries: &[T], max: usize) -> Vec<T> {
+            let mut copy = Vec::with_capacity(entries.len() + room(entries.len(), max));
             copy.extend_from_slice(entries);
             copy
         }
         match self {
-            Self::Leaf(entries) => Self::Leaf(roomy(entries)),
-            Self::Inner(children) => Self::Inner(roomy(children)),
+            Self::Leaf(entries) => Self::Leaf(roomy(entries, LEAF)),
+            Self::Inner(children) => Self::Inner(roomy(children, INNER)),
         }
     }
 }
 
 /// Spare capacity for a node with `len` entries. A node may briefly have one entry too many, before it is split.
-fn room(len: usize) -> usize {
-    ROOM.min((MAX + 1).saturating_sub(len))
+fn room(len: usize, max: usize) -> usize {
+    ROOM.min((max + 1).saturating_sub(len))
 }
 
-fn insert_at<T>(entries: &mut Vec<T>, at: usize, entry: T) {
+fn insert_at<T>(entries: &mut Vec<T>, at: usize, entry: T, max: usize) {
     if entries.len() == entries.capacity() {
-        entries.reserve_exact(room(entries.len()));
+        entries.reserve_exact(room(entries.len(), max));
     }
     entries.insert(at, entry);
 }
@@ -201,14 +200,21 @@ impl<K: Ord + Clone, V: Clone> Node<K, V> {
         }
     }
 
+    fn max(&self) -> usize {
+        match self {
+            Self::Leaf(_) => LEAF,
+            Self::Inner(_) => INNER,
+        }
+    }
+
     /// Inserts below this node. Returns the previous value, and a new right sibling if the node was split.
     fn insert(&mut self, key: K, value: V) -> (Option<V>, Option<(K, Self)>) {
         match self {
             Self::Leaf(entries) => match place(entries, &key) {
                 Ok(at) => (Some(std::mem::replace(&mut entries[at].1, value)), None),
                 Err(at) => {
-                    insert_at(entries, at, (key, value));
-                    let split = split(entries, at);
+                    insert_at(entries, at, (key, value), LEAF);
+                    let split = split(entries, at, LEAF);
                     (None, split.map(|(bound, right)| (bound, Self::Leaf(right))))
                 }
             },
@@ -216,8 +222,8 @@ impl<K: Ord + Clone, V: Clone> Node<K, V> {
                 let at = child_of(children, &key);
                 let (replaced, grown) = Arc::make_mut(&mut children[at].1).insert(key, value);
                 let Some((bound, right)) = grown else { return (replaced, None) };
-                insert_at(children, at + 1, (bound, Arc::new(right)));
-                let split = split(children, at + 1);
+                insert_at(children, at + 1, (bound, Arc::new(right)), INNER);
+                let split = split(children, at + 1, INNER);
                 (replaced, split.map(|(bound, right)| (bound, Self::Inner(right))))
             }
         }
@@ -236,7 +242,7 @@ impl<K: Ord + Clone, V: Clone> Node<K, V> {
                 let at = child_of(children, key);
                 let child = Arc::make_mut(&mut children[at].1);
                 let removed = child.remove(key)?;
-                if child.size() < MIN {
+                if child.size() < child.max() / 4 {
                     merge(children, at);
                 }
                 Some(removed)
@@ -254,13 +260,13 @@ impl<K: Ord + Clone, V: Clone> Node<K, V> {
     }
 }
 
-/// Splits a node with more than [`MAX`] entries. If the new entry is the last one (as in an ascending bulk load), the
+/// Splits a node with more than `max` entries. If the new entry is the last one (as in an ascending bulk load), the
 /// left node stays full.
-fn split<K: Clone, V>(entries: &mut Vec<(K, V)>, inserted: usize) -> Option<(K, Vec<(K, V)>)> {
-    if entries.len() <= MAX {
+fn split<K: Clone, V>(entries: &mut Vec<(K, V)>, inserted: usize, max: usize) -> Option<(K, Vec<(K, V)>)> {
+    if entries.len() <= max {
         return None;
     }
-    let at = if inserted + 1 == entries.len() { MAX } else { entries.len() / 2 };
+    let at = if inserted + 1 == entries.len() { max } else { entries.len() / 2 };
     let right = entries.split_off(at);
     entries.shrink_to_fit();
     Some((right[0].0.clone(), right))
@@ -274,7 +280,7 @@ fn merge<K: Ord + Clone, V: Clone>(children: &mut Vec<(K, Arc<Node<K, V>>)>, at:
         return;
     }
     let fits = |left: usize, right: usize| {
-        right < children.len() && children[left].1.size() + children[right].1.size() <= MAX * 3 / 4
+        right < children.len() && children[left].1.size() + children[right].1.size() <= children[at].1.max() * 3 / 4
     };
     let left = match at {
         _ if fits(at, at + 1) => at,
@@ -403,10 +409,10 @@ mod tests {
     #[test]
     fn ascending_load_fills_nodes() {
         let mut tree = Tree::default();
-        for key in 0..64 * 64u32 {
+        for key in 0..LEAF * INNER {
             tree.insert(key, ());
         }
         let Node::Inner(children) = &*tree.root else { panic!("one level of inner nodes") };
-        assert_eq!(children.len(), 64);
+        assert_eq!(children.len(), INNER);
     }
 }

@@ -74,6 +74,10 @@ impl<R: Row> Writer<R> {
         let before = self.0.state.load_full();
         let oldest = self.0.readers.lock().values().min().copied();
         let mut txn = Txn { state: State::clone(&before), bury: oldest.is_some() };
+        if oldest.is_some_and(|seen| seen >= before.revision) && !before.graveyard.is_empty() {
+            // At once, instead of row by row.
+            txn.state.graveyard = crate::Tree::default();
+        }
         let result = change(&mut txn);
         if txn.state.revision != before.revision {
             txn.state.dig(oldest.unwrap_or(u64::MAX));
