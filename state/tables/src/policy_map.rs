@@ -6,7 +6,7 @@
 use std::sync::Arc;
 
 use model::{Authentication, Direction, NamePattern, NumericIdentity, PortPrefix};
-use statedb::{Index, Row};
+use statedb::Row;
 
 use crate::ProxyPolicy;
 
@@ -123,8 +123,6 @@ impl Row for PolicyMapRow {
     const TABLE: &'static str = "policy-map";
     const COLUMNS: &'static [&'static str] =
         &["SET", "POLICY", "DIRECTION", "IDENTITY", "PORT/PROTO", "PRECEDENCE", "DERIVED FROM"];
-    const INDEXES: &'static [Index<Self>] =
-        &[Index { name: "remote", keys: |row, add| add(row.key.remote.get().into()) }];
 
     fn key(&self) -> PolicyKey {
         self.key

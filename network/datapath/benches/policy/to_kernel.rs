@@ -32,21 +32,26 @@ pub(crate) fn run() {
         figure("10,000 policies at the start, files to kernel, CPU", cpu.as_secs_f64(), "s", None);
     });
     let narrow = Shape { policies: 1000, local: 20, namespaces: 1, broad: false };
+    let mut narrow_cpu = Duration::ZERO;
     on_agent(narrow, |agent| {
-        changes("a narrow rule", agent, (0..1000).map(|policy| (policy, [80, 0], (policy, 80), true)).collect());
+        let each = (0..1000).map(|policy| (policy, [80, 0], (policy, 80), true));
+        narrow_cpu = changes("a narrow rule", agent, each.collect());
     });
     on_agent(Shape { broad: true, ..narrow }, |agent| {
         // Policy 0 lets in tier 0, which has identity 700. It opens another port for 13,000 identities, and closes it again.
         let [port, broad_port] = ports(0);
         let there_and_back = [(0, [port, 80], (700, 80), true), (0, [port, broad_port], (700, 80), false)];
-        changes("a broad rule", agent, there_and_back.repeat(50));
+        let ratio = changes("a broad rule", agent, there_and_back.repeat(50)).div_duration_f64(narrow_cpu);
+        let name = "CPU for a rule with 13,000 identities over one with 65, p50";
+        println!("{}", serde_json::json!({"name": name, "value": ratio.round(), "unit": "x", "aim": 20}));
     });
 }
 
 /// A policy and its new ports; then an identity and a port, and whether the kernel must allow them afterwards.
 type Change = (usize, [u16; 2], (usize, u16), bool);
 
-fn changes(name: &str, agent: &mut Agent, changes: Vec<Change>) {
+/// Returns the median CPU time.
+fn changes(name: &str, agent: &mut Agent, changes: Vec<Change>) -> Duration {
     agent.manifests.read_all();
     agent.settle();
     let change = |(policy, ports, (peer, port), allowed): Change| {
@@ -59,14 +64,15 @@ fn changes(name: &str, agent: &mut Agent, changes: Vec<Change>) {
         assert_eq!(agent.allows(peer, port), allowed);
         times
     };
-    let (wall, cpu): (Vec<Duration>, Vec<Duration>) = changes.into_iter().map(change).unzip();
-    for (mut times, unit) in [(wall, "ms"), (cpu, "ms of CPU")] {
+    let (mut wall, mut cpu): (Vec<Duration>, Vec<Duration>) = changes.into_iter().map(change).unzip();
+    for (times, unit) in [(&mut wall, "ms"), (&mut cpu, "ms of CPU")] {
         times.sort();
         for percent in [50, 99] {
             let name = format!("one of 1,000 policies changed, {name}, file to kernel, p{percent}");
             figure(&name, times[times.len() * percent / 100 - 1].as_secs_f64() * 1e3, unit, None);
         }
     }
+    cpu[cpu.len() / 2 - 1]
 }
 
 /// Wall-clock and CPU time.

@@ -56,28 +56,22 @@ impl Planner {
     pub fn round(&mut self, input: Input, policy: &Snapshot<PolicyMapRow>) -> Round {
         let mut round = Round::default();
         let mut deletes = std::mem::take(&mut self.held);
-        let mut upserts = BTreeMap::new();
-        for (early, change) in
-            input.policy_before.iter().map(|c| (true, c)).chain(input.policy_after.iter().map(|c| (false, c)))
-        {
-            let key = change.row().key;
+        let early = input.policy_before.iter().map(|change| (change.row().key, true, change));
+        let late = input.policy_after.iter().map(|change| (change.row().key, false, change));
+        // The last change of a key counts. The sort is stable, and cheap for changes that are mostly in order.
+        let mut changes: Vec<_> = early.chain(late).collect();
+        changes.sort_by_key(|(key, ..)| *key);
+        let (mut upserts, mut due) = (Vec::new(), Vec::new());
+        for &(key, is_early, change) in changes.chunk_by(|a, b| a.0 == b.0).filter_map(<[_]>::last) {
             deletes.remove(&key);
-            self.held.remove(&key);
-            upserts.remove(&key);
             match change {
-                Change::Upsert(row) => {
-                    upserts.insert(key, row.clone());
-                }
-                Change::Delete(_) if early => {
-                    deletes.insert(key);
-                }
-                Change::Delete(_) => {
-                    self.held.insert(key);
-                }
+                Change::Upsert(row) => upserts.push(row),
+                Change::Delete(_) if is_early => due.push(key),
+                Change::Delete(_) => drop(self.held.insert(key)),
             }
         }
+        deletes.append(&mut due.into_iter().collect());
         // A row that allows must not be in force before the deny rows that restrict it, or the rows that make it need a proof.
-        let mut upserts: Vec<_> = upserts.into_values().collect();
         upserts.sort_by_key(|row| {
             std::cmp::Reverse((row.verdict == PolicyVerdict::Deny, row.authentication, row.verdict))
         });
