@@ -63,7 +63,8 @@ async fn select(tables: BackendInputs, announced: Initializer<BackendSet>) {
         let own = |claim: &IpClaim| {
             claim.origin.cluster == tables.cluster && matches!(claim.origin.source, Source::Kvstore | Source::Restored)
         };
-        let mut touched: BTreeSet<_> = changed.iter().map(|change| change.row().entry.prefix).collect();
+        let mut touched: BTreeSet<_> =
+            changed.iter().map(Change::row).filter(|row| own(row)).map(|row| row.entry.prefix).collect();
         for change in &known_changes {
             touched.extend(all_ips.by("identity", change.row().id.get()).map(|row| row.entry.prefix));
         }

@@ -1,10 +1,12 @@
 //! Finds the backends of services without EndpointSlices: addresses whose identity matches the selector.
 
 use std::collections::{BTreeMap, BTreeSet};
+use std::hash::{DefaultHasher, Hash, Hasher};
 use std::sync::Arc;
 
 use model::{
-    Backend, BackendState, ClusterId, IpEntry, L3n4Addr, Labels, Place, Prefix, Service, ServiceName, TargetPort,
+    Backend, BackendState, ClusterId, IpEntry, L3n4Addr, Labels, NamedPorts, NumericIdentity, Place, Prefix, Service,
+    ServiceName, TargetPort,
 };
 use tables::{BackendSet, BackendSource};
 
@@ -12,13 +14,31 @@ use tables::{BackendSet, BackendSource};
 /// families together. So no node serves it, and the rest would only take memory.
 const MAX_BACKENDS: usize = 2 << 16;
 
-/// The addresses of this cluster and the services whose selectors match them. A changed address is compared only with
-/// the services in its namespace, and a changed service only with the addresses there.
+/// To find the rarest label of a selector, its uses are counted up to this number.
+const COMMON: usize = 32;
+
+/// The addresses of this cluster and the services whose selectors match them. Each side finds the other by a label, so the
+/// cost of a change does not grow with the cluster.
 #[derive(Default)]
 pub struct SelectorBackends {
-    services: BTreeMap<ServiceName, Arc<Service>>,
-    addresses: BTreeMap<Arc<str>, BTreeMap<Prefix, (IpEntry, Labels)>>,
+    /// Each with the one label by which it is found.
+    services: BTreeMap<ServiceName, (Arc<Service>, LabelHash)>,
+    services_by_label: BTreeMap<LabelHash, BTreeSet<ServiceName>>,
+    addresses: BTreeMap<Prefix, NumericIdentity>,
+    /// By identity and namespace.
+    groups: BTreeMap<(NumericIdentity, Arc<str>), Group>,
+    /// Each group is found by every one of its labels.
+    groups_by_label: BTreeSet<(LabelHash, NumericIdentity)>,
     dirty: BTreeSet<ServiceName>,
+}
+
+/// Of a namespace, a key and a value. Whatever is found by it is checked against the selector.
+type LabelHash = u64;
+
+/// The pods of one namespace that have the same identity.
+struct Group {
+    labels: Labels,
+    pods: BTreeMap<Prefix, NamedPorts>,
 }
 
 // === impl SelectorBackends ===
@@ -27,40 +47,44 @@ impl SelectorBackends {
     /// Adds or changes a service without EndpointSlices, or removes it (`None`). Services without a selector are
     /// ignored.
     pub fn handle_service(&mut self, name: ServiceName, service: Option<Arc<Service>>) {
-        match service.filter(|service| !service.selector.is_empty()) {
-            Some(service) => drop(self.services.insert(name.clone(), service)),
-            None => drop(self.services.remove(&name)),
+        if let Some((_, label)) = self.services.remove(&name)
+            && let Some(names) = self.services_by_label.get_mut(&label)
+        {
+            names.remove(&name);
+            if names.is_empty() {
+                self.services_by_label.remove(&label);
+            }
+        }
+        let users = |label: &LabelHash| self.services_by_label.get(label).map_or(0, BTreeSet::len);
+        if let Some(service) = service
+            && let Some(label) = hashes_of_selector(&service).min_by_key(users)
+        {
+            self.services_by_label.entry(label).or_default().insert(name.clone());
+            self.services.insert(name.clone(), (service, label));
         }
         self.dirty.insert(name);
     }
 
     /// Adds or changes an address of this cluster with the labels of its identity, or removes it (`None`).
     pub fn handle_address(&mut self, prefix: Prefix, now: Option<(IpEntry, Labels)>) {
-        let namespace = now.as_ref().and_then(|(entry, _)| entry.texts.namespace().map(Arc::<str>::from));
-        let held = self.addresses.iter().find(|(_, held)| held.contains_key(&prefix)).map(|(name, _)| Arc::clone(name));
-        for touched in held.iter().chain(&namespace) {
-            let before = self.addresses.get(touched).and_then(|held| held.get(&prefix));
-            let labels = before.map(|(_, labels)| labels).into_iter().chain(now.as_ref().map(|(_, labels)| labels));
-            let labels: Vec<&Labels> = labels.collect();
-            for (name, service) in self.services.iter().filter(|(name, _)| name.namespace() == &**touched) {
-                if labels.iter().any(|labels| selects(service, labels)) {
-                    self.dirty.insert(name.clone());
-                }
-            }
+        self.remove_address(prefix);
+        let Some((entry, labels)) = now.filter(|_| prefix.is_host()) else { return };
+        let Some(namespace) = entry.texts.namespace() else { return };
+        let key = (entry.identity, Arc::from(namespace));
+        if self.groups.get(&key).is_none_or(|group| group.labels != labels) {
+            let pods = self.remove_group(&key);
+            self.groups_by_label.extend(hashes_of_labels(namespace, &labels).map(|label| (label, entry.identity)));
+            self.groups.insert(key.clone(), Group { labels: labels.clone(), pods });
         }
-        if let Some(held) = held.and_then(|namespace| self.addresses.get_mut(&namespace)) {
-            held.remove(&prefix);
-        }
-        if let (Some(namespace), Some(now)) = (namespace, now) {
-            self.addresses.entry(namespace).or_default().insert(prefix, now);
-        }
-        self.addresses.retain(|_, held| !held.is_empty());
+        self.mark_services(namespace, &labels);
+        self.addresses.insert(prefix, entry.identity);
+        self.groups.entry(key).and_modify(|group| drop(group.pods.insert(prefix, entry.named_ports)));
     }
 
     /// The labels that an address had, if it still has the same identity.
     pub fn labels(&self, entry: &IpEntry) -> Option<Labels> {
-        let (before, labels) = self.addresses.get(entry.texts.namespace()?)?.get(&entry.prefix)?;
-        (before.identity == entry.identity).then(|| labels.clone())
+        let group = self.groups.get(&(entry.identity, entry.texts.namespace()?.into()))?;
+        group.pods.contains_key(&entry.prefix).then(|| group.labels.clone())
     }
 
     /// Returns the sets of backends that changed since the last call; `None` for removed services.
@@ -68,23 +92,70 @@ impl SelectorBackends {
         let dirty = std::mem::take(&mut self.dirty);
         dirty
             .into_iter()
-            .map(|name| (name.clone(), self.services.get(&name).map(|service| self.set(service))))
+            .map(|name| (name.clone(), self.services.get(&name).map(|(service, _)| self.set(service))))
             .collect()
+    }
+
+    fn remove_address(&mut self, prefix: Prefix) {
+        let Some(identity) = self.addresses.remove(&prefix) else { return };
+        let groups = self.groups.range_mut((identity, Arc::default())..);
+        let left = |(key, group): (&(_, Arc<str>), &mut Group)| {
+            group.pods.remove(&prefix).map(|_| (key.clone(), group.labels.clone(), group.pods.is_empty()))
+        };
+        let Some((key, labels, is_empty)) = groups.take_while(|((id, _), _)| *id == identity).find_map(left) else {
+            return;
+        };
+        match is_empty {
+            true => drop(self.remove_group(&key)),
+            false => self.mark_services(&key.1, &labels),
+        }
+    }
+
+    /// Returns its pods.
+    fn remove_group(
+        &mut self,
+        key @ (identity, namespace): &(NumericIdentity, Arc<str>),
+    ) -> BTreeMap<Prefix, NamedPorts> {
+        let Some(group) = self.groups.remove(key) else { return BTreeMap::new() };
+        for label in hashes_of_labels(namespace, &group.labels) {
+            self.groups_by_label.remove(&(label, *identity));
+        }
+        self.mark_services(namespace, &group.labels);
+        group.pods
+    }
+
+    /// Marks the services that select pods with these labels.
+    fn mark_services(&mut self, namespace: &str, labels: &Labels) {
+        if self.services.is_empty() {
+            return;
+        }
+        let names =
+            hashes_of_labels(namespace, labels).filter_map(|label| self.services_by_label.get(&label)).flatten();
+        self.dirty.extend(names.filter(|name| selects(&self.services[*name].0, labels)).cloned());
+    }
+
+    /// The groups that a service selects.
+    fn selected<'a>(&'a self, service: &'a Service) -> impl Iterator<Item = &'a Group> {
+        let with =
+            |label| self.groups_by_label.range((label, NumericIdentity::new(0))..).take_while(move |it| it.0 == label);
+        let rarest = hashes_of_selector(service).min_by_key(|label| with(*label).take(COMMON).count());
+        let namespace = Arc::<str>::from(service.name.namespace());
+        let group = move |(_, identity): &(_, NumericIdentity)| self.groups.get(&(*identity, Arc::clone(&namespace)));
+        rarest.into_iter().flat_map(with).filter_map(group).filter(|group| selects(service, &group.labels))
     }
 
     fn set(&self, service: &Service) -> BackendSet {
         let mut backends = BTreeMap::new();
-        for (prefix, (entry, labels)) in self.addresses.get(service.name.namespace()).into_iter().flatten() {
+        for (prefix, named_ports) in self.selected(service).flat_map(|group| &group.pods) {
             if backends.len() > MAX_BACKENDS {
                 break;
-            }
-            if !prefix.is_host() || !selects(service, labels) {
-                continue;
             }
             for port in &service.ports {
                 let number = match &port.target {
                     TargetPort::Number(number) => Some(*number),
-                    TargetPort::Name(name) => entry.named_port(name).map(|named| named.port),
+                    TargetPort::Name(name) => {
+                        named_ports.iter().find(|named| *named.name == **name).map(|named| named.port)
+                    }
                 };
                 // The pod has no port with this name. Kubernetes also omits such a pod from the slice.
                 let Some(number) = number else { continue };
@@ -104,6 +175,20 @@ impl SelectorBackends {
         let backends = backends.into_values().collect();
         BackendSet { service: service.name.clone(), source: BackendSource::Selector, backends }
     }
+}
+
+fn hashes_of_selector(service: &Service) -> impl Iterator<Item = LabelHash> {
+    service.selector.iter().map(|(key, value)| hash(service.name.namespace(), key, value))
+}
+
+fn hashes_of_labels<'a>(namespace: &'a str, labels: &'a Labels) -> impl Iterator<Item = LabelHash> + 'a {
+    labels.iter().map(move |label| hash(namespace, label.key(), label.value()))
+}
+
+fn hash(namespace: &str, key: &str, value: &str) -> LabelHash {
+    let mut hasher = DefaultHasher::new();
+    (namespace, key, value).hash(&mut hasher);
+    hasher.finish()
 }
 
 fn selects(service: &Service, labels: &Labels) -> bool {
@@ -170,5 +255,32 @@ pub(crate) mod tests {
         assert_eq!(show(core.resolve()), "shop/cart: ");
         core.handle_service(name, None);
         assert_eq!(show(core.resolve()), "shop/cart gone");
+    }
+
+    /// Every service and every pod has the label `part-of`, and all are in one namespace. Comparing each address with each
+    /// service would take minutes.
+    #[test]
+    fn a_change_costs_the_same_among_thousands_of_services() {
+        let mut core = SelectorBackends::default();
+        let count = 5_000;
+        for number in 0..count {
+            let name = ServiceName::try_new("shop", &format!("s{number}")).unwrap();
+            let selector = [("part-of".to_owned(), "shop".to_owned()), ("role".to_owned(), number.to_string())].into();
+            let service = Service { name: name.clone(), selector, ..(*service(TargetPort::Number(80))).clone() };
+            core.handle_service(name, Some(Arc::new(service)));
+        }
+        core.resolve();
+        let prefix = |number: u32| Prefix::host(std::net::Ipv4Addr::from((10 << 24) + number).into());
+        for number in 0..4 * count {
+            let (entry, labels) = address("shop", &format!("x,k8s:part-of=shop,k8s:role={}", number % count)).unwrap();
+            let entry = IpEntry { identity: NumericIdentity::new(1000 + number % count), ..entry };
+            core.handle_address(prefix(number), Some((entry, labels)));
+        }
+        assert!(core.resolve().iter().all(|(_, set)| set.as_ref().unwrap().backends.len() == 4));
+        assert!(core.services_by_label.values().all(|names| names.len() == 1));
+        core.handle_address(prefix(7), None);
+        assert_eq!(show(core.resolve()), "shop/s7: 10.0.19.143:80/TCP 10.0.39.23:80/TCP 10.0.58.159:80/TCP");
+        (0..4 * count).for_each(|number| core.handle_address(prefix(number), None));
+        assert!(core.addresses.is_empty() && core.groups.is_empty() && core.groups_by_label.is_empty());
     }
 }
