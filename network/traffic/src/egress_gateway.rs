@@ -1,6 +1,7 @@
 //! Keeps the kernel's routes to egress gateways as CiliumEgressGatewayPolicies say.
 
 mod liveness;
+mod lost_identities;
 mod routes;
 
 use std::collections::BTreeSet;
@@ -15,6 +16,7 @@ use statedb::Snapshot;
 use tokio::sync::watch;
 
 use self::liveness::Liveness;
+use self::lost_identities::LostIdentities;
 use super::alarm::{INTERVAL, Notice, report};
 use crate::Tables;
 
@@ -38,15 +40,18 @@ pub(super) async fn run(inputs: Inputs, mut kernel: Pinned) {
     endpoints.wait_for(Snapshot::is_initialised).await;
     // Rows from the disk may lack the newest pods, so they serve only if the store stays away.
     let _ = tokio::time::timeout(INTERVAL * 5, tables::own_store_listed(ips)).await;
-    let [mut policies, mut endpoints, mut ips, mut identities] =
-        [traffic_objects.watch(), endpoints.watch(), ips.watch(), identities.watch()];
+    let [mut policies, mut endpoints, mut ips] = [traffic_objects.watch(), endpoints.watch(), ips.watch()];
+    let (mut identities, mut lost) = (identities.changes(), LostIdentities::default());
     let (mut written, mut liveness) = (None, Liveness::default());
     loop {
         let (began, revision) = (runtime::now(), inputs.tables.endpoints.snapshot().revision());
+        let (changes, known) = identities.drain_with_snapshot();
+        lost.follow(changes, &inputs.tables.ips.snapshot());
         let routes::Computed { routes: wanted, problem, candidates } = {
             let (exit, dead) = (&|gateway: &Gateway, family| exit(&inputs, gateway, family), &liveness.dead());
             routes::compute(
                 &inputs.tables,
+                (&known, &lost),
                 &routes::ThisNode { own: &inputs.own, ipv6_underlay: inputs.ipv6_underlay, exit, dead },
             )
         };
@@ -67,7 +72,7 @@ pub(super) async fn run(inputs: Inputs, mut kernel: Pinned) {
             tokio::select! {
                 () = policies.changed() => {}
                 () = ips.changed() => {}
-                () = identities.changed() => {}
+                () = identities.wait() => {}
                 () = runtime::sleep(INTERVAL) => {}
             }
         };

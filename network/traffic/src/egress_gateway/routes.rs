@@ -6,12 +6,16 @@ use std::net::IpAddr;
 use anyhow::Result;
 use datapath::egress::{Route, Routes};
 use model::{AddressKind, EgressPolicy, Gateway, IpFamily, Labels, Node, NodeName};
-use tables::TrafficSpec;
+use statedb::Snapshot;
+use tables::{Identity, TrafficSpec};
 
+use super::LostIdentities;
 use crate::Tables;
 
 /// The nodes of this cluster with their labels, sorted by name.
 type Nodes<'a> = [(&'a Node, Labels)];
+
+type Identities<'a> = (&'a Snapshot<Identity>, &'a LostIdentities);
 
 /// Of the nodes that a gateway selects, only so many can take its place, because each must know all of its pods.
 const CANDIDATES: usize = 8;
@@ -43,7 +47,7 @@ struct Ways {
 }
 
 /// Of two policies with the same pod and range, the first by name counts.
-pub(super) fn compute(tables: &Tables, this: &ThisNode<'_>) -> Computed {
+pub(super) fn compute(tables: &Tables, identities: Identities<'_>, this: &ThisNode<'_>) -> Computed {
     let (objects, rows) = (tables.traffic_objects.snapshot(), tables.nodes.snapshot());
     let of_cluster = rows.range(|(cluster, _)| cluster.cmp(&this.own.cluster));
     let nodes: Vec<_> = of_cluster.map(|row| (&*row.node, Labels::of_object(&row.node.labels))).collect();
@@ -67,7 +71,7 @@ pub(super) fn compute(tables: &Tables, this: &ThisNode<'_>) -> Computed {
             let local = local_pods(tables, policy, &nodes, &this.own.name).into_iter();
             let mut pods: Vec<_> = local.map(|pod| (pod, of(pod).of_local_pods)).collect();
             if ways.iter().any(|ways| ways.of_other_pods.is_some()) {
-                let others = published_pods(tables, policy, &nodes, this.own).into_iter();
+                let others = published_pods(tables, identities, policy, &nodes, this.own).into_iter();
                 pods.extend(others.filter_map(|pod| Some((pod, of(pod).of_other_pods?))));
             }
             for (pod, way) in pods.into_iter().filter(|(pod, _)| IpFamily::of(*pod) == family) {
@@ -122,12 +126,16 @@ fn local_pods(tables: &Tables, policy: &EgressPolicy, nodes: &Nodes<'_>, own: &N
     selected.flat_map(|pod| pod.ips()).collect()
 }
 
-fn published_pods(tables: &Tables, policy: &EgressPolicy, nodes: &Nodes<'_>, own: &Node) -> Vec<IpAddr> {
-    let (identities, ips) = (tables.identities.snapshot(), tables.ips.snapshot());
+fn published_pods(
+    tables: &Tables,
+    (known, lost): Identities<'_>,
+    policy: &EgressPolicy,
+    nodes: &Nodes<'_>,
+    own: &Node,
+) -> Vec<IpAddr> {
+    let (identities, ips) = (known.by("cluster", own.cluster.as_str()).chain(lost.iter()), tables.ips.snapshot());
     let mut pods = Vec::new();
-    for identity in
-        identities.by("cluster", own.cluster.as_str()).filter(|it| selects(policy, &it.labels, nodes, |_| true))
-    {
+    for identity in identities.filter(|it| selects(policy, &it.labels, nodes, |_| true)) {
         for entry in ips.by("identity", identity.id.get()).map(|row| &row.entry) {
             let hosts = |node: &Node| node.addresses.iter().any(|address| Some(address.ip) == entry.host_ip);
             pods.extend((!hosts(own) && selects(policy, &identity.labels, nodes, hosts)).then(|| entry.prefix.addr()));
