@@ -36,17 +36,26 @@ pub(crate) async fn run(
     let (wishes, given) = (Wish::read(names, options)?, Given { clusters, options, output });
     match clusters.host.is_empty() {
         true => run_on(Kubernetes::open(clusters).await?, wishes, given).await,
-        false => run_on(Hosts::new(clusters), wishes, given).await,
+        false => run_on(Hosts::new(clusters, &clusters.host), wishes, given).await,
     }
 }
 
 pub(crate) async fn repair(clusters: &Clusters) -> Result<()> {
-    let removed = match clusters.host.is_empty() {
-        true => repair_on(Kubernetes::open(clusters).await?, clusters).await?,
-        false => repair_on(Hosts::new(clusters), clusters).await?,
-    };
-    let lines: String = removed.iter().map(|what| format!("removed: {}\n", visible(what))).collect();
-    print(&format!("{lines}nothing of a chaos run is left\n"))
+    let show =
+        |removed: Vec<String>| removed.iter().try_for_each(|what| print(&format!("removed: {}\n", visible(what))));
+    if clusters.host.is_empty() {
+        show(repair_on(Kubernetes::open(clusters).await?, clusters).await?)?;
+    }
+    // Each by itself, so that one that does not answer keeps no fault on the others.
+    let mut failures = Vec::new();
+    for host in clusters.host.chunks(1) {
+        match repair_on(Hosts::new(clusters, host), clusters).await {
+            Ok(removed) => show(removed)?,
+            Err(error) => failures.push(format!("{error:#}")),
+        }
+    }
+    ensure!(failures.is_empty(), "not every host is repaired, so run this again: {}", failures.join("; "));
+    print("nothing of a chaos run is left\n")
 }
 
 async fn repair_on(mut site: impl Site, clusters: &Clusters) -> Result<Vec<String>> {

@@ -34,6 +34,8 @@ use serde_json::{Value, json};
 
 use self::options::{Clusters, RunOptions};
 
+const DEMO_DIR: &str = "CAUSEWAY_DEMO_DIR";
+
 #[derive(clap::Args)]
 pub struct Args {
     #[command(subcommand)]
@@ -59,7 +61,7 @@ enum Command {
         #[arg(long, conflicts_with = "installed")]
         long: bool,
         /// Directory of the demo that was kept [default: target/demo, or else /var/tmp/causeway-demo]
-        #[arg(long, env = "CAUSEWAY_DEMO_DIR", conflicts_with = "installed")]
+        #[arg(long, env = DEMO_DIR)]
         demo_dir: Option<PathBuf>,
         #[command(flatten)]
         clusters: Clusters,
@@ -77,10 +79,10 @@ enum Command {
         #[arg(long, default_value = "text", value_parser = ["text", "table", "json", "html", "junit"])]
         format: String,
         /// Directory of the demo that was kept [default: target/demo, or else /var/tmp/causeway-demo]
-        #[arg(long, env = "CAUSEWAY_DEMO_DIR")]
+        #[arg(long, env = DEMO_DIR)]
         demo_dir: Option<PathBuf>,
         /// Directory of a report about installed clusters
-        #[arg(long, conflicts_with = "demo_dir")]
+        #[arg(long)]
         report_dir: Option<PathBuf>,
     },
     /// The part of a run that is on a node
@@ -95,7 +97,8 @@ pub async fn run(args: Args) -> Result<ExitCode> {
     let demo = |dir: Option<PathBuf>| dir.unwrap_or_else(testbed::command::kept_folder);
     match args.command {
         Command::List { installed, output } => list(installed, output)?,
-        Command::Run { scenarios, clusters, options, output, .. } if clusters.is_given() => {
+        Command::Run { scenarios, clusters, options, output, demo_dir, .. } if clusters.is_given() => {
+            refuse_flag(demo_dir, "--context or --host")?;
             return installed::run(&scenarios, &clusters, &options, output).await;
         }
         Command::Run { scenarios, long, demo_dir, output, .. } => {
@@ -105,6 +108,7 @@ pub async fn run(args: Args) -> Result<ExitCode> {
         }
         Command::Repair(clusters) => installed::repair(&clusters).await?,
         Command::Report { format, demo_dir, report_dir } => {
+            refuse_flag(report_dir.as_ref().and(demo_dir.clone()), "--report-dir")?;
             let file = report_dir.unwrap_or_else(|| demo(demo_dir).join("chaos")).join(report::file_name(&format));
             let text = std::fs::read_to_string(&file).with_context(|| {
                 format!(
@@ -118,6 +122,13 @@ pub async fn run(args: Args) -> Result<ExitCode> {
         Command::Idle { .. } => drop(runtime::terminated().await?),
     }
     Ok(ExitCode::SUCCESS)
+}
+
+/// Refuses `--demo-dir`, but not its variable, which a shell may keep for other commands.
+fn refuse_flag(demo_dir: Option<PathBuf>, other: &str) -> Result<()> {
+    let is_flag = demo_dir.is_some_and(|dir| std::env::var_os(DEMO_DIR).as_deref() != Some(dir.as_os_str()));
+    anyhow::ensure!(!is_flag, "--demo-dir cannot be used with {other}: leave out one of them");
+    Ok(())
 }
 
 fn list(installed: bool, output: Output) -> Result<()> {

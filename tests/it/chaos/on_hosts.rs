@@ -26,7 +26,7 @@ fn faults_overlap_and_end_even_if_the_run_is_killed() {
 }
 
 #[test]
-#[ignore = "needs --long: it takes ten minutes"]
+#[ignore = "needs --long: it takes eight minutes"]
 fn every_scenario_holds_and_a_fault_of_the_datapath_is_noticed() {
     on_hosts("all chaos on hosts", |hosts| {
         let a1 = hosts.host("a1")?;
@@ -35,7 +35,18 @@ fn every_scenario_holds_and_a_fault_of_the_datapath_is_noticed() {
             a1.run(&format!("causeway chaos run all --for 12s --allow-data-loss --keep-going --yes {BOTH}"))?
         );
         println!("{}", a1.run(&format!("causeway chaos run random --for 1m --seed 1 --yes {BOTH}"))?);
-        a_failure_says_how_to_repeat_it(hosts)?;
+        a_failure_says_how_to_repeat_it(hosts)
+    });
+}
+
+#[test]
+#[ignore = "needs --long: it takes five minutes"]
+fn a_run_that_is_disturbed_leaves_no_fault() {
+    on_hosts("disturbed chaos on hosts", |hosts| {
+        targets_are_killed_during_their_faults(hosts)?;
+        a_command_is_stopped_as_it_begins(hosts)?;
+        repair_goes_on_without_a_host(hosts)?;
+        a_user_without_rights_breaks_nothing(hosts)?;
         a_killed_command_ends_its_faults(hosts)?;
         a_silent_command_is_left(hosts)
     });
@@ -87,6 +98,15 @@ fn nothing_is_broken_unasked(a1: &Host) -> Result<()> {
     refused("store-wiped --yes", &["needs --allow-data-loss"])?;
     refused("mesh-cut --yes", &["needs a second cluster"])?;
     refused("agent-killed --for 1m --yes", &["--for has no effect"])?;
+    refused("agent-killed --allow-data-loss --yes", &["--allow-data-loss has no effect"])?;
+    refused("agent-killed --demo-dir . --yes", &["--demo-dir cannot be used with"])?;
+    has(&a1.fails(&format!("CAUSEWAY_DEMO_DIR=. causeway chaos run agent-killed {ALPHA}"))?, &["give --yes"])?;
+    // litmus-go 408: another target was taken for one that is missing.
+    a1.run("echo 'steps: [{kill: agent, node: a9}]' >missing.yaml")?;
+    refused("missing.yaml --yes", &["a9"])?;
+    // chaos-mesh 1446 and 5085: two faults of one target spoiled each other.
+    a1.run("echo 'steps: [{together: [{pause: operator}, {kill: operator}]}]' >twice.yaml")?;
+    refused("twice.yaml --yes", &["cannot overlap"])?;
     refused("agent-killed --yes --remote-causeway nowhere", &["on root@192.168.50.32", "nowhere"])?;
     let asked = a1.fails(&format!(
         "echo no | script --quiet --return --command 'causeway chaos run agent-killed {ALPHA}' /dev/null"
@@ -143,7 +163,7 @@ fn faults_end(hosts: &Hosts) -> Result<()> {
     wait_until("both faults are over", WITHIN / 2, || a1.run(OPERATOR_ANSWERS).and(a2.run(STORE_ANSWERS))).map(drop)
 }
 
-/// litmus 2359, chaos-mesh 1884 and 4827: a fault stayed for ever when its helper or its target was killed.
+/// litmus 2359: a fault stayed for ever when its helper was killed.
 fn a_killed_helper_leaves_no_fault(hosts: &Hosts) -> Result<()> {
     let a1 = hosts.host("a1")?;
     start_faults(hosts, "10m", "10s")?;
@@ -152,6 +172,48 @@ fn a_killed_helper_leaves_no_fault(hosts: &Hosts) -> Result<()> {
     let removed =
         ["a1: the table causeway_chaos of nftables", "a1: pod causeway-chaos/client-1", "causeway-chaos.json"];
     has(&a1.run(&format!("causeway chaos repair {ALPHA}"))?, &removed)?;
+    nothing_is_left(hosts)
+}
+
+/// chaos-mesh 320, 1475, 1884, 4530 and 4827: an experiment could not end once its target was gone.
+fn targets_are_killed_during_their_faults(hosts: &Hosts) -> Result<()> {
+    let a1 = hosts.host("a1")?;
+    start_faults(hosts, "15s", "15s")?;
+    a1.run("kill -9 $(pgrep -f '^[^ ]*causeway (operator|kvstore serve)')")?;
+    let said = wait_until("the run ends", WITHIN * 2, || a1.run("grep -q ^report: said; cat said"))?;
+    println!("{said}");
+    has(&said, &["FAILED long.yaml"])?;
+    faults_end(hosts)?;
+    wait_until("nothing is left", WITHIN, || nothing_is_left(hosts))
+}
+
+/// chaos-mesh 2449: a fault stayed if its experiment was deleted while it began.
+fn a_command_is_stopped_as_it_begins(hosts: &Hosts) -> Result<()> {
+    let a1 = hosts.host("a1")?;
+    a1.run("echo 'steps: [{together: [{pause: operator, for: 10m}, {cut: store, for: 10m}]}]' >long.yaml")?;
+    for seconds in ["0.2", "0.5", "1", "2", "4"] {
+        a1.fails(&format!("timeout --foreground {seconds} causeway chaos run long.yaml --yes {ALPHA}"))?;
+        faults_end(hosts)?;
+        wait_until("nothing is left", WITHIN, || nothing_is_left(hosts)).context(seconds)?;
+    }
+    Ok(())
+}
+
+/// chaos-mesh 4311: nothing could be cleaned up while one node was out of reach.
+fn repair_goes_on_without_a_host(hosts: &Hosts) -> Result<()> {
+    let a1 = hosts.host("a1")?;
+    start_faults(hosts, "10m", "10m")?;
+    // It has no server for ssh.
+    let away = "root@192.168.50.31";
+    has(&a1.fails(&format!("causeway chaos repair --host {away} {ALPHA}"))?, &[away])?;
+    faults_end(hosts)?;
+    wait_until("nothing is left", WITHIN, || nothing_is_left(hosts))
+}
+
+fn a_user_without_rights_breaks_nothing(hosts: &Hosts) -> Result<()> {
+    let run = "causeway chaos run operator-killed --yes --host localhost --report-dir /tmp/of-nobody";
+    let said = hosts.host("a1")?.fails(&format!("cd /; setpriv --reuid 65534 --regid 65534 --clear-groups {run}"))?;
+    has(&said, &["localhost", "root"])?;
     nothing_is_left(hosts)
 }
 

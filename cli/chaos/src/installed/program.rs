@@ -90,6 +90,10 @@ impl Program {
                 },
             }
         }
+        ensure!(
+            !options.allow_data_loss || program.plans.iter().any(Plan::destroys_data),
+            "--allow-data-loss has no effect, because none of these scenarios deletes data: remove it"
+        );
         Ok(program)
     }
 

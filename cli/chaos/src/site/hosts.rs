@@ -22,14 +22,16 @@ const SERVICE: [IpAddr; 2] =
 
 pub(crate) struct Hosts<'a> {
     options: &'a Clusters,
+    /// As ssh takes them.
+    hosts: &'a [String],
     /// Those of the first host.
     families: [bool; 2],
     objects: RefCell<BTreeMap<String, (Place, Value)>>,
 }
 
 impl<'a> Hosts<'a> {
-    pub(crate) fn new(options: &'a Clusters) -> Self {
-        Self { options, families: [true; 2], objects: RefCell::default() }
+    pub(crate) fn new(options: &'a Clusters, hosts: &'a [String]) -> Self {
+        Self { options, hosts, families: [true; 2], objects: RefCell::default() }
     }
 
     /// Hosts are connected one after the other, because ssh may ask for a password.
@@ -59,7 +61,7 @@ impl<'a> Hosts<'a> {
 impl Site for Hosts<'_> {
     async fn survey(&mut self) -> Result<Vec<Node>> {
         let mut nodes: Vec<Node> = Vec::new();
-        for host in &self.options.host {
+        for host in self.hosts {
             let (_, Description { cluster, node: name, families, processes, .. }) = self.connect(host).await?;
             let is_new = !nodes.iter().any(|node| (&node.cluster, &node.name) == (&cluster, &name));
             ensure!(is_new, "--host names node {name} twice, the second time as {host}");
@@ -83,7 +85,7 @@ impl Site for Hosts<'_> {
     async fn start_helpers(&self, _: &Layout, _: &str, nodes: &BTreeSet<NodeId>) -> Result<Helpers> {
         let mut helpers = Helpers::new();
         for node in nodes {
-            helpers.insert(*node, self.connect(&self.options.host[*node]).await?.0);
+            helpers.insert(*node, self.connect(&self.hosts[*node]).await?.0);
         }
         Ok(helpers)
     }
