@@ -67,7 +67,7 @@ pub(crate) async fn start(
 
     // The agent owns no prefix, so it deletes no unknown keys: its own keys are deleted with their lease.
     let exporter = cluster.exporter(tables.exports.read.clone(), Vec::new());
-    let exports = reconciler::Handle::new(reconciler::Options::default());
+    let exports = reflector::Exporter::handle();
     tasks.spawn("foreign-writes", foreign_writes::run(exporter.foreign_writes(), tables.alarms.write.clone()));
     tasks.spawn("export", exporter.clone().run(exports.clone()));
     let standing = publish_own(tasks, args, own, tables, &cluster, keys)?;

@@ -112,6 +112,11 @@ impl Leases {
         }
     }
 
+    /// Leases without keys are not renewed any longer.
+    pub(crate) fn abandon_unused(&self) {
+        self.pool.lock().forget_unused();
+    }
+
     /// For writers that use the lease in transactions of their own: the store does not know it.
     pub fn handle_lease_not_found(&self, lease: LeaseId) {
         self.handle_not_found(lease, None);

@@ -132,6 +132,11 @@ impl Locks {
         Ok(())
     }
 
+    /// Lets the lease end, unless a lock is on it. The next lock gets a new one.
+    pub(crate) fn abandon_unused_lease(&self) {
+        self.leases.abandon_unused();
+    }
+
     /// Gives back locks that were dropped, or whose return failed. Never ends: spawn it.
     pub async fn release_abandoned(self: Arc<Self>) {
         loop {

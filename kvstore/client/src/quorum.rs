@@ -18,6 +18,9 @@ const TIMEOUT: Duration = Duration::from_secs(10);
 /// Between two checks, while the last one succeeded and after it failed; Cilium's, for a cluster of e - 1 nodes.
 const PAUSES: (Duration, Duration) = (Duration::from_secs(30), Duration::from_secs(5));
 
+/// The lock's lease is not kept through such a pause. Its renewals would be most of the requests of a large cluster.
+const LONG_PAUSE: Duration = Duration::from_secs(100);
+
 /// What the checks found.
 #[derive(Debug, Clone, Default)]
 pub struct QuorumStatus {
@@ -46,7 +49,11 @@ impl Quorum {
         loop {
             self.learn(check(&locks, &path()).await);
             let succeeded = self.0.lock().consecutive_errors == 0;
-            runtime::sleep(pause(succeeded, nodes())).await;
+            let pause = pause(succeeded, nodes());
+            if pause >= LONG_PAUSE {
+                locks.abandon_unused_lease();
+            }
+            runtime::sleep(pause).await;
         }
     }
 
@@ -114,6 +121,19 @@ mod tests {
         assert!(quorum.status().errors >= 2, "the count stays");
         let left = fake.range(Range::prefix("cilium/.initlock/")).await.unwrap().kvs;
         assert!(left.is_empty(), "nothing is left of the checks that failed: {left:?}");
+    }
+
+    #[tokio::test(start_paused = true)]
+    async fn a_large_cluster_renews_no_lease_between_its_checks() {
+        let fake = Fake::new();
+        let leases = Leases::new(Arc::new(fake.clone()), LOCK_LEASE_TTL);
+        let (quorum, locks) = (Arc::new(Quorum::default()), Locks::new(Arc::new(fake.clone()), Arc::clone(&leases)));
+        let checks = Arc::clone(&quorum).run(locks, || "cilium/.initlock/1".to_owned(), || 5_000);
+        let _ =
+            tokio::time::timeout(Duration::from_secs(600), async { tokio::join!(checks, leases.keep_alive()) }).await;
+        let of_leases: Vec<_> = fake.requests().into_iter().filter(|request| request.contains("lease")).collect();
+        assert!(of_leases.len() == 3 && of_leases.iter().all(|it| it.starts_with("lease grant")), "{of_leases:?}");
+        assert_eq!(quorum.status().errors, 0);
     }
 
     #[test]

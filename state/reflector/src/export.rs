@@ -79,6 +79,13 @@ impl Exporter {
         }))
     }
 
+    /// A handle for [`run`](Self::run). Its interval of comparing all keys differs between processes, so that agents which
+    /// started together do not keep asking together.
+    pub fn handle() -> Handle<Export> {
+        let options = reconciler::Options::default();
+        Handle::new(reconciler::Options { resync: options.resync.mul_f64(rand::random_range(0.7..=1.0)), ..options })
+    }
+
     /// Changes whenever a key that somebody else changed or deleted is written again.
     pub fn foreign_writes(&self) -> watch::Receiver<Option<ForeignWrite>> {
         self.0.foreign_writes.subscribe()

@@ -96,6 +96,11 @@ impl LeasePool {
         lease.keys.into_iter().collect()
     }
 
+    /// Forgets the leases without keys.
+    pub(crate) fn forget_unused(&mut self) {
+        self.leases.retain(|_, lease| !lease.keys.is_empty());
+    }
+
     /// Leases to renew now.
     pub(crate) fn due(&self, now: Instant) -> Vec<LeaseId> {
         self.leases.iter().filter(|(_, lease)| lease.renew_at <= now).map(|(id, _)| *id).collect()

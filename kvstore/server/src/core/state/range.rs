@@ -155,9 +155,7 @@ mod tests {
         let count = |store: &Store, key: &'static str, end: &'static str| {
             let request =
                 pb::RangeRequest { key: key.into(), range_end: end.into(), limit: 2, revision, ..Default::default() };
-            let Ok(Step::Done(answer)) = RangeJob::begin(store, request, false, header) else {
-                panic!("one step")
-            };
+            let Ok(Step::Done(answer)) = RangeJob::begin(store, request, false, header) else { panic!("one step") };
             pb::RangeResponse::decode(answer).unwrap().count
         };
         assert_eq!(count(&store, "a/", "a0"), 5);
