@@ -152,6 +152,9 @@ pub struct Args {
     /// Most policy entries that one identity may have in the kernel
     #[arg(long, default_value_t = 16_384, value_parser = clap::value_parser!(u32).range(256..=65_536))]
     pub bpf_policy_map_max: u32,
+    /// Entries of each map for Services and their backends; less than the default counts as the default
+    #[arg(long, default_value_t = 65_536, value_parser = clap::value_parser!(u32).range(..=1 << 24))]
+    pub bpf_lb_map_max: u32,
     /// Selectors of peers that name no cluster match pods of this cluster only
     #[arg(long, default_value_t = true, num_args = 0..=1, default_missing_value = "true", action = clap::ArgAction::Set)]
     pub policy_default_local_cluster: bool,

@@ -122,10 +122,7 @@ fn balance_services(tasks: &Tasks, args: &Args, own: &Node, tables: &Tables, add
         remote_slices: tables.remote_slices.read.clone(),
         frontends: tables.frontends.write.clone(),
         alarms: tables.alarms.write.clone(),
-        sizes: loadbalancer::MapSizes {
-            entries: datapath::MapId::Services4.spec().max_entries as usize,
-            maglev: datapath::MAGLEV_ENTRIES,
-        },
+        sizes: service_sizes(args),
         precedence: args.lib_dir.join("service-precedence.snap"),
         own_node: Some(own_node()),
     };
@@ -192,6 +189,12 @@ fn resolve_policy(
         further,
     };
     tasks.spawn("ipcache", ipcache::run(claims));
+}
+
+/// The kernel allocates these rows as they are needed, so smaller maps would save next to nothing.
+pub(crate) fn service_sizes(args: &Args) -> loadbalancer::MapSizes {
+    let entries = args.bpf_lb_map_max.max(datapath::MapId::Services4.spec().max_entries) as usize;
+    loadbalancer::MapSizes { entries, maglev: datapath::MAGLEV_ENTRIES }
 }
 
 /// How many rows of the ipcache the kernel holds.

@@ -66,10 +66,10 @@ mod tests {
             std::fs::write(folder.path().join(name), value).unwrap();
         }
         let mut args = Args::of_words(&[&format!("--config-dir={}", folder.path().display())]);
-        args.ignored = vec!["bpf-lb-map-max".to_owned(), "pprof".to_owned()];
+        args.ignored = vec!["bpf-node-map-max".to_owned(), "pprof".to_owned()];
         let message =
             "the configuration asks for enable-vtep=true, but there are no tunnels to other endpoints than nodes";
-        let ignored = "these options of Cilium have no effect, and can be removed: bpf-lb-map-max, pprof";
+        let ignored = "these options of Cilium have no effect, and can be removed: bpf-node-map-max, pprof";
         let expected =
             [Alarm::notice("missing-feature/enable-vtep", message), Alarm::notice("ignored-options", ignored)];
         assert_eq!(alarms(&args).unwrap(), expected);
@@ -84,7 +84,7 @@ mod tests {
         for text in ["enable-ztunnel=true", "enable-vtep=1", "agent-health-port=1", "enable-ipv4=false"] {
             assert!(matches!(meaning(text), Some(Foreign::Lacking(_))), "{text}");
         }
-        for text in ["bpf-lb-map-max=131072", "pprof=true", "enable-ipv4-fragment-tracking=false"] {
+        for text in ["bpf-node-map-max=131072", "pprof=true", "enable-ipv4-fragment-tracking=false"] {
             assert_eq!(meaning(text), Some(Foreign::Ignored), "{text}");
         }
         assert_eq!(meaning("enable-hubbel=true"), None);

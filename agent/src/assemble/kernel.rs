@@ -113,6 +113,7 @@ fn datapath_config(args: &Args, own: &model::Node, netlink: &mut Netlink) -> Res
     config.envoy_config = args.gateway.uses_configs();
     config.aggregates = controllers::policy_options(args).aggregates;
     config.audit = args.policy_audit_mode;
+    config.lb_max = controllers::service_sizes(args).entries.try_into()?;
     config.policy_max = args.bpf_policy_map_max;
     config.ipcache_max = controllers::ipcache_sizes(args).addresses.try_into()?;
     Ok(config)

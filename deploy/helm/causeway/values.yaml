@@ -291,6 +291,8 @@ bpf:
   lbAlgorithmAnnotation: false
   lbModeAnnotation: false
   policyMapMax: 16384
+  # Entries for Services: one for each address, each of its ports, and each backend of a port.
+  lbMapMax: 65536
   # Entries for TCP connections, for other flows, and for translations. 0: by this share of the node's memory.
   ctTcpMax: 0
   ctAnyMax: 0

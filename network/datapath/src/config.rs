@@ -42,6 +42,8 @@ pub struct Config {
     pub flows: FlowSizes,
     /// Rows of each exact ipcache map.
     pub ipcache_max: u32,
+    /// `--bpf-lb-map-max`: rows of each of [`MapId::OF_SERVICES`](crate::MapId::OF_SERVICES).
+    pub lb_max: u32,
     /// `--bpf-policy-map-max`: rows of each policy set that is made from now on.
     pub policy_max: u32,
     /// `--kube-proxy-replacement`: services are also served to the outside and to the node's own processes.
@@ -198,6 +200,7 @@ impl Config {
             timeouts: Timeouts::default(),
             flows: FlowSizes::of_memory(0),
             ipcache_max: ebpf_abi::maps::IPCACHE_MAX as u32,
+            lb_max: ebpf_abi::maps::LB_MAX as u32,
             policy_max: ebpf_abi::maps::POLICY_MAX as u32,
             replaces_kube_proxy: false,
             serves_host_ports: false,

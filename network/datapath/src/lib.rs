@@ -43,6 +43,7 @@ pub mod proxy;
 mod reconcile;
 #[cfg(test)]
 mod requirements;
+mod resized_maps;
 mod return_path;
 mod routes;
 mod socket_lb;

@@ -240,6 +240,7 @@ fn max_entries(config: &Config, spec: &MapSpec) -> u32 {
         "nat4" | "nat6" => nat,
         "nat_any4" | "nat_any6" => nat.div_ceil(2),
         "ipcache4" | "ipcache6" => config.ipcache_max,
+        name if crate::MapId::OF_SERVICES.iter().any(|map| map.spec().name == name) => config.lb_max,
         _ => spec.max_entries,
     };
     let cpus = || aya::util::online_cpus().map_or(1, |cpus| cpus.len() as u32);

@@ -61,6 +61,10 @@ impl MapId {
     /// Likewise those of translated flows.
     pub const NAT: [Self; 4] = [Self::Nat4, Self::NatAny4, Self::Nat6, Self::NatAny6];
 
+    /// The maps that grow with the backends of Services.
+    pub const OF_SERVICES: [Self; 6] =
+        [Self::Backends4, Self::Backends6, Self::AffinityMatch, Self::SourceRanges, Self::Services4, Self::Services6];
+
     /// The pinned maps whose rows come and go. Caches, which are full in normal use, are left out.
     pub const BOUNDED: [Self; 35] = [
         Self::Ifaces,

@@ -9,6 +9,7 @@ use crate::{
     load::{Cost, Programs, load, prepare, remove_unusable_pins, set_cell},
     old_conntrack::{self, OldConntrack},
     pins,
+    resized_maps::ResizedMaps,
     socket_lb::{self, SocketLb},
     sys::{self, Hook},
 };
@@ -64,8 +65,10 @@ impl Datapath {
         prepare(&root)?;
         let predates_encryption = encryption::is_unknown_to(&root);
         let mut old_conntrack_maps = old_conntrack::find(&root)?;
+        let resized_maps = ResizedMaps::read(&config)?;
         let replaced_maps = remove_unusable_pins(&config, &mut old_conntrack_maps)?;
         let (programs, costs) = load(&config, devices)?;
+        resized_maps.write(&config)?;
         if predates_encryption || config.encryption.is_none() {
             encryption::reset(&root)?;
         }

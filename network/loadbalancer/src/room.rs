@@ -8,7 +8,7 @@ use std::sync::Arc;
 
 use model::ServiceName;
 use statedb::Writer;
-use tables::{Alarm, Frontend};
+use tables::{Alarm, Frontend, FrontendKind};
 
 /// How much the kernel holds.
 #[derive(Debug, Clone, Copy)]
@@ -32,6 +32,9 @@ const KINDS: [&str; 9] = [
     "backends, counted for each address and port",
 ];
 
+/// Those of them that no option raises.
+const FIXED: [usize; 2] = [4, 7];
+
 type Need = [usize; KINDS.len()];
 
 /// What all Services need.
@@ -46,8 +49,9 @@ pub(crate) struct Room {
 
 impl Room {
     pub(crate) fn new(MapSizes { entries, maglev }: MapSizes) -> Self {
-        // No Service has the number 0. The last limit is one of our own memory: about 200 bytes each.
-        let limits = [entries, entries, entries, entries, entries - 1, entries, entries, maglev, 32 * entries];
+        // Numbers have 16 bits, and none is 0. The last limit is one of our own memory: about 200 bytes each.
+        let numbers = entries.min(1 << 16) - 1;
+        let limits = [entries, entries, entries, entries, numbers, entries, entries, maglev, 32 * entries];
         Self { limits, needs: BTreeMap::new(), total: Need::default(), left_out: BTreeMap::new(), is_changed: false }
     }
 
@@ -90,9 +94,10 @@ impl Room {
         back.iter().for_each(|name| drop(alarms.delete(&alarm(*name))));
         for (name, kind) in &out {
             let (limit, what) = (self.limits[**kind], KINDS[**kind]);
+            let option = if FIXED.contains(kind) { "" } else { ", or raise --bpf-lb-map-max" };
             let message = format!(
                 "service {name} is not served: with it, all Services need more than the {limit} entries that a node has for \
-                 {what}; give the Services of its namespace fewer ports, addresses or backends"
+                 {what}; give the Services of its namespace fewer ports, addresses or backends{option}"
             );
             tracing::warn!("{message}");
             alarms.upsert(Alarm::new(alarm(*name), message).with_cause("Services do not fit the kernel's maps"));
@@ -121,6 +126,12 @@ impl Room {
 fn need(frontends: &[Frontend]) -> Need {
     let (mut slots, mut backends) = ([0; 2], [BTreeSet::new(), BTreeSet::new()]);
     let (mut affinity, mut ranges, mut maglev, mut held) = (0, 0, 0, 0);
+    // An address has an entry of its own. Those of the node are few, and all Services share them.
+    let own =
+        frontends.iter().filter(|frontend| !matches!(frontend.kind, FrontendKind::NodePort | FrontendKind::HostPort));
+    for ip in own.map(|frontend| frontend.addr.ip).collect::<BTreeSet<_>>() {
+        slots[usize::from(ip.is_ipv6())] += 1;
+    }
     for frontend in frontends {
         let (family, outside) = (usize::from(frontend.addr.ip.is_ipv6()), frontend.outside.as_ref());
         let chosen = || frontend.backends.iter().chain(outside.iter().flat_map(|outside| &outside.backends));

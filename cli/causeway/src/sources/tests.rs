@@ -61,8 +61,8 @@ fn an_agent_reads_the_whole_stock_config_map() {
         assert_eq!(agent.traffic.kube_proxy_replacement, is_on);
     }
     assert_eq!(agent.shown["bpf-policy-map-max"], "16384");
-    mount(folder.path(), "bpf-lb-map-max 131072\n");
-    assert_eq!(read("agent", folder.path()).1.ignored, ["bpf-lb-map-max"]);
+    mount(folder.path(), "bpf-node-map-max 131072\n");
+    assert_eq!(read("agent", folder.path()).1.ignored, ["bpf-node-map-max"]);
 
     mount(folder.path(), ETCD);
     let (args, gathered) = read("agent", folder.path());

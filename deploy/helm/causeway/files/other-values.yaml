@@ -3,7 +3,7 @@
 # Helm's notes name these in one line: sizes, rates and ways to save work, and details of Kubernetes objects.
 tuning: >-
   annotations apiRateLimit bpf.authMapMax bpf.ctAccounting bpf.distributedLRU
-  bpf.events bpf.hostLegacyRouting bpf.lbMapMax bpf.monitorFlags bpf.neighMax bpf.nodeMapMax bpf.policyStatsMapMax bpf.preallocateMaps
+  bpf.events bpf.hostLegacyRouting bpf.monitorFlags bpf.neighMax bpf.nodeMapMax bpf.policyStatsMapMax bpf.preallocateMaps
   bpf.tproxy bpfClockProbe ciliumEndpointSlice clustermesh.apiserver.etcdQPS clustermesh.apiserver.kvstoremesh.etcdQPS
   clustermesh.apiserver.podDisruptionBudget clustermesh.apiserver.updateStrategy conntrackGCInterval conntrackGCMaxInterval debug.verbose
   enableIPv4BIGTCP enableIPv6BIGTCP enableTunnelBIGTCP endpointRoutes envoy.affinity envoy.nodeSelector envoy.priorityClassName

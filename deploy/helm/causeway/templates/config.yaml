@@ -89,6 +89,7 @@
   "enable-ip-masq-agent" .Values.ipMasqAgent.enabled
   "enable-tcx" .Values.bpf.enableTCX
   "bpf-policy-map-max" .Values.bpf.policyMapMax
+  "bpf-lb-map-max" .Values.bpf.lbMapMax
   "bpf-ct-global-tcp-max" (.Values.bpf.ctTcpMax | default "")
   "bpf-ct-global-any-max" (.Values.bpf.ctAnyMax | default "")
   "bpf-nat-global-max" (.Values.bpf.natMax | default "")

@@ -68,6 +68,19 @@ fn a_restart_keeps_flows_and_rows_and_replaces_programs_in_place() {
 }
 
 #[test]
+fn larger_maps_for_services_keep_their_rows() {
+    on_node("resize", |node| {
+        let backend = [(7u32.to_ne_bytes().to_vec(), vec![1; MapId::Backends4.spec().value as usize])];
+        node.kernel.update(MapId::Backends4, &backend).unwrap();
+        let again = Datapath::start(datapath::Config { lb_max: 100_000, ..node.datapath.config().clone() }).unwrap();
+        assert_eq!(again.replaced_maps().len(), MapId::OF_SERVICES.len());
+        assert_eq!(again.kernel().dump(MapId::Backends4).unwrap(), backend);
+        let more: Vec<_> = (8..100_000u32).map(|id| (id.to_ne_bytes().to_vec(), backend[0].1.clone())).collect();
+        again.kernel().update(MapId::Backends4, &more).unwrap();
+    });
+}
+
+#[test]
 fn a_pin_of_another_layout_is_not_reused_but_flows_are_carried_over() {
     on_node("layout", |node| {
         let mut larger = node.datapath.config().clone();

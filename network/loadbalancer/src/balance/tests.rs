@@ -227,6 +227,9 @@ async fn the_namespace_that_needs_most_makes_room() {
         services.upsert(with_ports("shop/web", "10.96.0.3", 1));
         seen.wait_for(|rows| rows.len() == 41).await;
         assert!(told.snapshot().is_empty());
+        // 63 ports would fit, but not with the entries of their two addresses.
+        services.upsert(with_ports("shop/web", "10.96.0.3", 23));
+        seen.wait_for(|rows| rows.len() == 23).await;
     };
     tokio::select! {
         () = run_frontends(inputs) => panic!("it ended"),
