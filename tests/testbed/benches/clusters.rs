@@ -56,7 +56,7 @@ fn main() -> Result<()> {
     })?;
     let synced = started.elapsed().as_secs_f64();
     mesh.wait_ready(&at)?;
-    let memory = memory(mesh.agents["east-1"].pid())?;
+    let memory = testbed::anonymous_mb(mesh.agents["east-1"].pid())?;
     let connections =
         testbed::run(&at.netns, &["ss", "-Htn", "state", "established", "dst", mirror.trim_start_matches("http://")])?;
     let checked = CLUSTERS.addresses();
@@ -67,8 +67,8 @@ fn main() -> Result<()> {
     times.sort_unstable();
     let percentile = |share: usize| times[(times.len() - 1) * share / 100].as_secs_f64() * 1e3;
     let size = "510 other clusters, 51,000 nodes, 510,000 addresses";
-    println!(r#"{{"name":"start to the last address in the kernel, {size}","value":{synced:.1},"unit":"s","aim":20}}"#);
-    println!(r#"{{"name":"anonymous memory then","value":{memory:.0},"unit":"MB","aim":400}}"#);
+    println!(r#"{{"name":"start to the last address in the kernel, {size}","value":{synced:.1},"unit":"s","aim":3}}"#);
+    println!(r#"{{"name":"anonymous memory then","value":{memory:.0},"unit":"MB","aim":300}}"#);
     println!(r#"{{"name":"change to the kernel at {RATE}/s, p50","value":{:.2},"unit":"ms"}}"#, percentile(50));
     println!(
         r#"{{"name":"change to the kernel at {RATE}/s, p99","value":{:.2},"unit":"ms","aim":100}}"#,
@@ -109,11 +109,4 @@ async fn change(store: &str, map: &Ipcache) -> Result<Vec<Duration>> {
     }
     ensure!(began.elapsed() < TIME * 2, "{count} changes took {:?}", began.elapsed());
     Ok(times)
-}
-
-fn memory(pid: i32) -> Result<f64> {
-    let status = std::fs::read_to_string(format!("/proc/{pid}/status")).context("read the agent's status")?;
-    let line = status.lines().find_map(|line| line.strip_prefix("RssAnon:")).context("it has a resident size")?;
-    let kib: f64 = line.trim().trim_end_matches(" kB").trim().parse().context("it is in kB")?;
-    Ok(kib * 1024.0 / 1e6)
 }

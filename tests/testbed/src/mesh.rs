@@ -292,6 +292,16 @@ impl Mesh {
         Ok(netns)
     }
 
+    /// Makes the namespace and the link of a node that the plan does not have, without an agent.
+    ///
+    /// # Errors
+    ///
+    /// When the kernel refuses.
+    pub fn add_host(&mut self, cluster: &str, host: &NodePlan) -> Result<()> {
+        let cluster = self.cluster(cluster)?.clone();
+        self.network.add_node(&mut self.ledger, &cluster, host)
+    }
+
     /// Leaves logs and manifests behind when the rest is taken down.
     pub fn keep_files(&mut self) {
         self.files_kept = true;

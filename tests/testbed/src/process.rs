@@ -224,6 +224,18 @@ pub fn cpu_ticks(pid: i32) -> Result<u64> {
     Ok(fields.skip(11).take(2).filter_map(|field| field.parse::<u64>().ok()).sum())
 }
 
+/// The anonymous memory of a process, in megabytes.
+///
+/// # Errors
+///
+/// When it has ended.
+pub fn anonymous_mb(pid: i32) -> Result<f64> {
+    let status = std::fs::read_to_string(format!("/proc/{pid}/status")).context("read a process's status")?;
+    let line = status.lines().find_map(|line| line.strip_prefix("RssAnon:")).context("it has a resident size")?;
+    let kib: f64 = line.trim().trim_end_matches(" kB").trim().parse().context("it is in kB")?;
+    Ok(kib * 1024.0 / 1e6)
+}
+
 /// A command that will run inside a namespace. Not `ip netns exec`: that one hides bpffs.
 pub(crate) fn inside(netns: &str) -> Command {
     let mut command = Command::new("nsenter");

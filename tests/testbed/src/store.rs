@@ -87,7 +87,7 @@ impl Store {
     ///
     /// When one stays.
     pub fn kill(&mut self) -> Result<()> {
-        self.all().try_for_each(Process::kill)
+        self.members().try_for_each(Process::kill)
     }
 
     /// Stops all members until [`resume`](Self::resume).
@@ -96,7 +96,7 @@ impl Store {
     ///
     /// When one cannot be stopped.
     pub fn pause(&mut self) -> Result<()> {
-        self.all().try_for_each(Process::pause)
+        self.members().try_for_each(Process::pause)
     }
 
     /// Lets them go on.
@@ -105,10 +105,11 @@ impl Store {
     ///
     /// When a signal cannot be sent.
     pub fn resume(&mut self) -> Result<()> {
-        self.all().try_for_each(Process::resume)
+        self.members().try_for_each(Process::resume)
     }
 
-    fn all(&mut self) -> impl Iterator<Item = &mut Process> {
+    /// The process of each member. The last one leads after a start.
+    pub fn members(&mut self) -> impl Iterator<Item = &mut Process> {
         std::iter::once(&mut self.process).chain(&mut self.others)
     }
 
@@ -240,7 +241,12 @@ impl Store {
         self.etcdctl_at(&self.endpoint, words)
     }
 
-    fn etcdctl_at(&self, url: &str, words: &[&str]) -> Result<String> {
+    /// The same, of one member.
+    ///
+    /// # Errors
+    ///
+    /// When etcdctl fails.
+    pub fn etcdctl_at(&self, url: &str, words: &[&str]) -> Result<String> {
         Endpoint { netns: &self.netns, url, files: None, timeout: ANSWER }.ask(words)
     }
 

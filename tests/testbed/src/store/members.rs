@@ -1,4 +1,6 @@
-//! Further members of a store, on the loopback device of its namespace.
+//! Further members of a store, on other ports of its address.
+
+use std::path::PathBuf;
 
 use anyhow::{Context, Result, ensure};
 
@@ -6,6 +8,38 @@ use super::{START, Store, private_dir};
 use crate::{Ledger, Process, process};
 
 impl Store {
+    /// Where clients reach each member.
+    pub fn endpoints(&self) -> Vec<String> {
+        (0..=self.others.len()).map(|number| self.endpoint_of(number)).collect()
+    }
+
+    /// Starts all members at once without their data, after a [`kill`](Self::kill).
+    ///
+    /// # Errors
+    ///
+    /// When the data cannot be removed, or the store does not answer within a minute.
+    pub fn restart_empty(&mut self, ledger: &mut Ledger) -> Result<()> {
+        let flag = |member: &Process, name: &str| {
+            let value = member.command_line().iter().find_map(|word| word.strip_prefix(&format!("--{name}=")));
+            value.map(str::to_owned).with_context(|| format!("a member was started without --{name}"))
+        };
+        let all = flag(self.others.last().unwrap_or(&self.process), "initial-cluster")?;
+        let token = flag(&self.process, "initial-cluster-token")?;
+        for member in self.members() {
+            let data = PathBuf::from(flag(member, "data-dir")?);
+            std::fs::remove_dir_all(&data).with_context(|| format!("remove {}", data.display()))?;
+            private_dir(&data)?;
+            let kept = member.command_line().iter().filter(|word| !word.starts_with("--initial-cluster")).cloned();
+            let flags = [format!("--initial-cluster={all}"), format!("--initial-cluster-token={token}")];
+            member.restart_as(ledger, kept.chain(flags).collect())?;
+        }
+        process::wait_until("the empty store answers", START, || self.wait())
+    }
+
+    fn endpoint_of(&self, number: usize) -> String {
+        self.endpoint.replace(":2379", &format!(":{}", 2379 + 10 * number))
+    }
+
     /// Adds those that the plan asks for, and lets the last one lead, so that clients use a follower.
     pub(super) fn add_members(&mut self, ledger: &mut Ledger) -> Result<()> {
         let mut newest = None;
@@ -25,7 +59,7 @@ impl Store {
     /// Returns its ID.
     fn add_member(&mut self, number: usize, ledger: &mut Ledger) -> Result<String> {
         let (name, data) = (format!("member-{number}"), self.data_dir.with_extension(number.to_string()));
-        let [client, peer] = [2379, 2380].map(|port| format!("http://127.0.0.1:{}", port + 10 * number));
+        let (client, peer) = (self.endpoint_of(number), format!("http://127.0.0.1:{}", 2380 + 10 * number));
         // etcd takes no further member within five seconds of the last.
         let add = || self.etcdctl(&["member", "add", &name, &format!("--peer-urls={peer}")]);
         let added = process::wait_until("the store takes a member", START, add)?;
