@@ -4,7 +4,8 @@
 //! The source is a mirror itself, because only a mirror has all clusters in one store. Each run writes into a new etcd,
 //! and measures the time until the last canary is written, the resources that the process has used by then, and the lag
 //! of later changes. Before any result counts, the copies are compared key by key.
-//! `cargo xtask bench mesh` runs it; `CAUSEWAY_BENCH_PAIRS` sets the number of pairs.
+//! `cargo xtask bench mesh` runs it; `CAUSEWAY_BENCH_PAIRS` sets the number of pairs. With
+//! `CAUSEWAY_BENCH_ROWS=instructions` it only counts those of our mirror's start.
 
 #[path = "mesh/changes.rs"]
 mod changes;
@@ -65,6 +66,9 @@ fn main() -> Result<()> {
         content::fill(&client).await?;
         eprintln!("{} clusters of {} entries are in etcd", content::CLUSTERS, content::ENTRIES);
         let source = Source { certificates, store, leases: Leases::new(client, kvstore::KEY_LEASE_TTL) };
+        if std::env::var("CAUSEWAY_BENCH_ROWS").is_ok_and(|rows| rows == "instructions") {
+            return count_instructions(&source).await;
+        }
         // Runs with a rate limit are all alike, so one pair is enough.
         for (limits, pairs) in [(Limits::Lifted, pairs().min(PAIRS)), (Limits::Chart, 1)] {
             let mut values = Vec::new();
@@ -82,6 +86,19 @@ fn main() -> Result<()> {
         }
         Ok(())
     })
+}
+
+async fn count_instructions(Source { certificates, store, leases }: &Source) -> Result<()> {
+    leases.put(wire::heartbeat::KEY.into(), "now".into()).await?;
+    let own = tokio::task::block_in_place(|| Store::start(certificates))?;
+    let (there, copy) = (store.client().await?, own.client().await?);
+    let mirror = Mirror::start(Side::Counted, Limits::Lifted, certificates, store, &own)?;
+    mirror.until_synced(&copy).await?;
+    let instructions = tokio::task::block_in_place(|| mirror.instructions())?;
+    content::check(&there, &copy).await?;
+    let entries = f64::from(content::CLUSTERS) * f64::from(content::ENTRIES);
+    report::line("the mirror's start, for each entry of 255 clusters", instructions / entries, "instructions", None);
+    Ok(())
 }
 
 /// Compares all runs. The aims apply only to runs without rate limits.

@@ -15,12 +15,16 @@ use super::store::{Certificates, OWN, Store, reader, writer};
 
 /// Canaries of a cluster: one for each resource, even if it is not exported.
 const CANARIES: usize = 6;
+/// The file in which valgrind leaves its counts.
+const COUNTS: &str = "cachegrind.out";
 const WITHIN: Duration = Duration::from_secs(900);
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(crate) enum Side {
     Cilium,
     Ours,
+    /// Ours, under valgrind.
+    Counted,
 }
 
 /// The rate limits of a mirror's requests.
@@ -36,7 +40,7 @@ pub(crate) enum Limits {
 pub(crate) struct Mirror {
     child: Child,
     began: Instant,
-    _files: TempDir,
+    files: TempDir,
 }
 
 impl fmt::Display for Limits {
@@ -72,8 +76,13 @@ impl Mirror {
         let mut command = match side {
             Side::Cilium => Command::new(binary("CAUSEWAY_BENCH_KVSTOREMESH")?),
             Side::Ours => Command::new(binary("CAUSEWAY_BENCH_CAUSEWAY")?),
+            Side::Counted => Command::new("valgrind"),
         };
-        if side == Side::Ours {
+        if side == Side::Counted {
+            let counts = format!("--cachegrind-out-file={}", files.path().join(COUNTS).display());
+            command.args(["--tool=cachegrind", "--cache-sim=no", &counts]).arg(binary("CAUSEWAY_BENCH_CAUSEWAY")?);
+        }
+        if side != Side::Cilium {
             command.args(["clustermesh-apiserver", "kvstoremesh", "--health-address=127.0.0.1"]);
         } else {
             command.args(["kvstoremesh", "--enable-gops=false", "--shell-sock-path="]);
@@ -89,7 +98,7 @@ impl Mirror {
             .stderr(Stdio::null());
         let began = Instant::now();
         let child = command.spawn().with_context(|| format!("start the kvstoremesh of {side:?}"))?;
-        Ok(Self { child, began, _files: files })
+        Ok(Self { child, began, files })
     }
 
     /// Seconds from the start until the last canary was written.
@@ -105,6 +114,19 @@ impl Mirror {
             }));
         }
         Ok(self.began.elapsed().as_secs_f64())
+    }
+
+    /// Stops a mirror of [`Side::Counted`], and returns its instructions outside the kernel.
+    pub(crate) fn instructions(mut self) -> Result<f64> {
+        ensure!(Command::new("kill").arg(self.child.id().to_string()).status()?.success(), "the mirror has ended");
+        self.child.wait()?;
+        let counts = std::fs::read_to_string(self.files.path().join(COUNTS))?;
+        Ok(counts
+            .lines()
+            .find_map(|line| line.strip_prefix("summary: "))
+            .context("valgrind sums up")?
+            .trim()
+            .parse()?)
     }
 
     /// Seconds of CPU used so far.

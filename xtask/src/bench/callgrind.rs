@@ -9,11 +9,14 @@ use anyhow::{Context, Result, bail};
 
 use crate::{repo, setup};
 
-/// Installs valgrind if it is missing, builds the benchmark, and returns its path.
+/// Installs valgrind if it is missing.
+pub(super) fn install() -> Result<()> {
+    if Path::new("/usr/bin/valgrind").exists() { Ok(()) } else { setup::install(&["valgrind"]) }
+}
+
+/// Installs valgrind, builds the benchmark, and returns its path.
 pub(super) fn build(bench: &str) -> Result<PathBuf> {
-    if !Path::new("/usr/bin/valgrind").exists() {
-        setup::install(&["valgrind"])?;
-    }
+    install()?;
     let printed = repo::output(repo::cargo_bench(bench).args(["--no-run", "--message-format=json"]))?;
     let built = printed.lines().filter_map(|line| serde_json::from_str::<serde_json::Value>(line).ok());
     let mut executables = built.filter(|line| line["target"]["name"] == bench);

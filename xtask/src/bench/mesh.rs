@@ -2,10 +2,20 @@
 
 use anyhow::{Result, bail};
 
-use super::{binary, record::Figure};
+use super::{binary, callgrind, record::Figure};
 use crate::{peers, repo};
 
 pub(super) fn run() -> Result<Vec<Figure>> {
+    rows("")
+}
+
+/// Only the instructions of our mirror's start.
+pub(super) fn instructions() -> Result<Vec<Figure>> {
+    callgrind::install()?;
+    rows("instructions")
+}
+
+fn rows(which: &str) -> Result<Vec<Figure>> {
     let (etcd, kvstoremesh) = ("etcd-3.6.16", "clustermesh-apiserver");
     if peers::build_these(&[etcd, kvstoremesh])? == peers::Peers::NoGo {
         bail!("the peers are Cilium's kvstoremesh and etcd 3.6, which are built with Go 1.26");
@@ -14,6 +24,7 @@ pub(super) fn run() -> Result<Vec<Figure>> {
         ("CAUSEWAY_BENCH_CAUSEWAY", repo::target().join("release/causeway")),
         ("CAUSEWAY_BENCH_ETCD", peers::binary(etcd)),
         ("CAUSEWAY_BENCH_KVSTOREMESH", peers::binary(kvstoremesh)),
+        ("CAUSEWAY_BENCH_ROWS", which.into()),
     ];
     binary::run_with("mesh", &variables)
 }
