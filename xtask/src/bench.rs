@@ -18,6 +18,7 @@ mod one_more;
 mod packet;
 mod policy;
 mod record;
+mod scale;
 mod store;
 
 use record::Figure;
@@ -26,7 +27,7 @@ use record::Figure;
 #[derive(clap::Args)]
 pub(crate) struct Args {
     /// Only the benchmarks whose name contains this: packet, instructions, manifests, list, memory, control, propagation, cni, restart, store,
-    /// growth, mesh, clusters, failover, kubernetes, traffic, dns, http, policy, hubble, bgp
+    /// growth, scale, mesh, clusters, failover, kubernetes, traffic, dns, http, policy, hubble, bgp
     name: Option<String>,
 }
 
@@ -37,7 +38,7 @@ struct Bench {
     run: fn() -> Result<Vec<Figure>>,
 }
 
-const BENCHES: [Bench; 22] = [
+const BENCHES: [Bench; 23] = [
     Bench { name: "packet", root: true, run: packet::run },
     Bench { name: "instructions", root: false, run: packet::instructions },
     Bench { name: "traffic", root: true, run: traffic },
@@ -60,6 +61,7 @@ const BENCHES: [Bench; 22] = [
     Bench { name: "restart", root: true, run: || binary::run("restart") },
     Bench { name: "store", root: false, run: store::run },
     Bench { name: "growth", root: false, run: growth::run },
+    Bench { name: "scale", root: true, run: scale::run },
     Bench { name: "mesh", root: false, run: mesh::run },
     Bench { name: "clusters", root: true, run: || binary::run("clusters") },
     Bench { name: "failover", root: true, run: || binary::run("failover") },
