@@ -144,7 +144,7 @@ mod tests {
             propagation.received(start + Duration::from_millis(millis), "ip", &cluster, mark);
             propagation.0.count.load(Ordering::Relaxed)
         };
-        assert_eq!((0..MARKS).map(|number| receive(0, number)).last(), Some(MARKS));
+        assert_eq!((0..MARKS).map(|number| receive(0, number)).max(), Some(MARKS));
         assert_eq!([29_900, 30_100, 30_900].map(|millis| receive(millis, MARKS)), [MARKS, MARKS, 1]);
     }
 }

@@ -77,6 +77,8 @@ impl Bed {
             mesh.add_pod(CLUSTER, node, PodSpec::new("demo", app, app))?;
         }
         eprintln!("{NODES} nodes are up after {:.0?}", began.elapsed());
+        // The leases of the nodes' first locks end meanwhile.
+        std::thread::sleep(kvstore::LOCK_LEASE_TTL);
         let exports = nodes.iter().map(|node| node.exports.clone()).collect();
         let churn = Churn::start(exports, kernel, Arc::clone(&shared.progress));
         Ok(Self { _churn: churn, nodes, shared, runtime, mesh, name: name.replace(" Version:", ""), dir })

@@ -25,8 +25,6 @@ use anyhow::{Result, anyhow};
 use nix::sys::resource::{Resource, getrlimit, setrlimit};
 use testbed::StoreKind;
 
-use self::bed::Bed;
-
 #[global_allocator]
 static ALLOCATOR: tikv_jemallocator::Jemalloc = tikv_jemallocator::Jemalloc;
 
@@ -35,10 +33,9 @@ fn main() -> Result<()> {
     setrlimit(Resource::RLIMIT_NOFILE, files, files)?;
     let mut cores = BTreeMap::new();
     for name in setting("STORES", "embedded,etcd").split(',') {
-        let mut bed = Bed::start(name.parse().map_err(|why: String| anyhow!(why))?)?;
-        cores.insert(bed.mesh.plan.store == StoreKind::Etcd, steady::run(&mut bed)?);
-        storms::run(&mut bed, setting("WATCHERS", "100").parse()?)?;
-        bed.stop()?;
+        let kind: StoreKind = name.parse().map_err(|why: String| anyhow!(why))?;
+        cores.insert(kind == StoreKind::Etcd, steady::run(kind)?);
+        storms::run(kind, setting("WATCHERS", "100").parse()?)?;
     }
     if let (Some(ours), Some(etcd)) = (cores.get(&false), cores.get(&true)) {
         for ((watchers, ours), (_, etcd)) in ours.iter().zip(etcd) {

@@ -90,10 +90,6 @@ impl Node {
         self.watches = Some((running, seen));
     }
 
-    pub(crate) fn stop_watching(&mut self) {
-        self.watches = None;
-    }
-
     /// Whether its lists are done and it has seen this pod or a later one; or else it does not watch.
     pub(crate) fn has_seen(&self, turn: u32) -> bool {
         let is_current = |seen: &Seen| seen.open_watches.load(Relaxed) == 4 && seen.newest.load(Relaxed) >= turn;

@@ -5,6 +5,7 @@ use std::sync::atomic::Ordering::Relaxed;
 use std::time::{Duration, Instant};
 
 use anyhow::{Result, ensure};
+use testbed::StoreKind;
 
 use crate::bed::Bed;
 use crate::usage::{Usage, memory};
@@ -16,14 +17,20 @@ const TIME: Duration = Duration::from_secs(20);
 const CARRIED: Duration = Duration::from_secs(20);
 
 /// Returns the store's cores for each number of watchers that was carried.
-pub(crate) fn run(bed: &mut Bed) -> Result<Vec<(u32, f64)>> {
+pub(crate) fn run(kind: StoreKind) -> Result<Vec<(u32, f64)>> {
+    let wanted: Vec<u32> = WATCHERS.into_iter().filter(|watchers| is_wanted(&format!("{watchers} watchers"))).collect();
+    if wanted.is_empty() {
+        return Ok(Vec::new());
+    }
+    let mut bed = Bed::start(kind)?;
+    let cores = measure(&mut bed, wanted)?;
+    bed.stop().map(|()| cores)
+}
+
+fn measure(bed: &mut Bed, wanted: Vec<u32>) -> Result<Vec<(u32, f64)>> {
     let (mut cores, mut watching) = (Vec::new(), 0);
     let progress = Arc::clone(&bed.shared.progress);
-    if WATCHERS.iter().any(|watchers| is_wanted(&format!("{watchers} watchers"))) {
-        // The leases of the nodes' first locks end meanwhile.
-        std::thread::sleep(kvstore::LOCK_LEASE_TTL);
-    }
-    for watchers in WATCHERS.into_iter().filter(|watchers| is_wanted(&format!("{watchers} watchers"))) {
+    for watchers in wanted {
         let row = format!("{watchers} watchers");
         let entered = bed.runtime.enter();
         for node in &mut bed.nodes[std::mem::replace(&mut watching, watchers as usize)..watchers as usize] {
@@ -65,7 +72,6 @@ pub(crate) fn run(bed: &mut Bed) -> Result<Vec<(u32, f64)>> {
         }
         cores.push((watchers, (after.store - before.store) / seconds));
     }
-    bed.nodes.iter_mut().for_each(|node| node.stop_watching());
     ensure!(progress.wrong_deletes.load(Relaxed) == 0, "the kernel lost pods that run");
     Ok(cores)
 }

@@ -5,8 +5,8 @@ use std::sync::atomic::Ordering::Relaxed;
 use std::time::{Duration, Instant};
 
 use anyhow::{Context, Result, ensure};
-use testbed::Ipcache;
 use testbed::flow::Flow;
+use testbed::{Ipcache, StoreKind};
 
 use crate::bed::{Bed, OPEN_PORT, REAL, has_all};
 use crate::bystander::Bystander;
@@ -35,62 +35,56 @@ const STORMS: [Storm; 6] = [
     ("nodes joined", 60.0, join),
 ];
 
-pub(crate) fn run(bed: &mut Bed, watchers: usize) -> Result<()> {
-    if !STORMS.iter().any(|(name, ..)| is_wanted(name)) {
-        return Ok(());
-    }
+/// Each storm meets a new cluster, so that none suffers from the one before.
+pub(crate) fn run(kind: StoreKind, watchers: usize) -> Result<()> {
     ensure!((LISTERS..=NODES as usize).contains(&watchers), "from {LISTERS} to {NODES} nodes can watch");
+    for storm in STORMS.into_iter().filter(|(name, ..)| is_wanted(name)) {
+        let mut bed = Bed::start(kind)?;
+        measure(&mut bed, storm, watchers)?;
+        bed.stop()?;
+    }
+    Ok(())
+}
+
+fn measure(bed: &mut Bed, (name, aim, fault): Storm, watchers: usize) -> Result<()> {
+    let row = format!("{name}, {watchers} watchers");
     let (bystander, entered) = (Bystander::start(bed)?, bed.runtime.enter());
     for (number, node) in bed.nodes[..watchers].iter_mut().enumerate() {
         node.watch(number >= LISTERS, &bed.shared);
     }
     drop(entered);
     if let Err(error) = converge(bed, &bystander) {
-        eprintln!("{error:#}");
-        let what = "not converged before the first, after";
-        bed.figure(&format!("storms, {watchers} watchers"), what, GIVE_UP.as_secs_f64(), "s", Some(60.0));
+        eprintln!("{row}: {error:#}");
+        bed.figure(&row, "not run: the watchers' first lists take more than", GIVE_UP.as_secs_f64(), "s", Some(aim));
         return Ok(());
     }
-    for (name, aim, fault) in STORMS.into_iter().filter(|(name, ..)| is_wanted(name)) {
-        let row = format!("{name}, {watchers} watchers");
-        let (client, server) = (bed.mesh.pod("client")?, bed.mesh.pod("server")?);
-        let flow = |name, port| Flow::start(name, client, server, false, port, RATE);
-        let flows = vec![flow("allowed", OPEN_PORT)?, flow("forbidden", OPEN_PORT + 1)?];
-        std::thread::sleep(Duration::from_secs(2));
-        bystander.take_times();
-        fault(bed, &bystander)?;
-        let before = Usage::read(bed)?;
-        let converged = converge(bed, &bystander);
-        let (after, flows) = (Usage::read(bed)?, Flow::stop_all(flows)?);
-        let what = if converged.is_ok() { "converged after" } else { "not converged after" };
-        ensure!(!flows[0].sent.is_empty() && !flows[1].sent.is_empty(), "no packet was sent");
-        let [store, _, agent] = memory(bed)?;
-        for (what, value, unit, aim) in [
-            (what, (after.at - before.at).as_secs_f64(), "s", Some(aim)),
-            ("other requests, p99", percentile(&mut bystander.take_times(), 99), "s", Some(1.0)),
-            ("wrong deletes", bed.shared.progress.wrong_deletes.swap(0, Relaxed).into(), "pods", Some(0.0)),
-            ("lost", flows[0].lost() as f64, "packets", Some(0.0)),
-            ("forbidden and delivered", flows[1].received.len() as f64, "packets", Some(0.0)),
-            ("CPU of the store", after.store - before.store, "s", None),
-            ("CPU of the simulation", after.simulation - before.simulation, "s", None),
-            ("sent by the store", (after.sent - before.sent) / 1e9, "GB", None),
-            ("memory of the store", store, "MB", None),
-            ("memory of the agent", agent, "MB", None),
-        ] {
-            bed.figure(&row, what, value, unit, aim);
-        }
-        if let Err(error) = converged {
-            eprintln!("{row}: {error:#}; the other storms are left out");
-            break;
-        }
-        let (store, ledger) = bed.mesh.store(CLUSTER)?;
-        let ended = store.members().find_map(|member| (!member.is_alive()).then_some(member));
-        if let Some(member) = ended {
-            member.restart(ledger)?;
-            let read = |url: &String| bed.mesh.stores[CLUSTER].etcdctl_at(url, &["get", "x"]).map(drop);
-            wait("the member is back", || bed.shared.endpoints.iter().try_for_each(read))?;
-        }
+    let (client, server) = (bed.mesh.pod("client")?, bed.mesh.pod("server")?);
+    let flow = |name, port| Flow::start(name, client, server, false, port, RATE);
+    let flows = vec![flow("allowed", OPEN_PORT)?, flow("forbidden", OPEN_PORT + 1)?];
+    std::thread::sleep(Duration::from_secs(2));
+    bystander.take_times();
+    fault(bed, &bystander)?;
+    let before = Usage::read(bed)?;
+    let converged = converge(bed, &bystander);
+    let (after, flows) = (Usage::read(bed)?, Flow::stop_all(flows)?);
+    let what = if converged.is_ok() { "converged after" } else { "not converged after" };
+    ensure!(!flows[0].sent.is_empty() && !flows[1].sent.is_empty(), "no packet was sent");
+    let [store, _, agent] = memory(bed)?;
+    for (what, value, unit, aim) in [
+        (what, (after.at - before.at).as_secs_f64(), "s", Some(aim)),
+        ("other requests, p99", percentile(&mut bystander.take_times(), 99), "s", Some(1.0)),
+        ("wrong deletes", bed.shared.progress.wrong_deletes.swap(0, Relaxed).into(), "pods", Some(0.0)),
+        ("lost", flows[0].lost() as f64, "packets", Some(0.0)),
+        ("forbidden and delivered", flows[1].received.len() as f64, "packets", Some(0.0)),
+        ("CPU of the store", after.store - before.store, "s", None),
+        ("CPU of the simulation", after.simulation - before.simulation, "s", None),
+        ("sent by the store", (after.sent - before.sent) / 1e9, "GB", None),
+        ("memory of the store", store, "MB", None),
+        ("memory of the agent", agent, "MB", None),
+    ] {
+        bed.figure(&row, what, value, unit, aim);
     }
+    converged.unwrap_or_else(|error| eprintln!("{row}: {error:#}"));
     Ok(())
 }
 
