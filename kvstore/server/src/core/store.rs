@@ -8,6 +8,7 @@
 
 mod arena;
 mod bytes_slab;
+mod changes;
 mod compact;
 mod history;
 mod index;

@@ -11,6 +11,7 @@
 //! clients that asked for them.
 
 mod catch_up;
+mod gaps;
 mod group;
 mod matcher;
 mod permissions;

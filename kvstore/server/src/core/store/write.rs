@@ -5,7 +5,7 @@ use super::{
     keys::KeyId,
     versions::{NONE, NewVersion},
 };
-use crate::core::{span::Span, store::Kv};
+use crate::core::span::Span;
 
 /// How a change affected the lease of a key.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -73,21 +73,5 @@ impl Store {
 
     pub(crate) fn name(&self, id: KeyId) -> &[u8] {
         self.keys.name(id)
-    }
-
-    /// Changes since a revision, each with the previous state of its key unless that is compacted.
-    pub(crate) fn changes(
-        &self,
-        from: i64,
-    ) -> impl DoubleEndedIterator<Item = (Kv<'_>, Option<Kv<'_>>)> + ExactSizeIterator + '_ {
-        self.versions.since(from).map(|number| {
-            let version = self.versions.get(number);
-            let before = self.versions.at(version.older, version.revision - 1).map(|older| self.versions.get(older));
-            // The previous state is what a read at the previous revision would return: nothing once that is compacted,
-            // and nothing for a key that this revision creates, even if it deleted it first.
-            let is_read = version.revision > self.compacted && version.created != version.revision;
-            let before = before.filter(|before| is_read && !before.is_delete());
-            (self.kv(version), before.map(|before| self.kv(before)))
-        })
     }
 }

@@ -165,22 +165,53 @@ fn neither_progress_nor_a_full_stream_skips_the_events_of_a_pause() {
     assert_eq!(sent_to_first(&mut machine), ["0: +a/2@3", "-1: ", "0: +a/3@4", "0: +a/4@5", "0: +a/5@6"]);
 }
 
+/// Starts watches of these prefixes at once. Returns the iterations until all have caught up.
+fn resume(machine: &mut Machine, prefixes: impl Iterator<Item = String>, start_revision: i64) -> usize {
+    for prefix in prefixes {
+        let (key, range_end) = (format!("{prefix}/").into(), format!("{prefix}0").into());
+        let create = pb::WatchCreateRequest { key, range_end, start_revision, ..Default::default() };
+        machine.core.handle_stream(machine.now, StreamId(1), StreamRequest::Create(create, Caller::Anonymous));
+    }
+    let turns = std::iter::from_fn(|| machine.core.run_background_work().then_some(())).count();
+    machine.settle();
+    turns
+}
+
+fn put_others(machine: &mut Machine, count: usize) {
+    for _ in 0..count {
+        machine.put("z/1", "x");
+    }
+}
+
 /// All agents resume their watches of quiet prefixes at once, each from the last event of that prefix.
 #[test]
 fn watches_that_resume_together_search_the_history_once() {
     let mut machine = machine();
-    let first = machine.put("a/1", "x");
-    for _ in 0..5_000 {
-        machine.put("b/1", "x");
-    }
+    let first = (0..200).fold(0, |_, number| machine.put(&format!("a/{number}"), "x"));
+    put_others(&mut machine, 5_000);
     let last = machine.put("a/2", "x");
-    let (key, range_end) = ("a/".into(), "a0".into());
-    let create = pb::WatchCreateRequest { key, range_end, start_revision: first + 1, ..Default::default() };
-    for _ in 0..200 {
-        machine.core.handle_stream(machine.now, StreamId(1), StreamRequest::Create(create.clone(), Caller::Anonymous));
-    }
-    let turns = std::iter::from_fn(|| machine.core.run_background_work().then_some(())).count();
+    let turns = resume(&mut machine, (0..200).map(|_| "a".to_owned()), first + 1);
     assert!(turns < 5, "{turns} turns");
-    machine.settle();
     assert_eq!(machine.sent().iter().filter(|message| message.ends_with(&format!(": +a/2@{last}"))).count(), 200);
+
+    // Also those that come late, after others have found a later stretch without events.
+    put_others(&mut machine, 3_000);
+    resume(&mut machine, ["a".to_owned()].into_iter(), first + 1);
+    let turns = resume(&mut machine, (0..50).map(|_| "a".to_owned()), first + 1);
+    assert!(turns < 15, "{turns} turns");
+}
+
+/// Each agent watches its own registration, which it wrote when it started.
+#[test]
+fn a_watch_of_few_keys_does_not_search_the_history() {
+    let mut machine = machine();
+    let first = (0..200).fold(0, |_, number| machine.put(&format!("n{number}/1"), "x"));
+    put_others(&mut machine, 2_500);
+    let (put, deleted) = (machine.put("n7/2", "x"), machine.delete("n8/1"));
+    put_others(&mut machine, 2_500);
+    let turns = resume(&mut machine, (0..200).map(|number| format!("n{number}")), first + 1);
+    assert!(turns < 3 && deleted == 1, "{turns} turns");
+    let later = machine.put("n9/1", "x");
+    let expected = [format!("7: +n7/2@{put}"), format!("8: -n8/1@{}", put + 1), format!("9: +n9/1@{later}")];
+    assert_eq!(machine.sent()[200..], expected);
 }

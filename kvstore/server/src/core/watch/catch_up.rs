@@ -10,6 +10,8 @@ use crate::{
 const CHANGES_A_TURN: usize = 5_000;
 /// Events examined per watch before the next one gets its turn.
 const CHANGES_A_WATCH: usize = 1_000;
+/// A watch's turn counts as so many events, even if it examines none.
+const COST_OF_TURN: usize = 16;
 
 // === impl Hub ===
 
@@ -37,7 +39,7 @@ impl Hub {
         let mut budget = CHANGES_A_TURN;
         while budget > 0 {
             let Some((stream, id)) = self.lagging.pop_front() else { return };
-            budget = budget.saturating_sub(1 + self.tell(store, stream, id, header));
+            budget = budget.saturating_sub(COST_OF_TURN + self.tell(store, stream, id, header));
         }
     }
 
@@ -62,7 +64,7 @@ impl Hub {
             return 1;
         }
         let group = &mut self.groups[watch.group as usize];
-        let (spec, next) = (&group.spec, group.skip_revisions(next));
+        let (spec, next) = (&group.spec, store.skip_unchanged(&group.spec.span, group.gaps.skip(next)));
         let (mut seen, mut told, mut pending) = (0, next - 1, Pending::default());
         let mut rest = false;
         for (kv, before) in store.changes(next) {
@@ -78,8 +80,8 @@ impl Hub {
         let fragment = spec.fragment.then_some(self.fragment_bytes);
         let upto = if rest { told } else { self.published.max(told) };
         watch.quiet &= pending.is_empty();
-        if pending.is_empty() {
-            group.note_without_events(next..told + 1);
+        if pending.is_empty() && seen > 0 {
+            group.gaps.add(next..told + 1);
         }
         if rest || told > self.published {
             // Some events are applied but not published yet: the watch gets them with its group's next message, or here

@@ -5,13 +5,12 @@
 
 use std::{
     collections::{BTreeMap, BTreeSet},
-    ops::Range,
     time::{Duration, Instant},
 };
 
 use bytes::{Bytes, BytesMut};
 
-use super::{Outgoing, Spec, StreamId};
+use super::{Outgoing, Spec, StreamId, gaps::Gaps};
 use crate::core::{
     encode::{self, Header},
     store::Kv,
@@ -42,8 +41,7 @@ pub(super) struct Group {
     /// Members that need only some of the pending events, with the index of the first.
     ahead: BTreeMap<Member, usize>,
     pub(super) paused_until: Option<Instant>,
-    /// Revisions in which a lagging watch found no event. The others need not search them again.
-    without_events: Range<i64>,
+    pub(super) gaps: Gaps,
 }
 
 /// Encoded events to be sent.
@@ -59,8 +57,8 @@ pub(super) struct Pending {
 
 impl Group {
     pub(super) fn new(spec: Spec) -> Self {
-        let (members, pending, header, ahead, paused_until) = Default::default();
-        Self { spec, users: 0, members, pending, header, ahead, paused_until, without_events: 0..0 }
+        let (members, pending, header, ahead, paused_until, gaps) = Default::default();
+        Self { spec, users: 0, members, pending, header, ahead, paused_until, gaps }
     }
 
     /// The watch gets the events that are added from now on.
@@ -135,21 +133,6 @@ impl Group {
                 watch,
                 body,
             }));
-        }
-    }
-
-    /// The first revision from this one on that may have an event.
-    pub(super) fn skip_revisions(&self, from: i64) -> i64 {
-        if self.without_events.contains(&from) { self.without_events.end } else { from }
-    }
-
-    /// Remembers revisions without an event, unless later ones are known.
-    pub(super) fn note_without_events(&mut self, found: Range<i64>) {
-        let known = &self.without_events;
-        if found.start <= known.end && known.start <= found.end {
-            self.without_events = known.start.min(found.start)..known.end.max(found.end);
-        } else if found.end > known.end {
-            self.without_events = found;
         }
     }
 }
