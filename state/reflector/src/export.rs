@@ -1,6 +1,6 @@
 //! Writes table `exports` to etcd, and again whenever somebody else changes or deletes these keys.
 
-use std::collections::{BTreeMap, HashMap, HashSet};
+use std::collections::{BTreeSet, HashMap, HashSet};
 use std::sync::Arc;
 use std::time::{Duration, Instant};
 
@@ -18,8 +18,8 @@ const MAX_OPS: usize = 128;
 /// A lost key is written again after one to two times this pause, so that not all writers write at once.
 const JITTER: Duration = Duration::from_millis(250);
 
-/// Between two attempts to put a lost key again.
-const RETRY: Duration = Duration::from_secs(1);
+/// Likewise between two attempts.
+const RETRY: Duration = Duration::from_millis(750);
 
 /// For this long after a restore of the store, old values of our keys are not taken for somebody else's writes.
 const AFTER_RESTORE: Duration = Duration::from_secs(60);
@@ -43,8 +43,7 @@ struct Inner {
     exports: Reader<Export>,
     /// Prefixes under which nobody else writes: keys there without a row are deleted.
     owned: Vec<String>,
-    /// Keys to compare with the store, and when.
-    to_verify: Mutex<BTreeMap<Arc<str>, Instant>>,
+    to_verify: Mutex<ToVerify>,
     verify_wanted: Notify,
     /// Those of them that a watch reported with another value, or as deleted.
     reported: Mutex<HashSet<Arc<str>>>,
@@ -53,6 +52,13 @@ struct Inner {
     foreign_writes: watch::Sender<Option<ForeignWrite>>,
     /// One writer at a time: a key put again must not overtake its own update.
     writing: AsyncMutex<Written>,
+}
+
+/// Keys to compare with the store. They are due together, so that a node which has lost all of them needs one transaction.
+#[derive(Default)]
+struct ToVerify {
+    keys: BTreeSet<Arc<str>>,
+    at: Option<Instant>,
 }
 
 /// The revision of each row that was written.
@@ -141,23 +147,21 @@ impl Exporter {
             if self.0.restored.lock().is_none_or(|at| at + AFTER_RESTORE <= runtime::now()) {
                 self.0.reported.lock().insert(Arc::clone(&key));
             }
-            self.verify_soon([key]);
+            self.verify_after(JITTER, [key]);
         }
     }
 
     /// The store was restored or replaced, and may have lost all our keys.
     pub fn handle_store_unknown(&self) {
         *self.0.restored.lock() = Some(runtime::now());
-        self.verify_soon(self.0.exports.snapshot().iter().map(|row| Arc::clone(&row.key)));
+        self.verify_after(JITTER, self.0.exports.snapshot().iter().map(|row| Arc::clone(&row.key)));
     }
 
-    fn verify_soon(&self, keys: impl IntoIterator<Item = Arc<str>>) {
-        let now = runtime::now();
+    /// After one to two times the pause, or with the keys that wait already.
+    fn verify_after(&self, pause: Duration, keys: impl IntoIterator<Item = Arc<str>>) {
         let mut to_verify = self.0.to_verify.lock();
-        for key in keys {
-            let jitter = JITTER.mul_f64(1.0 + rand::random::<f64>());
-            to_verify.entry(key).or_insert(now + jitter);
-        }
+        to_verify.at.get_or_insert_with(|| runtime::now() + pause.mul_f64(1.0 + rand::random::<f64>()));
+        to_verify.keys.extend(keys);
         drop(to_verify);
         self.0.verify_wanted.notify_one();
     }
@@ -171,40 +175,39 @@ impl Exporter {
             }
             let exports = self.0.exports.snapshot();
             let ours = keys.iter().filter_map(|key| std::str::from_utf8(key).ok().map(Arc::<str>::from));
-            self.verify_soon(ours.filter(|key| exports.get(key).is_some()));
+            self.verify_after(JITTER, ours.filter(|key| exports.get(key).is_some()));
         }
     }
 
     /// Reads the keys that are due and writes again those whose value or lease is wrong.
     async fn reassert(&self) {
         loop {
-            let next = self.0.to_verify.lock().values().min().copied();
+            let next = self.0.to_verify.lock().at;
             tokio::select! {
                 () = runtime::sleep_until(next) => {}
                 () = self.0.verify_wanted.notified() => continue,
             }
-            let now = runtime::now();
-            let due: Vec<Arc<str>> = {
-                let mut to_verify = self.0.to_verify.lock();
-                to_verify.extract_if(.., |_, at| *at <= now).map(|(key, _)| key).take(MAX_OPS).collect()
-            };
-            let mut written = self.0.writing.lock().await;
-            let exports = self.0.exports.snapshot();
-            let rows: Vec<RowRef<Export>> = due.iter().filter_map(|key| exports.get(key).cloned()).collect();
-            let results = self.verify(&rows, &mut written).await;
-            drop(written);
-            let mut reported = self.0.reported.lock();
-            for key in &due {
-                reported.remove(key);
-            }
-            drop(reported);
-            let failed = rows.iter().zip(results).filter(|(_, result)| result.is_err());
-            let failed: Vec<Arc<str>> = failed.map(|(row, _)| Arc::clone(&row.key)).collect();
-            if !failed.is_empty() {
-                let mut to_verify = self.0.to_verify.lock();
-                to_verify.extend(failed.into_iter().map(|key| (key, now + RETRY)));
+            let due: Vec<Arc<str>> = std::mem::take(&mut *self.0.to_verify.lock()).keys.into_iter().collect();
+            for keys in due.chunks(MAX_OPS) {
+                let failed = self.restore(keys).await;
+                if !failed.is_empty() {
+                    self.verify_after(RETRY, failed);
+                }
             }
         }
+    }
+
+    /// Returns the keys that could not be compared or written.
+    async fn restore(&self, keys: &[Arc<str>]) -> Vec<Arc<str>> {
+        let mut written = self.0.writing.lock().await;
+        let exports = self.0.exports.snapshot();
+        let rows: Vec<RowRef<Export>> = keys.iter().filter_map(|key| exports.get(key).cloned()).collect();
+        let results = self.verify(&rows, &mut written).await;
+        let mut reported = self.0.reported.lock();
+        for key in keys {
+            reported.remove(key);
+        }
+        rows.iter().zip(results).filter(|(_, result)| result.is_err()).map(|(row, _)| Arc::clone(&row.key)).collect()
     }
 
     /// Reads the keys of these rows and puts those that differ in value or lease.

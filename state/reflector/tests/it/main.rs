@@ -239,6 +239,25 @@ async fn a_lost_lease_is_found_by_the_next_write() {
     with([bench.export()], story).await;
 }
 
+/// Thousands of agents do this at once (cilium/cilium#7224).
+#[tokio::test(start_paused = true)]
+async fn a_wiped_store_gets_all_keys_of_a_node_in_one_transaction() {
+    let fake = Fake::new();
+    let bench = Bench::new(Arc::new(fake.clone()));
+    for number in 0..100 {
+        bench.exports.0.upsert(Export { key: format!("k/{number}").into(), value: b"1"[..].into(), leased: true });
+    }
+    let story = async {
+        tokio::time::sleep(Duration::from_secs(1)).await;
+        fake.wipe(true);
+        bench.exporter.handle_store_unknown();
+        tokio::time::sleep(Duration::from_secs(2)).await;
+        let kvs = fake.range(Range::prefix("k/")).await.unwrap().kvs;
+        assert_eq!(kvs.iter().filter(|kv| kv.mod_revision == kvs[0].mod_revision).count(), 100);
+    };
+    with([bench.export()], story).await;
+}
+
 #[tokio::test]
 async fn a_resync_writes_nothing_that_is_right() {
     let bench = Bench::new(Arc::new(Fake::new()));
