@@ -5,7 +5,8 @@ use std::{pin::Pin, time::Duration};
 use bytes::Bytes;
 
 use crate::{
-    Error, Header, LeaseGrant, LeaseId, Range, RangeResult, Revision, ServerStatus, Txn, TxnResult, WatchBatch,
+    Error, Header, LeaseGrant, LeaseId, LeaseKeys, Range, RangeResult, Revision, ServerStatus, Txn, TxnResult,
+    WatchBatch,
 };
 
 pub type Pending<'a, T> = Pin<Box<dyn Future<Output = Result<T, Error>> + Send + 'a>>;
@@ -31,6 +32,8 @@ pub trait Backend: Send + Sync + 'static {
 
     /// The time that a lease has left, which is not touched by asking.
     fn lease_time_left(&self, lease: LeaseId) -> Pending<'_, Duration>;
+
+    fn lease_keys(&self, lease: LeaseId) -> Pending<'_, LeaseKeys>;
 
     fn lease_revoke(&self, lease: LeaseId) -> Pending<'_, Header>;
 

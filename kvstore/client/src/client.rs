@@ -13,8 +13,8 @@ use tokio::{
 };
 
 use crate::{
-    Backend, Cause, Error, Header, LeaseGrant, LeaseId, Observed, Observer, Operation, Pending, Range, RangeResult,
-    Revision, ServerStatus, Txn, TxnResult, WatchStream, core::bucket::Bucket,
+    Backend, Cause, Error, Header, LeaseGrant, LeaseId, LeaseKeys, Observed, Observer, Operation, Pending, Range,
+    RangeResult, Revision, ServerStatus, Txn, TxnResult, WatchStream, core::bucket::Bucket,
 };
 
 /// The defaults are Cilium's.
@@ -205,6 +205,13 @@ impl Backend for Client {
         let key = Bytes::from(lease.to_string());
         Box::pin(async move {
             self.run(Operation::LeaseTimeLeft, &key, false, self.backend.lease_time_left(lease), |_| None).await
+        })
+    }
+
+    fn lease_keys(&self, lease: LeaseId) -> Pending<'_, LeaseKeys> {
+        let key = Bytes::from(lease.to_string());
+        Box::pin(async move {
+            self.run(Operation::LeaseTimeLeft, &key, false, self.backend.lease_keys(lease), |_| None).await
         })
     }
 

@@ -26,7 +26,7 @@ use std::{
 };
 
 use bytes::Bytes;
-use etcd_client::{Client, PutOptions, WatchOptions};
+use etcd_client::{Client, LeaseTimeToLiveOptions, PutOptions, WatchOptions};
 use parking_lot::Mutex;
 
 pub use auth_status::{AuthStatus, auth_status};
@@ -37,8 +37,8 @@ pub use member_states::{MemberState, Progress, member_states};
 
 use self::{connector::Connector, services::Services};
 use crate::{
-    Backend, Cause, Error, EtcdConfig, Header, LeaseGrant, LeaseId, Operation, Pending, Range, RangeResult, Revision,
-    ServerStatus, Txn, TxnResult, WatchStream,
+    Backend, Cause, Error, EtcdConfig, Header, LeaseGrant, LeaseId, LeaseKeys, Operation, Pending, Range, RangeResult,
+    Revision, ServerStatus, Txn, TxnResult, WatchStream,
 };
 
 pub struct Etcd {
@@ -212,6 +212,20 @@ impl Backend for Etcd {
                 left if left > 0 => Ok(convert::secs(left)),
                 _ => Err(failed(Cause::LeaseNotFound)),
             }
+        })
+    }
+
+    fn lease_keys(&self, lease: LeaseId) -> Pending<'_, LeaseKeys> {
+        Box::pin(async move {
+            let failed = |cause| Error::new(Operation::LeaseTimeLeft, lease.to_string().as_bytes(), cause);
+            let options = || Some(LeaseTimeToLiveOptions::new().with_keys());
+            let asked = self.services.call(async |parts| parts.lease.clone().time_to_live(lease.0, options()).await);
+            let answer = asked.await.map_err(failed)?;
+            if answer.ttl() <= 0 {
+                return Err(failed(Cause::LeaseNotFound));
+            }
+            let keys = answer.keys().iter().map(|key| convert::bytes(key)).collect();
+            Ok(LeaseKeys { ttl: convert::secs(answer.granted_ttl()), keys })
         })
     }
 

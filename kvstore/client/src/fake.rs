@@ -17,8 +17,8 @@ use tokio::{
 
 use self::{history::History, link::Link};
 use crate::{
-    Backend, Cause, Error, Header, LeaseGrant, LeaseId, Op, OpResult, Operation, Pending, Range, RangeResult, Revision,
-    ServerStatus, Txn, TxnResult, WatchBatch, WatchStream,
+    Backend, Cause, Error, Header, LeaseGrant, LeaseId, LeaseKeys, Op, OpResult, Operation, Pending, Range,
+    RangeResult, Revision, ServerStatus, Txn, TxnResult, WatchBatch, WatchStream,
 };
 
 /// A handle; clones share the store.
@@ -198,9 +198,13 @@ impl State {
         }
     }
 
+    fn keys_on(&self, lease: LeaseId) -> Vec<Bytes> {
+        self.history.current().filter(|kv| kv.lease == Some(lease)).map(|kv| kv.key).collect()
+    }
+
     fn revoke(&mut self, lease: LeaseId) -> bool {
         let existed = self.leases.remove(&lease).is_some();
-        let keys: Vec<Bytes> = self.history.current().filter(|kv| kv.lease == Some(lease)).map(|kv| kv.key).collect();
+        let keys = self.keys_on(lease);
         if !keys.is_empty() {
             let revision = self.history.begin();
             for key in &keys {
@@ -313,6 +317,16 @@ impl Backend for Fake {
             self.request(Operation::LeaseTimeLeft, lease.to_string().as_bytes(), |state| {
                 let lease = state.leases.get(&lease).ok_or(Cause::LeaseNotFound)?;
                 Ok(lease.expires.saturating_sub(state.now))
+            })
+            .await
+        })
+    }
+
+    fn lease_keys(&self, lease: LeaseId) -> Pending<'_, LeaseKeys> {
+        Box::pin(async move {
+            self.request(Operation::LeaseTimeLeft, lease.to_string().as_bytes(), |state| {
+                let ttl = state.leases.get(&lease).ok_or(Cause::LeaseNotFound)?.ttl;
+                Ok(LeaseKeys { ttl, keys: state.keys_on(lease) })
             })
             .await
         })

@@ -58,6 +58,6 @@ pub use observe::{Observed, Observer};
 pub use options::{CLIENT_FILE, ClientFiles, Options, OptionsError, lease_ttl, time};
 pub use quorum::{Quorum, QuorumStatus};
 pub use types::{
-    Compare, Header, KeyEvent, KeyValue, LeaseGrant, LeaseId, Op, OpResult, Range, RangeResult, Revision, ServerStatus,
-    Txn, TxnResult, WatchBatch, prefix_end,
+    Compare, Header, KeyEvent, KeyValue, LeaseGrant, LeaseId, LeaseKeys, Op, OpResult, Range, RangeResult, Revision,
+    ServerStatus, Txn, TxnResult, WatchBatch, prefix_end,
 };

@@ -121,6 +121,15 @@ pub struct WatchBatch {
     pub events: Vec<KeyEvent>,
 }
 
+/// What is on a lease.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub struct LeaseKeys {
+    /// The time that it was granted with.
+    pub ttl: Duration,
+    /// In any order.
+    pub keys: Vec<Bytes>,
+}
+
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct LeaseGrant {
     pub id: LeaseId,

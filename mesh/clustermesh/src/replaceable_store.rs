@@ -5,8 +5,8 @@ use std::time::Duration;
 
 use bytes::Bytes;
 use kvstore::{
-    Backend, Cause, Error, Header, LeaseGrant, LeaseId, Operation, Pending, Range, RangeResult, Revision, ServerStatus,
-    Txn, TxnResult, WatchBatch, WatchStream,
+    Backend, Cause, Error, Header, LeaseGrant, LeaseId, LeaseKeys, Operation, Pending, Range, RangeResult, Revision,
+    ServerStatus, Txn, TxnResult, WatchBatch, WatchStream,
 };
 use tokio::sync::watch;
 
@@ -114,6 +114,10 @@ impl Backend for Gate {
 
     fn lease_time_left(&self, lease: LeaseId) -> Pending<'_, Duration> {
         Box::pin(async move { self.store().await.lease_time_left(lease).await })
+    }
+
+    fn lease_keys(&self, lease: LeaseId) -> Pending<'_, LeaseKeys> {
+        Box::pin(async move { self.store().await.lease_keys(lease).await })
     }
 
     fn lease_revoke(&self, lease: LeaseId) -> Pending<'_, Header> {

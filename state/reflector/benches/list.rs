@@ -10,8 +10,8 @@ use std::time::Duration;
 
 use bytes::Bytes;
 use kvstore::{
-    Backend, Header, KeyValue, LeaseGrant, LeaseId, Pending, Range, RangeResult, Revision, ServerStatus, Txn,
-    TxnResult, WatchStream,
+    Backend, Header, KeyValue, LeaseGrant, LeaseId, LeaseKeys, Pending, Range, RangeResult, Revision, ServerStatus,
+    Txn, TxnResult, WatchStream,
 };
 use model::{ClusterId, ClusterIdLayout, Source};
 use reflector::{Import, Metrics, StoreHealth};
@@ -75,6 +75,10 @@ impl Backend for Lister {
     }
 
     fn lease_time_left(&self, _: LeaseId) -> Pending<'_, Duration> {
+        never()
+    }
+
+    fn lease_keys(&self, _: LeaseId) -> Pending<'_, LeaseKeys> {
         never()
     }
 

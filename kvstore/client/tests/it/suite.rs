@@ -230,7 +230,10 @@ async fn leases(store: &Store) {
     backend.put(b("s5/b"), b("1"), Some(grant.id)).await.unwrap();
     backend.put(b("s5/c"), b("1"), Some(grant.id)).await.unwrap();
     backend.put(b("s5/b"), b("1"), None).await.unwrap();
+    let on_it = backend.lease_keys(grant.id).await.unwrap();
+    assert_eq!((on_it.ttl, on_it.keys), (grant.ttl, vec![b("s5/c")]));
     backend.lease_revoke(grant.id).await.unwrap();
+    assert_eq!(backend.lease_keys(grant.id).await.unwrap_err().cause, Cause::LeaseNotFound);
     assert_eq!(keys(backend, Range::prefix("s5/")).await, ["s5/b"]);
 }
 

@@ -9,8 +9,8 @@ use std::time::Duration;
 
 use bytes::Bytes;
 use kvstore::{
-    Backend, Client, Header, KeyEvent, LeaseGrant, LeaseId, Pending, Range, RangeResult, Revision, ServerStatus, Txn,
-    TxnResult, WatchBatch, WatchStream,
+    Backend, Client, Header, KeyEvent, LeaseGrant, LeaseId, LeaseKeys, Pending, Range, RangeResult, Revision,
+    ServerStatus, Txn, TxnResult, WatchBatch, WatchStream,
 };
 
 use crate::content::{self, IPS, Pod};
@@ -83,6 +83,10 @@ impl Backend for Tap {
 
     fn lease_time_left(&self, lease: LeaseId) -> Pending<'_, Duration> {
         self.client.lease_time_left(lease)
+    }
+
+    fn lease_keys(&self, lease: LeaseId) -> Pending<'_, LeaseKeys> {
+        self.client.lease_keys(lease)
     }
 
     fn lease_revoke(&self, lease: LeaseId) -> Pending<'_, Header> {
