@@ -81,6 +81,16 @@ pub(crate) fn id(lib_dir: &Path) -> Result<String> {
     }
 }
 
+/// Keeps the lease of the agent's last run, if that was on this machine, with these addresses and since its last boot.
+pub(crate) fn inherit_lease(leases: &Leases, node: &Node, id: &str) {
+    let value = own::encode_registration(&registration(node, id));
+    leases.inherit_from(own::node_key(&node.cluster, &node.name).into(), value.into());
+}
+
+fn registration(node: &Node, id: &str) -> Registration {
+    Registration { id: id.to_owned(), boot_id: node.boot_id.to_string(), addresses: claim::internal(node).collect() }
+}
+
 /// Waits until this machine is registered as the node.
 pub(crate) async fn registered(mut standing: watch::Receiver<Standing>) {
     // The sender is gone only if the process is stopping.
@@ -131,11 +141,7 @@ pub(crate) async fn run(inputs: Inputs) {
 
 impl Inputs {
     fn registration(&self) -> Registration {
-        Registration {
-            id: self.id.clone(),
-            boot_id: self.own.boot_id.to_string(),
-            addresses: claim::internal(&self.own).collect(),
-        }
+        registration(&self.own, &self.id)
     }
 
     async fn register(&self, key: &str) {

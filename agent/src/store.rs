@@ -63,6 +63,7 @@ pub(crate) async fn start(
     reflector::observe_alarms(tables.alarms.read.clone(), registry);
     let place = Cluster { layout, ..args.own.of_store(args.kvstore_lease_ttl) };
     let mut cluster = ClusterStore::open(tasks, Arc::clone(&client) as _, place, &reports);
+    registration::inherit_lease(&cluster.leases, own, &registration::id(&args.lib_dir)?);
     let quorum = check_quorum(tasks, &cluster, tables);
 
     // The agent owns no prefix, so it deletes no unknown keys: its own keys are deleted with their lease.

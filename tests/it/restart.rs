@@ -4,6 +4,7 @@ use std::os::unix::fs::PermissionsExt;
 use std::time::Duration;
 
 use anyhow::{Context, Result, ensure};
+use serde_json::Value;
 use testbed::demo::{Demo, SETTLE, policy};
 use testbed::flow::Flow;
 use testbed::wait_until;
@@ -29,6 +30,7 @@ fn restarts(demo: &mut Demo) -> Result<()> {
     }
     let forbidden = Flow::start("intruder-a", demo.pod("intruder-a")?, demo.pod("echo-b")?, false, 9303, 100)?;
     let before = demo.identity_in_etcd("echo-b", false)?;
+    let published = watched_keys(demo)?;
     for name in ["east-2", "east-1", "east-2"] {
         let node = demo.mesh.node(name)?.clone();
         let cluster = demo.mesh.cluster("east")?.clone();
@@ -49,7 +51,22 @@ fn restarts(demo: &mut Demo) -> Result<()> {
     let after = demo.identity_in_etcd("echo-b", false)?;
     ensure!(before == after, "the identity changed with a restart: {before}, then {after}");
     demo.mesh.manifests("east")?.remove_policy("demo", "echo")?;
-    demo.expect("intruder-a", "echo-b", false, true).context("control, after the policy")
+    demo.expect("intruder-a", "echo-b", false, true).context("control, after the policy")?;
+    // Every agent of the mesh would get each key that is written again (cilium/cilium#28299).
+    let now = watched_keys(demo)?;
+    ensure!(now == published, "restarts have changed the keys {published:?} to {now:?}");
+    Ok(())
+}
+
+/// Nodes and addresses in the store, with their revisions and leases.
+fn watched_keys(demo: &Demo) -> Result<Vec<Value>> {
+    let mut keys = Vec::new();
+    for prefix in ["cilium/state/nodes/", "cilium/state/ip/"] {
+        let found: Value =
+            serde_json::from_str(&demo.mesh.stores["east"].etcdctl(&["get", "--prefix", prefix, "--write-out=json"])?)?;
+        keys.extend_from_slice(found["kvs"].as_array().context("the store has no such keys")?);
+    }
+    Ok(keys)
 }
 
 fn delete_without_agent(demo: &mut Demo) -> Result<()> {

@@ -1,7 +1,9 @@
 //! Keys that live as long as this process does.
 //!
 //! Leases are granted when they are first needed, renewed at a third of their time, and never
-//! revoked at the end: a restarted process has all its keys still, and puts them anew.
+//! revoked at the end: a restarted process has all its keys still, and puts them anew or [keeps their lease](inherit).
+
+mod inherit;
 
 use std::{sync::Arc, time::Duration};
 
@@ -29,6 +31,9 @@ pub struct Leases {
     /// Whoever needs a lease waits for the one grant that is under way.
     granting: AsyncMutex<()>,
     granted: Notify,
+    /// The key and value that name the lease of an earlier run, until the store was asked for them.
+    earlier_run: Mutex<Option<(Bytes, Bytes)>>,
+    inherited: Notify,
     listeners: Mutex<Vec<(Bytes, mpsc::UnboundedSender<Bytes>)>>,
 }
 
@@ -48,6 +53,8 @@ impl Leases {
             pool: Mutex::new(LeasePool::new(max_keys)),
             granting: AsyncMutex::new(()),
             granted: Notify::new(),
+            earlier_run: Mutex::default(),
+            inherited: Notify::new(),
             listeners: Mutex::default(),
         })
     }
@@ -62,6 +69,7 @@ impl Leases {
 
     /// The lease for this key, which it keeps until the key is released or the lease lost.
     pub async fn lease_for(&self, key: &Bytes) -> Result<LeaseId, Error> {
+        self.inherit().await?;
         loop {
             if let Some(lease) = self.pool.lock().assign(key) {
                 return Ok(lease);
@@ -166,6 +174,10 @@ impl Leases {
 
     /// Keeps the leases alive. Never ends: spawn it.
     pub async fn keep_alive(self: Arc<Self>) {
+        tokio::join!(self.renew_when_due(), self.delete_unclaimed());
+    }
+
+    async fn renew_when_due(&self) {
         loop {
             let next = self.pool.lock().poll_timeout();
             tokio::select! {

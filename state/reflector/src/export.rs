@@ -226,8 +226,8 @@ impl Exporter {
         for (index, (row, found)) in rows.iter().zip(answer.results).enumerate() {
             let OpResult::Range(found) = found else { continue };
             let right = found.first().is_some_and(|kv| {
-                let lease = if row.leased { kv.lease.is_some_and(|l| held.contains(&l)) } else { kv.lease.is_none() };
-                lease && kv.value[..] == row.value[..]
+                let lease = row.leased.then(|| self.0.leases.claim(&bytes(&row.key))).flatten();
+                lease.is_some() == row.leased && kv.lease == lease && kv.value[..] == row.value[..]
             });
             if right {
                 written.insert(Arc::clone(&row.key), row.revision());
@@ -336,6 +336,11 @@ impl reconciler::Target<Export> for Target {
 
     async fn apply(&mut self, batch: &[Op<Export>]) -> Vec<Result<(), Error>> {
         let exporter = &self.0;
+        let leases = &exporter.0.leases;
+        if let Err(error) = leases.inherit().await {
+            return vec![Err(error); batch.len()];
+        }
+        let may_exist = |row: &Export| !row.leased || leases.is_inherited(row.key.as_bytes());
         let mut written = exporter.0.writing.lock().await;
         let mut results = Vec::with_capacity(batch.len());
         for part in batch.chunks(MAX_OPS) {
@@ -345,7 +350,7 @@ impl reconciler::Target<Export> for Target {
                 match op {
                     // Each put wakes every reader of the mesh, so read first: at a periodic resync, and for
                     // keys that an earlier writer has left.
-                    Op::Update(row) if written.get(&row.key).map_or(!row.leased, |at| *at == row.revision()) => {
+                    Op::Update(row) if written.get(&row.key).map_or(may_exist(row), |at| *at == row.revision()) => {
                         known.push((index, row));
                     }
                     op => fresh.push((index, op.clone())),

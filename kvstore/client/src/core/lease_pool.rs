@@ -7,7 +7,7 @@ use std::{
 
 use bytes::Bytes;
 
-use crate::LeaseId;
+use crate::{LeaseId, LeaseKeys};
 
 /// etcd revokes a lease in one transaction; Cilium's bound keeps that small.
 pub(crate) const MAX_KEYS: usize = 1000;
@@ -16,6 +16,8 @@ pub(crate) const MAX_KEYS: usize = 1000;
 pub(crate) struct LeasePool {
     leases: HashMap<LeaseId, Lease>,
     of_key: HashMap<Bytes, LeaseId>,
+    /// Keys that an earlier process has left on a lease, and that this one has not asked for.
+    inherited: HashSet<Bytes>,
     max_keys: usize,
 }
 
@@ -33,13 +35,13 @@ struct Lease {
 
 impl LeasePool {
     pub(crate) fn new(max_keys: usize) -> Self {
-        Self { leases: HashMap::new(), of_key: HashMap::new(), max_keys }
+        Self { leases: HashMap::new(), of_key: HashMap::new(), inherited: HashSet::new(), max_keys }
     }
 
     /// The lease for this key: the one it has, else one with room. `None`: grant another one.
     pub(crate) fn assign(&mut self, key: &Bytes) -> Option<LeaseId> {
-        if let Some(lease) = self.of_key.get(key) {
-            return Some(*lease);
+        if let Some(lease) = self.claim(key) {
+            return Some(lease);
         }
         let room = self.leases.iter_mut().filter(|(_, lease)| lease.keys.len() < self.max_keys);
         let (id, lease) = room.max_by_key(|(_, lease)| lease.number)?;
@@ -54,12 +56,31 @@ impl LeasePool {
         self.leases.insert(id, lease);
     }
 
+    /// The lease of an earlier process was renewed, and has these keys.
+    pub(crate) fn handle_inherited(&mut self, now: Instant, id: LeaseId, LeaseKeys { ttl, keys }: LeaseKeys) {
+        self.handle_granted(now, id, ttl);
+        self.of_key.extend(keys.iter().map(|key| (key.clone(), id)));
+        self.inherited.extend(keys.iter().cloned());
+        self.leases.entry(id).and_modify(|lease| lease.keys.extend(keys));
+    }
+
+    /// The lease that a key has. An inherited key is this process's own from now on.
+    pub(crate) fn claim(&mut self, key: &Bytes) -> Option<LeaseId> {
+        self.inherited.remove(key);
+        self.lease_of(key)
+    }
+
+    pub(crate) fn inherited(&self) -> &HashSet<Bytes> {
+        &self.inherited
+    }
+
     pub(crate) fn lease_of(&self, key: &Bytes) -> Option<LeaseId> {
         self.of_key.get(key).copied()
     }
 
     /// The key was deleted: its place is free.
     pub(crate) fn release(&mut self, key: &Bytes) {
+        self.inherited.remove(key);
         if let Some(id) = self.of_key.remove(key)
             && let Some(lease) = self.leases.get_mut(&id)
         {
@@ -93,7 +114,7 @@ impl LeasePool {
         for key in &lease.keys {
             self.of_key.remove(key);
         }
-        lease.keys.into_iter().collect()
+        lease.keys.into_iter().filter(|key| !self.inherited.remove(key)).collect()
     }
 
     /// Forgets the leases without keys.
