@@ -103,6 +103,11 @@ pub(crate) fn node_key(node: u32) -> String {
     format!("cilium/state/nodes/v1/{CLUSTER}/node-{node}")
 }
 
+pub(crate) fn registration(node: u32) -> Export {
+    let value = format!("{node:032x} - {}", node_ip(node));
+    export(format!("causeway/v1/{CLUSTER}/nodes/node-{node}"), value.into(), true)
+}
+
 /// All keys of a new node.
 pub(crate) fn keys(node: u32) -> impl Iterator<Item = Export> {
     let (ip, [a, b, c, _]) = (node_ip(node), Pod { node, number: 0 }.ip().octets());
@@ -122,7 +127,7 @@ pub(crate) fn keys(node: u32) -> impl Iterator<Item = Export> {
         let identity = export(wire::identity::id_key(pod.identity()), wire::identity::encode(&pod.labels()), false);
         pod.leased_keys().into_iter().chain([identity])
     };
-    (0..PODS).flat_map(of_pod).chain([export(node_key(node), value.to_string().into(), true)])
+    (0..PODS).flat_map(of_pod).chain([export(node_key(node), value.to_string().into(), true), registration(node)])
 }
 
 /// A Service for the pods of every third identity. It has no EndpointSlice, so its backends follow the store.

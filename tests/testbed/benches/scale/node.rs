@@ -1,14 +1,15 @@
 //! A simulated node: the agent's client, leases, check of the quorum, exporter and list-watch, without its tables and kernel.
 
 use std::sync::Arc;
-use std::sync::atomic::Ordering::Relaxed;
+use std::sync::atomic::{AtomicBool, Ordering::Relaxed};
+use std::time::Duration;
 
 use anyhow::Result;
-use kvstore::{Client, ClientOptions, Etcd, EtcdConfig, Event, Following, KEY_LEASE_TTL, Quorum};
+use kvstore::{Client, ClientOptions, Etcd, EtcdConfig, Event, Following, KEY_LEASE_TTL, Op, Quorum, Txn};
 use model::ClusterIdLayout;
 use reflector::{Cluster, ClusterStore, Exporter, Freshness, Metrics, Reports};
 use runtime::Tasks;
-use statedb::{Writer, reconciler};
+use statedb::{Reader, Writer, reconciler};
 use tables::Export;
 
 use crate::content::{self, NODES, Pod};
@@ -34,6 +35,7 @@ struct Agent {
     client: Arc<Client>,
     exporter: Exporter,
     written: reconciler::Handle<Export>,
+    is_registered: Arc<AtomicBool>,
     _running: Running,
 }
 
@@ -57,11 +59,11 @@ impl Node {
                 txn.upsert(row);
             }
         });
-        Ok(Self { number, agent: Agent::start(number, &exports, shared)?, exports, watches: None })
+        Ok(Self { number, agent: Agent::start(number, &exports, shared, false)?, exports, watches: None })
     }
 
     pub(crate) fn restart(&mut self, shared: &Shared) -> Result<()> {
-        self.agent = Agent::start(self.number, &self.exports, shared)?;
+        self.agent = Agent::start(self.number, &self.exports, shared, true)?;
         if let Some((_, seen)) = self.watches.take() {
             self.watch(seen.is_light, shared);
         }
@@ -72,6 +74,7 @@ impl Node {
     pub(crate) fn has_written(&self) -> bool {
         let status = self.agent.written.status(&content::node_key(self.number).into());
         status.is_some_and(|status| status.revision > 0 && status.failures == 0)
+            && self.agent.is_registered.load(Relaxed)
     }
 
     /// Follows what an agent follows. See [`crate::tap`] for light nodes.
@@ -98,7 +101,7 @@ impl Node {
 }
 
 impl Agent {
-    fn start(number: u32, exports: &Writer<Export>, shared: &Shared) -> Result<Self> {
+    fn start(number: u32, exports: &Writer<Export>, shared: &Shared, is_restart: bool) -> Result<Self> {
         let mut endpoints = shared.endpoints.clone();
         endpoints.rotate_left(number as usize % shared.endpoints.len());
         let config = EtcdConfig { endpoints, ..EtcdConfig::insecure(String::new()) };
@@ -109,6 +112,12 @@ impl Agent {
         let running = Running::default();
         let tasks = &running.0;
         let store = ClusterStore::open(tasks, Arc::clone(&client) as _, cluster, &shared.reports);
+        let registration = content::registration(number);
+        store.leases.inherit_from(registration.key.to_string().into(), registration.value.to_vec().into());
+        let is_registered = Arc::new(AtomicBool::new(!is_restart));
+        if is_restart {
+            tasks.spawn_finite("register", register(store.clone(), exports.reader(), Arc::clone(&is_registered)));
+        }
         let path = || wire::lock::quorum_check_path(rand::random());
         tasks.spawn("quorum", Arc::new(Quorum::default()).run(Arc::clone(&store.locks), path, || NODES as usize));
         let exporter = store.exporter(exports.reader(), Vec::new());
@@ -117,7 +126,13 @@ impl Agent {
         // Also in a node that watches nothing else, to learn that the store was replaced.
         let heartbeat = Following::new(Arc::clone(&client) as _, wire::heartbeat::KEY);
         tasks.spawn("heartbeat", follow(heartbeat, exporter.clone(), None));
-        Ok(Self { client, exporter, written, _running: running })
+        let mut registration = Following::new(Arc::clone(&client) as _, registration.key.to_string());
+        tasks.spawn("registration", async move {
+            loop {
+                registration.next().await;
+            }
+        });
+        Ok(Self { client, exporter, written, is_registered, _running: running })
     }
 }
 
@@ -125,6 +140,27 @@ impl Drop for Running {
     fn drop(&mut self) {
         self.0.stopping().cancel();
     }
+}
+
+/// A real agent writes its registration and the uses of its identities at each start, although they have not changed.
+async fn register(store: ClusterStore, exports: Reader<Export>, is_done: Arc<AtomicBool>) {
+    for prefix in ["causeway/".to_owned(), wire::identity::value_prefix_all()] {
+        while put_again(&store, &exports, &prefix).await.is_err() {
+            tokio::time::sleep(Duration::from_secs(1)).await;
+        }
+    }
+    is_done.store(true, Relaxed);
+}
+
+async fn put_again(store: &ClusterStore, exports: &Reader<Export>, prefix: &str) -> Result<()> {
+    let rows: Vec<_> = exports.snapshot().iter().filter(|row| row.key.starts_with(prefix)).cloned().collect();
+    let mut puts = Vec::new();
+    for row in rows {
+        let lease = store.leases.lease_for(&row.key.to_string().into()).await?;
+        puts.push(Op::put(row.key.to_string(), row.value.to_vec(), Some(lease)));
+    }
+    store.backend.txn(Txn::when([]).then(puts)).await?;
+    Ok(())
 }
 
 /// With `progress`, deletes of pods that run are counted.
