@@ -62,8 +62,12 @@ fn restarts(demo: &mut Demo) -> Result<()> {
 fn watched_keys(demo: &Demo) -> Result<Vec<Value>> {
     let mut keys = Vec::new();
     for prefix in ["cilium/state/nodes/", "cilium/state/ip/"] {
-        let found: Value =
-            serde_json::from_str(&demo.mesh.stores["east"].etcdctl(&["get", "--prefix", prefix, "--write-out=json"])?)?;
+        let found: Value = serde_json::from_str(&demo.mesh.stores["east"].etcdctl(&[
+            "get",
+            "--prefix",
+            prefix,
+            "--write-out=json",
+        ])?)?;
         keys.extend_from_slice(found["kvs"].as_array().context("the store has no such keys")?);
     }
     Ok(keys)

@@ -18,6 +18,7 @@ mod permissions;
 
 use std::{
     collections::{BTreeMap, BTreeSet, HashMap, VecDeque},
+    ops::Bound,
     time::{Duration, Instant},
 };
 
@@ -40,6 +41,8 @@ pub(crate) struct Outgoing {
     pub(crate) stream: StreamId,
     pub(crate) watch: i64,
     pub(crate) body: Bytes,
+    /// It was made for one lagging watch, from the log.
+    pub(crate) is_catch_up: bool,
 }
 
 /// Watches per stream, at most: more than any known client uses. Bounds the memory that one client can occupy.
@@ -87,6 +90,8 @@ struct Stream {
     caller: Caller,
     watches: BTreeMap<i64, Watch>,
     next_id: i64,
+    /// The lagging watch that had the last turn.
+    served_last: i64,
     full: bool,
     progress_asked: bool,
     notify_at: Instant,
@@ -115,6 +120,14 @@ pub(crate) struct Hub {
 pub(crate) fn span(request: &pb::WatchCreateRequest) -> Span {
     let key = if request.key.is_empty() { Bytes::from_static(&[0]) } else { request.key.clone() };
     Span::new(key, request.range_end.clone())
+}
+
+// === impl Outgoing ===
+
+impl Outgoing {
+    fn new(stream: StreamId, watch: i64, body: Bytes) -> Self {
+        Self { stream, watch, body, is_catch_up: false }
+    }
 }
 
 // === impl Hub ===
@@ -163,6 +176,7 @@ impl Hub {
                 caller: Caller::Anonymous,
                 watches: BTreeMap::new(),
                 next_id: 0,
+                served_last: i64::MAX,
                 full: false,
                 progress_asked: false,
                 notify_at,
@@ -321,11 +335,14 @@ impl Hub {
         }
     }
 
-    /// The client has caught up: the stream's watches continue.
+    /// The client has caught up: the stream's watches continue, beginning with those that have waited longest. The stream may
+    /// be full again before all have had a turn.
     pub(crate) fn set_ready(&mut self, stream: StreamId) {
         let Some(row) = self.streams.get_mut(&stream).filter(|row| row.full) else { return };
         row.full = false;
-        let behind = row.watches.iter().filter(|(_, watch)| matches!(watch.sync_state, SyncState::Lagging(_)));
+        let later = row.watches.range((Bound::Excluded(row.served_last), Bound::Unbounded));
+        let in_turn = later.chain(row.watches.range(..=row.served_last));
+        let behind = in_turn.filter(|(_, watch)| matches!(watch.sync_state, SyncState::Lagging(_)));
         self.lagging.extend(behind.map(|(id, _)| (stream, *id)));
     }
 
@@ -430,6 +447,6 @@ impl Hub {
         let mut body = BytesMut::with_capacity(message.encoded_len());
         // Cannot fail: the buffer grows as needed.
         message.encode_raw(&mut body);
-        self.out.push(Outgoing { stream, watch, body: body.freeze() });
+        self.out.push(Outgoing::new(stream, watch, body.freeze()));
     }
 }

@@ -294,7 +294,7 @@ impl LockedCore {
         let (sent, mut full, mut framer) = (outgoing.len(), Vec::new(), Framer::default());
         for message in outgoing {
             let Some((outbox, mailbox)) = self.streams.get(&message.stream) else { continue };
-            let pushed = outbox.push(framer.frame(message.watch, &message.body));
+            let pushed = outbox.push(framer.frame(message.watch, &message.body), message.is_catch_up);
             if pushed.first {
                 deliveries.flush(mailbox.clone(), outbox.clone());
             }

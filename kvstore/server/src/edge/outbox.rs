@@ -15,6 +15,8 @@ use crate::core::{Failure, varint};
 
 /// A queue of this size is full. The message that reaches the limit may exceed it.
 const FULL_BYTES: usize = 4 << 20;
+/// The same while a watch catches up. No other stream shares those messages, and after an outage thousands catch up at once.
+const FULL_BYTES_IN_CATCH_UP: usize = 256 << 10;
 
 /// Tag of the field `watch_id` (2) of a watch response, a varint.
 const WATCH_ID: u8 = 2 << 3;
@@ -24,7 +26,8 @@ struct Queue {
     /// Messages with gRPC's prefix.
     messages: VecDeque<Bytes>,
     bytes: usize,
-    full: bool,
+    /// The limit that it has reached, while it is full.
+    full_at: Option<usize>,
     closed: bool,
     /// Why it was closed, if the client should try again.
     failure: Option<Failure>,
@@ -75,12 +78,15 @@ impl Outbox {
         self.0.lock().failure.take()
     }
 
-    pub(crate) fn push(&self, message: Bytes) -> Pushed {
+    pub(crate) fn push(&self, message: Bytes, is_catch_up: bool) -> Pushed {
         let mut queue = self.0.lock();
         queue.bytes += message.len();
         queue.messages.push_back(message);
-        let filled = !queue.full && queue.bytes >= FULL_BYTES;
-        queue.full |= filled;
+        let limit = if is_catch_up { FULL_BYTES_IN_CATCH_UP } else { FULL_BYTES };
+        let filled = queue.full_at.is_none() && queue.bytes >= limit;
+        if filled {
+            queue.full_at = Some(limit);
+        }
         Pushed { filled, first: !std::mem::replace(&mut queue.unflushed, true) }
     }
 
@@ -127,8 +133,8 @@ impl Outbox {
             first
         };
         queue.bytes -= len;
-        let relieved = queue.full && queue.bytes < FULL_BYTES / 2;
-        queue.full &= !relieved;
+        let left = queue.bytes;
+        let relieved = queue.full_at.take_if(|limit| left < *limit / 2).is_some();
         Poll::Ready(Some((some, relieved)))
     }
 }

@@ -23,4 +23,5 @@ mod starting;
 mod stock;
 mod tls;
 mod users;
+mod watch_load;
 mod wire;

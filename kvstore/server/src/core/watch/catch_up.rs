@@ -12,6 +12,8 @@ const CHANGES_A_TURN: usize = 5_000;
 const CHANGES_A_WATCH: usize = 1_000;
 /// A watch's turn counts as so many events, even if it examines none.
 const COST_OF_TURN: usize = 16;
+/// A large event counts once for so many bytes, which bounds the memory of an iteration.
+const BYTES_A_CHANGE: usize = 256;
 
 // === impl Hub ===
 
@@ -43,7 +45,7 @@ impl Hub {
         }
     }
 
-    /// Returns the number of events examined.
+    /// Returns its cost, in events.
     fn tell(&mut self, store: &Store, stream: StreamId, id: i64, header: Header) -> usize {
         let Some(row) = self.streams.get_mut(&stream).filter(|row| !row.full) else { return 0 };
         let Some(watch) = row.watches.get_mut(&id) else { return 0 };
@@ -63,6 +65,7 @@ impl Hub {
             self.answer_progress(stream, header);
             return 1;
         }
+        row.served_last = id;
         let group = &mut self.groups[watch.group as usize];
         let (spec, next) = (&group.spec, store.skip_unchanged(&group.spec.span, group.gaps.skip(next)));
         let (mut seen, mut told, mut pending) = (0, next - 1, Pending::default());
@@ -91,8 +94,10 @@ impl Hub {
             watch.sync_state = SyncState::Synced;
         }
         let (group, synced) = (watch.group, watch.sync_state == SyncState::Synced);
+        let mut bytes = 0;
         for body in pending.bodies(0, Header { revision: upto.max(told), ..header }, fragment) {
-            self.out.push(super::Outgoing { stream, watch: id, body });
+            bytes += body.len();
+            self.out.push(super::Outgoing { stream, watch: id, body, is_catch_up: true });
         }
         if synced {
             self.groups[group as usize].join((stream, id));
@@ -100,6 +105,6 @@ impl Hub {
         } else {
             self.lagging.push_back((stream, id));
         }
-        seen
+        seen.max(bytes / BYTES_A_CHANGE)
     }
 }

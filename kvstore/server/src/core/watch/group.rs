@@ -117,22 +117,20 @@ impl Group {
         let Some(header) = self.header.filter(|_| self.has_pending()) else { return };
         let first = self.ahead.insert(member, self.pending.ends.len()).unwrap_or_default();
         let bodies = self.pending.bodies(first, header, self.spec.fragment.then_some(fragment));
-        out.extend(bodies.into_iter().map(|body| Outgoing { stream, watch, body }));
+        out.extend(bodies.into_iter().map(|body| Outgoing::new(stream, watch, body)));
     }
 
     fn flush(&mut self, header: Header, fragment: usize, out: &mut Vec<Outgoing>) {
         let fragment = self.spec.fragment.then_some(fragment);
         let (pending, ahead) = (std::mem::take(&mut self.pending), std::mem::take(&mut self.ahead));
         for body in pending.bodies(0, header, fragment) {
-            let to = |&(stream, watch): &Member| Outgoing { stream, watch, body: body.clone() };
+            let to = |&(stream, watch): &Member| Outgoing::new(stream, watch, body.clone());
             out.extend(self.members.iter().filter(|member| !ahead.contains_key(member)).map(to));
         }
         for ((stream, watch), first) in ahead {
-            out.extend(pending.bodies(first, header, fragment).into_iter().map(|body| Outgoing {
-                stream,
-                watch,
-                body,
-            }));
+            out.extend(
+                pending.bodies(first, header, fragment).into_iter().map(|body| Outgoing::new(stream, watch, body)),
+            );
         }
     }
 }
