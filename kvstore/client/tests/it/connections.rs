@@ -162,18 +162,23 @@ async fn a_dead_endpoint_fails_no_request() {
     }
 }
 
-#[tokio::test]
-async fn a_member_without_a_leader_is_left_after_one_refusal() {
-    let (healthy, folder) = (Server::start(Kind::Embedded).await, tempfile::tempdir().unwrap());
+/// With its URL.
+fn member_without_a_leader(folder: &std::path::Path) -> (kvstore_server::Server, String) {
     let [url, own, absent] = [(); 3].map(|()| Server::stopped(Kind::Embedded).endpoint());
     let mut lonely = kvstore_server::Config {
-        data_dir: folder.path().join("data"),
+        data_dir: folder.join("data"),
         listen_client_urls: vec![url.clone()],
         initial_advertise_peer_urls: vec![own.clone()],
         ..kvstore_server::Config::default()
     };
     lonely.replication.initial_cluster = vec![(lonely.name.clone(), own), ("absent".to_owned(), absent)];
-    let _lonely = kvstore_server::Server::start(lonely).unwrap();
+    (kvstore_server::Server::start(lonely).unwrap(), url)
+}
+
+#[tokio::test]
+async fn a_member_without_a_leader_is_left_after_one_refusal() {
+    let (healthy, folder) = (Server::start(Kind::Embedded).await, tempfile::tempdir().unwrap());
+    let (_lonely, url) = member_without_a_leader(folder.path());
     let config = EtcdConfig { endpoints: vec![url, healthy.endpoint()], ..EtcdConfig::default() };
     loop {
         // The order of the endpoints is another one each time.
@@ -184,6 +189,19 @@ async fn a_member_without_a_leader_is_left_after_one_refusal() {
             break;
         }
     }
+}
+
+/// In cilium/cilium#42977 such a member answered lists and refused watches, so that all agents listed in a loop.
+#[tokio::test]
+async fn a_member_without_a_leader_is_not_listed_and_seldom_asked() {
+    let folder = tempfile::tempdir().unwrap();
+    let (_lonely, url) = member_without_a_leader(folder.path());
+    let store = Etcd::connect(&EtcdConfig::insecure(url), false).unwrap();
+    let client = kvstore::Client::new(Arc::new(store), kvstore::ClientOptions::default());
+    let mut following = kvstore::Following::new(client.clone(), "p/");
+    assert!(tokio::time::timeout(Duration::from_secs(3), following.next()).await.is_err(), "it was listed");
+    let status = client.connection_status();
+    assert!(status.last_success.is_none() && status.requests < 12, "{status:?}");
 }
 
 #[tokio::test]

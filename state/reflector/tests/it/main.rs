@@ -223,7 +223,7 @@ async fn imports_and_exports_of_every_server() {
     }
 }
 
-/// The lease is gone without our knowing: the next write finds out, and heals the other keys.
+/// The lease is gone without our knowing: the next write finds out, and heals the other keys (cilium/cilium#42596).
 #[tokio::test]
 async fn a_lost_lease_is_found_by_the_next_write() {
     let bench = Bench::new(Arc::new(Fake::new()));
