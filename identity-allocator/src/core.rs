@@ -107,7 +107,8 @@ pub struct Core {
     timers: BTreeSet<(Instant, Labels)>,
     /// The numbers in the store, with revision and labels.
     known: BTreeMap<NumericIdentity, (i64, Labels)>,
-    by_labels: BTreeMap<Labels, BTreeSet<(i64, NumericIdentity)>>,
+    /// The same, by labels and then by revision.
+    by_labels: BTreeSet<(Labels, i64, NumericIdentity)>,
     /// Numbers that were rejected because the operator deleted them recently. They are only tried again if no other
     /// number is free.
     collected: BTreeSet<NumericIdentity>,
@@ -166,7 +167,7 @@ impl Core {
             held_version: 0,
             timers: BTreeSet::new(),
             known: BTreeMap::new(),
-            by_labels: BTreeMap::new(),
+            by_labels: BTreeSet::new(),
             collected: BTreeSet::new(),
             synced: false,
             exhausted: false,
@@ -212,7 +213,7 @@ impl Core {
     pub fn handle_known(&mut self, now: Instant, number: NumericIdentity, labels: Labels, create_revision: i64) {
         self.forget_number(number);
         self.collected.remove(&number);
-        self.by_labels.entry(labels.clone()).or_default().insert((create_revision, number));
+        self.by_labels.insert((labels.clone(), create_revision, number));
         self.known.insert(number, (create_revision, labels.clone()));
         if self.sets.contains_key(&labels) {
             self.look_again(now, &labels);
@@ -446,19 +447,15 @@ impl Core {
     /// Returns the newest number with these labels. Cilium's allocators remember the newest one, too, and use it
     /// without checking which numbers are in use.
     fn youngest(&self, labels: &Labels) -> Option<NumericIdentity> {
-        let numbers = self.by_labels.get(labels)?;
-        numbers.iter().rev().map(|(_, number)| *number).find(|number| self.range.contains(&number.get()))
+        let at = |revision| (labels.clone(), revision, NumericIdentity::UNKNOWN);
+        let numbers = self.by_labels.range(at(i64::MIN)..=at(i64::MAX));
+        numbers.rev().map(|(.., number)| *number).find(|number| self.range.contains(&number.get()))
     }
 
     fn forget_number(&mut self, number: NumericIdentity) -> Option<Labels> {
         let (revision, labels) = self.known.remove(&number)?;
         self.exhausted = false;
-        if let Some(numbers) = self.by_labels.get_mut(&labels) {
-            numbers.remove(&(revision, number));
-            if numbers.is_empty() {
-                self.by_labels.remove(&labels);
-            }
-        }
+        self.by_labels.remove(&(labels.clone(), revision, number));
         Some(labels)
     }
 

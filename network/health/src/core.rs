@@ -47,7 +47,8 @@ pub enum Effect {
 pub struct Core {
     own: NodeKey,
     frequency: Frequency,
-    nodes: BTreeMap<NodeKey, Entry>,
+    /// Boxed, because half of a tree's places are empty, and a mesh has tens of thousands of nodes.
+    nodes: BTreeMap<NodeKey, Box<Entry>>,
     due: BTreeSet<(Instant, NodeKey)>,
     in_flight: usize,
     effects: VecDeque<Effect>,
@@ -104,7 +105,7 @@ impl Core {
                 probed: None,
             };
             self.effects.push_back(Effect::Upsert(Box::new(row.clone())));
-            self.nodes.insert(node.clone(), Entry { target, row, failures: [0; 2], due: None });
+            self.nodes.insert(node.clone(), Box::new(Entry { target, row, failures: [0; 2], due: None }));
             new.push(node);
         }
         // Spread the first probes over the interval. The phase differs by prober, so that agents do not all probe one
@@ -124,7 +125,7 @@ impl Core {
         let interval = self.frequency.interval(self.nodes.len());
         // Drop the result if the node was removed, or its addresses changed, during the probe.
         let Some(entry) = self.nodes.get_mut(&probe.node).filter(|entry| entry.target == probe.target) else { return };
-        let Entry { row, failures, .. } = entry;
+        let Entry { row, failures, .. } = &mut **entry;
         // The agent serves the health endpoint too. Without an agent, no answer there says nothing about the overlay.
         let no_agent = result.host.http == Answer::Refused;
         judge(&mut row.host, &mut failures[0], result.host, false);

@@ -12,7 +12,7 @@ use crate::address_conflicts::AddressConflicts;
 /// The addresses that each service has or waits for.
 #[derive(Default)]
 pub(crate) struct AddressesInUse {
-    by_service: BTreeMap<ServiceName, BTreeSet<L3n4Addr>>,
+    by_service: BTreeMap<ServiceName, Box<[L3n4Addr]>>,
     pub(crate) conflicts: AddressConflicts,
     /// Who has made way for a Service: local redirects, and host ports at a floating address such as that of a load balancer.
     made_way: BTreeMap<L3n4Addr, BTreeSet<ServiceName>>,
@@ -32,9 +32,9 @@ impl AddressesInUse {
         let before = if now.is_empty() {
             self.by_service.remove(name)
         } else {
-            self.by_service.insert(name.clone(), now.clone())
+            self.by_service.insert(name.clone(), now.iter().copied().collect())
         };
-        for addr in before.unwrap_or_default().difference(&now) {
+        for addr in before.unwrap_or_default().iter().filter(|addr| !now.contains(addr)) {
             // If the row belongs to another service, this one was only waiting for the address.
             if txn.get(addr).is_some_and(|row| row.service == *name) {
                 txn.delete(addr);

@@ -178,6 +178,7 @@ fn split(chosen: Vec<Backend>) -> (Vec<Backend>, Vec<Backend>) {
         let mut found: Vec<_> = chosen.iter().filter(|backend| backend.state == state).cloned().collect();
         found.sort_by_key(|backend| backend.addr);
         found.dedup_by_key(|backend| backend.addr);
+        found.shrink_to_fit();
         found
     };
     match (in_state(BackendState::Active), in_state(BackendState::Terminating)) {

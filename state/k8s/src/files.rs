@@ -66,7 +66,9 @@ impl Files {
                 (Some(key), Verdict::Taken(object, remarks)) => {
                     file.findings.extend(remarks.iter().map(|remark| Finding::remark(document, &key, remark)));
                     file.findings.extend(Finding::unsupported(document, &key, &object));
-                    if file.objects.insert(key.clone(), Arc::new(*object)).is_some() {
+                    // The tables keep their rows of an equal object, so a new copy would double its memory.
+                    let equal = before.as_ref().and_then(|it| it.objects.get(&key)).filter(|old| ***old == *object);
+                    if file.objects.insert(key.clone(), equal.cloned().unwrap_or_else(|| object.into())).is_some() {
                         file.findings.push(Finding::duplicate(document, &key));
                     }
                     order.push(key);

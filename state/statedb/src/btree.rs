@@ -8,8 +8,8 @@ use std::borrow::Borrow;
 use std::cmp::Ordering;
 use std::sync::Arc;
 
-/// Maximum entries of a leaf. With pointers and small keys, a full one takes about one memory page.
-const LEAF: usize = 64;
+/// Maximum entries of a leaf. With room for one more, a full one fills a size class of the allocator exactly.
+const LEAF: usize = 63;
 /// Maximum children of an inner node. Few, because each change counts a reference for every child of every node on its path.
 const INNER: usize = 16;
 /// Spare capacity that a full node gets when it grows. Doubling the capacity, as vectors do, would leave half of it

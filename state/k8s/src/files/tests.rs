@@ -142,3 +142,12 @@ fn nothing_but_our_business_is_said() {
     bench.put("a.yaml", text);
     bench.check("", &["k8s/a.yaml:5: metadata.name: required", "k8s/a.yaml:8: not a Kubernetes object"]);
 }
+
+#[test]
+fn an_object_that_is_read_again_is_held_once() {
+    let mut bench = Bench::new();
+    bench.put("f.yaml", POD);
+    let (key, first) = bench.objects.pop_first().unwrap();
+    bench.put("f.yaml", &format!("{POD}---\n{POLICY}{CLOSED}"));
+    assert!(Arc::ptr_eq(&first, &bench.objects[&key]));
+}

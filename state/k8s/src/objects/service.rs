@@ -104,7 +104,7 @@ pub(super) fn is_of_another_proxy(labels: &BTreeMap<String, String>) -> bool {
 /// Parses the ports. If there are several, each needs a unique name, because backends are matched by it. The API server
 /// would enforce this; without one, missing names are generated.
 fn ports(written: Vec<v1::ServicePort>, remarks: &mut Vec<Remark>) -> Result<Vec<ServicePort>, Refused> {
-    let mut ports: Vec<ServicePort> = Vec::new();
+    let mut ports: Vec<ServicePort> = Vec::with_capacity(written.len());
     let (mut numbers, mut names) = (BTreeSet::new(), BTreeSet::new());
     let are_many = written.len() > 1;
     for (index, port) in written.into_iter().enumerate() {
