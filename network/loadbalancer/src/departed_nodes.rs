@@ -75,7 +75,7 @@ mod tests {
             addr: L3n4Addr::new(ip.parse().unwrap(), 80, Protocol::Tcp),
             port_names: Vec::new(),
             state: BackendState::Active,
-            place: Place::default(),
+            place: Place::default().into(),
             cluster_id: ClusterId::NONE,
             source: Source::Kvstore,
         };

@@ -18,7 +18,7 @@ pub(crate) fn frontends(endpoints: &Snapshot<Endpoint>, here: &Location) -> BTre
                 addr: target,
                 port_names: Vec::new(),
                 state: BackendState::Active,
-                place: Place::default(),
+                place: Place::default().into(),
                 cluster_id: ClusterId::NONE,
                 source: Source::Local,
             }];

@@ -16,7 +16,7 @@ pub(crate) fn redirect(frontend: &mut Frontend, service: &Service, listeners: &S
             addr: L3n4Addr::new(*ip, port, Protocol::Tcp),
             port_names: Vec::new(),
             state: BackendState::Active,
-            place: Place::default(),
+            place: Place::default().into(),
             cluster_id: ClusterId::NONE,
             source: Source::Local,
         }))

@@ -207,7 +207,7 @@ fn backend(addr: L3n4Addr, state: BackendState) -> Backend {
         addr,
         port_names: Vec::new(),
         state,
-        place: Place::default(),
+        place: Place::default().into(),
         cluster_id: ClusterId::NONE,
         source: Source::Local,
     }

@@ -145,7 +145,7 @@ impl SelectorBackends {
     }
 
     fn set(&self, service: &Service) -> BackendSet {
-        let mut backends = BTreeMap::new();
+        let (mut backends, place) = (BTreeMap::new(), Arc::<Place>::default());
         for (prefix, named_ports) in self.selected(service).flat_map(|group| &group.pods) {
             if backends.len() > MAX_BACKENDS {
                 break;
@@ -165,7 +165,7 @@ impl SelectorBackends {
                     addr,
                     port_names: Vec::new(),
                     state: BackendState::Active,
-                    place: Place::default(),
+                    place: Arc::clone(&place),
                     cluster_id: ClusterId::NONE,
                     source: model::Source::Kvstore,
                 });

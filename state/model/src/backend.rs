@@ -1,6 +1,6 @@
 //! A backend of a service.
 
-use std::fmt;
+use std::{fmt, sync::Arc};
 
 use crate::{ClusterId, L3n4Addr, Source};
 
@@ -11,7 +11,8 @@ pub struct Backend {
     /// The names of the service ports that it serves; empty for a single unnamed port.
     pub port_names: Vec<String>,
     pub state: BackendState,
-    pub place: Place,
+    /// Shared, because several tables have each backend, once for each port.
+    pub place: Arc<Place>,
     /// The cluster that announced it; `NONE` for this cluster.
     pub cluster_id: ClusterId,
     pub source: Source,

@@ -69,7 +69,8 @@ impl EndpointSlice {
                         node: endpoint.node.clone(),
                         zone: endpoint.zone.clone(),
                         for_zones: endpoint.for_zones.clone().unwrap_or_default(),
-                    },
+                    }
+                    .into(),
                     cluster_id: self.cluster_id,
                     source: Source::ClusterMesh,
                 });

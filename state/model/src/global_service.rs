@@ -67,11 +67,15 @@ impl GlobalService {
             addr,
             port_names,
             state: BackendState::Active,
-            place: self.zones.get(&addr.ip).map_or_else(Place::default, |hints| Place {
-                node: None,
-                zone: Some(hints.zone.clone()),
-                for_zones: hints.for_zones.clone(),
-            }),
+            place: self
+                .zones
+                .get(&addr.ip)
+                .map_or_else(Place::default, |hints| Place {
+                    node: None,
+                    zone: Some(hints.zone.clone()),
+                    for_zones: hints.for_zones.clone(),
+                })
+                .into(),
             cluster_id: self.cluster_id,
             source: Source::ClusterMesh,
         };

@@ -2,7 +2,7 @@
 
 use std::net::IpAddr;
 
-use crate::{IpTexts, NamedPort, NamedPorts, NumericIdentity, Prefix};
+use crate::{IpTexts, NamedPorts, NumericIdentity, Prefix};
 
 /// A key below `state/ip`. There are hundreds of thousands of these, so the struct is small.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -25,24 +25,11 @@ impl IpEntry {
     pub fn new(prefix: Prefix, identity: NumericIdentity) -> Self {
         Self { prefix, host_ip: None, identity, key: 0, texts: IpTexts::default(), named_ports: NamedPorts::default() }
     }
-
-    pub fn named_port(&self, name: &str) -> Option<&NamedPort> {
-        self.named_ports.iter().find(|p| &*p.name == name)
-    }
 }
 
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::Protocol;
-
-    #[test]
-    fn a_named_port_is_found_by_its_name() {
-        let mut entry = IpEntry::new("10.0.0.1".parse().unwrap(), NumericIdentity::new(300));
-        entry.named_ports = vec![NamedPort { name: "http".into(), port: 8080, proto: Protocol::Tcp }].into();
-        assert_eq!(entry.named_port("http").map(|p| p.port), Some(8080));
-        assert_eq!(entry.named_port("dns"), None);
-    }
 
     #[test]
     fn an_entry_stays_small() {

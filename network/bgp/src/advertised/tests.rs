@@ -29,8 +29,10 @@ fn entry(length: Option<u8>, community: u32) -> Entry {
 }
 
 fn backend(node: &str, state: BackendState, source: Source) -> Backend {
-    let (addr, place) =
-        (L3n4Addr::new([10, 1, 0, 1].into(), 80, Protocol::Tcp), Place { node: Some(node.into()), ..Place::default() });
+    let (addr, place) = (
+        L3n4Addr::new([10, 1, 0, 1].into(), 80, Protocol::Tcp),
+        Place { node: Some(node.into()), ..Place::default() }.into(),
+    );
     Backend { addr, port_names: Vec::new(), state, place, cluster_id: ClusterId::NONE, source }
 }
 

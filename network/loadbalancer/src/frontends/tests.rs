@@ -10,7 +10,7 @@ use super::*;
 
 fn backend(addr: &str, state: BackendState) -> Backend {
     let addr = L3n4Addr::new(addr.parse().unwrap(), 8080, Protocol::Tcp);
-    let (port_names, place, cluster_id) = (vec!["http".to_owned()], Place::default(), ClusterId::NONE);
+    let (port_names, place, cluster_id) = (vec!["http".to_owned()], Place::default().into(), ClusterId::NONE);
     Backend { addr, port_names, state, place, cluster_id, source: Source::Kubernetes }
 }
 
@@ -172,7 +172,7 @@ fn near_backends_are_preferred_while_there_are_any() {
             let words: Vec<&str> = text.trim_end_matches('!').split(' ').collect();
             let state = if text.ends_with('!') { BackendState::Terminating } else { BackendState::Active };
             let for_zones = words[2..].iter().map(|zone| (*zone).to_owned()).collect();
-            let place = Place { node: Some(words[1].to_owned()), zone: None, for_zones };
+            let place = Place { node: Some(words[1].to_owned()), zone: None, for_zones }.into();
             Backend { place, ..backend(&format!("10.1.0.{}", words[0]), state) }
         };
         let set = BackendSet {

@@ -78,7 +78,7 @@ fn backends(object: v1::EndpointSlice, namespace: &str, name: Arc<str>) -> Resul
         let state = BackendState::of_conditions(conditions.ready, conditions.serving, conditions.terminating);
         let for_zones = endpoint.hints.and_then(|hints| hints.for_zones).unwrap_or_default();
         let for_zones = for_zones.into_iter().map(|zone| zone.name).collect();
-        let place = Place { node: endpoint.node_name, zone: endpoint.zone, for_zones };
+        let place = Arc::new(Place { node: endpoint.node_name, zone: endpoint.zone, for_zones });
         for address in &endpoint.addresses {
             let refused =
                 || Refused::at(format!("endpoints[{index}].addresses"), format!("{address:?} is not an IP address"));
