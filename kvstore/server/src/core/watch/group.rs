@@ -21,7 +21,7 @@ use crate::core::{
 const FULL_BYTES: usize = 256 << 10;
 
 /// A smaller group does not pause.
-const LARGE: usize = 64;
+const LARGE: usize = 16;
 /// About ten times what a message takes, so that a group needs a tenth of a core.
 const PAUSE_PER_WATCH: Duration = Duration::from_micros(250);
 const LONGEST_PAUSE: Duration = Duration::from_millis(400);
