@@ -1,7 +1,7 @@
 //! The core against a store made of plain vectors, step by step.
 
 use super::*;
-use crate::{Header, Operation};
+use crate::{Header, KeyEvent, Operation, WatchBatch};
 
 const CLUSTER: u64 = 7;
 
