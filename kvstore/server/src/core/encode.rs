@@ -3,7 +3,7 @@
 //!
 //! Field numbers are those of `proto/kv.proto` and `proto/rpc.proto`; a test compares with the generated messages.
 
-use bytes::{BufMut, Bytes, BytesMut};
+use bytes::{Bytes, BytesMut};
 
 use super::store::Kv;
 
@@ -19,12 +19,17 @@ pub(crate) struct Header {
     pub(crate) term: u64,
 }
 
+/// `BufMut::put_u8` would call `memcpy` for it.
+fn byte(buf: &mut BytesMut, value: u8) {
+    buf.extend_from_slice(&[value]);
+}
+
 pub(crate) fn varint(buf: &mut BytesMut, mut value: u64) {
     while value >= 0x80 {
-        buf.put_u8(value as u8 | 0x80);
+        byte(buf, value as u8 | 0x80);
         value >>= 7;
     }
-    buf.put_u8(value as u8);
+    byte(buf, value as u8);
 }
 
 pub(crate) fn varint_len(value: u64) -> usize {
@@ -34,7 +39,7 @@ pub(crate) fn varint_len(value: u64) -> usize {
 /// Writes a varint field, unless the number is 0.
 pub(crate) fn number(buf: &mut BytesMut, field: u8, value: u64) {
     if value != 0 {
-        buf.put_u8(field << 3 | VARINT);
+        byte(buf, field << 3 | VARINT);
         varint(buf, value);
     }
 }
@@ -46,7 +51,7 @@ fn number_len(value: u64) -> usize {
 fn piece(buf: &mut BytesMut, field: u8, bytes: &[u8]) {
     if !bytes.is_empty() {
         begin(buf, field, bytes.len());
-        buf.put_slice(bytes);
+        buf.extend_from_slice(bytes);
     }
 }
 
@@ -56,7 +61,7 @@ fn piece_len(bytes: &[u8]) -> usize {
 
 /// Writes the tag and length of a nested message or a byte string.
 pub(crate) fn begin(buf: &mut BytesMut, field: u8, len: usize) {
-    buf.put_u8(field << 3 | BYTES);
+    byte(buf, field << 3 | BYTES);
     varint(buf, len as u64);
 }
 
