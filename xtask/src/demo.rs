@@ -86,7 +86,7 @@ fn on_plain_nodes(args: &Args) -> Result<Command> {
 fn on_kubernetes(args: &Args) -> Result<Command> {
     let mut demo = if args.down || args.only.is_some() {
         repo::build(&["testbed"])?;
-        kubernetes::stage_command()
+        kubernetes::stage_command("debug")
     } else {
         kubernetes::stage()?
     };

@@ -10,9 +10,11 @@ use anyhow::{Context, Result, ensure};
 
 mod e2e;
 mod gateway;
+mod random_faults;
 
 pub(crate) use self::e2e::command as e2e;
 pub(crate) use self::gateway::command as gateway;
+pub(crate) use self::random_faults::run as random_faults;
 use crate::image::{self, Image};
 use crate::{peers, repo, setup};
 
@@ -69,14 +71,13 @@ fn install_nodes(more: &[&str]) -> Result<()> {
 pub(crate) fn stage() -> Result<Command> {
     install_nodes(&["clustermesh-apiserver", "hubble", "hubble-relay"])?;
     repo::build_binaries()?;
-    write_image("causeway", image::NAME)?;
-    write_image("causeway-next", "localhost/causeway:next")?;
-    Ok(stage_command())
+    write_image("debug", "causeway", image::NAME)?;
+    write_image("debug", "causeway-next", "localhost/causeway:next")?;
+    Ok(stage_command("debug"))
 }
 
-/// The image of a debug build.
-fn write_image(binary: &str, name: &str) -> Result<()> {
-    let built = |name: &str| repo::target().join("debug").join(name);
+fn write_image(profile: &str, binary: &str, name: &str) -> Result<()> {
+    let built = |name: &str| repo::target().join(profile).join(name);
     let wireguard = ("wireguard-go", Path::new("/usr/bin/wireguard-go"));
     let programs = &[("causeway", &*built(binary)), ("causeway-cni", &*built("causeway-cni")), wireguard];
     Image { name, programs, entrypoint: &["causeway"], is_compressed: false }
@@ -84,8 +85,8 @@ fn write_image(binary: &str, name: &str) -> Result<()> {
 }
 
 /// The command that runs real nodes.
-pub(crate) fn stage_command() -> Command {
-    let mut command = Command::new(repo::target().join("debug/testbed"));
+pub(crate) fn stage_command(profile: &str) -> Command {
+    let mut command = Command::new(repo::target().join(profile).join("testbed"));
     command.arg("kubernetes").arg("--dir").arg(repo::target().join("demo-kubernetes"));
     command
 }

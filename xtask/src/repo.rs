@@ -63,7 +63,8 @@ pub(crate) fn build_binaries() -> Result<()> {
 /// Builds the product with optimisations, for tests that measure time and for benchmarks.
 pub(crate) fn build_release() -> Result<()> {
     // The smallest benchmark turns on the features of dev-dependencies, so that `cargo bench` builds no library again.
-    run(cargo().args(BUILD).args(["--release", "--bin", "causeway", "--bin", "causeway-cni", "--bench", "memory"]))
+    let binaries = ["--bin=causeway", "--bin=causeway-cni", "--bin=testbed"];
+    run(cargo().args(BUILD).arg("--release").args(binaries).args(["--bench", "memory"]))
 }
 
 /// `cargo bench` for one bench target, with the libraries of [`build_release`].

@@ -43,6 +43,9 @@ pub(crate) struct Args {
     /// In place of the other tests: the Helm chart on real Kubernetes nodes, with its chaos scenarios
     #[arg(long, conflicts_with_all = ["quick", "filter"])]
     kubernetes: bool,
+    /// In place of the other tests: `causeway chaos run random` on real Kubernetes nodes, for two minutes; with --long for an hour
+    #[arg(long, conflicts_with_all = ["quick", "filter", "jobs", "store", "store_members", "kubernetes", "cluster", "guest"])]
+    random_faults: bool,
     /// In place of the other tests: clusters made by kubeadm, and Kubernetes' own network tests; a second run resumes the first
     #[arg(long, group = "cluster", conflicts_with_all = ["quick", "kubernetes"])]
     e2e: bool,
@@ -75,6 +78,9 @@ pub(crate) fn run(args: &Args) -> Result<()> {
     }
     if args.kubernetes {
         return repo::run(kubernetes::stage()?.arg("--chaos").args(args.long.then_some("--long")));
+    }
+    if args.random_faults {
+        return kubernetes::random_faults(args.long);
     }
     if args.gateway {
         let filter = args.filter.iter().map(|name| format!("--filter={name}"));

@@ -37,7 +37,7 @@ fn prepare() -> Result<()> {
     install_nodes(&["gateway-conformance.test", "echo-basic"])?;
     install_definitions()?;
     repo::build_binaries()?;
-    write_image("causeway", image::NAME)?;
+    write_image("debug", "causeway", image::NAME)?;
     // Nodes cannot pull, so they get the images under the names that the suite's manifests have.
     let mut names = BTreeSet::new();
     for file in repo::files(&module("sigs.k8s.io/gateway-api/conformance")?)? {

@@ -20,7 +20,8 @@ pub(super) fn hold(stage: &mut Stage) -> Result<String> {
         Ok(())
     })?;
     stage.east.wait_for_rollout("kube-system")?;
-    let (user, folder) = (stage.administrator()?, stage.plan.dir.join("chaos-report"));
+    // The directory of the run is removed with the clusters.
+    let (user, folder) = (stage.administrator()?, stage.plan.dir.with_file_name("chaos-report"));
     let (time, clusters) = (if stage.is_long { "1h" } else { "2m" }, "--context east --context west");
     // Five nodes share the cores with their probes. At the full rate, wireguard-go cannot empty its socket in time.
     user.causeway(&format!(
