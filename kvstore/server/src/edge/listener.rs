@@ -11,6 +11,7 @@ use std::{
     sync::Arc,
 };
 
+use nix::sys::socket::{Backlog, listen};
 use tokio::sync::watch;
 
 use super::{Tls, socket::BoxedSocket};
@@ -140,6 +141,9 @@ impl Listener {
             bound => bound,
         };
         let listener = listener.map_err(failed)?;
+        // The standard library lets 128 connections wait. After an outage all agents connect at once, and each one that is
+        // dropped waits for seconds.
+        listen(&listener, Backlog::MAXALLOWABLE).map_err(|error| failed(error.into()))?;
         listener.set_nonblocking(true).map_err(failed)?;
         Ok(Self {
             bound: Bound::Tcp(listener),
@@ -257,5 +261,18 @@ impl IncomingConnection {
         let accepted = tls.accept(self.socket).await.map_err(|error| io::Error::other(error.text))?;
         let (stream, peer) = accepted.ok_or(io::ErrorKind::InvalidData)?;
         Ok((Box::pin(stream), peer.common_name))
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_thousand_clients_can_connect_before_one_is_accepted() {
+        let Bound::Tcp(listener) = Listener::bind("http://127.0.0.1:0", None).unwrap().bound else { unreachable!() };
+        for _ in 0..1_000 {
+            TcpStream::connect_timeout(&listener.local_addr().unwrap(), std::time::Duration::from_secs(5)).unwrap();
+        }
     }
 }
