@@ -163,12 +163,15 @@ async fn put_again(store: &ClusterStore, exports: &Reader<Export>, prefix: &str)
     Ok(())
 }
 
-/// With `progress`, deletes of pods that run are counted.
+/// With `progress`, deletes of nodes, identities and pods that run are counted.
 async fn follow(mut following: Following, exporter: Exporter, progress: Option<Arc<Progress>>) {
     loop {
         for event in following.next().await {
             match (event, &progress) {
                 (Event::StoreUnknown, _) => exporter.handle_store_unknown(),
+                (Event::Deleted { key, .. }, Some(progress)) if !key.starts_with(content::IPS.as_bytes()) => {
+                    progress.wrong_deletes.fetch_add(1, Relaxed);
+                }
                 (Event::Deleted { key, .. }, Some(progress)) => {
                     Pod::of_key(&key).into_iter().for_each(|pod| progress.missed(pod));
                 }

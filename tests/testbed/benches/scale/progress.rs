@@ -13,7 +13,7 @@ pub(crate) struct Progress {
     /// The real node's kernel has all starts before this one, and all ends before that one.
     pub(crate) started_in_kernel: AtomicU32,
     pub(crate) ended_in_kernel: AtomicU32,
-    /// How often a reader or the kernel lost a pod that runs.
+    /// How often a reader or the kernel lost a pod that runs, or a reader a node or an identity.
     pub(crate) wrong_deletes: AtomicU32,
     starts: Vec<Start>,
 }

@@ -73,7 +73,7 @@ fn measure(bed: &mut Bed, (name, aim, fault): Storm, watchers: usize) -> Result<
     for (what, value, unit, aim) in [
         (what, (after.at - before.at).as_secs_f64(), "s", Some(aim)),
         ("other requests, p99", percentile(&mut bystander.take_times(), 99), "s", Some(1.0)),
-        ("wrong deletes", bed.shared.progress.wrong_deletes.swap(0, Relaxed).into(), "pods", Some(0.0)),
+        ("wrong deletes", bed.shared.progress.wrong_deletes.swap(0, Relaxed).into(), "keys", Some(0.0)),
         ("lost", flows[0].lost() as f64, "packets", Some(0.0)),
         ("forbidden and delivered", flows[1].received.len() as f64, "packets", Some(0.0)),
         ("CPU of the store", after.store - before.store, "s", None),
