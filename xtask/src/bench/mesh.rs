@@ -17,7 +17,8 @@ pub(super) fn instructions() -> Result<Vec<Figure>> {
 
 fn rows(which: &str) -> Result<Vec<Figure>> {
     let (etcd, kvstoremesh) = ("etcd-3.6.16", "clustermesh-apiserver");
-    if peers::build_these(&[etcd, kvstoremesh])? == peers::Peers::NoGo {
+    let needed: &[&str] = if which.is_empty() { &[etcd, kvstoremesh] } else { &[etcd] };
+    if peers::build_these(needed)? == peers::Peers::NoGo {
         bail!("the peers are Cilium's kvstoremesh and etcd 3.6, which are built with Go 1.26");
     }
     let variables = [
