@@ -56,6 +56,8 @@ pub enum EntryKind {
     Evidence,
     /// It was mended.
     Heal,
+    /// The run changed an object, so that the clusters have something to catch up with.
+    Change,
     /// What an agent said of itself meanwhile.
     Said,
     /// Something was seen to hold.

@@ -142,7 +142,7 @@ impl<'a, S: Site> Runner<'a, S> {
     async fn change_labels(&self) -> Result<()> {
         let mut pod = objects::pod(self.namespace, CHANGING);
         pod["metadata"]["labels"]["change"] = self.next_number().to_string().into();
-        self.note(EntryKind::Said, format!("pod {CHANGING} gets other labels"));
+        self.note(EntryKind::Change, format!("pod {CHANGING} gets other labels"));
         self.apply(&[(Place::Node(self.node_of(CHANGING)?), pod)]).await
     }
 

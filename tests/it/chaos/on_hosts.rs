@@ -140,6 +140,9 @@ fn a_file_is_run_and_reported(hosts: &Hosts) -> Result<()> {
     let page = ["cut off the whole store for 4s [a1]", "a2: the agent does not answer", "<rect class=\"expected\""];
     has(&a1.run("cat chaos-report/report.html")?, &page)?;
     has(&a1.run("cat chaos-report/report.xml")?, &[r#"tests="1" failures="0""#, "outage.yaml"])?;
+    let table = a1.run("cat chaos-report/report.table")?;
+    ensure!(!table.contains("other labels"), "the run's own change is shown as a status: {table}");
+    has(&scenario["timeline"].to_string(), &[r#""kind":"change""#])?;
     a1.run("kill $(cat decoy)")?;
     nothing_is_left(hosts)
 }
