@@ -298,7 +298,7 @@ impl LockedCore {
             if pushed.first {
                 deliveries.flush(mailbox.clone(), outbox.clone());
             }
-            if pushed.filled {
+            if pushed.is_full {
                 full.push(message.stream);
             }
         }

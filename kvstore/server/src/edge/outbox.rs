@@ -40,8 +40,8 @@ struct Queue {
 
 /// Effect of pushing a message.
 pub(crate) struct Pushed {
-    /// The queue became full.
-    pub(crate) filled: bool,
+    /// Also if it was full before: the news that it had room may reach the hub after it has filled again.
+    pub(crate) is_full: bool,
     /// The message is the first since the last flush.
     pub(crate) first: bool,
 }
@@ -83,11 +83,10 @@ impl Outbox {
         queue.bytes += message.len();
         queue.messages.push_back(message);
         let limit = if is_catch_up { FULL_BYTES_IN_CATCH_UP } else { FULL_BYTES };
-        let filled = queue.full_at.is_none() && queue.bytes >= limit;
-        if filled {
-            queue.full_at = Some(limit);
+        if queue.bytes >= limit {
+            queue.full_at.get_or_insert(limit);
         }
-        Pushed { filled, first: !std::mem::replace(&mut queue.unflushed, true) }
+        Pushed { is_full: queue.full_at.is_some(), first: !std::mem::replace(&mut queue.unflushed, true) }
     }
 
     /// Wakes the reader.
@@ -156,5 +155,19 @@ impl Framer {
         let framed = framed([&head, body]);
         self.last = Some((watch, body.clone(), framed.clone()));
         framed
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn every_message_to_a_full_queue_says_so_until_it_has_room() {
+        let outbox = Outbox::default();
+        let push = |bytes| outbox.push(vec![0; bytes].into(), true).is_full;
+        assert_eq!([push(FULL_BYTES_IN_CATCH_UP - 1), push(1), push(1)], [false, true, true]);
+        assert!(matches!(outbox.poll_take(&mut Context::from_waker(Waker::noop()), 0), Poll::Ready(Some((_, true)))));
+        assert!(!push(1));
     }
 }
