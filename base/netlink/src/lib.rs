@@ -9,6 +9,7 @@
 //! which makes it so; `delete_*_if_exists`. There is no cache and no async here.
 mod addr;
 mod answer;
+mod big_tcp;
 mod blackhole;
 mod changes;
 mod error;
@@ -34,8 +35,10 @@ mod socket;
 mod sysctl;
 mod underlay;
 mod unreadable;
+mod untracked_port;
 
 pub use addr::Address;
+pub use big_tcp::BigTcp;
 pub use changes::{NetworkChange, NetworkChanges};
 pub use error::{Error, Result};
 pub use filter::{Filter, FilterSide};
@@ -53,3 +56,4 @@ pub use sock_diag::{ConnectedSocket, connected_udp_sockets};
 pub use socket::Netlink;
 pub use sysctl::{read_sysctl, write_sysctl, write_sysctl_if_exists};
 pub use underlay::Underlay;
+pub use untracked_port::UntrackedPort;

@@ -1,7 +1,7 @@
 //! Interfaces.
 
 use crate::{
-    Error, Mac, Namespace, Netlink, Result,
+    BigTcp, Error, Mac, Namespace, Netlink, Result,
     error::{or_absent, or_exists},
 };
 use netlink_packet_core::{NLM_F_CREATE, NLM_F_EXCL};
@@ -62,6 +62,9 @@ pub struct Link {
     pub peer: Option<u32>,
     /// Its alias, as `ip link` shows it.
     pub alias: Option<String>,
+    /// The largest packets that it is given, and the most that it could take. 0 where the kernel does not tell.
+    pub gso_max_size: BigTcp,
+    pub tso_max_size: u32,
 }
 
 /// One end of a veth pair.
@@ -329,7 +332,7 @@ impl Netlink {
         self.execute(operation, &index.to_string(), RouteNetlinkMessage::SetLink(message), 0)
     }
 
-    fn set(&mut self, operation: &'static str, index: u32, attribute: LinkAttribute) -> Result<()> {
+    pub(crate) fn set(&mut self, operation: &'static str, index: u32, attribute: LinkAttribute) -> Result<()> {
         let mut message = LinkMessage::default();
         message.header.index = index;
         message.attributes.push(attribute);
@@ -372,6 +375,8 @@ pub(crate) fn as_link(message: RouteNetlinkMessage) -> Option<Link> {
         master: None,
         peer: None,
         alias: None,
+        gso_max_size: BigTcp::default(),
+        tso_max_size: 0,
     };
     let mut lower = None;
     for attribute in message.attributes {
@@ -382,6 +387,9 @@ pub(crate) fn as_link(message: RouteNetlinkMessage) -> Option<Link> {
             LinkAttribute::Controller(index) => link.master = Some(index),
             LinkAttribute::Link(index) => lower = Some(index),
             LinkAttribute::IfAlias(alias) => link.alias = Some(alias),
+            LinkAttribute::GsoMaxSize(size) => link.gso_max_size.ipv6 = size,
+            LinkAttribute::GsoIpv4MaxSize(size) => link.gso_max_size.ipv4 = size,
+            LinkAttribute::TsoMaxSize(size) => link.tso_max_size = size,
             LinkAttribute::LinkInfo(infos) => link.kind = kind(infos),
             _ => {}
         }
