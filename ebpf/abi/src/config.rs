@@ -24,6 +24,8 @@ pub enum ConfigCell {
     BeginsEncryption = 8,
     /// The interfaces of the two WireGuard devices, one in each half.
     WireguardDevices = 9,
+    /// The conntrack tick until which all packets of the tunnel take its device, and so pass netfilter.
+    TunnelDeviceUntil = 10,
 }
 
 impl ConfigCell {

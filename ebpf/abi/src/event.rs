@@ -99,6 +99,8 @@ pub enum SourceFile {
     EnvoyConfig = 22,
     Encryption = 23,
     Bandwidth = 24,
+    Exit = 25,
+    FromUplink = 26,
 }
 
 impl SourceFile {
@@ -130,6 +132,8 @@ impl SourceFile {
             22 => "envoy_config.rs",
             23 => "encryption.rs",
             24 => "bandwidth.rs",
+            25 => "exit.rs",
+            26 => "from_uplink.rs",
             _ => "?",
         }
     }

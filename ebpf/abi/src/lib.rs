@@ -17,6 +17,8 @@
 //!   sources     LPM(AtDevice)  -> Addr6                  announced  AtDevice -> Announced
 //!   auth        Proof          -> its end
 //!   bandwidth   endpoint ID    -> Bandwidth
+//!   flow_cache* hash           -> CacheSet (per CPU)     generations  counters that make its entries stale
+//!   xdp_devices, pod_namespaces: sets of interfaces, and of cookies
 //!   metrics     reason*4+dir   -> Counter (per CPU)      events  ring of Event      config  u64 cells
 //! ```
 //! `*` is `4` or `6`; `ct*` and `nat*` hold TCP, and `ct_any*` and `nat_any*` the rest. Every type is `repr(C)`, has explicit padding that is zeroed
@@ -34,7 +36,9 @@ mod egress;
 mod encryption;
 mod endpoint;
 mod event;
+mod flow_cache;
 mod fragment;
+mod generation;
 mod identity;
 mod ipcache;
 mod lb;
@@ -58,7 +62,9 @@ pub use endpoint::{Endpoint, EndpointFlags};
 pub use event::{
     CAPTURE_BYTES, Event, EventFlags, EventKind, FlowState, MatchKind, SourceFile, TracePoint, Translation,
 };
+pub use flow_cache::{CACHE_WAYS, CacheCounts, CacheSet, CachedFlow, Exit, Tracked, Tuple};
 pub use fragment::{EarlyFragment, FragmentEntry, FragmentKey};
+pub use generation::{Fold, Generation, Generations, mix};
 pub use identity::{aggregate, forwards, is_local, is_remote_node, is_world, reserved};
 pub use ipcache::{IpcacheEntry, IpcacheFlags, LpmKey, is_numbered_tunnel};
 pub use lb::{

@@ -28,6 +28,7 @@ pub struct MapSpec {
 }
 
 pub const NO_PREALLOC: u32 = 1;
+pub const MMAPABLE: u32 = 1 << 10;
 const RDONLY_PROG: u32 = 1 << 7;
 /// Flags of a hash map that only user space writes.
 pub const HASH_RO: usize = (NO_PREALLOC | RDONLY_PROG) as usize;
@@ -36,13 +37,14 @@ pub const FIXED_RO: usize = RDONLY_PROG as usize;
 
 /// Every map of the object.
 pub mod maps {
-    pub use super::{FIXED_RO, HASH_RO, NO_PREALLOC};
+    pub use super::{FIXED_RO, HASH_RO, MMAPABLE, NO_PREALLOC};
     use super::{MapKind, MapSpec};
     use crate::{
-        Addr4, Addr6, AffinityEntry, AffinityKey, AffinityMatch, Announced, AtDevice, Backend, Bandwidth, ConfigCell,
-        Counter, Ct4Key, Ct6Key, CtEntry, EarlyFragment, EgressEntry, EgressKey, EncryptionPeer, Endpoint,
-        FragmentEntry, FragmentKey, IpcacheEntry, Listed, LpmKey, METRIC_CELLS, MaglevKey, MaglevPart, NatEntry,
-        PolicyEntry, PolicyLpmKey, Proof, ReverseNat, Service4Key, Service6Key, ServiceEntry, SocketKey, Uplink,
+        Addr4, Addr6, AffinityEntry, AffinityKey, AffinityMatch, Announced, AtDevice, Backend, Bandwidth, CacheCounts,
+        CacheSet, ConfigCell, Counter, Ct4Key, Ct6Key, CtEntry, EarlyFragment, EgressEntry, EgressKey, EncryptionPeer,
+        Endpoint, FragmentEntry, FragmentKey, Generations, IpcacheEntry, Listed, LpmKey, METRIC_CELLS, MaglevKey,
+        MaglevPart, NatEntry, PolicyEntry, PolicyLpmKey, Proof, ReverseNat, Service4Key, Service6Key, ServiceEntry,
+        SocketKey, Uplink,
     };
     use core::mem::size_of;
 
@@ -58,6 +60,8 @@ pub mod maps {
     pub const POLICY_MAX: usize = 16_384;
     /// Entries of a conntrack or NAT map. The agent chooses its own sizes.
     pub const FLOWS_MAX: usize = 262_144;
+    /// Sets of a flow cache. The agent chooses its own number.
+    pub const CACHE_SETS: usize = 1024;
     pub const LB_MAX: usize = 65_536;
     /// Datagrams whose fragments are under way, Cilium's default.
     pub const FRAGMENTS_MAX: usize = 8192;
@@ -137,6 +141,15 @@ pub mod maps {
         ENCRYPTED_RANGES: "encrypted_ranges", "encrypted_ranges_v1", LpmTrie, LpmKey<Listed>, u32, PEERS_MAX, HASH_RO;
         AUTH: "auth", "auth_v1", Hash, Proof, u64, PEERS_MAX, HASH_RO;
         BANDWIDTH: "bandwidth", "bandwidth_v1", Hash, u32, Bandwidth, LB_MAX, NO_PREALLOC;
+        /// The MAC addresses of the devices that have our XDP program, and so can send what it redirects.
+        XDP_DEVICES: "xdp_devices", "xdp_devices_v1", Hash, u32, Announced, UPLINKS_MAX, HASH_RO;
+        /// The network namespaces of pods whose sockets are given backends.
+        POD_NAMESPACES: "pod_namespaces", "pod_namespaces_v1", Hash, u64, u32, ENDPOINTS_MAX, HASH_RO;
+        /// Made anew at each start, because decisions also depend on the programs and their options.
+        FLOW_CACHE4: "flow_cache4", "flow_cache4_v1", PerCpuArray, u32, CacheSet<Addr4>, CACHE_SETS, 0;
+        FLOW_CACHE6: "flow_cache6", "flow_cache6_v1", PerCpuArray, u32, CacheSet<Addr6>, CACHE_SETS, 0;
+        CACHE_COUNTS: "cache_counts", "cache_counts_v1", PerCpuArray, u32, CacheCounts, 1, 0;
+        GENERATIONS: "generations", "generations_v1", Array, u32, Generations, 1, MMAPABLE;
         METRICS: "metrics", "metrics_v1", PerCpuArray, u32, Counter, METRIC_CELLS, 0;
         EVENTS: "events", "events_v1", RingBuf, [u8; 0], [u8; 0], EVENTS_BYTES, 0;
         CONFIG: "config", "config_v1", Array, u32, u64, ConfigCell::COUNT, FIXED_RO;

@@ -35,6 +35,11 @@ pub fn admit(skb: Skb, endpoint: u16) -> Result<(), Fault> {
     if BANDWIDTH.load() == 0 || is_within_rate(skb.0, endpoint.into()) != 0 { Ok(()) } else { Err(fault!(BANDWIDTH)) }
 }
 
+#[inline(always)]
+pub fn has_limits(endpoint: u16) -> bool {
+    BANDWIDTH.load() != 0 && LIMITS.get_ptr(u32::from(endpoint)).is_some()
+}
+
 #[unsafe(no_mangle)]
 #[inline(never)]
 extern "C" fn set_departure(skb: *mut __sk_buff, is_ipv6: u32) -> u32 {

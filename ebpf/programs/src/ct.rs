@@ -8,14 +8,15 @@ use crate::{
     clock,
     family_maps::FamilyMaps,
     fault::{Fault, fault},
+    generations,
     globals::{CT_ANY, CT_CLOSE, CT_REPORT, CT_SERVICE_ANY, CT_SERVICE_TCP, CT_SYN, CT_TCP},
     maps::{CONFIG, CT_SCRATCH},
     packet::{FIN, Icmp, Packet, RST, SYN, TCP},
     proxy,
-    skb::Skb,
+    skb::{Buffer, Skb},
 };
 use aya_ebpf::bindings::BPF_ANY;
-use ebpf_abi::{ConfigCell, CtEntry, CtFlags, CtScope, FlowState, SourceFile};
+use ebpf_abi::{ConfigCell, CtEntry, CtFlags, CtScope, FlowState, SourceFile, Tracked};
 
 const FILE: SourceFile = SourceFile::Ct;
 
@@ -86,6 +87,7 @@ fn find<F: FamilyMaps>(skb: Skb, packet: &mut Packet<F>, ingress: bool, verdict:
         && let Some(entry) = F::ct().get_ptr_mut(packet.key(forward))
     {
         if live(entry, now) && !reopens(entry, packet) && (ingress || belongs_to(entry, packet.rev_nat, 0)) {
+            packet.decision.tracked |= if ingress { Tracked::IN } else { Tracked::OUT };
             let report = touch(skb, entry, packet, false, false, now);
             // The ICMP type is not part of the tuple, but policy compares it: every such packet needs its own verdict.
             // SAFETY: as in `live`.
@@ -104,7 +106,9 @@ fn find<F: FamilyMaps>(skb: Skb, packet: &mut Packet<F>, ingress: bool, verdict:
                 // Otherwise, replies of the new flow would match the entry of the old one.
                 F::ct().remove(packet.reverse_key(reverse));
             } else {
+                packet.decision.tracked |= if ingress { Tracked::REPLY_OF_OUT } else { Tracked::REPLY_OF_IN };
                 note_reply(packet, entry);
+                packet.decision.is_steady &= packet.reply_flags & CtFlags::PROXY == 0;
                 // Envoy's own connection may have the same tuple, and its end is not that of the pod's.
                 let is_other =
                     packet.proto == TCP && packet.reply_flags & CtFlags::PROXY != 0 && !proxy::is_sender(skb);
@@ -225,7 +229,9 @@ pub fn insert<F: FamilyMaps>(skb: Skb, packet: &mut Packet<F>, now: u32, seed: S
     if seed.scope == CtScope::PORT {
         packet.key.rev_nat = seed.rev_nat;
     }
-    if F::ct().insert(&packet.key, entry, mode) { Ok(()) } else { Err(fault!(CT_INSERTION_FAILED)) }
+    let is_inserted = F::ct().insert(&packet.key, entry, mode);
+    generations::note_changed(packet);
+    if is_inserted { Ok(()) } else { Err(fault!(CT_INSERTION_FAILED)) }
 }
 
 /// Remembers that this packet of an established flow was allowed. Policy changed, or a relabelled
@@ -252,13 +258,13 @@ pub fn reopens<F: FamilyMaps>(entry: *mut CtEntry, packet: &Packet<F>) -> bool {
     packet.is_syn() && unsafe { (*entry).flags } & CtFlags::CLOSED != 0
 }
 
-/// Counts a packet of a known flow. Returns whether to report it to monitors. The entry of a service sees the
+/// Counts a packet of the flow with [`Packet::key`]. Returns whether to report it to monitors. The entry of a service sees the
 /// opening side only.
 #[inline(always)]
 pub fn touch<F: FamilyMaps>(
     skb: Skb,
     entry: *mut CtEntry,
-    packet: &Packet<F>,
+    packet: &mut Packet<F>,
     reply: bool,
     of_service: bool,
     now: u32,
@@ -282,6 +288,10 @@ pub fn touch<F: FamilyMaps>(
     if flags != entry.flags {
         entry.flags = flags;
     }
+    if flags & CtFlags::CLOSED != 0 {
+        // Other CPUs and the other direction may have cached the flow.
+        generations::note_changed(packet);
+    }
     if !was_closed && life != entry.lifetime {
         entry.lifetime = life;
     }
@@ -289,6 +299,8 @@ pub fn touch<F: FamilyMaps>(
         if reply { (entry.tcp_reply, entry.reported_reply) } else { (entry.tcp_forward, entry.reported_forward) };
     let fresh = packet.tcp_flags & !seen != 0;
     if fresh || now >= reported + CT_REPORT.load() {
+        // Short connections have hardly any other packets, and so never pay for an entry in the cache.
+        packet.decision.is_steady = false;
         if reply {
             entry.tcp_reply = seen | packet.tcp_flags;
             entry.reported_reply = now;
@@ -303,7 +315,13 @@ pub fn touch<F: FamilyMaps>(
 
 /// Updates the TCP state and returns the new timeout of the flow.
 #[inline(always)]
-pub fn advance<F: FamilyMaps>(skb: Skb, flags: &mut u16, packet: &Packet<F>, reply: bool, of_service: bool) -> u32 {
+pub fn advance<F: FamilyMaps>(
+    skb: impl Buffer,
+    flags: &mut u16,
+    packet: &Packet<F>,
+    reply: bool,
+    of_service: bool,
+) -> u32 {
     if packet.proto != TCP {
         return if of_service { CT_SERVICE_ANY.load() } else { CT_ANY.load() };
     }

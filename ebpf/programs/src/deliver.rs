@@ -5,8 +5,9 @@ use crate::{
     ct::{self, Seed, Verdict},
     endpoint::Row,
     event::{self, TraceContext},
+    exit,
     fault::{Fault, fault},
-    lb, metrics,
+    generations, lb, metrics,
     packet::{Packet, TCP},
     parse::Parse,
     policy, proxy,
@@ -14,7 +15,7 @@ use crate::{
     skb::Skb,
 };
 use aya_ebpf::helpers::generated::bpf_redirect_peer;
-use ebpf_abi::{CtFlags, CtScope, Direction, FORWARDED, FlowState, SourceFile, TracePoint};
+use ebpf_abi::{CtFlags, CtScope, Direction, Exit, FORWARDED, FlowState, SourceFile, TracePoint};
 
 const FILE: SourceFile = SourceFile::Deliver;
 
@@ -41,6 +42,7 @@ pub fn admit<F: Parse + Rewrite>(
         if packet.is_syn() {
             // With the entry of an earlier flow, the pod's answers would go straight to the client.
             F::ct().remove(packet.key(CtScope::IN));
+            generations::note_changed(packet);
             trace.state = FlowState::NEW;
         }
         metrics::count(FORWARDED, Direction::INGRESS, packet.len);
@@ -106,7 +108,9 @@ pub fn local<F: Parse + Rewrite>(
     now: u32,
 ) -> Result<i32, Fault> {
     let report = admit(skb, trace, packet, endpoint, source, origin, now)?;
-    enter(skb, trace, packet, endpoint, report)
+    let action = enter(skb, trace, packet, endpoint, report)?;
+    exit::note(packet, trace, Exit::POD);
+    Ok(action)
 }
 
 /// Decrements the hop limit, sets the MAC addresses, and redirects to the pod's side of the veth.
@@ -125,6 +129,7 @@ pub fn enter<F: Parse + Rewrite>(
     rewrite::flush(skb, packet)?;
     bandwidth::admit(skb, endpoint.id())?;
     let ifindex = address_to(skb, packet, endpoint)?;
+    (packet.decision.next_hop, packet.decision.endpoint) = (ifindex, trace.to_endpoint);
     event::handed_on(skb, trace, TracePoint::TO_LXC, report);
     // SAFETY: the arguments are numbers; this is an ingress hook.
     Ok(unsafe { bpf_redirect_peer(ifindex, 0) } as i32)

@@ -5,7 +5,7 @@
 mod backend_node;
 mod first_node;
 mod geneve_option;
-mod option;
+pub mod option;
 
 pub use backend_node::arrive;
-pub use first_node::{flags_for, forward, pass_on_error};
+pub use first_node::{flags_for, forward, needs_option, pass_on_error};

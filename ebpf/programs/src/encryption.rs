@@ -91,10 +91,16 @@ pub fn leave<F: Family>(skb: Skb) -> Result<i32, Fault> {
     action(global!(encrypted_end4, encrypted_end6, check_departure(skb))).map(|action| action.unwrap_or(ACT_NEXT))
 }
 
+/// Whether [`check_tunnel`] has anything to check.
+#[inline(always)]
+pub fn may_refuse(skb: Skb) -> bool {
+    is_on() && !Mark(skb.mark()).is_decrypted()
+}
+
 /// For a packet that comes out of the tunnel.
 #[inline(always)]
 pub fn check_tunnel<F: Family>(skb: Skb) -> Result<(), Fault> {
-    if !is_on() || Mark(skb.mark()).is_decrypted() {
+    if !may_refuse(skb) {
         return Ok(());
     }
     action(global!(clear_tunnel4, clear_tunnel6, check_clear_tunnel(skb))).map(drop)
@@ -103,10 +109,12 @@ pub fn check_tunnel<F: Family>(skb: Skb) -> Result<(), Fault> {
 /// For a packet of a pod that the stack routes to another node. The stack encrypts before `netdev_out` translates, so a pod
 /// that has asked this node's port would get the answer from the backend's own address.
 #[inline(always)]
-pub fn exempt_translated_reply<F: FamilyMaps>(skb: Skb, packet: &mut Packet<F>) {
-    if IPSEC.load() != 0 && nat::applies(packet) && nat::knows(skb, packet, CtScope::OUT) {
+pub fn exempts_translated_reply<F: FamilyMaps>(skb: Skb, packet: &mut Packet<F>) -> bool {
+    let is_exempt = IPSEC.load() != 0 && nat::applies(packet) && nat::knows(skb, packet, CtScope::OUT);
+    if is_exempt {
         skb.set_mark(Mark::PAST_IPSEC);
     }
+    is_exempt
 }
 
 /// Notes for events whether a packet to this identity on the node at `tunnel` will be encrypted.

@@ -96,6 +96,7 @@ fn judge_client<F: Parse>(skb: Skb, packet: &mut Packet<F>, source: u32, may_be_
     if !is_own_address::<F>(&packet.daddr()) || packet.icmp == Icmp::Error {
         return Fault::into_result(Ok(()));
     }
+    packet.decision.is_steady = false;
     let source = if source == BY_ADDRESS { identity::<F>(&packet.saddr()) } else { source };
     let mut trace = TraceContext::new(Direction::INGRESS, F::V6);
     // The host's own packets do not arrive at a device.

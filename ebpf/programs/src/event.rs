@@ -146,12 +146,18 @@ pub fn translated<F: Family>(skb: Skb, packet: &mut Packet<F>) {
 
 #[inline(always)]
 fn emit_translation<F: Family>(skb: Skb, packet: &mut Packet<F>) -> bool {
+    translated_at(skb.ifindex(), packet)
+}
+
+/// The same without a function of its own.
+#[inline(always)]
+pub fn translated_at<F: Family>(ifindex: u32, packet: &Packet<F>) -> bool {
     if !is_monitored() {
         return false;
     }
-    let event = reserve(Direction::SERVICE, skb.len());
+    let event = reserve(Direction::SERVICE, packet.len);
     if !event.is_null() {
-        submit_translation::<F>(event, packet.len, skb.ifindex(), &packet.flow, &packet.target);
+        submit_translation::<F>(event, packet.len, ifindex, &packet.flow, &packet.target);
     }
     true
 }
@@ -198,6 +204,11 @@ fn submit_translation<F: Family>(
 #[inline(always)]
 pub fn is_monitored() -> bool {
     CONFIG.get(ConfigCell::Monitor as u32).is_some_and(|cell| *cell as u8 != 0)
+}
+
+#[inline(always)]
+pub fn reports_every_packet() -> bool {
+    CONFIG.get(ConfigCell::Monitor as u32).is_some_and(|cell| (*cell as u8).wrapping_sub(1) <= MonitorLevel::Low as u8)
 }
 
 /// Room in the ring; null if it is full.

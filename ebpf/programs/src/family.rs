@@ -6,7 +6,7 @@ use crate::globals::{
     POD_NET4, POD_NET6, ROUTER4, ROUTER6,
 };
 use core::mem::offset_of;
-use ebpf_abi::{Addr4, Addr6, Endpoint, Uplink, reserved};
+use ebpf_abi::{Addr4, Addr6, Endpoint, Fold, Uplink, reserved};
 
 /// Length of an Ethernet header.
 pub const ETH: u32 = 14;
@@ -15,7 +15,7 @@ const HOPS: u8 = 64;
 pub const DESTINATION_OPTIONS: u8 = 60;
 
 pub trait Family: Copy + 'static {
-    type Addr: Copy;
+    type Addr: Fold;
     /// The fixed IP header.
     type Header: Copy;
     const V6: bool;
@@ -39,6 +39,13 @@ pub trait Family: Copy + 'static {
     fn plain_protocol(header: &Self::Header) -> Option<u8>;
     /// Replaces the addresses, and counts a hop.
     fn forward(header: &mut Self::Header, saddr: Self::Addr, daddr: Self::Addr);
+    /// Replaces the addresses, whose sum changes by `difference`.
+    fn set_addrs(header: &mut Self::Header, addrs: &[Self::Addr; 2], difference: u32);
+    /// The two bits of explicit congestion notification.
+    fn ecn(header: &Self::Header) -> u8;
+    fn hops(header: &Self::Header) -> u8;
+    /// The number of the next header, and its distance from this one.
+    fn next(header: &Self::Header) -> (u8, u32);
     /// Announces an option of `len` bytes for the destination, whose words add up to `sum`.
     fn count_option(header: &mut Self::Header, len: u16, sum: u32);
     fn of_uplink(uplink: &Uplink) -> Self::Addr;
@@ -140,6 +147,23 @@ impl Family for V4 {
         (header.ttl, header.saddr, header.daddr) = (header.ttl - 1, saddr, daddr);
     }
     #[inline(always)]
+    fn set_addrs(header: &mut Header4, addrs: &[Addr4; 2], difference: u32) {
+        [header.saddr, header.daddr] = *addrs;
+        header.check = checksum::replace(header.check, 0, difference);
+    }
+    #[inline(always)]
+    fn ecn(header: &Header4) -> u8 {
+        header.tos & 3
+    }
+    #[inline(always)]
+    fn hops(header: &Header4) -> u8 {
+        header.ttl
+    }
+    #[inline(always)]
+    fn next(header: &Header4) -> (u8, u32) {
+        (header.proto, u32::from(header.version_ihl & 0xf) * 4)
+    }
+    #[inline(always)]
     fn count_option(header: &mut Header4, len: u16, sum: u32) {
         header.version_ihl += len as u8 / 4;
         (header.len, header.check) = ((u16::from_be(header.len) + len).to_be(), 0);
@@ -239,6 +263,22 @@ impl Family for V6 {
     #[inline(always)]
     fn forward(header: &mut Header6, saddr: Addr6, daddr: Addr6) {
         (header.hops, header.saddr, header.daddr) = (header.hops - 1, saddr, daddr);
+    }
+    #[inline(always)]
+    fn set_addrs(header: &mut Header6, addrs: &[Addr6; 2], _difference: u32) {
+        [header.saddr, header.daddr] = *addrs;
+    }
+    #[inline(always)]
+    fn ecn(header: &Header6) -> u8 {
+        (u32::from_be(header.flow) >> 20) as u8 & 3
+    }
+    #[inline(always)]
+    fn hops(header: &Header6) -> u8 {
+        header.hops
+    }
+    #[inline(always)]
+    fn next(header: &Header6) -> (u8, u32) {
+        (header.next, size_of::<Header6>() as u32)
     }
     #[inline(always)]
     fn count_option(header: &mut Header6, len: u16, _sum: u32) {

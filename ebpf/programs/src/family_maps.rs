@@ -3,7 +3,7 @@
 use crate::{
     family::{Family, V4, V6},
     flow_maps::FlowMaps,
-    maps::{self, Backends, Endpoints, Ipcache, IpcacheLpm, ReverseNats, Services},
+    maps::{self, Backends, Endpoints, FlowCache, Ipcache, IpcacheLpm, ReverseNats, Services},
     packet::Packet,
 };
 use ebpf_abi::{Addr4, Addr6, CtEntry, NatEntry, ServiceKey};
@@ -11,6 +11,7 @@ use ebpf_abi::{Addr4, Addr6, CtEntry, NatEntry, ServiceKey};
 pub trait FamilyMaps: Family {
     /// This CPU's scratch space for a packet.
     fn packet() -> Option<*mut Packet<Self>>;
+    fn flow_cache() -> &'static FlowCache<Self::Addr>;
     fn endpoints() -> &'static Endpoints<Self::Addr>;
     fn ipcache() -> &'static Ipcache<Self::Addr>;
     fn ipcache_lpm() -> &'static IpcacheLpm<Self::Addr>;
@@ -23,7 +24,11 @@ pub trait FamilyMaps: Family {
 
 macro_rules! map_accessors {
     ($addr:ty, $endpoints:ident, $ipcache:ident, $lpm:ident, $ct:ident, $ct_any:ident,
-     $services:ident, $backends:ident, $reverse:ident, $nat:ident, $nat_any:ident, $packet:ident) => {
+     $services:ident, $backends:ident, $reverse:ident, $nat:ident, $nat_any:ident, $packet:ident, $cache:ident) => {
+        #[inline(always)]
+        fn flow_cache() -> &'static FlowCache<$addr> {
+            &maps::$cache
+        }
         #[inline(always)]
         fn nat() -> FlowMaps<$addr, NatEntry<$addr>> {
             FlowMaps { tcp: &maps::$nat, any: &maps::$nat_any }
@@ -76,7 +81,8 @@ impl FamilyMaps for V4 {
         REVERSE_NAT4,
         NAT4,
         NAT_ANY4,
-        PACKET4
+        PACKET4,
+        FLOW_CACHE4
     );
 }
 
@@ -93,6 +99,7 @@ impl FamilyMaps for V6 {
         REVERSE_NAT6,
         NAT6,
         NAT_ANY6,
-        PACKET6
+        PACKET6,
+        FLOW_CACHE6
     );
 }

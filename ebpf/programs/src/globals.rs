@@ -85,6 +85,16 @@ globals! {
     ENVOY_CONFIG: u8 = 0;
     ANNOUNCES: u8 = 0;
     BANDWIDTH: u8 = 0;
+    /// Sets of each flow cache; 0: there is none.
+    FLOW_CACHE_SETS: u32 = 0;
+    /// 1: the programs write and remove the tunnel's headers.
+    ENCAPSULATES: u8 = 0;
+    /// The first of the source ports that the tunnel's device uses, and their number.
+    TUNNEL_SOURCE_PORTS: [u32; 2] = [32_768, 28_231];
+    /// 1: packets go between pods and the node's devices without the host's stack.
+    HOST_ROUTING: u8 = 0;
+    /// 1: the sockets of pods are given backends too.
+    BALANCES_POD_SOCKETS: u8 = 0;
     /// 1: the tunnel is Geneve, not VXLAN.
     GENEVE: u8 = 0;
     /// 1: DSR takes the tunnel, and names the frontend in an option of Geneve.

@@ -15,9 +15,13 @@ pub fn next(_skb: Skb, _ethertype: u16) -> i32 {
 }
 
 /// Makes the program `$name` of a hook. IPv4 and IPv6 packets take `walk::<F>`, which is in the same file; `$other` decides
-/// on all others by their EtherType. A hook that answers packets names the helper that sends them back.
+/// on all others by their EtherType. A hook that answers packets names the helper that sends them back. One with fast
+/// paths names a function that calls `run::<F>` for the remaining packets.
 macro_rules! hook {
     ($name:ident, $attached:ident, $direction:expr, $other:expr $(, answer by $redirect:ident)?) => {
+        hook!($name, $attached, $direction, $other $(, answer by $redirect)?; first run);
+    };
+    ($name:ident, $attached:ident, $direction:expr, $other:expr $(, answer by $redirect:ident)?; first $first:ident) => {
         // Not every hook parses packets.
         const _: crate::skb::Attached = ATTACHED;
         const ATTACHED: crate::skb::Attached = crate::skb::Attached::$attached;
@@ -27,8 +31,8 @@ macro_rules! hook {
             use crate::{drop_packet, family::{V4, V6}};
             let skb = Skb(ctx.skb.skb);
             let action = match skb.ethertype() {
-                V4::ETHERTYPE => run::<V4>(skb),
-                V6::ETHERTYPE => run::<V6>(skb),
+                V4::ETHERTYPE => $first::<V4>(skb),
+                V6::ETHERTYPE => $first::<V6>(skb),
                 other => $other(skb, other),
             };
             // Done here, where the stack of the walk is free again.

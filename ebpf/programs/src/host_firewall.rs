@@ -40,6 +40,7 @@ fn to_host<F: Parse>(skb: Skb, packet: &mut Packet<F>, source: u32) -> bool {
     if HOST_FIREWALL.load() == 0 || !is_host::<F>(&packet.daddr()) {
         return true;
     }
+    packet.decision.is_steady = false;
     let source = if source == BY_ADDRESS { identity::<F>(&packet.saddr()) } else { source };
     // The host's own packets do not arrive at a device.
     let source = if source == reserved::HOST { F::world() } else { source };

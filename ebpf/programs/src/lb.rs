@@ -18,7 +18,7 @@ use crate::{
 };
 use aya_ebpf::bindings::{BPF_ANY, BPF_NOEXIST};
 use ebpf_abi::{
-    BackendState, CtEntry, CtFlags, CtScope, ServiceEntry, ServiceFlags, ServiceKey, ServiceScope, SourceFile,
+    BackendState, CtEntry, CtFlags, CtScope, ServiceEntry, ServiceFlags, ServiceKey, ServiceScope, SourceFile, Tracked,
 };
 
 const FILE: SourceFile = SourceFile::Lb;
@@ -98,6 +98,8 @@ fn remembered<F: FamilyMaps>(skb: Skb, packet: &mut Packet<F>, now: u32) -> bool
     if !is_usable(packet, entry, now) {
         return false;
     }
+    packet.decision.tracked |= Tracked::SERVICE;
+    packet.decision.backend_id = entry.backend_id;
     ct::touch(skb, entry, packet, false, true, now);
     if entry.flags & CtFlags::CLOSED == CtFlags::FORWARD_CLOSING {
         subprogram!(close_service4, close_service6, close_with_flow(skb, packet));

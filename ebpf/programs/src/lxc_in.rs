@@ -9,30 +9,50 @@ use crate::{
     endpoint::Row,
     envoy_config,
     event::{self, TraceContext},
-    family::Family,
+    exit,
+    family::{ETH, Family},
     fault::{Fault, fault},
+    flow_cache::{self, MISS},
     globals::{CHECKS_SOURCE, NATIVE_ROUTING, REJECT_DENIED},
     hook::hook,
-    host_firewall, ipcache, lb, metrics,
+    host_firewall, host_routing, ipcache, lb, metrics,
     packet::{Icmp, Packet},
     parse::Parse,
     policy, proxy,
     rewrite::{self, Rewrite},
     skb::{ACT_OK, Skb, reread},
-    source_port, to_node,
+    source_port,
+    subprogram::global,
+    to_node,
 };
 use aya_ebpf::helpers::generated::bpf_redirect_peer;
-use ebpf_abi::{CtFlags, CtScope, Direction, FORWARDED, FlowState, PolicyEntry, SourceFile, TracePoint, reserved};
+use ebpf_abi::{
+    CtFlags, CtScope, Direction, Exit, FORWARDED, FlowState, PolicyEntry, SourceFile, TracePoint, reserved,
+};
 
 const FILE: SourceFile = SourceFile::LxcIn;
 const ETHERTYPE_ARP: u16 = 0x0806;
 /// Smaller values are lengths, not EtherTypes.
 const ETHERTYPE_MIN: u16 = 0x0600;
 
-hook!(lxc_in, Ingress, Direction::EGRESS, other, answer by bpf_redirect_peer);
+hook!(lxc_in, Ingress, Direction::EGRESS, other, answer by bpf_redirect_peer; first cached);
 
-/// ARP passes, because the pod needs it to find its gateway.
 #[inline(always)]
+fn cached<F: Parse + Rewrite>(skb: Skb) -> i32 {
+    skb.clear_queue();
+    match global!(cached_of_pod4, cached_of_pod6, repeat(skb)) {
+        MISS => exit::after_walk::<F>(skb, run::<F>(skb)),
+        action => action,
+    }
+}
+
+#[inline(always)]
+fn repeat<F: Parse + Rewrite>(skb: Skb) -> i32 {
+    flow_cache::find::<F>(skb, ETH, skb.ifindex()).map_or(MISS, |entry| flow_cache::forward::<F>(skb, entry, true))
+}
+
+/// ARP passes, because the pod needs it to find its gateway. Inlined, its locals would count against the stack of the walk.
+#[inline(never)]
 fn other(skb: Skb, ethertype: u16) -> i32 {
     let fault = match ethertype {
         ETHERTYPE_ARP => return ACT_OK,
@@ -46,7 +66,6 @@ fn other(skb: Skb, ethertype: u16) -> i32 {
 fn walk<F: Parse + Rewrite>(skb: Skb, trace: &mut TraceContext) -> Result<i32, Fault> {
     let Some(me) = Row::of_device(skb) else { return Err(fault!(ENDPOINT_NOT_READY)) };
     (trace.src_identity, trace.endpoint) = (me.identity(), me.id());
-    skb.clear_queue();
     event::entered(skb, trace, TracePoint::FROM_LXC);
     if me.is_locked_down() {
         return Err(fault!(ENDPOINT_NOT_READY));
@@ -76,6 +95,7 @@ fn walk<F: Parse + Rewrite>(skb: Skb, trace: &mut TraceContext) -> Result<i32, F
     }
     let now = clock::now();
     if F::equal(packet.daddr(), F::loopback()) {
+        packet.decision.is_steady = false;
         if let Some(action) = hairpin_reply(skb, trace, packet, me, now)? {
             return Ok(action);
         }
@@ -162,7 +182,8 @@ fn walk<F: Parse + Rewrite>(skb: Skb, trace: &mut TraceContext) -> Result<i32, F
         && !to_node::is_masqueraded(skb, packet, identity, flow.is_new())
     {
         event::handed_on(skb, trace, TracePoint::TO_OVERLAY, flow.report);
-        return encap::send(skb, tunnel, trace.src_identity);
+        packet.decision.next_hop = tunnel;
+        return Ok(exit::note(packet, trace, Exit::TUNNEL));
     }
     if tunnel == 0 && flow.is_forward() && egress::divert(skb, packet, trace.src_identity, identity)? {
         event::handed_on(skb, trace, TracePoint::TO_OVERLAY, flow.report);
@@ -171,11 +192,11 @@ fn walk<F: Parse + Rewrite>(skb: Skb, trace: &mut TraceContext) -> Result<i32, F
     enter_host(skb, packet, trace.src_identity)?;
     let point = if identity == reserved::HOST { TracePoint::TO_HOST } else { TracePoint::TO_STACK };
     event::handed_on(skb, trace, point, flow.report);
-    skb.mark_identity(trace.src_identity);
-    if tunnel != 0 {
-        encryption::exempt_translated_reply(skb, packet);
+    if tunnel != 0 && encryption::exempts_translated_reply(skb, packet) {
+        return Ok(ACT_OK);
     }
-    Ok(ACT_OK)
+    let is_routed = may_skip_stack && host_routing::applies(identity, tunnel, flow.is_forward());
+    Ok(exit::note(packet, trace, if is_routed { Exit::UPLINK } else { Exit::STACK }))
 }
 
 #[inline(always)]

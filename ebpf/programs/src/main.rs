@@ -10,6 +10,8 @@
 //!   outside ──> (xdp) ──> netdev_in ──> host stack ──> netdev_out ──> outside
 //!   process of the node ──> sockets ──> host stack
 //! ```
+//! Packets of known flows skip most of a hook: see `flow_cache`. `tunnel` and `host_routing` are options that lead past the host's stack.
+//!
 //! The programs write the maps of flows and the metrics, and user space all others; a restart of it changes nothing here.
 #![no_std]
 #![no_main]
@@ -32,15 +34,20 @@ mod encryption;
 mod endpoint;
 mod envoy_config;
 mod event;
+mod exit;
 mod family;
 mod family_maps;
 mod fault;
+mod flow_cache;
 mod flow_maps;
 mod fragment;
 mod from_host;
+mod from_uplink;
+mod generations;
 mod globals;
 mod hook;
 mod host_firewall;
+mod host_routing;
 mod host_services;
 mod ipcache;
 mod lb;
@@ -63,6 +70,7 @@ mod ranges;
 mod rewrite;
 mod routing_loop;
 mod sctp;
+mod segment;
 mod select;
 mod skb;
 mod sockets;
@@ -72,6 +80,7 @@ mod source_rules;
 mod subprogram;
 mod to_node;
 mod to_proxy;
+mod tunnel;
 mod xdp;
 
 #[panic_handler]

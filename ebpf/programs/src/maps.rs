@@ -8,16 +8,18 @@
 use crate::{
     family::{V4, V6},
     packet::Packet,
+    tunnel::Paths,
 };
 use aya_ebpf::{
     btf_maps::{Array, HashMap, HashOfMaps, LpmTrie, LruHashMap, PerCpuArray, RingBuf},
     macros::btf_map,
 };
 use ebpf_abi::{
-    Addr4, Addr6, AffinityEntry, AffinityKey, AffinityMatch, Announced, AtDevice, Backend, Bandwidth, ConfigCell,
-    Counter, CtEntry, CtKey, EarlyFragment, EgressEntry, EgressKey, EncryptionPeer, Endpoint, Event, FragmentEntry,
-    FragmentKey, IpcacheEntry, Listed, METRIC_CELLS, MaglevKey, MaglevPart, NatEntry, PolicyEntry, PolicyKey, Proof,
-    ReverseNat, Service4Key, Service6Key, ServiceEntry, SocketKey, Uplink, maps::*,
+    Addr4, Addr6, AffinityEntry, AffinityKey, AffinityMatch, Announced, AtDevice, Backend, Bandwidth, CacheCounts,
+    CacheSet, ConfigCell, Counter, CtEntry, CtKey, EarlyFragment, EgressEntry, EgressKey, EncryptionPeer, Endpoint,
+    Event, FragmentEntry, FragmentKey, Generations, IpcacheEntry, Listed, METRIC_CELLS, MaglevKey, MaglevPart,
+    NatEntry, PolicyEntry, PolicyKey, Proof, ReverseNat, Service4Key, Service6Key, ServiceEntry, SocketKey, Uplink,
+    maps::*,
 };
 
 /// A hash map that only user space writes.
@@ -30,6 +32,7 @@ pub type Flows<A, V> = LruHashMap<CtKey<A>, V, FLOWS_MAX>;
 pub type Services<K> = ReadHash<K, ServiceEntry, LB_MAX>;
 pub type Backends<A> = ReadHash<u32, Backend<A>, LB_MAX>;
 pub type ReverseNats<A> = ReadHash<u16, ReverseNat<A>, LB_MAX>;
+pub type FlowCache<A> = PerCpuArray<CacheSet<A>, CACHE_SETS>;
 pub type Ranges = LpmTrie<Listed, u32, LB_MAX, HASH_RO>;
 
 /// What does not fit on the stack while a fragment is tracked.
@@ -86,6 +89,14 @@ maps! {
     ANNOUNCED "announced": ReadHash<AtDevice, Announced, LB_MAX>;
     FRAGMENTS "fragments": LruHashMap<FragmentKey, FragmentEntry, FRAGMENTS_MAX>;
     EARLY_FRAGMENTS "early_fragments": LruHashMap<FragmentKey, EarlyFragment, EARLY_FRAGMENTS_MAX>;
+    XDP_DEVICES "xdp_devices": ReadHash<u32, Announced, UPLINKS_MAX>;
+    POD_NAMESPACES "pod_namespaces": ReadHash<u64, u32, ENDPOINTS_MAX>;
+    FLOW_CACHE4 "flow_cache4": FlowCache<Addr4>;
+    FLOW_CACHE6 "flow_cache6": FlowCache<Addr6>;
+    CACHE_COUNTS "cache_counts": PerCpuArray<CacheCounts, 1>;
+    GENERATIONS "generations": Array<Generations, 1, { MMAPABLE as usize }>;
+    /// Not pinned.
+    TUNNEL_PATHS "tunnel_paths": PerCpuArray<Paths, 1>;
     /// Not pinned.
     FRAGMENT_SCRATCH "fragment_scratch": PerCpuArray<FragmentScratch, 1>;
     METRICS "metrics": PerCpuArray<Counter, METRIC_CELLS>;

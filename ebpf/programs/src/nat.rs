@@ -7,10 +7,12 @@ use crate::{
     clock, ct, event,
     family_maps::FamilyMaps,
     fault::{Fault, fault},
+    generations,
     globals::{CT_SYN, EGRESS_GATEWAY, SERVES_OUTSIDE},
+    host_routing,
     packet::{Icmp, Packet, RST, UNKNOWN},
     rewrite::{self, Rewrite},
-    skb::Skb,
+    skb::{Buffer, Skb},
     source_port,
     subprogram::subprogram,
 };
@@ -63,11 +65,16 @@ pub fn begin<F: FamilyMaps>(skb: Skb, packet: &mut Packet<F>, backend_id: u32) -
 /// As [`begin`], for a target whose source is an address of the node.
 #[inline(always)]
 pub fn begin_from_node<F: FamilyMaps>(skb: Skb, packet: &mut Packet<F>) -> Result<(), Fault> {
-    // Lower ports are those of the node's servers, and some peers trust them.
+    avoid_low_port(packet);
+    begin(skb, packet, 0)
+}
+
+/// Lower ports are those of the node's servers, and some peers trust them.
+#[inline(always)]
+pub fn avoid_low_port<F: FamilyMaps>(packet: &mut Packet<F>) {
     if packet.has_ports() && u16::from_be(packet.sport) < source_port::LOWEST {
         packet.target.sport = source_port::random();
     }
-    begin(skb, packet, 0)
 }
 
 /// Whether this node gave the flow its backend, and its replies must come back through this node.
@@ -99,7 +106,7 @@ pub fn apply<F: Rewrite>(skb: Skb, packet: &mut Packet<F>) -> Result<(), Fault> 
 
 /// Sets the target from the flow's entry, and keeps the entries of both directions alive.
 #[inline(always)]
-fn find<F: FamilyMaps>(skb: Skb, packet: &mut Packet<F>) -> bool {
+pub fn find<F: FamilyMaps>(skb: impl Buffer, packet: &mut Packet<F>) -> bool {
     let now = clock::now();
     let Some(entry) = F::nat().get(&packet.flow).filter(|entry| is_usable(packet, entry, now)) else { return false };
     (packet.target, packet.nat_flags) = (entry.target(), entry.flags);
@@ -132,7 +139,7 @@ fn find<F: FamilyMaps>(skb: Skb, packet: &mut Packet<F>) -> bool {
 
 /// Notes a packet in the flags, and returns how long the entry lives. One that cannot see a connection's end would fill the map.
 #[inline(always)]
-fn advance<F: FamilyMaps>(skb: Skb, flags: &mut u16, packet: &Packet<F>, reply: bool) -> u32 {
+fn advance<F: FamilyMaps>(skb: impl Buffer, flags: &mut u16, packet: &Packet<F>, reply: bool) -> u32 {
     let life = ct::advance(skb, flags, packet, reply, false);
     if *flags & CtFlags::ONE_WAY != 0 && *flags & CtFlags::CLOSED != 0 { life.min(2 * CT_SYN.load()) } else { life }
 }
@@ -152,6 +159,12 @@ fn is_usable<F: FamilyMaps>(packet: &Packet<F>, entry: &NatEntry<F::Addr>, now: 
 /// Creates the entry for replies, which claims the port, and then that for this direction.
 #[inline(always)]
 fn create<F: FamilyMaps>(skb: Skb, packet: &mut Packet<F>, backend_id: u32) -> bool {
+    create_reply(skb, packet, backend_id) && subprogram!(store_nat4, store_nat6, store_and_report(skb, packet)) != 0
+}
+
+/// Leaves the entry for this direction in [`Packet::nat`].
+#[inline(always)]
+pub fn create_reply<F: FamilyMaps>(skb: impl Buffer, packet: &mut Packet<F>, backend_id: u32) -> bool {
     prepare_reply(packet);
     let (now, mut flags) = (clock::now(), packet.nat_flags);
     let lifetime = now + advance(skb, &mut flags, packet, false);
@@ -161,7 +174,12 @@ fn create<F: FamilyMaps>(skb: Skb, packet: &mut Packet<F>, backend_id: u32) -> b
     }
     packet.nat.to = packet.target;
     (packet.nat.reply, packet.nat_flags) = (0, packet.nat.flags);
-    subprogram!(store_nat4, store_nat6, store(skb, packet)) != 0
+    true
+}
+
+#[inline(always)]
+fn store_and_report<F: FamilyMaps>(skb: Skb, packet: &mut Packet<F>) -> bool {
+    store(packet, |packet| event::translated(skb, packet))
 }
 
 /// Not inlined, because the caller needs its stack.
@@ -172,7 +190,7 @@ fn prepare_reply<F: FamilyMaps>(packet: &mut Packet<F>) {
 
 /// Stores [`Packet::nat`]. If another CPU has just done so for the flow's second packet, that entry counts.
 #[inline(always)]
-fn store<F: FamilyMaps>(skb: Skb, packet: &mut Packet<F>) -> bool {
+pub fn store<F: FamilyMaps>(packet: &mut Packet<F>, report: impl FnOnce(&mut Packet<F>)) -> bool {
     if !F::nat().insert(&packet.flow, &packet.nat, BPF_NOEXIST) {
         // An entry without a backend does not count where one is wanted.
         let is_rival = |entry: &&mut NatEntry<_>| {
@@ -191,7 +209,7 @@ fn store<F: FamilyMaps>(skb: Skb, packet: &mut Packet<F>) -> bool {
         }
     }
     if !is_same::<F>(&packet.flow, &packet.target) {
-        event::translated(skb, packet);
+        report(packet);
     }
     true
 }
@@ -210,6 +228,9 @@ fn claim<F: FamilyMaps>(packet: &mut Packet<F>, now: u32, takes_closed: bool) ->
         _ => BPF_NOEXIST,
     };
     if F::nat().insert(&packet.key, &packet.nat, flags) {
+        if host_routing::is_on() {
+            generations::note_changed(packet);
+        }
         return true;
     }
     // A tuple has the identifier of an echo request as its destination port.

@@ -8,30 +8,58 @@ use crate::{
     event::TraceContext,
     family::Family,
     fault::{Fault, fault},
-    globals::{HOST_FIREWALL, NATIVE_ROUTING},
+    flow_cache::MISS,
+    from_uplink,
+    globals::{ENVOY_CONFIG, HOST_FIREWALL, NATIVE_ROUTING},
     hook::hook,
-    host_firewall, host_services, nat,
+    host_firewall,
+    host_routing::{self, THEN_DELIVER},
+    host_services, nat,
     outside_lb::{self, Arrival},
     packet::Icmp,
     parse::{self, Parse},
     rewrite::Rewrite,
     skb::{ACT_NEXT, ACT_REDIRECT, Skb},
+    tunnel,
 };
 use aya_ebpf::helpers::generated::bpf_redirect;
 use ebpf_abi::{CtScope, Direction, ServiceScope, SourceFile};
 
 const FILE: SourceFile = SourceFile::NetdevIn;
 
-hook!(netdev_in, Ingress, Direction::INGRESS, other, answer by bpf_redirect);
+hook!(netdev_in, Ingress, Direction::INGRESS, other, answer by bpf_redirect; first past_stack);
 
 #[inline(always)]
+fn past_stack<F: Parse + Rewrite>(skb: Skb) -> i32 {
+    let action = match tunnel::is_outer::<F>(skb) {
+        true => match if F::V6 { MISS } else { from_uplink::out_of_tunnel(skb) } {
+            MISS if !is_guarded() && ENVOY_CONFIG.load() == 0 => ACT_NEXT,
+            action => action,
+        },
+        false => from_uplink::cached::<F>(skb),
+    };
+    if skb.forget(action as u32) as i32 != MISS {
+        return action;
+    }
+    match run::<F>(skb) {
+        THEN_DELIVER if host_routing::is_on() => from_uplink::to_pod::<F>(skb, 0),
+        action => action,
+    }
+}
+
+#[inline(always)]
+fn is_guarded() -> bool {
+    HOST_FIREWALL.load() != 0 || encryption::is_on()
+}
+
+/// Inlined, its locals would count against the stack of the walk.
+#[inline(never)]
 fn other(skb: Skb, ethertype: u16) -> i32 {
     if ethertype == announce::ETHERTYPE_ARP && announce::is_on() {
         return announce::answer_arp(skb.0);
     }
     // The stack removes any number of priority tags, and would find a packet behind them that the firewall has not seen.
-    let is_guarded = HOST_FIREWALL.load() != 0 || encryption::is_on();
-    if is_guarded && matches!(ethertype, 0x8100 | 0x88a8) && !skb.is_of_vlan() {
+    if is_guarded() && matches!(ethertype, 0x8100 | 0x88a8) && !skb.is_of_vlan() {
         return drop_packet(skb, &TraceContext::new(Direction::INGRESS, false), fault!(UNSUPPORTED_L2));
     }
     ACT_NEXT
@@ -68,6 +96,9 @@ fn walk<F: Parse + Rewrite>(skb: Skb, trace: &mut TraceContext) -> Result<i32, F
         }
         if dsr::forward(skb, packet)? {
             return Ok(ACT_REDIRECT);
+        }
+        if let Some(action) = host_routing::receive(skb, packet) {
+            return Ok(action);
         }
     }
     envoy_config::enter(skb, packet, host_firewall::BY_ADDRESS, may_translate)?;

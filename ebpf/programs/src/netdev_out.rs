@@ -22,13 +22,24 @@ use crate::{
     skb::{ACT_NEXT, ACT_REDIRECT, Skb, l3},
     source_address, source_port, source_rules,
     subprogram::subprogram,
+    tunnel,
 };
 use aya_ebpf::helpers::generated::{bpf_redirect, bpf_redirect_neigh};
 use ebpf_abi::{CtScope, Direction, EgressEntry, SourceFile, is_remote_node, is_world, reserved};
 
 const FILE: SourceFile = SourceFile::NetdevOut;
 
-hook!(netdev_out, Egress, Direction::EGRESS, next, answer by bpf_redirect);
+hook!(netdev_out, Egress, Direction::EGRESS, next, answer by bpf_redirect; first unless_tunnel);
+
+/// Only the host's firewall and encryption have anything to do with the tunnel's packets.
+#[inline(always)]
+fn unless_tunnel<F: Parse + Rewrite>(skb: Skb) -> i32 {
+    if HOST_FIREWALL.load() == 0 && !encryption::is_on() && tunnel::is_outer::<F>(skb) {
+        ACT_NEXT
+    } else {
+        run::<F>(skb)
+    }
+}
 
 #[inline(always)]
 fn walk<F: Parse + Rewrite>(skb: Skb, trace: &mut TraceContext) -> Result<i32, Fault> {

@@ -16,15 +16,15 @@ pub const LOOPBACK_DEVICE: u32 = 1;
 #[derive(Default)]
 pub struct NextHop {
     family: u8,
-    proto: u8,
-    ports: [u16; 2],
+    pub proto: u8,
+    pub ports: [u16; 2],
     pub len: u16,
     pub ifindex: u32,
     class: u32,
     source: Addr6,
     destination: Addr6,
     vlan: u32,
-    pub source_mac: [u16; 3],
+    source_mac: [u16; 3],
     pub destination_mac: [u16; 3],
 }
 
@@ -67,6 +67,13 @@ impl NextHop {
             7 => Found::Route,
             _ => Found::Nothing,
         }
+    }
+
+    /// The addresses of an Ethernet header.
+    #[inline(always)]
+    pub fn macs(&self) -> [u16; 6] {
+        let (to, from) = (self.destination_mac, self.source_mac);
+        [to[0], to[1], to[2], from[0], from[1], from[2]]
     }
 
     /// Prepares the redirect to what was found. The programs at that device see the packet.

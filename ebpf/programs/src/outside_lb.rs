@@ -15,7 +15,7 @@ use crate::{
     skb::Skb,
     source_port,
 };
-use ebpf_abi::{ServiceFlags, SourceFile, is_world};
+use ebpf_abi::{ServiceEntry, ServiceFlags, SourceFile, is_world};
 
 const FILE: SourceFile = SourceFile::OutsideLb;
 
@@ -31,9 +31,7 @@ pub enum Arrival {
 #[inline(always)]
 pub fn begin<F: Parse + Rewrite>(skb: Skb, packet: &mut Packet<F>, arrival: Arrival) -> Result<bool, Fault> {
     let Some(service) = lb::frontend(packet) else { return Ok(false) };
-    if service.flags & ServiceFlags::SOURCE_RANGES != 0
-        && !ranges::contain::<F>(&SOURCE_RANGES, service.rev_nat, packet.saddr())
-    {
+    if !admits(packet, &service) {
         return Err(fault!(SOURCE_RANGE));
     }
     if service.count == 0 {
@@ -45,16 +43,7 @@ pub fn begin<F: Parse + Rewrite>(skb: Skb, packet: &mut Packet<F>, arrival: Arri
         }
         return Err(if has_some_elsewhere { fault!(NO_BACKEND) } else { fault!(NO_BACKEND).refused(&REJECT) });
     }
-    let draw = match service.flags & ServiceFlags::MAGLEV {
-        0 => select::random(),
-        _ => select::hash::<F>(&packet.flow, service.affinity_secs().is_none()),
-    };
-    let id = select::backend::<F>(&mut packet.service, &service, &packet.flow.saddr, draw);
-    lb::to_backend(packet, id).ok_or(fault!(NO_BACKEND))?;
-    // A pod could send there through another node, with any identity.
-    if packet.proto == UDP && packet.target.dport == TUNNEL_PORT.load().to_be() {
-        return Err(fault!(ENCAP_PROHIBITED));
-    }
+    let id = choose(packet, &service)?;
     let is_own = arrival == Arrival::Uplink && host_services::has_come_back(packet, &service);
     if arrival == Arrival::Uplink && service.flags & ServiceFlags::DIRECT_RETURN != 0 {
         packet.nat_flags = dsr::flags_for(packet);
@@ -64,6 +53,28 @@ pub fn begin<F: Parse + Rewrite>(skb: Skb, packet: &mut Packet<F>, arrival: Arri
     }
     nat::begin(skb, packet, id)?;
     nat::apply(skb, packet).map(|()| is_own)
+}
+
+#[inline(always)]
+pub fn admits<F: Parse>(packet: &Packet<F>, service: &ServiceEntry) -> bool {
+    service.flags & ServiceFlags::SOURCE_RANGES == 0
+        || ranges::contain::<F>(&SOURCE_RANGES, service.rev_nat, packet.saddr())
+}
+
+/// Leaves a backend in [`Packet::target`], and returns its id.
+#[inline(always)]
+pub fn choose<F: Parse>(packet: &mut Packet<F>, service: &ServiceEntry) -> Result<u32, Fault> {
+    let draw = match service.flags & ServiceFlags::MAGLEV {
+        0 => select::random(),
+        _ => select::hash::<F>(&packet.flow, service.affinity_secs().is_none()),
+    };
+    let id = select::backend::<F>(&mut packet.service, service, &packet.flow.saddr, draw);
+    lb::to_backend(packet, id).ok_or(fault!(NO_BACKEND))?;
+    // A pod could send there through another node, with any identity.
+    if packet.proto == UDP && packet.target.dport == TUNNEL_PORT.load().to_be() {
+        return Err(fault!(ENCAP_PROHIBITED));
+    }
+    Ok(id)
 }
 
 /// A client in the mesh also reaches the backend directly or through its cluster IP, and may use the same port for that. The

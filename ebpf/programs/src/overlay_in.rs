@@ -7,21 +7,45 @@ use crate::{
     endpoint::Row,
     envoy_config,
     event::{self, TraceContext},
-    family::Family,
+    exit,
+    family::{ETH, Family},
     fault::{Fault, fault},
-    globals::{SERVES_OUTSIDE, USES_TUNNEL},
+    flow_cache::{self, FROM_TUNNEL, MISS},
+    globals::{DIRECT_RETURN, SERVES_OUTSIDE, USES_TUNNEL},
     hook::hook,
     host_firewall, ipcache, metrics, nat,
     outside_lb::{self, Arrival},
     parse::Parse,
     rewrite::Rewrite,
     skb::{ACT_OK, Skb},
+    subprogram::global,
 };
 use ebpf_abi::{CtFlags, CtScope, Direction, FORWARDED, ServiceScope, SourceFile, TracePoint, is_world, reserved};
 
 const FILE: SourceFile = SourceFile::OverlayIn;
 
-hook!(overlay_in, Ingress, Direction::INGRESS, other);
+hook!(overlay_in, Ingress, Direction::INGRESS, other; first cached);
+
+#[inline(always)]
+fn cached<F: Parse + Rewrite>(skb: Skb) -> i32 {
+    match global!(cached_of_node4, cached_of_node6, repeat(skb)) {
+        MISS => exit::after_walk::<F>(skb, run::<F>(skb)),
+        action => action,
+    }
+}
+
+#[inline(always)]
+fn repeat<F: Parse + Rewrite>(skb: Skb) -> i32 {
+    let vni = if flow_cache::is_on() && !encryption::may_refuse(skb) { encap::vni(skb) } else { encap::NO_VNI };
+    let entry = match vni == encap::NO_VNI || (DIRECT_RETURN.load() != 0 && is_world(vni)) {
+        true => flow_cache::skip::<F>(),
+        false => flow_cache::find::<F>(skb, ETH, FROM_TUNNEL | vni),
+    };
+    entry.map_or(MISS, |entry| {
+        skb.set_to_host();
+        flow_cache::forward::<F>(skb, entry, false)
+    })
+}
 
 /// Inlined, its locals would count against the stack of the deepest walk, which has none to spare on Linux 5.10.
 #[inline(never)]

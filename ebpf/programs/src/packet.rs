@@ -1,6 +1,6 @@
 //! A parsed packet: the fields that the programs read and rewrite.
 
-use crate::{family::Family, globals::TUNNEL_PORT};
+use crate::{family::Family, flow_cache::Decision, globals::TUNNEL_PORT};
 use ebpf_abi::{CtKey, EgressKey, LpmKey, NatEntry, ServiceKey};
 
 pub const TCP: u8 = 6;
@@ -82,6 +82,7 @@ pub struct Packet<F: Family> {
     pub egress: LpmKey<EgressKey>,
     /// The flags of the flow's NAT entry, or those that a new one is to have.
     pub nat_flags: u16,
+    pub decision: Decision<F::Addr>,
 }
 
 impl<F: Family> Packet<F> {

@@ -49,6 +49,7 @@ pub fn enforce<F: Parse>(
     if flow.decided {
         return Ok(());
     }
+    packet.decision.is_steady = false;
     let is_listener = scope == CtScope::OUT && envoy_config::is_listener(packet, decided.remote);
     if is_listener && envoy_config::keeps_source(packet.dport) {
         return Ok(());

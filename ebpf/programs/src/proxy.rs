@@ -78,6 +78,8 @@ pub fn awaits<F: Family>(skb: Skb, packet: &mut Packet<F>) -> bool {
 
 #[inline(always)]
 fn has_socket<F: Family>(skb: Skb, packet: &mut Packet<F>) -> bool {
+    // Sockets come and go without a word to the flow cache.
+    packet.decision.is_steady = false;
     // The pod may have chosen the same port as the proxy, whose answers to it then look like the server's.
     let (sender, is_error) = (Mark(skb.mark()), packet.icmp == Icmp::Error);
     // A listener's client is the pod itself if the pod has such a flow, and otherwise the listener of a CiliumEnvoyConfig.

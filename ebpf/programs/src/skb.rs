@@ -56,7 +56,7 @@ macro_rules! fields {
 }
 
 impl Skb {
-    fields!(len, protocol, ifindex, ingress_ifindex, mark, vlan_present, vlan_tci);
+    fields!(len, protocol, ifindex, ingress_ifindex, mark, vlan_present, vlan_tci, pkt_type, gso_size, gso_segs);
 
     /// Whether the frame is for another device. A tag with the number 0 has only a priority, and the stack ignores it.
     #[inline(always)]
@@ -147,6 +147,26 @@ impl Skb {
             core::ptr::copy_nonoverlapping(place.cast::<u32>(), (&raw mut *to).cast::<u32>(), size_of::<T>() / 4)
         };
         true
+    }
+
+    /// The integers at `offset`, in place. The verifier refuses their use after a helper that may move the packet.
+    #[inline(always)]
+    pub fn at<T>(self, offset: u32) -> Option<&'static mut T> {
+        // SAFETY: as in `load`.
+        self.near::<T>(offset).map(|place| unsafe { &mut *place })
+    }
+
+    /// Makes so many bytes available to [`Self::at`], or all of a shorter packet.
+    #[inline(always)]
+    pub fn pull<const BYTES: usize>(self) {
+        // SAFETY: as for the fields; the helper checks the length.
+        unsafe {
+            let (data, end) = (read_volatile(&raw const (*self.0).data), read_volatile(&raw const (*self.0).data_end));
+            let wanted = self.len().min(BYTES as u32);
+            if u64::from(end).wrapping_sub(data.into()) < wanted.into() {
+                bpf_skb_pull_data(self.0, wanted);
+            }
+        }
     }
 
     /// Pointer to `T` at `offset`, after making a fragmented buffer linear.
@@ -243,6 +263,13 @@ impl Skb {
         unsafe { bpf_skb_adjust_room(self.0, len as i32, 0, 0) == 0 }
     }
 
+    /// Inserts or removes bytes behind the Ethernet header.
+    #[inline(always)]
+    pub fn adjust_before_ip_header(self, len: i32, flags: u64) -> bool {
+        // SAFETY: the helper checks the length; 1 is BPF_ADJ_ROOM_MAC.
+        unsafe { bpf_skb_adjust_room(self.0, len, 1, flags) == 0 }
+    }
+
     /// Gives the packet an Ethernet header if it has none, as other devices need it. Call it last: all offsets change.
     #[inline(always)]
     pub fn frame(self) -> bool {
@@ -271,6 +298,25 @@ impl Skb {
     pub fn set_to_host(self) {
         // SAFETY: 0 is PACKET_HOST; the helper only writes pkt_type.
         unsafe { bpf_skb_change_type(self.0, 0) };
+    }
+
+    /// Whether the frame is addressed to this very device.
+    #[inline(always)]
+    pub fn is_for_device(self) -> bool {
+        self.pkt_type() | self.vlan_present() == 0
+    }
+}
+
+/// What code needs of a packet's buffer if it runs in XDP too.
+pub trait Buffer: Copy {
+    /// As [`Skb::forget`].
+    fn forget(self, value: u32) -> u32;
+}
+
+impl Buffer for Skb {
+    #[inline(always)]
+    fn forget(self, value: u32) -> u32 {
+        Skb::forget(self, value)
     }
 }
 

@@ -1,15 +1,15 @@
 //! Services for the node's own processes: a socket that names a frontend gets a backend, and still sees the frontend.
 //!
-//! The programs are attached to a cgroup, but act only in the node's network namespace. Pods are served per packet, so that
-//! a proxy within a pod sees the service's address. Unlike the other hooks these can be preempted: they use no scratch space.
+//! The programs are attached to a cgroup, but act only in the node's network namespace, and as an option in those of its pods.
+//! Unlike the other hooks these can be preempted: they use no scratch space.
 
 use crate::{
     envoy_config, event,
     family::{Family, V4, V6},
     family_maps::FamilyMaps,
-    globals::{NETNS_COOKIE, REPLACES_KUBE_PROXY},
+    globals::{BALANCES_POD_SOCKETS, NETNS_COOKIE, REPLACES_KUBE_PROXY},
     ipcache,
-    maps::SOCKETS,
+    maps::{POD_NAMESPACES, SOCKETS},
     packet::{TCP, UDP},
     select,
 };
@@ -20,7 +20,7 @@ use aya_ebpf::{
     programs::SockAddrContext,
 };
 use core::ptr::{null_mut, read_volatile, write_volatile};
-use ebpf_abi::{Addr6, CtKey, ReverseNat, ServiceFlags, ServiceKey, ServiceScope, SocketKey, reserved};
+use ebpf_abi::{Addr6, CtKey, ReverseNat, ServiceEntry, ServiceFlags, ServiceKey, ServiceScope, SocketKey, reserved};
 
 const ALLOW: i32 = 1;
 /// The system call fails with EPERM.
@@ -31,7 +31,8 @@ macro_rules! programs {
         #[cgroup_sock_addr($name)]
         pub fn $name(context: SockAddrContext) -> i32 {
             let call = Call(context.sock_addr);
-            if call.is_of_node() { $function::<$family>(call) } else { ALLOW }
+            let is_of_node = call.is_of_node();
+            if is_of_node || call.is_connection_of_pod() { $function::<$family>(call, is_of_node) } else { ALLOW }
         }
     )*};
 }
@@ -48,17 +49,25 @@ programs! {
 
 /// `S` is the family of the socket. One of IPv6 can name an IPv4 address.
 #[inline(always)]
-fn to_backend<S: Family>(call: Call) -> i32 {
+fn to_backend<S: Family>(call: Call, is_of_node: bool) -> i32 {
     let addr = call.addr::<S>();
-    if V6::equal(addr, V4::widen(addr[3])) { balance::<S, V4>(call, addr[3]) } else { balance::<S, V6>(call, addr) }
+    if V6::equal(addr, V4::widen(addr[3])) {
+        balance::<S, V4>(call, addr[3], is_of_node)
+    } else {
+        balance::<S, V6>(call, addr, is_of_node)
+    }
 }
 
 #[inline(always)]
-fn balance<S: Family, F: FamilyMaps>(call: Call, addr: F::Addr) -> i32 {
+fn balance<S: Family, F: FamilyMaps>(call: Call, addr: F::Addr, is_of_node: bool) -> i32 {
     let Some(proto) = call.protocol() else { return ALLOW };
     let mut key = ServiceKey { addr, port: call.port(), slot: 0, proto, scope: ServiceScope::CLUSTER, pad: 0 };
     // SAFETY: the value is copied at once.
     let Some(service) = unsafe { F::services().get(&key) }.copied() else { return ALLOW };
+    if !is_of_node {
+        balance_for_pod::<S, F>(call, &mut key, &service);
+        return ALLOW;
+    }
     if REPLACES_KUBE_PROXY.load() == 0 && service.flags & ServiceFlags::BESIDE_KUBE_PROXY == 0 {
         return ALLOW;
     }
@@ -85,14 +94,33 @@ fn balance<S: Family, F: FamilyMaps>(call: Call, addr: F::Addr) -> i32 {
     let port = envoy_config::port_for_node::<F>(&backend.addr, backend.port);
     let socket = SocketKey { cookie, addr: F::widen(backend.addr), port, pad: [0; 3] };
     // Only the first of a socket's datagrams is reported.
-    if event::is_monitored() && SOCKETS.get_ptr(&socket).is_none() {
+    if event::is_monitored() && (proto == TCP || SOCKETS.get_ptr(&socket).is_none()) {
         report::<F>(&key, backend.addr, port);
     }
-    if SOCKETS.insert(&socket, &ReverseNat { addr: F::widen(key.addr), port: key.port, pad: 0 }, 0).is_err() {
-        return DENY;
+    if redirect::<S, F>(call, &socket, &key) { ALLOW } else { DENY }
+}
+
+/// Whatever depends on the client's address is left to `lxc_in`, as are refusals and the listeners of Envoy.
+#[inline(always)]
+fn balance_for_pod<S: Family, F: FamilyMaps>(call: Call, key: &mut ServiceKey<F::Addr>, service: &ServiceEntry) {
+    const BY_CLIENT: u16 = ServiceFlags::SOURCE_RANGES | ServiceFlags::SKIPS_CLIENTS | ServiceFlags::NODE_ONLY;
+    if service.flags & BY_CLIENT == 0
+        && service.affinity_secs().is_none()
+        && let Some(id) = select::by_draw::<F>(key, service, select::random())
+        // SAFETY: the value is copied at once.
+        && let Some(backend) = unsafe { F::backends().get(id) }.copied()
+        && !envoy_config::is_own_address::<F>(&backend.addr)
+    {
+        let socket = SocketKey { cookie: call.cookie(), addr: F::widen(backend.addr), port: backend.port, pad: [0; 3] };
+        redirect::<S, F>(call, &socket, key);
     }
-    call.set_peer::<S>(socket.addr, socket.port);
-    ALLOW
+}
+
+/// Gives the socket its backend, if its frontend can be remembered.
+#[inline(always)]
+fn redirect<S: Family, F: Family>(call: Call, socket: &SocketKey, frontend: &ServiceKey<F::Addr>) -> bool {
+    let frontend = ReverseNat { addr: F::widen(frontend.addr), port: frontend.port, pad: 0 };
+    SOCKETS.insert(socket, &frontend, 0).map(|()| call.set_peer::<S>(socket.addr, socket.port)).is_ok()
 }
 
 /// The socket has no address of its own yet, so the event has the router's, which names the node.
@@ -104,7 +132,7 @@ fn report<F: FamilyMaps>(frontend: &ServiceKey<F::Addr>, backend: F::Addr, port:
 }
 
 #[inline(always)]
-fn to_frontend<S: Family>(call: Call) -> i32 {
+fn to_frontend<S: Family>(call: Call, _is_of_node: bool) -> i32 {
     let socket = SocketKey { cookie: call.cookie(), addr: call.addr::<S>(), port: call.port(), pad: [0; 3] };
     // SAFETY: the value is copied at once.
     if let Some(frontend) = unsafe { SOCKETS.get(&socket) } {
@@ -125,6 +153,15 @@ impl Call {
             let node = if NETNS_COOKIE.load() == 0 { bpf_get_netns_cookie(null_mut()) } else { NETNS_COOKIE.load() };
             bpf_get_netns_cookie(self.0.cast()) == node
         }
+    }
+
+    /// Datagrams of pods are always served per packet, so that they move on when their backend is gone.
+    #[inline(always)]
+    fn is_connection_of_pod(self) -> bool {
+        // SAFETY: the helper takes the context.
+        BALANCES_POD_SOCKETS.load() != 0
+            && self.protocol() == Some(TCP)
+            && POD_NAMESPACES.get_ptr(unsafe { bpf_get_netns_cookie(self.0.cast()) }).is_some()
     }
 
     #[inline(always)]

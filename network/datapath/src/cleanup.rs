@@ -64,6 +64,7 @@ pub fn cleanup(bpf_root: &Path) -> Result<Cleaned, Error> {
     nl.delete_learned_routes().map_err(Error::Routes)?;
     nl.delete_local_delivery(NET_DEVICE).map_err(Error::Routes)?;
     netlink::MarkRules { table: crate::proxy::TABLE }.delete().map_err(Error::Routes)?;
+    crate::tunnel::UNTRACKED.set(None).map_err(Error::Routes)?;
     for device in [VXLAN_DEVICE, GENEVE_DEVICE, HOST_DEVICE].into_iter().chain(pods) {
         if nl.delete_link_if_exists(device).map_err(removing(device))? {
             cleaned.devices.push(device.to_owned());

@@ -85,6 +85,15 @@ pub struct Config {
     pub netkit: bool,
     /// The programs give packets their departure times, and the node's devices have queues that keep them.
     pub bandwidth_manager: bool,
+    /// `--bpf-flow-cache-max`: entries for each CPU and family; 0 for no cache.
+    pub flow_cache_max: u32,
+    /// The programs write and remove the tunnel's headers.
+    pub encapsulates: bool,
+    /// Packets go between pods and the node's devices without the host's stack.
+    pub host_routing: bool,
+    /// The TCP sockets of pods are given backends.
+    pub balances_pod_sockets: bool,
+    pub big_tcp: netlink::BigTcp,
     pub encryption: Option<Encryption>,
     /// TCP ports that nodes reach in the clear even with node encryption; 0 for none.
     pub clear_ports: [u16; 8],
@@ -181,6 +190,8 @@ impl Default for Timeouts {
 }
 
 impl Config {
+    pub const FLOW_CACHE_MAX: u32 = (ebpf_abi::maps::CACHE_SETS * ebpf_abi::CACHE_WAYS) as u32;
+
     /// The defaults, with pins below `bpf_root`.
     #[must_use]
     pub fn new(bpf_root: impl Into<PathBuf>) -> Self {
@@ -224,6 +235,11 @@ impl Config {
             geneve_option: false,
             netkit: false,
             bandwidth_manager: false,
+            flow_cache_max: Self::FLOW_CACHE_MAX,
+            encapsulates: false,
+            host_routing: false,
+            balances_pod_sockets: false,
+            big_tcp: netlink::BigTcp::default(),
             encryption: None,
             clear_ports: [0; 8],
         }
@@ -236,6 +252,8 @@ impl Config {
             || self.envoy_config
             || self.encryption.is_some()
             || self.bandwidth_manager
+            || self.encapsulates
+            || self.big_tcp.is_on()
     }
 
     pub(crate) fn translates(&self) -> bool {
@@ -248,7 +266,11 @@ impl Config {
     }
 
     pub(crate) fn balances_sockets(&self) -> bool {
-        self.serves_outside() || self.redirects_locally
+        self.serves_outside() || self.redirects_locally || self.balances_pod_sockets
+    }
+
+    pub(crate) fn flow_cache_sets(&self) -> u32 {
+        self.flow_cache_max.div_ceil(ebpf_abi::CACHE_WAYS as u32)
     }
 
     #[must_use]

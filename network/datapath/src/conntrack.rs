@@ -3,7 +3,8 @@
 use crate::{
     MapId,
     addr::Address,
-    kernel::{Kernel, KernelError, Pair},
+    flow_cache::{self, Uncounted},
+    kernel::{Kernel, KernelError, Pair, Pinned},
     sys,
 };
 use ebpf_abi::{Addr4, Addr6, CtEntry, CtFlags, CtKey, CtScope, Plain, tick_shift};
@@ -71,15 +72,31 @@ pub fn now() -> std::io::Result<Now> {
     Ok(Now { tick: sys::jiffies(tick_shift(hz))?, hz })
 }
 
-/// Every flow of both families.
+/// Every flow of both families. Its counts lack the latest hits in the flow cache.
 ///
 /// # Errors
 /// The kernel's refusal.
 pub fn list(kernel: &mut impl Kernel, now: Now) -> Result<Vec<Flow>, KernelError> {
+    list_with(kernel, now, &Uncounted::new())
+}
+
+/// The same with exact counts, for which it reads the cache of each CPU.
+///
+/// # Errors
+/// The kernel's refusal.
+pub fn list_counted(kernel: &mut Pinned, now: Now) -> Result<Vec<Flow>, KernelError> {
+    let uncounted = flow_cache::uncounted(kernel)?;
+    list_with(kernel, now, &uncounted)
+}
+
+fn list_with(kernel: &mut impl Kernel, now: Now, uncounted: &Uncounted) -> Result<Vec<Flow>, KernelError> {
     let mut flows = Vec::new();
     for map in MapId::CONNTRACK {
         let read = if map.has_ipv4_flows() { flow::<Addr4> } else { flow::<Addr6> };
-        flows.extend(kernel.dump(map)?.iter().filter_map(|pair| read(pair, now)));
+        flows.extend(kernel.dump(map)?.iter().filter_map(|pair| {
+            let (flow, more) = (read(pair, now)?, uncounted.get(&pair.0).copied().unwrap_or_default());
+            Some(Flow { packets: flow.packets + more.packets, bytes: flow.bytes + more.bytes, ..flow })
+        }));
     }
     Ok(flows)
 }

@@ -60,7 +60,14 @@ pub(crate) fn row(map: MapId, key: &[u8], value: Option<&[u8]>) -> (String, Stri
         }
         MapId::Maglev => MaglevKey::from_bytes(key).map(|key| format!("revnat={} part={}", key.rev_nat, key.part)),
         MapId::Egress => egress(key),
-        MapId::Metrics | MapId::Config => None,
+        MapId::Metrics
+        | MapId::Config
+        | MapId::XdpDevices
+        | MapId::PodNamespaces
+        | MapId::FlowCache4
+        | MapId::FlowCache6
+        | MapId::CacheCounts
+        | MapId::Generations => None,
     };
     let value = value.map(|value| value_of(map, value).unwrap_or_else(|| hex(value)));
     (told.unwrap_or_else(|| hex(key)), value.unwrap_or_default())
@@ -167,7 +174,14 @@ fn value_of(map: MapId, value: &[u8]) -> Option<String> {
             _ => "no gateway".to_owned(),
         },
         MapId::Policy => format!("map-id={}", u32::from_bytes(value)?),
-        MapId::Metrics | MapId::Config => return None,
+        MapId::Metrics
+        | MapId::Config
+        | MapId::XdpDevices
+        | MapId::PodNamespaces
+        | MapId::FlowCache4
+        | MapId::FlowCache6
+        | MapId::CacheCounts
+        | MapId::Generations => return None,
     })
 }
 

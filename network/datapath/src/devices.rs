@@ -92,6 +92,18 @@ pub fn probe_fq() -> netlink::Result<()> {
     can(Netlink::create_veth, Netlink::ensure_fq)
 }
 
+/// The largest packet that a tunnel's device would take. The device is removed again, and never listens.
+///
+/// # Errors
+/// If the kernel has no such tunnel.
+pub fn probe_tunnel_size(config: &Config) -> netlink::Result<u32> {
+    let (spec, mut nl) = (TunnelSpec { name: "lxc_probe0", port: 1, mtu: None, mac: None }, Netlink::open()?);
+    nl.delete_link_if_exists(spec.name)?;
+    if config.geneve { nl.ensure_geneve(&spec) } else { nl.ensure_vxlan(&spec) }?;
+    let size = nl.link(spec.name).map(|link| link.tso_max_size);
+    nl.delete_link(spec.name).and(size)
+}
+
 fn failed(device: &str, source: netlink::Error) -> Error {
     Error::Device { device: device.to_owned(), source }
 }
@@ -104,6 +116,7 @@ fn ensure_pair(nl: &mut Netlink, config: &Config) -> netlink::Result<u32> {
         if link.mtu != config.device_mtu {
             nl.set_mtu(link.index, config.device_mtu)?;
         }
+        nl.set_big_tcp(&link, config.big_tcp)?;
         nl.set_noarp(link.index)?;
         nl.set_up(link.index)?;
     }
@@ -137,6 +150,7 @@ fn ensure_tunnel(nl: &mut Netlink, config: &Config) -> netlink::Result<u32> {
     if link.mtu != config.device_mtu {
         nl.set_mtu(link.index, config.device_mtu)?;
     }
+    nl.set_big_tcp(&link, config.big_tcp)?;
     nl.set_up(link.index)?;
     Ok(link.index)
 }

@@ -2,6 +2,7 @@
 //! need. [`Pinned`] is the implementation; [`fake::Fake`] is a double that passes the same tests without root.
 
 pub mod fake;
+mod generations;
 pub(crate) mod pinned;
 mod retry;
 

@@ -25,6 +25,7 @@ pub mod encryption;
 mod error;
 pub mod events;
 mod features;
+pub mod flow_cache;
 mod flows;
 mod journal;
 pub mod kernel;
@@ -48,6 +49,7 @@ mod return_path;
 mod routes;
 mod socket_lb;
 mod sys;
+pub mod tunnel;
 mod uplinks;
 
 pub use attach::Attachment;
@@ -66,7 +68,7 @@ pub use pins::{GENEVE_DEVICE, HOST_DEVICE, NET_DEVICE, SHARED_DEVICES, VXLAN_DEV
 pub use reconcile::{GcStatus, Overflow, Reconciler, Status, Tables};
 pub use return_path::accept_other_return_path;
 pub use socket_lb::SocketLb;
-pub use sys::{TestRun, set_tcp_md5, test_run, test_run_summed, watch_network};
+pub use sys::{TestRun, netns_cookie, set_tcp_md5, test_run, test_run_summed, watch_network};
 pub use uplinks::{Sources, Uplink, Uplinks};
 
 /// The entries of all Maglev tables of a node together.

@@ -9,7 +9,7 @@ use crate::{
     devices::Devices,
     kernel::pinned::PodPrograms,
     old_conntrack::{self, OldConntrack},
-    pins, socket_lb, sys,
+    parameters, pins, socket_lb, sys,
 };
 use aya::{Ebpf, EbpfLoader, programs::Program as Loadable};
 use ebpf_abi::{ConfigCell, MapKind, MapSpec, Plain, maps, tick_shift, ticks};
@@ -103,6 +103,7 @@ fn object(config: &Config, devices: Devices, link_header: u32) -> Result<Ebpf, E
     let (service_tcp, service_any) = (life(times.service_tcp_secs), life(times.service_any_secs));
     let (hz, netns) = (hz as u32, sys::netns_cookie().unwrap_or(0));
     let clear_ports = config.clear_ports.map(u16::to_be);
+    let (cache_sets, source_ports) = (config.flow_cache_sets(), parameters::local_ports().map_err(Error::Sysctl)?);
     let mut loader = EbpfLoader::new();
     loader
         .override_global("LINK_HEADER", &link_header, true)
@@ -114,6 +115,8 @@ fn object(config: &Config, devices: Devices, link_header: u32) -> Result<Ebpf, E
         .override_global("HOST_ALIAS6", &alias6, true)
         .override_global("MAGLEV_SIZE", &config.maglev_size, true)
         .override_global("TUNNEL_PORT", &config.tunnel_port, true)
+        .override_global("TUNNEL_SOURCE_PORTS", &source_ports, true)
+        .override_global("FLOW_CACHE_SETS", &cache_sets, true)
         .override_global("CLEAR_PORTS", &clear_ports, true)
         .override_global("ROUTER4", &router4, true)
         .override_global("ROUTER6", &router6, true)
@@ -147,7 +150,7 @@ fn object(config: &Config, devices: Devices, link_header: u32) -> Result<Ebpf, E
 }
 
 /// The globals that turn a part of the programs on.
-fn switches(config: &Config) -> [(&'static str, bool); 23] {
+fn switches(config: &Config) -> [(&'static str, bool); 26] {
     [
         ("DUAL_STACK", config.dual_stack()),
         ("AUDIT", config.audit),
@@ -167,6 +170,9 @@ fn switches(config: &Config) -> [(&'static str, bool); 23] {
         ("HOST_FIREWALL", config.host_firewall),
         ("ENVOY_CONFIG", config.envoy_config),
         ("BANDWIDTH", config.bandwidth_manager),
+        ("ENCAPSULATES", config.encapsulates),
+        ("HOST_ROUTING", config.host_routing),
+        ("BALANCES_POD_SOCKETS", config.balances_pod_sockets),
         ("GENEVE", config.geneve),
         ("GENEVE_OPTION", config.geneve_option),
         ("ENCRYPTS", config.encryption.is_some()),
@@ -232,9 +238,10 @@ fn max_entries(config: &Config, spec: &MapSpec) -> u32 {
     let nat = config.flows.nat.div_ceil(if config.translates() { 1 } else { 8 });
     let wanted = match spec.name {
         // The kernel allocates all rows of these at once.
-        "nat4" | "nat_any4" if config.router_ipv4.is_none() => return 1,
-        "nat6" | "nat_any6" if config.router_ipv6.is_none() => return 1,
+        "nat4" | "nat_any4" | "flow_cache4" if config.router_ipv4.is_none() => return 1,
+        "nat6" | "nat_any6" | "flow_cache6" if config.router_ipv6.is_none() => return 1,
         "sockets" if !config.balances_sockets() => return 1,
+        "flow_cache4" | "flow_cache6" => config.flow_cache_sets().max(1),
         "ct4" | "ct6" => config.flows.tcp,
         "ct_any4" | "ct_any6" => config.flows.any,
         "nat4" | "nat6" => nat,

@@ -4,6 +4,9 @@
 //! small program puts the first bytes back and calls the measured one; its own time, measured with
 //! an empty program, is subtracted.
 
+mod generator;
+
+pub use self::generator::Generator;
 use crate::sys;
 use std::{
     io,
@@ -14,7 +17,7 @@ use std::{
 /// Bytes put back: all headers of both families.
 const RESTORED: usize = 96;
 /// Runs in one test run.
-const REPEAT: u32 = 100_000;
+const REPEAT: u32 = 20_000;
 /// Each run takes one of this many frames, at random. A power of two.
 pub const FRAMES: u32 = 1024;
 /// Test runs, of which the median counts.
@@ -22,6 +25,8 @@ const ROUNDS: usize = 7;
 
 const ARRAY: u32 = 2;
 const PROGRAM_ARRAY: u32 = 3;
+const MAP_FD: u8 = 1;
+const MAP_VALUE: u8 = 2;
 
 /// A program that restores a packet and calls another.
 pub struct Stopwatch {
@@ -67,9 +72,7 @@ impl Stopwatch {
 
     fn run(&self, program: BorrowedFd<'_>, frames: &[Vec<u8>]) -> io::Result<(u32, Duration)> {
         let first = frames.first().ok_or(io::ErrorKind::InvalidInput)?;
-        let heads: Option<Vec<_>> =
-            frames.iter().cycle().take(FRAMES as usize).map(|frame| frame.get(..RESTORED)).collect();
-        sys::update_elem(&self.packet, &[0; 4], &heads.ok_or(io::ErrorKind::InvalidInput)?.concat())?;
+        store_heads(&self.packet, frames)?;
         sys::update_elem(&self.target, &[0; 4], &program.as_raw_fd().to_ne_bytes())?;
         let runs = (0..ROUNDS).map(|_| sys::test_run(&self.wrapper, first, self.ifindex, 0, REPEAT));
         let mut runs = runs.collect::<io::Result<Vec<_>>>()?;
@@ -78,11 +81,29 @@ impl Stopwatch {
     }
 }
 
+fn store_heads(map: &OwnedFd, frames: &[Vec<u8>]) -> io::Result<()> {
+    let heads: Option<Vec<_>> =
+        frames.iter().cycle().take(FRAMES as usize).map(|frame| frame.get(..RESTORED)).collect();
+    sys::update_elem(map, &[0; 4], &heads.ok_or(io::ErrorKind::InvalidInput)?.concat())
+}
+
 /// `skb_store_bytes(skb, 0, &packet[random], 96, 0); tail_call(skb, target, 0); return -1`
 fn wrapper(packet: BorrowedFd<'_>, target: BorrowedFd<'_>) -> Vec<u64> {
-    const MAP_FD: u8 = 1;
-    const MAP_VALUE: u8 = 2;
+    const SKB_STORE_BYTES: i32 = 9;
+    let mut code = restore(packet, SKB_STORE_BYTES);
+    // r2 = target; r3 = 0; call tail_call
+    code.extend([instruction(0x18, 2, MAP_FD, 0, target.as_raw_fd()), 0]);
+    code.extend([
+        instruction(0xb7, 3, 0, 0, 0),
+        instruction(0x85, 0, 0, 0, 12),
+        instruction(0xb7, 0, 0, 0, -1),
+        instruction(0x95, 0, 0, 0, 0),
+    ]);
+    code
+}
 
+/// Writes the head of a random frame by this helper. The context is left in r1 and r6.
+fn restore(packet: BorrowedFd<'_>, store_bytes: i32) -> Vec<u64> {
     let mut code = vec![
         // r6 = r1; call get_prandom_u32; r0 &= FRAMES - 1; r0 *= 96
         instruction(0xbf, 6, 1, 0, 0),
@@ -97,19 +118,11 @@ fn wrapper(packet: BorrowedFd<'_>, target: BorrowedFd<'_>) -> Vec<u64> {
         instruction(0x0f, 3, 0, 0, 0),
         instruction(0xbf, 1, 6, 0, 0),
         instruction(0xb7, 2, 0, 0, 0),
-        // r4 = 96; r5 = 0; call skb_store_bytes
+        // r4 = 96; r5 = 0; call store_bytes
         instruction(0xb7, 4, 0, 0, RESTORED as i32),
         instruction(0xb7, 5, 0, 0, 0),
-        instruction(0x85, 0, 0, 0, 9),
+        instruction(0x85, 0, 0, 0, store_bytes),
         instruction(0xbf, 1, 6, 0, 0),
-    ]);
-    // r2 = target; r3 = 0; call tail_call
-    code.extend([instruction(0x18, 2, MAP_FD, 0, target.as_raw_fd()), 0]);
-    code.extend([
-        instruction(0xb7, 3, 0, 0, 0),
-        instruction(0x85, 0, 0, 0, 12),
-        instruction(0xb7, 0, 0, 0, -1),
-        instruction(0x95, 0, 0, 0, 0),
     ]);
     code
 }

@@ -66,6 +66,7 @@ impl Datapath {
         let predates_encryption = encryption::is_unknown_to(&root);
         let mut old_conntrack_maps = old_conntrack::find(&root)?;
         let resized_maps = ResizedMaps::read(&config)?;
+        crate::flow_cache::unpin(&root)?;
         let replaced_maps = remove_unusable_pins(&config, &mut old_conntrack_maps)?;
         let (programs, costs) = load(&config, devices)?;
         resized_maps.write(&config)?;

@@ -1,6 +1,7 @@
 //! The kernel parameters that the programs assume.
 
 use crate::{Config, pins::is_for_pods};
+use aya::util::KernelVersion;
 use netlink::{read_sysctl, write_sysctl, write_sysctl_if_exists};
 
 /// Parameters of the namespace. Devices of pods copy `default` when they are made; what becomes of them then is
@@ -13,6 +14,10 @@ pub(crate) fn of_node(config: &Config) -> netlink::Result<()> {
     }
     if config.router_ipv6.is_some() {
         forward_ipv6()?;
+    }
+    if config.encapsulates || config.host_routing {
+        // Otherwise a program's route lookup ignores the MTU of a route unless that is locked.
+        write_sysctl("net/ipv4/ip_forward_use_pmtu", "1")?;
     }
     // The JIT compiler for eBPF. Some kernels have it always on and refuse the write.
     let _ = write_sysctl_if_exists("net/core/bpf_jit_enable", "1");
@@ -43,4 +48,13 @@ pub(crate) fn of_device(device: &str) -> netlink::Result<()> {
         write_sysctl(&format!("net/ipv4/conf/{device}/{name}"), value)?;
     }
     Ok(())
+}
+
+/// The first of the ports from which a tunnel's device sends, and their number.
+pub(crate) fn local_ports() -> netlink::Result<[u32; 2]> {
+    let range = read_sysctl("net/ipv4/ip_local_port_range")?;
+    let mut ends = range.split_whitespace().map(|port| port.parse().unwrap_or_default());
+    let (first, last): (u32, u32) = (ends.next().unwrap_or_default(), ends.next().unwrap_or_default());
+    let uses_last = KernelVersion::current().is_ok_and(|version| version >= KernelVersion::new(7, 1, 0));
+    Ok([first, last.saturating_sub(first) + u32::from(uses_last)])
 }

@@ -49,6 +49,7 @@ const HELPERS: &[(i32, &str, Version)] = &[
     (132, "ringbuf_submit", (5, 8)),
     (133, "ringbuf_discard", (5, 8)),
     (134, "ringbuf_query", (5, 8)),
+    (135, "csum_level", (5, 8)),
     (152, "redirect_neigh", (5, 10)),
     (155, "redirect_peer", (5, 10)),
     (181, "loop", (5, 17)),
@@ -67,7 +68,8 @@ const MAPS: &[(u32, &str, Version)] = &[
 ];
 
 /// Map flags, likewise: the bit, its name and first version.
-const MAP_FLAGS: &[(u32, &str, Version)] = &[(1, "NO_PREALLOC", (4, 6)), (1 << 7, "RDONLY_PROG", (5, 2))];
+const MAP_FLAGS: &[(u32, &str, Version)] =
+    &[(1, "NO_PREALLOC", (4, 6)), (1 << 7, "RDONLY_PROG", (5, 2)), (1 << 10, "MMAPABLE", (5, 5))];
 
 /// What an instruction needs: its name and first version.
 fn needs(instruction: &bpf_insn) -> (String, Version) {

@@ -3,7 +3,7 @@
 use crate::{
     Error, MapId, addr, dump,
     kernel::{Kernel, Pinned},
-    pins, sys,
+    pins, plan, sys,
 };
 use ebpf_abi::{Plain, SocketKey};
 use model::{L3n4Addr, Protocol};
@@ -30,6 +30,7 @@ pub(crate) const PROGRAMS: [(&str, u32); 8] = [
 ];
 
 /// Dropping it detaches nothing.
+#[derive(Clone)]
 pub struct SocketLb {
     pub(crate) root: PathBuf,
     /// In the order of [`PROGRAMS`].
@@ -54,6 +55,15 @@ impl SocketLb {
     /// [`Error::Cgroup`].
     pub fn attach(&self, cgroup: &Path) -> Result<(), Error> {
         self.try_attach(cgroup).map_err(|source| Error::Cgroup { path: cgroup.to_owned(), source })
+    }
+
+    /// Makes these the [cookies](crate::netns_cookie) of the pods that are served.
+    ///
+    /// # Errors
+    /// What the kernel refuses.
+    pub fn set_pods(&self, cookies: impl Iterator<Item = u64>) -> Result<(), Error> {
+        let rows = cookies.map(|cookie| (cookie.as_bytes().to_vec(), addr::MEMBER.to_vec()));
+        Ok(plan::replace(&mut Pinned::new(&self.root), MapId::PodNamespaces, &rows.collect())?)
     }
 
     /// Whether the programs of any process are attached.

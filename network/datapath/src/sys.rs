@@ -11,6 +11,7 @@ mod namespace;
 mod one_by_one;
 mod program;
 mod readable;
+mod shared;
 mod tcp_md5;
 
 pub(crate) use batch::{delete_batch, dump, update_batch};
@@ -22,11 +23,12 @@ pub(crate) use map::{
     Existing, MapInfo, create_hash_of_maps, create_map, delete_elem, lookup_elem, lookup_per_cpu, map_by_id, map_info,
     update_elem, update_elem_if,
 };
-pub(crate) use namespace::netns_cookie;
+pub use namespace::netns_cookie;
 pub use program::{TestRun, test_run, test_run_summed};
-pub(crate) use program::{jiffies, load_classifier};
+pub(crate) use program::{jiffies, load_classifier, load_xdp, run_live};
 pub(crate) use readable::readable;
 pub use readable::watch_network;
+pub(crate) use shared::SharedWords;
 pub use tcp_md5::set_tcp_md5;
 
 pub(crate) use call::{object_get, object_pin};

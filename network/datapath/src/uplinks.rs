@@ -12,6 +12,7 @@ use crate::{
 };
 use ebpf_abi::{AtDevice, ConfigCell, LpmKey, Plain};
 use model::Prefix;
+use netlink::Netlink;
 use std::{
     collections::{BTreeMap, BTreeSet},
     net::{IpAddr, Ipv4Addr, Ipv6Addr},
@@ -31,8 +32,8 @@ pub struct Uplink {
     pub ipv6: Option<Ipv6Addr>,
     /// Whether a route leads to a router there.
     pub has_router: bool,
-    /// Whether it gets the XDP program, if there is one.
-    pub is_accelerated: bool,
+    /// Whether it must take the XDP program, if there is one. Other cards get it if they can.
+    pub needs_xdp: bool,
 }
 
 /// The source of translated packets, by the index of their device and their destination. The longest range counts.
@@ -125,11 +126,14 @@ impl Uplinks {
 
     fn put(&mut self, device: &Uplink) -> Result<(), Error> {
         self.put_programs(device)?;
-        if !self.config.bandwidth_manager {
-            return Ok(());
-        }
-        let queued = netlink::Netlink::open().and_then(|mut netlink| netlink.ensure_fq(device.index));
-        queued.map_err(|source| Error::Device { device: device.name.clone(), source })
+        let tune = |mut netlink: Netlink| {
+            if self.config.big_tcp.is_on() {
+                let link = netlink.link(&device.name)?;
+                netlink.set_big_tcp(&link, self.config.big_tcp)?;
+            }
+            if self.config.bandwidth_manager { netlink.ensure_fq(device.index) } else { Ok(()) }
+        };
+        Netlink::open().and_then(tune).map_err(|source| Error::Device { device: device.name.clone(), source })
     }
 
     fn put_programs(&mut self, device: &Uplink) -> Result<(), Error> {
@@ -193,14 +197,25 @@ impl Uplinks {
     /// Attaches the XDP program to the devices, or takes that of an earlier process off.
     ///
     /// # Errors
-    /// [`Error::Xdp`] for the first device that refuses. Its packets take the usual way.
-    pub fn accelerate(&self, devices: &[Uplink]) -> Result<(), Error> {
-        let attach = |device: &Uplink| {
-            uplink::set_xdp(&self.config.bpf_root, device.index, self.xdp.as_deref().filter(|_| device.is_accelerated))
-                .map_err(|source| Error::Xdp { interface: device.name.clone(), source })
-        };
-        let results: Vec<_> = devices.iter().map(attach).collect();
-        results.into_iter().filter(|_| self.config.acceleration != Acceleration::BestEffort).collect()
+    /// [`Error::Xdp`] for the first device that needs it and refuses. Its packets take the usual way.
+    pub fn accelerate(&mut self, devices: &[Uplink]) -> Result<(), Error> {
+        let (mut rows, mut result) = (plan::Rows::new(), Ok(()));
+        for device in devices {
+            let link = Netlink::open().and_then(|mut netlink| netlink.link(&device.name)).ok();
+            // A veth takes the program, but loses what that sends unless its peer is prepared.
+            let is_wanted = device.needs_xdp || (device.has_ethernet && link.as_ref().is_some_and(|it| !it.is_pair()));
+            let program = self.xdp.as_deref().filter(|_| is_wanted);
+            match uplink::set_xdp(&self.config.bpf_root, device.index, program) {
+                Ok(()) => {
+                    let mac = program.and(link).and_then(|link| link.mac);
+                    rows.extend(mac.map(|mac| (device.index.as_bytes().to_vec(), [&mac.0[..], &[0; 2]].concat())));
+                }
+                Err(_) if !device.needs_xdp || self.config.acceleration == Acceleration::BestEffort => {}
+                Err(source) => result = result.and(Err(Error::Xdp { interface: device.name.clone(), source })),
+            }
+        }
+        plan::replace(&mut self.kernel, MapId::XdpDevices, &rows)?;
+        result
     }
 }
 

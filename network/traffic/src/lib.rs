@@ -10,6 +10,7 @@ mod l2_announcements;
 mod network;
 mod options;
 mod pod_cidr_rules;
+mod pod_sockets;
 mod proxy_health;
 mod sockets;
 mod unserved;
@@ -89,7 +90,11 @@ impl Traffic {
             uplinks::Uplinks::new(kernel, tables.network.clone(), &config, in_use).start(tasks, tables.alarms.clone());
         }
         if let Some(kernel) = datapath.socket_lb() {
-            let mut sockets = sockets::Sockets::new(kernel, &config.options, tables.frontends.clone());
+            let serves_pods = datapath.config().balances_pod_sockets;
+            if serves_pods {
+                tasks.spawn("pod-sockets", pod_sockets::run(kernel.clone(), tables.clone()));
+            }
+            let mut sockets = sockets::Sockets::new(kernel, &config.options, serves_pods, tables.frontends.clone());
             repeat(tasks, "socket-lb", tables.alarms.clone(), move || sockets.update());
         }
         Self { config, tables, uplinks, egress_revision: watch::Sender::new(0) }

@@ -22,8 +22,14 @@ pub(super) struct Sockets {
 }
 
 impl Sockets {
-    pub(super) fn new(kernel: SocketLb, options: &TrafficOptions, frontends: Reader<Frontend>) -> Self {
-        let (cgroup, waits_for_host_port) = (options.cgroup_root.clone(), !options.kube_proxy_replacement);
+    pub(super) fn new(
+        kernel: SocketLb,
+        options: &TrafficOptions,
+        serves_pods: bool,
+        frontends: Reader<Frontend>,
+    ) -> Self {
+        let (cgroup, waits_for_host_port) =
+            (options.cgroup_root.clone(), !options.kube_proxy_replacement && !serves_pods);
         Self { kernel, cgroup, waits_for_host_port, is_attached: false, frontends, seen: [0; 2] }
     }
 

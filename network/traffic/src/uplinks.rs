@@ -37,8 +37,8 @@ pub(super) struct Uplinks {
     /// The node's addresses at the last update.
     addresses: BTreeSet<IpAddr>,
     left_out: Vec<String>,
-    /// The devices that were last given XDP.
-    accelerated: Option<Vec<u32>>,
+    /// The devices that were last offered XDP, and whether each needed it.
+    accelerated: Option<Vec<(u32, bool)>>,
     without_xdp: Option<String>,
 }
 
@@ -117,7 +117,7 @@ impl Uplinks {
         let sources = self.kernel.set_sources(&sources::by_destination(&node, &served));
         let rules = self.kernel.set_source_rules(&rules.iter().map(|rule| rule.from).collect::<Vec<_>>());
         let attached = self.kernel.set_devices(&served);
-        let accelerated = Some(served.iter().filter(|it| it.is_accelerated).map(|it| it.index).collect());
+        let accelerated = Some(served.iter().map(|it| (it.index, it.needs_xdp)).collect());
         // Not tried more often, because a driver may reset its queues for each try.
         if accelerated != self.accelerated {
             self.without_xdp = self.kernel.accelerate(&served).err().map(|error| runtime::chain(&error));

@@ -11,7 +11,7 @@ use crate::repo;
 const ELSEWHERE: [&str; 5] = ["base/runtime/", "chaos/", "cli/", "tests/", "xtask/"];
 
 /// Files that only measure how long something takes, wait for the machine, or show the time to people.
-const MEASURE: [&str; 18] = [
+const MEASURE: [&str; 19] = [
     "agent/src/propagation.rs",
     "agent/src/endpoint_history.rs",
     "agent/src/preflight/directory.rs",
@@ -23,6 +23,7 @@ const MEASURE: [&str; 18] = [
     "network/datapath/src/flows.rs",
     "network/datapath/src/journal.rs",
     "network/datapath/src/load.rs",
+    "network/datapath/src/measure/generator.rs",
     "network/health/src/probe.rs",
     "network/traffic/src/egress_gateway/liveness.rs",
     "kvstore/client/src/client.rs",

@@ -85,7 +85,7 @@ pub fn forward<F: Family>(skb: Skb, packet: &mut Packet<F>) -> Result<bool, Faul
 }
 
 #[inline(always)]
-fn needs_option<F: Family>(packet: &Packet<F>) -> bool {
+pub fn needs_option<F: Family>(packet: &Packet<F>) -> bool {
     packet.is_syn() || packet.proto == UDP || (packet.proto == TCP && packet.nat_flags & CtFlags::MOVED != 0)
 }
 

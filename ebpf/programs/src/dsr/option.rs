@@ -42,29 +42,46 @@ pub fn fits<F: Family>(packet: &Packet<F>) -> bool {
     packet.fragment == Fragment::Whole && packet.l4 == at::<F>() && packet.len <= MAX_LEN
 }
 
+#[inline(always)]
+pub fn len<F: Family>() -> u32 {
+    (if F::V6 { size_of::<Option6>() } else { size_of::<Option4>() }) as u32
+}
+
+/// A packet's buffer.
+pub trait Insert: Copy {
+    /// Replaces the IP header by both.
+    fn insert<F: Family, T: Copy + 'static>(self, header: &F::Header, option: &T) -> bool;
+}
+
+impl Insert for Skb {
+    #[inline(always)]
+    fn insert<F: Family, T: Copy + 'static>(self, header: &F::Header, option: &T) -> bool {
+        self.insert_after_ip_header(size_of::<T>() as u32)
+            && self.store_summed(l3(), header)
+            && self.store_summed(at::<F>(), option)
+    }
+}
+
 /// Adds [`Packet::service`].
 #[inline(always)]
-pub fn add<F: Family>(skb: Skb, packet: &mut Packet<F>) -> bool {
+pub fn add<F: Family>(buffer: impl Insert, packet: &mut Packet<F>) -> bool {
     let (addr, port) = (F::widen(packet.service.addr), packet.service.port);
     match F::V6 {
-        true => insert(skb, packet, &Option6 { next: packet.proto, head: HEAD6, addr, port, pad: 0 }),
-        false => insert(skb, packet, &Option4 { head: HEAD4, port, addr: addr[3] }),
+        true => insert(buffer, packet, &Option6 { next: packet.proto, head: HEAD6, addr, port, pad: 0 }),
+        false => insert(buffer, packet, &Option4 { head: HEAD4, port, addr: addr[3] }),
     }
 }
 
 #[inline(always)]
-fn insert<F: Family, T>(skb: Skb, packet: &mut Packet<F>, option: &T) -> bool {
+fn insert<F: Family, T: Copy + 'static>(buffer: impl Insert, packet: &mut Packet<F>, option: &T) -> bool {
     F::count_option(&mut packet.header, size_of::<T>() as u16, checksum::add(0, option));
-    skb.insert_after_ip_header(size_of::<T>() as u32)
-        && skb.store_summed(l3(), &packet.header)
-        && skb.store_summed(at::<F>(), option)
+    buffer.insert::<F, T>(&packet.header, option)
 }
 
 /// The frontend's address and port, if the packet has the option and no other.
 #[inline(always)]
 pub fn read<F: Family>(skb: Skb, packet: &Packet<F>) -> Option<(F::Addr, u16)> {
-    let len = if F::V6 { size_of::<Option6>() } else { size_of::<Option4>() };
-    if packet.l4 != at::<F>() + len as u32 {
+    if packet.l4 != at::<F>() + len::<F>() {
         return None;
     }
     if F::V6 {

@@ -1,32 +1,19 @@
 //! A frame in a driver's buffer. The kernel offers neither tunnels nor routing there, only a look at its routes.
 
 use crate::{
-    family::{ETH, Family, Header4, V4},
-    globals::{GENEVE, TUNNEL_PORT, USES_TUNNEL},
+    dsr::option::Insert,
+    family::{ETH, Family, V4},
+    globals::USES_TUNNEL,
+    maps::XDP_DEVICES,
     next_hop::{Found, NextHop},
-    packet::UDP,
-    skb::opaque,
+    select,
+    skb::{Buffer, opaque},
     source_port,
+    tunnel::{Outer, TUNNEL_HEADERS},
 };
 use aya_ebpf::{bindings::xdp_md, helpers::generated::bpf_xdp_adjust_head};
 use core::ptr::read_volatile;
 use ebpf_abi::Addr4;
-
-/// What the tunnel over IPv4 puts before a frame.
-pub const TUNNEL_HEADERS: u32 = ETH + size_of::<Tunnel>() as u32;
-
-/// The word before the VNI: VXLAN's flag for it, or Geneve without options and with an Ethernet frame.
-#[inline(always)]
-fn first_word() -> u32 {
-    if GENEVE.load() == 0 { 0x0800_0000u32.to_be() } else { 0x6558u32.to_be() }
-}
-
-#[repr(C)]
-struct Tunnel {
-    ip: Header4,
-    udp: [u16; 4],
-    vxlan: [u32; 2],
-}
 
 #[derive(Clone, Copy)]
 #[repr(transparent)]
@@ -57,49 +44,79 @@ impl Frame {
 
     #[inline(always)]
     pub fn is_tunnel(self) -> bool {
-        let is_ours = |tunnel: &mut Tunnel| {
-            V4::plain_protocol(&tunnel.ip) == Some(UDP)
-                && tunnel.udp[1] == TUNNEL_PORT.load().to_be()
-                && tunnel.vxlan[0] == first_word()
-        };
-        USES_TUNNEL.load() != 0 && self.ethertype(0) == Some(V4::ETHERTYPE) && self.at(ETH).is_some_and(is_ours)
+        USES_TUNNEL.load() != 0
+            && self.ethertype(0) == Some(V4::ETHERTYPE)
+            && self.at::<Outer>(ETH).is_some_and(|outer| outer.is_ours())
     }
 
-    /// Finds the MAC addresses for a packet, if it fits this device and leaves through it to a known neighbour.
+    /// Whether it has this device's MAC address. A switch that does not know an address sends the frame to every node.
+    #[inline(always)]
+    pub fn is_for_device(self) -> bool {
+        // SAFETY: the value is read at once.
+        let own = unsafe { XDP_DEVICES.get(self.ifindex()) };
+        own.is_some_and(|own| self.at::<[u16; 3]>(0).is_some_and(|to| (0..3).all(|word| to[word] == own.mac[word])))
+    }
+
+    /// Finds the MAC addresses and the device for a packet, if it fits a device with XDP and goes to a known neighbour. Otherwise 0.
     #[inline(never)]
-    pub fn route<F: Family>(self, source: &F::Addr, destination: &F::Addr, len: u32, macs: &mut [u16; 6]) -> bool {
+    pub fn route<F: Family>(self, source: &F::Addr, destination: &F::Addr, len: u32, macs: &mut [u16; 6]) -> u32 {
         let mut hop = NextHop::between::<F>(source, destination, self.ifindex());
         hop.len = len as u16;
-        let result = hop.look_up(self.0.cast());
-        let (to, from) = (hop.destination_mac, hop.source_mac);
-        *macs = [to[0], to[1], to[2], from[0], from[1], from[2]];
-        result == Found::Neighbour && hop.ifindex == self.ifindex()
+        let is_usable = hop.look_up(self.0.cast()) == Found::Neighbour
+            && (hop.ifindex == self.ifindex() || XDP_DEVICES.get_ptr(hop.ifindex).is_some());
+        *macs = hop.macs();
+        if is_usable { hop.ifindex } else { 0 }
     }
 
-    /// Removes the first bytes.
+    /// Removes the first bytes, or with a negative number adds some.
     #[inline(always)]
-    pub fn cut(self, bytes: u32) -> bool {
+    pub fn cut(self, bytes: i32) -> bool {
         // SAFETY: the helper checks the length.
-        bytes == 0 || unsafe { bpf_xdp_adjust_head(self.0, bytes as i32) } == 0
+        bytes == 0 || unsafe { bpf_xdp_adjust_head(self.0, bytes) } == 0
     }
 
     /// Puts the frame of `len` bytes into the tunnel between two nodes. `hash` spreads flows over the network's paths.
     #[inline(never)]
-    pub fn add_tunnel(self, [from, to]: &[Addr4; 2], len: u32, hash: u16, vni: u32) -> bool {
-        // SAFETY: the helper checks the length.
-        if unsafe { bpf_xdp_adjust_head(self.0, -(TUNNEL_HEADERS as i32)) } != 0 {
+    pub fn add_tunnel(self, nodes: &[Addr4; 2], len: u32, hash: u16, vni: u32) -> bool {
+        if !self.cut(-(TUNNEL_HEADERS as i32)) {
             return false;
         }
-        let payload = (len as usize + size_of::<Tunnel>() - size_of::<Header4>()) as u16;
-        let ip = V4::header(*from, *to, UDP, payload);
-        let Some(tunnel) = self.at::<Tunnel>(ETH) else { return false };
-        let udp = [(hash | source_port::LOWEST).to_be(), TUNNEL_PORT.load().to_be(), payload.to_be(), 0];
-        *tunnel = Tunnel { ip, udp, vxlan: [first_word(), (vni << 8).to_be()] };
-        self.at(ETH - 2).map(|ethertype| *ethertype = V4::ETHERTYPE.to_be()).is_some()
+        let Some(outer) = self.at::<Outer>(ETH) else { return false };
+        (outer.ip.tos, outer.ip.id) = (0, select::random() as u16);
+        outer.write(*nodes, (hash | source_port::LOWEST).to_be(), len, vni);
+        self.write(ETH - 2, &V4::ETHERTYPE.to_be())
     }
 
     #[inline(always)]
-    pub fn set_macs(self, macs: &[u16; 6]) -> bool {
-        self.at(0).map(|place| *place = *macs).is_some()
+    pub fn write<T: Copy + 'static>(self, offset: u32, value: &T) -> bool {
+        self.at(offset).map(|place| *place = *value).is_some()
     }
 }
+
+impl Buffer for Frame {
+    #[inline(always)]
+    fn forget(self, value: u32) -> u32 {
+        value.wrapping_add(self.ifindex().wrapping_sub(self.ifindex()))
+    }
+}
+
+impl Insert for Frame {
+    #[inline(always)]
+    fn insert<F: Family, T: Copy + 'static>(self, header: &F::Header, option: &T) -> bool {
+        let Some(&mut ethernet) = self.at::<[u16; 7]>(0) else { return false };
+        self.cut(-(size_of::<T>() as i32))
+            && self.write(0, &ethernet)
+            && self.write(ETH, header)
+            && self.write(ETH + size_of::<F::Header>() as u32, option)
+    }
+}
+
+/// As [`crate::subprogram::subprogram`].
+macro_rules! xdp_subprogram {
+    ($v4:ident, $v6:ident, $function:ident($frame:ident, $packet:ident $(, $number:ident)*)) => {
+        crate::subprogram::subprogram!(
+            @in crate::xdp::frame::Frame, xdp_md, $v4, $v6, $function($frame, $packet $(, $number)*)
+        )
+    };
+}
+pub(super) use xdp_subprogram;

@@ -2,6 +2,7 @@
 
 use super::{
     Kernel, KernelError, Pair, Result,
+    generations::{self, Generations},
     retry::{self, Retries, retry, retry_batch},
 };
 use crate::{
@@ -30,6 +31,7 @@ pub struct Pinned {
     attacher: Attacher,
     journal: Journal,
     policy_max: u32,
+    generations: Option<Generations>,
 }
 
 /// The programs that every pod interface gets.
@@ -50,6 +52,7 @@ impl Pinned {
             attacher: Attacher::new(root, Attachment::Tcx),
             journal: Journal::default(),
             policy_max: maps::POLICY_SET.max_entries,
+            generations: None,
         }
     }
 
@@ -145,6 +148,18 @@ impl Pinned {
         let next = u64::from_bytes(&value).unwrap_or_default().wrapping_add(1);
         sys::update_elem(config, &cell, next.as_bytes()).map_err(failed)
     }
+
+    /// Makes cached decisions stale. After the policy revision, because they may be made from remembered verdicts.
+    fn note_changed<'a>(&mut self, map: MapId, keys: impl Iterator<Item = &'a [u8]>) -> Result<()> {
+        if self.generations.is_none() {
+            let opened = Generations::open(&self.root);
+            self.generations = opened.map_err(|source| KernelError::Open { map: MapId::Generations, source })?;
+        }
+        if let Some(counters) = &self.generations {
+            counters.increment(keys.filter_map(|key| generations::of_row(map, key)));
+        }
+        Ok(())
+    }
 }
 
 impl Kernel for Pinned {
@@ -153,6 +168,7 @@ impl Kernel for Pinned {
         let written = self.write(map, rows);
         self.journal.updated(map, rows, written.as_ref().err().map(ToString::to_string));
         self.raise_policy_revision(map)?;
+        self.note_changed(map, rows.iter().map(|(key, _)| key.as_slice()))?;
         written
     }
 
@@ -160,6 +176,7 @@ impl Kernel for Pinned {
         let erased = self.erase(map, keys);
         self.journal.deleted(map, keys, erased.as_ref().err().map(ToString::to_string));
         self.raise_policy_revision(map)?;
+        self.note_changed(map, keys.iter().map(Vec::as_slice))?;
         erased
     }
 
@@ -214,7 +231,8 @@ impl Kernel for Pinned {
             count: 1,
             source,
         })?;
-        self.raise_policy_revision(MapId::PolicySet(set))
+        self.raise_policy_revision(MapId::PolicySet(set))?;
+        self.note_changed(MapId::Policy, std::iter::once(set.as_bytes()))
     }
 
     fn policy_max(&self) -> u32 {

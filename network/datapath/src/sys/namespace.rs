@@ -5,8 +5,9 @@ use std::os::{fd::AsRawFd, unix::net::UnixDatagram};
 
 const SO_NETNS_COOKIE: i32 = 71;
 
-/// That of the calling thread; `None` before Linux 5.14.
-pub(crate) fn netns_cookie() -> Option<u64> {
+/// The cookie of the calling thread's network namespace; `None` before Linux 5.14.
+#[must_use]
+pub fn netns_cookie() -> Option<u64> {
     let socket = UnixDatagram::unbound().ok()?;
     let (mut cookie, mut size) = (0u64, size_of::<u64>() as libc::socklen_t);
     // SAFETY: the kernel writes at most `size` bytes.

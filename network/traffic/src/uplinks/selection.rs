@@ -68,7 +68,7 @@ pub(super) fn select(node: &Node<'_>, list: Option<&str>) -> Selection {
                     ipv4: if let Some(IpAddr::V4(ip)) = source(IpFamily::Ipv4) { Some(ip) } else { None },
                     ipv6: if let Some(IpAddr::V6(ip)) = source(IpFamily::Ipv6) { Some(ip) } else { None },
                     has_router: !is_ours && node.routes.iter().any(leads_to_router),
-                    is_accelerated: has_ethernet && (verdict == Verdict::Named || is_main),
+                    needs_xdp: has_ethernet && (verdict == Verdict::Named || is_main),
                 });
                 continue;
             }

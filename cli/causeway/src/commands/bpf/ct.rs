@@ -59,7 +59,7 @@ pub(super) fn run(output: Output, kernel: &mut Pinned, command: &Ct, endpoint: O
         Ct::List { time_diff, .. } => {
             let now = conntrack::now().context("read the clock")?;
             let ips = ips(kernel, endpoint)?;
-            let mut flows = conntrack::list(kernel, now)?;
+            let mut flows = conntrack::list_counted(kernel, now)?;
             let of =
                 |flow: &Flow, ips: &[IpAddr]| ips.contains(&flow.source.ip()) || ips.contains(&flow.destination.ip());
             flows.retain(|flow| ips.as_ref().is_none_or(|ips| of(flow, ips)));
