@@ -41,18 +41,36 @@ pub(crate) fn on_node_with(test: &str, adjust: impl FnOnce(&mut Config) + Send, 
     if !may_run(test) {
         return;
     }
-    static COUNT: AtomicU32 = AtomicU32::new(0);
-    let name = format!("dp-{}-{}", std::process::id(), COUNT.fetch_add(1, Ordering::Relaxed));
-    let cleanup = Cleanup { name: name.clone(), root: std::env::temp_dir().join(format!("{name}-bpf")) };
-    let namespace = Namespace::create(&name).unwrap();
-    namespace
-        .enter(|| {
-            let mut config = config(cleanup.root.clone());
+    let mut node = Standing::new(adjust);
+    node.enter(|node| {
+        body(node);
+        datapath::cleanup(&node.datapath.config().bpf_root).unwrap();
+    });
+}
+
+/// A node with its namespace, for those who need several at once.
+pub(crate) struct Standing {
+    node: Node,
+    namespace: Namespace,
+    _cleanup: Cleanup,
+}
+
+impl Standing {
+    pub(crate) fn new(adjust: impl FnOnce(&mut Config) + Send) -> Self {
+        static COUNT: AtomicU32 = AtomicU32::new(0);
+        let name = format!("dp-{}-{}", std::process::id(), COUNT.fetch_add(1, Ordering::Relaxed));
+        let cleanup = Cleanup { name: name.clone(), root: std::env::temp_dir().join(format!("{name}-bpf")) };
+        let (namespace, mut config) = (Namespace::create(&name).unwrap(), config(cleanup.root.clone()));
+        let start = || {
             adjust(&mut config);
-            body(&mut Node::new(config));
-            datapath::cleanup(&cleanup.root).unwrap();
-        })
-        .unwrap();
+            Node::new(config)
+        };
+        Self { node: namespace.enter(start).unwrap(), namespace, _cleanup: cleanup }
+    }
+
+    pub(crate) fn enter<T: Send>(&mut self, work: impl FnOnce(&mut Node) -> T + Send) -> T {
+        self.namespace.enter(|| work(&mut self.node)).unwrap()
+    }
 }
 
 /// Whether an emulated processor runs this, many times slower than a real one.
@@ -223,7 +241,7 @@ impl Node {
     }
 
     pub(crate) fn flows(&mut self) -> Vec<conntrack::Flow> {
-        conntrack::list(&mut self.kernel, conntrack::now().unwrap()).unwrap()
+        conntrack::list_counted(&mut self.kernel, conntrack::now().unwrap()).unwrap()
     }
 
     /// Rewrites every conntrack entry.

@@ -43,6 +43,19 @@ fn programs_stay_within_their_budget_with_encryption_and_limits() {
 }
 
 #[test]
+fn programs_stay_within_their_budget_with_all_fast_paths() {
+    let adjust = |config: &mut datapath::Config| {
+        crate::nat::with_everything(config);
+        (config.encapsulates, config.host_routing, config.balances_pod_sockets) = (true, true, true);
+    };
+    on_node_with("budget", adjust, |node| {
+        let costs = node.datapath.costs();
+        println!("{costs:?}");
+        assert!(costs.iter().all(|cost| cost.verified_instructions < BUDGET), "{costs:?}");
+    });
+}
+
+#[test]
 fn a_restart_keeps_flows_and_rows_and_replaces_programs_in_place() {
     on_node("restart", |node| {
         node.allow(SERVER, Direction::Ingress, CLIENT, tcp_port(8000));

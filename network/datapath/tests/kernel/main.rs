@@ -5,13 +5,16 @@
 
 mod announcements;
 mod attachment;
+mod cards;
 mod cluster;
 mod conntrack;
 mod devices;
 mod driver;
 mod drops;
+mod encapsulation;
 mod explained;
 mod fixture;
+mod flow_cache;
 mod fragments;
 mod lifecycle;
 mod link_local;
@@ -23,6 +26,7 @@ mod older;
 mod packet;
 mod plan;
 mod proxy;
+mod random_changes;
 mod random_packets;
 mod sctp;
 mod services;

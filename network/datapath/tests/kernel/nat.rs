@@ -44,7 +44,7 @@ pub(crate) fn on_uplink_with(test: &str, adjust: fn(&mut Config), body: impl Fn(
             ipv4,
             ipv6,
             has_router: true,
-            is_accelerated: false,
+            needs_xdp: false,
         };
         for ip in NODE {
             node.announce(ip, 1, None);
@@ -279,7 +279,7 @@ fn programs_load_for_devices_without_ethernet_and_for_jumbo_frames() {
                 ipv4: None,
                 ipv6: None,
                 has_router: false,
-                is_accelerated: has_ethernet,
+                needs_xdp: has_ethernet,
             }
         });
         let mut uplinks = node.datapath.uplinks().unwrap();
