@@ -74,6 +74,9 @@ pub struct Args {
     /// Bandwidth
     #[command(flatten)]
     pub bandwidth: crate::optional_features::BandwidthOptions,
+    /// How packets are made cheaper
+    #[command(flatten)]
+    pub fast_paths: crate::fast_paths::FastPathOptions,
     /// Encryption
     #[command(flatten)]
     pub encryption: encryption::Options,

@@ -22,6 +22,7 @@ mod dns_proxy;
 mod endpoint_history;
 mod examination;
 mod exports;
+mod fast_paths;
 mod kubernetes;
 mod local_addresses;
 mod mesh_view;

@@ -1,4 +1,4 @@
-//! Gives the pods of an earlier run the MTU that new pods get.
+//! Gives the pods of an earlier run the MTU and the BIG TCP that new pods get.
 
 use anyhow::Result;
 use netlink::{Namespace, Netlink, Route};
@@ -23,6 +23,8 @@ fn update_one(pod: &Endpoint, config: &datapath::Config, host: &mut Netlink) -> 
         host.set_mtu(host_end.index, config.device_mtu)?;
         inside.set_mtu(link.index, config.device_mtu)?;
     }
+    host.set_big_tcp(&host_end, config.big_tcp)?;
+    inside.set_big_tcp(&link, config.big_tcp)?;
     for route in inside.routes(Some(link.index))? {
         if route.destination.prefix_len() == 0 && route.mtu.is_some_and(|mtu| mtu != config.route_mtu()) {
             inside.ensure_route(&Route { mtu: Some(config.route_mtu()), ..route })?;

@@ -22,9 +22,11 @@ pub(super) struct Kernel {
 
 impl Kernel {
     pub(super) fn start(Base { args, own, tables, .. }: Base<'_>, netlink: &mut Netlink) -> Result<(Self, Datapath)> {
-        let mut config = datapath_config(args, own, netlink)?;
+        let device = node::underlay(args, netlink)?;
+        let mut config = datapath_config(args, own, device.mtu)?;
         let optional_features::Found { congestion_control, notices } = optional_features::apply(args, &mut config);
-        notices.into_iter().for_each(|notice| _ = tables.alarms.write.upsert(notice));
+        let notices = notices.into_iter().chain(args.fast_paths.apply(&mut config, &device));
+        notices.for_each(|notice| _ = tables.alarms.write.upsert(notice));
         let datapath = Datapath::start(config.clone()).context("start the datapath")?;
         let (attachment, journal) = (datapath.attachment().to_string(), datapath::Journal::default());
         Ok((Self { config, congestion_control, attachment, journal }, datapath))
@@ -95,12 +97,12 @@ pub(super) fn attach_traffic(base: Base<'_>, devices: Option<String>, datapath: 
     Ok(Traffic::attach(&process.tasks, config, tables, datapath))
 }
 
-fn datapath_config(args: &Args, own: &model::Node, netlink: &mut Netlink) -> Result<datapath::Config> {
+fn datapath_config(args: &Args, own: &model::Node, mtu: u32) -> Result<datapath::Config> {
     let mut config = datapath::Config::new(&args.bpf_root);
     config.router_ipv4 = own.cilium_internal_ipv4();
     config.router_ipv6 = own.cilium_internal_ipv6();
     config.pod_cidrs = own.pod_cidrs().collect();
-    config.device_mtu = node::underlay(args, netlink)?.mtu;
+    config.device_mtu = mtu;
     config.tunnel_port = args.tunnel_port();
     config.enable_tcx = args.enable_tcx;
     args.traffic.apply(&mut config);

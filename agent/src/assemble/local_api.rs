@@ -133,6 +133,8 @@ fn cni_config(
         bandwidth_manager: config.bandwidth_manager,
         mutual_authentication: args.policy.mesh_auth_mutual_enabled,
         congestion_control,
+        gso_ipv4_max_size: config.big_tcp.ipv4,
+        gso_ipv6_max_size: config.big_tcp.ipv6,
         dns,
         envoy: args.policy.enable_l7_proxy && args.envoy.provider().is_some(),
     }

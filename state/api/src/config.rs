@@ -35,6 +35,12 @@ pub struct Config {
     /// TCP's congestion control for new pods, if the agent chooses it.
     #[serde(default, rename = "congestionControl", skip_serializing_if = "Option::is_none")]
     pub congestion_control: Option<String>,
+    /// With BIG TCP, the largest packets of pods; otherwise 0.
+    #[serde(default, rename = "GSOIPv4MaxSize")]
+    pub gso_ipv4_max_size: u32,
+    /// The same for IPv6.
+    #[serde(default, rename = "GSOMaxSize")]
+    pub gso_ipv6_max_size: u32,
 }
 
 /// How pods look up names.
