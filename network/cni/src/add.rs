@@ -24,8 +24,7 @@ pub(crate) fn run(call: &Call) -> Result<String, Error> {
     let ifname = &*call.attachment.ifname;
     let connect = || {
         let addresses = addresses(&given.address, &given.host_addressing)?;
-        let is_netkit = config.datapath_mode == "netkit-l2";
-        let pair = interface::create(&call.attachment, &call.conf.name, netns, config.device_mtu, is_netkit)?;
+        let pair = interface::create(&call.attachment, &call.conf.name, netns, &config)?;
         interface::configure(netns, ifname, &pair, &addresses, config.route_mtu)?;
         let bandwidth = call.conf.runtime_config.as_ref().and_then(|config| config.bandwidth).unwrap_or_default();
         bandwidth.apply(netns, ifname, &config)?;

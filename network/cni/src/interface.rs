@@ -40,9 +40,9 @@ pub(crate) fn create(
     attachment: &Attachment,
     network: &str,
     netns: &Path,
-    mtu: u32,
-    is_netkit: bool,
+    config: &api::Config,
 ) -> Result<Pair, Error> {
+    let (mtu, is_netkit) = (config.device_mtu, config.datapath_mode == "netkit-l2");
     let (host_ifname, ifname) = (host_ifname(attachment), &*attachment.ifname);
     let failed = |what: String| move |source| Error::Network { what, source };
     let namespace = Namespace::open_path(netns).map_err(failed(format!("open the sandbox {}", netns.display())))?;
@@ -56,6 +56,12 @@ pub(crate) fn create(
     let create = if is_netkit { Netlink::create_netkit } else { Netlink::create_veth };
     create(&mut netlink, &VethSpec { host, peer }).map_err(failed(what()))?;
     let host_index = netlink.link(&host_ifname).map_err(failed(what()))?.index;
+    let sizes = netlink::BigTcp { ipv4: config.gso_ipv4_max_size, ipv6: config.gso_ipv6_max_size };
+    if sizes.is_on() {
+        let enlarge = |netlink: &mut Netlink, name| netlink.link(name).and_then(|end| netlink.set_big_tcp(&end, sizes));
+        enlarge(&mut netlink, &host_ifname).map_err(failed(what()))?;
+        in_namespace(&namespace, |netlink| enlarge(netlink, ifname)).map_err(failed(what()))?;
+    }
     if let Some(label) = network::label(network, attachment) {
         netlink.set_alias(host_index, &label).map_err(failed(what()))?;
     }
