@@ -300,6 +300,20 @@ bpf:
   mapDynamicSizeRatio: 0.0025
   monitorAggregation: medium
   monitorInterval: 5s
+  # From here to BIG TCP: docs/fast-paths.md. Cached decisions on flows, for each CPU; 0: none.
+  flowCacheMax: 4096
+  # The programs write the tunnel's headers. The nodes' netfilter then misses most of its packets.
+  encapsulation: false
+  # false, with kubeProxyReplacement: pods reach the outside past the node's stack and netfilter.
+  hostLegacyRouting: true
+# netfilter does not track the tunnel's packets. Firewalls on the nodes must accept its port in any state.
+tunnelNotrack: false
+# The TCP sockets of pods get their backends when they connect. Sidecar proxies need hostNamespaceOnly.
+socketLB:
+  enabled: false
+  hostNamespaceOnly: false
+enableIPv4BIGTCP: false
+enableIPv6BIGTCP: false
 debug:
   enabled: false
 # Further options of agents and operators, by their names in docs/configuration.md.

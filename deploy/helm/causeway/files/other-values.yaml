@@ -3,10 +3,10 @@
 # Helm's notes name these in one line: sizes, rates and ways to save work, and details of Kubernetes objects.
 tuning: >-
   annotations apiRateLimit bpf.authMapMax bpf.ctAccounting bpf.distributedLRU
-  bpf.events bpf.hostLegacyRouting bpf.monitorFlags bpf.neighMax bpf.nodeMapMax bpf.policyStatsMapMax bpf.preallocateMaps
+  bpf.events bpf.monitorFlags bpf.neighMax bpf.nodeMapMax bpf.policyStatsMapMax bpf.preallocateMaps
   bpf.tproxy bpfClockProbe ciliumEndpointSlice clustermesh.apiserver.etcdQPS clustermesh.apiserver.kvstoremesh.etcdQPS
   clustermesh.apiserver.podDisruptionBudget clustermesh.apiserver.updateStrategy conntrackGCInterval conntrackGCMaxInterval debug.verbose
-  enableIPv4BIGTCP enableIPv6BIGTCP enableTunnelBIGTCP endpointRoutes envoy.affinity envoy.nodeSelector envoy.priorityClassName
+  endpointRoutes envoy.affinity envoy.nodeSelector envoy.priorityClassName
   envoy.tolerations hubble.relay.pprof hubble.skipUnknownCGroupIDs
   installNoConntrackIptablesRules k8sClientExponentialBackoff k8sClientRateLimit livenessProbe minReadySeconds nat nodeinit
   operator.podDisruptionBudget operator.pprof operator.prometheus.metricsService operator.topologySpreadConstraints
@@ -29,7 +29,7 @@ idle: >-
   cni.confFileMountPath cni.hostConfDirMountPath cni.iptablesRemoveAWSRules cni.logFile cni.resources configDriftDetection
   containerRuntime daemon.runPath datapathPlugins.stateDir debug.metricsSamplingInterval dnsProxy.enableDnsCompression
   dnsProxy.preAllocateIdentities dnsProxy.socketLingerTimeout egressGateway.reconciliationTriggerInterval enableCriticalPriorityClass
-  enableInternalTrafficPolicy enableK8sEndpointSlice enableXTSocketFallback encryption.ipsec.interface
+  enableInternalTrafficPolicy enableK8sEndpointSlice enableTunnelBIGTCP enableXTSocketFallback encryption.ipsec.interface
   encryption.strictMode.allowRemoteNodeIdentities encryption.strictMode.cidr encryption.strictMode.enabled
   encryption.strictMode.egress.allowRemoteNodeIdentities encryption.ztunnel
   endpointLockdownOnMapOverflow eni envoy.enabled envoy.prometheus.serviceMonitor
@@ -45,5 +45,6 @@ idle: >-
   operator.rollOutPods operator.securityContext podSecurityContext preflight prometheus.controllerGroupMetrics
   prometheus.serviceMonitor.trustCRDsExist proxy rollOutCiliumPods scheduling sctp securityContext.allowPrivilegeEscalation
   securityContext.capabilities.applySysctlOverwrites securityContext.capabilities.cleanCiliumState
-  securityContext.capabilities.mountCgroup socketLB standaloneDnsProxy synchronizeK8sNodes sysctlfix tls.ca.certValidityDuration
+  securityContext.capabilities.mountCgroup socketLB.terminatePodConnections socketLB.tracing
+  standaloneDnsProxy synchronizeK8sNodes sysctlfix tls.ca.certValidityDuration
   tls.secretsNamespace tunnelSourcePortRange upgradeCompatibility vtep

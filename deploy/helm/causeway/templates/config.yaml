@@ -87,6 +87,14 @@
   "ipv4-native-routing-cidr" .Values.ipv4NativeRoutingCIDR
   "ipv6-native-routing-cidr" .Values.ipv6NativeRoutingCIDR
   "enable-ip-masq-agent" .Values.ipMasqAgent.enabled
+  "bpf-flow-cache-max" .Values.bpf.flowCacheMax
+  "enable-bpf-encapsulation" (.Values.bpf.encapsulation | default "")
+  "enable-host-legacy-routing" (ternary "false" "" (eq (toString .Values.bpf.hostLegacyRouting) "false"))
+  "tunnel-notrack" (.Values.tunnelNotrack | default "")
+  "bpf-lb-sock" (.Values.socketLB.enabled | default "")
+  "bpf-lb-sock-hostns-only" (.Values.socketLB.hostNamespaceOnly | default "")
+  "enable-ipv4-big-tcp" (.Values.enableIPv4BIGTCP | default "")
+  "enable-ipv6-big-tcp" (.Values.enableIPv6BIGTCP | default "")
   "enable-tcx" .Values.bpf.enableTCX
   "bpf-policy-map-max" .Values.bpf.policyMapMax
   "bpf-lb-map-max" .Values.bpf.lbMapMax
