@@ -64,7 +64,7 @@ const EDGES: [Uses<'_>; 54] = [
     ("clustermesh-apiserver", &["api", "clustermesh", "k8s", "kvstore", "kvstore-server", "loadbalancer", "model",
         "peering", "reflector", "statedb", "tables", "wire"]),
     ("chaos", &["ebpf-abi", "netlink", "testbed"]),
-    ("chaos-commands", &["api", "atomic-file", "chaos", "cli-support", "netlink", "testbed"]),
+    ("chaos-commands", &["api", "atomic-file", "chaos", "cli-support", "datapath", "netlink", "testbed"]),
     ("cli-support", &["api", "k8s", "model", "netlink"]),
     ("diagnostics", &["agent", "api", "certificates", "cli-support", "clustermesh", "datapath", "k8s", "kvstore",
         "model", "netlink", "wire"]),

@@ -10,6 +10,7 @@ use std::time::{Duration, Instant};
 use anyhow::{Context, Result, anyhow, ensure};
 use api::{Healthz, State, paths};
 use cli_support::client::Socket;
+use datapath::tunnel::TunnelDetour;
 use netlink::Netlink;
 use nix::sched::{CloneFlags, unshare};
 use serde::de::DeserializeOwned;
@@ -32,6 +33,8 @@ const INTERVAL: Duration = Duration::from_secs(1);
 pub(super) struct Agent {
     socket: Socket,
     state: Option<watch::Receiver<AgentState>>,
+    /// Opened before any fault, because the agent may be gone when it is needed.
+    detour: Option<TunnelDetour>,
     /// What all comparisons since the first have found. A busy cluster always has some differences, but other ones.
     differences: Option<BTreeMap<IpAddr, String>>,
 }
@@ -47,7 +50,7 @@ struct Within<'a> {
 
 impl Agent {
     pub(super) fn new(socket: Socket) -> Self {
-        Self { socket, state: None, differences: None }
+        Self { socket, state: None, detour: None, differences: None }
     }
 
     pub(super) fn socket(&self) -> Socket {
@@ -84,12 +87,24 @@ impl Agent {
     pub(super) fn watch(&mut self) {
         let unknown = AgentState { problem: Some("it has not answered yet".to_owned()), ..AgentState::default() };
         let ((sender, receiver), agent) = (watch::channel(unknown), Self::new(self.socket()));
-        self.state = Some(receiver);
+        (self.state, self.detour) = (Some(receiver), self.open_detour().ok());
         std::thread::spawn(move || {
             while sender.send(agent.ask_for_state()).is_ok() {
                 std::thread::sleep(INTERVAL);
             }
         });
+    }
+
+    /// Makes the tunnel's packets pass netfilter for a time, also with `--enable-bpf-encapsulation`.
+    pub(super) fn show_tunnel_to_netfilter(&mut self, time: Duration) -> Result<()> {
+        let detour = self.detour.take().map_or_else(|| self.open_detour(), Ok)?;
+        self.detour.insert(detour).extend(time).context("lead the tunnel through its device")
+    }
+
+    fn open_detour(&self) -> Result<TunnelDetour> {
+        self.within(|agent| {
+            Ok(TunnelDetour::open(Path::new(agent.options()?.get("bpf-root").context("the agent has no --bpf-root")?))?)
+        })
     }
 
     pub(super) fn state(&self) -> AgentState {

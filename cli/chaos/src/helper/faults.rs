@@ -35,7 +35,12 @@ struct Control {
 // === impl Faults ===
 
 impl Faults {
-    pub(super) fn inject(&mut self, agent: &Agent, number: u32, injection: Injection) -> Result<Moment> {
+    pub(super) fn inject(&mut self, agent: &mut Agent, number: u32, injection: Injection) -> Result<Moment> {
+        if let Injection::Cut(ports, time) = &injection
+            && ports.iter().any(|port| port.is_udp)
+        {
+            agent.show_tunnel_to_netfilter(MAX_TIME.min(*time))?;
+        }
         let ((began, has_begun), (end, ended_early)) = (mpsc::channel(), mpsc::channel());
         let (control, socket) = (Control { began, ended_early }, agent.socket());
         let thread = std::thread::spawn(move || {
