@@ -9,6 +9,7 @@ mod devices;
 mod dns;
 mod egress_gateway;
 mod encryption;
+mod fast_paths;
 mod fragments;
 mod from_cilium;
 mod host_firewall;
@@ -254,9 +255,10 @@ const EDGE: [&str; 6] = [
     "--bpf-lb-mode-annotation",
     "--bpf-lb-acceleration=native",
 ];
-const AT_THE_EDGE: [Check; 3] = [
+const AT_THE_EDGE: [Check; 4] = [
     ("DSR", balancing::direct_return),
     ("XDP", balancing::xdp),
+    ("XDP selects backends", fast_paths::xdp::selects_backends),
     ("the node's processes, per packet", node::per_packet),
 ];
 

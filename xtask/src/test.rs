@@ -40,6 +40,9 @@ pub(crate) struct Args {
     /// Number of members of each of those stores
     #[arg(long, default_value_t = 1, value_parser = clap::value_parser!(u8).range(1..=5))]
     store_members: u8,
+    /// Fast paths of the agents in meshes; with --guest, every test that the filter names runs in the emulator [default: as installed]
+    #[arg(long, value_parser = ["all", "none"], conflicts_with_all = ["kubernetes", "cluster", "random_faults"])]
+    fast_paths: Option<String>,
     /// In place of the other tests: the Helm chart on real Kubernetes nodes, with its chaos scenarios
     #[arg(long, conflicts_with_all = ["quick", "filter"])]
     kubernetes: bool,
@@ -74,7 +77,7 @@ pub(crate) fn run(args: &Args) -> Result<()> {
         return suites::run();
     }
     if args.guest {
-        return guest::run(args.filter.as_deref());
+        return guest::run(args.filter.as_deref(), args.fast_paths.as_deref());
     }
     if args.kubernetes {
         return repo::run(kubernetes::stage()?.arg("--chaos").args(args.long.then_some("--long")));
@@ -102,6 +105,7 @@ pub(crate) fn run(args: &Args) -> Result<()> {
     let (peers, binaries) = prepare(args, quick, &mut times)?;
     let mut variables = vec![("CAUSEWAY_TEST_STORE", args.store.clone().into())];
     variables.push(("CAUSEWAY_TEST_STORE_MEMBERS", args.store_members.to_string().into()));
+    variables.extend(args.fast_paths.iter().map(|which| ("CAUSEWAY_TEST_FAST_PATHS", which.into())));
     variables.extend(quick.then(|| ("CAUSEWAY_TEST_QUICK", "1".into())));
     variables.extend(args.long.then(|| ("CAUSEWAY_TEST_LONG", "1".into())));
     if args.long && !quick {

@@ -51,6 +51,15 @@ impl Capture {
     ///
     /// When none is seen in time.
     pub fn find(&self, within: Duration, wanted: impl Fn(&Encapsulated) -> bool) -> Result<Encapsulated> {
+        self.find_map(within, |frame| parse(frame).filter(&wanted))
+    }
+
+    /// What `read` makes of the first frame that it wants.
+    ///
+    /// # Errors
+    ///
+    /// When none is seen in time.
+    pub fn find_map<T>(&self, within: Duration, read: impl Fn(&[u8]) -> Option<T>) -> Result<T> {
         let deadline = Instant::now() + within;
         let mut buffer = vec![0; 65_536];
         loop {
@@ -64,7 +73,7 @@ impl Capture {
             let length = recv(self.0.as_raw_fd(), &mut buffer, MsgFlags::MSG_DONTWAIT).context("read a packet")?;
             // A WireGuard device has no Ethernet header. No MAC address begins as an IPv4 header does, but one of a group.
             let header = if buffer[0] == 0x45 { &[0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 8, 0][..] } else { &[] };
-            if let Some(found) = parse(&[header, &buffer[..length]].concat()).filter(|packet| wanted(packet)) {
+            if let Some(found) = read(&[header, &buffer[..length]].concat()) {
                 return Ok(found);
             }
         }

@@ -20,6 +20,7 @@ pub mod demo;
 pub mod dns;
 pub mod envoy;
 mod etcdctl;
+pub mod fast_paths;
 pub mod flow;
 pub mod http;
 pub mod kubernetes;

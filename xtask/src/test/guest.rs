@@ -20,12 +20,12 @@ const SUITES: [&str; 2] = ["bookworm-backports", "bullseye"];
 const ON_ARM64: [&str; 7] =
     ["busybox-static", "etcd-client", "libc6", "libgcc-s1", "libpcre2-8-0", "libselinux1", "util-linux"];
 
-pub(super) fn run(filter: Option<&str>) -> Result<()> {
+pub(super) fn run(filter: Option<&str>, fast_paths: Option<&str>) -> Result<()> {
     setup::run(setup::Purpose::Test)?;
     match filter {
         Some("arm64") => demo_on_arm64(),
-        Some(_) => integration_tests(filter),
-        None => integration_tests(None).and(demo_on_arm64()),
+        Some(_) => integration_tests(filter, fast_paths),
+        None => integration_tests(None, fast_paths).and(demo_on_arm64()),
     }
 }
 
@@ -48,20 +48,23 @@ fn guest() -> Command {
 }
 
 /// Each test has a machine of its own, so that it finds nothing of the one before.
-fn integration_tests(filter: Option<&str>) -> Result<()> {
+fn integration_tests(filter: Option<&str>, fast_paths: Option<&str>) -> Result<()> {
     let kernels = setup::fetch_kernels()?;
     repo::build_binaries()?;
     let binary =
         jobs::build()?.into_iter().find(jobs::Binary::is_of_integration_tests).context("find the integration tests")?;
     let listed = repo::output(Command::new(&binary.path).args(["--list", "--format=terse"]).args(filter))?;
     let tests = listed.lines().filter_map(|line| line.strip_suffix(": test"));
-    let tests: Vec<_> = tests.filter(|test| test.contains(ONLY_THERE) || test.contains(ALSO_THERE)).collect();
+    let takes_any = filter.is_some() && fast_paths.is_some();
+    let tests: Vec<_> =
+        tests.filter(|test| takes_any || test.contains(ONLY_THERE) || test.contains(ALSO_THERE)).collect();
     ensure!(!tests.is_empty(), "no test for a guest has that name");
     let mut failed = Vec::new();
     for (suite, test) in SUITES.into_iter().flat_map(|suite| tests.iter().map(move |test| (suite, test))) {
         let script = format!(
-            "cd {:?} && CI=true CAUSEWAY_TEST_EMULATED=1 {:?} --include-ignored --nocapture --exact {test}",
+            "cd {:?} && CI=true CAUSEWAY_TEST_EMULATED=1 CAUSEWAY_TEST_FAST_PATHS={} {:?} --include-ignored --nocapture --exact {test}",
             repo::root().join("tests"),
+            fast_paths.unwrap_or_default(),
             binary.path
         );
         if repo::run(guest().arg(kernels.join(suite)).arg(script)).is_err() {

@@ -1,7 +1,7 @@
 #!/usr/bin/env bash
 # guest.sh KERNEL SCRIPT [ROOT]: boots the kernel that is unpacked in a folder, and runs a script there.
 #
-# The guest sees this machine's files, and what it writes stays in its memory. It has no network but its own.
+# The guest sees this machine's files, and what it writes stays in its memory. Its two virtio cards lead only to each other.
 # With ROOT it is an arm64 machine, and sees the files of that folder instead.
 set -euo pipefail
 tree=$1 script=$2 root=${3:-/}
@@ -58,7 +58,12 @@ chmod +x "$work/root/init"
 /usr/lib/qemu/virtiofsd --socket-path="$work/files" -o source="$root",cache=always,sandbox=chroot,log_level=err --rlimit-nofile=0 &
 files=$!
 until [ -S "$work/files" ]; do kill -0 $files; sleep 0.1; done
-"${machine[@]}" -accel tcg,thread=multi -smp 2 -m 6G -nic none -nographic -no-reboot \
+cable='ip link add cable up type bridge'
+for tap in tap0 tap1; do
+    cable+="; ip tuntap add $tap mode tap; ip link set $tap up master cable"
+    machine+=(-netdev "tap,id=$tap,ifname=$tap,script=no,downscript=no" -device "virtio-net-pci,netdev=$tap,romfile=")
+done
+unshare --net sh -ec "$cable"'; exec "$@"' sh "${machine[@]}" -accel tcg,thread=multi -smp 2 -m 6G -nographic -no-reboot \
     -object memory-backend-memfd,id=memory,size=6G,share=on -numa node,memdev=memory \
     -chardev socket,id=files,path="$work/files" -device vhost-user-fs-pci,chardev=files,tag=host \
     -kernel "$tree"/boot/vmlinuz-* -initrd "$work/initrd" -append "console=$console loglevel=3 panic=-1 mitigations=off" </dev/null |

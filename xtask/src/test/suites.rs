@@ -10,11 +10,14 @@ use anyhow::{Result, ensure};
 use crate::repo;
 
 /// The name of each suite, and its arguments of `cargo xtask`. The first includes interop and the older kernels.
-const SUITES: [(&str, &[&str]); 6] = [
+const SUITES: [(&str, &[&str]); 9] = [
     ("long", &["test", "--long"]),
+    ("all-fast-paths", &["test", "--fast-paths=all"]),
+    ("no-fast-paths", &["test", "--fast-paths=none"]),
     ("guest", &["test", "--guest"]),
     ("mutants", &["mutants"]),
     ("kubernetes", &["test", "--kubernetes", "--long"]),
+    ("random-faults", &["test", "--random-faults"]),
     ("gateway", &["test", "--gateway"]),
     ("e2e", &["test", "--e2e", "--long"]),
 ];

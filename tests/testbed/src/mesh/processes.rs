@@ -58,6 +58,7 @@ impl Mesh {
         if self.plan.hubble {
             words.extend(self.hubble_flags(cluster));
         }
+        words.extend(crate::fast_paths::wanted(&self.plan.agent_flags));
         words.extend(self.plan.agent_flags.iter().cloned());
         let name = format!("agent of {}", node.name);
         let process = self.spawn(&name, &node.netns, &node.log, &words)?;
