@@ -20,6 +20,7 @@ mod policy;
 mod record;
 mod scale;
 mod store;
+mod traffic;
 
 use record::Figure;
 
@@ -41,7 +42,7 @@ struct Bench {
 const BENCHES: [Bench; 23] = [
     Bench { name: "packet", root: true, run: packet::run },
     Bench { name: "instructions", root: false, run: packet::instructions },
-    Bench { name: "traffic", root: true, run: traffic },
+    Bench { name: "traffic", root: true, run: traffic::run },
     Bench {
         name: "encryption",
         root: true,
@@ -101,9 +102,4 @@ fn with_kubernetes() -> Result<Vec<Figure>> {
     kubernetes::install()?;
     peers::build_these(&["kube-informers"])?;
     binary::run("kubernetes")
-}
-
-fn traffic() -> Result<Vec<Figure>> {
-    kubernetes::install()?;
-    binary::run("traffic")
 }

@@ -3,33 +3,24 @@
 use anyhow::{Result, ensure};
 
 use super::binary;
-use super::record::{Aim, Figure};
+use super::record::Figure;
 use crate::setup;
-
-/// Nanoseconds per packet.
-const AIM: f64 = 200.0;
-const AIM_LOCAL: f64 = 150.0;
 
 pub(super) fn run() -> Result<Vec<Figure>> {
     let mut figures = Vec::new();
     for line in binary::lines("packet", &[])? {
         let text = |field: &str| line[field].as_str().unwrap_or_default().to_owned();
-        let (name, value, unit, aim) = if let Some(nanos) = line["ns_per_packet"].as_f64() {
-            (
-                format!("{}, {}", text("walk"), text("family")),
-                nanos,
-                "ns/packet",
-                Some(Aim::AtMost(if text("walk").starts_with("local") { AIM_LOCAL } else { AIM })),
-            )
+        let (name, value, unit) = if let Some(nanos) = line["ns_per_packet"].as_f64() {
+            (format!("{}, {}", text("walk"), text("family")), nanos, "ns/packet")
         } else if let Some(nanos) = line["ns_per_datagram"].as_f64() {
-            (format!("pod to pod over the overlay, {}", text("kind")), nanos, "ns/datagram", None)
+            (format!("pod to pod over the overlay, {}", text("kind")), nanos, "ns/datagram")
         } else if let Some(ratio) = line["clsact_to_tcx"].as_f64() {
-            ("clsact filters beside tcx links".to_owned(), ratio, "times the time", None)
+            ("clsact filters beside tcx links".to_owned(), ratio, "times the time")
         } else {
             continue;
         };
         let command = "cargo bench --workspace --bench packet".to_owned();
-        figures.push(Figure { name, value, unit: unit.to_owned(), aim, command });
+        figures.push(Figure { name, value, unit: unit.to_owned(), aim: None, command });
     }
     Ok(figures)
 }

@@ -2,20 +2,29 @@
 //! Needs root; `cargo bench -p datapath --bench packet`.
 //!
 //! With `CAUSEWAY_BENCH_KERNEL` it boots that kernel in an emulator, whose clock advances by a nanosecond for each instruction.
-//! The figures then count instructions, those of the kernel's helpers included.
+//! The figures then count instructions, those of the kernel's helpers included. With `CAUSEWAY_BENCH_RELEASE_OBJECT` it measures its
+//! part of `cargo xtask bench traffic` instead.
 
 #![expect(clippy::unwrap_used, reason = "a benchmark")]
 #![expect(dead_code, unused_imports, reason = "shares the fixture of the tests, not all of it")]
 
 mod attachments;
+#[path = "../../tests/kernel/cards.rs"]
+mod cards;
+mod churn;
 #[path = "../../tests/kernel/cluster.rs"]
 mod cluster;
 #[path = "../../tests/kernel/fixture.rs"]
 mod fixture;
+mod forwarding;
+mod large_node;
 #[path = "../../tests/kernel/machine.rs"]
 mod machine;
 #[path = "../../tests/kernel/packet.rs"]
 mod packet;
+mod release;
+#[path = "../../../../tests/testbed/benches/traffic/rounds.rs"]
+mod rounds;
 mod sizes;
 mod uplink;
 
@@ -36,6 +45,11 @@ fn main() {
     if let Some(tree) = std::env::var_os("CAUSEWAY_BENCH_KERNEL") {
         return print!("{}", machine::run(tree.as_ref(), "-accel tcg -icount shift=0,sleep=off -smp 1", ""));
     }
+    if let Some(object) = std::env::var_os("CAUSEWAY_BENCH_RELEASE_OBJECT") {
+        sizes::compare(object.as_ref());
+        churn::measure();
+        return forwarding::compare();
+    }
     fixture::on_node("bench", |node| {
         for cost in node.datapath.costs() {
             println!(
@@ -50,9 +64,8 @@ fn main() {
         }
     });
     uplink::compare();
-    // What these compare depends on caches, which the emulator does not have.
+    // What this compares depends on caches, which the emulator does not have.
     if !fixture::emulated() {
-        sizes::compare();
         attachments::compare();
     }
 }
@@ -115,7 +128,7 @@ fn frontend(addr: L3n4Addr, backend: SocketAddr) -> Frontend {
         redirect: None,
         service: "default/web".parse().unwrap(),
         backends: vec![Backend {
-            addr: L3n4Addr::new(backend.ip(), backend.port(), Protocol::Tcp),
+            addr: L3n4Addr::new(backend.ip(), backend.port(), addr.proto),
             port_names: Vec::new(),
             state: BackendState::Active,
             place: Default::default(),

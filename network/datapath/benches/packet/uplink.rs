@@ -26,7 +26,7 @@ pub(crate) fn compare() {
             ipv4: NODE[0].parse().ok(),
             ipv6: NODE[1].parse().ok(),
             has_router: true,
-            is_accelerated: false,
+            needs_xdp: false,
         };
         node.datapath.uplinks().unwrap().set_devices(&[device]).unwrap();
         let mut services = Services::default();

@@ -10,6 +10,7 @@ mod parser;
 mod recording;
 mod relay;
 #[path = "../traffic/rounds.rs"]
+#[expect(dead_code, reason = "no aim here is a lower bound")]
 mod rounds;
 #[path = "../../../../hubble/relay/tests/relay/simulated.rs"]
 mod simulated;

@@ -12,7 +12,7 @@ use serde_json::json;
 use testbed::{Binaries, Mesh, Plan, PodSpec, wait_until};
 
 use crate::load::Path;
-use crate::rounds::Rounds;
+use crate::rounds::{Aim, Rounds};
 use crate::{cpu_time, own_cpu_time};
 
 const ON: &str = "--enable-hubble";
@@ -125,7 +125,7 @@ fn report<const N: usize>(rounds: &Rounds<N>, figures: [(&str, &str); 2]) {
 fn report_loss<const N: usize>(rounds: &Rounds<N>, of: &str, aim: f64) {
     for side in [1, 2] {
         let name = format!("Hubble {} takes of {of}", SIDES[side].0);
-        rounds.print(&name, "%", Some(aim), |round| 100.0 * (1.0 - round[side][0] / round[0][0]));
+        rounds.print(&name, "%", Some(Aim::AtMost(aim)), |round| 100.0 * (1.0 - round[side][0] / round[0][0]));
     }
 }
 

@@ -47,6 +47,7 @@ pub(crate) fn compare(is_short: bool) -> Result<()> {
         let (rounds, name) = (Rounds::take(count, &sides, round)?, format!("relay, {nodes} nodes of {name}"));
         let others = [("delay, p99", "s", Some(1.5)), ("flows out of order", "%", None), ("flows lost", "%", None)];
         for (at, (figure, unit, aim)) in FIGURES.into_iter().chain(others).enumerate() {
+            let aim = aim.map(crate::rounds::Aim::AtMost);
             let is_ratio = at < FIGURES.len();
             rounds.print(&format!("{name}, {figure}"), unit, aim.filter(|_| !is_ratio), |round| round[0][at]);
             rounds.print(&format!("{name}, {figure}, Cilium"), unit, None, |round| round[1][at]);

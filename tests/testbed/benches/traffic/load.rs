@@ -83,10 +83,19 @@ impl Path {
 
     /// Microseconds to connect to any of the targets, exchange a byte and close, p50.
     pub(crate) fn connections(&self, targets: &[Target]) -> Result<[f64; 1]> {
-        let one = |target| micros(|| exchange(&self.connect(target)?));
-        let all =
-            || (0..CONNECTIONS).map(|_| one(targets[rand::random_range(..targets.len())])).collect::<io::Result<_>>();
-        Ok(quantiles(self.client.enter(all)??, [0.5]))
+        self.connections_in_turn([targets])
+    }
+
+    /// The same for several lists, which take turns with each connection: their times differ by less than the machine's speed does.
+    pub(crate) fn connections_in_turn<const N: usize>(&self, lists: [&[Target]; N]) -> Result<[f64; N]> {
+        let mut times = [const { Vec::new() }; N];
+        self.client.enter(|| {
+            (0..N).cycle().take(N * CONNECTIONS).try_for_each(|list| {
+                let target = lists[list][rand::random_range(..lists[list].len())];
+                micros(|| exchange(&self.connect(target)?)).map(|time| times[list].push(time))
+            })
+        })??;
+        Ok(times.map(|times| quantiles(times, [0.5])[0]))
     }
 }
 

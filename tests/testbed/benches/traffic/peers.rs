@@ -41,6 +41,11 @@ pub(crate) fn veth_pair(mesh: &mut Mesh) -> Result<Path> {
     Path::open(&client, &server, [10, 9, 0, 1].into(), FIRST_PORT)
 }
 
+/// From node to node, without pods: the bound of any overlay.
+pub(crate) fn hosts(mesh: &mut Mesh) -> Result<Path> {
+    Path::open(&node(mesh, 56)?, &node(mesh, 57)?, [192, 168, 240, 57].into(), FIRST_PORT)
+}
+
 /// Flannel's devices and routes, without its netfilter rules: the path within a node, and that to another one.
 pub(crate) fn flannel(mesh: &mut Mesh) -> Result<[Path; 2]> {
     let mut pods = Vec::new();
@@ -65,8 +70,8 @@ pub(crate) fn flannel(mesh: &mut Mesh) -> Result<[Path; 2]> {
     Ok([to(1, [10, 244, 51, 3])?, to(2, [10, 244, 52, 2])?])
 }
 
-/// Two pods between which a node routes. With a `mode`, kube-proxy runs on it.
-pub(crate) fn routed(mesh: &mut Mesh, number: u8, server: IpAddr, mode: Option<&str>) -> Result<Path> {
+/// Two pods between which a node routes. kube-proxy runs on it.
+pub(crate) fn routed(mesh: &mut Mesh, number: u8, server: IpAddr, mode: &str) -> Result<Path> {
     let node = node(mesh, number)?;
     let mut add = |name: String, ip: String| {
         let pod = pod(mesh, &node, &name, &ip, &format!("192.168.240.{number}"))?;
@@ -74,19 +79,17 @@ pub(crate) fn routed(mesh: &mut Mesh, number: u8, server: IpAddr, mode: Option<&
     };
     let ends =
         [add(format!("client{number}"), "10.1.9.9".to_owned())?, add(format!("server{number}"), server.to_string())?];
-    if let Some(mode) = mode {
-        let words = [
-            program("kube-proxy")?,
-            format!("--kubeconfig={}", mesh.kubernetes["east"].kubeconfig("admin")),
-            format!("--proxy-mode={mode}"),
-            "--hostname-override=east-1".to_owned(),
-            "--cluster-cidr=10.1.0.0/16".to_owned(),
-            // That limit is the whole machine's.
-            "--conntrack-max-per-core=0".to_owned(),
-        ];
-        let log = mesh.plan.dir.join(format!("kube-proxy-{mode}.log"));
-        let process = mesh.spawn("kube-proxy", &node, &log, &words)?;
-        mesh.stand_ins.insert(mode.to_owned(), process);
-    }
+    let words = [
+        program("kube-proxy")?,
+        format!("--kubeconfig={}", mesh.kubernetes["east"].kubeconfig("admin")),
+        format!("--proxy-mode={mode}"),
+        "--hostname-override=east-1".to_owned(),
+        "--cluster-cidr=10.1.0.0/16".to_owned(),
+        // That limit is the whole machine's.
+        "--conntrack-max-per-core=0".to_owned(),
+    ];
+    let log = mesh.plan.dir.join(format!("kube-proxy-{mode}.log"));
+    let process = mesh.spawn("kube-proxy", &node, &log, &words)?;
+    mesh.stand_ins.insert(mode.to_owned(), process);
     Path::open(&ends[0], &ends[1], server, FIRST_PORT)
 }

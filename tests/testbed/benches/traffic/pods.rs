@@ -1,50 +1,54 @@
 //! From pod to pod.
 
 use anyhow::Result;
-use testbed::Mesh;
 
+use crate::clusters::{self, Clusters, FAST, NAMES, USUAL};
 use crate::load::Path;
-use crate::peers::{self, FIRST_PORT};
+use crate::peers;
+use crate::rounds::Aim::{self, AtLeast, AtMost};
 use crate::rounds::Rounds;
 
-const SIDES: [&str; 6] = ["one node", "two nodes", "flannel, one node", "flannel, two nodes", "a veth pair", "routed"];
-/// Ours and its peer, as indexes of [`SIDES`].
-const PAIRS: [(usize, usize); 3] = [(0, 2), (1, 3), (0, 4)];
+/// Each cluster has a side for each of these, and the peers follow.
+const WAYS: [&str; 2] = ["one node", "two nodes"];
+const FLANNEL: usize = NAMES.len() * WAYS.len();
+const VETH: usize = FLANNEL + WAYS.len();
+const HOSTS: usize = VETH + 1;
+/// One of [`WAYS`], and its peer.
+const PAIRS: [(usize, &str, usize); 3] =
+    [(0, "flannel", FLANNEL), (1, "flannel", FLANNEL + 1), (0, "a veth pair", VETH)];
+const NO_AIMS: [Option<Aim>; 3] = [None; 3];
 
-pub(crate) fn compare(mesh: &mut Mesh) -> Result<()> {
-    let ours = |name| {
-        mesh.pod(name).and_then(|pod| Path::open(&mesh.pod("client")?.netns, &pod.netns, pod.ip(false), FIRST_PORT))
-    };
-    let mut paths = vec![ours("near")?, ours("far")?];
+pub(crate) fn compare(clusters: &mut Clusters) -> Result<()> {
+    let ours = clusters.iter().flat_map(|mesh| ["near", "far"].map(|server| clusters::path(mesh, server)));
+    let mut paths = ours.collect::<Result<Vec<_>>>()?;
+    let mesh = &mut clusters[USUAL];
     paths.extend(peers::flannel(mesh)?);
-    paths.extend([peers::veth_pair(mesh)?, peers::routed(mesh, 53, [10, 1, 9, 8].into(), None)?]);
+    paths.extend([peers::veth_pair(mesh)?, peers::hosts(mesh)?]);
 
-    report(
-        &Rounds::take(21, &paths[..5], Path::stream)?,
-        [("stream", "Gbit/s", None), ("CPU for a GB", "s", Some(1.0))],
-    );
+    let streams = Rounds::take(21, &paths, Path::stream)?;
+    report(&streams, [("stream", "Gbit/s", [None, Some(AtLeast(1.4)), None]), ("CPU for a GB", "s", NO_AIMS)]);
     let exchanges = Rounds::take(21, &paths, |path| path.exchanges(path.direct[0]))?;
-    report(
-        &exchanges,
-        [("request and response, p50", "us", Some(1.05)), ("request and response, p99", "us", Some(1.05))],
-    );
-    for (name, side) in [("Causeway", 0), ("plain kernel forwarding", 5)] {
-        exchanges.print(&format!("{name} adds to a veth pair"), "ns/packet", None, |round| {
-            (round[side][0] - round[4][0]) * 500.0
-        });
-    }
+    let aims = [None, Some(AtMost(0.62)), Some(AtMost(1.03))];
+    report(&exchanges, [("request and response, p50", "us", aims), ("request and response, p99", "us", NO_AIMS)]);
     let rate = |path: &Path| Ok(path.connections(&path.direct)?.map(|micros| 1e6 / micros));
-    report(&Rounds::take(41, &paths[..5], rate)?, [("connections", "/s", None)]);
+    report(&Rounds::take(41, &paths, rate)?, [("connections", "/s", [None, Some(AtLeast(1.3)), None])]);
     Ok(())
 }
 
-fn report<const N: usize>(rounds: &Rounds<N>, figures: [(&str, &str, Option<f64>); N]) {
-    for (at, (name, unit, aim)) in figures.into_iter().enumerate() {
-        (0..2).for_each(|side| rounds.print(&format!("{name}, {}", SIDES[side]), unit, None, |round| round[side][at]));
-        for (ours, peer) in PAIRS {
-            rounds.print(&format!("{name}, against {}", SIDES[peer]), "x", aim, |round| {
-                round[ours][at] / round[peer][at]
-            });
+/// Each figure has its name, its unit, and the aims of the fast paths for [`PAIRS`].
+fn report<const N: usize>(rounds: &Rounds<N>, figures: [(&str, &str, [Option<Aim>; 3]); N]) {
+    for (at, (name, unit, aims)) in figures.into_iter().enumerate() {
+        for (way, text) in WAYS.iter().enumerate() {
+            rounds.print(&format!("{name}, {text}, {}", NAMES[FAST]), unit, None, |round| round[way][at]);
         }
+        for ((way, peer_name, peer), aim) in PAIRS.into_iter().zip(aims) {
+            for (cluster, ours) in NAMES.iter().enumerate() {
+                let name = format!("{name}, {}, {ours} against {peer_name}", WAYS[way]);
+                let ratio = |round: &[[f64; N]]| round[cluster * WAYS.len() + way][at] / round[peer][at];
+                rounds.print(&name, "x", aim.filter(|_| cluster == FAST), ratio);
+            }
+        }
+        let name = format!("{name}, two nodes, bare hosts against flannel");
+        rounds.print(&name, "x", None, |round| round[HOSTS][at] / round[FLANNEL + 1][at]);
     }
 }

@@ -3,6 +3,12 @@
 use anyhow::Result;
 use serde_json::json;
 
+#[derive(Clone, Copy)]
+pub(crate) enum Aim {
+    AtMost(f64),
+    AtLeast(f64),
+}
+
 /// For each round, `N` figures of each side.
 pub(crate) struct Rounds<const N: usize>(pub(crate) Vec<Vec<[f64; N]>>);
 
@@ -19,13 +25,16 @@ impl<const N: usize> Rounds<N> {
     }
 
     /// Prints the median of a figure that is computed from each round, with its quartiles.
-    pub(crate) fn print(&self, name: &str, unit: &str, aim: Option<f64>, figure: impl Fn(&[[f64; N]]) -> f64) {
+    pub(crate) fn print(&self, name: &str, unit: &str, aim: Option<Aim>, figure: impl Fn(&[[f64; N]]) -> f64) {
         let [low, value, high] = quantiles(self.0.iter().map(|round| figure(round)).collect(), [0.25, 0.5, 0.75]);
         let value = (value * 1000.0).round() / 1000.0;
-        println!(
-            "{}",
-            json!({"name": format!("{name} ({low:.2} to {high:.2})"), "value": value, "unit": unit, "aim": aim})
-        );
+        let mut line = json!({"name": format!("{name} ({low:.2} to {high:.2})"), "value": value, "unit": unit});
+        match aim {
+            Some(Aim::AtMost(most)) => line["aim"] = most.into(),
+            Some(Aim::AtLeast(least)) => line["at_least"] = least.into(),
+            None => {}
+        }
+        println!("{line}");
     }
 }
 

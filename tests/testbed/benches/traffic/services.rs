@@ -1,65 +1,107 @@
 //! Through a Service. Causeway and two kube-proxies follow one API server, and their servers have the same address.
 
 use std::net::{IpAddr, Ipv4Addr};
+use std::ops::Range;
 use std::time::{Duration, Instant};
 
 use anyhow::{Result, ensure};
 use serde_json::{Value, json};
 use testbed::{KubeApiServer, Mesh};
 
+use crate::clusters::{self, Clusters, FAST, RELEASE, USUAL};
 use crate::load::{PORTS, Path, Target};
 use crate::peers::{self, FIRST_PORT};
-use crate::rounds::Rounds;
+use crate::rounds::{Aim, Rounds};
 
 const SIZES: [usize; 4] = [1, 100, 1000, 10_000];
-const SIDES: [&str; 4] = ["Causeway", "kube-proxy, iptables", "kube-proxy, nftables", "Causeway at the socket"];
 const SERVICES: &str = "/api/v1/namespaces/default/services";
 const SLICES: &str = "/apis/discovery.k8s.io/v1/namespaces/default/endpointslices";
 /// After this time kube-proxy writes a change at once.
 const MIN_SYNC_PERIOD: Duration = Duration::from_millis(1100);
 
-pub(crate) fn compare(mesh: &mut Mesh) -> Result<()> {
-    let server = mesh.pod("near")?.ip(false);
-    let ours = Path::open(&mesh.pod("client")?.netns, &mesh.pod("near")?.netns, server, FIRST_PORT)?;
-    let from_node = ours.with_client(&mesh.node("east-1")?.netns)?;
-    let paths = [
-        ours,
-        peers::routed(mesh, 54, server, Some("iptables"))?,
-        peers::routed(mesh, 55, server, Some("nftables"))?,
-        from_node,
-    ];
-    let (api, mut targets) = (&mesh.kubernetes["east"], Vec::new());
+/// The sides. The first three follow the API server.
+const PER_PACKET: usize = 0;
+const KUBE_PROXIES: [(usize, &str); 2] = [(1, "iptables"), (2, "nftables")];
+const POD_SOCKET: usize = 3;
+const NODE_SOCKET: usize = 4;
+const RELEASE_PER_PACKET: usize = 5;
+const RELEASE_SOCKET: usize = 6;
+/// Ours, each with the side of the release that is most like it.
+const OURS: [(usize, &str, usize); 3] = [
+    (PER_PACKET, "per packet", RELEASE_PER_PACKET),
+    (POD_SOCKET, "at a pod's socket", RELEASE_SOCKET),
+    (NODE_SOCKET, "at the node's socket", RELEASE_SOCKET),
+];
+
+pub(crate) fn compare(clusters: &mut Clusters) -> Result<()> {
+    let (server, mut targets) = (clusters[USUAL].pod("near")?.ip(false), Vec::new());
+    let paths = paths(clusters, server)?;
+    let api = &clusters[USUAL].kubernetes["east"];
     for size in SIZES {
-        api.create_all(SERVICES, (targets.len()..size).map(service))?;
-        api.create_all(SLICES, (targets.len()..size).map(|number| slice(number, server, port(number))))?;
+        clusters.iter().try_for_each(|mesh| add(mesh, targets.len()..size))?;
         targets.extend((targets.len()..size).map(target));
         for path in &paths {
             targets.iter().try_for_each(|target| wait(path, *target, true, Duration::from_millis(200)))?;
         }
-        let rounds = Rounds::take(15, &paths, |path| {
-            let ([connection], [direct_connection]) = (path.connections(&targets)?, path.connections(&path.direct)?);
-            let ([exchange, _], [direct_exchange, _]) =
-                (path.exchanges(targets[size / 2])?, path.exchanges(path.direct[0])?);
-            Ok([connection, direct_connection, exchange, direct_exchange])
-        })?;
-        for (what, at) in [("connect, request, close", 0), ("request and response", 2)] {
-            let name = |part: &str| format!("{size} Services, {what}, {part}");
-            report(&rounds, &name(""), "us", at);
-            for (side, aim) in [(0, 4.0), (3, 1.5)] {
-                let added = |round: &[[f64; 4]]| round[side][at] - round[side][at + 1];
-                rounds.print(&name(&format!("added by {}", SIDES[side])), "us", Some(aim), added);
-            }
-        }
+        let connections = Rounds::take(41, &paths, |path| path.connections_in_turn([&targets, &path.direct]))?;
+        report(&connections, &format!("{size} Services, connect, request, close"), Some(&size) == SIZES.last());
+        let exchange = |path: &Path| Ok([path.exchanges(targets[size / 2])?[0], path.exchanges(path.direct[0])?[0]]);
+        report(&Rounds::take(15, &paths, exchange)?, &format!("{size} Services, request and response"), false);
         let changes = (0..5).map(|_| change(api, &paths[..3], server)).collect::<Result<_>>()?;
-        report(&Rounds(changes), &format!("{size} Services, until a changed endpoint is live, "), "ms", 0);
+        let name = format!("{size} Services, until a changed endpoint is live");
+        beside_kube_proxy(&Rounds(changes), PER_PACKET, &name, "ms", None);
     }
     Ok(())
 }
 
-fn report<const N: usize>(rounds: &Rounds<N>, name: &str, unit: &str, at: usize) {
-    rounds.print(&format!("{name}{}", SIDES[0]), unit, None, |round| round[0][at]);
-    for peer in [1, 2] {
-        rounds.print(&format!("{name}against {}", SIDES[peer]), "x", None, |round| round[0][at] / round[peer][at]);
+fn paths(clusters: &mut Clusters, server: IpAddr) -> Result<[Path; 7]> {
+    let both = |mesh: &Mesh| {
+        let of_pod = clusters::path(mesh, "near")?;
+        anyhow::Ok((of_pod.with_client(&mesh.node("east-1")?.netns)?, of_pod))
+    };
+    let ((node, pod), (released_node, released_pod)) = (both(&clusters[USUAL])?, both(&clusters[RELEASE])?);
+    let [iptables, nftables] =
+        KUBE_PROXIES.map(|(side, mode)| peers::routed(&mut clusters[USUAL], 53 + side as u8, server, mode));
+    Ok([pod, iptables?, nftables?, clusters::path(&clusters[FAST], "near")?, node, released_pod, released_node])
+}
+
+fn add(mesh: &Mesh, numbers: Range<usize>) -> Result<()> {
+    let server = mesh.pod("near")?.ip(false);
+    let slice = |number| slice(number, server, port(number));
+    if let Some(api) = mesh.kubernetes.get("east") {
+        api.create_all(SERVICES, numbers.clone().map(service))?;
+        return api.create_all(SLICES, numbers.map(slice));
+    }
+    for part in Vec::from_iter(numbers).chunks(100) {
+        let objects =
+            Vec::from_iter(part.iter().flat_map(|number| [service(*number), slice(*number)].map(|it| it.to_string())));
+        mesh.manifests("east")?.write(&format!("services-{}.yaml", part[0]), &objects.join("\n---\n"))?;
+    }
+    Ok(())
+}
+
+/// Each side has its time through Services, and that straight to the backend.
+fn report(rounds: &Rounds<2>, name: &str, has_aims: bool) {
+    let added = |round: &[[f64; 2]], side: usize| round[side][0] - round[side][1];
+    for (side, how, released) in OURS {
+        let name = format!("{name}, {how}");
+        if side != NODE_SOCKET {
+            beside_kube_proxy(rounds, side, &name, "us", has_aims.then_some(Aim::AtMost(0.7)));
+        }
+        rounds.print(&format!("{name}, added"), "us", None, |round| added(round, side));
+        if has_aims {
+            let ratio = |round: &[[f64; 2]]| added(round, side) / added(round, released);
+            rounds.print(&format!("{name}, added, against the release"), "x", Some(Aim::AtMost(0.5)), ratio);
+        }
+    }
+}
+
+fn beside_kube_proxy<const N: usize>(rounds: &Rounds<N>, side: usize, name: &str, unit: &str, aim: Option<Aim>) {
+    rounds.print(name, unit, None, |round| round[side][0]);
+    for (peer, mode) in KUBE_PROXIES {
+        rounds.print(&format!("{name}, against kube-proxy with {mode}"), "x", aim, |round| {
+            round[side][0] / round[peer][0]
+        });
     }
 }
 
@@ -96,14 +138,17 @@ fn port(number: usize) -> u16 {
 }
 
 fn service(number: usize) -> Value {
-    json!({"metadata": {"name": format!("s{number}")}, "spec": {"clusterIP": target(number).0.ip(), "ports": [{"port": 80}]}})
+    json!({
+        "apiVersion": "v1", "kind": "Service", "metadata": {"namespace": "default", "name": format!("s{number}")},
+        "spec": {"clusterIP": target(number).0.ip(), "ports": [{"port": 80}]},
+    })
 }
 
 fn slice(number: usize, server: IpAddr, port: u16) -> Value {
     let name = format!("s{number}");
     json!({
         "apiVersion": "discovery.k8s.io/v1", "kind": "EndpointSlice",
-        "metadata": {"name": name, "labels": {"kubernetes.io/service-name": name}},
+        "metadata": {"namespace": "default", "name": name, "labels": {"kubernetes.io/service-name": name}},
         "addressType": "IPv4", "endpoints": [{"addresses": [server]}], "ports": [{"port": port}],
     })
 }

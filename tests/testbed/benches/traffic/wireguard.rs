@@ -8,13 +8,13 @@ use testbed::{Binaries, Mesh, Plan, PodSpec, wait_until};
 use crate::load::Path;
 use crate::many_peers;
 use crate::peers::{self, FIRST_PORT, sh};
-use crate::rounds::Rounds;
+use crate::rounds::{Aim, Rounds};
 
 const STREAM_BYTES: usize = 1 << 26;
 
 /// `program` encrypts on both sides if the kernel cannot.
 pub(crate) fn compare(program: &std::path::Path) -> Result<()> {
-    for (routing, aims) in [("tunnel", [None; 2]), ("native", [Some(0.95), Some(1.05)])] {
+    for (routing, aims) in [("tunnel", [None; 2]), ("native", [Some(Aim::AtLeast(0.95)), Some(Aim::AtMost(1.05))])] {
         let folder = tempfile::tempdir()?;
         let mut plan = Plan::new(&format!("{:04x}", rand::random::<u16>()), folder.path(), 1);
         plan.clusters.truncate(1);
