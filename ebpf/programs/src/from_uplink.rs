@@ -15,7 +15,7 @@ use crate::{
     host_routing::{self, THEN_DELIVER},
     parse::Parse,
     rewrite::Rewrite,
-    segment::Headers,
+    segment::{Headers, Tcp},
     skb::{Attached, Skb, l3},
     subprogram::global,
     tunnel::{self, TUNNEL_HEADERS},
@@ -24,16 +24,13 @@ use ebpf_abi::{CtFlags, Direction, SourceFile, TracePoint, is_world};
 
 const FILE: SourceFile = SourceFile::FromUplink;
 
-/// The outer headers, and the inner ones up to the options of TCP over IPv6.
-const HEADERS: usize = (TUNNEL_HEADERS + ETH) as usize + 60;
-
 /// For a packet of the tunnel. [`MISS`] leaves it unchanged.
 #[inline(always)]
 pub fn out_of_tunnel(skb: Skb) -> i32 {
     if ENCAPSULATES.load() == 0 || l3() != ETH || !skb.is_for_device() {
         return MISS;
     }
-    skb.pull::<HEADERS>();
+    pull_headers::<V4>(skb);
     match skb.at(TUNNEL_HEADERS + ETH - 2).map(|ethertype| u16::from_be(*ethertype)) {
         Some(V4::ETHERTYPE) => carrying::<V4>(skb),
         Some(V6::ETHERTYPE) => carrying::<V6>(skb),
@@ -41,8 +38,17 @@ pub fn out_of_tunnel(skb: Skb) -> i32 {
     }
 }
 
+/// Up to the options of the inner TCP header. One byte of payload would cost a copy of them all.
+#[inline(always)]
+fn pull_headers<F: Family>(skb: Skb) {
+    skb.pull(TUNNEL_HEADERS + ETH + (size_of::<F::Header>() + size_of::<Tcp>()) as u32);
+}
+
 #[inline(always)]
 fn carrying<F: Parse + Rewrite>(skb: Skb) -> i32 {
+    if F::V6 {
+        pull_headers::<F>(skb);
+    }
     match global!(decapsulate4, decapsulate6, open(skb)) {
         THEN_DELIVER => to_pod::<F>(skb, CtFlags::FROM_TUNNEL),
         action => action,

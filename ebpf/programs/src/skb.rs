@@ -158,11 +158,11 @@ impl Skb {
 
     /// Makes so many bytes available to [`Self::at`], or all of a shorter packet.
     #[inline(always)]
-    pub fn pull<const BYTES: usize>(self) {
+    pub fn pull(self, bytes: u32) {
         // SAFETY: as for the fields; the helper checks the length.
         unsafe {
             let (data, end) = (read_volatile(&raw const (*self.0).data), read_volatile(&raw const (*self.0).data_end));
-            let wanted = self.len().min(BYTES as u32);
+            let wanted = self.len().min(bytes);
             if u64::from(end).wrapping_sub(data.into()) < wanted.into() {
                 bpf_skb_pull_data(self.0, wanted);
             }
