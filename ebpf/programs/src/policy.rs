@@ -49,9 +49,9 @@ pub fn enforce<F: Parse>(
     if flow.decided {
         return Ok(());
     }
-    packet.decision.is_steady = false;
     let is_listener = scope == CtScope::OUT && envoy_config::is_listener(packet, decided.remote);
     if is_listener && envoy_config::keeps_source(packet.dport) {
+        packet.decision.is_steady = false;
         return Ok(());
     }
     // Nobody could name a listener's own port in a rule.
@@ -73,7 +73,10 @@ pub fn enforce<F: Parse>(
             ct::remember(packet, scope, decided);
             Ok(())
         }
-        _ => Ok(()),
+        _ => {
+            packet.decision.is_steady = false;
+            Ok(())
+        }
     }
 }
 

@@ -53,9 +53,10 @@ fn changes_that_concern_others_leave_a_flow_cached() {
             node.allow(CLIENT, Direction::Egress, 5000 + u32::from(other), tcp_port(8000));
             node.announce(&pod.ip().to_string(), 5000 + u32::from(other), Some([192, 168, 77, 2].into()));
             serve(node, &mut services, &frontend(at(vip(V4), 80), &[pod], &[]));
-            (0..2).for_each(|_| assert_eq!(node.client_sends(&packet).action, REDIRECT));
+            // Each packet follows a change of the policy, as those of a slow flow in a large mesh do.
+            assert_eq!(node.client_sends(&packet).action, REDIRECT);
         }
-        assert!(hits(node) > 300, "{} of 400", hits(node));
+        assert!(hits(node) > 150, "{} of 200", hits(node));
         node.apply(vec![Op::DropSet(CLIENT)]);
         assert_ne!(node.client_sends(&packet).action, REDIRECT);
     });
