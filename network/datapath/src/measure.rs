@@ -27,6 +27,7 @@ const ARRAY: u32 = 2;
 const PROGRAM_ARRAY: u32 = 3;
 const MAP_FD: u8 = 1;
 const MAP_VALUE: u8 = 2;
+const SKB_STORE_BYTES: i32 = 9;
 
 /// A program that restores a packet and calls another.
 pub struct Stopwatch {
@@ -89,8 +90,7 @@ fn store_heads(map: &OwnedFd, frames: &[Vec<u8>]) -> io::Result<()> {
 
 /// `skb_store_bytes(skb, 0, &packet[random], 96, 0); tail_call(skb, target, 0); return -1`
 fn wrapper(packet: BorrowedFd<'_>, target: BorrowedFd<'_>) -> Vec<u64> {
-    const SKB_STORE_BYTES: i32 = 9;
-    let mut code = restore(packet, SKB_STORE_BYTES);
+    let mut code = restore(packet);
     // r2 = target; r3 = 0; call tail_call
     code.extend([instruction(0x18, 2, MAP_FD, 0, target.as_raw_fd()), 0]);
     code.extend([
@@ -102,8 +102,8 @@ fn wrapper(packet: BorrowedFd<'_>, target: BorrowedFd<'_>) -> Vec<u64> {
     code
 }
 
-/// Writes the head of a random frame by this helper. The context is left in r1 and r6.
-fn restore(packet: BorrowedFd<'_>, store_bytes: i32) -> Vec<u64> {
+/// Writes the head of a random frame. The context is left in r1 and r6.
+fn restore(packet: BorrowedFd<'_>) -> Vec<u64> {
     let mut code = vec![
         // r6 = r1; call get_prandom_u32; r0 &= FRAMES - 1; r0 *= 96
         instruction(0xbf, 6, 1, 0, 0),
@@ -121,7 +121,7 @@ fn restore(packet: BorrowedFd<'_>, store_bytes: i32) -> Vec<u64> {
         // r4 = 96; r5 = 0; call store_bytes
         instruction(0xb7, 4, 0, 0, RESTORED as i32),
         instruction(0xb7, 5, 0, 0, 0),
-        instruction(0x85, 0, 0, 0, store_bytes),
+        instruction(0x85, 0, 0, 0, SKB_STORE_BYTES),
         instruction(0xbf, 1, 6, 0, 0),
     ]);
     code

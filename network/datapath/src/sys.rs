@@ -25,7 +25,7 @@ pub(crate) use map::{
 };
 pub use namespace::netns_cookie;
 pub use program::{TestRun, test_run, test_run_summed};
-pub(crate) use program::{jiffies, load_classifier, load_xdp, run_live};
+pub(crate) use program::{jiffies, load_classifier, load_xdp};
 pub(crate) use readable::readable;
 pub use readable::watch_network;
 pub(crate) use shared::SharedWords;

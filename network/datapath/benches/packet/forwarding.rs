@@ -15,7 +15,7 @@ use datapath::{
 };
 use model::{L3n4Addr, Protocol};
 use netlink::Netlink;
-use std::{cell::RefCell, net::IpAddr, process::Command};
+use std::{cell::RefCell, net::IpAddr};
 use tables::{Frontend, FrontendKind, Outside};
 
 const SIDES: [&str; 3] = ["XDP", "tc", "plain forwarding"];
@@ -48,8 +48,6 @@ pub(crate) fn compare() {
 fn prepare(node: &mut Node, side: &str) -> (Generator, Vec<Vec<u8>>) {
     let (mut cards, mut to): (_, IpAddr) = (Cards::add(node), [203, 0, 113, 1].into());
     cards.route("10.64.0.0/16", 1, None);
-    // Without a program of its own, a veth takes frames from XDP only with this.
-    assert!(Command::new("ethtool").args(["-K", "card0", "gro", "on"]).status().unwrap().success());
     let row = |backend| frontend(L3n4Addr::new(to, 80, Protocol::Udp), at(ip(V4, PODS, backend), 8000));
     let backends = (0..BACKENDS).flat_map(|backend| row(backend).backends).collect();
     let outside = Some(Outside { backends, ..Outside::default() });

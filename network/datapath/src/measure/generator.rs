@@ -1,6 +1,6 @@
-//! How many packets a node forwards. Frames leave one veth by XDP, and are counted and dropped at another, all on the calling CPU.
+//! How many packets a node forwards. Frames leave one veth, and are counted and dropped at another, all on the calling CPU.
 
-use super::{ARRAY, FRAMES, MAP_VALUE, RESTORED, instruction, restore, store_heads};
+use super::{ARRAY, FRAMES, MAP_VALUE, RESTORED, SKB_STORE_BYTES, instruction, restore, store_heads};
 use crate::sys;
 use ebpf_abi::Plain;
 use std::{
@@ -9,9 +9,8 @@ use std::{
     time::Instant,
 };
 
-const XDP_STORE_BYTES: i32 = 190;
+const CLONE_REDIRECT: i32 = 13;
 const XDP_DROP: i32 = 1;
-const XDP_TX: i32 = 3;
 const SENT: u32 = 200_000;
 /// Where a frame of IPv4 has its source port.
 const SOURCE_PORT: i32 = 34;
@@ -48,10 +47,10 @@ impl Generator {
         let heads = sys::create_map(ARRAY, 4, RESTORED as u32 * FRAMES, 1, 0)?;
         let first = frames.first().ok_or(io::ErrorKind::InvalidInput)?;
         store_heads(&heads, frames)?;
-        let mut code = restore(heads.as_fd(), XDP_STORE_BYTES);
+        let mut code = restore(heads.as_fd());
         if are_new {
             code.extend([
-                // call get_prandom_u32; *(r10 - 8) = r0; r1 = r6; r2 = 34; r3 = r10 - 8; r4 = 2; call xdp_store_bytes
+                // call get_prandom_u32; *(r10 - 8) = r0; r1 = r6; r2 = 34; r3 = r10 - 8; r4 = 2; r5 = 0; call skb_store_bytes
                 instruction(0x85, 0, 0, 0, 7),
                 instruction(0x7b, 10, 0, -8, 0),
                 instruction(0xbf, 1, 6, 0, 0),
@@ -59,12 +58,20 @@ impl Generator {
                 instruction(0xbf, 3, 10, 0, 0),
                 instruction(0x07, 3, 0, 0, -8),
                 instruction(0xb7, 4, 0, 0, 2),
-                instruction(0x85, 0, 0, 0, XDP_STORE_BYTES),
+                instruction(0xb7, 5, 0, 0, 0),
+                instruction(0x85, 0, 0, 0, SKB_STORE_BYTES),
             ]);
         }
-        code.extend(exit(XDP_TX));
-        let (program, before, began) = (sys::load_xdp(&code)?, self.received()?, Instant::now());
-        sys::run_live(program, first, self.from, SENT)?;
+        code.extend([
+            // r1 = r6; r2 = from; r3 = 0; call clone_redirect
+            instruction(0xbf, 1, 6, 0, 0),
+            instruction(0xb7, 2, 0, 0, self.from as i32),
+            instruction(0xb7, 3, 0, 0, 0),
+            instruction(0x85, 0, 0, 0, CLONE_REDIRECT),
+        ]);
+        code.extend(exit(0));
+        let (program, before, began) = (sys::load_classifier(&code)?, self.received()?, Instant::now());
+        sys::test_run(program, first, self.from, 0, SENT)?;
         Ok((self.received()? - before) as f64 / began.elapsed().as_secs_f64())
     }
 

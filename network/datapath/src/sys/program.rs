@@ -80,7 +80,6 @@ pub(crate) fn jiffies(shift: u32) -> io::Result<u32> {
 }
 
 #[repr(C)]
-#[derive(Default)]
 struct RunAttr {
     program_fd: u32,
     retval: u32,
@@ -116,25 +115,6 @@ pub fn test_run(program: impl AsFd, packet: &[u8], ifindex: u32, mark: u32, repe
 pub fn test_run_summed(program: impl AsFd, packet: &[u8], ifindex: u32) -> io::Result<TestRun> {
     const BPF_F_TEST_SKB_CHECKSUM_COMPLETE: u32 = 1 << 2;
     run(program, packet, ifindex, 0, 1, BPF_F_TEST_SKB_CHECKSUM_COMPLETE)
-}
-
-/// Runs an XDP program as if so many frames had come through `ifindex`, and lets the kernel do what it says (Linux 5.18).
-pub(crate) fn run_live(program: impl AsFd, frame: &[u8], ifindex: u32, repeat: u32) -> io::Result<()> {
-    const BPF_F_TEST_XDP_LIVE_FRAMES: u32 = 1 << 1;
-    // `struct xdp_md`.
-    let context = [0, frame.len() as u32, 0, ifindex, 0, 0];
-    let mut attr = RunAttr {
-        program_fd: raw(program.as_fd()),
-        size_in: frame.len() as u32,
-        data_in: pointer(frame.as_ptr()),
-        repeat,
-        ctx_size_in: size_of_val(&context) as u32,
-        ctx_in: pointer(context.as_ptr()),
-        flags: BPF_F_TEST_XDP_LIVE_FRAMES,
-        ..RunAttr::default()
-    };
-    // SAFETY: both buffers are as long as the sizes beside them and outlive the call.
-    unsafe { bpf(Command::ProgTestRun, &mut attr).map(drop) }
 }
 
 fn run(program: impl AsFd, packet: &[u8], ifindex: u32, mark: u32, repeat: u32, flags: u32) -> io::Result<TestRun> {
