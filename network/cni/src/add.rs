@@ -24,7 +24,9 @@ pub(crate) fn run(call: &Call) -> Result<String, Error> {
     let ifname = &*call.attachment.ifname;
     let connect = || {
         let addresses = addresses(&given.address, &given.host_addressing)?;
-        let pair = interface::create(&call.attachment, &call.conf.name, netns, &config)?;
+        let is_netkit = config.datapath_mode == "netkit-l2";
+        let sizes = netlink::BigTcp { ipv4: config.gso_ipv4_max_size, ipv6: config.gso_ipv6_max_size };
+        let pair = interface::create(&call.attachment, &call.conf.name, netns, config.device_mtu, sizes, is_netkit)?;
         interface::configure(netns, ifname, &pair, &addresses, config.route_mtu)?;
         let bandwidth = call.conf.runtime_config.as_ref().and_then(|config| config.bandwidth).unwrap_or_default();
         bandwidth.apply(netns, ifname, &config)?;

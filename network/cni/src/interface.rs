@@ -40,9 +40,10 @@ pub(crate) fn create(
     attachment: &Attachment,
     network: &str,
     netns: &Path,
-    config: &api::Config,
+    mtu: u32,
+    sizes: netlink::BigTcp,
+    is_netkit: bool,
 ) -> Result<Pair, Error> {
-    let (mtu, is_netkit) = (config.device_mtu, config.datapath_mode == "netkit-l2");
     let (host_ifname, ifname) = (host_ifname(attachment), &*attachment.ifname);
     let failed = |what: String| move |source| Error::Network { what, source };
     let namespace = Namespace::open_path(netns).map_err(failed(format!("open the sandbox {}", netns.display())))?;
@@ -56,7 +57,6 @@ pub(crate) fn create(
     let create = if is_netkit { Netlink::create_netkit } else { Netlink::create_veth };
     create(&mut netlink, &VethSpec { host, peer }).map_err(failed(what()))?;
     let host_index = netlink.link(&host_ifname).map_err(failed(what()))?.index;
-    let sizes = netlink::BigTcp { ipv4: config.gso_ipv4_max_size, ipv6: config.gso_ipv6_max_size };
     if sizes.is_on() {
         let enlarge = |netlink: &mut Netlink, name| netlink.link(name).and_then(|end| netlink.set_big_tcp(&end, sizes));
         enlarge(&mut netlink, &host_ifname).map_err(failed(what()))?;

@@ -67,8 +67,11 @@ fn assignment(namespace: &Namespace, device: &str) -> String {
 fn both_ends_have_addresses_that_udev_leaves_alone_and_the_host_s_names_its_network() {
     let Some(sandboxes) = Sandboxes::new("pair") else { return };
     let attachment = attachment("abc", "eth0");
-    let pair =
-        sandboxes.host.enter(|| create(&attachment, "pods", sandboxes.pod.path(), 1500, false)).unwrap().unwrap();
+    let pair = sandboxes
+        .host
+        .enter(|| create(&attachment, "pods", sandboxes.pod.path(), 1500, Default::default(), false))
+        .unwrap()
+        .unwrap();
     let seen = |namespace: &Namespace, name: &str| namespace.enter(|| Netlink::open()?.link(name)).unwrap().unwrap();
     let (host, pod) = (seen(&sandboxes.host, &pair.host_ifname), seen(&sandboxes.pod, "eth0"));
     assert_eq!((host.mac, pod.mac, host.index), (Some(pair.host_mac), Some(pair.mac), pair.host_index));
@@ -82,7 +85,9 @@ fn both_ends_have_addresses_that_udev_leaves_alone_and_the_host_s_names_its_netw
 #[test]
 fn a_pod_without_an_ipv6_address_speaks_no_ipv6() {
     let Some(sandboxes) = Sandboxes::new("family") else { return };
-    let pair = sandboxes.host.enter(|| create(&attachment("abc", "eth0"), "pods", sandboxes.pod.path(), 1500, false));
+    let pair = sandboxes
+        .host
+        .enter(|| create(&attachment("abc", "eth0"), "pods", sandboxes.pod.path(), 1500, Default::default(), false));
     let pair = pair.unwrap().unwrap();
     let address = |ip: &str, gateway: &str| Address { ip: ip.parse().unwrap(), gateway: gateway.parse().unwrap() };
     let (ipv4, ipv6) = (address("10.1.0.9", "10.1.0.1"), address("fd01::9", "fd01::1"));
