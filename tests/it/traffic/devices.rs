@@ -179,6 +179,8 @@ pub(super) fn options_narrow_it_down(cluster: &mut Cluster) -> Result<()> {
     let marked = |cluster: &Cluster| {
         cluster.nodes[0].run("nft 'table ip marks; delete table ip marks; table ip marks { chain count { type filter hook prerouting priority 0; meta mark != 0 counter; }; }'")?;
         cluster.client.connect(cluster.outside.at(false, PORT))?;
+        // With host routing, netfilter sees only this one.
+        cluster.client.connect(cluster.nodes[0].at(false, PORT))?;
         anyhow::Ok(!cluster.nodes[0].run("nft list table ip marks")?.contains("packets 0 "))
     };
     ensure!(marked(cluster)?, "control: packets of pods have a mark");

@@ -37,6 +37,7 @@ fn the_tunnel_and_masquerading_need_no_stack() {
     cluster.shows("status --verbose", "--enable-ipv4-big-tcp has no effect, because").expect("a notice");
     // It also sends from pods' addresses, which the strict network drops.
     check(&cluster, &[("masquerading", outside::masquerading)]);
+    cluster.write_ip_masq_file("nonMasqueradeCIDRs: [198.51.100.0/24]").expect("the site is no longer exempt");
     strict_network::enforce(&cluster).expect("the nodes are set up");
     check(
         &cluster,

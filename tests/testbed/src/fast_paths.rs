@@ -4,8 +4,9 @@
 pub fn all(given: &[String]) -> Vec<String> {
     let has = |start: &str| given.iter().any(|flag| flag.starts_with(start));
     let is_clear = !has("--enable-wireguard") && !has("--enable-ipsec");
+    let needs_device = has("--underlay-protocol=ipv6") || has("--enable-ipv6-big-tcp");
     let flags = [
-        ("--enable-bpf-encapsulation", is_clear && !has("--routing-mode=native") && !has("--underlay-protocol=ipv6")),
+        ("--enable-bpf-encapsulation", is_clear && !has("--routing-mode=native") && !needs_device),
         ("--enable-host-legacy-routing=false", is_clear && has("--kube-proxy-replacement")),
         // The default is the whole machine's cgroup.
         ("--bpf-lb-sock", has("--cgroup-root")),

@@ -4,6 +4,7 @@ use std::io::{self, Read};
 use std::net::{TcpListener, TcpStream};
 
 use anyhow::{Result, ensure};
+use nix::sys::socket::{setsockopt, sockopt::TcpCongestion};
 use serde_json::Value;
 use testbed::demo::SETTLE;
 use testbed::wait_until;
@@ -49,6 +50,8 @@ fn stream(Cluster { client, far, .. }: &Cluster, host: &Peer, hook: &str, ipv6: 
     let large = matched(host, hook, "meta length > 70000 counter", || {
         let listener = far.enter(|| TcpListener::bind(far.at(ipv6, 0)))?;
         let mut sender = client.enter(|| TcpStream::connect_timeout(&listener.local_addr()?, ANSWER))?;
+        // BBR keeps its packets small on a slow machine.
+        setsockopt(&sender, TcpCongestion, &"reno".into())?;
         let receiver = listener.accept()?.0;
         receiver.set_read_timeout(Some(ANSWER))?;
         std::thread::spawn(move || io::Write::write_all(&mut sender, &vec![7; BYTES as usize]));
