@@ -60,6 +60,10 @@ const GROUPS: &[(&str, &[&str])] = &[
     ("Bandwidth", &["enable-bandwidth-manager", "enable-bbr*"]),
     ("BGP", &["enable-bgp-*", "bgp-*", "enable-no-service-endpoints-routable"]),
     ("Local redirects", &["enable-local-redirect-policy", "lrp-*"]),
+    (
+        "Fast paths",
+        &["bpf-flow-cache-max", "enable-bpf-encapsulation", "enable-host-legacy-routing", "bpf-lb-sock*", "*-big-tcp"],
+    ),
     ("Tracked flows", &["bpf-ct-*", "bpf-nat-*", "bpf-map-*"]),
     ("Addresses of pods", &["ipam*", "ipv4-*", "ipv6-*", "cluster-pool-*", "nodes-gc-interval"]),
     (
