@@ -1,7 +1,7 @@
 //! Gives the fixture's node two network cards, with routes and neighbours, for the paths that skip the host's stack.
 
 use crate::{
-    fixture::{FAMILIES, Node},
+    fixture::{FAMILIES, Node, emulated},
     packet::{NODE_MAC, POD_MAC, frame, ip},
 };
 use datapath::{Config, Uplink, Uplinks};
@@ -44,6 +44,10 @@ impl Cards {
         let mut cards = Self { devices, uplinks: node.datapath.uplinks().unwrap() };
         cards.uplinks.set_devices(&cards.devices).unwrap();
         ["0.0.0.0/0", "::/0"].into_iter().for_each(|all| cards.route(all, 0, None));
+        if emulated() {
+            // New cards send MLD reports. On Linux 5.10 those can interrupt a test run, unlike a real one, and use its scratch space.
+            std::thread::sleep(std::time::Duration::from_secs(5));
+        }
         cards
     }
 
