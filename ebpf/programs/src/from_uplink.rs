@@ -30,7 +30,7 @@ pub fn out_of_tunnel(skb: Skb) -> i32 {
     if ENCAPSULATES.load() == 0 || l3() != ETH || !skb.is_for_device() {
         return MISS;
     }
-    pull_headers::<V4>(skb);
+    pull_headers::<V4>(skb, TUNNEL_HEADERS);
     match skb.at(TUNNEL_HEADERS + ETH - 2).map(|ethertype| u16::from_be(*ethertype)) {
         Some(V4::ETHERTYPE) => carrying::<V4>(skb),
         Some(V6::ETHERTYPE) => carrying::<V6>(skb),
@@ -38,16 +38,16 @@ pub fn out_of_tunnel(skb: Skb) -> i32 {
     }
 }
 
-/// Up to the options of the inner TCP header. One byte of payload would cost a copy of them all.
+/// Those of the frame at `start`, up to the options of TCP. One byte of payload would cost a copy of them all.
 #[inline(always)]
-fn pull_headers<F: Family>(skb: Skb) {
-    skb.pull(TUNNEL_HEADERS + ETH + (size_of::<F::Header>() + size_of::<Tcp>()) as u32);
+pub fn pull_headers<F: Family>(skb: Skb, start: u32) {
+    skb.pull(start + l3() + (size_of::<F::Header>() + size_of::<Tcp>()) as u32);
 }
 
 #[inline(always)]
 fn carrying<F: Parse + Rewrite>(skb: Skb) -> i32 {
     if F::V6 {
-        pull_headers::<F>(skb);
+        pull_headers::<F>(skb, TUNNEL_HEADERS);
     }
     match global!(decapsulate4, decapsulate6, open(skb)) {
         THEN_DELIVER => to_pod::<F>(skb, CtFlags::FROM_TUNNEL),

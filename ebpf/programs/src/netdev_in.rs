@@ -10,7 +10,7 @@ use crate::{
     fault::{Fault, fault},
     flow_cache::MISS,
     from_uplink,
-    globals::{ENVOY_CONFIG, HOST_FIREWALL, NATIVE_ROUTING},
+    globals::{ENCAPSULATES, ENVOY_CONFIG, HOST_FIREWALL, NATIVE_ROUTING},
     hook::hook,
     host_firewall,
     host_routing::{self, THEN_DELIVER},
@@ -31,6 +31,10 @@ hook!(netdev_in, Ingress, Direction::INGRESS, other, answer by bpf_redirect; fir
 
 #[inline(always)]
 fn past_stack<F: Parse + Rewrite>(skb: Skb) -> i32 {
+    if ENCAPSULATES.load() != 0 || host_routing::is_on() {
+        // Without GRO, drivers such as virtio's copy only the Ethernet header.
+        from_uplink::pull_headers::<F>(skb, 0);
+    }
     let action = match tunnel::is_outer::<F>(skb) {
         true => match if F::V6 { MISS } else { from_uplink::out_of_tunnel(skb) } {
             MISS if !is_guarded() && ENVOY_CONFIG.load() == 0 => ACT_NEXT,
