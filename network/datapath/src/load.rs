@@ -103,7 +103,8 @@ fn object(config: &Config, devices: Devices, link_header: u32) -> Result<Ebpf, E
     let (service_tcp, service_any) = (life(times.service_tcp_secs), life(times.service_any_secs));
     let (hz, netns) = (hz as u32, sys::netns_cookie().unwrap_or(0));
     let clear_ports = config.clear_ports.map(u16::to_be);
-    let (cache_sets, source_ports) = (config.flow_cache_sets(), parameters::local_ports().map_err(Error::Sysctl)?);
+    let (cache_sets, source_ports) =
+        (config.flow_cache_sets(), parameters::tunnel_source_ports(config.geneve).map_err(Error::Sysctl)?);
     let mut loader = EbpfLoader::new();
     loader
         .override_global("LINK_HEADER", &link_header, true)

@@ -51,8 +51,8 @@ pub(crate) fn of_device(device: &str) -> netlink::Result<()> {
 }
 
 /// The first of the ports from which a tunnel's device sends, and their number.
-pub(crate) fn local_ports() -> netlink::Result<[u32; 2]> {
-    let range = read_sysctl("net/ipv4/ip_local_port_range")?;
+pub(crate) fn tunnel_source_ports(is_geneve: bool) -> netlink::Result<[u32; 2]> {
+    let range = if is_geneve { "1 65535".to_owned() } else { read_sysctl("net/ipv4/ip_local_port_range")? };
     let mut ends = range.split_whitespace().map(|port| port.parse().unwrap_or_default());
     let (first, last): (u32, u32) = (ends.next().unwrap_or_default(), ends.next().unwrap_or_default());
     let uses_last = KernelVersion::current().is_ok_and(|version| version >= KernelVersion::new(7, 1, 0));
