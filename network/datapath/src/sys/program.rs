@@ -73,6 +73,8 @@ fn load(program_type: u32, attach_type: u32, instructions: &[u64]) -> io::Result
 
 /// `jiffies >> shift`, by a program of four instructions.
 pub(crate) fn jiffies(shift: u32) -> io::Result<u32> {
+    // Before Linux 5.11 the maps of the agent have used up the limit of all its user's processes.
+    super::lift_memory_limit();
     // call jiffies64; r0 >>= shift; exit
     let code = [118 << 32 | 0x85, u64::from(shift) << 32 | 0x77, 0x95];
     let program = load_classifier(&code)?;
