@@ -37,6 +37,8 @@ pub(crate) fn compare(clusters: &mut Clusters) -> Result<()> {
     let (server, mut targets) = (clusters[USUAL].pod("near")?.ip(false), Vec::new());
     let paths = paths(clusters, server)?;
     let api = &clusters[USUAL].kubernetes["east"];
+    // The chart's Services have random addresses, which may be among ours. No pod is behind them here.
+    api.delete("/api/v1/namespaces/kube-system/services")?;
     for size in SIZES {
         clusters.iter().try_for_each(|mesh| add(mesh, targets.len()..size))?;
         targets.extend((targets.len()..size).map(target));
