@@ -63,6 +63,11 @@ fn start() -> Result<Hosts> {
     a1.run("causeway up --cluster-name alpha | grep '^causeway join' >/mnt/join")?;
     a2.run("sh /mnt/join")?;
     b1.run("causeway up --cluster-name beta")?;
+    // A cut must also stop the packets that skip netfilter. `a2` keeps the tunnel's device.
+    for host in [a1, b1] {
+        host.run("echo 'enable-bpf-encapsulation: true' >>/etc/causeway/agent.yaml; systemctl restart causeway-agent")?;
+        wait_until("the agent is back", WITHIN, || host.run("causeway status"))?;
+    }
     for (host, other, name) in [(a1, b1, "beta"), (b1, a1, "alpha")] {
         host.run(&format!("causeway clustermesh enable; causeway clustermesh access {name} >/mnt/access"))?;
         other.run("causeway clustermesh connect /mnt/access")?;
