@@ -6,7 +6,7 @@
 
 mod generator;
 
-pub use self::generator::Generator;
+pub use self::generator::{Generator, accept_xdp_frames};
 use crate::sys;
 use std::{
     io,

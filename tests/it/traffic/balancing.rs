@@ -10,6 +10,7 @@ use testbed::demo::SETTLE;
 use testbed::wait_until;
 
 use super::cluster::{Cluster, Service};
+use super::fast_paths::xdp::prepare_old_veth;
 use super::peer::{PORT, pattern};
 use super::site::Link;
 
@@ -51,7 +52,8 @@ pub(super) fn direct_return(cluster: &Cluster, ipv6: bool) -> Result<()> {
 /// Makes the first node's link behave like a cable. The second one keeps the unfinished checksums of virtual devices.
 pub(super) fn prepare_for_xdp(cluster: &Cluster) -> Result<()> {
     let script = "ethtool -K up11 gro on tx off; ethtool -K up12 gro on";
-    testbed::run(&cluster.mesh.plan.underlay, &["sh", "-ec", script]).map(drop)
+    testbed::run(&cluster.mesh.plan.underlay, &["sh", "-ec", script])?;
+    ["up11", "up12"].into_iter().try_for_each(|port| prepare_old_veth(&cluster.mesh.plan.underlay, port))
 }
 
 pub(super) fn xdp(cluster: &Cluster, ipv6: bool) -> Result<()> {

@@ -114,7 +114,7 @@ fn matched(host: &Peer, hook: &str, rule: &str, work: impl FnOnce() -> Result<()
         .parse()?)
 }
 
-fn is_older_than(version: [u32; 2]) -> bool {
+pub(super) fn is_older_than(version: [u32; 2]) -> bool {
     let release = std::fs::read_to_string("/proc/sys/kernel/osrelease").expect("the kernel has a version");
     release.split(['.', '-']).map_while(|part| part.parse::<u32>().ok()).lt(version)
 }

@@ -50,7 +50,7 @@ mount -t proc proc /new/proc
 mount -t tmpfs run /new/run
 ip link set lo up
 echo "kernel: \$(uname -r)"
-exec switch_root /new /bin/busybox sh -c 'ln -s /proc/self/fd /dev/fd; export PATH="$PATH"; busybox sh /guest-script; echo "guest ends with \$?"; busybox poweroff -f'
+exec switch_root /new /bin/busybox sh -c 'ln -s /proc/self/fd /dev/fd; /modprobe -q tun; export PATH="$PATH"; busybox sh /guest-script; echo "guest ends with \$?"; busybox poweroff -f'
 INIT
 chmod +x "$work/root/init"
 (cd "$work/root" && find . | busybox cpio -o -H newc 2>/dev/null) >"$work/initrd"

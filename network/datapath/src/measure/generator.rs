@@ -11,6 +11,7 @@ use std::{
 
 const CLONE_REDIRECT: i32 = 13;
 const XDP_DROP: i32 = 1;
+const XDP_PASS: i32 = 2;
 const SENT: u32 = 200_000;
 /// Where a frame of IPv4 has its source port.
 const SOURCE_PORT: i32 = 34;
@@ -78,6 +79,15 @@ impl Generator {
     fn received(&self) -> io::Result<u64> {
         Ok(sys::lookup_elem(&self.received, &[0; 4], 8)?.and_then(|bytes| u64::from_bytes(&bytes)).unwrap_or_default())
     }
+}
+
+/// Attaches a program that does nothing. Before Linux 5.13 a veth needs one to receive what XDP sends at its peer.
+///
+/// # Errors
+/// The kernel's answer.
+pub fn accept_xdp_frames(device: u32) -> io::Result<OwnedFd> {
+    sys::lift_memory_limit();
+    sys::xdp_link_create(&sys::load_xdp(&exit(XDP_PASS))?, device)
 }
 
 fn exit(action: i32) -> [u64; 2] {

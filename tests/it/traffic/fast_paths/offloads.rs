@@ -61,14 +61,17 @@ fn try_all(cluster: &Cluster, ipv6: bool) -> Result<()> {
     for settings in OFFLOADS {
         nodes.iter().try_for_each(|node| node.run(&format!("ethtool -K card {settings}")).map(drop))?;
         let before = faults();
-        stream(cluster, service.cluster_ip).and_then(|()| batch(client, far, ipv6)).context(settings)?;
+        // A busy machine sends segments again that were only late. A wrong offload loses some of every stream.
+        let mut streams = (0..5).map(|_| stream(cluster, service.cluster_ip));
+        let clean = streams.find(|resent| !matches!(resent, Ok(1..))).context("every stream loses segments");
+        clean.flatten().and_then(|_| batch(client, far, ipv6)).context(settings)?;
         ensure!(faults() == before && before[0].is_some(), "{settings}: {before:?} became {:?}", faults());
     }
     Ok(())
 }
 
-/// Writes of sizes around that of a segment, and long ones. None is lost, and none takes a device.
-fn stream(cluster: &Cluster, to: std::net::SocketAddr) -> Result<()> {
+/// Writes of sizes around that of a segment, and long ones. None takes a device. Returns how many segments may have been lost.
+fn stream(cluster: &Cluster, to: std::net::SocketAddr) -> Result<u32> {
     let directions = if to.is_ipv6() && is_older_than([6, 3]) { &["tx"][..] } else { &["tx", "rx"] };
     let by_device = || directions.iter().map(|it| through_device(&cluster.nodes[0], it)).sum::<Result<u64>>();
     let (before, connection) = (by_device()?, cluster.client.connect(to)?);
@@ -78,13 +81,11 @@ fn stream(cluster: &Cluster, to: std::net::SocketAddr) -> Result<()> {
         (&connection.stream).write_all(&sent).and_then(|()| (&connection.stream).read_exact(&mut back))?;
         ensure!(back == sent, "{size} bytes come back changed");
     }
-    // A busy machine sends some again that were only late. The receiver reports those.
     let state = cluster.client.run(&format!("ss -Htni sport = {}", connection.stream.local_addr()?.port()))?;
-    let count = |name| state.split_whitespace().find_map(|it| it.strip_prefix(name)?.parse().ok()).unwrap_or(0);
-    ensure!(count("retrans:0/") <= count("dsack_dups:") + 1, "segments were lost: {state}");
+    let count = |name| state.split_whitespace().find_map(|it| it.strip_prefix(name)?.parse().ok()).unwrap_or(0u32);
     let bytes = by_device()? - before;
     ensure!(bytes < 10_000, "{bytes} bytes have taken the tunnel's device");
-    Ok(())
+    Ok(count("retrans:0/").saturating_sub(count("dsack_dups:")))
 }
 
 /// One call sends ten datagrams, as QUIC does.

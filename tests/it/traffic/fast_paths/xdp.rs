@@ -8,7 +8,7 @@ use serde_json::json;
 use testbed::demo::SETTLE;
 use testbed::wait_until;
 
-use super::matched;
+use super::{is_older_than, matched};
 use crate::traffic::cluster::Cluster;
 use crate::traffic::peer::{PORT, Peer};
 use crate::traffic::site::Link;
@@ -29,12 +29,22 @@ pub(super) fn forwards_between_cards(cluster: &Cluster, ipv6: bool) -> Result<()
     let (Cluster { nodes: [node, _], far, outside, .. }, site) = (cluster, &cluster.sites[0]);
     let wire = site.connect(node, Link::Card, false)?;
     site.router.run("ethtool -K to-20 gro on tx off")?;
+    prepare_old_veth(&site.router.netns, "to-20")?;
     node.run(&format!("ip route add {} via {}", site.range(ipv6), wire.router_ip(ipv6)))?;
     let service = cluster.service(ipv6, "", &json!({"type": "LoadBalancer"}))?;
     for backend in [far, outside] {
         cluster.set_backend(&service, backend.at(ipv6, PORT))?;
         node.run("ip neigh flush all")?;
         needs_no_stack(cluster, &site.host, service.balancer).with_context(|| backend.netns.clone())?;
+    }
+    Ok(())
+}
+
+/// Where GRO is not enough for a veth to receive from XDP, it gets a program until the test ends.
+pub(in crate::traffic) fn prepare_old_veth(netns: &str, name: &str) -> Result<()> {
+    if is_older_than([5, 13]) {
+        let attach = || anyhow::Ok(datapath::measure::accept_xdp_frames(netlink::Netlink::open()?.link(name)?.index)?);
+        std::mem::forget(netlink::Namespace::open(netns)?.enter(attach)??);
     }
     Ok(())
 }
