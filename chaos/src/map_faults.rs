@@ -4,8 +4,8 @@ use std::net::Ipv4Addr;
 use std::path::Path;
 
 use anyhow::{Context, Result, bail};
-use aya::maps::{HashMap, Map, MapData};
-use ebpf_abi::{Endpoint, IpcacheEntry, MapSpec, Plain, maps};
+use aya::maps::{Array, HashMap, Map, MapData};
+use ebpf_abi::{Endpoint, Generation, IpcacheEntry, MapSpec, Plain, maps};
 
 type Rows<const N: usize> = HashMap<MapData, [u8; 4], [u8; N]>;
 
@@ -63,4 +63,16 @@ impl<const N: usize> RemovedRow<N> {
     pub(crate) fn put_back(mut self) -> Result<()> {
         self.map.insert(self.key, self.value, 0).context("put a row back")
     }
+}
+
+/// Makes a fault hold for the next packet. Cached flows would notice it only within a second.
+pub(crate) fn empty_flow_cache(bpf_root: &Path) -> Result<()> {
+    let pin = bpf_root.join("maps").join(maps::GENERATIONS.pin);
+    let map = MapData::from_pin(&pin).with_context(|| format!("open the pinned map {}", pin.display()))?;
+    let mut map = Array::<_, [u32; Generation::COUNT]>::try_from(Map::Array(map))?;
+    let mut counters = map.get(&0, 0)?;
+    for index in [Generation::EVERYTHING, Generation::CHANGES].map(Generation::index) {
+        counters[index] = counters[index].wrapping_add(1);
+    }
+    Ok(map.set(0, counters, 0)?)
 }

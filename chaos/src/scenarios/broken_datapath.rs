@@ -33,8 +33,9 @@ pub(crate) fn every_check_fails(run: &mut Run) -> Result<()> {
     // Where it lives goes: allowed packets are lost.
     run.inject(format!("{echo} is removed from the endpoints of {}", node.name));
     let row = map_faults::remove_endpoint(&node.bpf_root, echo)?;
+    let emptied = map_faults::empty_flow_cache(&node.bpf_root);
     std::thread::sleep(BROKEN);
-    row.put_back()?;
+    row.put_back().and(emptied)?;
 
     // A pod sends under another's identity: forbidden packets are delivered.
     let (node, intruder) = (run.node("east-1")?, run.demo.pod("intruder-a")?.ipv4);
@@ -43,6 +44,7 @@ pub(crate) fn every_check_fails(run: &mut Run) -> Result<()> {
     let own = map_faults::set_identity(&node.bpf_root, intruder, client)?;
     std::thread::sleep(BROKEN);
     map_faults::set_identity(&node.bpf_root, intruder, own)?;
+    map_faults::empty_flow_cache(&node.bpf_root)?;
 
     // A connection is broken off.
     run.inject("a server resets its connection");
