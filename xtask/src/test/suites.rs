@@ -10,9 +10,11 @@ use anyhow::{Result, ensure};
 use crate::repo;
 
 /// The name of each suite, and its arguments of `cargo xtask`. The first includes interop and the older kernels.
-const SUITES: [(&str, &[&str]); 9] = [
+const SUITES: [(&str, &[&str]); 10] = [
     ("long", &["test", "--long"]),
-    ("all-fast-paths", &["test", "--fast-paths=all"]),
+    // Some other tests block the tunnel with netfilter, which the fast paths skip.
+    ("fast-traffic", &["test", "--fast-paths=all", "traffic::"]),
+    ("fast-chaos", &["test", "--fast-paths=all", "chaos::"]),
     ("no-fast-paths", &["test", "--fast-paths=none"]),
     ("guest", &["test", "--guest"]),
     ("mutants", &["mutants"]),
