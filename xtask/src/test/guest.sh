@@ -63,9 +63,11 @@ for tap in tap0 tap1; do
     cable+="; ip tuntap add $tap mode tap; ip link set $tap up master cable"
     machine+=(-netdev "tap,id=$tap,ifname=$tap,script=no,downscript=no" -device "virtio-net-pci,netdev=$tap,romfile=")
 done
+# At random addresses the emulator translates a program anew for each start, which then takes six times as long.
+options="console=$console loglevel=3 panic=-1 mitigations=off norandmaps"
 unshare --net sh -ec "$cable"'; exec "$@"' sh "${machine[@]}" -accel tcg,thread=multi -smp 2 -m 6G -nographic -no-reboot \
     -object memory-backend-memfd,id=memory,size=6G,share=on -numa node,memdev=memory \
     -chardev socket,id=files,path="$work/files" -device vhost-user-fs-pci,chardev=files,tag=host \
-    -kernel "$tree"/boot/vmlinuz-* -initrd "$work/initrd" -append "console=$console loglevel=3 panic=-1 mitigations=off" </dev/null |
+    -kernel "$tree"/boot/vmlinuz-* -initrd "$work/initrd" -append "$options" </dev/null |
     tee "$work/console"
 grep -q 'guest ends with 0' "$work/console"
