@@ -23,6 +23,8 @@ use crate::peer::{Afi, Peer};
 const OPEN_WAIT: Duration = Duration::from_secs(240);
 /// A session that has lasted this long resets the pause between attempts. A new connection may also replace it.
 const STABLE: Duration = Duration::from_secs(10);
+/// After an error a router turns connections away without a reason: BIRD for up to this long.
+const HOLD_DOWN: Duration = Duration::from_secs(300);
 
 /// Who has opened a connection.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -83,6 +85,8 @@ pub(super) struct Session {
     received: Received,
     stale_until: Option<Instant>,
     error: String,
+    /// When a NOTIFICATION has given `error`.
+    notified_at: Option<Instant>,
     actions: VecDeque<Action>,
 }
 
@@ -117,6 +121,7 @@ impl Session {
             received: Received::default(),
             stale_until: None,
             error: String::new(),
+            notified_at: None,
             actions: VecDeque::new(),
         }
     }
@@ -204,12 +209,14 @@ impl Session {
     }
 
     pub(super) fn handle_connect_failure(&mut self, now: Instant, why: String) {
-        self.is_connecting = false;
+        (self.is_connecting, self.notified_at) = (false, None);
         self.retry(now, why);
     }
 
     /// The connection has ended without a NOTIFICATION.
     pub(super) fn handle_closed(&mut self, now: Instant, side: Side, why: String) {
+        self.notified_at.take_if(|at| now > *at + HOLD_DOWN);
+        let why = if self.notified_at.is_some() { self.error.clone() } else { why };
         self.close(now, side, true, why);
     }
 
@@ -315,7 +322,7 @@ impl Session {
         if self.connections[side.other() as usize].is_some() {
             self.fail(now, side.other(), &Notification::COLLISION, String::new());
         }
-        (self.retry_at, self.is_restarting) = (None, false);
+        (self.retry_at, self.notified_at, self.is_restarting) = (None, None, false);
         self.error.clear();
         self.begin_exchange(now);
     }
@@ -342,6 +349,9 @@ impl Session {
                 self.backoff.reset();
             }
             self.end_exchange(now, agreement.restart.filter(|_| is_graceful));
+        }
+        if !is_graceful && self.established().is_none() {
+            self.notified_at = Some(now);
         }
         self.retry(now, why);
     }

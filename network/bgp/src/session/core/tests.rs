@@ -163,6 +163,16 @@ fn a_peer_that_refuses_is_asked_ever_more_rarely_and_its_reason_is_kept() {
 }
 
 #[test]
+fn the_reason_stays_while_the_router_holds_the_session_down() {
+    let mut scene = Scene::at(State::OpenSent, Peer::example());
+    scene.get(&Open { asn: 1, ..their_open() }.encode());
+    for (pause, error) in [(1, "the peer is in AS 1"), (299, "the peer is in AS 1"), (4, "closed")] {
+        assert_eq!([scene.wait(pause), scene.connect(Side::Ours), scene.lose()], ["connect", "open", "close Ours"]);
+        assert!(scene.session.error().starts_with(error), "{}", scene.session.error());
+    }
+}
+
+#[test]
 fn of_two_connections_that_of_the_higher_identifier_stays() {
     for (id, expected) in [(1, "6/7, close Theirs"), (3, "6/7, close Ours, keepalive")] {
         let (mut scene, open) =
