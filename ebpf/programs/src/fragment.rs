@@ -18,7 +18,7 @@ use crate::{
     subprogram::subprogram,
 };
 use aya_ebpf::{
-    bindings::{BPF_F_RECOMPUTE_CSUM, BPF_NOEXIST},
+    bindings::{__sk_buff, BPF_F_RECOMPUTE_CSUM, BPF_NOEXIST},
     helpers::generated::{bpf_clone_redirect, bpf_skb_load_bytes, bpf_skb_store_bytes},
 };
 use ebpf_abi::{EarlyFragment, FragmentEntry, FragmentKey, SourceFile};
@@ -174,12 +174,25 @@ fn resend(skb: Skb, key: &FragmentKey) {
 /// Replaces everything from the IP header on.
 #[inline(always)]
 fn overwrite(skb: Skb, early: &EarlyFragment) -> bool {
-    if !skb.resize(l3() + early.len) {
+    if resize_for_fragment(skb.0, l3() + early.len) == 0 {
         return false;
     }
     let Some(len) = checked_len(early) else { return false };
     // SAFETY: the buffer holds `len` bytes.
     unsafe { bpf_skb_store_bytes(skb.0, l3(), early.bytes.as_ptr().cast(), len, BPF_F_RECOMPUTE_CSUM.into()) == 0 }
+}
+
+/// Gives the frame a length, and keeps only its link header. Global, so that it is verified once.
+#[unsafe(no_mangle)]
+#[inline(never)]
+extern "C" fn resize_for_fragment(skb: *mut __sk_buff, len: u32) -> u32 {
+    /// The helper's limit. Three such steps make a jumbo frame.
+    const STEP: i32 = 0xfff;
+    let skb = Skb(skb);
+    // A fragment of IPv4 leaves the tunnel's device with a stale offset of its transport header. Kernels from before 2025
+    // then refuse to move its end.
+    let step = || skb.adjust_before_ip_header((len.wrapping_sub(skb.len()) as i32).clamp(-STEP, STEP), 0);
+    (skb.resize(len) || (step() && step() && step() && skb.len() == len)).into()
 }
 
 /// The length, in a form from which every verifier learns that it is not 0 and fits.
