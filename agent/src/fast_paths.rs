@@ -67,11 +67,7 @@ impl FastPathOptions {
             !self.enable_host_legacy_routing,
             &[(!config.replaces_kube_proxy, "kube-proxy needs netfilter: set --kube-proxy-replacement"), encryption],
         );
-        config.balances_pod_sockets = works(
-            "bpf-lb-sock",
-            self.bpf_lb_sock && !self.bpf_lb_sock_hostns_only,
-            &[(datapath::netns_cookie().is_none(), "Linux before 5.14 does not tell which sockets are those of pods")],
-        );
+        config.balances_pod_sockets = self.bpf_lb_sock && !self.bpf_lb_sock_hostns_only;
 
         let port = (self.tunnel_notrack && config.uses_tunnel()).then_some(config.tunnel_port);
         let refusal =

@@ -93,6 +93,8 @@ pub struct Config {
     pub host_routing: bool,
     /// The TCP sockets of pods are given backends.
     pub balances_pod_sockets: bool,
+    /// The cgroup whose sockets are given backends; empty for none.
+    pub cgroup_root: PathBuf,
     pub big_tcp: netlink::BigTcp,
     pub encryption: Option<Encryption>,
     /// TCP ports that nodes reach in the clear even with node encryption; 0 for none.
@@ -239,6 +241,7 @@ impl Config {
             encapsulates: false,
             host_routing: false,
             balances_pod_sockets: false,
+            cgroup_root: PathBuf::new(),
             big_tcp: netlink::BigTcp::default(),
             encryption: None,
             clear_ports: [0; 8],

@@ -101,7 +101,8 @@ fn object(config: &Config, devices: Devices, link_header: u32) -> Result<Ebpf, E
     let (tcp, syn, close) = (life(times.tcp_secs), life(times.syn_secs), life(times.close_secs));
     let (any, report) = (life(times.any_secs), life(times.report_secs));
     let (service_tcp, service_any) = (life(times.service_tcp_secs), life(times.service_any_secs));
-    let (hz, netns) = (hz as u32, sys::netns_cookie().unwrap_or(0));
+    let hz = hz as u32;
+    let netns = if config.balances_sockets() { sys::netns_cookie(&config.cgroup_root).unwrap_or(0) } else { 0 };
     let clear_ports = config.clear_ports.map(u16::to_be);
     let (cache_sets, source_ports) =
         (config.flow_cache_sets(), parameters::tunnel_source_ports(config.geneve).map_err(Error::Sysctl)?);

@@ -7,11 +7,9 @@ use crate::{
 };
 use ebpf_abi::{Plain, SocketKey};
 use model::{L3n4Addr, Protocol};
-use nix::sys::statfs::{CGROUP2_SUPER_MAGIC, statfs};
 use std::{
     collections::BTreeSet,
-    fs::{self, File},
-    io,
+    fs, io,
     os::fd::OwnedFd,
     path::{Path, PathBuf},
     sync::Arc,
@@ -35,10 +33,6 @@ pub struct SocketLb {
     pub(crate) root: PathBuf,
     /// In the order of [`PROGRAMS`].
     pub(crate) programs: Vec<Arc<OwnedFd>>,
-}
-
-fn is_cgroup(path: &Path) -> bool {
-    statfs(path).is_ok_and(|found| found.filesystem_type() == CGROUP2_SUPER_MAGIC)
 }
 
 /// Detaches the programs of any process.
@@ -73,9 +67,7 @@ impl SocketLb {
     }
 
     fn try_attach(&self, cgroup: &Path) -> io::Result<()> {
-        // Systems that still use v1 mount v2 below it.
-        let found = [cgroup.to_owned(), cgroup.join("unified")].into_iter().find(|path| is_cgroup(path));
-        let directory = File::open(found.ok_or_else(|| io::Error::other("no cgroup v2 is there"))?)?;
+        let directory = sys::open_cgroup(cgroup)?;
         fs::create_dir_all(pins::sockets(&self.root))?;
         for ((name, attach_type), program) in PROGRAMS.into_iter().zip(&self.programs) {
             // For a moment both run. The second finds nothing left to translate.

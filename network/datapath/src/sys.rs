@@ -17,7 +17,7 @@ mod tcp_md5;
 pub(crate) use batch::{delete_batch, dump, update_batch};
 pub(crate) use bpffs::{ensure_bpffs, fault as bpffs_fault};
 pub(crate) use link::{
-    Hook, cgroup_link_create, has_tcx, link_create, link_detach, link_info, link_update, xdp_link_create,
+    Hook, cgroup_link_create, has_tcx, link_create, link_detach, link_info, link_update, open_cgroup, xdp_link_create,
 };
 pub(crate) use map::{
     Existing, MapInfo, create_hash_of_maps, create_map, delete_elem, lookup_elem, lookup_per_cpu, map_by_id, map_info,

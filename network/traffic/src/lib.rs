@@ -92,7 +92,8 @@ impl Traffic {
         if let Some(kernel) = datapath.socket_lb() {
             let serves_pods = datapath.config().balances_pod_sockets;
             if serves_pods {
-                tasks.spawn("pod-sockets", pod_sockets::run(kernel.clone(), tables.clone()));
+                let cgroup = config.options.cgroup_root.clone();
+                tasks.spawn("pod-sockets", pod_sockets::run(kernel.clone(), cgroup, tables.clone()));
             }
             let mut sockets = sockets::Sockets::new(kernel, &config.options, serves_pods, tables.frontends.clone());
             repeat(tasks, "socket-lb", tables.alarms.clone(), move || sockets.update());

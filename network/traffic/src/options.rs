@@ -108,6 +108,7 @@ impl TrafficOptions {
 
     pub fn apply(&self, config: &mut datapath::Config) {
         config.replaces_kube_proxy = self.kube_proxy_replacement;
+        config.cgroup_root.clone_from(&self.cgroup_root);
         config.serves_host_ports = self.enable_host_port;
         config.redirects_locally = self.enable_local_redirect_policy;
         config.rejects_denied = self.policy_deny_response == DenyResponse::Icmp;

@@ -1,6 +1,7 @@
 //! Tells the programs at the cgroup which network namespaces are this node's pods. Until then a pod is served per packet.
 
 use std::collections::BTreeMap;
+use std::path::{Path, PathBuf};
 
 use anyhow::{Context, Result, ensure};
 use datapath::SocketLb;
@@ -10,13 +11,13 @@ use tables::Endpoint;
 use crate::Tables;
 use crate::alarm::{Notice, report};
 
-pub(super) async fn run(kernel: SocketLb, tables: Tables) {
+pub(super) async fn run(kernel: SocketLb, cgroup: PathBuf, tables: Tables) {
     let (mut changes, mut cookies) = (tables.endpoints.watch(), BTreeMap::new());
     loop {
         let (mut known, mut result) = (std::mem::take(&mut cookies), Ok(()));
         for pod in tables.endpoints.snapshot().iter().filter(|pod| !pod.pod_name.is_empty()) {
             let key = (pod.id, pod.host_ifindex);
-            match known.remove(&key).map_or_else(|| cookie(pod), Ok) {
+            match known.remove(&key).map_or_else(|| cookie(pod, &cgroup), Ok) {
                 Ok(cookie) => drop(cookies.insert(key, cookie)),
                 Err(error) => {
                     let name = format!("{}/{}", pod.namespace, pod.pod_name);
@@ -30,9 +31,10 @@ pub(super) async fn run(kernel: SocketLb, tables: Tables) {
     }
 }
 
-fn cookie(pod: &Endpoint) -> Result<u64> {
-    let read = || (Netlink::open().and_then(|mut inside| inside.link(&pod.container_ifname)), datapath::netns_cookie());
+fn cookie(pod: &Endpoint, cgroup: &Path) -> Result<u64> {
+    let read =
+        || (Netlink::open().and_then(|mut inside| inside.link(&pod.container_ifname)), datapath::netns_cookie(cgroup));
     let (link, cookie) = Namespace::open(&pod.netns)?.enter(read)?;
     ensure!(link?.peer == Some(pod.host_ifindex), "{} is not its network namespace", pod.netns);
-    cookie.context("its network namespace has no cookie")
+    cookie.context("identify its network namespace")
 }

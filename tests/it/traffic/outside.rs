@@ -9,7 +9,6 @@ use testbed::demo::SETTLE;
 use testbed::wait_until;
 
 use super::cluster::{Cluster, HOST_PORT};
-use super::fast_paths::is_older_than;
 use super::peer::{ANSWER, PORT};
 
 /// Rules like kube-proxy's: it masquerades, unless the external traffic policy is Local.
@@ -46,8 +45,7 @@ pub(super) fn node_ports(cluster: &Cluster, ipv6: bool) -> Result<()> {
     let Cluster { outside, client, far, nodes, .. } = cluster;
     let service = cluster.service(ipv6, "app=far", &json!({"type": "NodePort"}))?;
     for from in [outside, client, far, &nodes[0], &nodes[1]] {
-        // Older kernels cannot balance the sockets of a node that is itself a namespace.
-        for node in nodes.iter().filter(|node| node.netns != from.netns || !is_older_than([5, 14])) {
+        for node in nodes {
             let to = node.at(ipv6, service.node_port);
             ensure!(from.exchange(to)?.server == "far");
         }

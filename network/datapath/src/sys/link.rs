@@ -2,9 +2,12 @@
 #![expect(unsafe_code, reason = "system calls with pointers")]
 
 use super::call::{Command, bpf, bpf_fd, pointer, raw};
+use nix::sys::statfs::{CGROUP2_SUPER_MAGIC, statfs};
 use std::{
+    fs::File,
     io,
     os::fd::{AsFd, OwnedFd},
+    path::{Path, PathBuf},
 };
 
 /// Where a program sits on an interface.
@@ -81,6 +84,13 @@ impl Hook {
 /// Attaches a program to an interface of the calling thread's namespace.
 pub(crate) fn link_create(program: impl AsFd, ifindex: u32, hook: Hook) -> io::Result<OwnedFd> {
     create(program, ifindex, hook.attach_type(), 0)
+}
+
+/// Opens a cgroup v2. Systems that still use v1 mount it below that.
+pub(crate) fn open_cgroup(path: &Path) -> io::Result<File> {
+    let is_v2 = |path: &PathBuf| statfs(path).is_ok_and(|found| found.filesystem_type() == CGROUP2_SUPER_MAGIC);
+    let found = [path.to_owned(), path.join("unified")].into_iter().find(is_v2);
+    File::open(found.ok_or_else(|| io::Error::other("no cgroup v2 is there"))?)
 }
 
 /// Attaches a program to a cgroup, beside those that it has.

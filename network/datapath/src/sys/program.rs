@@ -58,6 +58,12 @@ pub(crate) fn load_xdp(instructions: &[u64]) -> io::Result<OwnedFd> {
     load(BPF_PROG_TYPE_XDP, BPF_XDP, instructions)
 }
 
+/// Likewise a program for the addresses of a cgroup's sockets.
+pub(super) fn load_for_sockets(attach_type: u32, instructions: &[u64]) -> io::Result<OwnedFd> {
+    const BPF_PROG_TYPE_CGROUP_SOCK_ADDR: u32 = 18;
+    load(BPF_PROG_TYPE_CGROUP_SOCK_ADDR, attach_type, instructions)
+}
+
 fn load(program_type: u32, attach_type: u32, instructions: &[u64]) -> io::Result<OwnedFd> {
     let mut attr = LoadAttr {
         program_type,

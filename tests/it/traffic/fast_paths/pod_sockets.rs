@@ -7,15 +7,11 @@ use std::time::Duration;
 use anyhow::{Result, ensure};
 use serde_json::json;
 
-use super::is_older_than;
 use crate::traffic::cluster::Cluster;
 use crate::traffic::peer::{ANSWER, PORT};
 
 pub(super) fn get_backends_unless_the_client_matters(cluster: &Cluster, ipv6: bool) -> Result<()> {
     let Cluster { client, near, far, outside, .. } = cluster;
-    if is_older_than([5, 14]) {
-        return cluster.shows("status --verbose", "--bpf-lb-sock has no effect, because Linux before 5.14");
-    }
     let service = cluster.service(ipv6, "", &json!({}))?;
     client.is_refused(service.cluster_ip)?;
     for backend in [far, near, client].map(|pod| pod.at(ipv6, PORT)) {
