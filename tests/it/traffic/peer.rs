@@ -2,12 +2,13 @@
 
 use std::io::{self, BufRead, BufReader, ErrorKind, Read, Write};
 use std::net::{IpAddr, Ipv6Addr, SocketAddr, TcpListener, TcpStream, UdpSocket};
-use std::sync::Arc;
+use std::os::fd::AsFd;
 use std::thread;
 use std::time::Duration;
 
 use anyhow::{Context, Result, ensure};
 use netlink::Namespace;
+use nix::poll::{PollFd, PollFlags, PollTimeout, poll};
 use socket2::{Domain, Socket, Type};
 
 pub(crate) const PORT: u16 = 8080;
@@ -15,12 +16,14 @@ pub(crate) const PORT: u16 = 8080;
 pub(crate) const ANSWER: Duration = Duration::from_secs(5);
 /// A connection without an answer after this time counts as dropped.
 const SILENCE: Duration = Duration::from_millis(300);
+/// The server closes a silent connection after this time. In an emulator, one may wait minutes for agents to load their programs.
+const IDLE: Duration = Duration::from_secs(900);
 
 pub(crate) struct Peer {
     pub(crate) netns: String,
     ips: [IpAddr; 2],
     /// The server ends when this is dropped.
-    _alive: Arc<()>,
+    _alive: io::PipeWriter,
 }
 
 pub(crate) struct Connection {
@@ -34,8 +37,7 @@ pub(crate) struct Connection {
 
 impl Peer {
     pub(crate) fn start(name: &'static str, netns: &str, ips: [IpAddr; 2]) -> Result<Self> {
-        let alive = Arc::new(());
-        let owner = Arc::downgrade(&alive);
+        let (owner, alive) = io::pipe()?;
         let peer = Self { netns: netns.to_owned(), ips, _alive: alive };
         let any = (Ipv6Addr::UNSPECIFIED, PORT);
         let (tcp, udp) = peer.enter(|| Ok((TcpListener::bind(any)?, UdpSocket::bind(any)?)))?;
@@ -43,12 +45,13 @@ impl Peer {
         udp.set_read_timeout(Some(Duration::from_millis(2)))?;
         thread::spawn(move || {
             let mut buffer = vec![0; 1 << 16];
-            while owner.upgrade().is_some() {
+            let mut files = [owner.as_fd(), udp.as_fd(), tcp.as_fd()].map(|file| PollFd::new(file, PollFlags::POLLIN));
+            while poll(&mut files, PollTimeout::NONE).is_err() || files[0].any() == Some(false) {
                 udp.recv_from(&mut buffer).and_then(|(length, from)| udp.send_to(&buffer[..length], from)).ok();
                 if let Ok((stream, from)) = tcp.accept() {
                     let greeting = format!("{name} {}\n", from.ip().to_canonical());
                     thread::spawn(move || {
-                        stream.set_read_timeout(Some(Duration::from_secs(120)))?;
+                        stream.set_read_timeout(Some(IDLE))?;
                         io::copy(&mut greeting.as_bytes().chain(&stream), &mut &stream)
                     });
                 }
