@@ -14,6 +14,7 @@ use crate::{
     packet::{FIN, Icmp, Packet, RST, SYN, TCP},
     proxy,
     skb::{Buffer, Skb},
+    subprogram::expose,
 };
 use aya_ebpf::bindings::BPF_ANY;
 use ebpf_abi::{ConfigCell, CtEntry, CtFlags, CtScope, FlowState, SourceFile, Tracked};
@@ -64,7 +65,9 @@ impl Flow {
 /// [`Packet::rev_nat`] and [`Packet::client_port`].
 #[inline(always)]
 pub fn lookup<F: FamilyMaps>(skb: Skb, packet: &mut Packet<F>, ingress: bool, verdict: &Verdict, now: u32) -> Flow {
+    expose(packet);
     let flow = find(skb, packet, ingress, verdict, now);
+    expose(packet);
     Flow {
         state: skb.forget(u32::from(flow.state)) as u8,
         report: skb.forget(u32::from(flow.report)) & 1 != 0,
@@ -83,6 +86,7 @@ fn find<F: FamilyMaps>(skb: Skb, packet: &mut Packet<F>, ingress: bool, verdict:
     if u16::from_be(packet.sport) < u16::from_be(packet.dport) && !packet.is_syn() {
         replied = F::ct().get_ptr_mut(packet.reverse_key(reverse)).filter(|entry| live(*entry, now));
     }
+    expose(packet);
     if replied.is_none()
         && let Some(entry) = F::ct().get_ptr_mut(packet.key(forward))
     {
@@ -203,7 +207,7 @@ pub fn insert<F: FamilyMaps>(skb: Skb, packet: &mut Packet<F>, now: u32, seed: S
     }
     let Some(scratch) = CT_SCRATCH.get_ptr_mut(0) else { return Err(fault!(CT_INSERTION_FAILED)) };
     let mut flags = seed.flags;
-    let life = advance(skb, &mut flags, packet, false, seed.scope == CtScope::SERVICE);
+    let life = skb.forget(advance(skb, &mut flags, packet, false, seed.scope == CtScope::SERVICE));
     // SAFETY: this CPU's scratch; no other program runs on it before the insertion copied it.
     let entry = unsafe { &mut *scratch };
     entry.packets = 1;
@@ -269,6 +273,7 @@ pub fn touch<F: FamilyMaps>(
     of_service: bool,
     now: u32,
 ) -> bool {
+    expose(packet);
     // SAFETY: as in `live`. Races with another CPU lose a count or a tick, nothing else.
     let entry = unsafe { &mut *entry };
     entry.packets += 1;
@@ -283,18 +288,19 @@ pub fn touch<F: FamilyMaps>(
     }
     let was_closed = entry.flags & CtFlags::CLOSED == CtFlags::CLOSED;
     let mut flags = entry.flags;
-    let life = now + advance(skb, &mut flags, packet, reply, of_service);
+    let life = skb.forget(now + advance(skb, &mut flags, packet, reply, of_service));
     // Equal values are not written again, because CPUs can share a cache line only while it is clean.
     if flags != entry.flags {
         entry.flags = flags;
+    }
+    if !was_closed && life != entry.lifetime {
+        entry.lifetime = life;
     }
     if flags & CtFlags::CLOSED != 0 {
         // Other CPUs and the other direction may have cached the flow.
         generations::note_changed(packet);
     }
-    if !was_closed && life != entry.lifetime {
-        entry.lifetime = life;
-    }
+    expose(packet);
     let (seen, reported) =
         if reply { (entry.tcp_reply, entry.reported_reply) } else { (entry.tcp_forward, entry.reported_forward) };
     let fresh = packet.tcp_flags & !seen != 0;

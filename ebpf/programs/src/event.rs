@@ -231,10 +231,6 @@ fn emit(skb: *mut __sk_buff, trace: &TraceContext, detail: &Detail) -> i32 {
         return 0;
     }
     let len = skb.len();
-    // From 1 to CAPTURE_BYTES. The compiler makes one comparison of `captured - 1` out of two of `captured`, which tells
-    // verifiers before Linux 6.11 nothing about `captured`; they follow the mask and the addition.
-    const { assert!(CAPTURE_BYTES.is_power_of_two()) };
-    let captured = (opaque(u64::from(len.clamp(1, CAPTURE_BYTES as u32)) - 1) & (CAPTURE_BYTES as u64 - 1)) + 1;
     // SAFETY: the reservation is as long as an Event and ours until it is submitted.
     unsafe {
         (*event).time = bpf_ktime_get_ns();
@@ -259,6 +255,12 @@ fn emit(skb: *mut __sk_buff, trace: &TraceContext, detail: &Detail) -> i32 {
         (*event).line = detail.line;
         (*event).dport = detail.dport;
         (*event).captured = 0;
+        // From 1 to CAPTURE_BYTES. The compiler makes one comparison of `captured - 1` out of two of `captured`, which tells
+        // verifiers before Linux 6.11 nothing about `captured`; they follow the mask and the addition.
+        const { assert!(CAPTURE_BYTES.is_power_of_two()) };
+        let captured = (opaque(u64::from(skb.len()).wrapping_sub(1).min(CAPTURE_BYTES as u64 - 1))
+            & (CAPTURE_BYTES as u64 - 1))
+            + 1;
         let mut data = (&raw mut (*event).data).cast::<u16>();
         let (mut captured, added) = (captured, ETH - l3());
         if added != 0 {

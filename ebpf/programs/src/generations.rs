@@ -1,6 +1,13 @@
 //! Reads and increments the counters that make cached decisions stale.
 
-use crate::{family_maps::FamilyMaps, globals::FLOW_CACHE_SETS, maps::GENERATIONS, packet::Packet};
+use crate::{
+    family::{V4, V6},
+    family_maps::FamilyMaps,
+    globals::FLOW_CACHE_SETS,
+    maps::GENERATIONS,
+    packet::Packet,
+    subprogram::expose,
+};
 use core::ptr::NonNull;
 use ebpf_abi::{Generation, Generations};
 
@@ -35,17 +42,37 @@ impl Counters {
 #[inline(always)]
 pub fn note_changed<F: FamilyMaps>(packet: &mut Packet<F>) {
     if FLOW_CACHE_SETS.load() != 0 {
-        increment(packet);
+        packet.decision.is_steady = false;
+        expose(packet);
+        if F::V6 {
+            increment6()
+        } else {
+            increment4()
+        };
+        expose(packet);
     }
 }
 
-/// It needs no lock: if two CPUs read the same number, both have made their changes. Not inlined, because the callers need their stack.
+// Global, as those of `subprogram`. They take no context, so XDP can call them too.
+#[unsafe(no_mangle)]
 #[inline(never)]
-fn increment<F: FamilyMaps>(packet: &mut Packet<F>) {
-    packet.decision.is_steady = false;
-    if let Some(counters) = Counters::get() {
-        let generation = Generation::of_key(&packet.key);
-        // SAFETY: as in `Counters::read`.
-        unsafe { counters.place(generation).write_volatile(counters.read(generation).wrapping_add(1)) };
-    }
+extern "C" fn increment4() -> u32 {
+    increment::<V4>().is_some().into()
+}
+
+#[unsafe(no_mangle)]
+#[inline(never)]
+extern "C" fn increment6() -> u32 {
+    increment::<V6>().is_some().into()
+}
+
+/// It needs no lock: if two CPUs read the same number, both have made their changes.
+#[inline(always)]
+fn increment<F: FamilyMaps>() -> Option<()> {
+    let counters = Counters::get()?;
+    // SAFETY: this CPU's scratch space, which the caller has exposed.
+    let generation = Generation::of_key(unsafe { &(*F::packet()?).key });
+    // SAFETY: as in `Counters::read`.
+    unsafe { counters.place(generation).write_volatile(counters.read(generation).wrapping_add(1)) };
+    Some(())
 }

@@ -112,7 +112,7 @@ fn walk<F: Parse + Rewrite>(skb: Skb, trace: &mut TraceContext) -> Result<i32, F
         if F::in_pod_cidr(&packet.daddr()) == Some(false) { None } else { Row::of_address::<F>(packet.daddr()) };
     let (identity, tunnel) = match local {
         Some(endpoint) => (endpoint.identity(), 0),
-        None if F::on_link(&packet.daddr()) => (reserved::HOST, 0),
+        None if F::on_link(&packet.daddr()) => (skb.forget(reserved::HOST), skb.forget(0)),
         None => {
             let entry = ipcache::resolve::<F>(&packet.daddr());
             (entry.identity, entry.tunnel)

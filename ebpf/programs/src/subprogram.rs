@@ -47,7 +47,8 @@ macro_rules! global {
 }
 pub(crate) use global;
 
-/// Tells the compiler that other code reads and changes the value.
+/// Tells the compiler that other code reads and changes the value. Its fields then leave the registers, where they would
+/// keep the verifier's paths apart.
 #[inline(always)]
 pub fn expose<T>(value: &mut T) {
     // SAFETY: adds zero to a register.
