@@ -48,8 +48,11 @@ pub(super) fn wireguard(cluster: &mut Cluster) -> Result<()> {
     })?;
     outside.connect(client.at(false, PORT))?.echo()?;
     wiretap.stop()?.check_encrypted()?;
-    let status = status(mesh, "east-1")?;
-    ensure!(status["nodes"][0]["key"] == public.trim() && status["nodes"][0]["reason"] == "", "{status}");
+    wait_until("the agent has seen the handshake", CONVERGE, || {
+        let status = status(mesh, "east-1")?;
+        ensure!(status["nodes"][0]["key"] == public.trim() && status["nodes"][0]["reason"] == "", "{status}");
+        Ok(())
+    })?;
     // It has no spare device, so a rotation must not wait for it.
     cluster.causeway("encrypt rotate-key --timeout=60")?;
     outside.run("ip link del cilium_wg0").map(drop)
