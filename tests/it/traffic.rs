@@ -308,7 +308,10 @@ fn native_routing_needs_no_tunnel() {
             ("by request", ingress::balancing::keeps_the_source_and_its_policy),
         ],
     );
-    check(&cluster, &[("XDP with jumbo frames", balancing::xdp_with_jumbo_frames)]);
+    // Older kernels refuse such an MTU for a veth pair with XDP.
+    if !fast_paths::is_older_than([5, 18]) {
+        check(&cluster, &[("XDP with jumbo frames", balancing::xdp_with_jumbo_frames)]);
+    }
 }
 
 #[test]
