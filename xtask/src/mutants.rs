@@ -1,4 +1,4 @@
-//! `cargo xtask mutants`: plants one mistake after the other in a copy of the policy engine or the store, and demands
+//! `cargo xtask mutants`: plants one mistake after the other in a copy of the policy engine, the store or the flow cache, and demands
 //! that the test which is named for it fails. The checkout is never changed.
 
 use std::collections::BTreeSet;
@@ -9,6 +9,7 @@ use anyhow::{Context, Result, bail, ensure};
 
 use crate::{peers, repo, setup, test};
 
+mod flow_cache;
 mod list;
 mod store;
 
@@ -53,7 +54,7 @@ pub(crate) fn run(args: &Args) -> Result<()> {
 }
 
 fn all() -> impl Iterator<Item = &'static Mutant> {
-    store::MUTANTS.iter().chain(&list::MUTANTS)
+    store::MUTANTS.iter().chain(&list::MUTANTS).chain(&flow_cache::MUTANTS)
 }
 
 /// Copies the files that differ, so that a second run builds little. The copy has a build directory of its own, because
@@ -99,6 +100,8 @@ impl Mutant {
     fn tests(&self) -> [&'static str; 3] {
         if self.file.starts_with("kvstore/") {
             ["--package", "kvstore-server", "--lib"]
+        } else if self.file.starts_with("network/datapath/") {
+            ["--package=datapath", "--test", "kernel"]
         } else {
             ["--workspace", "--test", "proof"]
         }
@@ -125,6 +128,7 @@ mod tests {
     fn every_mistake_can_still_be_planted_and_names_a_test() {
         let mut tests = repo::files(&repo::root().join("cli/policy-check/tests/proof")).unwrap();
         tests.push(repo::root().join("kvstore/server/src/driver/simulation.rs"));
+        tests.push(repo::root().join("network/datapath/tests/kernel/random_changes.rs"));
         let tests: String = tests.iter().map(|file| fs::read_to_string(file).unwrap()).collect();
         for mutant in all() {
             mutant.plant(&fs::read_to_string(repo::root().join(mutant.file)).unwrap()).unwrap();
