@@ -308,8 +308,9 @@ fn native_routing_needs_no_tunnel() {
             ("by request", ingress::balancing::keeps_the_source_and_its_policy),
         ],
     );
-    // Older kernels refuse such an MTU for a veth pair with XDP.
-    if !fast_paths::is_older_than([5, 18]) {
+    if fast_paths::is_older_than([5, 18]) {
+        println!("SKIP XDP with jumbo frames: before Linux 5.18 a veth pair with XDP refuses such an MTU");
+    } else {
         check(&cluster, &[("XDP with jumbo frames", balancing::xdp_with_jumbo_frames)]);
     }
 }
