@@ -5,6 +5,7 @@
 //! canaries wait for it, and so do not delete what is missing from a store that is still being filled.
 
 mod former;
+mod refill;
 
 use std::sync::Arc;
 use std::time::{Duration, Instant};
@@ -14,6 +15,8 @@ use model::ClusterName;
 use reflector::StoreHealth;
 use tokio::sync::watch;
 use wire::cluster_config::{self, ClusterConfig};
+
+use crate::database::Tables;
 
 /// After a wipe, how long to wait for nodes to publish their keys again.
 pub const REFILL_WINDOW: Duration = Duration::from_secs(300);
@@ -32,6 +35,7 @@ pub struct Enforcer {
     listed: bool,
     right: bool,
     wiped: Option<Instant>,
+    refill: refill::Progress,
     due: Option<Instant>,
     backoff: runtime::Backoff,
     last_repair: Option<Instant>,
@@ -48,6 +52,7 @@ impl Enforcer {
             listed: false,
             right: false,
             wiped: None,
+            refill: refill::Progress::default(),
             due: None,
             backoff: runtime::Backoff::new(REPAIR.0, REPAIR.1),
             last_repair: None,
@@ -76,18 +81,19 @@ impl Enforcer {
                 self.right = false;
                 self.due = None;
                 self.wiped = Some(now);
+                self.refill = refill::Progress::default();
             }
             _ => {}
         }
     }
 
-    /// Whether to write the key now. `nodes_back`: when a list last had all known nodes. A list from before the wipe was
-    /// noticed does not count, because it may be of the former store.
-    pub fn poll_write(&mut self, now: Instant, nodes_back: Option<Instant>) -> bool {
+    /// Whether to write the key now. `missing`: how many other keys a wiped store lacks, once it has all nodes.
+    pub fn poll_write(&mut self, now: Instant, missing: Option<usize>) -> bool {
         if let Some(since) = self.wiped {
             if self.right {
                 self.wiped = None;
-            } else if now >= since + REFILL_WINDOW || nodes_back.is_some_and(|at| at > since) {
+            } else if now >= since + REFILL_WINDOW || missing.is_some_and(|keys| self.refill.handle_missing(now, keys))
+            {
                 self.wiped = None;
                 self.due = Some(now);
             }
@@ -95,9 +101,10 @@ impl Enforcer {
         self.wiped.is_none() && self.due.take_if(|due| *due <= now).is_some()
     }
 
-    /// Whether a list of the nodes is needed.
-    fn waits_for_nodes(&self) -> bool {
-        self.wiped.is_some()
+    /// Whether a wiped store has its nodes again; `None` without a wipe. `nodes_back`: when a list last had all known
+    /// nodes. A list from before the wipe was noticed does not count, because it may be of the former store.
+    fn has_nodes(&self, nodes_back: Option<Instant>) -> Option<bool> {
+        self.wiped.filter(|_| !self.right).map(|since| nodes_back.is_some_and(|at| at > since))
     }
 
     /// The write has failed.
@@ -107,8 +114,8 @@ impl Enforcer {
 
     /// When to call `poll_write` again if nothing else happens.
     pub fn poll_timeout(&self, now: Instant) -> Option<Instant> {
-        // No event tells that the nodes are back, so this is checked every second.
-        self.due.or(self.wiped.map(|_| now + Duration::from_secs(1)))
+        // No event tells that the other keys are back, so this is checked every second.
+        self.wiped.map(|_| now + Duration::from_secs(1)).or(self.due)
     }
 
     fn repair(&mut self, now: Instant, jitter: f64) {
@@ -131,6 +138,7 @@ pub(crate) async fn run(
     cluster: ClusterName,
     wanted: ClusterConfig,
     health: Arc<StoreHealth>,
+    tables: Tables,
     mut leading: watch::Receiver<bool>,
 ) {
     let key = cluster_config::key(&cluster);
@@ -156,7 +164,16 @@ pub(crate) async fn run(
                     }
                 }
             }
-            if *leading.borrow() && enforcer.poll_write(runtime::now(), health.nodes_back()) {
+            let mut missing = None;
+            match enforcer.has_nodes(health.nodes_back()).filter(|_| *leading.borrow()) {
+                Some(true) => match refill::missing(&*store, &cluster, &tables).await {
+                    Ok(keys) => missing = Some(keys),
+                    Err(error) => tracing::debug!(error = error.full(), "cannot count the keys of the wiped store"),
+                },
+                Some(false) => health.ask_for_nodes(runtime::now()),
+                None => {}
+            }
+            if *leading.borrow() && enforcer.poll_write(runtime::now(), missing) {
                 match store.put(key.clone().into(), value.clone().into(), None).await {
                     Ok(_) => tracing::info!(key, "wrote the cluster configuration"),
                     Err(error) => {
@@ -164,9 +181,6 @@ pub(crate) async fn run(
                         enforcer.handle_failed(runtime::now(), rand::random());
                     }
                 }
-            }
-            if *leading.borrow() && enforcer.waits_for_nodes() {
-                health.ask_for_nodes(runtime::now());
             }
         }
     };
@@ -272,11 +286,11 @@ mod tests {
         bench.event(10.0, Event::StoreUnknown);
         bench.event(10.0, Event::Relisted { unproven: 1 });
         assert!(!bench.writes(11.0) && !bench.writes(309.0));
-        let (at, back) = (bench.at(11.0), bench.at(9.9));
-        assert!(!bench.enforcer.poll_write(at, Some(back)), "that list may be of the former store");
-        assert!(bench.enforcer.waits_for_nodes());
-        let (at, back) = (bench.at(60.0), bench.at(50.0));
-        assert!(bench.enforcer.poll_write(at, Some(back)), "the nodes are back");
+        let has_nodes = |secs| bench.enforcer.has_nodes(Some(bench.at(secs)));
+        assert_eq!(has_nodes(9.9), Some(false), "that list may be of the former store");
+        assert_eq!(has_nodes(50.0), Some(true));
+        assert!(!bench.enforcer.poll_write(bench.at(59.0), Some(1)));
+        assert!(bench.enforcer.poll_write(bench.at(60.0), Some(0)), "everything is back");
         bench.event(70.0, Event::StoreUnknown);
         assert!(!bench.writes(369.0));
         assert!(bench.writes(370.0), "the window is over");

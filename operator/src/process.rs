@@ -116,6 +116,7 @@ pub fn start(process: &Process, store: Arc<dyn Backend>, config: Config) -> Data
             config.own.name.clone(),
             told(&config),
             Arc::clone(&cluster.import.health),
+            tables.clone(),
             election.leading.subscribe(),
         );
         tasks.spawn("cluster-config", enforced);
