@@ -9,6 +9,7 @@
 //! | the other cluster | mirrored | read by each agent |
 //! | kube-proxy | missing | replaced |
 //! | egress gateways, BGP | off | on |
+//! | fast paths | the defaults | also sockets and, without encryption, tunnel and host routing |
 //! | Hubble | with relay, page and metrics | with relay, exporter, and certificates by the CronJob |
 
 use std::fs;
@@ -42,6 +43,8 @@ pub(super) fn west(west: &Cluster, ledger: &mut Ledger) -> Result<Value> {
     let mut values = common(west);
     values["k8sServiceHost"] = json!(west.plan.store_ip);
     values["kubeProxyReplacement"] = true.into();
+    values["socketLB"]["enabled"] = true.into();
+    values["bpf"] = json!({"encapsulation": true, "hostLegacyRouting": false});
     values["egressGateway"]["enabled"] = true.into();
     values["bgpControlPlane"]["enabled"] = true.into();
     values["ingressController"] = json!({"enabled": true, "service": {"type": "NodePort", "insecureNodePort": 30080}});
@@ -59,6 +62,7 @@ pub(super) fn with_encryption(mut values: Value, is_on: bool) -> Value {
         values["encryption"] = json!({"enabled": true, "type": "wireguard", "wireguard": {"userspaceFallback": true}});
         // The cluster of stock Cilium that joins later does not encrypt.
         values["encryption"]["clearClusters"] = json!(["north"]);
+        values["bpf"] = json!({"encapsulation": false, "hostLegacyRouting": true});
     }
     values
 }

@@ -19,12 +19,13 @@ pub(super) fn doctor(stage: &mut Stage) -> Result<String> {
     wait_for_text("errors: 0", doctor)?;
 
     // East reads west through its mirror, so no agent connects to this port.
-    let (first, second) = (&stage.west.nodes[0].plan.netns, &stage.west.nodes[1].plan.netns);
+    let first = &stage.west.nodes[0].plan.netns;
     let mirror_nodes = stage.east.nodes.iter().map(|node| node.plan.ipv4.to_string()).collect::<Vec<_>>().join(", ");
     blocked(first, &format!("ip saddr {{ {mirror_nodes} }} tcp dport 32379"), || {
         finds("error: tcp: east -> west, on clustermesh-apiserver-")
     })?;
-    blocked(second, "udp dport 8472", || finds("is closed towards west/west-2"))?;
+    // In west, most packets of the tunnel skip netfilter.
+    blocked(&stage.east.nodes[1].plan.netns, "udp dport 8472", || finds("is closed towards east/east-2"))?;
     wait_for_text("errors: 0", doctor)?;
     Ok("4 nodes and a mirror find nothing, then a closed API server and a closed tunnel".to_owned())
 }
