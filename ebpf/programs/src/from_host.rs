@@ -11,7 +11,7 @@ use crate::{
     fault::{Fault, fault},
     hook::{hook, pass},
     host_firewall, host_services, ipcache, metrics, nat,
-    packet::Packet,
+    packet::{Packet, RST},
     parse::Parse,
     proxy,
     rewrite::Rewrite,
@@ -84,6 +84,8 @@ fn needs_router<F: FamilyMaps>(skb: Skb, packet: &mut Packet<F>) -> bool {
     }
     // With the traffic policy Local, kube-proxy gives pods any backend and does not masquerade them.
     packet.has_ports()
+        // A reset gets no reply. Before Linux 5.14, those of `to_proxy` arrive here without the proxy's mark.
+        && packet.tcp_flags & RST == 0
         && !proxy::is_sender(skb)
         && !forwards(ipcache::resolve::<F>(&packet.saddr()).identity)
         && !ct::is_reply_of_pod(packet)

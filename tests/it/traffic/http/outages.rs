@@ -11,6 +11,10 @@ use testbed::wait_until;
 use super::{Cluster, Policy, allow, expect, serve, spec, until};
 use crate::traffic::peer::ANSWER;
 
+/// Does what a redirect does before Linux 5.14.
+const CLEAR_MARKS: &str = "nft 'table inet old { chain old {
+    type filter hook prerouting priority -500; iifname causeway_host meta mark set 0; }; }'";
+
 fn rules(change: u32) -> [Value; 2] {
     let http = allow(&json!([{"path": "/public"}, {"path": format!("/change/{change}")}]));
     [spec("app=near", "ingress", std::slice::from_ref(&http)), spec("app=far", "egress", &[http])]
@@ -70,6 +74,14 @@ pub(crate) fn survive(cluster: &mut Cluster) -> Result<()> {
     testbed::envoy::kill(&node)?;
     cluster.mesh.restart_agent_as("east-1", words)?;
     cluster.shows("status", "Envoy is not connected")?;
+    is_refused(cluster)?;
+    cluster.nodes[0].run(CLEAR_MARKS)?;
+    is_refused(cluster).context("without marks")?;
+    ensure!(server.requests() == before, "a request has passed without Envoy");
+    Ok(())
+}
+
+fn is_refused(cluster: &Cluster) -> Result<()> {
     for (from, ipv6) in
         [&cluster.client, &cluster.nodes[0], &cluster.nodes[1]].into_iter().flat_map(|it| [(it, false), (it, true)])
     {
@@ -80,6 +92,5 @@ pub(crate) fn survive(cluster: &mut Cluster) -> Result<()> {
             from.netns
         );
     }
-    ensure!(server.requests() == before, "a request has passed without Envoy");
     Ok(())
 }
