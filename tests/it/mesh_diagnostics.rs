@@ -52,6 +52,13 @@ fn the_doctor_names_each_fault_of_the_data_path() {
 }
 
 #[test]
+#[ignore = "needs --long: it takes a minute"]
+fn the_doctor_names_the_closed_port_of_a_tunnel_without_its_device() {
+    let with_encapsulation = |plan: &mut Plan| plan.agent_flags.push("--enable-bpf-encapsulation".to_owned());
+    with_mesh("doctor's tunnel", with_encapsulation, data_path::firewall_that_tcp_skips);
+}
+
+#[test]
 #[ignore = "needs --long: it takes minutes"]
 fn every_connectivity_test_passes_across_nodes_and_clusters() {
     // Without a cgroup, so that the agents leave the sockets of this machine alone.

@@ -22,6 +22,15 @@ pub(super) fn firewall(mesh: &Mesh) -> Result<()> {
     unblock(mesh, "east-2")
 }
 
+/// With `--enable-bpf-encapsulation` a closed port stops only what the tunnel's device carries.
+pub(super) fn firewall_that_tcp_skips(mesh: &mut Mesh) -> Result<()> {
+    is_healthy(mesh)?;
+    block(mesh, "east-2", "input", "udp dport 8472")?;
+    finds(mesh, "pod", "east", "a host's firewall closes UDP port 8472")?;
+    fix(mesh, "east-2", &finds(mesh, "firewall", "east", "drops UDP port 8472")?)?;
+    is_healthy(mesh)
+}
+
 pub(super) fn every_fault(mesh: &mut Mesh) -> Result<()> {
     is_healthy(mesh)?;
     for fault in [mtu, pod, pod_to_node, forwarding, rp_filter, node] {

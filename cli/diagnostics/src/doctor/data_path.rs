@@ -94,7 +94,20 @@ fn finding(peer: &PeerPath, options: &Options, config: &api::Config, platform: &
             );
             // With --enable-policy=always that is expected until a policy allows it.
             let finding = if options.get("enable-policy") == "always" { warning } else { error };
-            finding(Layer::Pod, cluster, message, POLICY)
+            match options.tunnel_port().filter(|_| options.get("enable-bpf-encapsulation") == "true") {
+                // The node also probes with TCP, which skips netfilter. The pod only pings, and pings take the tunnel's device.
+                Some(port) => {
+                    let causes = format!("a host's firewall closes UDP port {port}, or a policy forbids the pings");
+                    let fix = open(&format!("-p udp --dport {port}"), "both nodes");
+                    finding(
+                        Layer::Pod,
+                        cluster,
+                        format!("{message}: {causes}"),
+                        format!("{fix}; if it is open: causeway policy get"),
+                    )
+                }
+                None => finding(Layer::Pod, cluster, message, POLICY.to_owned()),
+            }
         }
         (.., Some(limit)) => {
             let mtu = config.route_mtu;
