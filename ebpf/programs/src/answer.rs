@@ -12,6 +12,11 @@ use crate::{
     rewrite::Rewrite,
     skb::{Skb, l3},
 };
+use aya_ebpf::bindings::BPF_F_PSEUDO_HDR;
+use core::mem::offset_of;
+
+/// The place of the checksum in a UDP header.
+const UDP_CHECK: usize = 6;
 
 #[repr(C)]
 struct Reset {
@@ -71,8 +76,10 @@ fn reset<F: Family>(skb: Skb, packet: &Packet<F>) -> bool {
         check: 0,
         urgent: 0,
     };
-    reset.check = checksum_of(packet, TCP, &reset);
+    let pseudo = pseudo_sum::<F, Reset>(packet, TCP);
+    reset.check = checksum::fold(checksum::add(pseudo, &reset));
     replace_with(skb, packet, TCP, &reset)
+        && add_if_offloaded::<F>(skb, offset_of!(Reset, check), pseudo + u32::from(!reset.check))
 }
 
 #[inline(always)]
@@ -81,8 +88,9 @@ fn port_unreachable<F: Family>(skb: Skb, packet: &Packet<F>) -> bool {
     // A new header, because options and extension headers are not quoted.
     let header = F::header(packet.saddr(), packet.daddr(), packet.proto, (packet.len - packet.l4) as u16);
     let mut error = Unreachable::<F> { kind: if F::V6 { [1, 4] } else { [3, 3] }, check: 0, unused: 0, header, udp };
-    error.check = checksum_of(packet, F::ICMP, &error);
-    replace_with(skb, packet, F::ICMP, &error)
+    let pseudo = if F::V6 { pseudo_sum::<F, Unreachable<F>>(packet, F::ICMP) } else { 0 };
+    error.check = checksum::fold(checksum::add(pseudo, &error));
+    replace_with(skb, packet, F::ICMP, &error) && (!F::V6 || add_if_offloaded::<F>(skb, UDP_CHECK, pseudo))
 }
 
 #[inline(always)]
@@ -94,18 +102,29 @@ fn echo_reply<F: Family>(skb: Skb, packet: &Packet<F>) -> bool {
         && skb.store(l3() + F::SADDR, &[packet.daddr(), packet.saddr()])
 }
 
+/// The sum of the pseudo header before a `T`, in 16 bits.
 #[inline(always)]
-fn checksum_of<F: Family, T>(packet: &Packet<F>, proto: u8, l4: &T) -> u16 {
-    let mut sum = 0;
-    if F::V6 || proto != F::ICMP {
-        sum = checksum::add((u32::from(proto) + size_of::<T>() as u32).to_be(), &[packet.saddr(), packet.daddr()]);
-    }
-    checksum::fold(checksum::add(sum, l4))
+fn pseudo_sum<F: Family, T>(packet: &Packet<F>, proto: u8) -> u32 {
+    let sum = checksum::add((u32::from(proto) + size_of::<T>() as u32).to_be(), &[packet.saddr(), packet.daddr()]);
+    u32::from(!checksum::fold(sum))
+}
+
+/// A sender behind a virtual link may have left its checksum to a device, which then finishes the answer's. It expects the sum of
+/// the pseudo header where the sender's checksum was. The kernel skips the second step for such a packet; for others both cancel out.
+#[inline(always)]
+fn add_if_offloaded<F: Family>(skb: Skb, offset: usize, sum: u32) -> bool {
+    let at = l3() + (size_of::<F::Header>() + offset) as u32;
+    // The first step also takes it from the sum that a card has supplied.
+    skb.add_to_sum(sum);
+    skb.replace_checksum(at, 0, sum, BPF_F_PSEUDO_HDR) && skb.replace_checksum(at, 0, !sum, 0)
 }
 
 #[inline(always)]
 fn replace_with<F: Family, T>(skb: Skb, packet: &Packet<F>, proto: u8, l4: &T) -> bool {
     let header = F::header(packet.daddr(), packet.saddr(), proto, size_of::<T>() as u16);
     let l4_at = l3() + size_of::<F::Header>() as u32;
-    skb.resize(l4_at + size_of::<T>() as u32) && skb.store_summed(l3(), &header) && skb.store_summed(l4_at, l4)
+    // A packet keeps its length if an older kernel has left the tunnel's offload flags on it. The rest is then padding, which the
+    // stack removes. If it is too short, the stores fail.
+    skb.resize(l4_at + size_of::<T>() as u32);
+    skb.store_summed(l3(), &header) && skb.store_summed(l4_at, l4)
 }

@@ -3,7 +3,7 @@
 use std::io::ErrorKind;
 use std::net::{Ipv4Addr, Ipv6Addr, SocketAddr};
 
-use anyhow::{Result, ensure};
+use anyhow::{Context, Result, ensure};
 use serde_json::json;
 use testbed::demo::SETTLE;
 use testbed::wait_until;
@@ -104,6 +104,10 @@ pub(super) fn further_addresses(cluster: &Cluster, ipv6: bool) -> Result<()> {
 pub(super) fn host_backends(cluster: &Cluster, ipv6: bool) -> Result<()> {
     let service = cluster.service(ipv6, "", &json!({"type": "LoadBalancer"}))?;
     cluster.outside.is_refused(service.balancer)?;
+    // The client leaves its checksums to a device, so the node now finishes those of the answers.
+    cluster.nodes[0].run("ethtool -K eth0 tx off")?;
+    let refused = cluster.outside.is_refused(service.balancer).context("without offloads");
+    cluster.nodes[0].run("ethtool -K eth0 tx on").and(refused)?;
     cluster.set_backend(&service, cluster.far.at(ipv6, 9))?;
     cluster.outside.is_refused(service.balancer)?;
     for node in &cluster.nodes {

@@ -146,7 +146,12 @@ fn the_sum_that_a_network_card_supplied_stays_right() {
             let (client, server, front) =
                 (at(node.client_ip(family), 40_000), at(node.server_ip(family), 8000), at(vip(family), 80));
             serve(node, &mut services, &udp_of(frontend(front, &[server], &[])));
+            let empty = at(vip(family), 81);
+            serve(node, &mut services, &frontend(empty, &[], &[]));
+            serve(node, &mut services, &udp_of(frontend(empty, &[], &[])));
             for (sender, packet) in [
+                (&node.client, tcp(client, empty, SYN)),
+                (&node.client, udp(client, empty)),
                 (&node.client, udp(client, front)),
                 (&node.server, udp(server, client)),
                 (&node.server, unreachable(server.ip(), client.ip(), &udp(client, server))),

@@ -77,6 +77,8 @@ pub(crate) fn survive(cluster: &mut Cluster) -> Result<()> {
     is_refused(cluster)?;
     cluster.nodes[0].run(CLEAR_MARKS)?;
     is_refused(cluster).context("without marks")?;
+    cluster.nodes[0].run("ethtool -K causeway_vxlan tx off")?;
+    is_refused(cluster).context("without offloads")?;
     ensure!(server.requests() == before, "a request has passed without Envoy");
     Ok(())
 }
