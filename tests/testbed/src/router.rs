@@ -116,10 +116,14 @@ impl Router {
     ///
     /// As above.
     pub fn set_cut(&self, device: &str, is_cut: bool) -> Result<()> {
-        let chain =
-            |hook: &str| format!("chain {hook} {{ type filter hook {hook} device {device} priority 0; drop; }};");
-        let table = format!("table netdev {device} {{ {} {} }}", chain("ingress"), chain("egress"));
-        run(&self.netns, &["nft", &if is_cut { table } else { format!("delete table netdev {device}") }]).map(drop)
+        // nftables has no hook for egress before Linux 5.16.
+        let script = if is_cut {
+            let chain = format!("chain in {{ type filter hook ingress device {device} priority 0; drop; }};");
+            format!("nft 'table netdev {device} {{ {chain} }}'; tc qdisc add dev {device} root pfifo limit 0")
+        } else {
+            format!("nft delete table netdev {device}; tc qdisc del dev {device} root")
+        };
+        run(&self.netns, &["sh", "-ec", &script]).map(drop)
     }
 
     /// Starts a daemon, after it has killed the one that runs.
