@@ -31,6 +31,13 @@ pub(crate) fn numbered_tcp(src: SocketAddr, dst: SocketAddr, flags: u8, sequence
     ip(src.ip(), dst.ip(), 6, &l4)
 }
 
+/// Without options or data.
+pub(crate) fn bare_syn(src: SocketAddr, dst: SocketAddr) -> Vec<u8> {
+    let mut l4 = ports(src, dst);
+    l4.extend([0, 0, 0, 1, 0, 0, 0, 0, 0x50, SYN, 0xff, 0xff, 0, 0, 0, 0]);
+    ip(src.ip(), dst.ip(), 6, &l4)
+}
+
 pub(crate) fn udp(src: SocketAddr, dst: SocketAddr) -> Vec<u8> {
     let mut l4 = ports(src, dst);
     l4.extend([0, 24, 0, 0]);

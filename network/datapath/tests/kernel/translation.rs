@@ -2,7 +2,7 @@
 
 use crate::{
     fixture::{CLIENT, FAMILIES, Node, REDIRECT, SERVER, at, on_node, on_node_with, remote_ip, world_ip},
-    packet::{ACK, RST, SYN, echo, frame, look, quoted, tcp, udp, unreachable},
+    packet::{ACK, RST, SYN, bare_syn, echo, frame, look, quoted, tcp, udp, unreachable},
     services::{frontend, serve, udp_of, vip},
 };
 use datapath::{MapId, Program, kernel::Kernel, plan::service::Services};
@@ -148,10 +148,9 @@ fn the_sum_that_a_network_card_supplied_stays_right() {
             serve(node, &mut services, &udp_of(frontend(front, &[server], &[])));
             let empty = at(vip(family), 81);
             serve(node, &mut services, &frontend(empty, &[], &[]));
-            serve(node, &mut services, &udp_of(frontend(empty, &[], &[])));
             for (sender, packet) in [
-                (&node.client, tcp(client, empty, SYN)),
-                (&node.client, udp(client, empty)),
+                // It is as long as its reset. The kernel discards the sum of a packet whose length changes.
+                (&node.client, bare_syn(client, empty)),
                 (&node.client, udp(client, front)),
                 (&node.server, udp(server, client)),
                 (&node.server, unreachable(server.ip(), client.ip(), &udp(client, server))),
