@@ -3,8 +3,8 @@
 #
 # The guest sees this machine's files, and what it writes stays in its memory. Its two virtio cards lead only to each other.
 # With ROOT it is an arm64 machine, and sees the files of that folder instead.
-# With CLOCK=instructions it has one core, on which each instruction takes a nanosecond of the guest's time. Rates and time
-# limits then mean what they do on a slow real machine, however long the emulation takes.
+# With CLOCK=instructions it has one core, on which four instructions take a nanosecond of the guest's time. Rates and time
+# limits then mean what they do on a small real machine, however long the emulation takes.
 set -euo pipefail
 tree=$1 script=$2 root=${3:-/}
 if [ "$root" = / ]; then
@@ -13,9 +13,12 @@ if [ "$root" = / ]; then
 else
     machine=(qemu-system-aarch64 -M virt -cpu cortex-a72) console=ttyAMA0
 fi
+# At random addresses the emulator translates a program anew for each start, which then takes six times as long.
+options="console=$console loglevel=3 panic=-1 mitigations=off norandmaps"
 case ${CLOCK:-real} in
     real) machine+=(-accel 'tcg,thread=multi' -smp 2) ;;
-    instructions) machine+=(-accel 'tcg,thread=single' -smp 1 -icount shift=0) ;;
+    # QEMU counts at most one instruction in a nanosecond, so the kernel is told of a faster counter.
+    instructions) machine+=(-accel 'tcg,thread=single' -smp 1 -icount shift=0) options+=' tsc_early_khz=4000000 tsc=reliable' ;;
     *) echo "CLOCK is $CLOCK, but must be real or instructions" >&2; exit 2 ;;
 esac
 work=$(mktemp -d)
@@ -70,8 +73,6 @@ for tap in tap0 tap1; do
     cable+="; ip tuntap add $tap mode tap; ip link set $tap up master cable"
     machine+=(-netdev "tap,id=$tap,ifname=$tap,script=no,downscript=no" -device "virtio-net-pci,netdev=$tap,romfile=")
 done
-# At random addresses the emulator translates a program anew for each start, which then takes six times as long.
-options="console=$console loglevel=3 panic=-1 mitigations=off norandmaps"
 unshare --net sh -ec "$cable"'; exec "$@"' sh "${machine[@]}" -m 6G -nographic -no-reboot \
     -object memory-backend-memfd,id=memory,size=6G,share=on -numa node,memdev=memory \
     -chardev socket,id=files,path="$work/files" -device vhost-user-fs-pci,chardev=files,tag=host \
