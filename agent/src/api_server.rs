@@ -27,6 +27,7 @@ mod ipam;
 mod lists;
 mod map;
 mod metrics;
+mod realized;
 mod refused;
 mod state;
 
@@ -92,6 +93,7 @@ pub(crate) async fn serve(listener: tokio::net::UnixListener, shared: Arc<Shared
         .route(paths::OPTIONS, get(state::options))
         .route(paths::STATEDB, get(state::tables))
         .route(&by(paths::STATEDB, "table"), get(state::table))
+        .route(&format!("{}/{{table}}/{}", paths::STATEDB, paths::REALIZED), get(realized::wait))
         .route(paths::IPAM, get(ipam::usage).post(ipam::allocate))
         .route(&by(paths::IPAM, "ip"), delete(ipam::release))
         .route(paths::ENDPOINT, get(endpoint::list))

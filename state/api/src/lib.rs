@@ -62,7 +62,7 @@ pub use node::Node;
 pub use policy::{PolicyEntry, RefusedPolicy, Selector};
 pub use policy_trace::{PolicyTrace, TraceDirection, TraceParty, TraceVerdict};
 pub use service::{Backend, FrontendAddress, Service};
-pub use statedb::Table;
+pub use statedb::{Realized, Table};
 
 /// The response to a failed request.
 #[derive(Debug, Clone, PartialEq, Eq, serde::Serialize, serde::Deserialize)]

@@ -60,6 +60,9 @@ pub const ENCRYPTION_CAPTURE: &str = "/v1/encryption/capture";
 pub const ENCRYPTION_ROTATION: &str = "/v1/encryption/rotation";
 /// `GET`: a list of [`crate::Table`]. With `/{table}`: its rows; `?format=text` as aligned text.
 pub const STATEDB: &str = "/v1/statedb";
+/// Below the tables `policy-map`, `ipcache` and `frontends`, `GET ?revision=&timeout=SECONDS`: [`crate::Realized`], as soon as
+/// the kernel has that revision of the table; by default the one that the table has now.
+pub const REALIZED: &str = "realized";
 /// `GET ?pattern=`: a list of [`crate::Metric`].
 pub const METRICS: &str = "/v1/metrics";
 /// Default path of the socket.

@@ -14,3 +14,10 @@ pub struct Table {
     /// The sources that have not sent their complete initial state yet.
     pub pending: Vec<String>,
 }
+
+/// How far the kernel has followed a table.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+pub struct Realized {
+    /// The revision of the table that the kernel's maps reflect.
+    pub revision: u64,
+}
