@@ -1,12 +1,13 @@
 //! A server in a pod: TCP connections are told the pod's name, UDP datagrams are sent back; both are counted.
 
 use std::io::{Read, Write};
-use std::net::{IpAddr, Ipv6Addr, SocketAddr, TcpListener, TcpStream, UdpSocket};
+use std::net::{IpAddr, Ipv6Addr, Shutdown, SocketAddr, TcpListener, TcpStream, UdpSocket};
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 use std::time::Duration;
 
 use anyhow::{Context, Result, bail};
+use socket2::SockRef;
 
 use crate::Pod;
 
@@ -18,7 +19,15 @@ pub const PORT: u16 = 8080;
 pub struct Server {
     connections: Arc<AtomicU64>,
     stop: Arc<AtomicBool>,
+    sockets: Arc<Sockets>,
     threads: Vec<std::thread::JoinHandle<()>>,
+}
+
+/// Their threads sleep in the kernel. A demo has a dozen servers, and polling would take a quarter of a core.
+#[derive(Debug)]
+struct Sockets {
+    tcp: TcpListener,
+    udp: UdpSocket,
 }
 
 impl Server {
@@ -37,15 +46,18 @@ impl Server {
     ///
     /// When the port is taken.
     pub fn start_in(netns: &str, name: &str) -> Result<Self> {
-        let (tcp, udp) = netlink::Namespace::open(netns)?.enter(bind)??;
-        let name = name.to_owned();
+        let sockets = Arc::new(netlink::Namespace::open(netns)?.enter(bind)??);
         let connections = Arc::new(AtomicU64::new(0));
         let stop = Arc::new(AtomicBool::new(false));
-        let (count, stopped) = (Arc::clone(&connections), Arc::clone(&stop));
-        let accept = std::thread::spawn(move || accept(&tcp, &name, &count, &stopped));
-        let stopped = Arc::clone(&stop);
-        let echo = std::thread::spawn(move || echo(&udp, &stopped));
-        Ok(Self { connections, stop, threads: vec![accept, echo] })
+        let accept = std::thread::spawn({
+            let (sockets, name, count, stop) = (sockets.clone(), name.to_owned(), connections.clone(), stop.clone());
+            move || accept(&sockets.tcp, &name, &count, &stop)
+        });
+        let echo = std::thread::spawn({
+            let (sockets, stop) = (sockets.clone(), stop.clone());
+            move || echo(&sockets.udp, &stop)
+        });
+        Ok(Self { connections, stop, sockets, threads: vec![accept, echo] })
     }
 
     /// Connections accepted so far.
@@ -57,6 +69,9 @@ impl Server {
 impl Drop for Server {
     fn drop(&mut self) {
         self.stop.store(true, Ordering::Relaxed);
+        // This wakes both threads. For the UDP socket, which is not connected, Linux reports an error all the same.
+        SockRef::from(&self.sockets.tcp).shutdown(Shutdown::Read).ok();
+        SockRef::from(&self.sockets.udp).shutdown(Shutdown::Read).ok();
         for thread in self.threads.drain(..) {
             // A server that died has printed why.
             thread.join().ok();
@@ -70,7 +85,7 @@ impl Drop for Server {
 ///
 /// When the port cannot be bound within ten seconds.
 pub fn serve(name: &str) -> Result<()> {
-    let (tcp, udp) = crate::wait_until("the port is free", Duration::from_secs(10), bind)?;
+    let Sockets { tcp, udp } = crate::wait_until("the port is free", Duration::from_secs(10), bind)?;
     let (count, stop) = (AtomicU64::new(0), Arc::new(AtomicBool::new(false)));
     let stopped = Arc::clone(&stop);
     std::thread::spawn(move || echo(&udp, &stopped));
@@ -96,14 +111,12 @@ pub fn ask(from: &Pod, to: SocketAddr, within: Duration) -> Result<String> {
     })?
 }
 
-fn bind() -> Result<(TcpListener, UdpSocket)> {
+fn bind() -> Result<Sockets> {
     // An unspecified IPv6 socket takes both families.
     let any = SocketAddr::from((IpAddr::from(Ipv6Addr::UNSPECIFIED), PORT));
     let tcp = TcpListener::bind(any).context("listen on TCP")?;
-    tcp.set_nonblocking(true)?;
     let udp = UdpSocket::bind(any).context("listen on UDP")?;
-    udp.set_read_timeout(Some(Duration::from_millis(50)))?;
-    Ok((tcp, udp))
+    Ok(Sockets { tcp, udp })
 }
 
 fn accept(listener: &TcpListener, name: &str, count: &AtomicU64, stop: &AtomicBool) {
@@ -114,7 +127,8 @@ fn accept(listener: &TcpListener, name: &str, count: &AtomicU64, stop: &AtomicBo
                 // A client that has gone away wants no answer.
                 stream.write_all(format!("{name}\n").as_bytes()).ok();
             }
-            Err(_) => std::thread::sleep(Duration::from_millis(1)),
+            // Such as a lack of file descriptors, which may pass.
+            Err(_) => std::thread::sleep(Duration::from_millis(10)),
         }
     }
 }

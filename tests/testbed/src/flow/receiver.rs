@@ -1,13 +1,14 @@
 //! The receiving end: logs each number and sends it back.
 
 use std::collections::BTreeMap;
-use std::net::{IpAddr, SocketAddr, UdpSocket};
+use std::net::{IpAddr, Shutdown, SocketAddr, UdpSocket};
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::{Duration, Instant};
 
 use anyhow::{Context, Result};
 use nix::sys::socket::{setsockopt, sockopt};
+use socket2::SockRef;
 
 use crate::Pod;
 
@@ -21,6 +22,7 @@ const ROOM: usize = 8 << 20;
 #[derive(Debug)]
 pub struct Receiver {
     stop: Arc<AtomicBool>,
+    socket: Arc<UdpSocket>,
     thread: std::thread::JoinHandle<BTreeMap<u64, Instant>>,
 }
 
@@ -55,11 +57,13 @@ impl Receiver {
     ///
     /// When its buffer cannot be enlarged.
     pub fn on(socket: UdpSocket) -> Result<Self> {
-        let socket = with_room(socket)?;
-        socket.set_read_timeout(Some(Duration::from_millis(50)))?;
+        let socket = Arc::new(with_room(socket)?);
         let stop = Arc::new(AtomicBool::new(false));
-        let stopped = Arc::clone(&stop);
-        Ok(Self { stop, thread: std::thread::spawn(move || receive(&socket, &stopped)) })
+        let thread = std::thread::spawn({
+            let (socket, stop) = (Arc::clone(&socket), Arc::clone(&stop));
+            move || receive(&socket, &stop)
+        });
+        Ok(Self { stop, socket, thread })
     }
 
     /// When each number arrived first.
@@ -68,7 +72,10 @@ impl Receiver {
     ///
     /// When its thread died.
     pub fn stop(self) -> Result<BTreeMap<u64, Instant>> {
+        std::thread::sleep(GRACE);
         self.stop.store(true, Ordering::Relaxed);
+        // The thread still gets what has arrived, and then an error. Linux reports one here too, as the socket is not connected.
+        SockRef::from(&*self.socket).shutdown(Shutdown::Read).ok();
         self.thread.join().map_err(|_| anyhow::anyhow!("a receiver died"))
     }
 }
@@ -76,17 +83,16 @@ impl Receiver {
 fn receive(socket: &UdpSocket, stop: &AtomicBool) -> BTreeMap<u64, Instant> {
     let mut received = BTreeMap::new();
     let mut buffer = [0; 64];
-    let mut until: Option<Instant> = None;
     loop {
-        if let Ok((8, from)) = socket.recv_from(&mut buffer)
-            && let Ok(number) = buffer[..8].try_into().map(u64::from_be_bytes)
-        {
-            received.entry(number).or_insert_with(Instant::now);
-            // What cannot be answered is counted as unanswered at the other end.
-            socket.send_to(&buffer[..8], from).ok();
-        }
-        if stop.load(Ordering::Relaxed) && Instant::now() > *until.get_or_insert(Instant::now() + GRACE) {
-            return received;
+        match socket.recv_from(&mut buffer) {
+            Ok((8, from)) => {
+                let number = *buffer.first_chunk().expect("the buffer is longer");
+                received.entry(u64::from_be_bytes(number)).or_insert_with(Instant::now);
+                // What cannot be answered is counted as unanswered at the other end.
+                socket.send_to(&number, from).ok();
+            }
+            _ if stop.load(Ordering::Relaxed) => return received,
+            _ => {}
         }
     }
 }

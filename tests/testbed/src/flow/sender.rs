@@ -106,26 +106,22 @@ fn send(socket: &UdpSocket, target: SocketAddr, rate: u32, until: &AtomicU64, co
     (sent, answered)
 }
 
-/// Takes answers until `due`. Only those that seem to come from where the question went: a service must not show its
-/// backend.
+/// Sleeps until `due`, and takes the answers that have come. Only those that seem to come from where the question went: a
+/// service must not show its backend.
+///
+/// An answer does not wake the thread, because waking is most of what a probe costs. So its time is late by up to one pause.
 fn collect(socket: &UdpSocket, target: SocketAddr, due: Instant, answered: &mut BTreeMap<u64, Instant>) {
+    std::thread::sleep(due.saturating_duration_since(Instant::now()));
+    // Only while it reads: a send must wait for room, or its datagram would not count as lost.
+    socket.set_nonblocking(true).expect("it is an open socket");
     let mut buffer = [0; 64];
-    loop {
-        let left = due.saturating_duration_since(Instant::now());
-        if left.is_zero() || socket.set_read_timeout(Some(left)).is_err() {
-            return;
-        }
-        match socket.recv_from(&mut buffer) {
-            Ok((8, from)) if from == target => {
-                let number = buffer[..8].try_into().map(u64::from_be_bytes);
-                answered.extend(number.ok().map(|number| (number, Instant::now())));
-            }
-            Ok(_) => {}
-            // An ICMP error: the socket goes on, and the time until the next datagram is short.
-            Err(error) if error.kind() != std::io::ErrorKind::WouldBlock => {
-                std::thread::sleep(Duration::from_millis(1))
-            }
-            Err(_) => return,
+    // After an ICMP error, the next call takes the rest.
+    while let Ok((length, from)) = socket.recv_from(&mut buffer) {
+        if let Ok(number) = buffer[..length].try_into()
+            && from == target
+        {
+            answered.insert(u64::from_be_bytes(number), Instant::now());
         }
     }
+    socket.set_nonblocking(false).expect("it is an open socket");
 }
