@@ -264,7 +264,7 @@ pub fn run(netns: &str, words: &[&str]) -> Result<String> {
     Ok(String::from_utf8_lossy(&output.stdout).into_owned())
 }
 
-/// Waits until a condition holds; on a busy machine [longer](Limit).
+/// Waits until a condition holds; on a busy machine [longer](TimeLimit).
 ///
 /// # Errors
 ///
