@@ -30,6 +30,9 @@ pub(crate) struct Args {
     /// Only the benchmarks whose name contains this: packet, instructions, manifests, list, memory, control, propagation, cni, restart, store,
     /// growth, scale, mesh, clusters, failover, kubernetes, traffic, dns, http, policy, hubble, bgp
     name: Option<String>,
+    /// For `traffic`: also build release 0.2.0 and measure beside it, which takes a quarter of an hour more
+    #[arg(long)]
+    against_release: bool,
 }
 
 /// A benchmark: its name, whether it needs root, and the function that returns its figures.
@@ -75,6 +78,9 @@ pub(crate) fn run(args: &Args) -> Result<()> {
     if chosen.is_empty() {
         bail!("there is no such benchmark; there are {}", BENCHES.map(|bench| bench.name).join(", "));
     }
+    if args.against_release && !chosen.iter().any(|bench| bench.name == "traffic") {
+        bail!("only the benchmark `traffic` compares with a release: leave out --against-release");
+    }
     setup::run(setup::Purpose::Test)?;
     repo::build_release()?;
     let mut failed = Vec::new();
@@ -84,7 +90,8 @@ pub(crate) fn run(args: &Args) -> Result<()> {
             continue;
         }
         eprintln!("{}: running", bench.name);
-        match (bench.run)() {
+        let run = if args.against_release && bench.name == "traffic" { traffic::against_release } else { bench.run };
+        match run() {
             Ok(figures) => record::record(bench.name, &figures)?,
             Err(error) => {
                 eprintln!("{}: {error:#}", bench.name);

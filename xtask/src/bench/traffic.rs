@@ -1,7 +1,7 @@
-//! `traffic`: pods, Services and single packets, with an earlier release as one of the sides.
+//! `traffic`: pods, Services and single packets. An earlier release is one of the sides only on request, because it must be built.
 
 use std::fs;
-use std::path::Path;
+use std::path::{Path, PathBuf};
 use std::process::Command;
 
 use anyhow::{Context, Result};
@@ -14,12 +14,23 @@ use crate::{kubernetes, repo};
 const RELEASE: &str = "4dcf82e";
 
 pub(super) fn run() -> Result<Vec<Figure>> {
-    kubernetes::install()?;
+    measure(Vec::new())
+}
+
+pub(super) fn against_release() -> Result<Vec<Figure>> {
     let folder = repo::target().join("released").join(RELEASE);
     build(&folder).with_context(|| format!("build commit {RELEASE}, which needs the repository's history"))?;
-    let mut figures = binary::run_with("traffic", &[("CAUSEWAY_BENCH_RELEASE", folder.join("build/release"))])?;
-    let object = folder.join("source/ebpf/objects/causeway.o");
-    figures.extend(binary::run_with("packet", &[("CAUSEWAY_BENCH_RELEASE_OBJECT", object)])?);
+    measure(vec![
+        ("CAUSEWAY_BENCH_RELEASE", folder.join("build/release")),
+        ("CAUSEWAY_BENCH_RELEASE_OBJECT", folder.join("source/ebpf/objects/causeway.o")),
+    ])
+}
+
+fn measure(mut variables: Vec<(&str, PathBuf)>) -> Result<Vec<Figure>> {
+    kubernetes::install()?;
+    let mut figures = binary::run_with("traffic", &variables)?;
+    variables.push(("CAUSEWAY_BENCH_LARGE_NODES", "1".into()));
+    figures.extend(binary::run_with("packet", &variables)?);
     Ok(figures)
 }
 

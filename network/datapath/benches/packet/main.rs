@@ -2,7 +2,7 @@
 //! Needs root; `cargo bench -p datapath --bench packet`.
 //!
 //! With `CAUSEWAY_BENCH_KERNEL` it boots that kernel in an emulator, whose clock advances by a nanosecond for each instruction.
-//! The figures then count instructions, those of the kernel's helpers included. With `CAUSEWAY_BENCH_RELEASE_OBJECT` it measures its
+//! The figures then count instructions, those of the kernel's helpers included. With `CAUSEWAY_BENCH_LARGE_NODES` it measures its
 //! part of `cargo xtask bench traffic` instead.
 
 #![expect(clippy::unwrap_used, reason = "a benchmark")]
@@ -45,8 +45,9 @@ fn main() {
     if let Some(tree) = std::env::var_os("CAUSEWAY_BENCH_KERNEL") {
         return print!("{}", machine::run(tree.as_ref(), "-accel tcg -icount shift=0,sleep=off -smp 1", ""));
     }
-    if let Some(object) = std::env::var_os("CAUSEWAY_BENCH_RELEASE_OBJECT") {
-        sizes::compare(object.as_ref());
+    if std::env::var_os("CAUSEWAY_BENCH_LARGE_NODES").is_some() {
+        let release = std::env::var_os("CAUSEWAY_BENCH_RELEASE_OBJECT");
+        sizes::compare(release.as_ref().map(std::path::Path::new));
         churn::measure();
         return forwarding::compare();
     }

@@ -1,4 +1,4 @@
-//! Three clusters of Causeway, each with a client, a server on its node and one on another, all under a policy.
+//! Two clusters of Causeway and on request one of an earlier release, each with a client, a server on its node and one on another, all under a policy.
 
 use std::path::{Path, PathBuf};
 
@@ -17,10 +17,19 @@ pub(crate) const USUAL: usize = 1;
 /// It has no Hubble.
 pub(crate) const RELEASE: usize = 2;
 
-pub(crate) type Clusters = [Mesh; 3];
+/// In the order of [`NAMES`].
+pub(crate) type Clusters = Vec<Mesh>;
 
 pub(crate) fn start(folder: &Path, cgroup: &Cgroup) -> Result<Clusters> {
-    Ok([one(folder, cgroup, FAST)?, one(folder, cgroup, USUAL)?, one(folder, cgroup, RELEASE)?])
+    let mut clusters = Vec::new();
+    for kind in [FAST, USUAL] {
+        clusters.push(one(folder, cgroup, kind, Binaries::beside_us()?)?);
+    }
+    if let Some(built) = std::env::var_os("CAUSEWAY_BENCH_RELEASE").map(PathBuf::from) {
+        let binaries = Binaries { causeway: built.join("causeway"), cni: built.join("causeway-cni") };
+        clusters.push(one(folder, cgroup, RELEASE, binaries)?);
+    }
+    Ok(clusters)
 }
 
 /// From the client to the pod `near` or `far`.
@@ -33,18 +42,13 @@ pub(crate) fn path(mesh: &Mesh, server: &str) -> Result<load::Path> {
     Ok(path)
 }
 
-fn one(folder: &Path, cgroup: &Cgroup, kind: usize) -> Result<Mesh> {
+fn one(folder: &Path, cgroup: &Cgroup, kind: usize, binaries: Binaries) -> Result<Mesh> {
     let mut plan = Plan::new(&format!("{:03x}{kind}", rand::random_range(..0x1000u16)), folder, 1);
     let root = format!("--cgroup-root={}", cgroup.path().display());
     plan.agent_flags = ["--kube-proxy-replacement", "--enable-ipv4-masquerade", &root].map(str::to_owned).into();
     (plan.kubernetes, plan.hubble) = (kind == USUAL, kind != RELEASE);
-    let mut binaries = Binaries::beside_us()?;
     if kind == FAST {
         plan.agent_flags.extend(testbed::fast_paths::all(&plan.agent_flags));
-    } else if kind == RELEASE {
-        let built =
-            PathBuf::from(std::env::var_os("CAUSEWAY_BENCH_RELEASE").context("run `cargo xtask bench traffic`")?);
-        binaries = Binaries { causeway: built.join("causeway"), cni: built.join("causeway-cni") };
     }
     let mut mesh =
         Mesh::start(plan, binaries, &folder.join(format!("ledger-{kind}.json")), |line| eprintln!("{line}"))?;

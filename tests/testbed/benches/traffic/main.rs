@@ -1,4 +1,4 @@
-//! Pods and Services through Causeway, beside the kernel's own devices, kube-proxy and an earlier release.
+//! Pods and Services through Causeway, beside the kernel's own devices, kube-proxy, and on request an earlier release.
 //!
 //! The sides take turns. A ratio is the median of the ratios within the rounds. docs/performance.md says what bounds them.
 

@@ -56,15 +56,20 @@ pub(crate) fn compare(clusters: &mut Clusters) -> Result<()> {
     Ok(())
 }
 
-fn paths(clusters: &mut Clusters, server: IpAddr) -> Result<[Path; 7]> {
+fn paths(clusters: &mut Clusters, server: IpAddr) -> Result<Vec<Path>> {
     let both = |mesh: &Mesh| {
         let of_pod = clusters::path(mesh, "near")?;
         anyhow::Ok((of_pod.with_client(&mesh.node("east-1")?.netns)?, of_pod))
     };
-    let ((node, pod), (released_node, released_pod)) = (both(&clusters[USUAL])?, both(&clusters[RELEASE])?);
+    let (node, pod) = both(&clusters[USUAL])?;
     let [iptables, nftables] =
         KUBE_PROXIES.map(|(side, mode)| peers::routed(&mut clusters[USUAL], 53 + side as u8, server, mode));
-    Ok([pod, iptables?, nftables?, clusters::path(&clusters[FAST], "near")?, node, released_pod, released_node])
+    let mut paths = vec![pod, iptables?, nftables?, clusters::path(&clusters[FAST], "near")?, node];
+    if let Some(release) = clusters.get(RELEASE) {
+        let (node, pod) = both(release)?;
+        paths.extend([pod, node]);
+    }
+    Ok(paths)
 }
 
 fn add(mesh: &Mesh, numbers: Range<usize>) -> Result<()> {
@@ -91,7 +96,7 @@ fn report(rounds: &Rounds<2>, name: &str, has_aims: bool) {
             beside_kube_proxy(rounds, side, &name, "us", has_aims.then_some(Aim::AtMost(0.7)));
         }
         rounds.print(&format!("{name}, added"), "us", None, |round| added(round, side));
-        if has_aims {
+        if has_aims && rounds.0.iter().all(|round| round.len() > released) {
             let ratio = |round: &[[f64; 2]]| added(round, side) / added(round, released);
             rounds.print(&format!("{name}, added, against the release"), "x", Some(Aim::AtMost(0.5)), ratio);
         }
