@@ -20,10 +20,6 @@ mod usage;
 struct Args {
     #[command(subcommand)]
     command: Command,
-    /// File that controls this process's clock
-    #[cfg(feature = "chaos")]
-    #[arg(long, global = true, hide = true)]
-    chaos_clock: Option<std::path::PathBuf>,
 }
 
 #[derive(Subcommand)]
@@ -153,9 +149,13 @@ impl Command {
 
 /// Runs the command that the arguments name.
 pub fn main() -> ExitCode {
+    main_with(std::env::args_os().collect(), &|| Ok(()))
+}
+
+/// The same with other arguments. `before_start` runs once they are accepted, and may start threads.
+pub fn main_with(given: Vec<std::ffi::OsString>, before_start: &dyn Fn() -> anyhow::Result<()>) -> ExitCode {
     sys::environment::tidy_no_proxy();
     runtime::raise_open_files();
-    let given: Vec<_> = std::env::args_os().collect();
     let names = std::env::vars_os().filter_map(|(name, _)| name.into_string().ok());
     let given = match kvstore_commands::gather_serve_arguments(&given, |name| std::env::var(name).ok(), names) {
         Ok(None) => given,
@@ -179,9 +179,8 @@ pub fn main() -> ExitCode {
     if let Command::Agent(agent) = &mut args.command {
         agent.ignored = ignored;
     }
-    #[cfg(feature = "chaos")]
-    if let Some(Err(error)) = args.chaos_clock.map(runtime::follow_clock) {
-        return failed(&anyhow::Error::new(error).context("obey --chaos-clock"));
+    if let Err(error) = before_start() {
+        return failed(&error);
     }
     if args.command.is_process() {
         runtime::keep_files_private();

@@ -150,13 +150,18 @@ fn delete_where(
     let total = rows.len();
     let keys: Vec<Vec<u8>> = rows
         .into_iter()
-        .filter(|(key, value)| CtEntry::from_bytes(value).is_some_and(|entry| condition(key, &entry)))
+        .filter(|(key, value)| read_entry(value).is_some_and(|entry| condition(key, &entry)))
         .map(|(key, _)| key)
         .collect();
     if !keys.is_empty() {
         kernel.delete(map, &keys)?;
     }
     Ok(Collected { live: total - keys.len(), deleted: keys.len() })
+}
+
+/// A later version only appends fields.
+pub(crate) fn read_entry(value: &[u8]) -> Option<CtEntry> {
+    CtEntry::from_bytes(value.get(..size_of::<CtEntry>())?)
 }
 
 fn touches<A: Address>(key: &[u8], ips: &[IpAddr]) -> bool
@@ -171,7 +176,7 @@ where
     CtKey<A>: Plain,
 {
     let key = CtKey::<A>::from_bytes(key)?;
-    let entry = CtEntry::from_bytes(value)?;
+    let entry = read_entry(value)?;
     Some(Flow {
         proto: key.proto,
         scope: match key.scope {

@@ -5,7 +5,7 @@ use crate::{
     addr::{Address, ip4, ip6},
 };
 use ebpf_abi::{
-    Addr4, Addr6, AffinityEntry, AffinityKey, AffinityMatch, AtDevice, Backend, BackendState, CtEntry, CtKey, CtScope,
+    Addr4, Addr6, AffinityEntry, AffinityKey, AffinityMatch, AtDevice, Backend, BackendState, CtKey, CtScope,
     EgressEntry, EgressKey, EncryptionPeer, Endpoint, EndpointFlags, FragmentEntry, FragmentKey, IpcacheEntry, Listed,
     LpmKey, MaglevKey, MaglevPart, NatEntry, Plain, PolicyEntry, PolicyLpmKey, ReverseNat, ServiceEntry, ServiceKey,
     ServiceScope, SocketKey, Uplink,
@@ -156,7 +156,7 @@ fn value_of(map: MapId, value: &[u8]) -> Option<String> {
             Uplink::from_bytes(value).map(|uplink| format!("{} {}", ip4(uplink.addr4), ip6(uplink.addr6)))?
         }
         MapId::Ct4 | MapId::Ct6 | MapId::CtAny4 | MapId::CtAny6 => {
-            let entry = CtEntry::from_bytes(value)?;
+            let entry = crate::conntrack::read_entry(value)?;
             let (packets, bytes, source) = (entry.packets, entry.bytes, entry.src_identity);
             format!("packets={packets} bytes={bytes} source-identity={source} revnat={}", entry.rev_nat)
         }

@@ -51,6 +51,7 @@ mod socket_lb;
 mod sys;
 pub mod tunnel;
 mod uplinks;
+mod version;
 
 pub use attach::Attachment;
 pub use cleanup::{Cleaned, cleanup};
@@ -70,6 +71,7 @@ pub use return_path::accept_other_return_path;
 pub use socket_lb::SocketLb;
 pub use sys::{TestRun, netns_cookie, set_tcp_md5, test_run, test_run_summed, watch_network};
 pub use uplinks::{Sources, Uplink, Uplinks};
+pub use version::become_next_version;
 
 /// The entries of all Maglev tables of a node together.
 pub const MAGLEV_ENTRIES: usize = ebpf_abi::maps::MAGLEV_MAX * ebpf_abi::MaglevPart::LEN;

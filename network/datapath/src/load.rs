@@ -1,6 +1,7 @@
 //! Loads the programs into the kernel and pins their maps.
 
 use crate::flows::cpu_time;
+use crate::version;
 use crate::{
     Acceleration, Config, Encryption, Error,
     addr::{addr4, addr6},
@@ -20,14 +21,6 @@ use std::{
     sync::Arc,
     time::Duration,
 };
-
-/// Committed, so that a build needs no compiler for BPF; `cargo xtask tidy` compares it with its sources.
-#[cfg(not(feature = "next-layout"))]
-static OBJECT: &[u8] =
-    aya::include_bytes_aligned!(concat!(env!("CARGO_MANIFEST_DIR"), "/../../ebpf/objects/causeway.o"));
-#[cfg(feature = "next-layout")]
-static OBJECT: &[u8] =
-    aya::include_bytes_aligned!(concat!(env!("CARGO_MANIFEST_DIR"), "/../../ebpf/objects/causeway-next.o"));
 
 const ETHERNET_HEADER: u32 = 14;
 
@@ -143,12 +136,12 @@ fn object(config: &Config, devices: Devices, link_header: u32) -> Result<Ebpf, E
     for (name, is_on) in switches(config) {
         loader.override_global(name, if is_on { &1u8 } else { &0 }, true);
     }
-    for spec in maps::ALL {
+    for spec in version::all_maps() {
         loader.map_pin_path(spec.name, pins::map(&config.bpf_root, spec));
         loader.map_max_entries(spec.name, max_entries(config, spec));
     }
     ensure_policy(&config.bpf_root)?;
-    loader.load(OBJECT).map_err(|source| Error::Object(Box::new(source)))
+    loader.load(version::object()).map_err(|source| Error::Object(Box::new(source)))
 }
 
 /// The globals that turn a part of the programs on.
@@ -265,7 +258,7 @@ pub(crate) fn remove_unusable_pins(
     old_conntrack_maps: &mut Vec<OldConntrack>,
 ) -> Result<Vec<&'static str>, Error> {
     let mut dropped = Vec::new();
-    for spec in maps::ALL {
+    for spec in version::all_maps() {
         let path = pins::map(&config.bpf_root, spec);
         let failed = |source| Error::CheckPin { path: path.clone(), source };
         let (map, info) = match sys::object_get(&path) {

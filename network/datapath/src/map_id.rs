@@ -1,5 +1,6 @@
 //! Which map an operation means.
 
+use crate::version;
 use ebpf_abi::{MapSpec, maps};
 use std::fmt;
 
@@ -122,10 +123,10 @@ impl MapId {
             Self::IpcacheLpm6 => &maps::IPCACHE_LPM6,
             Self::Policy => &maps::POLICY,
             Self::PolicySet(_) => &maps::POLICY_SET,
-            Self::Ct4 => &maps::CT4,
-            Self::Ct6 => &maps::CT6,
-            Self::CtAny4 => &maps::CT_ANY4,
-            Self::CtAny6 => &maps::CT_ANY6,
+            Self::Ct4 => version::conntrack_map(&maps::CT4),
+            Self::Ct6 => version::conntrack_map(&maps::CT6),
+            Self::CtAny4 => version::conntrack_map(&maps::CT_ANY4),
+            Self::CtAny6 => version::conntrack_map(&maps::CT_ANY6),
             Self::Services4 => &maps::SERVICES4,
             Self::Services6 => &maps::SERVICES6,
             Self::Backends4 => &maps::BACKENDS4,

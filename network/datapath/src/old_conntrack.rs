@@ -10,8 +10,9 @@ use crate::{
     load::set_cell,
     pins,
     sys::{self, Existing, MapInfo},
+    version,
 };
-use ebpf_abi::{ConfigCell, MapSpec, maps};
+use ebpf_abi::{ConfigCell, MapSpec};
 use std::{
     fs, io,
     os::fd::{AsFd, OwnedFd},
@@ -94,7 +95,7 @@ fn other_versions(root: &Path) -> Result<Vec<(&'static MapSpec, PathBuf)>, Error
         let path = entry.map_err(failed)?.path();
         let name = path.file_name().unwrap_or_default().to_string_lossy().into_owned();
         let Some((base, version)) = name.rsplit_once("_v") else { continue };
-        if let Some(spec) = maps::ALL.iter().find(|spec| spec.name == base && spec.pin != name)
+        if let Some(spec) = version::all_maps().iter().find(|spec| spec.name == base && spec.pin != name)
             && version.parse::<u32>().is_ok()
         {
             found.push((spec, path));

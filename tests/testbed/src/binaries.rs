@@ -15,7 +15,7 @@ pub struct Binaries {
 }
 
 /// What a scenario says that starts the next version, and does not find it.
-pub const HOW_TO_GET_NEXT: &str = "causeway-next beside causeway, a version to upgrade to: `cargo xtask demo --long` builds \
+pub const HOW_TO_GET_NEXT: &str = "causeway-next beside causeway, a version to upgrade to: `cargo xtask demo` builds \
                                    it, or `cargo install causeway --bin causeway-next --features next-layout,chaos`";
 
 /// Where container runtimes have their plugins.

@@ -1,5 +1,5 @@
-//! A clock that is controlled by a file. Only a binary with the feature `chaos` calls [`follow_clock`], so the
-//! linker leaves it out of all others.
+//! A clock that is controlled by a file. Only `causeway-next` calls [`follow_clock`], so the linker leaves it out of
+//! all other binaries.
 
 use std::path::{Path, PathBuf};
 use std::sync::OnceLock;
@@ -14,7 +14,7 @@ use super::real;
 pub(super) static PACE: OnceLock<watch::Sender<Pace>> = OnceLock::new();
 
 /// Interval at which the file is read.
-const LOOK: Duration = Duration::from_millis(20);
+const LOOK: Duration = Duration::from_millis(50);
 
 /// Tests search binaries for this text, to prove whether they contain this clock.
 const MARKER: &str = "this build's clock obeys a file: not for production";
