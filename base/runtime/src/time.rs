@@ -27,7 +27,12 @@ pub async fn sleep(time: Duration) {
 
 /// The current time on the clock that [`sleep_until`] uses. Tests can pause it.
 pub fn now() -> Instant {
-    PACE.get().map_or_else(real, |pace| pace.borrow().at(real()))
+    at_machine_time(real())
+}
+
+/// What that clock shows at a time of the machine's clock. Only chaos tests make them differ.
+pub fn at_machine_time(time: Instant) -> Instant {
+    PACE.get().map_or(time, |pace| pace.borrow().at(time))
 }
 
 /// The wall-clock time, for timestamps that others see. It may jump, so nothing sleeps by it.

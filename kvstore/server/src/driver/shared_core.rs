@@ -80,7 +80,7 @@ impl SharedCore {
     pub(crate) fn new(core: Core, shared: Arc<SharedState>) -> Arc<Self> {
         let locked = LockedCore {
             core,
-            clock: LeaseClock::new(Instant::now()),
+            clock: LeaseClock::new(runtime::at_machine_time(Instant::now())),
             pending: VecDeque::new(),
             first_call: 0,
             streams: HashMap::new(),
@@ -218,9 +218,9 @@ impl SharedCore {
 // === impl LockedCore ===
 
 impl LockedCore {
-    /// The time by which leases expire.
+    /// The time by which leases expire. Chaos tests can make it run faster.
     pub(crate) fn now(&mut self) -> Instant {
-        self.clock.now(Instant::now())
+        self.clock.now(runtime::at_machine_time(Instant::now()))
     }
 
     pub(super) fn connect_peers(&mut self) -> mpsc::UnboundedReceiver<ToPeers> {
