@@ -18,6 +18,11 @@ pub(crate) struct Clock {
 // === impl Clock ===
 
 impl Clock {
+    /// The one that all processes follow, if the demo was started so.
+    pub(crate) fn shared(mesh: &Mesh) -> Option<Self> {
+        mesh.plan.clock.clone().map(|file| Self { file })
+    }
+
     /// Restarts the operator and the agents of these clusters with one clock, which goes as the machine's at first.
     pub(crate) fn start(mesh: &mut Mesh, clusters: &[&str]) -> Result<Self> {
         let clock = Self { file: mesh.plan.dir.join("clock") };
@@ -42,6 +47,9 @@ impl Clock {
 
 /// Restarts what has a clock of its own or another binary, with the machine's clock and the binary under test.
 pub(crate) fn reset(mesh: &mut Mesh) -> Result<()> {
+    if let Some(shared) = Clock::shared(mesh) {
+        return shared.set("");
+    }
     let ours = mesh.binaries.causeway.display().to_string();
     restart_changed(mesh, |_, words| {
         let plain: Vec<String> = std::iter::once(ours.clone())

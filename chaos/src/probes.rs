@@ -1,5 +1,7 @@
 //! Sends traffic on every path and logs what arrives.
 
+use std::time::Duration;
+
 use anyhow::{Context, Result, anyhow};
 use testbed::demo::Demo;
 use testbed::flow::Flow;
@@ -8,8 +10,10 @@ use testbed::stream::Stream;
 use crate::checks::ProbeLog;
 use crate::paths::{self, Path};
 
-/// Datagrams a second on each path.
+/// Datagrams a second on each path, unless the demo was started with another rate.
 pub(crate) const RATE: u32 = 100;
+/// A connection exchanges a number for every so many datagrams of a flow.
+const DATAGRAMS_PER_ECHO: u32 = 5;
 
 /// Running probes.
 #[derive(Default)]
@@ -23,14 +27,21 @@ pub(crate) struct Probes {
 impl Probes {
     /// Starts the paths that `wanted` chooses.
     pub(crate) fn start(&mut self, demo: &Demo, wanted: impl Fn(&Path) -> bool) -> Result<()> {
+        let rate = demo.mesh.plan.probe_rate.unwrap_or(RATE);
         for path in paths::all().into_iter().filter(&wanted) {
             let (from, to) = (demo.pod(path.from)?, demo.pod(path.to)?);
-            let flow = Flow::through(&path.name(), from, to, path.target(demo)?, RATE)?;
+            let flow = Flow::through(&path.name(), from, to, path.target(demo)?, rate)?;
             self.flows.push((path, flow));
         }
         for path in paths::streams().into_iter().filter(&wanted) {
             let (from, to) = (demo.pod(path.from)?, demo.pod(path.to)?);
-            let stream = Stream::start(&path.name(), from, to, path.target(demo)?)?;
+            let stream = Stream::with_pace(
+                &path.name(),
+                from,
+                to,
+                path.target(demo)?,
+                DATAGRAMS_PER_ECHO * Duration::from_secs(1) / rate,
+            )?;
             self.streams.push((path, stream));
         }
         Ok(())

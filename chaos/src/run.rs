@@ -1,5 +1,6 @@
 //! What a scenario may use while it runs: the mesh, the probes, and the log of what it does.
 
+mod hurry;
 mod nodes;
 
 use std::collections::BTreeSet;

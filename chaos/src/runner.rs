@@ -115,6 +115,8 @@ fn run_one(run: &mut Run, scenario: &Scenario) -> ScenarioReport {
 }
 
 fn run_and_check(run: &mut Run, scenario: &Scenario) -> Result<Vec<Check>> {
+    let has_shared_clock = run.demo.mesh.plan.clock.is_some();
+    ensure!(!(scenario.next_version && has_shared_clock), "it needs a demo without --scaled-clock");
     testbed::wait_until("the demo is healthy before the fault", RECOVERY, || {
         consistency::check(&run.demo)?;
         agents_are_healthy(&run.demo)
@@ -130,7 +132,7 @@ fn run_and_check(run: &mut Run, scenario: &Scenario) -> Result<Vec<Check>> {
     let mut checks = vec![run.fault_was_real()];
     let repaired = run.since_repair().context("the scenario repaired nothing")?;
     checks.push(Check::of("eBPF maps match the stores again", run.converged(repaired)));
-    let well = testbed::wait_until("agents are healthy", RECOVERY, || agents_are_healthy(&run.demo));
+    let well = run.wait_for_timer("agents are healthy", RECOVERY, |run| agents_are_healthy(&run.demo));
     let well = well.map(|()| format!("{:.1} s after the repair", repaired.elapsed().as_secs_f64()));
     checks.push(Check::of("agents report that they are healthy again", well));
     std::thread::sleep(AFTER);
@@ -167,7 +169,8 @@ fn processes_run(demo: &mut Demo) -> Result<String> {
 
 fn agents_are_healthy(demo: &Demo) -> Result<()> {
     for node in demo.mesh.plan.clusters.iter().flat_map(|cluster| &cluster.nodes) {
-        demo.mesh.causeway(node, &["status", "--brief"]).with_context(|| node.name.clone())?;
+        let status = node.api("/v1/healthz")?["cilium"].take();
+        ensure!(status["state"] == "Ok", "{}: {}", node.name, status["msg"]);
     }
     Ok(())
 }

@@ -65,7 +65,7 @@ pub(crate) fn stopped(run: &mut Run) -> Result<()> {
     }
     run.evidence("in both clusters pods left, and their addresses went to others");
     let full = run.time(AWAY.0, AWAY.1);
-    std::thread::sleep(full.saturating_sub(away.elapsed()));
+    run.let_pass(full.saturating_sub(away.elapsed()))?;
     run.agent("west-1")?.resume()?;
     run.start_agent("east-2")?;
     run.repaired(format!("both are back after {:.0} s", away.elapsed().as_secs_f64()));

@@ -69,7 +69,7 @@ pub(crate) fn mirror(run: &mut Run) -> Result<()> {
     relabel(&run.demo, "web-x", "retired")?;
     run.demo.mesh.restart(mirror_of_east)?;
     run.evidence(format!("pid {pid} is gone"));
-    testbed::wait_until("the new mirror has the lock", TAKE_OVER, || {
+    run.wait_for_timer("the new mirror has the lock", TAKE_OVER, |_| {
         ensure!(terms()? > before, "it is waiting for the lock");
         Ok(())
     })?;
@@ -91,7 +91,7 @@ pub(crate) fn gone(run: &mut Run) -> Result<()> {
         run.log_agent_status(node)?;
     }
     run.evidence(format!("pid {pid} is gone, and both agents of east started without it"));
-    std::thread::sleep(gone);
+    run.let_pass(gone)?;
     run.demo.mesh.restart(of_west)?;
     run.repaired("it is back");
     Ok(())

@@ -65,12 +65,15 @@ pub(crate) fn outlived(run: &mut Run) -> Result<()> {
         PAUSED.as_secs(),
         TTL.as_secs()
     ));
-    run.agent(NODE)?.pause()?;
-    std::thread::sleep(PAUSED);
-    let gone = lease_of(run, "east", &key);
-    ensure!(gone.is_err(), "{key} is still there");
-    run.evidence(format!("{key} expired with its lease"));
-    run.agent(NODE)?.resume()?;
+    // The agent must notice the faster clock before it is paused.
+    run.hurry(|run, scale| {
+        run.agent(NODE)?.pause()?;
+        std::thread::sleep(PAUSED / scale);
+        let gone = lease_of(run, "east", &key);
+        ensure!(gone.is_err(), "{key} is still there");
+        run.evidence(format!("{key} expired with its lease"));
+        run.agent(NODE)?.resume()
+    })?;
     run.repaired("the agent is resumed");
     testbed::wait_until("the node's key is back", Duration::from_secs(10), || lease_of(run, "east", &key).map(|_| ()))?;
     run.restart_agent_as(NODE, words)?;

@@ -73,7 +73,7 @@ pub(crate) fn store_killed(run: &mut Run) -> Result<()> {
     run.demo.mesh.store("west")?.0.kill()?;
     run.evidence(run.wait_until_refused("east-1", ip)?);
     relabel(&run.demo, "web-x", "retired")?;
-    std::thread::sleep(AWAY);
+    run.let_pass(AWAY)?;
     let (store, ledger) = run.demo.mesh.store("west")?;
     store.restart(ledger)?;
     run.repaired("etcd of west is back");

@@ -57,7 +57,7 @@ pub(crate) fn doubled(run: &mut Run) -> Result<()> {
     run.inject("the leader is killed");
     operator(run)?.kill()?;
     let killed = Instant::now();
-    testbed::wait_until("the other operator leads and writes the heartbeat", TAKE_OVER, || {
+    run.wait_for_timer("the other operator leads and writes the heartbeat", TAKE_OVER, |run| {
         let now = contenders(run)?;
         ensure!(now.first().is_some_and(|holder| *holder != leader), "{now:?} contend, {leader} led before");
         ensure!(heartbeat(run)? > beat, "no heartbeat since");
@@ -127,11 +127,10 @@ pub(crate) fn heartbeat_lost(run: &mut Run) -> Result<()> {
     run.inject(format!("the operator of {CLUSTER} is paused; its heartbeat is made invalid, then deleted"));
     operator(run)?.pause()?;
     let beat = heartbeat(run)?;
-    let store = &run.demo.mesh.stores[CLUSTER];
-    store.etcdctl(&["put", "cilium/.heartbeat", "1970-13-41T99:99:99Z \u{fffd}"])?;
-    std::thread::sleep(NONSENSE);
-    store.etcdctl(&["del", "cilium/.heartbeat"])?;
-    std::thread::sleep(NONSENSE);
+    run.demo.mesh.stores[CLUSTER].etcdctl(&["put", "cilium/.heartbeat", "1970-13-41T99:99:99Z \u{fffd}"])?;
+    run.let_pass(NONSENSE)?;
+    run.demo.mesh.stores[CLUSTER].etcdctl(&["del", "cilium/.heartbeat"])?;
+    run.let_pass(NONSENSE)?;
     ensure!(heartbeat(run).is_err(), "somebody beats");
     run.evidence("the heartbeat was invalid, and is deleted");
     run.log_agent_status(READER)?;

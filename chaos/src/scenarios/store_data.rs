@@ -10,8 +10,8 @@ use crate::run::Run;
 
 /// What is broken.
 const CLUSTER: &str = "east";
-/// How often a store is written to until it is old enough.
-const ATTEMPTS: usize = 5;
+/// By how many revisions a refilled store is ahead of what its clients remember.
+const AHEAD: u64 = 100;
 /// How long an agent stays paused.
 const PAUSED: Duration = Duration::from_secs(5);
 
@@ -61,7 +61,6 @@ pub(crate) fn wiped(run: &mut Run) -> Result<()> {
 
 /// It comes back empty, and when its clients reach it again its revision is higher than they remember.
 pub(crate) fn refilled(run: &mut Run) -> Result<()> {
-    let binaries = run.demo.mesh.binaries.clone();
     let east = run.demo.mesh.cluster(CLUSTER)?.clone();
     let before = header(run)?;
     run.inject(format!(
@@ -73,13 +72,7 @@ pub(crate) fn refilled(run: &mut Run) -> Result<()> {
     store.kill()?;
     store.wipe()?;
     store.restart(ledger)?;
-    for _ in 0..ATTEMPTS {
-        // A slow disk makes it give up early; what it wrote until then counts.
-        run.demo.mesh.stores[CLUSTER].raise_revision(&binaries).ok();
-        if header(run)?.1 > before.1 {
-            break;
-        }
-    }
+    run.demo.mesh.stores[CLUSTER].raise_revision_above(before.1 + AHEAD)?;
     let after = header(run)?;
     ensure!(after.0 == before.0 && after.1 > before.1, "{before:?} before, {after:?} now");
     run.evidence(format!("the same cluster id; revision {} before, {} now", before.1, after.1));

@@ -48,6 +48,12 @@ pub struct Options {
     /// Only these proofs, by number; Hubble runs only if its proof is among them
     #[arg(long, value_delimiter = ',', hide = true)]
     pub only: Vec<usize>,
+    /// Run all processes as causeway-next on one clock, so that chaos can hurry through holds and leases
+    #[arg(long, hide = true, conflicts_with_all = ["store", "store_members"])]
+    pub scaled_clock: bool,
+    /// Datagrams a second on each path of chaos's probes
+    #[arg(long, hide = true, value_parser = clap::value_parser!(u32).range(10..=100))]
+    pub probe_rate: Option<u32>,
     /// Fail in the middle, to test that nothing is left behind
     #[arg(long, hide = true)]
     pub panic: bool,
@@ -141,9 +147,15 @@ pub fn run(options: &Options) -> Result<bool> {
         api_servers: options.clusters > 2,
         hubble,
         agent_flags: options.enable_wireguard.then(|| "--enable-wireguard".to_owned()).into_iter().collect(),
+        clock: options.scaled_clock.then(|| plan.dir.join("clock")),
+        probe_rate: options.probe_rate,
         ..plan
     };
-    let mut demo = Demo::start(plan, Binaries::beside_us()?, &ledger, &mut print)?;
+    let mut binaries = Binaries::beside_us()?;
+    if options.scaled_clock {
+        binaries.causeway = binaries.next_version()?;
+    }
+    let mut demo = Demo::start(plan, binaries, &ledger, &mut print)?;
     assert!(!options.panic, "asked to fail by --panic");
     let wiretap = options.enable_wireguard.then(|| crate::Wiretap::start(&demo.mesh.plan)).transpose()?;
     let mut held = proofs::run(&mut demo, &options.only, &mut print);

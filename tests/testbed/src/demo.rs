@@ -89,11 +89,12 @@ impl Demo {
         nodes.into_iter().try_for_each(|name| {
             let node = self.mesh.node(name)?;
             wait_until(&format!("{name} knows the whole mesh"), MESHED, || {
-                self.mesh.causeway(node, &["clustermesh", "status"])?;
-                let known = self.mesh.causeway(node, &["bpf", "ipcache", "list"])?;
+                let known = node.api("/v1/ip")?.to_string();
                 for address in self.mesh.pods.values().flat_map(|pod| [pod.ip(false), pod.ip(true)]) {
-                    ensure!(known.contains(&format!("{address}/")), "its ipcache lacks {address}");
+                    ensure!(known.contains(&format!("\"{address}/")), "its ipcache lacks {address}");
                 }
+                node.wait_for_kernel("ipcache")?;
+                self.mesh.causeway(node, &["clustermesh", "status"])?;
                 Ok(())
             })
         })

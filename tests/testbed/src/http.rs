@@ -15,7 +15,7 @@ use socket2::{Domain, Socket, Type};
 
 pub const PORT: u16 = 8000;
 /// How long an expected answer may take on a busy machine.
-const ANSWER: Duration = Duration::from_secs(10);
+pub(crate) const ANSWER: Duration = Duration::from_secs(10);
 
 /// A running server. Dropping it closes its port.
 pub struct Server {
@@ -23,7 +23,7 @@ pub struct Server {
     requests: Arc<AtomicU64>,
 }
 
-pub struct Client(pub BufReader<TcpStream>);
+pub struct Client<S = TcpStream>(pub BufReader<S>);
 
 #[derive(Debug)]
 pub struct Answer {
@@ -113,7 +113,24 @@ impl Client {
     pub fn new(stream: TcpStream) -> Result<Self> {
         stream.set_read_timeout(Some(ANSWER))?;
         stream.set_nodelay(true)?;
-        Ok(Self(BufReader::with_capacity(2048, stream)))
+        Ok(Self::on(stream))
+    }
+}
+
+impl<S: Read + Write> Client<S> {
+    /// On a stream that has its time limits already.
+    pub fn on(stream: S) -> Self {
+        Self(BufReader::with_capacity(2048, stream))
+    }
+
+    /// The body of a page.
+    ///
+    /// # Errors
+    /// When there is no answer, or its status is not 200.
+    pub fn get(&mut self, path: &str) -> Result<String> {
+        let answer = self.ask(&format!("GET {path}\nhost: localhost"))?;
+        ensure!(answer.status == 200, "{path} has status {}: {}", answer.status, answer.body);
+        Ok(answer.body)
     }
 
     /// Sends a request such as `GET /a`, which further lines of headers may follow.
@@ -140,6 +157,14 @@ impl Answer {
         let (name, address) = self.body.lines().next()?.split_once(' ')?;
         Some((name, address.parse().ok()?))
     }
+}
+
+/// Asks for a page from within a namespace, and returns its body.
+///
+/// # Errors
+/// When there is no answer, or its status is not 200.
+pub fn get(netns: &str, to: SocketAddr, path: &str) -> Result<String> {
+    Client::connect(netns, to)?.get(path)
 }
 
 /// Asks for `/public` and `/admin` while `disturb` runs, on one open connection and on new ones. Returns the number of requests.

@@ -25,4 +25,4 @@ mod workload;
 
 pub use administrator::Administrator;
 pub use api_server::KubeApiServer;
-pub use tools::{CHART, program};
+pub use tools::{CHART, gateway_api_definitions, program};

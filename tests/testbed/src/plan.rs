@@ -39,6 +39,13 @@ pub struct Plan {
     /// For the release that gives them their rights, if there are API servers of Kubernetes: `KEY=VALUE,...`.
     #[serde(default)]
     pub helm_values: String,
+    /// The file of a clock that all processes share, by which chaos hurries through holds and leases. Only `causeway-next` can
+    /// follow it.
+    #[serde(default)]
+    pub clock: Option<PathBuf>,
+    /// Datagrams a second on each path of chaos's probes, where the usual number is not wanted.
+    #[serde(default)]
+    pub probe_rate: Option<u32>,
 }
 
 /// One cluster.
@@ -131,7 +138,14 @@ impl Plan {
             agent_flags: Vec::new(),
             operator_flags: Vec::new(),
             helm_values: String::new(),
+            clock: None,
+            probe_rate: None,
         }
+    }
+
+    /// The flag that makes a process follow the shared clock, if there is one.
+    pub(crate) fn clock_flag(&self) -> Option<String> {
+        self.clock.as_ref().map(|file| format!("--chaos-clock={}", file.display()))
     }
 
     /// The plan of a run with one cluster of `nodes` nodes.

@@ -58,7 +58,8 @@ impl Store {
         let endpoint = format!("http://{}:2379", cluster.store_ip);
         let data_dir = home.join("data");
         let token = format!("{}-{}", plan.run_id, cluster.name);
-        let words = words(kind, binaries, &cluster.name, &endpoint, &data_dir, &token);
+        let mut words = words(kind, binaries, &cluster.name, &endpoint, &data_dir, &token);
+        words.extend(plan.clock_flag());
         private_dir(&data_dir)?;
         let netns = cluster.store_netns.clone();
         let process = Process::start(ledger, "store", &netns, &home.join("store.log"), &words)?;
@@ -207,13 +208,24 @@ impl Store {
         Ok(())
     }
 
-    /// Writes ten thousand keys that mean nothing: its revision rises by as many.
+    /// Writes a key that means nothing until the store's revision is above this one, and deletes it.
     ///
     /// # Errors
     ///
     /// When it does not answer.
-    pub fn raise_revision(&self, binaries: &Binaries) -> Result<()> {
-        self.ours(binaries, &["check", "datascale", "--load=s"]).map(|_| ())
+    pub fn raise_revision_above(&self, revision: u64) -> Result<()> {
+        let write = async {
+            let mut client = etcd_client::Client::connect([&self.endpoint], None).await?;
+            let mut reached = 0;
+            while reached <= revision {
+                let answer = client.put("filler", "", None).await?;
+                reached = answer.header().context("an answer has a header")?.revision().try_into()?;
+            }
+            client.delete("filler", None).await?;
+            Ok(())
+        };
+        Namespace::open(&self.netns)?
+            .enter(|| tokio::runtime::Builder::new_current_thread().enable_all().build()?.block_on(write))?
     }
 
     fn ours(&self, binaries: &Binaries, words: &[&str]) -> Result<String> {

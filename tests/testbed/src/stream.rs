@@ -53,6 +53,15 @@ impl Stream {
     ///
     /// When the port is taken or the connection is not made.
     pub fn start(name: &str, from: &Pod, to: &Pod, target: SocketAddr) -> Result<Self> {
+        Self::with_pace(name, from, to, target, PACE)
+    }
+
+    /// The same with this much time between two numbers.
+    ///
+    /// # Errors
+    ///
+    /// When the port is taken or the connection is not made.
+    pub fn with_pace(name: &str, from: &Pod, to: &Pod, target: SocketAddr, pace: Duration) -> Result<Self> {
         let any = if target.is_ipv6() { "[::]:0" } else { "0.0.0.0:0" };
         let mut listen: SocketAddr = any.parse().context("an address of ours")?;
         listen.set_port(target.port());
@@ -66,7 +75,7 @@ impl Stream {
         });
         let connected = from.enter(|| TcpStream::connect_timeout(&target, Duration::from_secs(30)))?;
         let client = connected.with_context(|| format!("{name}: connect to {target}"))?;
-        Ok(Self { accepted, client: Client::on(name, client)?, server })
+        Ok(Self { accepted, client: Client::with_pace(name, client, pace)?, server })
     }
 
     /// Lets the server break it off.
@@ -100,11 +109,15 @@ impl Client {
     ///
     /// When the socket refuses its options.
     pub fn on(name: &str, stream: TcpStream) -> Result<Self> {
+        Self::with_pace(name, stream, PACE)
+    }
+
+    fn with_pace(name: &str, stream: TcpStream, pace: Duration) -> Result<Self> {
         stream.set_nodelay(true)?;
         stream.set_read_timeout(Some(TIMEOUT))?;
         let stop = Arc::new(AtomicBool::new(false));
         let (stopped, name) = (Arc::clone(&stop), name.to_owned());
-        Ok(Self { stop, thread: std::thread::spawn(move || talk(name, stream, &stopped)) })
+        Ok(Self { stop, thread: std::thread::spawn(move || talk(name, stream, pace, &stopped)) })
     }
 
     /// Ends it after the echo that it waits for.
@@ -118,7 +131,7 @@ impl Client {
     }
 }
 
-fn talk(name: String, mut stream: TcpStream, stop: &AtomicBool) -> StreamReport {
+fn talk(name: String, mut stream: TcpStream, pace: Duration, stop: &AtomicBool) -> StreamReport {
     let mut report = StreamReport { name, echoed: 0, longest_gap: Duration::ZERO, broken: None };
     while !stop.load(Ordering::Relaxed) {
         let asked = Instant::now();
@@ -136,7 +149,7 @@ fn talk(name: String, mut stream: TcpStream, stop: &AtomicBool) -> StreamReport 
         }
         report.echoed += 1;
         report.longest_gap = report.longest_gap.max(asked.elapsed());
-        std::thread::sleep(PACE);
+        std::thread::sleep(pace);
     }
     report
 }

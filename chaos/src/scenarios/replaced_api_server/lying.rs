@@ -26,7 +26,7 @@ pub(crate) fn lies(run: &mut Run) -> Result<()> {
             said.context("the mirror has raised no alarm")
         })?;
         run.evidence(format!("the mirror of {READER}: {said}"));
-        std::thread::sleep(DOUBTED);
+        run.let_pass(DOUBTED)?;
         let left = mirrored(run)?;
         let lost: Vec<_> = before.keys().filter(|key| !left.contains_key(*key)).take(3).collect();
         ensure!(lost.is_empty(), "the mirror has deleted {lost:?}");

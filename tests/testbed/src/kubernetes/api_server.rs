@@ -110,8 +110,7 @@ impl KubeApiServer {
 
     /// Installs the CustomResourceDefinitions of Gateway API.
     pub fn install_gateway_api(&self) -> Result<()> {
-        let folder = super::tools::target()?.join("kubernetes/gateway-api");
-        for file in fs::read_dir(folder).context("`cargo xtask test` gets the definitions of Gateway API, with Go")? {
+        for file in super::gateway_api_definitions()? {
             let (path, body) =
                 ("/apis/apiextensions.k8s.io/v1/customresourcedefinitions", format!("@{}", file?.path().display()));
             self.request("POST", path, Some(&body))?;

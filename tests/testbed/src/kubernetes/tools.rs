@@ -20,5 +20,14 @@ pub fn program(name: &str) -> Result<String> {
     let target = target()?;
     let found =
         ["kubernetes/bin", "peers"].iter().map(|folder| target.join(folder).join(name)).find(|file| file.exists());
-    Ok(found.with_context(|| format!("{name} is missing: `cargo xtask test` installs it"))?.display().to_string())
+    Ok(found
+        .with_context(|| format!("{name} is missing: `cargo xtask test --peers` installs it"))?
+        .display()
+        .to_string())
+}
+
+/// The files with the CustomResourceDefinitions of Gateway API.
+pub fn gateway_api_definitions() -> Result<std::fs::ReadDir> {
+    let files = std::fs::read_dir(target()?.join("kubernetes/gateway-api"));
+    files.context("`cargo xtask test --peers` gets the definitions of Gateway API, with Go")
 }

@@ -71,6 +71,7 @@ impl Mesh {
         words.extend([part.to_owned(), format!("--cluster-name={}", cluster.name)]);
         words.push(format!("--cluster-id={}", cluster.id));
         words.extend_from_slice(flags);
+        words.extend(self.plan.clock_flag());
         let log = self.plan.dir.join(&cluster.name).join(format!("{part}.log"));
         self.spawn(&format!("{part} of {}", cluster.name), &cluster.store_netns, &log, &words)
     }

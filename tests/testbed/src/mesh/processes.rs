@@ -4,7 +4,6 @@ use std::fs;
 use std::time::Duration;
 
 use anyhow::{Context, Result};
-use serde_json::Value;
 
 use crate::{ClusterPlan, Mesh, NodePlan, process};
 
@@ -78,12 +77,7 @@ impl Mesh {
             if ended.is_err() {
                 return Ok(());
             }
-            let status = self.causeway(node, &["status", "-o", "json"]);
-            // A degraded agent exits with failure and still prints.
-            let text = status.unwrap_or_else(|error| error.to_string());
-            let start = text.find('{').with_context(|| text.clone())?;
-            let mut values = serde_json::Deserializer::from_str(&text[start..]).into_iter::<Value>();
-            let status = values.next().context("status is empty")??;
+            let status = node.api("/v1/healthz")?;
             let waiting = status["waiting-for"].as_array().context("status has no waiting-for")?;
             anyhow::ensure!(waiting.is_empty(), "waiting for {waiting:?}");
             Ok(())
@@ -107,7 +101,7 @@ impl Mesh {
 
     fn common_flags(&self, cluster: &ClusterPlan, service_account: &str) -> Result<Vec<String>> {
         let store = self.stores.get(&cluster.name).with_context(|| format!("{} has no store", cluster.name))?;
-        Ok(vec![
+        let mut flags = vec![
             format!("--cluster-name={}", cluster.name),
             format!("--cluster-id={}", cluster.id),
             format!("--kvstore-opt=etcd.address={},etcd.qps=1000", store.endpoint),
@@ -115,6 +109,8 @@ impl Mesh {
                 Some(server) => format!("--k8s-kubeconfig-path={}", server.kubeconfig(service_account)),
                 None => format!("--k8s-manifests={}", cluster.manifests.display()),
             },
-        ])
+        ];
+        flags.extend(self.plan.clock_flag());
+        Ok(flags)
     }
 }
