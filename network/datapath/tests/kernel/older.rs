@@ -1,7 +1,7 @@
 //! Nearly all of these tests again on older kernels, in virtual machines. `cargo xtask test --long` fetches the kernels.
 
 use crate::machine;
-use std::{fs, path::PathBuf};
+use std::{fs, path::PathBuf, process::Command};
 
 /// One test at a time, because some wait for packets and an emulated machine is slow. `explained` compares thousands of
 /// verdicts with user space's, which is no question of the kernel.
@@ -17,13 +17,29 @@ fn the_datapath_works_on_older_kernels() {
     trees.sort();
     assert!(!trees.is_empty(), "no kernel lies below {}", kernels.display());
     let arguments = format!("{TESTS} {}", std::env::var("CAUSEWAY_TEST_GUEST_FILTER").unwrap_or_default());
+    let listed =
+        Command::new(std::env::current_exe().unwrap()).arg("--list").args(arguments.split_whitespace()).output();
+    let chosen =
+        String::from_utf8_lossy(&listed.unwrap().stdout).lines().filter(|line| line.ends_with(": test")).count();
     for tree in trees {
         // The newest also has many CPUs.
         let cpus = if tree.ends_with("bookworm-backports") { 8 } else { 2 };
         let console = machine::run(&tree, &format!("-accel tcg,thread=multi -smp {cpus}"), &arguments);
         let said = |what: &str| console.lines().find(|line| line.contains(what)).map(str::trim).map(str::to_owned);
         let result = said("test result: ").unwrap_or_default();
-        assert!(result.contains("test result: ok"), "{}: {console}", tree.display());
+        assert!(have_all_passed(&result, chosen), "{}: not all of {chosen} tests passed: {console}", tree.display());
         println!("{}: {result}", said("kernel: ").unwrap_or_default());
     }
+}
+
+/// A guest that runs no test says "ok" too.
+fn have_all_passed(result: &str, chosen: usize) -> bool {
+    chosen > 0 && result.contains(&format!("test result: ok. {chosen} passed;"))
+}
+
+#[test]
+fn a_guest_that_runs_no_test_or_only_some_has_not_passed() {
+    let result = |passed: usize| format!("test result: ok. {passed} passed; 0 failed; 0 ignored");
+    assert!(have_all_passed(&result(7), 7));
+    assert!(!have_all_passed(&result(0), 0) && !have_all_passed(&result(0), 7) && !have_all_passed(&result(6), 7));
 }
