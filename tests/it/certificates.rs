@@ -8,8 +8,9 @@ use std::time::Duration;
 use anyhow::{Result, ensure};
 use testbed::{Binaries, wait_until};
 
+use crate::child::Child;
 use crate::interop::peer::{self, Peer};
-use crate::kvstoremesh::{Process, free_port, page};
+use crate::kvstoremesh::{free_port, page};
 
 const WITHIN: Duration = Duration::from_secs(30);
 
@@ -79,7 +80,7 @@ fn an_authority_is_rotated_while_a_stock_peer_is_connected() {
          --health-address=127.0.0.1 --health-port={health} --prometheus-serve-addr=127.0.0.1:{metrics}",
         "east/clustermesh-apiserver-server-cert"
     );
-    let _server = Process::start(&mut causeway(folder, &server), &folder.join("log"));
+    let _server = Child::start(&mut causeway(folder, &server), &folder.join("log"));
     wait_until("status and metrics tell the expiry", WITHIN, || {
         let (status, metrics) = (page(health, "/status")?, page(metrics, "/metrics")?);
         ensure!(status.contains("tls.crt (CN=clustermesh-apiserver.cilium.io) expires within 7 days"), "{status}");

@@ -157,7 +157,7 @@ fn the_whole_values_file_of_cilium_is_accepted() {
     go.args(["list", "-m", "-f", "{{.Dir}}", "github.com/cilium/cilium"]);
     let found = go.current_dir(concat!(env!("CARGO_MANIFEST_DIR"), "/interop/cilium-kvstore")).output();
     let Some(found) = found.ok().filter(|found| found.status.success()) else {
-        return println!("SKIP chart: Cilium's chart is in its module (cargo xtask test fetches it with Go)");
+        return println!("SKIP chart: Cilium's chart is in its module (cargo xtask test --peers fetches it with Go)");
     };
     with_helm(|| {
         let file = format!("{}/install/kubernetes/cilium/values.yaml", String::from_utf8_lossy(&found.stdout).trim());

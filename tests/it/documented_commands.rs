@@ -8,7 +8,8 @@ use std::time::{Duration, Instant};
 use etcd_client::Client;
 use testbed::Binaries;
 
-use crate::kvstoremesh::{Authority, Process, SOURCE, dump, free_port, page};
+use crate::child::Child;
+use crate::kvstoremesh::{Authority, SOURCE, dump, free_port, page};
 
 const DOCUMENT: &str = include_str!("../../docs/clustermesh.md");
 const WITHIN: Duration = Duration::from_secs(30);
@@ -56,7 +57,7 @@ fn the_documented_api_server_runs() {
 
         let store =
             format!("causeway kvstore serve --data-dir=store --listen-client-urls=http://127.0.0.1:{}", ports[0].1);
-        let _store = Process::start(&mut shell(folder.path(), &store), &folder.path().join("store.log"));
+        let _store = Child::start(&mut shell(folder.path(), &store), &folder.path().join("store.log"));
         let began = Instant::now();
         let mut client = loop {
             match Client::connect([format!("http://127.0.0.1:{}", ports[0].1)], None).await {
@@ -74,7 +75,7 @@ fn the_documented_api_server_runs() {
 
         let log = folder.path().join("log");
         let _server =
-            Process::start(&mut shell(folder.path(), &text("causeway clustermesh-apiserver clustermesh")), &log);
+            Child::start(&mut shell(folder.path(), &text("causeway clustermesh-apiserver clustermesh")), &log);
         let (port, path) = asked(&text("curl http://"));
         let status = loop {
             let status = page(port, &path).unwrap_or_default();

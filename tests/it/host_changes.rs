@@ -8,7 +8,7 @@ mod leaving;
 
 use anyhow::{Context, Result};
 
-use crate::hosts::steps::{refuses, run, says};
+use crate::hosts::steps::{on_hosts, refuses, says};
 use crate::hosts::{Host, Hosts};
 
 /// The command by which a host joins `alpha`.
@@ -25,37 +25,29 @@ while True:
 
 #[test]
 fn hosts_come_go_and_change() {
-    run(
-        "host-changes",
-        with_package,
-        &[
-            ("a cluster", begin),
-            ("a way out", pods_reach_the_outside),
-            ("endpoints by name", commands_take_an_endpoint_as_add_prints_it),
-            ("a name in use", clones::join_refuses_a_name_in_use),
-            ("a cloned disk", clones::a_cloned_disk_gets_neither_name_nor_range),
-            ("leave", leaving::a_host_leaves_at_once_and_without_an_alarm),
-            ("IPv6", ipv6::a_pool_is_added),
-            ("another address", first_host::it_gets_another_address),
-        ],
-    );
+    on_hosts(with_package)
+        .stage("a cluster", begin)
+        .stage("a way out", pods_reach_the_outside)
+        .stage("endpoints by name", commands_take_an_endpoint_as_add_prints_it)
+        .stage("a name in use", clones::join_refuses_a_name_in_use)
+        .stage("a cloned disk", clones::a_cloned_disk_gets_neither_name_nor_range)
+        .stage("leave", leaving::a_host_leaves_at_once_and_without_an_alarm)
+        .stage("IPv6", ipv6::a_pool_is_added)
+        .stage("another address", first_host::it_gets_another_address)
+        .run();
 }
 
 #[test]
 #[ignore = "needs --long: it waits for agents that do not answer, and sets up a cluster three times"]
 fn hosts_are_lost_and_replaced() {
-    run(
-        "host-changes",
-        with_package,
-        &[
-            ("a cluster", begin),
-            ("a clone of an earlier release", clones::ranges_without_a_name_go_back_to_their_node),
-            ("node remove", leaving::a_purged_host_is_removed_and_its_name_is_free),
-            ("another cluster", leaving::a_host_moves_to_another_cluster),
-            ("IPv6 without an IPv4 pool", ipv6::a_cluster_of_an_earlier_release_keeps_its_default_pool),
-            ("a dead first host", first_host::it_is_replaced_from_a_backup),
-        ],
-    );
+    on_hosts(with_package)
+        .stage("a cluster", begin)
+        .stage("a clone of an earlier release", clones::ranges_without_a_name_go_back_to_their_node)
+        .stage("node remove", leaving::a_purged_host_is_removed_and_its_name_is_free)
+        .stage("another cluster", leaving::a_host_moves_to_another_cluster)
+        .stage("IPv6 without an IPv4 pool", ipv6::a_cluster_of_an_earlier_release_keeps_its_default_pool)
+        .stage("a dead first host", first_host::it_is_replaced_from_a_backup)
+        .run();
 }
 
 fn with_package() -> Result<Hosts> {

@@ -4,18 +4,16 @@
 
 use std::io::{BufRead, BufReader};
 use std::path::Path;
-use std::process::{Child, Command, Stdio};
+use std::process::{Command, Stdio};
 use std::time::{Duration, Instant};
 
 use testbed::{Binaries, wait_until};
 
+use crate::child::Child;
 use crate::interop::peer::slow_binary;
 use crate::kvstoremesh::page;
 
 const TOKEN: &str = "trial";
-
-/// A process that is killed when dropped.
-struct Process(Child);
 
 #[derive(Clone, Copy, Debug)]
 enum Kind {
@@ -23,31 +21,11 @@ enum Kind {
     Etcd,
 }
 
-// === impl Process ===
-
-impl Process {
-    fn start(program: &Path, words: &[String], log: &Path) -> Self {
-        let log = std::fs::OpenOptions::new().create(true).append(true).open(log).unwrap();
-        let child = Command::new(program).args(words).stdout(log.try_clone().unwrap()).stderr(log).spawn();
-        Self(child.unwrap())
-    }
-
-    fn kill(&mut self) {
-        drop((self.0.kill(), self.0.wait()));
-    }
-}
-
-impl Drop for Process {
-    fn drop(&mut self) {
-        self.kill();
-    }
-}
-
 fn free_port() -> u16 {
     portpicker::pick_unused_port().expect("a port is free")
 }
 
-fn store(kind: Kind, port: u16, dir: &Path) -> Process {
+fn store(kind: Kind, port: u16, dir: &Path) -> Child {
     let (url, peer_url) = (format!("http://127.0.0.1:{port}"), format!("http://127.0.0.1:{}", free_port()));
     let mut words: Vec<String> = match kind {
         Kind::Embedded => vec!["kvstore".to_owned(), "serve".to_owned()],
@@ -65,11 +43,11 @@ fn store(kind: Kind, port: u16, dir: &Path) -> Process {
         Kind::Embedded => Binaries::beside_us().unwrap().causeway,
         Kind::Etcd => slow_binary("etcd-3.6.16"),
     };
-    Process::start(&program, &words, &dir.join("store.log"))
+    Child::start(Command::new(program).args(&words), &dir.join("store.log"))
 }
 
 /// One of several members, each with a port for clients and one for peers.
-fn member(at: usize, ports: &[[u16; 2]], dir: &Path) -> Process {
+fn member(at: usize, ports: &[[u16; 2]], dir: &Path) -> Child {
     let all: Vec<_> = (0..).zip(ports).map(|(at, [_, peer])| format!("m{at}=http://127.0.0.1:{peer}")).collect();
     let words = [
         "kvstore".to_owned(),
@@ -80,7 +58,7 @@ fn member(at: usize, ports: &[[u16; 2]], dir: &Path) -> Process {
         format!("--initial-advertise-peer-urls=http://127.0.0.1:{}", ports[at][1]),
         format!("--initial-cluster={}", all.join(",")),
     ];
-    Process::start(&Binaries::beside_us().unwrap().causeway, &words, &dir.join("store.log"))
+    Child::start(Command::new(Binaries::beside_us().unwrap().causeway).args(&words), &dir.join("store.log"))
 }
 
 /// Waits for a member that leads and has reached the revision.
@@ -94,7 +72,7 @@ fn leader(ports: &[[u16; 2]], revision: u64) -> usize {
     wait_until("the store goes on", Duration::from_secs(120), find).unwrap()
 }
 
-fn api_server(port: u16, stores: &[u16], dir: &Path) -> Process {
+fn api_server(port: u16, stores: &[u16], dir: &Path) -> Child {
     let stores: Vec<_> = stores.iter().map(|port| format!("http://127.0.0.1:{port}")).collect();
     // The server creates this key for its own certificate before it reads the key for signing tokens.
     let key = dir.join("certificates/apiserver.key");
@@ -113,10 +91,10 @@ fn api_server(port: u16, stores: &[u16], dir: &Path) -> Process {
         "--service-account-issuer=https://kubernetes.default.svc".to_owned(),
         "--service-cluster-ip-range=10.96.0.0/16".to_owned(),
     ];
-    Process::start(&slow_binary("kube-apiserver"), &words, &dir.join("api-server.log"))
+    Child::start(Command::new(slow_binary("kube-apiserver")).args(&words), &dir.join("api-server.log"))
 }
 
-fn client(port: u16) -> Child {
+fn client(port: u16) -> std::process::Child {
     Command::new(slow_binary("kube-client"))
         .args([format!("--server=https://127.0.0.1:{port}"), format!("--token={TOKEN}")])
         .stdout(Stdio::piped())

@@ -8,12 +8,14 @@ mod ours;
 use std::collections::BTreeMap;
 use std::io::{Read, Write};
 use std::path::{Path, PathBuf};
-use std::process::{Child, Command, Stdio};
+use std::process::Command;
 use std::time::{Duration, Instant};
 
 use base64::prelude::{BASE64_STANDARD, Engine};
 use etcd_client::{Certificate, Client, ConnectOptions, GetOptions, Identity, Permission, TlsOptions, UserAddOptions};
 use testbed::Binaries;
+
+use crate::child::Child;
 
 /// The keys that Cilium 1.20.2 wrote for cluster east, and its kvstoremesh's copy of them.
 pub(crate) const SOURCE: &str = include_str!("../../state/wire/testdata/apiserver-mode.txt");
@@ -22,32 +24,14 @@ const MIRROR: &str = include_str!("../../state/wire/testdata/kvstoremesh-mirror.
 const OBJECTS: &str = include_str!("../../clustermesh-apiserver/tests/it/east.yaml");
 const WITHIN: Duration = Duration::from_secs(60);
 
-/// A process that is killed when dropped.
-pub(crate) struct Process(Child);
-
 /// Creates certificates for this machine.
 pub(crate) struct Authority(testbed::Authority, PathBuf);
 
 /// A store that requires client certificates.
 struct Store {
-    process: Process,
+    process: Child,
     port: u16,
     dir: PathBuf,
-}
-
-// === impl Process ===
-
-impl Process {
-    pub(crate) fn start(command: &mut Command, log: &Path) -> Self {
-        let log = std::fs::OpenOptions::new().create(true).append(true).open(log).unwrap();
-        Self(command.stdin(Stdio::null()).stdout(log.try_clone().unwrap()).stderr(log).spawn().unwrap())
-    }
-}
-
-impl Drop for Process {
-    fn drop(&mut self) {
-        drop((self.0.kill(), self.0.wait()));
-    }
 }
 
 // === impl Authority ===
@@ -83,7 +67,7 @@ impl Store {
         Self { process, port, dir }
     }
 
-    fn spawn(authority: &Authority, dir: &Path, port: u16) -> Process {
+    fn spawn(authority: &Authority, dir: &Path, port: u16) -> Child {
         let (cert, key) = authority.issue("server");
         let mut command = Command::new(Binaries::beside_us().unwrap().causeway);
         command
@@ -93,7 +77,7 @@ impl Store {
             .arg(format!("--cert-file={}", cert.display()))
             .arg(format!("--key-file={}", key.display()))
             .arg(format!("--trusted-ca-file={}", authority.path().display()));
-        Process::start(&mut command, &dir.join("log"))
+        Child::start(&mut command, &dir.join("log"))
     }
 
     fn crash_and_start(&mut self, authority: &Authority) {
@@ -182,7 +166,7 @@ fn stock() -> PathBuf {
 
 /// Starts the kvstoremesh of cluster west and waits until it is ready. It copies the clusters in `mesh` into the store
 /// of `local.yaml`.
-async fn mirror(program: &Path, words: &[&str], dir: &Path, log: &Path) -> Process {
+async fn mirror(program: &Path, words: &[&str], dir: &Path, log: &Path) -> Child {
     let health = free_port();
     let mut command = Command::new(program);
     command
@@ -192,7 +176,7 @@ async fn mirror(program: &Path, words: &[&str], dir: &Path, log: &Path) -> Proce
         .arg(format!("--clustermesh-config={}", dir.join("mesh").display()))
         .arg(format!("--health-port={health}"))
         .arg(format!("--api-serve-addr=127.0.0.1:{}", free_port()));
-    let mirror = Process::start(&mut command, log);
+    let mirror = Child::start(&mut command, log);
     let began = Instant::now();
     while !is_ready(health) {
         let said = std::fs::read_to_string(log).unwrap_or_default();
@@ -244,7 +228,7 @@ fn stock_kvstoremesh_mirrors_what_our_api_server_makes_of_objects() {
         command
             .arg("--clustermesh-enable-mcs-api")
             .arg(format!("--k8s-manifests={}", dir.path().join("objects").display()));
-        let _east = Process::start(&mut command, &dir.path().join("east.log"));
+        let _east = Child::start(&mut command, &dir.path().join("east.log"));
         authority.client_file(&dir.path().join("mesh/east"), port, "remote");
         authority.client_file(&dir.path().join("local.yaml"), west.port, "admin-west");
         let _mirror = mirror(&program, &STOCK, dir.path(), &dir.path().join("kvstoremesh.log")).await;
@@ -286,7 +270,7 @@ fn an_api_server_mirrors_other_clusters_into_its_own_store() {
             .arg(format!("--clustermesh-config={}", dir.path().join("mesh").display()))
             .arg(format!("--api-serve-addr=127.0.0.1:{}", free_port()))
             .arg(format!("--k8s-manifests={}", dir.path().join("objects").display()));
-        let process = Process::start(&mut command, &dir.path().join("west/log"));
+        let process = Child::start(&mut command, &dir.path().join("west/log"));
         let west = Store { process, port, dir: dir.path().join("west") };
         let mut agent = west.client(&authority, "local-west").await;
         let began = Instant::now();

@@ -6,6 +6,7 @@ mod bootstrap;
 mod certificates;
 mod chaos;
 mod chart;
+mod child;
 mod cidr_policy;
 mod clsact;
 mod cni_gc;
@@ -52,6 +53,7 @@ mod secrets;
 mod servers;
 mod service_addresses;
 mod service_import;
+mod steps;
 mod store_switch;
 mod traffic;
 mod troubleshoot;
@@ -79,6 +81,11 @@ fn lock_machine(test: &str) -> Option<RwLockWriteGuard<'static, ()>> {
     }
     // Ignore a poisoned lock: a failed test has removed its mesh.
     Some(MACHINE.write().unwrap_or_else(PoisonError::into_inner))
+}
+
+/// Whether tests run in full. The line above each call says what that adds, and `cargo xtask test --long --list` prints it.
+fn is_long() -> bool {
+    std::env::var_os("CAUSEWAY_TEST_LONG").is_some()
 }
 
 /// Shares the machine with other tests that start no mesh.
@@ -127,6 +134,15 @@ fn mesh(plan: Plan) -> anyhow::Result<Mesh> {
     // Beside the mesh's folder, because that is deleted together with the mesh.
     let ledger = ledger(plan.dir.parent().unwrap_or(&plan.dir));
     Mesh::start(plan, Binaries::beside_us()?, &ledger, |line| println!("{line}"))
+}
+
+/// Steps on a mesh without pods. `change` adjusts the plan of so many clusters.
+fn on_mesh<'a>(folder: &'a Path, clusters: u32, change: impl Fn(&mut Plan) + 'a) -> steps::Steps<'a, Mesh> {
+    steps::Steps::on(move || {
+        let mut plan = plan(folder, clusters);
+        change(&mut plan);
+        mesh(plan)
+    })
 }
 
 fn ledger(folder: &Path) -> PathBuf {

@@ -1,6 +1,6 @@
 //! `clustermesh status`, `doctor` and `connectivity test` pass on a whole mesh, and name each planted fault.
 //!
-//! Without `--long` one fault is planted for each command, and a few of the connectivity tests run.
+//! Without `--long` a few faults are planted for each command, and a few of the connectivity tests run.
 
 mod connectivity;
 mod connectivity_faults;
@@ -19,58 +19,67 @@ use testbed::{Mesh, Plan, run, wait_until};
 const WITHIN: Duration = Duration::from_secs(60);
 
 #[test]
-fn a_whole_mesh_passes_and_a_blocked_tunnel_does_not() {
-    with_mesh(
-        "mesh diagnostics",
-        |_| {},
-        |mesh| {
-            status::every_node_is_listed(mesh)?;
-            is_healthy(mesh)?;
-            data_path::firewall(mesh)?;
-            connectivity::briefly(mesh)?;
-            status::a_stopped_agent_keeps_its_view(mesh)
-        },
-    );
+fn a_whole_mesh_passes_and_each_planted_fault_is_named() {
+    let folder = tempfile::tempdir().expect("a folder for the mesh");
+    let is_mended = |fault: fn(&Mesh) -> Result<()>| move |mesh: &mut Mesh| fault(mesh).and_then(|()| is_healthy(mesh));
+    crate::on_mesh(folder.path(), 2, |_| {})
+        .stage("a whole mesh", |mesh| status::every_node_is_listed(mesh).and_then(|()| is_healthy(mesh)))
+        .step("doctor: a firewall", data_path::firewall)
+        .step_mut("doctor: a small MTU", is_mended(data_path::mtu))
+        .step_mut("doctor: no forwarding", is_mended(data_path::forwarding))
+        // --long: the doctor finds a policy that blocks its probes.
+        .long_step("doctor: a policy", is_mended(data_path::pod))
+        // --long: the doctor finds replies that take another way.
+        .long_step("doctor: only handshakes pass", is_mended(data_path::pod_to_node))
+        // --long: the doctor finds a strict rp_filter.
+        .long_step("doctor: rp_filter", is_mended(data_path::rp_filter))
+        // --long: the doctor finds a node that is cut off.
+        .long_step("doctor: a lost node", is_mended(data_path::node))
+        .step_mut("connectivity test", connectivity::briefly)
+        .step_mut("connectivity test: faults", |mesh| connectivity_faults::find(mesh, connectivity_faults::FEW))
+        // --long: the connectivity test fails for nine more faults.
+        .long_step("connectivity test: more faults", |mesh| connectivity_faults::find(mesh, connectivity_faults::MORE))
+        .step_mut("a stopped agent and a lost store", status::a_stopped_agent_keeps_its_view)
+        .run();
 }
 
 #[test]
-#[ignore = "needs --long: it takes minutes"]
 fn the_doctor_names_the_layer_at_which_a_store_fails() {
+    let folder = tempfile::tempdir().expect("a folder for the mesh");
     let with_third_store = |plan: &mut Plan| {
-        let mut north = Plan::new(&plan.run_id, plan.dir.parent().unwrap_or(&plan.dir), 3).clusters.remove(2);
+        let mut north = Plan::new(&plan.run_id, folder.path(), 3).clusters.remove(2);
         north.nodes.clear();
         plan.clusters.push(north);
         plan.api_servers = true;
     };
-    with_mesh("doctor's stores", with_third_store, stores::every_layer);
+    crate::on_mesh(folder.path(), 2, with_third_store)
+        .stage("a whole mesh", is_healthy)
+        .step("the connection", stores::connection)
+        // --long: the doctor finds an API server that hangs.
+        .long_step("a paused API server", stores::paused)
+        // --long: the doctor finds what is wrong in a store's content, and waits for its heartbeat to age.
+        .long_step("the content", stores::content)
+        .run();
 }
 
 #[test]
-#[ignore = "needs --long: it takes minutes"]
-fn the_doctor_names_each_fault_of_the_data_path() {
-    with_mesh("doctor's data path", |_| {}, data_path::every_fault);
-}
-
-#[test]
-#[ignore = "needs --long: it takes a minute"]
+#[ignore = "needs --long: a mesh of its own for one fault"]
 fn the_doctor_names_the_closed_port_of_a_tunnel_without_its_device() {
+    let folder = tempfile::tempdir().expect("a folder for the mesh");
     let with_encapsulation = |plan: &mut Plan| plan.agent_flags.push("--enable-bpf-encapsulation".to_owned());
-    with_mesh("doctor's tunnel", with_encapsulation, data_path::firewall_that_tcp_skips);
+    crate::on_mesh(folder.path(), 2, with_encapsulation)
+        .step_mut("a firewall", data_path::firewall_that_tcp_skips)
+        .run();
 }
 
 #[test]
 #[ignore = "needs --long: it takes minutes"]
 fn every_connectivity_test_passes_across_nodes_and_clusters() {
+    let folder = tempfile::tempdir().expect("a folder for the mesh");
     // Without a cgroup, so that the agents leave the sockets of this machine alone.
     let flags = ["--kube-proxy-replacement", "--cgroup-root=/nonexistent", "--enable-host-firewall"];
     let with_features = |plan: &mut Plan| plan.agent_flags.extend(flags.map(str::to_owned));
-    with_mesh("connectivity", with_features, connectivity::completely);
-}
-
-#[test]
-#[ignore = "needs --long: it takes minutes"]
-fn the_connectivity_test_fails_for_each_planted_fault() {
-    with_mesh("connectivity faults", |_| {}, connectivity_faults::each);
+    crate::on_mesh(folder.path(), 2, with_features).step_mut("all tests", connectivity::completely).run();
 }
 
 #[test]
@@ -78,15 +87,6 @@ fn the_connectivity_test_fails_for_each_planted_fault() {
 fn installed_hosts_are_examined_with_the_rights_that_they_have() {
     let Some(_machine) = crate::lock_machine("installed diagnostics") else { return };
     installed::check().unwrap_or_else(|error| panic!("{error:#}"));
-}
-
-fn with_mesh(name: &str, change: impl FnOnce(&mut Plan), test: impl FnOnce(&mut Mesh) -> Result<()>) {
-    let Some(_machine) = crate::lock_machine(name) else { return };
-    let folder = tempfile::tempdir().expect("a folder for the mesh");
-    let mut plan = crate::plan(folder.path(), 2);
-    change(&mut plan);
-    let mut mesh = crate::mesh(plan).expect("the mesh comes up");
-    test(&mut mesh).unwrap_or_else(|error| panic!("{error:#}"));
 }
 
 /// Runs a command on a node. Returns whether it succeeded, and what it printed.

@@ -6,7 +6,7 @@ mod names;
 
 use anyhow::{Context, Result, bail};
 
-use crate::hosts::steps::{run, says};
+use crate::hosts::steps::{on_hosts, says};
 use crate::hosts::{Host, Hosts, package};
 
 const README: &str = include_str!("../../README.md");
@@ -27,36 +27,28 @@ spec: {endpointSelector: {matchLabels: {app: web}}, ingress: [{fromEndpoints: [{
 
 #[test]
 fn objects_names_and_containers_work_on_all_hosts() {
-    run(
-        "plain-hosts",
-        start,
-        &[
-            ("the README", follow_the_readme),
-            ("apply", applied::objects_reach_all_hosts),
-            ("a late host", applied::a_host_that_joins_has_them_at_once),
-            ("names", names::pods_find_services_and_other_names),
-            ("an empty store", applied::they_outlast_the_store),
-            ("delete", applied::a_delete_reaches_a_host_that_was_away),
-            ("containers", containers::follow_the_page),
-            ("a reboot", containers::come_back_after_a_reboot),
-        ],
-    );
+    on_hosts(start)
+        .stage("the README", follow_the_readme)
+        .stage("apply", applied::objects_reach_all_hosts)
+        .stage("a late host", applied::a_host_that_joins_has_them_at_once)
+        .stage("names", names::pods_find_services_and_other_names)
+        .stage("an empty store", applied::they_outlast_the_store)
+        .stage("delete", applied::a_delete_reaches_a_host_that_was_away)
+        .stage("containers", containers::follow_the_page)
+        .stage("a reboot", containers::come_back_after_a_reboot)
+        .run();
 }
 
 #[test]
 #[ignore = "needs --long: it restores a store, and waits for the doctor and for connections that policy denies"]
 fn directories_backups_and_dns_rules_work_with_them() {
-    run(
-        "plain-hosts",
-        start,
-        &[
-            ("the README", follow_the_readme),
-            ("apply", applied::objects_reach_all_hosts),
-            ("a backup", applied::they_are_in_backups),
-            ("directories", applied::doctor_says_where_directories_differ),
-            ("DNS rules", names::dns_rules_see_the_answers),
-        ],
-    );
+    on_hosts(start)
+        .stage("the README", follow_the_readme)
+        .stage("apply", applied::objects_reach_all_hosts)
+        .stage("a backup", applied::they_are_in_backups)
+        .stage("directories", applied::doctor_says_where_directories_differ)
+        .stage("DNS rules", names::dns_rules_see_the_answers)
+        .run();
 }
 
 fn start() -> Result<Hosts> {

@@ -38,7 +38,8 @@ struct Promised {
 
 #[test]
 fn acknowledged_writes_outlive_every_power_cut() {
-    let long = std::env::var("CAUSEWAY_TEST_LONG").is_ok_and(|value| value == "1");
+    // --long: all power cuts, instead of 40.
+    let long = crate::is_long();
     let rounds = if long { ALL } else { SHORT };
     let ran = on_a_lazy_disk(|files, dir| (cut(files, dir, rounds), files.syncs()));
     let Some((ran, syncs)) = ran else { return };

@@ -31,7 +31,8 @@ fn a_storm_of_returning_clusters_takes_no_address_and_delays_no_local_change() {
 }
 
 fn scenario(folder: &Path) -> Result<()> {
-    let long = std::env::var("CAUSEWAY_TEST_LONG").is_ok_and(|value| value == "1");
+    // --long: 255 clusters instead of 64.
+    let long = crate::is_long();
     let count = if long { CLUSTERS.1 } else { CLUSTERS.0 };
     let others = MockClusters { ids: 2..=count + 1, nodes: 4, pods: 5, identities: 10 };
     println!("ran {count} of {} clusters", CLUSTERS.1);

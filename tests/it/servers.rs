@@ -7,34 +7,32 @@ use std::time::{Duration, Instant};
 use anyhow::{Context, Result, ensure};
 use testbed::wait_until;
 
-use crate::hosts::steps::{refuses, run, says};
-use crate::hosts::{Host, Hosts};
+use crate::hosts::steps::{on_hosts, refuses, says};
+use crate::hosts::{Host, Hosts, WITHIN};
 
 const PAGE: &str = include_str!("../../docs/store-members.md");
 
 #[test]
 fn a_cluster_survives_its_first_server() {
-    run(
-        "servers",
-        start,
-        &[("a cluster", begin), ("three servers", grow), ("the first is lost", lose_the_first), ("replace", replace)],
-    );
+    on_hosts(start)
+        .stage("a cluster", begin)
+        .stage("three servers", grow)
+        .stage("the first is lost", lose_the_first)
+        .stage("replace", replace)
+        .stage("no majority", a_survivor_goes_on_alone)
+        .run();
 }
 
 #[test]
 #[ignore = "needs --long: it waits for servers that do not answer"]
 fn servers_share_secrets_leave_and_recover() {
-    run(
-        "servers",
-        start,
-        &[
-            ("a cluster", begin),
-            ("three servers", grow),
-            ("secrets", a_new_token_holds_on_every_server),
-            ("leave", a_server_leaves_and_returns),
-            ("no majority", the_last_one_goes_on),
-        ],
-    );
+    on_hosts(start)
+        .stage("a cluster", begin)
+        .stage("three servers", grow)
+        .stage("secrets", a_new_token_holds_on_every_server)
+        .stage("leave", a_server_leaves_and_returns)
+        .stage("no majority", the_last_one_goes_on)
+        .run();
 }
 
 fn start() -> Result<Hosts> {
@@ -90,6 +88,15 @@ fn lose_the_first(hosts: &Hosts) -> Result<()> {
 fn replace(hosts: &Hosts) -> Result<()> {
     follow(hosts, "Replace a server")?;
     has_voters(hosts.host("a4")?, &["a2", "a3", "a4"])
+}
+
+fn a_survivor_goes_on_alone(hosts: &Hosts) -> Result<()> {
+    hosts.host("a3")?.lose()?;
+    hosts.host("a4")?.lose()?;
+    follow(hosts, "After the loss of a majority")?;
+    let survivor = hosts.host("a2")?;
+    has_voters(survivor, &["a2"])?;
+    wait_until("a pod with new labels starts", WITHIN, || survivor.run(&add_pod("last")).map(drop))
 }
 
 fn a_new_token_holds_on_every_server(hosts: &Hosts) -> Result<()> {

@@ -6,27 +6,21 @@ mod invitation;
 use anyhow::{Context, Result, ensure};
 use testbed::wait_until;
 
+use crate::hosts::steps::on_hosts;
 use crate::hosts::{Host, Hosts, WITHIN};
-
-type Step = (&'static str, fn(&Hosts) -> Result<()>);
 
 #[test]
 fn two_clusters_are_joined_without_a_certificate_made_by_hand() {
-    let Some(_machine) = crate::lock_machine("joined") else { return };
-    let hosts = Hosts::with_package(&[("a1", 31), ("a2", 32), ("b1", 33)]).expect("the hosts start");
-    let steps: [Step; 8] = [
-        ("up", begin_both_clusters),
-        ("access and connect", each_direction_by_itself),
-        ("a second host", add_a_host),
-        ("docs/clustermesh.md", invitation::the_page_holds),
-        ("Hubble", hubble::a_relay_reads_its_cluster_and_those_that_allow_it),
-        ("refusals", invitation::what_does_not_fit_changes_nothing),
-        ("renewal", invitation::certificates_are_renewed_and_rotated),
-        ("disconnect", invitation::any_host_ends_the_mesh),
-    ];
-    for (name, step) in steps {
-        step(&hosts).context(name).unwrap_or_else(|error| panic!("{error:#}"));
-    }
+    on_hosts(|| Hosts::with_package(&[("a1", 31), ("a2", 32), ("b1", 33)]))
+        .stage("up", begin_both_clusters)
+        .stage("access and connect", each_direction_by_itself)
+        .stage("a second host", add_a_host)
+        .stage("docs/clustermesh.md", invitation::the_page_holds)
+        .stage("Hubble", hubble::a_relay_reads_its_cluster_and_those_that_allow_it)
+        .stage("refusals", invitation::what_does_not_fit_changes_nothing)
+        .stage("renewal", invitation::certificates_are_renewed_and_rotated)
+        .stage("disconnect", invitation::any_host_ends_the_mesh)
+        .run();
 }
 
 fn begin_both_clusters(hosts: &Hosts) -> Result<()> {

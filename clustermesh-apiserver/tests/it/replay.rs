@@ -191,7 +191,7 @@ impl Play {
 async fn ciliums_own_scripts_hold() {
     let Some(folder) = scripts() else {
         println!(
-            "SKIP ciliums_own_scripts_hold: no Go, or its module of Cilium is not there (cargo xtask test gets it)"
+            "SKIP ciliums_own_scripts_hold: no Go, or its module of Cilium is not there (cargo xtask test --peers gets it, with Go)"
         );
         assert!(std::env::var_os("CI").is_none(), "in CI nothing may be skipped");
         return;

@@ -11,13 +11,11 @@ mod store;
 use anyhow::{Context, Result};
 use serde_json::{Value, json};
 use testbed::kubernetes::{CHART, KubeApiServer};
-use testbed::{Binaries, Mesh};
+use testbed::{Binaries, Mesh, Plan};
 
 const APPS: &str = "/apis/apps/v1/namespaces/kube-system";
 const CORE: &str = "/api/v1/namespaces/kube-system";
 const NODES: &str = "/api/v1/nodes";
-
-type Step = (&'static str, fn(&Cluster) -> Result<()>);
 
 struct Cluster<'a> {
     mesh: &'a Mesh,
@@ -26,32 +24,29 @@ struct Cluster<'a> {
 
 #[test]
 fn a_release_goes_through_its_life() {
-    let Some(_machine) = crate::lock_machine("chart") else { return };
     let folder = tempfile::tempdir().expect("a temporary folder");
-    let flags = |words: &[&str]| words.iter().map(|word| (*word).to_owned()).collect();
-    let plan = testbed::Plan {
-        kubernetes: true,
-        agent_flags: flags(&["--ipam=cluster-pool"]),
-        operator_flags: flags(&["--cluster-pool-ipv4-cidr=10.96.0.0/16", "--cluster-pool-ipv6-cidr=fd88::/104"]),
-        ..crate::plan(folder.path(), 1)
+    let with_pools = |plan: &mut Plan| {
+        plan.kubernetes = true;
+        plan.agent_flags = vec!["--ipam=cluster-pool".to_owned()];
+        plan.operator_flags =
+            ["--cluster-pool-ipv4-cidr=10.96.0.0/16", "--cluster-pool-ipv6-cidr=fd88::/104"].map(str::to_owned).into();
     };
-    let mut mesh = crate::mesh(plan).expect("the mesh comes up");
-    agents::no_node_has_the_range_of_a_service(&mesh).unwrap_or_else(|error| panic!("{error:#}"));
-    agents::pods_outlive_a_new_name_and_id(&mut mesh).unwrap_or_else(|error| panic!("{error:#}"));
-    let cluster = Cluster { mesh: &mesh, api: &mesh.kubernetes["east"] };
-    let steps: &[Step] = &[
-        ("upgrade", store::a_pinned_store_is_set_free),
-        ("members", store::it_grows_and_keeps_its_data_through_losses),
-        ("API servers", lookups::auto_finds_an_address_that_lasts),
-        ("pool", lookups::the_default_pool_avoids_services_and_nodes_and_then_stays),
-        ("CRDs", definitions::cilium_can_take_them_back),
-        ("template", lookups::a_rendering_without_a_cluster_is_whole),
-        ("removal", removal::only_an_uninstall_cleans_and_the_authority_stays),
-        ("releases", released::an_upgrade_keeps_options_and_authorities),
-    ];
-    for (name, step) in steps {
-        step(&cluster).context(*name).unwrap_or_else(|error| panic!("{error:#}"));
-    }
+    crate::on_mesh(folder.path(), 1, with_pools)
+        .stage("ranges", agents::no_node_has_the_range_of_a_service)
+        .stage_mut("a new name", agents::pods_outlive_a_new_name_and_id)
+        .stage("upgrade", in_cluster(store::a_pinned_store_is_set_free))
+        .stage("members", in_cluster(store::it_grows_and_keeps_its_data_through_losses))
+        .stage("API servers", in_cluster(lookups::auto_finds_an_address_that_lasts))
+        .stage("pool", in_cluster(lookups::the_default_pool_avoids_services_and_nodes_and_then_stays))
+        .stage("CRDs", in_cluster(definitions::cilium_can_take_them_back))
+        .stage("template", in_cluster(lookups::a_rendering_without_a_cluster_is_whole))
+        .stage("removal", in_cluster(removal::only_an_uninstall_cleans_and_the_authority_stays))
+        .stage("releases", in_cluster(released::an_upgrade_keeps_options_and_authorities))
+        .run();
+}
+
+fn in_cluster(step: fn(&Cluster) -> Result<()>) -> impl Fn(&Mesh) -> Result<()> {
+    move |mesh| step(&Cluster { mesh, api: &mesh.kubernetes["east"] })
 }
 
 impl Cluster<'_> {

@@ -39,7 +39,8 @@ pub(super) struct Scene {
 
 impl Scene {
     pub(super) fn start(folder: &Path) -> Result<Self> {
-        let is_long = std::env::var("CAUSEWAY_TEST_LONG").is_ok_and(|value| value == "1");
+        // --long: a release build, the default limits, and rounds of 10 s for the delay.
+        let is_long = crate::is_long();
         let mut guards = vec!["--clustermesh-check-files=strict".to_owned()];
         guards.extend((!is_long).then(|| "--clustermesh-limits=nodes=500,addresses=3000,services=500".to_owned()));
         let mut plan = crate::plan(folder, 3);

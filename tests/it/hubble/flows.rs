@@ -10,6 +10,7 @@ use testbed::dns::{self, Server, Transport};
 use testbed::{PodSpec, wait_until};
 
 use super::Scene;
+use crate::traffic::drops::Reason;
 use crate::traffic::peer::{ANSWER, PORT, Peer};
 
 /// Both nodes name both ends, in both directions and families. The receiver's node sees the reply leave.
@@ -82,7 +83,7 @@ pub(super) fn verdicts(scene: &mut Scene) -> Result<()> {
     )?;
     let named = |name| json!([{"name": name, "namespace": "demo", "kind": "CiliumNetworkPolicy"}]);
     wait_until("both policies apply", SETTLE, || {
-        [22, 23].into_iter().try_for_each(|port| scene.client.is_dropped(scene.web.at(false, port)))?;
+        [22, 23].into_iter().try_for_each(|port| scene.client.is_dropped(scene.web.at(false, port), Reason::Policy))?;
         ensure!(!scene.flows("--to-port 23 --drop-reason-desc POLICY_DENY")?.is_empty());
         Ok(())
     })?;

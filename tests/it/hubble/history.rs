@@ -12,6 +12,7 @@ use testbed::wait_until;
 
 use super::Scene;
 use super::scene::CAPACITY;
+use crate::traffic::drops::Reason;
 
 /// A reader that stands still is told how many flows it has missed; the recorder does not wait for it.
 ///
@@ -77,7 +78,7 @@ pub(super) fn drops_outlive_ring_and_agent(scene: &mut Scene) -> Result<()> {
     let spec = json!({"endpointSelector": {"matchLabels": {"app": "client"}}, "enableDefaultDeny": {"egress": false},
         "egressDeny": [{"toPorts": [{"ports": [{"port": "7003"}]}]}]});
     scene.mesh.manifests("east")?.policy("demo", "remembered", &spec)?;
-    wait_until("the policy applies", SETTLE, || scene.client.is_dropped(scene.web.at(false, 7003)))?;
+    wait_until("the policy applies", SETTLE, || scene.client.is_dropped(scene.web.at(false, 7003), Reason::Policy))?;
     let drop = scene.flow("--to-port 7003 -t drop", &json!({"egress_denied_by": [{"name": "remembered"}]}))?;
     let is_found_once = |scene: &Scene| {
         let flags = format!("--since 6h --uuid {}", drop["uuid"]);

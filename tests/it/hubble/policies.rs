@@ -8,6 +8,7 @@ use testbed::demo::SETTLE;
 use testbed::wait_until;
 
 use super::Scene;
+use crate::traffic::drops::Reason;
 use crate::traffic::peer::PORT;
 
 /// The suggested policies pass their own test, change no recorded verdict, and in agents allow that traffic and no other.
@@ -36,7 +37,9 @@ pub(super) fn simulated_and_suggested(scene: &mut Scene) -> Result<()> {
 
     mesh.manifests("east")?.write("suggested.yaml", &suggested)?;
     let enforced = wait_until("only the recorded traffic passes", SETTLE, || {
-        client.is_dropped(web.at(false, 22)).and_then(|()| db.is_dropped(web.at(false, PORT)))?;
+        client
+            .is_dropped(web.at(false, 22), Reason::Policy)
+            .and_then(|()| db.is_dropped(web.at(false, PORT), Reason::Policy))?;
         wanted.into_iter().try_for_each(|to| client.connect(to).map(drop))
     });
     mesh.manifests("east")?.remove("suggested.yaml")?;

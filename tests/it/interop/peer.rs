@@ -30,7 +30,7 @@ pub(crate) fn binary(test: &str, name: &str) -> Option<PathBuf> {
     if path.exists() {
         return Some(path);
     }
-    println!("SKIP {test}: no target/peers/{name} (cargo xtask test builds it, with Go)");
+    println!("SKIP {test}: no target/peers/{name} (cargo xtask test --peers builds it, with Go)");
     assert!(std::env::var_os("CI").is_none(), "no target/peers/{name}, and in CI nothing may be skipped");
     None
 }

@@ -33,7 +33,8 @@ fn no_write_of_ours_breaks_a_rule_of_identities_beside_ciliums() {
     if peer::binary(test, "interop-cilium").is_none() {
         return;
     }
-    let full = std::env::var_os("CAUSEWAY_TEST_LONG").is_some();
+    // --long: the race with Cilium lasts 90 s instead of 12, and has a control run.
+    let full = crate::is_long();
     let time = if full { RACE } else { SHORT };
     if !full {
         println!("{test}: ran {} of {} s, without the control run", SHORT.as_secs(), RACE.as_secs());

@@ -96,7 +96,8 @@ pub(super) fn pairs(text: &str) -> std::collections::BTreeMap<String, String> {
 /// The kinds of store to test: the default one, or both if there is enough time.
 pub(super) fn kinds(test: &str) -> Vec<testbed::StoreKind> {
     use testbed::StoreKind::{Embedded, Etcd};
-    if std::env::var_os("CAUSEWAY_TEST_LONG").is_some() {
+    // --long: the tests with Cilium run on both kinds of store.
+    if crate::is_long() {
         return vec![Etcd, Embedded];
     }
     println!("{test}: ran 1 of 2 kinds of store (--long runs both)");

@@ -76,6 +76,16 @@ pub(super) fn start_shop(mesh: &mut Mesh, cluster: &str) -> Result<()> {
     Ok(())
 }
 
+/// A client, and a Service with one backend.
+pub(super) fn a_shop_opens(mesh: &mut Mesh) -> Result<()> {
+    start(mesh, "east", "client", false)?;
+    start_shop(mesh, "east")?;
+    let spec = json!({"ports": [{"port": 80, "targetPort": PORT}]});
+    api(mesh)
+        .apply(SERVICES, &json!({"apiVersion": "v1", "kind": "Service", "metadata": {"name": "shop"}, "spec": spec}))?;
+    add_slice(mesh, "east", "shop")
+}
+
 pub(super) fn a_canary_moves_to_another_cluster_which_dies(mesh: &mut Mesh) -> Result<()> {
     start(mesh, "east", "client", false)?;
     ["east", "west"].iter().try_for_each(|cluster| start_shop(mesh, cluster))?;

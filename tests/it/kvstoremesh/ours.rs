@@ -14,7 +14,8 @@ use std::time::{Duration, Instant};
 use etcd_client::{Client, GetOptions};
 use testbed::Binaries;
 
-use super::{Process, SOURCE, WITHIN, dump, free_port, is_ready};
+use super::{SOURCE, WITHIN, dump, free_port, is_ready};
+use crate::child::Child;
 use crate::interop::peer::{self, Peer};
 
 /// A false address that Cilium's agents accept from a remote cluster, because its identity is that of the world.
@@ -29,13 +30,13 @@ const ATTACKS: [(&str, &str); 4] = [
 ];
 
 /// Starts an embedded store without TLS.
-async fn store(folder: &Path) -> (Process, String, Client) {
+async fn store(folder: &Path) -> (Child, String, Client) {
     std::fs::create_dir_all(folder).unwrap();
     let url = format!("http://127.0.0.1:{}", free_port());
     let mut command = Command::new(Binaries::beside_us().unwrap().causeway);
     command.args(["kvstore", "serve"]).arg(format!("--data-dir={}", folder.join("data").display()));
     command.arg(format!("--listen-client-urls={url}"));
-    let process = Process::start(&mut command, &folder.join("log"));
+    let process = Child::start(&mut command, &folder.join("log"));
     let began = Instant::now();
     loop {
         if let Ok(mut client) = Client::connect([&url], None).await
@@ -49,7 +50,7 @@ async fn store(folder: &Path) -> (Process, String, Client) {
 }
 
 /// Starts a mirror of east from `source` to `own`, and waits until it is ready.
-async fn mirror(program: &Path, flags: &[&str], folder: &Path, source: &str, own: &str) -> Process {
+async fn mirror(program: &Path, flags: &[&str], folder: &Path, source: &str, own: &str) -> Child {
     let mesh = folder.join("mesh");
     std::fs::create_dir_all(&mesh).unwrap();
     std::fs::write(mesh.join("east"), format!("endpoints:\n- {source}\n")).unwrap();
@@ -63,7 +64,7 @@ async fn mirror(program: &Path, flags: &[&str], folder: &Path, source: &str, own
         .arg(format!("--clustermesh-config={}", mesh.display()))
         .arg(format!("--health-port={health}"))
         .arg(format!("--api-serve-addr=127.0.0.1:{}", free_port()));
-    let process = Process::start(&mut command, &log);
+    let process = Child::start(&mut command, &log);
     let began = Instant::now();
     while !is_ready(health) {
         let said = std::fs::read_to_string(&log).unwrap_or_default();

@@ -11,7 +11,30 @@ use super::{block, expect, set_port_mtu, shell, unblock};
 type Plant = fn(&mut Mesh, bool) -> Result<()>;
 
 /// What is broken, the test that must notice it, and a part of what that says.
-const FAULTS: [(&str, Plant, &str, &str); 12] = [
+type Fault = (&'static str, Plant, &'static str, &'static str);
+
+pub(super) const FEW: &[Fault] = &[
+    (
+        "the DNS proxy gets no query",
+        |mesh, is| firewall(mesh, is, "east-1", "prerouting", "udp dport 53"),
+        "dns-only",
+        "pod-to-dns",
+    ),
+    (
+        "the network's MTU is too small",
+        |mesh, is| set_port_mtu(mesh, if is { 1400 } else { 1500 }),
+        "health",
+        "bytes are lost",
+    ),
+    (
+        "a stray policy allows",
+        |mesh, is| policy(mesh, is, json!({"egress": [{"toEntities": ["all"]}]})),
+        "client-egress",
+        "the policy forbids it",
+    ),
+];
+
+pub(super) const MORE: &[Fault] = &[
     (
         "the tunnel is blocked",
         |mesh, is| firewall(mesh, is, "west-1", "input", "udp dport 8472"),
@@ -31,18 +54,6 @@ const FAULTS: [(&str, Plant, &str, &str); 12] = [
         "pod-to-cidr",
     ),
     (
-        "the DNS proxy gets no query",
-        |mesh, is| firewall(mesh, is, "east-1", "prerouting", "udp dport 53"),
-        "dns-only",
-        "pod-to-dns",
-    ),
-    (
-        "the network's MTU is too small",
-        |mesh, is| set_port_mtu(mesh, if is { 1400 } else { 1500 }),
-        "health",
-        "bytes are lost",
-    ),
-    (
         "a node is cut off",
         |mesh, is| mesh.network.set_port(&mesh.node("east-2")?.uplink, !is),
         "health",
@@ -55,12 +66,6 @@ const FAULTS: [(&str, Plant, &str, &str); 12] = [
         "client -> echo-same-node",
     ),
     (
-        "a stray policy allows",
-        |mesh, is| policy(mesh, is, json!({"egress": [{"toEntities": ["all"]}]})),
-        "client-egress",
-        "the policy forbids it",
-    ),
-    (
         "policies are only audited",
         |mesh, is| agent(mesh, is, "--policy-audit-mode"),
         "all-ingress-deny-knp",
@@ -71,9 +76,9 @@ const FAULTS: [(&str, Plant, &str, &str); 12] = [
     ("the other cluster is not connected", disconnect, "no-policies", "knows no echo pod of cluster west"),
 ];
 
-pub(super) fn each(mesh: &mut Mesh) -> Result<()> {
-    let _served = serve(mesh, "west-1")?;
-    for (fault, plant, test, said) in FAULTS {
+pub(super) fn find(mesh: &mut Mesh, faults: &[Fault]) -> Result<()> {
+    let mut served = serve(mesh, "west-1")?;
+    for &(fault, plant, test, said) in faults {
         let command = format!("{TEST} --multi-cluster=west --verbose --test=^{test}$");
         let passes =
             |mesh: &Mesh| testbed::wait_until(test, super::WITHIN, || expect(mesh, &command, true, &["All 1 tests"]));
@@ -84,7 +89,7 @@ pub(super) fn each(mesh: &mut Mesh) -> Result<()> {
         plant(mesh, false).context(fault)?;
         passes(mesh).with_context(|| format!("after the repair of: {fault}"))?;
     }
-    Ok(())
+    served.stop()
 }
 
 fn firewall(mesh: &Mesh, is_broken: bool, node: &str, hook: &str, packets: &str) -> Result<()> {

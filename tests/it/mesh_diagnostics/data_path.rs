@@ -31,16 +31,7 @@ pub(super) fn firewall_that_tcp_skips(mesh: &mut Mesh) -> Result<()> {
     is_healthy(mesh)
 }
 
-pub(super) fn every_fault(mesh: &mut Mesh) -> Result<()> {
-    is_healthy(mesh)?;
-    for fault in [mtu, pod, pod_to_node, forwarding, rp_filter, node] {
-        fault(mesh)?;
-        is_healthy(mesh)?;
-    }
-    Ok(())
-}
-
-fn mtu(mesh: &Mesh) -> Result<()> {
+pub(super) fn mtu(mesh: &Mesh) -> Result<()> {
     set_port_mtu(mesh, 1400)?;
     // A veth takes 4 bytes more than its MTU, for a VLAN tag.
     let finding = finds(mesh, "mtu", "east", "up to 1450 bytes, but only 1354 pass")?;
@@ -48,7 +39,7 @@ fn mtu(mesh: &Mesh) -> Result<()> {
     set_port_mtu(mesh, 1500)
 }
 
-fn pod(mesh: &Mesh) -> Result<()> {
+pub(super) fn pod(mesh: &Mesh) -> Result<()> {
     let policy = json!({
         "apiVersion": "cilium.io/v2", "kind": "CiliumClusterwideNetworkPolicy", "metadata": {"name": "planted"},
         "spec": {"endpointSelector": {}, "egress": [{}]},
@@ -60,19 +51,19 @@ fn pod(mesh: &Mesh) -> Result<()> {
 }
 
 /// Handshakes pass and data does not, as when replies take another way than requests.
-fn pod_to_node(mesh: &Mesh) -> Result<()> {
+pub(super) fn pod_to_node(mesh: &Mesh) -> Result<()> {
     block(mesh, "east-2", "input", "ip saddr 10.0.0.0/8 tcp dport 4240 tcp flags != syn")?;
     finds(mesh, "pod", "east", "over TCP, but its pods do not")?;
     unblock(mesh, "east-2")
 }
 
-fn forwarding(mesh: &Mesh) -> Result<()> {
+pub(super) fn forwarding(mesh: &Mesh) -> Result<()> {
     shell(mesh, "east-2", "sysctl -w net.ipv4.ip_forward=0")?;
     fix(mesh, "east-2", &finds(mesh, "pod", "east", "IP forwarding is off")?)
 }
 
 /// east-1 routes to west-2 through another device than the one on which the packets of west-2 arrive.
-fn rp_filter(mesh: &Mesh) -> Result<()> {
+pub(super) fn rp_filter(mesh: &Mesh) -> Result<()> {
     let other = mesh.node("west-2")?.ipv4;
     let detour = format!(
         "ip link add detour type veth peer name detour2; ip link set detour up; \
@@ -84,7 +75,7 @@ fn rp_filter(mesh: &Mesh) -> Result<()> {
     shell(mesh, "east-1", "ip link delete detour").map(drop)
 }
 
-fn node(mesh: &Mesh) -> Result<()> {
+pub(super) fn node(mesh: &Mesh) -> Result<()> {
     let port = &mesh.node("east-2")?.uplink;
     mesh.network.set_port(port, false)?;
     finds(mesh, "node", "east", "east/east-2")?;

@@ -36,11 +36,9 @@ pub(super) fn a_stopped_agent_keeps_its_view(mesh: &mut Mesh) -> Result<()> {
         false,
         &["east-2 it does not answer within 6s", "systemctl restart causeway-agent"],
     )?;
-    if is_long() {
-        wait_until("the agent counts as stopped", WITHIN, || {
-            expect(mesh, "clustermesh status --all-nodes", false, &["Nodes: 1/2", "east-2 stopped west yes yes"])
-        })?;
-    }
+    wait_until("the agent counts as stopped", WITHIN, || {
+        expect(mesh, "clustermesh status --all-nodes", false, &["Nodes: 1/2", "east-2 stopped west yes yes"])
+    })?;
     // The exit code of earlier versions is about this node alone.
     expect(mesh, "clustermesh status", true, &["east-2"])?;
     expect(
@@ -58,14 +56,7 @@ pub(super) fn a_stopped_agent_keeps_its_view(mesh: &mut Mesh) -> Result<()> {
         true,
         &["west: ready", "the views of other nodes are not known", "east-1 running west yes yes"],
     )?;
-    if is_long() {
-        expect(mesh, "clustermesh status --all-nodes", false, &[])?;
-        finds(mesh, "tcp", "east", "Connection refused")?;
-        finds(mesh, "agent", "east", "the other nodes cannot be asked")?;
-    }
-    Ok(())
-}
-
-fn is_long() -> bool {
-    std::env::var_os("CAUSEWAY_TEST_LONG").is_some()
+    expect(mesh, "clustermesh status --all-nodes", false, &[])?;
+    finds(mesh, "tcp", "east", "Connection refused")?;
+    finds(mesh, "agent", "east", "the other nodes cannot be asked").map(drop)
 }

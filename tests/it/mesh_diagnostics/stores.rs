@@ -9,18 +9,15 @@ use testbed::{Authority, Mesh, authority_file, wait_until};
 
 use super::{WITHIN, expect, finds, is_healthy};
 
-pub(super) fn every_layer(mesh: &mut Mesh) -> Result<()> {
-    is_healthy(mesh)?;
-    connection(mesh)?;
+pub(super) fn paused(mesh: &mut Mesh) -> Result<()> {
     mesh.api_servers.get_mut("east").context("no API server")?.pause()?;
     finds(mesh, "store", "west", "TLS: no answer")?;
     mesh.api_servers.get_mut("east").context("no API server")?.resume()?;
-    content(mesh)?;
     is_healthy(mesh)
 }
 
 /// Changes one thing at a time in the client file.
-fn connection(mesh: &Mesh) -> Result<()> {
+pub(super) fn connection(mesh: &Mesh) -> Result<()> {
     let (east, ours) = (mesh.cluster("east")?, mesh.plan.dir.join("certificates"));
     let (file, strangers) = (east.mesh.join("west"), mesh.plan.dir.join("strangers"));
     let good = fs::read_to_string(&file)?;
@@ -45,7 +42,7 @@ fn connection(mesh: &Mesh) -> Result<()> {
 }
 
 /// Fills the store of north step by step.
-fn content(mesh: &mut Mesh) -> Result<()> {
+pub(super) fn content(mesh: &mut Mesh) -> Result<()> {
     let file = mesh.cluster("east")?.mesh.join("north");
     fs::write(&file, format!("endpoints:\n- {}\n", mesh.stores["north"].endpoint))?;
     finds(mesh, "configuration", "north", "has not written its configuration")?;
@@ -79,5 +76,6 @@ fn content(mesh: &mut Mesh) -> Result<()> {
         expect(mesh, "clustermesh status --all-nodes", false, &["north yes yes 9"])
     })?;
     finds(mesh, "staleness", "north", "no heartbeat")?;
-    Ok(fs::remove_file(file)?)
+    fs::remove_file(file)?;
+    is_healthy(mesh)
 }

@@ -7,18 +7,19 @@ use testbed::{Authority, wait_until};
 
 use super::{add_pod, follow_page, start};
 use crate::hosts::Hosts;
-use crate::hosts::steps::{refuses, run, says};
+use crate::hosts::steps::{on_hosts, refuses, says};
 
 const PAGE: &str = include_str!("../../../docs/store.md");
 const FILES: &str = "--etcd-cafile=/mnt/ca.crt --etcd-certfile=/mnt/client.crt --etcd-keyfile=/mnt/client.key";
 
 #[test]
 fn a_cluster_on_an_etcd_survives_its_first_server() {
-    run(
-        "own etcd",
-        start,
-        &[("etcd", start_etcd), ("wrong options", refuse), ("a cluster", begin), ("a loss", lose_the_first)],
-    );
+    on_hosts(start)
+        .stage("etcd", start_etcd)
+        .stage("wrong options", refuse)
+        .stage("a cluster", begin)
+        .stage("a loss", lose_the_first)
+        .run();
 }
 
 /// Members have the names of their hosts.

@@ -25,7 +25,7 @@ pub(super) fn an_address_from_a_pool_moves_when_its_node_dies(cluster: &mut Clus
     cluster.outside.connect(cluster.nodes[0].at(false, 32_767)).context("the assigned node port")?;
     let health = format!("curl -fsS --noproxy '*' http://{}", cluster.nodes[0].at(false, 32_766));
     wait_until("the assigned health check port answers", SETTLE, || cluster.outside.run(&health))?;
-    cluster.outside.is_dropped(addresses[0]).context("control: nobody announces it yet")?;
+    cluster.outside.gets_no_answer(addresses[0]).context("control: nobody announces it yet")?;
 
     let policy =
         |nodes| json!({"loadBalancerIPs": true, "interfaces": ["^eth[0-9]"], "nodeSelector": {"matchLabels": nodes}});
@@ -34,7 +34,8 @@ pub(super) fn an_address_from_a_pool_moves_when_its_node_dies(cluster: &mut Clus
     let answers = |cluster: &Cluster, pod: &str| {
         addresses.iter().try_for_each(|to| {
             wait_until(&format!("{pod} answers at {to}"), SETTLE * 3, || {
-                ensure!(cluster.outside.is_dropped(*to).is_err() && cluster.outside.connect(*to)?.server == pod);
+                cluster.outside.gets_an_answer(*to)?;
+                ensure!(cluster.outside.connect(*to)?.server == pod);
                 Ok(())
             })
         })
@@ -60,7 +61,7 @@ pub(super) fn an_address_from_a_pool_moves_when_its_node_dies(cluster: &mut Clus
     cluster.mesh.network.set_port(&cluster.mesh.node("east-1")?.uplink, false)?;
     wait_until("a node without its agent falls silent", SETTLE, || {
         cluster.outside.run("ip neigh flush dev eth0")?;
-        addresses.iter().try_for_each(|to| cluster.outside.is_dropped(*to))
+        addresses.iter().try_for_each(|to| cluster.outside.gets_no_answer(*to))
     })
 }
 
@@ -96,6 +97,6 @@ pub(super) fn go_on_without_the_agent(cluster: &mut Cluster) -> Result<()> {
     cluster.delete("CiliumL2AnnouncementPolicy")?;
     wait_until("the node falls silent", SETTLE, || {
         cluster.sites[0].router.run("ip neigh flush all")?;
-        addresses.iter().try_for_each(|to| cluster.sites[0].router.is_dropped(*to))
+        addresses.iter().try_for_each(|to| cluster.sites[0].router.gets_no_answer(*to))
     })
 }

@@ -8,6 +8,7 @@ use serde_json::{Value, json};
 use testbed::{Authority, Mesh, Plan, PodSpec, authority_file, wait_until};
 
 use super::peer::{PORT, Peer};
+use crate::traffic::drops::Reason;
 
 const CONVERGE: Duration = Duration::from_secs(60);
 
@@ -151,7 +152,7 @@ impl Scene {
         for ((client, passes), ipv6) in self.clients.iter().zip(passes).flat_map(|it| [(it, false), (it, true)]) {
             let to = self.server.at(ipv6, PORT);
             wait_until(&format!("from {}: {passes}", client.ip(ipv6)), CONVERGE, || {
-                if passes { client.connect(to)?.echo() } else { client.is_dropped(to) }
+                if passes { client.connect(to)?.echo() } else { client.is_dropped(to, Reason::NotAuthenticated) }
             })?;
         }
         Ok(())

@@ -57,7 +57,7 @@ pub(super) fn prepare_for_xdp(cluster: &Cluster) -> Result<()> {
 }
 
 pub(super) fn xdp(cluster: &Cluster, ipv6: bool) -> Result<()> {
-    let forwarded = || cluster.metric("cilium_forward_bytes_total{direction=\"SERVICE\"}");
+    let forwarded = || cluster.metrics()?.counted("cilium_forward_bytes_total", "SERVICE");
     let far = cluster.service(ipv6, "app=far", &json!({"type": "LoadBalancer"}))?;
     let connection = cluster.outside.exchange(far.balancer)?;
     let before = forwarded()?;
@@ -76,7 +76,7 @@ pub(super) fn xdp_with_jumbo_frames(cluster: &Cluster, ipv6: bool) -> Result<()>
     testbed::run(&cluster.mesh.plan.underlay, &["sh", "-ec", ports])?;
     [first, second, outside].iter().try_for_each(|host| host.run("ip link set eth0 mtu 9000").map(drop))?;
     outside.run("ethtool -K eth0 tx off")?;
-    let forwarded = || cluster.metric("cilium_forward_bytes_total{direction=\"SERVICE\"}");
+    let forwarded = || cluster.metrics()?.counted("cilium_forward_bytes_total", "SERVICE");
     let socket = outside.udp(cluster.service(ipv6, "app=far", &json!({"type": "LoadBalancer"}))?.balancer)?;
     let (sent, mut back) = (pattern(8900), vec![0; 9000]);
     wait_until("XDP forwards a jumbo frame each way", SETTLE * 3, || {

@@ -13,47 +13,43 @@ use serde_json::{Value, json};
 use testbed::Mesh;
 use testbed::router::Router;
 
-use super::cluster::Cluster;
+use super::cluster::{Cluster, OWN_CGROUP};
 use super::local_redirects;
 use super::peer::Peer;
+use crate::steps::Steps;
 
 const PAGE: &str = include_str!("../../../docs/bgp.md");
 const WITHIN: Duration = Duration::from_secs(30);
 
 #[test]
 fn clients_behind_three_routers_reach_pods_and_services_and_caches_answer_locally() {
-    let Some(_machine) = crate::lock_machine("traffic") else { return };
-    let cgroup = testbed::Cgroup::enter().expect("a cgroup for this test");
-    let root = format!("--cgroup-root={}", cgroup.path().display());
-    let mut cluster = Cluster::start(&[
+    let flags = [
         "--enable-bgp-control-plane",
         "--enable-local-redirect-policy",
         "--routing-mode=native",
         "--auto-direct-node-routes",
         "--kube-proxy-replacement",
         "--bpf-lb-external-clusterip",
-        &root,
-    ])
-    .expect("the cluster comes up");
-    routers::all(&mut cluster)
-        .and_then(|()| local_redirects::all(&mut cluster))
-        .unwrap_or_else(|error| panic!("{error:#}"));
+        OWN_CGROUP,
+    ];
+    Steps::on(|| Cluster::start(&flags))
+        .step_mut("routers", routers::all)
+        .step_mut("caches", local_redirects::all)
+        .run();
 }
 
 #[test]
 fn sessions_have_passwords_hops_filters_and_no_numbers_beside_kube_proxy() {
-    let Some(_machine) = crate::lock_machine("traffic") else { return };
-    let cgroup = testbed::Cgroup::enter().expect("a cgroup for this test");
-    let root = format!("--cgroup-root={}", cgroup.path().display());
     let flags = [
         "--enable-bgp-control-plane",
         "--enable-local-redirect-policy",
         "--lrp-address-matcher-cidrs=192.168.240.0/24,fd00:240::/64",
-        &root,
+        OWN_CGROUP,
     ];
-    let mut cluster = Cluster::start(&flags).expect("the cluster comes up");
-    super::check(&cluster, &[("redirected addresses", local_redirects::an_address_leads_to_a_local_pod)]);
-    sessions::all(&mut cluster).unwrap_or_else(|error| panic!("{error:#}"));
+    Steps::on(|| Cluster::start(&flags))
+        .in_both_families("redirected addresses", local_redirects::an_address_leads_to_a_local_pod)
+        .step_mut("sessions", sessions::all)
+        .run();
 }
 
 #[test]

@@ -7,10 +7,14 @@ use std::path::PathBuf;
 use anyhow::{Context, Result, ensure};
 use serde_json::{Value, json};
 use testbed::demo::SETTLE;
-use testbed::{Mesh, Plan, PodSpec, wait_until};
+use testbed::{Cgroup, Mesh, Metrics, Plan, PodSpec, wait_until};
 
 use super::peer::{PORT, Peer};
 use super::site::Site;
+use crate::steps::Steps;
+
+/// Among the flags, this gives the agents a cgroup of the test for the sockets that they balance.
+pub(super) const OWN_CGROUP: &str = "--cgroup-root";
 
 /// It leads to the pod `near`.
 pub(super) const HOST_PORT: u16 = 8443;
@@ -28,9 +32,12 @@ pub(super) struct Cluster {
     pub(super) outside: Peer,
     /// Networks that tests connect to nodes.
     pub(super) sites: Vec<Site>,
+    /// Web servers that a stage has started for the steps after it.
+    pub(super) servers: Vec<testbed::http::Server>,
     pub(super) mesh: Mesh,
     ip_masq_file: PathBuf,
     services: Cell<u16>,
+    _cgroup: Option<Cgroup>,
     _folder: tempfile::TempDir,
 }
 
@@ -72,7 +79,12 @@ impl Cluster {
         let ip_masq_file = folder.path().join("ip-masq-agent");
         std::fs::write(&ip_masq_file, "nonMasqueradeCIDRs: []")?;
         let file = format!("--ip-masq-agent-config-path={}", ip_masq_file.display());
-        let agent_flags = flags.iter().chain(&["--enable-ip-masq-agent", &file]).map(ToString::to_string).collect();
+        let cgroup = flags.contains(&OWN_CGROUP).then(Cgroup::enter).transpose()?;
+        let with_value = |flag: &&str| match &cgroup {
+            Some(cgroup) if *flag == OWN_CGROUP => format!("{flag}={}", cgroup.path().display()),
+            _ => (*flag).to_owned(),
+        };
+        let agent_flags = flags.iter().chain(&["--enable-ip-masq-agent", &file]).map(with_value).collect();
         let usual = crate::plan(folder.path(), 1);
         let clusters = Plan::of_one_cluster(&usual.run_id, folder.path(), nodes).clusters;
         let is_for_both =
@@ -117,7 +129,20 @@ impl Cluster {
         }
         // The first cluster IP is the API server's.
         let services = Cell::new(kubernetes.into());
-        Ok(Self { client, near, far, nodes, outside, sites: Vec::new(), mesh, ip_masq_file, services, _folder: folder })
+        Ok(Self {
+            client,
+            near,
+            far,
+            nodes,
+            outside,
+            sites: Vec::new(),
+            servers: Vec::new(),
+            mesh,
+            ip_masq_file,
+            services,
+            _cgroup: cgroup,
+            _folder: folder,
+        })
     }
 
     /// Adds a Service for the pods with a label such as `app=far`. `more` has further fields of its spec, or `annotations`.
@@ -150,7 +175,7 @@ impl Cluster {
         }
         // An agent may write a frontend before its selector has found the backends.
         let has_backends = !["", "app=nobody"].contains(&label);
-        self.wait_for(&service, if has_backends { "slot 1" } else { "" })?;
+        self.wait_for(&service, |backends| !has_backends || !backends.is_empty())?;
         Ok(service)
     }
 
@@ -178,7 +203,7 @@ impl Cluster {
             Some(api) => drop(api.apply("/apis/discovery.k8s.io/v1/namespaces/demo/endpointslices", &slice)?),
             None => self.mesh.manifests("east")?.write(&format!("{}-slice.yaml", service.name), &slice.to_string())?,
         }
-        self.wait_for(service, &backend.to_string())
+        self.wait_for(service, |backends| backends.contains(&backend))
     }
 
     /// Writes the one object of a kind that a test has.
@@ -208,10 +233,9 @@ impl Cluster {
         self.mesh.restart(|parts| parts.agents.get_mut(node))
     }
 
-    /// A sample of the first node; 0 if there is none.
-    pub(super) fn metric(&self, name: &str) -> Result<f64> {
-        let page = self.nodes[0].run("curl -fsS --noproxy '*' http://127.0.0.1:9962/metrics")?;
-        Ok(page.lines().find_map(|line| line.strip_prefix(name)).unwrap_or("0").trim().parse()?)
+    /// Those of the first node.
+    pub(super) fn metrics(&self) -> Result<Metrics> {
+        Metrics::of_agent(self.mesh.node("east-1")?)
     }
 
     pub(super) fn explains(&self, from: &Peer, to: SocketAddr, part: &str) -> Result<()> {
@@ -231,19 +255,34 @@ impl Cluster {
         })
     }
 
-    /// Waits until the kernels of both nodes have all of a Service, with this text among its backends.
-    fn wait_for(&self, service: &Service, backend: &str) -> Result<()> {
-        self.mesh.cluster("east")?.nodes.iter().try_for_each(|node| {
-            wait_until(&format!("{} serves {}", node.name, service.name), SETTLE, || {
-                let rows: Vec<Value> =
-                    serde_json::from_str(&self.mesh.causeway(node, &["bpf", "lb", "list", "-o", "json"])?)?;
-                let row = rows.iter().find(|row| row["frontend"] == format!("{}/UDP", service.cluster_ip));
-                ensure!(row.is_some_and(|row| row["backends"].to_string().contains(backend)), "{row:?}");
-                let status =
-                    self.mesh.causeway(node, &["status", "--verbose"]).unwrap_or_else(|error| error.to_string());
-                ensure!(status.contains("datapath-services: 0 waiting"), "{status}");
+    /// Waits until the kernels of all nodes have a Service, with backends for new connections as wanted.
+    fn wait_for(&self, service: &Service, is_wanted: impl Fn(&[SocketAddr]) -> bool) -> Result<()> {
+        let address = |value: &Value| {
+            let port = u16::try_from(value["port"].as_u64()?).ok()?;
+            Some(SocketAddr::new(value["ip"].as_str()?.parse().ok()?, port))
+        };
+        let is_ours = |row: &&Value| {
+            address(&row["frontend-address"]) == Some(service.cluster_ip)
+                && row["frontend-address"]["protocol"] == "UDP"
+        };
+        for node in &self.mesh.cluster("east")?.nodes {
+            wait_until(&format!("{} knows {}", node.name, service.name), SETTLE, || {
+                let rows = node.api("/v1/service")?;
+                let row = rows.as_array().into_iter().flatten().find(is_ours).context("it has no such frontend")?;
+                let backends = row["backend-addresses"].as_array().into_iter().flatten();
+                let serves = |backend: &&Value| backend["state"] == "active" || backend["state"] == "terminating";
+                ensure!(is_wanted(&backends.filter(serves).filter_map(address).collect::<Vec<_>>()), "{row}");
                 Ok(())
-            })
-        })
+            })?;
+            node.wait_for_kernel("frontends")?;
+        }
+        Ok(())
+    }
+}
+
+impl<'a> Steps<'a, Cluster> {
+    /// A step that runs over IPv4, and then over IPv6. The second argument of its body says which.
+    pub(super) fn in_both_families(self, name: &'a str, body: impl Fn(&Cluster, bool) -> Result<()> + 'a) -> Self {
+        self.step(name, move |cluster| super::both_families(|ipv6| body(cluster, ipv6)))
     }
 }

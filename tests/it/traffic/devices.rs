@@ -10,6 +10,7 @@ use testbed::wait_until;
 use super::cluster::{BALANCERS, Cluster, HOST_PORT};
 use super::peer::{ANSWER, PORT, Peer};
 use super::site::Link;
+use crate::traffic::drops::Reason;
 
 /// Fragments, refusals, the node's own Services and the monitor, where packets begin with their IP header.
 pub(super) fn without_ethernet(cluster: &Cluster, ipv6: bool) -> Result<()> {
@@ -43,7 +44,7 @@ pub(super) fn without_ethernet(cluster: &Cluster, ipv6: bool) -> Result<()> {
         let shown = std::thread::scope(|scope| {
             let shown = scope.spawn(|| node.run(&monitor));
             while !shown.is_finished() {
-                site.host.is_dropped(dropped.balancer)?;
+                site.host.is_dropped(dropped.balancer, Reason::SourceRange)?;
             }
             shown.join().expect("the monitor does not panic")
         })?;
@@ -115,7 +116,7 @@ pub(super) fn a_load_balancers_address_never_loops(cluster: &Cluster, ipv6: bool
         )
     };
     for ip in [service.balancer.ip(), external] {
-        outside.is_dropped(SocketAddr::new(ip, 81))?;
+        outside.is_dropped(SocketAddr::new(ip, 81), Reason::NoBackend)?;
         outside.connect(SocketAddr::new(ip, 80))?;
     }
     ensure!(came_back()? == "0", "{} packets came back", came_back()?);
@@ -142,7 +143,7 @@ pub(super) fn a_guest_is_not_the_node(cluster: &Cluster, ipv6: bool) -> Result<(
     ))?;
     guest.connect(cluster.outside.at(ipv6, PORT))?;
     let before = segments_received(near)?;
-    guest.is_dropped(service.cluster_ip)?;
+    guest.gets_no_answer(service.cluster_ip)?;
     ensure!(segments_received(near)? == before, "the guest's SYN has entered the pod");
     node.connect(service.cluster_ip)?;
     ensure!(segments_received(near)? > before, "the counter counts nothing");
@@ -212,5 +213,5 @@ pub(super) fn options_narrow_it_down(cluster: &mut Cluster) -> Result<()> {
     ensure!(!marked(cluster)?, "packets of pods still have a mark");
     restart(cluster, "--devices=eth0")?;
     cluster.shows("status --verbose", &format!("{} has no masquerading, node ports or host firewall", wire.device))?;
-    cluster.client.is_dropped(SocketAddr::new(wire.router_ip(false), PORT))
+    cluster.client.gets_no_answer(SocketAddr::new(wire.router_ip(false), PORT))
 }

@@ -14,6 +14,7 @@ use testbed::wait_until;
 
 use super::cluster::Cluster;
 use super::peer::{ANSWER, PORT, Peer};
+use crate::traffic::drops::Reason;
 
 const TRANSPORTS: [Transport; 2] = [Transport::Udp, Transport::Tcp];
 /// A query without an answer after this time counts as dropped.
@@ -32,7 +33,7 @@ pub(super) fn is_transparent(cluster: &Cluster, ipv6: bool) -> Result<()> {
     let ingress = json!([{"fromEndpoints": [{"matchLabels": {"app": "client"}}]}]);
     let spec = json!({"endpointSelector": {"matchLabels": {"tier": "web"}}, "ingress": ingress});
     cluster.mesh.manifests("east")?.policy("demo", "servers", &spec)?;
-    wait_until("the servers' policy applies", SETTLE, || near.is_dropped(far.at(ipv6, PORT)))?;
+    wait_until("the servers' policy applies", SETTLE, || near.is_dropped(far.at(ipv6, PORT), Reason::Policy))?;
     let result = with_route_to_pods(cluster, ipv6, || {
         direct
             .into_iter()
@@ -67,9 +68,9 @@ pub(super) fn passes_gateways_and_firewalls(cluster: &Cluster, ipv6: bool) -> Re
     };
     firewall("client")?;
     wait_until("gateway and firewall apply", SETTLE * 2, || {
-        ensure!(client.is_dropped(outside.at(ipv6, PORT)).is_err());
+        client.gets_an_answer(outside.at(ipv6, PORT))?;
         ensure!(client.connect(outside.at(ipv6, PORT))?.seen_as == nodes[1].ip(ipv6));
-        outside.is_dropped(nodes[0].at(ipv6, PORT))
+        outside.is_dropped(nodes[0].at(ipv6, PORT), Reason::Policy)
     })?;
     [outside, far, &nodes[0]].into_iter().try_for_each(|peer| check_server(cluster, peer, peer.at(ipv6, 53)))?;
     firewall("near")?;
@@ -103,7 +104,7 @@ fn check_server(cluster: &Cluster, peer: &Peer, at: SocketAddr) -> Result<()> {
 
 fn is_closed(client: &Peer, peer: &Peer, ipv6: bool) -> Result<()> {
     let server = serve(peer, &[])?;
-    wait_until("the server's policy applies", SETTLE, || client.is_dropped(peer.at(ipv6, PORT)))?;
+    wait_until("the server's policy applies", SETTLE, || client.is_dropped(peer.at(ipv6, PORT), Reason::Policy))?;
     let query = dns::query(1, ALLOWED[0], false);
     let is_answered = |transport| dns::ask(&client.netns, peer.at(ipv6, 53), transport, &query, SILENCE).is_ok();
     ensure!(!TRANSPORTS.into_iter().any(is_answered) && server.take().is_empty(), "{} got a query", peer.netns);

@@ -3,7 +3,7 @@
 use std::net::{IpAddr, TcpStream};
 use std::time::{Duration, Instant};
 
-use anyhow::{Context, Result, ensure};
+use anyhow::{Result, ensure};
 use netlink::Namespace;
 use serde_json::{Value, json};
 use testbed::demo::SETTLE;
@@ -12,6 +12,7 @@ use testbed::{PodSpec, wait_until};
 use super::cluster::Cluster;
 use super::peer::{ANSWER, Connection, PORT, Peer};
 use super::site::Link;
+use crate::traffic::drops::Reason;
 
 const KIND: &str = "CiliumEgressGatewayPolicy";
 
@@ -30,13 +31,16 @@ pub(super) fn selected_pods_get_its_address(cluster: &Cluster, ipv6: bool) -> Re
     };
     let is_seen = |pod: &Peer, ip: IpAddr| {
         wait_until(&format!("{} is seen as {ip}", pod.netns), SETTLE * 2, || {
-            ensure!(pod.is_dropped(to).is_err() && pod.connect(to)?.seen_as == ip);
+            pod.gets_an_answer(to)?;
+            ensure!(pod.connect(to)?.seen_as == ip);
             pod.exchange(to).map(drop)
         })
     };
     apply("east-1", json!({"egressIP": egress_ip}), &[])?;
     cluster.shows("status --verbose", "no device of this node has its egressIP")?;
-    wait_until("nothing leaves with another address", SETTLE, || far.is_dropped(to).and(near.is_dropped(to)))?;
+    wait_until("nothing leaves with another address", SETTLE, || {
+        far.is_dropped(to, Reason::NoEgressGateway).and(near.is_dropped(to, Reason::NoEgressGateway))
+    })?;
     nodes[0].run(&format!("ip address add {egress_ip} dev eth0 nodad preferred_lft 0"))?;
     is_seen(far, egress_ip.parse()?)?;
     is_seen(near, egress_ip.parse()?)?;
@@ -50,7 +54,7 @@ pub(super) fn selected_pods_get_its_address(cluster: &Cluster, ipv6: bool) -> Re
     outside.connect(cluster.service(ipv6, "app=near", &json!({"type": "LoadBalancer"}))?.balancer)?.echo()?;
 
     apply("nowhere", json!({}), &[])?;
-    wait_until("without a gateway nothing leaves", SETTLE, || near.is_dropped(to))?;
+    wait_until("without a gateway nothing leaves", SETTLE, || near.is_dropped(to, Reason::NoEgressGateway))?;
     apply("nowhere", json!({}), &[format!("{}/24", to.ip())])?;
     is_seen(near, nodes[0].ip(ipv6))?;
     cluster.delete(KIND)
@@ -82,7 +86,7 @@ pub(super) fn leaves_through_a_second_card(cluster: &Cluster, ipv6: bool) -> Res
         through(cluster, &["east-2"], &site.range(ipv6), json!({"egressIP": source}))?;
         for pod in [&cluster.near, &cluster.far] {
             let to = site.host.at(ipv6, PORT);
-            wait_until("the gateway works", SETTLE * 2, || pod.is_dropped(to).err().context("no answer"))?;
+            wait_until("the gateway works", SETTLE * 2, || pod.gets_an_answer(to))?;
             let connection = wait_until("the gateway works", SETTLE, || pod.connect(to))?;
             ensure!(connection.seen_as == source, "the host sees {}", connection.seen_as);
             connection.echo()?;
@@ -98,7 +102,8 @@ pub(super) fn another_node_takes_over(cluster: &mut Cluster) -> Result<()> {
     let to = cluster.outside.at(false, PORT);
     through(cluster, &["east-2", "east-3"], &format!("{}/32", to.ip()), json!({}))?;
     let is_seen = |pod: &Peer, ip: IpAddr| {
-        ensure!(pod.is_dropped(to).is_err() && pod.connect(to)?.seen_as == ip);
+        pod.gets_an_answer(to)?;
+        ensure!(pod.connect(to)?.seen_as == ip);
         Ok(())
     };
     wait_until("the first node by name is the gateway", SETTLE * 2, || is_seen(&cluster.near, second.ipv4.into()))?;

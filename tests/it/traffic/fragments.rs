@@ -11,6 +11,7 @@ use testbed::wait_until;
 use super::cluster::Cluster;
 use super::packets;
 use super::peer::{PORT, Peer, pattern};
+use crate::traffic::drops::Reason;
 
 const SIZE: usize = 3500;
 const PIECE: usize = 1000;
@@ -69,7 +70,7 @@ pub(super) fn early_ones_arrive_once_or_never(cluster: &Cluster, ipv6: bool) -> 
     let manifests = cluster.mesh.manifests("east")?;
     let spec = json!({"endpointSelector": {"matchLabels": {"app": "client"}}, "egress": [{}]});
     manifests.policy("demo", "client", &spec)?;
-    wait_until("the policy applies", SETTLE, || client.is_dropped(to))?;
+    wait_until("the policy applies", SETTLE, || client.is_dropped(to, Reason::Policy))?;
     let denied = received(101)?;
     manifests.remove_policy("demo", "client")?;
     ensure!(denied == 0, "the node got {denied} fragments that policy forbids");

@@ -10,6 +10,7 @@ use testbed::wait_until;
 use super::cluster::Cluster;
 use super::peer::PORT;
 use super::site::Link;
+use crate::traffic::drops::Reason;
 
 const KIND: &str = "CiliumClusterwideNetworkPolicy";
 
@@ -26,7 +27,7 @@ pub(super) fn only_allowed_peers_pass(cluster: &Cluster, ipv6: bool) -> Result<(
         "egress": [{"toEndpoints": [{"matchLabels": {"app": "far"}}]}, {"toPorts": [{"ports": [{"port": "2379"}]}]}],
     });
     cluster.apply("cilium.io/v2", KIND, &spec)?;
-    wait_until("the policy applies", SETTLE, || outside.is_dropped(own))?;
+    wait_until("the policy applies", SETTLE, || outside.is_dropped(own, Reason::Policy))?;
     let denied = [
         (near, own),
         (far, own),
@@ -36,7 +37,7 @@ pub(super) fn only_allowed_peers_pass(cluster: &Cluster, ipv6: bool) -> Result<(
         (node, near.at(ipv6, PORT)),
         (node, to_near.cluster_ip),
     ];
-    denied.iter().try_for_each(|(from, to)| from.is_dropped(*to))?;
+    denied.iter().try_for_each(|(from, to)| from.is_dropped(*to, Reason::Policy))?;
     node.run("ip neigh flush dev eth0")?;
     let allowed = [
         (client, own),
@@ -70,8 +71,8 @@ pub(super) fn covers_every_way_in(cluster: &Cluster, ipv6: bool) -> Result<()> {
     ways.iter().try_for_each(|(from, to)| wait_until("the way is open", SETTLE, || from.connect(*to))?.echo())?;
     let nodes = json!({"matchLabels": {"kubernetes.io/hostname": "east-1"}});
     cluster.apply("cilium.io/v2", KIND, &json!({"nodeSelector": nodes, "ingress": [{"fromEntities": ["cluster"]}]}))?;
-    wait_until("the policy applies", SETTLE, || outside.is_dropped(node.at(ipv6, PORT)))?;
-    ways.iter().try_for_each(|(from, to)| from.is_dropped(*to))?;
+    wait_until("the policy applies", SETTLE, || outside.is_dropped(node.at(ipv6, PORT), Reason::Policy))?;
+    ways.iter().try_for_each(|(from, to)| from.is_dropped(*to, Reason::Policy))?;
     other.connect(node.at(ipv6, PORT))?;
     client.connect(other.at(ipv6, service.node_port))?.echo()?;
     cluster.delete(KIND)?;

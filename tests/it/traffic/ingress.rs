@@ -12,7 +12,7 @@ use std::net::{IpAddr, SocketAddr};
 use anyhow::{Context, Result, ensure};
 use serde_json::{Value, json};
 use testbed::demo::SETTLE;
-use testbed::http::{Answer, Client, PORT, Server};
+use testbed::http::{Answer, Client, PORT};
 use testbed::wait_until;
 
 use super::cluster::Cluster;
@@ -55,7 +55,7 @@ impl Drop for Objects<'_> {
 }
 
 /// Adds a pool for load balancers, and the Services `near` and `far`.
-pub(super) fn prepare(cluster: &Cluster) -> Result<[Server; 2]> {
+pub(super) fn prepare(cluster: &mut Cluster) -> Result<()> {
     let blocks = json!({"blocks": [{"cidr": "203.0.113.128/25"}, {"cidr": "2001:db8::100/120"}]});
     cluster.apply("cilium.io/v2", "CiliumLoadBalancerIPPool", &blocks)?;
     std::mem::forget(Objects::new(
@@ -63,7 +63,8 @@ pub(super) fn prepare(cluster: &Cluster) -> Result<[Server; 2]> {
         "backends",
         &["near", "far"].map(|name| service(name, &json!({"app": name}))),
     )?);
-    Ok([serve(&cluster.near, "near")?, serve(&cluster.far, "far")?])
+    cluster.servers = vec![serve(&cluster.near, "near")?, serve(&cluster.far, "far")?];
+    Ok(())
 }
 
 fn object(version: &str, kind: &str, name: &str, spec: Value) -> Value {

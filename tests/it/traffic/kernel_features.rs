@@ -8,9 +8,10 @@ use anyhow::{Context, Result, ensure};
 use serde_json::json;
 use testbed::PodSpec;
 
-use super::cluster::Cluster;
+use super::cluster::{Cluster, OWN_CGROUP};
 use super::peer::{PORT, Peer};
-use super::{Check, EDGE, balancing, check, dns, encryption, underlay};
+use super::{EDGE, balancing, dns, encryption, underlay};
+use crate::steps::Steps;
 
 /// Bits a second. An emulated machine can send several times as much.
 const LIMIT: f64 = 8e6;
@@ -18,26 +19,23 @@ const LIMIT: f64 = 8e6;
 #[test]
 #[ignore = "needs --guest: a kernel with Geneve"]
 fn in_guest_the_tunnel_is_geneve_and_carries_dsr() {
-    let Some(_machine) = crate::lock_machine("Geneve") else { return };
-    let cgroup = testbed::Cgroup::enter().expect("a cgroup for this test");
-    let root = format!("--cgroup-root={}", cgroup.path().display());
-    let edge = [&[EDGE[0], &root], &EDGE[2..5]].concat();
-    for routing in ["tunnel", "native"] {
-        let mode = format!("--routing-mode={routing}");
-        let more = ["--tunnel-protocol=geneve", "--bpf-lb-dsr-dispatch=geneve", "--auto-direct-node-routes", &mode];
-        let cluster = Cluster::start(&[&edge[..], &more].concat()).expect("the cluster comes up");
-        // As some clouds do, the second node drops IP options, and it has no VXLAN.
-        let rules = "nft 'table inet wall { chain in { type filter hook prerouting priority -400; \
-                     ip hdrlength > 5 drop; exthdr dst exists drop; udp dport 8472 drop; udp dport 6081 counter; }; }'";
-        cluster.nodes[1].run(rules).expect("a firewall");
-        let checks: [Check; 3] = [
-            ("pods", |cluster, ipv6| underlay::carries(cluster, ipv6, 1450)),
-            ("node ports", encryption::ways::node_ports),
-            ("DSR", balancing::direct_return),
-        ];
-        check(&cluster, &checks);
-        let counted = cluster.nodes[1].run("nft list table inet wall").expect("its counter");
-        assert!(!counted.contains("packets 0 "), "{routing}: {counted}");
+    let edge = [&[EDGE[0], OWN_CGROUP], &EDGE[2..5]].concat();
+    // As some clouds do, the second node drops IP options, and it has no VXLAN.
+    let rules = "nft 'table inet wall { chain in { type filter hook prerouting priority -400; \
+                 ip hdrlength > 5 drop; exthdr dst exists drop; udp dport 8472 drop; udp dport 6081 counter; }; }'";
+    for mode in ["--routing-mode=tunnel", "--routing-mode=native"] {
+        let more = ["--tunnel-protocol=geneve", "--bpf-lb-dsr-dispatch=geneve", "--auto-direct-node-routes", mode];
+        Steps::on(|| Cluster::start(&[&edge[..], &more].concat()))
+            .stage("a firewall", |cluster| cluster.nodes[1].run(rules).map(drop))
+            .in_both_families("pods", |cluster, ipv6| underlay::carries(cluster, ipv6, 1450))
+            .in_both_families("node ports", encryption::ways::node_ports)
+            .in_both_families("DSR", |cluster, ipv6| {
+                balancing::direct_return(cluster, ipv6)?;
+                let counted = cluster.nodes[1].run("nft list table inet wall")?;
+                ensure!(!counted.contains("packets 0 "), "{mode}: {counted}");
+                Ok(())
+            })
+            .run();
     }
 }
 
@@ -63,20 +61,23 @@ fn in_guest_limits_hold_with_wireguard() {
 #[test]
 #[ignore = "needs --guest: a kernel with netkit, and one without"]
 fn in_guest_pods_get_netkit_where_the_kernel_has_it() {
-    let Some(_machine) = crate::lock_machine("netkit") else { return };
-    let mut cluster = Cluster::start(&["--datapath-mode=netkit"]).expect("the cluster comes up");
-    let has_netkit = !is_release("5.") && !is_release("6.1.");
-    let link = cluster.client.run("ip -d link show eth0").expect("the pod has a device");
-    assert_eq!((link.contains("netkit"), link.contains("veth")), (has_netkit, !has_netkit), "{link}");
-    if !has_netkit {
-        cluster.shows("status --verbose", "this kernel has no netkit, so pods get veth pairs").expect("a notice");
-    }
-    cluster.restart_agent("east-1").and_then(|()| cluster.shows("status", "")).expect("the agent restarts");
-    let pods: fn(&Cluster, bool) -> Result<()> = |cluster, ipv6| {
-        cluster.client.connect(cluster.nodes[0].at(ipv6, PORT))?.echo()?;
-        [&cluster.near, &cluster.far].iter().try_for_each(|to| cluster.client.exchange(to.at(ipv6, PORT)).map(drop))
-    };
-    check(&cluster, &[("pods", pods), ("DNS proxy", dns::is_transparent)]);
+    Steps::on(|| Cluster::start(&["--datapath-mode=netkit"]))
+        .step("the device", |cluster| {
+            let has_netkit = !is_release("5.") && !is_release("6.1.");
+            let link = cluster.client.run("ip -d link show eth0")?;
+            ensure!(link.contains("netkit") == has_netkit && link.contains("veth") != has_netkit, "{link}");
+            if !has_netkit {
+                cluster.shows("status --verbose", "this kernel has no netkit, so pods get veth pairs")?;
+            }
+            Ok(())
+        })
+        .stage_mut("a restart", |cluster| cluster.restart_agent("east-1").and_then(|()| cluster.shows("status", "")))
+        .in_both_families("pods", |cluster, ipv6| {
+            cluster.client.connect(cluster.nodes[0].at(ipv6, PORT))?.echo()?;
+            [&cluster.near, &cluster.far].iter().try_for_each(|to| cluster.client.exchange(to.at(ipv6, PORT)).map(drop))
+        })
+        .in_both_families("DNS proxy", dns::is_transparent)
+        .run();
 }
 
 fn is_release(start: &str) -> bool {

@@ -332,7 +332,7 @@ impl Expected<'_> {
 
     fn check(&self) -> Result<()> {
         if self.server.is_none() {
-            return self.from.is_dropped(self.to);
+            return self.from.gets_no_answer(self.to);
         }
         self.check_connection()?;
         let socket = self.from.enter(|| UdpSocket::bind(if self.to.is_ipv6() { "[::]:0" } else { "0.0.0.0:0" }))?;

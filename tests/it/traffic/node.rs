@@ -74,7 +74,7 @@ pub(super) fn new_device(cluster: &Cluster) -> Result<()> {
     for (ip, then) in [("198.51.100.2", ""), ("198.51.100.3", "ip address del 198.51.100.2/32 dev eth1")] {
         node.run(&format!("ip address add {ip}/32 dev eth1; {then}"))?;
         wait_until(&format!("pods are masqueraded as {ip}"), SETTLE * 2, || {
-            ensure!(cluster.far.is_dropped(to).is_err(), "no answer");
+            cluster.far.gets_an_answer(to)?;
             let seen = cluster.far.connect(to)?.seen_as;
             ensure!(seen.to_string() == ip, "the outside sees {seen}");
             Ok(())
@@ -106,7 +106,7 @@ pub(super) fn restarts(cluster: &mut Cluster) -> Result<()> {
         cluster.mesh.wait_ready(&node)?;
     }
     cluster.outside.is_refused(node_port)?;
-    cluster.client.is_dropped(outside)?;
+    cluster.client.gets_no_answer(outside)?;
     ensure!(cluster.nodes[0].failure(service.cluster_ip, ANSWER)?.is_some(), "the node still reaches Services");
     cluster.shows(
         "status --verbose",

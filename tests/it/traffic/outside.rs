@@ -10,6 +10,7 @@ use testbed::wait_until;
 
 use super::cluster::{Cluster, HOST_PORT};
 use super::peer::{ANSWER, PORT};
+use crate::traffic::drops::Reason;
 
 /// Rules like kube-proxy's: it masquerades, unless the external traffic policy is Local.
 pub(super) fn through_netfilter(cluster: &Cluster, ipv6: bool) -> Result<()> {
@@ -36,7 +37,7 @@ pub(super) fn through_netfilter(cluster: &Cluster, ipv6: bool) -> Result<()> {
     let manifests = cluster.mesh.manifests("east")?;
     let spec = json!({"endpointSelector": {"matchLabels": {"app": "near"}}, "ingress": [{"fromEntities": ["host"]}]});
     manifests.policy("demo", "near", &spec)?;
-    wait_until("policy applies", SETTLE, || cluster.outside.is_dropped(node.at(ipv6, 31_001)))?;
+    wait_until("policy applies", SETTLE, || cluster.outside.is_dropped(node.at(ipv6, 31_001), Reason::Policy))?;
     node.connect(near)?;
     manifests.remove_policy("demo", "near")
 }
@@ -62,7 +63,9 @@ pub(super) fn node_ports(cluster: &Cluster, ipv6: bool) -> Result<()> {
     let spec = json!({"endpointSelector": {"matchLabels": {"app": "far"}}, "ingress": [{"fromEntities": ["cluster"]}]});
     manifests.policy("demo", "far", &spec)?;
     for to in nodes.iter().map(|node| node.at(ipv6, service.node_port)) {
-        wait_until("policy sees the world, whichever node forwards", SETTLE, || outside.is_dropped(to))?;
+        wait_until("policy sees the world, whichever node forwards", SETTLE, || {
+            outside.is_dropped(to, Reason::Policy)
+        })?;
         client.connect(to)?;
     }
     manifests.remove_policy("demo", "far")
@@ -126,7 +129,7 @@ pub(super) fn load_balancers(cluster: &Cluster, ipv6: bool) -> Result<()> {
     let spec = json!({"type": "LoadBalancer", "externalTrafficPolicy": "Local", "healthCheckNodePort": health});
     let local = cluster.service(ipv6, "app=near", &spec)?;
     ensure!(outside.exchange(local.balancer)?.seen_as == outside.ip(ipv6), "the backend sees the client");
-    outside.is_dropped(nodes[1].at(ipv6, local.node_port))?;
+    outside.is_dropped(nodes[1].at(ipv6, local.node_port), Reason::NoBackend)?;
     ensure!(cluster.far.connect(local.balancer)?.server == "near", "the policy is for clients outside");
     for (node, count, code) in [(&nodes[0], 1, 200), (&nodes[1], 0, 503)] {
         let ask = format!("curl -sS --noproxy '*' -w '%{{http_code}}' 'http://{}/healthz'", node.at(ipv6, health));
@@ -150,14 +153,14 @@ pub(super) fn load_balancers(cluster: &Cluster, ipv6: bool) -> Result<()> {
         cluster.service(ipv6, "app=far", &json!({"type": "LoadBalancer", "loadBalancerSourceRanges": [range]}))?;
     outside.exchange(open.balancer)?;
     nodes[0].connect(open.balancer)?;
-    cluster.client.is_dropped(open.balancer)?;
+    cluster.client.is_dropped(open.balancer, Reason::SourceRange)?;
     cluster.explains(&cluster.client, open.balancer, "admits only its loadBalancerSourceRanges")?;
     cluster.client.connect(open.cluster_ip)?;
     cluster.shows("bpf lb list --source-ranges", range)?;
     let ranges = [other_family, "10.1.1.0/24", "fd10:1:1::/64"];
     let spec = json!({"type": "LoadBalancer", "loadBalancerSourceRanges": ranges, "externalIPs": [external.ip()]});
     let for_pods = cluster.service(ipv6, "app=far", &spec)?.balancer;
-    outside.is_dropped(for_pods)?;
+    outside.is_dropped(for_pods, Reason::SourceRange)?;
     cluster.client.connect(for_pods)?;
     ensure!(nodes[0].failure(for_pods, ANSWER)? == Some(ErrorKind::PermissionDenied), "the node is admitted");
     outside.exchange(external).map(drop)

@@ -11,6 +11,8 @@ use netlink::Namespace;
 use nix::poll::{PollFd, PollFlags, PollTimeout, poll};
 use socket2::{Domain, Socket, Type};
 
+use super::drops::{Drops, Reason};
+
 pub(crate) const PORT: u16 = 8080;
 /// How long an expected answer may take.
 pub(crate) const ANSWER: Duration = Duration::from_secs(5);
@@ -126,9 +128,29 @@ impl Peer {
         Ok(())
     }
 
-    pub(crate) fn is_dropped(&self, to: SocketAddr) -> Result<()> {
+    /// A connection gets no answer, and a node counts a drop for this reason meanwhile. Silence alone may be a slow machine.
+    pub(crate) fn is_dropped(&self, to: SocketAddr, reason: Reason) -> Result<()> {
+        let before = Drops::read(&self.netns)?;
+        self.gets_no_answer(to)?;
+        let counted = Drops::read(&self.netns)?.since(&before);
+        ensure!(
+            counted.iter().any(|text| reason.is(text)),
+            "{to} is silent, but not by {reason:?}; counted: {counted:?}"
+        );
+        Ok(())
+    }
+
+    /// For packets that are lost outside of our datapath, where nothing counts them.
+    pub(crate) fn gets_no_answer(&self, to: SocketAddr) -> Result<()> {
         let error = self.failure(to, SILENCE)?;
         ensure!(error == Some(ErrorKind::TimedOut), "{to} should not answer: {error:?}");
+        Ok(())
+    }
+
+    /// A connection is accepted or refused at once. A loop that waits for a way to open asks this first, because
+    /// [`Self::connect`] would wait for seconds.
+    pub(crate) fn gets_an_answer(&self, to: SocketAddr) -> Result<()> {
+        ensure!(self.failure(to, SILENCE)? != Some(ErrorKind::TimedOut), "{to} does not answer");
         Ok(())
     }
 

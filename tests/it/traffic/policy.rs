@@ -10,6 +10,7 @@ use testbed::wait_until;
 
 use super::cluster::Cluster;
 use super::peer::{PORT, Peer};
+use crate::traffic::drops::Reason;
 
 const CILIUM: &str = "CiliumNetworkPolicy";
 const CLUSTERWIDE: &str = "CiliumClusterwideNetworkPolicy";
@@ -17,7 +18,7 @@ const CLUSTERWIDE: &str = "CiliumClusterwideNetworkPolicy";
 /// Waits until the first flows connect and the others are dropped.
 fn expect(ipv6: bool, allowed: &[(&Peer, &Peer)], denied: &[(&Peer, &Peer)]) -> Result<()> {
     wait_until("the policy applies", SETTLE, || {
-        denied.iter().try_for_each(|(from, to)| from.is_dropped(to.at(ipv6, PORT)))?;
+        denied.iter().try_for_each(|(from, to)| from.is_dropped(to.at(ipv6, PORT), Reason::Policy))?;
         allowed.iter().try_for_each(|(from, to)| {
             let failure = from.failure(to.at(ipv6, PORT), SETTLE / 10)?;
             ensure!(failure.is_none(), "from {} to {}: {failure:?}", from.netns, to.netns);

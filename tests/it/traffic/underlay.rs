@@ -7,6 +7,7 @@ use testbed::wait_until;
 
 use super::cluster::Cluster;
 use super::peer::PORT;
+use crate::traffic::drops::Reason;
 
 pub(super) fn native(cluster: &Cluster, ipv6: bool) -> Result<()> {
     let Cluster { client, near, far, nodes, .. } = cluster;
@@ -22,7 +23,7 @@ pub(super) fn native(cluster: &Cluster, ipv6: bool) -> Result<()> {
         "far",
         &json!({"endpointSelector": {"matchLabels": {"app": "far"}}, "ingress": [from_client]}),
     )?;
-    wait_until("policy knows pods by their addresses", SETTLE, || near.is_dropped(to))?;
+    wait_until("policy knows pods by their addresses", SETTLE, || near.is_dropped(to, Reason::Policy))?;
     client.exchange(cluster.service(ipv6, "app=far", &json!({}))?.cluster_ip)?;
     manifests.remove_policy("demo", "far")
 }

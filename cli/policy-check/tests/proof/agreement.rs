@@ -19,6 +19,7 @@ const FLOWS: usize = 320;
 /// The same ones in every ordinary run. `CAUSEWAY_PROOF_SEED` moves them; a long run has ten times as many.
 pub(crate) fn seeds() -> std::ops::Range<u64> {
     let first = std::env::var("CAUSEWAY_PROOF_SEED").map_or(0, |seed| seed.parse().unwrap());
+    // --long: 3,200 cases of the proof instead of 320.
     first..first + if std::env::var_os("CAUSEWAY_TEST_LONG").is_some() { 10 * CASES } else { CASES }
 }
 

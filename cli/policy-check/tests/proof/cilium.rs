@@ -34,7 +34,7 @@ impl Cilium {
                 std::env::var_os("CI").is_none(),
                 "no target/peers/interop-cilium, and in CI nothing may be skipped"
             );
-            println!("SKIP {test}: no target/peers/interop-cilium (cargo xtask test builds it, with Go)");
+            println!("SKIP {test}: no target/peers/interop-cilium (cargo xtask test --peers builds it, with Go)");
             return None;
         }
         let mut command = Command::new(program);

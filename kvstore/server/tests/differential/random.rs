@@ -22,7 +22,7 @@ use crate::{
 /// Servers are replaced after so many operations: what differs then differs in a sequence no longer than this.
 const EPISODE: usize = 4_000;
 
-/// How many operations `cargo xtask test` sends; a full run sends ten times as many.
+/// How many operations `cargo xtask test --peers` sends; a full run sends ten times as many.
 const OPERATIONS: usize = 20_000;
 const LONG: usize = 200_000;
 
@@ -35,7 +35,7 @@ const PAIRS: usize = 2;
 /// How long a difference may be made shorter.
 const SHRINKING: Duration = Duration::from_secs(180);
 
-/// The first seed of `cargo xtask test`, so that a change is judged by the same sequences as the one before it. Full runs try
+/// The first seed of `cargo xtask test --peers`, so that a change is judged by the same sequences as the one before it. Full runs try
 /// new ones.
 const SEED: u64 = 20;
 
@@ -58,6 +58,7 @@ fn number(variable: &str) -> Option<u64> {
 
 pub(crate) fn operations() -> usize {
     let set = |variable| std::env::var_os(variable).is_some();
+    // --long: 200,000 operations beside etcd instead of 20,000.
     let usual = match (set("CAUSEWAY_TEST_LONG"), set("CAUSEWAY_TEST_QUICK")) {
         (true, _) => LONG,
         (false, true) => EPISODE,
@@ -93,6 +94,7 @@ fn compare(
     sequence: Sequence,
     part: u64,
 ) -> (Coverage, Option<Found>) {
+    // --long: a random seed for them.
     let is_full = ["CAUSEWAY_TEST_LONG", "CAUSEWAY_DIFF_OPS"].iter().any(|name| std::env::var_os(name).is_some());
     let first = || if is_full { rand::random::<u32>().into() } else { SEED };
     let seed = number("CAUSEWAY_DIFF_SEED").unwrap_or_else(first).wrapping_add(part * SEEDS_OF_A_PART);

@@ -58,6 +58,7 @@ struct Flow {
 
 #[test]
 fn no_cached_decision_outlives_what_it_was_derived_from() {
+    // --long: 30,000 flows through random changes instead of 600.
     let flows = if emulated() { 60 } else { std::env::var_os("CAUSEWAY_TEST_LONG").map_or(600, |_| 30_000) };
     let [without, with, tiny] = [0, Config::FLOW_CACHE_MAX, 4].map(|size| {
         let adjust = |config: &mut Config| {

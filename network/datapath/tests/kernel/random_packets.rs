@@ -12,6 +12,7 @@ use rand::{Rng, SeedableRng, rngs::SmallRng, seq::IndexedRandom};
 const ALLOWED: u16 = 8000;
 
 fn count() -> u64 {
+    // --long: a million random packets instead of 30,000.
     match (emulated(), std::env::var_os("CAUSEWAY_TEST_LONG")) {
         (true, _) => 500,
         (false, None) => 30_000,

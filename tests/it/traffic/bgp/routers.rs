@@ -12,6 +12,7 @@ use testbed::wait_until;
 
 use super::{WITHIN, client_of, example, families, loses_nothing, write};
 use crate::traffic::cluster::{Cluster, Service};
+use crate::traffic::drops::Reason;
 use crate::traffic::peer::{PORT, Peer};
 
 struct Site {
@@ -119,10 +120,11 @@ fn is_seen(cluster: &Cluster) -> Result<()> {
     println!("{}{routes}", cluster.causeway("bgp peers")?);
     ensure!(routes.lines().count() == 3 && routes.contains("10.1.1.0/24"), "{routes}");
     let labels = r#"instance_name="main",local_asn="65001",neighbor="192.168.240.251:179",neighbor_asn="65000""#;
-    ensure!(cluster.metric(&format!("cilium_bgp_control_plane_session_state{{{labels}}}"))? == 1.0);
+    ensure!(cluster.metrics()?.sample(&format!("cilium_bgp_control_plane_session_state{{{labels}}}"))? == 1.0);
     ensure!(
         cluster
-            .metric(&format!(r#"cilium_bgp_control_plane_advertised_routes{{afi="ipv6",{labels},safi="unicast"}}"#))?
+            .metrics()?
+            .sample(&format!(r#"cilium_bgp_control_plane_advertised_routes{{afi="ipv6",{labels},safi="unicast"}}"#))?
             == 2.0
     );
     Ok(())
@@ -175,7 +177,9 @@ fn backends_decide(cluster: &Cluster, Site { router, client, .. }: &Site) -> Res
         Ok(())
     })?;
     ensure!(client.connect(service.balancer)?.server == "near", "it is served for a moment after its withdrawal");
-    wait_until("the first node serves it no longer", WITHIN, || client.is_dropped(service.balancer))?;
+    wait_until("the first node serves it no longer", WITHIN, || {
+        client.is_dropped(service.balancer, Reason::NoBackend)
+    })?;
     router.run(&format!("ip route del {address} metric 1"))?;
     leads_to(&cluster.nodes[1])?;
     ensure!(client.connect(service.balancer)?.server == "far");

@@ -68,7 +68,7 @@ pub(in crate::traffic) fn many_at_once(cluster: &Cluster, ipv6: bool) -> Result<
     same.set_read_timeout(Some(ANSWER))?;
     same.send_to(&dns::query(9, "clash.ok.test", false), at)?;
     same.recv(&mut [0; 512])?;
-    ensure!(cluster.metric("causeway_dns_lost_queries_total{reason=\"limit\"}")? == 0.0);
+    ensure!(cluster.metrics()?.sample("causeway_dns_lost_queries_total{reason=\"limit\"}")? == 0.0);
 
     let mut stream = client.enter(|| TcpStream::connect_timeout(&at, ANSWER))?;
     stream.set_read_timeout(Some(ANSWER))?;

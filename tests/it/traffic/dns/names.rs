@@ -13,6 +13,7 @@ use testbed::wait_until;
 use super::{
     ANSWER, Cluster, FORBIDDEN, PORT, Peer, SILENCE, TRANSPORTS, resolve, restrict, serve, with_route_to_pods,
 };
+use crate::traffic::drops::Reason;
 
 /// The flags that these checks need. With the long delay, a busy machine releases no answer early.
 pub(in crate::traffic) const FLAGS: [&str; 4] = [
@@ -67,7 +68,7 @@ pub(in crate::traffic) fn answers_open_their_addresses(cluster: &Cluster, ipv6: 
     let (client, at) = (&cluster.client, cluster.far.at(ipv6, 53));
     with_route_to_pods(cluster, ipv6, || {
         allow(cluster, ipv6, &["h1*.ok.test"])?;
-        client.is_dropped(host(ipv6, 1))?;
+        client.is_dropped(host(ipv6, 1), Reason::Policy)?;
         for (number, transport) in (10..20).zip(TRANSPORTS.into_iter().cycle()) {
             let probe = Probe::new(client, host(ipv6, number))?;
             let answer = resolve(client, at, transport, &format!("H{number}.ok.test"))?;
@@ -76,10 +77,10 @@ pub(in crate::traffic) fn answers_open_their_addresses(cluster: &Cluster, ipv6: 
             client.connect(host(ipv6, number))?;
             ensure!(resolve(client, at, transport, FORBIDDEN)? == (NXDOMAIN, vec![]));
         }
-        ensure!(cluster.metric("cilium_proxy_datapath_update_timeout_total")? == 0.0);
+        ensure!(cluster.metrics()?.sample("cilium_proxy_datapath_update_timeout_total")? == 0.0);
 
         resolve(client, at, Transport::Udp, "h2.ok.test")?;
-        client.is_dropped(host(ipv6, 2))?;
+        client.is_dropped(host(ipv6, 2), Reason::Policy)?;
         allow(cluster, ipv6, &["h1*.ok.test", "h2.ok.test"])?;
         client.connect(host(ipv6, 2)).context("a new pattern applies to a cached name")?;
         let listed: Value =
@@ -91,7 +92,7 @@ pub(in crate::traffic) fn answers_open_their_addresses(cluster: &Cluster, ipv6: 
         );
         ensure!(cluster.causeway("fqdn cache clean").is_err(), "it needs --force");
         cluster.causeway("fqdn cache clean -f -p h2.ok.test")?;
-        wait_until("a cleaned name is closed", SETTLE, || client.is_dropped(host(ipv6, 2)))?;
+        wait_until("a cleaned name is closed", SETTLE, || client.is_dropped(host(ipv6, 2), Reason::Policy))?;
         client.connect(host(ipv6, 10)).map(drop)
     })
 }
@@ -116,7 +117,7 @@ pub(in crate::traffic) fn with_glibc_and_dnsmasq(cluster: &mut Cluster) -> Resul
     allow(cluster, false, &["shop.ok.test"])?;
     let script = format!("mount --bind {} /etc/resolv.conf; head -n1 </dev/tcp/shop/{PORT}", file.display());
     with_route_to_pods(cluster, false, || {
-        cluster.client.is_dropped(to)?;
+        cluster.client.is_dropped(to, Reason::Policy)?;
         let said = wait_until("dnsmasq answers", SETTLE, || {
             testbed::run(&cluster.client.netns, &["timeout", "5", "unshare", "--mount", "bash", "-ec", &script])
         })?;
@@ -206,7 +207,7 @@ pub(in crate::traffic) fn expire_unless_in_use(cluster: &Cluster) -> Result<()> 
         ensure!(!cluster.causeway("fqdn cache list")?.contains("h7.ok.test"));
         Ok(())
     })?;
-    wait_until("its address is closed", SETTLE, || client.is_dropped(host(false, 7)))?;
+    wait_until("its address is closed", SETTLE, || client.is_dropped(host(false, 7), Reason::Policy))?;
     cluster.shows("fqdn cache list -s connection", "h6.ok.test")?;
     connection.echo()
 }

@@ -6,7 +6,7 @@ use testbed::{Wiretap, wait_until};
 
 use super::super::cluster::Cluster;
 use super::super::peer::PORT;
-use super::{CONVERGE, status};
+use super::{CONVERGE, status, wait_for_states};
 
 const POD: &str = "10.1.99.2";
 
@@ -55,5 +55,7 @@ pub(super) fn wireguard(cluster: &mut Cluster) -> Result<()> {
     })?;
     // It has no spare device, so a rotation must not wait for it.
     cluster.causeway("encrypt rotate-key --timeout=60")?;
-    outside.run("ip link del cilium_wg0").map(drop)
+    outside.run("ip link del cilium_wg0")?;
+    mesh.stores["east"].etcdctl(&["del", "cilium/state/nodes/v1/east/cilium"])?;
+    wait_for_states(mesh, &["east-1", "east-2"], &["encrypted"])
 }

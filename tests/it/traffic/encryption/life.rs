@@ -10,6 +10,7 @@ use testbed::{Mesh, Plan, PodSpec, Wiretap, wait_until};
 
 use super::super::peer::{PORT, Peer};
 use super::{CONVERGE, Method, dropped, keys, restart_with, wait_for_states};
+use crate::traffic::drops::Reason;
 
 pub(super) const NODES: [&str; 3] = ["east-1", "east-2", "west-1"];
 
@@ -111,7 +112,7 @@ fn a_node_loses_its_record_and_its_keys(mesh: &mut Mesh, method: &Method, peers:
     mesh.agents.get_mut("east-2").context("an agent")?.stop()?;
     mesh.stores["east"].etcdctl(&["del", "cilium/state/nodes/v1/east/east-2"])?;
     wait_for_states(mesh, &["east-1"], &["encrypted"])?;
-    peers[0].is_dropped(peers[1].at(false, PORT))?;
+    peers[0].is_dropped(peers[1].at(false, PORT), Reason::Unencrypted)?;
     if *method == Method::Wireguard {
         std::fs::remove_file(mesh.node("east-2")?.lib_dir.join("wireguard-keys.json"))?;
         testbed::run(&mesh.node("east-2")?.netns, &["ip", "link", "del", "causeway_wg0"])?;
@@ -149,8 +150,8 @@ fn a_cluster_stops_encrypting(mesh: &mut Mesh, [a, b, w]: &[Peer; 3]) -> Result<
     without("west-1", &["--enable-wireguard", "--enable-ipsec"])?;
     wait_for_states(mesh, &["east-1"], &["encrypted", "blocked"])?;
     wait_until("the node that allows it reaches the cluster", CONVERGE, || b.connect(w.at(false, PORT)))?;
-    a.is_dropped(w.at(false, PORT))?;
-    w.is_dropped(a.at(false, PORT))?;
+    a.is_dropped(w.at(false, PORT), Reason::Unencrypted)?;
+    w.is_dropped(a.at(false, PORT), Reason::Unencrypted)?;
     shows(mesh, "east-1", "--encryption-clear-clusters")?;
     shows(mesh, "west-1", "--encryption-clear-clusters has no effect without --enable-wireguard or")?;
     let left = testbed::run(

@@ -6,30 +6,42 @@ use std::time::Duration;
 use anyhow::{Result, ensure};
 use serde_json::json;
 use testbed::demo::SETTLE;
-use testbed::{Wiretap, wait_until};
+use testbed::{Heard, Wiretap, wait_until};
 
 use super::super::cluster::Cluster;
 use super::super::peer::PORT;
-use super::super::{Check, check, packets, underlay};
+use super::super::{both_families, packets, underlay};
 use super::{dropped, host};
 
-/// `mtu` is what is left for pods.
-pub(super) fn all_encrypted(cluster: &Cluster, mtu: usize, checks: &[Check]) {
-    full_packets_stay_whole(cluster, mtu).expect("packets of full size pass");
-    let wiretap = Wiretap::start(&cluster.mesh.plan).expect("a capture");
-    check(cluster, &[&[("pods", between_pods as _)], checks].concat());
-    wiretap.stop().and_then(|heard| heard.check_encrypted()).expect("nothing is in the clear");
+/// Adds to a check that none of its packets is in the clear on the underlay.
+pub(super) fn unreadable(check: fn(&Cluster, bool) -> Result<()>) -> impl Fn(&Cluster, bool) -> Result<()> {
+    move |cluster, ipv6| {
+        let wiretap = Wiretap::start(&cluster.mesh.plan)?;
+        check(cluster, ipv6)?;
+        let clear = wiretap.stop()?.clear;
+        ensure!(clear.is_empty(), "in the clear on the underlay: {}", clear.join("; "));
+        Ok(())
+    }
 }
 
-pub(super) fn between_pods_encrypted(cluster: &Cluster, mtu: usize) {
-    full_packets_stay_whole(cluster, mtu).expect("packets of full size pass");
-    let wiretap = Wiretap::start(&cluster.mesh.plan).expect("a capture");
-    check(cluster, &[("pods", between_pods)]);
-    let mut heard = wiretap.stop().expect("the capture ends");
+/// `mtu` is what is left for pods.
+pub(super) fn all_encrypted(cluster: &Cluster, mtu: usize) -> Result<()> {
+    heard_between_pods(cluster, mtu)?.check_encrypted()
+}
+
+pub(super) fn between_pods_encrypted(cluster: &Cluster, mtu: usize) -> Result<()> {
+    let mut heard = heard_between_pods(cluster, mtu)?;
     heard.clear.retain(|line| {
         !cluster.nodes.iter().any(|node| [false, true].iter().any(|v6| line.contains(&format!("{} ", node.ip(*v6)))))
     });
-    heard.check_encrypted().expect("nothing between pods is in the clear");
+    heard.check_encrypted()
+}
+
+fn heard_between_pods(cluster: &Cluster, mtu: usize) -> Result<Heard> {
+    full_packets_stay_whole(cluster, mtu)?;
+    let wiretap = Wiretap::start(&cluster.mesh.plan)?;
+    both_families(|ipv6| between_pods(cluster, ipv6))?;
+    wiretap.stop()
 }
 
 fn between_pods(cluster: &Cluster, ipv6: bool) -> Result<()> {

@@ -10,6 +10,7 @@ use testbed::wait_until;
 
 use super::{is_older_than, matched};
 use crate::traffic::cluster::Cluster;
+use crate::traffic::drops::Reason;
 use crate::traffic::peer::{PORT, Peer};
 use crate::traffic::site::Link;
 
@@ -21,7 +22,7 @@ pub(in crate::traffic) fn selects_backends(cluster: &Cluster, ipv6: bool) -> Res
     let range = if ipv6 { "fd99::/64" } else { "198.51.100.0/24" };
     let closed =
         cluster.service(ipv6, "app=far", &json!({"type": "LoadBalancer", "loadBalancerSourceRanges": [range]}))?;
-    cluster.outside.is_dropped(closed.balancer)
+    cluster.outside.is_dropped(closed.balancer, Reason::SourceRange)
 }
 
 /// The client is behind another card than the backend (Cilium's pull request 18585), and its router is not known yet (30128).

@@ -33,7 +33,8 @@ pub(crate) fn survive(cluster: &mut Cluster) -> Result<()> {
         Ok(())
     })?;
     until(&cluster.far, to, "GET /change/0", 200)?;
-    let changes = if std::env::var_os("CAUSEWAY_TEST_LONG").is_some() { 1_000 } else { 30 };
+    // --long: 1,000 changes of rules instead of 30.
+    let changes = if crate::is_long() { 1_000 } else { 30 };
     loses_nothing(&far, to, 403, || {
         let (policy, mut connection) = (std::mem::ManuallyDrop::new(Policy(cluster)), Client::connect(&far, to)?);
         for change in 1..=changes {

@@ -38,7 +38,8 @@ pub(crate) fn pass(cluster: &Cluster) -> Result<()> {
     let old = client.run(&format!("curl -fsS --noproxy '*' --http1.0 -H 'Host:' http://{to}/public"))?;
     ensure!(old.starts_with("far "), "HTTP/1.0: {old}");
     // More than the 1,024 that Envoy allows by default.
-    let count = if std::env::var_os("CAUSEWAY_TEST_LONG").is_some() { 4_000 } else { 1_100 };
+    // --long: 4,000 idle connections instead of 1,100.
+    let count = if crate::is_long() { 4_000 } else { 1_100 };
     nix::sys::resource::getrlimit(nix::sys::resource::Resource::RLIMIT_NOFILE)
         .and_then(|(_, most)| nix::sys::resource::setrlimit(nix::sys::resource::Resource::RLIMIT_NOFILE, most, most))?;
     let mut idle =

@@ -35,14 +35,14 @@ struct Rule {
     header: Option<Option<&'static str>>,
 }
 
-/// The variable CAUSEWAY_TEST_LONG makes it 200 sets of rules.
 pub(crate) fn get_the_same_verdicts(cluster: &Cluster) -> Result<()> {
     let Cluster { client, near, .. } = cluster;
     let (_server, folder) = (serve(near, "near")?, tempfile::tempdir()?);
     let policy = Policy::new(cluster, &[spec("app=near", "ingress", &[allow(&json!([{"path": "/"}]))])])?;
     until(client, near.at(false, PORT), "GET /a", 403)?;
     let mut verdicts = [0, 0];
-    for seed in 0..if std::env::var_os("CAUSEWAY_TEST_LONG").is_some() { 200 } else { 12 } {
+    // --long: 200 sets of random rules instead of 12.
+    for seed in 0..if crate::is_long() { 200 } else { 12 } {
         let random = &mut SmallRng::seed_from_u64(seed);
         let rules: Vec<Rule> = (0..random.random_range(1..4)).map(|_| rule(random)).collect();
         let marker = format!("/seed/{seed}");

@@ -9,6 +9,7 @@ use socket2::{Domain, Socket, Type};
 use testbed::http::{Client, PORT, Server};
 
 use super::{Cluster, Peer, Policy, allow, allow_at, expect, from, serve, spec, until};
+use crate::traffic::drops::Reason;
 use crate::traffic::peer::ANSWER;
 
 fn paths(pattern: &str) -> Value {
@@ -50,7 +51,7 @@ pub(crate) fn between_pods(cluster: &Cluster, ipv6: bool) -> Result<()> {
         expect(&mut connection, "GET /out", 403)?;
         works(&mut connection, "/in", Some(client), ipv6).with_context(|| format!("ingress of {}", server.netns))?;
     }
-    near.is_dropped(far.at(ipv6, PORT)).context("a peer without a rule")?;
+    near.is_dropped(far.at(ipv6, PORT), Reason::Policy).context("a peer without a rule")?;
     let mut connection = until(&nodes[0], far.at(ipv6, PORT), "GET /in", 403).context("from another node")?;
     works(&mut connection, "/node", None, ipv6).context("from another node")?;
     // cilium/cilium#47769: the kubelet's probes.
@@ -139,7 +140,9 @@ pub(crate) fn nobody_reaches_a_listener(cluster: &Cluster) -> Result<()> {
     let is_closed =
         |from: &Peer, to| Client::connect(&from.netns, to).and_then(|mut it| it.ask("GET /public")).is_err();
     for ipv6 in [false, true] {
-        [client, outside, &nodes[0]].iter().try_for_each(|from| from.is_dropped(nodes[0].at(ipv6, port)))?;
+        [client, outside, &nodes[0]]
+            .iter()
+            .try_for_each(|from| from.is_dropped(nodes[0].at(ipv6, port), Reason::Policy))?;
     }
     nodes[0].run("nft delete chain inet causeway_proxy input")?;
     ensure!(is_closed(outside, nodes[0].at(false, port)), "without nftables the listener answers");

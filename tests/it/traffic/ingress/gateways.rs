@@ -12,6 +12,7 @@ use testbed::{Authority, authority_file, wait_until};
 
 use super::tls::secret;
 use super::{Cluster, Objects, Policy, addresses, expect, gets, object, service, spec};
+use crate::traffic::drops::Reason;
 use crate::traffic::{bgp::documented, http, peer};
 
 const VERSION: &str = "gateway.networking.k8s.io/v1";
@@ -219,7 +220,7 @@ pub(crate) fn a_class_has_parameters(cluster: &Cluster) -> Result<()> {
     let answer = gets(&cluster.outside, at(false, 80), "GET /", "far")?;
     ensure!(header(&answer.head, "server").is_none(), "{answer:?}");
     file.change(&[parameters(&["192.0.2.0/24"])])?;
-    wait_until("other clients are dropped", SETTLE, || cluster.outside.is_dropped(at(false, 80)))
+    wait_until("other clients are dropped", SETTLE, || cluster.outside.is_dropped(at(false, 80), Reason::SourceRange))
 }
 
 /// 45925 is a mistake that takes the whole node with it.

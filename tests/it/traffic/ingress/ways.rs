@@ -9,6 +9,7 @@ use testbed::wait_until;
 use super::{
     Cluster, Objects, Policy, addresses, allow, expect, gets, ingress, ingress_ip, object, serve, service, spec, until,
 };
+use crate::traffic::drops::Reason;
 use crate::traffic::peer;
 
 const RULES: [&str; 3] = ["- Prefix /near near", "- Prefix /far far", "- Prefix /other other"];
@@ -84,9 +85,9 @@ pub(crate) fn policy_sees_two_hops(cluster: &Cluster, ipv6: bool) -> Result<()> 
         gets(client, at.cluster_ip, &format!("GET /{name}/admin"), "403")?;
         gets(client, at.cluster_ip, &format!("GET /{name}"), name)?;
     }
-    client.is_dropped(near.at(ipv6, PORT))?;
+    client.is_dropped(near.at(ipv6, PORT), Reason::Policy)?;
     policy.change(&[spec("app=client", "egress", &[json!({"toEntities": ["world"]})])])?;
-    wait_until("the client's own policy keeps it out", SETTLE, || client.is_dropped(at.cluster_ip))?;
+    wait_until("the client's own policy keeps it out", SETTLE, || client.is_dropped(at.cluster_ip, Reason::Policy))?;
     drop(policy);
     gets(client, at.cluster_ip, "GET /other", "east-1")?;
 
@@ -100,9 +101,9 @@ pub(crate) fn policy_sees_two_hops(cluster: &Cluster, ipv6: bool) -> Result<()> 
         "hops-policy",
         &[object("cilium.io/v2", "CiliumClusterwideNetworkPolicy", "hops", spec)],
     )?;
-    wait_until("the Ingress keeps pods out", SETTLE, || client.is_dropped(at.cluster_ip))?;
-    wait_until("also those of other nodes", SETTLE, || far.is_dropped(at.cluster_ip))?;
-    outside.is_dropped(at.node_port.context("it has one")?)?;
+    wait_until("the Ingress keeps pods out", SETTLE, || client.is_dropped(at.cluster_ip, Reason::Policy))?;
+    wait_until("also those of other nodes", SETTLE, || far.is_dropped(at.cluster_ip, Reason::Policy))?;
+    outside.is_dropped(at.node_port.context("it has one")?, Reason::Policy)?;
     for (path, wanted) in [("/far", "far"), ("/far/admin", "403"), ("/near", "504"), ("/other", "503")] {
         gets(outside, balancer, &format!("GET {path}"), wanted)?;
     }
@@ -121,7 +122,8 @@ pub(crate) fn nothing_else_is_reached_at_the_ingress_address(cluster: &Cluster, 
         (ingress_ip(cluster, "east-1", ipv6)?, row.split_whitespace().nth(3).context(rows.clone())?.parse()?);
     gets(&nodes[0], (ip, listener).into(), "GET /near", "near").context("control")?;
     for from in [client, far] {
-        from.is_dropped((ip, listener).into()).and_then(|()| from.is_dropped((ip, peer::PORT).into()))?;
+        from.is_dropped((ip, listener).into(), Reason::Policy)
+            .and_then(|()| from.is_dropped((ip, peer::PORT).into(), Reason::Policy))?;
     }
     Ok(())
 }
