@@ -1,5 +1,6 @@
 //! Checks and locks the agent's directories: writable, with free space, of this cluster, and not used by another agent.
 
+use std::collections::HashSet;
 use std::fs::{self, File};
 use std::io::ErrorKind;
 use std::os::unix::fs::MetadataExt;
@@ -123,19 +124,19 @@ impl Held {
 /// Creates and locks the directories, and writes whose they are. It drops what they have about another cluster.
 pub(super) fn take(places: &[(&str, &PathBuf)], owner: &Owner) -> Result<Held> {
     let (mut locks, mut former) = (Vec::new(), None);
+    let mut taken = HashSet::new();
     for (option, path) in places {
         let at = path.display();
         runtime::Folder::State.make(path).with_context(|| format!("{option} {at}"))?;
         let file = File::open(path).with_context(|| format!("{option}: open {at}"))?;
-        let lock = Flock::lock(file, FlockArg::LockExclusiveNonblock).map_err(|(_, errno)| {
-            let running = holder(path).unwrap_or_else(|| errno.to_string());
-            anyhow::anyhow!("{option} {at} is in use by another agent ({running}): stop it, or give each its own")
-        });
+        let metadata = file.metadata().with_context(|| format!("{option}: look at {at}"))?;
         // Both options may name the same directory.
-        match lock {
-            Ok(lock) => locks.push(lock),
-            Err(_) if holder(path) == Some(format!("pid {}", std::process::id())) => {}
-            Err(error) => return Err(error),
+        if taken.insert((metadata.dev(), metadata.ino())) {
+            let lock = Flock::lock(file, FlockArg::LockExclusiveNonblock).map_err(|(_, errno)| {
+                let running = holder(path).unwrap_or_else(|| errno.to_string());
+                anyhow::anyhow!("{option} {at} is in use by another agent ({running}): stop it, or give each its own")
+            })?;
+            locks.push(lock);
         }
         let before = read_owner(path)?;
         if before.as_ref() != Some(owner) {
@@ -190,11 +191,14 @@ fn lock_of(path: &Path) -> Option<String> {
     let metadata = fs::metadata(path).ok()?;
     let (device, inode) = (metadata.dev(), metadata.ino());
     let wanted = format!("{:02x}:{:02x}:{inode}", nix::sys::stat::major(device), nix::sys::stat::minor(device));
-    let locks = fs::read_to_string("/proc/locks").ok()?;
-    locks.lines().find_map(|line| {
-        let fields: Vec<&str> = line.split_whitespace().collect();
-        let held = fields.contains(&wanted.as_str()) && fields.contains(&"FLOCK") && !fields.contains(&"->");
-        held.then(|| format!("pid {}", fields.get(4).copied().unwrap_or("unknown")))
+    // The file is not a snapshot: a line is skipped if any other lock is released between two reads.
+    (0..3).find_map(|_| {
+        let locks = fs::read_to_string("/proc/locks").ok()?;
+        locks.lines().find_map(|line| {
+            let fields: Vec<&str> = line.split_whitespace().collect();
+            let held = fields.contains(&wanted.as_str()) && fields.contains(&"FLOCK") && !fields.contains(&"->");
+            held.then(|| format!("pid {}", fields.get(4).copied().unwrap_or("unknown")))
+        })
     })
 }
 
