@@ -2,11 +2,13 @@
 
 use std::io::{Read, Write};
 use std::net::{IpAddr, Ipv6Addr, Shutdown, SocketAddr, TcpListener, TcpStream, UdpSocket};
+use std::os::fd::AsRawFd;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 use std::time::Duration;
 
 use anyhow::{Context, Result, bail};
+use nix::sys::socket::{MsgFlags, SockaddrStorage, recvfrom, sendto};
 use socket2::SockRef;
 
 use crate::Pod;
@@ -136,8 +138,34 @@ fn accept(listener: &TcpListener, name: &str, count: &AtomicU64, stop: &AtomicBo
 fn echo(socket: &UdpSocket, stop: &AtomicBool) {
     let mut buffer = vec![0; 1 << 16];
     while !stop.load(Ordering::Relaxed) {
-        if let Ok((length, peer)) = socket.recv_from(&mut buffer) {
-            socket.send_to(&buffer[..length], peer).ok();
-        }
+        echo_one(socket, &mut buffer);
+    }
+}
+
+/// Waits for a datagram, sends it back, and returns it. `None` after an error, or once the socket is shut down.
+pub(crate) fn echo_one<'a>(socket: &UdpSocket, buffer: &'a mut [u8]) -> Option<&'a [u8]> {
+    // After a shutdown the kernel names no sender, on which the standard library's `recv_from` may panic.
+    let (length, sender) = recvfrom::<SockaddrStorage>(socket.as_raw_fd(), buffer).ok()?;
+    let datagram = &buffer[..length];
+    // What cannot be answered is counted as unanswered at the other end.
+    sendto(socket.as_raw_fd(), datagram, &sender?, MsgFlags::empty()).ok();
+    Some(datagram)
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_socket_that_is_shut_down_gives_what_it_has_and_then_nothing() {
+        let server = UdpSocket::bind("127.0.0.1:0").unwrap();
+        let client = UdpSocket::bind("127.0.0.1:0").unwrap();
+        client.send_to(b"one", server.local_addr().unwrap()).unwrap();
+        server.peek(&mut [0]).unwrap();
+        SockRef::from(&server).shutdown(Shutdown::Read).ok();
+        let mut buffer = [0; 8];
+        assert_eq!(echo_one(&server, &mut buffer), Some(&b"one"[..]));
+        assert_eq!(echo_one(&server, &mut buffer), None);
+        assert_eq!(client.recv(&mut buffer).unwrap(), 3);
     }
 }

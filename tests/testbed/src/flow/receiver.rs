@@ -11,6 +11,7 @@ use nix::sys::socket::{setsockopt, sockopt};
 use socket2::SockRef;
 
 use crate::Pod;
+use crate::server::echo_one;
 
 /// How long after the end a datagram may still arrive.
 const GRACE: Duration = Duration::from_millis(200);
@@ -74,7 +75,7 @@ impl Receiver {
     pub fn stop(self) -> Result<BTreeMap<u64, Instant>> {
         std::thread::sleep(GRACE);
         self.stop.store(true, Ordering::Relaxed);
-        // The thread still gets what has arrived, and then an error. Linux reports one here too, as the socket is not connected.
+        // The thread still gets what has arrived, and then ends. Linux reports an error all the same, as the socket is not connected.
         SockRef::from(&*self.socket).shutdown(Shutdown::Read).ok();
         self.thread.join().map_err(|_| anyhow::anyhow!("a receiver died"))
     }
@@ -84,14 +85,9 @@ fn receive(socket: &UdpSocket, stop: &AtomicBool) -> BTreeMap<u64, Instant> {
     let mut received = BTreeMap::new();
     let mut buffer = [0; 64];
     loop {
-        match socket.recv_from(&mut buffer) {
-            Ok((8, from)) => {
-                let number = *buffer.first_chunk().expect("the buffer is longer");
-                received.entry(u64::from_be_bytes(number)).or_insert_with(Instant::now);
-                // What cannot be answered is counted as unanswered at the other end.
-                socket.send_to(&number, from).ok();
-            }
-            _ if stop.load(Ordering::Relaxed) => return received,
+        match echo_one(socket, &mut buffer).map(<[u8; 8]>::try_from) {
+            Some(Ok(number)) => _ = received.entry(u64::from_be_bytes(number)).or_insert_with(Instant::now),
+            None if stop.load(Ordering::Relaxed) => return received,
             _ => {}
         }
     }
