@@ -49,6 +49,7 @@ fn beside_kube_proxy_pods_get_what_services_promise() {
         .in_both_families("affinity and internal traffic policy", pods::selection)
         .in_both_families("one port for two services", pods::one_port_for_two_services)
         .in_both_families("node ports of kube-proxy", outside::through_netfilter)
+        .step("silence is no drop", drops::the_silence_of_a_firewall_is_none)
         .step("another MTU", |cluster| underlay::mtu_follows(cluster, 50))
         .step("another address", |cluster| underlay::address_changes(cluster, false))
         .run();

@@ -2,8 +2,11 @@
 
 use std::collections::BTreeMap;
 
-use anyhow::{Context, Result};
+use anyhow::{Context, Result, ensure};
 use datapath::kernel::Pinned;
+
+use super::cluster::Cluster;
+use super::peer::PORT;
 
 /// Why the datapath drops a packet.
 #[derive(Clone, Copy, Debug)]
@@ -13,6 +16,8 @@ pub(crate) enum Reason {
     SourceRange,
     NoBackend,
     NoEgressGateway,
+    /// The node has nothing at its address.
+    NoLocalPod,
     NotAuthenticated,
     Unencrypted,
 }
@@ -28,6 +33,7 @@ impl Reason {
             Self::SourceRange => "Denied by LB src range check",
             Self::NoBackend => "Service backend not found",
             Self::NoEgressGateway => "No egress gateway found",
+            Self::NoLocalPod => "No matching local container found",
             Self::NotAuthenticated => "Authentication required",
             Self::Unencrypted => "Traffic is unencrypted",
         })
@@ -53,4 +59,13 @@ impl Drops {
             |(reason, count): &(&&'static str, &u64)| **count > earlier.0.get(*reason).copied().unwrap_or(0);
         self.0.iter().filter(has_risen).map(|(reason, _)| *reason).collect()
     }
+}
+
+/// Proves that [`Peer::is_dropped`](super::peer::Peer::is_dropped) can fail where a connection gets no answer.
+pub(super) fn the_silence_of_a_firewall_is_none(cluster: &Cluster) -> Result<()> {
+    let to = cluster.far.at(false, PORT);
+    cluster.far.run("nft 'table inet wall { chain in { type filter hook input priority 0; drop; }; }'")?;
+    cluster.client.gets_no_answer(to)?;
+    ensure!(cluster.client.is_dropped(to, Reason::Policy).is_err(), "the silence counts as a drop by policy");
+    cluster.far.run("nft delete table inet wall").map(drop)
 }

@@ -39,7 +39,8 @@ pub(super) fn selected_pods_get_its_address(cluster: &Cluster, ipv6: bool) -> Re
     apply("east-1", json!({"egressIP": egress_ip}), &[])?;
     cluster.shows("status --verbose", "no device of this node has its egressIP")?;
     wait_until("nothing leaves with another address", SETTLE, || {
-        far.is_dropped(to, Reason::NoEgressGateway).and(near.is_dropped(to, Reason::NoEgressGateway))
+        // The packets of `far` get as far as the gateway's end of the tunnel.
+        far.is_dropped(to, Reason::NoLocalPod).and(near.is_dropped(to, Reason::NoEgressGateway))
     })?;
     nodes[0].run(&format!("ip address add {egress_ip} dev eth0 nodad preferred_lft 0"))?;
     is_seen(far, egress_ip.parse()?)?;

@@ -140,9 +140,7 @@ pub(crate) fn nobody_reaches_a_listener(cluster: &Cluster) -> Result<()> {
     let is_closed =
         |from: &Peer, to| Client::connect(&from.netns, to).and_then(|mut it| it.ask("GET /public")).is_err();
     for ipv6 in [false, true] {
-        [client, outside, &nodes[0]]
-            .iter()
-            .try_for_each(|from| from.is_dropped(nodes[0].at(ipv6, port), Reason::Policy))?;
+        [client, outside, &nodes[0]].iter().try_for_each(|from| from.gets_no_answer(nodes[0].at(ipv6, port)))?;
     }
     nodes[0].run("nft delete chain inet causeway_proxy input")?;
     ensure!(is_closed(outside, nodes[0].at(false, port)), "without nftables the listener answers");

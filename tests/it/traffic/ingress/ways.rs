@@ -122,8 +122,8 @@ pub(crate) fn nothing_else_is_reached_at_the_ingress_address(cluster: &Cluster, 
         (ingress_ip(cluster, "east-1", ipv6)?, row.split_whitespace().nth(3).context(rows.clone())?.parse()?);
     gets(&nodes[0], (ip, listener).into(), "GET /near", "near").context("control")?;
     for from in [client, far] {
-        from.is_dropped((ip, listener).into(), Reason::Policy)
-            .and_then(|()| from.is_dropped((ip, peer::PORT).into(), Reason::Policy))?;
+        from.is_dropped((ip, listener).into(), Reason::NoLocalPod)
+            .and_then(|()| from.is_dropped((ip, peer::PORT).into(), Reason::NoLocalPod))?;
     }
     Ok(())
 }
