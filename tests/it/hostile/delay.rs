@@ -30,7 +30,7 @@ struct Measured {
 }
 
 pub(super) fn measure(scene: &Scene) -> Result<()> {
-    let (rounds, length) = if scene.is_long { (7, Duration::from_secs(10)) } else { (3, Duration::from_millis(1200)) };
+    let (rounds, length) = if scene.is_long { (7, Duration::from_secs(10)) } else { (5, Duration::from_millis(1200)) };
     let (mut calm, mut loaded) = (Measured::default(), Measured::default());
     let mut written = 0;
     for round in 0..rounds {
@@ -56,12 +56,11 @@ pub(super) fn measure(scene: &Scene) -> Result<()> {
     let ratio = ratios[rounds / 2];
     let rate = written as f64 / loaded.time.as_secs_f64();
     println!("calm: {calm}\nloaded: {loaded}; {rate:.0} changes a second\nmedian ratio {ratio:.2} of {ratios:.2?}");
-    // The writer makes up for a pause of the mocks' thread, but a round may end first. In a debug build, such a pause can be
-    // a third of a short round.
-    let share = if scene.is_long { 0.95 } else { 0.5 };
+    // The writer makes up for a pause of the mocks' thread, but a short round may end first.
+    let share = if scene.is_long { 0.95 } else { 0.9 };
     ensure!(rate >= share * floods::CHANGES_PER_SEC as f64, "the cluster made only {rate:.0} changes a second");
-    // A few short rounds on a shared machine show only gross interference.
-    let most = if scene.is_long { 1.2 } else { 5.0 };
+    // The manual's figure is that of a release build. A debug build spends most of two cores on the flood, and has about 1.4.
+    let most = if scene.is_long { 1.2 } else { 2.0 };
     ensure!(ratio <= most, "the honest cluster's addresses take {ratio:.2} times as long");
     ensure!(!scene.is_long || loaded.shares().iter().all(|share| *share < 50.0), "more than half a core is used");
     Ok(())
