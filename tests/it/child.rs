@@ -1,4 +1,5 @@
 //! A process of a test that has no mesh. In a mesh, `Mesh::spawn` starts one.
+#![expect(clippy::unwrap_used, reason = "a test may fail where it stands")]
 
 use std::path::Path;
 use std::process::{Command, Stdio};
