@@ -23,13 +23,12 @@ struct Peer {
     package: &'static str,
 }
 
-const PEERS: [Peer; 9] = [
+const PEERS: [Peer; 8] = [
     Peer { name: "etcd-3.6.16", module: "etcd", package: "go.etcd.io/etcd/server/v3" },
     Peer { name: "etcdctl", module: "etcd", package: "go.etcd.io/etcd/etcdctl/v3" },
     Peer { name: "etcdutl", module: "etcd", package: "go.etcd.io/etcd/etcdutl/v3" },
     Peer { name: "etcd-3.5", module: "etcd-3.5", package: "go.etcd.io/etcd/server/v3" },
     Peer { name: "etcdutl-3.5", module: "etcd-3.5", package: "go.etcd.io/etcd/etcdutl/v3" },
-    Peer { name: "benchmark", module: "etcd-benchmark", package: "go.etcd.io/etcd/v3/tools/benchmark" },
     Peer { name: "interop-etcd", module: "etcd", package: "./client" },
     Peer { name: "robustness", module: "robustness", package: "." },
     // The first build of this one takes minutes, because it needs much of Cilium.
@@ -37,7 +36,8 @@ const PEERS: [Peer; 9] = [
 ];
 
 /// Peers that take too long to build for every test run.
-const SLOW: [Peer; 9] = [
+const SLOW: [Peer; 10] = [
+    Peer { name: "benchmark", module: "etcd-benchmark", package: "go.etcd.io/etcd/v3/tools/benchmark" },
     Peer {
         name: "kubernetes-storage.test",
         module: "kubernetes-storage",
@@ -164,9 +164,7 @@ fn build_all(peers: impl Iterator<Item = &'static Peer>) -> Result<Peers> {
             return Err(error.context("in CI nothing may be left out"));
         }
         eprintln!("peers: {error:#}");
-        eprintln!(
-            "peers: without it the store is compared with Debian's etcd 3.4 only, and stock clients are left out"
-        );
+        eprintln!("peers: the tests with programs that are built with Go are skipped");
         return Ok(Peers::NoGo);
     }
     let started = Instant::now();
@@ -222,10 +220,9 @@ fn build_one(peer: &Peer, sources: u64) -> Result<()> {
     fs::create_dir_all(binary.parent().context("the build directory has a parent")?)?;
     let mut go = Command::new("go");
     go.args(if peer.name.ends_with(".test") { &["test", "-c", "-vet=off"][..] } else { &["build"] });
-    if ["gateway-conformance", "kubernetes-e2e"].contains(&peer.module) {
-        // Debug information would cost minutes.
-        go.args(["-gcflags=all=-dwarf=false", "-ldflags=-w"]);
-    }
+    // The compiler takes 0.6 of its time without debug information, with one thread a package and with fewer collections.
+    // The code is the same.
+    go.args(["-gcflags=all=-dwarf=false -c=1", "-ldflags=-w"]).env("GOGC", "400").env("GOMEMLIMIT", "2GiB");
     go.args(["-buildvcs=false", "-mod=readonly", "-o"]).arg(&binary).arg(peer.package);
     if ["containerd", "gateway-conformance", "kubernetes-e2e"].contains(&peer.module) {
         // Leaves out containerd's snapshotters that need C headers, and lets programs run in any image.
