@@ -7,6 +7,7 @@ use anyhow::{Result, bail};
 
 use crate::{codegen, ebpf, metadata, repo, web};
 
+mod assertions;
 mod clock;
 mod deny;
 mod edges;
@@ -34,6 +35,7 @@ pub(crate) fn run_without_clippy() -> Result<()> {
     complaints.extend(edges::check(&metadata));
     complaints.extend(reachable::check(root)?);
     complaints.extend(unsafety::check(root)?);
+    complaints.extend(assertions::check(root, &metadata)?);
     complaints.extend(logs::check(root)?);
     complaints.extend(clock::check(root)?);
     complaints.extend(clock::check_release()?);
