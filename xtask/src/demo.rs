@@ -65,12 +65,10 @@ pub(crate) fn run(args: &Args) -> Result<()> {
 
 fn on_plain_nodes(args: &Args) -> Result<Command> {
     setup::run(setup::Purpose::Demo)?;
-    // The second version takes as long to build as the rest of our crates, so only `--long` runs use it.
-    if args.long { repo::build_next_version() } else { repo::hide_next_version() }?;
     if args.long {
         peers::build_these(&["hubble", "hubble-relay"])?;
     }
-    repo::build(&["causeway", "causeway-cni"])?;
+    repo::build(&["causeway", "causeway-next", "causeway-cni"])?;
     if args.keep {
         // For scripts that start servers in the pods of a kept demo.
         repo::build(&["testbed"])?;

@@ -44,7 +44,7 @@ enum Command {
     Web,
     /// Two clusters of two nodes each on this machine, meshed; prints what it proves
     Demo(demo::Args),
-    /// All set-up, then every test
+    /// All set-up, then the tests; --peers and --long run the others
     Test(test::Args),
     /// Side-by-side benchmarks, one JSON line a result
     Bench(bench::Args),
@@ -58,8 +58,11 @@ enum Command {
     Image(image::Args),
     /// Rewrite generated files
     Codegen,
-    /// Check what the compiler does not: dependency edges, unreachable files, unsafe, licences, ...
-    Tidy,
+    /// Run the linters: clippy, formatting, dependency edges, unreachable files, unsafe, licences, ...
+    Tidy(tidy::Args),
+    /// Build the Go programs of `test --peers`
+    #[command(hide = true)]
+    Peers,
 }
 
 fn main() -> ExitCode {
@@ -75,7 +78,8 @@ fn main() -> ExitCode {
         Command::Package(args) => package::run(&args),
         Command::Image(args) => image::run(&args),
         Command::Codegen => codegen::write(),
-        Command::Tidy => tidy::run(),
+        Command::Tidy(args) => tidy::run(&args),
+        Command::Peers => peers::build().map(drop),
     };
     match result {
         Ok(()) => ExitCode::SUCCESS,

@@ -126,6 +126,11 @@ pub(crate) fn build() -> Result<Peers> {
     build_all(PEERS.iter())
 }
 
+/// Whether the Go tests in this folder are a peer, and so are run by some suite.
+pub(crate) fn builds_tests_of(folder: &Path) -> bool {
+    E2E.iter().chain(&GATEWAY).any(|peer| peer.name.ends_with(".test") && module(peer) == folder)
+}
+
 /// Does the same as [`build`] for the peers with these names, including slow ones.
 ///
 /// # Errors

@@ -49,22 +49,36 @@ pub(crate) fn wrap(wrapper: &mut Command, command: &Command) {
 }
 
 /// Always builds the whole workspace. All crates then use their dependencies with the same features, so each
-/// dependency is built only once. It is not quiet: a first build takes minutes.
-const BUILD: [&str; 3] = ["build", "--locked", "--workspace"];
+/// dependency is built only once.
+pub(crate) const WHOLE_WORKSPACE: [&str; 2] = ["--locked", "--workspace"];
+/// They add `causeway-next`, a version to upgrade to whose clock can be scaled, and change no other binary.
+pub(crate) const TEST_FEATURES: [&str; 2] = ["--features", "causeway/next-layout,causeway/chaos"];
 
-/// Builds all binaries that tests start, including [`build_next_version`].
-pub(crate) fn build_binaries() -> Result<()> {
+/// It is not quiet: a first build takes minutes.
+fn cargo_build() -> Command {
+    let mut command = cargo();
+    command.arg("build").args(WHOLE_WORKSPACE);
+    command
+}
+
+/// The command of [`build_binaries`].
+pub(crate) fn cargo_for_binaries() -> Command {
+    let mut command = cargo_build();
     // An example turns on the features of dev-dependencies. Without them `cargo test` would build nearly everything again.
-    let as_for_tests = ["--example", "simulated_nodes"];
-    run(next_version().args(as_for_tests))?;
-    run(cargo().args(BUILD).arg("--bins").args(as_for_tests))
+    command.args(TEST_FEATURES).args(["--bins", "--example", "simulated_nodes"]);
+    command
+}
+
+/// Builds all binaries that tests start.
+pub(crate) fn build_binaries() -> Result<()> {
+    run(&mut cargo_for_binaries())
 }
 
 /// Builds the product with optimisations, for tests that measure time and for benchmarks.
 pub(crate) fn build_release() -> Result<()> {
     // The smallest benchmark turns on the features of dev-dependencies, so that `cargo bench` builds no library again.
     let binaries = ["--bin=causeway", "--bin=causeway-cni", "--bin=testbed"];
-    run(cargo().args(BUILD).arg("--release").args(binaries).args(["--bench", "memory"]))
+    run(cargo_build().arg("--release").args(binaries).args(["--bench", "memory"]))
 }
 
 /// `cargo bench` for one bench target, with the libraries of [`build_release`].
@@ -78,7 +92,13 @@ pub(crate) fn cargo_bench(name: &str) -> Command {
 /// minute. They use jemalloc once a build of everything has built it.
 pub(crate) fn build(binaries: &[&str]) -> Result<()> {
     let plain: &[&str] = if has_jemalloc() { &[] } else { &["--no-default-features"] };
-    run(cargo().args(BUILD).args(plain).args(binaries.iter().flat_map(|name| ["--bin", name])))
+    // With the example's features it is a part of the tests' build, and neither builds a crate again after the other.
+    let as_for_tests = ["--example", "simulated_nodes"];
+    run(cargo_build()
+        .args(plain)
+        .args(TEST_FEATURES)
+        .args(as_for_tests)
+        .args(binaries.iter().flat_map(|name| ["--bin", name])))
 }
 
 /// Whether an earlier build has built jemalloc.
@@ -89,32 +109,6 @@ fn has_jemalloc() -> bool {
         name.starts_with("tikv-jemalloc-sys-") && path.join("out/lib").exists()
     })
 }
-
-/// Builds `causeway-next`: another version to upgrade to, whose clock can be scaled. Only the crates that know
-/// the layouts of maps are built a second time for it.
-pub(crate) fn build_next_version() -> Result<()> {
-    run(&mut next_version())
-}
-
-fn next_version() -> Command {
-    let mut command = cargo();
-    command.args(BUILD).args(["--bin", NEXT_VERSION, "--features", "causeway/next-layout,causeway/chaos"]);
-    command
-}
-
-/// Deletes `causeway-next` of an earlier build, because its sources may be older than those of `causeway`. Cargo
-/// restores it when it is built again.
-pub(crate) fn hide_next_version() -> Result<()> {
-    let file = target().join("debug").join(NEXT_VERSION);
-    match std::fs::remove_file(&file) {
-        Err(error) if error.kind() != std::io::ErrorKind::NotFound => {
-            Err(error).with_context(|| format!("remove {}", file.display()))
-        }
-        _ => Ok(()),
-    }
-}
-
-const NEXT_VERSION: &str = "causeway-next";
 
 /// Runs a command and waits for it. A non-zero exit code is an error that names the command.
 pub(crate) fn run(command: &mut Command) -> Result<()> {

@@ -1,23 +1,44 @@
-//! `cargo xtask test`: installs and builds what is missing, runs every test, and prints the totals last.
+//! `cargo xtask test`: installs and builds what is missing, runs the tests, and prints the totals last.
+//!
+//! ```text
+//!   binaries ──> jobs (by needs) ──> pool ── schedule (by recorded load) ──> totals
+//!                                     └──── meter (a cgroup a job) ──> accounts <──> tests/costs.tsv
+//! ```
 
+mod accounts;
+mod binaries;
+mod calibration;
+mod costs;
 mod guest;
 mod jobs;
+mod left_out;
+mod meter;
+mod needs;
 mod pool;
+mod progress;
 mod sandbox;
+mod schedule;
+mod session;
 mod suites;
-mod times;
 mod totals;
+mod warmth;
 
 use std::ffi::OsString;
 use std::num::NonZero;
 
-use anyhow::Result;
+use anyhow::{Context, Result};
 
+pub(crate) use self::accounts::{Accounts, Build};
+pub(crate) use self::costs::Suite;
+use self::jobs::Choice;
+pub(crate) use self::left_out::check as check_left_out;
 pub(crate) use self::sandbox::sandboxed;
-use self::times::Times;
-use self::totals::Totals;
-use crate::peers::{self, Peers};
-use crate::{kubernetes, repo, setup, tidy, web};
+use self::session::Session;
+pub(crate) use self::warmth::has_checked;
+use crate::{kubernetes, peers, repo};
+
+/// The suites that have a runner of their own.
+const ELSEWHERE: [&str; 4] = ["kubernetes", "random_faults", "cluster", "guest"];
 
 /// Which tests run.
 #[derive(clap::Args)]
@@ -25,13 +46,33 @@ pub(crate) struct Args {
     /// Leave out what needs root or minutes
     #[arg(long)]
     quick: bool,
-    /// Also run the tests that are left out by default, and the full counts of those that are shortened
+    /// In place of the other tests: those with other projects' programs, such as etcd, Cilium, Kubernetes and routers; needs Go
+    #[arg(long, conflicts_with = "long", conflicts_with_all = ELSEWHERE)]
+    peers: bool,
+    /// Also run --peers, the tests that are left out by default, and the full counts of those that are shortened; a second
+    /// run goes on after the jobs that have passed
     #[arg(long)]
     long: bool,
+    /// With --long: only name what it adds
+    #[arg(long, requires = "long", conflicts_with = "filter", conflicts_with_all = ELSEWHERE)]
+    list: bool,
+    /// Only the step with this name, of the tests that the filter names
+    #[arg(long, value_name = "NAME", requires = "filter", conflicts_with = "quick", conflicts_with_all = ELSEWHERE)]
+    step: Option<String>,
+    /// Give each step a new mesh, to prove that it needs no other step
+    #[arg(long, conflicts_with_all = ["step", "quick"], conflicts_with_all = ELSEWHERE)]
+    steps_alone: bool,
+    /// Write what the jobs cost to tests/costs.tsv
+    #[arg(
+        long,
+        conflicts_with_all = ["quick", "list", "step", "steps_alone", "store", "store_members", "fast_paths"],
+        conflicts_with_all = ELSEWHERE
+    )]
+    record: bool,
     /// Run every suite in turn, which takes hours; a second run goes on after those that have passed
     #[arg(long, exclusive = true)]
     all: bool,
-    /// Integration tests that run at one time [default: one more than the machine has cores]
+    /// The most jobs that run at one time [default: as many as their recorded loads allow]
     #[arg(long, short, conflicts_with_all = ["kubernetes", "e2e", "gateway"])]
     jobs: Option<NonZero<usize>>,
     /// Kind of the stores of meshes: embedded, or etcd
@@ -68,7 +109,7 @@ pub(crate) struct Args {
     /// With --e2e or --gateway: remove the cluster that an earlier run left
     #[arg(long, requires = "cluster", conflicts_with = "keep")]
     down: bool,
-    /// Only tests whose name contains this
+    /// Only tests whose name contains this, or whose crate's folder begins with it; those of --peers too
     filter: Option<String>,
 }
 
@@ -97,82 +138,53 @@ pub(crate) fn run(args: &Args) -> Result<()> {
         e2e.args(args.variant.iter().map(|names| format!("--variant={names}")));
         return repo::run(e2e.args(args.filter.iter().map(|part| format!("--filter={part}"))));
     }
-    let quick = args.quick || !repo::is_root();
-    if quick && !args.quick {
-        eprintln!("test: not root: what needs namespaces, programs or a raw socket is left out, as with --quick");
+    if args.long && args.filter.is_none() {
+        left_out::print_what_long_adds(repo::root())?;
     }
-    let mut times = Times::start();
-    let (peers, binaries) = prepare(args, quick, &mut times)?;
-    let mut variables = vec![("CAUSEWAY_TEST_STORE", args.store.clone().into())];
-    variables.push(("CAUSEWAY_TEST_STORE_MEMBERS", args.store_members.to_string().into()));
-    variables.extend(args.fast_paths.iter().map(|which| ("CAUSEWAY_TEST_FAST_PATHS", which.into())));
-    variables.extend(quick.then(|| ("CAUSEWAY_TEST_QUICK", "1".into())));
-    variables.extend(args.long.then(|| ("CAUSEWAY_TEST_LONG", "1".into())));
-    if args.long && !quick {
-        variables.push(("CAUSEWAY_TEST_KERNELS", setup::fetch_kernels()?.into()));
+    if args.peers {
+        peers::check_go().context("--peers needs Go")?;
     }
-    let choice = jobs::Choice { filter: args.filter.as_deref(), is_long: args.long, is_sandboxed: !quick, variables };
-    let mut jobs = choice.jobs(&binaries)?;
-    if let Some(job) = jobs.iter_mut().find(|job| job.name == jobs::BROWSER) {
-        job.command.env("PATH", web::install_browser()?);
-    }
-    let totals = run_jobs(jobs, args.jobs, times)?;
-    // Tests that need Go may be skipped where Go is missing. In CI, missing Go has already ended this run.
-    totals.check(|skip| quick || (peers == Peers::NoGo && skip.ends_with("with Go)")))
+    if args.list { Ok(()) } else { session(args).run() }
 }
 
-/// Runs, as `--long` does, the jobs whose name contains one of `parts`.
+/// Runs, as `--long` does, the jobs whose name contains one of `job_names`.
 pub(crate) fn run_long(
-    parts: &[&str],
+    job_names: &[&str],
     filter: Option<&str>,
     mut variables: Vec<(&'static str, OsString)>,
 ) -> Result<()> {
-    let mut times = Times::start();
-    setup::run(setup::Purpose::Test)?;
-    kubernetes::install()?;
-    repo::build_binaries()?;
-    let binaries = jobs::build()?;
-    times.end_stage("builds");
     variables.push(("CAUSEWAY_TEST_LONG", "1".into()));
-    let mut jobs = jobs::Choice { filter, is_long: true, is_sandboxed: true, variables }.jobs(&binaries)?;
-    jobs.retain(|job| parts.iter().any(|part| job.name.contains(part)));
-    run_jobs(jobs, None, times)?.check(|_| false)
+    let choice = Choice { suite: Some(Suite::Long), filter, job_names, is_sandboxed: true, variables };
+    Session { choice, is_quick: false, is_recording: false, most_jobs: None, step: None, wants_steps: false }.run()
 }
 
-fn run_jobs(jobs: Vec<jobs::Job>, width: Option<NonZero<usize>>, mut times: Times) -> Result<Totals> {
-    let mut totals = Totals::default();
-    pool::run(jobs, width, &mut times, |ended| {
-        println!("=== {}: {} s\n{}", ended.name, ended.time.as_secs(), ended.output);
-        totals.add(ended);
-    })?;
-    times.print();
-    totals.print();
-    Ok(totals)
-}
-
-/// Installs and builds what the tests need.
-fn prepare(args: &Args, quick: bool, times: &mut Times) -> Result<(Peers, Vec<jobs::Binary>)> {
-    setup::run(setup::Purpose::Test)?;
-    times.end_stage("set-up");
-    if args.filter.is_none() {
-        tidy::run_without_clippy()?;
+fn session(args: &Args) -> Session<'_> {
+    let is_quick = args.quick || !repo::is_root();
+    if is_quick && !args.quick {
+        eprintln!("test: not root: what needs namespaces, programs or a raw socket is left out, as with --quick");
     }
-    // Downloads wait for the network, and a build does not always have work for every core.
-    let prepared = std::thread::scope(|scope| {
-        let peers = scope.spawn(|| {
-            if !quick {
-                kubernetes::install()?;
-            }
-            if args.long { peers::build_slow() } else { peers::build() }
-        });
-        // The nodes of a mesh run these binaries, so they must be built from the tree under test.
-        repo::build_binaries()?;
-        if args.long && !quick {
-            repo::build_release()?;
-        }
-        let binaries = jobs::build()?;
-        anyhow::Ok((peers.join().expect("it does not panic")?, binaries))
-    })?;
-    times.end_stage("builds and peers");
-    Ok(prepared)
+    let mut variables = vec![("CAUSEWAY_TEST_STORE", args.store.clone().into())];
+    variables.push(("CAUSEWAY_TEST_STORE_MEMBERS", args.store_members.to_string().into()));
+    variables.extend(args.fast_paths.iter().map(|which| ("CAUSEWAY_TEST_FAST_PATHS", which.into())));
+    variables.extend(is_quick.then(|| ("CAUSEWAY_TEST_QUICK", "1".into())));
+    variables.extend(args.long.then(|| ("CAUSEWAY_TEST_LONG", "1".into())));
+    variables.extend(args.step.iter().map(|name| ("CAUSEWAY_TEST_STEP", name.into())));
+    variables.extend(args.steps_alone.then(|| ("CAUSEWAY_TEST_STEPS_ALONE", "1".into())));
+    let suite = if args.long {
+        Some(Suite::Long)
+    } else if args.peers {
+        Some(Suite::Peers)
+    } else if args.filter.is_some() || args.steps_alone {
+        None
+    } else {
+        Some(Suite::Test)
+    };
+    Session {
+        choice: Choice { suite, filter: args.filter.as_deref(), job_names: &[], is_sandboxed: !is_quick, variables },
+        is_quick,
+        is_recording: args.record,
+        most_jobs: args.jobs,
+        step: args.step.as_deref(),
+        wants_steps: args.steps_alone,
+    }
 }

@@ -1,10 +1,9 @@
 //! Checks what the compiler does not check. Each rule is a function from a source tree to complaints, and has
 //! a fixture that it must reject.
 
-use std::process::Command;
-
 use anyhow::{Result, bail};
 
+use crate::test::{self, Accounts, Build, Suite};
 use crate::{codegen, ebpf, metadata, repo, web};
 
 mod assertions;
@@ -16,19 +15,32 @@ mod reachable;
 mod style;
 mod unsafety;
 
+/// How the linters run.
+#[derive(clap::Args)]
+pub(crate) struct Args {
+    /// Write what clippy costs to tests/costs.tsv, if it has not run in this checkout before
+    #[arg(long)]
+    record: bool,
+}
+
 /// Runs every rule.
-pub(crate) fn run() -> Result<()> {
-    run_without_clippy()?;
-    repo::run(&mut clippy())
+pub(crate) fn run(args: &Args) -> Result<()> {
+    let accounts = Accounts::open(args.record)?;
+    run_quick_rules()?;
+    let scope = [&repo::WHOLE_WORKSPACE[..], &repo::TEST_FEATURES, &["--all-targets"]].concat();
+    accounts.build(Build {
+        name: "clippy",
+        suite: Suite::Tidy,
+        command: style::clippy(&repo::root().join("Cargo.toml"), &scope),
+        is_cold: !test::has_checked(&repo::target()),
+        is_in_background: false,
+    })?;
+    accounts.print();
+    accounts.check(Some(Suite::Tidy))
 }
 
-/// The one rule that takes minutes.
-pub(crate) fn clippy() -> Command {
-    style::clippy(&repo::root().join("Cargo.toml"), &["--workspace", "--all-targets", "--locked"])
-}
-
-/// Runs the other rules; fails with all complaints.
-pub(crate) fn run_without_clippy() -> Result<()> {
+/// Fails with all complaints.
+fn run_quick_rules() -> Result<()> {
     let root = repo::root();
     let metadata = metadata::read()?;
     let mut complaints = Vec::new();
@@ -37,6 +49,7 @@ pub(crate) fn run_without_clippy() -> Result<()> {
     complaints.extend(unsafety::check(root)?);
     complaints.extend(assertions::check(root, &metadata)?);
     complaints.extend(logs::check(root)?);
+    complaints.extend(test::check_left_out(root, &metadata)?);
     complaints.extend(clock::check(root)?);
     complaints.extend(clock::check_release()?);
     complaints.extend(codegen::stale(root, &metadata)?);

@@ -1,16 +1,16 @@
 //! `cargo xtask test --guest`: the integration tests that need modules which this machine's kernel may lack, on Debian's kernels,
 //! and the package for arm64.
 
-use std::process::Command;
+use std::process::{Command, Stdio};
 
 use anyhow::{Context, Result, ensure};
 
-use super::jobs;
+use super::binaries;
 use crate::arch::{self, Arch};
 use crate::{package, repo, setup};
 
 /// In the names of the tests that run nowhere else.
-pub(super) const ONLY_THERE: &str = "::in_guest_";
+pub(crate) const ONLY_THERE: &str = "::in_guest_";
 /// These run with a program in place of the kernel's WireGuard elsewhere.
 const ALSO_THERE: &str = "encryption::wireguard_";
 /// The oldest kernel and the newest.
@@ -50,11 +50,10 @@ fn guest() -> Command {
 /// Each test has a machine of its own, so that it finds nothing of the one before.
 fn integration_tests(filter: Option<&str>, fast_paths: Option<&str>) -> Result<()> {
     let kernels = setup::fetch_kernels()?;
-    repo::build_binaries()?;
-    let binary =
-        jobs::build()?.into_iter().find(jobs::Binary::is_of_integration_tests).context("find the integration tests")?;
-    let listed = repo::output(Command::new(&binary.path).args(["--list", "--format=terse"]).args(filter))?;
-    let tests = listed.lines().filter_map(|line| line.strip_suffix(": test"));
+    let built = binaries::read(&repo::output(binaries::build_first().stderr(Stdio::inherit()))?)?;
+    let binary = built.iter().find(|binary| binary.is_of_integration_tests()).context("find the integration tests")?;
+    let tests = binary.tests.iter().map(|test| test.name.as_str());
+    let tests = tests.filter(|test| filter.is_none_or(|filter| test.contains(filter)));
     let takes_any = filter.is_some() && fast_paths.is_some();
     let tests: Vec<_> =
         tests.filter(|test| takes_any || test.contains(ONLY_THERE) || test.contains(ALSO_THERE)).collect();

@@ -1,142 +1,153 @@
-//! Divides the tests into jobs: one for each integration test, and one for each other test binary.
+//! Divides the tests into jobs: one for each integration test, and one for each other test binary and suite.
 
+use std::collections::BTreeSet;
 use std::ffi::OsString;
-use std::path::PathBuf;
 use std::process::Command;
 
-use anyhow::{Context, Result};
-use serde_json::Value;
+use anyhow::Result;
 
-use super::sandboxed;
-use crate::{repo, tidy};
-
-/// Integration tests that need the whole machine: they measure time or memory, or count what the kernel has.
-const ALONE: [&str; 3] = ["hostile::a_hundred", "leftovers::", "reconnects::"];
-
-/// The test of Hubble's page that measures time too, and the name of the job of its binary.
-const IN_CHROMIUM: &str = "browser::the_page_works_in_chromium";
-pub(super) const BROWSER: &str = "hubble/web (test web, with Chromium)";
-
-/// These take longest, so they begin first. Each run prints the slowest tests.
-const LONGEST: [&str; 9] = [
-    "chaos::nothing_is_lost_when",
-    "chaos::",
-    "kubernetes_api::",
-    "chart::cluster::",
-    "traffic::",
-    "mesh::",
-    "hubble::",
-    "installed::",
-    "node_health::",
-];
-
-const CARGO_TEST: [&str; 4] = ["test", "--quiet", "--workspace", "--locked"];
-
-/// A test binary.
-pub(super) struct Binary {
-    /// The folder of its crate, and the name of its target.
-    name: String,
-    pub(super) path: PathBuf,
-    /// Cargo runs it there.
-    folder: PathBuf,
-}
+use super::binaries::{Binary, Test};
+use super::costs::Suite;
+use super::needs::{self, Need};
+use super::{guest, sandboxed};
+use crate::repo;
 
 /// Which tests run, and how.
 pub(super) struct Choice<'a> {
+    /// `None` takes the tests of both suites of CI.
+    pub(super) suite: Option<Suite>,
+    /// A part of the names of tests, or the beginning of the folders of their crates.
     pub(super) filter: Option<&'a str>,
-    pub(super) is_long: bool,
+    /// If there are any, the name of a job must contain one of them.
+    pub(super) job_names: &'a [&'a str],
     pub(super) is_sandboxed: bool,
     pub(super) variables: Vec<(&'static str, OsString)>,
 }
 
 pub(super) struct Job {
     pub(super) name: String,
+    pub(super) suite: Suite,
     pub(super) command: Command,
-    pub(super) lane: Lane,
-}
-
-/// What may run beside a job.
-#[derive(Clone, Copy, PartialEq)]
-pub(super) enum Lane {
-    /// It mostly waits for other processes, so several such jobs run at once.
-    Waiting,
-    /// It keeps the cores busy, so only one such job runs, beside those that wait.
-    Computing,
-    Alone,
-}
-
-/// Builds the test binaries.
-pub(super) fn build() -> Result<Vec<Binary>> {
-    let mut cargo = repo::cargo();
-    cargo.args(CARGO_TEST).args(["--no-run", "--message-format=json-render-diagnostics"]);
-    let messages = repo::output(&mut cargo)?;
-    let binary = |message: Value| {
-        let path = message["executable"].as_str().filter(|_| message["profile"]["test"] == true)?.into();
-        let folder = PathBuf::from(message["manifest_path"].as_str()?).parent()?.to_owned();
-        let (place, target) = (folder.strip_prefix(repo::root()).ok()?, message["target"]["name"].as_str()?);
-        let name = format!("{} ({} {target})", place.display(), message["target"]["kind"][0].as_str()?);
-        Some(Binary { name, path, folder })
-    };
-    let mut binaries: Vec<_> = messages.lines().filter_map(|line| binary(serde_json::from_str(line).ok()?)).collect();
-    binaries.sort_by(|a, b| a.name.cmp(&b.name));
-    Ok(binaries)
-}
-
-impl Binary {
-    pub(super) fn is_of_integration_tests(&self) -> bool {
-        self.folder == repo::root().join("tests")
-    }
+    pub(super) needs: BTreeSet<Need>,
+    /// No other test runs beside it.
+    pub(super) is_alone: bool,
+    /// The filter has taken none of its tests away.
+    pub(super) is_whole: bool,
 }
 
 // === impl Choice ===
 
 impl Choice<'_> {
-    /// The jobs, in the order in which they should begin.
-    pub(super) fn jobs(&self, binaries: &[Binary]) -> Result<Vec<Job>> {
-        let mut jobs = Vec::new();
-        for binary in binaries {
-            let listed = repo::output(Command::new(&binary.path).args(["--list", "--format=terse"]).args(self.filter));
-            let listed = listed.with_context(|| format!("list the tests of {}", binary.name))?;
-            let mut tests: Vec<&str> = listed.lines().filter_map(|line| line.strip_suffix(": test")).collect();
-            if binary.is_of_integration_tests() {
-                tests.retain(|test| !test.contains(super::guest::ONLY_THERE));
-                tests.sort_by_key(|test| LONGEST.iter().position(|it| test.starts_with(it)).unwrap_or(usize::MAX));
-                jobs.extend(tests.into_iter().map(|test| {
-                    let lane = if ALONE.iter().any(|it| test.starts_with(it)) { Lane::Alone } else { Lane::Waiting };
-                    Job { name: test.to_owned(), command: self.command(binary, ["--exact", test]), lane }
-                }));
-            } else if self.is_long && tests.contains(&IN_CHROMIUM) {
-                let mut command = self.command(binary, self.filter);
-                command.env("RUST_TEST_THREADS", "1");
-                jobs.push(Job { name: BROWSER.to_owned(), command, lane: Lane::Alone });
-            } else if !tests.is_empty() {
-                let command = self.command(binary, self.filter);
-                jobs.push(Job { name: binary.name.clone(), command, lane: Lane::Computing });
-            }
-        }
-        if self.filter.is_none() {
-            let mut doc_tests = repo::cargo();
-            doc_tests.args(CARGO_TEST).arg("--doc");
-            for (name, command) in [("clippy", tidy::clippy()), ("doc tests", doc_tests)] {
-                jobs.push(Job { name: name.to_owned(), command: at_low_priority(&command), lane: Lane::Computing });
-            }
-        }
-        Ok(jobs)
+    pub(super) fn is_long(&self) -> bool {
+        self.suite == Some(Suite::Long)
     }
 
-    fn command<'a>(&self, binary: &Binary, tests: impl IntoIterator<Item = &'a str>) -> Command {
+    pub(super) fn jobs(&self, binary: &Binary) -> Vec<Job> {
+        let runs_here = |test: &&Test| !test.name.contains(guest::ONLY_THERE) && (self.is_long() || !test.is_ignored);
+        let tests = binary.tests.iter().filter(runs_here);
+        let groups: Vec<(String, Vec<&Test>)> = if binary.is_of_integration_tests() {
+            tests.map(|test| (test.name.clone(), vec![test])).collect()
+        } else {
+            let (with_peers, own) = tests.partition(|test| suite_of(binary, test) == Suite::Peers);
+            vec![(binary.name.clone(), own), (format!("{} with peers", binary.name), with_peers)]
+        };
+        let is_named = |name: &str| self.job_names.is_empty() || self.job_names.iter().any(|part| name.contains(part));
+        let named = groups.into_iter().filter(|(name, _)| is_named(name));
+        named.filter_map(|(name, tests)| self.job(name, binary, &tests)).collect()
+    }
+
+    /// What the binary prints about the chosen tests that have `#[ignore]`: a line with the reason of each.
+    pub(super) fn left_out(&self, binary: &Binary) -> Result<String> {
+        let is_left_out = |test: &&Test| test.is_ignored && (!self.is_long() || test.name.contains(guest::ONLY_THERE));
+        let tests = binary.tests.iter().filter(is_left_out).filter(|test| self.takes(binary, test));
+        let names: Vec<&str> = tests.map(|test| test.name.as_str()).collect();
+        if names.is_empty() || !self.job_names.is_empty() {
+            return Ok(String::new());
+        }
+        repo::output(Command::new(&binary.path).arg("--exact").args(names))
+    }
+
+    fn takes(&self, binary: &Binary, test: &Test) -> bool {
+        let is_in_suite = self.is_long() || self.suite.is_none_or(|suite| suite == suite_of(binary, test));
+        is_in_suite && self.filter.is_none_or(|filter| test.name.contains(filter) || binary.name.starts_with(filter))
+    }
+
+    fn job(&self, name: String, binary: &Binary, tests: &[&Test]) -> Option<Job> {
+        let chosen: Vec<&Test> = tests.iter().copied().filter(|test| self.takes(binary, test)).collect();
+        let suite = self.suite.unwrap_or(suite_of(binary, chosen.first()?));
+        let needs: BTreeSet<Need> = chosen.iter().flat_map(|test| needs_of(binary, test)).collect();
+        let is_alone = needs.contains(&Need::Machine);
+
         let mut command = Command::new(&binary.path);
-        // Tests report a skip on standard output, which is shown for passed tests only with --show-output.
-        command.current_dir(&binary.folder).arg("--show-output").args(tests);
-        command.args(self.is_long.then_some("--include-ignored"));
+        // Tests report skips and steps on standard output, which is shown for passed tests only with --show-output.
+        command.current_dir(&binary.folder).args(["--show-output", "--include-ignored", "--exact"]);
+        command.args(chosen.iter().map(|test| &test.name)).args(is_alone.then_some("--test-threads=1"));
         let mut command = if self.is_sandboxed { sandboxed(&command) } else { command };
-        command.env_remove("CAUSEWAY_TEST_QUICK").env_remove("CAUSEWAY_TEST_LONG").envs(self.variables.clone());
-        command
+        for inherited in ["CAUSEWAY_TEST_QUICK", "CAUSEWAY_TEST_LONG", "CAUSEWAY_TEST_STEP"] {
+            command.env_remove(inherited);
+        }
+        command.envs(self.variables.clone());
+        Some(Job { name, suite, command, needs, is_alone, is_whole: chosen.len() == tests.len() })
     }
 }
 
-fn at_low_priority(command: &Command) -> Command {
-    let mut nice = Command::new("nice");
-    repo::wrap(nice.args(["-n", "19"]), command);
-    nice
+fn needs_of(binary: &Binary, test: &Test) -> Vec<Need> {
+    needs::of(&binary.full_name(test)).collect()
+}
+
+/// Which of the two commands of CI has a test, or would have it without its `#[ignore]`.
+fn suite_of(binary: &Binary, test: &Test) -> Suite {
+    if needs_of(binary, test).into_iter().any(Need::is_peer) { Suite::Peers } else { Suite::Test }
+}
+
+// === impl Job ===
+
+#[cfg(test)]
+impl Job {
+    pub(super) fn of_command(name: &str, command: Command) -> Self {
+        let name = name.to_owned();
+        Self { name, suite: Suite::Test, command, needs: BTreeSet::new(), is_alone: false, is_whole: true }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    /// The chosen jobs, each with its tests.
+    fn chosen(suite: Option<Suite>, filter: Option<&str>) -> Vec<String> {
+        let binary = |name: &str, folder: &str, tests: &[(&str, bool)]| Binary {
+            name: name.to_owned(),
+            path: "binary".into(),
+            folder: repo::root().join(folder),
+            tests: tests.iter().map(|&(name, is_ignored)| Test { name: name.to_owned(), is_ignored }).collect(),
+        };
+        let whole = [("mesh::a", false), ("interop::b", false), ("mesh::c", true), ("traffic::in_guest_d", true)];
+        let binaries = [
+            binary("tests (test it)", "tests", &whole),
+            binary("operator (test it)", "operator", &[("own::e", false), ("stock::f", false)]),
+        ];
+        let choice = Choice { suite, filter, job_names: &[], is_sandboxed: false, variables: Vec::new() };
+        let tests =
+            |job: Job| job.command.get_args().skip(3).map(|test| test.display().to_string()).collect::<Vec<_>>();
+        binaries.iter().flat_map(|binary| choice.jobs(binary)).flat_map(tests).collect()
+    }
+
+    #[test]
+    fn each_test_of_ci_is_in_exactly_one_of_its_two_commands() {
+        assert_eq!(chosen(Some(Suite::Test), None), ["mesh::a", "own::e"]);
+        assert_eq!(chosen(Some(Suite::Peers), None), ["interop::b", "stock::f"]);
+    }
+
+    #[test]
+    fn the_long_suite_has_all_but_the_tests_for_guests() {
+        assert_eq!(chosen(Some(Suite::Long), None), ["mesh::a", "interop::b", "mesh::c", "own::e", "stock::f"]);
+    }
+
+    #[test]
+    fn a_filter_finds_tests_of_either_command_by_name_or_by_folder() {
+        assert_eq!(chosen(None, Some("::b")), ["interop::b"]);
+        assert_eq!(chosen(None, Some("operator")), ["own::e", "stock::f"]);
+        assert_eq!(chosen(None, Some("nothing")), [""; 0]);
+    }
 }

@@ -1,93 +1,173 @@
-//! Runs jobs side by side, and collects the output of each.
+//! Runs jobs side by side as [`schedule`] decides, and collects the output of each.
 
 use std::io::{Read, Seek};
-use std::num::NonZero;
 use std::process::{ExitStatus, Stdio};
-use std::sync::{Mutex, mpsc};
+use std::sync::mpsc::{self, RecvTimeoutError};
 use std::time::{Duration, Instant};
 
 use anyhow::{Context, Result};
 
-use super::jobs::{Job, Lane};
-use super::times::Times;
+use super::jobs::Job;
+use super::meter::{Kind, Meter, Usage};
+use super::schedule::{self, Demand, Room};
+
+/// A job starts with a burst of work. The next one waits this long, so that the burst shows in the stall.
+const SETTLE: Duration = Duration::from_secs(1);
+/// After this long without news, the running jobs are named.
+const QUIET: Duration = Duration::from_secs(300);
+
+pub(super) struct Pool<'a> {
+    pub(super) room: Room,
+    pub(super) meter: Option<&'a Meter>,
+    pub(super) demand: &'a dyn Fn(&Job) -> Demand,
+}
 
 /// A job that has ended.
 pub(super) struct Ended {
-    pub(super) name: String,
+    pub(super) job: Job,
     pub(super) status: ExitStatus,
     pub(super) output: String,
     pub(super) time: Duration,
+    pub(super) usage: Option<Usage>,
 }
 
-/// `width` is how many jobs of [`Lane::Waiting`] run at once.
-pub(super) fn run(
-    jobs: Vec<Job>,
-    width: Option<NonZero<usize>>,
-    times: &mut Times,
-    mut report: impl FnMut(&Ended),
-) -> Result<()> {
-    let width = width.map_or_else(|| std::thread::available_parallelism().map_or(1, usize::from) + 1, usize::from);
-    let (alone, shared): (Vec<_>, Vec<_>) = jobs.into_iter().partition(|job| job.lane == Lane::Alone);
-    let (waiting, computing) = shared.into_iter().partition(|job| job.lane == Lane::Waiting);
-    for (stage, queues) in
-        [("side by side", vec![(waiting, width), (computing, 1)]), ("tests that run alone", vec![(alone, 1)])]
-    {
-        work_off(queues, |ended| {
-            report(&ended);
-            times.add_job(ended.name, ended.time);
-        })?;
-        times.end_stage(stage);
+enum Event {
+    Ended(Box<Ended>),
+    Prepared(Vec<Job>),
+}
+
+/// The share of the time in which tests have lately waited for a CPU.
+struct Stall {
+    share: f64,
+    total: Duration,
+    read_at: Instant,
+}
+
+// === impl Pool ===
+
+impl Pool<'_> {
+    /// Runs the jobs. Meanwhile `prepare` builds what further jobs need, and returns those.
+    ///
+    /// After an error no job starts, and those that run are waited for.
+    pub(super) fn run(
+        &self,
+        mut waiting: Vec<Job>,
+        prepare: impl FnOnce() -> Result<Vec<Job>> + Send,
+        mut report: impl FnMut(Ended) -> Result<()>,
+    ) -> Result<()> {
+        let meter = self.meter;
+        let (sender, events) = mpsc::channel();
+        std::thread::scope(|scope| {
+            let prepared = sender.clone();
+            scope.spawn(move || prepared.send(prepare().map(Event::Prepared)).ok());
+            let mut is_preparing = true;
+            let mut running: Vec<(String, Demand)> = Vec::new();
+            let mut stall = Stall { share: 0.0, total: Duration::ZERO, read_at: Instant::now() };
+            let mut last_news = Instant::now();
+            while is_preparing || !waiting.is_empty() || !running.is_empty() {
+                stall.update(meter.map_or(Duration::ZERO, Meter::stall_of_tests));
+                let wanted: Vec<Demand> = waiting.iter().map(self.demand).collect();
+                let taken: Vec<Demand> = running.iter().map(|(_, demand)| *demand).collect();
+                let mut pause = SETTLE;
+                if let Some(index) = schedule::next(&wanted, &taken, self.room, stall.share) {
+                    let job = waiting.remove(index);
+                    running.push((job.name.clone(), wanted[index]));
+                    pause = SETTLE.min(Duration::from_secs_f64(wanted[index].seconds.min(60.0) / 10.0));
+                    let sender = sender.clone();
+                    scope.spawn(move || sender.send(run_one(job, meter).map(Box::new).map(Event::Ended)).ok());
+                }
+                match events.recv_timeout(pause) {
+                    Ok(event) => match event? {
+                        Event::Ended(ended) => {
+                            running.retain(|(name, _)| *name != ended.job.name);
+                            last_news = Instant::now();
+                            report(*ended)?;
+                        }
+                        Event::Prepared(jobs) => {
+                            waiting.extend(jobs);
+                            is_preparing = false;
+                        }
+                    },
+                    Err(RecvTimeoutError::Timeout) if last_news.elapsed() > QUIET => {
+                        let names = running.iter().map(|(name, _)| name.as_str());
+                        let names: Vec<&str> = names.chain(is_preparing.then_some("a build")).collect();
+                        println!("still running: {}", names.join(", "));
+                        last_news = Instant::now();
+                    }
+                    Err(_) => {}
+                }
+            }
+            Ok(())
+        })
     }
-    Ok(())
 }
 
-/// Each queue has its own number of workers.
-fn work_off(queues: Vec<(Vec<Job>, usize)>, mut report: impl FnMut(Ended)) -> Result<()> {
-    let queues: Vec<_> = queues.into_iter().map(|(jobs, workers)| (Mutex::new(jobs.into_iter()), workers)).collect();
-    let (sender, ended) = mpsc::channel();
-    std::thread::scope(|scope| {
-        for queue in queues.iter().flat_map(|(queue, workers)| std::iter::repeat_n(queue, *workers)) {
-            let (sender, next) = (sender.clone(), || queue.lock().ok()?.next());
-            scope.spawn(move || std::iter::from_fn(next).try_for_each(|job| sender.send(run_one(job)).ok()));
+// === impl Stall ===
+
+impl Stall {
+    fn update(&mut self, total: Duration) {
+        let elapsed = self.read_at.elapsed();
+        if elapsed >= SETTLE / 2 {
+            self.share = total.saturating_sub(self.total).div_duration_f64(elapsed);
+            self.total = total;
+            self.read_at = Instant::now();
         }
-        drop(sender);
-        ended.into_iter().try_for_each(|ended| ended.map(&mut report))
-    })
+    }
 }
 
-fn run_one(Job { name, mut command, .. }: Job) -> Result<Ended> {
+fn run_one(mut job: Job, meter: Option<&Meter>) -> Result<Ended> {
     // A pipe would stay open for as long as any process lives that the job has left behind.
     let mut file = tempfile::tempfile().context("create a file for the output of a test")?;
-    command.stdin(Stdio::null()).stdout(file.try_clone()?).stderr(file.try_clone()?);
+    let account = meter.map(|meter| meter.open(Kind::Test)).transpose()?;
+    if let Some(account) = &account {
+        job.command = account.charge(&job.command);
+    }
+    job.command.stdin(Stdio::null()).stdout(file.try_clone()?).stderr(file.try_clone()?);
     let started = Instant::now();
-    let status = command.status().with_context(|| format!("start {name}"))?;
+    let status = job.command.status().with_context(|| format!("start {}", job.name))?;
+    let time = started.elapsed();
+    let usage = account.map(|account| account.close()).transpose()?;
     let mut output = Vec::new();
     file.rewind().and_then(|()| file.read_to_end(&mut output))?;
-    Ok(Ended { name, status, output: String::from_utf8_lossy(&output).into_owned(), time: started.elapsed() })
+    Ok(Ended { job, status, output: String::from_utf8_lossy(&output).into_owned(), time, usage })
 }
 
 #[cfg(test)]
 mod tests {
     use std::process::Command;
 
+    use anyhow::bail;
+
+    use super::super::calibration::Unit;
+    use super::super::costs::Cost;
     use super::*;
 
-    #[test]
-    fn waiting_jobs_meet_and_one_that_runs_alone_comes_after_them() {
-        let folder = tempfile::tempdir().unwrap();
-        let job = |lane, script: &str| {
-            let mut command = Command::new("timeout");
-            command.current_dir(&folder).args(["60", "sh", "-c", script]);
-            Job { name: script.to_owned(), command, lane }
-        };
-        let meet = |own, other| format!("touch {own}; until [ -e {other} ]; do sleep 0.1; done; touch {own}.end");
-        let jobs = vec![
-            job(Lane::Alone, "[ -e a.end -a -e b.end ]"),
-            job(Lane::Waiting, &meet("a", "b")),
-            job(Lane::Waiting, &meet("b", "a")),
-        ];
+    fn run(jobs: Vec<Job>, prepare: impl FnOnce() -> Result<Vec<Job>> + Send) -> Result<Vec<Option<i32>>> {
+        let cost = Cost { cpu: 0.1, idle_secs: 1.0 };
+        let demand = |job: &Job| Demand::new(Some(cost), Unit(Duration::from_secs(1)), job.is_alone);
         let mut codes = Vec::new();
-        run(jobs, NonZero::new(2), &mut Times::start(), |ended| codes.push(ended.status.code())).unwrap();
-        assert_eq!(codes, [Some(0); 3]);
+        Pool { room: Room { cores: 1.0, jobs: 4 }, meter: None, demand: &demand }.run(jobs, prepare, |ended| {
+            codes.push(ended.status.code());
+            Ok(())
+        })?;
+        Ok(codes)
+    }
+
+    #[test]
+    fn a_job_that_is_prepared_later_meets_one_that_runs() {
+        let folder = tempfile::tempdir().unwrap();
+        let meet = |own: &str, other: &str| {
+            let mut command = Command::new("timeout");
+            let script = format!("touch {own}; until [ -e {other} ]; do sleep 0.1; done");
+            command.current_dir(&folder).args(["60", "sh", "-c", &script]);
+            Job::of_command(own, command)
+        };
+        let later = meet("b", "a");
+        assert_eq!(run(vec![meet("a", "b")], || Ok(vec![later])).unwrap(), [Some(0); 2]);
+    }
+
+    #[test]
+    fn a_build_that_fails_ends_the_run() {
+        assert_eq!(run(Vec::new(), || bail!("it does not compile")).unwrap_err().to_string(), "it does not compile");
     }
 }

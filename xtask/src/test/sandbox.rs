@@ -17,7 +17,9 @@ wait $!
 /// Runs the command with mounts and process ids of its own. However the tests end, the kernel then removes their
 /// namespaces, pins and processes.
 pub(crate) fn sandboxed(command: &Command) -> Command {
-    let mut sandboxed = Command::new("unshare");
+    let mut sandboxed = Command::new("setpriv");
+    // The sandbox also ends when its runner is killed.
+    sandboxed.args(["--pdeathsig", "KILL", "unshare"]);
     sandboxed.args(["--mount", "--pid", "--fork", "--kill-child", "--mount-proc", "--propagation", "private", "--"]);
     crate::repo::wrap(sandboxed.args(["sh", "-c", SANDBOX, "sh"]), command);
     sandboxed

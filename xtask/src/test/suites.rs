@@ -1,21 +1,22 @@
 //! `cargo xtask test --all`: every suite in turn. One that has passed runs again only when the sources have changed.
 
-use std::fs;
-use std::hash::{DefaultHasher, Hash, Hasher};
-use std::path::Path;
 use std::time::Instant;
 
 use anyhow::{Result, ensure};
 
+use super::progress::Progress;
 use crate::repo;
 
-/// The name of each suite, and its arguments of `cargo xtask`. The first includes interop and the older kernels.
-const SUITES: [(&str, &[&str]); 10] = [
+/// The name of each suite, and its arguments of `cargo xtask`. `--long` includes interop and the older kernels.
+const SUITES: [(&str, &[&str]); 13] = [
+    ("tidy", &["tidy"]),
     ("long", &["test", "--long"]),
     // Some other tests block the tunnel with netfilter, which the fast paths skip.
     ("fast-traffic", &["test", "--fast-paths=all", "traffic::"]),
     ("fast-chaos", &["test", "--fast-paths=all", "chaos::"]),
     ("no-fast-paths", &["test", "--fast-paths=none"]),
+    ("no-fast-paths-peers", &["test", "--peers", "--fast-paths=none"]),
+    ("steps-alone", &["test", "--steps-alone"]),
     ("guest", &["test", "--guest"]),
     ("mutants", &["mutants"]),
     ("kubernetes", &["test", "--kubernetes", "--long"]),
@@ -25,28 +26,29 @@ const SUITES: [(&str, &[&str]); 10] = [
 ];
 
 pub(super) fn run() -> Result<()> {
-    let mut sources = DefaultHasher::new();
-    for file in repo::files(repo::root())? {
-        (fs::read(&file)?, file).hash(&mut sources);
-    }
-    let folder = repo::target().join(format!("suites/{:016x}", sources.finish()));
-    let (summary, failed) = resume(&folder, |arguments| repo::run(repo::cargo().arg("xtask").args(arguments)))?;
+    let run = |arguments: &[&str]| repo::run(repo::cargo().arg("xtask").args(arguments));
+    let (summary, failed) = resume(&Progress::open("all")?, run)?;
     print!("{summary}");
     ensure!(failed.is_empty(), "these suites failed: {}", failed.join(", "));
     Ok(())
 }
 
-/// The folder has a file for each suite that has passed, with its time in seconds. Returns a line for each suite, and
-/// the names of those that have failed.
-fn resume(folder: &Path, mut run: impl FnMut(&[&str]) -> Result<()>) -> Result<(String, Vec<&'static str>)> {
-    fs::create_dir_all(folder)?;
-    let (mut summary, mut failed) = (String::new(), Vec::new());
+/// Whether one of the suites is `cargo xtask test` with this flag alone.
+pub(crate) fn has_flag(flag: &str) -> bool {
+    SUITES.iter().any(|(_, arguments)| *arguments == ["test", flag])
+}
+
+/// Returns a line for each suite, and the names of those that have failed.
+fn resume(progress: &Progress, mut run: impl FnMut(&[&str]) -> Result<()>) -> Result<(String, Vec<&'static str>)> {
+    let mut summary = String::new();
+    let mut failed = Vec::new();
     for (name, arguments) in SUITES {
-        let (file, started) = (folder.join(name), Instant::now());
-        let has_passed = file.exists() || run(arguments).is_ok();
-        let seconds = fs::read_to_string(&file).unwrap_or_else(|_| started.elapsed().as_secs().to_string());
+        let started = Instant::now();
+        let earlier = progress.passed(name);
+        let has_passed = earlier.is_some() || run(arguments).is_ok();
+        let seconds = earlier.unwrap_or_else(|| started.elapsed().as_secs().to_string());
         if has_passed {
-            fs::write(file, &seconds)?;
+            progress.note_passed(name, &seconds)?;
         } else {
             failed.push(name);
         }
@@ -62,17 +64,19 @@ mod tests {
 
     #[test]
     fn a_second_run_repeats_only_what_has_failed() {
-        let (folder, mut ran) = (tempfile::tempdir().unwrap(), Vec::new());
-        let first = resume(folder.path(), |arguments| {
+        let folder = tempfile::tempdir().unwrap();
+        let progress = Progress::below(folder.path(), folder.path(), "all").unwrap();
+        let first = resume(&progress, |arguments| {
             ensure!(arguments != ["mutants"]);
             Ok(())
         });
         assert_eq!(first.unwrap().1, ["mutants"]);
+        let mut ran = Vec::new();
         let note = |arguments: &[&str]| {
             ran.push(arguments.join(" "));
             Ok(())
         };
-        resume(folder.path(), note).unwrap();
+        resume(&progress, note).unwrap();
         assert_eq!(ran, ["mutants"]);
     }
 }

@@ -20,41 +20,70 @@ pub(super) struct Totals {
     skips: Vec<String>,
     /// The tests with `#[ignore]`, each with its reason.
     left_out: Vec<String>,
+    /// How many steps on a running mesh have passed, and the names of those that `--step` has passed over.
+    steps: usize,
+    other_steps: BTreeSet<String>,
+    /// The waits that have met their time limit only because the machine was busy.
+    late: Vec<String>,
     /// The jobs that have failed, each with the first lines of its panics.
     reports: Vec<String>,
 }
 
 impl Totals {
-    pub(super) fn add(&mut self, Ended { name, status, output, .. }: &Ended) {
-        let (mut passed, mut failed, mut skipped, mut test) = (0, 0, BTreeSet::new(), "");
+    pub(super) fn add(&mut self, Ended { job, status, output, .. }: &Ended) {
+        let failed = self.add_output(output);
+        if !status.success() {
+            // A binary may die before it prints its totals.
+            self.failed += failed.max(1);
+            self.reports.push(format!("{}: {status}", job.name));
+            self.reports.extend(panics(output).map(|line| format!("  {line}")));
+        }
+    }
+
+    /// Counts all in a test binary's output but its failures, whose number it returns.
+    pub(super) fn add_output(&mut self, output: &str) -> usize {
+        let mut passed = 0;
+        let mut failed = 0;
+        let mut skipped = BTreeSet::new();
+        let mut test = "";
         for line in output.lines() {
             if let Some(result) = line.strip_prefix("test result: ") {
                 passed += count(result, "passed");
                 failed += count(result, "failed");
             } else if let Some(heading) = line.strip_prefix("---- ") {
-                test = heading;
+                test = heading.trim_end_matches(" stdout ----");
             } else if line.starts_with("SKIP") {
                 skipped.insert(test);
                 self.skips.push(line.to_owned());
-            } else if let Some((test, why)) = line.strip_prefix("test ").and_then(|it| it.split_once(" ... ignored")) {
+            } else if let Some(wait) = line.strip_prefix("LATE ") {
+                self.late.push(format!("{test}: {wait}"));
+            } else if let Some((step, outcome)) = line.strip_prefix("step ").and_then(|rest| rest.split_once(" ... ")) {
+                self.steps += usize::from(outcome.starts_with("ok"));
+                self.left_out
+                    .extend(outcome.strip_prefix("ignored").map(|why| format!("step {step:?} of {test}{why}")));
+                self.other_steps.extend((outcome == "not chosen").then(|| step.to_owned()));
+            } else if let Some((test, why)) =
+                line.strip_prefix("test ").and_then(|rest| rest.split_once(" ... ignored"))
+            {
                 self.left_out.push(format!("{test}{why}"));
             }
         }
         self.passed += passed.saturating_sub(skipped.len());
         self.skipped += skipped.len();
-        if !status.success() {
-            // Clippy has no tests, and a binary may die before it prints its totals.
-            self.failed += failed.max(1);
-            self.reports.push(format!("{name}: {status}"));
-            self.reports.extend(panics(output).map(|line| format!("  {line}")));
-        }
+        failed
+    }
+
+    /// Whether every test of the job has run and passed.
+    pub(super) fn is_clean(ended: &Ended) -> bool {
+        ended.status.success() && !ended.output.lines().any(|line| line.starts_with("SKIP"))
     }
 
     pub(super) fn print(&self) {
-        let Self { passed, failed, skipped, skips, left_out, reports } = self;
+        let Self { passed, failed, skipped, skips, left_out, steps, late, reports, .. } = self;
+        late.iter().for_each(|wait| println!("late on a busy machine: {wait}"));
         skips.iter().for_each(|skip| println!("{skip}"));
         left_out.iter().for_each(|test| println!("left out: {test}"));
-        println!("{passed} passed, {failed} failed, {skipped} skipped, {} left out", left_out.len());
+        println!("{passed} passed with {steps} steps, {failed} failed, {skipped} skipped, {} left out", left_out.len());
         if *failed > 0 {
             // Thousands of lines may follow a failure, so its report is repeated at the end.
             println!("why tests failed:");
@@ -62,12 +91,23 @@ impl Totals {
         }
     }
 
+    pub(super) fn has_steps(&self) -> bool {
+        self.steps > 0
+    }
+
+    /// Fails unless a step has run.
+    pub(super) fn check_step(&self, name: &str) -> Result<()> {
+        let others: Vec<&str> = self.other_steps.iter().map(String::as_str).collect();
+        ensure!(self.has_steps(), "the chosen tests have no step {name:?}; their steps are: {}", others.join("; "));
+        Ok(())
+    }
+
     /// A skip fails the run unless it is excused.
-    pub(super) fn check(self, is_excused: impl Fn(&str) -> bool) -> Result<()> {
+    pub(super) fn check(&self, is_excused: impl Fn(&str) -> bool) -> Result<()> {
         let Self { passed, failed, skips, .. } = self;
-        ensure!(failed == 0, "{failed} tests failed");
+        ensure!(*failed == 0, "{failed} tests failed");
         ensure!(skips.iter().all(|skip| is_excused(skip)), "tests were skipped although this is a full run as root");
-        ensure!(passed > 0, "no test ran");
+        ensure!(*passed > 0, "no test ran");
         Ok(())
     }
 }
@@ -97,16 +137,22 @@ fn panics(output: &str) -> impl Iterator<Item = String> {
 #[cfg(test)]
 mod tests {
     use std::os::unix::process::ExitStatusExt;
-    use std::process::ExitStatus;
+    use std::process::{Command, ExitStatus};
     use std::time::Duration;
 
+    use super::super::jobs::Job;
     use super::*;
 
     fn totals(jobs: &[(i32, &[&str])]) -> Totals {
         let mut totals = Totals::default();
         for (code, lines) in jobs {
-            let (status, output) = (ExitStatus::from_raw(code << 8), lines.join("\n"));
-            totals.add(&Ended { name: "job".to_owned(), status, output, time: Duration::ZERO });
+            totals.add(&Ended {
+                job: Job::of_command("job", Command::new("true")),
+                status: ExitStatus::from_raw(code << 8),
+                output: lines.join("\n"),
+                time: Duration::ZERO,
+                usage: None,
+            });
         }
         totals
     }
@@ -139,5 +185,13 @@ mod tests {
         assert_eq!((totals.passed, totals.failed), (2, 5));
         assert_eq!(totals.reports[2..], ["  agent-killed did not pass", "job: exit status: 1"]);
         assert!(totals.check(|_| true).is_err());
+    }
+
+    #[test]
+    fn a_step_that_no_test_has_is_an_error_that_names_the_others() {
+        let result = "test result: ok. 1 passed; 0 failed; 0 ignored; 0 measured; 0 filtered out; finished in 0.00s";
+        let error = totals(&[(0, &["step refusals ... not chosen", result])]).check_step("refusal").unwrap_err();
+        assert!(error.to_string().ends_with("their steps are: refusals"), "{error}");
+        totals(&[(0, &["step refusals ... ok, 1.0 s", result])]).check_step("refusals").unwrap();
     }
 }

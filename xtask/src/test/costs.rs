@@ -1,0 +1,182 @@
+//! `tests/costs.tsv`: what each job costs, and the budget for the jobs of CI.
+
+use std::collections::BTreeMap;
+use std::fmt;
+use std::fs;
+use std::path::Path;
+
+use anyhow::{Context, Result, bail, ensure};
+
+pub(crate) const FILE: &str = "tests/costs.tsv";
+
+/// The CPU that `.ci/run` of release 0.3.0 takes on a clean checkout. It is an estimate from that run's time, 4,581 s
+/// on two cores, and has not been measured in units.
+const BUDGET: f64 = 8_700.0;
+
+const HEAD: &str = "\
+# Written by `cargo xtask test --record` and `cargo xtask tidy --record`. CONTRIBUTING.md explains the budget.
+# cpu: the job's CPU time with that of its children, in units of the fixed work in xtask/src/test/calibration.rs
+# idle: the seconds in which it only waits
+# suite\tcpu\tidle\tjob
+";
+
+/// The command that runs a job.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
+pub(crate) enum Suite {
+    /// `cargo xtask test`.
+    Test,
+    /// `cargo xtask tidy`.
+    Tidy,
+    /// `cargo xtask test --peers`.
+    Peers,
+    /// `cargo xtask test --long`, which CI does not run.
+    Long,
+}
+
+#[derive(Clone, Copy, Debug, PartialEq)]
+pub(super) struct Cost {
+    /// In [units](super::calibration::Unit).
+    pub(super) cpu: f64,
+    pub(super) idle_secs: f64,
+}
+
+#[derive(Debug, Default, PartialEq)]
+pub(crate) struct Costs(BTreeMap<(Suite, String), Cost>);
+
+// === impl Suite ===
+
+impl Suite {
+    const ALL: [Self; 4] = [Self::Test, Self::Tidy, Self::Peers, Self::Long];
+
+    fn name(self) -> &'static str {
+        match self {
+            Self::Test => "test",
+            Self::Tidy => "tidy",
+            Self::Peers => "peers",
+            Self::Long => "long",
+        }
+    }
+}
+
+// === impl Cost ===
+
+impl Cost {
+    /// Whether this is far more than the recorded cost. Small jobs vary by more than a factor.
+    pub(super) fn far_exceeds(self, recorded: Self) -> bool {
+        self.cpu > 1.5 * recorded.cpu + 3.0 || self.idle_secs > 2.0 * recorded.idle_secs + 30.0
+    }
+}
+
+// === impl Costs ===
+
+impl Costs {
+    pub(crate) fn read(root: &Path) -> Result<Self> {
+        Self::parse(&fs::read_to_string(root.join(FILE)).with_context(|| format!("read {FILE}"))?)
+    }
+
+    pub(super) fn write(&self, root: &Path) -> Result<()> {
+        fs::write(root.join(FILE), self.to_string()).with_context(|| format!("write {FILE}"))
+    }
+
+    fn parse(text: &str) -> Result<Self> {
+        let mut costs = Self::default();
+        for (number, line) in (1..).zip(text.trim_start_matches('\u{feff}').lines()) {
+            if !line.starts_with('#') && !line.trim().is_empty() {
+                costs.parse_row(line).with_context(|| format!("{FILE}:{number}"))?;
+            }
+        }
+        Ok(costs)
+    }
+
+    fn parse_row(&mut self, line: &str) -> Result<()> {
+        let [suite, cpu, idle, job] = line.trim_end().split('\t').collect::<Vec<_>>()[..] else {
+            bail!("a row has suite, cpu, idle and job, with a tab between them");
+        };
+        let known = Suite::ALL.into_iter().find(|known| known.name() == suite);
+        let suite = known.with_context(|| format!("{suite:?} is no suite: write test, tidy, peers or long"))?;
+        let amount = |text: &str| {
+            let number = text.parse::<f64>().ok().filter(|number| number.is_finite() && *number >= 0.0);
+            number.with_context(|| format!("{text:?} is not a number of 0 or more, such as 1.5"))
+        };
+        let cost = Cost { cpu: amount(cpu)?, idle_secs: amount(idle)? };
+        ensure!(self.get(suite, job).is_none(), "{job} has a row already: remove one of them");
+        self.set(suite, job, cost);
+        Ok(())
+    }
+
+    pub(super) fn get(&self, suite: Suite, job: &str) -> Option<Cost> {
+        self.0.get(&(suite, job.to_owned())).copied()
+    }
+
+    pub(super) fn set(&mut self, suite: Suite, job: &str, cost: Cost) {
+        self.0.insert((suite, job.to_owned()), cost);
+    }
+
+    pub(super) fn remove(&mut self, suite: Suite, job: &str) {
+        self.0.remove(&(suite, job.to_owned()));
+    }
+
+    pub(super) fn jobs(&self, suite: Suite) -> impl Iterator<Item = &str> {
+        self.0.keys().filter(move |(of, _)| *of == suite).map(|(_, job)| job.as_str())
+    }
+
+    /// How much of the budget the rows of CI take.
+    pub(crate) fn use_of_budget(&self) -> String {
+        format!("the jobs of CI cost {:.0} units, and the budget is {BUDGET:.0}", self.of_ci())
+    }
+
+    /// A complaint if the rows of CI add up to more than the budget.
+    pub(crate) fn check_budget(&self) -> Option<String> {
+        (self.of_ci() > BUDGET).then(|| format!("{FILE}: {}: make a test cheaper", self.use_of_budget()))
+    }
+
+    fn of_ci(&self) -> f64 {
+        self.0.iter().filter(|((suite, _), _)| *suite != Suite::Long).map(|(_, cost)| cost.cpu).sum()
+    }
+}
+
+impl fmt::Display for Costs {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.write_str(HEAD)?;
+        for ((suite, job), Cost { cpu, idle_secs }) in &self.0 {
+            writeln!(f, "{}\t{cpu:.1}\t{idle_secs:.0}\t{job}", suite.name())?;
+        }
+        Ok(())
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn the_rows_of_ci_must_fit_into_the_budget_and_long_ones_do_not_count() {
+        let third = BUDGET / 3.0 - 1.0;
+        let rows = format!("test\t{third}\t0\ta\ntidy\t{third}\t0\tb\npeers\t{third}\t9\tc\nlong\t{BUDGET}\t0\td\n");
+        assert_eq!(Costs::parse(&rows).unwrap().check_budget(), None);
+        let complaint = Costs::parse(&format!("{rows}test\t4\t0\tone more\n")).unwrap().check_budget();
+        assert!(complaint.unwrap().ends_with("make a test cheaper"));
+    }
+
+    #[test]
+    fn a_table_is_read_as_it_was_written_or_saved_on_windows() {
+        let mut costs = Costs::default();
+        costs.set(Suite::Peers, "kvstore/server (test edge)", Cost { cpu: 12.5, idle_secs: 3.0 });
+        assert_eq!(Costs::parse(&costs.to_string()).unwrap(), costs);
+        assert_eq!(Costs::parse(&format!("\u{feff}{}", costs.to_string().replace('\n', "\r\n"))).unwrap(), costs);
+    }
+
+    #[test]
+    fn a_row_that_could_cheat_the_sum_is_refused_with_its_line() {
+        for (row, cause) in [
+            ("test\t-5\t0\tb", "0 or more"),
+            ("test\tNaN\t0\tb", "0 or more"),
+            ("tests\t1\t0\tb", "is no suite"),
+            ("test 1 0 b", "with a tab"),
+            ("test\t0\t0\ta", "has a row already"),
+        ] {
+            let error = format!("{:#}", Costs::parse(&format!("test\t1\t0\ta\n{row}\n")).unwrap_err());
+            assert!(error.starts_with("tests/costs.tsv:2: ") && error.contains(cause), "{error}");
+        }
+    }
+}

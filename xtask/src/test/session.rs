@@ -1,0 +1,169 @@
+//! One run of tests on this machine: builds what they need, runs them, and judges the result.
+
+use std::collections::BTreeSet;
+use std::num::NonZero;
+use std::process::Command;
+
+use anyhow::{Result, ensure};
+
+use super::accounts::{Accounts, Build};
+use super::binaries::{self, Binary};
+use super::costs::Suite;
+use super::jobs::{Choice, Job};
+use super::needs::{self, Need};
+use super::pool::Pool;
+use super::progress::Progress;
+use super::schedule::Room;
+use super::totals::Totals;
+use super::warmth;
+use crate::{kubernetes, peers, repo, setup, web};
+
+/// Each job may have a mesh of a dozen processes, so memory sets a limit too.
+const JOBS_PER_CORE: usize = 4;
+
+pub(super) struct Session<'a> {
+    pub(super) choice: Choice<'a>,
+    /// What needs root or minutes is skipped.
+    pub(super) is_quick: bool,
+    pub(super) is_recording: bool,
+    pub(super) most_jobs: Option<NonZero<usize>>,
+    /// Only this step runs.
+    pub(super) step: Option<&'a str>,
+    /// The run proves nothing unless a step runs.
+    pub(super) wants_steps: bool,
+}
+
+impl Session<'_> {
+    pub(super) fn run(&self) -> Result<()> {
+        setup::run(setup::Purpose::Test)?;
+        let accounts = Accounts::open(self.is_recording)?;
+        let mut totals = Totals::default();
+        let progress = self.choice.is_long().then(|| Progress::open(self.options())).transpose()?;
+
+        let is_cold = !warmth::has_built(&repo::target());
+        let build = |name, command, is_in_background| {
+            binaries::read(&accounts.build(Build { name, suite: Suite::Test, command, is_cold, is_in_background })?)
+        };
+        let build_all = |is_in_background| build("build: test binaries", binaries::build_all(), is_in_background);
+        let mut built = build("build: programs and integration tests", binaries::build_first(), false)?;
+        let is_whole = self.choice.filter.is_none() && self.choice.job_names.is_empty();
+        if is_whole && self.choice.suite == Some(Suite::Test) {
+            // Integration tests wait much, and leave the compiler time for the other tests.
+            let first = self.jobs(built.iter().filter(|binary| binary.is_of_integration_tests()));
+            self.run_jobs(&accounts, &mut totals, None, first, || {
+                built = build_all(true)?;
+                Ok(self.jobs(built.iter().filter(|binary| !binary.is_of_integration_tests())))
+            })?;
+        } else {
+            built = build_all(false)?;
+            let mut jobs = self.jobs(&built);
+            if let Some(progress) = &progress {
+                jobs.retain(|job| !has_passed_before(job, progress, &mut totals));
+            }
+            self.prepare(&mut jobs)?;
+            // Long tests measure time, so nothing is built beside them.
+            let (later, first): (Vec<Job>, _) =
+                jobs.into_iter().partition(|job| job.needs.contains(&Need::Go) && !self.choice.is_long());
+            self.run_jobs(&accounts, &mut totals, progress.as_ref(), first, || {
+                if !later.is_empty() {
+                    self.build_go_programs(&accounts)?;
+                }
+                Ok(later)
+            })?;
+        }
+
+        for binary in &built {
+            totals.add_output(&self.choice.left_out(binary)?);
+        }
+        accounts.print();
+        totals.print();
+        // In CI, missing Go has already ended this run.
+        let lacks_go = peers::check_go().is_err();
+        totals.check(|skip| self.is_quick || (lacks_go && skip.ends_with("with Go)")))?;
+        self.step.map_or(Ok(()), |step| totals.check_step(step))?;
+        ensure!(!self.wants_steps || totals.has_steps(), "the chosen tests have no steps");
+        check_needs(&built)?;
+        accounts.check(self.choice.suite.filter(|suite| is_whole && *suite != Suite::Long))?;
+        progress.map_or(Ok(()), Progress::forget)
+    }
+
+    /// What makes this run another one than a second on the same sources.
+    fn options(&self) -> String {
+        let seeds = std::env::vars_os().filter(|(name, _)| name.to_string_lossy().starts_with("CAUSEWAY_"));
+        let Choice { filter, job_names, variables, .. } = &self.choice;
+        format!("{filter:?} {job_names:?} {variables:?} {:?}", seeds.collect::<BTreeSet<_>>())
+    }
+
+    fn jobs<'b>(&self, binaries: impl IntoIterator<Item = &'b Binary>) -> Vec<Job> {
+        binaries.into_iter().flat_map(|binary| self.choice.jobs(binary)).collect()
+    }
+
+    /// Installs and builds what these jobs need, except the Go programs of CI.
+    fn prepare(&self, jobs: &mut [Job]) -> Result<()> {
+        let needs: BTreeSet<Need> = jobs.iter().flat_map(|job| job.needs.iter().copied()).collect();
+        for need in needs {
+            let variable = match (need, self.choice.is_long(), self.is_quick) {
+                (Need::Kubernetes, _, false) => kubernetes::install().map(|()| None)?,
+                (Need::Go, true, _) => peers::build().map(|_| None)?,
+                (Need::SlowGo, true, _) => peers::build_slow().map(|_| None)?,
+                (Need::Release, true, false) => repo::build_release().map(|()| None)?,
+                (Need::Kernels, true, false) => Some(("CAUSEWAY_TEST_KERNELS", setup::fetch_kernels()?.into())),
+                (Need::Browser, true, _) => Some(("PATH", web::install_browser()?)),
+                _ => None,
+            };
+            for job in jobs.iter_mut().filter(|job| job.needs.contains(&need)) {
+                job.command.envs(variable.clone());
+            }
+        }
+        Ok(())
+    }
+
+    fn build_go_programs(&self, accounts: &Accounts) -> Result<()> {
+        let mut command = Command::new(repo::target().join("debug/xtask"));
+        command.arg("peers");
+        let is_cold = self.is_recording && peers::check_go().is_ok() && !peers::binary("interop-cilium").exists();
+        // Go's own cache is outside of the checkout, and may be full.
+        let empty_cache = tempfile::tempdir_in(repo::target())?;
+        command.envs(is_cold.then(|| ("GOCACHE", empty_cache.path())));
+        let name = "build: Go programs";
+        accounts.build(Build { name, suite: Suite::Peers, command, is_cold, is_in_background: true })?;
+        Ok(())
+    }
+
+    fn run_jobs(
+        &self,
+        accounts: &Accounts,
+        totals: &mut Totals,
+        progress: Option<&Progress>,
+        first: Vec<Job>,
+        prepare: impl FnOnce() -> Result<Vec<Job>> + Send,
+    ) -> Result<()> {
+        let cores = std::thread::available_parallelism().map_or(1, usize::from);
+        let room = Room { cores: cores as f64, jobs: self.most_jobs.map_or(cores * JOBS_PER_CORE, usize::from) };
+        let pool = Pool { room, meter: accounts.meter(), demand: &|job| accounts.demand(job) };
+        pool.run(first, prepare, |ended| {
+            println!("=== {}: {} s\n{}", ended.job.name, ended.time.as_secs(), ended.output);
+            totals.add(&ended);
+            if let Some(progress) = progress.filter(|_| Totals::is_clean(&ended)) {
+                progress.note_passed(&ended.job.name, &ended.output)?;
+            }
+            accounts.add(&ended)
+        })
+    }
+}
+
+fn has_passed_before(job: &Job, progress: &Progress, totals: &mut Totals) -> bool {
+    let Some(output) = progress.passed(&job.name) else { return false };
+    println!("=== {}: has passed in an earlier run on these sources", job.name);
+    totals.add_output(&output);
+    true
+}
+
+/// After a test is renamed, an entry that still has the old name would put it into the wrong suite.
+fn check_needs(binaries: &[Binary]) -> Result<()> {
+    let names = binaries.iter().flat_map(|binary| binary.tests.iter().map(|test| binary.full_name(test)));
+    let names: Vec<String> = names.collect();
+    let unused: Vec<&str> = needs::unused(&names).collect();
+    ensure!(unused.is_empty(), "xtask/src/test/needs.rs has entries that name no test: {}", unused.join(", "));
+    Ok(())
+}
