@@ -6,7 +6,7 @@ use std::time::{Duration, Instant};
 
 use anyhow::{Result, ensure};
 
-use super::calibration::Unit;
+use super::calibration::Calibration;
 use super::costs::{self, Cost, Costs, Suite};
 use super::jobs::Job;
 use super::meter::{Kind, Meter, Usage};
@@ -19,7 +19,7 @@ use crate::repo;
 const SHOWN: usize = 10;
 
 pub(crate) struct Accounts {
-    unit: Unit,
+    calibration: Calibration,
     /// There is none without the right to create cgroups.
     meter: Option<Meter>,
     is_recording: bool,
@@ -65,7 +65,7 @@ impl Accounts {
             }
         };
         let book = Mutex::new(Book { costs, entries: Vec::new() });
-        Ok(Self { unit: Unit::measure()?, meter, is_recording, began, book })
+        Ok(Self { calibration: Calibration::start()?, meter, is_recording, began, book })
     }
 
     pub(super) fn meter(&self) -> Option<&Meter> {
@@ -76,7 +76,7 @@ impl Accounts {
         // A long job without a row is most like its short form.
         let costs = &self.book().costs;
         let cost = [job.suite, Suite::Test, Suite::Peers].into_iter().find_map(|suite| costs.get(suite, &job.name));
-        Demand::new(cost, self.unit, job.is_alone)
+        Demand::new(cost, self.calibration.lately(), job.is_alone)
     }
 
     /// Runs a build, and returns its standard output.
@@ -107,7 +107,8 @@ impl Accounts {
 
     /// Only a run that `is_typical` is recorded.
     fn enter(&self, name: &str, suite: Suite, time: Duration, usage: Option<Usage>, is_typical: bool) -> Result<()> {
-        let cost = usage.map(|usage| Cost { cpu: self.unit.count(usage.cpu), idle_secs: usage.idle.as_secs_f64() });
+        let unit = self.calibration.since(Instant::now() - time);
+        let cost = usage.map(|usage| Cost { cpu: unit.count(usage.cpu), idle_secs: usage.idle.as_secs_f64() });
         let mut book = self.book();
         let recorded = book.costs.get(suite, name);
         book.entries.push(Entry { name: name.to_owned(), suite, time, cost, recorded });
@@ -128,7 +129,7 @@ impl Accounts {
             println!("{:7.0} {:8}  {}", cpu(entry), entry.time.as_secs(), entry.name);
         }
         let total: f64 = book.entries.iter().map(cpu).sum();
-        let unit = self.unit.seconds(1.0);
+        let unit = self.calibration.since(self.began).seconds(1.0);
         println!("{total:7.0} {:8}  in all; a unit is {unit:.2} s of CPU here", self.began.elapsed().as_secs());
         for Entry { name, cost, recorded, .. } in &book.entries {
             if let Some((cost, row)) = cost.zip(*recorded).filter(|(cost, row)| cost.far_exceeds(*row)) {
@@ -180,7 +181,7 @@ mod tests {
 
     fn accounts(costs: Costs) -> Accounts {
         Accounts {
-            unit: Unit(Duration::from_secs(1)),
+            calibration: Calibration::start().unwrap(),
             meter: None,
             is_recording: false,
             began: Instant::now(),
