@@ -181,7 +181,7 @@ mod tests {
 
     fn accounts(costs: Costs) -> Accounts {
         Accounts {
-            calibration: Calibration::start().unwrap(),
+            calibration: Calibration::steady(),
             meter: None,
             is_recording: false,
             began: Instant::now(),

@@ -71,6 +71,13 @@ impl Calibration {
     pub(super) fn lately(&self) -> Unit {
         self.since(Instant::now())
     }
+
+    /// That of a machine on which a unit always takes a second.
+    #[cfg(test)]
+    pub(super) fn steady() -> Self {
+        let sample = |_| Sample { ended: Instant::now(), cpu: Duration::from_secs(1) / SAMPLES_PER_UNIT };
+        Self(Arc::new(Mutex::new((0..FEWEST_SAMPLES).map(sample).collect())))
+    }
 }
 
 // === impl Sample ===
