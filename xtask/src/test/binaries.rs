@@ -68,8 +68,9 @@ impl Binary {
         Ok(listed.lines().filter_map(|line| line.strip_suffix(": test")).map(str::to_owned).collect())
     }
 
+    /// Whether it is `tests/it/`. Another target of that crate is a test binary like any other.
     pub(super) fn is_of_integration_tests(&self) -> bool {
-        self.folder == repo::root().join("tests")
+        self.name == "tests (test it)"
     }
 
     /// A name that no other test has.

@@ -114,14 +114,17 @@ impl Job {
 mod tests {
     use super::*;
 
-    /// The chosen jobs, each with its tests.
-    fn chosen(suite: Option<Suite>, filter: Option<&str>) -> Vec<String> {
-        let binary = |name: &str, folder: &str, tests: &[(&str, bool)]| Binary {
+    fn binary(name: &str, folder: &str, tests: &[(&str, bool)]) -> Binary {
+        Binary {
             name: name.to_owned(),
             path: "binary".into(),
             folder: repo::root().join(folder),
             tests: tests.iter().map(|&(name, is_ignored)| Test { name: name.to_owned(), is_ignored }).collect(),
-        };
+        }
+    }
+
+    /// The chosen jobs, each with its tests.
+    fn chosen(suite: Option<Suite>, filter: Option<&str>) -> Vec<String> {
         let whole = [("mesh::a", false), ("interop::b", false), ("mesh::c", true), ("traffic::in_guest_d", true)];
         let binaries = [
             binary("tests (test it)", "tests", &whole),
@@ -137,6 +140,12 @@ mod tests {
     fn each_test_of_ci_is_in_exactly_one_of_its_two_commands() {
         assert_eq!(chosen(Some(Suite::Test), None), ["mesh::a", "own::e"]);
         assert_eq!(chosen(Some(Suite::Peers), None), ["interop::b", "stock::f"]);
+    }
+
+    #[test]
+    fn another_target_beside_the_integration_tests_is_not_taken_for_them() {
+        assert!(binary("tests (test it)", "tests", &[]).is_of_integration_tests());
+        assert!(!binary("tests (lib tests)", "tests", &[]).is_of_integration_tests());
     }
 
     #[test]
