@@ -100,7 +100,11 @@ impl Session<'_> {
 
     /// Installs and builds what these jobs need, except the Go programs of CI.
     fn prepare(&self, jobs: &mut [Job]) -> Result<()> {
-        let needs: BTreeSet<Need> = jobs.iter().flat_map(|job| job.needs.iter().copied()).collect();
+        let mut needs: BTreeSet<Need> = jobs.iter().flat_map(|job| job.needs.iter().copied()).collect();
+        // No run on a clean checkout shows an incomplete entry of a long test, so those get all the common programs.
+        if self.choice.is_long() && needs.iter().any(|need| need.is_peer()) {
+            needs.extend([Need::Go, Need::Kubernetes]);
+        }
         for need in needs {
             let variable = match (need, self.choice.is_long(), self.is_quick) {
                 (Need::Kubernetes, _, false) => kubernetes::install().map(|()| None)?,
