@@ -62,7 +62,7 @@ pub(crate) struct Args {
     /// Give each step a new mesh, to prove that it needs no other step
     #[arg(long, conflicts_with_all = ["step", "quick"], conflicts_with_all = ELSEWHERE)]
     steps_alone: bool,
-    /// Write what the jobs cost to tests/costs.tsv
+    /// Write what the jobs cost to tests/costs.tsv; a job runs whole if the filter takes one of its tests
     #[arg(
         long,
         conflicts_with_all = ["quick", "list", "step", "steps_alone", "store", "store_members", "fast_paths"],
@@ -154,7 +154,8 @@ pub(crate) fn run_long(
     mut variables: Vec<(&'static str, OsString)>,
 ) -> Result<()> {
     variables.push(("CAUSEWAY_TEST_LONG", "1".into()));
-    let choice = Choice { suite: Some(Suite::Long), filter, job_names, is_sandboxed: true, variables };
+    let choice =
+        Choice { suite: Some(Suite::Long), filter, job_names, takes_whole_jobs: false, is_sandboxed: true, variables };
     Session { choice, is_quick: false, is_recording: false, most_jobs: None, step: None, wants_steps: false }.run()
 }
 
@@ -179,8 +180,16 @@ fn session(args: &Args) -> Session<'_> {
     } else {
         Some(Suite::Test)
     };
+    let choice = Choice {
+        suite,
+        filter: args.filter.as_deref(),
+        job_names: &[],
+        takes_whole_jobs: args.record,
+        is_sandboxed: !is_quick,
+        variables,
+    };
     Session {
-        choice: Choice { suite, filter: args.filter.as_deref(), job_names: &[], is_sandboxed: !is_quick, variables },
+        choice,
         is_quick,
         is_recording: args.record,
         most_jobs: args.jobs,

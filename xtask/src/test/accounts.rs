@@ -7,7 +7,7 @@ use std::time::{Duration, Instant};
 use anyhow::{Result, ensure};
 
 use super::calibration::Calibration;
-use super::costs::{self, Cost, Costs, Suite};
+use super::costs::{self, Cost, Costs, Row, Suite};
 use super::jobs::Job;
 use super::meter::{Kind, Meter, Usage};
 use super::pool::Ended;
@@ -17,6 +17,8 @@ use crate::repo;
 
 /// How many of the most expensive jobs are shown.
 const SHOWN: usize = 10;
+/// A build that takes less than this share of its row has probably had a cache, such as sccache or another `target/`.
+const LEAST_OF_COLD_BUILD: f64 = 0.8;
 
 pub(crate) struct Accounts {
     calibration: Calibration,
@@ -48,9 +50,13 @@ struct Entry {
     suite: Suite,
     time: Duration,
     cost: Option<Cost>,
+    /// The number of its tests and steps that have passed.
+    size: usize,
     /// Its row when the run began.
-    recorded: Option<Cost>,
+    recorded: Option<Row>,
 }
+
+// === impl Accounts ===
 
 impl Accounts {
     pub(crate) fn open(is_recording: bool) -> Result<Self> {
@@ -75,8 +81,8 @@ impl Accounts {
     pub(super) fn demand(&self, job: &Job) -> Demand {
         // A long job without a row is most like its short form.
         let costs = &self.book().costs;
-        let cost = [job.suite, Suite::Test, Suite::Peers].into_iter().find_map(|suite| costs.get(suite, &job.name));
-        Demand::new(cost, self.calibration.lately(), job.is_alone)
+        let row = [job.suite, Suite::Test, Suite::Peers].into_iter().find_map(|suite| costs.get(suite, &job.name));
+        Demand::new(row.map(|row| row.cost), self.calibration.lately(), job.is_alone)
     }
 
     /// Runs a build, and returns its standard output.
@@ -95,27 +101,39 @@ impl Accounts {
         let output = command.stderr(Stdio::inherit()).output()?;
         ensure!(output.status.success(), "{}: {}", build.name, output.status);
         let usage = account.map(|account| account.close()).transpose()?;
-        self.enter(build.name, build.suite, began.elapsed(), usage, build.is_cold)?;
+        let entry = self.entry(build.name, build.suite, began.elapsed(), usage);
+        let is_suspect = self.is_recording && build.is_cold && entry.is_too_cheap_for_a_cold_build();
+        if is_suspect {
+            let name = build.name;
+            println!("not recorded: {name} took far less than its row; if no cache has helped, remove the row first");
+        }
+        self.enter(entry, build.is_cold && !is_suspect)?;
         Ok(String::from_utf8_lossy(&output.stdout).into_owned())
     }
 
-    /// A job that has failed or skipped, or that a filter has thinned out, costs less than its row should say.
+    /// A job that has failed or skipped costs less than its row should say.
     pub(super) fn add(&self, ended: &Ended) -> Result<()> {
         let Ended { job, time, usage, .. } = ended;
-        self.enter(&job.name, job.suite, *time, *usage, Totals::is_clean(ended) && job.is_whole)
+        let entry = Entry { size: Totals::size(ended), ..self.entry(&job.name, job.suite, *time, *usage) };
+        self.enter(entry, Totals::is_clean(ended))
+    }
+
+    /// That of a job which has just ended.
+    fn entry(&self, name: &str, suite: Suite, time: Duration, usage: Option<Usage>) -> Entry {
+        let unit = self.calibration.since(Instant::now() - time);
+        let cost = usage.map(|usage| Cost { cpu: unit.count(usage.cpu), idle_secs: usage.idle.as_secs_f64() });
+        let recorded = self.book().costs.get(suite, name);
+        Entry { name: name.to_owned(), suite, time, cost, size: 0, recorded }
     }
 
     /// Only a run that `is_typical` is recorded.
-    fn enter(&self, name: &str, suite: Suite, time: Duration, usage: Option<Usage>, is_typical: bool) -> Result<()> {
-        let unit = self.calibration.since(Instant::now() - time);
-        let cost = usage.map(|usage| Cost { cpu: unit.count(usage.cpu), idle_secs: usage.idle.as_secs_f64() });
+    fn enter(&self, entry: Entry, is_typical: bool) -> Result<()> {
         let mut book = self.book();
-        let recorded = book.costs.get(suite, name);
-        book.entries.push(Entry { name: name.to_owned(), suite, time, cost, recorded });
-        if let Some(cost) = cost.filter(|_| self.is_recording && is_typical) {
-            book.costs.set(suite, name, cost);
+        if let Some(cost) = entry.cost.filter(|_| self.is_recording && is_typical) {
+            book.costs.set(entry.suite, &entry.name, Row { cost, size: entry.size });
             book.costs.write(repo::root())?;
         }
+        book.entries.push(entry);
         Ok(())
     }
 
@@ -132,7 +150,8 @@ impl Accounts {
         let unit = self.calibration.since(self.began).seconds(1.0);
         println!("{total:7.0} {:8}  in all; a unit is {unit:.2} s of CPU here", self.began.elapsed().as_secs());
         for Entry { name, cost, recorded, .. } in &book.entries {
-            if let Some((cost, row)) = cost.zip(*recorded).filter(|(cost, row)| cost.far_exceeds(*row)) {
+            let recorded = recorded.map(|row| row.cost);
+            if let Some((cost, row)) = cost.zip(recorded).filter(|(cost, row)| cost.far_exceeds(*row)) {
                 let show = |cost: Cost| format!("{:.0} units and {:.0} s idle", cost.cpu, cost.idle_secs);
                 println!("far more than its row: {name} took {}, not {}", show(cost), show(row));
             }
@@ -140,15 +159,24 @@ impl Accounts {
         println!("{}", book.costs.use_of_budget());
     }
 
-    /// Fails if a job of CI has no row, or the rows exceed the budget. If all of a suite has run, also if one of its rows
-    /// has no job.
+    /// Fails if a job of CI has no row or has outgrown it, or if the rows exceed the budget. If all of a suite has run,
+    /// also if one of its rows has no job.
     pub(crate) fn check(&self, whole_suite: Option<Suite>) -> Result<()> {
         let mut book = self.book();
         let mut complaints = Vec::new();
-        for Entry { name, suite, .. } in book.entries.iter().filter(|entry| entry.suite != Suite::Long) {
-            if book.costs.get(*suite, name).is_none() {
-                let place = if name.starts_with("build") || *suite == Suite::Tidy { ", without target/" } else { "" };
-                complaints.push(format!("{name} has no row in {}: run it with --record{place}", costs::FILE));
+        for Entry { name, suite, size, .. } in book.entries.iter().filter(|entry| entry.suite != Suite::Long) {
+            match book.costs.get(*suite, name) {
+                None => {
+                    let is_build = name.starts_with("build") || *suite == Suite::Tidy;
+                    let place = if is_build { ", without target/" } else { "" };
+                    complaints.push(format!("{name} has no row in {}: run it with --record{place}", costs::FILE));
+                }
+                Some(row) if row.is_outgrown_by(*size) => complaints.push(format!(
+                    "{name} has {size} tests and steps, and its row in {} is of {}: run it with --record",
+                    costs::FILE,
+                    row.size
+                )),
+                Some(_) => {}
             }
         }
         if let Some(suite) = whole_suite {
@@ -173,6 +201,14 @@ impl Accounts {
     }
 }
 
+// === impl Entry ===
+
+impl Entry {
+    fn is_too_cheap_for_a_cold_build(&self) -> bool {
+        self.cost.zip(self.recorded).is_some_and(|(cost, row)| cost.cpu < LEAST_OF_COLD_BUILD * row.cost.cpu)
+    }
+}
+
 #[cfg(test)]
 mod tests {
     use std::process::ExitStatus;
@@ -189,11 +225,17 @@ mod tests {
         }
     }
 
-    fn check(rows: &[&str], jobs: &[&str], whole_suite: Option<Suite>) -> String {
+    /// Each row and each job is a name with a size.
+    fn check(rows: &[(&str, usize)], jobs: &[(&str, usize)], whole_suite: Option<Suite>) -> String {
         let mut costs = Costs::default();
-        rows.iter().for_each(|job| costs.set(Suite::Test, job, Cost { cpu: 1.0, idle_secs: 0.0 }));
+        for &(job, size) in rows {
+            costs.set(Suite::Test, job, Row { cost: Cost { cpu: 1.0, idle_secs: 0.0 }, size });
+        }
         let accounts = accounts(costs);
-        jobs.iter().for_each(|job| accounts.enter(job, Suite::Test, Duration::ZERO, None, true).unwrap());
+        for &(job, size) in jobs {
+            let entry = Entry { size, ..accounts.entry(job, Suite::Test, Duration::ZERO, None) };
+            accounts.enter(entry, true).unwrap();
+        }
         accounts.check(whole_suite).err().map(|error| error.to_string()).unwrap_or_default()
     }
 
@@ -214,9 +256,30 @@ mod tests {
 
     #[test]
     fn each_job_needs_a_row_and_each_row_a_job() {
-        assert_eq!(check(&["a"], &["a"], Some(Suite::Test)), "");
-        assert!(check(&["a"], &["a", "new"], None).contains("new has no row"));
-        assert!(check(&["a", "old"], &["a"], Some(Suite::Test)).contains("old is no job any more"));
-        assert_eq!(check(&["a", "filtered away"], &["a"], None), "");
+        assert_eq!(check(&[("a", 1)], &[("a", 1)], Some(Suite::Test)), "");
+        assert!(check(&[("a", 1)], &[("a", 1), ("new", 1)], None).contains("new has no row"));
+        assert!(check(&[("a", 1), ("old", 1)], &[("a", 1)], Some(Suite::Test)).contains("old is no job any more"));
+        assert_eq!(check(&[("a", 1), ("filtered away", 1)], &[("a", 1)], None), "");
+    }
+
+    #[test]
+    fn a_new_step_must_be_recorded_and_a_few_more_unit_tests_need_not() {
+        assert!(check(&[("mesh", 6)], &[("mesh", 7)], None).contains("mesh has 7 tests and steps"));
+        assert_eq!(check(&[("lib", 50)], &[("lib", 55)], None), "");
+        assert!(check(&[("lib", 50)], &[("lib", 56)], None).contains("is of 50: run it with --record"));
+    }
+
+    #[test]
+    fn a_build_that_a_cache_has_helped_keeps_its_row() {
+        let mut costs = Costs::default();
+        costs.set(Suite::Test, "build", Row { cost: Cost { cpu: 1000.0, idle_secs: 0.0 }, size: 0 });
+        let accounts = accounts(costs);
+        let is_too_cheap = |name, secs| {
+            let usage = Usage { cpu: Duration::from_secs(secs), idle: Duration::ZERO };
+            accounts.entry(name, Suite::Test, Duration::ZERO, Some(usage)).is_too_cheap_for_a_cold_build()
+        };
+        assert!(is_too_cheap("build", 300));
+        assert!(!is_too_cheap("build", 900));
+        assert!(!is_too_cheap("a build without a row", 300));
     }
 }

@@ -17,7 +17,8 @@ const HEAD: &str = "\
 # Written by `cargo xtask test --record` and `cargo xtask tidy --record`. CONTRIBUTING.md explains the budget.
 # cpu: the job's CPU time with that of its children, in units of the fixed work in xtask/src/test/calibration.rs
 # idle: the seconds in which it only waits
-# suite\tcpu\tidle\tjob
+# size: the number of its tests and steps
+# suite\tcpu\tidle\tsize\tjob
 ";
 
 /// The command that runs a job.
@@ -40,8 +41,15 @@ pub(super) struct Cost {
     pub(super) idle_secs: f64,
 }
 
+/// What a job has cost, when it had `size` tests and steps.
+#[derive(Clone, Copy, Debug, PartialEq)]
+pub(super) struct Row {
+    pub(super) cost: Cost,
+    pub(super) size: usize,
+}
+
 #[derive(Debug, Default, PartialEq)]
-pub(crate) struct Costs(BTreeMap<(Suite, String), Cost>);
+pub(crate) struct Costs(BTreeMap<(Suite, String), Row>);
 
 // === impl Suite ===
 
@@ -67,6 +75,15 @@ impl Cost {
     }
 }
 
+// === impl Row ===
+
+impl Row {
+    /// Whether a job of this size must be recorded anew. A large binary may gain a few unit tests before that.
+    pub(super) fn is_outgrown_by(self, size: usize) -> bool {
+        size > self.size + self.size / 10
+    }
+}
+
 // === impl Costs ===
 
 impl Costs {
@@ -89,8 +106,8 @@ impl Costs {
     }
 
     fn parse_row(&mut self, line: &str) -> Result<()> {
-        let [suite, cpu, idle, job] = line.trim_end().split('\t').collect::<Vec<_>>()[..] else {
-            bail!("a row has suite, cpu, idle and job, with a tab between them");
+        let [suite, cpu, idle, size, job] = line.trim_end().split('\t').collect::<Vec<_>>()[..] else {
+            bail!("a row has suite, cpu, idle, size and job, with a tab between them");
         };
         let known = Suite::ALL.into_iter().find(|known| known.name() == suite);
         let suite = known.with_context(|| format!("{suite:?} is no suite: write test, tidy, peers or long"))?;
@@ -99,17 +116,18 @@ impl Costs {
             number.with_context(|| format!("{text:?} is not a number of 0 or more, such as 1.5"))
         };
         let cost = Cost { cpu: amount(cpu)?, idle_secs: amount(idle)? };
+        let size = size.parse().with_context(|| format!("{size:?} is not a number of tests and steps"))?;
         ensure!(self.get(suite, job).is_none(), "{job} has a row already: remove one of them");
-        self.set(suite, job, cost);
+        self.set(suite, job, Row { cost, size });
         Ok(())
     }
 
-    pub(super) fn get(&self, suite: Suite, job: &str) -> Option<Cost> {
+    pub(super) fn get(&self, suite: Suite, job: &str) -> Option<Row> {
         self.0.get(&(suite, job.to_owned())).copied()
     }
 
-    pub(super) fn set(&mut self, suite: Suite, job: &str, cost: Cost) {
-        self.0.insert((suite, job.to_owned()), cost);
+    pub(super) fn set(&mut self, suite: Suite, job: &str, row: Row) {
+        self.0.insert((suite, job.to_owned()), row);
     }
 
     pub(super) fn remove(&mut self, suite: Suite, job: &str) {
@@ -131,15 +149,15 @@ impl Costs {
     }
 
     fn of_ci(&self) -> f64 {
-        self.0.iter().filter(|((suite, _), _)| *suite != Suite::Long).map(|(_, cost)| cost.cpu).sum()
+        self.0.iter().filter(|((suite, _), _)| *suite != Suite::Long).map(|(_, row)| row.cost.cpu).sum()
     }
 }
 
 impl fmt::Display for Costs {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         f.write_str(HEAD)?;
-        for ((suite, job), Cost { cpu, idle_secs }) in &self.0 {
-            writeln!(f, "{}\t{cpu:.1}\t{idle_secs:.0}\t{job}", suite.name())?;
+        for ((suite, job), Row { cost, size }) in &self.0 {
+            writeln!(f, "{}\t{:.1}\t{:.0}\t{size}\t{job}", suite.name(), cost.cpu, cost.idle_secs)?;
         }
         Ok(())
     }
@@ -152,16 +170,22 @@ mod tests {
     #[test]
     fn the_rows_of_ci_must_fit_into_the_budget_and_long_ones_do_not_count() {
         let third = BUDGET / 3.0 - 1.0;
-        let rows = format!("test\t{third}\t0\ta\ntidy\t{third}\t0\tb\npeers\t{third}\t9\tc\nlong\t{BUDGET}\t0\td\n");
+        let rows = format!(
+            "test\t{third}\t0\t1\ta\ntidy\t{third}\t0\t1\tb\npeers\t{third}\t9\t1\tc\nlong\t{BUDGET}\t0\t1\td\n"
+        );
         assert_eq!(Costs::parse(&rows).unwrap().check_budget(), None);
-        let complaint = Costs::parse(&format!("{rows}test\t4\t0\tone more\n")).unwrap().check_budget();
+        let complaint = Costs::parse(&format!("{rows}test\t4\t0\t1\tone more\n")).unwrap().check_budget();
         assert!(complaint.unwrap().ends_with("make a test cheaper"));
     }
 
     #[test]
     fn a_table_is_read_as_it_was_written_or_saved_on_windows() {
         let mut costs = Costs::default();
-        costs.set(Suite::Peers, "kvstore/server (test edge)", Cost { cpu: 12.5, idle_secs: 3.0 });
+        costs.set(
+            Suite::Peers,
+            "kvstore/server (test edge)",
+            Row { cost: Cost { cpu: 12.5, idle_secs: 3.0 }, size: 80 },
+        );
         assert_eq!(Costs::parse(&costs.to_string()).unwrap(), costs);
         assert_eq!(Costs::parse(&format!("\u{feff}{}", costs.to_string().replace('\n', "\r\n"))).unwrap(), costs);
     }
@@ -169,13 +193,14 @@ mod tests {
     #[test]
     fn a_row_that_could_cheat_the_sum_is_refused_with_its_line() {
         for (row, cause) in [
-            ("test\t-5\t0\tb", "0 or more"),
-            ("test\tNaN\t0\tb", "0 or more"),
-            ("tests\t1\t0\tb", "is no suite"),
-            ("test 1 0 b", "with a tab"),
-            ("test\t0\t0\ta", "has a row already"),
+            ("test\t-5\t0\t1\tb", "0 or more"),
+            ("test\tNaN\t0\t1\tb", "0 or more"),
+            ("test\t1\t0\t1.5\tb", "tests and steps"),
+            ("tests\t1\t0\t1\tb", "is no suite"),
+            ("test 1 0 1 b", "with a tab"),
+            ("test\t0\t0\t1\ta", "has a row already"),
         ] {
-            let error = format!("{:#}", Costs::parse(&format!("test\t1\t0\ta\n{row}\n")).unwrap_err());
+            let error = format!("{:#}", Costs::parse(&format!("test\t1\t0\t1\ta\n{row}\n")).unwrap_err());
             assert!(error.starts_with("tests/costs.tsv:2: ") && error.contains(cause), "{error}");
         }
     }

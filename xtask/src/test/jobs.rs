@@ -20,6 +20,8 @@ pub(super) struct Choice<'a> {
     pub(super) filter: Option<&'a str>,
     /// If there are any, the name of a job must contain one of them.
     pub(super) job_names: &'a [&'a str],
+    /// A job runs with all its tests, if the filter takes one of them.
+    pub(super) takes_whole_jobs: bool,
     pub(super) is_sandboxed: bool,
     pub(super) variables: Vec<(&'static str, OsString)>,
 }
@@ -31,8 +33,6 @@ pub(super) struct Job {
     pub(super) needs: BTreeSet<Need>,
     /// No other test runs beside it.
     pub(super) is_alone: bool,
-    /// The filter has taken none of its tests away.
-    pub(super) is_whole: bool,
 }
 
 // === impl Choice ===
@@ -73,8 +73,9 @@ impl Choice<'_> {
     }
 
     fn job(&self, name: String, binary: &Binary, tests: &[&Test]) -> Option<Job> {
-        let chosen: Vec<&Test> = tests.iter().copied().filter(|test| self.takes(binary, test)).collect();
-        let suite = self.suite.unwrap_or(suite_of(binary, chosen.first()?));
+        let taken: Vec<&Test> = tests.iter().copied().filter(|test| self.takes(binary, test)).collect();
+        let suite = self.suite.unwrap_or(suite_of(binary, taken.first()?));
+        let chosen = if self.takes_whole_jobs { tests } else { &taken };
         let needs: BTreeSet<Need> = chosen.iter().flat_map(|test| needs_of(binary, test)).collect();
         let is_alone = needs.contains(&Need::Machine);
 
@@ -87,7 +88,7 @@ impl Choice<'_> {
             command.env_remove(inherited);
         }
         command.envs(self.variables.clone());
-        Some(Job { name, suite, command, needs, is_alone, is_whole: chosen.len() == tests.len() })
+        Some(Job { name, suite, command, needs, is_alone })
     }
 }
 
@@ -106,7 +107,7 @@ fn suite_of(binary: &Binary, test: &Test) -> Suite {
 impl Job {
     pub(super) fn of_command(name: &str, command: Command) -> Self {
         let name = name.to_owned();
-        Self { name, suite: Suite::Test, command, needs: BTreeSet::new(), is_alone: false, is_whole: true }
+        Self { name, suite: Suite::Test, command, needs: BTreeSet::new(), is_alone: false }
     }
 }
 
@@ -130,7 +131,14 @@ mod tests {
             binary("tests (test it)", "tests", &whole),
             binary("operator (test it)", "operator", &[("own::e", false), ("stock::f", false)]),
         ];
-        let choice = Choice { suite, filter, job_names: &[], is_sandboxed: false, variables: Vec::new() };
+        let choice = Choice {
+            suite,
+            filter,
+            job_names: &[],
+            takes_whole_jobs: false,
+            is_sandboxed: false,
+            variables: Vec::new(),
+        };
         let tests =
             |job: Job| job.command.get_args().skip(3).map(|test| test.display().to_string()).collect::<Vec<_>>();
         binaries.iter().flat_map(|binary| choice.jobs(binary)).flat_map(tests).collect()
@@ -140,6 +148,24 @@ mod tests {
     fn each_test_of_ci_is_in_exactly_one_of_its_two_commands() {
         assert_eq!(chosen(Some(Suite::Test), None), ["mesh::a", "own::e"]);
         assert_eq!(chosen(Some(Suite::Peers), None), ["interop::b", "stock::f"]);
+    }
+
+    #[test]
+    fn a_job_that_is_recorded_runs_whole() {
+        let binary = binary("state/wire (lib wire)", "state/wire", &[("old", false), ("new", false)]);
+        let jobs = |filter| {
+            let choice = Choice {
+                suite: None,
+                filter: Some(filter),
+                job_names: &[],
+                takes_whole_jobs: true,
+                is_sandboxed: false,
+                variables: Vec::new(),
+            };
+            choice.jobs(&binary)
+        };
+        assert_eq!(jobs("new")[0].command.get_args().skip(3).collect::<Vec<_>>(), ["old", "new"]);
+        assert!(jobs("other").is_empty());
     }
 
     #[test]

@@ -78,6 +78,13 @@ impl Totals {
         ended.status.success() && !ended.output.lines().any(|line| line.starts_with("SKIP"))
     }
 
+    /// How many tests and steps of the job have passed.
+    pub(super) fn size(ended: &Ended) -> usize {
+        let mut totals = Self::default();
+        totals.add_output(&ended.output);
+        totals.passed + totals.steps
+    }
+
     pub(super) fn print(&self) {
         let Self { passed, failed, skipped, skips, left_out, steps, late, reports, .. } = self;
         late.iter().for_each(|wait| println!("late on a busy machine: {wait}"));
