@@ -1,15 +1,22 @@
 //! Remembers what has passed, so that a run of hours goes on after an interruption. A change of any source forgets it.
 
+use std::collections::BTreeMap;
 use std::fs;
 use std::hash::{DefaultHasher, Hash, Hasher};
 use std::path::{Path, PathBuf};
+use std::time::SystemTime;
 
 use anyhow::{Context, Result};
 
 use crate::repo;
 
-/// A folder with a file for each thing that has passed.
-pub(super) struct Progress(PathBuf);
+pub(super) struct Progress {
+    /// It has a file for each thing that has passed.
+    folder: PathBuf,
+    root: PathBuf,
+    /// When each source had been changed last, as the run began.
+    sources: BTreeMap<PathBuf, SystemTime>,
+}
 
 impl Progress {
     /// That of the runs with these options, on the sources as they are now.
@@ -17,17 +24,17 @@ impl Progress {
         Self::below(&repo::target().join("suites"), repo::root(), options)
     }
 
-    pub(super) fn below(folder: &Path, sources: &Path, options: impl Hash) -> Result<Self> {
+    pub(super) fn below(folder: &Path, root: &Path, options: impl Hash) -> Result<Self> {
+        let sources = sources(root)?;
         let mut hasher = DefaultHasher::new();
         options.hash(&mut hasher);
-        // `--record` writes the table of costs while it runs.
-        for file in repo::files(sources)?.into_iter().filter(|file| !file.ends_with(super::costs::FILE)) {
-            fs::read(&file).with_context(|| format!("read {}", file.display()))?.hash(&mut hasher);
+        for file in sources.keys() {
+            fs::read(file).with_context(|| format!("read {}", file.display()))?.hash(&mut hasher);
             file.hash(&mut hasher);
         }
         let folder = folder.join(format!("{:016x}", hasher.finish()));
         fs::create_dir_all(&folder).with_context(|| format!("create {}", folder.display()))?;
-        Ok(Self(folder))
+        Ok(Self { folder, root: root.to_owned(), sources })
     }
 
     /// What was noted when it passed.
@@ -35,19 +42,46 @@ impl Progress {
         fs::read_to_string(self.file(name)).ok()
     }
 
+    /// Tests read sources while they run, so nothing is noted once one has changed, even if the change was undone.
     pub(super) fn note_passed(&self, name: &str, note: &str) -> Result<()> {
-        let draft = self.0.join("draft");
+        if let Some(file) = self.changed_source()? {
+            println!("{} has changed during this run, so the next one repeats {name}", file.display());
+            return Ok(());
+        }
+        let draft = self.folder.join("draft");
         fs::write(&draft, note).and_then(|()| fs::rename(&draft, self.file(name))).context("note what has passed")
     }
 
     /// The next run begins anew.
     pub(super) fn forget(self) -> Result<()> {
-        fs::remove_dir_all(&self.0).with_context(|| format!("remove {}", self.0.display()))
+        fs::remove_dir_all(&self.folder).with_context(|| format!("remove {}", self.folder.display()))
+    }
+
+    fn changed_source(&self) -> Result<Option<PathBuf>> {
+        let now = sources(&self.root)?;
+        let mut files = self.sources.keys().chain(now.keys());
+        Ok(files.find(|file| self.sources.get(*file) != now.get(*file)).cloned())
     }
 
     fn file(&self, name: &str) -> PathBuf {
-        self.0.join(name.replace('/', "%"))
+        self.folder.join(name.replace('/', "%"))
     }
+}
+
+fn sources(root: &Path) -> Result<BTreeMap<PathBuf, SystemTime>> {
+    let files = repo::files(root)?.into_iter().filter(|file| !is_output(root, file));
+    let with_time = |file: PathBuf| {
+        // An editor's lock is a link to nothing.
+        let changed = fs::metadata(&file).and_then(|metadata| metadata.modified()).ok()?;
+        Some((file, changed))
+    };
+    Ok(files.filter_map(with_time).collect())
+}
+
+/// Whether a run writes it: its log, the table of costs with `--record`, or a build folder with another name.
+fn is_output(root: &Path, file: &Path) -> bool {
+    let is_log = file.extension().is_some_and(|extension| extension == "log" || extension == "out");
+    (is_log && file.parent() == Some(root)) || file.ends_with(super::costs::FILE) || file.starts_with(repo::target())
 }
 
 #[cfg(test)]
@@ -65,5 +99,31 @@ mod tests {
         assert_eq!(open("embedded").passed("kvstore/server (test edge)"), None);
         fs::write(sources.path().join("new.rs"), "").unwrap();
         assert_eq!(open("etcd").passed("kvstore/server (test edge)"), None);
+    }
+
+    #[test]
+    fn a_job_that_may_have_seen_an_undone_change_runs_again() {
+        let folder = tempfile::tempdir().unwrap();
+        let sources = tempfile::tempdir().unwrap();
+        let open = || Progress::below(folder.path(), sources.path(), "").unwrap();
+        let source = fs::File::create(sources.path().join("values.yaml")).unwrap();
+        let progress = open();
+        progress.note_passed("before", "").unwrap();
+        source.set_modified(SystemTime::UNIX_EPOCH).unwrap();
+        progress.note_passed("after", "").unwrap();
+        assert!(open().passed("before").is_some());
+        assert!(open().passed("after").is_none());
+    }
+
+    #[test]
+    fn the_log_of_a_run_and_the_lock_of_an_editor_are_no_sources() {
+        let folder = tempfile::tempdir().unwrap();
+        let sources = tempfile::tempdir().unwrap();
+        let open = || Progress::below(folder.path(), sources.path(), "").unwrap();
+        let progress = open();
+        fs::write(sources.path().join("nohup.out"), "").unwrap();
+        std::os::unix::fs::symlink("nothing", sources.path().join(".#main.rs")).unwrap();
+        progress.note_passed("job", "").unwrap();
+        assert!(open().passed("job").is_some());
     }
 }

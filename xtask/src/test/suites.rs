@@ -65,7 +65,8 @@ mod tests {
     #[test]
     fn a_second_run_repeats_only_what_has_failed() {
         let folder = tempfile::tempdir().unwrap();
-        let progress = Progress::below(folder.path(), folder.path(), "all").unwrap();
+        let sources = tempfile::tempdir().unwrap();
+        let progress = Progress::below(folder.path(), sources.path(), "all").unwrap();
         let first = resume(&progress, |arguments| {
             ensure!(arguments != ["mutants"]);
             Ok(())
