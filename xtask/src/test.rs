@@ -171,6 +171,8 @@ fn session(args: &Args) -> Session<'_> {
     variables.extend(args.long.then(|| ("CAUSEWAY_TEST_LONG", "1".into())));
     variables.extend(args.step.iter().map(|name| ("CAUSEWAY_TEST_STEP", name.into())));
     variables.extend(args.steps_alone.then(|| ("CAUSEWAY_TEST_STEPS_ALONE", "1".into())));
+    let is_serial = args.jobs == Some(NonZero::<usize>::MIN);
+    variables.extend(is_serial.then(|| ("RUST_TEST_THREADS", "1".into())));
     let suite = if args.long {
         Some(Suite::Long)
     } else if args.peers {
@@ -182,7 +184,8 @@ fn session(args: &Args) -> Session<'_> {
     };
     let choice = Choice {
         suite,
-        filter: args.filter.as_deref(),
+        // A shell completes a folder with a slash.
+        filter: args.filter.as_deref().map(|filter| filter.trim_end_matches('/')),
         job_names: &[],
         takes_whole_jobs: args.record,
         is_sandboxed: !is_quick,
