@@ -60,18 +60,22 @@ async fn watches_that_do_not_read_hold_little_memory_and_no_write_back() {
 
     let (_calm, mut unwatched) = with_history(0).await;
     let ratio = time_of_a_write_against(&mut store.client().await, &mut unwatched).await;
-    assert!(ratio < 2.0, "beside 19 watches that are behind, a write takes {ratio:.1} times as long as without any");
+    println!("beside 19 watches that are behind, a write takes {ratio:.1} times as long as without any");
+    assert!(ratio < 2.0, "watches that are behind hold writes back: {ratio:.1} times as long");
 }
 
 /// The median ratio of writes to a watched key that take turns on two stores, so that a busy machine slows both alike.
 async fn time_of_a_write_against(client: &mut Client, control: &mut Client) -> f64 {
     let time = async |client: &mut Client| {
         let began = std::time::Instant::now();
-        client.put("a/new", "x", None).await.unwrap();
+        // Work for watches comes after a write's answer, so only the next write waits for it.
+        for _ in 0..10 {
+            client.put("a/new", "x", None).await.unwrap();
+        }
         began.elapsed()
     };
     let mut ratios = Vec::new();
-    for _ in 0..101 {
+    for _ in 0..21 {
         ratios.push(time(client).await.div_duration_f64(time(control).await));
     }
     ratios.sort_by(f64::total_cmp);
