@@ -105,7 +105,13 @@ impl Etcd {
                 found
             }
         };
-        fault.map_or_else(|| cause.clone(), |fault| Cause::Unavailable(format!("{fault} ({text})")))
+        match fault {
+            None => cause,
+            // The transport says "canceled", "closed" or "broken pipe" by chance, and one fault would look like three.
+            Some(fault) if config.endpoints.len() == 1 => Cause::Unavailable(fault),
+            // Its words may be about another endpoint.
+            Some(fault) => Cause::Unavailable(format!("{fault} ({text})")),
+        }
     }
 }
 

@@ -1,10 +1,12 @@
 //! TLS with client certificates, as every mesh has it.
 
-use std::{path::Path, process::Command, time::Duration};
+use std::{collections::BTreeSet, path::Path, process::Command, time::Duration};
 
 use kvstore::{Backend, Etcd, load_config};
 
 use crate::server::{Server, available};
+
+const REFUSALS: usize = 50;
 
 fn openssl(directory: &Path, arguments: &str) {
     let output = Command::new("openssl").current_dir(directory).args(arguments.split(' ')).output().unwrap();
@@ -61,7 +63,13 @@ async fn client_certificates_open_a_tls_store_and_others_do_not() {
         }
     };
     tokio::time::timeout(Duration::from_secs(20), answer).await.expect("no answer over TLS");
-    let anonymous = Etcd::connect(&write("anonymous", false), true).unwrap();
-    let refused = tokio::time::timeout(Duration::from_secs(2), anonymous.status()).await;
-    assert!(!matches!(refused, Ok(Ok(_))), "a client without certificate was let in");
+
+    // The doctor merges the findings of nodes by their words.
+    let mut refusals = BTreeSet::new();
+    for _ in 0..REFUSALS {
+        let anonymous = Etcd::connect(&write("anonymous", false), true).unwrap();
+        refusals.insert(anonymous.status().await.expect_err("a client without certificate was let in").full());
+    }
+    let [refusal] = Vec::from_iter(refusals).try_into().expect("one fault has one wording");
+    assert!(refusal.ends_with("give cert-file and key-file; it takes clients of CN=ca"), "{refusal}");
 }
