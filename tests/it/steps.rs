@@ -90,8 +90,10 @@ impl<'a, S> Steps<'a, S> {
             is_each_alone: std::env::var_os("CAUSEWAY_TEST_STEPS_ALONE").is_some(),
         };
         let failures = self.run_chosen(&choice, |name, outcome| println!("step {name} ... {outcome}"));
-        let report =
-            |(name, error): &(&str, anyhow::Error)| format!("cargo xtask test {test} --step '{name}'\n  {error:#}");
+        let variable = |name: &str| std::env::var(name).ok();
+        let report = |(name, error): &(&str, anyhow::Error)| {
+            format!("{}\n  {error:#}", command_for(&test, name, choice.is_long, variable))
+        };
         assert!(failures.is_empty(), "{}", failures.iter().map(report).collect::<Vec<_>>().join("\n"));
     }
 
@@ -150,6 +152,24 @@ impl<'a, S> Steps<'a, S> {
     }
 }
 
+/// The command that runs a step alone, with the options that have set the variables of this run.
+fn command_for(test: &str, step: &str, is_long: bool, variable: impl Fn(&str) -> Option<String>) -> String {
+    let mut command = format!("cargo xtask test {test} --step '{}'", step.replace('\'', r"'\''"));
+    for (name, option, default) in [
+        ("CAUSEWAY_TEST_STORE", "--store", "embedded"),
+        ("CAUSEWAY_TEST_STORE_MEMBERS", "--store-members", "1"),
+        ("CAUSEWAY_TEST_FAST_PATHS", "--fast-paths", ""),
+    ] {
+        if let Some(value) = variable(name).filter(|value| value != default) {
+            command += &format!(" {option}={value}");
+        }
+    }
+    if is_long {
+        command += " --long";
+    }
+    command
+}
+
 mod tests {
     use std::cell::RefCell;
 
@@ -192,5 +212,18 @@ mod tests {
         check("", Choice { only: Some("c".to_owned()), ..Choice::default() }, &["A", "Ac"]);
         check("", Choice { only: Some("other".to_owned()), ..Choice::default() }, &[]);
         check("", Choice { is_each_alone: true, ..Choice::default() }, &["A", "Ab", "A", "Ad"]);
+    }
+
+    #[test]
+    fn the_command_for_a_failed_step_repeats_it_as_it_ran() {
+        let variable = |name: &str| match name {
+            "CAUSEWAY_TEST_STORE" => Some("etcd".to_owned()),
+            "CAUSEWAY_TEST_STORE_MEMBERS" => Some("1".to_owned()),
+            _ => None,
+        };
+        assert_eq!(
+            command_for("traffic::a", "a rule's listener", true, variable),
+            r"cargo xtask test traffic::a --step 'a rule'\''s listener' --store=etcd --long"
+        );
     }
 }
