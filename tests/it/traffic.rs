@@ -73,6 +73,7 @@ fn beside_the_real_kube_proxy_both_directions_of_every_flow_take_one_way() {
 #[test]
 fn policies_follow_services_groups_nodes_and_the_api_server() {
     Steps::on(|| Cluster::start(&["--envoy-program=/nonexistent"]))
+        .step("an empty rule", policy::an_empty_rule_denies_all)
         .in_both_families("kinds of policies", policy::kinds_add_up_and_deny_wins)
         .in_both_families("an ipBlock of pods", policy::an_ip_block_of_pods_is_named)
         .in_both_families("references", policy::references_follow_their_objects)

@@ -38,6 +38,17 @@ fn write(cluster: &Cluster, object: &Value) -> Result<()> {
         .write(&format!("{}.yaml", object["kind"].as_str().unwrap_or_default()), &object.to_string())
 }
 
+/// CONTRIBUTING.md shows it as its example of a step.
+pub(super) fn an_empty_rule_denies_all(cluster: &Cluster) -> Result<()> {
+    let far = cluster.far.at(false, PORT);
+    cluster.client.connect(far).context("control")?;
+    let spec = json!({"endpointSelector": {"matchLabels": {"app": "far"}}, "ingress": [{}]});
+    cluster.apply("cilium.io/v2", "CiliumNetworkPolicy", &spec)?;
+    wait_until("the policy applies", SETTLE, || cluster.client.is_dropped(far, Reason::Policy))?;
+    cluster.delete("CiliumNetworkPolicy")?;
+    wait_until("it is gone", SETTLE, || cluster.client.gets_an_answer(far))
+}
+
 pub(super) fn kinds_add_up_and_deny_wins(cluster: &Cluster, ipv6: bool) -> Result<()> {
     let Cluster { client, near, far, nodes: [node, _], .. } = cluster;
     let range = json!([{"port": PORT - 5, "endPort": PORT + 5}]);
