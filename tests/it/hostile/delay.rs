@@ -18,6 +18,8 @@ use super::{SHOWN, floods, values};
 
 /// Pause between two samples, so that they cover all of a round.
 const PAUSE: Duration = Duration::from_millis(20);
+/// The fewest changes a second at which a round counts as loaded.
+const LEAST_RATE: f64 = 0.95 * floods::CHANGES_PER_SEC as f64;
 
 #[derive(Default)]
 struct Measured {
@@ -34,7 +36,7 @@ pub(super) fn measure(scene: &Scene) -> Result<()> {
     let (mut calm, mut loaded) = (Measured::default(), Measured::default());
     let mut written = 0;
     for round in 0..rounds {
-        calm.sample(scene, length)?;
+        calm.sample(scene, |time| time >= length)?;
         let remote = |name: &str| scene.remote(&format!("{name}-{round}"));
         let remotes = [remote("keys")?, remote("value")?, remote("changes")?];
         scene.connect(remotes.iter())?;
@@ -46,7 +48,12 @@ pub(super) fn measure(scene: &Scene) -> Result<()> {
             checks.iter().try_for_each(|checks| checks.verify(&mut pages))
         })?;
         let before = count.load(Ordering::Relaxed);
-        loaded.sample(scene, length)?;
+        // The writer makes up for a pause of the mocks' thread, and the round waits for that.
+        let has_caught_up = |time: Duration| {
+            let due = floods::CHANGES_PER_SEC as f64 * time.as_secs_f64();
+            (count.load(Ordering::Relaxed) - before) as f64 >= 0.98 * due
+        };
+        loaded.sample(scene, |time| time >= length && (has_caught_up(time) || time >= 5 * length))?;
         written += count.load(Ordering::Relaxed) - before;
         changes.rest();
         scene.disconnect_all()?;
@@ -56,9 +63,7 @@ pub(super) fn measure(scene: &Scene) -> Result<()> {
     let ratio = ratios[rounds / 2];
     let rate = written as f64 / loaded.time.as_secs_f64();
     println!("calm: {calm}\nloaded: {loaded}; {rate:.0} changes a second\nmedian ratio {ratio:.2} of {ratios:.2?}");
-    // The writer makes up for a pause of the mocks' thread, but a short round may end first.
-    let share = if scene.is_long { 0.95 } else { 0.9 };
-    ensure!(rate >= share * floods::CHANGES_PER_SEC as f64, "the cluster made only {rate:.0} changes a second");
+    ensure!(rate >= LEAST_RATE, "the cluster made only {rate:.0} changes a second");
     // The manual's figure is that of a release build. A debug build spends most of two cores on the flood, and has about 1.4.
     let most = if scene.is_long { 1.2 } else { 2.0 };
     ensure!(ratio <= most, "the honest cluster's addresses take {ratio:.2} times as long");
@@ -78,12 +83,12 @@ pub(super) fn honest_way(scene: &Scene) -> Result<Way<'_>> {
 // === impl Measured ===
 
 impl Measured {
-    fn sample(&mut self, scene: &Scene, length: Duration) -> Result<()> {
+    fn sample(&mut self, scene: &Scene, is_over: impl Fn(Duration) -> bool) -> Result<()> {
         let way = honest_way(scene)?;
         let ticks =
             || anyhow::Ok([scene.mesh.agents[&scene.victim().name].cpu_ticks()?, scene.api_server.cpu_ticks()?]);
         let (before, started, mut samples) = (ticks()?, Instant::now(), Vec::new());
-        while started.elapsed() < length {
+        while !is_over(started.elapsed()) {
             // The first one includes the connection.
             samples.extend(way.measured(3)?.0.into_iter().skip(1));
             std::thread::sleep(PAUSE);
