@@ -13,7 +13,7 @@ use std::time::{Duration, Instant};
 use anyhow::{Context, Result};
 use nix::time::{ClockId, clock_gettime};
 
-const SAMPLES_PER_UNIT: u32 = 20;
+const SAMPLES_PER_UNIT: u32 = 40;
 /// Sampling takes about a hundredth of a core.
 const PAUSE: Duration = Duration::from_secs(3);
 /// A short job is also measured by the samples from before its start.
@@ -131,8 +131,8 @@ mod tests {
             |second| Sample { ended: at(second), cpu: Duration::from_millis(if second < 100 { 25 } else { 50 }) };
         let calibration = Calibration(Arc::new(Mutex::new((0..110).map(sample).collect())));
         let millis_since = |second| calibration.since(at(second)).0.as_millis();
-        assert_eq!(millis_since(10), 550);
-        assert_eq!(millis_since(90), 750);
-        assert_eq!(millis_since(109), 750, "one sample is too few");
+        assert_eq!(millis_since(10), 1100);
+        assert_eq!(millis_since(90), 1500);
+        assert_eq!(millis_since(109), 1500, "one sample is too few");
     }
 }
