@@ -46,7 +46,7 @@ impl Session<'_> {
         };
         let build_all = |is_in_background| build("build: test binaries", binaries::build_all(), is_in_background);
         let mut built = build("build: programs and integration tests", binaries::build_first(), false)?;
-        let is_whole = self.choice.filter.is_none() && self.choice.job_names.is_empty();
+        let is_whole = self.choice.filter.is_none() && self.choice.job_names.is_empty() && !self.is_about_steps();
         if is_whole && self.choice.suite == Some(Suite::Test) {
             // Integration tests wait much, and leave the compiler time for the other tests.
             let first = self.jobs(built.iter().filter(|binary| binary.is_of_integration_tests()));
@@ -55,7 +55,12 @@ impl Session<'_> {
                 Ok(self.jobs(built.iter().filter(|binary| !binary.is_of_integration_tests())))
             })?;
         } else {
-            built = build_all(false)?;
+            // Only integration tests have steps.
+            if self.is_about_steps() {
+                built.retain(Binary::is_of_integration_tests);
+            } else {
+                built = build_all(false)?;
+            }
             let mut jobs = self.jobs(&built);
             if let Some(progress) = &progress {
                 jobs.retain(|job| !has_passed_before(job, progress, &mut totals));
@@ -82,9 +87,15 @@ impl Session<'_> {
         totals.check(|skip| self.is_quick || (lacks_go && skip.ends_with("with Go)")))?;
         self.step.map_or(Ok(()), |step| totals.check_step(step))?;
         ensure!(!self.wants_steps || totals.has_steps(), "the chosen tests have no steps");
-        check_needs(&built)?;
+        if !self.is_about_steps() {
+            check_needs(&built)?;
+        }
         accounts.check(self.choice.suite.filter(|suite| is_whole && *suite != Suite::Long))?;
         progress.map_or(Ok(()), Progress::forget)
+    }
+
+    fn is_about_steps(&self) -> bool {
+        self.step.is_some() || self.wants_steps
     }
 
     /// What makes this run another one than a second on the same sources.
