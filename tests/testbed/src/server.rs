@@ -52,11 +52,15 @@ impl Server {
         let connections = Arc::new(AtomicU64::new(0));
         let stop = Arc::new(AtomicBool::new(false));
         let accept = std::thread::spawn({
-            let (sockets, name, count, stop) = (sockets.clone(), name.to_owned(), connections.clone(), stop.clone());
+            let sockets = sockets.clone();
+            let name = name.to_owned();
+            let count = connections.clone();
+            let stop = stop.clone();
             move || accept(&sockets.tcp, &name, &count, &stop)
         });
         let echo = std::thread::spawn({
-            let (sockets, stop) = (sockets.clone(), stop.clone());
+            let sockets = sockets.clone();
+            let stop = stop.clone();
             move || echo(&sockets.udp, &stop)
         });
         Ok(Self { connections, stop, sockets, threads: vec![accept, echo] })

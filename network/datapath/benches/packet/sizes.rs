@@ -34,7 +34,8 @@ pub(crate) fn compare(release: Option<&Path>) {
     for (family, walk) in FAMILIES.into_iter().flat_map(|family| (0..WALKS.len()).map(move |walk| (family, walk))) {
         let measure = |side: &usize| {
             let (standing, (programs, frames)) = &nodes[side / count];
-            let (program, frames) = (&programs[side % count], &frames[family][walk]);
+            let program = &programs[side % count];
+            let frames = &frames[family][walk];
             let measured = standing
                 .borrow_mut()
                 .enter(|node| Stopwatch::new(node.client.host_ifindex)?.measure(program, frames))?;

@@ -61,7 +61,8 @@ impl Receiver {
         let socket = Arc::new(with_room(socket)?);
         let stop = Arc::new(AtomicBool::new(false));
         let thread = std::thread::spawn({
-            let (socket, stop) = (Arc::clone(&socket), Arc::clone(&stop));
+            let socket = Arc::clone(&socket);
+            let stop = Arc::clone(&stop);
             move || receive(&socket, &stop)
         });
         Ok(Self { stop, socket, thread })
