@@ -9,9 +9,9 @@ use anyhow::{Context, Result, bail, ensure};
 
 pub(crate) const FILE: &str = "tests/costs.tsv";
 
-/// The CPU that `.ci/run` of release 0.3.0 takes on a clean checkout. It is an estimate from that run's time, 4,581 s
-/// on two cores, and has not been measured in units.
-const BUDGET: f64 = 8_700.0;
+/// The CPU that `.ci/run` of release 0.3.0 takes on a clean checkout with an empty Go cache: 9,204 s on a machine whose
+/// unit was 0.85 s meanwhile.
+const BUDGET: f64 = 10_848.0;
 
 const HEAD: &str = "\
 # Written by `cargo xtask test --record` and `cargo xtask tidy --record`. CONTRIBUTING.md explains the budget.
