@@ -101,6 +101,8 @@ impl Accounts {
         let output = command.stderr(Stdio::inherit()).output()?;
         ensure!(output.status.success(), "{}: {}", build.name, output.status);
         let usage = account.map(|account| account.close()).transpose()?;
+        // A build waits for nothing but a CPU, and for that on purpose if it is in the background.
+        let usage = usage.map(|usage| Usage { idle: Duration::ZERO, ..usage });
         let entry = self.entry(build.name, build.suite, began.elapsed(), usage);
         let is_suspect = self.is_recording && build.is_cold && entry.is_too_cheap_for_a_cold_build();
         if is_suspect {
