@@ -77,6 +77,20 @@ fn is_as(mesh: &Mesh, before: &str) -> Result<()> {
     Ok(())
 }
 
+/// The beginnings of the names of tests that need a machine outside, or a feature that is off in [`completely`].
+const NOT_ON_THIS_MESH: [&str; 10] = [
+    "bgp-control-plane",
+    "echo-ingress-auth-always-fail",
+    "echo-ingress-mutual-auth-spiffe",
+    "egress-gateway",
+    "no-ipsec-xfrm-errors",
+    "node-to-node-encryption",
+    "north-south-loadbalancing",
+    "outside-to-ingress-service",
+    "pod-to-ingress-service",
+    "pod-to-pod-encryption",
+];
+
 pub(super) fn completely(mesh: &mut Mesh) -> Result<()> {
     // Without a cgroup the node's processes need some route to a Service's address, and these nodes have no default route.
     let (via4, via6) = mesh.node("east-2").map(|node| (node.ipv4, node.ipv6))?;
@@ -90,14 +104,14 @@ pub(super) fn completely(mesh: &mut Mesh) -> Result<()> {
         let mut served = serve(mesh, node)?;
         let text = expect(mesh, &format!("{TEST}{flags}"), true, &[])?;
         println!("{text}");
-        let is_expected = |line: &str| {
-            let is_of_outside = line.contains("north-south-loadbalancing:") || line.contains("] egress-gateway");
-            is_of_outside || flags.is_empty() && line.ends_with("--multi-cluster")
+        let is_expected = |line: &&str| {
+            let lacks_its_feature = NOT_ON_THIS_MESH.iter().any(|name| line.contains(&format!("] {name}")));
+            lacks_its_feature || flags.is_empty() && line.ends_with("--multi-cluster")
         };
-        ensure!(
-            text.lines().filter(|line| line.contains("it needs")).all(is_expected) && !text.contains("note:"),
-            "{text}"
-        );
+        let skipped = text.lines().filter(|line| line.contains("it needs"));
+        let unexpected: Vec<&str> = skipped.filter(|line| !is_expected(line)).collect();
+        ensure!(unexpected.is_empty(), "these should run here: {unexpected:#?}");
+        ensure!(!text.contains("note:"), "{text}");
         if flags.is_empty() {
             node_ports_from_outside(mesh)?;
         }
