@@ -68,7 +68,8 @@ async fn client_certificates_open_a_tls_store_and_others_do_not() {
     let mut refusals = BTreeSet::new();
     for _ in 0..REFUSALS {
         let anonymous = Etcd::connect(&write("anonymous", false), true).unwrap();
-        refusals.insert(anonymous.status().await.expect_err("a client without certificate was let in").full());
+        let answer = tokio::time::timeout(Duration::from_secs(20), anonymous.status()).await.expect("no refusal came");
+        refusals.insert(answer.expect_err("a client without certificate was let in").full());
     }
     let [refusal] = Vec::from_iter(refusals).try_into().expect("one fault has one wording");
     assert!(refusal.ends_with("give cert-file and key-file; it takes clients of CN=ca"), "{refusal}");
