@@ -1,9 +1,12 @@
-//! Remembers what has passed, so that a run of hours goes on after an interruption. A change of any source forgets it.
+//! Remembers what has passed, so that a run of hours goes on after an interruption. A change of any source,
+//! of the compiler or of its settings forgets it.
 
 use std::collections::BTreeMap;
+use std::ffi::OsString;
 use std::fs;
 use std::hash::{DefaultHasher, Hash, Hasher};
 use std::path::{Path, PathBuf};
+use std::process::Command;
 use std::time::SystemTime;
 
 use anyhow::{Context, Result};
@@ -21,7 +24,9 @@ pub(super) struct Progress {
 impl Progress {
     /// That of the runs with these options, on the sources as they are now.
     pub(super) fn open(options: impl Hash) -> Result<Self> {
-        Self::below(&repo::target().join("suites"), repo::root(), options)
+        let compiler = repo::output(Command::new("rustc").args(["--version", "--verbose"]).current_dir(repo::root()))?;
+        let settings = settings(std::env::vars_os());
+        Self::below(&repo::target().join("suites"), repo::root(), (options, compiler, settings))
     }
 
     pub(super) fn below(folder: &Path, root: &Path, options: impl Hash) -> Result<Self> {
@@ -68,6 +73,13 @@ impl Progress {
     }
 }
 
+/// The variables that change what is built or tested, such as a profile or a seed.
+fn settings(variables: impl Iterator<Item = (OsString, OsString)>) -> BTreeMap<OsString, OsString> {
+    let starts = ["CAUSEWAY_", "CARGO_PROFILE_", "CARGO_BUILD_", "RUSTC"];
+    let counts = |name: &str| name.ends_with("RUSTFLAGS") || starts.iter().any(|start| name.starts_with(start));
+    variables.filter(|(name, _)| counts(&name.to_string_lossy())).collect()
+}
+
 fn sources(root: &Path) -> Result<BTreeMap<PathBuf, SystemTime>> {
     let files = repo::files(root)?.into_iter().filter(|file| !is_output(root, file));
     let with_time = |file: PathBuf| {
@@ -99,6 +111,15 @@ mod tests {
         assert_eq!(open("embedded").passed("kvstore/server (test edge)"), None);
         fs::write(sources.path().join("new.rs"), "").unwrap();
         assert_eq!(open("etcd").passed("kvstore/server (test edge)"), None);
+    }
+
+    #[test]
+    fn another_profile_is_another_run_and_another_terminal_is_not() {
+        let counts = |name: &str| !settings([(name.into(), "1".into())].into_iter()).is_empty();
+        for name in ["CARGO_PROFILE_DEV_DEBUG_ASSERTIONS", "RUSTFLAGS", "CARGO_ENCODED_RUSTFLAGS", "CAUSEWAY_SEED"] {
+            assert!(counts(name), "{name}");
+        }
+        assert!(!counts("SSH_TTY") && !counts("RUST_BACKTRACE"));
     }
 
     #[test]
