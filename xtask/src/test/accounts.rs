@@ -19,6 +19,9 @@ use crate::repo;
 const SHOWN: usize = 10;
 /// A build that takes less than this share of its row has probably had a cache, such as sccache or another `target/`.
 const LEAST_OF_COLD_BUILD: f64 = 0.8;
+/// A job hangs if it takes this many times as long as its row says, and [`GRACE`] more.
+const MOST_OF_ROW: u32 = 5;
+const GRACE: Duration = Duration::from_secs(600);
 
 pub(crate) struct Accounts {
     calibration: Calibration,
@@ -83,6 +86,12 @@ impl Accounts {
         let costs = &self.book().costs;
         let row = [job.suite, Suite::Test, Suite::Peers].into_iter().find_map(|suite| costs.get(suite, &job.name));
         Demand::new(row.map(|row| row.cost), self.calibration.lately(), job.is_alone)
+    }
+
+    /// After how long the job counts as hung. Without a row of its own that cannot be told.
+    pub(super) fn limit(&self, job: &Job) -> Option<Duration> {
+        self.book().costs.get(job.suite, &job.name)?;
+        Some(Duration::from_secs_f64(self.demand(job).seconds) * MOST_OF_ROW + GRACE)
     }
 
     /// Runs a build, and returns its standard output.
@@ -248,8 +257,9 @@ mod tests {
         let ended = Ended {
             job: Job::of_command("job", Command::new("true")),
             status: ExitStatus::default(),
-            output: "SKIP: needs Go\n".to_owned(),
+            output: "SKIP: needs Go\ntest result: ok. 1 passed; 0 failed\n".to_owned(),
             time: Duration::ZERO,
+            is_overdue: false,
             usage: Some(Usage { cpu: Duration::ZERO, idle: Duration::ZERO }),
         };
         accounts.add(&ended).unwrap();

@@ -5,7 +5,9 @@ use std::process::{Command, Stdio};
 
 use anyhow::{Context, Result, ensure};
 
-use super::binaries;
+use super::jobs::{Job, UNCAPTURED};
+use super::totals::Totals;
+use super::{binaries, pool};
 use crate::arch::{self, Arch};
 use crate::{package, repo, setup};
 
@@ -15,6 +17,8 @@ pub(crate) const ONLY_THERE: &str = "::in_guest_";
 const ALSO_THERE: &str = "encryption::wireguard_";
 /// The oldest kernel and the newest.
 const SUITES: [&str; 2] = ["bookworm-backports", "bullseye"];
+/// In the reason of a skip that an old kernel excuses.
+const TOO_OLD: &str = ": before Linux ";
 
 /// All that the arm64 machine has beside our package: a shell, nsenter and etcdctl with their libraries.
 const ON_ARM64: [&str; 7] =
@@ -58,19 +62,23 @@ fn integration_tests(filter: Option<&str>, fast_paths: Option<&str>) -> Result<(
     let tests: Vec<_> =
         tests.filter(|test| takes_any || test.contains(ONLY_THERE) || test.contains(ALSO_THERE)).collect();
     ensure!(!tests.is_empty(), "no test for a guest has that name");
-    let mut failed = Vec::new();
+    let mut totals = Totals::default();
     for (suite, test) in SUITES.into_iter().flat_map(|suite| tests.iter().map(move |test| (suite, test))) {
         let script = format!(
-            "cd {:?} && CI=true CAUSEWAY_TEST_EMULATED=1 CAUSEWAY_TEST_FAST_PATHS={} {:?} --include-ignored --nocapture --exact {test}",
+            "cd {:?} && CI=true CAUSEWAY_TEST_EMULATED=1 CAUSEWAY_TEST_FAST_PATHS={} {:?} {} --include-ignored --exact {test}",
             repo::root().join("tests"),
             fast_paths.unwrap_or_default(),
-            binary.path
+            binary.path,
+            UNCAPTURED.join(" ")
         );
-        if repo::run(guest().arg(kernels.join(suite)).arg(script)).is_err() {
-            failed.push(format!("{test} on {suite}"));
-        }
+        let mut command = guest();
+        command.arg(kernels.join(suite)).arg(script);
+        let job = Job::of_command(&format!("{test} on {suite}"), command);
+        println!("=== {}", job.name);
+        let ended = pool::run_one(job, None, None)?;
+        println!("{}", ended.output);
+        totals.add(&ended);
     }
-    println!("{} passed, {} failed", SUITES.len() * tests.len() - failed.len(), failed.len());
-    ensure!(failed.is_empty(), "failed: {}", failed.join(", "));
-    Ok(())
+    totals.print();
+    totals.check(|skip| skip.contains(TOO_OLD))
 }

@@ -12,6 +12,9 @@ use super::needs::{self, Need};
 use super::{guest, sandboxed};
 use crate::repo;
 
+/// In the default format, a test's first line would follow its name.
+pub(super) const UNCAPTURED: [&str; 2] = ["--nocapture", "--format=terse"];
+
 /// Which tests run, and how.
 pub(super) struct Choice<'a> {
     /// `None` takes the tests of both suites of CI.
@@ -30,6 +33,8 @@ pub(super) struct Job {
     pub(super) name: String,
     pub(super) suite: Suite,
     pub(super) command: Command,
+    /// How many tests it has to pass.
+    pub(super) tests: usize,
     pub(super) needs: BTreeSet<Need>,
     /// No other test runs beside it.
     pub(super) is_alone: bool,
@@ -80,15 +85,17 @@ impl Choice<'_> {
         let is_alone = needs.contains(&Need::Machine);
 
         let mut command = Command::new(&binary.path);
-        // Tests report skips and steps on standard output, which is shown for passed tests only with --show-output.
-        command.current_dir(&binary.folder).args(["--show-output", "--include-ignored", "--exact"]);
+        // Tests report skips and steps on standard output, so that of passed tests is needed too. Captured output is lost
+        // if the test hangs, but only it tells which of several tests has printed a line.
+        let output: &[&str] = if binary.is_of_integration_tests() { &UNCAPTURED } else { &["--show-output"] };
+        command.current_dir(&binary.folder).args(output).args(["--include-ignored", "--exact"]);
         command.args(chosen.iter().map(|test| &test.name)).args(is_alone.then_some("--test-threads=1"));
         let mut command = if self.is_sandboxed { sandboxed(&command) } else { command };
-        for inherited in ["CAUSEWAY_TEST_QUICK", "CAUSEWAY_TEST_LONG", "CAUSEWAY_TEST_STEP"] {
+        for inherited in ["CAUSEWAY_TEST_QUICK", "CAUSEWAY_TEST_LONG", "CAUSEWAY_TEST_STEP", "RUST_TEST_NOCAPTURE"] {
             command.env_remove(inherited);
         }
         command.envs(self.variables.clone());
-        Some(Job { name, suite, command, needs, is_alone })
+        Some(Job { name, suite, command, tests: chosen.len(), needs, is_alone })
     }
 }
 
@@ -103,11 +110,11 @@ fn suite_of(binary: &Binary, test: &Test) -> Suite {
 
 // === impl Job ===
 
-#[cfg(test)]
 impl Job {
+    /// A command that runs one test, and needs nothing.
     pub(super) fn of_command(name: &str, command: Command) -> Self {
         let name = name.to_owned();
-        Self { name, suite: Suite::Test, command, needs: BTreeSet::new(), is_alone: false }
+        Self { name, suite: Suite::Test, command, tests: 1, needs: BTreeSet::new(), is_alone: false }
     }
 }
 
@@ -139,8 +146,14 @@ mod tests {
             is_sandboxed: false,
             variables: Vec::new(),
         };
-        let tests =
-            |job: Job| job.command.get_args().skip(3).map(|test| test.display().to_string()).collect::<Vec<_>>();
+        let tests = |job: Job| {
+            job.command
+                .get_args()
+                .skip_while(|word| *word != "--exact")
+                .skip(1)
+                .map(|test| test.display().to_string())
+                .collect::<Vec<_>>()
+        };
         binaries.iter().flat_map(|binary| choice.jobs(binary)).flat_map(tests).collect()
     }
 
@@ -164,7 +177,10 @@ mod tests {
             };
             choice.jobs(&binary)
         };
-        assert_eq!(jobs("new")[0].command.get_args().skip(3).collect::<Vec<_>>(), ["old", "new"]);
+        assert_eq!(
+            jobs("new")[0].command.get_args().skip_while(|word| *word != "--exact").skip(1).collect::<Vec<_>>(),
+            ["old", "new"]
+        );
         assert!(jobs("other").is_empty());
     }
 

@@ -1,7 +1,7 @@
 //! Runs jobs side by side as [`schedule`] decides, and collects the output of each.
 
 use std::io::{Read, Seek};
-use std::process::{ExitStatus, Stdio};
+use std::process::{Child, ExitStatus, Stdio};
 use std::sync::mpsc::{self, RecvTimeoutError};
 use std::time::{Duration, Instant};
 
@@ -15,11 +15,15 @@ use super::schedule::{self, Demand, Room};
 const SETTLE: Duration = Duration::from_secs(1);
 /// After this long without news, the running jobs are named.
 const QUIET: Duration = Duration::from_secs(300);
+/// How often a job is asked whether it has ended.
+const POLL: Duration = Duration::from_millis(20);
 
 pub(super) struct Pool<'a> {
     pub(super) room: Room,
     pub(super) meter: Option<&'a Meter>,
     pub(super) demand: &'a dyn Fn(&Job) -> Demand,
+    /// After how long a job counts as hung, if that can be told.
+    pub(super) limit: &'a dyn Fn(&Job) -> Option<Duration>,
 }
 
 /// A job that has ended.
@@ -28,6 +32,8 @@ pub(super) struct Ended {
     pub(super) status: ExitStatus,
     pub(super) output: String,
     pub(super) time: Duration,
+    /// It was ended at its limit.
+    pub(super) is_overdue: bool,
     pub(super) usage: Option<Usage>,
 }
 
@@ -74,7 +80,8 @@ impl Pool<'_> {
                     running.push((job.name.clone(), wanted[index]));
                     pause = SETTLE.min(Duration::from_secs_f64(wanted[index].seconds.min(60.0) / 10.0));
                     let sender = sender.clone();
-                    scope.spawn(move || sender.send(run_one(job, meter).map(Box::new).map(Event::Ended)).ok());
+                    let limit = (self.limit)(&job);
+                    scope.spawn(move || sender.send(run_one(job, meter, limit).map(Box::new).map(Event::Ended)).ok());
                 }
                 match events.recv_timeout(pause) {
                     Ok(event) => match event? {
@@ -115,7 +122,7 @@ impl Stall {
     }
 }
 
-fn run_one(mut job: Job, meter: Option<&Meter>) -> Result<Ended> {
+pub(super) fn run_one(mut job: Job, meter: Option<&Meter>, limit: Option<Duration>) -> Result<Ended> {
     // A pipe would stay open for as long as any process lives that the job has left behind.
     let mut file = tempfile::tempfile().context("create a file for the output of a test")?;
     let account = meter.map(|meter| meter.open(Kind::Test)).transpose()?;
@@ -124,12 +131,28 @@ fn run_one(mut job: Job, meter: Option<&Meter>) -> Result<Ended> {
     }
     job.command.stdin(Stdio::null()).stdout(file.try_clone()?).stderr(file.try_clone()?);
     let started = Instant::now();
-    let status = job.command.status().with_context(|| format!("start {}", job.name))?;
+    let mut child = job.command.spawn().with_context(|| format!("start {}", job.name))?;
+    let is_overdue = !ends_within(&mut child, limit.unwrap_or(Duration::MAX))?;
+    if is_overdue {
+        child.kill()?;
+    }
+    let status = child.wait()?;
     let time = started.elapsed();
     let usage = account.map(|account| account.close()).transpose()?;
     let mut output = Vec::new();
     file.rewind().and_then(|()| file.read_to_end(&mut output))?;
-    Ok(Ended { job, status, output: String::from_utf8_lossy(&output).into_owned(), time, usage })
+    Ok(Ended { job, status, output: String::from_utf8_lossy(&output).into_owned(), time, is_overdue, usage })
+}
+
+fn ends_within(child: &mut Child, limit: Duration) -> Result<bool> {
+    let started = Instant::now();
+    while child.try_wait()?.is_none() {
+        if started.elapsed() > limit {
+            return Ok(false);
+        }
+        std::thread::sleep(POLL);
+    }
+    Ok(true)
 }
 
 #[cfg(test)]
@@ -146,7 +169,8 @@ mod tests {
         let cost = Cost { cpu: 0.1, idle_secs: 1.0 };
         let demand = |job: &Job| Demand::new(Some(cost), Unit(Duration::from_secs(1)), job.is_alone);
         let mut codes = Vec::new();
-        Pool { room: Room { cores: 1.0, jobs: 4 }, meter: None, demand: &demand }.run(jobs, prepare, |ended| {
+        let pool = Pool { room: Room { cores: 1.0, jobs: 4 }, meter: None, demand: &demand, limit: &|_| None };
+        pool.run(jobs, prepare, |ended| {
             codes.push(ended.status.code());
             Ok(())
         })?;
@@ -164,6 +188,15 @@ mod tests {
         };
         let later = meet("b", "a");
         assert_eq!(run(vec![meet("a", "b")], || Ok(vec![later])).unwrap(), [Some(0); 2]);
+    }
+
+    #[test]
+    fn a_job_that_hangs_is_ended_and_keeps_its_output() {
+        let mut command = Command::new("sh");
+        command.args(["-c", "echo begun; exec sleep 600"]);
+        let ended = run_one(Job::of_command("hangs", command), None, Some(Duration::from_secs(2))).unwrap();
+        assert!(ended.is_overdue);
+        assert_eq!(ended.output, "begun\n");
     }
 
     #[test]

@@ -78,7 +78,7 @@ impl Session<'_> {
         }
 
         for binary in &built {
-            totals.add_output(&self.choice.left_out(binary)?);
+            totals.add_output(&binary.name, &self.choice.left_out(binary)?);
         }
         accounts.print();
         totals.print();
@@ -100,9 +100,8 @@ impl Session<'_> {
 
     /// What makes this run another one than a second on the same sources.
     fn options(&self) -> String {
-        let seeds = std::env::vars_os().filter(|(name, _)| name.to_string_lossy().starts_with("CAUSEWAY_"));
         let Choice { filter, job_names, variables, .. } = &self.choice;
-        format!("{filter:?} {job_names:?} {variables:?} {:?}", seeds.collect::<BTreeSet<_>>())
+        format!("{filter:?} {job_names:?} {variables:?}")
     }
 
     fn jobs<'b>(&self, binaries: impl IntoIterator<Item = &'b Binary>) -> Vec<Job> {
@@ -155,7 +154,9 @@ impl Session<'_> {
     ) -> Result<()> {
         let cores = std::thread::available_parallelism().map_or(1, usize::from);
         let room = Room { cores: cores as f64, jobs: self.most_jobs.map_or(cores * JOBS_PER_CORE, usize::from) };
-        let pool = Pool { room, meter: accounts.meter(), demand: &|job| accounts.demand(job) };
+        // A row says little about a run that starts a mesh for each step.
+        let limit = |job: &Job| accounts.limit(job).filter(|_| !self.wants_steps);
+        let pool = Pool { room, meter: accounts.meter(), demand: &|job| accounts.demand(job), limit: &limit };
         pool.run(first, prepare, |ended| {
             println!("=== {}: {} s\n{}", ended.job.name, ended.time.as_secs(), ended.output);
             totals.add(&ended);
@@ -170,7 +171,7 @@ impl Session<'_> {
 fn has_passed_before(job: &Job, progress: &Progress, totals: &mut Totals) -> bool {
     let Some(output) = progress.passed(&job.name) else { return false };
     println!("=== {}: has passed in an earlier run on these sources", job.name);
-    totals.add_output(&output);
+    totals.add_output(&job.name, &output);
     true
 }
 

@@ -30,31 +30,26 @@ pub(super) struct Totals {
 }
 
 impl Totals {
-    pub(super) fn add(&mut self, Ended { job, status, output, .. }: &Ended) {
-        let failed = self.add_output(output);
-        if !status.success() {
+    pub(super) fn add(&mut self, ended: &Ended) {
+        let failed = self.add_output(&ended.job.name, &ended.output);
+        if let Some(failure) = failure(ended) {
             // A binary may die before it prints its totals.
             self.failed += failed.max(1);
-            self.reports.push(format!("{}: {status}", job.name));
-            self.reports.extend(panics(output).map(|line| format!("  {line}")));
+            self.reports.push(format!("{}: {failure}", ended.job.name));
+            self.reports.extend(panics(&ended.output).map(|line| format!("  {line}")));
         }
     }
 
-    /// Counts all in a test binary's output but its failures, whose number it returns.
-    pub(super) fn add_output(&mut self, output: &str) -> usize {
-        let mut passed = 0;
-        let mut failed = 0;
+    /// Counts all in a job's output but its failures, whose number it returns.
+    pub(super) fn add_output(&mut self, job: &str, output: &str) -> usize {
         let mut skipped = BTreeSet::new();
-        let mut test = "";
+        let mut test = job;
         for line in output.lines() {
-            if let Some(result) = line.strip_prefix("test result: ") {
-                passed += count(result, "passed");
-                failed += count(result, "failed");
-            } else if let Some(heading) = line.strip_prefix("---- ") {
-                test = heading.trim_end_matches(" stdout ----");
-            } else if line.starts_with("SKIP") {
+            if let Some(heading) = line.strip_prefix("---- ").and_then(|rest| rest.strip_suffix(" stdout ----")) {
+                test = heading;
+            } else if let Some(skip) = skip_in(line) {
                 skipped.insert(test);
-                self.skips.push(line.to_owned());
+                self.skips.push(skip.to_owned());
             } else if let Some(wait) = line.strip_prefix("LATE ") {
                 self.late.push(format!("{test}: {wait}"));
             } else if let Some((step, outcome)) = line.strip_prefix("step ").and_then(|rest| rest.split_once(" ... ")) {
@@ -68,20 +63,20 @@ impl Totals {
                 self.left_out.push(format!("{test}{why}"));
             }
         }
-        self.passed += passed.saturating_sub(skipped.len());
+        self.passed += count(output, "passed").saturating_sub(skipped.len());
         self.skipped += skipped.len();
-        failed
+        count(output, "failed")
     }
 
     /// Whether every test of the job has run and passed.
     pub(super) fn is_clean(ended: &Ended) -> bool {
-        ended.status.success() && !ended.output.lines().any(|line| line.starts_with("SKIP"))
+        failure(ended).is_none() && ended.output.lines().all(|line| skip_in(line).is_none())
     }
 
     /// How many tests and steps of the job have passed.
     pub(super) fn size(ended: &Ended) -> usize {
         let mut totals = Self::default();
-        totals.add_output(&ended.output);
+        totals.add_output(&ended.job.name, &ended.output);
         totals.passed + totals.steps
     }
 
@@ -119,8 +114,29 @@ impl Totals {
     }
 }
 
-/// The number before a word, as in `ok. 3 passed; 0 failed`.
-fn count(result: &str, word: &str) -> usize {
+/// Why a job has failed. Its exit status does not suffice: a test can end the process with 0 before the others have run.
+fn failure(ended: &Ended) -> Option<String> {
+    let passed = count(&ended.output, "passed");
+    if ended.is_overdue {
+        Some(format!("it hangs, and was ended after {} s", ended.time.as_secs()))
+    } else if !ended.status.success() {
+        Some(ended.status.to_string())
+    } else if passed != ended.job.tests {
+        Some(format!("it ended with status 0, but reports {passed} of its {} tests as passed", ended.job.tests))
+    } else {
+        None
+    }
+}
+
+/// The report of a skip, which may follow what a test has printed without a newline.
+fn skip_in(line: &str) -> Option<&str> {
+    let start = if line.starts_with("SKIP") { 0 } else { line.find("SKIP ")? };
+    Some(&line[start..])
+}
+
+/// The number before a word in the last line such as `test result: ok. 3 passed; 0 failed`.
+fn count(output: &str, word: &str) -> usize {
+    let result = output.lines().rev().find_map(|line| line.strip_prefix("test result: ")).unwrap_or_default();
     let number = |part: &str| part.strip_suffix(word)?.split_whitespace().last()?.parse().ok();
     result.split(';').find_map(number).unwrap_or(0)
 }
@@ -150,14 +166,18 @@ mod tests {
     use super::super::jobs::Job;
     use super::*;
 
-    fn totals(jobs: &[(i32, &[&str])]) -> Totals {
+    const ONE_PASSED: &str = "test result: ok. 1 passed; 0 failed; 0 ignored; 0 measured; 0 filtered out";
+
+    /// Of jobs that have this many tests, each with its exit code and its output.
+    fn totals(tests: usize, jobs: &[(i32, &[&str])]) -> Totals {
         let mut totals = Totals::default();
         for (code, lines) in jobs {
             totals.add(&Ended {
-                job: Job::of_command("job", Command::new("true")),
+                job: Job { tests, ..Job::of_command("job", Command::new("true")) },
                 status: ExitStatus::from_raw(code << 8),
                 output: lines.join("\n"),
                 time: Duration::ZERO,
+                is_overdue: false,
                 usage: None,
             });
         }
@@ -173,10 +193,27 @@ mod tests {
             "SKIP: and a kernel",
             "test result: ok. 3 passed; 0 failed; 1 ignored; 0 measured; 0 filtered out; finished in 0.00s",
         ];
-        let run = || totals(&[(0, &output)]);
+        let run = || totals(3, &[(0, &output)]);
         assert_eq!((run().passed, run().skipped), (2, 1));
         assert_eq!(run().left_out, ["older, needs --long"]);
         assert!(run().check(|_| true).is_ok() && run().check(|_| false).is_err());
+    }
+
+    #[test]
+    fn a_skip_counts_wherever_it_begins_in_a_line() {
+        let skipped = totals(1, &[(0, &["waiting ... SKIP netlink: needs root", ONE_PASSED])]);
+        assert_eq!(skipped.passed, 0);
+        assert_eq!(skipped.skips, ["SKIP netlink: needs root"]);
+        let of_go = totals(1, &[(0, &["    --- SKIP: TestOfAnotherProject (0.00s)", ONE_PASSED])]);
+        assert_eq!(of_go.passed, 1);
+    }
+
+    #[test]
+    fn a_binary_that_ends_with_0_before_all_its_tests_have_passed_has_failed() {
+        assert_eq!(totals(1, &[(0, &[ONE_PASSED])]).failed, 0);
+        assert_eq!(totals(2, &[(0, &[ONE_PASSED])]).failed, 1);
+        let early = totals(2, &[(0, &["test first ... FAILED"])]);
+        assert_eq!(early.reports, ["job: it ended with status 0, but reports 0 of its 2 tests as passed"]);
     }
 
     #[test]
@@ -188,7 +225,7 @@ mod tests {
             "   0: a frame",
             "test result: FAILED. 2 passed; 4 failed; 0 ignored; 0 measured; 0 filtered out; finished in 0.00s",
         ];
-        let totals = totals(&[(101, &output), (1, &[])]);
+        let totals = totals(6, &[(101, &output), (1, &[])]);
         assert_eq!((totals.passed, totals.failed), (2, 5));
         assert_eq!(totals.reports[2..], ["  agent-killed did not pass", "job: exit status: 1"]);
         assert!(totals.check(|_| true).is_err());
@@ -196,9 +233,8 @@ mod tests {
 
     #[test]
     fn a_step_that_no_test_has_is_an_error_that_names_the_others() {
-        let result = "test result: ok. 1 passed; 0 failed; 0 ignored; 0 measured; 0 filtered out; finished in 0.00s";
-        let error = totals(&[(0, &["step refusals ... not chosen", result])]).check_step("refusal").unwrap_err();
+        let error = totals(1, &[(0, &["step refusals ... not chosen", ONE_PASSED])]).check_step("refusal").unwrap_err();
         assert!(error.to_string().ends_with("their steps are: refusals"), "{error}");
-        totals(&[(0, &["step refusals ... ok, 1.0 s", result])]).check_step("refusals").unwrap();
+        totals(1, &[(0, &["step refusals ... ok, 1.0 s", ONE_PASSED])]).check_step("refusals").unwrap();
     }
 }
