@@ -27,8 +27,8 @@ while True:
 fn hosts_come_go_and_change() {
     on_hosts(with_package)
         .stage("a cluster", begin)
-        .stage("a way out", pods_reach_the_outside)
-        .stage("endpoints by name", commands_take_an_endpoint_as_add_prints_it)
+        .step("a way out", pods_reach_the_outside)
+        .step("endpoints by name", commands_take_an_endpoint_as_add_prints_it)
         .stage("a name in use", clones::join_refuses_a_name_in_use)
         .stage("a cloned disk", clones::a_cloned_disk_gets_neither_name_nor_range)
         .stage("leave", leaving::a_host_leaves_at_once_and_without_an_alarm)

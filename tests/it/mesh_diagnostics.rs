@@ -39,7 +39,7 @@ fn a_whole_mesh_passes_and_each_planted_fault_is_named() {
         .step_mut("connectivity test: faults", |mesh| connectivity_faults::find(mesh, connectivity_faults::FEW))
         // --long: the connectivity test fails for nine more faults.
         .long_step("connectivity test: more faults", |mesh| connectivity_faults::find(mesh, connectivity_faults::MORE))
-        .step_mut("a stopped agent and a lost store", status::a_stopped_agent_keeps_its_view)
+        .destructive_step("a stopped agent and a lost store", status::a_stopped_agent_keeps_its_view)
         .run();
 }
 

@@ -32,6 +32,8 @@ enum Kind {
     Stage,
     /// A step that only `--long` runs.
     Long,
+    /// A step after which the scene is of no use.
+    Destructive,
 }
 
 /// What the command line has chosen.
@@ -59,6 +61,11 @@ impl<'a, S> Steps<'a, S> {
     /// A step that CI leaves out. The line above the call says why, as for every place that `--long` changes.
     pub(crate) fn long_step(self, name: &'a str, body: impl Fn(&mut S) -> Result<()> + 'a) -> Self {
         self.add(name, Kind::Long, Box::new(body))
+    }
+
+    /// A step that does not leave the scene as it found it. The next one gets a new scene, so this is cheapest at the end.
+    pub(crate) fn destructive_step(self, name: &'a str, body: impl Fn(&mut S) -> Result<()> + 'a) -> Self {
+        self.add(name, Kind::Destructive, Box::new(body))
     }
 
     pub(crate) fn stage(self, name: &'a str, body: impl Fn(&S) -> Result<()> + 'a) -> Self {
@@ -120,7 +127,12 @@ impl<'a, S> Steps<'a, S> {
             match ready.and_then(|ready| self.take(step, ready)) {
                 Ok(used) => {
                     say(step.name, &format!("ok, {:.1} s", began.elapsed().as_secs_f64()));
-                    scene = Some(used).filter(|_| step.kind == Kind::Stage || !choice.is_each_alone);
+                    let is_kept = match step.kind {
+                        Kind::Stage => true,
+                        Kind::Step | Kind::Long => !choice.is_each_alone,
+                        Kind::Destructive => false,
+                    };
+                    scene = is_kept.then_some(used);
                 }
                 Err(error) => {
                     say(step.name, "FAILED");
@@ -173,7 +185,7 @@ fn command_for(test: &str, step: &str, is_long: bool, variable: impl Fn(&str) ->
 mod tests {
     use std::cell::RefCell;
 
-    use anyhow::ensure;
+    use anyhow::{Context, ensure};
 
     use super::*;
 
@@ -212,6 +224,14 @@ mod tests {
         check("", Choice { only: Some("c".to_owned()), ..Choice::default() }, &["A", "Ac"]);
         check("", Choice { only: Some("other".to_owned()), ..Choice::default() }, &[]);
         check("", Choice { is_each_alone: true, ..Choice::default() }, &["A", "Ab", "A", "Ad"]);
+    }
+
+    #[test]
+    fn the_step_after_a_destructive_one_gets_a_new_scene() {
+        let steps = Steps::on(|| Ok(Some("a store")))
+            .destructive_step("lose it", |store| store.take().map(drop).context("there is no store"))
+            .step("read it", |store| store.map(drop).context("there is no store"));
+        assert!(steps.run_chosen(&Choice::default(), |_, _| {}).is_empty());
     }
 
     #[test]

@@ -51,7 +51,7 @@ fn beside_kube_proxy_pods_get_what_services_promise() {
         .in_both_families("node ports of kube-proxy", outside::through_netfilter)
         .step("silence is no drop", drops::the_silence_of_a_firewall_is_none)
         .step("another MTU", |cluster| underlay::mtu_follows(cluster, 50))
-        .step("another address", |cluster| underlay::address_changes(cluster, false))
+        .destructive_step("another address", |cluster| underlay::address_changes(cluster, false))
         .run();
 }
 
@@ -104,7 +104,7 @@ fn a_node_needs_neither_kube_proxy_nor_iptables() {
         .in_both_families("HTTP rules behind Services", http::ways::through_services)
         .in_both_families("HTTP rules to the outside", http::ways::to_the_outside)
         .step("a new device", node::new_device)
-        .step_mut("restarts", node::restarts)
+        .destructive_step("restarts", node::restarts)
         .run();
 }
 
@@ -156,7 +156,7 @@ fn envoy_applies_http_rules_and_changes_nothing_else() {
 
 #[test]
 fn no_forbidden_request_is_answered_while_envoy_agents_and_rules_come_and_go() {
-    Steps::on(|| Cluster::start(&[])).step_mut("outages", http::outages::survive).run();
+    Steps::on(|| Cluster::start(&[])).destructive_step("outages", http::outages::survive).run();
 }
 
 #[test]
@@ -180,7 +180,7 @@ fn envoy_serves_ingresses_and_configurations() {
         .step("gRPC", ingress::balancing::spreads_the_calls_of_one_grpc_connection)
         .step("configurations", ingress::configs::take_their_services_and_harm_no_other)
         .step("a rule's listener", ingress::configs::get_the_connections_of_a_rule)
-        .step_mut("outages", ingress::ways::outlive_agents_and_changes)
+        .destructive_step("outages", ingress::ways::outlive_agents_and_changes)
         .run();
 }
 
@@ -237,7 +237,7 @@ fn nodes_are_load_balancers_gateways_and_their_own_firewalls() {
         .in_both_families("host firewall", host_firewall::only_allowed_peers_pass)
         .in_both_families("DNS proxy", dns::passes_gateways_and_firewalls)
         .in_both_families("HTTP rules", http::ways::between_pods)
-        .step_mut("announcements", announcements::an_address_from_a_pool_moves_when_its_node_dies)
+        .destructive_step("announcements", announcements::an_address_from_a_pool_moves_when_its_node_dies)
         .run();
 }
 
@@ -267,7 +267,7 @@ fn the_tunnel_runs_over_ipv6() {
     Steps::on(|| Cluster::start(&["--underlay-protocol=ipv6", "--policy-deny-response=icmp"]))
         .in_both_families("pods", underlay::over_ipv6)
         .in_both_families("denied connections", policy::denied_connections_are_refused)
-        .step("another address", |cluster| underlay::address_changes(cluster, true))
+        .destructive_step("another address", |cluster| underlay::address_changes(cluster, true))
         .run();
 }
 
@@ -283,7 +283,7 @@ fn every_device_and_address_of_a_node_is_served() {
         .in_both_families("host firewall", host_firewall::covers_every_way_in)
         .in_both_families("routing loops", devices::a_load_balancers_address_never_loops)
         .in_both_families("too many addresses", devices::addresses_that_are_left_out_are_named)
-        .step_mut("options", devices::options_narrow_it_down)
+        .destructive_step("options", devices::options_narrow_it_down)
         .run();
 }
 
@@ -297,7 +297,7 @@ fn connections_live_as_long_as_their_ends_want() {
         .in_both_families("DSR and path MTU", balancing::path_mtu_is_learnt_through_any_node)
         .in_both_families("egress gateway at a second card", egress_gateway::leaves_through_a_second_card)
         .in_both_families("a flood of datagrams", long_connections::datagrams_do_not_evict_them)
-        .step_mut("failover", egress_gateway::another_node_takes_over)
+        .destructive_step("failover", egress_gateway::another_node_takes_over)
         .run();
 }
 

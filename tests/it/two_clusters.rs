@@ -16,8 +16,8 @@ fn two_clusters_are_joined_without_a_certificate_made_by_hand() {
         .stage("access and connect", each_direction_by_itself)
         .stage("a second host", add_a_host)
         .stage("docs/clustermesh.md", invitation::the_page_holds)
-        .stage("Hubble", hubble::a_relay_reads_its_cluster_and_those_that_allow_it)
-        .stage("refusals", invitation::what_does_not_fit_changes_nothing)
+        .step("Hubble", hubble::a_relay_reads_its_cluster_and_those_that_allow_it)
+        .step("refusals", invitation::what_does_not_fit_changes_nothing)
         .stage("renewal", invitation::certificates_are_renewed_and_rotated)
         .stage("disconnect", invitation::any_host_ends_the_mesh)
         .run();

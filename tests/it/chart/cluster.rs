@@ -32,13 +32,13 @@ fn a_release_goes_through_its_life() {
             ["--cluster-pool-ipv4-cidr=10.96.0.0/16", "--cluster-pool-ipv6-cidr=fd88::/104"].map(str::to_owned).into();
     };
     crate::on_mesh(folder.path(), 1, with_pools)
-        .stage("ranges", agents::no_node_has_the_range_of_a_service)
+        .step("ranges", agents::no_node_has_the_range_of_a_service)
         .stage_mut("a new name", agents::pods_outlive_a_new_name_and_id)
         .stage("upgrade", in_cluster(store::a_pinned_store_is_set_free))
         .stage("members", in_cluster(store::it_grows_and_keeps_its_data_through_losses))
         .stage("API servers", in_cluster(lookups::auto_finds_an_address_that_lasts))
         .stage("pool", in_cluster(lookups::the_default_pool_avoids_services_and_nodes_and_then_stays))
-        .stage("CRDs", in_cluster(definitions::cilium_can_take_them_back))
+        .step("CRDs", in_cluster(definitions::cilium_can_take_them_back))
         .stage("template", in_cluster(lookups::a_rendering_without_a_cluster_is_whole))
         .stage("removal", in_cluster(removal::only_an_uninstall_cleans_and_the_authority_stays))
         .stage("releases", in_cluster(released::an_upgrade_keeps_options_and_authorities))

@@ -16,7 +16,7 @@ const FILES: &str = "--etcd-cafile=/mnt/ca.crt --etcd-certfile=/mnt/client.crt -
 fn a_cluster_on_an_etcd_survives_its_first_server() {
     on_hosts(start)
         .stage("etcd", start_etcd)
-        .stage("wrong options", refuse)
+        .step("wrong options", refuse)
         .stage("a cluster", begin)
         .stage("a loss", lose_the_first)
         .run();

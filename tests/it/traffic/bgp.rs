@@ -34,7 +34,7 @@ fn clients_behind_three_routers_reach_pods_and_services_and_caches_answer_locall
     ];
     Steps::on(|| Cluster::start(&flags))
         .step_mut("routers", routers::all)
-        .step_mut("caches", local_redirects::all)
+        .destructive_step("caches", local_redirects::all)
         .run();
 }
 
@@ -48,7 +48,7 @@ fn sessions_have_passwords_hops_filters_and_no_numbers_beside_kube_proxy() {
     ];
     Steps::on(|| Cluster::start(&flags))
         .in_both_families("redirected addresses", local_redirects::an_address_leads_to_a_local_pod)
-        .step_mut("sessions", sessions::all)
+        .destructive_step("sessions", sessions::all)
         .run();
 }
 

@@ -69,7 +69,7 @@ fn wireguard_leaves_nothing_to_read_or_forge() {
         .step("pods", |cluster| ways::between_pods_encrypted(cluster, 1500 - 95 - 50))
         .in_both_families("forged packets", ways::forged_packets_are_dropped)
         .step_mut("a peer that is set up as Cilium does", by_hand::wireguard)
-        .step_mut("the doctor and the connectivity test", seen::faults)
+        .destructive_step("the doctor and the connectivity test", seen::faults)
         .run();
 }
 
