@@ -5,14 +5,13 @@ mod files;
 mod ports;
 mod texts;
 
-use std::fs::File;
 use std::path::{Path, PathBuf};
-use std::process::{Command, Stdio};
+use std::process::Command;
 use std::time::Duration;
 
 use testbed::{Binaries, wait_until};
 
-use crate::secrets::Running;
+use crate::child::Child;
 
 /// Time limit for all steps; debug builds on a busy machine are slow.
 const WITHIN: Duration = Duration::from_secs(30);
@@ -22,13 +21,13 @@ fn binary() -> PathBuf {
 }
 
 /// Starts a shell script in which `$CAUSEWAY` is the program; returns the process and its log file.
-fn start(script: &str, folder: &Path) -> (Running, PathBuf) {
+fn start(script: &str, folder: &Path) -> (Child, PathBuf) {
     let log = folder.join("log");
-    let output = File::create(&log).unwrap();
+    // The caller waits for lines of this script, not of an earlier one.
+    std::fs::write(&log, "").unwrap();
     let mut shell = Command::new("bash");
-    shell.args(["-ec", script]).env("CAUSEWAY", binary()).current_dir(folder).stdin(Stdio::null());
-    shell.stdout(output.try_clone().unwrap()).stderr(output);
-    (Running(shell.spawn().unwrap()), log)
+    shell.args(["-ec", script]).env("CAUSEWAY", binary()).current_dir(folder);
+    (Child::start(&mut shell, &log), log)
 }
 
 /// Waits until the log contains `part`; returns the log.

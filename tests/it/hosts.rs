@@ -6,15 +6,16 @@
 mod cgroup;
 pub(crate) mod steps;
 
-use std::fs::File;
 use std::path::{Path, PathBuf};
-use std::process::{Child, Command, ExitStatus, Stdio};
+use std::process::{Command, ExitStatus, Stdio};
 use std::time::Duration;
 
 use anyhow::{Context, Result, ensure};
 use testbed::{Binaries, wait_until};
 
 use self::cgroup::Cgroup;
+
+use crate::child::Child;
 
 /// The network between the hosts: 192.168.50.0/24, as in `docs/install.md`.
 const NETWORK: &str = "192.168.50";
@@ -24,10 +25,11 @@ pub(crate) const WITHIN: Duration = Duration::from_secs(60);
 
 /// The hosts, and a folder that all of them see as `/mnt`.
 pub(crate) struct Hosts {
-    folder: tempfile::TempDir,
+    hosts: Vec<Host>,
     /// The process that keeps the bridge's network namespace alive.
     switch: Child,
-    hosts: Vec<Host>,
+    /// It is dropped last, when no host writes to it any more.
+    folder: tempfile::TempDir,
 }
 
 pub(crate) struct Host {
@@ -45,8 +47,7 @@ impl Hosts {
     /// Starts hosts, each with a name and the last part of its address.
     pub(crate) fn start(names: &[(&str, u8)]) -> Result<Self> {
         let folder = tempfile::tempdir()?;
-        let switch =
-            Command::new("unshare").args(["--net", "sleep", "infinity"]).spawn().context("start the switch")?;
+        let switch = Child::spawn(Command::new("unshare").args(["--net", "sleep", "infinity"]))?;
         let mut hosts = Self { folder, switch, hosts: Vec::new() };
         let switch = hosts.switch.id();
         wait_until("the switch has a network of its own", Duration::from_secs(5), || {
@@ -104,15 +105,6 @@ impl Hosts {
     }
 }
 
-impl Drop for Hosts {
-    fn drop(&mut self) {
-        for child in self.hosts.iter_mut().map(|host| &mut host.outer).chain([&mut self.switch]) {
-            child.kill().ok();
-            child.wait().ok();
-        }
-    }
-}
-
 // === impl Host ===
 
 impl Host {
@@ -122,28 +114,17 @@ impl Host {
         let script = Path::new(env!("CARGO_MANIFEST_DIR")).join("it/hosts/host.sh");
         let log = shared.join(format!("{name}.host.log"));
         let cgroup = Cgroup::create(&format!("{name}{}", shared.file_name().unwrap_or_default().display()))?;
-        let outer = cgroup
-            .command("", "unshare")
-            .args(["--mount", "--uts", "--pid", "--net", "--cgroup", "--fork", "--kill-child", "--mount-proc"])
-            .args([&script, Path::new(name), &folder])
-            .stdin(Stdio::null())
-            .stdout(File::create(&log)?)
-            .stderr(File::options().append(true).open(&log)?)
-            .spawn()
-            .with_context(|| format!("start host {name}"))?;
+        let mut unshare = cgroup.command("", "unshare");
+        unshare.args(["--mount", "--uts", "--pid", "--net", "--cgroup", "--fork", "--kill-child", "--mount-proc"]);
+        let outer = Child::start(unshare.args([&script, Path::new(name), &folder]), &log);
         let mut host = Self { name: name.to_owned(), outer, pid: 0, cgroup };
         let up = shared.join(format!("{name}.up"));
-        let started = wait_until(&format!("host {name} starts"), Duration::from_secs(10), || {
+        host.pid = wait_until(&format!("host {name} starts"), Duration::from_secs(10), || {
             ensure!(up.exists(), "{}", std::fs::read_to_string(&log)?);
             let outer = host.outer.id();
             let children = std::fs::read_to_string(format!("/proc/{outer}/task/{outer}/children"))?;
             children.trim().parse().context("it has no first process")
-        });
-        if started.is_err() {
-            host.outer.kill().ok();
-            host.outer.wait().ok();
-        }
-        host.pid = started?;
+        })?;
         Ok(host)
     }
 

@@ -4,13 +4,20 @@
 mod members;
 
 use std::path::Path;
-use std::process::{Child, Command, Output, Stdio};
+use std::process::{Command, Output};
 use std::time::{Duration, Instant};
 
-use testbed::Binaries;
+use anyhow::ensure;
+use testbed::{Binaries, wait_until};
 
+use crate::child::Child;
+
+/// Time limit for a store to start.
+const START: Duration = Duration::from_secs(20);
+
+/// Dropping it kills the store: correctness must not depend on a clean shutdown.
 struct Store {
-    child: Child,
+    _child: Child,
     url: String,
 }
 
@@ -53,11 +60,12 @@ impl Store {
 
     fn at(url: String, data: &Path, flags: &[&str]) -> Self {
         let store = Self::spawn(url, data, flags);
-        let began = Instant::now();
-        while !store.try_run(&["endpoint", "health"]).status.success() {
-            assert!(began.elapsed() < Duration::from_secs(20), "the store does not answer");
-            std::thread::sleep(Duration::from_millis(20));
-        }
+        let is_healthy = || {
+            let output = store.try_run(&["endpoint", "health"]);
+            ensure!(output.status.success(), "{}", String::from_utf8_lossy(&output.stderr));
+            Ok(())
+        };
+        wait_until("the store answers", START, is_healthy).unwrap();
         store
     }
 
@@ -65,27 +73,15 @@ impl Store {
     fn serving(url: String, data: &Path, flags: &[&str]) -> Self {
         let store = Self::spawn(url, data, flags);
         let address = store.url.trim_start_matches("http://").to_owned();
-        let began = Instant::now();
-        while std::net::TcpStream::connect(&address).is_err() {
-            assert!(began.elapsed() < Duration::from_secs(20), "nobody listens");
-            std::thread::sleep(Duration::from_millis(20));
-        }
+        wait_until("the store listens", START, || Ok(std::net::TcpStream::connect(&address)?)).unwrap();
         store
     }
 
     fn spawn(url: String, data: &Path, flags: &[&str]) -> Self {
-        let binaries = Binaries::beside_us().unwrap();
-        let log = data.with_extension("log");
-        let log = std::fs::OpenOptions::new().create(true).append(true).open(log).unwrap();
-        let child = Command::new(binaries.causeway)
-            .args(["kvstore", "serve", &format!("--listen-client-urls={url}")])
-            .arg(format!("--data-dir={}", data.display()))
-            .args(flags)
-            .stdout(log.try_clone().unwrap())
-            .stderr(log)
-            .spawn()
-            .unwrap();
-        Self { child, url }
+        let mut command = Command::new(Binaries::beside_us().unwrap().causeway);
+        command.args(["kvstore", "serve", &format!("--listen-client-urls={url}")]);
+        command.arg(format!("--data-dir={}", data.display())).args(flags);
+        Self { _child: Child::start(&mut command, &data.with_extension("log")), url }
     }
 
     fn try_run(&self, words: &[&str]) -> Output {
@@ -100,14 +96,6 @@ impl Store {
 
     fn set(&self, key: &str, value: &str) {
         self.run(&["set", "--key", key, "--value", value]);
-    }
-}
-
-impl Drop for Store {
-    fn drop(&mut self) {
-        // Kill it: correctness must not depend on a clean shutdown.
-        self.child.kill().ok();
-        self.child.wait().ok();
     }
 }
 
@@ -271,22 +259,11 @@ fn a_data_directory_serves_one_store_and_a_unix_socket_serves_too() {
     let folder = tempfile::tempdir().unwrap();
     let data = folder.path().join("data");
     let url = format!("unix://{}", folder.path().join("store.sock").display());
-    let mut child = Command::new(Binaries::beside_us().unwrap().causeway)
-        .args(["kvstore", "serve", &format!("--listen-client-urls={url}"), &format!("--data-dir={}", data.display())])
-        .stdout(Stdio::null())
-        .stderr(Stdio::null())
-        .spawn()
-        .unwrap();
+    let _store = Store::spawn(url, &data, &[]);
     let socket = folder.path().join("store.sock");
-    let began = Instant::now();
-    while std::os::unix::net::UnixStream::connect(&socket).is_err() {
-        assert!(began.elapsed() < Duration::from_secs(20), "nobody listens on the socket");
-        std::thread::sleep(Duration::from_millis(20));
-    }
+    wait_until("the store listens", START, || Ok(std::os::unix::net::UnixStream::connect(&socket)?)).unwrap();
     let second = refused(&["kvstore", "serve", &format!("--data-dir={}", data.display())]);
     assert!(second.contains(data.to_str().unwrap()), "{second}");
-    child.kill().unwrap();
-    child.wait().unwrap();
 }
 
 /// Creates users with our own commands. Passwords and permissions must survive a crash, and a restore from a snapshot.
@@ -393,15 +370,11 @@ fn a_store_with_tls_is_reached_by_commands_and_tells_systemd() {
     told.set_read_timeout(Some(Duration::from_secs(20))).unwrap();
     let url = free_url().replace("http://", "https://");
     let data = folder.path().join("data");
-    let mut child = Command::new(Binaries::beside_us().unwrap().causeway)
-        .args(["kvstore", "serve", "--auto-tls"])
-        .env("ETCD_DATA_DIR", &data)
-        .env("ETCD_LISTEN_CLIENT_URLS", &url)
-        .env("NOTIFY_SOCKET", folder.path().join("notify"))
-        .stdout(Stdio::null())
-        .stderr(Stdio::null())
-        .spawn()
-        .unwrap();
+    let mut command = Command::new(Binaries::beside_us().unwrap().causeway);
+    command.args(["kvstore", "serve", "--auto-tls"]);
+    command.env("ETCD_DATA_DIR", &data).env("ETCD_LISTEN_CLIENT_URLS", &url);
+    command.env("NOTIFY_SOCKET", folder.path().join("notify"));
+    let mut child = Child::start(&mut command, &data.with_extension("log"));
     let mut buffer = [0; 256];
     let mut next = || {
         let length = told.recv(&mut buffer).expect("systemd is told in time");

@@ -81,7 +81,7 @@ impl Store {
     }
 
     fn crash_and_start(&mut self, authority: &Authority) {
-        drop((self.process.0.kill(), self.process.0.wait()));
+        self.process.kill();
         self.process = Self::spawn(authority, &self.dir, self.port);
     }
 

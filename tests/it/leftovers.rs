@@ -5,13 +5,15 @@ use std::collections::BTreeSet;
 use std::fs;
 use std::io::{BufRead, BufReader};
 use std::path::Path;
-use std::process::{Child, Command, Stdio};
+use std::process::{Command, Stdio};
 use std::time::Duration;
 
 use anyhow::{Context, Result, ensure};
 use nix::sys::signal::{Signal, kill};
 use nix::unistd::Pid;
 use testbed::{Binaries, wait_until};
+
+use crate::child::Child;
 
 #[test]
 fn nothing_is_left_behind_after_any_end_of_a_run() {
@@ -168,7 +170,7 @@ fn panic(folder: &Path) -> Result<()> {
 
 /// Starts a demo and returns while it is running.
 fn in_the_middle(folder: &Path) -> Result<Child> {
-    let mut child = demo(folder, &[])?.stdout(Stdio::piped()).stderr(Stdio::null()).spawn()?;
+    let mut child = Child::spawn(demo(folder, &[])?.stdout(Stdio::piped()).stderr(Stdio::null()))?;
     let output = child.stdout.take().context("the demo has no output")?;
     let mut lines = BufReader::new(output).lines();
     let joined = lines.by_ref().map_while(Result::ok).find(|line| line.contains("pods joined"));
@@ -187,9 +189,7 @@ fn interrupted(folder: &Path) -> Result<()> {
 }
 
 fn killed(folder: &Path) -> Result<()> {
-    let mut child = in_the_middle(folder)?;
-    child.kill()?;
-    child.wait()?;
+    in_the_middle(folder)?.kill();
     let output = demo(folder, &["--down"])?.output()?;
     let text = String::from_utf8_lossy(&output.stdout);
     ensure!(output.status.success() && text.contains("removed run"), "{text}");

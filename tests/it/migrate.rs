@@ -4,7 +4,7 @@
 use std::collections::BTreeMap;
 use std::io::{BufRead, BufReader};
 use std::path::Path;
-use std::process::{Child, Command, Stdio};
+use std::process::{Command, Stdio};
 use std::time::{Duration, Instant};
 
 use etcd_client::{Client, GetOptions, LeaseGrantOptions, Permission, PutOptions, UserAddOptions};
@@ -12,6 +12,8 @@ use nix::sys::signal::{Signal, kill};
 use nix::unistd::Pid;
 use testbed::Binaries;
 use tokio::task::JoinSet;
+
+use crate::child::Child;
 
 const KEYS: usize = 2_500;
 const LEASE: i64 = 0x1234_5678;
@@ -25,7 +27,7 @@ enum Kind {
 
 /// A server process that is killed when dropped.
 struct Server {
-    child: Child,
+    _child: Child,
     url: String,
 }
 
@@ -50,18 +52,14 @@ impl Server {
                 command
             }
         };
-        let child = command
+        command
             .arg(format!("--data-dir={}", data.display()))
             .arg(format!("--listen-client-urls={url}"))
             .arg(format!("--advertise-client-urls={url}"))
             .arg(format!("--listen-peer-urls={peer}"))
             .arg(format!("--initial-advertise-peer-urls={peer}"))
-            .arg(format!("--initial-cluster=default={peer}"))
-            .stdout(Stdio::null())
-            .stderr(Stdio::null())
-            .spawn()
-            .unwrap();
-        let server = Self { child, url };
+            .arg(format!("--initial-cluster=default={peer}"));
+        let server = Self { _child: Child::start(&mut command, &data.with_extension("log")), url };
         let began = Instant::now();
         while server.try_client().await.is_none() {
             assert!(began.elapsed() < Duration::from_secs(20), "{kind:?} does not answer");
@@ -81,34 +79,24 @@ impl Server {
     }
 }
 
-impl Drop for Server {
-    fn drop(&mut self) {
-        drop((self.child.kill(), self.child.wait()));
-    }
-}
-
 /// Starts the migration; returns the process and its output line by line.
 fn migrate(
     from: &Server,
     to: &Server,
     flags: &[&str],
 ) -> (Child, std::io::Lines<BufReader<std::process::ChildStdout>>) {
-    let mut child = Command::new(Binaries::beside_us().unwrap().causeway)
-        .args(["kvstore", "migrate", "--from", &from.url, "--to", &to.url])
-        .args(flags)
-        .stdout(Stdio::piped())
-        .stderr(Stdio::piped())
-        .spawn()
-        .unwrap();
+    let mut command = Command::new(Binaries::beside_us().unwrap().causeway);
+    command.args(["kvstore", "migrate", "--from", &from.url, "--to", &to.url]).args(flags);
+    let mut child = Child::spawn(command.stdout(Stdio::piped()).stderr(Stdio::piped())).unwrap();
     let lines = BufReader::new(child.stdout.take().unwrap()).lines();
     (child, lines)
 }
 
 /// Waits for the end of the migration; returns whether it succeeded, and the rest of its output.
-fn finished(child: Child, lines: impl Iterator<Item = std::io::Result<String>>) -> (bool, String) {
+fn finished(mut child: Child, lines: impl Iterator<Item = std::io::Result<String>>) -> (bool, String) {
     let said: String = lines.map(|line| line.unwrap() + "\n").collect();
-    let output = child.wait_with_output().unwrap();
-    (output.status.success(), said + &String::from_utf8_lossy(&output.stderr))
+    let errors = std::io::read_to_string(child.stderr.take().unwrap()).unwrap();
+    (child.wait().unwrap().success(), said + &errors)
 }
 
 async fn fill(client: &mut Client) {

@@ -7,7 +7,7 @@ mod lazy_fs;
 
 use std::collections::BTreeMap;
 use std::path::Path;
-use std::process::{Child, Command, Stdio};
+use std::process::{Command, Stdio};
 use std::time::Duration;
 
 use anyhow::{Context, Result, bail, ensure};
@@ -15,6 +15,8 @@ use etcd_client::{Client, EventType, LeaseGrantOptions, WatchOptions};
 use lazy_fs::LazyFs;
 use rand::{Rng, SeedableRng, rngs::SmallRng};
 use testbed::Binaries;
+
+use crate::child::Child;
 
 const ALL: usize = 200;
 const SHORT: usize = 40;
@@ -89,8 +91,7 @@ fn cut(files: &LazyFs, dir: &Path, rounds: usize) -> Result<u64> {
             write(&client, &mut store, &mut promised, load).await
         });
         // Kill the process first, so that the kernel has no pending writes when the power fails.
-        store.kill().ok();
-        store.wait()?;
+        store.kill();
         files.crash();
         lost += files.lost();
         outcome.with_context(|| format!("round {round}"))?;
@@ -101,12 +102,10 @@ fn cut(files: &LazyFs, dir: &Path, rounds: usize) -> Result<u64> {
 fn start(dir: &Path) -> Result<(Child, String)> {
     let port = portpicker::pick_unused_port().context("no port is free")?;
     let url = format!("http://127.0.0.1:{port}");
-    let store = Command::new(Binaries::beside_us()?.causeway)
-        .args(["kvstore", "serve", &format!("--listen-client-urls={url}"), "--initial-cluster-token=cut"])
-        .arg(format!("--data-dir={}", dir.join("data").display()))
-        .stdout(Stdio::null())
-        .stderr(Stdio::null())
-        .spawn()?;
+    let mut command = Command::new(Binaries::beside_us()?.causeway);
+    command.args(["kvstore", "serve", &format!("--listen-client-urls={url}"), "--initial-cluster-token=cut"]);
+    command.arg(format!("--data-dir={}", dir.join("data").display()));
+    let store = Child::spawn(command.stdout(Stdio::null()).stderr(Stdio::null()))?;
     Ok((store, url))
 }
 
@@ -185,7 +184,7 @@ async fn write(client: &Client, store: &mut Child, promised: &mut Promised, load
         });
     }
     tokio::time::sleep(load).await;
-    store.kill()?;
+    store.kill();
     while let Some(done) = writers.join_next().await {
         if let (writer, Some((number, revision))) = done? {
             promised.acknowledged.insert(writer, number);

@@ -3,11 +3,13 @@
 
 use std::io::Read;
 use std::path::Path;
-use std::process::{Child, Command, Stdio};
-use std::time::{Duration, Instant};
+use std::process::{Command, Stdio};
+use std::time::Duration;
 
 use anyhow::{Context, Result, ensure};
-use testbed::Binaries;
+use testbed::{Binaries, wait_until};
+
+use crate::child::Child;
 
 const PASSWORD: &str = "canary-etcd-password-7d1f";
 const OTHERS: [&str; 4] = [
@@ -16,16 +18,6 @@ const OTHERS: [&str; 4] = [
     "Q0FOQVJZLUtFWS1NQVRFUklBTA",
     "canary-option-secret-20be",
 ];
-
-/// A process that is killed when dropped.
-pub(crate) struct Running(pub(crate) Child);
-
-impl Drop for Running {
-    fn drop(&mut self) {
-        let _ = self.0.kill();
-        let _ = self.0.wait();
-    }
-}
 
 #[test]
 fn no_secret_leaves_by_a_log_or_by_an_archive() {
@@ -59,25 +51,24 @@ fn endpoint_file(folder: &Path) -> std::path::PathBuf {
     folder.join("endpoint")
 }
 
-fn etcd_with_password(folder: &Path) -> Result<Running> {
+fn etcd_with_password(folder: &Path) -> Result<Child> {
     let (client, peer) = (format!("http://127.0.0.1:{}", port()), format!("http://127.0.0.1:{}", port()));
     std::fs::write(endpoint_file(folder), &client)?;
     let mut etcd = Command::new("etcd");
     etcd.arg(format!("--data-dir={}", folder.join("data").display()));
     etcd.args([format!("--listen-client-urls={client}"), format!("--advertise-client-urls={client}")]);
     etcd.args([format!("--listen-peer-urls={peer}"), format!("--initial-advertise-peer-urls={peer}")]);
-    etcd.arg(format!("--initial-cluster=default={peer}")).stdout(Stdio::null()).stderr(Stdio::null());
-    let running = Running(etcd.spawn().context("start etcd")?);
+    etcd.arg(format!("--initial-cluster=default={peer}"));
+    let running = Child::start(&mut etcd, &folder.join("etcd.log"));
     let ctl = |words: &[&str]| {
         let mut ctl = Command::new("etcdctl");
         let done = ctl.env("ETCDCTL_API", "3").arg(format!("--endpoints={client}")).args(words).output();
         done.is_ok_and(|output| output.status.success())
     };
-    let deadline = Instant::now() + Duration::from_secs(10);
-    while !ctl(&["endpoint", "health"]) {
-        ensure!(Instant::now() < deadline, "etcd does not answer");
-        std::thread::sleep(Duration::from_millis(100));
-    }
+    wait_until("etcd answers", Duration::from_secs(10), || {
+        ensure!(ctl(&["endpoint", "health"]), "it is not healthy");
+        Ok(())
+    })?;
     ensure!(ctl(&["user", "add", &format!("root:{PASSWORD}")]), "add a user");
     ensure!(ctl(&["user", "grant-role", "root", "root"]), "grant a role");
     ensure!(ctl(&["auth", "enable"]), "enable authentication");
@@ -95,19 +86,16 @@ fn operator_at_debug_level(folder: &Path) -> Result<String> {
     operator.args(["operator", "--cluster-name=east", "--cluster-id=1", "--log-level=debug"]);
     operator.arg(format!("--kvstore-opt=etcd.config={}", config.display()));
     operator.arg(format!("--operator-api-serve-addr=127.0.0.1:{}", port()));
-    operator.env("CAUSEWAY_REGISTRY_TOKEN", OTHERS[0]).stdout(Stdio::null()).stderr(std::fs::File::create(&log)?);
-    let _running = Running(operator.spawn().context("start an operator")?);
-    let deadline = Instant::now() + Duration::from_secs(20);
-    loop {
+    operator.env("CAUSEWAY_REGISTRY_TOKEN", OTHERS[0]);
+    let _running = Child::start(&mut operator, &log);
+    wait_until("the operator leads", Duration::from_secs(20), || {
         let text = std::fs::read_to_string(&log)?;
-        if text.contains("became the leader") {
-            // Let it work for a while.
-            std::thread::sleep(Duration::from_secs(1));
-            return Ok(std::fs::read_to_string(&log)?);
-        }
-        ensure!(Instant::now() < deadline, "the operator does not lead: {text}");
-        std::thread::sleep(Duration::from_millis(200));
-    }
+        ensure!(text.contains("became the leader"), "{text}");
+        Ok(())
+    })?;
+    // Let it work for a while.
+    std::thread::sleep(Duration::from_secs(1));
+    Ok(std::fs::read_to_string(&log)?)
 }
 
 /// Creates an archive from files that contain marked secrets; returns its file names and content.

@@ -2,13 +2,14 @@
 
 use std::path::{Path, PathBuf};
 use std::process::{Command, Stdio};
-use std::time::{Duration, Instant};
+use std::time::Duration;
 
-use anyhow::{Context, Result, ensure};
+use anyhow::{Context, Result};
 use rcgen::{BasicConstraints, CertificateParams, CertifiedIssuer, DnType, IsCa, KeyPair, date_time_ymd};
-use testbed::Binaries;
+use testbed::{Binaries, wait_until};
 
-use crate::secrets::{Running, port};
+use crate::child::Child;
+use crate::secrets::port;
 
 #[test]
 fn a_tls_connection_is_explained_part_by_part() {
@@ -107,7 +108,7 @@ impl Files {
     }
 }
 
-fn etcd(folder: &Path, files: &Files) -> Result<(Running, String)> {
+fn etcd(folder: &Path, files: &Files) -> Result<(Child, String)> {
     let (client, peer) = (format!("https://127.0.0.1:{}", port()), format!("http://127.0.0.1:{}", port()));
     let mut etcd = Command::new("etcd");
     etcd.arg(format!("--data-dir={}", folder.join("data").display()));
@@ -116,13 +117,9 @@ fn etcd(folder: &Path, files: &Files) -> Result<(Running, String)> {
     etcd.arg(format!("--initial-cluster=default={peer}")).arg("--client-cert-auth");
     etcd.arg(format!("--trusted-ca-file={}", files.ca.display()));
     etcd.arg(format!("--cert-file={}", files.server.display())).arg(format!("--key-file={}", files.key.display()));
-    let running = Running(etcd.stdout(Stdio::null()).stderr(Stdio::null()).spawn().context("start etcd")?);
+    let running = Child::start(&mut etcd, &folder.join("etcd.log"));
     let address = client.trim_start_matches("https://").to_owned();
-    let deadline = Instant::now() + Duration::from_secs(10);
-    while std::net::TcpStream::connect(&address).is_err() {
-        ensure!(Instant::now() < deadline, "etcd does not listen");
-        std::thread::sleep(Duration::from_millis(100));
-    }
+    wait_until("etcd listens", Duration::from_secs(10), || Ok(std::net::TcpStream::connect(&address)?))?;
     Ok((running, client))
 }
 

@@ -4,7 +4,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::io::Write;
 use std::net::UdpSocket;
 use std::path::{Path, PathBuf};
-use std::process::{Child, Command, Stdio};
+use std::process::{Command, Stdio};
 use std::time::{Duration, Instant};
 
 use anyhow::{Context, Result, bail, ensure};
@@ -14,6 +14,7 @@ use testbed::Binaries;
 use super::case::{Action, Case};
 use super::certificates;
 use super::live::Live;
+use crate::child::Child;
 
 /// Time limit for a rejection.
 const LIMIT: Duration = Duration::from_secs(2);
@@ -169,11 +170,11 @@ impl Program {
         command
     }
 
-    fn background(&self, words: &[String]) -> Result<Background> {
+    fn background(&self, words: &[String]) -> Result<Child> {
         let mut command = self.command(&self.binaries.causeway, &[]);
         let log = std::fs::File::create(self.folder.join("background.log"))?;
         command.args(words).stdin(Stdio::null()).stdout(Stdio::null()).stderr(log);
-        let child = Background(command.spawn().context("start the agent in the background")?);
+        let child = Child::spawn(&mut command)?;
         let socket = self.folder.join("run/causeway.sock");
         testbed::wait_until("the agent in the background answers", Duration::from_secs(10), || {
             std::os::unix::net::UnixStream::connect(&socket)
@@ -217,18 +218,18 @@ impl Program {
             };
         }
         command.stdin(Stdio::piped()).stdout(Stdio::piped()).stderr(Stdio::piped());
-        let mut child = Background(command.spawn().context("start the program")?);
+        let mut child = Child::spawn(&mut command)?;
         if case.closed {
-            drop(child.0.stdout.take());
+            drop(child.stdout.take());
         }
-        if let Some(mut stdin) = child.0.stdin.take() {
+        if let Some(mut stdin) = child.stdin.take() {
             // Ignore errors: a program that fails immediately does not read its input.
             stdin.write_all(case.files.get("stdin").map(Vec::as_slice).unwrap_or_default()).ok();
         }
-        let (out, err) = (reader(child.0.stdout.take()), reader(child.0.stderr.take()));
+        let (out, err) = (reader(child.stdout.take()), reader(child.stderr.take()));
         let deadline = Instant::now() + KILL;
         let code = loop {
-            if let Some(status) = child.0.try_wait()? {
+            if let Some(status) = child.try_wait()? {
                 break status.code();
             }
             if Instant::now() > deadline {
@@ -243,16 +244,6 @@ impl Program {
         };
         let bytes = [out.join().ok(), err.join().ok()].map(Option::unwrap_or_default).concat();
         Ok((code, String::from_utf8_lossy(&bytes).into_owned()))
-    }
-}
-
-/// A process that is killed when its owner is dropped.
-struct Background(Child);
-
-impl Drop for Background {
-    fn drop(&mut self) {
-        self.0.kill().ok();
-        self.0.wait().ok();
     }
 }
 

@@ -65,7 +65,7 @@ pub(super) fn follow_their_files(scene: &mut Scene) -> Result<()> {
         Ok(())
     })?;
 
-    let page = || testbed::run(&node.netns, &["curl", "-fsS", "--noproxy", "*", "http://127.0.0.1:9965/metrics"]);
+    let page = || testbed::http::get(&node.netns, ([127, 0, 0, 1], 9965).into(), "/metrics");
     let syn = r#"hubble_tcp_flags_total{destination_namespace="demo",family="IPv4",flag="SYN",source="demo/client"}"#;
     page()?.find(syn).with_context(|| page().unwrap_or_default())?;
     (7100..7150).try_for_each(|port| anyhow::Ok(scene.client.udp(scene.web.at(false, port))?.send(b"x").map(drop)?))?;

@@ -3,12 +3,14 @@
 use std::collections::BTreeMap;
 use std::io::{BufRead, BufReader, Write};
 use std::path::PathBuf;
-use std::process::{Child, ChildStdin, Command, Stdio};
+use std::process::{ChildStdin, Command, Stdio};
 use std::sync::mpsc::{Receiver, channel};
 use std::time::Duration;
 
 use anyhow::{Context, Result, bail, ensure};
 use testbed::Binaries;
+
+use crate::child::Child;
 
 /// Time limit for a command.
 const ANSWER: Duration = Duration::from_secs(120);
@@ -65,7 +67,7 @@ impl Peer {
     fn play(mut command: Command, part: &str, flags: &[String]) -> Result<Self> {
         command.arg(part).args(flags);
         command.stdin(Stdio::piped()).stdout(Stdio::piped()).stderr(Stdio::null());
-        let mut child = command.spawn().with_context(|| format!("start Cilium's part {part}"))?;
+        let mut child = Child::spawn(&mut command).with_context(|| format!("start Cilium's part {part}"))?;
         let commands = child.stdin.take().context("it has a standard input")?;
         let output = BufReader::new(child.stdout.take().context("it has a standard output")?);
         let (sender, lines) = channel();
@@ -115,7 +117,7 @@ impl Peer {
 
     /// Kills the process.
     pub(crate) fn crash(&mut self) {
-        drop((self.child.kill(), self.child.wait()));
+        self.child.kill();
     }
 
     /// Returns the output of the command sent before.
@@ -139,11 +141,5 @@ impl Peer {
     pub(crate) fn check_silent(&self) -> Result<()> {
         ensure!(self.complaints.is_empty(), "Cilium complains: {:#?}", self.complaints);
         Ok(())
-    }
-}
-
-impl Drop for Peer {
-    fn drop(&mut self) {
-        self.crash();
     }
 }

@@ -26,7 +26,7 @@ pub(super) fn nodes_have_the_ranges_of_their_objects(mesh: &mut Mesh) -> Result<
     apply(mesh, "/apis/cilium.io/v2/ciliumnodes", object)?;
     let operator = &mesh.cluster("east")?.nodes[0].netns;
     for (table, text) in [("node-objects", "10.1.0.0/24"), ("nodes", "east-1"), ("nodes", "east-2")] {
-        shows(text, || testbed::run(operator, &["curl", "-s", &format!("http://127.0.0.1:9234/v1/statedb/{table}")]))?;
+        shows(text, || testbed::http::get(operator, ([127, 0, 0, 1], 9234).into(), &format!("/v1/statedb/{table}")))?;
     }
     for (node, range) in [("new", "10.1.3.0/24"), ("old", "10.1.0.0/24")] {
         mesh.stores["east"].etcdctl(&["put", &format!("causeway/v1/east/ipam/requests/{node}"), "cluster-pool"])?;

@@ -1,6 +1,6 @@
 //! Members that their owner starts, by "Run members yourself" in `docs/store-members.md`, and the mistakes that people report.
 
-use std::process::{Child, Command};
+use std::process::Command;
 use std::time::Duration;
 
 use anyhow::ensure;
@@ -8,6 +8,7 @@ use tempfile::TempDir;
 use testbed::{Binaries, wait_until};
 
 use super::{causeway, told};
+use crate::child::Child;
 
 const PAGE: &str = include_str!("../../../docs/store-members.md");
 const WITHIN: Duration = Duration::from_secs(30);
@@ -16,8 +17,8 @@ const EXISTING: &str = "--initial-cluster-state=existing";
 /// The machines `NETWORK.1` to `NETWORK.3` of the page, on the loopback device.
 struct Machines {
     network: &'static str,
-    folder: TempDir,
     running: [Option<Child>; 3],
+    folder: TempDir,
 }
 
 impl Machines {
@@ -49,11 +50,11 @@ impl Machines {
         let command = command.replacen("causeway", &Binaries::beside_us().unwrap().causeway.to_string_lossy(), 1);
         let mut shell = Command::new("sh");
         shell.args(["-c", &format!("exec {command} >m{number}.log 2>&1")]).current_dir(self.folder.path());
-        self.running[number - 1] = Some(shell.spawn().unwrap());
+        self.running[number - 1] = Some(Child::spawn(&mut shell).unwrap());
     }
 
     fn kill(&mut self, number: usize) {
-        self.running[number - 1].take().map(|mut child| (child.kill(), child.wait()));
+        self.running[number - 1] = None;
     }
 
     fn wipe(&mut self, number: usize) {
@@ -89,12 +90,6 @@ impl Machines {
 
     fn path(&self, name: &str) -> String {
         self.folder.path().join(name).display().to_string()
-    }
-}
-
-impl Drop for Machines {
-    fn drop(&mut self) {
-        (1..=3).for_each(|number| self.kill(number));
     }
 }
 

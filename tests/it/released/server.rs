@@ -1,11 +1,14 @@
 //! Runs an embedded store from a given binary, on a free port.
 
 use std::path::Path;
-use std::process::{Child, Command, Stdio};
-use std::time::{Duration, Instant};
+use std::process::Command;
+use std::time::Duration;
 
+use anyhow::ensure;
 use etcd_client::{Client, ConnectOptions};
+use testbed::wait_until;
 
+use crate::child::Child;
 use crate::kvstoremesh::{free_port, page};
 
 const WITHIN: Duration = Duration::from_secs(30);
@@ -22,24 +25,18 @@ impl Server {
     /// Starts `causeway kvstore serve` with a data directory, and waits until it responds.
     pub(super) fn start(causeway: &Path, data: &Path, flags: &[&str]) -> Self {
         let port = free_port();
-        let log = std::fs::File::create(data.with_extension("log")).unwrap();
-        let child = Command::new(causeway)
-            .args(["kvstore", "serve", &format!("--data-dir={}", data.display())])
-            .arg(format!("--listen-client-urls=http://127.0.0.1:{port}"))
-            .args(flags)
-            .stdin(Stdio::null())
-            .stdout(log.try_clone().unwrap())
-            .stderr(log)
-            .spawn()
-            .unwrap();
-        let mut server = Self { child, port };
-        let began = Instant::now();
-        while !page(port, "/health").is_ok_and(|page| page.contains("\"health\"")) {
-            let log = || std::fs::read_to_string(data.with_extension("log")).unwrap_or_default();
-            assert!(server.child.try_wait().unwrap().is_none(), "the store has ended: {}", log());
-            assert!(began.elapsed() < WITHIN, "the store does not answer: {}", log());
-            std::thread::sleep(Duration::from_millis(20));
-        }
+        let log = data.with_extension("log");
+        let mut command = Command::new(causeway);
+        command.args(["kvstore", "serve", &format!("--data-dir={}", data.display())]);
+        command.arg(format!("--listen-client-urls=http://127.0.0.1:{port}")).args(flags);
+        let mut server = Self { child: Child::start(&mut command, &log), port };
+        let answers = || {
+            let log = || std::fs::read_to_string(&log).unwrap_or_default();
+            assert!(server.child.try_wait()?.is_none(), "the store has ended: {}", log());
+            ensure!(page(port, "/health").is_ok_and(|page| page.contains("\"health\"")), "{}", log());
+            Ok(())
+        };
+        wait_until("the store answers", WITHIN, answers).unwrap();
         server
     }
 
@@ -51,11 +48,5 @@ impl Server {
     pub(super) async fn client(&self, user: Option<(&str, &str)>) -> Client {
         let options = user.map(|(name, password)| ConnectOptions::new().with_user(name, password));
         Client::connect([self.url()], options).await.unwrap()
-    }
-}
-
-impl Drop for Server {
-    fn drop(&mut self) {
-        drop((self.child.kill(), self.child.wait()));
     }
 }

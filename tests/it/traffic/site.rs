@@ -2,13 +2,14 @@
 
 use std::io::{BufRead, BufReader};
 use std::net::IpAddr;
-use std::process::{Child, Command, Stdio};
+use std::process::{Command, Stdio};
 
 use anyhow::{Context, Result, ensure};
 use testbed::Mesh;
 
 use super::cluster::BALANCERS;
 use super::peer::Peer;
+use crate::child::Child;
 
 pub(super) struct Site {
     pub(super) number: u8,
@@ -85,7 +86,7 @@ impl Site {
                 let netns = format!("--net=/run/netns/{}", node.netns);
                 let mut socat = Command::new("nsenter");
                 socat.args([&netns, "socat", "-d", "-d"]).args(ends).stderr(Stdio::piped());
-                let log = wire.vpn.insert(socat.spawn()?).stderr.as_mut().context("socat has a log")?;
+                let log = wire.vpn.insert(Child::spawn(&mut socat)?).stderr.as_mut().context("socat has a log")?;
                 // It ends if a device is moved away before it has set both up.
                 let mut lines = BufReader::new(log).lines().map_while(Result::ok);
                 ensure!(lines.any(|line| line.contains("starting data transfer loop")), "socat makes no devices");
@@ -142,9 +143,7 @@ impl Wire {
 
 impl Drop for Wire {
     fn drop(&mut self) {
-        if let Some(vpn) = &mut self.vpn {
-            let _ = vpn.kill().and_then(|()| vpn.wait());
-        }
+        self.vpn = None;
         let _ = testbed::run(&self.node, &["sh", "-c", &format!("ip link del {0}p; ip link del {0}", self.device)]);
     }
 }

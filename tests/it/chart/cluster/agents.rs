@@ -15,10 +15,8 @@ const RENAMED: [&str; 2] = ["--cluster-name=renamed", "--cluster-id=9"];
 pub(super) fn no_node_has_the_range_of_a_service(mesh: &Mesh) -> Result<()> {
     let ranges = mesh.stores["east"].etcdctl(&["get", "--prefix", "causeway/v1/east/ipam/nodes/"])?;
     ensure!(ranges.contains("10.96.1.0/24") && !ranges.contains("10.96.0.0/24"), "{ranges}");
-    let alarms = testbed::run(
-        &mesh.cluster("east")?.nodes[0].netns,
-        &["curl", "-s", "http://127.0.0.1:9234/v1/statedb/alarms"],
-    )?;
+    let operator = &mesh.cluster("east")?.nodes[0].netns;
+    let alarms = testbed::http::get(operator, ([127, 0, 0, 1], 9234).into(), "/v1/statedb/alarms")?;
     ensure!(alarms.contains("ipam/services"), "{alarms}");
     Ok(())
 }
