@@ -100,12 +100,17 @@ impl Account {
         shell
     }
 
+    /// For how long, so far, all its tasks that could run have waited for a CPU.
+    pub(super) fn queued(&self) -> Duration {
+        stall(&self.folder, "full")
+    }
+
     pub(super) fn close(self) -> Result<Usage> {
         let stat = fs::read_to_string(self.folder.join("cpu.stat")).context("read the CPU time of a cgroup")?;
         let micros = stat.lines().find_map(|line| line.strip_prefix("usage_usec ")).context("it has no CPU time")?;
         let cpu = Duration::from_micros(micros.parse()?);
         // The kernel also counts a probe that waits for a CPU while its test only sleeps, which delays nothing.
-        let queued = stall(&self.folder, "full").min(cpu / 2);
+        let queued = self.queued().min(cpu / 2);
         Ok(Usage { cpu, idle: self.opened.elapsed().saturating_sub(cpu + queued) })
     }
 }

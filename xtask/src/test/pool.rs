@@ -8,7 +8,7 @@ use std::time::{Duration, Instant};
 use anyhow::{Context, Result};
 
 use super::jobs::Job;
-use super::meter::{Kind, Meter, Usage};
+use super::meter::{Account, Kind, Meter, Usage};
 use super::schedule::{self, Demand, Room};
 
 /// A job starts with a burst of work. The next one waits this long, so that the burst shows in the stall.
@@ -132,7 +132,7 @@ pub(super) fn run_one(mut job: Job, meter: Option<&Meter>, limit: Option<Duratio
     job.command.stdin(Stdio::null()).stdout(file.try_clone()?).stderr(file.try_clone()?);
     let started = Instant::now();
     let mut child = job.command.spawn().with_context(|| format!("start {}", job.name))?;
-    let is_overdue = !ends_within(&mut child, limit.unwrap_or(Duration::MAX))?;
+    let is_overdue = !ends_within(&mut child, account.as_ref(), limit.unwrap_or(Duration::MAX))?;
     if is_overdue {
         child.kill()?;
     }
@@ -144,10 +144,12 @@ pub(super) fn run_one(mut job: Job, meter: Option<&Meter>, limit: Option<Duratio
     Ok(Ended { job, status, output: String::from_utf8_lossy(&output).into_owned(), time, is_overdue, usage })
 }
 
-fn ends_within(child: &mut Child, limit: Duration) -> Result<bool> {
+/// The time in which the job waits for a CPU does not count, so a busy machine makes no job hang.
+fn ends_within(child: &mut Child, account: Option<&Account>, limit: Duration) -> Result<bool> {
     let started = Instant::now();
+    let queued = || account.map_or(Duration::ZERO, Account::queued);
     while child.try_wait()?.is_none() {
-        if started.elapsed() > limit {
+        if started.elapsed().checked_sub(limit).is_some_and(|excess| excess > queued()) {
             return Ok(false);
         }
         std::thread::sleep(POLL);
