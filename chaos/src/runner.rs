@@ -147,10 +147,22 @@ fn run_and_check(run: &mut Run, scenario: &Scenario) -> Result<Vec<Check>> {
 }
 
 fn keys_are_there(run: &mut Run, before: &BTreeSet<String>) -> Result<String> {
-    let now = consistency::keys(&run.demo)?;
-    let lost: Vec<_> = before.difference(&now).collect();
+    let find_lost = |run: &Run| anyhow::Ok(before - &consistency::keys(&run.demo)?);
+    let mut lost = find_lost(run)?;
+    // The operator writes this key last after a wipe, and may wait longer for that than agents take to be healthy.
+    if !lost.is_empty() && lost.iter().all(|key| key.contains(" cilium/cluster-config/")) {
+        let is_back = |run: &Run| find_lost(run).and_then(|lost| none_is_gone(&lost, before));
+        if run.wait_for_timer("the cluster's configuration is written", RECOVERY, is_back).is_ok() {
+            lost.clear();
+        }
+    }
     run.figures.keys_lost = Some(lost.len());
-    ensure!(lost.is_empty(), "{} of {} are gone: {:?}", lost.len(), before.len(), lost.iter().take(3));
+    none_is_gone(&lost, before)
+}
+
+fn none_is_gone(lost: &BTreeSet<String>, before: &BTreeSet<String>) -> Result<String> {
+    let some: Vec<&String> = lost.iter().take(3).collect();
+    ensure!(lost.is_empty(), "{} of {} are gone: {some:?}", lost.len(), before.len());
     Ok(format!("{} keys", before.len()))
 }
 
