@@ -159,9 +159,11 @@ pub(super) const CHANGES_PER_SEC: u64 = 10_000;
 /// Changes every address of the cluster again and again. Also returns the count of changes.
 pub(super) fn churn(scene: &Scene, remote: &Remote) -> (Checks, Arc<AtomicU64>) {
     let addresses = if scene.is_long { 10_000 } else { 1000 };
-    let count = remote.keep_writing(CHANGES_PER_SEC, move |r, at| {
-        r.put(&r.ip(&r.pod(256 + at % addresses), r.number() + at / addresses % 7, &r.host()))
-    });
+    let change =
+        |at: u64| remote.ip(&remote.pod(256 + at % addresses), remote.number() + at / addresses, &remote.host());
+    // Encoding them at this rate would take the CPU that a small machine needs for the product.
+    let changes: Vec<Entry> = (0..7 * addresses).map(change).collect();
+    let count = remote.keep_writing(CHANGES_PER_SEC, move |r, at| r.put(&changes[at as usize % changes.len()]));
     (is_frozen(remote, "ip", "it changes more than 2000 times a second"), count)
 }
 
