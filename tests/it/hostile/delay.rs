@@ -20,11 +20,16 @@ use super::{SHOWN, floods, values};
 const PAUSE: Duration = Duration::from_millis(20);
 /// The fewest changes a second at which a round counts as loaded.
 const LEAST_RATE: f64 = 0.95 * floods::CHANGES_PER_SEC as f64;
+/// By how much the load may slow the fastest tenth of the samples. Those have hardly waited for a CPU, so they show the
+/// product's own work even in a debug build, where the ratio is about 1.2.
+const MOST_FOR_FASTEST: f64 = 1.6;
 
 #[derive(Default)]
 struct Measured {
     /// The median of each round.
     medians: Vec<Duration>,
+    /// The tenth percentile of each round.
+    fastest: Vec<Duration>,
     all: Vec<Duration>,
     /// Of the agent and of the API server, in hundredths of a second.
     ticks: [u64; 2],
@@ -58,17 +63,25 @@ pub(super) fn measure(scene: &Scene) -> Result<()> {
         changes.rest();
         scene.disconnect_all()?;
     }
-    let mut ratios: Vec<f64> = loaded.medians.iter().zip(&calm.medians).map(|(a, b)| a.div_duration_f64(*b)).collect();
-    ratios.sort_by(f64::total_cmp);
-    let ratio = ratios[rounds / 2];
+    let ratio = median_ratio(&loaded.medians, &calm.medians);
+    let of_fastest = median_ratio(&loaded.fastest, &calm.fastest);
     let rate = written as f64 / loaded.time.as_secs_f64();
-    println!("calm: {calm}\nloaded: {loaded}; {rate:.0} changes a second\nmedian ratio {ratio:.2} of {ratios:.2?}");
+    println!("calm: {calm}\nloaded: {loaded}; {rate:.0} changes a second");
+    println!("median ratio {ratio:.2}, and {of_fastest:.2} for the fastest tenth");
     ensure!(rate >= LEAST_RATE, "the cluster made only {rate:.0} changes a second");
     // The manual's figure is that of a release build. A debug build spends most of two cores on the flood, and has about 1.4.
     let most = if scene.is_long { 1.2 } else { 2.0 };
     ensure!(ratio <= most, "the honest cluster's addresses take {ratio:.2} times as long");
+    ensure!(of_fastest <= MOST_FOR_FASTEST, "even its fastest addresses take {of_fastest:.2} times as long");
     ensure!(!scene.is_long || loaded.shares().iter().all(|share| *share < 50.0), "more than half a core is used");
     Ok(())
+}
+
+/// The median, over the rounds, of the ratio of a loaded round to the calm one before it.
+fn median_ratio(loaded: &[Duration], calm: &[Duration]) -> f64 {
+    let mut ratios: Vec<f64> = loaded.iter().zip(calm).map(|(loaded, calm)| loaded.div_duration_f64(*calm)).collect();
+    ratios.sort_by(f64::total_cmp);
+    ratios[ratios.len() / 2]
 }
 
 /// From the store of west to the kernel of east.
@@ -97,7 +110,9 @@ impl Measured {
             *sum += now - before;
         }
         self.time += started.elapsed();
+        samples.sort_unstable();
         self.medians.push(percentiles(samples.clone()).0);
+        self.fastest.push(samples[samples.len() / 10]);
         self.all.extend(samples);
         Ok(())
     }
