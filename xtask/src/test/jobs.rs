@@ -9,6 +9,7 @@ use anyhow::Result;
 use super::binaries::{Binary, Test};
 use super::costs::Suite;
 use super::needs::{self, Need};
+use super::sandbox::with_priority;
 use super::{guest, sandboxed};
 use crate::repo;
 
@@ -90,7 +91,9 @@ impl Choice<'_> {
         let output: &[&str] = if binary.is_of_integration_tests() { &UNCAPTURED } else { &["--show-output"] };
         command.current_dir(&binary.folder).args(output).args(["--include-ignored", "--exact"]);
         command.args(chosen.iter().map(|test| &test.name)).args(is_alone.then_some("--test-threads=1"));
-        let mut command = if self.is_sandboxed { sandboxed(&command) } else { command };
+        if self.is_sandboxed {
+            command = sandboxed(&if is_alone { with_priority(&command) } else { command });
+        }
         for inherited in ["CAUSEWAY_TEST_QUICK", "CAUSEWAY_TEST_LONG", "CAUSEWAY_TEST_STEP", "RUST_TEST_NOCAPTURE"] {
             command.env_remove(inherited);
         }

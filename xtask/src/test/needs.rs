@@ -19,7 +19,8 @@ pub(super) enum Need {
     /// Older kernels and an emulator.
     Kernels,
     Browser,
-    /// The whole machine: the test measures time or memory, or counts what the kernel has.
+    /// The whole machine: the test measures time or memory, or counts what the kernel has. It also goes before
+    /// processes that are no tests.
     Machine,
 }
 

@@ -1,4 +1,4 @@
-//! Keeps what a test creates apart from the machine, and from other tests.
+//! Keeps a test apart from the machine, and from other tests.
 
 use std::process::Command;
 
@@ -23,4 +23,13 @@ pub(crate) fn sandboxed(command: &Command) -> Command {
     sandboxed.args(["--mount", "--pid", "--fork", "--kill-child", "--mount-proc", "--propagation", "private", "--"]);
     crate::repo::wrap(sandboxed.args(["sh", "-c", SANDBOX, "sh"]), command);
     sandboxed
+}
+
+/// Runs the command before other work of the machine, as far as the kernel allows. Where it shares CPU time by sessions,
+/// the priority of a process counts only within its session, so the command gets one of its own.
+pub(super) fn with_priority(command: &Command) -> Command {
+    let script = r#"{ echo -20 >/proc/self/autogroup; } 2>/dev/null; exec nice -n -20 "$@""#;
+    let mut first = Command::new("setsid");
+    crate::repo::wrap(first.args(["sh", "-c", script, "sh"]), command);
+    first
 }
