@@ -13,6 +13,9 @@ use cli_support::retry;
 use cli_support::timeout;
 use cli_support::view::View;
 
+/// Within this time the agent has read a cluster's file that was written just before the command started.
+const FILE_IS_READ: Duration = Duration::from_millis(500);
+
 #[derive(clap::Args)]
 pub(super) struct Args {
     /// Wait until the agent runs and every remote cluster is ready
@@ -39,8 +42,8 @@ pub(super) async fn run(view: &View, args: &Args) -> Result<ExitCode> {
     let socket = &view.socket;
     let waited = match (args.wait, args.all_nodes) {
         (false, _) => Ok(()),
-        (true, false) => wait(socket, args.timeout, unready).await,
-        (true, true) => retry::until(args.timeout, async || status(socket).await, |status| missing(status, args)).await,
+        (true, false) => wait_for_all(args.timeout, async || ask(socket).await, unready).await,
+        (true, true) => wait_for_all(args.timeout, async || status(socket).await, |status| missing(status, args)).await,
     };
     if let Err(error) = waited {
         // The status of each cluster, if the agent answers.
@@ -50,6 +53,16 @@ pub(super) async fn run(view: &View, args: &Args) -> Result<ExitCode> {
         return Err(error);
     }
     view.show(async || show(view, &status(socket).await?, args)).await
+}
+
+/// As [`retry::until`], for a condition about all remote clusters. It would hold while the agent does not know a new one.
+async fn wait_for_all<T>(
+    limit: Duration,
+    ask: impl AsyncFn() -> Result<T>,
+    missing: impl Fn(&T) -> Option<String>,
+) -> Result<()> {
+    tokio::time::sleep(FILE_IS_READ).await;
+    retry::until(limit, ask, missing).await
 }
 
 /// Fails only without an agent. One of an earlier version has no views.
@@ -185,6 +198,8 @@ fn span(seconds: u64) -> String {
 
 #[cfg(test)]
 mod tests {
+    use tokio::time::Instant;
+
     use super::*;
 
     fn socket() -> Socket {
@@ -197,6 +212,18 @@ mod tests {
         let error = wait(&socket(), Duration::from_secs(3), unready).await.unwrap_err();
         let error = format!("{error:#}");
         assert!(error.starts_with("gave up after 3s: reach the agent at /nowhere/agent.sock"), "{error}");
+    }
+
+    #[tokio::test(start_paused = true)]
+    async fn waiting_includes_a_cluster_whose_file_has_just_been_written() {
+        let noticed = Instant::now() + Duration::from_millis(200);
+        let agent = async || {
+            let north = RemoteCluster { name: "north".into(), ..RemoteCluster::default() };
+            let clusters = if Instant::now() < noticed { Vec::new() } else { vec![north] };
+            Ok(ClusterMesh { clusters, ..ClusterMesh::default() })
+        };
+        let error = wait_for_all(Duration::from_secs(3), agent, unready).await.unwrap_err();
+        assert!(format!("{error:#}").contains("cluster north is not ready"), "{error:#}");
     }
 
     #[test]
