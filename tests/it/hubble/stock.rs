@@ -112,6 +112,9 @@ fn printed(scene: &Scene, command: &str, line: &str) -> Result<Vec<String>> {
     let text = testbed::run(&scene.mesh.node("east-1")?.netns, &["sh", "-c", &format!("TZ=UTC {command} {line}")])?;
     let numbers = Regex::new(r" *[0-9][0-9.,ms]* *")?;
     let text = if line.starts_with("observe") { text.as_str().into() } else { numbers.replace_all(&text, "#") };
+    // The columns of these tables are as wide as their numbers.
+    let has_numbers = line.starts_with("status -o table") || line.starts_with("list nodes");
+    let text = if has_numbers { Regex::new(" {3,}")?.replace_all(&text, "   ") } else { text.as_ref().into() };
     // Cilium's command forgets the end of the line between two agent events.
     let text = text.replace("-  TIMESTAMP", "-\n  TIMESTAMP");
     // Go's protobuf library adds blanks to JSON in some builds, on purpose.
