@@ -1,8 +1,9 @@
 //! Measures commands by a cgroup each. Unlike `wait4`, it also counts processes that nobody waits for.
 
 use std::fs::{self, File};
+use std::os::unix::process::CommandExt;
 use std::path::{Path, PathBuf};
-use std::process::Command;
+use std::process::{Child, Command, Stdio};
 use std::sync::atomic::{AtomicUsize, Ordering};
 use std::time::{Duration, Instant};
 
@@ -21,6 +22,8 @@ pub(super) struct Meter {
     count: AtomicUsize,
     /// Tells other runs that this one is alive.
     _lock: File,
+    /// Ends the processes if the runner is killed, which closes its input.
+    watcher: Child,
 }
 
 /// Tests are kept apart from builds, because only their waiting for a CPU matters.
@@ -58,7 +61,7 @@ impl Meter {
         }
         let folder = parent.join(format!("{PREFIX}{}", std::process::id()));
         fs::create_dir(&folder).with_context(|| format!("create {}", folder.display()))?;
-        Ok(Self { _lock: lock(&folder)?, folder, count: AtomicUsize::new(0) })
+        Ok(Self { _lock: lock(&folder)?, watcher: watch(&folder)?, folder, count: AtomicUsize::new(0) })
     }
 
     pub(super) fn open(&self, kind: Kind) -> Result<Account> {
@@ -83,6 +86,7 @@ impl Meter {
 
 impl Drop for Meter {
     fn drop(&mut self) {
+        self.watcher.kill().and_then(|()| self.watcher.wait()).ok();
         remove(&self.folder);
     }
 }
@@ -119,6 +123,15 @@ impl Drop for Account {
     fn drop(&mut self) {
         remove(&self.folder);
     }
+}
+
+/// Starts a process that empties and removes the cgroup when its input ends. In a group of its own, it outlives Ctrl-C.
+fn watch(cgroup: &Path) -> Result<Child> {
+    let script = r#"read -r _; echo 1 >"$0/cgroup.kill"; sleep 1; find "$0" -depth -type d -delete"#;
+    let mut shell = Command::new("sh");
+    shell.args(["-c", script]).arg(cgroup).process_group(0);
+    shell.stdin(Stdio::piped()).stdout(Stdio::null()).stderr(Stdio::null());
+    shell.spawn().context("start the watcher of the cgroup")
 }
 
 fn lock(cgroup: &Path) -> Result<File> {
