@@ -2,10 +2,10 @@
 
 use std::time::Instant;
 
-use anyhow::{Result, ensure};
+use anyhow::{Context, Result, ensure};
 
 use super::progress::Progress;
-use crate::repo;
+use crate::{peers, repo};
 
 /// The name of each suite, and its arguments of `cargo xtask`. `--long` includes interop and the older kernels.
 const SUITES: [(&str, &[&str]); 13] = [
@@ -26,6 +26,9 @@ const SUITES: [(&str, &[&str]); 13] = [
 ];
 
 pub(super) fn run() -> Result<()> {
+    // Without these, suites would skip tests and be remembered as passed.
+    ensure!(repo::is_root(), "--all needs root");
+    peers::check_go().context("--all needs Go")?;
     let run = |arguments: &[&str]| repo::run(repo::cargo().arg("xtask").args(arguments));
     let (summary, failed) = resume(&Progress::open("all")?, run)?;
     print!("{summary}");
