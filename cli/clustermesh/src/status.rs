@@ -55,7 +55,7 @@ pub(super) async fn run(view: &View, args: &Args) -> Result<ExitCode> {
     view.show(async || show(view, &status(socket).await?, args)).await
 }
 
-/// As [`retry::until`], for a condition about all remote clusters. It would hold while the agent does not know a new one.
+/// As [`retry::until`], after a pause: "all clusters are ready" is also true while the agent has not yet seen a new one.
 async fn wait_for_all<T>(
     limit: Duration,
     ask: impl AsyncFn() -> Result<T>,

@@ -21,7 +21,7 @@ const PAUSE: Duration = Duration::from_millis(20);
 /// The fewest changes a second at which a round counts as loaded.
 const LEAST_RATE: f64 = 0.95 * floods::CHANGES_PER_SEC as f64;
 /// By how much the load may slow the fastest tenth of the samples. Those have hardly waited for a CPU, so they show the
-/// product's own work even in a debug build, where the ratio is about 1.2.
+/// product's own work even in a debug build, where the ratio is about 1.3.
 const MOST_FOR_FASTEST: f64 = 1.6;
 
 #[derive(Default)]
