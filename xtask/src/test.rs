@@ -26,7 +26,7 @@ mod warmth;
 use std::ffi::OsString;
 use std::num::NonZero;
 
-use anyhow::{Context, Result};
+use anyhow::{Context, Result, ensure};
 
 pub(crate) use self::accounts::{Accounts, Build};
 pub(crate) use self::costs::Suite;
@@ -141,10 +141,29 @@ pub(crate) fn run(args: &Args) -> Result<()> {
     if args.long && args.filter.is_none() {
         left_out::print_what_long_adds(repo::root())?;
     }
+    if args.list {
+        return Ok(());
+    }
     if args.peers {
         peers::check_go().context("--peers needs Go")?;
     }
-    if args.list { Ok(()) } else { session(args).run() }
+    if args.long && args.filter.is_none() {
+        peers::check_go().context("--long needs Go")?;
+    }
+    let is_quick = is_quick(args, repo::is_root(), std::env::var_os("CI").is_some())?;
+    session(args, is_quick).run()
+}
+
+/// Whether what needs root is skipped. A run that promises all its tests does that only on request.
+fn is_quick(args: &Args, is_root: bool, is_ci: bool) -> Result<bool> {
+    if args.quick || is_root {
+        return Ok(args.quick);
+    }
+    let advice = "needs root: run it as root, or add --quick to skip the tests with meshes and the kernel";
+    ensure!(!args.long, "--long {advice}");
+    ensure!(!is_ci, "a run in CI {advice}");
+    eprintln!("test: not root: what needs namespaces, programs or a raw socket is left out, as with --quick");
+    Ok(true)
 }
 
 /// Runs, as `--long` does, the jobs whose name contains one of `job_names`.
@@ -159,11 +178,7 @@ pub(crate) fn run_long(
     Session { choice, is_quick: false, is_recording: false, most_jobs: None, step: None, wants_steps: false }.run()
 }
 
-fn session(args: &Args) -> Session<'_> {
-    let is_quick = args.quick || !repo::is_root();
-    if is_quick && !args.quick {
-        eprintln!("test: not root: what needs namespaces, programs or a raw socket is left out, as with --quick");
-    }
+fn session(args: &Args, is_quick: bool) -> Session<'_> {
     let mut variables = vec![("CAUSEWAY_TEST_STORE", args.store.clone().into())];
     variables.push(("CAUSEWAY_TEST_STORE_MEMBERS", args.store_members.to_string().into()));
     variables.extend(args.fast_paths.iter().map(|which| ("CAUSEWAY_TEST_FAST_PATHS", which.into())));
@@ -198,5 +213,27 @@ fn session(args: &Args) -> Session<'_> {
         most_jobs: args.jobs,
         step: args.step.as_deref(),
         wants_steps: args.steps_alone,
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use clap::{Args as _, FromArgMatches};
+
+    use super::*;
+
+    fn parse(line: &str) -> Result<Args> {
+        let command = Args::augment_args(clap::Command::new("test").no_binary_name(true));
+        Ok(Args::from_arg_matches(&command.try_get_matches_from(line.split_whitespace())?)?)
+    }
+
+    #[test]
+    fn without_root_only_a_run_that_promises_nothing_becomes_a_quick_one() {
+        let without_root = |line, is_ci| is_quick(&parse(line).unwrap(), false, is_ci).ok();
+        assert_eq!(without_root("", false), Some(true));
+        assert_eq!(without_root("", true), None);
+        assert_eq!(without_root("--long", false), None);
+        assert_eq!(without_root("--quick", true), Some(true));
+        assert!(!is_quick(&parse("--long").unwrap(), true, true).unwrap());
     }
 }

@@ -83,8 +83,8 @@ impl Session<'_> {
         accounts.print();
         totals.print();
         // In CI, missing Go has already ended this run.
-        let lacks_go = peers::check_go().is_err();
-        totals.check(|skip| self.is_quick || (lacks_go && skip.ends_with("with Go)")))?;
+        let may_lack_go = !self.choice.is_long() && peers::check_go().is_err();
+        totals.check(|skip| self.is_quick || (may_lack_go && skip.ends_with("with Go)")))?;
         self.step.map_or(Ok(()), |step| totals.check_step(step))?;
         ensure!(!self.wants_steps || totals.has_steps(), "the chosen tests have no steps");
         if !self.is_about_steps() {
