@@ -73,13 +73,13 @@ pub(crate) struct Args {
     #[arg(long, exclusive = true)]
     all: bool,
     /// The most jobs that run at one time [default: as many as their recorded loads allow]
-    #[arg(long, short, conflicts_with_all = ["kubernetes", "e2e", "gateway"])]
+    #[arg(long, short, conflicts_with_all = ELSEWHERE)]
     jobs: Option<NonZero<usize>>,
     /// Kind of the stores of meshes: embedded, or etcd
-    #[arg(long, default_value = "embedded", value_parser = ["embedded", "etcd"])]
+    #[arg(long, default_value = "embedded", value_parser = ["embedded", "etcd"], conflicts_with_all = ELSEWHERE)]
     store: String,
     /// Number of members of each of those stores
-    #[arg(long, default_value_t = 1, value_parser = clap::value_parser!(u8).range(1..=5))]
+    #[arg(long, default_value_t = 1, value_parser = clap::value_parser!(u8).range(1..=5), conflicts_with_all = ELSEWHERE)]
     store_members: u8,
     /// Fast paths of the agents in meshes; with --guest, every test that the filter names runs in the emulator [default: as installed]
     #[arg(long, value_parser = ["all", "none"], conflicts_with_all = ["kubernetes", "cluster", "random_faults"])]
@@ -88,7 +88,7 @@ pub(crate) struct Args {
     #[arg(long, conflicts_with_all = ["quick", "filter"])]
     kubernetes: bool,
     /// In place of the other tests: `causeway chaos run random` on real Kubernetes nodes, for two minutes; with --long for an hour
-    #[arg(long, conflicts_with_all = ["quick", "filter", "jobs", "store", "store_members", "kubernetes", "cluster", "guest"])]
+    #[arg(long, conflicts_with_all = ["quick", "filter", "kubernetes", "cluster", "guest"])]
     random_faults: bool,
     /// In place of the other tests: clusters made by kubeadm, and Kubernetes' own network tests; a second run resumes the first
     #[arg(long, group = "cluster", conflicts_with_all = ["quick", "kubernetes"])]
@@ -235,5 +235,15 @@ mod tests {
         assert_eq!(without_root("--long", false), None);
         assert_eq!(without_root("--quick", true), Some(true));
         assert!(!is_quick(&parse("--long").unwrap(), true, true).unwrap());
+    }
+
+    #[test]
+    fn a_suite_with_its_own_runner_refuses_the_options_that_it_would_ignore() {
+        for suite in ["--guest", "--kubernetes", "--e2e", "--gateway", "--random-faults"] {
+            parse(suite).unwrap();
+            for option in ["--store=etcd", "--store-members=3", "--jobs=1"] {
+                assert!(parse(&format!("{suite} {option}")).is_err(), "{suite} {option}");
+            }
+        }
     }
 }
