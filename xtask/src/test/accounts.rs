@@ -141,8 +141,8 @@ impl Accounts {
     fn enter(&self, entry: Entry, is_typical: bool) -> Result<()> {
         let mut book = self.book();
         if let Some(cost) = entry.cost.filter(|_| self.is_recording && is_typical) {
-            book.costs.set(entry.suite, &entry.name, Row { cost, size: entry.size });
-            book.costs.write(repo::root())?;
+            let row = Row { cost, size: entry.size };
+            book.costs = Costs::change(repo::root(), |costs| costs.set(entry.suite, &entry.name, row))?;
         }
         book.entries.push(entry);
         Ok(())
@@ -195,8 +195,7 @@ impl Accounts {
             let stale: Vec<String> = book.costs.jobs(suite).filter(|job| !has_run(job)).map(str::to_owned).collect();
             for job in stale {
                 if self.is_recording {
-                    book.costs.remove(suite, &job);
-                    book.costs.write(repo::root())?;
+                    book.costs = Costs::change(repo::root(), |costs| costs.remove(suite, &job))?;
                 } else {
                     complaints.push(format!("{job} is no job any more: remove its row from {}", costs::FILE));
                 }

@@ -1,9 +1,10 @@
 //! `tests/costs.tsv`: what each job costs, and the budget for the jobs of CI.
 
 use std::collections::BTreeMap;
-use std::fmt;
-use std::fs;
+use std::fs::File;
+use std::os::unix::fs::FileExt;
 use std::path::Path;
+use std::{fmt, io};
 
 use anyhow::{Context, Result, bail, ensure};
 
@@ -88,11 +89,26 @@ impl Row {
 
 impl Costs {
     pub(crate) fn read(root: &Path) -> Result<Self> {
-        Self::parse(&fs::read_to_string(root.join(FILE)).with_context(|| format!("read {FILE}"))?)
+        let file = File::open(root.join(FILE)).with_context(|| format!("open {FILE}"))?;
+        file.lock_shared()?;
+        Self::read_from(&file)
     }
 
-    pub(super) fn write(&self, root: &Path) -> Result<()> {
-        fs::write(root.join(FILE), self.to_string()).with_context(|| format!("write {FILE}"))
+    /// Changes the table as it is now, and returns it. A run takes hours, in which others may write rows too.
+    pub(super) fn change(root: &Path, change: impl FnOnce(&mut Self)) -> Result<Self> {
+        let file = File::options().read(true).write(true).open(root.join(FILE));
+        let file = file.with_context(|| format!("open {FILE}"))?;
+        file.lock()?;
+        let mut costs = Self::read_from(&file)?;
+        change(&mut costs);
+        let text = costs.to_string();
+        file.write_all_at(text.as_bytes(), 0).with_context(|| format!("write {FILE}"))?;
+        file.set_len(text.len() as u64)?;
+        Ok(costs)
+    }
+
+    fn read_from(file: &File) -> Result<Self> {
+        Self::parse(&io::read_to_string(file).with_context(|| format!("read {FILE}"))?)
     }
 
     fn parse(text: &str) -> Result<Self> {
@@ -188,6 +204,22 @@ mod tests {
         );
         assert_eq!(Costs::parse(&costs.to_string()).unwrap(), costs);
         assert_eq!(Costs::parse(&format!("\u{feff}{}", costs.to_string().replace('\n', "\r\n"))).unwrap(), costs);
+    }
+
+    #[test]
+    fn a_change_keeps_the_rows_that_others_have_written_meanwhile() {
+        let root = tempfile::tempdir().unwrap();
+        std::fs::create_dir(root.path().join("tests")).unwrap();
+        std::fs::write(root.path().join(FILE), format!("{HEAD}test\t1\t0\t1\ta job that is removed\n")).unwrap();
+        let row = Row { cost: Cost { cpu: 1.0, idle_secs: 0.0 }, size: 1 };
+        std::thread::scope(|scope| {
+            for job in ["a", "b", "c", "d"] {
+                let root = root.path();
+                scope.spawn(move || Costs::change(root, |costs| costs.set(Suite::Test, job, row)).unwrap());
+            }
+        });
+        Costs::change(root.path(), |costs| costs.remove(Suite::Test, "a job that is removed")).unwrap();
+        assert_eq!(Costs::read(root.path()).unwrap().jobs(Suite::Test).collect::<Vec<_>>(), ["a", "b", "c", "d"]);
     }
 
     #[test]

@@ -101,7 +101,7 @@ impl Session<'_> {
     /// What makes this run another one than a second on the same sources.
     fn options(&self) -> String {
         let Choice { filter, job_names, variables, .. } = &self.choice;
-        format!("{filter:?} {job_names:?} {variables:?}")
+        format!("{filter:?} {job_names:?} {variables:?} {}", self.is_recording)
     }
 
     fn jobs<'b>(&self, binaries: impl IntoIterator<Item = &'b Binary>) -> Vec<Job> {
