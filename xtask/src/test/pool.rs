@@ -38,8 +38,8 @@ pub(super) struct Ended {
 }
 
 enum Event {
-    Ended(Box<Ended>),
-    Prepared(Vec<Job>),
+    Ended { name: String, result: Result<Box<Ended>> },
+    Prepared(Result<Vec<Job>>),
 }
 
 /// The share of the time in which tests have lately waited for a CPU.
@@ -54,7 +54,7 @@ struct Stall {
 impl Pool<'_> {
     /// Runs the jobs. Meanwhile `prepare` builds what further jobs need, and returns those.
     ///
-    /// After an error no job starts, and those that run are waited for.
+    /// After an error no job starts, and those that run are waited for and reported.
     pub(super) fn run(
         &self,
         mut waiting: Vec<Job>,
@@ -65,11 +65,12 @@ impl Pool<'_> {
         let (sender, events) = mpsc::channel();
         std::thread::scope(|scope| {
             let prepared = sender.clone();
-            scope.spawn(move || prepared.send(prepare().map(Event::Prepared)).ok());
+            scope.spawn(move || prepared.send(Event::Prepared(prepare())).ok());
             let mut is_preparing = true;
             let mut running: Vec<(String, Demand)> = Vec::new();
             let mut stall = Stall { share: 0.0, total: Duration::ZERO, read_at: Instant::now() };
             let mut last_news = Instant::now();
+            let mut outcome = Ok(());
             while is_preparing || !waiting.is_empty() || !running.is_empty() {
                 stall.update(meter.map_or(Duration::ZERO, Meter::stall_of_tests));
                 let wanted: Vec<Demand> = waiting.iter().map(self.demand).collect();
@@ -81,20 +82,21 @@ impl Pool<'_> {
                     pause = SETTLE.min(Duration::from_secs_f64(wanted[index].seconds.min(60.0) / 10.0));
                     let sender = sender.clone();
                     let limit = (self.limit)(&job);
-                    scope.spawn(move || sender.send(run_one(job, meter, limit).map(Box::new).map(Event::Ended)).ok());
+                    scope.spawn(move || {
+                        let name = job.name.clone();
+                        sender.send(Event::Ended { name, result: run_one(job, meter, limit).map(Box::new) }).ok();
+                    });
                 }
                 match events.recv_timeout(pause) {
-                    Ok(event) => match event? {
-                        Event::Ended(ended) => {
-                            running.retain(|(name, _)| *name != ended.job.name);
-                            last_news = Instant::now();
-                            report(*ended)?;
-                        }
-                        Event::Prepared(jobs) => {
-                            waiting.extend(jobs);
-                            is_preparing = false;
-                        }
-                    },
+                    Ok(Event::Ended { name, result }) => {
+                        running.retain(|(other, _)| *other != name);
+                        last_news = Instant::now();
+                        outcome = outcome.and(result.and_then(|ended| report(*ended)));
+                    }
+                    Ok(Event::Prepared(jobs)) => {
+                        is_preparing = false;
+                        outcome = outcome.and(jobs.map(|jobs| waiting.extend(jobs)));
+                    }
                     Err(RecvTimeoutError::Timeout) if last_news.elapsed() > QUIET => {
                         let names = running.iter().map(|(name, _)| name.as_str());
                         let names: Vec<&str> = names.chain(is_preparing.then_some("a build")).collect();
@@ -103,8 +105,11 @@ impl Pool<'_> {
                     }
                     Err(_) => {}
                 }
+                if outcome.is_err() {
+                    waiting.clear();
+                }
             }
-            Ok(())
+            outcome
         })
     }
 }
@@ -167,16 +172,17 @@ mod tests {
     use super::super::costs::Cost;
     use super::*;
 
-    fn run(jobs: Vec<Job>, prepare: impl FnOnce() -> Result<Vec<Job>> + Send) -> Result<Vec<Option<i32>>> {
+    /// Returns the exit codes of the jobs that were reported, and the result of the run.
+    fn run(jobs: Vec<Job>, prepare: impl FnOnce() -> Result<Vec<Job>> + Send) -> (Vec<Option<i32>>, Result<()>) {
         let cost = Cost { cpu: 0.1, idle_secs: 1.0 };
         let demand = |job: &Job| Demand::new(Some(cost), Unit(Duration::from_secs(1)), job.is_alone);
         let mut codes = Vec::new();
         let pool = Pool { room: Room { cores: 1.0, jobs: 4 }, meter: None, demand: &demand, limit: &|_| None };
-        pool.run(jobs, prepare, |ended| {
+        let result = pool.run(jobs, prepare, |ended| {
             codes.push(ended.status.code());
             Ok(())
-        })?;
-        Ok(codes)
+        });
+        (codes, result)
     }
 
     #[test]
@@ -189,7 +195,9 @@ mod tests {
             Job::of_command(own, command)
         };
         let later = meet("b", "a");
-        assert_eq!(run(vec![meet("a", "b")], || Ok(vec![later])).unwrap(), [Some(0); 2]);
+        let (codes, result) = run(vec![meet("a", "b")], || Ok(vec![later]));
+        result.unwrap();
+        assert_eq!(codes, [Some(0); 2]);
     }
 
     #[test]
@@ -202,7 +210,11 @@ mod tests {
     }
 
     #[test]
-    fn a_build_that_fails_ends_the_run() {
-        assert_eq!(run(Vec::new(), || bail!("it does not compile")).unwrap_err().to_string(), "it does not compile");
+    fn a_build_that_fails_ends_the_run_and_the_running_job_is_still_reported() {
+        let mut command = Command::new("sh");
+        command.args(["-c", "sleep 1; exit 3"]);
+        let (codes, result) = run(vec![Job::of_command("runs", command)], || bail!("it does not compile"));
+        assert_eq!(result.unwrap_err().to_string(), "it does not compile");
+        assert_eq!(codes, [Some(3)]);
     }
 }
