@@ -3,14 +3,15 @@
 use std::process::Command;
 
 /// The script that runs as the first process of the sandbox. It mounts file systems of its own for namespaces and pins,
-/// and ends on signals, which a first process would otherwise ignore.
+/// and ends on signals, which a first process would otherwise ignore. A shell starts a background command with two
+/// signals ignored, which the children of a test would inherit.
 const SANDBOX: &str = r#"
 set -e
 mkdir -p /run/netns /sys/fs/bpf
 mount -t tmpfs tmpfs /run/netns
 mount -t bpf bpf /sys/fs/bpf
 trap 'exit 130' INT TERM HUP
-"$@" &
+env --default-signal=INT,QUIT "$@" &
 wait $!
 "#;
 
