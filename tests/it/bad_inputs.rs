@@ -117,6 +117,7 @@ fn cases(variables: &BTreeMap<&str, String>) -> Result<Vec<Case>> {
     let mut cases = read_rows(&folder(), &ROWS, variables)?;
     if let Ok(wanted) = std::env::var("CAUSEWAY_BAD_INPUTS") {
         cases.retain(|case| case.name.contains(&wanted));
+        ensure!(!cases.is_empty(), "CAUSEWAY_BAD_INPUTS: no file has {wanted:?} in its name");
     }
     Ok(cases)
 }

@@ -75,7 +75,7 @@ impl Progress {
 
 /// The variables that change what is built or tested, such as a profile or a seed.
 fn settings(variables: impl Iterator<Item = (OsString, OsString)>) -> BTreeMap<OsString, OsString> {
-    let starts = ["CAUSEWAY_", "CARGO_PROFILE_", "CARGO_BUILD_", "RUSTC"];
+    let starts = ["CAUSEWAY_", "CARGO_PROFILE_", "CARGO_BUILD_", "RUSTC", "UPDATE_EXPECT"];
     let counts = |name: &str| name.ends_with("RUSTFLAGS") || starts.iter().any(|start| name.starts_with(start));
     variables.filter(|(name, _)| counts(&name.to_string_lossy())).collect()
 }

@@ -81,6 +81,7 @@ impl Session<'_> {
             totals.add_output(&binary.name, &self.choice.left_out(binary)?);
         }
         accounts.print();
+        print_inherited();
         totals.print();
         // In CI, missing Go has already ended this run.
         let may_lack_go = !self.choice.is_long() && peers::check_go().is_err();
@@ -165,6 +166,14 @@ impl Session<'_> {
             }
             accounts.add(&ended)
         })
+    }
+}
+
+/// Such variables shorten tests, or let them rewrite what they expect. Their values may be secrets.
+fn print_inherited() {
+    let names = std::env::vars_os().map(|(name, _)| name.to_string_lossy().into_owned());
+    for name in names.filter(|name| name.starts_with("CAUSEWAY_") || name == "UPDATE_EXPECT") {
+        println!("the environment sets {name}, which may change what the tests prove");
     }
 }
 
