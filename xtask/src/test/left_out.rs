@@ -78,6 +78,10 @@ fn scan(file: &str, text: &str) -> Findings {
                 findings.complaints.push(format!("{place}: doc tests are not run: make it a test, or mark it `text`"));
             }
             is_in_doc_code = !is_in_doc_code;
+        } else if !is_in_doc_code && begins_indented_doc_code(&lines[..=index]) {
+            findings.complaints.push(format!("{place}: doc tests are not run: make it a test, or fence it as `text`"));
+        } else if is_conditional_test(&lines[..=index]) {
+            findings.complaints.push(format!("{place}: #[cfg] may remove this test unseen: let it print SKIP instead"));
         } else if line.starts_with("#[ignore") || (line.starts_with("#[cfg_attr(") && line.contains("ignore")) {
             match ignored_test(line, &lines[index..]) {
                 Ok(addition) => findings.added_by_long.extend(addition.map(|test| format!("{file}: {test}"))),
@@ -97,13 +101,33 @@ fn scan(file: &str, text: &str) -> Findings {
     findings
 }
 
-/// Whether the last of these lines begins a test that only `--guest` would run, and that it does not find.
+/// Whether the last of these lines begins a block that Markdown takes for code.
+fn begins_indented_doc_code(lines: &[&str]) -> bool {
+    let [.., above, line] = lines else { return false };
+    ["///", "//!"].iter().any(|start| above == start && line.starts_with(&format!("{start}     ")))
+}
+
+/// Whether the last of these lines begins a test that is only compiled under a condition.
+fn is_conditional_test(lines: &[&str]) -> bool {
+    let attributes = attributes_of_test(lines);
+    attributes.iter().any(|line| line.starts_with("#[cfg(") && *line != "#[cfg(test)]")
+}
+
+/// Whether the last of these lines begins a test or a module that only `--guest` would run, and that it does not find.
 fn is_lost_guest_test(file: &str, lines: &[&str]) -> bool {
-    let Some((line, above)) = lines.split_last() else { return false };
-    let name = line.split_once("fn ").map(|(_, rest)| format!("::{rest}")).unwrap_or_default();
-    let attributes: Vec<&str> = above.iter().rev().copied().take_while(|line| line.starts_with("#[")).collect();
+    let line = lines.last().copied().unwrap_or_default();
+    let names = |keyword: &str| line.contains(&guest::ONLY_THERE.replace("::", keyword));
+    let attributes = attributes_of_test(lines);
     let is_found = file.starts_with("tests/it/") && attributes.iter().any(|line| line.starts_with("#[ignore"));
-    name.starts_with(guest::ONLY_THERE) && attributes.into_iter().any(is_test_attribute) && !is_found
+    names("mod ") || (names("fn ") && !attributes.is_empty() && !is_found)
+}
+
+/// None unless the last of these lines begins a test.
+fn attributes_of_test<'a>(lines: &[&'a str]) -> Vec<&'a str> {
+    let Some((line, above)) = lines.split_last() else { return Vec::new() };
+    let attributes: Vec<&str> = above.iter().rev().copied().take_while(|line| line.starts_with("#[")).collect();
+    let is_test = line.contains("fn ") && attributes.iter().copied().any(is_test_attribute);
+    if is_test { attributes } else { Vec::new() }
 }
 
 /// Whether the last of these lines does. The function that only returns the answer does not count.
@@ -179,6 +203,9 @@ mod tests {
             ("#[test]\n#[ignore = \"needs --guest: ESP\"]\nfn in_guest_a() {", "only tests of tests/it/"),
             ("#[test]\nfn in_guest_a() {", "only tests of tests/it/"),
             ("if var_os(\"CAUSEWAY_TEST_LONG\").is_some() {", "say in the line above"),
+            ("mod in_guest_a;", "only tests of tests/it/"),
+            ("#[cfg(feature = \"off\")]\n#[test]\nfn a() {", "may remove this test"),
+            ("/// An example:\n///\n///     assert!(true);", "doc tests are not run"),
             ("/// ```\n/// assert!(true);\n/// ```", "doc tests are not run"),
         ] {
             let complaints = scan("a.rs", text).complaints;
