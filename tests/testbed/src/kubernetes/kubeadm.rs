@@ -65,12 +65,15 @@ pub fn run(options: &Options) -> Result<()> {
     let options = Options { dir, variant: options.variant.clone(), filter: options.filter.clone(), ..*options };
     let is_chosen =
         |variant: &&Variant| options.variant.is_empty() || options.variant.iter().any(|it| it == variant.name);
+    let variants: Vec<&Variant> = VARIANTS.iter().filter(is_chosen).collect();
+    let all_tests = e2e::list(&options.dir)?;
+    check_choice(&variants, &all_tests, &options)?;
     let mut failed = Vec::new();
-    for variant in VARIANTS.iter().filter(is_chosen) {
+    for variant in variants {
         let started = Instant::now();
         let print = |line: &str| print_line(&format!("[{:4} s] {}: {line}", started.elapsed().as_secs(), variant.name));
         let mut results = Results::open(&options.dir, variant.name)?;
-        try_variant(variant, &options, &mut results, &print)
+        try_variant(variant, &all_tests, &options, &mut results, &print)
             .or_else(|error| if options.keep { Err(error) } else { end(&options.dir).and(Err(error)) })
             .with_context(|| format!("variant {}; logs are in {}", variant.name, options.dir.display()))?;
         print(&results.totals());
@@ -83,13 +86,43 @@ pub fn run(options: &Options) -> Result<()> {
     Ok(())
 }
 
-fn try_variant(variant: &Variant, options: &Options, results: &mut Results, print: &dyn Fn(&str)) -> Result<()> {
-    let is_wanted = |name: &String| options.filter.as_ref().is_none_or(|part| name.contains(part));
-    let tests: Vec<String> =
-        e2e::list(&options.dir)?.into_iter().filter(|name| variant.runs(name, options.long)).collect();
-    let mut due = e2e::due(tests.into_iter().filter(is_wanted), results)?;
+impl Options {
+    fn wants(&self, test: &str) -> bool {
+        self.filter.as_ref().is_none_or(|part| test.contains(part))
+    }
+
+    fn tests_of<'a>(&'a self, variant: &'a Variant, all_tests: &'a [String]) -> impl Iterator<Item = &'a String> {
+        all_tests.iter().filter(|name| variant.runs(name, self.long) && self.wants(name))
+    }
+
+    fn wants_mesh_tests(&self, variant: &Variant) -> bool {
+        variant.is_mesh() && self.wants(mesh::NAME)
+    }
+}
+
+/// Our proofs run whatever the filter is, so a mistyped one would pass.
+fn check_choice(variants: &[&Variant], all_tests: &[String], options: &Options) -> Result<()> {
+    let Some(filter) = &options.filter else { return Ok(()) };
+    let has_tests =
+        |variant: &&Variant| options.wants_mesh_tests(variant) || options.tests_of(variant, all_tests).next().is_some();
+    let names_a_proof = proofs::PROOFS.iter().any(|(name, _)| options.wants(name));
+    ensure!(
+        names_a_proof || variants.iter().any(has_tests),
+        "no test of these variants has {filter:?} in its name; those that are not [Conformance] need --long"
+    );
+    Ok(())
+}
+
+fn try_variant(
+    variant: &Variant,
+    all_tests: &[String],
+    options: &Options,
+    results: &mut Results,
+    print: &dyn Fn(&str),
+) -> Result<()> {
+    let mut due = e2e::due(options.tests_of(variant, all_tests).cloned(), results)?;
     let proofs: Vec<_> = proofs::PROOFS.iter().filter(|(name, _)| !results.has_passed(name)).collect();
-    let is_mesh_due = variant.is_mesh() && is_wanted(&mesh::NAME.to_owned()) && !results.has_passed(mesh::NAME);
+    let is_mesh_due = options.wants_mesh_tests(variant) && !results.has_passed(mesh::NAME);
     if due.is_empty() && proofs.is_empty() && !is_mesh_due && !options.keep {
         return Ok(());
     }
@@ -153,4 +186,22 @@ fn start(variant: &Variant, options: &Options, print: &dyn Fn(&str)) -> Result<C
     let first = clusters.swap_remove(0);
     fs::write(plan.dir.join("cluster.json"), serde_json::to_vec(&(variant.name, results::version()?, &first))?)?;
     Ok(first)
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_filter_that_names_no_test_is_refused() {
+        let all_tests = ["[sig-network] DNS should provide DNS for services [Conformance]".to_owned()];
+        let check = |filter: &str| {
+            let filter = Some(filter.to_owned());
+            let options = Options { variant: Vec::new(), long: false, filter, keep: false, down: false, dir: "".into() };
+            check_choice(&VARIANTS.each_ref(), &all_tests, &options)
+        };
+        check("DNS").unwrap();
+        check(mesh::NAME).unwrap();
+        assert!(check("DSN").unwrap_err().to_string().starts_with("no test of these variants"));
+    }
 }
