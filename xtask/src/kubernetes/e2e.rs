@@ -8,7 +8,7 @@ use anyhow::Result;
 
 use super::{directory, install_nodes};
 use crate::image::{self, Image};
-use crate::{repo, setup};
+use crate::{peers, repo, setup};
 
 /// Returns the command that runs the tests on a release build, or that only removes what they have left.
 pub(crate) fn command(is_down: bool) -> Result<Command> {
@@ -38,7 +38,8 @@ fn prepare() -> Result<()> {
     Image { name: image::NAME, programs, entrypoint: &["causeway"], is_compressed: false }.write(&archive)?;
     // Results count for as long as this stays the same.
     let mut version = DefaultHasher::new();
-    for file in repo::files(&repo::root().join("deploy/helm"))?.iter().chain([&archive]) {
+    let tests = [repo::target().join("debug/testbed"), peers::binary("e2e.test"), peers::binary("mcs-conformance.test")];
+    for file in repo::files(&repo::root().join("deploy/helm"))?.iter().chain([&archive]).chain(&tests) {
         fs::read(file)?.hash(&mut version);
     }
     Ok(fs::write(directory().join("images/version"), format!("{:016x}", version.finish()))?)

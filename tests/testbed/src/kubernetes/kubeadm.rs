@@ -4,8 +4,8 @@
 //!   router, where kubectl, Helm and the tests run ── a network that drops foreign sources ─┬─ east-1: control plane
 //!                                                                                          └─ east-2, east-3
 //! ```
-//! For each variant a new cluster is made. Results are kept for as long as image and chart stay the same, so a run that
-//! was interrupted goes on where it was.
+//! For each variant a new cluster is made. Results are kept for as long as image, chart and tests stay the same, so a run
+//! that was interrupted goes on where it was.
 
 mod cluster;
 mod config;

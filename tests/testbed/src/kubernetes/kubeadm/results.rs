@@ -36,7 +36,7 @@ pub(super) struct Results {
     outcomes: BTreeMap<String, Outcome>,
 }
 
-/// A digest of the image and the chart, which `cargo xtask` writes.
+/// A digest of the image, the chart and the tests, which `cargo xtask` writes.
 pub(super) fn version() -> Result<String> {
     fs::read_to_string(target()?.join("kubernetes/images/version")).context("`cargo xtask test --e2e` makes the images")
 }
