@@ -38,7 +38,8 @@ fn prepare() -> Result<()> {
     Image { name: image::NAME, programs, entrypoint: &["causeway"], is_compressed: false }.write(&archive)?;
     // Results count for as long as this stays the same.
     let mut version = DefaultHasher::new();
-    let tests = [repo::target().join("debug/testbed"), peers::binary("e2e.test"), peers::binary("mcs-conformance.test")];
+    let tests =
+        [repo::target().join("debug/testbed"), peers::binary("e2e.test"), peers::binary("mcs-conformance.test")];
     for file in repo::files(&repo::root().join("deploy/helm"))?.iter().chain([&archive]).chain(&tests) {
         fs::read(file)?.hash(&mut version);
     }

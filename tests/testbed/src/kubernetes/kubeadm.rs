@@ -197,7 +197,8 @@ mod tests {
         let all_tests = ["[sig-network] DNS should provide DNS for services [Conformance]".to_owned()];
         let check = |filter: &str| {
             let filter = Some(filter.to_owned());
-            let options = Options { variant: Vec::new(), long: false, filter, keep: false, down: false, dir: "".into() };
+            let options =
+                Options { variant: Vec::new(), long: false, filter, keep: false, down: false, dir: "".into() };
             check_choice(&VARIANTS.each_ref(), &all_tests, &options)
         };
         check("DNS").unwrap();
