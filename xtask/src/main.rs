@@ -66,7 +66,18 @@ enum Command {
 }
 
 fn main() -> ExitCode {
-    let result = match Args::parse().command {
+    match run(Args::parse().command) {
+        Ok(()) => ExitCode::SUCCESS,
+        Err(error) => {
+            eprintln!("error: {error:#}");
+            ExitCode::FAILURE
+        }
+    }
+}
+
+fn run(command: Command) -> anyhow::Result<()> {
+    repo::check_checkout()?;
+    match command {
         Command::Setup => setup::run(Purpose::Test),
         Command::Ebpf => setup::build_ebpf(),
         Command::Web => web::build(),
@@ -80,12 +91,5 @@ fn main() -> ExitCode {
         Command::Codegen => codegen::write(),
         Command::Tidy(args) => tidy::run(&args),
         Command::Peers => peers::build().map(drop),
-    };
-    match result {
-        Ok(()) => ExitCode::SUCCESS,
-        Err(error) => {
-            eprintln!("error: {error:#}");
-            ExitCode::FAILURE
-        }
     }
 }

@@ -3,11 +3,29 @@
 use std::path::{Path, PathBuf};
 use std::process::Command;
 
-use anyhow::{Context, Result, bail};
+use anyhow::{Context, Result, bail, ensure};
 
 /// The workspace root: the parent of this crate's folder.
 pub(crate) fn root() -> &'static Path {
     Path::new(env!("CARGO_MANIFEST_DIR")).parent().expect("xtask lies in the workspace root")
+}
+
+/// Fails if cargo has started a build of xtask from another checkout. It builds nothing anew when only the folder has
+/// changed, and xtask and the tests would work on the files of the folder in which they were compiled.
+pub(crate) fn check_checkout() -> Result<()> {
+    let is_started_by_cargo = std::env::var("CARGO_PKG_NAME").is_ok_and(|name| name == env!("CARGO_PKG_NAME"));
+    let crate_folder = std::env::var_os("CARGO_MANIFEST_DIR").filter(|_| is_started_by_cargo).map(PathBuf::from);
+    crate_folder.as_deref().and_then(Path::parent).map_or(Ok(()), check_is_root)
+}
+
+fn check_is_root(checkout: &Path) -> Result<()> {
+    ensure!(
+        checkout.canonicalize().ok() == root().canonicalize().ok(),
+        "the build directory has the crates of {}, not of {}: run `cargo clean --workspace`, which keeps the dependencies",
+        root().display(),
+        checkout.display()
+    );
+    Ok(())
 }
 
 /// The build directory, as cargo sees it.
@@ -161,4 +179,18 @@ pub(crate) fn files(dir: &Path) -> Result<Vec<PathBuf>> {
     }
     found.sort();
     Ok(found)
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_build_of_another_checkout_is_refused_and_a_link_to_this_one_is_not() {
+        let other = tempfile::tempdir().unwrap();
+        assert!(check_is_root(other.path()).unwrap_err().to_string().contains("cargo clean --workspace"));
+        let link = other.path().join("link");
+        std::os::unix::fs::symlink(root(), &link).unwrap();
+        check_is_root(&link).unwrap();
+    }
 }
