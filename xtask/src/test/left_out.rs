@@ -80,8 +80,10 @@ fn scan(file: &str, text: &str) -> Findings {
             is_in_doc_code = !is_in_doc_code;
         } else if !is_in_doc_code && begins_indented_doc_code(&lines[..=index]) {
             findings.complaints.push(format!("{place}: doc tests are not run: make it a test, or fence it as `text`"));
-        } else if is_conditional_test(&lines[..=index]) {
-            findings.complaints.push(format!("{place}: #[cfg] may remove this test unseen: let it print SKIP instead"));
+        } else if makes_tests_conditional(&lines, index) {
+            findings
+                .complaints
+                .push(format!("{place}: #[cfg] may remove tests unseen: let a test that cannot run print SKIP"));
         } else if line.starts_with("#[ignore") || (line.starts_with("#[cfg_attr(") && line.contains("ignore")) {
             match ignored_test(line, &lines[index..]) {
                 Ok(addition) => findings.added_by_long.extend(addition.map(|test| format!("{file}: {test}"))),
@@ -107,10 +109,22 @@ fn begins_indented_doc_code(lines: &[&str]) -> bool {
     ["///", "//!"].iter().any(|start| above == start && line.starts_with(&format!("{start}     ")))
 }
 
-/// Whether the last of these lines begins a test that is only compiled under a condition.
-fn is_conditional_test(lines: &[&str]) -> bool {
-    let attributes = attributes_of_test(lines);
-    attributes.iter().any(|line| line.starts_with("#[cfg(") && *line != "#[cfg(test)]")
+/// Whether this line puts a condition on a file, a module or a test. A module's tests may be in any file below it.
+fn makes_tests_conditional(lines: &[&str], index: usize) -> bool {
+    let line = lines[index];
+    if line.ends_with("[cfg(test)]") || !(line.starts_with("#[cfg(") || line.starts_with("#![cfg(")) {
+        return false;
+    }
+    let item = (index..lines.len()).find(|&at| !precedes_an_item(lines[at]));
+    let may_have_tests = |item: usize| {
+        lines[item].split_whitespace().any(|word| word == "mod") || !attributes_of_test(&lines[..=item]).is_empty()
+    };
+    let has_more_lines = !line.ends_with(']');
+    line.starts_with("#!") || has_more_lines || item.is_some_and(may_have_tests)
+}
+
+fn precedes_an_item(line: &str) -> bool {
+    line.is_empty() || line.starts_with("#[") || line.starts_with("//")
 }
 
 /// Whether the last of these lines begins a test or a module that only `--guest` would run, and that it does not find.
@@ -125,7 +139,7 @@ fn is_lost_guest_test(file: &str, lines: &[&str]) -> bool {
 /// None unless the last of these lines begins a test.
 fn attributes_of_test<'a>(lines: &[&'a str]) -> Vec<&'a str> {
     let Some((line, above)) = lines.split_last() else { return Vec::new() };
-    let attributes: Vec<&str> = above.iter().rev().copied().take_while(|line| line.starts_with("#[")).collect();
+    let attributes: Vec<&str> = above.iter().rev().copied().take_while(|line| precedes_an_item(line)).collect();
     let is_test = line.contains("fn ") && attributes.iter().copied().any(is_test_attribute);
     if is_test { attributes } else { Vec::new() }
 }
@@ -204,7 +218,11 @@ mod tests {
             ("#[test]\nfn in_guest_a() {", "only tests of tests/it/"),
             ("if var_os(\"CAUSEWAY_TEST_LONG\").is_some() {", "say in the line above"),
             ("mod in_guest_a;", "only tests of tests/it/"),
-            ("#[cfg(feature = \"off\")]\n#[test]\nfn a() {", "may remove this test"),
+            ("#[cfg(feature = \"off\")]\n#[test]\nfn a() {", "may remove tests"),
+            ("#[test]\n#[cfg(windows)]\n// Why.\nfn a() {", "may remove tests"),
+            ("#![cfg(feature = \"off\")]\nuse a::b;", "may remove tests"),
+            ("#[cfg(all(test, feature = \"off\"))]\nmod tests {", "may remove tests"),
+            ("#[cfg(debug_assertions)]\npub(crate) mod checks;", "may remove tests"),
             ("/// An example:\n///\n///     assert!(true);", "doc tests are not run"),
             ("/// ```\n/// assert!(true);\n/// ```", "doc tests are not run"),
         ] {
