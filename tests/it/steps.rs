@@ -113,7 +113,7 @@ impl<'a, S> Steps<'a, S> {
                 say(step.name, "not chosen");
                 continue;
             }
-            if step.kind == Kind::Long && !choice.is_long && choice.only.is_none() {
+            if step.kind == Kind::Long && !choice.is_long && !choice.is_each_alone && choice.only.is_none() {
                 say(step.name, "ignored, needs --long");
                 continue;
             }
