@@ -102,6 +102,8 @@ impl Session<'_> {
     /// What makes this run another one than a second on the same sources.
     fn options(&self) -> String {
         let Choice { filter, job_names, variables, .. } = &self.choice;
+        // `--jobs 1` is how a failed job is tried again.
+        let variables: Vec<_> = variables.iter().filter(|(name, _)| *name != "RUST_TEST_THREADS").collect();
         format!("{filter:?} {job_names:?} {variables:?} {}", self.is_recording)
     }
 
