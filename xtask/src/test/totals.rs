@@ -52,7 +52,7 @@ impl Totals {
                 self.skips.push(skip.to_owned());
             } else if let Some(wait) = line.strip_prefix("LATE ") {
                 self.late.push(format!("{test}: {wait}"));
-            } else if let Some((step, outcome)) = line.strip_prefix("step ").and_then(|rest| rest.split_once(" ... ")) {
+            } else if let Some((step, outcome)) = step_in(line) {
                 self.steps += usize::from(outcome.starts_with("ok"));
                 self.left_out
                     .extend(outcome.strip_prefix("ignored").map(|why| format!("step {step:?} of {test}{why}")));
@@ -132,6 +132,13 @@ fn failure(ended: &Ended) -> Option<String> {
 fn skip_in(line: &str) -> Option<&str> {
     let start = if line.starts_with("SKIP") { 0 } else { line.find("SKIP ")? };
     Some(&line[start..])
+}
+
+/// The name and the outcome of a step, which may follow what the step has printed without a newline.
+fn step_in(line: &str) -> Option<(&str, &str)> {
+    let (before, outcome) = line.rsplit_once(" ... ")?;
+    let (_, name) = before.split_once("step ").filter(|_| !line.starts_with("test "))?;
+    Some((name, outcome))
 }
 
 /// The number before a word in the last line such as `test result: ok. 3 passed; 0 failed`.
@@ -236,5 +243,6 @@ mod tests {
         let error = totals(1, &[(0, &["step refusals ... not chosen", ONE_PASSED])]).check_step("refusal").unwrap_err();
         assert!(error.to_string().ends_with("their steps are: refusals"), "{error}");
         totals(1, &[(0, &["step refusals ... ok, 1.0 s", ONE_PASSED])]).check_step("refusals").unwrap();
+        totals(1, &[(0, &["waiting...step refusals ... ok, 1.0 s", ONE_PASSED])]).check_step("refusals").unwrap();
     }
 }
