@@ -223,7 +223,7 @@ mod tests {
         check("A", Choice::default(), &["A"]);
         check("", Choice { only: Some("c".to_owned()), ..Choice::default() }, &["A", "Ac"]);
         check("", Choice { only: Some("other".to_owned()), ..Choice::default() }, &[]);
-        check("", Choice { is_each_alone: true, ..Choice::default() }, &["A", "Ab", "A", "Ad"]);
+        check("", Choice { is_each_alone: true, ..Choice::default() }, &["A", "Ab", "A", "Ac", "A", "Ad"]);
     }
 
     #[test]
