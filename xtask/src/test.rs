@@ -8,6 +8,7 @@
 mod accounts;
 mod binaries;
 mod calibration;
+mod census;
 mod costs;
 mod guest;
 mod jobs;

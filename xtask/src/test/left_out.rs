@@ -73,13 +73,15 @@ fn scan(file: &str, text: &str) -> Findings {
     for (index, line) in lines.iter().enumerate() {
         let place = format!("{file}:{}", index + 1);
         let doc = line.strip_prefix("///").or_else(|| line.strip_prefix("//!"));
-        if let Some(language) = doc.and_then(|doc| doc.trim().strip_prefix("```")) {
+        if let Some(language) = doc.and_then(|doc| doc.trim().strip_prefix("```").or(doc.trim().strip_prefix("~~~"))) {
             if !is_in_doc_code && language != "text" {
                 findings.complaints.push(format!("{place}: doc tests are not run: make it a test, or mark it `text`"));
             }
             is_in_doc_code = !is_in_doc_code;
         } else if !is_in_doc_code && begins_indented_doc_code(&lines[..=index]) {
             findings.complaints.push(format!("{place}: doc tests are not run: make it a test, or fence it as `text`"));
+        } else if line.starts_with("/**") || line.starts_with("/*!") {
+            findings.complaints.push(format!("{place}: a doc test in a block comment would not run: write ///"));
         } else if makes_tests_conditional(&lines, index) {
             findings
                 .complaints
@@ -109,7 +111,7 @@ fn begins_indented_doc_code(lines: &[&str]) -> bool {
     ["///", "//!"].iter().any(|start| above == start && line.starts_with(&format!("{start}     ")))
 }
 
-/// Whether this line puts a condition on a file, a module or a test. A module's tests may be in any file below it.
+/// Whether this line puts a condition on a file, a module, a block of a macro or a test. A module's tests may be in any file below it.
 fn makes_tests_conditional(lines: &[&str], index: usize) -> bool {
     let line = lines[index];
     if line.ends_with("[cfg(test)]") || !(line.starts_with("#[cfg(") || line.starts_with("#![cfg(")) {
@@ -117,7 +119,8 @@ fn makes_tests_conditional(lines: &[&str], index: usize) -> bool {
     }
     let item = (index..lines.len()).find(|&at| !precedes_an_item(lines[at]));
     let may_have_tests = |item: usize| {
-        lines[item].split_whitespace().any(|word| word == "mod") || !attributes_of_test(&lines[..=item]).is_empty()
+        let is_container = |word: &str| word == "mod" || word.ends_with('!');
+        lines[item].split_whitespace().any(is_container) || !attributes_of_test(&lines[..=item]).is_empty()
     };
     let has_more_lines = !line.ends_with(']');
     line.starts_with("#!") || has_more_lines || item.is_some_and(may_have_tests)
@@ -166,7 +169,7 @@ fn ignored_test(attribute: &str, following: &[&str]) -> Result<Option<String>, &
     }
 }
 
-fn is_test_attribute(line: &str) -> bool {
+pub(super) fn is_test_attribute(line: &str) -> bool {
     let line = line.trim();
     line == "#[test]" || line.starts_with("#[tokio::test")
 }
@@ -217,6 +220,9 @@ mod tests {
             ("#[test]\n#[ignore = \"needs --guest: ESP\"]\nfn in_guest_a() {", "only tests of tests/it/"),
             ("#[test]\nfn in_guest_a() {", "only tests of tests/it/"),
             ("if var_os(\"CAUSEWAY_TEST_LONG\").is_some() {", "say in the line above"),
+            ("#[cfg(windows)]\nproptest! {", "may remove tests"),
+            ("/// ~~~\n/// assert!(true);\n/// ~~~", "doc tests are not run"),
+            ("/** An example:", "write ///"),
             ("mod in_guest_a;", "only tests of tests/it/"),
             ("#[cfg(feature = \"off\")]\n#[test]\nfn a() {", "may remove tests"),
             ("#[test]\n#[cfg(windows)]\n// Why.\nfn a() {", "may remove tests"),

@@ -15,7 +15,7 @@ use super::pool::Pool;
 use super::progress::Progress;
 use super::schedule::Room;
 use super::totals::Totals;
-use super::warmth;
+use super::{census, warmth};
 use crate::{kubernetes, peers, repo, setup, web};
 
 /// Each job may have a mesh of a dozen processes, so memory sets a limit too.
@@ -90,6 +90,7 @@ impl Session<'_> {
         ensure!(!self.wants_steps || totals.has_steps(), "the chosen tests have no steps");
         if !self.is_about_steps() {
             check_needs(&built)?;
+            census::check(repo::root(), &built)?;
         }
         accounts.check(self.choice.suite.filter(|suite| is_whole && *suite != Suite::Long))?;
         progress.map_or(Ok(()), Progress::forget)
