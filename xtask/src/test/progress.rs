@@ -75,9 +75,17 @@ impl Progress {
 
 /// The variables that change what is built or tested, such as a profile or a seed.
 fn settings(variables: impl Iterator<Item = (OsString, OsString)>) -> BTreeMap<OsString, OsString> {
-    let starts = ["CAUSEWAY_", "CARGO_PROFILE_", "CARGO_BUILD_", "RUSTC", "UPDATE_EXPECT"];
-    let counts = |name: &str| name.ends_with("RUSTFLAGS") || starts.iter().any(|start| name.starts_with(start));
+    let is_for_builds = |name: &str| {
+        name.ends_with("RUSTFLAGS")
+            || ["CARGO_PROFILE_", "CARGO_BUILD_", "RUSTC"].iter().any(|start| name.starts_with(start))
+    };
+    let counts = |name: &str| is_for_builds(name) || is_read_by_tests(name);
     variables.filter(|(name, _)| counts(&name.to_string_lossy())).collect()
+}
+
+/// Such variables shorten tests, or let them rewrite what they expect.
+pub(super) fn is_read_by_tests(variable: &str) -> bool {
+    ["CAUSEWAY_", "PROPTEST_", "UPDATE_EXPECT"].iter().any(|start| variable.starts_with(start))
 }
 
 fn sources(root: &Path) -> Result<BTreeMap<PathBuf, SystemTime>> {
@@ -116,7 +124,13 @@ mod tests {
     #[test]
     fn another_profile_is_another_run_and_another_terminal_is_not() {
         let counts = |name: &str| !settings([(name.into(), "1".into())].into_iter()).is_empty();
-        for name in ["CARGO_PROFILE_DEV_DEBUG_ASSERTIONS", "RUSTFLAGS", "CARGO_ENCODED_RUSTFLAGS", "CAUSEWAY_SEED"] {
+        for name in [
+            "CARGO_PROFILE_DEV_DEBUG_ASSERTIONS",
+            "RUSTFLAGS",
+            "CARGO_ENCODED_RUSTFLAGS",
+            "CAUSEWAY_SEED",
+            "PROPTEST_CASES",
+        ] {
             assert!(counts(name), "{name}");
         }
         assert!(!counts("SSH_TTY") && !counts("RUST_BACKTRACE"));

@@ -12,7 +12,7 @@ use super::costs::Suite;
 use super::jobs::{Choice, Job};
 use super::needs::{self, Need};
 use super::pool::Pool;
-use super::progress::Progress;
+use super::progress::{self, Progress};
 use super::schedule::Room;
 use super::totals::Totals;
 use super::{census, warmth};
@@ -172,10 +172,10 @@ impl Session<'_> {
     }
 }
 
-/// Such variables shorten tests, or let them rewrite what they expect. Their values may be secrets.
+/// Names only, because the values may be secrets.
 fn print_inherited() {
     let names = std::env::vars_os().map(|(name, _)| name.to_string_lossy().into_owned());
-    for name in names.filter(|name| name.starts_with("CAUSEWAY_") || name == "UPDATE_EXPECT") {
+    for name in names.filter(|name| progress::is_read_by_tests(name)) {
         println!("the environment sets {name}, which may change what the tests prove");
     }
 }
