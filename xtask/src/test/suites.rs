@@ -47,7 +47,8 @@ fn resume(progress: &Progress, mut run: impl FnMut(&[&str]) -> Result<()>) -> Re
     let mut failed = Vec::new();
     for (name, arguments) in SUITES {
         let started = Instant::now();
-        let earlier = progress.passed(name);
+        // `tidy` also judges the table of costs, whose changes leave the progress as it is.
+        let earlier = progress.passed(name).filter(|_| name != "tidy");
         let has_passed = earlier.is_some() || run(arguments).is_ok();
         let seconds = earlier.unwrap_or_else(|| started.elapsed().as_secs().to_string());
         if has_passed {
@@ -66,7 +67,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_second_run_repeats_only_what_has_failed() {
+    fn a_second_run_repeats_only_tidy_and_what_has_failed() {
         let folder = tempfile::tempdir().unwrap();
         let sources = tempfile::tempdir().unwrap();
         let progress = Progress::below(folder.path(), sources.path(), "all").unwrap();
@@ -81,6 +82,6 @@ mod tests {
             Ok(())
         };
         resume(&progress, note).unwrap();
-        assert_eq!(ran, ["mutants"]);
+        assert_eq!(ran, ["tidy", "mutants"]);
     }
 }
