@@ -111,7 +111,8 @@ fn begins_indented_doc_code(lines: &[&str]) -> bool {
     ["///", "//!"].iter().any(|start| above == start && line.starts_with(&format!("{start}     ")))
 }
 
-/// Whether this line puts a condition on a file, a module, a block of a macro or a test. A module's tests may be in any file below it.
+/// Whether this line puts a condition on a file, a test, or a block that may have tests. The tests of a module in another
+/// file are left to [`census`](super::census).
 fn makes_tests_conditional(lines: &[&str], index: usize) -> bool {
     let line = lines[index];
     if line.ends_with("[cfg(test)]") || !(line.starts_with("#[cfg(") || line.starts_with("#![cfg(")) {
@@ -119,7 +120,7 @@ fn makes_tests_conditional(lines: &[&str], index: usize) -> bool {
     }
     let item = (index..lines.len()).find(|&at| !precedes_an_item(lines[at]));
     let may_have_tests = |item: usize| {
-        let is_container = |word: &str| word == "mod" || word.ends_with('!');
+        let is_container = |word: &str| (word == "mod" && !lines[item].ends_with(';')) || word.ends_with('!');
         lines[item].split_whitespace().any(is_container) || !attributes_of_test(&lines[..=item]).is_empty()
     };
     let has_more_lines = !line.ends_with(']');
@@ -171,7 +172,7 @@ fn ignored_test(attribute: &str, following: &[&str]) -> Result<Option<String>, &
 
 pub(super) fn is_test_attribute(line: &str) -> bool {
     let line = line.trim();
-    line == "#[test]" || line.starts_with("#[tokio::test")
+    line.starts_with("#[test]") || line.starts_with("#[tokio::test")
 }
 
 /// Whether the file belongs to a target that `cargo test` builds: the one whose root file is nearest above it.
@@ -225,10 +226,10 @@ mod tests {
             ("/** An example:", "write ///"),
             ("mod in_guest_a;", "only tests of tests/it/"),
             ("#[cfg(feature = \"off\")]\n#[test]\nfn a() {", "may remove tests"),
-            ("#[test]\n#[cfg(windows)]\n// Why.\nfn a() {", "may remove tests"),
+            ("#[test] // Why.\n#[cfg(windows)]\n// Why.\nfn a() {", "may remove tests"),
             ("#![cfg(feature = \"off\")]\nuse a::b;", "may remove tests"),
             ("#[cfg(all(test, feature = \"off\"))]\nmod tests {", "may remove tests"),
-            ("#[cfg(debug_assertions)]\npub(crate) mod checks;", "may remove tests"),
+            ("#[cfg(debug_assertions)]\npub(crate) mod checks {", "may remove tests"),
             ("/// An example:\n///\n///     assert!(true);", "doc tests are not run"),
             ("/// ```\n/// assert!(true);\n/// ```", "doc tests are not run"),
         ] {
