@@ -5,6 +5,7 @@ use std::collections::BTreeMap;
 use std::ffi::OsString;
 use std::fs;
 use std::hash::{DefaultHasher, Hash, Hasher};
+use std::os::unix::fs::MetadataExt;
 use std::path::{Path, PathBuf};
 use std::process::Command;
 use std::time::SystemTime;
@@ -17,8 +18,14 @@ pub(super) struct Progress {
     /// It has a file for each thing that has passed.
     folder: PathBuf,
     root: PathBuf,
-    /// When each source had been changed last, as the run began.
-    sources: BTreeMap<PathBuf, SystemTime>,
+    /// As the run began.
+    sources: BTreeMap<PathBuf, Stamp>,
+}
+
+#[derive(PartialEq)]
+struct Stamp {
+    changed: SystemTime,
+    mode: u32,
 }
 
 impl Progress {
@@ -33,9 +40,9 @@ impl Progress {
         let sources = sources(root)?;
         let mut hasher = DefaultHasher::new();
         options.hash(&mut hasher);
-        for file in sources.keys() {
+        for (file, stamp) in &sources {
             fs::read(file).with_context(|| format!("read {}", file.display()))?.hash(&mut hasher);
-            file.hash(&mut hasher);
+            (file, stamp.mode).hash(&mut hasher);
         }
         let folder = folder.join(format!("{:016x}", hasher.finish()));
         fs::create_dir_all(&folder).with_context(|| format!("create {}", folder.display()))?;
@@ -88,14 +95,14 @@ pub(super) fn is_read_by_tests(variable: &str) -> bool {
     ["CAUSEWAY_", "PROPTEST_", "UPDATE_EXPECT"].iter().any(|start| variable.starts_with(start))
 }
 
-fn sources(root: &Path) -> Result<BTreeMap<PathBuf, SystemTime>> {
+fn sources(root: &Path) -> Result<BTreeMap<PathBuf, Stamp>> {
     let files = repo::files(root)?.into_iter().filter(|file| !is_output(root, file));
-    let with_time = |file: PathBuf| {
+    let with_stamp = |file: PathBuf| {
         // An editor's lock is a link to nothing.
-        let changed = fs::metadata(&file).and_then(|metadata| metadata.modified()).ok()?;
-        Some((file, changed))
+        let metadata = fs::metadata(&file).ok()?;
+        Some((file, Stamp { changed: metadata.modified().ok()?, mode: metadata.mode() }))
     };
-    Ok(files.filter_map(with_time).collect())
+    Ok(files.filter_map(with_stamp).collect())
 }
 
 /// Whether a run writes it: its log, the table of costs with `--record`, or a build folder with another name.
@@ -106,6 +113,8 @@ fn is_output(root: &Path, file: &Path) -> bool {
 
 #[cfg(test)]
 mod tests {
+    use std::os::unix::fs::PermissionsExt;
+
     use super::*;
 
     #[test]
@@ -117,8 +126,11 @@ mod tests {
         assert_eq!(open("etcd").passed("kvstore/server (test edge)").unwrap(), "3 passed");
         assert_eq!(open("etcd").passed("another job"), None);
         assert_eq!(open("embedded").passed("kvstore/server (test edge)"), None);
-        fs::write(sources.path().join("new.rs"), "").unwrap();
+        let script = fs::File::create(sources.path().join("new.sh")).unwrap();
         assert_eq!(open("etcd").passed("kvstore/server (test edge)"), None);
+        open("etcd").note_passed("hosts", "").unwrap();
+        script.set_permissions(fs::Permissions::from_mode(0o755)).unwrap();
+        assert_eq!(open("etcd").passed("hosts"), None);
     }
 
     #[test]
