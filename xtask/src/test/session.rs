@@ -88,11 +88,12 @@ impl Session<'_> {
         totals.check(|skip| self.is_quick || (may_lack_go && skip.ends_with("with Go)")))?;
         self.step.map_or(Ok(()), |step| totals.check_step(step))?;
         ensure!(!self.wants_steps || totals.has_steps(), "the chosen tests have no steps");
+        // Such a run builds only some of the tests, and runs them in another form than their rows describe.
         if !self.is_about_steps() {
             check_needs(&built)?;
             census::check(repo::root(), &built)?;
+            accounts.check(self.choice.suite.filter(|suite| is_whole && *suite != Suite::Long))?;
         }
-        accounts.check(self.choice.suite.filter(|suite| is_whole && *suite != Suite::Long))?;
         progress.map_or(Ok(()), Progress::forget)
     }
 
