@@ -135,7 +135,8 @@ impl<'a, S> Steps<'a, S> {
                     scene = is_kept.then_some(used);
                 }
                 Err(error) => {
-                    say(step.name, "FAILED");
+                    // The test may die or hang before it reports its failures.
+                    say(step.name, &format!("FAILED\n  {error:#}"));
                     is_stuck |= step.kind == Kind::Stage;
                     failures.push((step.name, error));
                 }
