@@ -160,7 +160,7 @@ pub(crate) fn is_root() -> bool {
     std::fs::metadata("/proc/self").is_ok_and(|meta| meta.uid() == 0)
 }
 
-/// Every file below `dir`, sorted by path, without build output and version control.
+/// Every file below `dir`, sorted by path, without build output, version control and nested checkouts.
 pub(crate) fn files(dir: &Path) -> Result<Vec<PathBuf>> {
     let mut found = Vec::new();
     let mut pending = vec![dir.to_path_buf()];
@@ -169,7 +169,7 @@ pub(crate) fn files(dir: &Path) -> Result<Vec<PathBuf>> {
             let path = entry?.path();
             let name = path.file_name().unwrap_or_default();
             if path.is_dir() {
-                if name != "target" && name != ".git" && name != "node_modules" {
+                if name != "target" && name != ".git" && name != "node_modules" && !path.join(".git").exists() {
                     pending.push(path);
                 }
             } else {
