@@ -97,7 +97,7 @@ impl Choice<'_> {
         for inherited in ["CAUSEWAY_TEST_QUICK", "CAUSEWAY_TEST_LONG", "CAUSEWAY_TEST_STEP", "RUST_TEST_NOCAPTURE"] {
             command.env_remove(inherited);
         }
-        command.envs(self.variables.clone());
+        command.env("CARGO_MANIFEST_DIR", &binary.folder).envs(self.variables.clone());
         Some(Job { name, suite, command, tests: chosen.len(), needs, is_alone })
     }
 }
