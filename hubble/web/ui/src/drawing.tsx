@@ -3,7 +3,7 @@
 
 import { isDenied, type Service } from "./api";
 import { type Arrow, type Card, place } from "./graph";
-import { CARD, type Point } from "./shapes";
+import { CARD, type Point, type Route } from "./shapes";
 import { counted, cut, signOf } from "./words";
 
 const KINDS: Record<Service["kind"], string> = {
@@ -71,7 +71,7 @@ export function CardShape({ card, at, look, hasText, isStop, select, focus, move
 
 interface ArrowProps {
   arrow: Arrow;
-  route: { path: string; label?: Point } | undefined;
+  route: Route | undefined;
   isNear: boolean;
   select(): void;
 }

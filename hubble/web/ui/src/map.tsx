@@ -5,7 +5,7 @@ import { ArrowHeads, ArrowShape, CardShape } from "./drawing";
 import type { Filters } from "./filters";
 import type { Graph } from "./graph";
 import type { Selection } from "./panel";
-import { usePlacement } from "./placement";
+import { routeOf, usePlacement } from "./placement";
 import { type Box, CARD, type Placement } from "./shapes";
 import { Viewport } from "./viewport";
 import { counted, cut, number } from "./words";
@@ -89,7 +89,7 @@ export function ServiceMap({ graph, filters, clusters, selection, select }: Prop
                 <ArrowShape
                   key={arrow.id}
                   arrow={arrow}
-                  route={placement.arrows.get(arrow.id)}
+                  route={routeOf(placement, arrow)}
                   isNear={near.has(arrow)}
                   select={() => select({ kind: "arrow", id: arrow.id })}
                 />
@@ -116,7 +116,7 @@ export function ServiceMap({ graph, filters, clusters, selection, select }: Prop
               drawn
                 .filter((arrow) => near.has(arrow))
                 .map((arrow) => (
-                  <path key={arrow.id} class={`over ${arrow.verdict}`} d={placement.arrows.get(arrow.id)?.path} />
+                  <path key={arrow.id} class={`over ${arrow.verdict}`} d={routeOf(placement, arrow)?.path} />
                 ))}
           </>
         )}
