@@ -29,7 +29,7 @@ const ANY: PortProto = PortProto::new(0, Protocol::Any);
 const DIRECTIONS: [Direction; 2] = [Direction::Ingress, Direction::Egress];
 
 /// The seed of its flow, and the action, the frame and the mark that a packet has left a program with.
-type Outcome = (u64, u32, Vec<u8>, u32);
+type Outcome = (u64, u32, Box<[u8]>, u32);
 
 struct Script<'a> {
     node: &'a mut Node,
@@ -60,7 +60,7 @@ struct Flow {
 fn no_cached_decision_outlives_what_it_was_derived_from() {
     // --long: 30,000 flows through random changes instead of 600.
     let flows = if emulated() { 60 } else { std::env::var_os("CAUSEWAY_TEST_LONG").map_or(600, |_| 30_000) };
-    let [without, with, tiny] = [0, Config::FLOW_CACHE_MAX, 4].map(|size| {
+    let outcomes_with_cache_of = |size| {
         let adjust = |config: &mut Config| {
             past_the_stack(config);
             // Nothing may depend on how fast a run is.
@@ -73,8 +73,10 @@ fn no_cached_decision_outlives_what_it_was_derived_from() {
             assert!(if size == 0 { hits == 0 } else { hits > all / 5 }, "control: {hits} hits among {all} packets");
         });
         outcomes
-    });
-    for cached in [with, tiny] {
+    };
+    let without = outcomes_with_cache_of(0);
+    for size in [Config::FLOW_CACHE_MAX, 4] {
+        let cached = outcomes_with_cache_of(size);
         cached.iter().zip(&without).for_each(|(cached, walked)| assert_eq!(cached, walked));
         assert_eq!(cached.len(), without.len());
     }
@@ -222,6 +224,7 @@ impl<'a> Script<'a> {
         } else if is_world && program == Program::LxcIn && run.action == REDIRECT {
             self.node.run(Program::NetdevOut, &run.packet, card, 0);
         }
-        self.outcomes.push((flow.seed, run.action, run.packet, run.mark));
+        // Millions are kept, and the packet's own buffer has room for 4 KiB.
+        self.outcomes.push((flow.seed, run.action, run.packet.as_slice().into(), run.mark));
     }
 }
