@@ -3,7 +3,8 @@
 use crate::{
     cards::{Cards, NODES, address, past_the_stack, tunnelled},
     fixture::{
-        CLIENT, FAMILIES, Node, REDIRECT, REMOTE, SERVER, at, emulated, on_node_with, remote_ip, tcp_port, world_ip,
+        CLIENT, DROP, FAMILIES, Node, REDIRECT, REMOTE, SERVER, at, emulated, on_node_with, remote_ip, tcp_port,
+        world_ip,
     },
     packet::{ACK, FIN, RST, SYN, frame, numbered_tcp, udp},
     services::{frontend, serve, udp_of, vip},
@@ -218,7 +219,10 @@ impl<'a> Script<'a> {
             false => (Program::LxcIn, frame(&packet(flow.peer, flow.client)), self.node.server.host_ifindex),
         };
         let mut run = self.node.run(program, &sent, device, 0);
-        if run.packet.len() > sent.len() {
+        if run.action == DROP {
+            // Nobody gets it. It is translated before the drop only if conntrack has no verdict for its flow, and a hit renews none.
+            run.packet.clear();
+        } else if run.packet.len() > sent.len() {
             // The kernel may write the MAC addresses later, and the outer header's identification is random.
             [0..12, 18..20, 24..26].into_iter().for_each(|bytes| run.packet[bytes].fill(0));
         } else if is_world && program == Program::LxcIn && run.action == REDIRECT {
