@@ -219,8 +219,9 @@ impl<'a> Script<'a> {
             false => (Program::LxcIn, frame(&packet(flow.peer, flow.client)), self.node.server.host_ifindex),
         };
         let mut run = self.node.run(program, &sent, device, 0);
-        if run.action == DROP {
-            // Nobody gets it. It is translated before the drop only if conntrack has no verdict for its flow, and a hit renews none.
+        let is_to_service = flow.service.is_some() && device == self.node.client.host_ifindex;
+        if run.action == DROP && is_to_service {
+            // Before a drop, it is translated only if conntrack's verdict is stale, and a hit in the cache renews no verdict.
             run.packet.clear();
         } else if run.packet.len() > sent.len() {
             // The kernel may write the MAC addresses later, and the outer header's identification is random.
