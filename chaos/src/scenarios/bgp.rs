@@ -69,7 +69,9 @@ pub(crate) fn link_cut(run: &mut Run) -> Result<()> {
 fn with_router(run: &mut Run, has_bfd: bool, disturb: impl FnOnce(&mut Run, &mut Scene) -> Result<()>) -> Result<()> {
     let (node, usual) = (run.node(NODE)?, run.agent(NODE)?.command_line().to_vec());
     let (mut router, mut config) = (Router::new(&mut run.demo.mesh, 1)?, String::new());
-    config += "router id 172.30.1.1; protocol device {} protocol bfd {} protocol direct { ipv4; interface \"lan\"; }
+    // As in docs/bgp.md. With BIRD's default of 5, the node must wait a whole second before it gives up a link.
+    config += "protocol bfd { interface \"*\" { multiplier 3; }; }";
+    config += "router id 172.30.1.1; protocol device {} protocol direct { ipv4; interface \"lan\"; }
                protocol kernel { persist; graceful restart; merge paths; ipv4 { export where source = RTS_BGP; }; }";
     for link in [1, 2] {
         router.link(&node.netns, link, true)?;
