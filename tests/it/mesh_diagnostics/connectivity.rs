@@ -3,6 +3,7 @@
 use std::fs;
 
 use anyhow::{Result, ensure};
+use serde_json::json;
 use testbed::{Mesh, PodSpec, Process, run, wait_until};
 
 use super::{WITHIN, block, causeway, expect, has, shell, unblock};
@@ -33,6 +34,20 @@ pub(super) fn serve(mesh: &mut Mesh, node: &str) -> Result<Process> {
     Ok(process)
 }
 
+/// An agent starts Envoy for its first rule of HTTP. A user's waits cover that, but on a busy machine those of [`TEST`] do not.
+fn start_envoy(mesh: &mut Mesh, cluster: &str, node: usize) -> Result<()> {
+    const POD: &str = "wants-envoy";
+    let manifests = mesh.manifests(cluster)?;
+    let port = json!({"ports": [{"port": "80", "protocol": "TCP"}], "rules": {"http": [{"method": "GET"}]}});
+    let spec = json!({"endpointSelector": {"matchLabels": {"app": POD}}, "ingress": [{"toPorts": [port]}]});
+    manifests.policy("demo", POD, &spec)?;
+    mesh.add_pod(cluster, node, PodSpec::new("demo", POD, POD))?;
+    let node = &mesh.cluster(cluster)?.nodes[node];
+    wait_until("Envoy is connected", WITHIN, || mesh.causeway(node, &["envoy", "status"]))?;
+    mesh.remove_pod(POD)?;
+    manifests.remove_policy("demo", POD)
+}
+
 /// What the test could leave on east-1.
 fn inventory(mesh: &Mesh) -> Result<String> {
     let files = format!("ls -A /run/netns {}; ip -o link | cut -d: -f2", mesh.cluster("east")?.manifests.display());
@@ -41,6 +56,7 @@ fn inventory(mesh: &Mesh) -> Result<String> {
 
 pub(super) fn briefly(mesh: &mut Mesh) -> Result<()> {
     mesh.add_pod("east", 0, PodSpec::new("demo", "client", "client"))?;
+    start_envoy(mesh, "east", 0)?;
     let before = inventory(mesh)?;
     expect(mesh, "connectivity test --test-namespace=demo", false, &["pod demo/client is not one of the test's"])?;
     let mut served = serve(mesh, "west-1")?;
@@ -99,6 +115,9 @@ pub(super) fn completely(mesh: &mut Mesh) -> Result<()> {
         "east-1",
         &format!("ip route add 198.19.254.0/24 via {via4}; ip route add 2001:2:0:fe::/64 via {via6}"),
     )?;
+    for (cluster, node) in [("east", 0), ("east", 1), ("west", 0)] {
+        start_envoy(mesh, cluster, node)?;
+    }
     let before = inventory(mesh)?;
     for (node, flags) in [("east-2", ""), ("west-1", " --multi-cluster=west")] {
         let mut served = serve(mesh, node)?;
