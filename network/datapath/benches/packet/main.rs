@@ -43,7 +43,8 @@ type Walk = (&'static str, Program, u32, SocketAddr, SocketAddr, u32);
 
 fn main() {
     if let Some(tree) = std::env::var_os("CAUSEWAY_BENCH_KERNEL") {
-        return print!("{}", machine::run(tree.as_ref(), "-accel tcg -icount shift=0,sleep=off -smp 1", ""));
+        let processor = "-cpu max,-cx16 -accel tcg -icount shift=0,sleep=off -smp 1";
+        return print!("{}", machine::run(tree.as_ref(), processor, ""));
     }
     if std::env::var_os("CAUSEWAY_BENCH_LARGE_NODES").is_some() {
         let release = std::env::var_os("CAUSEWAY_BENCH_RELEASE_OBJECT");
