@@ -1,10 +1,9 @@
 //! The Envoy that agents find, and the processes of it that they start.
 
 use std::ffi::OsString;
-use std::os::unix::fs::MetadataExt;
-use std::path::{Path, PathBuf};
+use std::path::PathBuf;
 
-use crate::process::find_program;
+use crate::process::{find_program, processes_of};
 
 use nix::sys::signal::{self, Signal};
 use nix::unistd::Pid;
@@ -26,18 +25,6 @@ pub(crate) fn search_path() -> OsString {
 /// The Envoys that run in a network namespace of ours. They outlive their agents.
 pub fn processes(netns: &str) -> Vec<i32> {
     processes_of("envoy", netns)
-}
-
-/// Likewise the processes of any program.
-pub(crate) fn processes_of(program: &str, netns: &str) -> Vec<i32> {
-    let inode = |path: &Path| path.metadata().ok().map(|it| (it.dev(), it.ino()));
-    let Some(ours) = inode(&Path::new(netlink::NETNS_DIR).join(netns)) else { return Vec::new() };
-    let is_meant = |folder: &PathBuf| {
-        inode(&folder.join("ns/net")) == Some(ours)
-            && std::fs::read(folder.join("comm")).is_ok_and(|name| name.trim_ascii_end() == program.as_bytes())
-    };
-    let folders = std::fs::read_dir("/proc").into_iter().flatten().flatten().map(|entry| entry.path()).filter(is_meant);
-    folders.filter_map(|folder| folder.file_name()?.to_str()?.parse().ok()).collect()
 }
 
 /// Kills those processes, and returns them.

@@ -166,9 +166,7 @@ pub fn take_down(ledger: &Ledger) -> Result<Leftovers> {
         }
     }
     for namespace in &ledger.namespaces {
-        for pid in
-            ["envoy", "wireguard-go"].into_iter().flat_map(|program| crate::envoy::processes_of(program, namespace))
-        {
+        for pid in ["envoy", "wireguard-go"].into_iter().flat_map(|program| crate::processes_of(program, namespace)) {
             kill(Pid::from_raw(pid), Signal::SIGKILL).ok();
         }
         found.namespaces += usize::from(Namespace::delete_if_exists(namespace)?);

@@ -55,6 +55,6 @@ pub use mock_clusters::{Ipcache, MockClusters};
 pub use network::{Network, namespace};
 pub use plan::{ClusterPlan, NodePlan, Plan};
 pub use pod::{Pod, PodSpec};
-pub use process::{Process, anonymous_mb, cpu_ticks, run, wait_until};
+pub use process::{Process, anonymous_mb, cpu_ticks, processes_of, run, wait_until};
 pub use store::{Store, StoreKind};
 pub use wiretap::{Heard, Wiretap};

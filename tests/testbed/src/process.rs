@@ -1,6 +1,7 @@
 //! Programs under test, as processes in a namespace.
 
 use std::fs::File;
+use std::os::unix::fs::MetadataExt;
 use std::path::{Path, PathBuf};
 use std::process::{Child, Command, Stdio};
 use std::time::Duration;
@@ -234,6 +235,18 @@ pub fn anonymous_mb(pid: i32) -> Result<f64> {
     let line = status.lines().find_map(|line| line.strip_prefix("RssAnon:")).context("it has a resident size")?;
     let kib: f64 = line.trim().trim_end_matches(" kB").trim().parse().context("it is in kB")?;
     Ok(kib * 1024.0 / 1e6)
+}
+
+/// The processes of a program that run in a network namespace of ours.
+pub fn processes_of(program: &str, netns: &str) -> Vec<i32> {
+    let inode = |path: &Path| path.metadata().ok().map(|it| (it.dev(), it.ino()));
+    let Some(ours) = inode(&Path::new(netlink::NETNS_DIR).join(netns)) else { return Vec::new() };
+    let is_meant = |folder: &PathBuf| {
+        inode(&folder.join("ns/net")) == Some(ours)
+            && std::fs::read(folder.join("comm")).is_ok_and(|name| name.trim_ascii_end() == program.as_bytes())
+    };
+    let folders = std::fs::read_dir("/proc").into_iter().flatten().flatten().map(|entry| entry.path()).filter(is_meant);
+    folders.filter_map(|folder| folder.file_name()?.to_str()?.parse().ok()).collect()
 }
 
 /// A command that will run inside a namespace. Not `ip netns exec`: that one hides bpffs.
