@@ -12,7 +12,7 @@ use std::time::Duration;
 
 use anyhow::{Context, Result, ensure};
 use serde_json::Value;
-use testbed::{Mesh, Metrics, wait_until};
+use testbed::{Mesh, Metrics, processes_of, wait_until};
 
 use self::ways::unreadable;
 use super::cluster::{Cluster, OWN_CGROUP};
@@ -68,6 +68,7 @@ fn wireguard_leaves_nothing_to_read_or_forge() {
     Steps::on(|| Method::Wireguard.cluster(&[]))
         .step("pods", |cluster| ways::between_pods_encrypted(cluster, 1500 - 95 - 50))
         .in_both_families("forged packets", ways::forged_packets_are_dropped)
+        .step("priority", the_program_goes_before_other_work)
         .step_mut("a peer that is set up as Cilium does", by_hand::wireguard)
         .destructive_step("the doctor and the connectivity test", seen::faults)
         .run();
@@ -162,6 +163,19 @@ fn through_the_tunnel(method: &Method, overhead: usize) {
     .in_both_families("unknown pods", ways::unknown_pods_get_nothing)
     .in_both_families("fragments", ways::encrypted_fragments_pass)
     .run();
+}
+
+fn the_program_goes_before_other_work(cluster: &Cluster) -> Result<()> {
+    let node = &cluster.nodes[0];
+    let programs = processes_of("wireguard-go", &node.netns);
+    let kernel_devices = node.run("ip -oneline link show type wireguard")?;
+    ensure!(!programs.is_empty() || !kernel_devices.is_empty(), "neither the kernel nor a program has a device");
+    for program in programs {
+        let threads = node.run(&format!("ps -L -o nice= -p {program}"))?;
+        let is_raised = |nice: &str| nice.parse().is_ok_and(|nice: i32| nice <= -10);
+        ensure!(threads.split_whitespace().all(is_raised), "the nice values of its threads are {threads:?}");
+    }
+    Ok(())
 }
 
 fn status(mesh: &Mesh, node: &str) -> Result<Value> {

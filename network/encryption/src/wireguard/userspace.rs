@@ -15,6 +15,7 @@ use anyhow::{Context, Result, bail, ensure};
 use data_encoding::HEXLOWER;
 use nix::mount::{MsFlags, mount};
 use nix::sched::{CloneFlags, unshare};
+use rustix::process::{getpriority_process, setpriority_process};
 
 use super::device::{Change, State};
 use super::key::{PrivateKey, PublicKey};
@@ -22,6 +23,8 @@ use super::key::{PrivateKey, PublicKey};
 /// Where these programs put their sockets. Each node has another folder mounted there, because nodes may share a machine.
 const SOCKETS: &str = "/var/run/wireguard";
 const TIMEOUT: Duration = Duration::from_secs(30);
+/// The socket of the program may hold only a few hundred packets. What arrives while it waits for a core is lost.
+const NICE: i32 = -10;
 
 pub(super) struct Program {
     socket: PathBuf,
@@ -44,6 +47,9 @@ impl Program {
             unshare(CloneFlags::CLONE_NEWNS)?;
             mount(None::<&str>, "/", None::<&str>, MsFlags::MS_REC | MsFlags::MS_SLAVE, None::<&str>)?;
             mount(Some(folder), SOCKETS, None::<&str>, MsFlags::MS_BIND, None::<&str>)?;
+            if let Err(error) = raise_priority() {
+                tracing::info!(%error, "WireGuard's program keeps the agent's priority: a higher one needs CAP_SYS_NICE");
+            }
             let log = File::create(&log)?;
             // It makes the device and the socket, leaves them to a child, and ends.
             let mut command = Command::new(program);
@@ -105,6 +111,12 @@ impl Program {
         }
         bail!("the program has ended")
     }
+}
+
+/// Raises the priority of the calling thread, which its children inherit.
+fn raise_priority() -> rustix::io::Result<()> {
+    let current = getpriority_process(None)?;
+    setpriority_process(None, current.min(NICE))
 }
 
 fn parse(lines: &[String]) -> Option<State> {
