@@ -45,12 +45,16 @@ fn all_well(mesh: &Mesh) -> Result<()> {
 fn answers(mesh: &mut Mesh) -> Result<()> {
     all_well(mesh)?;
     let (here, there) = (mesh.node("east-1")?.clone(), mesh.node("east-2")?.clone());
-    let text = mesh.causeway(&here, &["health", "status"])?;
+    // The first ping may leave before the kernel knows the way to a new node, and only the next round repeats it.
+    let text = wait_until("every probe is answered", NOTICED, || {
+        let text = mesh.causeway(&here, &["health", "status"])?;
+        ensure!(text.matches("OK, RTT=").count() == 16, "four nodes, two addresses, two questions:\n{text}");
+        Ok(text)
+    })?;
     has(
         &text,
         &["east/east-1 (localhost):", "west/west-2:", "Endpoint connectivity to 10.1.2.254:", "ICMP to stack:   OK"],
     )?;
-    ensure!(text.matches("OK, RTT=").count() == 16, "four nodes, two addresses, two questions:\n{text}");
     has(&mesh.causeway(&here, &["status", "--all-health"])?, &["west/west-1", "192.168.240.12"])?;
 
     // Udev assigns a new MAC address to a device unless the current one was set explicitly, which type 3 means.
