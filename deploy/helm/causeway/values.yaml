@@ -378,6 +378,7 @@ envoy:
   secrets: []
   prometheus:
     enabled: true
+    # If another pod of the chart has 9964, as kvstoremesh does for its metrics, Envoy takes 9968.
     port: "9964"
   extraArgs: []
   resources: {}

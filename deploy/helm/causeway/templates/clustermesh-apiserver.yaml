@@ -13,9 +13,6 @@
 {{- if .Values.clustermesh.useAPIServer }}
 {{- $server := .Values.clustermesh.apiserver }}
 {{- $port := $server.service.nodePort | default 32379 }}
-{{- if and $server.metrics.enabled .Values.prometheus.enabled (eq (int $server.metrics.port) (int .Values.prometheus.port)) }}
-  {{- fail "clustermesh.apiserver.metrics.port must differ from prometheus.port: both pods use the host's network" }}
-{{- end }}
 {{- $users := list }}
 {{- if ne $server.tls.authMode "legacy" }}
   {{- range $name, $_ := include "causeway.remoteClusters" . | fromJson }}

@@ -29,7 +29,7 @@
   "enable-k8s-networkpolicy" .Values.k8sNetworkPolicy.enabled
   "enable-l7-proxy" .Values.l7Proxy
   "external-envoy-proxy" true
-  "proxy-prometheus-port" (ternary .Values.envoy.prometheus.port "" (and .Values.l7Proxy .Values.envoy.prometheus.enabled))
+  "proxy-prometheus-port" (include "causeway.envoyMetricsPort" .)
   "policy-audit-mode" .Values.policyAuditMode
   "policy-default-local-cluster" .Values.clustermesh.policyDefaultLocalCluster
   "tofqdns-dns-reject-response-code" .Values.dnsProxy.dnsRejectResponseCode

@@ -43,8 +43,8 @@ spec:
             {{- if not (contains $flag (join " " $envoy.extraArgs)) }}{{ toYaml (list $flag $value) | nindent 12 }}{{ end }}
             {{- end }}
             {{- include "causeway.items" $envoy.extraArgs | nindent 12 }}
-          {{- if $envoy.prometheus.enabled }}
-          ports: [{name: metrics, containerPort: {{ int $envoy.prometheus.port }}}]
+          {{- with include "causeway.envoyMetricsPort" . }}
+          ports: [{name: metrics, containerPort: {{ . }}}]
           {{- end }}
           resources: {{ toJson $envoy.resources }}
           securityContext:
