@@ -65,6 +65,11 @@ tolerations:
   {{- include "causeway.items" $values.tolerations | nindent 2 }}
 {{- end }}
 
+{{/* The annotations of an object that Helm and Argo CD must not delete, as JSON. */}}
+{{- define "causeway.kept" }}
+{{- dict "helm.sh/resource-policy" "keep" "argocd.argoproj.io/sync-options" "Prune=false,Delete=false" | toJson }}
+{{- end }}
+
 {{/* Takes a name or an address. */}}
 {{- define "causeway.urlHost" }}{{ ternary (printf "[%s]" .) . (and (contains ":" .) (not (hasPrefix "[" .))) }}{{ end }}
 

@@ -17,7 +17,9 @@ metadata: {{- include "causeway.metadata" (list . "causeway-store-address") | ni
   annotations: {causeway/pinned-before: {{ quote . }}}
   {{- end }}
 ---
-{{ include "causeway.serviceAccount" (dict "root" . "name" "causeway-store") }}
+{{- /* After a rollback, pods of the store may still name this account. */}}
+{{- $kept := ternary dict (include "causeway.kept" . | fromJson) .Values.store.uninstall }}
+{{ include "causeway.serviceAccount" (dict "root" . "name" "causeway-store" "annotations" $kept) }}
 ---
 {{ include "causeway.role" (dict "root" . "kind" "ClusterRole" "name" "causeway-store") }}
 rules: [{apiGroups: [""], resources: [nodes], verbs: [get]}]

@@ -32,6 +32,8 @@ spec:
       {{- include "causeway.scheduling" (list . $place "system-node-critical") | nindent 6 }}
       {{- if $announces }}
       serviceAccountName: causeway-store
+      # Unless it is set here, the API server fills this older field, and from it restores a name that a later manifest removes.
+      serviceAccount: causeway-store
       {{- else }}
       nodeName: {{ quote $node }}
       automountServiceAccountToken: false

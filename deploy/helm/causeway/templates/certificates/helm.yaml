@@ -53,7 +53,7 @@ kind: Secret
 metadata: {{- include "causeway.metadata" (list $ .) | nindent 2 }}
   {{- if eq . "cilium-ca" }}
   # Other clusters trust this authority, so it outlives the release.
-  annotations: {helm.sh/resource-policy: keep, argocd.argoproj.io/sync-options: "Prune=false,Delete=false"}
+  annotations: {{ include "causeway.kept" $ }}
   {{- end }}
 data:
   ca.crt: {{ b64enc (get $authorities .).Cert }}
