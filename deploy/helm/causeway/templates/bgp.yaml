@@ -3,7 +3,11 @@
 {{- if and .create (not (get (include "causeway.secretCopies" $ | fromJson) .name)) }}
 apiVersion: v1
 kind: Namespace
-metadata: {name: {{ quote .name }}, labels: {app.kubernetes.io/part-of: causeway}}
+metadata:
+  name: {{ quote .name }}
+  labels: {app.kubernetes.io/part-of: causeway}
+  # Users put their own Secrets there.
+  annotations: {{ include "causeway.kept" $ }}
 {{- end }}
 {{- if .name }}
 ---

@@ -4,7 +4,11 @@
 ---
 apiVersion: v1
 kind: Namespace
-metadata: {name: {{ quote $namespace }}, labels: {app.kubernetes.io/part-of: causeway}}
+metadata:
+  name: {{ quote $namespace }}
+  labels: {app.kubernetes.io/part-of: causeway}
+  # Nothing can be installed into a namespace while it is being deleted, and that can take any time.
+  annotations: {{ include "causeway.kept" $ }}
 {{- end }}
 {{- range $account, $verbs := dict "causeway" (list "list" "watch") "causeway-operator" (list "create" "patch" "delete") }}
 ---
