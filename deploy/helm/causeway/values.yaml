@@ -1,6 +1,6 @@
 # Every value that has an effect. The names are those of Cilium's chart, except for `store`, `waive`, `prometheus.rules`,
-# `envoy.secrets` and `hubble.allowClusters`. Other values are accepted, and the notes that `helm install` prints say what
-# is lost.
+# `envoy.secrets`, `hubble.allowClusters`, `jobResources` and `encryption.wireguard.resources`. Other values are accepted, and the
+# notes that `helm install` prints say what is lost.
 
 # A value that promises protection which Causeway cannot give fails the rendering, unless it is named here: [bpf.lbSourceRangeAllTypes].
 waive: []
@@ -69,6 +69,9 @@ store:
     method: helm
   extraArgs: []
   resources: {}
+  # The container beside it that keeps its users. Default: the requests of initResources.
+  users:
+    resources: {}
 
 # kvstore, doublewrite-readkvstore, doublewrite-readcrd or crd: whether identities are CiliumIdentity objects, too.
 identityAllocationMode: kvstore
@@ -213,6 +216,8 @@ encryption:
     persistentKeepalive: 0s
     # For kernels without WireGuard: run wireguard-go in pods of its own, so that a restart of the agent interrupts nothing.
     userspaceFallback: false
+    # Of each of the two containers of such a pod. Default: the requests of initResources.
+    resources: {}
   ipsec:
     secretName: cilium-ipsec-keys
     keyFile: keys
@@ -714,6 +719,12 @@ operator:
   extraEnv: []
   extraVolumes: []
   extraVolumeMounts: []
+
+# The Job that issues certificates, with the method cronJob. Default: the requests of initResources.
+certgen:
+  resources: {}
+# Likewise the other Jobs, and the pods that clean the nodes.
+jobResources: {}
 
 tls:
   # The authority that the clusters of a mesh share: PEM in base64. Default: the Secret cilium-ca, or a new one.

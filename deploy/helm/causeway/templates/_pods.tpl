@@ -36,6 +36,11 @@ securityContext: {allowPrivilegeEscalation: false, readOnlyRootFilesystem: true,
 securityContext: {runAsNonRoot: true, runAsUser: 65532, runAsGroup: 65532, fsGroup: 65532, seccompProfile: {type: RuntimeDefault}}
 {{- end }}
 
+{{/* Takes (list $ RESOURCES), for a helper container. The limits of initResources are not taken: they may be too low for it. */}}
+{{- define "causeway.helperResources" -}}
+resources: {{ last . | default (pick (first .).Values.initResources "requests") | toJson }}
+{{- end }}
+
 {{/* Takes (list $ NAME VALUES). Processes read their options once, so a pod is replaced when they change. */}}
 {{- define "causeway.podMetadata" -}}
 {{- $ours := dict "k8s-app" (index . 1) "app.kubernetes.io/part-of" "causeway" -}}

@@ -30,6 +30,7 @@ containers:
     {{- include "causeway.unprivileged" . | nindent 4 }}
     command: [causeway, chart, create-missing, {{ quote .Release.Namespace }}, causeway-objects]
     env: {{- include "causeway.apiServerEnv" . | nindent 6 }}
+    {{- include "causeway.helperResources" (list . .Values.jobResources) | nindent 4 }}
 {{- end }}
 {{- if $objects }}
 {{- $pod := include "causeway.missingObjectsPod" . }}

@@ -98,6 +98,7 @@ spec:
           env:
             # `causeway kvstore` in this container is the user root.
             - {name: CAUSEWAY_KVSTORE_OPT, value: etcd.config=/etc/causeway/store/client.yaml}
+          {{- include "causeway.helperResources" (list . $store.users.resources) | nindent 10 }}
           volumeMounts:
             - {name: root, mountPath: /etc/causeway/store, readOnly: true}
             - {name: announced, mountPath: /etc/causeway/announced, readOnly: true}

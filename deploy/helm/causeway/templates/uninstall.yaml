@@ -47,6 +47,7 @@ spec:
             {{- end }}
           env: {{- include "causeway.apiServerEnv" . | nindent 12 }}
           securityContext: {privileged: true}
+          {{- include "causeway.helperResources" (list . .Values.jobResources) | nindent 10 }}
           volumeMounts:
             - {name: cni-conf, mountPath: /host/cni-conf}
             - {name: cni-bin, mountPath: /host/cni-bin}
@@ -58,6 +59,7 @@ spec:
         - name: done
           {{- include "causeway.unprivileged" . | nindent 10 }}
           command: [causeway, chart, pause]
+          {{- include "causeway.helperResources" (list . .Values.jobResources) | nindent 10 }}
       volumes:
         - {name: cni-conf, hostPath: {path: {{ quote $cni.confPath }}}}
         - {name: cni-bin, hostPath: {path: {{ quote $cni.binPath }}}}
@@ -82,5 +84,6 @@ spec:
         - name: wait
           {{- include "causeway.unprivileged" . | nindent 10 }}
           command: [causeway, chart, wait-for-nodes, {{ quote .Release.Namespace }}, causeway-uninstall]
+          {{- include "causeway.helperResources" (list . .Values.jobResources) | nindent 10 }}
           env: {{- include "causeway.apiServerEnv" . | nindent 12 }}
 {{- end }}

@@ -19,6 +19,7 @@ spec:
         - name: {{ . }}
           {{- include "causeway.image" $ | nindent 10 }}
           command: [causeway, chart, wireguard, causeway_{{ . }}]
+          {{- include "causeway.helperResources" (list $ $encryption.wireguard.resources) | nindent 10 }}
           securityContext:
             capabilities: {drop: [ALL], add: [NET_ADMIN]}
             allowPrivilegeEscalation: false

@@ -9,6 +9,7 @@ containers:
     {{- include "causeway.unprivileged" . | nindent 4 }}
     command: [causeway, chart, certificates, {{ quote .Release.Namespace }}, causeway-certificates]
     env: {{- include "causeway.apiServerEnv" . | nindent 6 }}
+    {{- include "causeway.helperResources" (list . .Values.certgen.resources) | nindent 4 }}
 {{- end }}
 
 {{- $requests := include "causeway.certificates" (list . "cronJob") }}

@@ -36,6 +36,7 @@ containers:
       - --cluster-domain={{ $dns.clusterDomain }}
       - --clusterset-domain={{ $dns.clustersetDomain }}
     env: {{- include "causeway.apiServerEnv" . | nindent 6 }}
+    {{- include "causeway.helperResources" (list . .Values.jobResources) | nindent 4 }}
 {{- end }}
 
 {{- if $mcs.corednsAutoConfigure.enabled }}
