@@ -692,6 +692,12 @@ hubble:
 operator:
   # Each needs a node of its own.
   replicas: 2
+  podDisruptionBudget:
+    enabled: false
+    minAvailable: ~
+    # Without either: 1.
+    maxUnavailable: ~
+    unhealthyPodEvictionPolicy: ~
   identityGCInterval: 15m
   nodeGCInterval: 5m
   removeNodeTaints: true
@@ -769,6 +775,12 @@ clustermesh:
     clusters: []
   apiserver:
     replicas: 1
+    podDisruptionBudget:
+      enabled: false
+      minAvailable: ~
+      # Without either: 1.
+      maxUnavailable: ~
+      unhealthyPodEvictionPolicy: ~
     healthPort: 9880
     service:
       type: NodePort

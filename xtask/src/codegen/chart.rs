@@ -55,7 +55,7 @@ fn schema(path: &str, value: &Value) -> Value {
         }
         (".hubble.tls.auto.method", _) => json!({"enum": ["", "helm", "cronJob", "certmanager"]}),
         // Cilium's chart has no default for these, and its users write them as texts, numbers or lists.
-        (_, Value::Null) if path.starts_with(".hubble.") => json!({}),
+        (_, Value::Null) if path.starts_with(".hubble.") || path.contains(".podDisruptionBudget.") => json!({}),
         (
             ".hubble.relay.listenPort"
             | ".hubble.metrics.port"

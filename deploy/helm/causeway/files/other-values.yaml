@@ -5,11 +5,11 @@ tuning: >-
   annotations apiRateLimit bpf.authMapMax bpf.ctAccounting bpf.distributedLRU
   bpf.events bpf.monitorFlags bpf.neighMax bpf.nodeMapMax bpf.policyStatsMapMax bpf.preallocateMaps
   bpf.tproxy bpfClockProbe ciliumEndpointSlice clustermesh.apiserver.etcdQPS clustermesh.apiserver.kvstoremesh.etcdQPS
-  clustermesh.apiserver.podDisruptionBudget clustermesh.apiserver.updateStrategy conntrackGCInterval conntrackGCMaxInterval debug.verbose
+  clustermesh.apiserver.updateStrategy conntrackGCInterval conntrackGCMaxInterval debug.verbose
   endpointRoutes envoy.affinity envoy.nodeSelector envoy.priorityClassName
   envoy.tolerations hubble.relay.pprof hubble.skipUnknownCGroupIDs
   installNoConntrackIptablesRules k8sClientExponentialBackoff k8sClientRateLimit livenessProbe minReadySeconds nat nodeinit
-  operator.podDisruptionBudget operator.pprof operator.prometheus.metricsService operator.topologySpreadConstraints
+  operator.pprof operator.prometheus.metricsService operator.topologySpreadConstraints
   operator.unmanagedPodWatcher operator.updateStrategy pmtuDiscovery pprof prometheus.metricsService
   prometheus.serviceMonitor.metricRelabelings prometheus.serviceMonitor.relabelings readinessProbe resourceQuotas serviceAccounts
   startupProbe terminationGracePeriodSeconds

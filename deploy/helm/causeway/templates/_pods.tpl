@@ -46,7 +46,9 @@ resources: {{ last . | default (pick (first .).Values.initResources "requests") 
 {{- $ours := dict "k8s-app" (index . 1) "app.kubernetes.io/part-of" "causeway" -}}
 {{- $checksum := include (print (first .).Template.BasePath "/config.yaml") (first .) | sha256sum -}}
 labels: {{ merge $ours ((last .).podLabels | default dict) | toJson }}
-annotations: {{ merge (dict "causeway/config-checksum" $checksum) ((last .).podAnnotations | default dict) | toJson }}
+{{- /* The cluster autoscaler keeps the node of a pod in kube-system unless it is told otherwise. Other clusters may know the API server by its node. */}}
+{{- $evictable := ternary dict (dict "cluster-autoscaler.kubernetes.io/safe-to-evict" "true") (ne (index . 1) "causeway-operator") }}
+annotations: {{ merge (dict "causeway/config-checksum" $checksum) ((last .).podAnnotations | default dict) $evictable | toJson }}
 {{- end }}
 
 {{/* Takes (list $ VALUES PRIORITY). All pods run before there is a pod network, so they use that of the host. */}}
@@ -95,4 +97,24 @@ readinessProbe: {httpGet: {host: 127.0.0.1, port: {{ . }}, path: /readyz}, perio
 {{/* Each replica has the ports of its node, so an old one must end before its successor can start there. */}}
 {{- define "causeway.strategy" -}}
 strategy: {type: RollingUpdate, rollingUpdate: {maxSurge: 0, maxUnavailable: 1}}
+{{- end }}
+
+{{/* The PodDisruptionBudget of a Deployment, if its values ask for one. Takes {root, name, labels, values}. */}}
+{{- define "causeway.disruptionBudget" }}
+{{- if .values.enabled }}
+---
+apiVersion: policy/v1
+kind: PodDisruptionBudget
+metadata: {{- include "causeway.metadata" (list .root .name .labels) | nindent 2 }}
+spec:
+  selector: {matchLabels: {k8s-app: {{ .name }}}}
+  {{- if kindIs "invalid" .values.minAvailable }}
+  maxUnavailable: {{ ternary 1 .values.maxUnavailable (kindIs "invalid" .values.maxUnavailable) }}
+  {{- else }}
+  minAvailable: {{ .values.minAvailable }}
+  {{- end }}
+  {{- with .values.unhealthyPodEvictionPolicy }}
+  unhealthyPodEvictionPolicy: {{ . }}
+  {{- end }}
+{{- end }}
 {{- end }}

@@ -133,4 +133,5 @@ spec:
         {{- include "causeway.storeVolume" . | nindent 8 }}
         {{- include "causeway.meshVolumes" $roles | nindent 8 }}
         {{- include "causeway.items" $server.extraVolumes | nindent 8 }}
+{{- include "causeway.disruptionBudget" (dict "root" . "name" "clustermesh-apiserver" "values" $server.podDisruptionBudget) }}
 {{- end }}

@@ -42,3 +42,4 @@ spec:
         {{- include "causeway.storeVolume" . | nindent 8 }}
         {{- include "causeway.meshVolumes" (list . "reader") | nindent 8 }}
         {{- include "causeway.items" $operator.extraVolumes | nindent 8 }}
+{{- include "causeway.disruptionBudget" (dict "root" . "name" "causeway-operator" "values" $operator.podDisruptionBudget) }}

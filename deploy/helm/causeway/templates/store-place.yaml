@@ -57,6 +57,7 @@ spec:
   template:
     metadata:
       labels: {k8s-app: causeway-store-placer, app.kubernetes.io/part-of: causeway}
+      annotations: {cluster-autoscaler.kubernetes.io/safe-to-evict: "true"}
     spec:
       {{- include "causeway.scheduling" (list . (omit .Values.operator "affinity") "system-cluster-critical") | nindent 6 }}
       {{- include "causeway.nonRoot" . | nindent 6 }}

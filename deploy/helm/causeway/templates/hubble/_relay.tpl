@@ -84,21 +84,5 @@ spec:
         - {name: {{ $role }}, secret: {secretName: {{ .secret }}, defaultMode: 0400}}
         {{- end }}
         {{- include "causeway.items" $values.extraVolumes | nindent 8 }}
-{{- $name := .name }}
-{{- with $values.podDisruptionBudget }}{{ if .enabled }}
----
-apiVersion: policy/v1
-kind: PodDisruptionBudget
-metadata: {{- include "causeway.metadata" (list $root $name $labels) | nindent 2 }}
-spec:
-  selector: {matchLabels: {k8s-app: {{ $name }}}}
-  {{- if kindIs "invalid" .minAvailable }}
-  maxUnavailable: {{ ternary 1 .maxUnavailable (kindIs "invalid" .maxUnavailable) }}
-  {{- else }}
-  minAvailable: {{ .minAvailable }}
-  {{- end }}
-  {{- with .unhealthyPodEvictionPolicy }}
-  unhealthyPodEvictionPolicy: {{ . }}
-  {{- end }}
-{{- end }}{{ end }}
+{{- include "causeway.disruptionBudget" (dict "root" $root "name" .name "labels" $labels "values" $values.podDisruptionBudget) }}
 {{- end }}
