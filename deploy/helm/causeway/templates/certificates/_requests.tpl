@@ -48,3 +48,13 @@ Its members have one more, so that no client can act as a member.
 {{- end }}
 {{- dict "ips" $ips "names" $names | toJson }}
 {{- end }}
+
+{{/* Takes (list $ OBJECT). Whether Helm counts an object of the cluster as part of this release. */}}
+{{- define "causeway.isOfRelease" }}
+{{- if eq (dig "metadata" "annotations" "meta.helm.sh/release-name" "" (last .)) (first .).Release.Name }}true{{ end }}
+{{- end }}
+
+{{/* Takes a Secret of the cluster. Whether the Job of the method cronJob has written it. */}}
+{{- define "causeway.isOfJob" }}
+{{- range dig "metadata" "ownerReferences" list . }}{{ if eq .name "causeway-certificates" }}true{{ end }}{{ end }}
+{{- end }}

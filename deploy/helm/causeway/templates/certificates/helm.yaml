@@ -21,20 +21,33 @@
     {{- $_ := set $authorities .authority (genCA .authority $days) }}
   {{- end }}
   {{- /* A Secret that somebody else has created is used, and stays theirs. */}}
-  {{- if or (not $secret) (eq (dig "metadata" "annotations" "meta.helm.sh/release-name" "" $secret) $.Release.Name) }}
+  {{- if or (not $secret) (include "causeway.isOfRelease" (list $ $secret)) }}
     {{- $ours = append $ours .authority }}
   {{- end }}
 {{- end }}
 {{- $authority := get $authorities .authority }}
 {{- $request := print .commonName " " (join "," .hosts) }}
 {{- $old := lookup "v1" "Secret" $.Release.Namespace .secret }}
+{{- $labels := dict }}
+{{- $annotations := dict "causeway/issued-for" $request }}
+{{- /* Helm refuses a Secret that the Job has made. A hook may replace it, and marks it so that the next upgrade adopts it. */}}
+{{- $isTakenOver := and (include "causeway.isOfJob" $old) (not (include "causeway.isOfRelease" (list $ $old))) }}
+{{- if $isTakenOver }}
+  {{- $labels = dict "app.kubernetes.io/managed-by" "Helm" }}
+  {{- $_ := merge $annotations (dict
+    "helm.sh/hook" "pre-install,pre-upgrade"
+    "helm.sh/hook-delete-policy" "before-hook-creation"
+    "meta.helm.sh/release-name" $.Release.Name
+    "meta.helm.sh/release-namespace" $.Release.Namespace
+  ) }}
+{{- end }}
 ---
 apiVersion: v1
 kind: Secret
 type: kubernetes.io/tls
-metadata: {{- include "causeway.metadata" (list $ .secret) | nindent 2 }}
-  annotations: {causeway/issued-for: {{ quote $request }}}
-{{- if and (eq (dig "metadata" "annotations" "causeway/issued-for" "" $old) $request) (eq (dig "data" "ca.crt" "" $old) (b64enc $authority.Cert)) }}
+metadata: {{- include "causeway.metadata" (list $ .secret $labels) | nindent 2 }}
+  annotations: {{ toJson $annotations }}
+{{- if and (not $isTakenOver) (eq (dig "metadata" "annotations" "causeway/issued-for" "" $old) $request) (eq (dig "data" "ca.crt" "" $old) (b64enc $authority.Cert)) }}
 data: {{ toJson $old.data }}
 {{- else }}
 {{- $hosts := include "causeway.hosts" .hosts | fromJson }}
