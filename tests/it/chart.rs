@@ -3,8 +3,10 @@
 mod cluster;
 mod hubble;
 mod places;
+mod ports;
 mod protection;
 mod reports;
+mod scheduling;
 
 use std::process::Command;
 

@@ -2,6 +2,7 @@
 //! with the rights that the chart gives them.
 
 mod agents;
+mod certificates;
 mod definitions;
 mod lookups;
 mod released;
@@ -41,7 +42,10 @@ fn a_release_goes_through_its_life() {
         .step("CRDs", in_cluster(definitions::cilium_can_take_them_back))
         .stage("template", in_cluster(lookups::a_rendering_without_a_cluster_is_whole))
         .stage("removal", in_cluster(removal::only_an_uninstall_cleans_and_the_authority_stays))
+        .stage("namespaces", in_cluster(removal::an_install_can_follow_an_uninstall_at_once))
+        .stage("methods", in_cluster(certificates::authorities_stay_when_the_method_changes))
         .stage("releases", in_cluster(released::an_upgrade_keeps_options_and_authorities))
+        .stage("rollback", in_cluster(released::the_store_can_start_after_a_rollback))
         .run();
 }
 

@@ -34,3 +34,20 @@ pub(super) fn an_upgrade_keeps_options_and_authorities(cluster: &Cluster) -> Res
     }
     Ok(())
 }
+
+/// The store of 0.2.0 has no service account, and today's has one.
+pub(super) fn the_store_can_start_after_a_rollback(cluster: &Cluster) -> Result<()> {
+    let api = cluster.api;
+    let store = || anyhow::Ok(api.get(&format!("{APPS}/deployments/causeway-store"))?["spec"]["template"].take());
+    for chart in crate::released::charts() {
+        api.helm(&["uninstall", "causeway", "--no-hooks"])?;
+        api.helm(&["install", "causeway", &chart.to_string_lossy()])?;
+        let before = store()?;
+        cluster.install("store.members=1")?;
+        ensure!(store()?["spec"]["serviceAccountName"] == "causeway-store");
+        api.helm(&["rollback", "causeway", "1"])?;
+        let now = store()?;
+        ensure!(now == before, "{}: the store's pod was {before}, and is {now}", chart.display());
+    }
+    Ok(())
+}

@@ -42,3 +42,12 @@ pub(super) fn only_an_uninstall_cleans_and_the_authority_stays(cluster: &Cluster
     ensure!(authority()? == before, "other clusters would refuse this one");
     Ok(())
 }
+
+/// Without controllers a deleted namespace never goes away, as while an aggregated API is down.
+pub(super) fn an_install_can_follow_an_uninstall_at_once(cluster: &Cluster) -> Result<()> {
+    let values = "ingressController.enabled=true,bgpControlPlane.enabled=true,\
+                  bgpControlPlane.secretsNamespace.create=true,bgpControlPlane.secretsNamespace.name=passwords";
+    cluster.install(values)?;
+    cluster.api.helm(&["uninstall", "causeway"])?;
+    cluster.install(values)
+}

@@ -1,0 +1,61 @@
+//! What quotas, drains and the cluster autoscaler read from the chart's pods.
+
+use serde_json::json;
+
+use super::{MESH, Objects, with_helm};
+
+/// The values that give the chart all its containers.
+const EVERY_CONTAINER: &str = "store.tls.method=cronJob,cni.uninstall=true,hubble.relay.enabled=true,hubble.ui.enabled=true,\
+    encryption.enabled=true,encryption.type=wireguard,encryption.wireguard.userspaceFallback=true,cgroup.hostRoot=/run/cgroup,\
+    clustermesh.mcsapi.enabled=true,clustermesh.mcsapi.corednsAutoConfigure.enabled=true";
+
+const MAIN: [&str; 9] = [
+    "resources",
+    "initResources",
+    "operator.resources",
+    "store.resources",
+    "envoy.resources",
+    "hubble.relay.resources",
+    "hubble.ui.backend.resources",
+    "clustermesh.apiserver.resources",
+    "clustermesh.apiserver.kvstoremesh.resources",
+];
+const HELPERS: [&str; 4] =
+    ["store.users.resources", "encryption.wireguard.resources", "certgen.resources", "jobResources"];
+
+#[test]
+fn every_container_takes_resources_from_a_value() {
+    with_helm(|| {
+        let with = |paths: &[&str]| {
+            let given: Vec<_> =
+                paths.iter().map(|path| format!("{path}.requests.cpu=10m,{path}.limits.cpu=1")).collect();
+            Objects::of(&format!("{MESH},{EVERY_CONTAINER},{}", given.join(",")))
+        };
+        for container in with(&[&MAIN[..], &HELPERS].concat()).containers() {
+            assert_eq!(container["resources"]["limits"]["cpu"], 1, "{}", container["name"]);
+        }
+        let by_default = with(&MAIN);
+        for container in by_default.containers() {
+            assert_eq!(container["resources"]["requests"]["cpu"], "10m", "{}", container["name"]);
+        }
+        assert!(by_default.container("wg0")["resources"]["limits"].is_null(), "an init container's limit throttles it");
+    });
+}
+
+#[test]
+fn budgets_are_made_and_the_autoscaler_may_evict_what_runs_anywhere() {
+    with_helm(|| {
+        let (operator, server) = ("operator.podDisruptionBudget", "clustermesh.apiserver.podDisruptionBudget");
+        let objects =
+            Objects::of(&format!("{MESH},{operator}.enabled=true,{server}.enabled=true,{server}.minAvailable=50%"));
+        let budget = |name: &str| &objects.get("PodDisruptionBudget", name)["spec"];
+        let selector = |name: &str| &objects.get("Deployment", name)["spec"]["selector"];
+        let (operator, server) = ("causeway-operator", "clustermesh-apiserver");
+        assert_eq!(*budget(operator), json!({"selector": selector(operator), "maxUnavailable": 1}));
+        assert_eq!(*budget(server), json!({"selector": selector(server), "minAvailable": "50%"}));
+        for (name, expected) in [(operator, "true"), ("causeway-store-placer", "true"), ("causeway-store", "false")] {
+            let annotations = &objects.get("Deployment", name)["spec"]["template"]["metadata"]["annotations"];
+            assert_eq!(annotations["cluster-autoscaler.kubernetes.io/safe-to-evict"], expected, "{name}");
+        }
+    });
+}
