@@ -1,5 +1,6 @@
 //! The state machine that assigns identity numbers to the label sets of this node.
 
+mod attempt;
 mod pick;
 
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
@@ -10,6 +11,8 @@ use bytes::Bytes;
 use model::{Labels, NumericIdentity};
 use runtime::Backoff;
 use tables::Grant;
+
+pub use self::attempt::{Attempt, Mode, Outcome, Users};
 
 /// Delay after the first failure. It doubles with each further failure, up to [`MAX_BACKOFF`].
 const BACKOFF: Duration = Duration::from_millis(20);
@@ -36,63 +39,6 @@ pub enum Effect {
     Grant(Labels, Grant),
     /// Delete the answer, because the labels are no longer requested.
     Withdraw(Labels),
-}
-
-/// One transaction that tries to use a number.
-#[derive(Debug, Clone, PartialEq, Eq)]
-pub struct Attempt {
-    /// The labels.
-    pub labels: Labels,
-    /// The number to use.
-    pub number: NumericIdentity,
-    /// The required state of the number.
-    pub mode: Mode,
-    /// The required state of the nodes that use the labels. The number in use decides, not the newest one: when nobody
-    /// uses the labels, Cilium allocates a new number even if old ones still exist.
-    pub users: Users,
-}
-
-/// The nodes that use a label set, and their numbers.
-#[derive(Debug, Clone, PartialEq, Eq)]
-pub enum Users {
-    /// No node.
-    Nobody,
-    /// At least one node, and all have the attempt's number.
-    All,
-    /// Several nodes with different numbers. The node with this slave key has the attempt's number.
-    One(Bytes),
-}
-
-/// The state of the number that an attempt requires.
-#[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub enum Mode {
-    /// The number is unused.
-    New,
-    /// The number has these labels.
-    Known,
-    /// The number's master key is missing although nodes use the number. The attempt creates it again.
-    Recreate,
-}
-
-/// The result of an attempt.
-#[derive(Debug, Clone, PartialEq, Eq)]
-pub enum Outcome {
-    /// The keys were written.
-    Done,
-    /// Another client holds a lock on the labels or the number.
-    Locked,
-    /// The number is in use.
-    Taken,
-    /// The number was deleted recently. Other nodes may still map it to its old labels.
-    Freed,
-    /// Other nodes use the labels in a different way than required. Lists their numbers and slave keys.
-    Users(Vec<(NumericIdentity, Bytes)>),
-    /// The number has other labels.
-    Different,
-    /// The number's master key is missing although our table still has it. This happens when the store was wiped.
-    Missing,
-    /// The store did not respond, or returned an error.
-    Failed(String),
 }
 
 /// The label sets that this node uses.
@@ -389,14 +335,15 @@ impl Core {
         let age = |number: NumericIdentity| {
             self.known.get(&number).filter(|(_, of)| *of == labels).map(|(revision, _)| (*revision, number))
         };
-        let oldest = users.iter().filter_map(|(number, key)| Some((age(*number)?, key))).min_by_key(|(age, _)| *age);
+        let in_range = || users.iter().filter(|(number, _)| self.range.contains(&number.get()));
+        let oldest = in_range().filter_map(|(number, key)| Some((age(*number)?, key))).min_by_key(|(age, _)| *age);
         let one = |number: NumericIdentity, key: &Bytes| match users.iter().all(|(other, _)| *other == number) {
             true => Users::All,
             false => Users::One(key.clone()),
         };
-        let next = match (oldest, users.first()) {
+        let next = match (oldest, in_range().next()) {
             (Some(((_, number), key)), _) => Attempt { number, mode: Mode::Known, users: one(number, key), labels },
-            (None, None) => Attempt { users: Users::Nobody, ..failed.clone() },
+            (None, None) => Attempt { users: former_users(users, failed.mode), ..failed.clone() },
             // The master key may exist, but our watch has not shown it yet. So wait once before creating it.
             (None, Some((number, key))) => {
                 let set = self.sets.get_mut(&labels);
@@ -498,6 +445,14 @@ impl Core {
         self.set_phase(labels, Phase::Unsynced);
         self.sets.remove(labels);
     }
+}
+
+/// What an attempt requires if no user has a number of the cluster's range.
+fn former_users(users: &[(NumericIdentity, Bytes)], mode: Mode) -> Users {
+    let Some((number, key)) = users.first() else { return Users::Nobody };
+    // That all have this number proves that no other node has created one meanwhile.
+    let needs_all = mode == Mode::New && users.iter().all(|(other, _)| other == number);
+    Users::Former { number: *number, key: (!needs_all).then(|| key.clone()) }
 }
 
 #[cfg(test)]

@@ -82,6 +82,10 @@ fn branch(attempt: &Attempt, cluster: &ClusterName, node_ip: IpAddr, lease: Leas
         Users::Nobody => Compare::PrefixEmpty(users),
         Users::All => Compare::PrefixValue(users, text.clone()),
         Users::One(key) => Compare::Value(key.clone(), text.clone()),
+        Users::Former { number, key: None } => Compare::PrefixValue(users, identity::encode_number(*number).into()),
+        Users::Former { number, key: Some(key) } => {
+            Compare::Value(key.clone(), identity::encode_number(*number).into())
+        }
     });
     let slave = slave_key(labels, node_ip);
     puts.push(Op::put(slave, text, Some(lease)));
@@ -117,10 +121,15 @@ pub(crate) fn outcome(attempt: &Attempt, succeeded: bool, results: &[OpResult]) 
             Some((number, kv.key.clone()))
         })
         .collect();
+    let all_have = |meant: NumericIdentity| !users.is_empty() && users.iter().all(|(number, _)| *number == meant);
+    let one_has =
+        |meant: NumericIdentity, key: &Bytes| users.iter().any(|(number, user)| (*number, user) == (meant, key));
     let as_meant = match &attempt.users {
         Users::Nobody => users.is_empty(),
-        Users::All => !users.is_empty() && users.iter().all(|(number, _)| *number == attempt.number),
-        Users::One(key) => users.iter().any(|(number, user)| (*number, user) == (attempt.number, key)),
+        Users::All => all_have(attempt.number),
+        Users::One(key) => one_has(attempt.number, key),
+        Users::Former { number, key: None } => all_have(*number),
+        Users::Former { number, key: Some(key) } => one_has(*number, key),
     };
     let has_ours = found(MASTER).iter().any(|kv| kv.value == ours);
     match attempt.mode {

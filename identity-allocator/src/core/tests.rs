@@ -66,6 +66,30 @@ fn new_number_is_granted_only_after_our_own_watch_shows_it() {
     bench.expect("grant-cart=300");
 }
 
+/// After a change of the cluster's id, pods kept numbers of the old range, which every agent refuses.
+#[test]
+fn users_with_a_number_of_another_range_are_not_followed() {
+    let mut bench = Bench::new(300..=300);
+    let former = || Outcome::Users(vec![(id(70_000), "a".into()), (id(70_000), "b".into())]);
+    bench.core.handle_known(bench.now, id(70_000), labels("cart"), 10);
+    bench.core.handle_synced(bench.now);
+    bench.core.handle_request(bench.now, labels("cart"));
+    let attempt = bench.expect("try-New-cart=300").remove(0);
+    bench.core.handle_outcome(bench.now, attempt, former());
+    let attempt = bench.expect("try-New-cart=300").remove(0);
+    assert_eq!(attempt.users, Users::Former { number: id(70_000), key: None });
+
+    // Another node was faster, and is not among the users that the store returns.
+    bench.core.handle_outcome(bench.now, attempt, Outcome::Taken);
+    bench.core.handle_known(bench.now, id(300), labels("cart"), 11);
+    let attempt = bench.expect("try-Known-cart=300").remove(0);
+    bench.core.handle_outcome(bench.now, attempt, former());
+    let attempt = bench.expect("try-Known-cart=300").remove(0);
+    assert_eq!(attempt.users, Users::Former { number: id(70_000), key: Some("a".into()) });
+    bench.core.handle_outcome(bench.now, attempt, Outcome::Done);
+    bench.expect("grant-cart=300");
+}
+
 #[test]
 fn known_labels_take_the_number_that_was_made_last() {
     // Regression: we used the oldest number, but Cilium's allocators use the newest that their watch reported, without

@@ -9,7 +9,6 @@ use testbed::{Mesh, PodSpec, wait_until};
 use crate::chart::Objects;
 
 const WITHIN: Duration = Duration::from_secs(60);
-const RENAMED: [&str; 2] = ["--cluster-name=renamed", "--cluster-id=9"];
 
 /// `helm template` cannot see where Services are. This operator's pool is their range, and begins with the API server's.
 pub(super) fn no_node_has_the_range_of_a_service(mesh: &Mesh) -> Result<()> {
@@ -27,35 +26,50 @@ pub(super) fn pods_outlive_a_new_name_and_id(mesh: &mut Mesh) -> Result<()> {
     mesh.kubernetes["east"].apply("/api/v1/namespaces/default/serviceaccounts", &account)?;
     start_pod(mesh, 0, "client")?;
     start_pod(mesh, 1, "web")?;
+    // With the same name, the labels stay the same. Pods kept the numbers of the former range for them.
+    change(mesh, "east", 8)?;
+    change(mesh, "renamed", 9)?;
+    start_pod(mesh, 1, "later")?;
+    is_reached(mesh, "later")?;
+    forgets_the_former_cluster(mesh)
+}
 
+fn is_reached(mesh: &Mesh, name: &str) -> Result<()> {
+    let target = (mesh.pod(name)?.ipv4, 8080).into();
+    let connect = || std::net::TcpStream::connect_timeout(&target, Duration::from_secs(1));
+    wait_until(&format!("{name} is reached"), WITHIN, || Ok(mesh.pod("client")?.enter(connect)??)).map(drop)
+}
+
+/// Restarts operator and agents as this cluster.
+fn change(mesh: &mut Mesh, name: &str, id: u32) -> Result<()> {
+    let flags = [format!("--cluster-name={name}"), format!("--cluster-id={id}")];
     let operator = mesh.operators.get_mut("east").context("no operator")?;
-    let words = [operator.command_line(), &RENAMED.map(str::to_owned)].concat();
+    let words = [operator.command_line(), &flags].concat();
     operator.stop()?;
     mesh.restart_as(|parts| parts.operators.get_mut("east"), words)?;
     let nodes = mesh.cluster("east")?.nodes.clone();
     for node in &nodes {
         let agent = mesh.agents.get_mut(&node.name).context("no agent")?;
-        let words = in_container(agent.command_line())?;
+        let words = [&in_container(agent.command_line())?[..], &flags].concat();
         agent.stop()?;
         testbed::run(&node.netns, &["sh", "-c", "echo 0 >/proc/sys/net/ipv4/ip_forward"])?;
         mesh.restart_agent_as(&node.name, words)?;
         mesh.wait_ready(node)?;
         ensure!(testbed::run(&node.netns, &["cat", "/proc/sys/net/ipv4/ip_forward"])?.trim() == "1");
     }
-    start_pod(mesh, 1, "later")?;
-    for name in ["web", "later"] {
-        let target = (mesh.pod(name)?.ipv4, 8080).into();
-        let connect = || std::net::TcpStream::connect_timeout(&target, Duration::from_secs(1));
-        wait_until(&format!("{name} is reached"), WITHIN, || Ok(mesh.pod("client")?.enter(connect)??))?;
-    }
+    is_reached(mesh, "web")?;
     for node in &nodes {
         wait_until("the pods have identities of the new cluster, and the agent is healthy", WITHIN, || {
             let numbers = mesh.causeway(node, &["endpoint", "list", "-o", "jsonpath={[*].status.identity.id}"])?;
             let clusters: Vec<_> = numbers.split_whitespace().flat_map(str::parse::<u32>).map(|id| id >> 16).collect();
-            ensure!(!clusters.is_empty() && clusters.iter().all(|id| *id == 9), "{numbers}");
+            ensure!(!clusters.is_empty() && clusters.iter().all(|of| *of == id), "{numbers}");
             mesh.causeway(node, &["status"])
         })?;
     }
+    Ok(())
+}
+
+fn forgets_the_former_cluster(mesh: &Mesh) -> Result<()> {
     wait_until("the store has nothing of the former cluster", WITHIN, || {
         let keys = mesh.stores["east"].etcdctl(&["get", "--prefix", "--keys-only", "cilium/"])?;
         let is_former = |key: &&str| {
@@ -70,6 +84,9 @@ pub(super) fn pods_outlive_a_new_name_and_id(mesh: &mut Mesh) -> Result<()> {
 
 /// The command line of an agent with what a container of the chart has: its capabilities, and a read-only /proc/sys.
 fn in_container(words: &[String]) -> Result<Vec<String>> {
+    if words.first().is_some_and(|program| program == "unshare") {
+        return Ok(words.to_vec());
+    }
     let objects = Objects::of("operator.replicas=1");
     let texts = |list: &Value| serde_json::from_value::<Vec<String>>(list.clone());
     let agent = objects.container("agent");
@@ -79,7 +96,7 @@ fn in_container(words: &[String]) -> Result<Vec<String>> {
     );
     let switches = texts(&agent["args"])?.into_iter().filter(|flag| !flag.contains('='));
     let prefix = ["unshare", "--mount", "sh", "-c", &script, "sh"].map(str::to_owned);
-    Ok(prefix.into_iter().chain(words.iter().cloned()).chain(switches).chain(RENAMED.map(str::to_owned)).collect())
+    Ok(prefix.into_iter().chain(words.iter().cloned()).chain(switches).collect())
 }
 
 fn start_pod(mesh: &mut Mesh, node: usize, name: &str) -> Result<()> {
