@@ -35,6 +35,8 @@ pub struct ForeignWrite {
     pub key: Arc<str>,
     /// How many there were since the start.
     pub count: u64,
+    /// Whether all of them were deleted, and none was given another value.
+    pub are_deletes: bool,
 }
 
 struct Inner {
@@ -256,9 +258,11 @@ impl Exporter {
         }
         // If we are on the same leases after the write, no lease has ended and deleted the keys.
         let same_leases = !held.is_empty() && self.0.leases.held() == held && results.iter().all(Result::is_ok);
-        for (key, _) in suspects.into_iter().filter(|(_, is_deleted)| !is_deleted || same_leases) {
+        for (key, is_deleted) in suspects.into_iter().filter(|(_, is_deleted)| !is_deleted || same_leases) {
             self.0.foreign_writes.send_modify(|last| {
-                *last = Some(ForeignWrite { key, count: last.as_ref().map_or(0, |last| last.count) + 1 });
+                let count = last.as_ref().map_or(0, |last| last.count) + 1;
+                let are_deletes = is_deleted && last.as_ref().is_none_or(|last| last.are_deletes);
+                *last = Some(ForeignWrite { key, count, are_deletes });
             });
         }
         results
