@@ -44,10 +44,14 @@ impl CtFlags {
     pub const FORWARD_CLOSING: u16 = 1 << 1;
     /// Both of the above: the connection is closed.
     pub const CLOSED: u16 = Self::REPLY_CLOSING | Self::FORWARD_CLOSING;
+    /// A connection that no egress gateway policy selected when it began.
+    pub const NO_GATEWAY: u16 = 1 << 2;
     /// A service's backend is the client itself; the client's source address was replaced by the loopback address.
     pub const LOOPBACK: u16 = 1 << 3;
     /// A TCP packet without SYN was seen: established timeouts apply.
     pub const SEEN_NON_SYN: u16 = 1 << 4;
+    /// Of a NAT entry for datagrams: its source is that of an egress gateway policy.
+    pub const OF_GATEWAY: u16 = 1 << 5;
     /// The first packet went to the DNS proxy, or to Envoy.
     pub const PROXY: u16 = 1 << 6;
     /// The first packet came from the tunnel.
@@ -56,7 +60,7 @@ impl CtFlags {
     pub const FROM_STACK: u16 = 1 << 11;
     /// Of a NAT entry: replies go from the backend's node straight to the client.
     pub const DIRECT_RETURN: u16 = 1 << 12;
-    /// A pod's flow to another node's address, which is masqueraded and does not take the tunnel.
+    /// A pod's flow that is masqueraded. To another node's address it does not take the tunnel.
     pub const MASQUERADED: u16 = 1 << 13;
     /// With [`Self::DIRECT_RETURN`]: the connection began through another node, so its backend's node may not know it.
     pub const MOVED: u16 = 1 << 14;

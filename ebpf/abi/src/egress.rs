@@ -17,6 +17,16 @@ impl EgressKey {
     pub const BITS: u32 = size_of::<Self>() as u32 * 8;
 }
 
+/// A TCP connection that has begun through a gateway.
+#[repr(C)]
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub struct GatewayFlow {
+    pub ends: EgressKey,
+    pub sport: u16,
+    pub dport: u16,
+}
+layout!(GatewayFlow, 36, 4);
+
 #[repr(C)]
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub struct EgressEntry {

@@ -9,7 +9,7 @@ pub struct IpcacheFlags;
 impl IpcacheFlags {
     /// The address belongs to another cluster.
     pub const REMOTE_CLUSTER: u8 = 1 << 3;
-    /// The address is one of another node. The underlay leads to it as well as the tunnel.
+    /// The address is one of another node. The underlay leads to it, and the tunnel too if the row has one.
     pub const ON_UNDERLAY: u8 = 1 << 7;
 }
 

@@ -13,6 +13,7 @@
 //!   fragments   FragmentKey    -> FragmentEntry   uplinks       ifindex    -> Uplink
 //!   maglev      MaglevKey      -> MaglevPart      tunnels       number     -> IPv6 address of a node
 //!   egress      LPM(EgressKey) -> EgressEntry     encryption_peers  a node's address -> EncryptionPeer
+//!   gateway_flows  GatewayFlow -> EgressEntry     the way on which a connection began
 //!   source_ranges, no_masquerade, source_rules, encrypted_ranges: LPM(Listed)
 //!   sources     LPM(AtDevice)  -> Addr6                  announced  AtDevice -> Announced
 //!   auth        Proof          -> its end
@@ -56,7 +57,7 @@ pub use affinity::{AffinityEntry, AffinityKey, AffinityMatch};
 pub use bandwidth::{Bandwidth, Limit};
 pub use config::{ConfigCell, MonitorLevel};
 pub use ct::{Ct4Key, Ct6Key, CtEntry, CtFlags, CtKey, CtScope, tick_shift, ticks};
-pub use egress::{EgressEntry, EgressKey};
+pub use egress::{EgressEntry, EgressKey, GatewayFlow};
 pub use encryption::{EncryptionPeer, Protected, WIREGUARD_PORTS};
 pub use endpoint::{Endpoint, EndpointFlags};
 pub use event::{

@@ -42,9 +42,9 @@ pub mod maps {
     use crate::{
         Addr4, Addr6, AffinityEntry, AffinityKey, AffinityMatch, Announced, AtDevice, Backend, Bandwidth, CacheCounts,
         CacheSet, ConfigCell, Counter, Ct4Key, Ct6Key, CtEntry, EarlyFragment, EgressEntry, EgressKey, EncryptionPeer,
-        Endpoint, FragmentEntry, FragmentKey, Generations, IpcacheEntry, Listed, LpmKey, METRIC_CELLS, MaglevKey,
-        MaglevPart, NatEntry, PolicyEntry, PolicyLpmKey, Proof, ReverseNat, Service4Key, Service6Key, ServiceEntry,
-        SocketKey, Uplink,
+        Endpoint, FragmentEntry, FragmentKey, GatewayFlow, Generations, IpcacheEntry, Listed, LpmKey, METRIC_CELLS,
+        MaglevKey, MaglevPart, NatEntry, PolicyEntry, PolicyLpmKey, Proof, ReverseNat, Service4Key, Service6Key,
+        ServiceEntry, SocketKey, Uplink,
     };
     use core::mem::size_of;
 
@@ -76,6 +76,8 @@ pub mod maps {
     pub const PEERS_MAX: usize = 262_144;
     /// Pairs of a pod's address and a range of an egress gateway policy.
     pub const EGRESS_MAX: usize = 262_144;
+    /// Connections through egress gateways that can outlive their policy.
+    pub const GATEWAY_FLOWS_MAX: usize = 65_536;
     /// Bytes of the ring buffer.
     pub const EVENTS_BYTES: usize = 4 << 20;
 
@@ -136,6 +138,7 @@ pub mod maps {
         MAGLEV: "maglev", "maglev_v1", Hash, MaglevKey, MaglevPart, MAGLEV_MAX, HASH_RO;
         TUNNELS: "tunnels", "tunnels_v1", Hash, Addr4, Addr6, TUNNELS_MAX, HASH_RO;
         EGRESS: "egress", "egress_v1", LpmTrie, LpmKey<EgressKey>, EgressEntry, EGRESS_MAX, HASH_RO;
+        GATEWAY_FLOWS: "gateway_flows", "gateway_flows_v1", LruHash, GatewayFlow, EgressEntry, GATEWAY_FLOWS_MAX, 0;
         ENCRYPTION_PEERS: "encryption_peers", "encryption_peers_v1", Hash, Addr6, EncryptionPeer, PEERS_MAX, HASH_RO;
         /// Pods send nothing there unless they know the node.
         ENCRYPTED_RANGES: "encrypted_ranges", "encrypted_ranges_v1", LpmTrie, LpmKey<Listed>, u32, PEERS_MAX, HASH_RO;

@@ -16,6 +16,7 @@ use crate::{
     proxy,
     rewrite::Rewrite,
     skb::{ACT_OK, Skb},
+    source_port,
     subprogram::subprogram,
 };
 use aya_ebpf::helpers::generated::bpf_redirect;
@@ -68,19 +69,21 @@ fn walk<F: Parse + Rewrite>(skb: Skb, trace: &mut TraceContext) -> Result<i32, F
     encap::send(skb, entry.tunnel, source)
 }
 
-/// Whether a flow enters the tunnel with a source whose replies might not pass this node's stack, which has translated it.
+/// Whether a flow needs a port of the router's address: it has that source, or one whose replies might not pass this node's stack,
+/// which has translated it.
 #[inline(always)]
 fn needs_router<F: FamilyMaps>(skb: Skb, packet: &mut Packet<F>) -> bool {
     if nat::is_balanced_here(packet) || host_services::is_translated(skb, packet) {
         return true;
     }
+    if F::equal(packet.saddr(), F::router()) {
+        // The node's own flows compete with translated ones for the same ports.
+        return packet.has_ports() && u16::from_be(packet.sport) >= source_port::LOWEST && !ct::awaits_copy(packet);
+    }
     if skb.ingress_ifindex() == 0 {
         // kube-proxy has turned a cluster IP into a pod. Our nodes answer through the tunnel anyway, but Cilium's do not. Of
         // other protocols than TCP, a first packet cannot be told from a reply.
-        return packet.is_syn()
-            && !proxy::is_sender(skb)
-            && !F::equal(packet.saddr(), F::router())
-            && !is_as_sent(skb, packet);
+        return packet.is_syn() && !proxy::is_sender(skb) && !is_as_sent(skb, packet);
     }
     // With the traffic policy Local, kube-proxy gives pods any backend and does not masquerade them.
     packet.has_ports()

@@ -62,6 +62,10 @@ globals! {
     /// 1: pods reach the outside with an address of the node.
     MASQUERADE4: u8 = 0;
     MASQUERADE6: u8 = 0;
+    /// 1: and other nodes too, where the tunnel is used.
+    MASQUERADES_TO_NODES: u8 = 1;
+    /// 0: XDP only forwards flows that have begun through the stack.
+    XDP_SELECTS: u8 = 1;
     /// The node's network namespace; 0 for the machine's first.
     NETNS_COOKIE: u64 = 0;
     /// Interface and MAC address of causeway_host.

@@ -17,9 +17,9 @@ use aya_ebpf::{
 use ebpf_abi::{
     Addr4, Addr6, AffinityEntry, AffinityKey, AffinityMatch, Announced, AtDevice, Backend, Bandwidth, CacheCounts,
     CacheSet, ConfigCell, Counter, CtEntry, CtKey, EarlyFragment, EgressEntry, EgressKey, EncryptionPeer, Endpoint,
-    Event, FragmentEntry, FragmentKey, Generations, IpcacheEntry, Listed, METRIC_CELLS, MaglevKey, MaglevPart,
-    NatEntry, PolicyEntry, PolicyKey, Proof, ReverseNat, Service4Key, Service6Key, ServiceEntry, SocketKey, Uplink,
-    maps::*,
+    Event, FragmentEntry, FragmentKey, GatewayFlow, Generations, IpcacheEntry, Listed, METRIC_CELLS, MaglevKey,
+    MaglevPart, NatEntry, PolicyEntry, PolicyKey, Proof, ReverseNat, Service4Key, Service6Key, ServiceEntry, SocketKey,
+    Uplink, maps::*,
 };
 
 /// A hash map that only user space writes.
@@ -74,6 +74,7 @@ maps! {
     MAGLEV "maglev": ReadHash<MaglevKey, MaglevPart, MAGLEV_MAX>;
     TUNNELS "tunnels": ReadHash<Addr4, Addr6, TUNNELS_MAX>;
     EGRESS "egress": LpmTrie<EgressKey, EgressEntry, EGRESS_MAX, HASH_RO>;
+    GATEWAY_FLOWS "gateway_flows": LruHashMap<GatewayFlow, EgressEntry, GATEWAY_FLOWS_MAX>;
     ENCRYPTION_PEERS "encryption_peers": ReadHash<Addr6, EncryptionPeer, PEERS_MAX>;
     AUTH "auth": ReadHash<Proof, u64, PEERS_MAX>;
     ENCRYPTED_RANGES "encrypted_ranges": Ranges;

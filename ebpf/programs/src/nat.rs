@@ -69,6 +69,25 @@ pub fn begin_from_node<F: FamilyMaps>(skb: Skb, packet: &mut Packet<F>) -> Resul
     begin(skb, packet, 0)
 }
 
+/// Removes the translation that [`knows`] has found, if it is one of the source of datagrams. Returns whether it has.
+#[inline(always)]
+pub fn end_datagrams<F: FamilyMaps>(skb: Skb, packet: &mut Packet<F>) -> bool {
+    subprogram!(end_datagrams4, end_datagrams6, remove_source(skb, packet)) != 0
+}
+
+/// The entry for replies stays for those that are under way.
+#[inline(always)]
+fn remove_source<F: FamilyMaps>(skb: Skb, packet: &mut Packet<F>) -> bool {
+    let is_of_source = |entry: &mut NatEntry<_>| entry.reply == 0 && entry.backend_id == 0;
+    // A global function must use its context, or the compiler does not pass it.
+    if skb.forget(packet.is_datagram().into()) == 0 || !F::nat().get(&packet.flow).is_some_and(is_of_source) {
+        return false;
+    }
+    F::nat().remove(&packet.flow);
+    (packet.target, packet.nat_flags) = (packet.flow, 0);
+    true
+}
+
 /// Lower ports are those of the node's servers, and some peers trust them.
 #[inline(always)]
 pub fn avoid_low_port<F: FamilyMaps>(packet: &mut Packet<F>) {

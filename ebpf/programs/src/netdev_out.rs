@@ -9,7 +9,7 @@ use crate::{
     family::Family,
     fault::{Fault, fault},
     from_host,
-    globals::{EGRESS_GATEWAY, HOST_FIREWALL, NATIVE_ROUTING},
+    globals::{EGRESS_GATEWAY, HOST_FIREWALL, MASQUERADES_TO_NODES, NATIVE_ROUTING},
     hook::{hook, next},
     host_firewall, host_services, ipcache,
     maps::NO_MASQUERADE,
@@ -25,7 +25,7 @@ use crate::{
     tunnel,
 };
 use aya_ebpf::helpers::generated::{bpf_redirect, bpf_redirect_neigh};
-use ebpf_abi::{CtScope, Direction, EgressEntry, SourceFile, is_remote_node, is_world, reserved};
+use ebpf_abi::{CtEntry, CtFlags, CtScope, Direction, IpcacheFlags, SourceFile, is_remote_node, is_world, reserved};
 
 const FILE: SourceFile = SourceFile::NetdevOut;
 
@@ -81,16 +81,13 @@ fn translate<F: Parse + Rewrite>(skb: Skb, trace: &mut TraceContext) -> Result<i
     if !nat::applies(packet) {
         return Ok(ACT_NEXT);
     }
-    if let Some(gateway) = egress::leaves_here(packet)
-        && !proxy::answers(skb)
-        && opens_to_world(packet)
-    {
-        return as_gateway(skb, packet, &gateway);
+    if egress::leaves_here(skb, packet) && !proxy::answers(skb) && opens_to_world(packet) {
+        return as_gateway(skb, packet);
     }
     if EGRESS_GATEWAY.load() != 0 && proxy::is_sender(skb) && !proxy::answers(skb) && is_diverted(skb, packet)? {
         return into_tunnel(skb);
     }
-    if !nat::knows(skb, packet, CtScope::OUT) {
+    if !nat::knows(skb, packet, CtScope::OUT) || has_lost_gateway(skb, packet) {
         if let Some(service) = host_services::find(skb, packet) {
             return host_services::begin(skb, packet, &service);
         }
@@ -131,22 +128,36 @@ fn needs_entry<F: Parse>(skb: Skb, packet: &mut Packet<F>, trace: &mut TraceCont
 }
 
 #[inline(always)]
-fn as_gateway<F: Parse + Rewrite>(skb: Skb, packet: &mut Packet<F>, gateway: &EgressEntry) -> Result<i32, Fault> {
-    if !nat::knows(skb, packet, CtScope::OUT) {
-        packet.target.saddr = F::narrow(gateway.addr);
+fn as_gateway<F: Parse + Rewrite>(skb: Skb, packet: &mut Packet<F>) -> Result<i32, Fault> {
+    if !nat::knows(skb, packet, CtScope::OUT) || has_other_source(skb, packet) {
+        packet.target.saddr = F::narrow(packet.gateway.addr);
+        packet.nat_flags = skb.forget(if packet.is_datagram() { CtFlags::OF_GATEWAY.into() } else { 0 }) as u16;
         nat::begin_from_node(skb, packet)?;
     }
-    match source_rules::apply(skb, packet, gateway.ifindex) {
+    let device = packet.gateway.ifindex;
+    match source_rules::apply(skb, packet, device) {
         source_rules::REDIRECTED => Ok(ACT_REDIRECT),
-        source_rules::NONE if gateway.ifindex != 0 && gateway.ifindex != skb.ifindex() => {
+        source_rules::NONE if device != 0 && device != skb.ifindex() => {
             if !skb.frame() {
                 return Err(fault!(WRITE_ERROR));
             }
             // SAFETY: without a next hop the helper looks for one. This program runs again at that device.
-            Ok(unsafe { bpf_redirect_neigh(gateway.ifindex, core::ptr::null_mut(), 0, 0) } as i32)
+            Ok(unsafe { bpf_redirect_neigh(device, core::ptr::null_mut(), 0, 0) } as i32)
         }
         _ => nat::apply(skb, packet).map(|()| ACT_NEXT),
     }
+}
+
+/// Ends the translation of datagrams that gives them another source than their gateway's. Such a flow may never end by itself.
+#[inline(always)]
+fn has_other_source<F: Parse>(skb: Skb, packet: &mut Packet<F>) -> bool {
+    !F::equal(packet.target.saddr, F::narrow(packet.gateway.addr)) && nat::end_datagrams(skb, packet)
+}
+
+/// Likewise one with the source of a gateway that they no longer have.
+#[inline(always)]
+fn has_lost_gateway<F: Parse>(skb: Skb, packet: &mut Packet<F>) -> bool {
+    packet.nat_flags & CtFlags::OF_GATEWAY != 0 && nat::end_datagrams(skb, packet)
 }
 
 /// Whether flows to a backend on another node's network take the tunnel. That node's firewall would otherwise see this node
@@ -200,12 +211,35 @@ fn is_masqueraded<F: Parse>(packet: &mut Packet<F>, trace: &mut TraceContext) ->
         return false;
     }
     let destination = ipcache::resolve::<F>(&packet.daddr());
-    let is_node = NATIVE_ROUTING.load() == 0 && is_remote_node(destination.identity);
-    // `to_node` has sent exempt flows through the tunnel. Those of a proxy would have no way back.
+    let is_node =
+        NATIVE_ROUTING.load() == 0 && MASQUERADES_TO_NODES.load() != 0 && is_remote_node(destination.identity);
+    // `to_node` has decided for the pod's own flows. Those of a proxy would have no way back.
     if destination.tunnel != 0 {
-        return is_node;
+        return is_node && own_flow(packet).is_none_or(|flow| flow.flags & CtFlags::MASQUERADED != 0);
     }
-    (is_node || is_world(destination.identity)) && !ranges::contain::<F>(&NO_MASQUERADE, 0, packet.daddr())
+    // That node's firewall must see the pod.
+    let has_firewall = HOST_FIREWALL.load() != 0 && destination.flags & IpcacheFlags::ON_UNDERLAY != 0;
+    ((is_node && !has_firewall) || is_world(destination.identity))
+        && !ranges::contain::<F>(&NO_MASQUERADE, 0, packet.daddr())
+        && may_change_source(packet)
+}
+
+/// False for a connection whose peer has answered the pod's own address. Marks the others, whose translation may be evicted.
+#[inline(always)]
+fn may_change_source<F: Parse>(packet: &mut Packet<F>) -> bool {
+    let Some(flow) = own_flow(packet) else { return true };
+    if flow.flags & CtFlags::MASQUERADED == 0 && flow.tcp_reply != 0 && packet.continues() {
+        // Earlier releases did not mark them, and the translation may be about to be copied.
+        return ct::awaits_copy(packet);
+    }
+    flow.flags |= CtFlags::MASQUERADED;
+    true
+}
+
+/// The entry of a flow that a pod has sent here itself, and not through a proxy.
+#[inline(always)]
+fn own_flow<F: Parse>(packet: &mut Packet<F>) -> Option<&'static mut CtEntry> {
+    F::ct().get(&packet.flow).filter(|flow| flow.flags & CtFlags::PROXY == 0)
 }
 
 /// Whether a pod's packet is no reply, and goes to an address that no meshed cluster has.

@@ -77,7 +77,7 @@ fn walk<F: Parse + Rewrite>(skb: Skb, trace: &mut TraceContext) -> Result<i32, F
     trace.dst_identity = entry.identity;
     let is_own =
         entry.identity == reserved::HOST || envoy_config::is_own(&entry) || F::equal(packet.daddr(), F::router());
-    if !is_own && !(is_world(trace.dst_identity) && egress::leaves_here(packet).is_some()) {
+    if !is_own && !(is_world(trace.dst_identity) && egress::leaves_here(skb, packet)) {
         return Err(fault!(NO_LOCAL_CONTAINER));
     }
     // A backend's reply to a client that has the router's address, or a pod's packet to a node port.

@@ -1,7 +1,7 @@
 //! A parsed packet: the fields that the programs read and rewrite.
 
 use crate::{family::Family, flow_cache::Decision, globals::TUNNEL_PORT};
-use ebpf_abi::{CtKey, EgressKey, LpmKey, NatEntry, ServiceKey};
+use ebpf_abi::{CtKey, EgressEntry, EgressKey, GatewayFlow, LpmKey, NatEntry, ServiceKey};
 
 pub const TCP: u8 = 6;
 pub const UDP: u8 = 17;
@@ -83,6 +83,9 @@ pub struct Packet<F: Family> {
     /// The flags of the flow's NAT entry, or those that a new one is to have.
     pub nat_flags: u16,
     pub decision: Decision<F::Addr>,
+    pub gateway_flow: GatewayFlow,
+    /// The packet's way through an egress gateway.
+    pub gateway: EgressEntry,
 }
 
 impl<F: Family> Packet<F> {
@@ -119,6 +122,12 @@ impl<F: Family> Packet<F> {
     #[inline(always)]
     pub fn is_echo_request(&self) -> bool {
         self.proto == F::ICMP && self.icmp_type == F::ECHO_REQUEST
+    }
+
+    /// Whether it is of a flow without a connection, which survives a change of its source.
+    #[inline(always)]
+    pub fn is_datagram(&self) -> bool {
+        self.proto == UDP || self.is_echo_request()
     }
 
     /// Sets both [`Self::flow`] and [`Self::target`] to the present tuple.

@@ -4,15 +4,25 @@
 //! track connections and the source checks of clouds all end such a flow. So it is masqueraded, or else takes the tunnel.
 
 use crate::{
-    encryption, family::Family, family_maps::FamilyMaps, globals::HOST_FIREWALL, ipcache, maps::NO_MASQUERADE,
-    packet::Packet, ranges, skb::Skb, subprogram::subprogram,
+    encryption,
+    family_maps::FamilyMaps,
+    globals::{HOST_FIREWALL, MASQUERADES_TO_NODES},
+    ipcache,
+    maps::NO_MASQUERADE,
+    nat,
+    packet::Packet,
+    ranges,
+    skb::Skb,
+    subprogram::subprogram,
 };
 use ebpf_abi::{CtEntry, CtFlags, CtScope, is_remote_node};
 
 /// For a packet to the identity `destination`, to which a tunnel leads. Returns whether it is left to the host's stack instead.
 #[inline(always)]
-pub fn is_masqueraded<F: Family>(skb: Skb, packet: &mut Packet<F>, destination: u32, is_new: bool) -> bool {
-    F::masquerades() && is_remote_node(destination) && subprogram!(to_node4, to_node6, decide(skb, packet, is_new)) != 0
+pub fn is_masqueraded<F: FamilyMaps>(skb: Skb, packet: &mut Packet<F>, destination: u32, is_new: bool) -> bool {
+    nat::is_on::<F>()
+        && is_remote_node(destination)
+        && subprogram!(to_node4, to_node6, decide(skb, packet, is_new)) != 0
 }
 
 /// A flow keeps its way, whatever changes later. Replies have no entry of this scope, and go back through the tunnel.
@@ -32,7 +42,9 @@ fn decide<F: FamilyMaps>(skb: Skb, packet: &mut Packet<F>, is_new: u32) -> bool 
 #[inline(always)]
 fn may_masquerade<F: FamilyMaps>(packet: &Packet<F>) -> bool {
     // The other node's firewall must see the pod's identity, and only the tunnel is encrypted.
-    HOST_FIREWALL.load() == 0
+    F::masquerades()
+        && MASQUERADES_TO_NODES.load() != 0
+        && HOST_FIREWALL.load() == 0
         && !encryption::is_on()
         && (packet.has_ports() || packet.is_echo_request())
         && ipcache::resolve::<F>(&packet.daddr()).behind() == 0

@@ -62,6 +62,8 @@ pub struct Config {
     pub marks_identity: bool,
     /// The families in which pods reach the outside with an address of the node.
     pub masquerade: Families,
+    /// With the tunnel, they reach other nodes that way too.
+    pub masquerades_to_nodes: bool,
     /// The host's routes lead to the pods of other nodes, and not the tunnel.
     pub native_routing: bool,
     /// The agent keeps such routes. If not, those of an earlier one are removed.
@@ -71,6 +73,8 @@ pub struct Config {
     pub direct_return: bool,
     pub maglev_size: u32,
     pub acceleration: Acceleration,
+    /// XDP gives new flows their backends. Otherwise their first packets pass the stack.
+    pub xdp_selects: bool,
     pub egress_gateway: bool,
     pub host_firewall: bool,
     /// Envoy has listeners at the node's ingress addresses.
@@ -223,12 +227,14 @@ impl Config {
             marks_identity: true,
             rejects_without_backend: true,
             masquerade: Families { ipv4: false, ipv6: false },
+            masquerades_to_nodes: true,
             native_routing: false,
             direct_routes: false,
             ipv6_underlay: false,
             direct_return: false,
             maglev_size: model::Maglev::default().size,
             acceleration: Acceleration::Disabled,
+            xdp_selects: true,
             egress_gateway: false,
             host_firewall: false,
             envoy_config: false,

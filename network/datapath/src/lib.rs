@@ -65,6 +65,7 @@ pub use load::Cost;
 pub use map_id::MapId;
 pub use metrics::PacketMetrics;
 pub use node::{Datapath, Program};
+pub use old_conntrack::has_single_flow_maps;
 pub use pins::{GENEVE_DEVICE, HOST_DEVICE, NET_DEVICE, SHARED_DEVICES, VXLAN_DEVICE, WIREGUARD_DEVICES, is_for_pods};
 pub use reconcile::{GcStatus, Overflow, Reconciler, Status, Tables};
 pub use return_path::accept_other_return_path;

@@ -145,7 +145,7 @@ fn object(config: &Config, devices: Devices, link_header: u32) -> Result<Ebpf, E
 }
 
 /// The globals that turn a part of the programs on.
-fn switches(config: &Config) -> [(&'static str, bool); 26] {
+fn switches(config: &Config) -> [(&'static str, bool); 28] {
     [
         ("DUAL_STACK", config.dual_stack()),
         ("AUDIT", config.audit),
@@ -158,6 +158,8 @@ fn switches(config: &Config) -> [(&'static str, bool); 26] {
         ("REPLACES_KUBE_PROXY", config.replaces_kube_proxy),
         ("MASQUERADE4", config.masquerade.ipv4),
         ("MASQUERADE6", config.masquerade.ipv6),
+        ("MASQUERADES_TO_NODES", config.masquerades_to_nodes),
+        ("XDP_SELECTS", config.xdp_selects),
         ("NATIVE_ROUTING", config.native_routing),
         ("USES_TUNNEL", config.uses_tunnel()),
         ("DIRECT_RETURN", config.direct_return),
@@ -236,6 +238,7 @@ fn max_entries(config: &Config, spec: &MapSpec) -> u32 {
         "nat4" | "nat_any4" | "flow_cache4" if config.router_ipv4.is_none() => return 1,
         "nat6" | "nat_any6" | "flow_cache6" if config.router_ipv6.is_none() => return 1,
         "sockets" if !config.balances_sockets() => return 1,
+        "gateway_flows" if !config.egress_gateway => return 1,
         "flow_cache4" | "flow_cache6" => config.flow_cache_sets().max(1),
         "ct4" | "ct6" => config.flows.tcp,
         "ct_any4" | "ct_any6" => config.flows.any,

@@ -80,6 +80,12 @@ pub(crate) fn single_pin(root: &Path, map: MapId) -> Option<(PathBuf, bool)> {
     pin.exists().then_some((pin, map == tcp))
 }
 
+/// Whether the last programs below `root` were those of a release with one map for the flows of all protocols: 0.2.0 or before.
+#[must_use]
+pub fn has_single_flow_maps(root: &Path) -> bool {
+    single_pin(root, MapId::Ct4).is_some() && !pins::map(root, MapId::Ct4.spec()).exists()
+}
+
 /// Where the entries of a map belong now: those of TCP, and the others.
 fn destinations(spec: &MapSpec) -> Option<[MapId; 2]> {
     let pairs = [MapId::CONNTRACK, MapId::NAT];

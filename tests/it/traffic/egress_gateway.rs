@@ -1,9 +1,9 @@
 //! Selected pods reach the outside through a gateway node.
 
-use std::net::{IpAddr, TcpStream};
+use std::net::{IpAddr, TcpStream, UdpSocket};
 use std::time::{Duration, Instant};
 
-use anyhow::{Result, ensure};
+use anyhow::{Context, Result, ensure};
 use netlink::Namespace;
 use serde_json::{Value, json};
 use testbed::demo::SETTLE;
@@ -59,6 +59,44 @@ pub(super) fn selected_pods_get_its_address(cluster: &Cluster, ipv6: bool) -> Re
     apply("nowhere", json!({}), &[format!("{}/24", to.ip())])?;
     is_seen(near, nodes[0].ip(ipv6))?;
     cluster.delete(KIND)
+}
+
+/// A new policy reset open connections, and so did its removal. Datagrams kept their former source for ever.
+pub(super) fn connections_keep_their_way_and_datagrams_follow(cluster: &Cluster, ipv6: bool) -> Result<()> {
+    let Cluster { near, far, nodes, outside, .. } = cluster;
+    let (to, pods) = (outside.at(ipv6, PORT), [near, far]);
+    let listener = outside.enter(|| UdpSocket::bind(outside.at(ipv6, PORT + 1)))?;
+    listener.set_read_timeout(Some(Duration::from_millis(300)))?;
+    let sockets = [near.udp(listener.local_addr()?)?, far.udp(listener.local_addr()?)?];
+    let mut open = Vec::new();
+    let mut come_from = |sources: [IpAddr; 2]| {
+        for ((pod, socket), source) in pods.into_iter().zip(&sockets).zip(sources) {
+            open.push(wait_until(&format!("{} is seen as {source}", pod.netns), SETTLE * 2, || {
+                pod.gets_an_answer(to)?;
+                let connection = pod.connect(to)?;
+                ensure!(connection.seen_as == source, "it is {}", connection.seen_as);
+                Ok(connection)
+            })?);
+            wait_until(&format!("the datagrams of {} come from {source}", pod.netns), SETTLE, || {
+                let (_, from) = socket.send(b"x").and_then(|_| listener.recv_from(&mut [0]))?;
+                ensure!(from.ip() == source, "they come from {from}");
+                Ok(())
+            })?;
+        }
+        let echo = |old: &Connection| old.echo().with_context(|| format!("the connection from {}", old.seen_as));
+        open.iter().try_for_each(echo).with_context(|| format!("when new ones come from {sources:?}"))
+    };
+    let (own, range) =
+        (nodes.each_ref().map(|node| node.ip(ipv6)), format!("{}/{}", to.ip(), if ipv6 { 128 } else { 32 }));
+    come_from(own)?;
+    for source in if ipv6 { ["fd00:240::71", "fd00:240::72"] } else { ["192.168.240.71", "192.168.240.72"] } {
+        nodes[1].run(&format!("ip address add {source} dev eth0 nodad preferred_lft 0"))?;
+        through(cluster, &["east-2"], &range, json!({"egressIP": source}))?;
+        come_from([source.parse()?; 2])?;
+    }
+    cluster.delete(KIND)?;
+    come_from(own)?;
+    nodes[1].run("ip address flush dev eth0 deprecated").map(drop)
 }
 
 /// A policy for the pods with the label `tier=web`, whose gateway is one of these nodes.

@@ -5,11 +5,12 @@ use std::net::{Ipv4Addr, Ipv6Addr, SocketAddr};
 
 use anyhow::{Context, Result, ensure};
 use serde_json::json;
+use socket2::{Domain, Socket, Type};
 use testbed::demo::SETTLE;
 use testbed::wait_until;
 
 use super::cluster::{Cluster, HOST_PORT};
-use super::peer::{ANSWER, PORT};
+use super::peer::{ANSWER, Connection, PORT};
 use crate::traffic::drops::Reason;
 
 /// Rules like kube-proxy's: it masquerades, unless the external traffic policy is Local.
@@ -181,8 +182,31 @@ pub(super) fn masquerading(cluster: &Cluster, ipv6: bool) -> Result<()> {
     cluster.shows("bpf ipmasq list", &range)?;
     write("nonMasqueradeCIDRs: [office]")?;
     cluster.shows("status --verbose", "\"office\" is no range")?;
-    ensure!(client.connect(to)?.seen_as == pod, "the last valid file stays in force");
+    let exempt = client.connect(to)?;
+    ensure!(exempt.seen_as == pod, "the last valid file stays in force");
     write("nonMasqueradeCIDRs: [198.18.0.0/15]")?;
-    outside.run(&format!("ip route del {pod}"))?;
-    cluster.shows("bpf ipmasq list", "198.18.0.0/15")
+    cluster.shows("bpf ipmasq list", "198.18.0.0/15")?;
+    wait_until("the exemption ends", SETTLE, || {
+        ensure!(client.connect(to)?.seen_as == node);
+        Ok(())
+    })?;
+    exempt.echo().context("an open connection is masqueraded when its exemption ends")?;
+    outside.run(&format!("ip route del {pod}")).map(drop)
+}
+
+/// Both flows leave the node from the router's address. The node's own timed out when a translation had its port.
+pub(super) fn a_translation_leaves_the_node_its_own_ports(cluster: &Cluster, ipv6: bool) -> Result<()> {
+    let Cluster { outside, far, nodes: [node, _], .. } = cluster;
+    let service = cluster.service(ipv6, "app=far", &json!({"type": "NodePort"}))?;
+    let router = cluster.router("east-1", ipv6)?;
+    let own = |port| {
+        let socket = node.enter(|| Socket::new(Domain::for_address(far.at(ipv6, PORT)), Type::STREAM, None))?;
+        socket.bind(&SocketAddr::new(router, port).into())?;
+        socket.connect_timeout(&far.at(ipv6, PORT).into(), ANSWER).context("the node's own connection")?;
+        Connection::new(socket.into())
+    };
+    let from_outside = |port| outside.connect_from(port, node.at(ipv6, service.node_port));
+    let open = [from_outside(40_001)?, own(40_001)?, own(40_002)?, from_outside(40_002)?];
+    ensure!(open.iter().all(|connection| connection.seen_as == router), "control: they do not share an address");
+    open.iter().try_for_each(Connection::echo)
 }

@@ -3,7 +3,7 @@
 use super::frame::{Frame, xdp_subprogram};
 use crate::{
     dsr, encap, event,
-    globals::{GENEVE_OPTION, HOST_FIREWALL},
+    globals::{GENEVE_OPTION, HOST_FIREWALL, XDP_SELECTS},
     ipcache, lb,
     nat::{self, create_reply, find as find_entry},
     outside_lb,
@@ -24,7 +24,11 @@ pub fn find<F: Parse>(frame: Frame, packet: &mut Packet<F>, is_from_outside: boo
     packet.set_service(ServiceScope::OUTSIDE);
     let is_new = !knows(frame, packet, CtScope::IN);
     let has_destination = match is_new {
-        true => is_from_outside && xdp_subprogram!(xdp_select4, xdp_select6, begin(frame, packet)) != 0,
+        true => {
+            XDP_SELECTS.load() != 0
+                && is_from_outside
+                && xdp_subprogram!(xdp_select4, xdp_select6, begin(frame, packet)) != 0
+        }
         false => !packet.is_syn() && !nat::is_same::<F>(&packet.flow, &packet.target),
     };
     if !has_destination {
