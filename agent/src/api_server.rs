@@ -38,6 +38,7 @@ pub(crate) struct Shared {
     pub(crate) config: api::Config,
     /// The agent's options by name.
     pub(crate) options: std::collections::BTreeMap<String, String>,
+    pub(crate) defaults: model::Defaults,
     pub(crate) policy: policy::Options,
     /// The node, if policies protect it.
     pub(crate) host: Option<policy::Host>,

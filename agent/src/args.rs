@@ -8,7 +8,7 @@ use std::net::{IpAddr, Ipv4Addr, Ipv6Addr, SocketAddr};
 use std::path::PathBuf;
 use std::time::Duration;
 
-use model::{FixedIdentities, LabelFilter, Prefix};
+use model::{Defaults, FixedIdentities, LabelFilter, Prefix};
 
 pub use parsers::pins;
 use parsers::{monitor_aggregation, tunnel_port, underlay};
@@ -28,6 +28,10 @@ pub struct Args {
     /// Which cluster it is of
     #[command(flatten)]
     pub own: clustermesh::Own,
+    /// Release whose defaults apply; `causeway defaults` lists what newer ones change. The agent remembers it [default: those
+    /// that the node has had so far; on a new one, the newest]
+    #[arg(long, value_name = "RELEASE")]
+    pub defaults_of: Option<Defaults>,
     /// Name of this node [default: $K8S_NODE_NAME, else the host name]
     #[arg(long, env = "K8S_NODE_NAME")]
     pub node_name: Option<String>,
@@ -279,6 +283,7 @@ impl Args {
         let text = |value: &dyn ToString| Some(value.to_string());
         let found = [
             ("node-name", text(&self.node()?)),
+            ("defaults-of", text(&self.defaults())),
             ("ipam", self.ipam.map(|mode| mode.to_string())),
             ("tunnel-port", text(&self.tunnel_port())),
             ("devices", self.devices.clone()),
@@ -290,6 +295,11 @@ impl Args {
         all.extend(found.into_iter().filter_map(|(name, value)| Some((name.to_owned(), value?))));
         all.values_mut().for_each(|value| *value = runtime::without_passwords(value));
         Ok(all)
+    }
+
+    /// The defaults that apply, once the start has looked for the remembered ones.
+    pub(crate) fn defaults(&self) -> Defaults {
+        self.defaults_of.unwrap_or_default()
     }
 
     /// The tunnel's UDP port.

@@ -26,8 +26,8 @@ use self::startup::Startup;
 use crate::database::{Readers, Tables};
 use crate::underlay_change::Underlay;
 use crate::{
-    Args, alarms, controllers, disk_space, dns_proxy, kubernetes, local_addresses, node_events, node_health, preflight,
-    propagation, readiness, refused_policies, snapshots, store,
+    Args, alarms, controllers, disk_space, dns_proxy, kubernetes, local_addresses, node_events, node_health,
+    nodes_behind, preflight, propagation, readiness, refused_policies, snapshots, store,
 };
 
 /// What every step of the assembly works with.
@@ -186,6 +186,13 @@ fn raise_alarms(base: Base<'_>, datapath_status: watch::Receiver<datapath::Statu
     tasks.spawn("policy-alarms", refused_policies::run(refusals));
     tasks.spawn("flow-map-alarms", alarms::crowded_maps(datapath_status.clone(), tables.alarms.write.clone()));
     tasks.spawn("datapath-alarms", alarms::policy_overflows(datapath_status, tables.alarms.write.clone()));
+    let behind = nodes_behind::Inputs {
+        cluster: own.cluster.clone(),
+        nodes: tables.nodes.read.clone(),
+        applied: tables.applied_objects.read.clone(),
+        alarms: tables.alarms.write.clone(),
+    };
+    tasks.spawn("nodes-behind", nodes_behind::run(behind));
     let directories = [args.state_dir.clone(), args.lib_dir.clone()];
     tasks.spawn("disk-alarm", disk_space::watch(directories, tables.alarms.write.clone()));
 }

@@ -3,7 +3,7 @@
 use std::path::PathBuf;
 use std::time::Duration;
 
-use model::{ClusterIdLayout, Families, Node};
+use model::{ClusterIdLayout, Families, NewDefault, Node};
 use runtime::Tasks;
 use tables::Endpoint;
 
@@ -39,6 +39,7 @@ fn read_objects(tasks: &Tasks, args: &Args, families: Families, tables: &Tables,
         serves_outside: args.traffic.kube_proxy_replacement || args.api_server.is_enabled(),
         policy: args.policy,
         gateway: Some(args.gateway.clone()),
+        defaults: args.defaults(),
     };
     let objects = k8s::Tables {
         nodes: tables.node_objects.write.clone(),
@@ -90,6 +91,7 @@ fn balance_services(tasks: &Tasks, args: &Args, own: &Node, tables: &Tables, add
         serves_cluster_ips: args.traffic.bpf_lb_external_clusterip,
         serves_host_ports: args.traffic.serves_host_ports(),
         balancing: args.traffic.balancing.get(),
+        defaults: args.defaults(),
         nodes: tables.nodes.read.clone(),
         key: (own.cluster.clone(), own.name.clone()),
     };
@@ -185,10 +187,24 @@ fn resolve_policy(
             ips: own.addresses.iter().map(|address| address.ip).collect(),
             ipv6_underlay: args.has_ipv6_underlay(),
             dual_stack: families.ipv4 && families.ipv6,
+            tunnels_to: tunnels_to(args),
         },
         further,
     };
     tasks.spawn("ipcache", ipcache::run(claims));
+}
+
+fn tunnels_to(args: &Args) -> ipcache::TunnelsTo {
+    // Only the tunnel is encrypted, and no node of 0.2.0 encrypts.
+    if matches!(args.encryption.kind(), Ok(Some(_))) {
+        ipcache::TunnelsTo::All
+    } else if args.defaults().have(NewDefault::PublishedAbilitiesOnly) {
+        ipcache::TunnelsTo::Able
+    } else if args.defaults().have(NewDefault::SymmetricWaysToNodes) {
+        ipcache::TunnelsTo::All
+    } else {
+        ipcache::TunnelsTo::None
+    }
 }
 
 /// The kernel allocates these rows as they are needed, so smaller maps would save next to nothing.
@@ -215,11 +231,15 @@ pub(crate) fn host(own: &Node, tables: &Tables) -> policy::Host {
 
 /// Returns the options for computing and explaining policy.
 pub(crate) fn policy_options(args: &Args) -> policy::Options {
+    let limits = match args.defaults().have(NewDefault::LimitsForLargePolicies) {
+        true => policy::Limits::default(),
+        false => policy::Limits::NONE,
+    };
     policy::Options {
         enable: args.enable_policy,
         http: if args.policy.enable_l7_proxy { policy::HttpRules::Proxied } else { policy::HttpRules::Closed },
         allow_localhost: args.allow_localhost != "policy",
-        limits: policy::Limits { rows: args.bpf_policy_map_max, ..policy::Limits::default() },
+        limits: policy::Limits { rows: args.bpf_policy_map_max, ..limits },
         ..policy::Options::new(args.own.name.as_str(), model::Aggregates::new(args.own.layout, args.own.id))
     }
 }

@@ -5,7 +5,7 @@ use std::collections::BTreeSet;
 use std::net::IpAddr;
 
 use ipnet::IpNet;
-use model::{AddressKind, Node, Prefix};
+use model::{AddressKind, NewDefault, Node, Prefix};
 use runtime::Tasks;
 use statedb::Snapshot;
 use tables::{Alarm, Device, DeviceAddress, HostRoute};
@@ -38,6 +38,7 @@ pub(crate) fn follow(tasks: &Tasks, args: &Args, own: &Node, tables: &Tables) ->
     let (own, alarms): (Vec<_>, _) = (own.ips(AddressKind::InternalIp).collect(), tables.alarms.write.clone());
     let (ranges, serves_ports, has_firewall) =
         (args.traffic.nodeport_addresses.clone(), args.traffic.serves_host_ports(), args.enable_host_firewall);
+    let has_further_ports = args.defaults().have(NewDefault::AllDevices) || !ranges.is_empty();
     let mut changes = network.watch();
     let update = move || {
         let alarm = |name: &str, message: Option<String>| match message {
@@ -48,7 +49,8 @@ pub(crate) fn follow(tasks: &Tasks, args: &Args, own: &Node, tables: &Tables) ->
         let (mut of_host, too_large) = of_local_routes(&network.routes.snapshot());
         let is_of_host = |address: &&_| device_name(&devices, address).is_some_and(|name| name != SERVICES);
         of_host.extend(addresses.iter().map(|row| &**row).filter(is_of_host).flat_map(answered));
-        let mut with_ports = for_ports(&devices, &addresses, &own, &ranges);
+        let mut with_ports =
+            if has_further_ports { for_ports(&devices, &addresses, &own, &ranges) } else { Vec::new() };
         let without = with_ports.get(MAX_FLOATING).filter(|_| serves_ports).map(|ip| {
             format!("node ports and host ports are served at {MAX_FLOATING} further addresses, and not at {ip}: choose with --nodeport-addresses")
         });

@@ -32,6 +32,7 @@ pub(crate) fn own(args: &Args) -> Result<Node> {
     let boot_id = std::fs::read_to_string("/proc/sys/kernel/random/boot_id").context("read this boot's id")?;
     node.boot_id = boot_id.trim().into();
     node.source = Source::Local;
+    node.publish_release(args.defaults());
     Ok(node)
 }
 

@@ -183,6 +183,8 @@ pub(crate) fn with_objects<'a>(
             node.wireguard_pub_key = Arc::clone(&object.wireguard_pub_key);
         }
     }
+    // An object must not speak for the agent, whose release may have changed since.
+    node.annotations.extend(base.annotations.clone());
     node.addresses = addresses;
     node.addresses.extend(routers);
     let primary: BTreeSet<Prefix> = base.ipv4_alloc_cidr.into_iter().chain(base.ipv6_alloc_cidr).collect();

@@ -38,6 +38,8 @@ const SAME_BOOT_ANSWERS_WITHIN: Duration = Duration::from_secs(2);
 
 const ALARM: &str = "node/registration";
 
+const ID_FILE: &str = "registration-id";
+
 /// How far the registration is.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub(crate) enum Standing {
@@ -66,9 +68,14 @@ pub(crate) struct Inputs {
     pub(crate) standing: watch::Sender<Standing>,
 }
 
+/// Whether an agent of any release has run with this directory.
+pub(crate) fn has_id(lib_dir: &Path) -> bool {
+    lib_dir.join(ID_FILE).exists()
+}
+
 /// Returns the installation's ID. The first start creates it.
 pub(crate) fn id(lib_dir: &Path) -> Result<String> {
-    let path: PathBuf = lib_dir.join("registration-id");
+    let path: PathBuf = lib_dir.join(ID_FILE);
     match std::fs::read_to_string(&path) {
         Ok(id) if !id.trim().is_empty() => Ok(id.trim().to_owned()),
         _ => {

@@ -5,6 +5,7 @@ mod authentication;
 mod balancing;
 mod bgp;
 mod cluster;
+mod defaults;
 mod devices;
 mod dns;
 pub(crate) mod drops;
@@ -97,6 +98,7 @@ fn a_node_needs_neither_kube_proxy_nor_iptables() {
         .in_both_families("load balancers", outside::load_balancers)
         .in_both_families("host ports", outside::host_ports)
         .in_both_families("masquerading", outside::masquerading)
+        .in_both_families("the node's own ports", outside::a_translation_leaves_the_node_its_own_ports)
         .in_both_families("pods to other nodes", strict_network::pods_reach_nodes_masqueraded)
         .in_both_families("the node's own processes", node::sockets)
         .in_both_families("sockets that are bound", node::bound_sockets_keep_their_address)
@@ -104,6 +106,7 @@ fn a_node_needs_neither_kube_proxy_nor_iptables() {
         .in_both_families("HTTP rules behind Services", http::ways::through_services)
         .in_both_families("HTTP rules to the outside", http::ways::to_the_outside)
         .step("a new device", node::new_device)
+        .step_mut("the defaults of 0.2.0", defaults::those_of_0_2_keep_its_ways)
         .destructive_step("restarts", node::restarts)
         .run();
 }
@@ -234,6 +237,7 @@ fn nodes_are_load_balancers_gateways_and_their_own_firewalls() {
         .in_both_families("node ports through the tunnel", strict_network::pods_reach_node_ports)
         .in_both_families("Maglev", balancing::maglev)
         .in_both_families("egress gateway", egress_gateway::selected_pods_get_its_address)
+        .in_both_families("open flows and gateways", egress_gateway::connections_keep_their_way_and_datagrams_follow)
         .in_both_families("host firewall", host_firewall::only_allowed_peers_pass)
         .in_both_families("DNS proxy", dns::passes_gateways_and_firewalls)
         .in_both_families("HTTP rules", http::ways::between_pods)

@@ -228,6 +228,7 @@ fn merge(tasks: &Tasks, tables: &Tables, cluster: ClusterName) -> Result<()> {
             ips: vec![OWN.into()],
             ipv6_underlay: false,
             dual_stack: false,
+            tunnels_to: ipcache::TunnelsTo::Able,
         },
         further: watch::channel(Default::default()).1,
     };

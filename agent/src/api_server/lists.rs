@@ -68,6 +68,9 @@ fn node_of(node: &Node) -> api::Node {
             ipv6: family(node.internal_ipv6().map(|ip| ip.to_string()), node.ipv6_alloc_cidr),
         },
         source: node.source.to_string(),
+        release: node.release().map(|release| release.to_string()),
+        defaults_of: node.defaults_of().map(|release| release.to_string()),
+        abilities: node.abilities().map(|ability| ability.as_str().to_owned()).collect(),
     }
 }
 

@@ -7,6 +7,8 @@ use api::{Map, MapEvent, MapRow};
 use axum::Json;
 use axum::extract::{Path, Query, State};
 use axum::http::StatusCode;
+use datapath::MapId;
+use model::NewDefault;
 
 use super::{Failure, Shared};
 
@@ -33,8 +35,18 @@ pub(super) async fn rows(
 ) -> Result<Json<Vec<MapRow>>, Failure> {
     let mut kernel = datapath::kernel::Pinned::new(&shared.bpf_root);
     let failed = |error: datapath::kernel::KernelError| Failure::new(StatusCode::INTERNAL_SERVER_ERROR, error);
-    let rows = datapath::dump::rows(&mut kernel, &name).map_err(failed)?.ok_or_else(|| absent(&shared, &name))?;
+    let mut rows = datapath::dump::rows(&mut kernel, &name).map_err(failed)?.ok_or_else(|| absent(&shared, &name))?;
+    if let Some(others) = of_other_protocols(&name).filter(|_| !shared.defaults.have(NewDefault::FlowMapsByProtocol)) {
+        rows.extend(datapath::dump::rows_of(&mut kernel, &[others]).map_err(failed)?);
+    }
     Ok(Json(rows.into_iter().map(|(key, value)| MapRow { key, value }).collect()))
+}
+
+/// For a map with the flows of TCP, the one with all other flows.
+fn of_other_protocols(name: &str) -> Option<MapId> {
+    let maps = [MapId::CONNTRACK, MapId::NAT];
+    let (pairs, _) = maps.as_flattened().as_chunks();
+    pairs.iter().find(|[tcp, _]| tcp.spec().name == name).map(|[_, others]| *others)
 }
 
 pub(super) async fn events(

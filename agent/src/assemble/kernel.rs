@@ -3,6 +3,7 @@
 use anyhow::{Context, Result};
 use datapath::Datapath;
 use datapath::events::{EventReader, Events};
+use model::NewDefault;
 use netlink::Netlink;
 use runtime::Process;
 use tokio::sync::watch;
@@ -71,6 +72,8 @@ pub(super) fn attach_traffic(base: Base<'_>, devices: Option<String>, datapath: 
         options: args.traffic.clone(),
         own: own.clone(),
         devices,
+        // No device may let out in the clear what should be encrypted.
+        serves_all_devices: args.defaults().have(NewDefault::AllDevices) || datapath.config().encryption.is_some(),
         has_ipv6_underlay: args.has_ipv6_underlay(),
         has_host_firewall: args.enable_host_firewall,
         has_kubernetes: args.api_server.is_enabled(),
@@ -110,6 +113,8 @@ fn datapath_config(args: &Args, own: &model::Node, mtu: u32) -> Result<datapath:
         .flows
         .apply(&mut config, nix::sys::sysinfo::sysinfo().context("ask for the size of the memory")?.ram_total());
     args.encryption.apply(&mut config)?;
+    config.masquerades_to_nodes = args.defaults().have(NewDefault::SymmetricWaysToNodes);
+    config.xdp_selects = args.defaults().have(NewDefault::XdpSelectsBackends);
     config.ipv6_underlay = args.has_ipv6_underlay();
     config.host_firewall = args.enable_host_firewall;
     config.envoy_config = args.gateway.uses_configs();

@@ -11,7 +11,8 @@ use tables::{Export, NodeRow};
 
 use super::Base;
 use crate::{
-    Args, cni_configuration, defaults, exports, missing_features, node, pod_ranges, preflight, range_check, snapshots,
+    Args, cni_configuration, defaults, exports, missing_features, node, pod_ranges, preflight, range_check,
+    remembered_defaults, snapshots,
 };
 
 pub(super) struct Startup {
@@ -37,6 +38,7 @@ impl Startup {
             args.gateway.turn_off();
         }
         let held = preflight::check(&args, netlink)?;
+        args.defaults_of = Some(remembered_defaults::resolve(&args)?);
         // One of these files may have the address of the store.
         args.k8s_files.start(tasks, &args.api_server).await?;
         // After the checks: an agent that cannot start must not get ranges from the operator.

@@ -2,7 +2,7 @@
 
 use std::net::IpAddr;
 
-use model::{AddressKind, ClusterName, Node, NodeName, NumericIdentity, Prefix, Source};
+use model::{Ability, AddressKind, ClusterName, Node, NodeName, NumericIdentity, Prefix, Source};
 use tables::Origin;
 
 use crate::Claim;
@@ -20,6 +20,19 @@ pub struct Own {
     pub dual_stack: bool,
     /// Whether it reaches other nodes at their IPv6 addresses.
     pub ipv6_underlay: bool,
+    /// The nodes whose internal addresses its pods may reach through the tunnel.
+    pub tunnels_to: TunnelsTo,
+}
+
+/// Release 0.2.0 refuses packets for its node ports that come through the tunnel.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum TunnelsTo {
+    /// No node.
+    None,
+    /// Those that say that they take such packets.
+    Able,
+    /// Every node.
+    All,
 }
 
 /// Claims the identity host for addresses of our own node that its record does not contain. Otherwise a pod that may
@@ -33,7 +46,7 @@ pub fn own_claims<'a>(ips: impl IntoIterator<Item = &'a IpAddr>, own: &Own) -> V
 /// The prefixes that a node claims.
 ///
 /// - its addresses: host (1) on our own node, remote-node (6) on any other; the router address of another node lies
-///   behind its tunnel, the others on the underlay. The tunnel also leads to its internal addresses, but not to external
+///   behind its tunnel, the others on the underlay. The tunnel may also lead to its internal addresses, but not to external
 ///   ones, which a cloud may only translate;
 /// - its health (4) and ingress (8) addresses;
 /// - its pod CIDRs, except on our own node: the family's world identity, behind its tunnel, so that traffic to a pod
@@ -49,12 +62,20 @@ pub fn node_claims(node: &Node, own: &Own) -> Vec<(Prefix, Claim)> {
         encrypt_key: node.encryption_key,
         origin: Origin::new(source, node.cluster.clone()),
     };
+    let takes_tunnel = match own.tunnels_to {
+        TunnelsTo::None => false,
+        TunnelsTo::Able => node.has(Ability::PortsThroughTunnel),
+        TunnelsTo::All => true,
+    };
     let mut claims = Vec::new();
     for address in &node.addresses {
         let identity = if is_own { NumericIdentity::HOST } else { NumericIdentity::REMOTE_NODE };
-        let endpoint =
-            tunnel.filter(|_| matches!(address.kind, AddressKind::CiliumInternalIp | AddressKind::InternalIp));
-        let is_on_underlay = endpoint.is_some() && address.kind == AddressKind::InternalIp;
+        let endpoint = match address.kind {
+            AddressKind::CiliumInternalIp => tunnel,
+            AddressKind::InternalIp => tunnel.filter(|_| takes_tunnel),
+            _ => None,
+        };
+        let is_on_underlay = tunnel.is_some() && address.kind == AddressKind::InternalIp;
         claims.push((Prefix::host(address.ip), Claim { is_on_underlay, ..claim(identity, endpoint, source) }));
     }
     for ip in node.health_ips() {

@@ -3,7 +3,9 @@
 use std::collections::BTreeMap;
 use std::net::IpAddr;
 
-use model::{Affinity, Backend, BackendState, Exposure, L3n4Addr, PortProto, Protocol, Service, ServicePort, Source};
+use model::{
+    Affinity, Backend, BackendState, Exposure, L3n4Addr, NewDefault, PortProto, Protocol, Service, ServicePort, Source,
+};
 use tables::{BackendSet, Frontend, FrontendKind, Outside, RemoteService, RemoteSlice, SourceRanges};
 
 use crate::Location;
@@ -142,8 +144,10 @@ fn addresses(
     };
     add(FrontendKind::ClusterIp, &[cluster_ip], port.port);
     // For pods beside kube-proxy too, so that policy sees the backend, and the backend the pod.
-    add(FrontendKind::LoadBalancer, &exposure.load_balancer_ips, port.port);
-    add(FrontendKind::ExternalIp, &exposure.external_ips, port.port);
+    if here.serves_outside || here.defaults.have(NewDefault::BalancersBesideKubeProxy) {
+        add(FrontendKind::LoadBalancer, &exposure.load_balancer_ips, port.port);
+        add(FrontendKind::ExternalIp, &exposure.external_ips, port.port);
+    }
     let node_port = exposure.node_ports.get(&PortProto::new(port.port, port.proto));
     if let Some(node_port) = node_port.filter(|_| here.serves_outside) {
         add(FrontendKind::NodePort, &here.port_addresses(), *node_port);
@@ -155,7 +159,10 @@ fn source_ranges(exposure: &Exposure, frontend: IpAddr, kind: FrontendKind, here
     if kind != FrontendKind::LoadBalancer || exposure.source_ranges.is_empty() {
         return SourceRanges::default();
     }
-    let listed = SourceRanges { ranges: exposure.source_ranges.clone(), excludes_node: false };
+    let listed = SourceRanges { ranges: exposure.source_ranges.clone(), ..SourceRanges::default() };
+    if !here.defaults.have(NewDefault::SourceRangesInside) {
+        return SourceRanges { spares_pods: true, ..listed };
+    }
     let excludes_node = !here.ips.iter().any(|ip| ip.is_ipv4() == frontend.is_ipv4() && listed.admit(*ip));
     SourceRanges { excludes_node, ..listed }
 }

@@ -2,7 +2,7 @@
 
 use std::net::{IpAddr, Ipv4Addr, Ipv6Addr};
 
-use model::{AddressKind, Backend, Balancing, ClusterName, NodeName, Prefix, Source};
+use model::{AddressKind, Backend, Balancing, ClusterName, Defaults, NodeName, Prefix, Source};
 use statedb::Reader;
 use tables::NodeRow;
 use tokio::sync::watch;
@@ -30,6 +30,8 @@ pub struct OwnNode {
     pub serves_host_ports: bool,
     /// How they are served.
     pub balancing: Balancing,
+    /// The release whose defaults the node has.
+    pub defaults: Defaults,
 }
 
 /// What frontends need to know of their node.
@@ -57,6 +59,8 @@ pub struct Location {
     pub serves_cluster_ips: bool,
     /// As in [`OwnNode`].
     pub balancing: Balancing,
+    /// As in [`OwnNode`].
+    pub defaults: Defaults,
 }
 
 // === impl OwnNode ===
@@ -73,6 +77,7 @@ impl OwnNode {
             floating_ips: self.floating_ips.borrow().clone(),
             port_ranges: self.port_ranges.clone(),
             balancing: self.balancing.clone(),
+            defaults: self.defaults,
             ..Location::default()
         };
         if let Some(NodeRow { node }) = self.nodes.snapshot().get(&self.key).map(|row| &**row) {

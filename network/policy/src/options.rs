@@ -58,7 +58,8 @@ pub struct Limits {
 // === impl Limits ===
 
 impl Limits {
-    pub(crate) const NONE: Self = Self { rows: u32::MAX, steps: usize::MAX, comparisons: usize::MAX };
+    /// A policy of any size.
+    pub const NONE: Self = Self { rows: u32::MAX, steps: usize::MAX, comparisons: usize::MAX };
 }
 
 impl Default for Limits {

@@ -43,6 +43,8 @@ pub struct Config {
     pub own: Node,
     /// `--devices`, as it was given.
     pub devices: Option<String>,
+    /// Without that option: whether every device is served, or only those with a default route or the node's address.
+    pub serves_all_devices: bool,
     pub has_ipv6_underlay: bool,
     pub has_host_firewall: bool,
     pub has_kubernetes: bool,

@@ -25,6 +25,7 @@ pub(super) struct Uplinks {
     network: Network,
     /// `--devices` as it was given.
     list: Option<String>,
+    serves_all_devices: bool,
     node_ips: Vec<IpAddr>,
     options: TrafficOptions,
     has_asymmetric_routes: bool,
@@ -55,6 +56,7 @@ impl Uplinks {
             kernel,
             network,
             list: config.devices.clone(),
+            serves_all_devices: config.serves_all_devices,
             node_ips: config.own.ips(model::AddressKind::InternalIp).collect(),
             options: config.options.clone(),
             has_asymmetric_routes: config.has_asymmetric_routes,
@@ -102,7 +104,10 @@ impl Uplinks {
             routes: routes.iter().map(|row| &**row).filter(|route| !route.is_local).collect(),
             ips: &self.node_ips,
         };
-        let Selection { served, left_out } = selection::select(&node, self.list.as_deref());
+        let Selection { served, left_out } = match self.list.as_deref() {
+            None if !self.serves_all_devices => selection::select_main(&node, &self.in_use.borrow()),
+            list => selection::select(&node, list),
+        };
         self.left_out = left_out;
         let tables: BTreeSet<u32> =
             rules.iter().map(|rule| rule.table).filter(|table| *table != HostRoute::MAIN).collect();

@@ -8,7 +8,6 @@ use std::fs;
 use std::path::PathBuf;
 
 use k8s::{Follower, ParseOptions, Tables};
-use model::Families;
 use nix::time::{ClockId, clock_gettime};
 use runtime::Changed;
 use statedb::table;
@@ -59,15 +58,7 @@ impl Bench {
             mesh_objects: table().0,
             alarms: table().0,
         };
-        let options = ParseOptions {
-            cluster: "east".into(),
-            default_local_cluster: true,
-            families: Families { ipv4: true, ipv6: true },
-            derive_services: true,
-            serves_outside: false,
-            gateway: None,
-            policy: k8s::PolicyOptions::default(),
-        };
+        let options = ParseOptions { derive_services: true, serves_outside: false, ..ParseOptions::new("east") };
         let follower = Follower::new(folder.clone(), None, options, tables);
         let mut bench = Self { folder, objects, follower, costs: Vec::new() };
         for number in 0..objects {

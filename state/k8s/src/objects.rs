@@ -125,6 +125,8 @@ pub struct ParseOptions {
     pub policy: PolicyOptions,
     /// What is done with Ingresses and CiliumEnvoyConfigs; `None` for a command that does not know.
     pub gateway: Option<gateway::Options>,
+    /// The release whose defaults apply.
+    pub defaults: model::Defaults,
 }
 
 /// Parses a document. Returns its key, if it is valid, and the result.
@@ -247,6 +249,7 @@ impl ParseOptions {
             serves_outside: true,
             policy: PolicyOptions::default(),
             gateway: None,
+            defaults: model::Defaults::NEWEST,
         }
     }
 

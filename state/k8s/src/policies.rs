@@ -7,7 +7,7 @@
 use std::collections::{BTreeMap, BTreeSet, HashSet};
 use std::sync::Arc;
 
-use model::{Action, DefaultDeny, Direction, Label, Missing, Operator, Peer, Prefix, Rule, RuleEntry};
+use model::{Action, DefaultDeny, Direction, Label, Missing, NewDefault, Operator, Peer, Prefix, Rule, RuleEntry};
 
 use crate::references::{count_peers, has_references, resolve_references};
 use crate::{Object, ObjectKey, Objects, ParseOptions};
@@ -83,7 +83,8 @@ impl Policies {
         let mut before: BTreeMap<_, _> =
             changed.iter().chain(self.closed.keys()).map(|key| (key.clone(), self.get(key).cloned())).collect();
         changed.iter().for_each(|key| self.measure(key, objects));
-        let is_tight = self.total > MAX_RANGES || !self.closed.is_empty();
+        let is_limited = options.defaults.have(NewDefault::LimitsForLargePolicies);
+        let is_tight = is_limited && (self.total > MAX_RANGES || !self.closed.is_empty());
         self.closed.clear();
         let (mut ranges, mut used) = (Ranges::default(), BTreeMap::<Arc<str>, usize>::new());
         for key in if is_tight { self.by_precedence() } else { changed.into_iter().collect() } {
@@ -91,7 +92,7 @@ impl Policies {
             let used = used.entry(Arc::clone(&key.namespace)).or_default();
             *used += self.sizes.get(&key).unwrap_or(&0);
             let earlier = self.resolved.get(&key).cloned();
-            let why = if *used > MAX_OF_NAMESPACE {
+            let why = if is_limited && *used > MAX_OF_NAMESPACE {
                 self.resolved.remove(&key);
                 TOO_MANY
             } else {

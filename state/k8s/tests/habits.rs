@@ -5,7 +5,6 @@
 use std::fs;
 
 use k8s::{Follower, ParseOptions, Tables};
-use model::Families;
 use runtime::Changed;
 use statedb::{Reader, Writer, table};
 use tables::{Alarm, BackendSet, MeshObject, Pod, PolicyRule, RefusedPolicy, ServiceRow};
@@ -60,15 +59,7 @@ fn read(name: &str, content: &[u8]) -> Read {
         alarms,
         verdicts: None,
     };
-    let options = ParseOptions {
-        cluster: "east".into(),
-        default_local_cluster: true,
-        families: Families { ipv4: true, ipv6: true },
-        derive_services: false,
-        serves_outside: false,
-        gateway: None,
-        policy: k8s::PolicyOptions::default(),
-    };
+    let options = ParseOptions { serves_outside: false, ..ParseOptions::new("east") };
     let folder = tempfile::tempdir().unwrap();
     fs::write(folder.path().join(name), content).unwrap();
     assert!(Follower::new(folder.path().to_owned(), None, options, tables).look(&Changed::Anything));

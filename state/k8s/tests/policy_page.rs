@@ -13,15 +13,7 @@ fn blocks() -> Vec<(&'static str, &'static str)> {
 
 /// What an agent refuses of a file with this text, a line for each.
 fn refusals(text: &str) -> Vec<String> {
-    let options = ParseOptions {
-        cluster: "east".into(),
-        default_local_cluster: true,
-        families: model::Families { ipv4: true, ipv6: true },
-        derive_services: false,
-        serves_outside: false,
-        gateway: None,
-        policy: k8s::PolicyOptions::default(),
-    };
+    let options = ParseOptions { serves_outside: false, ..ParseOptions::new("east") };
     let file = "policy.yaml".into();
     let reading = k8s::read(&file, &Text { text: text.to_owned(), is_whole: true });
     assert!(reading.unreadable.is_empty(), "{text}");

@@ -42,13 +42,15 @@ pub struct Redirect {
     pub original: Vec<Backend>,
 }
 
-/// A load balancer's `loadBalancerSourceRanges`. They hold for every client.
+/// A load balancer's `loadBalancerSourceRanges`.
 #[derive(Debug, Clone, PartialEq, Default)]
 pub struct SourceRanges {
     /// If it is empty, all clients are served.
     pub ranges: Vec<Prefix>,
     /// No address of this node is in them, so its own processes are not served.
     pub excludes_node: bool,
+    /// Pods are served whatever their addresses are.
+    pub spares_pods: bool,
 }
 
 impl SourceRanges {

@@ -20,6 +20,7 @@ pub(super) fn reach(frontend: &Frontend, client: Client) -> Result<(&[Backend], 
     let sources = &frontend.source_ranges;
     let is_admitted = match client {
         Client::Node => !sources.excludes_node,
+        Client::Pod(_) if sources.spares_pods => true,
         Client::Pod(ip) | Client::Outside(ip) => ip.map_or(sources.ranges.is_empty(), |ip| sources.admit(ip)),
     };
     if !is_admitted {

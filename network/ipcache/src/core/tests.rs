@@ -184,7 +184,14 @@ fn a_range_has_its_number_unless_somebody_lives_there_and_lies_behind_its_node()
     node.ipv4_alloc_cidr = Some(prefix("10.0.2.0/24"));
     node.ipv4_secondary_alloc_cidrs = vec![prefix("10.7.0.0/24")];
     let name = model::NodeName::try_new("a").unwrap();
-    let own = crate::Own { cluster: cluster("east"), name, ips: Vec::new(), ipv6_underlay: false, dual_stack: true };
+    let own = crate::Own {
+        cluster: cluster("east"),
+        name,
+        ips: Vec::new(),
+        ipv6_underlay: false,
+        dual_stack: true,
+        tunnels_to: crate::TunnelsTo::Able,
+    };
     let claims = crate::node_claims(&node, &own);
     bench.core.handle_node(Vec::new(), claims.clone());
     let text = bench.resolve();
@@ -220,6 +227,7 @@ fn nodes_claim_their_addresses_and_cidrs() {
         name: model::NodeName::try_new(name).unwrap(),
         ips: Vec::new(),
         dual_stack,
+        tunnels_to: crate::TunnelsTo::Able,
     };
     let claims = |name: &str, dual_stack| crate::node_claims(&node, &own(name, dual_stack));
     let mut bench = Bench::new();
@@ -236,6 +244,32 @@ fn nodes_claim_their_addresses_and_cidrs() {
     assert_eq!(bench.resolve(), "+10.0.2.0/24=2@192.0.2.2");
     bench.core.handle_node(claims("a", false), claims("b", true));
     assert_eq!(sorted(bench.resolve()), "+10.0.2.1=1 +10.0.2.9=4 +192.0.2.2=1 -10.0.2.0/24");
+}
+
+/// Release 0.2.0 refused connections to its node ports that came through the tunnel.
+#[test]
+fn the_tunnel_leads_to_a_nodes_own_address_only_if_both_ends_have_that_way() {
+    use crate::TunnelsTo;
+    let mut silent = model::Node::new(model::NodeName::try_new("b").unwrap(), cluster("east"), Default::default());
+    silent.addresses =
+        vec![model::NodeAddress { kind: model::AddressKind::InternalIp, ip: "192.0.2.2".parse().unwrap() }];
+    let mut able = silent.clone();
+    able.publish_release(model::Defaults::V0_2);
+    for (tunnels_to, expected) in
+        [(TunnelsTo::None, [false, false]), (TunnelsTo::Able, [false, true]), (TunnelsTo::All, [true, true])]
+    {
+        let name = model::NodeName::try_new("a").unwrap();
+        let own = crate::Own {
+            cluster: cluster("east"),
+            name,
+            ips: Vec::new(),
+            ipv6_underlay: false,
+            dual_stack: true,
+            tunnels_to,
+        };
+        let has_tunnel = |node| crate::node_claims(node, &own)[0].1.tunnel_endpoint.is_some();
+        assert_eq!([&silent, &able].map(has_tunnel), expected, "{tunnels_to:?}");
+    }
 }
 
 fn address(number: u32) -> String {

@@ -30,6 +30,24 @@ pub(super) struct Selection {
     pub(super) left_out: Vec<String>,
 }
 
+/// Only the Ethernet devices with a default route or the node's address. One that is `in_use` stays, because it may lack these
+/// for a moment.
+pub(super) fn select_main(node: &Node<'_>, in_use: &[Uplink]) -> Selection {
+    let mut selection = select(node, None);
+    let is_main = |device: &Uplink| {
+        let leads_out = |route: &&HostRoute| route.table == HostRoute::MAIN && route.destination.bits() == 0;
+        node.routes.iter().filter(|route| route.device == device.index).any(leads_out)
+            || node.addresses.iter().any(|address| address.device == device.index && node.ips.contains(&address.ip))
+    };
+    let was_served = |device: &Uplink| in_use.iter().any(|served| served.index == device.index);
+    selection.served.retain(|device| device.has_ethernet && (is_main(device) || was_served(device)));
+    selection.left_out.clear();
+    if selection.served.is_empty() {
+        selection.left_out.push("no Ethernet device leads out of this node: name one with --devices".to_owned());
+    }
+    selection
+}
+
 /// `list` is `--devices`.
 pub(super) fn select(node: &Node<'_>, list: Option<&str>) -> Selection {
     let mut selection = Selection::default();
@@ -140,6 +158,20 @@ pub(super) mod tests {
             routes: routes.iter().collect(),
             ips: &ips,
         })
+    }
+
+    /// An upgrade from 0.2.0 opened node ports at a second card, and reset the connections through it.
+    #[test]
+    fn with_the_defaults_of_0_2_a_second_card_is_left_alone() {
+        let names = |routes: &[&str], in_use: &[Uplink]| {
+            let addresses = ["1 192.0.2.11/24", "2 10.9.0.1/24", "3 10.8.0.1/24", "4 10.7.0.1/32"];
+            let found = with_node("eth0 eth1 eth2 wg0:ip", &addresses, routes, |node| select_main(node, in_use));
+            assert_eq!(found.left_out, [""; 0]);
+            (found.served.iter().map(|device| device.name.clone()).collect::<Vec<_>>(), found.served)
+        };
+        let (served, in_use) = names(&["3 0.0.0.0/0 10.8.0.2", "4 ::/0"], &[]);
+        assert_eq!(served, ["eth2", "eth0"]);
+        assert_eq!(names(&[], &in_use).0, ["eth0", "eth2"]);
     }
 
     #[test]

@@ -47,11 +47,11 @@ impl Realized {
     /// `slots` has the backends' numbers for each of [`SCOPES`].
     pub(super) fn new(frontend: &Frontend, number: u16, slots: [Vec<u32>; 3], uses: BTreeMap<L3n4Addr, u8>) -> Self {
         let flag = |is_set: bool, flag: u16| if is_set { flag } else { 0 };
-        let SourceRanges { ranges, excludes_node } = &frontend.source_ranges;
+        let SourceRanges { ranges, excludes_node, spares_pods } = &frontend.source_ranges;
         let restricted = flag(!ranges.is_empty(), ServiceFlags::SOURCE_RANGES);
         let external = flag(frontend.kind == FrontendKind::ExternalIp, ServiceFlags::EXTERNAL_IP);
         let skipped = frontend.redirect.as_ref().map_or(&[][..], |redirect| &redirect.skipped);
-        let inside = restricted
+        let inside = flag(!*spares_pods, restricted)
             | flag(!skipped.is_empty(), ServiceFlags::SKIPS_CLIENTS)
             | flag(*excludes_node, ServiceFlags::EXCLUDES_NODE)
             | flag(frontend.addr.ip.is_loopback(), ServiceFlags::NODE_ONLY)

@@ -1,0 +1,50 @@
+//! An agent with the defaults of an earlier release. `upgrade` has the same with the real ones.
+
+use std::net::SocketAddr;
+
+use anyhow::{Context, Result, ensure};
+use serde_json::json;
+
+use super::cluster::Cluster;
+use super::drops::Reason;
+use super::peer::PORT;
+
+/// With masquerading and without kube-proxy.
+pub(super) fn those_of_0_2_keep_its_ways(cluster: &mut Cluster) -> Result<()> {
+    let spec = json!({"type": "LoadBalancer", "loadBalancerSourceRanges": ["198.51.100.0/24"]});
+    let service = cluster.service(false, "app=far", &spec)?;
+    let further: SocketAddr = ([192, 168, 240, 66], service.node_port).into();
+    cluster.nodes[0].run(&format!("ip address add {} dev eth0", further.ip()))?;
+    let other_node = cluster.nodes[1].at(false, PORT);
+    let masqueraded = cluster.client.connect(other_node)?;
+    ensure!(masqueraded.seen_as == cluster.nodes[0].ip(false), "control");
+
+    restart(cluster, "0.2.0")?;
+    let Cluster { client, outside, .. } = &*cluster;
+    let plain = client.connect(other_node)?;
+    ensure!(plain.seen_as == client.ip(false), "the other node sees {}", plain.seen_as);
+    masqueraded.echo().context("a connection from before")?;
+    client.connect(service.balancer).context("source ranges are for clients outside")?;
+    outside.is_dropped(service.balancer, Reason::SourceRange)?;
+    outside.is_refused(further).context("only the node's own address has node ports")?;
+    client.exchange(service.cluster_ip)?;
+    let flows = cluster.mesh.node("east-1")?.api("/v1/map/ct4")?.to_string();
+    ensure!(flows.contains("UDP"), "{flows}");
+    cluster.shows("defaults", "loadBalancerSourceRanges also applies to pods")?;
+
+    restart(cluster, "0.4.0")?;
+    plain.echo().context("a connection from before the new defaults")?;
+    cluster.client.is_dropped(service.balancer, Reason::SourceRange)?;
+    cluster.outside.connect(further)?;
+    cluster.nodes[0].run(&format!("ip address del {}/32 dev eth0", further.ip())).map(drop)
+}
+
+fn restart(cluster: &mut Cluster, defaults: &str) -> Result<()> {
+    let mut words = cluster.mesh.agents["east-1"].command_line().to_vec();
+    words.push(format!("--defaults-of={defaults}"));
+    cluster.mesh.agents.get_mut("east-1").context("the node has an agent")?.stop()?;
+    cluster.mesh.restart_agent_as("east-1", words)?;
+    let node = cluster.mesh.node("east-1")?.clone();
+    cluster.mesh.wait_ready(&node)?;
+    ["ipcache", "frontends"].into_iter().try_for_each(|table| node.wait_for_kernel(table))
+}
