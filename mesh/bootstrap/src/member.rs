@@ -6,7 +6,7 @@ use std::net::Ipv4Addr;
 use anyhow::{Context, Result};
 use certificates::{Authorities, authority::fingerprint};
 use clustermesh::Own;
-use model::ClusterIdLayout;
+use model::{ClusterIdLayout, Defaults};
 
 use crate::config_files::{self, Overrides};
 use crate::protocol::Answer;
@@ -93,6 +93,11 @@ pub(crate) fn write_membership(layout: &Layout, own: &Own, answer: &Answer, over
         }
     }
     write_defaults(layout)?;
+    // A new agent takes the newest by itself.
+    let defaults = answer.defaults()?;
+    if defaults != Defaults::NEWEST {
+        crate::remember_defaults(layout, defaults)?;
+    }
     files::write(&layout.cluster(), &config_files::cluster(own, overrides, layout), files::PUBLIC)
 }
 

@@ -5,7 +5,7 @@ use std::path::Path;
 use anyhow::{Context, Result, ensure};
 use certificates::authority::fingerprint;
 use clustermesh::Own;
-use model::{ClusterId, ClusterIdLayout, ClusterName};
+use model::{ClusterId, ClusterIdLayout, ClusterName, Defaults};
 use rustls::pki_types::{CertificateDer, pem::PemObject};
 use serde::{Deserialize, Serialize};
 
@@ -60,6 +60,9 @@ pub(crate) struct Answer {
     pub(crate) endpoints: Vec<String>,
     #[serde(default)]
     pub(crate) features: Features,
+    /// The release whose defaults the server has; earlier releases send none.
+    #[serde(default)]
+    pub(crate) defaults_of: Option<String>,
     /// If the store is an etcd of the cluster's owner.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub(crate) etcd: Option<Credentials>,
@@ -74,6 +77,14 @@ pub(crate) struct Refusal {
 // === impl Answer ===
 
 impl Answer {
+    pub(crate) fn defaults(&self) -> Result<Defaults> {
+        match (&self.defaults_of, &self.hubble_certificate) {
+            (Some(release), _) => Ok(Defaults::nearest(release.parse().context("understand the cluster's defaults")?)),
+            (None, Some(_)) => Ok(Defaults::V0_3),
+            (None, None) => Ok(Defaults::V0_2),
+        }
+    }
+
     /// Checks everything that needs no files, and returns the cluster.
     pub(crate) fn check(&self, pin: &str) -> Result<Own> {
         let mut authorities = CertificateDer::pem_slice_iter(self.authority.as_bytes());
@@ -86,6 +97,7 @@ impl Answer {
             layout: ClusterIdLayout::try_new(self.max_connected_clusters)?,
         };
         own.check()?;
+        self.defaults()?;
         let count = self.endpoints.len();
         ensure!(
             (1..=MAX_ENDPOINTS).contains(&count),
@@ -123,9 +135,13 @@ mod tests {
             max_connected_clusters: 255,
             endpoints: vec!["https://192.0.2.1:2379".to_owned()],
             features: Features::default(),
+            defaults_of: None,
             etcd: None,
         };
         assert_eq!(good.check(&pin).unwrap().name.as_str(), "alpha");
+        let of_0_3 = Answer { hubble_certificate: Some(String::new()), ..good.clone() };
+        let of_later = Answer { defaults_of: Some("7.0.0".to_owned()), ..good.clone() };
+        assert_eq!([&good, &of_0_3, &of_later].map(|answer| answer.defaults().unwrap()), Defaults::ALL);
         let check = |change: &dyn Fn(&mut Answer), part: &str| {
             let mut answer = good.clone();
             change(&mut answer);
@@ -137,6 +153,7 @@ mod tests {
         check(&|answer| answer.authority.push_str(other.certificate()), "not that of the token");
         check(&|answer| answer.cluster_name = "../alpha".to_owned(), "../alpha");
         check(&|answer| answer.cluster_id = 256, "256");
+        check(&|answer| answer.defaults_of = Some("../x".to_owned()), "the cluster's defaults");
         check(&|answer| answer.endpoints.clear(), "0 endpoints");
         check(&|answer| answer.endpoints = vec!["http://192.0.2.1:2379".to_owned()], "is not https://");
         check(&|answer| answer.endpoints = vec!["https://a b".to_owned()], "endpoint");

@@ -37,7 +37,7 @@ use crate::config_files::Features;
 use crate::hosts::Hosts;
 use crate::protocol::{Answer, MAX_BODY, NODE_ADDRESS, PATH, Refusal, Request, SERVER_PATH, TAKE_OVER};
 use crate::token::Secret;
-use crate::{ServerKit, files, hubble, servers};
+use crate::{Layout, ServerKit, files, hubble, remembered_defaults, servers};
 
 /// Default port of the join server, next to the store's ports.
 pub(crate) const PORT: u16 = 2381;
@@ -225,6 +225,12 @@ impl Server {
             (Ok(certificate), Ok(for_hubble)) => (certificate, for_hubble),
             (Err(error), _) | (_, Err(error)) => return refuse(StatusCode::BAD_REQUEST, &error.to_string()),
         };
+        // Read for each host, because the agent may have moved on since this process started.
+        let layout = Layout { config: self.pki.parent().unwrap_or(&self.pki).to_owned(), ..Layout::default() };
+        let defaults_of = match remembered_defaults(&layout) {
+            Ok(defaults) => Some(defaults.to_string()),
+            Err(error) => return refuse(StatusCode::INTERNAL_SERVER_ERROR, &format!("{error:#}")),
+        };
         if let Some(accounts) = &self.accounts {
             if let Err(error) = Hosts::change(&self.pki, |hosts| hosts.admit(&node)) {
                 let error = format!("{error:#}");
@@ -244,7 +250,10 @@ impl Server {
             return refuse(status, &error);
         }
         tracing::info!(%peer, %node, "a host joins");
-        json(StatusCode::OK, &Answer { certificate, hubble_certificate: Some(for_hubble), ..self.answer.clone() })
+        json(
+            StatusCode::OK,
+            &Answer { certificate, hubble_certificate: Some(for_hubble), defaults_of, ..self.answer.clone() },
+        )
     }
 }
 

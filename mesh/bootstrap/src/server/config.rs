@@ -44,6 +44,7 @@ pub(super) async fn load(args: &Args) -> Result<(Server, ServerConfig)> {
         max_connected_clusters: args.own.layout.max_clusters(),
         endpoints,
         features: args.features,
+        defaults_of: None,
         etcd,
     };
     let now = runtime::wall();

@@ -1,0 +1,41 @@
+//! The release whose defaults this host has. A host that joins gets those of its server.
+//!
+//! They stand in the agent's directory and not among its options, because earlier releases refuse an option that they lack.
+
+use std::path::PathBuf;
+
+use anyhow::{Context, Result};
+use model::{Defaults, Release};
+
+use crate::{Layout, files, options_of};
+
+/// The `--lib-dir` of this host's agent.
+///
+/// # Errors
+///
+/// When its options cannot be read.
+pub fn lib_dir(layout: &Layout) -> Result<PathBuf> {
+    Ok(options_of(layout, "agent")?.remove("lib-dir").map_or("/var/lib/causeway".into(), PathBuf::from))
+}
+
+/// The defaults that the agent remembers; before its first start, the newest.
+///
+/// # Errors
+///
+/// When the file cannot be read.
+pub fn remembered_defaults(layout: &Layout) -> Result<Defaults> {
+    let file = lib_dir(layout)?.join(Defaults::FILE);
+    let release = files::read(&file)?.map(|text| text.trim().parse::<Release>()).transpose();
+    Ok(release.with_context(|| format!("understand {}", file.display()))?.map_or(Defaults::NEWEST, Defaults::nearest))
+}
+
+/// Gives the agent these defaults from its next start on.
+///
+/// # Errors
+///
+/// When the file cannot be written.
+pub fn remember_defaults(layout: &Layout, defaults: Defaults) -> Result<()> {
+    let folder = lib_dir(layout)?;
+    runtime::Folder::State.make(&folder).with_context(|| format!("make {}", folder.display()))?;
+    files::write(&folder.join(Defaults::FILE), &format!("{defaults}\n"), files::PUBLIC)
+}
