@@ -1,6 +1,7 @@
 //! Renders the Helm chart without a cluster: values that are wrong, values without effect, and Cilium's own values.
 
 mod cluster;
+mod defaults;
 mod hubble;
 mod places;
 mod ports;

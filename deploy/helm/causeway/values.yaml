@@ -1,6 +1,11 @@
-# Every value that has an effect. The names are those of Cilium's chart, except for `store`, `waive`, `prometheus.rules`,
-# `envoy.secrets`, `hubble.allowClusters`, `jobResources` and `encryption.wireguard.resources`. Other values are accepted, and the
-# notes that `helm install` prints say what is lost.
+# Every value that has an effect. The names are those of Cilium's chart, except for `defaultsOf`, `store`, `waive`,
+# `prometheus.rules`, `envoy.secrets`, `hubble.allowClusters`, `jobResources` and `encryption.wireguard.resources`. Other values are
+# accepted, and the notes that `helm install` prints say what is lost.
+
+# The release whose defaults apply: 0.2.0, 0.3.0 or 0.4.0. Set it to the newest for a new installation. Without it an upgrade
+# keeps what the cluster has; where Helm cannot see that, as under `helm template`, it is 0.3.0. files/defaults-of.yaml has what
+# differs, and the comments here name the defaults of the newest.
+defaultsOf: ""
 
 # A value that promises protection which Causeway cannot give fails the rendering, unless it is named here: [bpf.lbSourceRangeAllTypes].
 waive: []
@@ -50,8 +55,8 @@ etcd:
 
 # Causeway's own etcd server, on one node, with mutual TLS and users.
 store:
-  # The most members that it has: 1, 3 or 5. With fewer nodes for them, it has the next lower of these numbers.
-  members: 3
+  # The most members that it has: 1, 3 or 5. With fewer nodes for them, it has the next lower of these numbers. Default: 3.
+  members: ~
   # The nodes that may have a member. Of these it takes the control plane, if that is among them.
   nodeSelector: {kubernetes.io/os: linux}
   # Keep one member on this node instead, and optionally at this address in place of the Node's InternalIP.
@@ -65,8 +70,8 @@ store:
   # With cni.uninstall: delete the store's data, too.
   uninstall: false
   tls:
-    # Who issues its certificates: helm, cronJob (a Job in the cluster) or certmanager.
-    method: helm
+    # Who issues its certificates: helm, cronJob (a Job in the cluster) or certmanager. Default: cronJob.
+    method: ~
   extraArgs: []
   resources: {}
   # The container beside it that keeps its users. Default: the requests of initResources.
@@ -100,8 +105,8 @@ ipam:
 cni:
   # Install the plugin and its configuration on each node.
   install: true
-  # Clean the nodes at `helm uninstall`. Their pods lose the network then.
-  uninstall: false
+  # Clean the nodes at `helm uninstall`. Their pods lose the network then. Default: false.
+  uninstall: ~
   # Set other network configurations aside, and remove plugins that others add to ours. Multus and Istio need false.
   # Without a value: true for an install, and an upgrade keeps what the cluster has.
   exclusive: ~
@@ -121,7 +126,8 @@ kubeProxyReplacement: false
 # With it: where to answer the health checks that load balancers send to kube-proxy, such as 0.0.0.0:10256.
 kubeProxyReplacementHealthzBindAddr: ""
 hostPort:
-  enabled: true
+  # Default: true.
+  enabled: ~
 nodePort:
   # Ranges of the addresses at which node ports and host ports are served. Empty: all of a node's.
   addresses: []
@@ -173,8 +179,8 @@ localRedirectPolicy: false
 routingMode: tunnel
 autoDirectNodeRoutes: false
 directRoutingSkipUnreachable: false
-# ipv4, ipv6, or auto: IPv4 unless the node has only IPv6 addresses.
-underlayProtocol: auto
+# ipv4, ipv6, or auto: IPv4 unless the node has only IPv6 addresses. Default: auto.
+underlayProtocol: ~
 # 0: that of the node's device.
 MTU: 0
 egressGateway:
@@ -367,8 +373,8 @@ dashboards:
   labelValue: "1"
   annotations: {}
 
-# An Envoy on each node, for rules for HTTP and TLS: docs/http.md. Without it their ports allow nothing.
-l7Proxy: true
+# An Envoy on each node, for rules for HTTP and TLS: docs/http.md. Without it their ports allow nothing. Default: true.
+l7Proxy: ~
 envoy:
   # The image of Envoy's makers.
   image:
@@ -452,8 +458,8 @@ gatewayAPI:
       matchLabels: {}
 
 hubble:
-  # Agents record flows: docs/hubble.md.
-  enabled: true
+  # Agents record flows: docs/hubble.md. Default: true.
+  enabled: ~
   # Meshed clusters whose relays may read this cluster's flows; "*" for all. Cilium's chart has no such value.
   allowClusters: []
   listenAddress: ":4244"
@@ -808,8 +814,8 @@ clustermesh:
       auto:
         # false: you create the Secrets clustermesh-apiserver-server-cert and clustermesh-apiserver-remote-cert.
         enabled: true
-        # helm (valid for ten years), cronJob (in the cluster) or certmanager.
-        method: helm
+        # helm (valid for ten years), cronJob (in the cluster) or certmanager. Default: cronJob.
+        method: ~
         # Days, for cronJob and certmanager.
         certValidityDuration: 1095
         # When the CronJob looks for certificates to renew.

@@ -46,6 +46,8 @@ fn a_release_goes_through_its_life() {
         .stage("methods", in_cluster(certificates::authorities_stay_when_the_method_changes))
         .stage("releases", in_cluster(released::an_upgrade_keeps_options_and_authorities))
         .stage("rollback", in_cluster(released::the_store_can_start_after_a_rollback))
+        .stage("defaults", in_cluster(released::defaults_stay_until_they_are_moved))
+        .stage("traces", in_cluster(removal::no_label_and_no_lease_stays))
         .run();
 }
 

@@ -34,5 +34,10 @@ fn a_clash_is_refused_unless_different_nodes_would_do() {
         }
         let notes = render(&["--set", "store.metricsPort=9234"]).unwrap();
         assert!(notes.contains("causeway-operator and causeway-store must run on different nodes"));
+        let notes = render(&["--set", "healthPort=9234,nodeSelector.pool=workers"]).unwrap();
+        assert!(
+            notes.contains("causeway and causeway-operator must run on different nodes"),
+            "agents leave nodes free"
+        );
     });
 }

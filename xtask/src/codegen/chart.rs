@@ -44,14 +44,20 @@ fn schema(path: &str, value: &Value) -> Value {
     match (path, value) {
         (".cluster.name", _) => json!({"type": "string", "pattern": "^[a-z0-9]([-a-z0-9]{0,30}[a-z0-9])?$"}),
         (".cluster.id", _) => json!({"type": "integer", "minimum": 0, "maximum": 511}),
-        (".store.members", _) => json!({"enum": [1, 3, 5]}),
+        (".defaultsOf", _) => json!({"enum": ["", "0.2.0", "0.3.0", "0.4.0"]}),
+        // These have no default of their own: files/defaults-of.yaml gives it.
+        (".cni.exclusive" | ".cni.uninstall" | ".hostPort.enabled" | ".hubble.enabled" | ".l7Proxy", _) => {
+            json!({"type": ["boolean", "null"]})
+        }
+        (".underlayProtocol", _) => json!({"type": ["string", "null"]}),
+        (".store.members", _) => json!({"enum": [1, 3, 5, null]}),
         (".clustermesh.maxConnectedClusters", _) => json!({"enum": [255, 511]}),
         (".clustermesh.config.clusters", _) => json!({"type": ["array", "object"]}),
         (".clustermesh.apiserver.service.type", _) => json!({"enum": ["NodePort", "LoadBalancer", "ClusterIP"]}),
         _ if path.ends_with("TrafficPolicy") => json!({"enum": ["Cluster", "Local"]}),
         (".clustermesh.apiserver.tls.authMode", _) => json!({"enum": ["legacy", "migration", "cluster"]}),
         (".clustermesh.apiserver.tls.auto.method" | ".store.tls.method", _) => {
-            json!({"enum": ["helm", "cronJob", "certmanager"]})
+            json!({"enum": ["helm", "cronJob", "certmanager", null]})
         }
         (".hubble.tls.auto.method", _) => json!({"enum": ["", "helm", "cronJob", "certmanager"]}),
         // Cilium's chart has no default for these, and its users write them as texts, numbers or lists.
@@ -80,7 +86,6 @@ fn schema(path: &str, value: &Value) -> Value {
             json!({"type": ["boolean", "string"]})
         }
         (".gatewayAPI.gatewayClass.create", _) => json!({"enum": ["auto", true, false, "true", "false"]}),
-        (".cni.exclusive", _) => json!({"type": ["boolean", "null"]}),
         (".k8sServicePort" | ".bpf.ctTcpMax" | ".bpf.ctAnyMax" | ".bpf.natMax", _) => {
             json!({"type": ["string", "integer"]})
         }

@@ -42,7 +42,13 @@ pub(crate) enum Command {
     /// Wait until this node's agent has ended, then remove everything that it left. The node's pods lose their network
     CleanNode(uninstall::CleanNode),
     /// Wait until the DaemonSet that cleans the nodes is ready on all of them
-    WaitForNodes(Object),
+    WaitForNodes {
+        #[command(flatten)]
+        set: Object,
+        /// Then remove the store's label from the Nodes, and the operator's Lease, unless Causeway is installed
+        #[arg(long)]
+        remove_traces: bool,
+    },
     /// Open a TCP connection to each address, and print as JSON what became of them, with the time
     Probe {
         /// Addresses, each as IP:PORT
@@ -87,8 +93,12 @@ pub(crate) async fn run(command: Command) -> Result<ExitCode> {
             return Ok(process.until_end().await?);
         }
         Command::CleanNode(node) => node.run().await?,
-        Command::WaitForNodes(Object { namespace, name, api_server }) => {
-            uninstall::wait_for_nodes(&Connection::open(&api_server).await?, &namespace, &name).await?;
+        Command::WaitForNodes { set: Object { namespace, name, api_server }, remove_traces } => {
+            let connection = Connection::open(&api_server).await?;
+            uninstall::wait_for_nodes(&connection, &namespace, &name).await?;
+            if remove_traces {
+                uninstall::remove_traces(&connection, &namespace).await?;
+            }
         }
         Command::Probe { addresses } => clustermesh_commands::probe::run(&addresses).await?,
         Command::Wireguard { device } => wireguard::provide(&device).await?,

@@ -72,7 +72,7 @@ pub(crate) async fn install(args: Install) -> Result<ExitCode> {
         cluster.namespace
     );
     let given = args.values.read().await?;
-    let mut values = json!({});
+    let mut values = chart.newest_defaults().map_or(json!({}), |newest| json!({"defaultsOf": newest.to_string()}));
     for (found, why) in detect::values(&detect::Facts::read(&cluster).await?, &given) {
         eprintln!("🔮 {why}");
         helm::merge(&mut values, found);

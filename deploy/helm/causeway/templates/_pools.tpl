@@ -39,7 +39,8 @@
 {{- $fix := "set ipam.operator.clusterPoolIPv4PodCIDRList" }}
 {{- if gt $id 255 }}{{ fail (print "a cluster.id above 255 has no default range: " $fix) }}{{ end }}
 {{- $taken := include "causeway.takenRanges" . | fromJsonArray }}
-{{- with include "causeway.overlap" (list $id $taken) }}
+{{- /* Release 0.2.0 did not look, and its pods have the range. */}}
+{{- with and (ne .Values.defaultsOf "0.2.0") (include "causeway.overlap" (list $id $taken)) }}
   {{- $problem := printf "the default range of pods, 10.%d.0.0/16, overlaps %s" $id . }}
   {{- /* Without a cluster it is unknown whether pods have the range already. */}}
   {{- if include "causeway.isOffline" $ }}

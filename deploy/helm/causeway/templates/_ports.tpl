@@ -61,7 +61,7 @@
 {{- end }}
 
 {{/*
-Fails for a port that is wanted twice by one pod, or also by a pod that every node has. Two Deployments can still run on
+Fails for a port that is wanted twice by one pod, or also by a pod that every node has. Other pods can still run on
 different nodes, so their clashes are printed, one on each line.
 */}}
 {{- define "causeway.portClashes" }}
@@ -69,12 +69,13 @@ different nodes, so their clashes are printed, one on each line.
 {{- with include "causeway.envoyMetricsPort" . }}
   {{- $all = append $all (dict "pod" "causeway-envoy" "value" "envoy.prometheus.port" "port" .) }}
 {{- end }}
-{{- $onEveryNode := list "causeway" "causeway-envoy" }}
+{{- $daemons := list "causeway" "causeway-envoy" }}
+{{- $onEveryNode := ternary $daemons list (not (or (omit .Values.nodeSelector "kubernetes.io/os") .Values.affinity)) }}
 {{- range $index, $one := $all }}
   {{- range $other := slice $all 0 $index }}
     {{- if eq (int $one.port) (int $other.port) }}
       {{- $clash := printf "%s and %s are both %d" $other.value $one.value (int $one.port) }}
-      {{- if or (eq $one.pod $other.pod) (has $one.pod $onEveryNode) (has $other.pod $onEveryNode) }}
+      {{- if or (eq $one.pod $other.pod) (and (has $one.pod $daemons) (has $other.pod $daemons)) (has $one.pod $onEveryNode) (has $other.pod $onEveryNode) }}
         {{- fail (print $clash ": these pods use the ports of their node, so change one of the two") }}
       {{- end }}
       {{- printf "%s, so %s and %s must run on different nodes.\n" $clash $other.pod $one.pod }}

@@ -1,17 +1,26 @@
 {{/* What the agent's container may do. */}}
 
+{{/* For devices, routes and programs; answers of the DNS proxy; network namespaces. */}}
+{{- define "causeway.neededCapabilities" }}NET_ADMIN, NET_RAW, SYS_ADMIN{{ end }}
+
+{{/* Takes a list of capabilities, and prints the first needed one that it lacks. */}}
+{{- define "causeway.lackingCapability" }}
+{{- $lacking := list }}
+{{- range include "causeway.neededCapabilities" . | splitList ", " }}
+  {{- if not (or (has . $) (has "ALL" $)) }}{{ $lacking = append $lacking . }}{{ end }}
+{{- end }}
+{{- first $lacking | default "" }}
+{{- end }}
+
 {{/* As a JSON list. */}}
 {{- define "causeway.capabilities" }}
 {{- $given := .Values.securityContext.capabilities.ciliumAgent }}
-{{- /* Devices, routes and programs; answers of the DNS proxy; network namespaces. */}}
-{{- $needed := list "NET_ADMIN" "NET_RAW" "SYS_ADMIN" }}
-{{- range ternary $needed list (and (not (empty $given)) (not (has "ALL" $given))) }}
-  {{- if not (has . $given) }}
-    {{- fail (printf "securityContext.capabilities.ciliumAgent lacks %s: the agent needs %s" . (join ", " $needed)) }}
-  {{- end }}
+{{- $needed := include "causeway.neededCapabilities" . }}
+{{- with and $given (include "causeway.lackingCapability" $given) }}
+  {{- fail (printf "securityContext.capabilities.ciliumAgent lacks %s: the agent needs %s" . $needed) }}
 {{- end }}
 {{- /* Buffers for packet events; a directory of network configurations that belongs to another user. */}}
-{{- $default := concat $needed (list "IPC_LOCK" "DAC_OVERRIDE") }}
+{{- $default := concat (splitList ", " $needed) (list "IPC_LOCK" "DAC_OVERRIDE") }}
 {{- if not $given }}
   {{- /* Before Linux 5.11, maps count against a limit that the agent must raise. */}}
   {{- range (lookup "v1" "Node" "" "").items }}

@@ -8,6 +8,7 @@ chart did not have, and Helm removes a value that is set to null.
 {{- include "causeway.addDefaults" (list .Values (.Files.Get "files/defaults.json" | fromJson)) }}
 {{- /* A copy, because other charts of the release share the original. */}}
 {{- with .Values.namespaceOverride }}{{ $_ := set $ "Release" (set (deepCopy $.Release) "Namespace" .) }}{{ end }}
+{{- include "causeway.applyDefaultsOf" . }}
 {{- end }}
 
 {{/* Takes (list VALUES DEFAULTS). */}}
@@ -70,6 +71,7 @@ chart did not have, and Helm removes a value that is set to null.
   {{- range splitList " " $paths }}{{ $_ := set $other . $kind }}{{ end }}
 {{- end }}
 {{- range .Files.Get "files/missing-features.yaml" | fromYaml | keys }}{{ $_ := set $other . "idle" }}{{ end }}
+{{- $_ := set $other "valuesLeftOut" "idle" }}
 {{- $known := .Files.Get "files/defaults.json" | fromJson }}
 {{- $found := dict "tuning" list "unknown" list }}
 {{- range include "causeway.unreadValues" (dict "values" .Values.AsMap "known" $known "other" $other "path" "") | splitList "\n" | compact }}

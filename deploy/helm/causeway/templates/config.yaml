@@ -7,6 +7,7 @@
   {{- $exclusive = or (not $running) (eq (get $running "cni-exclusive") "true") }}
 {{- end }}
 {{- $options := dict
+  "defaults-of" .Values.defaultsOf
   "cluster-name" .Values.cluster.name
   "cluster-id" .Values.cluster.id
   "max-connected-clusters" .Values.clustermesh.maxConnectedClusters

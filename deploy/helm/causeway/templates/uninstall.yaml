@@ -14,6 +14,12 @@ rules:
   - {apiGroups: [apps], resources: [daemonsets], resourceNames: [causeway, causeway-uninstall], verbs: [get]}
   - {apiGroups: [""], resources: [configmaps], resourceNames: [causeway-config], verbs: [get]}
   - {apiGroups: [""], resources: [events], verbs: [create]}
+  {{- if .Values.store.uninstall }}
+  - {apiGroups: [coordination.k8s.io], resources: [leases], resourceNames: [causeway-operator], verbs: [delete]}
+---
+{{ include "causeway.role" (dict "root" . "kind" "ClusterRole" "name" "causeway-uninstall" "annotations" $hook) }}
+rules: [{apiGroups: [""], resources: [nodes], verbs: [list, patch]}]
+  {{- end }}
 ---
 apiVersion: apps/v1
 kind: DaemonSet
@@ -84,6 +90,9 @@ spec:
         - name: wait
           {{- include "causeway.unprivileged" . | nindent 10 }}
           command: [causeway, chart, wait-for-nodes, {{ quote .Release.Namespace }}, causeway-uninstall]
+          {{- if .Values.store.uninstall }}
+          args: [--remove-traces]
+          {{- end }}
           {{- include "causeway.helperResources" (list . .Values.jobResources) | nindent 10 }}
           env: {{- include "causeway.apiServerEnv" . | nindent 12 }}
 {{- end }}

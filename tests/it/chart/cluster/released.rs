@@ -1,8 +1,8 @@
 //! Upgrades from the charts of releases, which are among their fixtures.
 
 use anyhow::{Context, Result, ensure};
-use serde_json::Value;
-use testbed::kubernetes::CHART;
+use serde_json::{Value, json};
+use testbed::kubernetes::{Administrator, CHART};
 
 use super::{APPS, CORE, Cluster};
 use crate::chart::MESH;
@@ -17,21 +17,56 @@ pub(super) fn an_upgrade_keeps_options_and_authorities(cluster: &Cluster) -> Res
             api.helm(&["uninstall", "causeway", "--no-hooks"])?;
             api.helm(&["install", "causeway", &chart.to_string_lossy(), "--set", &values])?;
             let kept = || anyhow::Ok([data("secrets/cilium-ca")?, data("secrets/causeway-store-ca")?]);
-            let (authorities, options) = (kept()?, data("configmaps/causeway-config")?);
+            let (authorities, options, before) = (kept()?, data("configmaps/causeway-config")?, workloads(cluster)?);
             api.helm(&["upgrade", "causeway", CHART, way]).with_context(|| format!("{} {way}", chart.display()))?;
             ensure!(kept()? == authorities, "{way}: running pods and other clusters would refuse the new pods");
             let now = data("configmaps/causeway-config")?;
             let options = options.as_object().context("the release's chart sets options")?;
-            let mut changed: Vec<(&String, &Value)> =
-                options.iter().filter(|(name, then)| now[name] != **then).collect();
-            // The new default is IPv4 too, wherever the old one worked.
-            changed.retain(|(name, _)| *name != "underlay-protocol" || now[name] != "auto");
+            let changed: Vec<(&String, &Value)> = options.iter().filter(|(name, then)| now[name] != **then).collect();
             ensure!(changed.is_empty(), "{way}: these options have changed: {changed:?}, in {now}");
+            ensure!(workloads(cluster)? == before, "{way}: {before:?} have become {:?}", workloads(cluster)?);
+            let release = if options.contains_key("enable-hubble") { "0.3.0" } else { "0.2.0" };
+            ensure!(
+                now["defaults-of"] == release && now["enable-hubble"] == json!(options.get("enable-hubble")),
+                "{now}"
+            );
             let agents = api.get(&format!("{APPS}/daemonsets/causeway"))?;
             let image = agents["spec"]["template"]["spec"]["containers"][0]["image"].as_str().unwrap_or_default();
             ensure!(image.ends_with(env!("CARGO_PKG_VERSION")), "{way}: agents would run {image}");
         }
     }
+    Ok(())
+}
+
+/// The names of the DaemonSets and Deployments.
+fn workloads(cluster: &Cluster) -> Result<Vec<String>> {
+    let mut names = Vec::new();
+    for kind in ["daemonsets", "deployments"] {
+        let list = cluster.api.get(&format!("{APPS}/{kind}"))?;
+        names.extend(list["items"].as_array().into_iter().flatten().map(|item| item["metadata"]["name"].to_string()));
+    }
+    Ok(names)
+}
+
+/// The release remembers its defaults without the value. One command says what newer ones change, and one prepares the way back.
+pub(super) fn defaults_stay_until_they_are_moved(cluster: &Cluster) -> Result<()> {
+    let defaults =
+        || anyhow::Ok(cluster.api.get(&format!("{CORE}/configmaps/causeway-config"))?["data"]["defaults-of"].take());
+    cluster.api.helm(&["uninstall", "causeway", "--no-hooks"])?;
+    cluster.install("defaultsOf=0.2.0")?;
+    cluster.install("store.members=1")?;
+    ensure!(defaults()? == "0.2.0");
+    let admin = Administrator::new([("east", cluster.api)])?;
+    let listed = admin.causeway("defaults --context east")?;
+    ensure!(listed.contains("l7Proxy: Envoy runs") && !listed.contains("store.members"), "{listed}");
+    admin
+        .causeway("upgrade --context east --set=defaultsOf=0.4.0,encryption.enabled=true,encryption.type=wireguard")?;
+    admin.is_refused("prepare-downgrade 0.2.0 --context east", &["nothing is changed"])?;
+    ensure!(defaults()? == "0.4.0");
+    let said = admin.causeway("prepare-downgrade 0.2.0 --context east --force")?;
+    ensure!(said.contains("no longer encrypted") && defaults()? == "0.2.0", "{said}");
+    let options = cluster.api.get(&format!("{CORE}/configmaps/causeway-config"))?;
+    ensure!(options["data"]["enable-wireguard"].is_null(), "{options}");
     Ok(())
 }
 

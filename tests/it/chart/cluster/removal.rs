@@ -1,9 +1,9 @@
 //! What an uninstall removes, and that nothing else does.
 
 use anyhow::{Context, Result, ensure};
-use serde_json::Value;
+use serde_json::{Value, json};
 
-use super::{APPS, CORE, Cluster};
+use super::{APPS, CORE, Cluster, NODES};
 use crate::chart::{MESH, Objects};
 
 /// `helm template | kubectl apply` ran the cleaner beside the agents, and it struck when one of them restarted.
@@ -50,4 +50,33 @@ pub(super) fn an_install_can_follow_an_uninstall_at_once(cluster: &Cluster) -> R
     cluster.install(values)?;
     cluster.api.helm(&["uninstall", "causeway"])?;
     cluster.install(values)
+}
+
+/// There is no controller that would run the Job, so the test runs its command.
+pub(super) fn no_label_and_no_lease_stays(cluster: &Cluster) -> Result<()> {
+    const LEASE: &str = "/apis/coordination.k8s.io/v1/namespaces/kube-system/leases/causeway-operator";
+    let (api, values) = (cluster.api, "cni.uninstall=true,store.uninstall=true");
+    cluster.install(values)?;
+    let mut hooks = Objects::of(values);
+    hooks.0.retain(|object| object["metadata"]["annotations"]["helm.sh/hook"] == "post-delete");
+    cluster.apply(&hooks.0)?;
+    api.log_in("causeway-uninstall")?;
+    let mut set = hooks.get("DaemonSet", "causeway-uninstall").clone();
+    let generation = api.get(&format!("{APPS}/daemonsets/causeway-uninstall"))?["metadata"]["generation"].take();
+    set["status"] = json!({"observedGeneration": generation, "numberReady": 0, "desiredNumberScheduled": 0});
+    api.apply_status(&format!("{APPS}/daemonsets"), &set)?;
+    cluster.apply(&[
+        json!({"apiVersion": "v1", "kind": "Node", "metadata": {"name": "left", "labels": {"causeway/store": "true"}}}),
+        json!({"apiVersion": "coordination.k8s.io/v1", "kind": "Lease", "metadata": {"name": "causeway-operator", "namespace": "kube-system"}}),
+    ])?;
+    let flag = hooks.container("wait")["args"][0].as_str().context("the Job has no argument")?;
+    let traces = || {
+        cluster.run("causeway-uninstall", &["wait-for-nodes", "kube-system", "causeway-uninstall", flag])?;
+        anyhow::Ok([api.get(NODES)?.to_string().contains(r#""causeway/store""#), api.get(LEASE).is_ok()])
+    };
+    ensure!(traces()? == [true; 2], "a running store has lost its nodes");
+    api.helm(&["uninstall", "causeway", "--no-hooks"])?;
+    let left = traces()?;
+    ensure!(left == [false; 2], "the label and the Lease: {left:?}");
+    Ok(())
 }

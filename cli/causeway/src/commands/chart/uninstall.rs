@@ -7,8 +7,12 @@ use std::path::{Path, PathBuf};
 use std::time::{Duration, Instant};
 
 use anyhow::{Context, Result};
+use cli_support::kubernetes::items;
 use cli_support::output::print;
 use k8s::{ApiServerOptions, Connection};
+use serde_json::json;
+
+use super::store::LABEL;
 
 const POLL: Duration = Duration::from_secs(1);
 /// Longest wait for the nodes. Helm waits five minutes for a hook.
@@ -72,22 +76,37 @@ impl CleanNode {
         self.state_dir.iter().try_for_each(|directory| remove(directory, fs::remove_dir_all))
     }
 
-    /// Either object is enough, because people delete a DaemonSet to create it anew.
     async fn is_installed(&self) -> Result<bool> {
         let Some(namespace) = &self.unless_installed_in else { return Ok(false) };
-        let connection = Connection::open(&self.api_server).await?;
-        for path in [
-            format!("/apis/apps/v1/namespaces/{namespace}/daemonsets/causeway"),
-            format!("/api/v1/namespaces/{namespace}/configmaps/causeway-config"),
-        ] {
-            let object =
-                connection.get(&path).await.context("nothing was removed: ask whether Causeway is installed")?;
-            if object.is_some_and(|object| object["metadata"]["deletionTimestamp"].is_null()) {
-                return Ok(true);
-            }
-        }
-        Ok(false)
+        is_installed(&Connection::open(&self.api_server).await?, namespace).await
     }
+}
+
+/// Either object is enough, because people delete a DaemonSet to create it anew.
+async fn is_installed(connection: &Connection, namespace: &str) -> Result<bool> {
+    for path in [
+        format!("/apis/apps/v1/namespaces/{namespace}/daemonsets/causeway"),
+        format!("/api/v1/namespaces/{namespace}/configmaps/causeway-config"),
+    ] {
+        let object = connection.get(&path).await.context("nothing was removed: ask whether Causeway is installed")?;
+        if object.is_some_and(|object| object["metadata"]["deletionTimestamp"].is_null()) {
+            return Ok(true);
+        }
+    }
+    Ok(false)
+}
+
+/// Removes what the release's processes have written outside of its objects.
+pub(super) async fn remove_traces(connection: &Connection, namespace: &str) -> Result<()> {
+    if is_installed(connection, namespace).await? {
+        return Ok(());
+    }
+    let labelled = connection.get(&format!("/api/v1/nodes?labelSelector={LABEL}")).await?.unwrap_or_default();
+    for name in items(&labelled["items"]).filter_map(|node| node["metadata"]["name"].as_str()) {
+        connection.patch(&format!("/api/v1/nodes/{name}"), &json!({"metadata": {"labels": {LABEL: null}}})).await?;
+    }
+    connection.delete(&format!("/apis/coordination.k8s.io/v1/namespaces/{namespace}/leases/causeway-operator")).await?;
+    Ok(())
 }
 
 fn remove<'a>(path: &'a Path, how: fn(&'a Path) -> io::Result<()>) -> Result<()> {

@@ -5,6 +5,7 @@ use std::path::{Path, PathBuf};
 
 use anyhow::{Context, Result, ensure};
 use cli_support::kubernetes::{Cluster, helm};
+use model::{Defaults, Release};
 use serde_json::Value;
 use tempfile::TempDir;
 
@@ -53,6 +54,11 @@ impl Chart {
 
     pub(super) fn path(&self) -> &Path {
         self.given.as_deref().unwrap_or(self.unpacked.path())
+    }
+
+    /// The defaults for a new installation; `None` for the charts that have only their own.
+    pub(super) fn newest_defaults(&self) -> Option<Defaults> {
+        self.version.parse().ok().filter(|release| *release >= Release::V0_4).map(Defaults::nearest)
     }
 
     /// An old program on somebody's laptop must not take a cluster back by accident.

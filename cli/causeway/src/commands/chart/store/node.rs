@@ -5,7 +5,7 @@ use std::collections::BTreeMap;
 use serde_json::Value;
 
 /// The label that the store's pods select.
-pub(super) const LABEL: &str = "causeway/store";
+pub(crate) const LABEL: &str = "causeway/store";
 pub(super) const CONTROL_PLANE: &str = "node-role.kubernetes.io/control-plane";
 
 /// By name.

@@ -1,0 +1,68 @@
+# The values whose default depends on `defaultsOf`. The templates read this table, and so does `causeway defaults`.
+#   since    the release that has brought `default`; installations of earlier ones get `before`
+#   askedBy  values that need `default`, so it applies as soon as one of them is on
+#   change   what `default` does, for who moves on
+
+clustermesh.apiserver.tls.auto.method:
+  since: 0.4.0
+  before: helm
+  default: cronJob
+  change: a Job issues and renews the mesh's certificates, from the same authority
+store.tls.method:
+  since: 0.4.0
+  before: helm
+  default: cronJob
+  change: a Job issues the store's certificates, so each rendering of the chart is the same. `helm upgrade` keeps the authorities
+
+cni.exclusive:
+  since: 0.3.0
+  before: false
+  default: ~
+  change: under `helm template`, agents set other network configurations aside, which breaks Multus and Istio's plugin
+cni.uninstall:
+  since: 0.3.0
+  before: true
+  default: false
+  change: "`helm uninstall` no longer cleans the nodes"
+hostPort.enabled:
+  since: 0.3.0
+  before: false
+  default: true
+  change: the host ports of pods are served beside kube-proxy, too
+hubble.enabled:
+  since: 0.3.0
+  before: false
+  default: true
+  askedBy:
+    - authentication.mutual.spire.enabled
+    - hubble.export.dynamic.enabled
+    - hubble.export.static.enabled
+    - hubble.metrics.dynamic.enabled
+    - hubble.metrics.enabled
+    - hubble.relay.enabled
+    - hubble.ui.enabled
+  change: agents record flows, listen at TCP 4244, and keep up to 100 MB of drops on disk
+l7Proxy:
+  since: 0.3.0
+  before: false
+  default: true
+  askedBy: [envoyConfig.enabled, gatewayAPI.enabled, ingressController.enabled, loadBalancer.l7.backend]
+  change: Envoy runs on every node, with metrics at TCP 9964, and ports with HTTP rules allow what those say
+store.members:
+  since: 0.3.0
+  before: 1
+  default: 3
+  change: the store grows to three members, which need TCP 12380 between them. 0.2.0 cannot read their data
+underlayProtocol:
+  since: 0.3.0
+  before: ipv4
+  default: auto
+  change: nodes that have only IPv6 addresses use them for the tunnel
+
+# These rows are no values. _defaults.tpl and protection.yaml do what they say.
+other values:
+  since: 0.3.0
+  change: the rendering fails for values that contradict each other, or promise a protection that Causeway lacks
+autoCreateCiliumPodIPPools:
+  since: 0.3.0
+  change: with ipam.mode=multi-pool, its pool `default` replaces the cluster's range of pod addresses

@@ -1,0 +1,78 @@
+{{/* An installation keeps the defaults of its release: docs/upgrade.md. */}}
+
+{{/* Sets `defaultsOf`, and the values that follow from it. */}}
+{{- define "causeway.applyDefaultsOf" }}
+{{- if not (hasKey .Values "valuesLeftOut") }}
+  {{- $_ := set .Values "valuesLeftOut" list }}
+  {{- $_ = set .Values "defaultsOf" (.Values.defaultsOf | default (include "causeway.runningDefaults" .)) }}
+  {{- range $path, $row := .Files.Get "files/defaults-of.yaml" | fromYaml }}
+    {{- $keys := splitList "." $path }}
+    {{- $section := $.Values.AsMap }}
+    {{- range initial $keys }}{{ $section = get $section . }}{{ end }}
+    {{- if and (hasKey $row "before") (kindIs "invalid" (index $section (last $keys))) }}
+      {{- $isNew := semverCompare (print ">=" $row.since) $.Values.defaultsOf }}
+      {{- range $row.askedBy }}{{ if include "causeway.isOn" (list $ .) }}{{ $isNew = true }}{{ end }}{{ end }}
+      {{- $_ := set $section (last $keys) (ternary $row.default $row.before $isNew) }}
+    {{- end }}
+  {{- end }}
+  {{- if eq .Values.defaultsOf "0.2.0" }}{{ include "causeway.leaveOutAsRelease020" . }}{{ end }}
+{{- end }}
+{{- end }}
+
+{{/* Those of the release in the cluster. Before 0.4.0 its options did not say, but 0.3.0 always wrote some that 0.2.0 lacked. */}}
+{{- define "causeway.runningDefaults" }}
+{{- $running := lookup "v1" "ConfigMap" .Release.Namespace "causeway-config" | dig "data" dict }}
+{{- if hasKey $running "defaults-of" }}
+  {{- ternary (get $running "defaults-of") .Chart.AppVersion (semverCompare (print "<=" .Chart.AppVersion) (get $running "defaults-of")) }}
+{{- else if and $running (lt (len (pick $running "cni-exclusive" "external-envoy-proxy" "policy-deny-response")) 3) }}
+  {{- "0.2.0" }}
+{{- else }}
+  {{- "0.3.0" }}
+{{- end }}
+{{- end }}
+
+{{/* Takes (list $ PATH). */}}
+{{- define "causeway.isOn" }}
+{{- $value := (first .).Values.AsMap }}
+{{- range splitList "." (last .) }}
+  {{- if kindIs "map" $value }}{{ $value = get $value . }}{{ else }}{{ $value = "" }}{{ end }}
+{{- end }}
+{{- if and $value (ne (toString $value) "disabled") }}true{{ end }}
+{{- end }}
+
+{{/* Release 0.2.0 did not read these values. Where they would now fail the rendering or change the pod range, they stay unread. */}}
+{{- define "causeway.leaveOutAsRelease020" }}
+{{- $values := .Values }}
+{{- $left := list }}
+{{- if and $values.image.useDigest (not $values.image.digest) }}
+  {{- $_ := set $values.image "useDigest" false }}
+  {{- $left = append $left "image.useDigest" }}
+{{- end }}
+{{- $capabilities := $values.securityContext.capabilities.ciliumAgent }}
+{{- if and $capabilities (include "causeway.lackingCapability" $capabilities) }}
+  {{- $_ := set $values.securityContext.capabilities "ciliumAgent" list }}
+  {{- $left = append $left "securityContext.capabilities.ciliumAgent" }}
+{{- end }}
+{{- if not (or $values.ipv4.enabled $values.ipv6.enabled) }}
+  {{- $_ := set $values.ipv4 "enabled" true }}
+  {{- $left = append $left "ipv4.enabled" }}
+{{- end }}
+{{- range regexSplit "[\\s,]+" (join "," $values.k8s.apiServerURLs) -1 | compact }}
+  {{- if not (regexMatch "^https?://[^/]" .) }}
+    {{- $_ := set $values.k8s "apiServerURLs" "" }}
+    {{- $left = append $left "k8s.apiServerURLs" }}
+  {{- end }}
+{{- end }}
+{{- $mcs := $values.clustermesh.mcsapi }}
+{{- if and $mcs.corednsAutoConfigure.enabled (not $mcs.enabled) }}
+  {{- $_ := set $mcs.corednsAutoConfigure "enabled" false }}
+  {{- $left = append $left "clustermesh.mcsapi.corednsAutoConfigure" }}
+{{- end }}
+{{- $pools := $values.ipam.operator.autoCreateCiliumPodIPPools }}
+{{- $kept := ternary (omit $pools "default") dict (eq $values.ipam.mode "multi-pool") }}
+{{- range $name, $_ := $pools }}
+  {{- if not (hasKey $kept $name) }}{{ $left = append $left (print "ipam.operator.autoCreateCiliumPodIPPools." $name) }}{{ end }}
+{{- end }}
+{{- $_ := set $values.ipam.operator "autoCreateCiliumPodIPPools" $kept }}
+{{- $_ = set $values "valuesLeftOut" (uniq $left) }}
+{{- end }}
