@@ -30,6 +30,10 @@ enum Command {
     /// Upgrade Causeway in a Kubernetes cluster, or change its Helm values
     #[command(disable_version_flag = true)]
     Upgrade(Box<commands::install::Upgrade>),
+    /// Show whose defaults this installation has, and what those of the newest release would change
+    Defaults(commands::defaults::Args),
+    /// Prepare this host or a Kubernetes cluster for an older release, and say what is lost there
+    PrepareDowngrade(commands::downgrade::Args),
     /// Create a cluster on this host: certificates, configuration, store, operator and agent
     Up(commands::up::Args),
     /// Add this host to a cluster that was created on another host
@@ -222,6 +226,8 @@ async fn run(command: Command) -> anyhow::Result<ExitCode> {
     match command {
         Command::Install(args) => commands::install::install(*args).await,
         Command::Upgrade(args) => commands::install::upgrade(*args).await,
+        Command::Defaults(args) => commands::defaults::run(args).await,
+        Command::PrepareDowngrade(args) => commands::downgrade::run(args).await,
         Command::Up(args) => commands::up::run(args).await,
         Command::Join(args) => commands::join::run(args).await,
         Command::Leave(args) => commands::leave::run(&args).await,

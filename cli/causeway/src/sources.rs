@@ -11,7 +11,7 @@ use runtime::{Gathered, Known};
 use crate::Args;
 
 /// The commands that read configuration files: the processes, and `preflight`, which checks the agent's options.
-const PROCESSES: [&[&str]; 7] = [
+pub(crate) const PROCESSES: [&[&str]; 7] = [
     &["agent"],
     &["preflight"],
     &["operator"],

@@ -1,4 +1,4 @@
-//! Code that `up`, `join`, `leave` and `token` share: the paths of the host's files, and waiting for its agent.
+//! Code that the commands for plain hosts share: the paths of the host's files, and waiting for its agent.
 
 use std::path::PathBuf;
 use std::time::{Duration, SystemTime};
@@ -100,6 +100,11 @@ impl Host {
             eprintln!("    {command} &");
         }
         false
+    }
+
+    /// Whether the agent answers, and has nothing left to wait for.
+    pub(crate) async fn has_started(&self) -> bool {
+        self.socket.get::<Healthz>(paths::HEALTHZ).await.is_ok_and(|health| health.waiting_for.is_empty())
     }
 
     async fn look(&self) -> Result<(), Lack> {

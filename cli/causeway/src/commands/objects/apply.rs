@@ -55,6 +55,9 @@ pub(crate) async fn run(args: Args) -> Result<ExitCode> {
         }
         return Ok(if changed.is_empty() { ExitCode::SUCCESS } else { ExitCode::FAILURE });
     }
+    if let Some(loss) = store.nodes_behind().await?.without_applied_objects() {
+        eprintln!("warning: {loss}. Finish the upgrade, or copy the files to /etc/causeway/manifests there");
+    }
     let dry = if args.dry_run { " (dry run)" } else { "" };
     let mut said: String = same.iter().map(|(name, _)| format!("{} unchanged{dry}\n", title(name))).collect();
     let mut say = |index: usize| {

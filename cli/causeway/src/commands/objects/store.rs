@@ -8,7 +8,7 @@ use api::paths;
 use cli_support::client::Socket;
 use kvstore::{Backend, Cause, Op, Txn};
 use kvstore_commands::default_store;
-use model::ClusterName;
+use model::{ClusterName, NodesBehind};
 use serde_json::Value;
 use wire::own;
 
@@ -111,6 +111,21 @@ impl Store {
             written = end;
         }
         Ok(())
+    }
+
+    /// The nodes of the cluster that run an older release than this program.
+    pub(super) async fn nodes_behind(&self) -> Result<NodesBehind> {
+        let prefix = wire::node::prefix(wire::key::Source::State, &self.cluster);
+        let listed = kvstore::list(&*self.client, prefix.clone(), 0).await.context("read the cluster's nodes")?;
+        let mut behind = NodesBehind::default();
+        for kv in listed.kvs {
+            let name = wire::key::name_after(&prefix, &kv.key).unwrap_or_default();
+            // Agents report records that they cannot read.
+            if let Ok(node) = wire::node::decode(&String::from_utf8_lossy(&kv.key), name, &kv.value) {
+                behind.update(&node);
+            }
+        }
+        Ok(behind)
     }
 
     /// Removes the keys of objects that were deleted long ago, unless somebody has applied them meanwhile.

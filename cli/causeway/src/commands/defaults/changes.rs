@@ -1,0 +1,145 @@
+//! What the defaults of a newer release change for an installation with certain options and Helm values.
+
+use std::collections::BTreeMap;
+
+use anyhow::{Context, Result};
+use model::{Defaults, NewDefault, Release};
+use serde::{Deserialize, Serialize};
+use serde_json::Value;
+
+/// The table from which the chart takes its defaults.
+const OF_CHART: &str = include_str!("../../../../../deploy/helm/causeway/files/defaults-of.yaml");
+
+/// The options that put programs on a node's own devices.
+const AT_DEVICES: [&str; 6] = [
+    "kube-proxy-replacement",
+    "enable-host-port",
+    "enable-ipv4-masquerade",
+    "enable-ipv6-masquerade",
+    "enable-host-firewall",
+    "enable-egress-gateway",
+];
+
+/// The options of agents, by name.
+#[derive(Default, Deserialize)]
+pub(crate) struct Options(pub(crate) BTreeMap<String, String>);
+
+#[derive(Debug, Clone, Serialize)]
+pub(crate) struct Change {
+    since: String,
+    pub(crate) text: String,
+}
+
+/// A row of [`OF_CHART`], under the path of its value.
+#[derive(Deserialize)]
+struct OfChart {
+    since: String,
+    change: String,
+}
+
+/// Those that a release after `older` has brought, up to `newer`.
+pub(crate) fn of_agents(older: Defaults, newer: Defaults, options: &Options) -> Vec<Change> {
+    let is_between = |default: &NewDefault| newer.have(*default) && !older.have(*default);
+    let change = |default: NewDefault| Change { since: default.since().to_string(), text: text(default).to_owned() };
+    NewDefault::ALL.into_iter().filter(is_between).filter(|default| matters(*default, options)).map(change).collect()
+}
+
+/// The same for the chart. A value that is given stays as it is.
+pub(crate) fn of_chart(older: Defaults, newer: Defaults, given: &Value) -> Result<Vec<Change>> {
+    let table: BTreeMap<String, OfChart> = serde_saphyr::from_str(OF_CHART).context("understand defaults-of.yaml")?;
+    let mut changes = Vec::new();
+    for (path, OfChart { since, change }) in table {
+        let release: Release = since.parse()?;
+        let is_given = !path.split('.').fold(given, |section, key| &section[key]).is_null();
+        if older.release() < release && release <= newer.release() && !is_given {
+            changes.push(Change { since, text: format!("{path}: {change}") });
+        }
+    }
+    Ok(changes)
+}
+
+fn matters(default: NewDefault, options: &Options) -> bool {
+    let has_tunnel = options.get("routing-mode") != "native";
+    let encrypts = options.is_on("enable-wireguard") || options.is_on("enable-ipsec");
+    match default {
+        NewDefault::AllDevices => AT_DEVICES.iter().any(|option| options.is_on(option)),
+        NewDefault::SymmetricWaysToNodes | NewDefault::PublishedAbilitiesOnly => has_tunnel && !encrypts,
+        NewDefault::BalancersBesideKubeProxy => !options.is_on("kube-proxy-replacement"),
+        NewDefault::XdpSelectsBackends => !["", "disabled"].contains(&options.get("bpf-lb-acceleration")),
+        NewDefault::SourceRangesInside | NewDefault::LimitsForLargePolicies | NewDefault::FlowMapsByProtocol => true,
+    }
+}
+
+fn text(default: NewDefault) -> &'static str {
+    match default {
+        NewDefault::AllDevices => {
+            "Node ports and host ports answer at every address of a node. Masquerading and the host firewall apply at every \
+             device that faces a network. --nodeport-addresses and --devices narrow that down"
+        }
+        NewDefault::SymmetricWaysToNodes => {
+            "Pods reach the addresses of other nodes masqueraded, or else through the tunnel. With masquerading those nodes see \
+             the pod's node in place of the pod, unless their range is exempt"
+        }
+        NewDefault::SourceRangesInside => "loadBalancerSourceRanges also applies to pods and nodes",
+        NewDefault::BalancersBesideKubeProxy => {
+            "Pods get backends for external IPs and load balancers from Causeway, not from kube-proxy, and policy sees those \
+             backends. Open connections to such addresses may be reset"
+        }
+        NewDefault::XdpSelectsBackends => {
+            "XDP selects backends, so the host's firewall does not see the first packet of such a flow"
+        }
+        NewDefault::LimitsForLargePolicies => "Policies beyond the limits for large objects cut their pods off",
+        NewDefault::FlowMapsByProtocol => {
+            "The API's maps ct4, ct6, nat4 and nat6 list only TCP. Other flows are in ct_any4 and so on"
+        }
+        NewDefault::PublishedAbilitiesOnly => {
+            "Pods reach the addresses of Cilium's nodes, and of nodes that run 0.3.0 or older, beside the tunnel. Without \
+             masquerading, the network must then carry the addresses of pods"
+        }
+    }
+}
+
+// === impl Options ===
+
+impl Options {
+    /// Empty if it is not set.
+    pub(crate) fn get(&self, name: &str) -> &str {
+        self.0.get(name).map_or("", String::as_str)
+    }
+
+    pub(crate) fn is_on(&self, name: &str) -> bool {
+        ["true", "t", "1", "strict"].contains(&self.get(name).to_lowercase().as_str())
+    }
+
+    /// `None` for a release that has only its own.
+    pub(crate) fn defaults(&self) -> Result<Option<Defaults>> {
+        let defaults = self.0.get("defaults-of").map(|release| release.parse()).transpose();
+        defaults.context("this program is older than the installation")
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use serde_json::json;
+
+    use super::*;
+
+    fn beginnings(changes: &[Change]) -> Vec<&str> {
+        changes.iter().filter_map(|change| change.text.split([' ', ':']).next()).collect()
+    }
+
+    #[test]
+    fn only_what_would_change_is_listed() {
+        let options = json!({"routing-mode": "native", "kube-proxy-replacement": "true"});
+        let options: Options = serde_json::from_value(options).unwrap();
+        let listed = of_agents(Defaults::V0_2, Defaults::NEWEST, &options);
+        assert_eq!(beginnings(&listed), ["Node", "loadBalancerSourceRanges", "Policies", "The"]);
+        assert!(of_agents(Defaults::V0_3, Defaults::NEWEST, &options).is_empty());
+        assert_eq!(of_agents(Defaults::V0_3, Defaults::NEWEST, &Options::default()).len(), 1);
+
+        let given = json!({"store": {"tls": {"method": "helm"}}});
+        let listed = of_chart(Defaults::V0_3, Defaults::NEWEST, &given).unwrap();
+        assert_eq!(beginnings(&listed), ["clustermesh.apiserver.tls.auto.method"]);
+        assert!(beginnings(&of_chart(Defaults::V0_2, Defaults::V0_3, &given).unwrap()).contains(&"store.members"));
+    }
+}

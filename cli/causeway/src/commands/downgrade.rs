@@ -1,0 +1,78 @@
+//! `causeway prepare-downgrade`. It first finds out all that it would do, so a refusal has changed nothing.
+
+mod chart;
+mod host;
+mod options_file;
+mod store;
+
+use std::process::ExitCode;
+
+use anyhow::{Result, ensure};
+use cli_support::kubernetes;
+use cli_support::output::{print, visible};
+use model::{Defaults, Release};
+
+use super::defaults::changes::Change;
+use super::host::Host;
+
+/// Turns off what the older release lacks, while this one can still clean up after it. Afterwards, install the older package on
+/// this host, or roll the Helm release back. Without --force it only says what would be lost, unless nothing would
+#[derive(clap::Args)]
+pub(crate) struct Args {
+    /// The release that is going to run: 0.2.0 or 0.3.0
+    #[arg(value_name = "RELEASE", value_parser = older)]
+    release: Defaults,
+    /// Accept what is lost
+    #[arg(long, short)]
+    force: bool,
+    #[command(flatten)]
+    host: Host,
+    #[command(flatten)]
+    kubernetes: kubernetes::Options,
+}
+
+/// Its agent takes over only the flows of TCP, and none of the translated ones.
+const FLOWS_IN_0_2: &str = "When an agent of 0.2.0 starts, flows that are masqueraded or come from outside may be reset, and UDP may \
+    lose a datagram or get another backend";
+
+pub(crate) async fn run(args: Args) -> Result<ExitCode> {
+    if args.kubernetes.is_given() {
+        let cluster = args.kubernetes.cluster().await?;
+        let plan = chart::Plan::read(&cluster, args.release).await?;
+        args.announce(&plan.losses)?;
+        plan.carry_out(&cluster).await?;
+    } else {
+        let plan = host::Plan::read(&args.host, args.release).await?;
+        args.announce(&plan.losses)?;
+        plan.carry_out(&args.host).await?;
+    }
+    Ok(ExitCode::SUCCESS)
+}
+
+impl Args {
+    fn announce(&self, losses: &[String]) -> Result<()> {
+        let release = self.release;
+        if losses.is_empty() {
+            return print(&format!("Nothing is lost on the way to {release}.\n"));
+        }
+        let lines: String = losses.iter().map(|loss| format!("- {}\n", visible(loss))).collect();
+        print(&format!("On the way to {release}:\n{lines}"))?;
+        ensure!(self.force, "nothing is changed: repeat with --force to accept that");
+        Ok(())
+    }
+}
+
+fn older(text: &str) -> Result<Defaults, &'static str> {
+    let release = text.parse().ok().filter(|release: &Defaults| release.release() < Release::CURRENT);
+    release.ok_or("it is 0.2.0 or 0.3.0; the way to 0.1.0 leads through 0.2.0")
+}
+
+/// What the change from the present defaults to those of `target` means. `changes` lists those between an older and a newer release.
+fn other_defaults(
+    present: Defaults,
+    target: Defaults,
+    changes: impl Fn(Defaults, Defaults) -> Result<Vec<Change>>,
+) -> Result<Vec<String>> {
+    let undone = changes(target, present)?.into_iter().map(|change| format!("No longer true: {}", change.text));
+    Ok(undone.chain(changes(present, target)?.into_iter().map(|change| change.text)).collect())
+}
