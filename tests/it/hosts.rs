@@ -91,6 +91,12 @@ impl Hosts {
         ))
     }
 
+    /// Connects two hosts directly. Both call their end `device`.
+    pub(crate) fn wire(&self, device: &str, names: [&str; 2]) -> Result<()> {
+        let (one, other) = (self.host(names[0])?.pid, self.host(names[1])?.pid);
+        shell(&format!("nsenter --target {one} --net ip link add {device} type veth peer name {device} netns {other}"))
+    }
+
     pub(crate) fn host(&self, name: &str) -> Result<&Host> {
         self.hosts.iter().find(|host| host.name == name).with_context(|| format!("the test has no host {name:?}"))
     }

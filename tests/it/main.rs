@@ -58,6 +58,7 @@ mod store_switch;
 mod traffic;
 mod troubleshoot;
 mod two_clusters;
+mod upgrade;
 
 use std::path::{Path, PathBuf};
 use std::sync::{PoisonError, RwLock, RwLockReadGuard, RwLockWriteGuard};

@@ -20,6 +20,7 @@ mod metadata;
 mod mutants;
 mod package;
 mod peers;
+mod released;
 mod repo;
 mod setup;
 mod test;

@@ -39,7 +39,7 @@ pub(crate) use self::warmth::has_checked;
 use crate::{kubernetes, peers, repo};
 
 /// The suites that have a runner of their own.
-const ELSEWHERE: [&str; 4] = ["kubernetes", "random_faults", "cluster", "guest"];
+const ELSEWHERE: [&str; 5] = ["kubernetes", "random_faults", "cluster", "guest", "upgrade"];
 
 /// Which tests run.
 #[derive(clap::Args)]
@@ -101,6 +101,9 @@ pub(crate) struct Args {
     /// demo on arm64 (filter: arm64), in an emulator
     #[arg(long, conflicts_with_all = ["quick", "kubernetes", "cluster", "long"])]
     guest: bool,
+    /// In place of the other tests: upgrades under traffic from releases 0.2.0 and 0.3.0, which are built once, and the way back
+    #[arg(long, conflicts_with_all = ["quick", "kubernetes", "random_faults", "cluster", "guest", "long", "fast_paths"])]
+    upgrade: bool,
     /// With --e2e: only these kinds of clusters, such as kube-proxy or replacement
     #[arg(long, value_name = "NAME,...", requires = "e2e")]
     variant: Option<String>,
@@ -120,6 +123,10 @@ pub(crate) fn run(args: &Args) -> Result<()> {
     }
     if args.guest {
         return guest::run(args.filter.as_deref(), args.fast_paths.as_deref());
+    }
+    if args.upgrade {
+        ensure!(repo::is_root(), "--upgrade needs root");
+        return run_long(&["upgrade::", "chart::cluster::"], args.filter.as_deref(), Vec::new());
     }
     if args.kubernetes {
         return repo::run(kubernetes::stage()?.arg("--chaos").args(args.long.then_some("--long")));
@@ -240,7 +247,7 @@ mod tests {
 
     #[test]
     fn a_suite_with_its_own_runner_refuses_the_options_that_it_would_ignore() {
-        for suite in ["--guest", "--kubernetes", "--e2e", "--gateway", "--random-faults"] {
+        for suite in ["--guest", "--kubernetes", "--e2e", "--gateway", "--random-faults", "--upgrade"] {
             parse(suite).unwrap();
             for option in ["--store=etcd", "--store-members=3", "--jobs=1"] {
                 assert!(parse(&format!("{suite} {option}")).is_err(), "{suite} {option}");

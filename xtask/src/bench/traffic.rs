@@ -1,25 +1,20 @@
 //! `traffic`: pods, Services and single packets. An earlier release is one of the sides only on request, because it must be built.
 
-use std::fs;
 use std::path::{Path, PathBuf};
-use std::process::Command;
 
-use anyhow::{Context, Result};
+use anyhow::Result;
 
 use super::binary;
 use super::record::Figure;
-use crate::{kubernetes, repo};
-
-/// 0.2.0.
-const RELEASE: &str = "4dcf82e";
+use crate::{kubernetes, released, repo};
 
 pub(super) fn run() -> Result<Vec<Figure>> {
     measure(Vec::new())
 }
 
 pub(super) fn against_release() -> Result<Vec<Figure>> {
-    let folder = repo::target().join("released").join(RELEASE);
-    build(&folder).with_context(|| format!("build commit {RELEASE}, which needs the repository's history"))?;
+    let folder = released::folder(released::V0_2);
+    build(&folder)?;
     measure(vec![
         ("CAUSEWAY_BENCH_RELEASE", folder.join("build/release")),
         ("CAUSEWAY_BENCH_RELEASE_OBJECT", folder.join("source/ebpf/objects/causeway.o")),
@@ -34,12 +29,8 @@ fn measure(mut variables: Vec<(&str, PathBuf)>) -> Result<Vec<Figure>> {
     Ok(figures)
 }
 
-/// The files have the commit's time, so a second build finds nothing to do.
 fn build(folder: &Path) -> Result<()> {
-    let (source, archive) = (folder.join("source"), folder.join("source.tar"));
-    fs::create_dir_all(&source)?;
-    repo::run(Command::new("git").current_dir(repo::root()).args(["archive", RELEASE, "--output"]).arg(&archive))?;
-    repo::run(Command::new("tar").current_dir(&source).arg("-xf").arg(&archive))?;
+    let source = released::sources(released::V0_2)?;
     let mut cargo = repo::cargo();
     cargo
         .current_dir(&source)

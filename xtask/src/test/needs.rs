@@ -1,7 +1,7 @@
 //! What some tests need beyond our binaries and Debian's packages. It decides whether they belong to `cargo xtask test`
 //! or to `--peers`, and what is installed and built before they run.
 
-use self::Need::{Browser, Debian, Go, Kernels, Kubernetes, Machine, Release, SlowGo};
+use self::Need::{Browser, Debian, Go, Kernels, Kubernetes, Machine, Release, Released, SlowGo};
 
 /// Something that is prepared only for the tests that need it.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
@@ -12,10 +12,12 @@ pub(super) enum Need {
     Kubernetes,
     /// Programs and files from Go modules.
     Go,
-    /// Those that take minutes to build. This and the next three are prepared only with `--long`.
+    /// Those that take minutes to build. This and the next four are prepared only with `--long`.
     SlowGo,
     /// An optimised build of our binaries.
     Release,
+    /// The packages of earlier releases.
+    Released,
     /// Older kernels and an emulator.
     Kernels,
     Browser,
@@ -51,6 +53,7 @@ const NEEDS: &[(&str, &[Need])] = &[
     ("traffic::beside_the_real_kube_proxy", &[Kubernetes]),
     ("traffic::bgp::", &[Debian]),
     ("traffic::bgp::clients_behind_three_routers", &[Kubernetes]),
+    ("upgrade::", &[Released]),
     ("cli/policy-check (test proof) agreement::cilium_", &[Go]),
     ("cli/policy-check (test proof) differences::", &[Go]),
     ("clustermesh-apiserver (test it) replay::ciliums_", &[Go]),

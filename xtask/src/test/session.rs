@@ -16,7 +16,7 @@ use super::progress::{self, Progress};
 use super::schedule::Room;
 use super::totals::Totals;
 use super::{census, warmth};
-use crate::{kubernetes, peers, repo, setup, web};
+use crate::{kubernetes, peers, released, repo, setup, web};
 
 /// Each job may have a mesh of a dozen processes, so memory sets a limit too.
 const JOBS_PER_CORE: usize = 4;
@@ -126,6 +126,7 @@ impl Session<'_> {
                 (Need::Go, true, _) => peers::build().map(|_| None)?,
                 (Need::SlowGo, true, _) => peers::build_slow().map(|_| None)?,
                 (Need::Release, true, false) => repo::build_release().map(|()| None)?,
+                (Need::Released, true, false) => Some(("CAUSEWAY_TEST_RELEASED", released::build_packages()?.into())),
                 (Need::Kernels, true, false) => Some(("CAUSEWAY_TEST_KERNELS", setup::fetch_kernels()?.into())),
                 (Need::Browser, true, _) => Some(("PATH", web::install_browser()?)),
                 _ => None,
