@@ -2,7 +2,7 @@
 
 /// Headings in order. Each has the names of its options, or prefixes such as `ipam*`. The first match counts.
 const GROUPS: &[(&str, &[&str])] = &[
-    ("This cluster", &["cluster-name", "cluster-id", "max-connected-clusters"]),
+    ("This cluster", &["cluster-name", "cluster-id", "max-connected-clusters", "defaults-of"]),
     (
         "This node",
         &[
@@ -163,6 +163,7 @@ const EXAMPLES: &[(&str, &str)] = &[
     ("cluster-pool-ipv6-cidr", "fd00:1::/104"),
     ("clustermesh-config", "/etc/causeway/mesh"),
     ("data-dir", "/var/lib/causeway/clustermesh-apiserver"),
+    ("defaults-of", "0.4.0"),
     ("devices", "eth0"),
     ("enable-k8s", "true"),
     ("mesh-auth-ca-file", "/etc/causeway/pki/ca.crt"),
