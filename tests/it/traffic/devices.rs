@@ -18,14 +18,17 @@ pub(super) fn without_ethernet(cluster: &Cluster, ipv6: bool) -> Result<()> {
     let wire = site.connect(node, Link::Tun, false)?;
     node.run(&format!("ip route add {} dev {}", site.range(ipv6), wire.device))?;
     let to = site.host.at(ipv6, PORT);
-    ensure!(wait_until("the VPN is served", SETTLE, || client.exchange(to))?.seen_as == wire.node_ip(ipv6));
+    // A client that knows the small MTU asks for small segments, and then its peer learns it from a lost datagram.
+    let forget_mtus = "ip -4 route flush cache; ip -6 route flush cache";
+    wait_until("the VPN is served", SETTLE, || client.connect(to))?;
+    client.run(forget_mtus)?;
+    ensure!(client.exchange(to)?.seen_as == wire.node_ip(ipv6));
     let service = cluster.service(ipv6, "", &json!({"type": "NodePort"}))?;
     let node_port = SocketAddr::new(wire.node_ip(ipv6), service.node_port);
     wait_until("it is refused without backends", SETTLE, || site.host.is_refused(node_port))?;
     for backend in [&cluster.near, &cluster.far] {
         cluster.set_backend(&service, backend.at(ipv6, PORT))?;
-        // A client that knows the small MTU asks for small segments, and then the backend learns it from a lost datagram.
-        site.host.run("ip -4 route flush cache; ip -6 route flush cache")?;
+        site.host.run(forget_mtus)?;
         site.host.exchange(node_port)?;
     }
     // As with a VPN that takes all traffic.
