@@ -69,6 +69,8 @@ impl Maps {
                     }
                 }
                 MapType::LruHash | MapType::PerCpuArray | MapType::RingBuf => {}
+                // The counters of the flow cache, whose entries are not kept either.
+                MapType::Array if layout.value != size_of::<u64>() => {}
                 _ => write_rows(&mut text, rows(map, &layout)),
             }
         }
@@ -142,10 +144,11 @@ fn rows(map: MapData, layout: &Layout) -> Vec<Row> {
             cells.map(|(cell, value)| (cell.to_ne_bytes().to_vec(), value.to_ne_bytes().to_vec())).collect()
         }
         MapType::LpmTrie => {
-            sized!((layout.key - PREFIX, layout.value), read_lpm(map): (4, 12), (16, 12), (20, 4), (32, 24))
+            sized!((layout.key - PREFIX, layout.value), read_lpm(map): (4, 12), (16, 12), (20, 4), (24, 16), (32, 24))
         }
         _ => sized!(sizes, read_hash(map):
-            (2, 8), (2, 20), (4, 8), (4, 12), (4, 16), (4, 20), (4, 44), (4, 1024), (8, 4), (12, 12), (16, 12), (16, 44), (24, 12)
+            (2, 8), (2, 20), (4, 8), (4, 12), (4, 16), (4, 20), (4, 24), (4, 32), (4, 44), (4, 1024), (8, 4), (12, 12), (16, 4),
+            (16, 12), (16, 44), (20, 8), (24, 8), (24, 12)
         ),
     }
 }
@@ -161,10 +164,11 @@ fn insert(map: MapData, layout: &Layout, rows: &[Row]) {
             }
         }
         MapType::LpmTrie => {
-            sized!((layout.key - PREFIX, layout.value), write_lpm(map, rows): (4, 12), (16, 12), (20, 4), (32, 24))
+            sized!((layout.key - PREFIX, layout.value), write_lpm(map, rows): (4, 12), (16, 12), (20, 4), (24, 16), (32, 24))
         }
         _ => sized!(sizes, write_hash(map, rows):
-            (2, 8), (2, 20), (4, 8), (4, 12), (4, 16), (4, 20), (4, 44), (4, 1024), (8, 4), (12, 12), (16, 12), (16, 44), (24, 12)
+            (2, 8), (2, 20), (4, 8), (4, 12), (4, 16), (4, 20), (4, 24), (4, 32), (4, 44), (4, 1024), (8, 4), (12, 12), (16, 4),
+            (16, 12), (16, 44), (20, 8), (24, 8), (24, 12)
         ),
     }
 }
