@@ -8,6 +8,7 @@
 mod archive;
 mod help;
 mod maps;
+mod members;
 mod mesh;
 mod offered;
 mod programs;
@@ -21,9 +22,13 @@ use testbed::Binaries;
 /// Set this variable to `NAME=FOLDER` to write the fixtures of a new release, from the binaries in that folder.
 const WRITE: &str = "CAUSEWAY_WRITE_RELEASE";
 
+fn folder() -> PathBuf {
+    Path::new(env!("CARGO_MANIFEST_DIR")).join("released")
+}
+
 /// Returns the folders of all releases.
 fn releases() -> Vec<PathBuf> {
-    let folder = Path::new(env!("CARGO_MANIFEST_DIR")).join("released");
+    let folder = folder();
     let entries = std::fs::read_dir(&folder).unwrap().map(|entry| entry.unwrap().path());
     let mut found: Vec<PathBuf> = entries.filter(|path| path.is_dir()).collect();
     found.sort();
@@ -49,7 +54,7 @@ fn a_release_can_be_written_down() {
             let (name, folder) = text.split_once('=').unwrap_or_else(|| panic!("{WRITE}={text}: expected NAME=FOLDER"));
             let binary = |name: &str| Path::new(folder).join(name).canonicalize().unwrap();
             let binaries = Binaries { causeway: binary("causeway"), cni: binary("causeway-cni") };
-            (Path::new(env!("CARGO_MANIFEST_DIR")).join("released").join(name), binaries)
+            (self::folder().join(name), binaries)
         }
         None => (scratch.path().to_owned(), Binaries::beside_us().unwrap()),
     };
