@@ -97,6 +97,7 @@ pub(super) fn install_finds_values_and_upgrade_keeps_them(mesh: &mut Mesh) -> Re
     let mut expected = json!({
         "cluster": {"name": "west", "id": 2}, "kubeProxyReplacement": true, "k8sServiceHost": "auto",
         "ipam": {"mode": "kubernetes"}, "ipv6": {"enabled": false}, "operator": {"nodeSelector": null},
+        "defaultsOf": env!("CARGO_PKG_VERSION"),
     });
     ensure!(values()? == expected, "{}", values()?);
 
