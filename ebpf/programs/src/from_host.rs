@@ -11,7 +11,7 @@ use crate::{
     fault::{Fault, fault},
     hook::{hook, pass},
     host_firewall, host_services, ipcache, metrics, nat,
-    packet::{Packet, RST},
+    packet::{Packet, RST, UDP},
     parse::Parse,
     proxy,
     rewrite::Rewrite,
@@ -77,8 +77,9 @@ fn needs_router<F: FamilyMaps>(skb: Skb, packet: &mut Packet<F>) -> bool {
         return true;
     }
     if F::equal(packet.saddr(), F::router()) {
-        // The node's own flows compete with translated ones for the same ports.
-        return packet.has_ports() && u16::from_be(packet.sport) >= source_port::LOWEST && !ct::awaits_copy(packet);
+        // The node's own flows compete with translated ones for the same ports. An open connection cannot change its port.
+        let may_move = packet.proto == UDP || packet.is_syn();
+        return may_move && packet.has_ports() && u16::from_be(packet.sport) >= source_port::LOWEST;
     }
     if skb.ingress_ifindex() == 0 {
         // kube-proxy has turned a cluster IP into a pod. Our nodes answer through the tunnel anyway, but Cilium's do not. Of
