@@ -1,4 +1,4 @@
-//! The hosts with an earlier release: `a1` and `a2` are the cluster alpha, `b1` is beta, and `a3` joins later. `out` is in no cluster.
+//! The hosts with an earlier release: `a1` and `a2` are the cluster alpha, `b1` is beta, and `a3` joins later. `out` and `partner` are in no cluster.
 
 use std::collections::BTreeMap;
 use std::net::{IpAddr, SocketAddr};
@@ -13,7 +13,7 @@ use crate::hosts::steps::says;
 use crate::hosts::{Host, Hosts, package};
 use crate::traffic::peer::{PORT, Peer};
 
-const HOSTS: [(&str, u8); 5] = [("a1", 31), ("a2", 32), ("a3", 33), ("b1", 41), ("out", 50)];
+const HOSTS: [(&str, u8); 6] = [("a1", 31), ("a2", 32), ("a3", 33), ("b1", 41), ("out", 50), ("partner", 51)];
 /// Those with the earlier release, in the order of an upgrade.
 pub(super) const MEMBERS: [&str; 3] = ["a1", "a2", "b1"];
 const PODS: [(&str, &str); 6] =
@@ -46,7 +46,8 @@ pub(super) struct Scene {
 
 pub(super) struct Settings {
     pub(super) options: BTreeMap<String, String>,
-    pub(super) checksums: String,
+    /// The lines of its files, without comments: a package replaces those of a file that nobody has changed.
+    pub(super) lines: String,
 }
 
 /// Hosts and pods by name.
@@ -71,7 +72,7 @@ impl Scene {
         mesh(&hosts)?;
         let peers = Peers::start(&hosts)?;
         hosts.host("out")?.run(&format!(
-            "ip address add 192.168.9.50/24 dev eth1; ip link set eth1 up; ip address add 192.168.50.51/24 dev eth0
+            "ip address add 192.168.9.50/24 dev eth1; ip link set eth1 up
              ip route add {} via 192.168.9.31; ip route add {} via 192.168.50.31; ip route add 203.0.113.0/24 via 192.168.50.31",
             peers.get("near").ip(false),
             peers.get("client").ip(false),
@@ -166,8 +167,8 @@ impl Settings {
     pub(super) fn read(host: &Host) -> Result<Self> {
         let options =
             host.run("curl --silent --unix-socket /var/run/causeway/causeway.sock http://agent/v1/config/options")?;
-        let checksums = host.run("find /etc/causeway -name '*.yaml' | sort | xargs sha256sum")?;
-        Ok(Self { options: serde_json::from_str(&options)?, checksums })
+        let lines = host.run("find /etc/causeway -name '*.yaml' | sort | xargs grep -H '^[^#]'")?;
+        Ok(Self { options: serde_json::from_str(&options)?, lines })
     }
 }
 
@@ -220,7 +221,7 @@ impl Peers {
             ("another cluster to the database", "remote", at("db"), Forbidden),
         ];
         if features == Features::Tunnel {
-            paths.push(("an egress gateway", "client", "192.168.50.51:8080".into(), Translated));
+            paths.push(("an egress gateway", "client", at("partner"), Translated));
             paths.push(("the outside to a host", "out", at("a2"), Forbidden));
         }
         // These two differ between the releases.

@@ -40,7 +40,7 @@ pub(super) fn the_others_follow_and_no_setting_changes(scene: &Scene) -> Result<
         let now = Settings::read(scene.hosts.host(name)?)?;
         let changed: Vec<_> = before.options.iter().filter(|(key, then)| now.options.get(*key) != Some(then)).collect();
         ensure!(changed.is_empty(), "on {name}, these options have changed: {changed:?}");
-        ensure!(now.checksums == before.checksums, "on {name}, files have changed");
+        ensure!(now.lines == before.lines, "on {name}, files had\n{}\nand have\n{}", before.lines, now.lines);
         ensure!(now.options["defaults-of"] == scene.release.version, "{name}: {}", now.options["defaults-of"]);
     }
     says(scene.hosts.host("a1")?, "causeway status", |printed| !printed.contains("nodes/behind"))
@@ -63,9 +63,9 @@ pub(super) fn all_go_back(scene: &mut Scene) -> Result<()> {
     if is_0_2 {
         // It gives the store options that 0.2.0 refuses.
         scene.hosts.host("b1")?.run("causeway token --server")?;
-        let before = Settings::read(scene.hosts.host("a3")?)?.checksums;
+        let before = Settings::read(scene.hosts.host("a3")?)?.lines;
         refuses(scene.hosts.host("a3")?, &command, "Hubble records no flows")?;
-        ensure!(Settings::read(scene.hosts.host("a3")?)?.checksums == before, "a refusal has changed files");
+        ensure!(Settings::read(scene.hosts.host("a3")?)?.lines == before, "a refusal has changed files");
     }
     for name in backwards {
         let said = scene.hosts.host(name)?.run(&format!("{command} {}", if is_0_2 { "--force" } else { "" }))?;
