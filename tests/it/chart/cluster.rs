@@ -47,7 +47,11 @@ fn a_release_goes_through_its_life() {
         .stage("releases", in_cluster(released::an_upgrade_keeps_options_and_authorities))
         .stage("rollback", in_cluster(released::the_store_can_start_after_a_rollback))
         .stage("defaults", in_cluster(released::defaults_stay_until_they_are_moved))
-        .stage("traces", in_cluster(removal::no_label_and_no_lease_stays))
+        .stage_mut("traces", |mesh| {
+            // It would write its Lease again.
+            mesh.operators.get_mut("east").context("no operator")?.stop()?;
+            in_cluster(removal::no_label_and_no_lease_stays)(mesh)
+        })
         .run();
 }
 

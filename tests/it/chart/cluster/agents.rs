@@ -28,10 +28,11 @@ pub(super) fn pods_outlive_a_new_name_and_id(mesh: &mut Mesh) -> Result<()> {
     start_pod(mesh, 1, "web")?;
     // With the same name, the labels stay the same. Pods kept the numbers of the former range for them.
     change(mesh, "east", 8)?;
+    has_only(mesh, "east", 8)?;
     change(mesh, "renamed", 9)?;
     start_pod(mesh, 1, "later")?;
     is_reached(mesh, "later")?;
-    forgets_the_former_cluster(mesh)
+    has_only(mesh, "renamed", 9)
 }
 
 fn is_reached(mesh: &Mesh, name: &str) -> Result<()> {
@@ -69,15 +70,18 @@ fn change(mesh: &mut Mesh, name: &str, id: u32) -> Result<()> {
     Ok(())
 }
 
-fn forgets_the_former_cluster(mesh: &Mesh) -> Result<()> {
+/// Waits until the store has no configuration and no identity but those of this cluster.
+fn has_only(mesh: &Mesh, name: &str, id: u32) -> Result<()> {
     wait_until("the store has nothing of the former cluster", WITHIN, || {
         let keys = mesh.stores["east"].etcdctl(&["get", "--prefix", "--keys-only", "cilium/"])?;
         let is_former = |key: &&str| {
             let number =
                 key.strip_prefix("cilium/state/identities/v1/id/").and_then(|number| number.parse::<u32>().ok());
-            number.is_some_and(|number| number >> 16 != 9) || *key == "cilium/cluster-config/east"
+            let configured = key.strip_prefix("cilium/cluster-config/");
+            number.is_some_and(|number| number >> 16 != id) || configured.is_some_and(|it| it != name)
         };
-        ensure!(keys.contains("cilium/cluster-config/renamed") && !keys.lines().any(|key| is_former(&key)), "{keys}");
+        let is_configured = keys.contains(&format!("cilium/cluster-config/{name}"));
+        ensure!(is_configured && !keys.lines().any(|key| is_former(&key)), "{keys}");
         Ok(())
     })
 }

@@ -59,7 +59,7 @@ pub(super) fn no_label_and_no_lease_stays(cluster: &Cluster) -> Result<()> {
     cluster.install(values)?;
     let mut hooks = Objects::of(values);
     hooks.0.retain(|object| object["metadata"]["annotations"]["helm.sh/hook"] == "post-delete");
-    cluster.apply(&hooks.0)?;
+    cluster.apply(&hooks.0.iter().filter(|object| object["kind"] != "Job").cloned().collect::<Vec<_>>())?;
     api.log_in("causeway-uninstall")?;
     let mut set = hooks.get("DaemonSet", "causeway-uninstall").clone();
     let generation = api.get(&format!("{APPS}/daemonsets/causeway-uninstall"))?["metadata"]["generation"].take();
