@@ -65,6 +65,8 @@ impl Scene {
         std::fs::copy(release.package()?, hosts.folder().join("old.deb"))?;
         hosts.wire("eth1", ["a1", "out"])?;
         hosts.host("a1")?.run("ip address add 192.168.9.31/24 dev eth1; ip link set eth1 up")?;
+        // With DSR, the backend's host answers the clients behind that card.
+        hosts.host("a2")?.run("ip route add 192.168.9.0/24 via 192.168.50.50")?;
         for name in MEMBERS {
             hosts.host(name)?.run("dpkg --install /mnt/old.deb")?;
             features.configure(hosts.host(name)?)?;
