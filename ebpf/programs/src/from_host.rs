@@ -79,7 +79,9 @@ fn needs_router<F: FamilyMaps>(skb: Skb, packet: &mut Packet<F>) -> bool {
     if F::equal(packet.saddr(), F::router()) {
         // The node's own flows compete with translated ones for the same ports. An open connection cannot change its port.
         let may_move = packet.proto == UDP || packet.is_syn();
-        return may_move && packet.has_ports() && u16::from_be(packet.sport) >= source_port::LOWEST;
+        // The stack resets a reply whose translation is about to be copied. No translation begins then, so that reset is dropped.
+        let is_early_reset = packet.tcp_flags & RST != 0 && ct::awaits_copy(packet);
+        return (may_move || is_early_reset) && packet.has_ports() && u16::from_be(packet.sport) >= source_port::LOWEST;
     }
     if skb.ingress_ifindex() == 0 {
         // kube-proxy has turned a cluster IP into a pod. Our nodes answer through the tunnel anyway, but Cilium's do not. Of

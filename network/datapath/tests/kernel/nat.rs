@@ -1,11 +1,12 @@
 //! The programs at the node's own devices, on packets made by hand.
 
 use crate::{
-    fixture::{FAMILIES, NEXT, Node, at, emulated, on_node_with, remote_ip, world_ip},
+    fixture::{FAMILIES, NEXT, Node, REDIRECT, at, emulated, on_node_with, remote_ip, world_ip},
     packet::{ACK, FIN, RST, SYN, echo, frame, ip, look, numbered_tcp, quoted, sctp, tcp, udp, unreachable},
     services::{frontend, serve, udp_of},
 };
 use datapath::{Config, MapId, Program, TestRun, Uplink, conntrack, kernel::Kernel, nat, plan::service::Services};
+use ebpf_abi::{ConfigCell, Plain};
 use netlink::{Netlink, PeerSpec, VethSpec};
 use std::{
     collections::BTreeSet,
@@ -96,6 +97,24 @@ fn pods_and_the_host_share_the_ports_of_the_node() {
                 .map(|found| found.deleted),
             [4; 2]
         );
+    });
+}
+
+/// Regression: during an upgrade the stack got a reply whose translation was not copied yet, and reset the backend's end.
+#[test]
+fn the_node_resets_no_connection_while_flows_are_copied() {
+    on_uplink("early reset", |node, family| {
+        let router = at(["10.1.0.1", "fd01::1"][family].parse().unwrap(), 40_000);
+        let host = node.datapath.devices().host;
+        let sends = |node: &mut Node, flags| {
+            node.run(Program::FromHost, &frame(&tcp(router, at(remote_ip(family), 80), flags)), host, 0)
+        };
+        let copying = ((ConfigCell::CopyingFlows as u32).as_bytes().to_vec(), 1u64.as_bytes().to_vec());
+        node.kernel.update(MapId::Config, &[copying]).unwrap();
+        node.dropped(167, |node| sends(node, RST));
+        assert_eq!(sends(node, ACK).action, REDIRECT, "the node's own connections go on");
+        node.datapath.attach_programs().unwrap();
+        assert_eq!(sends(node, RST).action, REDIRECT);
     });
 }
 
