@@ -48,8 +48,8 @@ pub fn cleanup(bpf_root: &Path) -> Result<Cleaned, Error> {
     cleaned.filters = attach::remove_filters().map_err(Error::RemoveFilters)?;
     // By directory, not by name: pins of other versions go too.
     for path in pins::entries(&pins::maps(bpf_root)).map_err(failed(pins::maps(bpf_root)))? {
+        cleaned.maps += usize::from(!crate::old_conntrack::is_second_pin(&path));
         fs::remove_file(&path).map_err(failed(path))?;
-        cleaned.maps += 1;
     }
     for dir in [pins::maps(bpf_root), pins::links(bpf_root), pins::uplinks(bpf_root), pins::sockets(bpf_root)] {
         remove_dir(&dir).map_err(failed(dir))?;

@@ -120,7 +120,7 @@ impl Datapath {
             self.attach_node()?;
             self.replace_pods()
         })?;
-        old_conntrack::remove_old_pins(root)
+        old_conntrack::replace_old_pins(root)
     }
 
     /// The kernel for [`crate::Reconciler`].

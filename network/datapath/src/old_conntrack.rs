@@ -20,6 +20,10 @@ use std::{
     sync::Arc,
 };
 
+/// Second pins of the maps for other protocols than TCP. Release 0.2.0 does not know these maps, but copies whatever is named
+/// as a version of its own. Without its entry, a reply would be taken for the first packet of a flow, and never be translated.
+const FOR_0_2: [(MapId, &str); 2] = [(MapId::CtAny4, "ct4_v0"), (MapId::CtAny6, "ct6_v0")];
+
 /// A conntrack map of another version.
 pub(crate) struct OldConntrack {
     spec: &'static MapSpec,
@@ -34,7 +38,7 @@ pub(crate) struct OldConntrack {
 pub(crate) fn find(root: &Path) -> Result<Vec<OldConntrack>, Error> {
     let mut found = Vec::new();
     for (spec, pin) in other_versions(root)? {
-        if is_conntrack(spec) {
+        if is_conntrack(spec) && !is_second_pin(&pin) {
             let failed = |source| Error::CheckPin { path: pin.clone(), source };
             let map = sys::object_get(&pin).map_err(failed)?;
             found.extend(OldConntrack::new(spec, map, Some(pin.clone())).map_err(failed)?);
@@ -60,13 +64,23 @@ pub(crate) fn take_over(
     done.and(set_cell(root, ConfigCell::CopyingFlows, 0))
 }
 
-/// Removes the pins of other versions: nobody uses them any more.
-pub(crate) fn remove_old_pins(root: &Path) -> Result<(), Error> {
+/// Removes the pins of other versions, which nobody uses any more, and renews those for the way back.
+pub(crate) fn replace_old_pins(root: &Path) -> Result<(), Error> {
     for (_, path) in other_versions(root)? {
         fs::remove_file(&path).map_err(|source| Error::CheckPin { path: path.clone(), source })?;
-        tracing::info!(pin = %path.display(), "pin of another version removed");
+        if !is_second_pin(&path) {
+            tracing::info!(pin = %path.display(), "pin of another version removed");
+        }
+    }
+    for (map, name) in FOR_0_2 {
+        let path = pins::maps(root).join(name);
+        fs::hard_link(pins::map(root, map.spec()), &path).map_err(|source| Error::CheckPin { path, source })?;
     }
     Ok(())
+}
+
+pub(crate) fn is_second_pin(pin: &Path) -> bool {
+    FOR_0_2.iter().any(|(_, name)| pin.ends_with(name))
 }
 
 pub(crate) fn is_conntrack(spec: &MapSpec) -> bool {

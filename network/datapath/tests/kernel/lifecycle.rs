@@ -134,6 +134,22 @@ fn flows_of_another_version_are_carried_over_and_its_pin_goes() {
     });
 }
 
+/// Regression: after the way back to 0.2.0, a busy flow of UDP to a Service got its replies from the backend's address for good.
+#[test]
+fn flows_of_other_protocols_have_a_pin_that_0_2_copies() {
+    on_node("second pin", |node| {
+        let packet = crate::packet::udp(at(node.client_ip(0), 1), at(crate::fixture::remote_ip(0), 80));
+        assert_eq!(node.client_sends(&packet).action, REDIRECT);
+        let config = node.datapath.config().clone();
+        Datapath::start(config.clone()).unwrap();
+        // As in 0.2.0, only the pins that begin with `ct4_v` count.
+        let maps = config.bpf_root.join("maps");
+        std::fs::remove_file(maps.join(ebpf_abi::maps::CT_ANY4.pin)).unwrap();
+        std::fs::rename(maps.join("ct4_v0"), maps.join("ct4_v999")).unwrap();
+        assert_eq!(Datapath::start(config).unwrap().kernel().dump(MapId::CtAny4).unwrap().len(), 1);
+    });
+}
+
 /// Releases up to 0.2.0 have all protocols in `ct4_v1` and `nat4_v1`, with the same keys and values.
 #[test]
 fn flows_of_the_single_maps_are_sorted_by_protocol() {
