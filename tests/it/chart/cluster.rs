@@ -44,6 +44,7 @@ fn a_release_goes_through_its_life() {
         .stage("removal", in_cluster(removal::only_an_uninstall_cleans_and_the_authority_stays))
         .stage("namespaces", in_cluster(removal::an_install_can_follow_an_uninstall_at_once))
         .stage("methods", in_cluster(certificates::authorities_stay_when_the_method_changes))
+        .stage("from the Job", in_cluster(certificates::the_way_back_takes_them_from_the_job))
         .stage("releases", in_cluster(released::an_upgrade_keeps_options_and_authorities))
         .stage("rollback", in_cluster(released::the_store_can_start_after_a_rollback))
         .stage("defaults", in_cluster(released::defaults_stay_until_they_are_moved))

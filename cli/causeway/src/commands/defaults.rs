@@ -97,7 +97,8 @@ async fn of_host(socket: &Socket) -> Result<Report> {
 }
 
 async fn of_cluster(cluster: &Cluster) -> Result<Report> {
-    let (installed, newest) = (Installed::read(cluster).await?, Defaults::NEWEST);
+    let installed = Installed::read(cluster).await?;
+    let newest = Defaults::NEWEST;
     let how = match installed.release {
         Some(_) => format!("causeway upgrade --context {} --set defaultsOf={newest}", cluster.context),
         None => format!("set the Helm value defaultsOf={newest}"),
@@ -128,7 +129,8 @@ impl Installed {
 
 impl Report {
     fn new(defaults: Defaults, changes: Vec<Change>, how_to_move_on: String) -> Self {
-        let (defaults_of, newest) = (defaults.to_string(), Defaults::NEWEST.to_string());
+        let defaults_of = defaults.to_string();
+        let newest = Defaults::NEWEST.to_string();
         Self { defaults_of, newest, changes, nodes: Vec::new(), how_to_move_on }
     }
 

@@ -1,9 +1,11 @@
 //! `causeway prepare-downgrade`. It first finds out all that it would do, so a refusal has changed nothing.
 
+mod applied;
 mod chart;
 mod host;
 mod options_file;
 mod store;
+mod store_files;
 
 use std::process::ExitCode;
 
@@ -12,7 +14,7 @@ use cli_support::kubernetes;
 use cli_support::output::{print, visible};
 use model::{Defaults, Release};
 
-use super::defaults::changes::Change;
+use super::defaults::changes::{Change, Options};
 use super::host::Host;
 
 /// Turns off what the older release lacks, while this one can still clean up after it. Afterwards, install the older package on
@@ -31,9 +33,13 @@ pub(crate) struct Args {
     kubernetes: kubernetes::Options,
 }
 
-/// Its agent takes over only the flows of TCP, and none of the translated ones.
-const FLOWS_IN_0_2: &str = "When an agent of 0.2.0 starts, flows that are masqueraded or come from outside may be reset, and UDP may \
-    lose a datagram or get another backend";
+/// Its agent takes over the tracked flows, but not the table of translations.
+const FLOWS_IN_0_2: &str = "When an agent of 0.2.0 starts, connections that its node translates may be reset or fail to open: \
+    those that are masqueraded, come from outside, use a node port, or go from the node itself to a Service. Such flows of UDP may lose \
+    a datagram, or get another port or backend";
+
+const OPENED_IN_0_2: &str = "PODS BECOME OPEN: with policy-on-unsupported=open, 0.2.0 drops each policy that has a rule for HTTP, TLS, a \
+    listener or authentication. Set it to closed first, and such rules allow nothing";
 
 pub(crate) async fn run(args: Args) -> Result<ExitCode> {
     if args.kubernetes.is_given() {
@@ -67,6 +73,14 @@ fn older(text: &str) -> Result<Defaults, &'static str> {
     release.ok_or("it is 0.2.0 or 0.3.0; the way to 0.1.0 leads through 0.2.0")
 }
 
+/// Where policies fail open, no loss may say that they allow nothing.
+fn warn_of_open_pods(losses: &mut Vec<String>, options: &Options) {
+    if options.get("policy-on-unsupported") == "open" {
+        losses.retain(|loss| !loss.ends_with("allow nothing"));
+        losses.push(OPENED_IN_0_2.to_owned());
+    }
+}
+
 /// What the change from the present defaults to those of `target` means. `changes` lists those between an older and a newer release.
 fn other_defaults(
     present: Defaults,
@@ -75,4 +89,20 @@ fn other_defaults(
 ) -> Result<Vec<String>> {
     let undone = changes(target, present)?.into_iter().map(|change| format!("No longer true: {}", change.text));
     Ok(undone.chain(changes(present, target)?.into_iter().map(|change| change.text)).collect())
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn rules_are_not_said_to_allow_nothing_where_their_policies_are_dropped() {
+        let losses = |value: &str| {
+            let mut losses = vec!["Ports with rules for HTTP or TLS allow nothing".to_owned()];
+            warn_of_open_pods(&mut losses, &Options([("policy-on-unsupported".to_owned(), value.to_owned())].into()));
+            losses
+        };
+        assert_eq!(losses("open"), [OPENED_IN_0_2]);
+        assert_eq!(losses("closed"), ["Ports with rules for HTTP or TLS allow nothing"]);
+    }
 }

@@ -2,6 +2,7 @@
 
 use anyhow::{Context, Result, ensure};
 use serde_json::Value;
+use testbed::kubernetes::Administrator;
 
 use super::{CORE, Cluster};
 
@@ -21,6 +22,26 @@ pub(super) fn authorities_stay_when_the_method_changes(cluster: &Cluster) -> Res
         }
     }
     Ok(())
+}
+
+/// The older chart would delete the Job's ConfigMap with all that belongs to it, and a rollback knows only what is in the manifest.
+pub(super) fn the_way_back_takes_them_from_the_job(cluster: &Cluster) -> Result<()> {
+    let api = cluster.api;
+    api.helm(&["uninstall", "causeway", "--no-hooks"])?;
+    for secret in secrets_of_the_job(cluster)? {
+        api.delete(&format!("{CORE}/secrets/{}", name(&secret)?))?;
+    }
+    cluster.install("defaultsOf=0.4.0,hubble.enabled=false")?;
+    api.log_in("causeway-certificates")?;
+    cluster.run("causeway-certificates", &["certificates", "kube-system", "causeway-certificates"])?;
+    ensure!(secrets_of_the_job(cluster)?.iter().any(|secret| secret["metadata"]["name"] == AUTHORITIES[0]));
+    Administrator::new([("east", api)])?.causeway("prepare-downgrade 0.3.0 --context east --force")?;
+    let left = secrets_of_the_job(cluster)?;
+    ensure!(left.is_empty(), "Kubernetes would delete {:?}", left.iter().map(name).collect::<Vec<_>>());
+    ensure!(api.helm(&["get", "manifest", "causeway"])?.contains(" name: causeway-store-client-cert"));
+    api.helm(&["uninstall", "causeway", "--no-hooks"])?;
+    AUTHORITIES.iter().try_for_each(|name| api.delete(&format!("{CORE}/secrets/{name}")))?;
+    cluster.install("store.members=1")
 }
 
 /// Returns the authorities.

@@ -17,7 +17,9 @@ pub(super) fn an_upgrade_keeps_options_and_authorities(cluster: &Cluster) -> Res
             api.helm(&["uninstall", "causeway", "--no-hooks"])?;
             api.helm(&["install", "causeway", &chart.to_string_lossy(), "--set", &values])?;
             let kept = || anyhow::Ok([data("secrets/cilium-ca")?, data("secrets/causeway-store-ca")?]);
-            let (authorities, options, before) = (kept()?, data("configmaps/causeway-config")?, workloads(cluster)?);
+            let authorities = kept()?;
+            let options = data("configmaps/causeway-config")?;
+            let before = workloads(cluster)?;
             api.helm(&["upgrade", "causeway", CHART, way]).with_context(|| format!("{} {way}", chart.display()))?;
             ensure!(kept()? == authorities, "{way}: running pods and other clusters would refuse the new pods");
             let now = data("configmaps/causeway-config")?;

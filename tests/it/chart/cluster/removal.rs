@@ -55,7 +55,8 @@ pub(super) fn an_install_can_follow_an_uninstall_at_once(cluster: &Cluster) -> R
 /// There is no controller that would run the Job, so the test runs its command.
 pub(super) fn no_label_and_no_lease_stays(cluster: &Cluster) -> Result<()> {
     const LEASE: &str = "/apis/coordination.k8s.io/v1/namespaces/kube-system/leases/causeway-operator";
-    let (api, values) = (cluster.api, "cni.uninstall=true,store.uninstall=true");
+    let api = cluster.api;
+    let values = "cni.uninstall=true,store.uninstall=true";
     cluster.install(values)?;
     let mut hooks = Objects::of(values);
     hooks.0.retain(|object| object["metadata"]["annotations"]["helm.sh/hook"] == "post-delete");

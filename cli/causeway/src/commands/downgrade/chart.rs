@@ -6,7 +6,7 @@ use cli_support::output::print;
 use model::Defaults;
 use serde_json::{Value, json};
 
-use super::{FLOWS_IN_0_2, other_defaults};
+use super::{FLOWS_IN_0_2, other_defaults, warn_of_open_pods};
 use crate::commands::defaults::Installed;
 
 /// Values that 0.2.0 does not follow, the one that turns each off, and what is lost then.
@@ -40,6 +40,8 @@ pub(super) struct Plan {
     target: Defaults,
     release: Release,
     values: Value,
+    /// Whether a Job has issued certificates that Helm is going to issue.
+    had_job: bool,
     pub(super) losses: Vec<String>,
 }
 
@@ -47,6 +49,7 @@ impl Plan {
     pub(super) async fn read(cluster: &Cluster, target: Defaults) -> Result<Self> {
         let installed = Installed::read(cluster).await?;
         let mut losses = other_defaults(installed.defaults, target, |older, newer| installed.changes(older, newer))?;
+        let had_job = installed.defaults.release() > Defaults::V0_3.release();
         let release = installed.release.with_context(|| {
             format!("nothing is changed: Helm has no release here. Apply this chart with defaultsOf={target} first")
         })?;
@@ -60,18 +63,34 @@ impl Plan {
             losses.extend(could_grow.then(|| SEVERAL_MEMBERS.to_owned()));
             losses.push(FLOWS_IN_0_2.to_owned());
             losses.extend(turn_off(&mut values));
+            warn_of_open_pods(&mut losses, &installed.options);
         }
-        Ok(Self { target, release, values, losses })
+        Ok(Self { target, release, values, had_job, losses })
     }
 
     pub(super) async fn carry_out(self, cluster: &Cluster) -> Result<()> {
         self.release.upgrade(cluster, &self.values).await?;
+        if self.had_job {
+            // The first has taken over the Job's certificates by hooks, of which a rollback knows nothing.
+            self.release.upgrade(cluster, &self.values).await?;
+            keep_authorities(cluster).await?;
+        }
         let Cluster { context, namespace, .. } = cluster;
         print(&format!(
             "When `causeway status --context {context} -n {namespace} --wait` has ended, roll the release back to {}.\n",
             self.target
         ))
     }
+}
+
+/// The older chart removes the Job's ConfigMap, and Kubernetes would delete the authorities that belong to it.
+async fn keep_authorities(cluster: &Cluster) -> Result<()> {
+    let patch = json!({"metadata": {"ownerReferences": null}});
+    for name in ["causeway-store-ca", "causeway-store-peer-ca", "causeway-hubble-ca"] {
+        let path = format!("{}/{name}", cluster.path("secrets"));
+        cluster.request("PATCH", &path, Some(("application/merge-patch+json", &patch))).await?;
+    }
+    Ok(())
 }
 
 /// Returns what is lost.

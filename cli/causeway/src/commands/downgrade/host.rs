@@ -1,25 +1,19 @@
 //! The way back for a plain host.
 
-use std::path::PathBuf;
 use std::time::{Duration, Instant};
 
-use anyhow::{Context, Result, ensure};
+use anyhow::{Result, ensure};
 use api::paths;
-use bootstrap::files;
 use cli_support::output::print;
 use model::Defaults;
-use serde_json::Value;
 
 use super::options_file::{OptionsFile, SET_ASIDE};
-use super::{FLOWS_IN_0_2, other_defaults, store};
+use super::{FLOWS_IN_0_2, applied, other_defaults, store, store_files, warn_of_open_pods};
 use crate::commands::defaults::changes::{self, Options};
 use crate::commands::host::Host;
 
 /// The processes that have a file of options beside `cluster.yaml`.
 const PROCESSES: [&str; 3] = ["agent", "operator", "apiserver"];
-
-/// The name of the applied objects' copy among the manifests.
-const COPY: &str = "applied-before-downgrade.json";
 
 const POLL: Duration = Duration::from_millis(250);
 
@@ -28,7 +22,7 @@ const LOSSES: [(&str, &str); 10] = [
     ("enable-wireguard", "Traffic is no longer encrypted, and is interrupted until all hosts of the mesh are prepared"),
     ("enable-ipsec", "Traffic is no longer encrypted, and is interrupted until all hosts of the mesh are prepared"),
     ("mesh-auth-mutual-enabled", "Rules that require authentication allow nothing"),
-    ("enable-hubble", "Hubble records no flows"),
+    ("enable-hubble", "Hubble records no flows, and its relay is disabled"),
     (
         "enable-service-dns",
         "Pods that were started with this host as their name server resolve no names until they are started again",
@@ -45,8 +39,8 @@ pub(super) struct Plan {
     has_other_defaults: bool,
     /// `cluster.yaml` comes first.
     files: Vec<OptionsFile>,
-    /// From where to where the applied objects are copied.
-    applied: Option<(PathBuf, PathBuf)>,
+    applied: Option<applied::Plan>,
+    store_files: Vec<store_files::Edit>,
     store: Option<store::Plan>,
     pub(super) losses: Vec<String>,
 }
@@ -60,19 +54,33 @@ impl Plan {
         );
         let paths = [layout.cluster()].into_iter().chain(PROCESSES.map(|process| layout.process(process)));
         let files = paths.map(|path| OptionsFile::read(&path, target)).collect::<Result<_>>()?;
-        let (present, options) =
-            (bootstrap::remembered_defaults(&layout)?, Options(bootstrap::options_of(&layout, "agent")?));
+        let present = bootstrap::remembered_defaults(&layout)?;
+        let options = Options(bootstrap::options_of(&layout, "agent")?);
         let losses = other_defaults(present, target, |older, newer| Ok(changes::of_agents(older, newer, &options)))?;
-        let mut plan =
-            Self { target, has_other_defaults: present != target, files, applied: None, store: None, losses };
+        let mut plan = Self {
+            target,
+            has_other_defaults: present != target,
+            files,
+            applied: None,
+            store_files: Vec::new(),
+            store: None,
+            losses,
+        };
         if target == Defaults::V0_2 {
             plan.losses.push(FLOWS_IN_0_2.to_owned());
             plan.end_envoy(host, &options).await;
-            plan.copy_applied_objects(host, &options)?;
+            let manifests = options.0.get("k8s-manifests").map(String::as_str);
+            plan.applied = applied::Plan::read(&bootstrap::lib_dir(&layout)?, manifests)?;
+            plan.losses.extend(plan.applied.as_ref().map(applied::Plan::loss));
+            plan.store_files = store_files::Edit::all(&layout)?;
+            plan.losses.extend(plan.store_files.iter().filter_map(|edit| edit.loss.clone()));
             plan.store = store::Plan::read(&layout).await?;
             plan.losses.extend(plan.store.as_ref().map(|_| store::Plan::loss(&layout)));
         }
         plan.losses.extend(plan.files.iter().flat_map(losses_of));
+        if target == Defaults::V0_2 {
+            warn_of_open_pods(&mut plan.losses, &options);
+        }
         Ok(plan)
     }
 
@@ -87,45 +95,19 @@ impl Plan {
         }
     }
 
-    fn copy_applied_objects(&mut self, host: &Host, options: &Options) -> Result<()> {
-        let source = bootstrap::lib_dir(&host.layout())?.join("applied.json");
-        if !source.exists() {
-            return Ok(());
-        }
-        let list =
-            std::fs::read(&source).map_err(anyhow::Error::new).and_then(|bytes| Ok(serde_json::from_slice(&bytes)?));
-        let list: Value = list.with_context(|| format!("nothing is changed: read {}", source.display()))?;
-        if list["items"].as_array().is_none_or(Vec::is_empty) {
-            return Ok(());
-        }
-        let manifests = options.0.get("k8s-manifests");
-        let manifests =
-            manifests.context("nothing is changed: applied policies need a directory, so set k8s-manifests")?;
-        let copy = PathBuf::from(manifests).join(COPY);
-        self.losses.push(format!(
-            "`causeway apply` and `delete` no longer reach this host. The objects as they are now stay in force, as {}; delete that \
-             file after the next upgrade",
-            copy.display()
-        ));
-        self.applied = Some((source, copy));
-        Ok(())
-    }
-
     pub(super) async fn carry_out(self, host: &Host) -> Result<()> {
         let layout = host.layout();
         if let Some(store) = &self.store {
             store.carry_out(&layout).await?;
         }
-        if let Some((source, copy)) = &self.applied {
-            let text = std::fs::read_to_string(source).with_context(|| format!("read {}", source.display()))?;
-            files::write(copy, &text, files::PRIVATE)?;
-        }
+        self.store_files.iter().try_for_each(store_files::Edit::carry_out)?;
+        self.applied.iter().try_for_each(applied::Plan::carry_out)?;
         self.files.iter().filter(|file| file.changes()).try_for_each(OptionsFile::write)?;
         bootstrap::remember_defaults(&layout, self.target)?;
         if self.target == Defaults::V0_2 {
             tokio::task::block_in_place(|| bootstrap::disable("causeway-hubble-relay"))?;
         }
-        if self.has_other_defaults || self.files.iter().any(OptionsFile::changes) {
+        if self.has_other_defaults || !self.store_files.is_empty() || self.files.iter().any(OptionsFile::changes) {
             self.restart_agent(host).await?;
         }
         print(&format!("This host is prepared: install the package of {}.\n", self.target))
@@ -138,7 +120,7 @@ impl Plan {
         while !host.has_started().await {
             ensure!(
                 Instant::now() < deadline,
-                "the files are prepared, but the agent does not run: start it once before you install {}, so that it cleans up",
+                "the files are prepared, but the agent has not started: its log says why. It must start once before you install {}, to clean up",
                 self.target
             );
             tokio::time::sleep(POLL).await;

@@ -56,7 +56,8 @@ impl Plan {
     pub(super) async fn carry_out(&self, layout: &Layout) -> Result<()> {
         let data = &layout.store_data;
         let scratch = tempfile::tempdir_in(data.parent().unwrap_or(data)).context("make room for a snapshot")?;
-        let (snapshot, restored) = (scratch.path().join("snapshot"), scratch.path().join("data"));
+        let snapshot = scratch.path().join("snapshot");
+        let restored = scratch.path().join("data");
         let admin = format!("etcd.config={}", layout.store_admin().display());
         snapshots(&admin, &["save".as_ref(), snapshot.as_ref()]).await?;
         snapshots(&admin, &["restore".as_ref(), snapshot.as_ref(), "--data-dir".as_ref(), restored.as_ref()]).await?;
