@@ -13,8 +13,10 @@ pub(crate) struct Inputs {
 
 /// Runs until the future is dropped. The notice does not degrade the agent: an upgrade waits for each agent to be healthy.
 pub(crate) async fn run(Inputs { cluster, nodes, applied, alarms }: Inputs) {
-    let (mut nodes, mut objects) = (nodes.changes(), applied.watch());
-    let (mut behind, mut shown) = (NodesBehind::default(), None);
+    let mut nodes = nodes.changes();
+    let mut objects = applied.watch();
+    let mut behind = NodesBehind::default();
+    let mut shown = None;
     loop {
         for change in nodes.drain().into_iter().filter(|change| change.row().node.cluster == cluster) {
             match change {

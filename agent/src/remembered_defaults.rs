@@ -79,7 +79,8 @@ mod tests {
     #[test]
     fn an_installation_keeps_what_it_ran_until_the_option_moves_it_on() {
         let folder = tempfile::tempdir().unwrap();
-        let (folder, pin) = (folder.path(), folder.path().join("maps/ct4_v1"));
+        let folder = folder.path();
+        let pin = folder.join("maps/ct4_v1");
         registration::id(folder).unwrap();
         assert_eq!(start(folder, &[]).unwrap(), Defaults::V0_3, "nothing tells");
         std::fs::create_dir(folder.join("maps")).unwrap();

@@ -75,7 +75,8 @@ async fn has_keys_and_members(root: &mut Client, expected: &Path) {
     let too_old = root.get("\0", Some(all().with_revision(COMPACTED - 1))).await.unwrap_err().to_string();
     assert!(too_old.contains("has been compacted"), "{too_old}");
 
-    let (then, now) = (read("members.json"), root.member_list().await.unwrap());
+    let then = read("members.json");
+    let now = root.member_list().await.unwrap();
     let then = then["members"].as_array().unwrap().iter().map(|it| json!([it["ID"], it["name"], it["peerURLs"]]));
     let mut now = now.members().to_vec();
     now.sort_by_key(etcd_client::Member::id);
@@ -133,7 +134,8 @@ async fn has_users(server: &Server, root: &mut Client) {
 }
 
 async fn goes_on([first, second, _]: &[Server; 3]) {
-    let (mut first, mut second) = (first.client(Some(ROOT)).await, second.client(Some(ROOT)).await);
+    let mut first = first.client(Some(ROOT)).await;
+    let mut second = second.client(Some(ROOT)).await;
     assert!(first.alarm(AlarmAction::Get, AlarmType::None, None).await.unwrap().alarms().is_empty());
     first.put("after", "1", None).await.unwrap();
     assert_eq!(second.get("after", None).await.unwrap().kvs()[0].value(), b"1");

@@ -64,7 +64,8 @@ pub(super) fn selected_pods_get_its_address(cluster: &Cluster, ipv6: bool) -> Re
 /// A new policy reset open connections, and so did its removal. Datagrams kept their former source for ever.
 pub(super) fn connections_keep_their_way_and_datagrams_follow(cluster: &Cluster, ipv6: bool) -> Result<()> {
     let Cluster { near, far, nodes, outside, .. } = cluster;
-    let (to, pods) = (outside.at(ipv6, PORT), [near, far]);
+    let to = outside.at(ipv6, PORT);
+    let pods = [near, far];
     let listener = outside.enter(|| UdpSocket::bind(outside.at(ipv6, PORT + 1)))?;
     listener.set_read_timeout(Some(Duration::from_millis(300)))?;
     let sockets = [near.udp(listener.local_addr()?)?, far.udp(listener.local_addr()?)?];
@@ -86,8 +87,8 @@ pub(super) fn connections_keep_their_way_and_datagrams_follow(cluster: &Cluster,
         let echo = |old: &Connection| old.echo().with_context(|| format!("the connection from {}", old.seen_as));
         open.iter().try_for_each(echo).with_context(|| format!("when new ones come from {sources:?}"))
     };
-    let (own, range) =
-        (nodes.each_ref().map(|node| node.ip(ipv6)), format!("{}/{}", to.ip(), if ipv6 { 128 } else { 32 }));
+    let own = nodes.each_ref().map(|node| node.ip(ipv6));
+    let range = format!("{}/{}", to.ip(), if ipv6 { 128 } else { 32 });
     come_from(own)?;
     for source in if ipv6 { ["fd00:240::71", "fd00:240::72"] } else { ["192.168.240.71", "192.168.240.72"] } {
         nodes[1].run(&format!("ip address add {source} dev eth0 nodad preferred_lft 0"))?;
