@@ -21,8 +21,11 @@ mod stage;
 mod tools;
 mod traffic;
 mod values;
-mod workload;
+pub mod workload;
 
 pub use administrator::Administrator;
 pub use api_server::KubeApiServer;
+pub use cluster::{Cluster, SETTLE};
+pub use node::Node;
+pub use stage::Stage;
 pub use tools::{CHART, gateway_api_definitions, program};

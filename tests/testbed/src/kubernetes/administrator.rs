@@ -53,7 +53,7 @@ impl Administrator {
     }
 
     /// Runs any program so.
-    pub(super) fn run(&self, path: &str, arguments: &str) -> Result<String> {
+    pub fn run(&self, path: &str, arguments: &str) -> Result<String> {
         let (kubeconfig, home) = (format!("KUBECONFIG={}", self.kubeconfig), format!("HOME={}", self.home));
         let helm = format!("HELM_BIN={}", program("helm")?);
         // Without the caller's environment, which may name a proxy.

@@ -136,7 +136,8 @@ impl KubeApiServer {
         self.client("helm", &[&["--namespace=kube-system"], words].concat())
     }
 
-    pub(crate) fn client(&self, name: &str, words: &[&str]) -> Result<String> {
+    /// Runs kubectl or Helm as the administrator.
+    pub fn client(&self, name: &str, words: &[&str]) -> Result<String> {
         let (home, kubeconfig) =
             (format!("HOME={}", self.home.display()), format!("KUBECONFIG={}", self.kubeconfig("admin")));
         // Without the caller's environment, which may name a proxy.

@@ -14,13 +14,13 @@ use super::tools::{CHART, program};
 use crate::{Binaries, ClusterPlan, Ledger, Plan, Pod, PodSpec, Process, Store, wait_until};
 
 /// Time limit for whatever Kubernetes has a part in. The kubelet waits for tens of seconds before it tries something again.
-pub(super) const SETTLE: Duration = Duration::from_secs(120);
+pub const SETTLE: Duration = Duration::from_secs(120);
 
 #[derive(Debug, Serialize, Deserialize)]
-pub(super) struct Cluster {
-    pub(super) plan: ClusterPlan,
-    pub(super) api: KubeApiServer,
-    pub(super) nodes: Vec<Node>,
+pub struct Cluster {
+    pub plan: ClusterPlan,
+    pub api: KubeApiServer,
+    pub nodes: Vec<Node>,
 }
 
 impl Cluster {
@@ -49,16 +49,16 @@ impl Cluster {
     }
 
     /// Runs kubectl. Arguments are separated by blanks.
-    pub(super) fn kubectl(&self, arguments: &str) -> Result<String> {
+    pub fn kubectl(&self, arguments: &str) -> Result<String> {
         self.api.client("kubectl", &arguments.split_whitespace().collect::<Vec<_>>())
     }
 
     /// Waits until kubectl prints a text.
-    pub(super) fn shows(&self, arguments: &str, text: &str) -> Result<()> {
+    pub fn shows(&self, arguments: &str, text: &str) -> Result<()> {
         wait_for_text(text, || self.kubectl(arguments)).with_context(|| format!("kubectl {arguments}"))
     }
 
-    pub(super) fn apply(&self, manifest: impl ToString) -> Result<()> {
+    pub fn apply(&self, manifest: impl ToString) -> Result<()> {
         let file = self.api.home.join("manifest.yaml");
         fs::write(&file, manifest.to_string())?;
         self.api
@@ -87,7 +87,7 @@ impl Cluster {
     }
 
     /// Waits until the pods with a label `app` in the namespace default are so many, and returns them by node.
-    pub(super) fn pods(&self, app: &str, count: usize) -> Result<Vec<Pod>> {
+    pub fn pods(&self, app: &str, count: usize) -> Result<Vec<Pod>> {
         wait_until(&format!("{count} pods of {app} run in {}", self.plan.name), SETTLE, || {
             let list = self.api.get(&format!("/api/v1/namespaces/default/pods?labelSelector=app={app}"))?;
             let items = list["items"].as_array().into_iter().flatten();
@@ -112,7 +112,7 @@ impl Cluster {
     }
 
     /// The address of a Service in the namespace default.
-    pub(super) fn service(&self, name: &str) -> Result<IpAddr> {
+    pub fn service(&self, name: &str) -> Result<IpAddr> {
         Ok(self.kubectl(&format!("get service {name} -o jsonpath={{.spec.clusterIP}}"))?.parse()?)
     }
 }

@@ -58,7 +58,11 @@ pub fn run(options: &Options) -> Result<()> {
     let Some(run_id) = begin(&dir, options.down)? else { return Ok(()) };
     let stage =
         Stage::start(Plan::new(&run_id, &dir, 2), Ledger::create(&run_id, &ledger)?, options.enable_wireguard, print);
-    let result = stage.and_then(|stage| run_steps(stage, &steps, options, print));
+    let result = stage.and_then(|mut stage| {
+        stage.install()?;
+        print("helm install: east with the chart's store, west with an etcd of its own");
+        run_steps(stage, &steps, options, print)
+    });
     finish(&dir, &run_id, options.keep, result)
 }
 

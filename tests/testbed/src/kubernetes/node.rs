@@ -15,8 +15,8 @@ use super::tools;
 use crate::{Ledger, NodePlan, Process, process};
 
 #[derive(Debug, Serialize, Deserialize)]
-pub(super) struct Node {
-    pub(super) plan: NodePlan,
+pub struct Node {
+    pub plan: NodePlan,
     /// Its disks and logs.
     pub(super) home: PathBuf,
     pub(super) process: Process,
@@ -53,7 +53,7 @@ impl Node {
     }
 
     /// Runs a shell command on the node.
-    pub(super) fn shell(&self, command: &str) -> Result<String> {
+    pub fn shell(&self, command: &str) -> Result<String> {
         let pid = self.process.pid();
         let (target, processes) = (format!("--target={pid}"), format!("--pid=/proc/{pid}/ns/pid_for_children"));
         process::run(
@@ -63,8 +63,14 @@ impl Node {
     }
 
     /// Asks the node's agent. This works without Kubernetes.
-    pub(super) fn causeway(&self, command: &str) -> Result<String> {
+    pub fn causeway(&self, command: &str) -> Result<String> {
         self.shell(&format!("'{}' {command}", crate::Binaries::beside_us()?.causeway.display()))
+    }
+
+    /// Loads the images of an archive.
+    pub fn import(&self, archive: &Path) -> Result<()> {
+        let ctr = tools::program("ctr")?;
+        self.shell(&format!("'{ctr}' --namespace k8s.io images import '{}'", archive.display())).map(drop)
     }
 
     /// Kills the running container that matches a filter of containerd.

@@ -22,7 +22,7 @@ pub(super) fn pod(name: &str) -> Value {
 }
 
 /// A pod on a node of a cluster.
-pub(super) fn pod_on(cluster: &Cluster, node: usize, name: &str) -> Value {
+pub fn pod_on(cluster: &Cluster, node: usize, name: &str) -> Value {
     let mut pod = pod(name);
     pod["spec"]["nodeName"] = cluster.nodes[node].plan.name.as_str().into();
     pod
