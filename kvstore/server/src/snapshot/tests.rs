@@ -19,7 +19,7 @@ fn state() -> State {
 }
 
 /// Saved by a store that wrote frames: five keys, one deleted, one on a lease, compacted at revision 8, and two users.
-const EARLIER: &[u8] = include_bytes!("earlier.snapshot");
+const EARLIER: &[u8] = include_bytes!("../../../../tests/released/9594d19/snapshot");
 
 /// Saved by etcdctl of an etcd 3.6.16: nine keys, one deleted and one larger than a page, one on a lease, compacted at
 /// revision 20, and a user.
