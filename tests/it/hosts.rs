@@ -91,6 +91,11 @@ impl Hosts {
         ))
     }
 
+    /// Runs shell commands in the network of the switch, whose ports have the names of the hosts.
+    pub(crate) fn on_switch(&self, lines: &str) -> Result<()> {
+        shell(&format!("nsenter --target {} --net sh -e <<'EOF'\n{lines}\nEOF", self.switch.id()))
+    }
+
     /// Connects two hosts directly. Both call their end `device`.
     pub(crate) fn wire(&self, device: &str, names: [&str; 2]) -> Result<()> {
         let (one, other) = (self.host(names[0])?.pid, self.host(names[1])?.pid);
@@ -185,6 +190,12 @@ impl Host {
              systemctl start $(ls /etc/systemd/system/multi-user.target.wants | grep causeway)",
         )
         .map(drop)
+    }
+
+    /// Puts Envoy into the search path of its units.
+    pub(crate) fn give_envoy(&self) -> Result<()> {
+        let envoy = testbed::envoy::program().context("Envoy is missing: `cargo xtask setup` installs it")?;
+        self.run(&format!("ln -s '{}' /usr/local/bin/envoy", envoy.display())).map(drop)
     }
 
     /// Returns the path of a host's file, as seen from outside.

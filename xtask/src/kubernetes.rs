@@ -16,7 +16,7 @@ pub(crate) use self::e2e::command as e2e;
 pub(crate) use self::gateway::command as gateway;
 pub(crate) use self::random_faults::run as random_faults;
 use crate::image::{self, Image};
-use crate::{peers, repo, setup};
+use crate::{peers, released, repo, setup};
 
 /// A package, and a file that it has.
 type Package = (&'static str, &'static str);
@@ -76,12 +76,27 @@ pub(crate) fn stage() -> Result<Command> {
     Ok(stage_command("debug"))
 }
 
+/// Installs what nodes run, with today's image, and gives each earlier release an image beside its binaries.
+pub(crate) fn install_for_upgrades() -> Result<()> {
+    install_nodes(&[])?;
+    write_image("debug", "causeway", image::NAME)?;
+    for (commit, name) in released::IMAGES {
+        let folder = released::folder(commit).join("debug");
+        write_image_of(&folder.join("causeway"), name, &folder.join("image.tar"))?;
+    }
+    Ok(())
+}
+
+/// Writes an image that each node loads at its start.
 fn write_image(profile: &str, binary: &str, name: &str) -> Result<()> {
-    let built = |name: &str| repo::target().join(profile).join(name);
+    let archive = directory().join(format!("images/{binary}.tar"));
+    write_image_of(&repo::target().join(profile).join(binary), name, &archive)
+}
+
+fn write_image_of(causeway: &Path, name: &str, archive: &Path) -> Result<()> {
     let wireguard = ("wireguard-go", Path::new("/usr/bin/wireguard-go"));
-    let programs = &[("causeway", &*built(binary)), ("causeway-cni", &*built("causeway-cni")), wireguard];
-    Image { name, programs, entrypoint: &["causeway"], is_compressed: false }
-        .write(&directory().join(format!("images/{binary}.tar")))
+    let programs = &[("causeway", causeway), ("causeway-cni", &*causeway.with_file_name("causeway-cni")), wireguard];
+    Image { name, programs, entrypoint: &["causeway"], is_compressed: false }.write(archive)
 }
 
 /// The command that runs real nodes.

@@ -11,6 +11,9 @@ use crate::repo;
 pub(crate) const V0_2: &str = "4dcf82e";
 const V0_3: &str = "1741278b";
 
+/// The images that their charts name. 0.2.0 has called itself 0.1.0.
+pub(crate) const IMAGES: [(&str, &str); 2] = [(V0_2, "localhost/causeway:0.1.0"), (V0_3, "localhost/causeway:0.3.0")];
+
 const BINARIES: [&str; 2] = ["causeway", "causeway-cni"];
 
 pub(crate) fn folder(commit: &str) -> PathBuf {
@@ -19,7 +22,8 @@ pub(crate) fn folder(commit: &str) -> PathBuf {
 
 /// Unpacks the sources of a commit. The files have the commit's time, so a second build finds nothing to do.
 pub(crate) fn sources(commit: &str) -> Result<PathBuf> {
-    let (sources, archive) = (folder(commit).join("source"), folder(commit).join("source.tar"));
+    let sources = folder(commit).join("source");
+    let archive = folder(commit).join("source.tar");
     fs::create_dir_all(&sources).with_context(|| format!("make {}", sources.display()))?;
     let mut git = Command::new("git");
     git.current_dir(repo::root()).args(["archive", commit, "--output"]).arg(&archive);
@@ -45,7 +49,8 @@ pub(crate) fn build_packages() -> Result<PathBuf> {
 
 /// The release's own task makes the package.
 fn build_package(commit: &str, build: &Path) -> Result<()> {
-    let (sources, unfinished) = (sources(commit)?, folder(commit).join("unfinished"));
+    let sources = sources(commit)?;
+    let unfinished = folder(commit).join("unfinished");
     let mut cargo = repo::cargo();
     cargo.current_dir(&sources).env("CARGO_TARGET_DIR", build).env("CARGO_INCREMENTAL", "0");
     cargo.envs([("CARGO_PROFILE_DEV_DEBUG", "false"), ("CARGO_PROFILE_DEV_DEBUG_ASSERTIONS", "false")]);

@@ -8,12 +8,15 @@ use crate::steps::Steps;
 
 /// A failure comes with the end of each host's logs.
 pub(crate) fn on_hosts(start: fn() -> Result<Hosts>) -> Steps<'static, Hosts> {
-    Steps::on(start).explained_by(|hosts| {
-        for host in hosts.all() {
-            let logs = host.run("tail -n 15 /var/log/causeway-*.log; true");
-            println!("{}:\n{}", host.name, logs.unwrap_or_default());
-        }
-    })
+    Steps::on(start).explained_by(print_logs)
+}
+
+pub(crate) fn print_logs(hosts: &Hosts) {
+    for host in hosts.all() {
+        let logs = host
+            .run("exec 2>/dev/null; causeway status | grep ^Alarm || true; tail -n 15 /var/log/causeway-*.log || true");
+        println!("{}:\n{}", host.name, logs.unwrap_or_default());
+    }
 }
 
 /// Waits until the output of commands is as expected.

@@ -1,41 +1,27 @@
-//! Traffic that goes on while hosts change, and what its receivers say about it.
+//! Traffic that goes on while nodes change, and what its receivers say about it.
 
-use std::io::{ErrorKind, Read, Write};
-use std::net::{SocketAddr, UdpSocket};
+mod path;
+
+use std::net::{IpAddr, UdpSocket};
+use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, AtomicUsize, Ordering};
-use std::sync::{Arc, Mutex};
 use std::thread::{self, JoinHandle};
 use std::time::Duration;
 
 use anyhow::{Context, Result, ensure};
+use parking_lot::Mutex;
 use testbed::wait_until;
 
-use crate::hosts::WITHIN;
-use crate::traffic::peer::{Connection, Peer};
+pub(super) use self::path::{Kind, Path};
+use self::path::{Stream, ping_by_udp};
 
 /// Between two packets of the busy flows. A change of programs takes some milliseconds for each pod.
 const PAUSE: Duration = Duration::from_millis(20);
+/// Between two pairs of requests, each of which the agent records.
+const PAUSE_OF_HTTP: Duration = Duration::from_millis(100);
 /// One new connection in so many of those rounds.
 const NEW_EVERY: usize = 10;
-
-/// A way that packets take, or must not take.
-#[derive(Clone)]
-pub(super) struct Path {
-    pub(super) name: &'static str,
-    pub(super) from: Arc<Peer>,
-    pub(super) to: SocketAddr,
-    pub(super) kind: Kind,
-}
-
-#[derive(Debug, Clone, Copy, PartialEq)]
-pub(super) enum Kind {
-    Plain,
-    /// A node changes its source, or it comes from outside.
-    Translated,
-    /// To a server on a node, which answers datagrams from another of its addresses.
-    OnlyTcp,
-    Forbidden,
-}
+const WITHIN: Duration = Duration::from_secs(120);
 
 /// Dropping it ends the traffic.
 pub(super) struct Probes {
@@ -48,74 +34,88 @@ struct Probe {
     rounds: AtomicUsize,
     is_stopped: AtomicBool,
     /// A connection that is silent between the checks.
-    idle: Mutex<Option<Connection>>,
+    idle: Mutex<Option<Stream>>,
     faults: Mutex<Vec<Fault>>,
 }
 
 #[derive(Debug)]
 pub(super) struct Fault {
-    pub(super) path: &'static str,
+    pub(super) path: String,
+    pub(super) kind: Kind,
     pub(super) what: What,
-    #[expect(dead_code, reason = "a failure prints it")]
     why: String,
 }
 
 #[derive(Debug, Clone, Copy, PartialEq)]
 pub(super) enum What {
-    OpenConnection(Kind),
+    OpenConnection,
     NewConnection,
+    /// The server sees a new connection come from another address than the first.
+    Source,
     Datagram,
+    /// Something forbidden has arrived.
     Passed,
 }
 
 /// The flows that a probe keeps busy.
 struct Flows {
-    stream: Connection,
+    stream: Stream,
+    seen_as: IpAddr,
     datagrams: Option<UdpSocket>,
 }
 
 // === impl Probes ===
 
 impl Probes {
-    /// Waits until each path does what it should, and keeps using it.
+    /// Waits until all paths do what they should, and keeps using them.
     pub(super) fn start(paths: Vec<Path>) -> Result<Self> {
+        for path in &paths {
+            wait_until(&path.name, WITHIN, || match path.kind {
+                Kind::Forbidden => path.is_closed(),
+                _ => path.answers().and_then(|()| Flows::open(path)).map(drop),
+            })?;
+        }
         let mut probes = Self { all: Vec::new(), threads: Vec::new() };
         for path in paths {
-            let flows = wait_until(path.name, WITHIN, || match path.kind {
-                Kind::Forbidden => is_closed(&path).map(|()| None),
-                _ => path.from.gets_an_answer(path.to).and_then(|()| Flows::open(&path)).map(Some),
-            })?;
-            let idle = flows.as_ref().map(|_| path.from.connect(path.to)).transpose()?;
-            let (rounds, is_stopped, faults) = Default::default();
-            let probe = Arc::new(Probe { path, rounds, is_stopped, idle: Mutex::new(idle), faults });
+            let open = || (path.kind != Kind::Forbidden).then(|| Flows::open(&path)).transpose();
+            let busy = open().with_context(|| path.name.clone())?;
+            let idle = Mutex::new(open()?.map(|flows| flows.stream));
+            let probe = Arc::new(Probe {
+                path,
+                rounds: AtomicUsize::new(0),
+                is_stopped: AtomicBool::new(false),
+                idle,
+                faults: Mutex::default(),
+            });
             probes.all.push(Arc::clone(&probe));
-            probes.threads.push(thread::spawn(move || probe.run(flows)));
+            probes.threads.push(thread::spawn(move || probe.run(busy)));
         }
         Ok(probes)
     }
 
-    /// Returns what has gone wrong since the last call. Each probe first makes new connections once more, and wakes its idle one.
-    pub(super) fn faults(&self) -> Result<Vec<Fault>> {
+    /// Fails if something has gone wrong since the last call, and is not excused. Each probe first makes a new connection once
+    /// more, and wakes its idle one.
+    pub(super) fn expect_only(&self, during: &str, is_excused: impl Fn(&Fault) -> bool) -> Result<()> {
         let before: Vec<usize> = self.all.iter().map(|probe| probe.rounds.load(Ordering::SeqCst)).collect();
         for (probe, before) in self.all.iter().zip(before) {
             let more = if probe.path.kind == Kind::Forbidden { 1 } else { NEW_EVERY };
             wait_until(&format!("the probe of {} goes on", probe.path.name), WITHIN, || {
-                ensure!(probe.rounds.load(Ordering::SeqCst) > before + more, "{:?}", probe.faults.lock());
+                ensure!(probe.rounds.load(Ordering::SeqCst) > before + more, "{}", summary(&probe.faults.lock()));
                 Ok(())
             })?;
             probe.wake();
         }
-        Ok(self
-            .all
-            .iter()
-            .flat_map(|probe| std::mem::take(&mut *probe.faults.lock().expect("no probe panics")))
-            .collect())
+        let all = self.all.iter().flat_map(|probe| std::mem::take(&mut *probe.faults.lock()));
+        let (excused, others): (Vec<Fault>, Vec<Fault>) = all.partition(is_excused);
+        if !excused.is_empty() {
+            println!("announced, during {during}:\n{}", summary(&excused));
+        }
+        ensure!(others.is_empty(), "during {during}:\n{}", summary(&others));
+        Ok(())
     }
 
     pub(super) fn expect_no_fault(&self, during: &str) -> Result<()> {
-        let faults = self.faults()?;
-        ensure!(faults.is_empty(), "{} faults during {during}: {:#?}", faults.len(), &faults[..faults.len().min(12)]);
-        Ok(())
+        self.expect_only(during, |_| false)
     }
 }
 
@@ -126,49 +126,80 @@ impl Drop for Probes {
     }
 }
 
+/// A line for each path and kind of fault.
+fn summary(faults: &[Fault]) -> String {
+    let mut lines = String::new();
+    for (index, fault) in faults.iter().enumerate() {
+        let is_alike = |other: &Fault| other.path == fault.path && other.what == fault.what;
+        if !faults[..index].iter().any(is_alike) {
+            let count = faults.iter().filter(|other| is_alike(other)).count();
+            lines += &format!("  {}: {count} of {:?}, first: {}\n", fault.path, fault.what, fault.why);
+        }
+    }
+    lines
+}
+
+// === impl Fault ===
+
+impl Fault {
+    /// Whether `causeway prepare-downgrade 0.2.0` names it among the losses of the moment in which that agent starts.
+    pub(super) fn is_announced_for_0_2(&self) -> bool {
+        match self.what {
+            What::OpenConnection | What::NewConnection | What::Datagram => self.kind == Kind::Translated,
+            What::Source | What::Passed => false,
+        }
+    }
+}
+
 // === impl Probe ===
 
 impl Probe {
     fn run(&self, mut flows: Option<Flows>) {
-        let Path { from, to, kind, .. } = &self.path;
-        let first_seen_as = flows.as_ref().map(|flows| flows.stream.seen_as);
         while !self.is_stopped.load(Ordering::SeqCst) {
             let round = self.rounds.fetch_add(1, Ordering::SeqCst);
-            thread::sleep(PAUSE);
-            let Some(flows) = &mut flows else {
-                self.note(What::Passed, is_closed(&self.path));
-                continue;
-            };
-            if !self.note(What::OpenConnection(*kind), ping(&flows.stream))
-                && let Ok(stream) = from.connect(*to)
-            {
-                flows.stream = stream;
+            thread::sleep(if matches!(self.path.kind, Kind::Http(_)) { PAUSE_OF_HTTP } else { PAUSE });
+            match &mut flows {
+                Some(flows) => self.use_once(flows, round),
+                None => drop(self.note(What::Passed, self.path.is_closed())),
             }
-            self.note(What::Datagram, flows.datagrams.as_ref().map_or(Ok(()), |socket| ping_by_udp(socket, round)));
-            if round.is_multiple_of(NEW_EVERY) {
-                let is_as_before = |new: Connection| {
-                    ensure!(Some(new.seen_as) == first_seen_as, "it is seen as {}, not {first_seen_as:?}", new.seen_as);
-                    Ok(())
-                };
-                self.note(What::NewConnection, from.connect(*to).and_then(is_as_before));
-            }
+        }
+    }
+
+    fn use_once(&self, flows: &mut Flows, round: usize) {
+        let pinged = flows.stream.ping();
+        self.renew_if_broken(&mut flows.stream, pinged);
+        if let Some(socket) = &flows.datagrams {
+            self.note(What::Datagram, ping_by_udp(socket, round));
+        }
+        if round.is_multiple_of(NEW_EVERY)
+            && let Some((_, seen_as)) = self.note(What::NewConnection, self.path.connect())
+            && seen_as != flows.seen_as
+        {
+            self.add(What::Source, format!("it is seen as {seen_as}, not {}", flows.seen_as));
         }
     }
 
     fn wake(&self) {
-        let mut idle = self.idle.lock().expect("no probe panics");
-        let Some(connection) = &*idle else { return };
-        if !self.note(What::OpenConnection(self.path.kind), ping(connection).context("the idle one")) {
-            *idle = self.path.from.connect(self.path.to).ok();
+        if let Some(stream) = &mut *self.idle.lock() {
+            let pinged = stream.ping().context("the idle one");
+            self.renew_if_broken(stream, pinged);
         }
     }
 
-    /// Returns whether all was well.
-    fn note(&self, what: What, result: Result<()>) -> bool {
-        let fault = result.err().map(|error| Fault { path: self.path.name, what, why: format!("{error:#}") });
-        let is_well = fault.is_none();
-        self.faults.lock().expect("no probe panics").extend(fault);
-        is_well
+    fn renew_if_broken(&self, stream: &mut Stream, pinged: Result<()>) {
+        if self.note(What::OpenConnection, pinged).is_none()
+            && let Ok((new, _)) = self.path.connect()
+        {
+            *stream = new;
+        }
+    }
+
+    fn note<T>(&self, what: What, result: Result<T>) -> Option<T> {
+        result.map_err(|error| self.add(what, format!("{error:#}"))).ok()
+    }
+
+    fn add(&self, what: What, why: String) {
+        self.faults.lock().push(Fault { path: self.path.name.clone(), kind: self.path.kind, what, why });
     }
 }
 
@@ -176,27 +207,10 @@ impl Probe {
 
 impl Flows {
     fn open(path: &Path) -> Result<Self> {
-        let datagrams = (path.kind != Kind::OnlyTcp).then(|| path.from.udp(path.to)).transpose()?;
+        let (mut stream, seen_as) = path.connect()?;
+        stream.ping()?;
+        let datagrams = path.udp()?;
         datagrams.iter().try_for_each(|socket| ping_by_udp(socket, usize::MAX))?;
-        Ok(Self { stream: path.from.connect(path.to)?, datagrams })
+        Ok(Self { stream, seen_as, datagrams })
     }
-}
-
-fn is_closed(path: &Path) -> Result<()> {
-    let failure = path.from.failure(path.to, Duration::from_millis(200))?;
-    ensure!(matches!(failure, Some(ErrorKind::TimedOut | ErrorKind::ConnectionRefused)), "it gives {failure:?}");
-    Ok(())
-}
-
-fn ping(connection: &Connection) -> Result<()> {
-    (&connection.stream).write_all(b"x")?;
-    Ok((&connection.stream).read_exact(&mut [0])?)
-}
-
-/// A late answer to an earlier datagram is skipped.
-fn ping_by_udp(socket: &UdpSocket, number: usize) -> Result<()> {
-    let (sent, mut back) = (number.to_be_bytes(), [0; size_of::<usize>()]);
-    socket.send(&sent)?;
-    while socket.recv(&mut back).map(|_| back != sent)? {}
-    Ok(())
 }

@@ -1,7 +1,7 @@
 //! What some tests need beyond our binaries and Debian's packages. It decides whether they belong to `cargo xtask test`
 //! or to `--peers`, and what is installed and built before they run.
 
-use self::Need::{Browser, Debian, Go, Kernels, Kubernetes, Machine, Release, Released, SlowGo};
+use self::Need::{Browser, Debian, Go, Kernels, Kubernetes, Machine, Nodes, Release, Released, SlowGo};
 
 /// Something that is prepared only for the tests that need it.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
@@ -12,12 +12,14 @@ pub(super) enum Need {
     Kubernetes,
     /// Programs and files from Go modules.
     Go,
-    /// Those that take minutes to build. This and the next four are prepared only with `--long`.
+    /// Those that take minutes to build. This and the next five are prepared only with `--long`.
     SlowGo,
     /// An optimised build of our binaries.
     Release,
     /// The packages of earlier releases.
     Released,
+    /// The programs of real Kubernetes nodes, and images of today and of those releases.
+    Nodes,
     /// Older kernels and an emulator.
     Kernels,
     Browser,
@@ -48,12 +50,14 @@ const NEEDS: &[(&str, &[Need])] = &[
     ("leftovers::", &[Machine]),
     ("plain_hosts::objects_names_and_containers", &[Debian]),
     ("reconnects::", &[Machine]),
+    ("released::hosts::write::", &[Machine, Released]),
     ("robustness::", &[Go]),
     ("servers::own_etcd::", &[Debian]),
     ("traffic::beside_the_real_kube_proxy", &[Kubernetes]),
     ("traffic::bgp::", &[Debian]),
     ("traffic::bgp::clients_behind_three_routers", &[Kubernetes]),
-    ("upgrade::", &[Released]),
+    ("upgrade::", &[Machine, Released]),
+    ("upgrade::kubernetes::", &[Nodes]),
     ("cli/policy-check (test proof) agreement::cilium_", &[Go]),
     ("cli/policy-check (test proof) differences::", &[Go]),
     ("clustermesh-apiserver (test it) replay::ciliums_", &[Go]),
@@ -71,7 +75,7 @@ const NEEDS: &[(&str, &[Need])] = &[
 impl Need {
     /// Whether a test with this need belongs to `--peers`.
     pub(super) fn is_peer(self) -> bool {
-        matches!(self, Debian | Kubernetes | Go | SlowGo | Browser)
+        matches!(self, Debian | Kubernetes | Go | SlowGo | Nodes | Browser)
     }
 }
 

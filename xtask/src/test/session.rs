@@ -127,6 +127,7 @@ impl Session<'_> {
                 (Need::SlowGo, true, _) => peers::build_slow().map(|_| None)?,
                 (Need::Release, true, false) => repo::build_release().map(|()| None)?,
                 (Need::Released, true, false) => Some(("CAUSEWAY_TEST_RELEASED", released::build_packages()?.into())),
+                (Need::Nodes, true, false) => kubernetes::install_for_upgrades().map(|()| None)?,
                 (Need::Kernels, true, false) => Some(("CAUSEWAY_TEST_KERNELS", setup::fetch_kernels()?.into())),
                 (Need::Browser, true, _) => Some(("PATH", web::install_browser()?)),
                 _ => None,

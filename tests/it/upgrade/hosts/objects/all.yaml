@@ -5,6 +5,9 @@ metadata: {name: far}
 spec:
   type: LoadBalancer
   clusterIP: 10.96.0.2
+  clusterIPs: [10.96.0.2, "fd96::2"]
+  ipFamilies: [IPv4, IPv6]
+  ipFamilyPolicy: RequireDualStack
   selector: {app: far}
   loadBalancerSourceRanges: [192.168.50.50/32]
   ports:
@@ -41,3 +44,13 @@ metadata: {name: db}
 spec:
   endpointSelector: {matchLabels: {app: db}}
   ingress: [{fromEndpoints: [{matchLabels: {app: client}}]}]
+---
+apiVersion: cilium.io/v2
+kind: CiliumNetworkPolicy
+metadata: {name: asker}
+spec:
+  endpointSelector: {matchLabels: {app: asker}}
+  egress:
+    - toCIDR: [192.168.50.51/32, "fd50::/120"]
+      toPorts: [{ports: [{port: "53", protocol: ANY}], rules: {dns: [{matchName: allowed.test}]}}]
+    - toFQDNs: [{matchName: allowed.test}]

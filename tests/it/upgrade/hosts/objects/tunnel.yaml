@@ -1,4 +1,4 @@
-# What the hosts have in addition where the tunnel is used.
+# What alpha has in addition where the tunnel is used.
 apiVersion: cilium.io/v2
 kind: CiliumEgressGatewayPolicy
 metadata: {name: out}

@@ -3,16 +3,21 @@
 use anyhow::{Result, ensure};
 use testbed::wait_until;
 
-use super::V0_2;
-use super::probes::{Fault, Kind, What};
-use super::scene::{Features, MEMBERS, NOT_LISTED, SECOND_CARD, Scene, Settings, is_healthy, join};
+use super::features::Features;
+use super::paths::{NOT_LISTED, SECOND_CARD, THROUGH_SECOND_CARD};
+use super::scene::{Scene, Settings, is_healthy, join};
 use crate::hosts::WITHIN;
 use crate::hosts::steps::{refuses, says};
 use crate::traffic::peer::PORT;
+use crate::upgrade::probes::What;
+use crate::upgrade::release::V0_2;
 
+/// The applied policy wins over this one, and must do so under the earlier release too.
+const OPEN_IN_A_FILE: &str = "echo '{apiVersion: cilium.io/v2, kind: CiliumNetworkPolicy, metadata: {name: late},
+    spec: {endpointSelector: {matchLabels: {app: late}}, ingress: [{fromEntities: [all]}]}}' >/etc/causeway/manifests/web.yaml";
 const CLOSE_LATE: &str =
     "causeway apply -f - <<<'{apiVersion: cilium.io/v2, kind: CiliumNetworkPolicy, metadata: {name: late},
-    spec: {endpointSelector: {matchLabels: {app: stranger}}, ingress: [{}]}}'";
+    spec: {endpointSelector: {matchLabels: {app: late}}, ingress: [{}]}}'";
 
 pub(super) fn the_first_host_goes_ahead(scene: &Scene) -> Result<()> {
     scene.hosts.host("a1")?.run("causeway kvstore snapshot save before-upgrade.snapshot")?;
@@ -32,7 +37,7 @@ pub(super) fn hosts_that_are_behind_are_named(scene: &Scene) -> Result<()> {
 }
 
 pub(super) fn the_others_follow_and_no_setting_changes(scene: &Scene) -> Result<()> {
-    for name in &MEMBERS[1..] {
+    for name in &scene.members[1..] {
         scene.upgrade(name)?;
         scene.probes.expect_no_fault(&format!("the upgrade of {name}"))?;
     }
@@ -47,68 +52,70 @@ pub(super) fn the_others_follow_and_no_setting_changes(scene: &Scene) -> Result<
 }
 
 pub(super) fn a_host_that_joins_has_the_clusters_defaults(scene: &Scene) -> Result<()> {
-    let a3 = scene.hosts.host("a3")?;
-    a3.run("apt-get install --yes /mnt/new.deb")?;
-    scene.features.configure(a3)?;
-    join(&scene.hosts, "a3")?;
+    let a4 = scene.hosts.host("a4")?;
+    a4.run("apt-get install --yes /mnt/new.deb")?;
+    scene.features.configure(scene.release, a4)?;
+    join(&scene.hosts, "a4", "")?;
     let expected = format!("The defaults here are those of {}.", scene.release.version);
-    says(a3, "causeway defaults", |printed| printed.contains(&expected) && printed.contains("a1, a2, a3"))?;
-    scene.probes.expect_no_fault("the join of a3")
+    says(a4, "causeway defaults", |printed| printed.contains(&expected) && printed.contains("a1, a2, "))?;
+    scene.probes.expect_no_fault("the join of a4")
 }
 
 /// The host that had joined did not start, because of options that 0.2.0 lacks.
-pub(super) fn all_go_back(scene: &mut Scene) -> Result<()> {
-    let (backwards, is_0_2) = (["b1", "a3", "a2", "a1"], scene.release == V0_2);
+pub(super) fn all_go_back(scene: &Scene) -> Result<()> {
+    let backwards: Vec<&str> = scene.members.iter().copied().chain(["a4"]).rev().collect();
+    let is_0_2 = scene.release == V0_2;
+    scene.hosts.host("a1")?.run(OPEN_IN_A_FILE)?;
     let command = format!("causeway prepare-downgrade {}", scene.release.version);
     if is_0_2 {
         // It gives the store options that 0.2.0 refuses.
         scene.hosts.host("b1")?.run("causeway token --server")?;
-        let before = Settings::read(scene.hosts.host("a3")?)?.lines;
-        refuses(scene.hosts.host("a3")?, &command, "Hubble records no flows")?;
-        ensure!(Settings::read(scene.hosts.host("a3")?)?.lines == before, "a refusal has changed files");
+        scene.hosts.host("a1")?.run("echo 'backup-dir: /var/backups/causeway' >>/etc/causeway/store.yaml")?;
+        let before = Settings::read(scene.hosts.host("a4")?)?.lines;
+        refuses(scene.hosts.host("a4")?, &command, "Hubble records no flows")?;
+        ensure!(Settings::read(scene.hosts.host("a4")?)?.lines == before, "a refusal has changed files");
     }
-    for name in backwards {
+    for name in &backwards {
         let said = scene.hosts.host(name)?.run(&format!("{command} {}", if is_0_2 { "--force" } else { "" }))?;
         ensure!(said.contains(if is_0_2 { "may be reset" } else { "Nothing is lost" }), "{said}");
     }
     scene.probes.expect_no_fault("the preparation")?;
-    for name in backwards {
+    for name in &backwards {
         scene.downgrade(name)?;
-        let mut faults = scene.probes.faults()?;
-        faults
-            .retain(|fault| !is_0_2 || !matches!(fault.what, What::OpenConnection(Kind::Translated) | What::Datagram));
-        ensure!(faults.is_empty(), "no command has announced this for {name}: {faults:#?}");
+        scene.probes.expect_only(&format!("the way back of {name}"), |fault| is_0_2 && fault.is_announced_for_0_2())?;
+        scene.probes.expect_no_fault(&format!("the time after the way back of {name}"))?;
     }
-    scene.probes.expect_no_fault("the time after the way back")?;
-    let stranger = scene.peers.get("stranger").at(false, PORT);
-    scene.peers.get("client").gets_no_answer(stranger)
+    scene.peers.get("client").gets_no_answer(scene.peers.get("late").at(false, PORT))
 }
 
 /// The changes that the command lists are the only ones, and open connections keep their ways.
-pub(super) fn the_option_moves_them_on(scene: &mut Scene) -> Result<()> {
-    for name in MEMBERS {
+pub(super) fn the_option_moves_them_on(scene: &Scene) -> Result<()> {
+    for name in &scene.members {
         scene.upgrade(name)?;
     }
     scene.probes.expect_no_fault("the second upgrade")?;
+    // What has kept it in force under 0.2.0 must not do so now.
+    scene.hosts.host("a1")?.run("rm /etc/causeway/manifests/web.yaml; causeway delete cnp late")?;
+    let late = scene.peers.get("late").at(false, PORT);
+    wait_until("the deleted policy is gone", WITHIN, || scene.peers.get("client").gets_an_answer(late))?;
     let listed = scene.hosts.host("a1")?.run("causeway defaults")?;
     let is_0_2 = scene.release == V0_2;
     ensure!(listed.contains("every address of a node") == is_0_2, "{listed}");
-    for name in MEMBERS {
+    for name in &scene.members {
         let host = scene.hosts.host(name)?;
         host.run("echo 'defaults-of: 0.4.0' >>/etc/causeway/cluster.yaml; systemctl restart causeway-agent")?;
         is_healthy(host)?;
     }
     let masquerades = scene.features == Features::Tunnel;
-    let is_listed = |fault: &Fault| match fault.what {
-        What::Passed => fault.path == SECOND_CARD,
-        What::NewConnection => {
-            fault.path == NOT_LISTED || (masquerades && fault.path.contains("through a second card"))
-        }
-        _ => false,
-    };
-    let mut faults = scene.probes.faults()?;
-    faults.retain(|fault| !is_0_2 || !is_listed(fault));
-    ensure!(faults.is_empty(), "the command has not listed this: {faults:#?}");
+    scene.probes.expect_only("the change of defaults", |fault| {
+        let is_listed = match fault.what {
+            What::Passed => fault.path == SECOND_CARD,
+            What::NewConnection => fault.path == NOT_LISTED,
+            What::Source => masquerades && fault.path == THROUGH_SECOND_CARD,
+            What::OpenConnection | What::Datagram => false,
+        };
+        is_0_2 && is_listed
+    })?;
     let second_card = "192.168.9.31:30080".parse()?;
     wait_until("the second card has the node port", WITHIN, || scene.peers.get("out").connect(second_card))?;
     Ok(())
