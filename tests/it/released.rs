@@ -6,7 +6,10 @@
 #![expect(clippy::unwrap_used, reason = "a test may fail where it stands")]
 
 mod archive;
+mod formats;
 mod help;
+mod hosts;
+pub(crate) mod kubernetes;
 mod maps;
 mod members;
 mod mesh;
@@ -19,10 +22,10 @@ use std::path::{Path, PathBuf};
 
 use testbed::Binaries;
 
-/// Set this variable to `NAME=FOLDER` to write the fixtures of a new release, from the binaries in that folder.
-const WRITE: &str = "CAUSEWAY_WRITE_RELEASE";
+/// Set this variable to `NAME=FOLDER` to write the fixtures of a release, from the binaries in that folder.
+pub(crate) const WRITE: &str = "CAUSEWAY_WRITE_RELEASE";
 
-fn folder() -> PathBuf {
+pub(crate) fn folder() -> PathBuf {
     Path::new(env!("CARGO_MANIFEST_DIR")).join("released")
 }
 

@@ -5,11 +5,11 @@
 //!   0b000000 = 0b00000059f60100...
 //! policy_v1/128601: ...                                 an inner map of a map of maps, by its key
 //! ```
-//! Connections, counters and events are omitted. The times in connections are meaningless on another machine.
+//! Counters and events are omitted. Connections and other caches change with each packet, so they are saved apart.
 
 use std::collections::BTreeMap;
 use std::fmt::Write as _;
-use std::path::Path;
+use std::path::{Path, PathBuf};
 
 use aya::maps::lpm_trie::{Key, LpmTrie};
 use aya::maps::{Array, HashMap, HashOfMaps, Map, MapData, MapType};
@@ -36,8 +36,17 @@ const PREFIX: usize = 4;
 type PolicySet = LpmTrie<MapData, [u8; 8], [u8; 12]>;
 type PolicySets = HashOfMaps<MapData, u32, PolicySet>;
 
-/// Calls a function that is generic over the sizes of key and value.
+/// Calls a function that is generic over the sizes of key and value. Those of a trie's key are without the prefix length.
 macro_rules! sized {
+    (trie $layout:expr, $function:ident $arguments:tt) => {
+        sized!(($layout.key - PREFIX, $layout.value), $function $arguments:
+            (4, 12), (16, 12), (20, 4), (24, 16), (32, 24))
+    };
+    (hash $layout:expr, $function:ident $arguments:tt) => {
+        sized!(($layout.key, $layout.value), $function $arguments:
+            (2, 8), (2, 20), (4, 8), (4, 12), (4, 16), (4, 20), (4, 24), (4, 32), (4, 44), (4, 1024), (8, 4), (12, 12), (16, 4),
+            (16, 12), (16, 28), (16, 44), (16, 56), (20, 8), (24, 8), (24, 12), (32, 20), (40, 52), (40, 56), (44, 16), (44, 9224))
+    };
     ($sizes:expr, $function:ident $arguments:tt: $(($key:literal, $value:literal)),*) => {
         match $sizes {
             $(($key, $value) => $function::<$key, $value> $arguments,)*
@@ -52,9 +61,7 @@ impl Maps {
     /// Returns all maps pinned in a folder as text.
     pub(super) fn dump(folder: &Path) -> String {
         let mut text = String::new();
-        let mut pins: Vec<_> = std::fs::read_dir(folder).unwrap().map(|entry| entry.unwrap().path()).collect();
-        pins.sort();
-        for pin in pins {
+        for pin in pins(folder) {
             let map = MapData::from_pin(&pin).unwrap();
             let (name, layout) = (pin.file_name().unwrap().display(), Layout::of(&map));
             writeln!(text, "{name}: {layout}").unwrap();
@@ -77,7 +84,21 @@ impl Maps {
         text
     }
 
-    /// Parses the output of [`Self::dump`].
+    /// Returns the maps whose rows [`Self::dump`] omits because the programs write them.
+    pub(super) fn dump_caches(folder: &Path) -> String {
+        let mut text = String::new();
+        for pin in pins(folder) {
+            let map = MapData::from_pin(&pin).unwrap();
+            let layout = Layout::of(&map);
+            if layout.kind == MapType::LruHash {
+                writeln!(text, "{}: {layout}", pin.file_name().unwrap().display()).unwrap();
+                write_rows(&mut text, rows(map, &layout));
+            }
+        }
+        text
+    }
+
+    /// Parses the output of [`Self::dump`], of [`Self::dump_caches`], or of both in this order.
     pub(super) fn parse(text: &str) -> Self {
         let mut maps = Self::default();
         let mut name = "";
@@ -134,8 +155,15 @@ impl std::fmt::Display for Layout {
     }
 }
 
+fn pins(folder: &Path) -> Vec<PathBuf> {
+    let mut pins: Vec<_> = std::fs::read_dir(folder).unwrap().map(|entry| entry.unwrap().path()).collect();
+    // Those of version 0 are second names.
+    pins.retain(|pin| !pin.to_string_lossy().ends_with("_v0"));
+    pins.sort();
+    pins
+}
+
 fn rows(map: MapData, layout: &Layout) -> Vec<Row> {
-    let sizes = (layout.key, layout.value);
     let map = Map::from_map_data(map).unwrap();
     match layout.kind {
         MapType::Array => {
@@ -143,18 +171,12 @@ fn rows(map: MapData, layout: &Layout) -> Vec<Row> {
             let cells = (0..array.len()).map(|cell| (cell, array.get(&cell, 0).unwrap()));
             cells.map(|(cell, value)| (cell.to_ne_bytes().to_vec(), value.to_ne_bytes().to_vec())).collect()
         }
-        MapType::LpmTrie => {
-            sized!((layout.key - PREFIX, layout.value), read_lpm(map): (4, 12), (16, 12), (20, 4), (24, 16), (32, 24))
-        }
-        _ => sized!(sizes, read_hash(map):
-            (2, 8), (2, 20), (4, 8), (4, 12), (4, 16), (4, 20), (4, 24), (4, 32), (4, 44), (4, 1024), (8, 4), (12, 12), (16, 4),
-            (16, 12), (16, 44), (20, 8), (24, 8), (24, 12)
-        ),
+        MapType::LpmTrie => sized!(trie layout, read_lpm(map)),
+        _ => sized!(hash layout, read_hash(map)),
     }
 }
 
 fn insert(map: MapData, layout: &Layout, rows: &[Row]) {
-    let sizes = (layout.key, layout.value);
     let map = Map::from_map_data(map).unwrap();
     match layout.kind {
         MapType::Array => {
@@ -163,13 +185,8 @@ fn insert(map: MapData, layout: &Layout, rows: &[Row]) {
                 cells.set(u32::from_ne_bytes(array(cell)), u64::from_ne_bytes(array(value)), 0).unwrap();
             }
         }
-        MapType::LpmTrie => {
-            sized!((layout.key - PREFIX, layout.value), write_lpm(map, rows): (4, 12), (16, 12), (20, 4), (24, 16), (32, 24))
-        }
-        _ => sized!(sizes, write_hash(map, rows):
-            (2, 8), (2, 20), (4, 8), (4, 12), (4, 16), (4, 20), (4, 24), (4, 32), (4, 44), (4, 1024), (8, 4), (12, 12), (16, 4),
-            (16, 12), (16, 44), (20, 8), (24, 8), (24, 12)
-        ),
+        MapType::LpmTrie => sized!(trie layout, write_lpm(map, rows)),
+        _ => sized!(hash layout, write_hash(map, rows)),
     }
 }
 

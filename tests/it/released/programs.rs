@@ -41,17 +41,7 @@ pub(super) fn run_again(node: &NodePlan, object: &[u8], maps: &Maps) -> Result<(
     for pin in std::fs::read_dir(&pins)? {
         std::fs::remove_file(pin?.path())?;
     }
-    let mut loader = EbpfLoader::new();
-    for (name, value) in &constants {
-        // An older release has only some of them.
-        loader.override_global(name, &value[..], false);
-    }
-    for pin in maps.0.keys().filter(|pin| !pin.contains('/')) {
-        let (name, _) = pin.rsplit_once("_v").context("a pin has its map's name and a version")?;
-        loader.map_pin_path(name, pins.join(pin));
-    }
-    let mut object = loader.load(object).context("load the release's object")?;
-    maps.fill(&pins);
+    let mut object = pin_maps(object, &constants, maps, &pins)?;
     for name in ["overlay_in", "from_host", "lxc_in", "lxc_out"] {
         program(&mut object, name)?.load().with_context(|| format!("load {name} of the release"))?;
     }
@@ -69,6 +59,22 @@ pub(super) fn run_again(node: &NodePlan, object: &[u8], maps: &Maps) -> Result<(
         program(&mut object, program_name)?.attach_to_link(SchedClassifierLink::try_from(link)?)?;
     }
     Ok(())
+}
+
+/// Creates the maps of a release's object in a folder, and fills them. Its programs are not loaded yet.
+pub(super) fn pin_maps(object: &[u8], constants: &[(&str, Vec<u8>)], maps: &Maps, folder: &Path) -> Result<Ebpf> {
+    let mut loader = EbpfLoader::new();
+    for (name, value) in constants {
+        // An older release has only some of them.
+        loader.override_global(name, &value[..], false);
+    }
+    for pin in maps.0.keys().filter(|pin| !pin.contains('/')) {
+        let (name, _) = pin.rsplit_once("_v").context("a pin has its map's name and a version")?;
+        loader.map_pin_path(name, folder.join(pin));
+    }
+    let object = loader.load(object).context("load the release's object")?;
+    maps.fill(folder);
+    Ok(object)
 }
 
 fn program<'a>(object: &'a mut Ebpf, name: &str) -> Result<&'a mut SchedClassifier> {

@@ -114,6 +114,12 @@ mod tests {
 
     use super::*;
 
+    #[test]
+    fn the_keys_that_0_3_has_saved_are_restored() {
+        let released = concat!(env!("CARGO_MANIFEST_DIR"), "/../../tests/released/1741278b");
+        assert_eq!(Keyring::restore(released.as_ref()).keys().map(|key| key.id).collect::<Vec<_>>(), [3]);
+    }
+
     /// Cilium's issues 33881 and 34221.
     #[test]
     fn the_former_key_outlives_a_restart_and_an_id_is_never_used_for_two_secrets() {

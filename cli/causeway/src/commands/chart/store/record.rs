@@ -117,3 +117,18 @@ impl Record {
         connection.patch(&self.path, &patch).await.map(drop).context("record the members of the store")
     }
 }
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn the_members_that_0_3_has_recorded_are_read_whole() {
+        let objects = include_str!("../../../../../../tests/released/1741278b/objects.json");
+        let objects: Vec<serde_json::Value> = serde_json::from_str(objects).unwrap();
+        let recorded = objects.iter().find_map(|object| object["metadata"]["annotations"][MEMBERS].as_str()).unwrap();
+        let members: Members = serde_json::from_str(recorded).unwrap();
+        assert!(members["east-1"].is_voter() && members["east-1"].serving_address().is_some());
+        assert_eq!(serde_json::to_string(&members).unwrap(), recorded);
+    }
+}
