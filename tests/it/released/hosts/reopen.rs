@@ -88,9 +88,7 @@ fn has_lost_nothing(host: &Host, saved: &Path, release: Release) -> Result<()> {
         status.lines().any(|line| line.starts_with("KVStore:") && line.contains("Ok"))
     })?;
 
-    let mut translations = read_lines(&saved.join("words.txt"))?;
-    translations.retain(|line| line.starts_with("nat:"));
-    has_all(&words_of_caches(host)?, &translations)?;
+    has_all(&words_of_caches(host)?, &lasting_translations(saved)?)?;
     let (then, now) = (fs::read_to_string(saved.join("links.txt"))?, links(host)?);
     ensure!(then.lines().all(|link| now.lines().any(|own| own == link)), "the links were\n{then}and are\n{now}");
 
@@ -100,6 +98,15 @@ fn has_lost_nothing(host: &Host, saved: &Path, release: Release) -> Result<()> {
     // Only the plugin reads the arguments of containers, and only a query the remembered drops.
     let unread = "find /var/lib/causeway -type f -size +0 -atime +999 | grep -vE '/(containers|hubble)/' || true";
     says(host, unread, str::is_empty)
+}
+
+/// The agent deletes those of its own pods, which are gone.
+fn lasting_translations(saved: &Path) -> Result<BTreeSet<String>> {
+    let words = read_lines(&saved.join("words.txt"))?;
+    let pods = words.iter().filter(|line| line.starts_with("endpoints")).filter_map(|line| line.split(' ').nth(1));
+    let ends: Vec<String> = pods.flat_map(|ip| [format!(" {ip}:"), format!("[{ip}]")]).collect();
+    let lasts = |line: &&String| line.starts_with("nat:") && !ends.iter().any(|end| line.contains(end));
+    Ok(words.iter().filter(lasts).cloned().collect())
 }
 
 fn the_mesh_connects(scene: &Reopened) -> Result<()> {

@@ -88,13 +88,13 @@ mod tests {
 
     #[test]
     fn a_host_gets_the_member_that_is_left() {
-        let text = "endpoints:\n- \"https://a2:2379\"\nkey-file: k\n";
+        let text = "endpoints:\n- \"http://a2:2379\"\nkey-file: k\n";
         let of = |text, learned| Edit::of_endpoints("client.yaml".into(), text, learned);
-        let learned = "# members of https://a2:2379\nhttps://a1:2379\n";
+        let learned = "# members of http://a2:2379\nhttp://a1:2379\n";
         let edited = (of(text, learned).unwrap().change)(text);
         assert_eq!(
             kvstore::parse_config("client.yaml".as_ref(), &edited.replace("key-file: k\n", "")).unwrap().endpoints,
-            ["https://a1:2379"]
+            ["http://a1:2379"]
         );
         assert!(of(&edited, learned).is_none() && of(text, "").is_none());
     }
