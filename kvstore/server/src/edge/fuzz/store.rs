@@ -35,7 +35,10 @@ const STREAM: StreamId = StreamId(1);
 const LIMITS: Limits =
     Limits { max_request_bytes: 2 << 10, max_txn_ops: 16, quota_bytes: 1 << 30, notify_every: Duration::from_secs(5) };
 
-/// An answer's beginning, which all answers of a store have.
+/// etcd's answers to these have none either.
+const WITHOUT_HEADER: [&str; 3] = ["Maintenance/Defragment", "Maintenance/MoveLeader", "grpc.health.v1.Health/Check"];
+
+/// An answer's beginning.
 #[derive(Clone, PartialEq, prost::Message)]
 struct Headed {
     #[prost(message, optional, tag = "1")]
@@ -104,9 +107,9 @@ impl Store {
             self.drive(unary::ask(&client, caller, method, raw))
         };
         let Ok(answer) = answer else { return false };
-        if !["Maintenance/Defragment", "grpc.health.v1.Health/Check"].contains(&method) {
-            let header =
-                <Headed as prost::Message>::decode(answer).unwrap().header.expect("an answer without a header");
+        if !WITHOUT_HEADER.contains(&method) {
+            let header = <Headed as prost::Message>::decode(answer).unwrap().header;
+            let header = header.unwrap_or_else(|| panic!("the answer to {method} has no header"));
             assert_eq!((header.cluster_id, header.member_id), (7, 1));
         }
         true
