@@ -11,7 +11,7 @@ use crate::{
     generations,
     globals::{CT_ANY, CT_CLOSE, CT_REPORT, CT_SERVICE_ANY, CT_SERVICE_TCP, CT_SYN, CT_TCP},
     maps::{CONFIG, CT_SCRATCH},
-    packet::{FIN, Icmp, Packet, RST, SYN, TCP},
+    packet::{FIN, Icmp, Packet, RST, SYN, TCP, UDP},
     proxy,
     skb::{Buffer, Skb},
     subprogram::expose,
@@ -61,12 +61,21 @@ impl Flow {
     }
 }
 
-/// Looks the packet up at the endpoint it reaches (`ingress`) or leaves. A reply gets the translation of its flow, in
+/// Where a packet is at an endpoint.
+#[derive(Clone, Copy, PartialEq)]
+pub enum Hop {
+    Ingress,
+    Egress,
+    /// It leaves a pod, and [`Packet::rev_nat`] says whether it was sent to a service.
+    EgressAfterServices,
+}
+
+/// Looks the packet up at the endpoint it reaches or leaves. A reply gets the translation of its flow, in
 /// [`Packet::rev_nat`] and [`Packet::client_port`].
 #[inline(always)]
-pub fn lookup<F: FamilyMaps>(skb: Skb, packet: &mut Packet<F>, ingress: bool, verdict: &Verdict, now: u32) -> Flow {
+pub fn lookup<F: FamilyMaps>(skb: Skb, packet: &mut Packet<F>, hop: Hop, verdict: &Verdict, now: u32) -> Flow {
     expose(packet);
-    let flow = find(skb, packet, ingress, verdict, now);
+    let flow = find(skb, packet, hop, verdict, now);
     expose(packet);
     Flow {
         state: skb.forget(u32::from(flow.state)) as u8,
@@ -76,14 +85,16 @@ pub fn lookup<F: FamilyMaps>(skb: Skb, packet: &mut Packet<F>, ingress: bool, ve
 }
 
 #[inline(always)]
-fn find<F: FamilyMaps>(skb: Skb, packet: &mut Packet<F>, ingress: bool, verdict: &Verdict, now: u32) -> Flow {
+fn find<F: FamilyMaps>(skb: Skb, packet: &mut Packet<F>, hop: Hop, verdict: &Verdict, now: u32) -> Flow {
+    let ingress = hop == Hop::Ingress;
+    let is_request = |packet: &Packet<F>| hop == Hop::EgressAfterServices && is_datagram_to_service(packet);
     let (forward, reverse) = if ingress { (CtScope::IN, CtScope::OUT) } else { (CtScope::OUT, CtScope::IN) };
     if packet.icmp == Icmp::Error && related(packet, ingress, !ingress || !ebpf_abi::forwards(verdict.remote), now) {
         return Flow { state: FlowState::RELATED, report: true, decided: false };
     }
     // Servers usually have the lower port. The right guess saves a reply one lookup.
     let mut replied = None;
-    if u16::from_be(packet.sport) < u16::from_be(packet.dport) && !packet.is_syn() {
+    if u16::from_be(packet.sport) < u16::from_be(packet.dport) && !packet.is_syn() && !is_request(packet) {
         replied = F::ct().get_ptr_mut(packet.reverse_key(reverse)).filter(|entry| live(*entry, now));
     }
     expose(packet);
@@ -104,7 +115,9 @@ fn find<F: FamilyMaps>(skb: Skb, packet: &mut Packet<F>, ingress: bool, verdict:
             return Flow { state: FlowState::ESTABLISHED, report, decided };
         }
     }
-    if let Some(entry) = replied.or_else(|| F::ct().get_ptr_mut(packet.reverse_key(reverse))) {
+    if !is_request(packet)
+        && let Some(entry) = replied.or_else(|| F::ct().get_ptr_mut(packet.reverse_key(reverse)))
+    {
         if live(entry, now) {
             if reopens(entry, packet) {
                 // Otherwise, replies of the new flow would match the entry of the old one.
@@ -122,6 +135,13 @@ fn find<F: FamilyMaps>(skb: Skb, packet: &mut Packet<F>, ingress: bool, verdict:
         }
     }
     Flow { state: FlowState::NEW, report: true, decided: false }
+}
+
+/// Such a packet is no reply, even if its backend has opened a flow with the same tuple: by an answer that came too late, for
+/// example. As a reply it would keep that flow alive, and no answer would get the service's address.
+#[inline(always)]
+pub fn is_datagram_to_service<F: FamilyMaps>(packet: &Packet<F>) -> bool {
+    packet.rev_nat != 0 && packet.proto == UDP
 }
 
 /// Whether this endpoint has the flow that an ICMP error is about. `by_pod`: no router reports it.

@@ -2,7 +2,7 @@
 
 use crate::{
     bandwidth,
-    ct::{self, Seed, Verdict},
+    ct::{self, Hop, Seed, Verdict},
     endpoint::Row,
     event::{self, TraceContext},
     exit,
@@ -49,7 +49,7 @@ pub fn admit<F: Parse + Rewrite>(
         return Ok(proxy::is_reported(packet));
     }
     let verdict = Verdict::new(trace.dst_identity, source);
-    let flow = ct::lookup(skb, packet, true, &verdict, now);
+    let flow = ct::lookup(skb, packet, Hop::Ingress, &verdict, now);
     trace.state = flow.state;
     // Netfilter must see each packet once. It would give the second sight of a translated flow another port.
     let is_tracked = !is_from_stack;

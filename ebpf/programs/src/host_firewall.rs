@@ -2,7 +2,7 @@
 
 use crate::{
     clock,
-    ct::{self, Seed, Verdict},
+    ct::{self, Hop, Seed, Verdict},
     drop_packet::drop_packet,
     event::TraceContext,
     family::Family,
@@ -91,7 +91,7 @@ fn check<F: Parse>(skb: Skb, packet: &mut Packet<F>, scope: u8, peer: u32, is_po
         return true;
     }
     let (verdict, now) = (Verdict::new(reserved::HOST, peer), clock::now());
-    let flow = ct::lookup(skb, packet, ingress, &verdict, now);
+    let flow = ct::lookup(skb, packet, if ingress { Hop::Ingress } else { Hop::Egress }, &verdict, now);
     let mut trace = TraceContext::new(if ingress { Direction::INGRESS } else { Direction::EGRESS }, F::V6);
     (trace.src_identity, trace.dst_identity) = if ingress { (peer, reserved::HOST) } else { (reserved::HOST, peer) };
     // A node has no set before its first agent has read the policies, for which that needs the network.

@@ -2,7 +2,7 @@
 
 use crate::{
     clock,
-    ct::{self, Seed, Verdict},
+    ct::{self, Hop, Seed, Verdict},
     deliver,
     drop_packet::drop_packet,
     egress, encap, encryption,
@@ -121,7 +121,7 @@ fn walk<F: Parse + Rewrite>(skb: Skb, trace: &mut TraceContext) -> Result<i32, F
     trace.dst_identity = identity;
     encryption::note_way(trace, tunnel, identity);
     let verdict = Verdict::new(trace.src_identity, identity);
-    let mut flow = ct::lookup(skb, packet, false, &verdict, now);
+    let mut flow = ct::lookup(skb, packet, Hop::EgressAfterServices, &verdict, now);
     if flow.is_new() {
         if packet.continues()
             && let Err(fault) = proxy::take_answer(skb, packet, trace.src_identity, identity)

@@ -65,7 +65,9 @@ fn decide<F: FamilyMaps + Rewrite>(skb: Skb, packet: &mut Packet<F>, scope: u8) 
     let mut outcome = Outcome::New;
     if let Some(established) = resume(skb, packet, scope) {
         outcome = established;
-    } else if (packet.proto == TCP && !packet.is_syn()) || !is_taken(packet, scope) {
+    } else if (packet.proto == TCP && !packet.is_syn())
+        || !(is_taken(packet, scope) || is_taken_by_backend(packet, scope))
+    {
         // An open connection cannot change its port. It takes over the entry, as when its service was created anew.
         return Outcome::New;
     } else if !allocate(skb, packet, scope) {
@@ -109,6 +111,16 @@ fn is_taken<F: FamilyMaps>(packet: &mut Packet<F>, scope: u8) -> bool {
     packet.target.scope = scope;
     let Some(entry) = F::ct().get_ptr_mut(&packet.target) else { return false };
     ct::live(entry, clock::now()) && !(packet.target.sport == packet.sport && ct::belongs_to(entry, packet.rev_nat, 0))
+}
+
+/// Whether the backend has opened a flow with the tuple of [`Packet::target`].
+#[inline(always)]
+fn is_taken_by_backend<F: FamilyMaps>(packet: &mut Packet<F>, scope: u8) -> bool {
+    if scope != CtScope::OUT || !ct::is_datagram_to_service(packet) {
+        return false;
+    }
+    packet.key = packet.target.reversed(CtScope::IN);
+    F::ct().get_ptr_mut(&packet.key).is_some_and(|entry| ct::live(entry, clock::now()))
 }
 
 #[inline(always)]

@@ -223,6 +223,9 @@ impl<'a> Script<'a> {
         if run.action == DROP && is_to_service {
             // Before a drop, it is translated only if conntrack's verdict is stale, and a hit in the cache renews no verdict.
             run.packet.clear();
+        } else if is_to_service && !flow.is_tcp && !has_source_port(&run.packet, flow.client.port()) {
+            // Its backend has spoken first, so it has got a random port.
+            run.packet.clear();
         } else if run.packet.len() > sent.len() {
             // The kernel may write the MAC addresses later, and the outer header's identification is random.
             [0..12, 18..20, 24..26].into_iter().for_each(|bytes| run.packet[bytes].fill(0));
@@ -232,4 +235,10 @@ impl<'a> Script<'a> {
         // Millions are kept, and the packet's own buffer has room for 4 KiB.
         self.outcomes.push((flow.seed, run.action, run.packet.as_slice().into(), run.mark));
     }
+}
+
+/// Whether the datagram in a frame goes from this port to the backend's or the Service's.
+fn has_source_port(packet: &[u8], port: u16) -> bool {
+    let headers = [PORT, 80].map(|to| [port.to_be_bytes(), to.to_be_bytes()]);
+    packet.windows(4).any(|bytes| headers.iter().any(|ports| bytes == ports.as_flattened()))
 }

@@ -68,6 +68,28 @@ fn flows_from_one_port_to_one_backend_stay_apart() {
     });
 }
 
+/// Regression: the requests passed as replies to the stray datagram, so all answers kept the backend's address.
+#[test]
+fn a_stray_datagram_of_the_backend_does_not_take_over_a_flow_to_its_service() {
+    on_node("stray datagram", |node| {
+        let mut services = open(node);
+        node.allow(CLIENT, Direction::Ingress, SERVER, PortProto::new(40_000, Protocol::Udp));
+        for family in FAMILIES {
+            let (client, backend) = (at(node.client_ip(family), 40_000), at(node.server_ip(family), 8000));
+            let front = at(vip(family), 80);
+            serve(node, &mut services, &udp_of(frontend(front, &[backend], &[])));
+            assert_eq!(node.server_sends(&udp(backend, client)).action, REDIRECT);
+            let seen = look(&node.client_sends(&udp(client, front)).packet).src;
+            for _ in 0..2 {
+                let answer = look(&node.server_sends(&udp(backend, seen)).packet);
+                assert_eq!((answer.src, answer.dst), (front, client));
+                assert_eq!(look(&node.client_sends(&udp(client, front)).packet).src, seen);
+            }
+            assert_eq!(look(&node.client_sends(&udp(client, backend)).packet).src, client, "the other flow goes on");
+        }
+    });
+}
+
 #[test]
 fn a_service_without_backends_refuses_and_every_service_answers_pings() {
     on_node("answers", |node| {
