@@ -64,6 +64,7 @@ impl Datapath {
         let root = config.bpf_root.clone();
         prepare(&root)?;
         let predates_encryption = encryption::is_unknown_to(&root);
+        old_conntrack::remove_outdated(&root)?;
         let mut old_conntrack_maps = old_conntrack::find(&root)?;
         let resized_maps = ResizedMaps::read(&config)?;
         crate::flow_cache::unpin(&root)?;

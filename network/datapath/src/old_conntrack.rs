@@ -47,6 +47,18 @@ pub(crate) fn find(root: &Path) -> Result<Vec<OldConntrack>, Error> {
     Ok(found)
 }
 
+/// Removes the maps for other protocols than TCP that have stayed pinned, unused, while 0.2.0 ran. Their entries would keep those
+/// of 0.2.0 from being copied.
+pub(crate) fn remove_outdated(root: &Path) -> Result<(), Error> {
+    for [tcp, any] in pairs() {
+        let path = pins::map(root, any.spec());
+        if is_single(root, tcp) && path.exists() {
+            fs::remove_file(&path).map_err(|source| Error::Remove { path, source })?;
+        }
+    }
+    Ok(())
+}
+
 /// Replaces programs that use the old maps, and then copies the flows that began under them since the first copy.
 pub(crate) fn take_over(
     root: &Path,
@@ -97,13 +109,21 @@ pub(crate) fn single_pin(root: &Path, map: MapId) -> Option<(PathBuf, bool)> {
 /// Whether the last programs below `root` were those of a release with one map for the flows of all protocols: 0.2.0 or before.
 #[must_use]
 pub fn has_single_flow_maps(root: &Path) -> bool {
-    single_pin(root, MapId::Ct4).is_some() && !pins::map(root, MapId::Ct4.spec()).exists()
+    is_single(root, MapId::Ct4)
+}
+
+fn is_single(root: &Path, tcp: MapId) -> bool {
+    single_pin(root, tcp).is_some() && !pins::map(root, tcp.spec()).exists()
 }
 
 /// Where the entries of a map belong now: those of TCP, and the others.
 fn destinations(spec: &MapSpec) -> Option<[MapId; 2]> {
-    let pairs = [MapId::CONNTRACK, MapId::NAT];
-    pairs.as_flattened().as_chunks().0.iter().find(|pair| pair.iter().any(|map| map.spec() == spec)).copied()
+    pairs().find(|pair| pair.iter().any(|map| map.spec() == spec))
+}
+
+/// Each map for TCP, with that for the other protocols.
+fn pairs() -> impl Iterator<Item = [MapId; 2]> {
+    [MapId::CONNTRACK, MapId::NAT].into_iter().flat_map(|[tcp4, any4, tcp6, any6]| [[tcp4, any4], [tcp6, any6]])
 }
 
 /// Pins that are named as one of our maps with another version.

@@ -176,7 +176,9 @@ fn flows_of_the_single_maps_are_sorted_by_protocol() {
             let rows = node.kernel.dump(any).unwrap();
             node.kernel.update(tcp, &rows).unwrap();
             std::fs::rename(maps.join(tcp.spec().pin), maps.join(format!("{}_v1", tcp.spec().name))).unwrap();
-            std::fs::remove_file(maps.join(any.spec().pin)).unwrap();
+            // After a way back, 0.2.0 has left this map alone, and its entries have become old.
+            let outdated: Vec<_> = rows.into_iter().map(|(key, value)| (key, vec![0; value.len()])).collect();
+            node.kernel.update(any, &outdated).unwrap();
         }
         node.datapath = Datapath::start(node.datapath.config().clone()).unwrap();
         node.kernel = node.datapath.kernel();
