@@ -66,7 +66,7 @@ Each template takes (list $ ROLE...). A role is reader (agents and operators), m
 {{- end }}
 {{- range include "causeway.meshObjects" . | fromJsonArray }}
 {{- if eq .kind "secret" }}
-- {name: {{ .name }}, secret: {secretName: {{ .name }}, defaultMode: 0400, optional: {{ .optional | default false }}}}
+- {name: {{ .name }}, secret: {secretName: {{ .name }}, defaultMode: 256, optional: {{ .optional | default false }}}}
 {{- else }}
 - {name: {{ replace "." "-" .name }}, configMap: {name: {{ .name }}}}
 {{- end }}

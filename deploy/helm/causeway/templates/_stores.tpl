@@ -64,7 +64,8 @@ key-file: /etc/causeway/store/tls.key
 {{- define "causeway.storeVolume" -}}
 - name: store
   projected:
-    defaultMode: 0400
+    {{- /* 0400, which parsers of YAML 1.2 would take for a decimal number. */}}
+    defaultMode: 256
     sources:
       - configMap: {name: causeway-store-client}
       {{- if not .Values.etcd.enabled }}

@@ -117,7 +117,7 @@ spec:
         - {name: tun, hostPath: {path: /dev/net, type: DirectoryOrCreate}}
         {{- end }}
         {{- with $ipsec }}
-        - {name: ipsec, secret: {secretName: {{ quote .secretName }}, defaultMode: 0400}}
+        - {name: ipsec, secret: {secretName: {{ quote .secretName }}, defaultMode: 256}}
         {{- end }}
         {{- include "causeway.storeVolume" . | nindent 8 }}
         {{- include "causeway.meshVolumes" (list . "reader") | nindent 8 }}

@@ -83,6 +83,6 @@ spec:
       volumes:
         - name: root
           projected:
-            defaultMode: 0400
+            defaultMode: 256
             sources: [configMap: {name: causeway-store-client}, secret: {name: causeway-store-root-cert}]
 {{- end }}

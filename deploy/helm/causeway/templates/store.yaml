@@ -105,14 +105,14 @@ spec:
       volumes:
         - {name: announced, emptyDir: {}}
         - {name: data, hostPath: {path: /var/lib/causeway-store, type: DirectoryOrCreate}}
-        - {name: server, secret: {secretName: causeway-store-server-cert, defaultMode: 0400}}
+        - {name: server, secret: {secretName: causeway-store-server-cert, defaultMode: 256}}
         {{- if $announces }}
-        - {name: peer-server, secret: {secretName: causeway-store-peer-server-cert, defaultMode: 0400}}
-        - {name: peer-client, secret: {secretName: causeway-store-peer-client-cert, defaultMode: 0400}}
+        - {name: peer-server, secret: {secretName: causeway-store-peer-server-cert, defaultMode: 256}}
+        - {name: peer-client, secret: {secretName: causeway-store-peer-client-cert, defaultMode: 256}}
         {{- end }}
         - name: root
           projected:
-            defaultMode: 0400
+            defaultMode: 256
             sources:
               - configMap: {name: causeway-store-client}
               - configMap: {name: causeway-store-users}

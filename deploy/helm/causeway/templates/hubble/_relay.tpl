@@ -81,7 +81,7 @@ spec:
       volumes:
         - {name: authorities, configMap: {name: {{ include "causeway.meshAuthorities" $root }}, optional: true}}
         {{- range $role, $_ := $secrets }}
-        - {name: {{ $role }}, secret: {secretName: {{ .secret }}, defaultMode: 0400}}
+        - {name: {{ $role }}, secret: {secretName: {{ .secret }}, defaultMode: 256}}
         {{- end }}
         {{- include "causeway.items" $values.extraVolumes | nindent 8 }}
 {{- include "causeway.disruptionBudget" (dict "root" $root "name" .name "labels" $labels "values" $values.podDisruptionBudget) }}
