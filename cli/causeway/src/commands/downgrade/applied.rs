@@ -35,7 +35,8 @@ impl Plan {
 
     pub(super) fn loss(&self) -> String {
         format!(
-            "`causeway apply` and `delete` no longer reach this host. The applied objects stay in force through the link {}",
+            "`causeway apply` and `delete` no longer reach this host. The applied objects stay in force through the link {}. \
+             If a file beside it has one of them too, the status is `degraded` until you remove it from that file",
             self.link.display()
         )
     }
