@@ -75,9 +75,29 @@ fn boot() -> String {
 }
 
 #[cfg(test)]
-mod tests {
+pub(crate) mod tests {
     use super::*;
     use crate::peer::{Password, Peer};
+
+    /// Reads a file that an agent of 0.3.0 has left, as if this boot were its own.
+    pub(crate) fn read_released<T: DeserializeOwned>(name: &str) -> T {
+        let archive = concat!(env!("CARGO_MANIFEST_DIR"), "/../../tests/released/1741278b/hosts-native.tar.gz");
+        let member = format!("a1/root/run/causeway/state/{name}");
+        let unpacked = std::process::Command::new("tar").args(["-xzOf", archive, &member]).output().unwrap();
+        let mut file: serde_json::Value = serde_json::from_slice(&unpacked.stdout).unwrap();
+        file["boot"] = boot().into();
+        let copy = tempfile::NamedTempFile::new().unwrap();
+        std::fs::write(&copy, file.to_string()).unwrap();
+        read(copy.path()).unwrap()
+    }
+
+    #[test]
+    fn the_peers_and_routes_of_0_3_are_read() {
+        let saved: Saved = read_released("bgp.json");
+        let [Wanted { peer, bfd }] = &saved.peers[..] else { panic!("{:?}", saved.peers) };
+        assert_eq!((peer.asn, peer.port, bfd.is_some()), (65000, 179, true));
+        assert_eq!(saved.routes().map(|route| route.prefix.to_string()).collect::<Vec<_>>(), ["198.51.100.1/32"]);
+    }
 
     #[test]
     fn no_password_is_saved_and_another_boot_reads_nothing() {

@@ -187,3 +187,15 @@ fn send_last(socket: &UdpSocket, key: Key, packet: &Packet) {
         let _ = socket.send_to(&packet.encode(), key.address.at(key.port()));
     }
 }
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn the_session_that_0_3_has_paused_is_read() {
+        let paused: Vec<Paused> = saved::tests::read_released("bfd.json");
+        let [session] = &paused[..] else { panic!("{} sessions", paused.len()) };
+        assert!(!session.key.is_multihop && !session.discriminators.contains(&0) && session.port >= 49152);
+    }
+}
