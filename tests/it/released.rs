@@ -46,6 +46,14 @@ pub(crate) fn charts() -> Vec<PathBuf> {
     charts
 }
 
+/// Prints the map `bandwidth` for `maps-limits.txt`. Only a guest's kernel fills it, and a guest can write no file.
+pub(crate) fn print_limits(node: &testbed::NodePlan) {
+    let all = maps::Maps::dump(&node.bpf_root.join("maps"));
+    let mut lines = all.lines().skip_while(|line| !line.starts_with("bandwidth"));
+    let heading = lines.next();
+    heading.into_iter().chain(lines.take_while(|line| line.starts_with(' '))).for_each(|line| println!("{line}"));
+}
+
 /// Tests that fixtures for the next release can be written. If no release is given, writes and reads those of the
 /// current build.
 #[test]

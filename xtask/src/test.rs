@@ -126,7 +126,9 @@ pub(crate) fn run(args: &Args) -> Result<()> {
     }
     if args.upgrade {
         ensure!(repo::is_root(), "--upgrade needs root");
-        return run_long(&["upgrade::", "chart::cluster::"], args.filter.as_deref(), Vec::new());
+        let on_this_kernel = run_long(&["upgrade::", "chart::cluster::"], args.filter.as_deref(), Vec::new());
+        let in_guests = if args.filter.is_none() { guest::run(Some("upgrade::"), None) } else { Ok(()) };
+        return on_this_kernel.and(in_guests);
     }
     if args.kubernetes {
         return repo::run(kubernetes::stage()?.arg("--chaos").args(args.long.then_some("--long")));

@@ -14,13 +14,14 @@ use anyhow::{Context, Result, ensure};
 use serde_json::Value;
 use testbed::{Mesh, Metrics, processes_of, wait_until};
 
+pub(crate) use self::keys::write_ipsec_key;
 use self::ways::unreadable;
 use super::cluster::{Cluster, OWN_CGROUP};
 use super::{balancing, dns, egress_gateway, fragments, http, outside, strict_network};
 use crate::steps::Steps;
 
 /// Turning it on takes twice ten seconds with IPsec.
-const CONVERGE: Duration = Duration::from_secs(90);
+pub(crate) const CONVERGE: Duration = Duration::from_secs(90);
 
 #[derive(Clone, PartialEq)]
 enum Method {
@@ -31,7 +32,7 @@ enum Method {
 
 impl Method {
     fn ipsec(folder: &Path) -> Self {
-        keys::write_ipsec_key(&folder.join("keys"), 15).expect("a key file");
+        write_ipsec_key(&folder.join("keys"), 15).expect("a key file");
         Self::Ipsec(folder.join("keys"))
     }
 

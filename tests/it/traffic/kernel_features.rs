@@ -63,7 +63,7 @@ fn in_guest_limits_hold_with_wireguard() {
 fn in_guest_pods_get_netkit_where_the_kernel_has_it() {
     Steps::on(|| Cluster::start(&["--datapath-mode=netkit"]))
         .step("the device", |cluster| {
-            let has_netkit = !is_release("5.") && !is_release("6.1.");
+            let has_netkit = has_netkit();
             let link = cluster.client.run("ip -d link show eth0")?;
             ensure!(link.contains("netkit") == has_netkit && link.contains("veth") != has_netkit, "{link}");
             if !has_netkit {
@@ -80,8 +80,10 @@ fn in_guest_pods_get_netkit_where_the_kernel_has_it() {
         .run();
 }
 
-fn is_release(start: &str) -> bool {
-    std::fs::read_to_string("/proc/sys/kernel/osrelease").is_ok_and(|release| release.starts_with(start))
+/// Of Debian's kernels.
+pub(crate) fn has_netkit() -> bool {
+    let release = std::fs::read_to_string("/proc/sys/kernel/osrelease").unwrap_or_default();
+    !release.starts_with("5.") && !release.starts_with("6.1.")
 }
 
 fn limits_hold_with(flags: &[&str]) {
@@ -121,7 +123,7 @@ fn limits_hold(cluster: &mut Cluster) -> Result<()> {
 }
 
 /// The bits a second that a receiver gets, after the first seconds.
-fn rate(from: &Peer, to: &Peer) -> Result<f64> {
+pub(crate) fn rate(from: &Peer, to: &Peer) -> Result<f64> {
     let listener = to.enter(|| TcpListener::bind(to.at(false, 0)))?;
     let mut sender = from.enter(|| std::net::TcpStream::connect(listener.local_addr()?))?;
     let (mut receiver, _) = listener.accept()?;

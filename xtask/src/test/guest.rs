@@ -6,15 +6,18 @@ use std::process::{Command, Stdio};
 use anyhow::{Context, Result, ensure};
 
 use super::jobs::{Job, UNCAPTURED};
+use super::needs::{self, Need};
 use super::totals::Totals;
 use super::{binaries, pool};
 use crate::arch::{self, Arch};
-use crate::{package, repo, setup};
+use crate::{package, released, repo, setup};
 
 /// In the names of the tests that run nowhere else.
 pub(crate) const ONLY_THERE: &str = "::in_guest_";
 /// These run with a program in place of the kernel's WireGuard elsewhere.
 const ALSO_THERE: &str = "encryption::wireguard_";
+/// Asks tests for the fixtures of a release.
+const WRITE: &str = "CAUSEWAY_WRITE_RELEASE";
 /// The oldest kernel and the newest.
 const SUITES: [&str; 2] = ["bookworm-backports", "bullseye"];
 /// In the reason of a skip that an old kernel excuses.
@@ -62,10 +65,14 @@ fn integration_tests(filter: Option<&str>, fast_paths: Option<&str>) -> Result<(
     let tests: Vec<_> =
         tests.filter(|test| takes_any || test.contains(ONLY_THERE) || test.contains(ALSO_THERE)).collect();
     ensure!(!tests.is_empty(), "no test for a guest has that name");
+    let needs_releases = tests.iter().any(|test| needs::of(test).any(|need| need == Need::Released));
+    let releases = needs_releases.then(released::build_packages).transpose()?.unwrap_or_default();
+    let writes = if std::env::var_os(WRITE).is_some() { format!("{WRITE}=1") } else { String::new() };
     let mut totals = Totals::default();
     for (suite, test) in SUITES.into_iter().flat_map(|suite| tests.iter().map(move |test| (suite, test))) {
         let script = format!(
-            "cd {:?} && CI=true CAUSEWAY_TEST_EMULATED=1 CAUSEWAY_TEST_FAST_PATHS={} {:?} {} --include-ignored --exact {test}",
+            "cd {:?} && CI=true CAUSEWAY_TEST_EMULATED=1 CAUSEWAY_TEST_RELEASED={releases:?} {writes} \
+             CAUSEWAY_TEST_FAST_PATHS={} {:?} {} --include-ignored --exact {test}",
             repo::root().join("tests"),
             fast_paths.unwrap_or_default(),
             binary.path,

@@ -8,7 +8,7 @@ use testbed::{Mesh, wait_until};
 use super::life::{NODES, shows};
 use super::{CONVERGE, Method, restart_with, status};
 
-pub(super) fn write_ipsec_key(file: &Path, id: u8) -> Result<()> {
+pub(crate) fn write_ipsec_key(file: &Path, id: u8) -> Result<()> {
     let secret: String = rand::random::<[u8; 20]>().iter().map(|byte| format!("{byte:02x}")).collect();
     std::fs::write(file.with_extension("new"), format!("{id}+ rfc4106(gcm(aes)) {secret} 128\n"))?;
     Ok(std::fs::rename(file.with_extension("new"), file)?)
