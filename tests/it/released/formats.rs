@@ -15,9 +15,6 @@ const RELEASES: [(&str, &str); 3] = [("0.1.0", "9594d19"), ("0.2.0", "4dcf82e"),
 /// No agent reads what another has left in these maps: each start empties them, or they only count.
 const NOT_TAKEN_OVER: [&str; 6] = ["cache_counts", "events", "flow_cache4", "flow_cache6", "generations", "metrics"];
 
-/// Only a kernel with `fq` gets rows there, and no fixture is of such a kernel yet.
-const WITHOUT_FIXTURE: &str = "bandwidth";
-
 /// All that the fixtures of a release have, unpacked.
 struct Inventory {
     /// Each begins with a slash. That of a folder ends with one.
@@ -49,7 +46,7 @@ fn each_map_of_a_release_has_a_row() {
     }
     has_row.retain(|pin, has| !*has && !NOT_TAKEN_OVER.contains(&map_of(pin)));
     let empty: Vec<&str> = has_row.keys().map(|pin| map_of(pin)).collect();
-    assert_eq!(empty, [WITHOUT_FIXTURE], "no fixture has a row of these maps");
+    assert!(empty.is_empty(), "no fixture has a row of {empty:?}");
 }
 
 /// Fails unless a folder has all formats that came with a release.

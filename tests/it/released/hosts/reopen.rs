@@ -40,7 +40,7 @@ fn the_host_of_0_2_with_native_routing_goes_on() {
 
 #[test]
 fn the_host_of_0_3_with_native_routing_goes_on() {
-    steps(V0_3, "native").run();
+    steps(V0_3, "native").stage("limits", limits_mean_the_same).run();
 }
 
 #[test]
@@ -117,6 +117,14 @@ fn the_mesh_connects(scene: &Reopened) -> Result<()> {
 fn a_server_joins(scene: &Reopened) -> Result<()> {
     join(&scene.hosts, "a2", "--server")?;
     says(scene.hosts.host("a1")?, "causeway kvstore member list", |members| members.contains("a2"))
+}
+
+/// The pod had a megabit a second in each direction. What it receives gets a tenth more.
+fn limits_mean_the_same(scene: &Reopened) -> Result<()> {
+    let a1 = scene.hosts.host("a1")?;
+    let saved = fs::read_to_string(folder().join(V0_3.commit).join("maps-limits.txt"))?;
+    Maps::parse(&saved).fill(&a1.path(BPF_ROOT).join("maps"));
+    says(a1, "causeway bpf bandwidth list", |rows| rows.contains("egress=125000 ingress=137500"))
 }
 
 fn it_stays_retired(scene: &Reopened) -> Result<()> {
